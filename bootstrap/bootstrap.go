@@ -43,7 +43,13 @@ type Watch func(row authority.Row)
 // from is the bookmark of an earlier copy; it is used only if the candidate has reached it.
 //
 // If ctx ends, Copy makes the rows appended so far durable and returns ctx's error.
-func Copy(ctx context.Context, source authority.Auditor, from *authority.Bookmark, to Candidate, watch Watch) (authority.Lineage, error) {
+func Copy(
+	ctx context.Context,
+	source authority.Auditor,
+	from *authority.Bookmark,
+	to Candidate,
+	watch Watch,
+) (authority.Lineage, error) {
 	source = injectDefect(source)
 	have, digest, err := to.Head(ctx)
 	if err != nil {
@@ -84,8 +90,10 @@ func Copy(ctx context.Context, source authority.Auditor, from *authority.Bookmar
 // Done returns a *DivergedError unless a fully audited candidate has exactly the source's history.
 func Done(source, candidate authority.Lineage) error {
 	if candidate.End.Cursor != source.End.Cursor {
-		return &DivergedError{Cursor: candidate.End.Cursor,
-			Detail: fmt.Sprintf("it ends there, the source at %s", source.End.Cursor)}
+		return &DivergedError{
+			Cursor: candidate.End.Cursor,
+			Detail: fmt.Sprintf("it ends there, the source at %s", source.End.Cursor),
+		}
 	}
 	if candidate.Logical != source.Logical {
 		return &DivergedError{Cursor: candidate.End.Cursor, Detail: "the logical digests differ"}

@@ -139,7 +139,11 @@ type brokenSource struct {
 
 // Audit visits the corrupted rows with new cursors, and computes the lineage from them as if they were the
 // source's.
-func (b *brokenSource) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
+func (b *brokenSource) Audit(
+	ctx context.Context,
+	from *authority.Bookmark,
+	visit func(authority.Row) error,
+) (authority.Lineage, error) {
 	sum := authority.NewLogicalHash()
 	var cursor authority.Cursor
 	var last authority.Row
@@ -157,6 +161,11 @@ func (b *brokenSource) Audit(ctx context.Context, from *authority.Bookmark, visi
 		return nil
 	})
 	lineage.Logical, lineage.Transactions = sum.Digest(), uint64(cursor)
-	lineage.End = authority.Bookmark{Cursor: cursor, Revision: last.Revision, StateDigest: last.StateDigest, Logical: sum.State()}
+	lineage.End = authority.Bookmark{
+		Cursor:      cursor,
+		Revision:    last.Revision,
+		StateDigest: last.StateDigest,
+		Logical:     sum.State(),
+	}
 	return lineage, err
 }

@@ -15,8 +15,13 @@ import (
 
 // findAbandonedCopy looks for an unpublished copy at the target's default location, and returns the manifest
 // of the migration that made it, or nil. currentManifest may be nil.
-func (f *Flow) findAbandonedCopy(ctx context.Context, currentManifest *manifest.Manifest, target manifest.Binding) *manifest.Manifest {
-	for _, m := range ownership.Manifests(f.Folder, currentManifest) { // if its manifest is unreadable, the copy keeps blocking the migration
+func (f *Flow) findAbandonedCopy(
+	ctx context.Context,
+	currentManifest *manifest.Manifest,
+	target manifest.Binding,
+) *manifest.Manifest {
+	// If its manifest is unreadable, the copy keeps blocking the migration.
+	for _, m := range ownership.Manifests(f.Folder, currentManifest) {
 		if mayHaveAbandonedCopy(m) && m.Target.Kind == target.Kind && m.Target.Tenant == target.Tenant && f.isUnpublishedCopyOf(ctx, m) {
 			return m
 		}
@@ -28,8 +33,11 @@ func mayHaveAbandonedCopy(m *manifest.Manifest) bool {
 	if m == nil || m.Promotion != nil || m.Target.Elsewhere {
 		return false
 	}
-	left := slices.ContainsFunc(m.Incidents, func(i manifest.Incident) bool { return i.Code == "candidate_left_behind" })
-	return m.Phase == manifest.PhaseAborted && (left || m.Target.Tenant != "") || m.Phase == manifest.PhasePlanned && left
+	left := slices.ContainsFunc(m.Incidents, func(i manifest.Incident) bool {
+		return i.Code == "candidate_left_behind"
+	})
+	return m.Phase == manifest.PhaseAborted && (left || m.Target.Tenant != "") ||
+		m.Phase == manifest.PhasePlanned && left
 }
 
 // isUnpublishedCopyOf reports whether the store at the target's default location is the copy that migration m
@@ -42,7 +50,10 @@ func (f *Flow) isUnpublishedCopyOf(ctx context.Context, m *manifest.Manifest) bo
 	}
 	root, _, _ := f.Folder.Root() // a runtime root without an id owns no Goal
 	now, err := g.Stores.Glance(ctx, inPlace)
-	return err == nil && now.Identity == m.Target.Identity && now.Candidate == "loopx-migrate:"+m.MigrationID && now.Lead == root.ID
+	return err == nil &&
+		now.Identity == m.Target.Identity &&
+		now.Candidate == "loopx-migrate:"+m.MigrationID &&
+		now.Lead == root.ID
 }
 
 // setAbandonedCopyAside clears the target's location of a copy that an earlier attempt left there, and of

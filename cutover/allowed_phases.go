@@ -12,10 +12,13 @@ import (
 // ends depends on the command: an import from a live source, for example, stays in the phase
 // planned.
 var allowedPhases = map[string][]manifest.Phase{
-	CommandFreeze: {manifest.PhaseNone, manifest.PhasePlanned, manifest.PhaseAborted, manifest.PhaseRolledBack, manifest.PhasePromoted},
-	CommandImport: {manifest.PhaseNone, manifest.PhasePlanned, manifest.PhaseFrozen, manifest.PhaseImported, manifest.PhaseVerified,
+	CommandFreeze: {manifest.PhaseNone, manifest.PhasePlanned,
 		manifest.PhaseAborted, manifest.PhaseRolledBack, manifest.PhasePromoted},
-	CommandCutover: {manifest.PhaseNone, manifest.PhasePlanned, manifest.PhaseAborted, manifest.PhaseRolledBack, manifest.PhasePromoted},
+	CommandImport: {manifest.PhaseNone, manifest.PhasePlanned,
+		manifest.PhaseFrozen, manifest.PhaseImported, manifest.PhaseVerified,
+		manifest.PhaseAborted, manifest.PhaseRolledBack, manifest.PhasePromoted},
+	CommandCutover: {manifest.PhaseNone, manifest.PhasePlanned,
+		manifest.PhaseAborted, manifest.PhaseRolledBack, manifest.PhasePromoted},
 	CommandCompare: {manifest.PhasePlanned, manifest.PhaseImported, manifest.PhaseVerified},
 	CommandPromote: {manifest.PhaseVerified},
 	CommandAbort: {manifest.PhasePlanned, manifest.PhaseFrozen, manifest.PhaseImported, manifest.PhaseVerified,

@@ -106,8 +106,16 @@ func (f *Flow) buildPreviewResult(r Request, plan Plan, extraHolds ...hold.Hold)
 		plan.Notes = append(plan.Notes, Note{"Warning", flag + " has no effect on " + r.Command})
 	}
 	plan.Holds = append(extraHolds, plan.Holds...)
-	result := Result{Command: r.Command, Status: "preview", OperationID: r.OperationID, MigrationID: plan.MigrationID,
-		Phase: plan.Phase, Plan: &plan, PlanDigest: digest, Report: plan.report}
+	result := Result{
+		Command:     r.Command,
+		Status:      "preview",
+		OperationID: r.OperationID,
+		MigrationID: plan.MigrationID,
+		Phase:       plan.Phase,
+		Plan:        &plan,
+		PlanDigest:  digest,
+		Report:      plan.report,
+	}
 	if err := errors.Join(Held(plan), side.Unqualified(plan.report)); err != nil {
 		return result, err
 	}

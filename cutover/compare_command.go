@@ -65,8 +65,14 @@ func (r *run) recordParityVerdict(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.m.Verdicts = append(r.m.Verdicts, manifest.Verdict{Cursor: r.m.Target.Cursor, Revision: r.m.Copied.Bookmark.Revision,
-		Logical: r.m.Target.LogicalDigest, Report: digest, Passed: r.report.Verdict == parity.Qualified, At: r.f.Now()})
+	r.m.Verdicts = append(r.m.Verdicts, manifest.Verdict{
+		Cursor:   r.m.Target.Cursor,
+		Revision: r.m.Copied.Bookmark.Revision,
+		Logical:  r.m.Target.LogicalDigest,
+		Report:   digest,
+		Passed:   r.report.Verdict == parity.Qualified,
+		At:       r.f.Now(),
+	})
 	r.evidence["report"], r.facts["cursor"] = digest.String(), r.m.Target.Cursor.String()
 	if refusal := side.Unqualified(r.report); refusal != nil {
 		return errors.Join(refusal, r.clearIntent())

@@ -33,9 +33,16 @@ func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Res
 	if err != nil {
 		return Result{}, err
 	}
-	target := PlanSide{Kind: to.Kind, Identity: to.Identity, Tenant: to.Tenant, Elsewhere: true, Place: Target{Path: to.Path, Tenant: to.Tenant}.Place()}
+	target := PlanSide{
+		Kind:      to.Kind,
+		Identity:  to.Identity,
+		Tenant:    to.Tenant,
+		Elsewhere: true,
+		Place:     Target{Path: to.Path, Tenant: to.Tenant}.Place(),
+	}
 	plan, err := planStandaloneCopy(ctx, f, r, from, target, "copy every transaction into the store given by --to",
-		"verify the copy in full and compare the logical digests", "the authority, its fences and the manifest are not changed")
+		"verify the copy in full and compare the logical digests",
+		"the authority, its fences and the manifest are not changed")
 	if err != nil {
 		return Result{}, err
 	}
@@ -51,8 +58,16 @@ func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Res
 	if err != nil {
 		return Result{}, err
 	}
-	result := Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: map[string]string{
-		"copied_through": source.End.Cursor.String(), "logical_digest": source.Logical.String(), "store_identity": string(to.Identity)}}
+	result := Result{
+		Command:     r.Command,
+		Status:      "done",
+		OperationID: r.OperationID,
+		Facts: map[string]string{
+			"copied_through": source.End.Cursor.String(),
+			"logical_digest": source.Logical.String(),
+			"store_identity": string(to.Identity),
+		},
+	}
 	if there, err := g.Prove(ctx, to, nil, authority.Bookmark{}); err == nil && there.Identity == to.Identity && bootstrap.Done(source.Lineage, there.Lineage) == nil {
 		result.Status = "replayed"
 		return result, nil
@@ -88,19 +103,49 @@ func unfinishedCopyError(err error, leftoverText string) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, context.Canceled):
-		return &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Sentence: "stopped: " + leftoverText, Err: err}
+		return &hold.Refusal{
+			Kind:     hold.KindInterrupted,
+			Reason:   "interrupted",
+			Sentence: "stopped: " + leftoverText,
+			Err:      err,
+		}
 	}
-	return &hold.Refusal{Kind: hold.KindUnproved, Reason: "copy_unfinished", Sentence: hold.AsRefusal(err).Sentence + "; " + leftoverText, Err: err}
+	return &hold.Refusal{
+		Kind:     hold.KindUnproved,
+		Reason:   "copy_unfinished",
+		Sentence: hold.AsRefusal(err).Sentence + "; " + leftoverText,
+		Err:      err,
+	}
 }
 
 // planStandaloneCopy plans a copy outside any migration, and records the source's newest commit in the plan.
 // The copy will contain at least that commit, and may contain later ones.
-func planStandaloneCopy(ctx context.Context, f *Flow, r Request, from side.Ref, to PlanSide, effects ...string) (Plan, error) {
-	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: from.Goal, OperationID: r.OperationID, Target: to, Effects: effects}
-	if r.Execute && (r.OperationID == "" || r.PlanDigest == "") {
-		return p, hold.Refuse(hold.KindUsage, "plan_required", "--execute needs --operation-id and --plan-digest of a preview; run %s without --execute first", r.Command)
+func planStandaloneCopy(
+	ctx context.Context,
+	f *Flow,
+	r Request,
+	from side.Ref,
+	to PlanSide,
+	effects ...string,
+) (Plan, error) {
+	p := Plan{
+		SchemaVersion: PlanSchema,
+		Command:       r.Command,
+		GoalID:        from.Goal,
+		OperationID:   r.OperationID,
+		Target:        to,
+		Effects:       effects,
 	}
-	found, err := side.ProveLive(ctx, f.Goal(), from, manifest.Binding{Kind: to.Kind, Identity: to.Identity, Tenant: to.Tenant, Cursor: to.Cursor}, r.Through)
+	if r.Execute && (r.OperationID == "" || r.PlanDigest == "") {
+		return p, hold.Refuse(hold.KindUsage, "plan_required",
+			"--execute needs --operation-id and --plan-digest of a preview; run %s without --execute first", r.Command)
+	}
+	found, err := side.ProveLive(ctx, f.Goal(), from, manifest.Binding{
+		Kind:     to.Kind,
+		Identity: to.Identity,
+		Tenant:   to.Tenant,
+		Cursor:   to.Cursor,
+	}, r.Through)
 	p.Source = PlanSide{Kind: from.Kind, Identity: found.Identity}
 	p.pinCommit(&p.Source, found.At)
 	p.Holds = found.Oversized
@@ -112,7 +157,9 @@ func planStandaloneCopy(ctx context.Context, f *Flow, r Request, from side.Ref, 
 // authority. If path already holds an archive of the same history, it is only verified.
 func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path string) (Result, error) {
 	target := PlanSide{Kind: "archive", Elsewhere: true, Place: Target{Path: path}.Place()}
-	plan, err := planStandaloneCopy(ctx, f, r, from, target, "write every transaction as one line of an archive, and read all of it back", "the authority, its fences and the manifest are not changed")
+	plan, err := planStandaloneCopy(ctx, f, r, from, target,
+		"write every transaction as one line of an archive, and read all of it back",
+		"the authority, its fences and the manifest are not changed")
 	if err != nil {
 		return Result{}, err
 	}
@@ -133,7 +180,8 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 		status = "replayed"
 		seal, err = export.ProveArchive(ctx, path)
 		if end := seal.Lineage.End; err == nil && (end.Revision != plan.Source.Revision || end.Cursor != plan.Source.Cursor || seal.Lineage.Logical != plan.Source.Logical) {
-			err = hold.Refuse(hold.KindConflict, "archive_exists", "there is already another archive; nothing is ever overwritten")
+			err = hold.Refuse(hold.KindConflict, "archive_exists",
+				"there is already another archive; nothing is ever overwritten")
 		}
 	} else if _, after := os.Lstat(path); before != nil && after == nil {
 		err = unfinishedCopyError(err, "the archive was written but is not verified")
@@ -145,9 +193,17 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 	if err != nil {
 		return Result{}, err
 	}
-	return Result{Command: r.Command, Status: status, OperationID: r.OperationID, Facts: map[string]string{
-		"archive_sha256": seal.SHA256.String(), "cursor": seal.Lineage.End.Cursor.String(), "logical_digest": seal.Lineage.Logical.String(),
-		"bytes": strconv.FormatInt(info.Size(), 10)}}, nil
+	return Result{
+		Command:     r.Command,
+		Status:      status,
+		OperationID: r.OperationID,
+		Facts: map[string]string{
+			"archive_sha256": seal.SHA256.String(),
+			"cursor":         seal.Lineage.End.Cursor.String(),
+			"logical_digest": seal.Lineage.Logical.String(),
+			"bytes":          strconv.FormatInt(info.Size(), 10),
+		},
+	}, nil
 }
 
 // pinnedSource presents a store as if its history ended at the commit that a plan pinned.

@@ -49,8 +49,12 @@ func (r *run) abortWithoutSavingManifest(ctx context.Context, plan Plan, saveErr
 	if !r.oldStoreWritable {
 		return errors.Join(saveErr, err)
 	}
-	return &hold.Refusal{Kind: hold.KindUnproved, Reason: cause.Reason, Err: saveErr,
-		Sentence: "the Goal is back in " + kind.Called() + ", but the abort could not be recorded (" + cause.Sentence + ")"}
+	return &hold.Refusal{
+		Kind:     hold.KindUnproved,
+		Reason:   cause.Reason,
+		Err:      saveErr,
+		Sentence: "the Goal is back in " + kind.Called() + ", but the abort could not be recorded (" + cause.Sentence + ")",
+	}
 }
 
 // checkNotUnfrozenByAbort refuses to resume an import, compare or promote after abortWithoutSavingManifest
@@ -68,5 +72,6 @@ func (r *run) checkNotUnfrozenByAbort(ctx context.Context) error {
 	if err != nil || now.Authority().Blocked {
 		return err
 	}
-	return hold.Refuse(hold.KindUnproved, "fence_lost", "the Goal is no longer frozen, so the %s cannot go on", r.request.Command)
+	return hold.Refuse(hold.KindUnproved, "fence_lost",
+		"the Goal is no longer frozen, so the %s cannot go on", r.request.Command)
 }

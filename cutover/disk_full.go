@@ -31,7 +31,13 @@ func (r *run) explainFullDisk(err error) error {
 		sentence = "a disk was full, or a quota or the inodes ran out"
 		remedy = "check the quota, the inodes and the disk for temporary files, since the runtime root's disk has room now"
 	}
-	return &hold.Refusal{Kind: hold.KindUnreachable, Reason: "no_space", Sentence: sentence, Remedy: remedy, Err: diskError{err}}
+	return &hold.Refusal{
+		Kind:     hold.KindUnreachable,
+		Reason:   "no_space",
+		Sentence: sentence,
+		Remedy:   remedy,
+		Err:      diskError{err},
+	}
 }
 
 // diskError wraps an error from a full disk and hides its text, which may wrongly advise checking

@@ -20,15 +20,31 @@ import (
 func (d direction) recordPromotion() error {
 	at := d.run.f.Now()
 	d.run.m.Phase = manifest.PhasePromoted
-	d.run.m.Promotion = &manifest.Promotion{OperationID: d.run.request.OperationID, PublishedAt: at, StallMillis: stallMillis(d.run.m.Fence.FrozenAt, at)}
-	d.run.m.Authority = &manifest.Declared{Profile: string(d.run.m.Target.Kind) + "_v0", Identity: d.run.m.Target.Identity,
-		Fields: d.run.m.Target.FieldManifest, OperationID: d.run.request.OperationID, At: at, SourceDigest: d.run.m.Source.LogicalDigest}
+	d.run.m.Promotion = &manifest.Promotion{
+		OperationID: d.run.request.OperationID,
+		PublishedAt: at,
+		StallMillis: stallMillis(d.run.m.Fence.FrozenAt, at),
+	}
+	d.run.m.Authority = &manifest.Declared{
+		Profile:      string(d.run.m.Target.Kind) + "_v0",
+		Identity:     d.run.m.Target.Identity,
+		Fields:       d.run.m.Target.FieldManifest,
+		OperationID:  d.run.request.OperationID,
+		At:           at,
+		SourceDigest: d.run.m.Source.LogicalDigest,
+	}
 	retired, err := d.from.Now(side.AccessUntouched)
 	if err != nil {
 		return err
 	}
-	d.run.m.Tripwires = []manifest.Tripwire{{Kind: d.run.m.Source.Kind, Identity: d.run.m.Source.Identity, Cursor: d.run.m.Source.Cursor,
-		Revision: d.run.m.Source.Revision, Logical: d.run.m.Source.LogicalDigest, Where: d.run.g.Where(retired)}}
+	d.run.m.Tripwires = []manifest.Tripwire{{
+		Kind:     d.run.m.Source.Kind,
+		Identity: d.run.m.Source.Identity,
+		Cursor:   d.run.m.Source.Cursor,
+		Revision: d.run.m.Source.Revision,
+		Logical:  d.run.m.Source.LogicalDigest,
+		Where:    d.run.g.Where(retired),
+	}}
 	return d.run.saveManifest()
 }
 
@@ -54,7 +70,11 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 	if err := d.run.f.installImportedValidations(d.run.m); err != nil {
 		return err
 	}
-	d.run.m.Translation = &manifest.Revisions{Rule: describeRevisionFormat(d.run.m.Target, d.to), Count: uint64(d.run.m.Source.Cursor), Digest: authority.DigestOf(list)}
+	d.run.m.Translation = &manifest.Revisions{
+		Rule:   describeRevisionFormat(d.run.m.Target, d.to),
+		Count:  uint64(d.run.m.Source.Cursor),
+		Digest: authority.DigestOf(list),
+	}
 	if err := d.run.f.Folder.WriteTranslation(d.run.m.MigrationID, list); err != nil {
 		return err
 	}
@@ -131,16 +151,24 @@ func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
 	if err := d.freezeSelector(ctx); err != nil {
 		return err
 	}
-	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{Code: hold.AsRefusal(found).Reason, Cursor: d.run.m.Source.Cursor,
-		Detail: "the Goal was frozen again after publication", At: d.run.f.Now()})
+	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
+		Code:   hold.AsRefusal(found).Reason,
+		Cursor: d.run.m.Source.Cursor,
+		Detail: "the Goal was frozen again after publication",
+		At:     d.run.f.Now(),
+	})
 	if err := d.run.saveManifest(); err != nil {
 		return err
 	}
 	if err := d.to.Close(ctx, d.fenceID, d.run.saveManifest); err != nil {
 		return err
 	}
-	return &hold.Refusal{Kind: hold.KindUnproved, Reason: "incident",
-		Sentence: "the new store was read again after publication and is not what was verified; the Goal is frozen", Err: found}
+	return &hold.Refusal{
+		Kind:     hold.KindUnproved,
+		Reason:   "incident",
+		Sentence: "the new store was read again after publication and is not what was verified; the Goal is frozen",
+		Err:      found,
+	}
 }
 
 // isRefrozenAfterPromotion reports whether the Goal was frozen again because the promoted target failed
@@ -165,8 +193,12 @@ func refuseToPublishAgain() error {
 // finishSupersededPromotion finishes an interrupted promotion whose target is no longer the authority,
 // because LoopX has since moved the Goal to a third store. It records that as an incident.
 func (d direction) finishSupersededPromotion(row string) error {
-	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{Code: "authority_moved_on", Cursor: d.run.m.Target.Cursor,
-		Detail: "another store was the authority when the promotion was finished: " + row, At: d.run.f.Now()})
+	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
+		Code:   "authority_moved_on",
+		Cursor: d.run.m.Target.Cursor,
+		Detail: "another store was the authority when the promotion was finished: " + row,
+		At:     d.run.f.Now(),
+	})
 	d.run.m.Promotion.FullReread = true
 	d.run.facts["authority"] = "moved on: " + row
 	return d.run.releaseLoopXLocks()
@@ -179,8 +211,12 @@ func (d direction) finishPromotionWithoutSource(found error) error {
 	if isTransient(found) {
 		return found
 	}
-	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{Code: "retired_store_lost", Cursor: d.run.m.Source.Cursor,
-		Detail: "the retired source does not verify; the target holds all of it", At: d.run.f.Now()})
+	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
+		Code:   "retired_store_lost",
+		Cursor: d.run.m.Source.Cursor,
+		Detail: "the retired source does not verify; the target holds all of it",
+		At:     d.run.f.Now(),
+	})
 	d.run.m.Promotion.FullReread = true
 	d.run.facts["authority"] = string(d.run.m.Target.Kind)
 	d.run.facts["retired"] = "does not verify: " + hold.AsRefusal(found).Reason
@@ -243,8 +279,11 @@ func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref
 	report, err := d.run.f.compareArms(ctx, options, live, aside)
 	switch {
 	case err != nil && !isTransient(err): // the server has just passed verification, so do not freeze the Goal
-		d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{Code: "set_aside_unreadable",
-			Detail: string(aside.Kind) + ": " + hold.AsRefusal(err).Reason, At: d.run.f.Now()})
+		d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
+			Code:   "set_aside_unreadable",
+			Detail: string(aside.Kind) + ": " + hold.AsRefusal(err).Reason,
+			At:     d.run.f.Now(),
+		})
 		return nil
 	case err == nil && report.Verdict != parity.Qualified:
 		return rollbackCopyDiffersError()
@@ -262,7 +301,8 @@ func (d direction) saveLastSeenCommit(ctx context.Context, ref side.Ref) {
 		if d.to.Traits().Bare {
 			seen.Mark = string(now.End.Revision)
 		}
-		_ = side.Remember(ctx, d.run.g, seen) // a failure is harmless: the command records the commit again when it ends
+		// A failure is harmless: the command records the commit again when it ends.
+		_ = side.Remember(ctx, d.run.g, seen)
 	}
 }
 

@@ -24,14 +24,30 @@ const (
 
 // mismatchReasons are the reason codes that can result when a store is consistent in itself but has
 // the wrong content.
-var mismatchReasons = []string{"store_not_as_bound", "incident", "candidate_diverged", "parity_differs", "export_differs", "read_back_differs",
-	"history_rewritten", "source_moved_while_frozen", "target_moved_while_frozen", hold.CommitsMissing}
+var mismatchReasons = []string{
+	"store_not_as_bound",
+	"incident",
+	"candidate_diverged",
+	"parity_differs",
+	"export_differs",
+	"read_back_differs",
+	"history_rewritten",
+	"source_moved_while_frozen",
+	"target_moved_while_frozen",
+	hold.CommitsMissing,
+}
 
 // findDamageAfterCommand runs findDamage if a command failed or damage is already suspected. After an
 // execution, it saves a marker that tells status about the damage. The marker stays until the damage is gone
 // or adopt accepts it. executedCommand is the command's name; it is empty for a preview, which must not write
 // the marker.
-func (f *Flow) findDamageAfterCommand(ctx context.Context, executedCommand string, failure error, record position.Record, seen *position.Sight) {
+func (f *Flow) findDamageAfterCommand(
+	ctx context.Context,
+	executedCommand string,
+	failure error,
+	record position.Record,
+	seen *position.Sight,
+) {
 	// The marker is only a hint for status, so a failure to write it does not fail the command.
 	if failure == nil && executedCommand == CommandAdopt {
 		_ = reconcile.Remember(f.Goal(), false)
@@ -111,7 +127,12 @@ func (f *Flow) findDamage(ctx context.Context, record position.Record, seen *pos
 	return true
 }
 
-func assessRepairability(ctx context.Context, g *side.Goal, m *manifest.Manifest, copies []reconcile.Copy) position.Repair {
+func assessRepairability(
+	ctx context.Context,
+	g *side.Goal,
+	m *manifest.Manifest,
+	copies []reconcile.Copy,
+) position.Repair {
 	sound, damaged := reconcile.Separate(m, copies)
 	var base reconcile.Copy
 	for _, c := range sound {
@@ -146,5 +167,6 @@ func (pl planner) refuseAvoidableCommitLoss(ctx context.Context, lastCursor stri
 	if p := position.Locate(record, seen); !p.Incident || seen.Repair == "" {
 		return nil
 	}
-	return hold.Refuse(hold.KindUnproved, "incident", "an abort would lose the commits since the publication, through cursor %s; adopt keeps them", lastCursor)
+	return hold.Refuse(hold.KindUnproved, "incident",
+		"an abort would lose the commits since the publication, through cursor %s; adopt keeps them", lastCursor)
 }

@@ -96,8 +96,16 @@ func (f *Flow) clock() func() time.Time {
 
 // Goal returns the Goal's locations and stores, in the form that package side works with.
 func (f *Flow) Goal() *side.Goal {
-	return &side.Goal{Place: f.Place, Folder: f.Folder, Stores: f.Stores, Registration: f.Registration, Server: f.Server, Tenant: f.Tenant,
-		Clock: f.clock(), Watch: f.Watch}
+	return &side.Goal{
+		Place:        f.Place,
+		Folder:       f.Folder,
+		Stores:       f.Stores,
+		Registration: f.Registration,
+		Server:       f.Server,
+		Tenant:       f.Tenant,
+		Clock:        f.clock(),
+		Watch:        f.Watch,
+	}
 }
 
 // Seen is the Goal's state at one moment: its manifest, its selector and fences, and which store
@@ -140,7 +148,8 @@ func (f *Flow) Recordless(m *manifest.Manifest) error {
 	if v.State != fence.SelectorFrozen || m != nil && m.MigrationID == v.Frozen.MigrationID {
 		return nil
 	}
-	return hold.Refuse(hold.KindUnproved, "record_missing", "the Goal is frozen by migration %s, whose manifest is missing from %s",
+	return hold.Refuse(hold.KindUnproved, "record_missing",
+		"the Goal is frozen by migration %s, whose manifest is missing from %s",
 		v.Frozen.MigrationID, f.Place.Rel(f.Folder.Dir()))
 }
 
@@ -157,5 +166,7 @@ func (f *Flow) InStore(seen Seen) bool {
 
 // loadHead reads the head of a store that agents may be writing to.
 func (f *Flow) loadHead(ctx context.Context, ref side.Ref) (authority.Head, error) {
-	return side.Patiently(ctx, ref, func(ref side.Ref) (authority.Head, error) { return side.Ask(ctx, f.Stores, ref, side.History.Load) })
+	return side.Patiently(ctx, ref, func(ref side.Ref) (authority.Head, error) {
+		return side.Ask(ctx, f.Stores, ref, side.History.Load)
+	})
 }

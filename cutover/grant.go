@@ -37,10 +37,17 @@ func (f *Flow) ChangeGrants(ctx context.Context, r Request) (Result, error) {
 			return nil, nil
 		}
 		if c.Fingerprint != op.Fingerprint {
-			return nil, &manifest.TamperedError{File: "grants.json", Detail: "operation " + r.OperationID + " is recorded there with other arguments"}
+			return nil, &manifest.TamperedError{
+				File:   "grants.json",
+				Detail: "operation " + r.OperationID + " is recorded there with other arguments",
+			}
 		}
-		return &Result{Facts: map[string]string{"principal": c.Principal, "grant": c.Change, "change": strconv.Itoa(c.Seq),
-			"grants_digest": digest.String()}}, nil
+		return &Result{Facts: map[string]string{
+			"principal":     c.Principal,
+			"grant":         c.Change,
+			"change":        strconv.Itoa(c.Seq),
+			"grants_digest": digest.String(),
+		}}, nil
 	}
 	return f.Once(ctx, r, Deed{
 		Plan: func(context.Context) (Plan, error) { return planGrantOrRevoke(f, r) },
@@ -87,13 +94,20 @@ func planGrantOrRevoke(f *Flow, r Request) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
-		Principal: r.Principal, Grants: digest,
-		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()}} // tells this Goal from another project's with the same id
+	p := Plan{
+		SchemaVersion: PlanSchema,
+		Command:       r.Command,
+		GoalID:        f.Place.GoalID(),
+		OperationID:   r.OperationID,
+		Principal:     r.Principal,
+		Grants:        digest,
+		Source:        PlanSide{Place: Target{Path: f.Place.Root()}.Place()},
+	} // tells this Goal from another project's with the same id
 	standing := grants.Standing(r.Principal)
 	switch {
 	case r.Principal == owner:
-		return p, hold.Refuse(hold.KindRefused, "owner_grant", "%s owns the runtime root and always has a grant; it cannot be given or revoked", owner)
+		return p, hold.Refuse(hold.KindRefused, "owner_grant",
+			"%s owns the runtime root and always has a grant; it cannot be given or revoked", owner)
 	case r.Command == CommandGrant && standing != nil:
 		return p, hold.Refuse(hold.KindRefused, "already_granted", "%s holds a grant already", r.Principal)
 	case r.Command == CommandRevoke && standing == nil:
@@ -112,6 +126,13 @@ func newGrantChange(f *Flow, r Request, fingerprint authority.Digest) manifest.G
 	if r.Command == CommandRevoke {
 		kind = manifest.Withdrawn
 	}
-	return manifest.GrantChange{Change: kind, Principal: r.Principal, By: f.Principal, Actor: f.Actor,
-		OperationID: r.OperationID, Fingerprint: fingerprint, At: f.Now()}
+	return manifest.GrantChange{
+		Change:      kind,
+		Principal:   r.Principal,
+		By:          f.Principal,
+		Actor:       f.Actor,
+		OperationID: r.OperationID,
+		Fingerprint: fingerprint,
+		At:          f.Now(),
+	}
 }

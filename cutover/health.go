@@ -273,7 +273,11 @@ func (x examination) warnOfStuckLocks() {
 		}
 		told[lock.PID] = told[lock.PID] || lock.Cause == lockfile.Suspended || lock.Cause == lockfile.SuspendedCommand
 		if h.Live && lock.Cause != lockfile.Invisible && lock.Cause != lockfile.SuspendedCommand {
-			x.markWritesBlocked(writable.Finding{Code: "lock_stuck", Cause: fmt.Sprintf("a lock of process %d keeps writers out", lock.PID), Remedy: "release that lock"})
+			x.markWritesBlocked(writable.Finding{
+				Code:   "lock_stuck",
+				Cause:  fmt.Sprintf("a lock of process %d keeps writers out", lock.PID),
+				Remedy: "release that lock",
+			})
 		}
 	}
 }
@@ -283,7 +287,8 @@ func (x examination) warnOfRetiredStoreWrites() {
 	for _, trip := range x.Tripped {
 		h.warn(hold.RetiredWritten, "a retired store was written to: "+trip.Detail)
 		if h.err == nil {
-			h.err = hold.Refuse(hold.KindRefused, hold.RetiredWritten, "a retired store was written to: %s", trip.Detail)
+			h.err = hold.Refuse(hold.KindRefused, hold.RetiredWritten,
+				"a retired store was written to: %s", trip.Detail)
 		}
 	}
 }

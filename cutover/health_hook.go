@@ -102,8 +102,11 @@ func (x examination) checkHookUsesThisServer() bool {
 	if hooks == "" || err != nil || pgurl.SameDatabase(hooks, x.f.Server) {
 		return true
 	}
-	h.Warnings = append(h.Warnings, Warning{Summary: "plain loopx connects to another address than this command did. " +
-		"If that is wrong, run `loopx-migrate hook --postgres URL --confirm`", Path: address.Conceal()})
+	h.Warnings = append(h.Warnings, Warning{
+		Summary: "plain loopx connects to another address than this command did. " +
+			"If that is wrong, run `loopx-migrate hook --postgres URL --confirm`",
+		Path: address.Conceal(),
+	})
 	return false
 }
 

@@ -22,11 +22,13 @@ func (x examination) checkGoalIsRegistered() {
 		}
 	}
 	for _, path := range registries {
-		if entries, _ := registry.Read(path); entries.Entry(id) != nil { // LoopX finds nothing in an unreadable one either
+		// LoopX finds nothing in an unreadable one either.
+		if entries, _ := registry.Read(path); entries.Entry(id) != nil {
 			return
 		}
 	}
-	x.Health.downgradeAnswer(unknown, "goal_not_registered", "no registry that was found lists it, and LoopX gives no turn without an entry")
+	x.Health.downgradeAnswer(unknown, "goal_not_registered",
+		"no registry that was found lists it, and LoopX gives no turn without an entry")
 	x.suggestNextStep("if the project was uninstalled, copy the Goal's entry back from .loopx/registry.json.project-uninstall-backup-*, and its state file "+
 		"from .loopx/archived-project-state. Then run `loopx sync-global` in the project", Request{Command: "status"})
 }

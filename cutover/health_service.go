@@ -30,7 +30,8 @@ func (x examination) checkSharedGoal() {
 		}
 		return
 	}
-	if errors.Is(x.seen.Observation.SelectedErr, fs.ErrPermission) { // this user cannot read the token, but the agents' user may
+	// This user cannot read the token, but the agents' user may.
+	if errors.Is(x.seen.Observation.SelectedErr, fs.ErrPermission) {
 		h.Answer, h.Live, h.Agents, h.err = "", false, position.AgentsUnknown, nil
 		h.markUnexamined("the service", x.seen.Observation.SelectedErr)
 		x.suggestNextStep("switch to the user that agents run as", Request{Command: "status"})
@@ -77,7 +78,8 @@ func (x examination) checkJoinedHosts() {
 		}
 	}
 	if slices.ContainsFunc(members, gateway.Member.HasAccess) && gateway.ServiceState(x.f.Place.Root()) == gateway.ServiceStopped {
-		h.warn("gateway_unreachable", "the service is not running, so no other host can work; start it with loopx-migrate gateway --listen")
+		h.warn("gateway_unreachable",
+			"the service is not running, so no other host can work; start it with loopx-migrate gateway --listen")
 		x.Idle = false
 	}
 	if lockedOut != nil {

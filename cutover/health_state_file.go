@@ -32,7 +32,11 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 	case project != "" && errors.Is(statErr, fs.ErrNotExist) && (d.Missing || inStore && errors.Is(err, fs.ErrNotExist)):
 		x.reportMissingProject(ctx, inStore)
 	case d.Missing:
-		x.markWritesBlocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: legacy.Moved, Remedy: "restore the state file from version control or a backup" + x.nameSavedStateFile()})
+		x.markWritesBlocked(writable.Finding{
+			Code:   legacy.CodeStateMissing,
+			Cause:  legacy.Moved,
+			Remedy: "restore the state file from version control or a backup" + x.nameSavedStateFile(),
+		})
 	case d.Elsewhere != "":
 		x.reportMissingStore()
 	case x.f.Registration.StateFile == "":
@@ -47,7 +51,12 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 			x.suggestNextStep("shorten it, if the Goal is to be migrated", Request{Command: "status"})
 		}
 		if (remark.Code == side.WorkOutside || remark.Code == hold.CommitsMissing) && h.err == nil {
-			h.err = &hold.Refusal{Kind: hold.KindUnproved, Reason: remark.Code, Sentence: remark.Detail, Err: errors.New(remark.Local)}
+			h.err = &hold.Refusal{
+				Kind:     hold.KindUnproved,
+				Reason:   remark.Code,
+				Sentence: remark.Detail,
+				Err:      errors.New(remark.Local),
+			}
 			// Do not suggest a migration, which the same finding would block.
 			if remark.Code == side.WorkOutside && x.Position.Row().ID == "not_migrated" {
 				x.suggestNextStep("copy the state file, if you want to repeat that work", Request{Command: CommandProject})

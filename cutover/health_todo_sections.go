@@ -54,7 +54,9 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 	if d.Committed != 0 && !d.Pending() && found.Edited == 0 && len(copies) == 0 {
 		return
 	}
-	rendered, err := renderStateFileFrom(ctx, x.f, x.seen, func(context.Context, side.Ref) (authority.Head, error) { return head, nil })
+	rendered, err := renderStateFileFrom(ctx, x.f, x.seen, func(context.Context, side.Ref) (authority.Head, error) {
+		return head, nil
+	})
 	if err != nil {
 		x.reportRenderError(err)
 		return
@@ -71,8 +73,9 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 	case found.Edited != 0 && !hasStrayWork:
 		x.warnOfStateFile("state_file_edited", "a formatter has changed the Todo sections of the state file", "")
 	case d.Pending():
-		h.warn(hold.ConsumerBehind, "committed, and not yet in the state file: the commits after cursor "+d.Shown.String()+
-			". `loopx-migrate project --confirm` updates the file")
+		h.warn(hold.ConsumerBehind,
+			"committed, and not yet in the state file: the commits after cursor "+d.Shown.String()+
+				". `loopx-migrate project --confirm` updates the file")
 	}
 }
 
@@ -108,7 +111,13 @@ func (x examination) loadShownCommit(ctx context.Context, state []byte, head aut
 }
 
 // loadCommit returns the authority's state after a commit, or zero if it has no such commit.
-func loadCommit(ctx context.Context, g *side.Goal, seen Seen, head authority.Head, cursor authority.Cursor) (at authority.Head, err error) {
+func loadCommit(
+	ctx context.Context,
+	g *side.Goal,
+	seen Seen,
+	head authority.Head,
+	cursor authority.Cursor,
+) (at authority.Head, err error) {
 	if cursor == head.Cursor {
 		return head, nil
 	}
@@ -127,7 +136,14 @@ func loadCommit(ctx context.Context, g *side.Goal, seen Seen, head authority.Hea
 
 // checkStateFileSyntax reports a file that LoopX 2.1.1 cannot parse, and returns whether it did. Our parser speaks
 // only for tested releases: another one may have written what it does not know. typed is the result of findTypedEdit.
-func (x examination) checkStateFileSyntax(ctx context.Context, state []byte, head authority.Head, found legacy.DisplayCheck, broken error, typed int) (reported bool) {
+func (x examination) checkStateFileSyntax(
+	ctx context.Context,
+	state []byte,
+	head authority.Head,
+	found legacy.DisplayCheck,
+	broken error,
+	typed int,
+) (reported bool) {
 	if broken == nil && found.Foreign == 0 {
 		return false
 	}

@@ -47,7 +47,8 @@ func (x examination) reportRefusedTurn(ctx context.Context, freshReport *loopx.R
 	} else if c, err := x.f.findLoopX(ctx); err == nil && c.Release != "" {
 		last, err := c.RecordedNoTurn(x.seen.Verdict.Kind)
 		if err != nil {
-			h.downgradeAnswer(unknown, "record_unreadable", "the record of a refused turn cannot be read: "+hold.AsRefusal(err).Sentence)
+			h.downgradeAnswer(unknown, "record_unreadable",
+				"the record of a refused turn cannot be read: "+hold.AsRefusal(err).Sentence)
 		} else if last != nil {
 			turn.Refusal = "as of " + last.At.Format("2006-01-02 15:04 MST") + ", " + last.Summary
 		}
@@ -109,8 +110,9 @@ func (x examination) checkRegistryOfJoinedHost() (replaced bool) {
 	if at.Path == "" || x.f.InStore(x.seen) && !namesOtherProject {
 		return false
 	}
-	home, _ := os.UserHomeDir()                                  // without a home, there is no default runtime root
-	root, _ := fence.DefaultRoot(fence.Surroundings{Home: home}) // there is also none if both default folders are in use
+	home, _ := os.UserHomeDir() // without a home, there is no default runtime root
+	// There is also none if both default folders are in use.
+	root, _ := fence.DefaultRoot(fence.Surroundings{Home: home})
 	root = pathname.Resolve(root, "")
 	own, err := authority.NewPlace(root, x.f.Place.GoalID())
 	if err != nil || !gateway.Joined(own) {

@@ -41,8 +41,12 @@ func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head autho
 				"To keep them, give this Goal another id in its registry"
 		case isWrittenByOtherStore(ctx, g, seen, state, head):
 			stray.Detail += ". The next write here erases it from the state file"
-			origin = []hold.Hold{{Code: showsOtherStore, Record: "state_file", Detail: "another store wrote the state file, as happens when two machines " +
-				"migrate one synced or cloned project. Each now has a separate Goal: serve one, and have the other machine join it"}}
+			origin = []hold.Hold{{
+				Code:   showsOtherStore,
+				Record: "state_file",
+				Detail: "another store wrote the state file, as happens when two machines " +
+					"migrate one synced or cloned project. Each now has a separate Goal: serve one, and have the other machine join it",
+			}}
 		case isStateFileMalformed(state): // neither a tested LoopX nor the project command overwrites such a file
 			stray.Detail += ". To keep it, add it with loopx todo add"
 		case side.FilesAreNewer(g, m, authority.DigestOf(head.Projection)):
@@ -64,7 +68,8 @@ const showsOtherStore = "state_file_shows_store"
 // It is false where that cannot be told.
 func isWrittenByOtherStore(ctx context.Context, g *side.Goal, seen Seen, state []byte, head authority.Head) bool {
 	marks, err := legacy.Watermarks(state)
-	if err != nil || len(marks) == 0 || gateway.Joined(g.Place) { // git brings a joined host the serving host's watermarks
+	// Git brings a joined host the serving host's watermarks.
+	if err != nil || len(marks) == 0 || gateway.Joined(g.Place) {
 		return false
 	}
 	revision, cursor := marks[0].Revision, reconcile.ShownCursor(state)
@@ -119,8 +124,12 @@ func findCommitsThatOnlyStateFileShows(state []byte, head authority.Head) []hold
 	for _, mark := range marks {
 		text, same := strings.CutPrefix(string(mark.Revision), store+":")
 		if shown, err := authority.ParseCursor(text); isDatabase && same && err == nil && shown > head.Cursor {
-			return []hold.Hold{{Code: hold.CommitsMissing, Record: "state_file", Detail: "the store has lost commits: the state file shows it at cursor " + shown.String() +
-				", and it ends at " + head.Cursor.String() + ". Before agents write again, put back a newer copy if there is one, such as a sync tool's conflict copy beside the database"}}
+			return []hold.Hold{{
+				Code:   hold.CommitsMissing,
+				Record: "state_file",
+				Detail: "the store has lost commits: the state file shows it at cursor " + shown.String() +
+					", and it ends at " + head.Cursor.String() + ". Before agents write again, put back a newer copy if there is one, such as a sync tool's conflict copy beside the database",
+			}}
 		}
 	}
 	return nil
@@ -137,7 +146,11 @@ func isStateFileMalformed(state []byte) bool {
 func warningsDespiteStateFileError(g *side.Goal, seen Seen, err error) (*Displayed, error) {
 	found := findRollbackObstacles(g, seen.Snapshot.Manifest)
 	if limit, is := errors.AsType[*system.LimitError](err); is {
-		found = append(found, hold.Hold{Code: "file_too_large", Record: "state_file", Detail: "the state file was not checked: it " + limit.Error()})
+		found = append(found, hold.Hold{
+			Code:   "file_too_large",
+			Record: "state_file",
+			Detail: "the state file was not checked: it " + limit.Error(),
+		})
 	}
 	if found == nil {
 		return nil, err

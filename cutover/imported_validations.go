@@ -80,7 +80,9 @@ func (d *rendering) renderWithRecoveredValidations(f *Flow, seen Seen) error {
 	for _, v := range d.before.Declarations() {
 		declared[v.Digest()] = true
 	}
-	d.recovered = slices.DeleteFunc(f.recoverValidations(seen, d.head.Projection), func(c validation.Command) bool { return declared[c.Digest()] })
+	d.recovered = slices.DeleteFunc(f.recoverValidations(seen, d.head.Projection), func(c validation.Command) bool {
+		return declared[c.Digest()]
+	})
 	for _, c := range d.recovered {
 		declaration, err := validation.Declaration(f.Place.GoalID(), c)
 		if err != nil {

@@ -167,7 +167,11 @@ func (f *Flow) inspectMarkdownFiles(seen Seen, found *Inspection) error {
 
 func (f *Flow) inspectStore(ctx context.Context, kind authority.Kind) (s StoreInspection, err error) {
 	ref := f.Goal().Ref(kind, side.AccessUntouched)
-	s = StoreInspection{Kind: kind, Where: f.Place.Rel(ref.Path), NoKV: authority.NoKVDocument{Tenant: f.Tenant, Goal: f.Place.GoalID()}}
+	s = StoreInspection{
+		Kind:  kind,
+		Where: f.Place.Rel(ref.Path),
+		NoKV:  authority.NoKVDocument{Tenant: f.Tenant, Goal: f.Place.GoalID()},
+	}
 	store, err := f.Stores.Open(ctx, ref)
 	if err != nil {
 		return s, err

@@ -57,7 +57,13 @@ func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers 
 // alreadyInstalledValidationCommands reports whether r repeats an execution that has already installed every
 // validation command that it accepted.
 func (f *Flow) alreadyInstalledValidationCommands(r Request) bool {
-	plan := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID, Accepted: r.Accept}
+	plan := Plan{
+		SchemaVersion: PlanSchema,
+		Command:       r.Command,
+		GoalID:        f.Place.GoalID(),
+		OperationID:   r.OperationID,
+		Accepted:      r.Accept,
+	}
 	if !r.Execute || len(r.Accept) == 0 || SamePlan(plan, r) != nil {
 		return false
 	}
@@ -73,7 +79,12 @@ func (f *Flow) alreadyInstalledValidationCommands(r Request) bool {
 // returns no error, because the installation itself has succeeded. If the file stays out of date, the next
 // project or status command says why.
 func (f *Flow) updateStateFileAfterInstall(ctx context.Context, r Request, status string, installed int) Result {
-	result := Result{Command: r.Command, Status: status, OperationID: r.OperationID, Facts: map[string]string{"display": "stale"}}
+	result := Result{
+		Command:     r.Command,
+		Status:      status,
+		OperationID: r.OperationID,
+		Facts:       map[string]string{"display": "stale"},
+	}
 	if d, err := renderStateFile(ctx, f); err == nil && !d.after.Changed {
 		result.Facts = stateFileUpdateFacts(d)
 	} else if err == nil && !d.rebuilt && len(d.after.Vanished) == 0 {
@@ -87,11 +98,18 @@ func (f *Flow) updateStateFileAfterInstall(ctx context.Context, r Request, statu
 
 // planInstallValidationCommands raises a hold for each offered validation command. If the request accepts
 // some of them, the plan omits the others.
-func (f *Flow) planInstallValidationCommands(r Request, offers []sharedgoal.Offer) (plan Plan, chosen []sharedgoal.Offer, err error) {
+func (f *Flow) planInstallValidationCommands(
+	r Request,
+	offers []sharedgoal.Offer,
+) (plan Plan, chosen []sharedgoal.Offer, err error) {
 	plan = Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID}
 	for _, offer := range offers {
-		plan.Holds = append(plan.Holds, hold.Hold{Code: validationOffered, Record: validationHoldSubject(offer.Digest), Acceptable: true,
-			Detail: "LoopX would run this command when an agent here completes its Todo"})
+		plan.Holds = append(plan.Holds, hold.Hold{
+			Code:       validationOffered,
+			Record:     validationHoldSubject(offer.Digest),
+			Acceptable: true,
+			Detail:     "LoopX would run this command when an agent here completes its Todo",
+		})
 	}
 	if plan.Accepted, err = hold.Accept(plan.Holds, r.Accept); err != nil {
 		return plan, nil, err

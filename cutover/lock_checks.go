@@ -27,7 +27,8 @@ func (d direction) checkNoOtherWriter(ctx context.Context) error {
 		if err != nil || live.Digest() == d.run.m.Kept.Files {
 			return err
 		}
-		return hold.Refuse(hold.KindUnproved, "source_moved_while_frozen", "the Markdown or lease files changed while the Goal was frozen")
+		return hold.Refuse(hold.KindUnproved, "source_moved_while_frozen",
+			"the Markdown or lease files changed while the Goal was frozen")
 	}
 	return nil
 }

@@ -70,7 +70,8 @@ func (f *Flow) lookUpLoopXCompatibility(ctx context.Context, seen Seen, head aut
 	case unread != nil:
 		return doubt(hold.AsRefusal(unread).Reason, hold.AsRefusal(unread).Sentence)
 	case err != nil:
-		return doubt("record_unreadable", "the record of the last check with LoopX cannot be read: "+hold.AsRefusal(err).Sentence)
+		return doubt("record_unreadable",
+			"the record of the last check with LoopX cannot be read: "+hold.AsRefusal(err).Sentence)
 	case last != nil && last.Reason == loopx.CheckFailed:
 		return doubt(loopx.CheckFailed, "the last check with "+c.Name()+" failed, with another store or Node.js")
 	case here && last.Passed:
@@ -180,7 +181,8 @@ func (f *Flow) testLoopXCanWrite(ctx context.Context, seen Seen) *loopx.Report {
 		return report
 	}
 	report.CheckedAt = f.Now()
-	if _, err := os.Stat(f.Folder.Dir()); err == nil && unread == nil && !report.Unusable() { // a pass is not worth a new migration folder
+	// A pass is not worth a new migration folder.
+	if _, err := os.Stat(f.Folder.Dir()); err == nil && unread == nil && !report.Unusable() {
 		_ = c.Save(ctx, seen.Verdict.Kind, report) // status must work on a read-only disk
 	}
 	_ = c.SaveTurn(seen.Verdict.Kind, report) // likewise
@@ -220,18 +222,37 @@ func (f *Flow) addLoopXCompatibility(ctx context.Context, r Request, result Resu
 	switch {
 	case result.LoopX != nil:
 	case errors.Is(ctx.Err(), context.Canceled):
-		err = &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Sentence: f.describeMove(result) + "; the LoopX check was interrupted", Err: stoppedCheckError{ctx.Err()}}
+		err = &hold.Refusal{
+			Kind:     hold.KindInterrupted,
+			Reason:   "interrupted",
+			Sentence: f.describeMove(result) + "; the LoopX check was interrupted",
+			Err:      stoppedCheckError{ctx.Err()},
+		}
 	case ctx.Err() != nil:
-		err = &hold.Refusal{Kind: hold.KindUnproved, Reason: "timeout", Sentence: f.describeMove(result) + "; --timeout ended the LoopX check", Err: stoppedCheckError{ctx.Err()}}
+		err = &hold.Refusal{
+			Kind:     hold.KindUnproved,
+			Reason:   "timeout",
+			Sentence: f.describeMove(result) + "; --timeout ended the LoopX check",
+			Err:      stoppedCheckError{ctx.Err()},
+		}
 	default:
 		why := "the Goal cannot be read"
 		if err != nil {
 			why = hold.FirstLine(err)
 		}
-		result.LoopX = &loopx.Report{Status: loopx.Failed, Reason: loopx.CheckFailed, Summary: "the check with LoopX failed: " + why}
+		result.LoopX = &loopx.Report{
+			Status:  loopx.Failed,
+			Reason:  loopx.CheckFailed,
+			Summary: "the check with LoopX failed: " + why,
+		}
 	}
 	if result.LoopX != nil && result.LoopX.TimedOut {
-		err = &hold.Refusal{Kind: hold.KindUnproved, Reason: loopx.CheckFailed, Sentence: f.describeMove(result) + "; " + result.LoopX.Doubt, Err: stoppedCheckError{err}}
+		err = &hold.Refusal{
+			Kind:     hold.KindUnproved,
+			Reason:   loopx.CheckFailed,
+			Sentence: f.describeMove(result) + "; " + result.LoopX.Doubt,
+			Err:      stoppedCheckError{err},
+		}
 	}
 	if why := f.explainFailedCheck(result.LoopX); why != "" {
 		err = hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "the Goal was moved with all its data, but %s", why)

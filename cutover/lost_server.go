@@ -68,7 +68,10 @@ func (f *Flow) reportGivenUpServer(ctx context.Context, s *Status, server reconc
 // reportReturnedServer compares a server that has come back with the authority, and offers to continue with either.
 func (f *Flow) reportReturnedServer(ctx context.Context, s *Status, server reconcile.GivenUpServer, name string) {
 	h := &s.Health
-	compared := server.Compare(ctx, f.Goal(), Seen{Observation: s.Observation, Verdict: s.Observation.Authority()}.Authority())
+	compared := server.Compare(ctx, f.Goal(), Seen{
+		Observation: s.Observation,
+		Verdict:     s.Observation.Authority(),
+	}.Authority())
 	choices := choicesForReturnedServer(s, server, compared)
 	closed := !server.Now.Open || server.Now.End.Cursor == 0
 	s.Idle = false

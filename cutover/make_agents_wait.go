@@ -62,7 +62,8 @@ func (d direction) freezeSelectorSoReadersWait(ctx context.Context) (err error) 
 // which reads the stores for agents. It excludes the processes that loopx-migrate starts for its
 // own checks.
 func isLoopXBackgroundProcess(args []byte) bool {
-	return bytes.Contains(args, []byte("effect_runtime_server.ts\x00--info\x00")) && !bytes.Contains(args, []byte("loopx-migrate-loopx-"))
+	return bytes.Contains(args, []byte("effect_runtime_server.ts\x00--info\x00")) &&
+		!bytes.Contains(args, []byte("loopx-migrate-loopx-"))
 }
 
 // awaitProcessesIdle waits until each process has been idle once, which shows that its earlier reads have
@@ -92,7 +93,11 @@ func (r *run) sendWaitingReadersTo(to side.Store) {
 	case now.State == fence.SelectorAbsent:
 		// The readers have already opened a selector and cannot be told that there is none, so give
 		// them one that names the journal.
-		text, _ := fence.SelectionText(fence.Selection{Provider: r.m.Source.Kind, GoalID: r.m.GoalID, StoreIdentity: r.m.Source.Identity})
+		text, _ := fence.SelectionText(fence.Selection{
+			Provider:      r.m.Source.Kind,
+			GoalID:        r.m.GoalID,
+			StoreIdentity: r.m.Source.Identity,
+		})
 		r.resumeReaders(text)
 	default:
 		r.resumeReaders(now.Text)

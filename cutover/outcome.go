@@ -37,23 +37,48 @@ func (op Operation) storeCompletedOutcome(ctx context.Context, run *run, phase m
 	if err := op.f.Folder.Reinstate(run.m); err != nil {
 		return Result{}, err
 	}
-	return op.storeSuccess(ctx, Result{MigrationID: run.m.MigrationID, Phase: phase, Facts: run.facts, Report: run.report})
+	return op.storeSuccess(ctx, Result{
+		MigrationID: run.m.MigrationID,
+		Phase:       phase,
+		Facts:       run.facts,
+		Report:      run.report,
+	})
 }
 
 // storeSuccess stores r as the outcome of a successful command, and returns it.
 func (op Operation) storeSuccess(ctx context.Context, r Result) (Result, error) {
 	err := op.f.outcomeStore().Keep(ctx, op.Command, manifest.Outcome{
-		SchemaVersion: manifest.OutcomeSchema, Command: op.Kind, OperationID: op.OperationID, Principal: op.Principal,
-		GoalID: op.GoalID, Fingerprint: op.Fingerprint, MigrationID: r.MigrationID, Phase: r.Phase, ReasonCode: manifest.Done,
-		Sentence: "done", Facts: r.Facts, At: op.f.Now()})
+		SchemaVersion: manifest.OutcomeSchema,
+		Command:       op.Kind,
+		OperationID:   op.OperationID,
+		Principal:     op.Principal,
+		GoalID:        op.GoalID,
+		Fingerprint:   op.Fingerprint,
+		MigrationID:   r.MigrationID,
+		Phase:         r.Phase,
+		ReasonCode:    manifest.Done,
+		Sentence:      "done",
+		Facts:         r.Facts,
+		At:            op.f.Now(),
+	})
 	r.Command, r.Status, r.OperationID = op.Kind, "done", op.OperationID
 	return r, err
 }
 
 func (op Operation) storeRefusal(ctx context.Context, r *hold.Refusal) error {
 	return op.f.outcomeStore().Keep(ctx, op.Command, manifest.Outcome{
-		SchemaVersion: manifest.OutcomeSchema, Command: op.Kind, OperationID: op.OperationID, Principal: op.Principal,
-		GoalID: op.GoalID, Fingerprint: op.Fingerprint, Exit: int(r.Kind), ReasonCode: r.Reason, Sentence: r.Sentence, Holds: r.Holds, At: op.f.Now()})
+		SchemaVersion: manifest.OutcomeSchema,
+		Command:       op.Kind,
+		OperationID:   op.OperationID,
+		Principal:     op.Principal,
+		GoalID:        op.GoalID,
+		Fingerprint:   op.Fingerprint,
+		Exit:          int(r.Kind),
+		ReasonCode:    r.Reason,
+		Sentence:      r.Sentence,
+		Holds:         r.Holds,
+		At:            op.f.Now(),
+	})
 }
 
 // storeErrorIfFinal stores err as the operation's outcome if it is a final refusal rather than a
@@ -86,8 +111,15 @@ func (op Operation) replayOutcome(ctx context.Context) (Result, bool, error) {
 	if err != nil {
 		return Result{}, true, err
 	}
-	result := Result{Command: stored.Command, Status: "replayed", OperationID: stored.OperationID,
-		MigrationID: stored.MigrationID, Phase: stored.Phase, Facts: stored.Facts, Observed: op.describeCurrentState(ctx)}
+	result := Result{
+		Command:     stored.Command,
+		Status:      "replayed",
+		OperationID: stored.OperationID,
+		MigrationID: stored.MigrationID,
+		Phase:       stored.Phase,
+		Facts:       stored.Facts,
+		Observed:    op.describeCurrentState(ctx),
+	}
 	if stored.Exit != 0 {
 		// Earlier releases stored these suffixes as part of the sentence.
 		cause := strings.TrimSuffix(strings.TrimSuffix(stored.Sentence, "; nothing was changed"), "; nothing was done")
@@ -126,7 +158,10 @@ func (op Operation) loadManifestOfOutcome(o *manifest.Outcome) (*manifest.Manife
 		}
 	}
 	contradiction := func(format string, args ...any) error {
-		return &manifest.TamperedError{File: "the outcome of operation " + o.OperationID, Detail: fmt.Sprintf(format, args...)}
+		return &manifest.TamperedError{
+			File:   "the outcome of operation " + o.OperationID,
+			Detail: fmt.Sprintf(format, args...),
+		}
 	}
 	if snap.Manifest == nil {
 		return nil, contradiction("there is no manifest of migration %s", o.MigrationID)
@@ -166,15 +201,29 @@ func (f *Flow) newOperation(r Request) (Operation, error) {
 	if err := checkOperationID(r.OperationID); err != nil {
 		return Operation{}, err
 	}
-	command := manifest.Command{Kind: r.Command, OperationID: r.OperationID, Principal: f.Principal, GoalID: f.Place.GoalID(), Arguments: request.Arguments(r)}
+	command := manifest.Command{
+		Kind:        r.Command,
+		OperationID: r.OperationID,
+		Principal:   f.Principal,
+		GoalID:      f.Place.GoalID(),
+		Arguments:   request.Arguments(r),
+	}
 	fingerprint, err := command.Fingerprint()
 	return Operation{f, command, fingerprint}, err
 }
 
 func parityOptionsToManifest(o ParityOptions) manifest.Parity {
-	return manifest.Parity{MinimumOperations: o.MinimumOperations, RequireEventKinds: o.RequireEventKinds, PageSizes: o.PageSizes}
+	return manifest.Parity{
+		MinimumOperations: o.MinimumOperations,
+		RequireEventKinds: o.RequireEventKinds,
+		PageSizes:         o.PageSizes,
+	}
 }
 
 func parityOptionsFromManifest(p manifest.Parity) ParityOptions {
-	return ParityOptions{MinimumOperations: p.MinimumOperations, RequireEventKinds: p.RequireEventKinds, PageSizes: p.PageSizes}
+	return ParityOptions{
+		MinimumOperations: p.MinimumOperations,
+		RequireEventKinds: p.RequireEventKinds,
+		PageSizes:         p.PageSizes,
+	}
 }

@@ -102,7 +102,9 @@ func Held(p Plan) error {
 		return nil
 	}
 	named := left
-	blocking := slices.DeleteFunc(slices.Clone(left), func(h hold.Hold) bool { return h.Acceptable || reason.Of(h.Code).Question })
+	blocking := slices.DeleteFunc(slices.Clone(left), func(h hold.Hold) bool {
+		return h.Acceptable || reason.Of(h.Code).Question
+	})
 	if len(blocking) > 0 {
 		named = blocking
 	}
@@ -121,24 +123,42 @@ func Held(p Plan) error {
 // newPlan returns a plan with the ids and both stores filled in, from the current manifest or, for
 // a new migration, from the request.
 func (pl planner) newPlan() Plan {
-	p := Plan{SchemaVersion: PlanSchema, Command: pl.r.Command, GoalID: pl.f.Place.GoalID(), OperationID: pl.r.OperationID,
-		Phase: pl.seen.Snapshot.Phase()}
+	p := Plan{
+		SchemaVersion: PlanSchema,
+		Command:       pl.r.Command,
+		GoalID:        pl.f.Place.GoalID(),
+		OperationID:   pl.r.OperationID,
+		Phase:         pl.seen.Snapshot.Phase(),
+	}
 	if m := pl.seen.Snapshot.Manifest; m != nil && !startsMigration(pl.r.Command, m.Phase) {
 		bound := pl.seen.Snapshot.Bound()
 		p.MigrationID, p.Manifest = m.MigrationID, bound.Digest
 		p.Source, p.Target = newPlanSide(m.Source), newPlanSide(bound.Manifest.Target)
-		p.Source.Place = Target{Path: pl.f.Place.Root()}.Place() // distinguishes a copied runtime root, which has the same manifest
+		// Distinguishes a copied runtime root, which has the same manifest.
+		p.Source.Place = Target{Path: pl.f.Place.Root()}.Place()
 		return p
 	}
 	p.Phase, p.MigrationID = manifest.PhaseNone, pl.newMigrationID(pl.r.OperationID)
 	p.Source = PlanSide{Kind: pl.seen.Verdict.Kind}
-	p.Target = PlanSide{Kind: pl.r.To.Kind, Identity: side.MintIdentity(pl.r.To.Kind, p.GoalID, p.MigrationID), Tenant: pl.r.To.Tenant,
-		Elsewhere: pl.r.To.Elsewhere(), Place: pl.r.To.Place()}
+	p.Target = PlanSide{
+		Kind:      pl.r.To.Kind,
+		Identity:  side.MintIdentity(pl.r.To.Kind, p.GoalID, p.MigrationID),
+		Tenant:    pl.r.To.Tenant,
+		Elsewhere: pl.r.To.Elsewhere(),
+		Place:     pl.r.To.Place(),
+	}
 	return p
 }
 
 func newPlanSide(b manifest.Binding) PlanSide {
-	return PlanSide{Kind: b.Kind, Identity: b.Identity, Tenant: b.Tenant, Elsewhere: b.Elsewhere, Cursor: b.Cursor, Revision: b.Revision}
+	return PlanSide{
+		Kind:      b.Kind,
+		Identity:  b.Identity,
+		Tenant:    b.Tenant,
+		Elsewhere: b.Elsewhere,
+		Cursor:    b.Cursor,
+		Revision:  b.Revision,
+	}
 }
 
 // newMigrationID derives a new migration's id from the operation id, so that a repeated command

@@ -58,7 +58,8 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	if state := pl.seen.Observation.WriterFence.State; state != fence.WriterFenceEngaged {
-		return p, hold.Refuse(hold.KindUnproved, "fence_lost", "LoopX's writer fence is %s, so it would not use the promoted store", state)
+		return p, hold.Refuse(hold.KindUnproved, "fence_lost",
+			"LoopX's writer fence is %s, so it would not use the promoted store", state)
 	}
 	p.Holds = pl.addFolderAndLockHolds(p.Holds, m)
 	source, target := g.Store(m, side.Source), g.Store(m, side.Target)
@@ -70,7 +71,11 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	if taken != "" {
-		p.Holds = append(p.Holds, hold.Hold{Code: "target_in_the_way", Record: taken, Detail: "there is already a store at the target's location"})
+		p.Holds = append(p.Holds, hold.Hold{
+			Code:   "target_in_the_way",
+			Record: taken,
+			Detail: "there is already a store at the target's location",
+		})
 	}
 	altered, err := pl.targetSchemaHolds(ctx)
 	if err != nil {
@@ -86,10 +91,20 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 		if path := pl.f.Registration.StateFile; source.Traits().Files && path != "" && !pathname.Exists(path) {
 			remedy = "put the file back, and repeat the command"
 		}
-		p.Holds = append(p.Holds, hold.Hold{Code: "source_written", Record: t.Where, Cursor: t.Cursor, Detail: describeTrip(t), Remedy: remedy})
+		p.Holds = append(p.Holds, hold.Hold{
+			Code:   "source_written",
+			Record: t.Where,
+			Cursor: t.Cursor,
+			Detail: describeTrip(t),
+			Remedy: remedy,
+		})
 	}
 	if !slices.ContainsFunc(m.Fence.Probes, func(p manifest.Probe) bool { return p.Refused }) {
-		p.Holds = append(p.Holds, hold.Hold{Code: "fence_not_probed", Record: m.Fence.ID, Detail: "the manifest records no test write that this fence refused"})
+		p.Holds = append(p.Holds, hold.Hold{
+			Code:   "fence_not_probed",
+			Record: m.Fence.ID,
+			Detail: "the manifest records no test write that this fence refused",
+		})
 	}
 	p.Effects = pl.describeEffects(m.Source.Kind, m.Target.Kind)
 	if m.Previous != "" {
@@ -155,16 +170,25 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 		if err := pl.refuseAvoidableCommitLoss(ctx, ends); err != nil {
 			return p, err
 		}
-		p.Holds = []hold.Hold{{Code: hold.CommitsLost, Record: ends, Acceptable: true,
-			Detail: "only the abandoned store has the commits made after its publication; it is kept in quarantine"}}
+		p.Holds = []hold.Hold{{
+			Code:       hold.CommitsLost,
+			Record:     ends,
+			Acceptable: true,
+			Detail:     "only the abandoned store has the commits made after its publication; it is kept in quarantine",
+		}}
 	}
 	source, v := pl.f.Goal().Store(m, side.Source).Traits(), pl.seen.Verdict
 	if m.Promotion != nil && !pl.f.isRefrozenAfterPromotion(m) {
-		p.Effects = []string{"move the target back and lift its fence", "move the rollback's copy to quarantine, where it is kept",
-			"publish the target's selector again", "the target stays the authority, with every commit it had"}
+		p.Effects = []string{
+			"move the target back and lift its fence",
+			"move the rollback's copy to quarantine, where it is kept",
+			"publish the target's selector again",
+			"the target stays the authority, with every commit it had",
+		}
 		// A rollback to Markdown files counts as published once it has restored the selector, even if it has
 		// not yet lifted the writer fence.
-		lifting := source.Files && m.Phase == manifest.PhaseExported && isOriginalSelector(pl.seen.Observation.Selector, m) && v.Reason == "authority_missing"
+		lifting := source.Files && m.Phase == manifest.PhaseExported &&
+			isOriginalSelector(pl.seen.Observation.Selector, m) && v.Reason == "authority_missing"
 		return p, refuseIfPublished(!v.Blocked && v.Kind == m.Source.Kind || lifting, "already_restored", "the rollback has already returned it to "+m.Source.Kind.Called())
 	}
 	restore, back := "leave the selector as it is", "put "+m.Source.Kind.Called()+" back if a promotion had moved it"
@@ -176,7 +200,8 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 	}
 	p.Effects = []string{back, "move the unfinished copy to quarantine", restore, "keep the source as the authority"}
 	// The selector can name the target even if the target is missing.
-	named := m.Fence != nil && selectorNamesTarget(pl.seen.Observation.Selector, m) || !v.Blocked && v.Identity == m.Target.Identity
+	named := m.Fence != nil && selectorNamesTarget(pl.seen.Observation.Selector, m) ||
+		!v.Blocked && v.Identity == m.Target.Identity
 	return p, refuseIfPublished(named, "already_published", "it has already moved to "+m.Target.Kind.Called()+", and only a rollback can undo that once the move is finished")
 }
 
@@ -243,7 +268,10 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	if onto.Format != m.Source.Format {
 		format := strings.TrimPrefix(string(onto.Format), "file-")
 		p.Effects = append(p.Effects, "rewrite the whole journal in format "+format)
-		p.Notes = append(p.Notes, Note{Label: "Journal", Text: "rewritten in format " + format + ", with the same commits and revisions"})
+		p.Notes = append(p.Notes, Note{
+			Label: "Journal",
+			Text:  "rewritten in format " + format + ", with the same commits and revisions",
+		})
 	}
 	if pl.r.MaxStall != 0 {
 		p.Limits = map[string]string{"max_stall_ms": strconv.FormatInt(pl.r.MaxStall.Milliseconds(), 10)}
@@ -256,12 +284,18 @@ func (pl planner) targetNotAuthorityError() error {
 		return hold.Refuse(hold.KindUnproved, "target_not_authority", "%s", diagnosis.Describe(unusable))
 	}
 	return preferReadError(pl.seen.Observation, hold.Refuse(hold.KindUnproved, "target_not_authority",
-		"LoopX does not use the store that the Goal was migrated to: %s", cmp.Or(pl.seen.Verdict.Detail, pl.seen.Verdict.Row)))
+		"LoopX does not use the store that the Goal was migrated to: %s",
+		cmp.Or(pl.seen.Verdict.Detail, pl.seen.Verdict.Row)))
 }
 
 // rollbackHolds collects the holds against a rollback, such as open work, writes to the retired
 // source, and data that the source cannot store.
-func (pl planner) rollbackHolds(ctx context.Context, m *manifest.Manifest, found side.LiveProof, onto manifest.Binding) ([]hold.Hold, error) {
+func (pl planner) rollbackHolds(
+	ctx context.Context,
+	m *manifest.Manifest,
+	found side.LiveProof,
+	onto manifest.Binding,
+) ([]hold.Hold, error) {
 	g := pl.f.Goal()
 	holds, err := g.HoldsBack(ctx, m, authority.Head{Cursor: found.End.Cursor, Projection: found.Head})
 	if err != nil {
@@ -326,7 +360,12 @@ func isFrozenByMigration(v fence.SelectorView, m *manifest.Manifest) bool {
 
 // selectorForTarget returns the selector content that names the migration's target.
 func selectorForTarget(m *manifest.Manifest) fence.Selection {
-	return fence.Selection{Provider: m.Target.Kind, GoalID: m.GoalID, StoreIdentity: m.Target.Identity, TenantID: m.Target.Tenant}
+	return fence.Selection{
+		Provider:      m.Target.Kind,
+		GoalID:        m.GoalID,
+		StoreIdentity: m.Target.Identity,
+		TenantID:      m.Target.Tenant,
+	}
 }
 
 // selectorNamesTarget reports whether the selector names a migration's target.

@@ -35,7 +35,13 @@ func (pl planner) describeEffects(from, to authority.Kind) []string {
 		}
 	}
 	if preCopies {
-		return []string{copyAll + " while agents work", freeze, "copy and compare the commits made meanwhile", publish, keep}
+		return []string{
+			copyAll + " while agents work",
+			freeze,
+			"copy and compare the commits made meanwhile",
+			publish,
+			keep,
+		}
 	}
 	return []string{freeze, copyAll, publish, keep}
 }

@@ -56,8 +56,12 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	}
 	p.Target.Cursor, p.Target.Revision, p.Target.Copied = 0, "", found.Copied // import --follow may advance the candidate meanwhile
 	p.verifiedStore = &found.Proof
-	p.Source = PlanSide{Kind: source.Kind, Identity: found.Identity, Tenant: source.Tenant,
-		Place: Target{Path: pl.f.Place.Root()}.Place()} // distinguishes a copied runtime root, whose store has the same identity
+	p.Source = PlanSide{
+		Kind:     source.Kind,
+		Identity: found.Identity,
+		Tenant:   source.Tenant,
+		Place:    Target{Path: pl.f.Place.Root()}.Place(),
+	} // distinguishes a copied runtime root, whose store has the same identity
 	p.pinCommit(&p.Source, found.At)
 	if m := pl.seen.Snapshot.Manifest; found.Copied != 0 {
 		p.Source.Cursor, p.Source.Revision = m.Following.Since, m.Following.Revision
@@ -75,7 +79,8 @@ func checkSupportedMove(seen Seen, p Plan) error {
 		return hold.Refuse(hold.KindUsage, "goal_id_not_one_segment",
 			"the Goal id %q begins or ends with white space, which no store accepts; correct it in the registry", p.GoalID)
 	case p.Target.Kind == "":
-		return hold.Refuse(hold.KindUsage, "target_required", "%s needs --to with the new store: sqlite, file or postgres", p.Command)
+		return hold.Refuse(hold.KindUsage, "target_required",
+			"%s needs --to with the new store: sqlite, file or postgres", p.Command)
 	case seen.Verdict.Kind == p.Target.Kind:
 		return hold.Refuse(hold.KindRefused, "already_authority", "it is already in %s", p.Target.Kind.Called())
 	case p.Target.Elsewhere && p.Command != CommandImport:
@@ -167,7 +172,15 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 // the source contains the rehearsed commit, because this command or the freeze has already verified the
 // history.
 func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) ([]hold.Hold, error) {
-	promotion := hold.Promotion{GoalID: p.GoalID, From: p.Source.Kind, To: p.Target.Kind, Identity: p.Source.Identity, Cursor: max(p.Source.Cursor, p.Target.Copied), Program: pl.f.Program, At: pl.f.Now()}
+	promotion := hold.Promotion{
+		GoalID:   p.GoalID,
+		From:     p.Source.Kind,
+		To:       p.Target.Kind,
+		Identity: p.Source.Identity,
+		Cursor:   max(p.Source.Cursor, p.Target.Copied),
+		Program:  pl.f.Program,
+		At:       pl.f.Now(),
+	}
 	holds, err := pl.r.Demand.Holds(promotion, func(g *hold.Rehearsed) (passes bool, err error) {
 		if !pl.f.Goal().Store(&manifest.Manifest{Source: manifest.Binding{Kind: source.Kind}}, side.Source).Traits().Follows {
 			return true, nil
@@ -233,10 +246,17 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 	pl.describeRunningLeases(&p, holds, leasesOfMarkdownFiles(goal))
 	// Markdown files have no store identity, so their paths tell this Goal from another with the
 	// same id.
-	p.Source = PlanSide{Kind: pl.seen.Verdict.Kind, Place: Target{Path: pl.f.Place.Root() + "\n" + pl.f.Registration.StateFile}.Place()}
+	p.Source = PlanSide{
+		Kind:  pl.seen.Verdict.Kind,
+		Place: Target{Path: pl.f.Place.Root() + "\n" + pl.f.Registration.StateFile}.Place(),
+	}
 	var found side.LiveProof
 	if _, err := goal.Projection(); err == nil {
-		source, err := pl.f.Goal().Store(&manifest.Manifest{Source: pl.seen.Authority(), Retained: p.retained, Mode: p.Mode}, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
+		source, err := pl.f.Goal().Store(&manifest.Manifest{
+			Source:   pl.seen.Authority(),
+			Retained: p.retained,
+			Mode:     p.Mode,
+		}, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
 		if err != nil {
 			return p, err
 		}
@@ -250,11 +270,19 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 	if err != nil {
 		return p, err
 	}
-	attested := hold.Hold{Code: hold.WritersRunning, Record: "operator",
-		Detail: "you have not confirmed that old LoopX releases, editors and scripts are stopped; the move cannot lock them out"}
+	attested := hold.Hold{
+		Code:   hold.WritersRunning,
+		Record: "operator",
+		Detail: "you have not confirmed that old LoopX releases, editors and scripts are stopped; the move cannot lock them out",
+	}
 	if pl.r.WritersStopped {
 		attested.Accepted, attested.Detail = true, "attested with --writers-stopped"
-		p.Accepted = append(p.Accepted, manifest.Accepted{Hold: attested.Code, Record: attested.Record, Owner: pl.f.Principal, Reason: attested.Detail})
+		p.Accepted = append(p.Accepted, manifest.Accepted{
+			Hold:   attested.Code,
+			Record: attested.Record,
+			Owner:  pl.f.Principal,
+			Reason: attested.Detail,
+		})
 	}
 	p.Holds = append(hold.OncePerRecord(append(holds, others...)), attested)
 	hold.Sort(p.Holds)
@@ -283,8 +311,12 @@ func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 	}
 	for _, m := range earlier {
 		if m != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool { return a.Hold == hold.OldRelease }) {
-			holds = append(holds, hold.Hold{Code: hold.OldRelease, Record: id, Acceptable: true,
-				Detail: "LoopX 1.1.0 or earlier held the lock before an earlier migration, and releases before 1.0.4 can write to a frozen Goal"})
+			holds = append(holds, hold.Hold{
+				Code:       hold.OldRelease,
+				Record:     id,
+				Acceptable: true,
+				Detail:     "LoopX 1.1.0 or earlier held the lock before an earlier migration, and releases before 1.0.4 can write to a frozen Goal",
+			})
 		}
 	}
 	return hold.OncePerRecord(holds), nil
@@ -306,8 +338,12 @@ func (pl planner) verifyArchiveOfLastRollback(ctx context.Context, m *manifest.M
 		return nil, err
 	}
 	if err != nil || seal.SHA256 != archive.SHA256 {
-		return nil, &hold.Refusal{Kind: hold.KindUnproved, Reason: "retained_history_damaged", Err: err,
-			Sentence: "the archive " + archive.Where + " from the last rollback is missing or damaged; a migration would lose its receipts"}
+		return nil, &hold.Refusal{
+			Kind:     hold.KindUnproved,
+			Reason:   "retained_history_damaged",
+			Err:      err,
+			Sentence: "the archive " + archive.Where + " from the last rollback is missing or damaged; a migration would lose its receipts",
+		}
 	}
 	return archive, nil
 }
@@ -329,7 +365,12 @@ func (f *Flow) useRecordedStateFile(seen Seen, r Request) error {
 // strayFileHolds returns a hold for each journal, database or selector that LoopX left next to a Goal in
 // Markdown files. It adds one if the state file is outside the Goal's project.
 func (pl planner) strayFileHolds(p Plan) []hold.Hold {
-	cleared := map[authority.Kind]string{authority.KindFile: "journal_not_authority", authority.KindSQLite: "database_not_authority"}[p.Target.Kind]
-	found := slices.DeleteFunc(slices.Clone(pl.seen.Verdict.Findings), func(code string) bool { return p.clearsTarget && code == cleared })
+	cleared := map[authority.Kind]string{
+		authority.KindFile:   "journal_not_authority",
+		authority.KindSQLite: "database_not_authority",
+	}[p.Target.Kind]
+	found := slices.DeleteFunc(slices.Clone(pl.seen.Verdict.Findings), func(code string) bool {
+		return p.clearsTarget && code == cleared
+	})
 	return append(hold.Beside(found, pl.f.Place), hold.Outside(pl.f.Registration, pl.f.Place.GoalID())...)
 }

@@ -26,8 +26,12 @@ func (f *Flow) loopXOfProject() *loopx.Installation { return f.LoopX.In(f.Regist
 func (f *Flow) findLoopX(ctx context.Context) (check.Checker, error) {
 	program, err := f.loopXOfProject().Find(ctx)
 	if err != nil && ctx.Err() == nil {
-		err = &hold.Refusal{Kind: hold.KindRefused, Reason: loopx.NotUsable, Err: err,
-			Sentence: "the program that --loopx names cannot be used: " + hold.FirstLine(err)}
+		err = &hold.Refusal{
+			Kind:     hold.KindRefused,
+			Reason:   loopx.NotUsable,
+			Err:      err,
+			Sentence: "the program that --loopx names cannot be used: " + hold.FirstLine(err),
+		}
 	}
 	return check.Checker{Program: program, Installation: f.loopXOfProject(), Goal: f.Goal()}, err
 }
@@ -46,7 +50,8 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 	defer c.AskAhead(ctx, pl.r.To.Kind)()
 	pl.startLoopXEarly(ctx, c, pl.r.To.Kind)
 	if c.Release.IgnoresSelector() && !files {
-		unattested.r.WritersStopped = false // planFromLiveSource allows this flag only for Markdown files; addLoopXProblemHold handles it here
+		// planFromLiveSource allows this flag only for Markdown files; addLoopXProblemHold handles it here.
+		unattested.r.WritersStopped = false
 	}
 	p, err := unattested.planFromLiveSource(ctx)
 	if err != nil {
@@ -59,7 +64,9 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 	layout := loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: pl.seen.Observation.WriterFence.Schema}
 	if files && c.Release.NeedsOldestFormats() && projection != nil {
 		layout.Fence, projection = fence.WriterFenceSchema, head.WithOldestContract(projection)
-		p.Effects = []string{"write the writer fence and the list of Todo fields in the formats that LoopX before 1.4 reads"}
+		p.Effects = []string{
+			"write the writer fence and the list of Todo fields in the formats that LoopX before 1.4 reads",
+		}
 	}
 	if !files && projection != nil && !hold.TakesMode(canonical.Text(canonical.Member(projection, "handoff_mode"))) {
 		p.Notes = append(p.Notes, Note{"Handoff", "the mode stays legacy, in which LoopX 2 refuses claims. To change it, " + c.AdviseOnRetiredMode(projection)})
@@ -97,7 +104,11 @@ func (pl planner) planImportFromLiveSource(ctx context.Context) (Plan, error) {
 	}
 	projection, err := pl.loadLiveHead(ctx, p)
 	if err == nil {
-		_, err = findLoopXProblem(ctx, c, &p, loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: pl.seen.Observation.WriterFence.Schema}, projection, false)
+		_, err = findLoopXProblem(ctx, c, &p, loopx.Layout{
+			Kind:     p.Target.Kind,
+			Selected: true,
+			Fence:    pl.seen.Observation.WriterFence.Schema,
+		}, projection, false)
 	}
 	return p, err
 }
@@ -120,7 +131,11 @@ func (f *Flow) dropHoldIfLoopXReadsFields(ctx context.Context, inspection *Inspe
 		return err
 	}
 	p := Plan{Holds: slices.Clone(inspection.Holds)}
-	layout := loopx.Layout{Kind: inspection.Stores[live].Kind, Selected: true, Fence: inspection.Observation.WriterFence.Schema}
+	layout := loopx.Layout{
+		Kind:     inspection.Stores[live].Kind,
+		Selected: true,
+		Fence:    inspection.Observation.WriterFence.Schema,
+	}
 	_, err = findLoopXProblem(ctx, c, &p, layout, inspection.Stores[live].Head.Projection, false)
 	if len(p.Holds) < len(inspection.Holds) {
 		inspection.Holds = p.Holds
@@ -157,7 +172,11 @@ func (pl planner) addPromotionLoopXHolds(ctx context.Context, p *Plan, source si
 		return err
 	}
 	m := pl.seen.Snapshot.Manifest
-	problem, err := findLoopXProblem(ctx, c, p, loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: pl.seen.Observation.WriterFence.Schema},
+	problem, err := findLoopXProblem(ctx, c, p, loopx.Layout{
+		Kind:     p.Target.Kind,
+		Selected: true,
+		Fence:    pl.seen.Observation.WriterFence.Schema,
+	},
 		projection, pl.f.Goal().Store(m, side.Source).Traits().Files)
 	if problem != nil && !isLoopXHoldAccepted(m, c.Release, problem.Code) {
 		pl.addLoopXProblemHold(p, c.Release, problem)
@@ -167,7 +186,13 @@ func (pl planner) addPromotionLoopXHolds(ctx context.Context, p *Plan, source si
 
 // addRollbackLoopXHolds adds a hold if the installed LoopX could not use the source after a
 // rollback.
-func (pl planner) addRollbackLoopXHolds(ctx context.Context, c check.Checker, p *Plan, onto manifest.Binding, projection authority.Canonical) error {
+func (pl planner) addRollbackLoopXHolds(
+	ctx context.Context,
+	c check.Checker,
+	p *Plan,
+	onto manifest.Binding,
+	projection authority.Canonical,
+) error {
 	if c.Release == "" {
 		return nil
 	}
@@ -175,8 +200,12 @@ func (pl planner) addRollbackLoopXHolds(ctx context.Context, c check.Checker, p 
 	// The hold about read-only Markdown files was raised without knowing which LoopX is installed.
 	// Remove it; the check below adds it again if it applies to this release.
 	p.Holds = slices.DeleteFunc(p.Holds, func(h hold.Hold) bool { return h.Code == loopx.LegacyReadOnly })
-	problem, err := findLoopXProblem(ctx, c, p, loopx.Layout{Kind: onto.Kind, Format: onto.Format, Selected: pl.seen.Snapshot.Manifest.Selector.Present,
-		Fence: pl.seen.Observation.WriterFence.Schema}, projection, false)
+	problem, err := findLoopXProblem(ctx, c, p, loopx.Layout{
+		Kind:     onto.Kind,
+		Format:   onto.Format,
+		Selected: pl.seen.Snapshot.Manifest.Selector.Present,
+		Fence:    pl.seen.Observation.WriterFence.Schema,
+	}, projection, false)
 	pl.addLoopXProblemHold(p, c.Release, problem)
 	return err
 }
@@ -184,7 +213,14 @@ func (pl planner) addRollbackLoopXHolds(ctx context.Context, c check.Checker, p 
 // findLoopXProblem returns why the installed LoopX could not use the given head in the planned kind of store,
 // or nil. A known release is judged by the table of releases. An untested release is also run on a disposable
 // copy of the head. That trial may add notes to p, and may remove p's hold about unknown Todo fields.
-func findLoopXProblem(ctx context.Context, c check.Checker, p *Plan, layout loopx.Layout, projection authority.Canonical, imported bool) (*loopx.Problem, error) {
+func findLoopXProblem(
+	ctx context.Context,
+	c check.Checker,
+	p *Plan,
+	layout loopx.Layout,
+	projection authority.Canonical,
+	imported bool,
+) (*loopx.Problem, error) {
 	problem, err := c.Planned(ctx, layout, projection)
 	if problem != nil || err != nil || projection == nil {
 		return problem, err
@@ -204,8 +240,11 @@ func findLoopXProblem(ctx context.Context, c check.Checker, p *Plan, layout loop
 		p.Notes = append(p.Notes, Note{Label: "Trial", Text: trial.Untried})
 	}
 	if added >= 0 {
-		p.Notes = append(p.Notes, Note{Label: "Fields", Text: strings.ReplaceAll(p.Holds[added].Record, ",", ", ") + " are copied unchanged; " +
-			c.Name() + " reads them, and LoopX " + string(loopx.Newest) + " does not"})
+		p.Notes = append(p.Notes, Note{
+			Label: "Fields",
+			Text: strings.ReplaceAll(p.Holds[added].Record, ",", ", ") + " are copied unchanged; " +
+				c.Name() + " reads them, and LoopX " + string(loopx.Newest) + " does not",
+		})
 		p.Holds = slices.Delete(p.Holds, added, added+1)
 	}
 	return nil, nil
@@ -217,13 +256,27 @@ func (pl planner) addLoopXProblemHold(p *Plan, release loopx.Release, problem *l
 	if problem == nil {
 		return
 	}
-	p.Holds = append(p.Holds, hold.Hold{Code: problem.Code, Record: loopXHoldSubject(problem.Code, release, p.GoalID), Detail: problem.Detail, Acceptable: true})
+	p.Holds = append(p.Holds, hold.Hold{
+		Code:       problem.Code,
+		Record:     loopXHoldSubject(problem.Code, release, p.GoalID),
+		Detail:     problem.Detail,
+		Acceptable: true,
+	})
 	if release.IgnoresSelector() && !slices.ContainsFunc(p.Holds, func(h hold.Hold) bool { return h.Code == hold.WritersRunning }) {
-		h := hold.Hold{Code: hold.WritersRunning, Record: "operator",
-			Detail: "LoopX " + string(release) + " can write to a frozen Goal", Remedy: "stop every agent that uses it, then add `--writers-stopped`"}
+		h := hold.Hold{
+			Code:   hold.WritersRunning,
+			Record: "operator",
+			Detail: "LoopX " + string(release) + " can write to a frozen Goal",
+			Remedy: "stop every agent that uses it, then add `--writers-stopped`",
+		}
 		if pl.r.WritersStopped {
 			h.Accepted, h.Detail = true, "attested with --writers-stopped"
-			p.Accepted = append(p.Accepted, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: pl.f.Principal, Reason: h.Detail})
+			p.Accepted = append(p.Accepted, manifest.Accepted{
+				Hold:   h.Code,
+				Record: h.Record,
+				Owner:  pl.f.Principal,
+				Reason: h.Detail,
+			})
 		}
 		p.Holds = append(p.Holds, h)
 	}

@@ -35,7 +35,8 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 		if f.Code == "box_contradicts_status" {
 			notes = append(notes, Note{screen.BoxLabel, f.TodoID + " in line " + strconv.Itoa(f.Line) + ": " + f.Detail})
 		}
-		if slices.Contains(codesOfRowsLeftBehind, f.Code) && f.Value != "" { // a screen shows only one hold of each kind
+		// A screen shows only one hold of each kind.
+		if slices.Contains(codesOfRowsLeftBehind, f.Code) && f.Value != "" {
 			notes = append(notes, Note{screen.AwaitedLabel, f.TodoID + " in line " + strconv.Itoa(f.Line) + ": this row does not move, and is awaited by " + f.Value})
 		}
 		if note, worth := findingNotes[f.Code]; worth && !slices.Contains(notes, note) {

@@ -41,9 +41,11 @@ func (pl planner) serverHolds(ctx context.Context, from, to manifest.Binding) (h
 		all, onDelete, err := lister.ForeignObjects(ctx)
 		switch {
 		case to.Tenant != "":
-			holds = foreignObjectHolds(all, "it can refuse or change commits; the copy is still compared before it is published")
+			holds = foreignObjectHolds(all,
+				"it can refuse or change commits; the copy is still compared before it is published")
 		case pl.r.Command == CommandRollback:
-			holds = foreignObjectHolds(onDelete, "it can keep the Goal's rows from moving to quarantine, and the rollback is then undone")
+			holds = foreignObjectHolds(onDelete,
+				"it can keep the Goal's rows from moving to quarantine, and the rollback is then undone")
 		}
 		for i, h := range holds {
 			if slices.Contains(onDelete, h.Record) {
@@ -62,7 +64,12 @@ func (pl planner) serverHolds(ctx context.Context, from, to manifest.Binding) (h
 
 func foreignObjectHolds(objects []string, consequence string) (holds []hold.Hold) {
 	for _, name := range objects {
-		holds = append(holds, hold.Hold{Code: foreignObject, Record: name, Acceptable: true, Detail: "this is neither LoopX's nor this program's: " + consequence})
+		holds = append(holds, hold.Hold{
+			Code:       foreignObject,
+			Record:     name,
+			Acceptable: true,
+			Detail:     "this is neither LoopX's nor this program's: " + consequence,
+		})
 	}
 	return holds
 }
@@ -115,7 +122,12 @@ func (pl planner) retiredDatabaseHolds(ctx context.Context, m *manifest.Manifest
 	_ = g.With(ctx, retired, func(store side.History) error { // Tripped reports a store that cannot be read
 		if tester, able := store.(capability.ObstacleFinder); able {
 			if obstacle, _ := tester.Obstacle(ctx); obstacle != "" {
-				holds = []hold.Hold{{Code: foreignObject, Record: g.Where(retired), Detail: "a trigger or constraint in the retired database refuses commits", Local: obstacle}}
+				holds = []hold.Hold{{
+					Code:   foreignObject,
+					Record: g.Where(retired),
+					Detail: "a trigger or constraint in the retired database refuses commits",
+					Local:  obstacle,
+				}}
 			}
 		}
 		return nil

@@ -20,9 +20,15 @@ func (pl planner) checkTargetServerTakesCopy(ctx context.Context, target manifes
 	err := side.AwaitServer(ctx, pl.f.Goal().Store(&manifest.Manifest{Source: target}, side.Source))
 	switch _, reason := authority.ReasonOf(err); {
 	case reason == "database_copy":
-		return hold.Refuse(hold.KindConflict, string(reason), "the target database was made from a dump or a template, and still has the original's identity")
+		return hold.Refuse(hold.KindConflict, string(reason),
+			"the target database was made from a dump or a template, and still has the original's identity")
 	case diagnosis.Of(err).Condition == diagnosis.Login:
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: string(reason), Err: err, Sentence: "this role is not an operator in the target database"}
+		return &hold.Refusal{
+			Kind:     hold.KindRefused,
+			Reason:   string(reason),
+			Err:      err,
+			Sentence: "this role is not an operator in the target database",
+		}
 	}
 	return nil
 }
@@ -34,5 +40,6 @@ func explainTargetWithoutIdentity(err error) error {
 	if !is || found.Reason != "store_identity_invalid" || found.Field != "authority_store_metadata" {
 		return err
 	}
-	return hold.Refuse(hold.KindRefused, "loopx_migrate_not_installed", "the target database has LoopX's tables, but their metadata is missing or of an unknown version")
+	return hold.Refuse(hold.KindRefused, "loopx_migrate_not_installed",
+		"the target database has LoopX's tables, but their metadata is missing or of an unknown version")
 }

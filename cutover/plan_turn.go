@@ -28,7 +28,13 @@ func (f *Flow) withoutForecastInFleet(ctx context.Context) context.Context {
 
 // forecastTurn adds to a plan that leaves Markdown files why agents would get no turn afterwards. It is a hold if
 // the move takes their turns away. Otherwise it is a note, since a row is easier to mend while it can be edited.
-func (pl planner) forecastTurn(ctx context.Context, c check.Checker, p *Plan, layout loopx.Layout, projection authority.Canonical) error {
+func (pl planner) forecastTurn(
+	ctx context.Context,
+	c check.Checker,
+	p *Plan,
+	layout loopx.Layout,
+	projection authority.Canonical,
+) error {
 	if ctx.Value(noForecastKey{}) != nil {
 		return nil
 	}
@@ -49,8 +55,13 @@ func (pl planner) forecastTurn(ctx context.Context, c check.Checker, p *Plan, la
 		}
 		quote := strconv.Quote(fault.Message)
 		if forecast.LostByMove {
-			p.Holds = append(p.Holds, hold.Hold{Code: "loopx_no_turn", Record: cmp.Or(fault.TodoID, p.GoalID), Acceptable: true, Local: path,
-				Detail: "after the move, " + c.Name() + " would give agents no turn: " + quote})
+			p.Holds = append(p.Holds, hold.Hold{
+				Code:       "loopx_no_turn",
+				Record:     cmp.Or(fault.TodoID, p.GoalID),
+				Acceptable: true,
+				Local:      path,
+				Detail:     "after the move, " + c.Name() + " would give agents no turn: " + quote,
+			})
 		} else {
 			if strings.Contains(fault.Message, "registered") {
 				quote += " (registered: " + cmp.Or(strings.Join(at.Agents, ", "), "none") + ")"

@@ -112,7 +112,12 @@ func (r *run) connectServer(ctx context.Context) error {
 // Otherwise it saves the manifest. The estimate starts from similar work that took sampleTime, including
 // sampleTrips round trips to a server. It multiplies the local part of that time by sampleRepeats, and adds a
 // fixed number of round trips.
-func (r *run) checkPredictedStall(ctx context.Context, sampleRepeats int, sampleTime time.Duration, sampleTrips int) error {
+func (r *run) checkPredictedStall(
+	ctx context.Context,
+	sampleRepeats int,
+	sampleTime time.Duration,
+	sampleTrips int,
+) error {
 	if err := r.connectServer(ctx); err != nil {
 		return err
 	}

@@ -34,7 +34,8 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	}
 	s, statusErr := f.buildStatus(statusCtx, checked)
 	h := s.Health
-	if result.LoopX != nil && !result.LoopX.Turn.Given && h.Answer == yes { // LoopX was not asked about a turn, or did not tell
+	// LoopX was not asked about a turn, or did not tell.
+	if result.LoopX != nil && !result.LoopX.Turn.Given && h.Answer == yes {
 		h.Summary = "agents can write to " + h.describeGoal()
 	}
 	result.Health, result.Agents = &h, h.Agents
@@ -66,10 +67,15 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	// A signal can make the command fail with an unrelated error, so report any error after a signal as an
 	// interruption. Keep the original error if the operator has to act: the Goal is unwritable, a command is
 	// unfinished, or LoopX cannot use the Goal.
-	stopped := hold.AsRefusal(err).Kind == hold.KindInterrupted || s.Position.Live() && s.Position.Walk == position.WalkStanding
+	stopped := hold.AsRefusal(err).Kind == hold.KindInterrupted ||
+		s.Position.Live() && s.Position.Walk == position.WalkStanding
 	if errors.Is(ctx.Err(), context.Canceled) && stopped && !result.LoopX.Unusable() {
-		err = &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Err: errors.Join(err, ctx.Err()),
-			Sentence: "stopped: " + cmp.Or(result.Effect, "nothing was changed")}
+		err = &hold.Refusal{
+			Kind:     hold.KindInterrupted,
+			Reason:   "interrupted",
+			Err:      errors.Join(err, ctx.Err()),
+			Sentence: "stopped: " + cmp.Or(result.Effect, "nothing was changed"),
+		}
 	}
 	return result, err
 }

@@ -64,7 +64,8 @@ func (f *Flow) planResume(ctx context.Context, r Request) (Plan, error) {
 	}
 	repair := current.Mends()
 	if repair == position.MendNothing && m != nil && !m.Phase.Closed() && m.Phase != manifest.PhasePromoted {
-		return Plan{}, hold.Refuse(hold.KindRefused, "nothing_to_resume", "its move to %s is unfinished, but needs its next command and not resume", m.Target.Kind.Called())
+		return Plan{}, hold.Refuse(hold.KindRefused, "nothing_to_resume",
+			"its move to %s is unfinished, but needs its next command and not resume", m.Target.Kind.Called())
 	}
 	if repair == position.MendNothing {
 		return Plan{}, nothingToResumeError()
@@ -94,8 +95,19 @@ func (f *Flow) executeResume(ctx context.Context, r Request) (Result, error) {
 		return Result{MigrationID: run.m.MigrationID, Phase: run.m.Phase, Facts: run.facts}, err
 	}
 	intent := *snap.Manifest.Intent
-	interrupted := Request{Command: intent.Command, OperationID: intent.OperationID, Execute: true, PlanDigest: "sha256:" + intent.PlanDigest.String(),
-		Parity: parityOptionsFromManifest(intent.Parity), MaxStall: time.Duration(intent.MaxStallMillis) * time.Millisecond}
-	id := manifest.Command{Kind: intent.Command, OperationID: intent.OperationID, Principal: intent.Principal, GoalID: f.Place.GoalID()}
+	interrupted := Request{
+		Command:     intent.Command,
+		OperationID: intent.OperationID,
+		Execute:     true,
+		PlanDigest:  "sha256:" + intent.PlanDigest.String(),
+		Parity:      parityOptionsFromManifest(intent.Parity),
+		MaxStall:    time.Duration(intent.MaxStallMillis) * time.Millisecond,
+	}
+	id := manifest.Command{
+		Kind:        intent.Command,
+		OperationID: intent.OperationID,
+		Principal:   intent.Principal,
+		GoalID:      f.Place.GoalID(),
+	}
 	return Operation{f, id, intent.Fingerprint}.executeSteps(ctx, migrationCommands()[intent.Command], interrupted)
 }

@@ -16,8 +16,11 @@ import (
 // repairs maps each inconsistency that resume can repair to its repair. Each repair is safe to
 // repeat.
 var repairs = map[position.Mend]func(*run, context.Context) error{
-	position.MendFence: (*run).liftLeftoverFence, position.MendRecord: (*run).closeOutdatedManifest, position.MendPromotion: (*run).recordMissedPromotion,
-	position.MendFrozen: (*run).undoUnrecordedFreeze, position.MendSelector: (*run).republishSelector,
+	position.MendFence:     (*run).liftLeftoverFence,
+	position.MendRecord:    (*run).closeOutdatedManifest,
+	position.MendPromotion: (*run).recordMissedPromotion,
+	position.MendFrozen:    (*run).undoUnrecordedFreeze,
+	position.MendSelector:  (*run).republishSelector,
 }
 
 // repairEffects describe the repairs in a preview.
@@ -76,8 +79,13 @@ func (r *run) closeOutdatedManifest(ctx context.Context) error {
 		return r.saveManifest()
 	}
 	at := r.f.Now()
-	r.m.Rollback = &manifest.Rollback{OperationID: r.request.OperationID, FenceID: r.direction().fenceID, FrozenAt: at, RestoredAt: at,
-		RolledBackFrom: r.m.Target}
+	r.m.Rollback = &manifest.Rollback{
+		OperationID:    r.request.OperationID,
+		FenceID:        r.direction().fenceID,
+		FrozenAt:       at,
+		RestoredAt:     at,
+		RolledBackFrom: r.m.Target,
+	}
 	r.m.Phase, r.m.Tripwires = manifest.PhaseRolledBack, nil
 	return r.saveManifest()
 }
@@ -123,8 +131,12 @@ func (r *run) addMissingFreezeToManifest(v fence.SelectorView) {
 			r.m.Promotion = &manifest.Promotion{OperationID: r.request.OperationID, PublishedAt: at}
 		}
 		r.m.Promotion.FullReread, r.m.Phase = true, manifest.PhasePromoted
-		r.m.Rollback = &manifest.Rollback{OperationID: r.request.OperationID, FenceID: v.Frozen.FenceID, FrozenAt: at,
-			RolledBackFrom: r.m.Target} // this manifest never recorded the target's last commit
+		r.m.Rollback = &manifest.Rollback{
+			OperationID:    r.request.OperationID,
+			FenceID:        v.Frozen.FenceID,
+			FrozenAt:       at,
+			RolledBackFrom: r.m.Target,
+		} // this manifest never recorded the target's last commit
 	case !back && r.m.Fence == nil:
 		r.m.Fence = &manifest.Fence{ID: r.direction().fenceID, FrozenAt: at}
 		if v.State == fence.SelectorFrozen {
@@ -244,13 +256,22 @@ func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Deed, 
 	if err != nil {
 		return nil, err
 	}
-	plan := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
-		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()}} // only the path tells two Goals with one id apart
+	plan := Plan{
+		SchemaVersion: PlanSchema,
+		Command:       r.Command,
+		GoalID:        f.Place.GoalID(),
+		OperationID:   r.OperationID,
+		Source:        PlanSide{Place: Target{Path: f.Place.Root()}.Place()},
+	} // only the path tells two Goals with one id apart
 	d := &Deed{Plan: func(context.Context) (Plan, error) { return plan, nil }}
 	switch {
 	case r.WithoutRecord:
-		plan.Effects = []string{"verify the store that took writes before the freeze", "restore the selector from before the freeze",
-			"lift the migration's fence from that store", "no other store is changed, and the manifest is not recovered"}
+		plan.Effects = []string{
+			"verify the store that took writes before the freeze",
+			"restore the selector from before the freeze",
+			"lift the migration's fence from that store",
+			"no other store is changed, and the manifest is not recovered",
+		}
 		d.Plan = func(ctx context.Context) (Plan, error) {
 			_, _, err := f.verifyFrozenSource(ctx)
 			return plan, err

@@ -45,7 +45,11 @@ func (f *Flow) listRetiredRows(current *manifest.Manifest, tenant string) (all [
 }
 
 // findRetiredRows returns the rows at a target's location that may be quarantined, or nil. current may be nil.
-func (f *Flow) findRetiredRows(ctx context.Context, current *manifest.Manifest, target manifest.Binding) (*retiredRows, error) {
+func (f *Flow) findRetiredRows(
+	ctx context.Context,
+	current *manifest.Manifest,
+	target manifest.Binding,
+) (*retiredRows, error) {
 	if target.Tenant == "" {
 		return nil, nil
 	}

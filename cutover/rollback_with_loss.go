@@ -18,16 +18,25 @@ import (
 // target had are lost.
 func (pl planner) planRollbackWithLostCommits(p Plan, lastCursor authority.Cursor) Plan {
 	m := pl.seen.Snapshot.Manifest
-	found := "has only " + screen.Count(lastCursor, "commit") + " of the " + m.Target.Cursor.String() + " that were migrated"
+	found := "has only " + screen.Count(lastCursor, "commit") +
+		" of the " + m.Target.Cursor.String() + " that were migrated"
 	if lastCursor == 0 {
 		found = "is missing or empty"
 	}
-	p.Holds = []hold.Hold{{Code: hold.TargetRewound, Record: lastCursor.String(), Acceptable: true,
+	p.Holds = []hold.Hold{{
+		Code:       hold.TargetRewound,
+		Record:     lastCursor.String(),
+		Acceptable: true,
 		Detail: "the Goal's store in " + m.Target.Kind.Called() + " " + found + ". If you roll back without it: " +
-			reconcile.DescribeLoss(reconcile.LastKnownCursor(pl.f.Goal(), m, m.Target), m.Source.Cursor)}}
-	p.Effects = []string{"freeze the selector", "bring the source back as it was retired, at cursor " + m.Source.Cursor.String(),
-		"set aside what is left of the target (it is kept)", describeSelectorRestore(m.Selector),
-		"commits that only the target had are lost; new leases get higher epochs than any seen in the target"}
+			reconcile.DescribeLoss(reconcile.LastKnownCursor(pl.f.Goal(), m, m.Target), m.Source.Cursor),
+	}}
+	p.Effects = []string{
+		"freeze the selector",
+		"bring the source back as it was retired, at cursor " + m.Source.Cursor.String(),
+		"set aside what is left of the target (it is kept)",
+		describeSelectorRestore(m.Selector),
+		"commits that only the target had are lost; new leases get higher epochs than any seen in the target",
+	}
 	if kept := reconcile.DescribeStateFileKept(pl.f.Goal(), m.Source.Kind, m.Source.Cursor); kept != "" {
 		p.Effects = append(p.Effects, kept)
 	}
@@ -54,7 +63,12 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 	if err := r.takeLoopXLocks(ctx); err != nil {
 		return err
 	}
-	back := &manifest.Rollback{OperationID: r.m.Intent.OperationID, FenceID: r.direction().fenceID, FrozenAt: r.f.Now(), RolledBackFrom: r.m.Source}
+	back := &manifest.Rollback{
+		OperationID:    r.m.Intent.OperationID,
+		FenceID:        r.direction().fenceID,
+		FrozenAt:       r.f.Now(),
+		RolledBackFrom: r.m.Source,
+	}
 	r.m.Promotion.FullReread = false // so that r.direction() is the migration's, whose steps are undone below
 	if err := r.direction().freezeSelector(ctx); err != nil {
 		return err

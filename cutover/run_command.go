@@ -63,10 +63,20 @@ func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
 // migrationCommands returns the commands that run migration steps, by name.
 func migrationCommands() map[string]stepCommand {
 	return map[string]stepCommand{
-		CommandFreeze:   {plan: planner.planFreeze, prepare: (*run).verifySource, needsLocks: true, perform: (*run).performFreeze},
-		CommandImport:   {plan: planner.planImport, perform: (*run).performImport},
-		CommandCompare:  {plan: planner.planCompare, perform: (*run).performCompare},
-		CommandPromote:  {plan: planner.planPromote, prepare: (*run).verifyBothStores, needsLocks: true, perform: (*run).performPromote},
+		CommandFreeze: {
+			plan:       planner.planFreeze,
+			prepare:    (*run).verifySource,
+			needsLocks: true,
+			perform:    (*run).performFreeze,
+		},
+		CommandImport:  {plan: planner.planImport, perform: (*run).performImport},
+		CommandCompare: {plan: planner.planCompare, perform: (*run).performCompare},
+		CommandPromote: {
+			plan:       planner.planPromote,
+			prepare:    (*run).verifyBothStores,
+			needsLocks: true,
+			perform:    (*run).performPromote,
+		},
 		CommandAbort:    {plan: planner.planAbort, needsLocks: true, perform: (*run).performAbort},
 		CommandCutover:  {plan: planner.planCutover, perform: (*run).performCutoverOrRollback},
 		CommandRollback: {plan: planner.planRollback, perform: (*run).performCutoverOrRollback},
@@ -75,7 +85,12 @@ func migrationCommands() map[string]stepCommand {
 
 // movingCommands lists the commands that take the Goal out of its store or into a new one. If that store is
 // in PostgreSQL, they check before the freeze that this runtime root may move the Goal.
-var movingCommands = map[string]side.Moves{CommandFreeze: side.Leaves, CommandCutover: side.Leaves, CommandRollback: side.Leaves, CommandPromote: side.Enters}
+var movingCommands = map[string]side.Moves{
+	CommandFreeze:   side.Leaves,
+	CommandCutover:  side.Leaves,
+	CommandRollback: side.Leaves,
+	CommandPromote:  side.Enters,
+}
 
 // Run previews or executes freeze, import, compare, promote, abort, cutover or rollback. The result
 // lists the possible next commands.
@@ -113,7 +128,10 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	f.extendWaitPastLeases(result)
 	result, err = f.addLoopXCompatibility(ctx, r, result, err)
 	if left := endLoopX(); left != nil {
-		result.Notes = append(result.Notes, Note{Label: "Warning", Text: "could not clean up after LoopX: " + hold.FirstLine(left)})
+		result.Notes = append(result.Notes, Note{
+			Label: "Warning",
+			Text:  "could not clean up after LoopX: " + hold.FirstLine(left),
+		})
 	}
 	return result, err
 }
@@ -147,7 +165,11 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 // to a Goal at a time. It first refuses a user without a grant, even if an outcome is stored. It then returns
 // the stored outcome, if there is one, instead of calling runCommand. It makes both checks again once it has
 // the lock. The revoke command takes the same lock, so the grant lasts until the command ends.
-func (f *Flow) executeUnderOperatorLock(ctx context.Context, r Request, runCommand func(Operation) (Result, error)) (Result, error) {
+func (f *Flow) executeUnderOperatorLock(
+	ctx context.Context,
+	r Request,
+	runCommand func(Operation) (Result, error),
+) (Result, error) {
 	op, err := f.newOperation(r)
 	if err != nil {
 		return Result{}, err
@@ -207,7 +229,8 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 	if err != nil {
 		return Result{}, op.storeOrExplainFailure(ctx, err, run)
 	}
-	if step := run.m.StepOf(op.Principal, r.OperationID); step != nil { // an earlier run completed, but did not store the outcome
+	// An earlier run completed, but did not store the outcome.
+	if step := run.m.StepOf(op.Principal, r.OperationID); step != nil {
 		if step.Command != r.Command || step.Fingerprint != op.Fingerprint {
 			return Result{}, hold.Refuse(hold.KindConflict, "operation_identity_mismatch",
 				"the operation id %s was already used for a different %s", r.OperationID, step.Command)
@@ -245,7 +268,14 @@ func (op Operation) storeOrExplainFailure(ctx context.Context, err error, run *r
 	if refusal.Kind == hold.KindInterrupted {
 		return refusal
 	}
-	left := &hold.Refusal{Kind: hold.KindUnproved, Reason: refusal.Reason, Sentence: refusal.Sentence, Holds: refusal.Holds, Remedy: refusal.Remedy, Err: err}
+	left := &hold.Refusal{
+		Kind:     hold.KindUnproved,
+		Reason:   refusal.Reason,
+		Sentence: refusal.Sentence,
+		Holds:    refusal.Holds,
+		Remedy:   refusal.Remedy,
+		Err:      err,
+	}
 	if run.oldStoreWritable && refusal.Kind != hold.KindUnproved {
 		left.Sentence = refusal.Sentence + "; the Goal is back in " + run.direction().fromKind.Called() + ", and only the clean-up is left"
 	}
@@ -320,9 +350,17 @@ func newManifest(plan Plan, before manifest.Snapshot) *manifest.Manifest {
 	bind := func(s PlanSide) manifest.Binding {
 		return manifest.Binding{Kind: s.Kind, Identity: s.Identity, Tenant: s.Tenant, Elsewhere: s.Elsewhere}
 	}
-	return &manifest.Manifest{SchemaVersion: manifest.SchemaVersion, MigrationID: plan.MigrationID, GoalID: plan.GoalID, Lead: before.Lead(),
-		Phase: manifest.PhasePlanned, Source: bind(plan.Source), Previous: lastPromotedMigrationID(before), Target: bind(plan.Target),
-		Retained: plan.retained}
+	return &manifest.Manifest{
+		SchemaVersion: manifest.SchemaVersion,
+		MigrationID:   plan.MigrationID,
+		GoalID:        plan.GoalID,
+		Lead:          before.Lead(),
+		Phase:         manifest.PhasePlanned,
+		Source:        bind(plan.Source),
+		Previous:      lastPromotedMigrationID(before),
+		Target:        bind(plan.Target),
+		Retained:      plan.retained,
+	}
 }
 
 // continueOwnership gives a new manifest the last record of the Goal in its own database, if the previous manifest,
@@ -377,7 +415,8 @@ func (f *Flow) checkAuthorityUnchanged(ctx context.Context, before Seen) error {
 	}
 	if seen.Verdict.Row != before.Verdict.Row || seen.Verdict.Identity != before.Verdict.Identity ||
 		!bytes.Equal(seen.Observation.Selector.Text, before.Observation.Selector.Text) {
-		changed := hold.Refuse(hold.KindConflict, "authority_changed", "the authority was %q and is now %q", before.Verdict.Row, seen.Verdict.Row)
+		changed := hold.Refuse(hold.KindConflict, "authority_changed",
+			"the authority was %q and is now %q", before.Verdict.Row, seen.Verdict.Row)
 		return preferReadError(seen.Observation, preferReadError(before.Observation, changed))
 	}
 	return nil
@@ -393,7 +432,8 @@ func checkIntentIsSameOperation(intent *manifest.Intent, r Request, fingerprint 
 	if intent.OperationID == r.OperationID && intent.Fingerprint == fingerprint {
 		return nil
 	}
-	return hold.Refuse(hold.KindUnproved, "step_unfinished", "an earlier %s did not finish", position.Noun(intent.Command))
+	return hold.Refuse(hold.KindUnproved, "step_unfinished",
+		"an earlier %s did not finish", position.Noun(intent.Command))
 }
 
 // Unfinished returns a refusal if the manifest records a command that has begun and not finished. m
@@ -448,9 +488,21 @@ func (op Operation) recordCompletion(run *run) error {
 	if op.Principal != op.f.Principal {
 		finisher = op.f.Principal
 	}
-	step := manifest.Step{Command: run.request.Command, OperationID: run.request.OperationID, Fingerprint: op.Fingerprint,
-		Principal: op.Principal, FinishedBy: finisher, Actor: op.f.Actor, Phase: run.m.Phase, StartedAt: started, FinishedAt: op.f.Now(),
-		ResumedAt: run.resumedAt, MaxStall: run.request.MaxStall.Milliseconds(), Facts: run.facts, Evidence: run.evidence}
+	step := manifest.Step{
+		Command:     run.request.Command,
+		OperationID: run.request.OperationID,
+		Fingerprint: op.Fingerprint,
+		Principal:   op.Principal,
+		FinishedBy:  finisher,
+		Actor:       op.f.Actor,
+		Phase:       run.m.Phase,
+		StartedAt:   started,
+		FinishedAt:  op.f.Now(),
+		ResumedAt:   run.resumedAt,
+		MaxStall:    run.request.MaxStall.Milliseconds(),
+		Facts:       run.facts,
+		Evidence:    run.evidence,
+	}
 	if err := run.m.AddStep(step); err != nil {
 		return err
 	}

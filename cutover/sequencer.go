@@ -65,7 +65,15 @@ type run struct {
 }
 
 func (f *Flow) newRun(snap manifest.Snapshot, r Request) *run {
-	return &run{f: f, g: f.Goal(), snap: snap, m: snap.Manifest, request: r, facts: map[string]string{}, evidence: map[string]string{}}
+	return &run{
+		f:        f,
+		g:        f.Goal(),
+		snap:     snap,
+		m:        snap.Manifest,
+		request:  r,
+		facts:    map[string]string{},
+		evidence: map[string]string{},
+	}
 }
 
 // direction gives the steps their two stores. from is the old store, which takes writes at the
@@ -87,9 +95,26 @@ func (r *run) direction() direction {
 	source, target := r.g.Store(r.m, side.Source), r.g.Store(r.m, side.Target)
 	id := "loopx-migrate:" + r.m.MigrationID
 	if r.m.Promotion != nil && r.m.Promotion.FullReread {
-		return direction{run: r, from: target, to: source, fromKind: r.m.Target.Kind, rollback: true, fenceID: id + ":rollback", retireTo: side.Quarantine, abortTo: side.Discarded}
+		return direction{
+			run:      r,
+			from:     target,
+			to:       source,
+			fromKind: r.m.Target.Kind,
+			rollback: true,
+			fenceID:  id + ":rollback",
+			retireTo: side.Quarantine,
+			abortTo:  side.Discarded,
+		}
 	}
-	return direction{run: r, from: source, to: target, fromKind: r.m.Source.Kind, fenceID: id, retireTo: side.Retired, abortTo: side.Quarantine}
+	return direction{
+		run:      r,
+		from:     source,
+		to:       target,
+		fromKind: r.m.Source.Kind,
+		fenceID:  id,
+		retireTo: side.Retired,
+		abortTo:  side.Quarantine,
+	}
 }
 
 // prepareAndLock runs the command's slow preparation, and then takes LoopX's locks if the command
@@ -111,7 +136,11 @@ func (r *run) takeLoopXLocks(ctx context.Context) error {
 	if r.locks != nil {
 		return nil
 	}
-	request := fence.LockRequest{StateFile: r.f.Registration.StateFile, Wait: r.f.LockWait, Operation: "loopx-migrate " + r.request.Command}
+	request := fence.LockRequest{
+		StateFile: r.f.Registration.StateFile,
+		Wait:      r.f.LockWait,
+		Operation: "loopx-migrate " + r.request.Command,
+	}
 	if r.g.Store(r.m, side.Source).Traits().Files {
 		request.Legacy = &fence.LegacyLocks{Registry: r.f.Registration.Path}
 	}
@@ -161,9 +190,18 @@ func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
 	if plan.Command == CommandFreeze || plan.Command == CommandCutover {
 		r.m.Mode = plan.Mode
 	}
-	r.m.Begin(manifest.Intent{Command: r.request.Command, OperationID: r.request.OperationID, Fingerprint: fingerprint,
-		Principal: r.f.Principal, PlanDigest: planDigest, MaxStallMillis: r.request.MaxStall.Milliseconds(),
-		Through: plan.pinned, Parity: parityOptionsToManifest(r.request.Parity), UpgradeJournal: r.request.UpgradeJournal, At: r.f.Now()})
+	r.m.Begin(manifest.Intent{
+		Command:        r.request.Command,
+		OperationID:    r.request.OperationID,
+		Fingerprint:    fingerprint,
+		Principal:      r.f.Principal,
+		PlanDigest:     planDigest,
+		MaxStallMillis: r.request.MaxStall.Milliseconds(),
+		Through:        plan.pinned,
+		Parity:         parityOptionsToManifest(r.request.Parity),
+		UpgradeJournal: r.request.UpgradeJournal,
+		At:             r.f.Now(),
+	})
 	r.chooseStoreFileFormats()
 	return r.saveManifest()
 }
@@ -241,8 +279,13 @@ func (r *run) completedStage(ctx context.Context) position.Reached {
 	if r.direction().selectorNamesNewStore(ctx) {
 		return position.ReachedExchanged
 	}
-	stages := map[manifest.Phase]position.Reached{manifest.PhaseFrozen: position.ReachedClosed, manifest.PhaseTargetFenced: position.ReachedClosed,
-		manifest.PhaseImported: position.ReachedLoaded, manifest.PhaseVerified: position.ReachedProved, manifest.PhaseExported: position.ReachedProved}
+	stages := map[manifest.Phase]position.Reached{
+		manifest.PhaseFrozen:       position.ReachedClosed,
+		manifest.PhaseTargetFenced: position.ReachedClosed,
+		manifest.PhaseImported:     position.ReachedLoaded,
+		manifest.PhaseVerified:     position.ReachedProved,
+		manifest.PhaseExported:     position.ReachedProved,
+	}
 	return stages[r.m.Phase]
 }
 

@@ -161,7 +161,8 @@ func asServerTimeout(err error) *deadline.Error {
 }
 
 func writersBlockedError(state string, wait *deadline.Error) error {
-	return hold.Refuse(hold.KindUnproved, "writers_blocked", "%s: %v; agents may be unable to write until resume is run", state, wait)
+	return hold.Refuse(hold.KindUnproved, "writers_blocked",
+		"%s: %v; agents may be unable to write until resume is run", state, wait)
 }
 
 // explainFailure returns a clearer refusal if err was caused by the stall limit or by a PostgreSQL session
@@ -179,7 +180,8 @@ func (t *stallTimer) explainFailure(err error) error {
 		}
 		return hold.Refuse(hold.KindRefused, "stall_exceeded", "%s", what)
 	case wait != nil && wait.Blockers != "":
-		return hold.Refuse(hold.KindUnreachable, "lock_timeout", "%v", wait).WithRemedy("wait for that session, or end it with pg_terminate_backend")
+		return hold.Refuse(hold.KindUnreachable, "lock_timeout", "%v", wait).
+			WithRemedy("wait for that session, or end it with pg_terminate_backend")
 	}
 	return err
 }

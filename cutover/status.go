@@ -68,8 +68,16 @@ func (f *Flow) buildStatus(ctx context.Context, freshReport *loopx.Report) (Stat
 		f.findDamage(ctx, record, &seen)
 	}
 	p := position.Locate(record, seen)
-	s := Status{Health: HealthOf(f.Place.GoalID(), p), Manifest: record.Manifest, Observation: seen.Observation, Position: p,
-		Verdict: p.Authority, State: p.State(), Next: p.Ways(), Idle: p.Row().Idle}
+	s := Status{
+		Health:      HealthOf(f.Place.GoalID(), p),
+		Manifest:    record.Manifest,
+		Observation: seen.Observation,
+		Position:    p,
+		Verdict:     p.Authority,
+		State:       p.State(),
+		Next:        p.Ways(),
+		Idle:        p.Row().Idle,
+	}
 	if s.Nothing, err = f.isUnknownGoal(seen.Observation); s.Nothing {
 		s.Next, s.Idle, s.Health = nil, false, Unexamined(f.Place.GoalID(), goalNotFoundError())
 		s.Health.err = goalNotFoundError()
@@ -79,7 +87,11 @@ func (f *Flow) buildStatus(ctx context.Context, freshReport *loopx.Report) (Stat
 		s.Tripped, err = f.findWritesToRetiredStore(ctx, &s)
 	}
 	if err == nil {
-		f.examineHealth(ctx, &s, Seen{Snapshot: manifest.Snapshot{Manifest: record.Manifest}, Observation: seen.Observation, Verdict: seen.Observation.Authority()}, freshReport)
+		f.examineHealth(ctx, &s, Seen{
+			Snapshot:    manifest.Snapshot{Manifest: record.Manifest},
+			Observation: seen.Observation,
+			Verdict:     seen.Observation.Authority(),
+		}, freshReport)
 		err = ctx.Err()
 	}
 	if err != nil {
@@ -151,7 +163,11 @@ func (f *Flow) observeGoalUntilStable(ctx context.Context) (position.Record, pos
 
 // observeGoalOnce reads the selector, the fences and the newest commit of each store. err is the
 // error from loading the manifest, if any.
-func (f *Flow) observeGoalOnce(ctx context.Context, snap manifest.Snapshot, err error) (position.Record, position.Sight, error) {
+func (f *Flow) observeGoalOnce(
+	ctx context.Context,
+	snap manifest.Snapshot,
+	err error,
+) (position.Record, position.Sight, error) {
 	record := position.Record{Manifest: snap.Manifest, Err: err}
 	if err != nil {
 		record.Manifest = nil
@@ -180,14 +196,19 @@ func (f *Flow) observeGoalOnce(ctx context.Context, snap manifest.Snapshot, err 
 	if b.Kind != "" {
 		seen.B = toPositionObservation(g.Stands(ctx, m, side.Target), m.Target)
 	}
-	seen.A = toPositionObservation(g.Stands(ctx, m, side.Source), m.Source) // read second, so that a copy in progress never looks longer than its source
+	// Read second, so that a copy in progress never looks longer than its source.
+	seen.A = toPositionObservation(g.Stands(ctx, m, side.Source), m.Source)
 	if there := side.InServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
 		seen.Server = toPositionObservation(g.Stands(ctx, &manifest.Manifest{Source: there}, side.Source), there)
 		// Ignore a server that was given up and has come back under another address.
 		if lostserver.HasIdentity(f.Folder, seen.Server.Identity, there.Tenant) {
 			seen.Server = position.Glance{}
 		} else if seen.Server.Fence == "" {
-			seen.Join = Target{Kind: there.Kind, Server: g.Live(there, side.AccessUntouched).Server, Tenant: there.Tenant}
+			seen.Join = Target{
+				Kind:   there.Kind,
+				Server: g.Live(there, side.AccessUntouched).Server,
+				Tenant: there.Tenant,
+			}
 		}
 	}
 	for _, store := range []*position.Glance{&seen.A, &seen.B, &seen.Server} {
@@ -229,9 +250,31 @@ func (f *Flow) suggestedMigration(live manifest.Binding) Request {
 // toPositionObservation converts an observation of a store into the form that position.Locate
 // takes.
 func toPositionObservation(s side.Stand, b manifest.Binding) position.Glance {
-	places := map[side.Place]position.Where{side.OwnPlace: position.WhereHome, side.Staged: position.WhereStaged, side.Retired: position.WhereAside, side.Quarantine: position.WhereAside}
-	g := position.Glance{Where: position.WhereNowhere, Name: s.Name, Asked: s.Asked, Err: s.Err, Identity: s.Identity, End: s.End, Fence: s.Fence, Lacks: s.Lacks, Lead: s.Lead, LeadName: s.LeadName, Went: s.Went, Mark: s.Mark, Other: s.Other, Ahead: s.Ahead,
-		Missing: s.Missing, Rewound: s.Rewound, Superseded: s.Superseded}
+	places := map[side.Place]position.Where{
+		side.OwnPlace:   position.WhereHome,
+		side.Staged:     position.WhereStaged,
+		side.Retired:    position.WhereAside,
+		side.Quarantine: position.WhereAside,
+	}
+	g := position.Glance{
+		Where:      position.WhereNowhere,
+		Name:       s.Name,
+		Asked:      s.Asked,
+		Err:        s.Err,
+		Identity:   s.Identity,
+		End:        s.End,
+		Fence:      s.Fence,
+		Lacks:      s.Lacks,
+		Lead:       s.Lead,
+		LeadName:   s.LeadName,
+		Went:       s.Went,
+		Mark:       s.Mark,
+		Other:      s.Other,
+		Ahead:      s.Ahead,
+		Missing:    s.Missing,
+		Rewound:    s.Rewound,
+		Superseded: s.Superseded,
+	}
 	switch {
 	case b.Elsewhere:
 		g.Where = position.WhereOther
@@ -263,7 +306,8 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 	if failed != nil {
 		return result, err // the result is valid without next commands
 	}
-	if ending.Reason == "lock_timeout" && f.findRunningCommand() != "" { // the Goal's state is that command's work in progress
+	// The Goal's state is that command's work in progress.
+	if ending.Reason == "lock_timeout" && f.findRunningCommand() != "" {
 		p := position.Locate(record, seen)
 		retry := p.Remedy("wait until that process has finished", r)
 		retry.Ends = r.To.Kind
@@ -278,10 +322,13 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 	f.findDamageAfterCommand(ctx, executed, err, record, &seen)
 	p := position.Locate(record, seen)
 	if newest := p.Newest(); r.Execute && succeeded && newest.Cursor != 0 {
-		_ = side.Remember(context.WithoutCancel(ctx), f.Goal(), newest) // if this fails, a later loss of commits may go unnoticed
+		// If this fails, a later loss of commits may go unnoticed.
+		_ = side.Remember(context.WithoutCancel(ctx), f.Goal(), newest)
 	}
-	adopted := r.Command == CommandAdopt || r.Command == CommandRollback           // a rollback from a lost server runs as an adoption
-	idle := p.Row().Idle || adopted && p.Live() && p.Record == position.RecordNone // do not urge a migration after adopt
+	// A rollback from a lost server runs as an adoption.
+	adopted := r.Command == CommandAdopt || r.Command == CommandRollback
+	// Do not urge a migration after adopt.
+	idle := p.Row().Idle || adopted && p.Live() && p.Record == position.RecordNone
 	result.Agents = p.Agents()
 	result.Next = p.AfterRefusal(r, ending).Ways()
 	result.Idle = succeeded && idle

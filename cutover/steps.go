@@ -101,7 +101,8 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 		d.run.m.Fence.Consumers = d.run.readConsumers(verified.Newest())
 	}
 	d.run.oldVerified = &verified
-	local := d.run.timer != nil && !d.to.Traits().Fixed // until step 6, such a cutover or rollback writes only in the migration folder
+	// Until step 6, such a cutover or rollback writes only in the migration folder.
+	local := d.run.timer != nil && !d.to.Traits().Fixed
 	if d.run.lastCommitUnsaved = local || d.run.comparedBeforeFreeze && !d.isRollbackToServer(); d.run.lastCommitUnsaved {
 		return nil // step 6 saves the manifest before any store moves; a resumed run repeats this step
 	}
@@ -123,7 +124,9 @@ func (d direction) preCopyIsCurrent() bool {
 	if d.rollback && d.run.m.Rollback != nil {
 		bound = d.run.m.Rollback.RolledBackFrom
 	}
-	return d.run.comparedBeforeFreeze && d.run.newVerified.End.Cursor == bound.Cursor && d.run.newVerified.Logical == bound.LogicalDigest
+	return d.run.comparedBeforeFreeze &&
+		d.run.newVerified.End.Cursor == bound.Cursor &&
+		d.run.newVerified.Logical == bound.LogicalDigest
 }
 
 // copyRemainder is step 5, and is also used for the pre-copy and for import. It copies the commits
@@ -220,7 +223,12 @@ func (d direction) copyToSource(ctx context.Context, through authority.Cursor, a
 		return err
 	}
 	target.Moving = access == side.AccessLive
-	rows := side.Rows{From: target, Through: through, Proved: []authority.Bookmark{d.run.m.Target.End, d.run.preCopied}, Onto: d.run.newVerified}
+	rows := side.Rows{
+		From:    target,
+		Through: through,
+		Proved:  []authority.Bookmark{d.run.m.Target.End, d.run.preCopied},
+		Onto:    d.run.newVerified,
+	}
 	_, err = d.to.Load(ctx, rows)
 	return err
 }
@@ -282,7 +290,8 @@ func (d direction) compareStoresForRollback(ctx context.Context) error {
 }
 
 func rollbackCopyDiffersError() error {
-	return hold.Refuse(hold.KindUnproved, "export_differs", "the rollback's copy differs from the target, which still has every commit")
+	return hold.Refuse(hold.KindUnproved, "export_differs",
+		"the rollback's copy differs from the target, which still has every commit")
 }
 
 // installNewStore is step 7. It moves the new store to its default location while the selector is frozen. A
@@ -456,7 +465,9 @@ func (d direction) verifyOldStoreAndTestFreeze(ctx context.Context) (p side.Proo
 	if err != nil {
 		return p, err
 	}
-	try := sync.OnceValues(func() (manifest.Probe, error) { return cmp.Or(d.run.prober, d.run.f.Probes(d.fromKind)).Probe(ctx) })
+	try := sync.OnceValues(func() (manifest.Probe, error) {
+		return cmp.Or(d.run.prober, d.run.f.Probes(d.fromKind)).Probe(ctx)
+	})
 	go func() {
 		defer func() { _ = recover() }() // the deferred call of try below raises the panic again
 		_, _ = try()
@@ -504,11 +515,21 @@ func (d direction) testWriteAgainstFence(ctx context.Context, store side.History
 			return err
 		}
 	}
-	_, tried := store.Commit(ctx, authority.CommitRequest{Expected: head.Revision,
-		OperationID: "loopx-migrate-probe:" + d.run.m.Intent.OperationID, Events: []byte("[]"), Projection: head.Projection, Receipts: []byte("[]")})
+	_, tried := store.Commit(ctx, authority.CommitRequest{
+		Expected:    head.Revision,
+		OperationID: "loopx-migrate-probe:" + d.run.m.Intent.OperationID,
+		Events:      []byte("[]"),
+		Projection:  head.Projection,
+		Receipts:    []byte("[]"),
+	})
 	_, reason := authority.ReasonOf(tried)
-	d.run.m.Fence.Probes = append(d.run.m.Fence.Probes, manifest.Probe{By: "commit", Arm: string(store.Kind()), Refused: tried != nil,
-		Answer: string(reason), At: d.run.f.Now()})
+	d.run.m.Fence.Probes = append(d.run.m.Fence.Probes, manifest.Probe{
+		By:      "commit",
+		Arm:     string(store.Kind()),
+		Refused: tried != nil,
+		Answer:  string(reason),
+		At:      d.run.f.Now(),
+	})
 	if tried == nil {
 		return d.recordFenceBreach(head.Cursor + 1)
 	}
@@ -522,6 +543,11 @@ func (d direction) testWriteAgainstFence(ctx context.Context, store side.History
 // and returns the refusal.
 func (d direction) recordFenceBreach(at authority.Cursor) error {
 	const found = "a write went through the fence"
-	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{Code: "fence_does_not_hold", Cursor: at, Detail: found, At: d.run.f.Now()})
+	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
+		Code:   "fence_does_not_hold",
+		Cursor: at,
+		Detail: found,
+		At:     d.run.f.Now(),
+	})
 	return hold.Refuse(hold.KindUnproved, "fence_does_not_hold", found)
 }

@@ -83,7 +83,8 @@ func (d direction) recheckTargetSchema(ctx context.Context) error {
 	if err != nil || len(holds) == 0 {
 		return err
 	}
-	refusal := hold.Refuse(hold.KindRefused, holds[0].Code, "the target's schema has changed since the preview: %s", holds[0].Record)
+	refusal := hold.Refuse(hold.KindRefused, holds[0].Code,
+		"the target's schema has changed since the preview: %s", holds[0].Record)
 	refusal.Holds = holds
 	return refusal
 }

@@ -22,7 +22,8 @@ import (
 func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err error) {
 	d := r.direction()
 	defer func() {
-		if err == nil && r.facts["left_behind"] == "" { // unlock first, so that writers do not wait while the new store is read
+		// Unlock first, so that writers do not wait while the new store is read.
+		if err == nil && r.facts["left_behind"] == "" {
 			err = errors.Join(r.releaseLoopXLocks(), side.List(ctx, r.g, r.m, d.to, newStorePlace))
 		}
 	}()
@@ -34,7 +35,8 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err erro
 		return err
 	}
 	v := fence.ReadSelector(r.f.Place)
-	sourcePublished := d.rollback && d.selectorNamesNewStore(ctx) // the rollback had published the source, which has since been lost
+	// The rollback had published the source, which has since been lost.
+	sourcePublished := d.rollback && d.selectorNamesNewStore(ctx)
 	// Never overwrite a selector that another program wrote. A missing or unreadable selector names no
 	// third store, so it may be replaced once the old store is verified.
 	if !isFrozenByMigration(v, r.m) && !d.selectorNamesOldStore(v) && !sourcePublished && (v.State == fence.SelectorSelection || v.State == fence.SelectorFrozen) {
@@ -95,7 +97,8 @@ func (d direction) restoreOldStore(ctx context.Context) error {
 	if err := side.Return(ctx, r.g, r.m, d.from, bound); err != nil || bound.Cursor == 0 || r.m.Phase == manifest.PhasePlanned {
 		return err
 	}
-	if d.from.Traits().Files { // Markdown files never moved; verifying would only read their saved copy, which may be what failed
+	// Markdown files never moved; verifying would only read their saved copy, which may be what failed.
+	if d.from.Traits().Files {
 		return nil
 	}
 	// This run has just verified the history, so check only its last commit. Reading all of it
@@ -120,12 +123,16 @@ func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
 	refusal := hold.AsRefusal(err)
 	foreign := refusal.Kind == hold.KindConflict && (d.rollback || d.run.m.Promotion == nil)
 	if foreign && !d.rollback {
-		if rows, _ := d.run.f.findRetiredRows(ctx, nil, d.run.m.Target); rows != nil { // after an error, the incident is recorded
+		// After an error, the incident is recorded.
+		if rows, _ := d.run.f.findRetiredRows(ctx, nil, d.run.m.Target); rows != nil {
 			return nil // the location was not cleared yet, so there is no copy
 		}
 	}
-	loopXWouldUse := d.to.Traits().Bare && !d.run.m.Target.Elsewhere && !d.run.m.Selector.Present // without a selector, LoopX uses any journal that it finds
-	unusable := refusal.Kind == hold.KindUnreachable || refusal.Reason == "loopx_migrate_not_installed" || d.to.Traits().Fixed && isOtherDatabase(err)
+	// Without a selector, LoopX uses any journal that it finds.
+	loopXWouldUse := d.to.Traits().Bare && !d.run.m.Target.Elsewhere && !d.run.m.Selector.Present
+	unusable := refusal.Kind == hold.KindUnreachable ||
+		refusal.Reason == "loopx_migrate_not_installed" ||
+		d.to.Traits().Fixed && isOtherDatabase(err)
 	if err == nil || !foreign && (!unusable || loopXWouldUse || d.run.m.Promotion != nil) {
 		return err
 	}
@@ -133,8 +140,12 @@ func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
 	if d.rollback {
 		code, left = "source_left_behind", d.run.m.Source
 	}
-	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{Code: code, Cursor: left.Cursor,
-		Detail: string(left.Kind) + ": " + refusal.Reason, At: d.run.f.Now()})
+	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
+		Code:   code,
+		Cursor: left.Cursor,
+		Detail: string(left.Kind) + ": " + refusal.Reason,
+		At:     d.run.f.Now(),
+	})
 	d.run.facts["left_behind"] = string(left.Kind)
 	return nil
 }
@@ -177,8 +188,12 @@ func (d direction) restoreSourceSelector() error {
 		return fence.Restore(d.run.f.Place, m.Selector)
 	}
 	d.run.facts["selector"] = "names the source, because a file is at the SQLite store's location"
-	return fence.Select(d.run.f.Place, fence.Selection{Provider: d.run.m.Source.Kind, GoalID: d.run.m.GoalID,
-		StoreIdentity: d.run.m.Source.Identity, TenantID: d.run.m.Source.Tenant})
+	return fence.Select(d.run.f.Place, fence.Selection{
+		Provider:      d.run.m.Source.Kind,
+		GoalID:        d.run.m.GoalID,
+		StoreIdentity: d.run.m.Source.Identity,
+		TenantID:      d.run.m.Source.Tenant,
+	})
 }
 
 // undoAndExplain undoes a failed cutover or rollback, and returns an error that describes both the
@@ -220,14 +235,24 @@ func (r *run) undoAndClearIntent(ctx context.Context, why error) error {
 
 // recordUndo removes the undone steps' results from the manifest, and records why they were undone.
 func (r *run) recordUndo(why string) {
-	r.m.TurnBack(r.direction().rollback, manifest.Undone{Command: r.request.Command, OperationID: r.request.OperationID, Why: why, At: r.f.Now()})
+	r.m.TurnBack(r.direction().rollback, manifest.Undone{
+		Command:     r.request.Command,
+		OperationID: r.request.OperationID,
+		Why:         why,
+		At:          r.f.Now(),
+	})
 }
 
 // undoWasInterrupted reports whether an earlier undo stopped halfway: the manifest calls the Goal
 // frozen, but the selector already leads to the old store.
 func (r *run) undoWasInterrupted(ctx context.Context) bool {
-	frozenPhases := map[manifest.Phase]bool{manifest.PhaseFrozen: true, manifest.PhaseImported: true, manifest.PhaseVerified: true,
-		manifest.PhaseTargetFenced: true, manifest.PhaseExported: true}
+	frozenPhases := map[manifest.Phase]bool{
+		manifest.PhaseFrozen:       true,
+		manifest.PhaseImported:     true,
+		manifest.PhaseVerified:     true,
+		manifest.PhaseTargetFenced: true,
+		manifest.PhaseExported:     true,
+	}
 	v, d := fence.ReadSelector(r.f.Place), r.direction()
 	return frozenPhases[r.m.Phase] && !d.selectorNamesNewStore(ctx) && d.selectorNamesOldStore(v)
 }
@@ -255,7 +280,8 @@ func (r *run) finishUndo(ctx context.Context) error {
 		}
 	}
 	undone := hold.Refuse(hold.KindRefused, r.request.Command+"_undone",
-		"the %s was interrupted while it was being undone; agents can write again, and %s", r.request.Command, candidate)
+		"the %s was interrupted while it was being undone; agents can write again, and %s",
+		r.request.Command, candidate)
 	if err := r.undoAndClearIntent(ctx, undone); err != nil {
 		return err
 	}
@@ -317,7 +343,8 @@ func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 		}
 		return err
 	}
-	return hold.Refuse(hold.KindRefused, hold.CommitsLost, "the store to be abandoned took commits and ends at cursor %s", lastCursor)
+	return hold.Refuse(hold.KindRefused, hold.CommitsLost,
+		"the store to be abandoned took commits and ends at cursor %s", lastCursor)
 }
 
 // lastCursorLostByAbort returns the last cursor of a published new store if an abort would lose commits with
@@ -329,7 +356,8 @@ func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) 
 	case f.isRefrozenAfterPromotion(m):
 	case back != nil && f.newRun(manifest.Snapshot{Manifest: m}, Request{}).direction().selectorNamesNewStore(ctx):
 		end, bound = side.Source, back.RolledBackFrom.Cursor
-		lost = m.Intent == nil || m.Intent.Command != CommandAbort // an interrupted abort may have set the store aside itself
+		// An interrupted abort may have set the store aside itself.
+		lost = m.Intent == nil || m.Intent.Command != CommandAbort
 	case back != nil && !back.RestoredAt.IsZero() && m.Phase == manifest.PhaseExported:
 		end, bound = side.Source, back.RolledBackFrom.Cursor
 	default:

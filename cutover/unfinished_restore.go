@@ -44,5 +44,7 @@ func (f *Flow) hasHandedOverSinceTakeover(from string) bool {
 			tookOver = o.At
 		}
 	}
-	return slices.ContainsFunc(record.History(f.Folder), func(r *record.Record) bool { return r.State == record.Returned && r.At.After(tookOver) })
+	return slices.ContainsFunc(record.History(f.Folder), func(r *record.Record) bool {
+		return r.State == record.Returned && r.At.After(tookOver)
+	})
 }

@@ -76,11 +76,21 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	plan := planStateFileUpdate(f, r, d)
 	switch {
 	case !r.Execute && !d.after.Changed:
-		return Result{Command: r.Command, Status: "nothing_to_do", OperationID: r.OperationID, Facts: stateFileUpdateFacts(d)}, nil
+		return Result{
+			Command:     r.Command,
+			Status:      "nothing_to_do",
+			OperationID: r.OperationID,
+			Facts:       stateFileUpdateFacts(d),
+		}, nil
 	case !r.Execute:
 		return f.PreviewCopy(r, plan)
 	case !d.after.Changed:
-		return Result{Command: r.Command, Status: "replayed", OperationID: r.OperationID, Facts: stateFileUpdateFacts(d)}, nil
+		return Result{
+			Command:     r.Command,
+			Status:      "replayed",
+			OperationID: r.OperationID,
+			Facts:       stateFileUpdateFacts(d),
+		}, nil
 	}
 	if err := SamePlan(plan, r); err != nil {
 		return Result{}, err
@@ -92,10 +102,21 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 // change. It keeps the store's identity, the digest of what the state file will lose, and the accepted
 // validation commands, which are named by their digests.
 func stripVolatilePlanFields(p Plan) Plan {
-	pinned := Plan{SchemaVersion: p.SchemaVersion, Command: p.Command, GoalID: p.GoalID, OperationID: p.OperationID,
-		Source: PlanSide{Kind: p.Source.Kind, Identity: p.Source.Identity}, Limits: map[string]string{lostContentKey: p.Limits[lostContentKey]}}
+	pinned := Plan{
+		SchemaVersion: p.SchemaVersion,
+		Command:       p.Command,
+		GoalID:        p.GoalID,
+		OperationID:   p.OperationID,
+		Source:        PlanSide{Kind: p.Source.Kind, Identity: p.Source.Identity},
+		Limits:        map[string]string{lostContentKey: p.Limits[lostContentKey]},
+	}
 	for _, a := range p.Accepted {
-		pinned.Accepted = append(pinned.Accepted, manifest.Accepted{Hold: a.Hold, Record: a.Record, Owner: a.Owner, Reason: a.Reason})
+		pinned.Accepted = append(pinned.Accepted, manifest.Accepted{
+			Hold:   a.Hold,
+			Record: a.Record,
+			Owner:  a.Owner,
+			Reason: a.Reason,
+		})
 	}
 	return pinned
 }
@@ -131,9 +152,15 @@ func renderStateFile(ctx context.Context, f *Flow) (d rendering, err error) {
 
 // renderStateFileFrom is renderStateFile for a caller that has already read the Goal's state. load
 // supplies the head.
-func renderStateFileFrom(ctx context.Context, f *Flow, seen Seen, loadHead func(context.Context, side.Ref) (authority.Head, error)) (d rendering, err error) {
+func renderStateFileFrom(
+	ctx context.Context,
+	f *Flow,
+	seen Seen,
+	loadHead func(context.Context, side.Ref) (authority.Head, error),
+) (d rendering, err error) {
 	if !f.InStore(seen) {
-		return d, hold.Refuse(hold.KindRefused, "no_store_is_authority", "project needs a Goal in a journal or a database: %s", seen.Verdict.Row)
+		return d, hold.Refuse(hold.KindRefused, "no_store_is_authority",
+			"project needs a Goal in a journal or a database: %s", seen.Verdict.Row)
 	}
 	if f.Registration.Outside() {
 		return d, hold.Refuse(hold.KindRefused, hold.StateOutside, "the state file is outside the project's folder")
@@ -190,7 +217,8 @@ func (d rendering) isCurrentForLaterLoopX(ctx context.Context, f *Flow, state []
 func findMergeConflict(state []byte) error {
 	for _, finding := range legacy.Inspect(legacy.Files{State: state}, time.Time{}).Findings {
 		if finding.Code == legacy.CodeStateConflict {
-			return hold.Refuse(hold.KindRefused, legacy.CodeStateConflict, "a merge conflict begins in line %d of the state file", finding.Line)
+			return hold.Refuse(hold.KindRefused, legacy.CodeStateConflict,
+				"a merge conflict begins in line %d of the state file", finding.Line)
 		}
 	}
 	return nil
@@ -234,7 +262,12 @@ func (d *rendering) renderTodoSections(g *side.Goal) (err error) {
 
 func checkStateFileReplaceable(g *side.Goal) error {
 	if holds := side.Irreplaceable(g); len(holds) > 0 {
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: holds[0].Code, Sentence: holds[0].Detail, Err: errors.New(holds[0].Local)}
+		return &hold.Refusal{
+			Kind:     hold.KindRefused,
+			Reason:   holds[0].Code,
+			Sentence: holds[0].Detail,
+			Err:      errors.New(holds[0].Local),
+		}
 	}
 	return nil
 }
@@ -319,7 +352,11 @@ func (f *Flow) compareStateFileWithHead(ctx context.Context, seen Seen, head aut
 func markdownSizeWarnings(g *side.Goal) []hold.Hold {
 	_, err := g.AdmitFiles()
 	if limit, is := errors.AsType[*system.LimitError](err); is {
-		return []hold.Hold{{Code: "file_too_large", Record: limit.Name, Detail: "the Goal is too large to migrate: " + limit.Sentence()}}
+		return []hold.Hold{{
+			Code:   "file_too_large",
+			Record: limit.Name,
+			Detail: "the Goal is too large to migrate: " + limit.Sentence(),
+		}}
 	}
 	return nil
 }
@@ -333,16 +370,29 @@ func classifyRenderError(err error) error {
 	case errors.As(err, &render) && render.Reason == "section_missing":
 		return hold.Refuse(hold.KindRefused, render.Reason, "the state file has no section that LoopX updates")
 	case errors.As(err, &render) && render.Reason == legacy.CodeSectionRepeated:
-		return hold.Refuse(hold.KindRefused, legacy.CodeSectionRepeated, "the state file has two sections of %s Todos", render.Field)
+		return hold.Refuse(hold.KindRefused, legacy.CodeSectionRepeated,
+			"the state file has two sections of %s Todos", render.Field)
 	case errors.As(err, &render) && render.Reason == "field_not_expressible":
-		return hold.Refuse(hold.KindRefused, render.Reason, "no state file can hold the %s of %s: change it with LoopX's todo update, "+
-			"which also brings the file up to date", render.Field, render.TodoID)
+		return hold.Refuse(hold.KindRefused, render.Reason,
+			"no state file can hold the %s of %s: change it with LoopX's todo update, "+
+				"which also brings the file up to date", render.Field, render.TodoID)
 	case errors.As(err, &render) && render.Reason == validationMissing:
-		return hold.Refuse(hold.KindRefused, render.Reason, "this host lacks the validation command of %s", render.TodoID)
+		return hold.Refuse(hold.KindRefused, render.Reason,
+			"this host lacks the validation command of %s", render.TodoID)
 	case errors.As(err, &render):
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: render.Reason, Sentence: cmp.Or(render.TodoID, "the store's Todos") + " cannot be written to this state file", Err: err}
+		return &hold.Refusal{
+			Kind:     hold.KindRefused,
+			Reason:   render.Reason,
+			Sentence: cmp.Or(render.TodoID, "the store's Todos") + " cannot be written to this state file",
+			Err:      err,
+		}
 	case errors.As(err, &syntax):
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: legacy.CodeStateUnreadable, Sentence: "the state file cannot be read", Err: err}
+		return &hold.Refusal{
+			Kind:     hold.KindRefused,
+			Reason:   legacy.CodeStateUnreadable,
+			Sentence: "the state file cannot be read",
+			Err:      err,
+		}
 	}
 	return err
 }
@@ -358,10 +408,23 @@ func stateFileBackupPath(f *Flow, seen Seen, files legacy.Files) string {
 }
 
 func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
-	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
-		Source: PlanSide{Kind: d.from.Kind, Identity: d.from.Identity, Cursor: d.head.Cursor, Revision: d.head.Revision},
-		Limits: map[string]string{"state_file": authority.DigestOf(d.before.State).String(), "shown": authority.DigestOf(d.after.State).String(),
-			lostContentKey: d.digestContentToBeLost()}}
+	p := Plan{
+		SchemaVersion: PlanSchema,
+		Command:       r.Command,
+		GoalID:        f.Place.GoalID(),
+		OperationID:   r.OperationID,
+		Source: PlanSide{
+			Kind:     d.from.Kind,
+			Identity: d.from.Identity,
+			Cursor:   d.head.Cursor,
+			Revision: d.head.Revision,
+		},
+		Limits: map[string]string{
+			"state_file":   authority.DigestOf(d.before.State).String(),
+			"shown":        authority.DigestOf(d.after.State).String(),
+			lostContentKey: d.digestContentToBeLost(),
+		},
+	}
 	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the sections are " + classifyStateFile(d)}
 	if d.formatted {
 		p.Effects = append(p.Effects, "undo a formatter's changes to the sections; exclude the file from that formatter")
@@ -419,14 +482,23 @@ func classifyStateFile(d rendering) string {
 }
 
 func stateFileUpdateFacts(d rendering) map[string]string {
-	return map[string]string{"cursor": d.head.Cursor.String(), "provider_revision": string(d.head.Revision),
-		"todos": strconv.Itoa(len(head.Of(d.head.Projection).Todos)), "display": classifyStateFile(d), "prose_sha256": d.after.Narrative.String()}
+	return map[string]string{
+		"cursor":            d.head.Cursor.String(),
+		"provider_revision": string(d.head.Revision),
+		"todos":             strconv.Itoa(len(head.Of(d.head.Projection).Todos)),
+		"display":           classifyStateFile(d),
+		"prose_sha256":      d.after.Narrative.String(),
+	}
 }
 
 // executeStateFileUpdate renders the state file again under LoopX's locks, replaces it and reads it
 // back. It refuses if the file would then lose more than planned.
 func executeStateFileUpdate(ctx context.Context, f *Flow, r Request, planned rendering) (_ Result, err error) {
-	held, err := fence.Lock(ctx, f.Place, fence.LockRequest{StateFile: f.Registration.StateFile, Wait: f.LockWait, Operation: "loopx-migrate " + r.Command})
+	held, err := fence.Lock(ctx, f.Place, fence.LockRequest{
+		StateFile: f.Registration.StateFile,
+		Wait:      f.LockWait,
+		Operation: "loopx-migrate " + r.Command,
+	})
 	if err != nil {
 		return Result{}, err
 	}
@@ -440,21 +512,30 @@ func executeStateFileUpdate(ctx context.Context, f *Flow, r Request, planned ren
 	case err != nil:
 		return Result{}, err
 	case !d.after.Changed: // LoopX or a gateway has updated the file meanwhile
-		return Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: stateFileUpdateFacts(d)}, nil
+		return Result{
+			Command:     r.Command,
+			Status:      "done",
+			OperationID: r.OperationID,
+			Facts:       stateFileUpdateFacts(d),
+		}, nil
 	case d.from.Identity != planned.from.Identity || d.digestContentToBeLost() != planned.digestContentToBeLost():
-		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "the Goal has another store, or the state file other Todos of its own, than in the preview")
+		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed",
+			"the Goal has another store, or the state file other Todos of its own, than in the preview")
 	}
 	if err := backUpAndReplaceStateFile(f, r, d); err != nil {
 		return Result{begunOperation: r.OperationID}, err
 	}
 	// Read the file back and compare it with the head that was just rendered. The head is not loaded again,
 	// because LoopX's locks do not keep other hosts from committing.
-	again, err := renderStateFileFrom(ctx, f, seen, func(context.Context, side.Ref) (authority.Head, error) { return d.head, nil })
+	again, err := renderStateFileFrom(ctx, f, seen, func(context.Context, side.Ref) (authority.Head, error) {
+		return d.head, nil
+	})
 	if err != nil {
 		return Result{begunOperation: r.OperationID}, err
 	}
 	if again.after.Changed || again.after.Narrative != d.after.Narrative {
-		return Result{begunOperation: r.OperationID}, hold.Refuse(hold.KindUnproved, "read_back_differs", "the state file does not read back as it was rendered")
+		return Result{begunOperation: r.OperationID}, hold.Refuse(hold.KindUnproved, "read_back_differs",
+			"the state file does not read back as it was rendered")
 	}
 	facts := stateFileUpdateFacts(again)
 	facts["kept"] = f.Place.Rel(d.backupPath)

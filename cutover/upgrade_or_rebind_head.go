@@ -86,7 +86,8 @@ func planHeadChange(ctx context.Context, f *Flow, r Request) (headChange, error)
 	case v.Blocked:
 		return headChange{}, preferReadError(seen.Observation, hold.Refuse(hold.KindUnproved, v.Reason, "no store is the authority now: %s", v.Detail))
 	case !f.InStore(seen):
-		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority", "the Goal is in Markdown files; this command needs a journal or a database")
+		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority",
+			"the Goal is in Markdown files; this command needs a journal or a database")
 	}
 	ref := f.Goal().Live(seen.Authority(), side.AccessUntouched)
 	found, err := f.Goal().Prove(ctx, ref, nil, authority.Bookmark{})
@@ -98,9 +99,25 @@ func planHeadChange(ctx context.Context, f *Flow, r Request) (headChange, error)
 	}
 	head := found.Newest()
 	ref.Access = side.AccessWrite
-	c := headChange{ref: ref, plan: Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID, Phase: seen.Snapshot.Phase(),
-		Source: PlanSide{Kind: ref.Kind, Identity: found.Identity, Tenant: ref.Tenant, Cursor: head.Cursor, Revision: head.Revision, Logical: found.Logical,
-			Place: Target{Path: f.Place.Root()}.Place()}}}
+	c := headChange{
+		ref: ref,
+		plan: Plan{
+			SchemaVersion: PlanSchema,
+			Command:       r.Command,
+			GoalID:        f.Place.GoalID(),
+			OperationID:   r.OperationID,
+			Phase:         seen.Snapshot.Phase(),
+			Source: PlanSide{
+				Kind:     ref.Kind,
+				Identity: found.Identity,
+				Tenant:   ref.Tenant,
+				Cursor:   head.Cursor,
+				Revision: head.Revision,
+				Logical:  found.Logical,
+				Place:    Target{Path: f.Place.Root()}.Place(),
+			},
+		},
+	}
 	if r.Command == CommandUpgradeHead {
 		return planUpgradeHead(f, c, head, r)
 	}
@@ -134,12 +151,21 @@ func planRebindHeadToStore(f *Flow, c headChange, head authority.Head, seen Seen
 	m, identity := seen.Snapshot.Manifest, c.plan.Source.Identity
 	switch {
 	case m == nil:
-		return c, hold.Refuse(hold.KindRefused, "manifest_missing", "loopx-migrate has never migrated this Goal, so there is no manifest for the receipt to name")
-	case m.Phase == manifest.PhasePromoted && m.Target.Identity == identity, m.Phase == manifest.PhaseRolledBack && m.Source.Identity == identity:
+		return c, hold.Refuse(hold.KindRefused, "manifest_missing",
+			"loopx-migrate has never migrated this Goal, so there is no manifest for the receipt to name")
+	case m.Phase == manifest.PhasePromoted && m.Target.Identity == identity,
+		m.Phase == manifest.PhaseRolledBack && m.Source.Identity == identity:
 	default:
-		return c, hold.Refuse(hold.KindRefused, "wrong_phase", "the phase is %s, and migration %s has not made %s the authority", m.Phase, m.MigrationID, identity)
+		return c, hold.Refuse(hold.KindRefused, "wrong_phase",
+			"the phase is %s, and migration %s has not made %s the authority", m.Phase, m.MigrationID, identity)
 	}
-	request := coordination.RebindRequest{Actor: headChangeActor, GoalID: f.Place.GoalID(), Store: identity, MigrationID: m.MigrationID, ManifestDigest: seen.Snapshot.Digest}
+	request := coordination.RebindRequest{
+		Actor:          headChangeActor,
+		GoalID:         f.Place.GoalID(),
+		Store:          identity,
+		MigrationID:    m.MigrationID,
+		ManifestDigest: seen.Snapshot.Digest,
+	}
 	c.apply = func(ctx context.Context, a *coordination.Authority, operation string) coordination.Result {
 		request.OperationID = operation
 		return a.Rebind(ctx, request)
@@ -169,7 +195,11 @@ func headChangeOperationID(op Operation) string {
 
 // findHeadChangeReceipt looks in the authority for the receipt of an earlier attempt at the
 // operation.
-func findHeadChangeReceipt(ctx context.Context, f *Flow, operation string) (receipt coordination.Receipt, found bool, err error) {
+func findHeadChangeReceipt(
+	ctx context.Context,
+	f *Flow,
+	operation string,
+) (receipt coordination.Receipt, found bool, err error) {
 	seen, err := f.Look(ctx)
 	if err != nil || !f.InStore(seen) {
 		return receipt, false, err // planning will report why there is no store
@@ -188,13 +218,19 @@ func findHeadChangeReceipt(ctx context.Context, f *Flow, operation string) (rece
 	}
 	receipts := slices.Collect(canonical.Elements(stored.Receipts))
 	if len(receipts) != 1 {
-		return receipt, false, hold.Refuse(hold.KindUnproved, "receipt_malformed", "the transaction of this operation has %d receipts", len(receipts))
+		return receipt, false, hold.Refuse(hold.KindUnproved, "receipt_malformed",
+			"the transaction of this operation has %d receipts", len(receipts))
 	}
 	receipt, err = coordination.ParseReceipt(receipts[0])
 	return receipt, err == nil, err
 }
 
-func commitHeadChange(ctx context.Context, f *Flow, c headChange, operation string) (receipt coordination.Receipt, err error) {
+func commitHeadChange(
+	ctx context.Context,
+	f *Flow,
+	c headChange,
+	operation string,
+) (receipt coordination.Receipt, err error) {
 	store, err := f.Stores.Open(ctx, c.ref)
 	if err != nil {
 		return receipt, err
@@ -215,7 +251,12 @@ func classifyHeadChangeError(err error) error {
 	var head *coordination.HeadError
 	switch {
 	case errors.As(err, &head):
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: string(head.Reason), Sentence: "the Goal's newest state (its head) does not allow this change", Err: err}
+		return &hold.Refusal{
+			Kind:     hold.KindRefused,
+			Reason:   string(head.Reason),
+			Sentence: "the Goal's newest state (its head) does not allow this change",
+			Err:      err,
+		}
 	case !errors.As(err, &refusal):
 		return err
 	}
@@ -247,9 +288,16 @@ func classifyHeadCommitFailure(result *hold.Refusal, refusal *coordination.Refus
 }
 
 func factsFromReceipt(r coordination.Receipt) map[string]string {
-	facts := map[string]string{"transaction_operation_id": r.OperationID, "accepted_authority_revision": fmt.Sprint(r.AuthorityRevision),
-		"store_binding": string(r.Binding), "previous_store_binding": string(r.PreviousBinding), "previous_schema_version": r.PreviousSchema,
-		"migration_id": r.MigrationID, "manifest_digest": r.ManifestDigest, "receipt_sha256": authority.DigestOf(r.Canonical()).String()}
+	facts := map[string]string{
+		"transaction_operation_id":    r.OperationID,
+		"accepted_authority_revision": fmt.Sprint(r.AuthorityRevision),
+		"store_binding":               string(r.Binding),
+		"previous_store_binding":      string(r.PreviousBinding),
+		"previous_schema_version":     r.PreviousSchema,
+		"migration_id":                r.MigrationID,
+		"manifest_digest":             r.ManifestDigest,
+		"receipt_sha256":              authority.DigestOf(r.Canonical()).String(),
+	}
 	for name, value := range facts {
 		if value == "" {
 			delete(facts, name)

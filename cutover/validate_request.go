@@ -28,7 +28,8 @@ func (f *Flow) Validate(r Request) error {
 	case r.MaxStall < 0 || r.Wait < 0 || r.For < 0 || r.Demand.MaxAge < 0:
 		return hold.Refuse(hold.KindUsage, "flag_value", "a time limit must not be negative")
 	case r.HandoffMode != "" && r.HandoffMode != autoMode && !hold.TakesMode(r.HandoffMode):
-		return hold.Refuse(hold.KindUsage, "flag_value", "--handoff-mode is %q and must be soft_claim, hard_lease or auto", r.HandoffMode)
+		return hold.Refuse(hold.KindUsage, "flag_value",
+			"--handoff-mode is %q and must be soft_claim, hard_lease or auto", r.HandoffMode)
 	case r.Detach && r.TakeLead:
 		return hold.Refuse(hold.KindUsage, "flags_exclude", "--detach and --take-the-lead exclude each other")
 	case r.Follow && r.Command != CommandImport, r.For != 0 && !r.Follow:
@@ -47,7 +48,8 @@ func checkOperationID(id string) error {
 	if operationIDPattern().MatchString(id) {
 		return nil
 	}
-	return hold.Refuse(hold.KindUsage, "operation_id_invalid", "an operation id is 1 to 128 letters, digits, dots, colons, dashes and underscores")
+	return hold.Refuse(hold.KindUsage, "operation_id_invalid",
+		"an operation id is 1 to 128 letters, digits, dots, colons, dashes and underscores")
 }
 
 // checkLabelsHaveNoPrivateText refuses a value of --actor, --owner or --reason that contains private text,
@@ -79,7 +81,8 @@ func (f *Flow) validateAndSetDefaults(r Request) error {
 		return hold.Refuse(hold.KindUsage, "usage", "a Flow needs Place, Folder and Stores; migrate.Open sets them")
 	}
 	if r.Execute && r.For != 0 {
-		return hold.Refuse(hold.KindUsage, "flag_without_effect", "a Flow imports once and cannot follow for a time; use migrate.Goal or follow.Import")
+		return hold.Refuse(hold.KindUsage, "flag_without_effect",
+			"a Flow imports once and cannot follow for a time; use migrate.Goal or follow.Import")
 	}
 	if f.Probes == nil {
 		f.Probes = func(arm authority.Kind) fence.Prober { return simulatedWriter{f, arm} }

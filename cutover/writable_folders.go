@@ -99,7 +99,8 @@ func (pl planner) addFolderAndLockHolds(holds []hold.Hold, m *manifest.Manifest)
 			add("place_taken", file, "a lock file is a link or a folder, or has a second name")
 		}
 	}
-	routes, _ := d.listRenameRoutes() // fails only for a target outside the runtime root, which never gets as far as a freeze
+	// Fails only for a target outside the runtime root, which never gets as far as a freeze.
+	routes, _ := d.listRenameRoutes()
 	for _, r := range routes {
 		folders = append(folders, r.from, r.to)
 		if from, to := nearestExistingPath(r.from), nearestExistingPath(r.to); !system.SameMount(from, to) {

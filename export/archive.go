@@ -96,7 +96,11 @@ func (a *Archive) Prove(ctx context.Context) (Seal, error) { return a.audit(ctx,
 // ReasonRewritten.
 //
 // The lineage has the identity of the exported store.
-func (a *Archive) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
+func (a *Archive) Audit(
+	ctx context.Context,
+	from *authority.Bookmark,
+	visit func(authority.Row) error,
+) (authority.Lineage, error) {
 	seal, err := a.audit(ctx, from, visit)
 	return seal.Lineage, err
 }

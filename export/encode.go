@@ -42,9 +42,13 @@ type Seal struct {
 // keysByLineKind lists the keys of each kind of line in the order in which LoopX writes them. It omits
 // sha256, which is always last.
 var keysByLineKind = map[string][]string{
-	"header": {"kind", "schema_version", "goal_id", "source_provider", "store_identity", "cursor", "provider_revision", "projection_sha256"},
+	"header": {
+		"kind", "schema_version", "goal_id", "source_provider", "store_identity", "cursor",
+		"provider_revision", "projection_sha256",
+	},
 	"transaction": {
-		"kind", "cursor", "provider_revision", "operation_id", "events", "receipts", "delta", "projection_sha256", "previous_sha256",
+		"kind", "cursor", "provider_revision", "operation_id", "events", "receipts", "delta",
+		"projection_sha256", "previous_sha256",
 	},
 	"seal": {"kind", "cursor", "projection_sha256", "previous_sha256"},
 }
@@ -136,7 +140,11 @@ func (r *lineEncoder) encodeHeader(h Header) authority.Digest {
 
 // encodeTransaction encodes one row and returns the line's digest. The row's state is written as the delta
 // from the previous state.
-func (r *lineEncoder) encodeTransaction(row authority.Row, delta canonical.Delta, previous authority.Digest) authority.Digest {
+func (r *lineEncoder) encodeTransaction(
+	row authority.Row,
+	delta canonical.Delta,
+	previous authority.Digest,
+) authority.Digest {
 	s := newLineHasher()
 	s.addString("cursor", row.Cursor.String())
 	s.addJSON("delta", delta.AppendSorted(nil))
@@ -207,7 +215,12 @@ func revisionProblem(h Header, tenant string, previous authority.Revision, t aut
 // computeHashedRevision computes a revision of a journal or of NoKV: "KIND:CURSOR:" and the first 24 digits of the
 // SHA-256 of the canonical {goal_id, previous_provider_revision, store_identity, transaction}. NoKV adds
 // provider, storage_generation and tenant_id to that object.
-func computeHashedRevision(h Header, tenant string, previous authority.Revision, t authority.Transaction) authority.Revision {
+func computeHashedRevision(
+	h Header,
+	tenant string,
+	previous authority.Revision,
+	t authority.Transaction,
+) authority.Revision {
 	before := []byte("null")
 	if previous != "" {
 		before = canonical.AppendString(nil, string(previous))

@@ -45,7 +45,12 @@ func (d *formatError) Error() string { return (*authority.Error)(d).Error() }
 
 // formatViolation returns the error for a line that violates the archive format.
 func formatViolation(field, detail string) *formatError {
-	return &formatError{Class: authority.ClassFailed, Reason: authority.ReasonProtocolViolation, Field: field, Detail: detail}
+	return &formatError{
+		Class:  authority.ClassFailed,
+		Reason: authority.ReasonProtocolViolation,
+		Field:  field,
+		Detail: detail,
+	}
 }
 
 func (d *formatError) withCause(err error) *formatError {
@@ -79,8 +84,13 @@ func (d *formatError) toLineError(verb, goal string, line int, cursor authority.
 // wrapReadError returns the error for an archive file that is missing or cannot be read.
 func wrapReadError(verb, goal string, err error) error {
 	refusal := &authority.Error{
-		Verb: verb, Kind: KindArchive, Goal: goal, Class: authority.ClassUnavailable,
-		Reason: authority.ReasonReadUnavailable, Detail: "the archive could not be read", Err: err,
+		Verb:   verb,
+		Kind:   KindArchive,
+		Goal:   goal,
+		Class:  authority.ClassUnavailable,
+		Reason: authority.ReasonReadUnavailable,
+		Detail: "the archive could not be read",
+		Err:    err,
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		refusal.Class, refusal.Reason, refusal.Detail = authority.ClassMissing, authority.ReasonNone, ""

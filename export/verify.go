@@ -13,7 +13,12 @@ import (
 )
 
 // archivedKinds are the kinds of store that LoopX can archive.
-var archivedKinds = []authority.Kind{authority.KindFile, authority.KindSQLite, authority.KindPostgreSQL, authority.KindNoKV}
+var archivedKinds = []authority.Kind{
+	authority.KindFile,
+	authority.KindSQLite,
+	authority.KindPostgreSQL,
+	authority.KindNoKV,
+}
 
 type verifier struct {
 	verb  string
@@ -40,7 +45,14 @@ func newVerifier(a *Archive, from *authority.Bookmark, visit func(authority.Row)
 	if from != nil && from.Cursor == 0 {
 		from = nil
 	}
-	w = &verifier{verb: "audit", lines: a.newLineReader(), tenant: a.Tenant, from: from, opened: &a.header, operations: map[operationKey]struct{}{}}
+	w = &verifier{
+		verb:       "audit",
+		lines:      a.newLineReader(),
+		tenant:     a.Tenant,
+		from:       from,
+		opened:     &a.header,
+		operations: map[operationKey]struct{}{},
+	}
 	w.row.Projection = authority.Canonical("{}")
 	w.trail, err = authority.NewTrail(nil, func(row authority.Row) error {
 		if visit == nil || from != nil && row.Cursor <= from.Cursor {
@@ -127,7 +139,11 @@ func (w *verifier) readHeader(l *line) error {
 	if err := l.checkKindAndKeys("header"); err != nil {
 		return err
 	}
-	h := Header{Goal: l.idField("goal_id"), Kind: authority.Kind(l.stringField("source_provider")), Identity: authority.Identity(l.idField("store_identity"))}
+	h := Header{
+		Goal:     l.idField("goal_id"),
+		Kind:     authority.Kind(l.stringField("source_provider")),
+		Identity: authority.Identity(l.idField("store_identity")),
+	}
 	h.Cursor, h.Revision = l.cursorField(), authority.Revision(l.idField("provider_revision"))
 	h.Projection = l.digestField("projection_sha256")
 	schema := l.stringField("schema_version")
@@ -285,7 +301,8 @@ func (w *verifier) verifySeal(l *line) error {
 	case cursor != w.header.Cursor || w.row.Cursor != cursor:
 		return formatViolation("cursor", fmt.Sprintf("%s transactions, header %s, seal %s", w.row.Cursor, w.header.Cursor, cursor))
 	case w.row.Revision != w.header.Revision:
-		return formatViolation("provider_revision", "the header promises another revision than the last transaction has")
+		return formatViolation("provider_revision",
+			"the header promises another revision than the last transaction has")
 	case projection != w.header.Projection || w.row.StateDigest != projection:
 		return formatViolation("projection_sha256", "header, seal and last transaction name different states")
 	}
@@ -299,8 +316,11 @@ func (w *verifier) lineage() authority.Lineage {
 	l := w.trail.Lineage
 	l.Format, l.Identity, l.Bytes = FormatArchive, w.header.Identity, w.last.bytes
 	if w.header.Kind == authority.KindNoKV && w.tenant == "" {
-		l.Findings = append(l.Findings, authority.Finding{Code: FindingRevisions, Field: "provider_revision",
-			Detail: "they contain the tenant, whom an archive does not name: give --tenant to have them checked"})
+		l.Findings = append(l.Findings, authority.Finding{
+			Code:   FindingRevisions,
+			Field:  "provider_revision",
+			Detail: "they contain the tenant, whom an archive does not name: give --tenant to have them checked",
+		})
 	}
 	return l
 }

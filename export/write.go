@@ -62,7 +62,12 @@ func WriteArchive(ctx context.Context, path string, source Source) (Seal, error)
 
 // writeAndVerifyTemp writes the archive to a temporary file next to path, and verifies it by reading it
 // back. It leaves no file after an error.
-func writeAndVerifyTemp(ctx context.Context, path string, source Source, header Header) (staged string, seal Seal, err error) {
+func writeAndVerifyTemp(
+	ctx context.Context,
+	path string,
+	source Source,
+	header Header,
+) (staged string, seal Seal, err error) {
 	t := &archiveWriter{header: header, projection: authority.Canonical("{}")}
 	if staged, err = atomicfile.Stage(path+".partial", 0o600, func(out io.Writer) error { return t.write(ctx, out, source) }); err != nil {
 		return "", Seal{}, err
@@ -84,8 +89,12 @@ func headerFromSource(ctx context.Context, source Source) (Header, error) {
 	}
 	identity, err := source.Identity(ctx)
 	return Header{
-		Goal: source.GoalID(), Kind: source.Kind(), Identity: identity,
-		Cursor: head.Cursor, Revision: head.Revision, Projection: authority.DigestOf(head.Projection),
+		Goal:       source.GoalID(),
+		Kind:       source.Kind(),
+		Identity:   identity,
+		Cursor:     head.Cursor,
+		Revision:   head.Revision,
+		Projection: authority.DigestOf(head.Projection),
 	}, err
 }
 
@@ -105,8 +114,13 @@ func wrapWriteError(source Source, err error) error {
 		return err
 	}
 	refusal = &authority.Error{
-		Verb: "export", Kind: KindArchive, Goal: source.GoalID(), Class: authority.ClassFailed,
-		Reason: authority.ReasonWriteUnavailable, Detail: "the archive could not be written", Err: err,
+		Verb:   "export",
+		Kind:   KindArchive,
+		Goal:   source.GoalID(),
+		Class:  authority.ClassFailed,
+		Reason: authority.ReasonWriteUnavailable,
+		Detail: "the archive could not be written",
+		Err:    err,
 	}
 	switch {
 	case errors.Is(err, fs.ErrExist):

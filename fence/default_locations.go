@@ -51,12 +51,16 @@ func DefaultRoot(s Surroundings) (string, error) {
 	}
 	current, earlier := filepath.Join(s.Home, ".loopx"), filepath.Join(s.Home, ".codex", "loopx")
 	inCurrent, inEarlier := rootInUse(current), rootInUse(earlier)
-	if !inCurrent && !inEarlier && hasMoreThanLocksAndLogs(earlier) { // LoopX's settings can be older than its first Goal
+	// LoopX's settings can be older than its first Goal.
+	if !inCurrent && !inEarlier && hasMoreThanLocksAndLogs(earlier) {
 		inCurrent, inEarlier = hasMoreThanLocksAndLogs(current, "registry.json", "goals"), true
 	}
 	switch {
 	case inCurrent && inEarlier:
-		return "", &RegistryError{Reason: "two_runtime_roots", Detail: "both ~/.loopx and ~/.codex/loopx hold LoopX's state: choose one with --registry or --runtime-root"}
+		return "", &RegistryError{
+			Reason: "two_runtime_roots",
+			Detail: "both ~/.loopx and ~/.codex/loopx hold LoopX's state: choose one with --registry or --runtime-root",
+		}
 	case inCurrent:
 		return current, nil
 	case inEarlier:
@@ -82,7 +86,9 @@ func hasMoreThanLocksAndLogs(root string, except ...string) bool {
 	except = append(except, globalRegistry+".", "lark-consumers")
 	entries, _ := os.ReadDir(root) // an unreadable folder counts as empty
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-		return e.Name() != "runtime" && !slices.ContainsFunc(except, func(prefix string) bool { return strings.HasPrefix(e.Name(), prefix) })
+		return e.Name() != "runtime" && !slices.ContainsFunc(except, func(prefix string) bool {
+			return strings.HasPrefix(e.Name(), prefix)
+		})
 	})
 }
 
@@ -115,7 +121,9 @@ func GoalsUnder(root string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	ids = append(ids, slices.DeleteFunc(folders, func(name string) bool { return isFile(filepath.Join(root, "goals", name)) })...)
+	ids = append(ids, slices.DeleteFunc(folders, func(name string) bool {
+		return isFile(filepath.Join(root, "goals", name))
+	})...)
 	ids = slices.DeleteFunc(ids, func(id string) bool {
 		return authority.CheckGoalID(id) != nil || strings.HasPrefix(id, ".")
 	})

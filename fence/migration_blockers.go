@@ -43,11 +43,20 @@ func Around(place authority.Place, registered Registration) ([]Remark, error) {
 		remarks = append(remarks, found...)
 	}
 	for _, other := range registered.SharedState {
-		remarks = append(remarks, Remark{Code: "state_file_shared", Record: other, Detail: "another Goal names the same state file", Local: registered.Path})
+		remarks = append(remarks, Remark{
+			Code:   "state_file_shared",
+			Record: other,
+			Detail: "another Goal names the same state file",
+			Local:  registered.Path,
+		})
 	}
 	if registered.Remote {
-		remarks = append(remarks, Remark{Code: "remote_authority", Record: place.GoalID(), Detail: "the registry says that another host has this Goal's authority",
-			Local: registered.Path})
+		remarks = append(remarks, Remark{
+			Code:   "remote_authority",
+			Record: place.GoalID(),
+			Detail: "the registry says that another host has this Goal's authority",
+			Local:  registered.Path,
+		})
 	}
 	if registered.StateFile != "" && ReadWriterFence(place).State == WriterFenceAbsent {
 		remarks = slices.Concat(remarks, checkSharedGoalID(place, registered), checkStateFileWatermarks(registered))
@@ -66,10 +75,14 @@ func checkSharedGoalID(place authority.Place, registered Registration) []Remark 
 	for _, entry := range machine.entriesOf(place.GoalID()) {
 		other, err := machine.resolveEntryPaths(entry)
 		if err == nil && !pathname.Same(other.StateFile, registered.StateFile) && pathname.Exists(other.StateFile) {
-			return []Remark{{Code: "goal_id_shared", Record: place.GoalID(), Acceptable: true,
+			return []Remark{{
+				Code:       "goal_id_shared",
+				Record:     place.GoalID(),
+				Acceptable: true,
 				Detail: "the machine's registry gives this id to another project, whose Todos LoopX would replace with these: " +
 					"give this Goal another id in its registry first",
-				Local: fmt.Sprintf("this project: %s; the other: %s", registered.StateFile, other.StateFile)}}
+				Local: fmt.Sprintf("this project: %s; the other: %s", registered.StateFile, other.StateFile),
+			}}
 		}
 	}
 	return nil
@@ -90,9 +103,13 @@ func checkStateFileWatermarks(registered Registration) []Remark {
 	if err != nil || len(marks) == 0 {
 		return nil
 	}
-	return []Remark{{Code: "state_file_shows_store", Record: string(marks[0].Revision), Acceptable: true,
+	return []Remark{{
+		Code:       "state_file_shows_store",
+		Record:     string(marks[0].Revision),
+		Acceptable: true,
 		Detail: "the state file was rendered from a store that this runtime root does not have: " +
-			"importing it starts a second authority without that history. If another machine has that store, run join instead; accept only if it is gone"}}
+			"importing it starts a second authority without that history. If another machine has that store, run join instead; accept only if it is gone",
+	}}
 }
 
 // checkShadowOutbox reports writes that LoopX's shadow capture has recorded but not drained. They would
@@ -106,7 +123,11 @@ func checkShadowOutbox(place authority.Place) ([]Remark, error) {
 		}
 		for _, name := range names {
 			if strings.HasSuffix(name, ".prepared.json") || strings.HasSuffix(name, ".committed.json") {
-				remarks = append(remarks, Remark{Code: "shadow_outbox_pending", Record: partition + "/" + name, Detail: "LoopX's shadow capture holds an entry; drain it with LoopX"})
+				remarks = append(remarks, Remark{
+					Code:   "shadow_outbox_pending",
+					Record: partition + "/" + name,
+					Detail: "LoopX's shadow capture holds an entry; drain it with LoopX",
+				})
 			}
 		}
 	}
@@ -124,8 +145,12 @@ func checkShadowManagement(place authority.Place) ([]Remark, error) {
 	case "active":
 		return checkActiveShadow(place)
 	default:
-		return []Remark{{Code: "shadow_management_in_progress", Record: "state.json", Detail: fmt.Sprintf("LoopX's shadow management is %q", status),
-			Local: filepath.Join(place.ShadowManagement(), "state.json")}}, nil
+		return []Remark{{
+			Code:   "shadow_management_in_progress",
+			Record: "state.json",
+			Detail: fmt.Sprintf("LoopX's shadow management is %q", status),
+			Local:  filepath.Join(place.ShadowManagement(), "state.json"),
+		}}, nil
 	}
 }
 
@@ -134,7 +159,11 @@ func checkShadowManagement(place authority.Place) ([]Remark, error) {
 // the writer fence and then makes the store's first commit, so a fence without a store means that it was
 // interrupted. A selected store without a commit is refused later, when it is read.
 func checkActiveShadow(place authority.Place) ([]Remark, error) {
-	remark := Remark{Code: "shadow_capture_active", Record: "state.json", Detail: "LoopX's shadow capture of this goal is active"}
+	remark := Remark{
+		Code:   "shadow_capture_active",
+		Record: "state.json",
+		Detail: "LoopX's shadow capture of this goal is active",
+	}
 	if ReadWriterFence(place).State != WriterFenceEngaged {
 		return []Remark{remark}, nil
 	}
@@ -159,8 +188,11 @@ func checkColdImports(place authority.Place) ([]Remark, error) {
 	if err != nil || !slices.Contains(names, plan) || slices.Contains(names, plan+".completed.json") {
 		return nil, err
 	}
-	return []Remark{{Code: "cold_import_unfinished", Record: plan,
-		Detail: "LoopX's own import of this Goal is not completed"}}, nil
+	return []Remark{{
+		Code:   "cold_import_unfinished",
+		Record: plan,
+		Detail: "LoopX's own import of this Goal is not completed",
+	}}, nil
 }
 
 func checkProviderMigrations(place authority.Place) ([]Remark, error) {
@@ -180,8 +212,12 @@ func checkProviderMigrations(place authority.Place) ([]Remark, error) {
 		if goal, named := record["goal_id"].(string); named && goal != place.GoalID() {
 			continue
 		}
-		remarks = append(remarks, Remark{Code: "loopx_migration_unfinished", Record: name, Detail: "LoopX's own provider migration is not completed",
-			Local: filepath.Join(place.LocalProvider(), name, "recovery.json")})
+		remarks = append(remarks, Remark{
+			Code:   "loopx_migration_unfinished",
+			Record: name,
+			Detail: "LoopX's own provider migration is not completed",
+			Local:  filepath.Join(place.LocalProvider(), name, "recovery.json"),
+		})
 	}
 	return remarks, nil
 }
@@ -206,8 +242,14 @@ func checkSecondStateFile(place authority.Place, registered Registration) ([]Rem
 		if err != nil {
 			return nil, err
 		}
-		remarks = append(remarks, Remark{Code: "second_state_file", Record: home + "/goals/" + place.GoalID() + "/ACTIVE_GOAL_STATE.md",
-			Detail: "a second state file that the registry does not name, sha256 " + authority.DigestOf(text).String(), Acceptable: true, Local: path})
+		remarks = append(remarks, Remark{
+			Code:   "second_state_file",
+			Record: home + "/goals/" + place.GoalID() + "/ACTIVE_GOAL_STATE.md",
+			Detail: "a second state file that the registry does not name, sha256 " +
+				authority.DigestOf(text).String(),
+			Acceptable: true,
+			Local:      path,
+		})
 	}
 	return remarks, nil
 }

@@ -92,7 +92,8 @@ func (o Observation) Authority() Verdict {
 	case o.Journal:
 		return Verdict{Row: "fence engaged, no selector, a journal", Kind: authority.KindFile}
 	}
-	return blockedVerdict("fence engaged, no store", "authority_missing", "the Goal has left its Markdown files, and its store or selector is missing")
+	return blockedVerdict("fence engaged, no store", "authority_missing",
+		"the Goal has left its Markdown files, and its store or selector is missing")
 }
 
 func blockedVerdict(row, reason, detail string) Verdict {

@@ -105,7 +105,12 @@ func (p *probeOutput) Write(text []byte) (int, error) {
 // start starts the process. If p.Wait is set, it returns only when the process is ready or has exited.
 func (p CommandProbe) start(ctx context.Context) *runningProbe {
 	ctx, kill := context.WithCancel(ctx)
-	s := &runningProbe{CommandProbe: p, kill: kill, ended: make(chan struct{}), output: probeOutput{first: make(chan struct{})}}
+	s := &runningProbe{
+		CommandProbe: p,
+		kill:         kill,
+		ended:        make(chan struct{}),
+		output:       probeOutput{first: make(chan struct{})},
+	}
 	cmd := exec.CommandContext(ctx, p.Command[0], p.Command[1:]...)
 	system.Group(cmd) // Ctrl-Z must not stop the probe, which would prolong the downtime
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.WaitDelay = p.Dir, p.Environment, &s.output, time.Second

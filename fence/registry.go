@@ -130,7 +130,10 @@ func (r *Registry) RuntimeRoot(override string) string {
 func (r *Registry) Goal(id string) (Registration, error) {
 	entries := r.entriesOf(id)
 	if len(entries) == 0 {
-		return Registration{}, &RegistryError{Reason: "goal_not_registered", Detail: fmt.Sprintf("the registry has no Goal %q", id)}
+		return Registration{}, &RegistryError{
+			Reason: "goal_not_registered",
+			Detail: fmt.Sprintf("the registry has no Goal %q", id),
+		}
 	}
 	entry := entries[0] // LoopX uses the first entry
 	found, err := r.resolveEntryPaths(entry)
@@ -164,7 +167,10 @@ func (r *Registry) resolveEntryPaths(entry registryEntry) (Registration, error) 
 	return r.resolveEntryPathsWith(pathname.Resolve, entry)
 }
 
-func (r *Registry) resolveEntryPathsWith(resolve func(path, base string) string, entry registryEntry) (Registration, error) {
+func (r *Registry) resolveEntryPathsWith(
+	resolve func(path, base string) string,
+	entry registryEntry,
+) (Registration, error) {
 	from := func(base string) (found Registration) {
 		found.Project = resolve(entry.Repo, base)
 		if found.Project != "" || !pathname.IsRelative(entry.StateFile) {
@@ -223,7 +229,11 @@ func (r *Registry) projectRegistry(path string) *Registry {
 }
 
 func ambiguousEntryError(id, why, first, second string) error {
-	return &RegistryError{Reason: "registry_ambiguous", Detail: fmt.Sprintf("goal %q %s", id, why), Err: fmt.Errorf("%s\n%s", first, second)}
+	return &RegistryError{
+		Reason: "registry_ambiguous",
+		Detail: fmt.Sprintf("goal %q %s", id, why),
+		Err:    fmt.Errorf("%s\n%s", first, second),
+	}
 }
 
 // refusePathsOfOtherOS refuses a registry with paths of another operating system, as after a checkout of a
@@ -232,7 +242,9 @@ func (r *Registry) refusePathsOfOtherOS(entry registryEntry, found Registration)
 	var keys []string
 	var family string
 	for _, p := range []struct{ key, written, resolved string }{
-		{"common_runtime_root", r.root, found.RuntimeRoot}, {"repo", entry.Repo, found.Project}, {"state_file", entry.StateFile, found.StateFile},
+		{"common_runtime_root", r.root, found.RuntimeRoot},
+		{"repo", entry.Repo, found.Project},
+		{"state_file", entry.StateFile, found.StateFile},
 	} {
 		if foreign := pathname.Foreign(p.written); foreign != "" && !pathname.Exists(p.resolved) {
 			keys, family = append(keys, p.key), foreign
@@ -241,6 +253,9 @@ func (r *Registry) refusePathsOfOtherOS(entry registryEntry, found Registration)
 	if keys == nil {
 		return nil
 	}
-	return &RegistryError{Reason: "registry_foreign_paths", Err: fmt.Errorf("in %s", r.path),
-		Detail: fmt.Sprintf("the registry has %s paths: correct %s for this machine", family, strings.Join(keys, ", "))}
+	return &RegistryError{
+		Reason: "registry_foreign_paths",
+		Err:    fmt.Errorf("in %s", r.path),
+		Detail: fmt.Sprintf("the registry has %s paths: correct %s for this machine", family, strings.Join(keys, ", ")),
+	}
 }

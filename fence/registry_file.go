@@ -32,7 +32,11 @@ func (r *Registry) entriesOf(id string) (entries []registryEntry) {
 func (r *Registry) read() error {
 	text, err := system.ReadFile(r.path)
 	if err != nil {
-		return &RegistryError{Reason: "registry_unreadable", Detail: "the registry cannot be read: " + errorWithoutPath(err), Err: err}
+		return &RegistryError{
+			Reason: "registry_unreadable",
+			Detail: "the registry cannot be read: " + errorWithoutPath(err),
+			Err:    err,
+		}
 	}
 	if filepath.Base(r.path) == globalRegistry { // LoopX allows a byte order mark only in this file
 		text = bytes.TrimPrefix(text, []byte(byteOrderMark))
@@ -54,7 +58,11 @@ func (r *Registry) malformedError(text []byte) error {
 	var envelope [1]struct {
 		Schema string `json:"schema_version"`
 	}
-	refusal := &RegistryError{Reason: "registry_unreadable", Detail: "the registry is not the JSON that LoopX writes", Err: fmt.Errorf("in %s", r.path)}
+	refusal := &RegistryError{
+		Reason: "registry_unreadable",
+		Detail: "the registry is not the JSON that LoopX writes",
+		Err:    fmt.Errorf("in %s", r.path),
+	}
 	switch syntax, broken := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); {
 	case !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0:
 		refusal.Detail += ": it is not UTF-8 text; save it as UTF-8"

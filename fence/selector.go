@@ -119,7 +119,11 @@ func parseSelector(goal string, text []byte) SelectorView {
 // needsTenant lists the kinds of store that LoopX's selector can name, and whether each needs a tenant.
 // LoopX could not open a Goal that was promoted to any other kind. NoKV is missing because LoopX 2.1.1
 // implements that store but cannot select it; adding it here would enable migrations to NoKV.
-var needsTenant = map[authority.Kind]bool{authority.KindFile: false, authority.KindSQLite: false, authority.KindPostgreSQL: true}
+var needsTenant = map[authority.Kind]bool{
+	authority.KindFile:       false,
+	authority.KindSQLite:     false,
+	authority.KindPostgreSQL: true,
+}
 
 // Selects reports whether LoopX's selector can name this kind of store.
 func Selects(kind authority.Kind) bool {

@@ -22,12 +22,23 @@ var maxReaderWait = 8 * time.Second
 // FrozenBy returns the frozen selector that a migration publishes. Once the promotion has finished, that is
 // the frozen selector of its rollback.
 func FrozenBy(m *manifest.Manifest) (Frozen, error) {
-	f := Frozen{SchemaVersion: FrozenSchema, GoalID: m.GoalID, MigrationID: m.MigrationID, FenceID: "loopx-migrate:" + m.MigrationID,
-		Original: m.Selector, From: m.Source.Kind}
+	f := Frozen{
+		SchemaVersion: FrozenSchema,
+		GoalID:        m.GoalID,
+		MigrationID:   m.MigrationID,
+		FenceID:       "loopx-migrate:" + m.MigrationID,
+		Original:      m.Selector,
+		From:          m.Source.Kind,
+	}
 	if m.Promotion == nil || !m.Promotion.FullReread {
 		return f, nil
 	}
-	text, err := SelectionText(Selection{Provider: m.Target.Kind, GoalID: m.GoalID, StoreIdentity: m.Target.Identity, TenantID: m.Target.Tenant})
+	text, err := SelectionText(Selection{
+		Provider:      m.Target.Kind,
+		GoalID:        m.GoalID,
+		StoreIdentity: m.Target.Identity,
+		TenantID:      m.Target.Tenant,
+	})
 	f.FenceID, f.Original, f.From = f.FenceID+":rollback", manifest.Selector{Present: true, Text: string(text)}, m.Target.Kind
 	return f, err
 }
@@ -86,5 +97,9 @@ func readSelectorText(place authority.Place) (text []byte, err error) {
 			}
 		}
 	}
-	return nil, &fs.PathError{Op: "open", Path: place.Selector(), Err: errors.New("another process holds a lease on it")}
+	return nil, &fs.PathError{
+		Op:   "open",
+		Path: place.Selector(),
+		Err:  errors.New("another process holds a lease on it"),
+	}
 }

@@ -114,9 +114,17 @@ func (c ColdImport) encode(goal string) ([]byte, error) {
 // encodeInOldestSchema encodes the same fence in the schema that LoopX has read since 1.0.0, which allows
 // extra keys. LoopX checks that schema's fields about the source only during its own promotion.
 func (c ColdImport) encodeInOldestSchema(goal string) ([]byte, error) {
-	return marshalIndented(map[string]string{"schema_version": WriterFenceSchema, "state": "engaged", "goal_id": goal, "fence_id": c.FenceID(),
-		"import_operation_id": c.OperationID, "import_plan_sha256": c.Plan.String(),
-		"source_version": c.FenceID(), "source_projection_sha256": c.Plan.String(), "expected_shadow_provider_revision": "none"}, "  ")
+	return marshalIndented(map[string]string{
+		"schema_version":                    WriterFenceSchema,
+		"state":                             "engaged",
+		"goal_id":                           goal,
+		"fence_id":                          c.FenceID(),
+		"import_operation_id":               c.OperationID,
+		"import_plan_sha256":                c.Plan.String(),
+		"source_version":                    c.FenceID(),
+		"source_projection_sha256":          c.Plan.String(),
+		"expected_shadow_provider_revision": "none",
+	}, "  ")
 }
 
 // ErrForeignFence reports a writer fence that this migration did not engage.

@@ -119,7 +119,10 @@ func (f *Folder) LoadGrants() (Grants, authority.Digest, error) {
 		return Grants{}, authority.Digest{}, err
 	}
 	tampered := func(format string, args ...any) (Grants, authority.Digest, error) {
-		return Grants{}, authority.Digest{}, &TamperedError{File: filepath.Base(f.grantsPath()), Detail: fmt.Sprintf(format, args...)}
+		return Grants{}, authority.Digest{}, &TamperedError{
+			File:   filepath.Base(f.grantsPath()),
+			Detail: fmt.Sprintf(format, args...),
+		}
 	}
 	if g.GoalID != f.goal {
 		return tampered("it belongs to another goal")

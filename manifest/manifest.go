@@ -378,7 +378,10 @@ func (m *Manifest) VerifySteps() error {
 			return err
 		}
 		if s.Seq != i+1 || s.Previous != previous || digest != claimed {
-			return &TamperedError{File: "manifest.json", Detail: fmt.Sprintf("step %d does not follow from the one before", i+1)}
+			return &TamperedError{
+				File:   "manifest.json",
+				Detail: fmt.Sprintf("step %d does not follow from the one before", i+1),
+			}
 		}
 		previous = claimed
 	}

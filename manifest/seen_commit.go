@@ -123,5 +123,7 @@ func (f *Folder) Supersedes(root Place, other string) bool {
 		return false
 	}
 	outcomes, _ := f.Outcomes() // Verify reports those that cannot be read
-	return slices.ContainsFunc(outcomes, func(o Outcome) bool { return o.Facts[FactPreviousOwner] == other && o.Facts["leads"] == root.Name })
+	return slices.ContainsFunc(outcomes, func(o Outcome) bool {
+		return o.Facts[FactPreviousOwner] == other && o.Facts["leads"] == root.Name
+	})
 }

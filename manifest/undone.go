@@ -19,7 +19,12 @@ const GivenUp = "given_up"
 // recorded as undone.
 func (m *Manifest) Begin(next Intent) {
 	if died := m.Intent; died != nil {
-		m.Undone = append(m.Undone, Undone{Command: died.Command, OperationID: died.OperationID, Why: GivenUp, At: next.At})
+		m.Undone = append(m.Undone, Undone{
+			Command:     died.Command,
+			OperationID: died.OperationID,
+			Why:         GivenUp,
+			At:          next.At,
+		})
 	}
 	m.Intent = &next
 }

@@ -69,7 +69,11 @@ func parseUser(name string) (string, error) {
 	u, err := findUser(func(u user.User) bool { return u.Name == name })
 	switch {
 	case errors.Is(err, user.ErrNoPasswdEntries):
-		return "", &PrincipalError{Text: name, Detail: "is no user that this host knows; give its number as os:#UID", Unknown: true}
+		return "", &PrincipalError{
+			Text:    name,
+			Detail:  "is no user that this host knows; give its number as os:#UID",
+			Unknown: true,
+		}
 	case err != nil:
 		return "", err
 	}

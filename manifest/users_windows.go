@@ -38,7 +38,11 @@ func parseUser(name string) (string, error) {
 	}
 	sid, _, kind, err := windows.LookupSID("", name)
 	if err != nil || kind != windows.SidTypeUser {
-		return "", &PrincipalError{Text: name, Detail: "is no user that this host knows; give its SID as os:#SID", Unknown: true}
+		return "", &PrincipalError{
+			Text:    name,
+			Detail:  "is no user that this host knows; give its SID as os:#SID",
+			Unknown: true,
+		}
 	}
 	return sidPrincipal(sid), nil
 }

@@ -26,13 +26,27 @@ type consumerLists map[string][]listEntry
 
 // The fields that consumers read, for each kind of list.
 var (
-	todoFields    = []string{"archive_state", "blocks_agent", "bound_agent", "done", "excluded_agents", "goal_bound", "priority", "resume_ready", "resume_when", "role", "status", "task_class", "title", "unblocks_todo_id"}
-	claimFields   = []string{"bound_agent", "claimed_by", "excluded_agents"}
-	leaseFields   = []string{"acquire_ttl_seconds", "acquired_at", "expires_at", "idempotency_key", "lease_epoch", "owner", "released_at", "status", "version", "write_scopes"}
+	todoFields = []string{
+		"archive_state", "blocks_agent", "bound_agent", "done", "excluded_agents", "goal_bound",
+		"priority", "resume_ready", "resume_when", "role", "status", "task_class", "title",
+		"unblocks_todo_id",
+	}
+	claimFields = []string{"bound_agent", "claimed_by", "excluded_agents"}
+	leaseFields = []string{
+		"acquire_ttl_seconds", "acquired_at", "expires_at", "idempotency_key", "lease_epoch",
+		"owner", "released_at", "status", "version", "write_scopes",
+	}
 	archiveFields = []string{"completed_at", "status", "superseded_by"}
-	gateFields    = []string{"blocks_agent", "decision_outcome", "decision_scope", "decision_scope_outcomes", "global_gate", "required_decision_scopes", "status", "unblocks_todo_id"}
-	monitorFields = []string{"cadence", "consecutive_no_change", "expires_at", "last_checked_at", "material_change", "material_change_generation", "max_no_change_before_replan", "monitor_effect_id", "next_due_at", "result_hash", "status", "target_key", "watch_only"}
-	modelFields   = []string{"contract_fields", "records_sha256", "schema_version", "todo_count"}
+	gateFields    = []string{
+		"blocks_agent", "decision_outcome", "decision_scope", "decision_scope_outcomes",
+		"global_gate", "required_decision_scopes", "status", "unblocks_todo_id",
+	}
+	monitorFields = []string{
+		"cadence", "consecutive_no_change", "expires_at", "last_checked_at", "material_change",
+		"material_change_generation", "max_no_change_before_replan", "monitor_effect_id",
+		"next_due_at", "result_hash", "status", "target_key", "watch_only",
+	}
+	modelFields = []string{"contract_fields", "records_sha256", "schema_version", "todo_count"}
 )
 
 // compareConsumerViews compares what the readers of a Goal see at the head: Todo
@@ -79,8 +93,15 @@ func (c *comparison) compareList(name string, seen []consumerLists) {
 		return
 	}
 	a, b := seen[left][name], seen[right][name]
-	d := Difference{Code: "list_differs", Arm: findOutlier(c.sides, printed), Cursor: c.sides[left].head.Cursor,
-		Values: map[string]string{c.sides[left].Name: jsondiff.Digest(printed[left]), c.sides[right].Name: jsondiff.Digest(printed[right])}}
+	d := Difference{
+		Code:   "list_differs",
+		Arm:    findOutlier(c.sides, printed),
+		Cursor: c.sides[left].head.Cursor,
+		Values: map[string]string{
+			c.sides[left].Name:  jsondiff.Digest(printed[left]),
+			c.sides[right].Name: jsondiff.Digest(printed[right]),
+		},
+	}
 	for i := range max(len(a), len(b)) {
 		if i < len(a) && i < len(b) && a[i].id == b[i].id && bytes.Equal(a[i].fields, b[i].fields) {
 			continue

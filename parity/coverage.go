@@ -37,7 +37,8 @@ func (c *comparison) countEventKind(kind string) {
 	if kind == "" {
 		return
 	}
-	if _, met := c.coverage.EventKinds[kind]; !met || kind[0] == '#' { // a kind already counted under its name needs no escaping
+	// A kind already counted under its name needs no escaping.
+	if _, met := c.coverage.EventKinds[kind]; !met || kind[0] == '#' {
 		kind = jsondiff.Segment(kind)
 	}
 	if _, known := c.coverage.EventKinds[kind]; known || len(c.coverage.EventKinds) < eventKindLimit {

@@ -24,8 +24,16 @@ func (c *comparison) keepMissingCommit(m rowSet) {
 	}
 	lacking := m.sides[slices.Index(m.rows, nil)]
 	holder := m.sides[slices.IndexFunc(m.rows, func(row *authority.Transaction) bool { return row != nil })]
-	c.firstDiffering = &differingCommit{holder: holder, isMissing: true,
-		Diff: commitdiff.Diff{Left: lacking.Name + " (lacks this commit)", Right: holder.Name, Cursor: m.cursor, OperationID: m.operationID()}}
+	c.firstDiffering = &differingCommit{
+		holder:    holder,
+		isMissing: true,
+		Diff: commitdiff.Diff{
+			Left:        lacking.Name + " (lacks this commit)",
+			Right:       holder.Name,
+			Cursor:      m.cursor,
+			OperationID: m.operationID(),
+		},
+	}
 }
 
 // keepDifferingField keeps a field of a commit for the diff, unless an earlier commit differs. Of several fields
@@ -37,8 +45,13 @@ func (c *comparison) keepDifferingField(m rowSet, name string, values [][]byte) 
 	}
 	left, right := findDifferingPair(values)
 	whole := commitdiff.Change{Path: name, Left: bytes.Clone(values[left]), Right: bytes.Clone(values[right])}
-	d := commitdiff.Diff{Left: m.sides[left].Name, Right: m.sides[right].Name, Cursor: m.cursor, OperationID: m.rows[right].OperationID,
-		Changes: []commitdiff.Change{whole}}
+	d := commitdiff.Diff{
+		Left:        m.sides[left].Name,
+		Right:       m.sides[right].Name,
+		Cursor:      m.cursor,
+		OperationID: m.rows[right].OperationID,
+		Changes:     []commitdiff.Change{whole},
+	}
 	if m.rows[left].OperationID != d.OperationID {
 		d.LeftOperationID = m.rows[left].OperationID
 	}

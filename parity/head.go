@@ -32,7 +32,11 @@ func (c *comparison) compareHeads(context.Context) {
 	}
 	h := headPair{comparison: c, left: c.sides[left], right: c.sides[right], odd: findOutlier(c.sides, values)}
 	h.compare(values[left], values[right])
-	c.readableDiff = commitdiff.Diff{Left: h.left.Name, Right: h.right.Name, Changes: commitdiff.BetweenStates(values[left], values[right])}.String()
+	c.readableDiff = commitdiff.Diff{
+		Left:    h.left.Name,
+		Right:   h.right.Name,
+		Changes: commitdiff.BetweenStates(values[left], values[right]),
+	}.String()
 }
 
 type headPair struct {
@@ -42,9 +46,15 @@ type headPair struct {
 }
 
 func (h headPair) addDifference(code, todo, field string, left, right []byte) {
-	h.recordDifference(CheckHead, Difference{Code: code, Arm: h.odd, Cursor: h.left.head.Cursor, TodoID: todo, Field: field,
+	h.recordDifference(CheckHead, Difference{
+		Code:     code,
+		Arm:      h.odd,
+		Cursor:   h.left.head.Cursor,
+		TodoID:   todo,
+		Field:    field,
 		Values:   map[string]string{h.left.Name: jsondiff.Digest(left), h.right.Name: jsondiff.Digest(right)},
-		Readable: jsondiff.ReadableByName(h.left.Name, h.right.Name, left, right)})
+		Readable: jsondiff.ReadableByName(h.left.Name, h.right.Name, left, right),
+	})
 }
 
 func (h headPair) compare(left, right []byte) {

@@ -41,18 +41,32 @@ func (c *comparison) checkReusedOperationID(ctx context.Context, s *armState, af
 		return
 	}
 	c.checks[CheckIdentity].Compared++
-	err = s.CheckCommit(ctx, authority.CommitRequest{Expected: s.latest.Revision, OperationID: id,
-		Events: []byte("[]"), Receipts: []byte("[]"), Projection: []byte(`{"loopx_migrate_parity_probe":true}`)})
+	err = s.CheckCommit(ctx, authority.CommitRequest{
+		Expected:    s.latest.Revision,
+		OperationID: id,
+		Events:      []byte("[]"),
+		Receipts:    []byte("[]"),
+		Projection:  []byte(`{"loopx_migrate_parity_probe":true}`),
+	})
 	if s.isExpectedConflict(err) {
 		return
 	}
 	if err != nil && !errors.Is(err, authority.ErrConflict) {
 		// Any other error, as from a store that is open read-only, leaves the check undecided.
-		c.recordFailure(CheckIdentity, s, Difference{Code: "known_id_not_judged", Cursor: after + 1, OperationID: id}, err)
+		c.recordFailure(CheckIdentity, s, Difference{
+			Code:        "known_id_not_judged",
+			Cursor:      after + 1,
+			OperationID: id,
+		}, err)
 		return
 	}
-	c.recordDifference(CheckIdentity, Difference{Code: "known_id_not_refused", Arm: s.Name, Cursor: after + 1, OperationID: id,
-		Values: map[string]string{s.Name: errorCode(err)}})
+	c.recordDifference(CheckIdentity, Difference{
+		Code:        "known_id_not_refused",
+		Arm:         s.Name,
+		Cursor:      after + 1,
+		OperationID: id,
+		Values:      map[string]string{s.Name: errorCode(err)},
+	})
 }
 
 // operationAfter returns the operation id of the row after a cursor, or "" if there is none. It saves a
@@ -92,8 +106,11 @@ func (c *comparison) checkArmDigestsUnchanged(ctx context.Context) {
 	for s, after := range c.hashArms(ctx, func(s *armState) bool { return !s.digestBefore.IsZero() }) {
 		check.Compared++
 		if after != s.digestBefore {
-			c.recordDifference(CheckSourceUntouched, Difference{Code: "arm_changed", Arm: s.Name,
-				Values: map[string]string{"before": s.digestBefore.String(), "after": after.String()}})
+			c.recordDifference(CheckSourceUntouched, Difference{
+				Code:   "arm_changed",
+				Arm:    s.Name,
+				Values: map[string]string{"before": s.digestBefore.String(), "after": after.String()},
+			})
 		}
 	}
 	if check.Compared == 0 {

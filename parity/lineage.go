@@ -51,7 +51,9 @@ var lineageFacts = []struct {
 
 // comparedWholeHistories reports whether the scan covered every arm from its first row to its head.
 func (c *comparison) comparedWholeHistories() bool {
-	return c.options.Through == 0 || !slices.ContainsFunc(c.withHistory, func(s *armState) bool { return s.end != c.options.Through })
+	return c.options.Through == 0 || !slices.ContainsFunc(c.withHistory, func(s *armState) bool {
+		return s.end != c.options.Through
+	})
 }
 
 // verifyLineage checks that an arm still has the audited store identity, and that its head is the last
@@ -92,8 +94,12 @@ func (c *comparison) verifyOperationList(ctx context.Context, s *armState) {
 		listed.add(id)
 	}
 	if listed.String() != s.operations.String() {
-		c.recordDifference(CheckLineage, Difference{Code: "operations_differ", Arm: s.Name, Field: "operation_id",
-			Values: map[string]string{"listed": listed.String(), "rows": s.operations.String()}})
+		c.recordDifference(CheckLineage, Difference{
+			Code:   "operations_differ",
+			Arm:    s.Name,
+			Field:  "operation_id",
+			Values: map[string]string{"listed": listed.String(), "rows": s.operations.String()},
+		})
 	}
 	if s.outlineHash != nil && s.outlineHash.Digest() != s.lineage.Logical {
 		c.recordDifference(CheckLineage, Difference{Code: "rows_not_as_proved", Arm: s.Name, Field: "logical_sha256"})

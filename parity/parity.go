@@ -132,7 +132,11 @@ func newComparison(arms []Arm, options Options) (*comparison, error) {
 	for _, name := range checkOrder {
 		c.checks[name] = &Check{Name: name, Outcome: Equal}
 	}
-	c.coverage = CoverageFacts{Since: options.Since, MinimumOperations: options.MinimumOperations, EventKinds: map[string]uint64{}}
+	c.coverage = CoverageFacts{
+		Since:             options.Since,
+		MinimumOperations: options.MinimumOperations,
+		EventKinds:        map[string]uint64{},
+	}
 	return c, nil
 }
 
@@ -183,8 +187,15 @@ func headAt(ctx context.Context, s *armState, cursor authority.Cursor) (authorit
 		return authority.Head{}, err
 	}
 	if len(page.Transactions) != 1 {
-		return authority.Head{}, &authority.Error{Verb: "scan", Kind: s.View.Kind(), Goal: s.View.GoalID(), Cursor: cursor,
-			Class: authority.ClassFailed, Reason: authority.ReasonScanRange, Detail: "the history ends before the window"}
+		return authority.Head{}, &authority.Error{
+			Verb:   "scan",
+			Kind:   s.View.Kind(),
+			Goal:   s.View.GoalID(),
+			Cursor: cursor,
+			Class:  authority.ClassFailed,
+			Reason: authority.ReasonScanRange,
+			Detail: "the history ends before the window",
+		}
 	}
 	row := page.Transactions[0]
 	return authority.Head{Cursor: row.Cursor, Revision: row.Revision, Projection: row.Projection}, nil
@@ -275,8 +286,13 @@ func errorCode(err error) string {
 }
 
 func (c *comparison) report() Report {
-	r := Report{SchemaVersion: ReportSchema, Through: c.options.Through,
-		Verdict: Qualified, Coverage: c.coverageResult(), Readable: c.readableDiff}
+	r := Report{
+		SchemaVersion: ReportSchema,
+		Through:       c.options.Through,
+		Verdict:       Qualified,
+		Coverage:      c.coverageResult(),
+		Readable:      c.readableDiff,
+	}
 	for _, s := range c.sides {
 		r.Arms = append(r.Arms, s.facts())
 	}

@@ -25,16 +25,32 @@ func (c *comparison) compareReceipts(ctx context.Context, m rowSet, id string) b
 		case c.recordReadError(CheckReceipts, s, err):
 			return false
 		}
-		here.rows[i] = &authority.Transaction{Cursor: receipt.Cursor, Revision: receipt.Revision, OperationID: id, Receipts: receipt.Receipts}
+		here.rows[i] = &authority.Transaction{
+			Cursor:      receipt.Cursor,
+			Revision:    receipt.Revision,
+			OperationID: id,
+			Receipts:    receipt.Receipts,
+		}
 		values[i] = receipt.Receipts
 		if row := m.rows[i]; row != nil && row.OperationID == id {
 			c.checkReceiptAgainstRow(s, row, receipt)
 		}
 	}
 	if lacking, odd := here.missingArms(); len(lacking) > 0 {
-		c.recordDifference(CheckReceipts, Difference{Code: "receipt_missing", Arm: odd, Cursor: m.cursor, OperationID: id, Values: here.presenceByArm()})
+		c.recordDifference(CheckReceipts, Difference{
+			Code:        "receipt_missing",
+			Arm:         odd,
+			Cursor:      m.cursor,
+			OperationID: id,
+			Values:      here.presenceByArm(),
+		})
 	}
-	c.compareAnswers(CheckReceipts, Difference{Code: "receipt_elsewhere", Cursor: m.cursor, OperationID: id, Field: "cursor"}, m.sides,
+	c.compareAnswers(CheckReceipts, Difference{
+		Code:        "receipt_elsewhere",
+		Cursor:      m.cursor,
+		OperationID: id,
+		Field:       "cursor",
+	}, m.sides,
 		func(i int) string {
 			if here.rows[i] == nil {
 				return ""
@@ -104,7 +120,12 @@ func (c *comparison) checkUnknownOperationIDs(ctx context.Context) {
 			switch {
 			case errors.Is(err, authority.ErrMissing):
 			case err == nil:
-				c.recordDifference(CheckReceipts, Difference{Code: "receipt_unexpected", Arm: s.Name, OperationID: id, Values: map[string]string{s.Name: "present"}})
+				c.recordDifference(CheckReceipts, Difference{
+					Code:        "receipt_unexpected",
+					Arm:         s.Name,
+					OperationID: id,
+					Values:      map[string]string{s.Name: "present"},
+				})
 			default:
 				c.recordReadError(CheckReceipts, s, err)
 			}

@@ -32,7 +32,15 @@ const (
 	CheckSourceUntouched CheckName = "source_untouched"
 )
 
-var checkOrder = []CheckName{CheckHead, CheckReceipts, CheckIdentity, CheckScans, CheckLineage, CheckConsumers, CheckSourceUntouched}
+var checkOrder = []CheckName{
+	CheckHead,
+	CheckReceipts,
+	CheckIdentity,
+	CheckScans,
+	CheckLineage,
+	CheckConsumers,
+	CheckSourceUntouched,
+}
 
 // Outcome is the result of one check.
 type Outcome string

@@ -101,8 +101,15 @@ func (c *comparison) checkRowContinuity(m rowSet, previous []authority.Transacti
 			code = "revision_not_new"
 		}
 		if code != "" {
-			c.recordDifference(CheckLineage, Difference{Code: code, Arm: m.sides[i].Name, Cursor: row.Cursor, OperationID: row.OperationID,
-				Values: map[string]string{m.sides[i].Name: previous[i].Cursor.String() + " then " + row.Cursor.String()}})
+			c.recordDifference(CheckLineage, Difference{
+				Code:        code,
+				Arm:         m.sides[i].Name,
+				Cursor:      row.Cursor,
+				OperationID: row.OperationID,
+				Values: map[string]string{
+					m.sides[i].Name: previous[i].Cursor.String() + " then " + row.Cursor.String(),
+				},
+			})
 		}
 		previous[i] = authority.Transaction{Cursor: row.Cursor, Revision: row.Revision}
 	}
@@ -179,7 +186,13 @@ var rowFields = []struct {
 func (c *comparison) compareRowFields(m rowSet) bool {
 	alike := true
 	if missing, odd := m.missingArms(); len(missing) > 0 {
-		c.recordDifference(CheckScans, Difference{Code: "row_missing", Arm: odd, Cursor: m.cursor, OperationID: m.operationID(), Values: m.presenceByArm()})
+		c.recordDifference(CheckScans, Difference{
+			Code:        "row_missing",
+			Arm:         odd,
+			Cursor:      m.cursor,
+			OperationID: m.operationID(),
+			Values:      m.presenceByArm(),
+		})
 		c.keepMissingCommit(m)
 		alike = false
 	}

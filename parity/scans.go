@@ -71,7 +71,11 @@ func (c *comparison) comparePage(ctx context.Context, after authority.Cursor, li
 		pages[i] = page
 	}
 	for row := range limit {
-		m := rowSet{cursor: after + authority.Cursor(row+1), sides: c.withHistory, rows: make([]*authority.Transaction, len(c.withHistory))}
+		m := rowSet{
+			cursor: after + authority.Cursor(row+1),
+			sides:  c.withHistory,
+			rows:   make([]*authority.Transaction, len(c.withHistory)),
+		}
 		found := false
 		for i, page := range pages {
 			if row < len(page.Transactions) {
@@ -118,8 +122,12 @@ func (c *comparison) validatePage(s *armState, page authority.Page, after author
 		}
 	}
 	if code != "" {
-		c.recordDifference(CheckScans, Difference{Code: code, Arm: s.Name, Cursor: after,
-			Values: map[string]string{s.Name: got, "limit": strconv.Itoa(limit)}})
+		c.recordDifference(CheckScans, Difference{
+			Code:   code,
+			Arm:    s.Name,
+			Cursor: after,
+			Values: map[string]string{s.Name: got, "limit": strconv.Itoa(limit)},
+		})
 	}
 }
 
@@ -149,8 +157,12 @@ func (c *comparison) checkInvalidScans(ctx context.Context) {
 				want = string(authority.ClassFailed) + "/" + string(try.want)
 			}
 			if got := errorCode(err); got != want {
-				c.recordDifference(CheckScans, Difference{Code: "refusal_differs", Arm: s.Name, Cursor: try.after,
-					Values: map[string]string{s.Name: got, "wanted": want, "limit": strconv.Itoa(try.limit)}})
+				c.recordDifference(CheckScans, Difference{
+					Code:   "refusal_differs",
+					Arm:    s.Name,
+					Cursor: try.after,
+					Values: map[string]string{s.Name: got, "wanted": want, "limit": strconv.Itoa(try.limit)},
+				})
 			}
 		}
 	}

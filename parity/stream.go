@@ -49,7 +49,11 @@ func (c *comparison) openStreams() []*rowStream {
 	outlined := true
 	for i, s := range c.withHistory {
 		s.operations.sum = sha256.New()
-		all[i] = &rowStream{armState: s, through: c.options.Through, limit: rowsPerPage(len(s.head.Projection), scanPageBytes)}
+		all[i] = &rowStream{
+			armState: s,
+			through:  c.options.Through,
+			limit:    rowsPerPage(len(s.head.Projection), scanPageBytes),
+		}
 		_, can := s.View.(authority.Outliner)
 		outlined = outlined && can
 	}

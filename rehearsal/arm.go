@@ -74,7 +74,8 @@ func (r *run) createArms(ctx context.Context) error {
 			a.role = control
 		case kind == authority.KindLegacy:
 			return hold.Refuse(hold.KindUsage, "arm_not_possible",
-				"only a Goal in Markdown files has a legacy arm, and this one is in %s", r.kind.Called()).WithRemedy("remove legacy from --arms")
+				"only a Goal in Markdown files has a legacy arm, and this one is in %s", r.kind.Called()).
+				WithRemedy("remove legacy from --arms")
 		case kind == authority.KindPostgreSQL && r.Server == nil:
 			return hold.Refuse(hold.KindUsage, "server_required",
 				"a postgresql arm needs a server for copies")
@@ -171,7 +172,8 @@ func (r *run) advanceClockPastLeases() error {
 		until, _ := coordination.Instant(head.Of(projection).Leases.Of(found.Record).Text("expires_at")).Time()
 		r.clockOffset = max(r.clockOffset, until.Sub(r.now())+time.Second)
 		r.leasedTodos = append(r.leasedTodos, found.Record)
-		r.noteUnchecked("lease of "+found.Record, "it is active in the source, and moved as it is with the copies; the migration itself waits for its end")
+		r.noteUnchecked("lease of "+found.Record,
+			"it is active in the source, and moved as it is with the copies; the migration itself waits for its end")
 	}
 	return nil
 }
@@ -180,7 +182,8 @@ func (r *run) advanceClockPastLeases() error {
 // that store, by copying the history.
 func (r *run) migrateArms(ctx context.Context) error {
 	for _, a := range copyOnly.filter(r.arms) {
-		r.noteUnchecked("promotion and rollback of arm "+a.name, "LoopX's selector does not take such a store: its history was copied there")
+		r.noteUnchecked("promotion and rollback of arm "+a.name,
+			"LoopX's selector does not take such a store: its history was copied there")
 		r.noteUnchecked("witness of arm "+a.name, "it has no reader of its own for such a store")
 		to := r.storeRef(a.goalCopy, a.kind, side.AccessWrite)
 		if err := r.runPhase(ctx, a, "copy", func() error { return a.copyFrom(ctx, r.source, to) }); err != nil {
@@ -193,7 +196,12 @@ func (r *run) migrateArms(ctx context.Context) error {
 			to.Server, to.Tenant = r.Server.URL, r.Server.Tenant
 			a.flow.Server = r.Server.URL
 		}
-		request := cutover.Request{Command: cutover.CommandCutover, To: to, MaxStall: r.MaxStall, WritersStopped: r.kind == authority.KindLegacy}
+		request := cutover.Request{
+			Command:        cutover.CommandCutover,
+			To:             to,
+			MaxStall:       r.MaxStall,
+			WritersStopped: r.kind == authority.KindLegacy,
+		}
 		if a.kind == authority.KindPostgreSQL { // this run is the rehearsal that the hold asks for
 			request.Accept = []manifest.Accepted{acceptHoldOnCopy(hold.RehearsalMissing, string(a.kind))}
 		}
@@ -216,8 +224,14 @@ func (r *run) cutOver(ctx context.Context, a *arm, request cutover.Request) erro
 	}
 	m := snap.Manifest
 	predicted, _ := strconv.ParseInt(result.Facts["predicted_stall_ms"], 10, 64) // 0 if there is no prediction
-	stall := evidence.Stall{Arm: a.name, Phase: "cutover", StartMillis: (m.Fence.FrozenAt.Sub(r.report.StartedAt) - r.clockOffset).Milliseconds(),
-		DurationMillis: m.Promotion.StallMillis, PredictedMillis: predicted, BudgetMillis: r.MaxStall.Milliseconds()}
+	stall := evidence.Stall{
+		Arm:             a.name,
+		Phase:           "cutover",
+		StartMillis:     (m.Fence.FrozenAt.Sub(r.report.StartedAt) - r.clockOffset).Milliseconds(),
+		DurationMillis:  m.Promotion.StallMillis,
+		PredictedMillis: predicted,
+		BudgetMillis:    r.MaxStall.Milliseconds(),
+	}
 	r.report.Stalls = append(r.report.Stalls, stall)
 	r.report.Plan.PlanDigest = cmp.Or(r.report.Plan.PlanDigest, result.PlanDigest)
 	return nil
@@ -267,7 +281,13 @@ func (r *run) runWorkloads(ctx context.Context) error {
 		}
 		r.report.Latencies = append(r.report.Latencies, a.work.latencies(a.name)...)
 		if len(a.work.growth) > 0 {
-			r.report.Growth = append(r.report.Growth, evidence.Series{Arm: a.name, Name: "history_bytes", X: "transactions", Y: "bytes", Points: a.work.growth})
+			r.report.Growth = append(r.report.Growth, evidence.Series{
+				Arm:    a.name,
+				Name:   "history_bytes",
+				X:      "transactions",
+				Y:      "bytes",
+				Points: a.work.growth,
+			})
 		}
 	}
 	return nil
@@ -276,7 +296,12 @@ func (r *run) runWorkloads(ctx context.Context) error {
 func (r *run) runWorkload(ctx context.Context, a *arm) (err error) {
 	watch := func(done int) {
 		if r.Watch != nil {
-			r.Watch(side.Progress{Act: "work", Arm: a.name, Done: uint64(done), Total: uint64(len(r.workload.Operations))})
+			r.Watch(side.Progress{
+				Act:   "work",
+				Arm:   a.name,
+				Done:  uint64(done),
+				Total: uint64(len(r.workload.Operations)),
+			})
 		}
 	}
 	a.facts = evidence.RehearsedArm{Name: a.name, Kind: a.kind, Driver: "model"}
@@ -300,7 +325,12 @@ func (r *run) runWorkload(ctx context.Context, a *arm) (err error) {
 		return err
 	}
 	a.base = before.Cursor
-	h := workloadRunner{store: sourceIdentityStore{store, r.report.Plan.SourceIdentity}, watch: watch, clock: r.Clock, size: storeSizeFunc(ref)}
+	h := workloadRunner{
+		store: sourceIdentityStore{store, r.report.Plan.SourceIdentity},
+		watch: watch,
+		clock: r.Clock,
+		size:  storeSizeFunc(ref),
+	}
 	a.work, err = h.runAll(ctx, r.workload)
 	return err
 }

@@ -30,7 +30,12 @@ const (
 // transferred, completed, superseded and archived; an existing Todo is updated; and operations are retried
 // with the same and with conflicting content. On a projection head, the workload leaves no active lease.
 func BuiltIn(projection authority.Canonical, operations int, begins time.Time) Workload {
-	b := workloadBuilder{w: Workload{Name: "turnover", Origin: "built_in", Begins: begins.UTC().Truncate(time.Second), Delegates: []string{agentOwner}}}
+	b := workloadBuilder{w: Workload{
+		Name:      "turnover",
+		Origin:    "built_in",
+		Begins:    begins.UTC().Truncate(time.Second),
+		Delegates: []string{agentOwner},
+	}}
 	h := head.Of(projection)
 	b.coordinationHead = h.Members.Text("schema_version") != head.Schema
 	for _, r := range h.Todos {
@@ -107,7 +112,8 @@ func (b *workloadBuilder) addTodoLifecycle(id string, n int) {
 	b.addCommand(agentSouth, coordination.RenewWork, id, `"lease_ttl_seconds":90`)
 	b.addOperation(Operation{Verb: Replay, Of: claimed})
 	b.addCommand(agentNorth, coordination.ReclaimWork, id, `"lease_ttl_seconds":3600`) // the lease has expired
-	b.addCommand(agentSouth, coordination.RenewWork, id, `"lease_ttl_seconds":600`)    // refused: this is the previous holder
+	// Refused: this is the previous holder.
+	b.addCommand(agentSouth, coordination.RenewWork, id, `"lease_ttl_seconds":600`)
 	b.addTransfer(id, agentSouth)
 	b.addClaim(agentSouth, id)
 	b.addOperation(Operation{Verb: ContentConflict, Of: claimed})
@@ -137,7 +143,11 @@ func Recorded(ctx context.Context, from authority.Reader, transactions int, begi
 	now, err := from.Load(ctx)
 	first := now.Cursor - min(now.Cursor, authority.Cursor(transactions)) + 1
 	for cursor := first; cursor <= now.Cursor; cursor++ {
-		w.Operations = append(w.Operations, Operation{ID: "recorded-" + cursor.String(), Verb: CommitAgain, Cursor: cursor})
+		w.Operations = append(w.Operations, Operation{
+			ID:     "recorded-" + cursor.String(),
+			Verb:   CommitAgain,
+			Cursor: cursor,
+		})
 	}
 	return w, err
 }

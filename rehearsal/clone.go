@@ -44,7 +44,13 @@ func (c goalCopy) duplicate(ctx context.Context, dir string) (goalCopy, error) {
 	return copyGoalWith(ctx, linkOrCopy, c.place, c.registration, dir)
 }
 
-func copyGoalWith(ctx context.Context, copyOne func(from, to string) error, place authority.Place, registration fence.Registration, dir string) (goalCopy, error) {
+func copyGoalWith(
+	ctx context.Context,
+	copyOne func(from, to string) error,
+	place authority.Place,
+	registration fence.Registration,
+	dir string,
+) (goalCopy, error) {
 	c := goalCopy{dir: dir}
 	var err error
 	if c.place, err = authority.NewPlace(filepath.Join(dir, runtimeRel), place.GoalID()); err != nil {
@@ -75,7 +81,8 @@ func copyGoalWith(ctx context.Context, copyOne func(from, to string) error, plac
 			return c, err
 		}
 		err := copyOne(p.from, to)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // agents remove temporary files; cloneSource notices any other
+		// Agents remove temporary files; cloneSource notices any other.
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return c, err
 		}
 	}
@@ -99,7 +106,12 @@ const (
 
 // cloneSource copies the source, and returns the state of the copied files. It retries if a file that decides the
 // move has changed meanwhile. Logs, locks and run history may change at any time.
-func cloneSource(ctx context.Context, place authority.Place, registration fence.Registration, dir string) (goalCopy, fileStates, error) {
+func cloneSource(
+	ctx context.Context,
+	place authority.Place,
+	registration fence.Registration,
+	dir string,
+) (goalCopy, fileStates, error) {
 	ofAuthority, ofMarkdown := authorityFileFilter(place), markdownFileFilter(place)
 	verified := func(rel string) bool { return ofAuthority(rel) || ofMarkdown(rel) || rel == manifestInCopy(place) }
 	var changed []string
@@ -123,7 +135,8 @@ func cloneSource(ctx context.Context, place authority.Place, registration fence.
 		time.Sleep(copyRetryPause)
 	}
 	return goalCopy{}, nil, hold.Refuse(hold.KindUnreachable, "source_busy",
-		"the source was written to during every copy, so no copy is consistent: %s changed", nameSourceFiles(registration, changed))
+		"the source was written to during every copy, so no copy is consistent: %s changed",
+		nameSourceFiles(registration, changed))
 }
 
 // wrapCopyError converts a linkError to a refusal, and returns other errors unchanged.

@@ -71,7 +71,9 @@ func (r *run) openViews(ctx context.Context, arms []*arm, at func(*arm) side.Ref
 // comparisons until closeViews. It returns the error for each arm that could not be opened.
 func (r *run) ensureViews(ctx context.Context, arms []*arm) map[*arm]error {
 	due := slices.DeleteFunc(slices.Clone(arms), func(a *arm) bool { return a.view != nil })
-	all, errs := r.openViews(ctx, due, func(a *arm) side.Ref { return r.storeRef(a.goalCopy, a.kind, side.AccessUntouched) })
+	all, errs := r.openViews(ctx, due, func(a *arm) side.Ref {
+		return r.storeRef(a.goalCopy, a.kind, side.AccessUntouched)
+	})
 	failed := map[*arm]error{}
 	for i, a := range due {
 		if errs[i] == nil {
@@ -207,9 +209,19 @@ func (r *run) reportUnreadableArm(ctx context.Context, a *arm, err error) error 
 	}
 	a.failed = true
 	refusal := hold.AsRefusal(err)
-	r.report.Verdicts = append(r.report.Verdicts, evidence.CheckVerdict{By: byRehearsal, Check: "arm_readable", Arms: []string{a.name}, Outcome: parity.Failed,
-		Total: 1, Differences: []parity.Difference{{Code: "arm_unreadable", Arm: a.name, Values: map[string]string{a.name: refusal.Reason},
-			Readable: map[string]string{a.name: refusal.Error()}}}})
+	r.report.Verdicts = append(r.report.Verdicts, evidence.CheckVerdict{
+		By:      byRehearsal,
+		Check:   "arm_readable",
+		Arms:    []string{a.name},
+		Outcome: parity.Failed,
+		Total:   1,
+		Differences: []parity.Difference{{
+			Code:     "arm_unreadable",
+			Arm:      a.name,
+			Values:   map[string]string{a.name: refusal.Reason},
+			Readable: map[string]string{a.name: refusal.Error()},
+		}},
+	})
 	return nil
 }
 
@@ -218,8 +230,16 @@ func (r *run) reportUnreadableArm(ctx context.Context, a *arm, err error) error 
 func (r *run) addParityReport(report parity.Report, names []string, prefix string) (equal bool) {
 	equal = true
 	for _, c := range report.Checks {
-		outcome := r.addVerdict(evidence.CheckVerdict{By: byParity, Check: prefix + string(c.Name), Arms: names, Outcome: c.Outcome,
-			Compared: c.Compared, Total: c.Total, Differences: c.Differences, Notes: c.Notes})
+		outcome := r.addVerdict(evidence.CheckVerdict{
+			By:          byParity,
+			Check:       prefix + string(c.Name),
+			Arms:        names,
+			Outcome:     c.Outcome,
+			Compared:    c.Compared,
+			Total:       c.Total,
+			Differences: c.Differences,
+			Notes:       c.Notes,
+		})
 		equal = equal && (outcome == parity.Equal || outcome == parity.NotCompared)
 	}
 	return equal
@@ -266,7 +286,13 @@ func (r *run) compareAnswers() {
 		if arm, same := findOutlier(values); !same {
 			v.Total++
 			v.Outcome = parity.Differs
-			v.Differences = append(v.Differences, parity.Difference{Code: "answer_differs", Arm: arm, OperationID: o.ID, TodoID: o.TodoID, Values: values})
+			v.Differences = append(v.Differences, parity.Difference{
+				Code:        "answer_differs",
+				Arm:         arm,
+				OperationID: o.ID,
+				TodoID:      o.TodoID,
+				Values:      values,
+			})
 		}
 	}
 	const listed = 20
@@ -305,7 +331,11 @@ func (r *run) runIndependentReaders(ctx context.Context) error {
 		if a.role == copyOnly {
 			continue
 		}
-		standing := Standing{Name: a.name, Ref: r.storeRef(a.goalCopy, a.kind, side.AccessUntouched), Earlier: a.previousFiles}
+		standing := Standing{
+			Name:    a.name,
+			Ref:     r.storeRef(a.goalCopy, a.kind, side.AccessUntouched),
+			Earlier: a.previousFiles,
+		}
 		if a.view != nil {
 			standing.View = a.view.Proved
 		}

@@ -17,7 +17,14 @@ type Workbench struct {
 
 // ref returns a reference to the arm's store, which is in NoKV and not in the copied runtime root.
 func (w *Workbench) ref(goal, tenant string, access side.Access) side.Ref {
-	return side.Ref{Kind: authority.KindNoKV, Goal: goal, Server: w.Config, Workbench: w.Name, Tenant: tenant, Access: access}
+	return side.Ref{
+		Kind:      authority.KindNoKV,
+		Goal:      goal,
+		Server:    w.Config,
+		Workbench: w.Name,
+		Tenant:    tenant,
+		Access:    access,
+	}
 }
 
 // checkCopyOnlyArm refuses a copy-only arm if the source is Markdown files, which have no history to copy.
@@ -37,11 +44,16 @@ func (a *arm) checkCapacity(ctx context.Context, source, to side.Ref) error {
 	if err != nil {
 		return err
 	}
-	found, err := side.ProveLive(ctx, goal, source, manifest.Binding{Kind: to.Kind, Identity: identity, Tenant: to.Tenant}, 0)
+	found, err := side.ProveLive(ctx, goal, source, manifest.Binding{
+		Kind:     to.Kind,
+		Identity: identity,
+		Tenant:   to.Tenant,
+	}, 0)
 	if err != nil || len(found.Oversized) == 0 {
 		return err
 	}
-	refusal := hold.Refuse(hold.KindRefused, found.Oversized[0].Code, "an arm of %s cannot hold this goal: %s", string(a.kind), found.Oversized[0].Detail)
+	refusal := hold.Refuse(hold.KindRefused, found.Oversized[0].Code,
+		"an arm of %s cannot hold this goal: %s", string(a.kind), found.Oversized[0].Detail)
 	refusal.Holds = found.Oversized
 	return refusal
 }

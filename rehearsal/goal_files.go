@@ -65,8 +65,19 @@ func listGoalFiles(place authority.Place, registration fence.Registration) ([]go
 		all = append(all, found...)
 		return err
 	}
-	roots := []string{place.Selector(), place.Journal(), place.StoreIdentity(), place.Database(), place.Database() + "-wal", place.WriterFence(),
-		place.ShadowManagement(), place.ShadowOutbox(), place.LocalProvider(), filepath.Join(place.Root(), "goals", place.GoalID()), place.Migration()}
+	roots := []string{
+		place.Selector(),
+		place.Journal(),
+		place.StoreIdentity(),
+		place.Database(),
+		place.Database() + "-wal",
+		place.WriterFence(),
+		place.ShadowManagement(),
+		place.ShadowOutbox(),
+		place.LocalProvider(),
+		filepath.Join(place.Root(), "goals", place.GoalID()),
+		place.Migration(),
+	}
 	for _, path := range roots {
 		if err := add(path, pathInCopy(place, path)); err != nil {
 			return nil, err
@@ -161,7 +172,11 @@ func readFileStates(all []goalFile) (fileStates, error) {
 }
 
 // readGoalFileStates reads those of a Goal's files whose path in a copy is wanted.
-func readGoalFileStates(place authority.Place, registration fence.Registration, wanted func(rel string) bool) (fileStates, error) {
+func readGoalFileStates(
+	place authority.Place,
+	registration fence.Registration,
+	wanted func(rel string) bool,
+) (fileStates, error) {
 	all, err := listGoalFiles(place, registration)
 	if err != nil {
 		return nil, wrapCopyError(err)

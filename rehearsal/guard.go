@@ -43,8 +43,12 @@ type GuardError struct {
 func (e *GuardError) Error() string { return e.Detail }
 
 func (e *GuardError) refusal() error {
-	return &hold.Refusal{Kind: hold.KindRefused, Reason: "rehearsal_on_production", Err: e,
-		Sentence: "a copy would be production itself (" + e.Way + "): " + e.Detail}
+	return &hold.Refusal{
+		Kind:     hold.KindRefused,
+		Reason:   "rehearsal_on_production",
+		Err:      e,
+		Sentence: "a copy would be production itself (" + e.Way + "): " + e.Detail,
+	}
 }
 
 // scanProduction resolves the production paths, and records the inodes of all files and folders under them.

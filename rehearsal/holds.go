@@ -22,8 +22,12 @@ func checkMarkdownHasHead(goal *legacy.Goal) error {
 	if _, isHeld := errors.AsType[*legacy.HoldError](err); !isHeld {
 		return err
 	}
-	return &hold.Refusal{Kind: hold.KindRefused, Reason: string(authority.ReasonDefect),
-		Sentence: "the Markdown files cannot be migrated as they are", Holds: hold.OncePerRecord(hold.Inexpressible(err, goal.Files.Goal))}
+	return &hold.Refusal{
+		Kind:     hold.KindRefused,
+		Reason:   string(authority.ReasonDefect),
+		Sentence: "the Markdown files cannot be migrated as they are",
+		Holds:    hold.OncePerRecord(hold.Inexpressible(err, goal.Files.Goal)),
+	}
 }
 
 // reportHolds adds the holds that ended an arm to the report. Their paths become those of the source, where the

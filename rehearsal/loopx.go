@@ -99,7 +99,10 @@ func (r *run) loopxCanRead(ctx context.Context, at goalCopy, kind authority.Kind
 	case kind == authority.KindPostgreSQL:
 		why = r.hookProblem
 	case kind == authority.KindFile || kind == authority.KindLegacy:
-		c := check.Checker{Program: r.program, Goal: &side.Goal{Place: at.place, Folder: manifest.Open(at.place), Stores: r.Stores}}
+		c := check.Checker{
+			Program: r.program,
+			Goal:    &side.Goal{Place: at.place, Folder: manifest.Open(at.place), Stores: r.Stores},
+		}
 		problem, err := c.Current(ctx, manifest.Binding{Kind: kind}, fence.Observation{})
 		if err != nil {
 			return false, err
@@ -256,7 +259,8 @@ func (t *trial) runReferenceCommands(ctx context.Context) (err error) {
 	b.addCreate(modelTodo, `"role":"agent","task_class":"`+check.Advancement+`"`)
 	lease := `"lease_ttl_seconds":` + strconv.Itoa(check.LeaseSeconds)
 	b.addCommand(check.Agent, coordination.ClaimWork, modelTodo, lease) // a soft claim ignores the lease duration
-	b.addCommand(check.Agent, coordination.RenewWork, modelTodo, lease) // with soft claims this is refused, without effect
+	// With soft claims this is refused, without effect.
+	b.addCommand(check.Agent, coordination.RenewWork, modelTodo, lease)
 	b.addCommand(check.Agent, coordination.CompleteWork, modelTodo, `"no_followup":true`)
 	for i := range b.w.Operations { // the workload has already used the default ids
 		b.w.Operations[i].ID = "model-" + strconv.Itoa(i+1)
@@ -271,7 +275,12 @@ func (r *run) compareCommandResults(tried *commandRun, onControl *check.Work) {
 	v, work := newVerdict(checkWorks, tried.arm), tried.work
 	v.Compared = uint64(len(work.Steps))
 	if m := work.Compare(onControl); m != nil {
-		d := parity.Difference{Code: "loopx_differs", Arm: tried.arm, Field: m.Got.Command, Values: map[string]string{"expected": m.Want.Refusal, byLoopX: m.Got.Refusal}}
+		d := parity.Difference{
+			Code:   "loopx_differs",
+			Arm:    tried.arm,
+			Field:  m.Got.Command,
+			Values: map[string]string{"expected": m.Want.Refusal, byLoopX: m.Got.Refusal},
+		}
 		if m.Got.Code == "" { // only the control refused
 			d.Arm, d.Values = r.arms[0].name, map[string]string{"expected": "", byLoopX: m.Want.Refusal}
 		}
@@ -281,9 +290,11 @@ func (r *run) compareCommandResults(tried *commandRun, onControl *check.Work) {
 		r.noteUncheckedOnce("ordinary work by LoopX", untried)
 	}
 	if h := head.Of(tried.after); work.Todo != "" {
-		v.compareFields(work.Todo, "", h.Todos.Of(modelTodo), h.Todos.Of(work.Todo), "role", "status", "done", "archive_state", "claimed_by", "completion_continuation", "no_followup")
+		v.compareFields(work.Todo, "", h.Todos.Of(modelTodo), h.Todos.Of(work.Todo),
+			"role", "status", "done", "archive_state", "claimed_by", "completion_continuation", "no_followup")
 		v.compareValue("task_class", work.Class, h.Todos.Of(work.Todo).Text("task_class"))
-		v.compareFields(work.Todo, "lease.", h.Leases.Of(modelTodo), h.Leases.Of(work.Todo), "status", "owner", "version", "lease_epoch", "acquire_ttl_seconds", "write_scopes")
+		v.compareFields(work.Todo, "lease.", h.Leases.Of(modelTodo), h.Leases.Of(work.Todo),
+			"status", "owner", "version", "lease_epoch", "acquire_ttl_seconds", "write_scopes")
 	}
 	r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
 }
@@ -302,7 +313,11 @@ func newVerdict(name string, arms ...string) *verdict {
 func (v *verdict) compareValue(field, want, got string) {
 	v.Compared++
 	if want != got {
-		v.addArmDifference(parity.Difference{Code: "loopx_differs", Field: field, Values: map[string]string{"expected": want, byLoopX: got}})
+		v.addArmDifference(parity.Difference{
+			Code:   "loopx_differs",
+			Field:  field,
+			Values: map[string]string{"expected": want, byLoopX: got},
+		})
 	}
 }
 
@@ -312,9 +327,16 @@ func (v *verdict) compareFields(todo, prefix string, want, got canonical.Map, fi
 	v.Compared++
 	for _, field := range fields {
 		if !loopx.SameField(want, got, field) {
-			v.addArmDifference(parity.Difference{Code: "loopx_differs", TodoID: todo, Field: prefix + field,
-				Values:   map[string]string{"expected": jsondiff.Shareable(field, want[field]), byLoopX: jsondiff.Shareable(field, got[field])},
-				Readable: jsondiff.ReadableByName("expected", byLoopX, want[field], got[field])})
+			v.addArmDifference(parity.Difference{
+				Code:   "loopx_differs",
+				TodoID: todo,
+				Field:  prefix + field,
+				Values: map[string]string{
+					"expected": jsondiff.Shareable(field, want[field]),
+					byLoopX:    jsondiff.Shareable(field, got[field]),
+				},
+				Readable: jsondiff.ReadableByName("expected", byLoopX, want[field], got[field]),
+			})
 		}
 	}
 }

@@ -102,7 +102,13 @@ func (r *run) fillAdapterDatabase(ctx context.Context, a *arm) (err error) {
 
 // readAdapterDatabase passes a view of a Goal in the adapter's database to use.
 func (r *run) readAdapterDatabase(ctx context.Context, tenant, goal string, use func(storecheck.View) error) error {
-	ref := side.Ref{Kind: authority.KindPostgreSQL, Server: r.adapterDatabase.asAdmin, Tenant: tenant, Goal: goal, Access: side.AccessUntouched}
+	ref := side.Ref{
+		Kind:   authority.KindPostgreSQL,
+		Server: r.adapterDatabase.asAdmin,
+		Tenant: tenant,
+		Goal:   goal,
+		Access: side.AccessUntouched,
+	}
 	return (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) error {
 		identity, err := store.Identity(ctx)
 		if err != nil {
@@ -112,7 +118,10 @@ func (r *run) readAdapterDatabase(ctx context.Context, tenant, goal string, use 
 		if err != nil {
 			return err
 		}
-		return use(unsealedView{store, authority.Lineage{Identity: identity, End: authority.Bookmark{Cursor: head.Cursor, Revision: head.Revision}}})
+		return use(unsealedView{store, authority.Lineage{
+			Identity: identity,
+			End:      authority.Bookmark{Cursor: head.Cursor, Revision: head.Revision},
+		}})
 	})
 }
 

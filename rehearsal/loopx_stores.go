@@ -34,7 +34,9 @@ func (r *run) checkLoopXStoreCode(ctx context.Context) error {
 	before := len(r.report.Verdicts)
 	arms := slices.DeleteFunc(r.healthyArms(), func(a *arm) bool { return a.role == copyOnly })
 	err := r.runInParallel("loopx_store", arms, func(r *run, a *arm) error {
-		return r.runPhase(ctx, a, "loopx_store", func() error { return wrapLoopXError(r.checkLoopXStoreCodeOnArm(ctx, a)) })
+		return r.runPhase(ctx, a, "loopx_store", func() error {
+			return wrapLoopXError(r.checkLoopXStoreCodeOnArm(ctx, a))
+		})
 	})
 	r.compareRetries()
 	if r.runCommands = failures.First(r.report.Verdicts[before:]) == nil; !r.runCommands {
@@ -69,9 +71,12 @@ func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) 
 		r.noteUnchecked("LoopX's store code on arm "+a.name+": commits", "it cannot read them back")
 		return nil
 	}
-	workload := storecheck.Workload{Cyclic: r.workload.Origin == "built_in", Read: func(ctx context.Context, use func(storecheck.View) error) error {
-		return r.withView(ctx, r.storeRef(a.goalCopy, a.kind, side.AccessUntouched), use)
-	}}
+	workload := storecheck.Workload{
+		Cyclic: r.workload.Origin == "built_in",
+		Read: func(ctx context.Context, use func(storecheck.View) error) error {
+			return r.withView(ctx, r.storeRef(a.goalCopy, a.kind, side.AccessUntouched), use)
+		},
+	}
 	written, err := r.runStoreCheck(checkStoreWrites, a.beforeWorkload, func(store storecheck.Store) (storecheck.Result, error) {
 		return runner.Write(ctx, a.beforeWorkload.storeSession(store), store, workload)
 	})
@@ -83,7 +88,11 @@ func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) 
 
 // runStoreCheck runs a check on a copy and reports its result. If LoopX's PostgreSQL adapter cannot run,
 // the gateway is checked instead.
-func (r *run) runStoreCheck(name string, t *trial, check func(storecheck.Store) (storecheck.Result, error)) (result storecheck.Result, err error) {
+func (r *run) runStoreCheck(
+	name string,
+	t *trial,
+	check func(storecheck.Store) (storecheck.Result, error),
+) (result storecheck.Result, err error) {
 	what, by := "LoopX's store code on arm "+t.arm, byLoopX
 	store := t.describeStore()
 	if why := t.storeCodeProblem(); why != "" {
@@ -154,7 +163,10 @@ func (t *trial) storeCodeProblem() string {
 }
 
 // withDatabase runs a check with the connections that LoopX's PostgreSQL adapter needs, if the store is of that kind.
-func (r *run) withDatabase(store storecheck.Store, check func(storecheck.Store) (storecheck.Result, error)) (_ storecheck.Result, err error) {
+func (r *run) withDatabase(
+	store storecheck.Store,
+	check func(storecheck.Store) (storecheck.Result, error),
+) (_ storecheck.Result, err error) {
 	if store.Kind != authority.KindPostgreSQL {
 		return check(store)
 	}
@@ -188,11 +200,18 @@ func (t *trial) describeStore() storecheck.Store {
 	if selected := fence.ReadSelector(t.at.place).Selection; selected != nil {
 		identity = selected.StoreIdentity
 	}
-	return storecheck.Store{Kind: t.kind, Root: t.at.place.Root(), Goal: own.Goal, Path: own.Path, Tenant: own.Tenant,
-		Identity: identity, Release: t.run.program.Release,
+	return storecheck.Store{
+		Kind:     t.kind,
+		Root:     t.at.place.Root(),
+		Goal:     own.Goal,
+		Path:     own.Path,
+		Tenant:   own.Tenant,
+		Identity: identity,
+		Release:  t.run.program.Release,
 		Read: func(ctx context.Context, goal string, use func(storecheck.View) error) error {
 			return t.run.withView(ctx, refOf(goal), use)
-		}}
+		},
+	}
 }
 
 // withView opens a verified view of a store, passes it to use, and closes it.
@@ -235,7 +254,11 @@ func (r *run) compareRetries() {
 	v := newVerdict(checkStoreRetries, arms...)
 	v.Compared++
 	if answers[arms[0]] != answers[arms[1]] {
-		v.addDifference(parity.Difference{Code: "loopx_differs", Field: "commitAuthority, a retry of the newest commit: status", Values: answers})
+		v.addDifference(parity.Difference{
+			Code:   "loopx_differs",
+			Field:  "commitAuthority, a retry of the newest commit: status",
+			Values: answers,
+		})
 	}
 	r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
 }

@@ -57,8 +57,19 @@ type filesStore struct {
 
 func openFilesStore(at goalCopy) (*filesStore, error) {
 	projection, err := at.headFromFiles()
-	first := authority.Transaction{Cursor: 1, Revision: "1", OperationID: "files", Events: []byte("[]"), Projection: projection, Receipts: []byte("[]")}
-	return &filesStore{Named: authority.Name(authority.KindLegacy, at.place.GoalID()), at: at, rows: []authority.Transaction{first}}, err
+	first := authority.Transaction{
+		Cursor:      1,
+		Revision:    "1",
+		OperationID: "files",
+		Events:      []byte("[]"),
+		Projection:  projection,
+		Receipts:    []byte("[]"),
+	}
+	return &filesStore{
+		Named: authority.Name(authority.KindLegacy, at.place.GoalID()),
+		at:    at,
+		rows:  []authority.Transaction{first},
+	}, err
 }
 
 func (s *filesStore) wrapError(verb string, err error) error {
@@ -72,7 +83,11 @@ func (s *filesStore) Identity(context.Context) (authority.Identity, error) { ret
 func (s *filesStore) Load(ctx context.Context) (authority.Head, error) {
 	projection, err := s.at.headFromFiles()
 	last := s.rows[len(s.rows)-1]
-	return authority.Head{Cursor: last.Cursor, Revision: last.Revision, Projection: projection}, errors.Join(err, ctx.Err())
+	return authority.Head{
+		Cursor:     last.Cursor,
+		Revision:   last.Revision,
+		Projection: projection,
+	}, errors.Join(err, ctx.Err())
 }
 
 func (s *filesStore) findOperation(operation string) (authority.Transaction, bool) {
@@ -126,8 +141,14 @@ func (s *filesStore) Commit(ctx context.Context, r authority.CommitRequest) (aut
 	}
 	s.previousFiles = &before
 	next := authority.Cursor(len(s.rows) + 1)
-	row := authority.Transaction{Cursor: next, Revision: authority.Revision(next.String()), OperationID: r.OperationID,
-		Events: r.Events, Projection: r.Projection, Receipts: r.Receipts}
+	row := authority.Transaction{
+		Cursor:      next,
+		Revision:    authority.Revision(next.String()),
+		OperationID: r.OperationID,
+		Events:      r.Events,
+		Projection:  r.Projection,
+		Receipts:    r.Receipts,
+	}
 	s.rows = append(s.rows, row)
 	return authority.Applied{Cursor: next, Revision: row.Revision}, nil
 }

@@ -19,13 +19,18 @@ func Vacant(out string) error {
 		return nil
 	}
 	if info, err := os.Stat(filepath.Dir(out)); errors.Is(err, fs.ErrNotExist) || err == nil && !info.IsDir() {
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: "folder_missing", Err: err,
-			Sentence: "--out names a file in a folder that does not exist"}
+		return &hold.Refusal{
+			Kind:     hold.KindRefused,
+			Reason:   "folder_missing",
+			Err:      err,
+			Sentence: "--out names a file in a folder that does not exist",
+		}
 	} else if err != nil {
 		return err
 	}
 	if system.Unwritable(filepath.Dir(out)) {
-		return hold.Unreachable("no_permission", "this user cannot write to the folder of --out", nil).WithRemedy("make that folder writable")
+		return hold.Unreachable("no_permission", "this user cannot write to the folder of --out", nil).
+			WithRemedy("make that folder writable")
 	}
 	if _, err := os.Lstat(out); err == nil {
 		return outputExistsError()

@@ -27,16 +27,22 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 		return nil
 	}
 	if r.Server == nil {
-		return hold.Refuse(hold.KindRefused, "source_not_copied", "a Goal in PostgreSQL needs a disposable server for its copies")
+		return hold.Refuse(hold.KindRefused, "source_not_copied",
+			"a Goal in PostgreSQL needs a disposable server for its copies")
 	}
 	source := side.Goal{Place: r.Place, Folder: manifest.Open(r.Place), Stores: r.Stores, Server: r.SourceServer}
-	r.remote = &remoteSource{ref: source.Live(manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID}, side.AccessUntouched)}
+	r.remote = &remoteSource{ref: source.Live(manifest.Binding{
+		Kind:     s.Provider,
+		Identity: s.StoreIdentity,
+		Tenant:   s.TenantID,
+	}, side.AccessUntouched)}
 	seen, err := r.Stores.Glance(ctx, r.remote.ref)
 	if err != nil {
 		return err
 	}
 	if !seen.Open || seen.End.Cursor == 0 {
-		return hold.Refuse(hold.KindRefused, "source_not_copied", "the Goal is frozen in PostgreSQL, or is no longer there")
+		return hold.Refuse(hold.KindRefused, "source_not_copied",
+			"the Goal is frozen in PostgreSQL, or is no longer there")
 	}
 	if r.base, err = r.base.duplicate(ctx, filepath.Join(r.dir, "source")); err != nil {
 		return err
@@ -59,7 +65,8 @@ func (r *run) duplicateGoalCopy(ctx context.Context, from goalCopy, kind authori
 // with another store's history. The copy owns the Goal there, so it can migrate it.
 func (r *run) copyRows(ctx context.Context, from side.Ref, to *goalCopy) (lineage authority.Lineage, err error) {
 	to.tenant = r.Server.Tenant + "-" + filepath.Base(to.dir)
-	if err := system.RemoveAll(to.place.Migration()); err != nil { // the copied migration folder describes another tenant
+	// The copied migration folder describes another tenant.
+	if err := system.RemoveAll(to.place.Migration()); err != nil {
 		return lineage, err
 	}
 	g := side.Goal{Place: to.place, Folder: manifest.Open(to.place), Stores: r.Stores, Watch: r.Watch}
@@ -84,7 +91,12 @@ func (r *run) copyRows(ctx context.Context, from side.Ref, to *goalCopy) (lineag
 		return lineage, err
 	}
 	return lineage, errors.Join(g.Folder.SaveHost(host),
-		fence.Select(to.place, fence.Selection{Provider: ref.Kind, GoalID: ref.Goal, StoreIdentity: ref.Identity, TenantID: ref.Tenant}))
+		fence.Select(to.place, fence.Selection{
+			Provider:      ref.Kind,
+			GoalID:        ref.Goal,
+			StoreIdentity: ref.Identity,
+			TenantID:      ref.Tenant,
+		}))
 }
 
 // openCandidate opens a candidate for writes and gives it an owner.

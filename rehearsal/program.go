@@ -37,7 +37,12 @@ func (p Program) installation(project string) *loopx.Installation {
 
 // notUsableError returns the refusal for an installed LoopX that cannot be run on the Goal.
 func notUsableError(why string, err error) error {
-	return &hold.Refusal{Kind: hold.KindRefused, Reason: loopx.NotUsable, Err: err, Sentence: "the installed LoopX cannot be used: " + why}
+	return &hold.Refusal{
+		Kind:     hold.KindRefused,
+		Reason:   loopx.NotUsable,
+		Err:      err,
+		Sentence: "the installed LoopX cannot be used: " + why,
+	}
 }
 
 func wrapLoopXError(err error) error {
@@ -58,7 +63,13 @@ type trial struct {
 
 // newTrial duplicates a copy of the Goal and sets up LoopX for it. prepare, if not nil, can change the
 // duplicate first.
-func (r *run) newTrial(ctx context.Context, from goalCopy, kind authority.Kind, arm, folder string, prepare func(*trial) error) (_ *trial, err error) {
+func (r *run) newTrial(
+	ctx context.Context,
+	from goalCopy,
+	kind authority.Kind,
+	arm, folder string,
+	prepare func(*trial) error,
+) (_ *trial, err error) {
 	t := &trial{run: r, kind: kind, arm: arm}
 	if t.at, err = r.duplicateGoalCopy(ctx, from, kind, filepath.Join(r.dir, "loopx-"+folder)); err != nil {
 		return nil, err
@@ -92,7 +103,12 @@ func (c goalCopy) register(source []byte) (loopx.Goal, error) {
 	if err := system.RemoveAll(filepath.Join(c.place.ShadowManagement(), "state.json")); err != nil {
 		return loopx.Goal{}, err
 	}
-	return loopx.Copy{Project: filepath.Join(c.dir, "project"), Place: c.place, EventLogs: c.registration.EventLogs, Agents: []string{check.Agent}}.Register(source)
+	return loopx.Copy{
+		Project:   filepath.Join(c.dir, "project"),
+		Place:     c.place,
+		EventLogs: c.registration.EventLogs,
+		Agents:    []string{check.Agent},
+	}.Register(source)
 }
 
 func (t *trial) loadHead(ctx context.Context) (authority.Head, error) {

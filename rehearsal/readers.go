@@ -63,7 +63,8 @@ func (r *run) compareReadCommands(ctx context.Context) error {
 	}
 	questions, left := check.Questions(now.Projection, r.Registration.Agents)
 	if len(left) > 0 {
-		r.noteUnchecked("LoopX's readers on "+strings.Join(left, " and "), "each takes a command; the arms' records were compared in full")
+		r.noteUnchecked("LoopX's readers on "+strings.Join(left, " and "),
+			"each takes a command; the arms' records were compared in full")
 	}
 	if err := r.compareReaderAnswers(ctx, p, questions); err != nil {
 		return wrapLoopXError(err)
@@ -89,7 +90,12 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 	}
 	pair := func(want, got int, across check.Across) {
 		if want >= 0 {
-			p.pairs = append(p.pairs, check.Pair{Want: want, Got: got, Across: across, HasUnsoundSections: r.hasUnsoundSections})
+			p.pairs = append(p.pairs, check.Pair{
+				Want:               want,
+				Got:                got,
+				Across:             across,
+				HasUnsoundSections: r.hasUnsoundSections,
+			})
 		}
 	}
 	files, first, firstBare, sourceIsStore := -1, -1, -1, false
@@ -155,7 +161,8 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 		}
 		asked := p.forQuestion(q)
 		if len(asked.pairs) < len(p.pairs) {
-			r.noteUncheckedOnce("filtered Todo lists of two stores without their state file", "their full lists were compared, and so were the filters with the file")
+			r.noteUncheckedOnce("filtered Todo lists of two stores without their state file",
+				"their full lists were compared, and so were the filters with the file")
 		}
 		found, err := check.Ask(ctx, q, drivers, asked.pairs, r.controlMaker(p, n))
 		if err != nil {
@@ -163,7 +170,9 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 		}
 		for i, c := range found {
 			v := verdicts[q.Reader][slices.Index(p.pairs, asked.pairs[i])]
-			r.addReaderComparison(v, strings.Join(q.Command, " "), c, func(d check.Difference) string { return asked.armAtFault(found, i, d) })
+			r.addReaderComparison(v, strings.Join(q.Command, " "), c, func(d check.Difference) string {
+				return asked.armAtFault(found, i, d)
+			})
 		}
 	}
 	for _, reader := range check.Readers {
@@ -192,7 +201,9 @@ func (r *run) controlMaker(p readerCopies, question int) check.Duplicator {
 // compared between two copies without a state file: their full lists are compared, and so are the filtered
 // lists of the copies that have the file.
 func (p readerCopies) forQuestion(q check.Question) readerCopies {
-	p.pairs = slices.DeleteFunc(slices.Clone(p.pairs), func(pair check.Pair) bool { return q.Filtered() && p.withoutStateFile[pair.Want] })
+	p.pairs = slices.DeleteFunc(slices.Clone(p.pairs), func(pair check.Pair) bool {
+		return q.Filtered() && p.withoutStateFile[pair.Want]
+	})
 	return p
 }
 
@@ -233,8 +244,14 @@ func (r *run) addReaderComparison(v *verdict, command string, c check.Comparison
 	}
 	v.Compared++
 	for _, d := range c.Differences {
-		v.addDifference(parity.Difference{Code: "loopx_differs", Arm: blame(d), TodoID: d.TodoID, Field: command + ": " + d.Field,
-			Values: map[string]string{"expected": d.Want, byLoopX: d.Got}, Readable: map[string]string{"expected": d.WantText, byLoopX: d.GotText}})
+		v.addDifference(parity.Difference{
+			Code:     "loopx_differs",
+			Arm:      blame(d),
+			TodoID:   d.TodoID,
+			Field:    command + ": " + d.Field,
+			Values:   map[string]string{"expected": d.Want, byLoopX: d.Got},
+			Readable: map[string]string{"expected": d.WantText, byLoopX: d.GotText},
+		})
 	}
 	for _, reason := range c.Excepted {
 		if note := "except " + reason; !slices.Contains(v.Notes, note) {

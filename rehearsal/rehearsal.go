@@ -149,8 +149,13 @@ type run struct {
 // report, because the rehearsal was refused or interrupted.
 func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err error) {
 	r := &run{Config: c, ignoredHolds: map[string]string{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
-	r.report = &evidence.Rehearsal{SchemaVersion: evidence.RehearsalSchema, RehearsalID: c.ID, GoalID: c.Place.GoalID(), StartedAt: r.now(),
-		Environment: c.Environment}
+	r.report = &evidence.Rehearsal{
+		SchemaVersion: evidence.RehearsalSchema,
+		RehearsalID:   c.ID,
+		GoalID:        c.Place.GoalID(),
+		StartedAt:     r.now(),
+		Environment:   c.Environment,
+	}
 	if err := r.checkNotProduction(); err != nil {
 		return nil, "", err
 	}
@@ -301,8 +306,13 @@ func (r *run) inspectSource(ctx context.Context) error {
 	}
 	r.copiedTo = lineage.End
 	r.report.Source.Format, r.report.Source.Transactions = lineage.Format, lineage.Transactions
-	r.report.Plan = evidence.RehearsedPlan{SourceKind: r.kind, SourceIdentity: lineage.Identity, Cursor: lineage.End.Cursor,
-		Revision: lineage.End.Revision, LogicalDigest: lineage.Logical}
+	r.report.Plan = evidence.RehearsedPlan{
+		SourceKind:     r.kind,
+		SourceIdentity: lineage.Identity,
+		Cursor:         lineage.End.Cursor,
+		Revision:       lineage.End.Revision,
+		LogicalDigest:  lineage.Logical,
+	}
 	if r.workload, err = r.Workload(ctx, store); err != nil {
 		return err
 	}
@@ -313,7 +323,8 @@ func (r *run) inspectSource(ctx context.Context) error {
 	r.copiedHead = authority.DigestOf(now.Projection)
 	r.private.Texts = evidence.TextsOf(now.Projection)
 	if canonical.Member(now.Projection, "store_binding") != nil {
-		r.noteUnchecked("binding of the head", "the arms worked as if it were bound to their stores; after the migration itself run rebind")
+		r.noteUnchecked("binding of the head",
+			"the arms worked as if it were bound to their stores; after the migration itself run rebind")
 	}
 	if r.report.Workload, err = r.workload.summary(); err != nil {
 		return err
@@ -352,7 +363,8 @@ func (r *run) checkRehearsable(flow *cutover.Flow, seen cutover.Inspection) erro
 	case seen.Verdict.Blocked:
 		return refuse(seen.Verdict.Reason, "no store is the authority of this goal: "+seen.Verdict.Detail)
 	case snap.Manifest != nil && snap.Manifest.Intent != nil || !slices.Contains([]manifest.Phase{manifest.PhaseNone, manifest.PhasePlanned, manifest.PhasePromoted, manifest.PhaseAborted, manifest.PhaseRolledBack}, phase):
-		return refuse("migration_open", "a migration of this goal is in phase "+string(phase)+": rehearse before the freeze")
+		return refuse("migration_open",
+			"a migration of this goal is in phase "+string(phase)+": rehearse before the freeze")
 	case seen.Legacy != nil:
 		return checkMarkdownHasHead(seen.Legacy)
 	}
@@ -367,7 +379,11 @@ func (r *run) storeRef(c goalCopy, kind authority.Kind, access side.Access) side
 	ref := (&side.Goal{Place: c.place}).Ref(kind, access)
 	switch kind {
 	case authority.KindLegacy:
-		ref.Live = side.LegacyFiles{Root: c.place.Root(), StateFile: c.registration.StateFile, EventLogs: c.registration.EventLogs}
+		ref.Live = side.LegacyFiles{
+			Root:      c.place.Root(),
+			StateFile: c.registration.StateFile,
+			EventLogs: c.registration.EventLogs,
+		}
 	case authority.KindPostgreSQL:
 		ref.Server, ref.Tenant = r.Server.URL, cmp.Or(c.tenant, r.Server.Tenant)
 	}
@@ -388,10 +404,12 @@ func (r *run) finish(ctx context.Context) error {
 		}
 	}
 	if r.LoopX == nil {
-		r.noteUnchecked("LoopX's commands and store code", "no LoopX or no registry was found, or the checks were switched off")
+		r.noteUnchecked("LoopX's commands and store code",
+			"no LoopX or no registry was found, or the checks were switched off")
 	}
 	for _, h := range slices.Sorted(maps.Keys(r.ignoredHolds)) {
-		r.noteUnchecked("hold "+h, "it was ignored on the copies; if a real "+r.ignoredHolds[h]+" raises it, you must decide on it there")
+		r.noteUnchecked("hold "+h,
+			"it was ignored on the copies; if a real "+r.ignoredHolds[h]+" raises it, you must decide on it there")
 	}
 	if r.report.First = failures.First(r.report.Verdicts); r.report.First != nil {
 		r.report.OddArm = r.report.First.Arm

@@ -25,10 +25,24 @@ func Read(path string) (*hold.Rehearsed, error) {
 	}
 	r, err := evidence.DecodeRehearsal(text)
 	if err != nil {
-		return nil, &hold.Refusal{Kind: hold.KindRefused, Reason: "rehearsal_invalid", Err: err,
-			Sentence: filepath.Base(path) + " is no result of a rehearsal, or was edited"}
+		return nil, &hold.Refusal{
+			Kind:     hold.KindRefused,
+			Reason:   "rehearsal_invalid",
+			Err:      err,
+			Sentence: filepath.Base(path) + " is no result of a rehearsal, or was edited",
+		}
 	}
-	return &hold.Rehearsed{Digest: authority.DigestOf(text), Passed: r.Result == evidence.Passed, FinishedAt: r.FinishedAt, Program: r.Environment.Build(),
-		GoalID: r.GoalID, Kind: r.Plan.SourceKind, Identity: r.Plan.SourceIdentity, Cursor: r.Plan.Cursor, Revision: r.Plan.Revision, Targets: r.Plan.Targets,
-		LoopX: r.Environment.LoopX}, nil
+	return &hold.Rehearsed{
+		Digest:     authority.DigestOf(text),
+		Passed:     r.Result == evidence.Passed,
+		FinishedAt: r.FinishedAt,
+		Program:    r.Environment.Build(),
+		GoalID:     r.GoalID,
+		Kind:       r.Plan.SourceKind,
+		Identity:   r.Plan.SourceIdentity,
+		Cursor:     r.Plan.Cursor,
+		Revision:   r.Plan.Revision,
+		Targets:    r.Plan.Targets,
+		LoopX:      r.Environment.LoopX,
+	}, nil
 }

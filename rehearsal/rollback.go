@@ -29,7 +29,8 @@ func (r *run) rollBackArms(ctx context.Context) error {
 		start := r.elapsedMillis()
 		err := r.runPhase(ctx, a, "rollback", func() error {
 			result, err := r.previewAndExecute(ctx, a, cutover.Request{Command: cutover.CommandRollback})
-			way.Exported, _ = strconv.ParseUint(result.Facts["exported_transactions"], 10, 64) // absent if the rollback failed
+			// Absent if the rollback failed.
+			way.Exported, _ = strconv.ParseUint(result.Facts["exported_transactions"], 10, 64)
 			return err
 		})
 		if err != nil {
@@ -65,7 +66,13 @@ func (r *run) reportMigration(a *arm) error {
 		return err
 	}
 	if len(a.copyRate.points) > 0 {
-		r.report.Rates = append(r.report.Rates, evidence.Series{Arm: a.name, Name: "import_rate", X: "seconds", Y: "transactions per second", Points: a.copyRate.points})
+		r.report.Rates = append(r.report.Rates, evidence.Series{
+			Arm:    a.name,
+			Name:   "import_rate",
+			X:      "seconds",
+			Y:      "transactions per second",
+			Points: a.copyRate.points,
+		})
 	}
 	m := snap.Manifest
 	if m == nil || m.Fence == nil {
@@ -79,8 +86,12 @@ func (r *run) reportMigration(a *arm) error {
 		r.report.Probes = append(r.report.Probes, evidence.NamedProbe{Phase: phase, Probe: p})
 	}
 	if back := m.Rollback; back != nil && !back.RestoredAt.IsZero() {
-		r.report.Stalls = append(r.report.Stalls, evidence.Stall{Arm: a.name, Phase: "rollback",
-			StartMillis: (back.FrozenAt.Sub(r.report.StartedAt) - r.clockOffset).Milliseconds(), DurationMillis: back.StallMillis})
+		r.report.Stalls = append(r.report.Stalls, evidence.Stall{
+			Arm:            a.name,
+			Phase:          "rollback",
+			StartMillis:    (back.FrozenAt.Sub(r.report.StartedAt) - r.clockOffset).Milliseconds(),
+			DurationMillis: back.StallMillis,
+		})
 	}
 	return nil
 }
@@ -97,7 +108,9 @@ func (r *run) verifyRollback(ctx context.Context, a *arm) (bool, error) {
 	}
 	var compared []parity.Arm
 	sides := []*arm{control, a}
-	all, errs := r.openViews(ctx, sides, func(a *arm) side.Ref { return r.storeRef(a.goalCopy, r.kind, side.AccessUntouched) })
+	all, errs := r.openViews(ctx, sides, func(a *arm) side.Ref {
+		return r.storeRef(a.goalCopy, r.kind, side.AccessUntouched)
+	})
 	defer closeAll(all)
 	for i, o := range all {
 		if errs[i] != nil {
@@ -115,7 +128,13 @@ func (r *run) verifyRollback(ctx context.Context, a *arm) (bool, error) {
 // verifyMarkdownRollback compares the head of the restored Markdown files with that of the control, in the
 // fields that Markdown can store.
 func (r *run) verifyMarkdownRollback(control, a *arm, names []string) (bool, error) {
-	v := evidence.CheckVerdict{By: byRehearsal, Check: checkRollback, Arms: names, Outcome: parity.Equal, Notes: []string{"through " + legacy.CompatibleName}}
+	v := evidence.CheckVerdict{
+		By:      byRehearsal,
+		Check:   checkRollback,
+		Arms:    names,
+		Outcome: parity.Equal,
+		Notes:   []string{"through " + legacy.CompatibleName},
+	}
 	var heads [2][]byte
 	for i, side := range []*arm{control, a} {
 		projection, err := side.goalCopy.headFromFiles()
@@ -136,9 +155,16 @@ func (r *run) verifyMarkdownRollback(control, a *arm, names []string) (bool, err
 // firstDifference names the first record and field in which the heads of two arms differ.
 func firstDifference(arms []string, left, right []byte) parity.Difference {
 	at := jsondiff.First(left, right)
-	d := parity.Difference{Code: "field_differs", TodoID: at.Todo, Field: at.Path,
-		Values:   map[string]string{arms[0]: jsondiff.Shareable(at.Path, at.Left), arms[1]: jsondiff.Shareable(at.Path, at.Right)},
-		Readable: jsondiff.ReadableByName(arms[0], arms[1], at.Left, at.Right)}
+	d := parity.Difference{
+		Code:   "field_differs",
+		TodoID: at.Todo,
+		Field:  at.Path,
+		Values: map[string]string{
+			arms[0]: jsondiff.Shareable(at.Path, at.Left),
+			arms[1]: jsondiff.Shareable(at.Path, at.Right),
+		},
+		Readable: jsondiff.ReadableByName(arms[0], arms[1], at.Left, at.Right),
+	}
 	if strings.HasPrefix(at.Path, "todos") || strings.HasPrefix(at.Path, "leases") {
 		d.Code = "record_differs"
 	}

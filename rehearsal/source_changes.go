@@ -95,7 +95,9 @@ func (r *run) findForeignChanges(ctx context.Context, now fileStates) (changed [
 		source, store = r.remote.ref, "the Goal in PostgreSQL"
 	}
 	ofAuthority := authorityFileFilter(r.Place)
-	changed = r.copiedFiles.changedIn(now, func(rel string) bool { return ofAuthority(rel) && strings.TrimSuffix(rel, "-wal") != store })
+	changed = r.copiedFiles.changedIn(now, func(rel string) bool {
+		return ofAuthority(rel) && strings.TrimSuffix(rel, "-wal") != store
+	})
 	copied, errCopied := manifest.Open(r.files.place).Load()
 	current, errCurrent := manifest.Open(r.Place).Load()
 	if err := errors.Join(errCopied, errCurrent); err != nil {
@@ -107,7 +109,9 @@ func (r *run) findForeignChanges(ctx context.Context, now fileStates) (changed [
 	if len(changed) > 0 || r.kind == authority.KindLegacy {
 		return changed, 0, nil
 	}
-	commits, err = side.Patiently(ctx, source, func(ref side.Ref) (uint64, error) { return r.countAgentCommits(ctx, ref) })
+	commits, err = side.Patiently(ctx, source, func(ref side.Ref) (uint64, error) {
+		return r.countAgentCommits(ctx, ref)
+	})
 	if class, _ := authority.ReasonOf(err); class == authority.ClassFailed || class == authority.ClassMissing || errors.Is(err, errSourceChanged) {
 		return []string{store}, 0, nil
 	}

@@ -91,10 +91,21 @@ func (w Readers) Compare(ctx context.Context, left, right side.Ref) (t Testimony
 
 // readStore reads one store with the witness, compares the result with the store's own reader, and tests
 // the witness on corrupted copies. If view is nil, it opens one.
-func (w Readers) readStore(ctx context.Context, ref side.Ref, view authority.View, history *witness.History, said *Testimony) (*witness.Reading, error) {
+func (w Readers) readStore(
+	ctx context.Context,
+	ref side.Ref,
+	view authority.View,
+	history *witness.History,
+	said *Testimony,
+) (*witness.Reading, error) {
 	r, err := witness.Read(ctx, history)
 	if defect, is := errors.AsType[*witness.Defect](err); is {
-		return nil, &hold.Refusal{Kind: hold.KindRefused, Reason: "witness_defect", Sentence: history.Name + ": " + defect.Error(), Err: err}
+		return nil, &hold.Refusal{
+			Kind:     hold.KindRefused,
+			Reason:   "witness_defect",
+			Sentence: history.Name + ": " + defect.Error(),
+			Err:      err,
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -113,7 +124,12 @@ func (w Readers) readStore(ctx context.Context, ref side.Ref, view authority.Vie
 	return r, nil
 }
 
-func (w Readers) checkStoreReader(ctx context.Context, ref side.Ref, view authority.View, r *witness.Reading) (witness.Check, error) {
+func (w Readers) checkStoreReader(
+	ctx context.Context,
+	ref side.Ref,
+	view authority.View,
+	r *witness.Reading,
+) (witness.Check, error) {
 	if view != nil {
 		return witness.Ask(ctx, r, view)
 	}
@@ -174,10 +190,18 @@ func (w Readers) readMarkdownFiles(ctx context.Context, a Standing, stores []*wi
 	var defect *witness.Defect
 	switch {
 	case errors.As(err, &beyond):
-		said.NotChecked = append(said.NotChecked, evidence.NotChecked{What: "arm " + a.Name + " by the witness", Why: beyond.What})
+		said.NotChecked = append(said.NotChecked, evidence.NotChecked{
+			What: "arm " + a.Name + " by the witness",
+			Why:  beyond.What,
+		})
 		return nil
 	case errors.As(err, &defect):
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: "witness_defect", Sentence: a.Name + ": " + defect.Error(), Err: err}
+		return &hold.Refusal{
+			Kind:     hold.KindRefused,
+			Reason:   "witness_defect",
+			Sentence: a.Name + ": " + defect.Error(),
+			Err:      err,
+		}
 	case err != nil:
 		return err
 	}

@@ -66,8 +66,14 @@ func (o Operation) envelope(goal string, revision int64, lease coordination.Rece
 		}
 		command = canonical.MapOf(with)
 	}
-	seen := canonical.Map{"expected_todo_revision": fmt.Append(nil, revision), "expected_preconditions": []byte("{}"),
-		"no_followup": []byte("false"), "successor_todo_ids": []byte("[]"), "set": []byte("{}"), "clear": []byte("[]")}
+	seen := canonical.Map{
+		"expected_todo_revision": fmt.Append(nil, revision),
+		"expected_preconditions": []byte("{}"),
+		"no_followup":            []byte("false"),
+		"successor_todo_ids":     []byte("[]"),
+		"set":                    []byte("{}"),
+		"clear":                  []byte("[]"),
+	}
 	if lease.LeaseID == "" && o.Verb == coordination.RenewWork { // a placeholder, so that the renewal is refused
 		lease = coordination.Receipt{LeaseID: "none", LeaseEpoch: 1}
 	}
@@ -221,7 +227,12 @@ func (o Operation) invalidReason(before map[string]bool) string {
 // summary describes the workload for the report.
 func (w Workload) summary() (evidence.Workload, error) {
 	text, err := w.Encode()
-	f := evidence.Workload{Name: w.Name, Origin: w.Origin, SHA256: authority.DigestOf(text), Operations: map[string]uint64{}}
+	f := evidence.Workload{
+		Name:       w.Name,
+		Origin:     w.Origin,
+		SHA256:     authority.DigestOf(text),
+		Operations: map[string]uint64{},
+	}
 	var todos, leases []string
 	for _, o := range w.Operations {
 		f.Operations[string(o.Verb)]++

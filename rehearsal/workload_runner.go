@@ -46,7 +46,11 @@ func (h *workloadRunner) runAll(ctx context.Context, w Workload) (workloadResult
 		return h.workloadResult, err
 	}
 	h.base = before.Cursor
-	h.authority = &coordination.Authority{Store: h.store, Clock: func() time.Time { return h.now }, Delegates: w.Delegates}
+	h.authority = &coordination.Authority{
+		Store:     h.store,
+		Clock:     func() time.Time { return h.now },
+		Delegates: w.Delegates,
+	}
 	h.requests, h.receipts = map[string]coordination.Envelope{}, map[string]authority.Canonical{}
 	h.leases, h.durations = map[[2]string]coordination.Receipt{}, map[coordination.Verb][]time.Duration{}
 	for i, o := range w.Operations {
@@ -159,7 +163,13 @@ func (h *workloadRunner) commitDirectly(ctx context.Context, o Operation) (strin
 		return "", err
 	}
 	row := page.Transactions[0]
-	request := authority.CommitRequest{Expected: head.Revision, OperationID: o.ID, Events: row.Events, Projection: row.Projection, Receipts: row.Receipts}
+	request := authority.CommitRequest{
+		Expected:    head.Revision,
+		OperationID: o.ID,
+		Events:      row.Events,
+		Projection:  row.Projection,
+		Receipts:    row.Receipts,
+	}
 	if o.Verb == RevisionConflict {
 		request.Expected = row.Revision
 	}
@@ -203,7 +213,8 @@ func (h *workloadRunner) scanRecentRows(ctx context.Context, o Operation) (strin
 		}
 		for _, row := range page.Transactions {
 			rows++
-			seen = fmt.Appendf(seen, "%d %q %s %s %s\n", row.Cursor-h.base, row.OperationID, row.Events, row.Receipts, authority.DigestOf(row.Projection))
+			seen = fmt.Appendf(seen, "%d %q %s %s %s\n",
+				row.Cursor-h.base, row.OperationID, row.Events, row.Receipts, authority.DigestOf(row.Projection))
 		}
 		after = page.Next
 		if !page.HasMore {

@@ -26,7 +26,9 @@ func FromHead(n int, now func() time.Time) Source {
 func FromHistory(n int, now func() time.Time) Source {
 	return func(ctx context.Context, source authority.Reader) (Workload, error) {
 		if source.Kind() == authority.KindLegacy {
-			return Workload{}, hold.Refuse(hold.KindUsage, "workload_not_recorded", "Markdown files have no history for --workload recorded to replay").WithRemedy("omit --workload to use the built-in one")
+			return Workload{}, hold.Refuse(hold.KindUsage, "workload_not_recorded",
+				"Markdown files have no history for --workload recorded to replay").
+				WithRemedy("omit --workload to use the built-in one")
 		}
 		return Recorded(ctx, source, n, now())
 	}

@@ -60,7 +60,11 @@ func (h *workloadRunner) runV1Operation(ctx context.Context, o Operation) (strin
 	}
 	state := head.Of(now.Projection)
 	soft := state.Members.Text("handoff_mode") == string(coordination.SoftClaim)
-	command := Operation{ID: o.ID, TodoID: o.TodoID, Agent: cmp.Or(o.Agent, state.Todos.Of(o.TodoID).Text("claimed_by"), "rehearsal")}
+	command := Operation{
+		ID:     o.ID,
+		TodoID: o.TodoID,
+		Agent:  cmp.Or(o.Agent, state.Todos.Of(o.TodoID).Text("claimed_by"), "rehearsal"),
+	}
 	with := map[string]any{}
 	switch o.Verb {
 	case PutTodo, PutLease:
@@ -70,7 +74,11 @@ func (h *workloadRunner) runV1Operation(ctx context.Context, o Operation) (strin
 		if role == "user" {
 			class = "user_action"
 		}
-		command.Verb, with["set"] = coordination.CreateTodo, map[string]string{"text": o.Text, "role": role, "task_class": class}
+		command.Verb, with["set"] = coordination.CreateTodo, map[string]string{
+			"text":       o.Text,
+			"role":       role,
+			"task_class": class,
+		}
 	case Note:
 		command.Verb, with["set"] = coordination.UpdateTodo, map[string]string{"note": o.Text}
 	case Claim, LeaseAcquire:
@@ -98,7 +106,12 @@ func (h *workloadRunner) runV1Operation(ctx context.Context, o Operation) (strin
 }
 
 // putRecord commits a whole Todo or lease record, as found in recorded v1 workloads.
-func (h *workloadRunner) putRecord(ctx context.Context, o Operation, state head.Head, revision authority.Revision) (string, error) {
+func (h *workloadRunner) putRecord(
+	ctx context.Context,
+	o Operation,
+	state head.Head,
+	revision authority.Revision,
+) (string, error) {
 	record, err := canonical.Append(nil, o.Record)
 	if err != nil {
 		return "", err
@@ -111,7 +124,13 @@ func (h *workloadRunner) putRecord(ctx context.Context, o Operation, state head.
 	default:
 		state.Leases.Put(id, record)
 	}
-	request := authority.CommitRequest{Expected: revision, OperationID: o.ID, Events: []byte("[]"), Projection: state.Spell(), Receipts: []byte("[]")}
+	request := authority.CommitRequest{
+		Expected:    revision,
+		OperationID: o.ID,
+		Events:      []byte("[]"),
+		Projection:  state.Spell(),
+		Receipts:    []byte("[]"),
+	}
 	if _, err := h.store.Commit(ctx, request); err != nil {
 		return storeErrorAnswer(err)
 	}
