@@ -29,7 +29,8 @@ func previewNotesOnCopies(goal *legacy.Goal) []Note {
 		return nil
 	}
 	return []Note{{stateFileLabel, "LoopX would not update " + describeCopies(copies) +
-		", below prose or an altered heading. The migration moves such rows into LoopX's sections. Headings and sentences stay where they are, " +
+		", below prose or an altered heading. The migration moves such rows into LoopX's sections. " +
+		"Headings and sentences stay where they are, " +
 		"without those rows. Indented lines below a row are part of its text, and lose their layout"}}
 }
 
@@ -85,7 +86,8 @@ func (f *Flow) removeImportedCopies(ctx context.Context, r Request, result Resul
 // planRemovalOfCopies adds the copies to a plan of project. Their values are in notes, because a plan must not contain
 // Todo text.
 func planRemovalOfCopies(p *Plan, copies []legacy.Copy) {
-	p.Effects = append(p.Effects, "remove "+describeCopies(copies)+", which LoopX does not update; the sections show these Todos, each on one line")
+	p.Effects = append(p.Effects, "remove "+describeCopies(copies)+", which LoopX does not update; "+
+		"the sections show these Todos, each on one line")
 	for _, c := range copies {
 		if len(c.Differences) > 0 {
 			p.Notes = append(p.Notes, Note{screen.DiffersLabel, c.TodoID + " in line " + strconv.Itoa(c.Line) + ": " + strings.Join(c.Differences, "; ")})

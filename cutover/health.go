@@ -347,7 +347,8 @@ func (x examination) checkRollbackJournalSize(ctx context.Context) {
 	if h.Rollback.Full < nearlyFull {
 		return
 	}
-	text := fmt.Sprintf("a rollback is possible for about %d more commits, and the journal would be %d%% full: roll back before that, or give up the rollback",
+	text := fmt.Sprintf("a rollback is possible for about %d more commits, and the journal would be %d%% full: "+
+		"roll back before that, or give up the rollback",
 		h.Rollback.Commits, h.Rollback.Full)
 	if x.Manifest.Source.Format == authority.FormatFileV0 {
 		text += " (rollback --upgrade-journal needs much less)"

@@ -44,7 +44,8 @@ func (x examination) checkHook(freshReport *loopx.Report) (broken bool) {
 		return false
 	}
 	if reach.Seen && !reach.NeedsExec {
-		h.warn(loopx.HookMismatch, "plain loopx may fail once its background process ends: "+reach.Fault+". Run `loopx-migrate hook --confirm`")
+		h.warn(loopx.HookMismatch, "plain loopx may fail once its background process ends: "+reach.Fault+". "+
+			"Run `loopx-migrate hook --confirm`")
 		x.Idle = false
 		return false
 	}

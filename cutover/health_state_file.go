@@ -133,7 +133,8 @@ func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority
 		return
 	}
 	if errors.Is(readErr, fs.ErrNotExist) {
-		h.warn(legacy.CodeStateMissing, "the state file is missing. Restore it, or LoopX's next write creates one without its prose"+x.nameSavedStateFile())
+		h.warn(legacy.CodeStateMissing, "the state file is missing. "+
+			"Restore it, or LoopX's next write creates one without its prose"+x.nameSavedStateFile())
 		x.Idle = false
 		return
 	}

@@ -59,11 +59,14 @@ func describeStuckLock(lock lockfile.Stuck) Warning {
 	case lock.Cause == lockfile.Abandoned:
 		w.Summary = "a killed command left a lock that LoopX treats as still held. It is safe to delete its file"
 	case lock.Cause == lockfile.Invisible:
-		w.Summary = fmt.Sprintf("process %d holds a lock and is not visible from here. If it has ended, LoopX's next write removes the lock's file", lock.PID)
+		w.Summary = fmt.Sprintf("process %d holds a lock and is not visible from here. "+
+			"If it has ended, LoopX's next write removes the lock's file", lock.PID)
 	case lock.Family == lockfile.Kernel:
-		w.Summary = fmt.Sprintf("process %d has held a lock for over 30 s. End that process if it hangs; do not delete the lock's file", lock.PID)
+		w.Summary = fmt.Sprintf("process %d has held a lock for over 30 s. "+
+			"End that process if it hangs; do not delete the lock's file", lock.PID)
 	default:
-		w.Summary = fmt.Sprintf("process %d has held a lock for over 30 s. If no LoopX or loopx-migrate process has that id, "+
+		w.Summary = fmt.Sprintf("process %d has held a lock for over 30 s. "+
+			"If no LoopX or loopx-migrate process has that id, "+
 			"here or in a container, delete the lock's file", lock.PID)
 	}
 	return w

@@ -86,7 +86,8 @@ func (f *Flow) reportReturnedServer(ctx context.Context, s *Status, server recon
 		h.warn(reason.ServerLost, name+" answers again, and its copy is closed: "+compared.String())
 		return
 	}
-	text := "a second copy of the Goal is open: " + name + " is back; " + compared.String() + ". This host does not use it, but others may"
+	text := "a second copy of the Goal is open: " + name + " is back; " + compared.String() + ". " +
+		"This host does not use it, but others may"
 	h.warn(reason.ServerLost, text)
 	if h.err == nil {
 		h.err = hold.Refuse(hold.KindUnproved, reason.ServerLost, "%s", text)

@@ -101,7 +101,8 @@ func (pl planner) checkServerOfSource(ctx context.Context, source manifest.Bindi
 	switch {
 	case isOtherDatabase(err):
 		refusal := *hold.AsRefusal(err)
-		refusal.Sentence = "this database is not the one that the Goal was migrated from; run rollback with that one's URL in --postgres, " +
+		refusal.Sentence = "this database is not the one that the Goal was migrated from; " +
+			"run rollback with that one's URL in --postgres, " +
 			"or adopt if its identity was rotated"
 		return &refusal
 	case damage.Unread(err):

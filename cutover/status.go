@@ -110,7 +110,8 @@ func (f *Flow) findWritesToRetiredStore(ctx context.Context, s *Status) ([]side.
 	if ctx.Err() != nil || !damage.Unread(err) && !isOtherDatabase(err) {
 		return trips, err
 	}
-	s.Health.warn("retired_store_lost", "the store that the Goal was migrated from cannot be read, so a rollback is not possible now: "+hold.AsRefusal(err).Sentence)
+	s.Health.warn("retired_store_lost", "the store that the Goal was migrated from cannot be read, "+
+		"so a rollback is not possible now: "+hold.AsRefusal(err).Sentence)
 	return nil, nil
 }
 

@@ -47,7 +47,8 @@ func Line() []Step {
 			"publish a frozen selector: LoopX neither reads nor writes",
 			"the selector is put back byte for byte, or removed if there was none"},
 		{direction.fenceOldStore, StepFenced, position.ReachedLive,
-			"fence the old store itself: a database by triggers, Markdown files by LoopX's writer fence; a journal has none",
+			"fence the old store itself: " +
+				"a database by triggers, Markdown files by LoopX's writer fence; a journal has none",
 			"its own fence is removed, after the selector names it"},
 		{direction.recordLastCommit, StepBound, position.ReachedClosed,
 			"read the old store again behind the fence, record its last commit, and check that a write is refused",

@@ -425,12 +425,15 @@ func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
 			lostContentKey: d.digestContentToBeLost(),
 		},
 	}
-	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the sections are " + classifyStateFile(d)}
+	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; " +
+		"the sections are " + classifyStateFile(d)}
 	if d.formatted {
-		p.Effects = append(p.Effects, "undo a formatter's changes to the sections; exclude the file from that formatter")
+		p.Effects = append(p.Effects, "undo a formatter's changes to the sections; "+
+			"exclude the file from that formatter")
 	}
 	if d.rebuilt && len(d.copies) == 0 {
-		p.Effects = append(p.Effects, "add the Todo sections, which the file lacks; the store has no prose, so restore lost prose from version control")
+		p.Effects = append(p.Effects, "add the Todo sections, which the file lacks; "+
+			"the store has no prose, so restore lost prose from version control")
 	}
 	for _, row := range d.after.Vanished {
 		p.Effects = append(p.Effects, describeTodoDroppedFromStateFile(row))

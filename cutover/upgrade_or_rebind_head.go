@@ -175,8 +175,11 @@ func planRebindHeadToStore(f *Flow, c headChange, head authority.Head, seen Seen
 		return c, classifyHeadChangeError(err)
 	}
 	c.plan.MigrationID, c.plan.Manifest = m.MigrationID, seen.Snapshot.Digest
-	c.plan.Effects = []string{"commit the head bound to " + string(identity) + " as one transaction, with a receipt that names migration " + m.MigrationID + " and its manifest",
-		"from then on agents may work on this Goal in this store"}
+	c.plan.Effects = []string{
+		"commit the head bound to " + string(identity) + " as one transaction, " +
+			"with a receipt that names migration " + m.MigrationID + " and its manifest",
+		"from then on agents may work on this Goal in this store",
+	}
 	return c, nil
 }
 

@@ -104,7 +104,8 @@ func (pl planner) addFolderAndLockHolds(holds []hold.Hold, m *manifest.Manifest)
 	for _, r := range routes {
 		folders = append(folders, r.from, r.to)
 		if from, to := nearestExistingPath(r.from), nearestExistingPath(r.to); !system.SameMount(from, to) {
-			add(differentFileSystems, to, "a store cannot be renamed between this folder and "+pl.f.Place.Rel(from)+", which is on another file system")
+			add(differentFileSystems, to, "a store cannot be renamed between this folder and "+pl.f.Place.Rel(from)+", "+
+				"which is on another file system")
 		}
 	}
 	// A preview may run on a read-only snapshot, where unwritable folders are expected and cause no hold. An

@@ -74,7 +74,8 @@ func (r *Registry) malformedError(text []byte) error {
 		refusal.Detail += fmt.Sprintf(": line %d: %v", 1+bytes.Count(text[:max(syntax.Offset-1, 0)], []byte("\n")), syntax)
 	case json.Unmarshal(text, &envelope) == nil && envelope[0].Schema != "":
 		refusal.Reason = "registry_schema_unknown"
-		refusal.Detail = fmt.Sprintf("the registry has schema %q, which this release does not know; use --runtime-root and --state-file instead", envelope[0].Schema)
+		refusal.Detail = fmt.Sprintf("the registry has schema %q, which this release does not know; "+
+			"use --runtime-root and --state-file instead", envelope[0].Schema)
 	}
 	return refusal
 }
