@@ -105,7 +105,9 @@ func keepPreviousState(b *defectState, row authority.Row) []authority.Row {
 }
 
 func cloneRow(row authority.Row) *authority.Row {
-	row.Events, row.Projection, row.Receipts = slices.Clone(row.Events), slices.Clone(row.Projection), slices.Clone(row.Receipts)
+	row.Events = slices.Clone(row.Events)
+	row.Projection = slices.Clone(row.Projection)
+	row.Receipts = slices.Clone(row.Receipts)
 	return &row
 }
 
@@ -151,7 +153,8 @@ func (b *brokenSource) Audit(
 	lineage, err := b.Auditor.Audit(ctx, nil, func(row authority.Row) error {
 		for _, spoilt := range b.defect(state, row) {
 			cursor++
-			spoilt.Cursor, spoilt.StateDigest = cursor, authority.DigestOf(spoilt.Projection)
+			spoilt.Cursor = cursor
+			spoilt.StateDigest = authority.DigestOf(spoilt.Projection)
 			sum.Add(spoilt)
 			last = spoilt
 			if err := visit(spoilt); err != nil {
@@ -160,7 +163,8 @@ func (b *brokenSource) Audit(
 		}
 		return nil
 	})
-	lineage.Logical, lineage.Transactions = sum.Digest(), uint64(cursor)
+	lineage.Logical = sum.Digest()
+	lineage.Transactions = uint64(cursor)
 	lineage.End = authority.Bookmark{
 		Cursor:      cursor,
 		Revision:    last.Revision,

@@ -22,7 +22,11 @@ func (f *Flow) findAbandonedCopy(
 ) *manifest.Manifest {
 	// If its manifest is unreadable, the copy keeps blocking the migration.
 	for _, m := range ownership.Manifests(f.Folder, currentManifest) {
-		if mayHaveAbandonedCopy(m) && m.Target.Kind == target.Kind && m.Target.Tenant == target.Tenant && f.isUnpublishedCopyOf(ctx, m) {
+		if !mayHaveAbandonedCopy(m) {
+			continue
+		}
+		isSameLocation := m.Target.Kind == target.Kind && m.Target.Tenant == target.Tenant
+		if isSameLocation && f.isUnpublishedCopyOf(ctx, m) {
 			return m
 		}
 	}
@@ -66,9 +70,11 @@ func (r *run) setAbandonedCopyAside(ctx context.Context) error {
 		return err
 	}
 	if mayHaveAbandonedCopy(r.m) {
-		d, to := r.direction(), side.Staged
+		d := r.direction()
+		to := side.Staged
 		if d.from.Traits().Files { // a later attempt cannot reuse a copy of Markdown files
-			to, r.m.Copied = side.Discarded, nil
+			to = side.Discarded
+			r.m.Copied = nil
 		}
 		return d.to.Leave(ctx, to)
 	}

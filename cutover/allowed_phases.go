@@ -41,12 +41,13 @@ func startsMigration(command string, phase manifest.Phase) bool {
 func wrongPhaseError(command string, m *manifest.Manifest) error {
 	refusal := hold.Refuse(hold.KindRefused, "wrong_phase", "%s", describePhase(command, m))
 	isPromoted := m != nil && m.Phase == manifest.PhasePromoted
+	isClosed := m == nil || m.Phase.Closed()
 	switch {
 	case isPromoted && command == CommandAbort && !m.Final():
 		refusal.Remedy = "`rollback` would undo that migration, and return the Goal to " + m.Source.Kind.Called()
 	case m == nil && command == CommandRollback:
 		refusal.Remedy = "there is nothing to undo; only `cutover` can move it to another store"
-	case (m == nil || m.Phase.Closed()) && (command == CommandCompare || command == CommandPromote):
+	case isClosed && (command == CommandCompare || command == CommandPromote):
 		refusal.Remedy = "to migrate stage by stage, begin with `freeze --to STORE`"
 	}
 	return refusal

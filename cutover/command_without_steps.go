@@ -119,7 +119,8 @@ func (f *Flow) buildPreviewResult(r Request, plan Plan, extraHolds ...hold.Hold)
 	if err := errors.Join(Held(plan), side.Unqualified(plan.report)); err != nil {
 		return result, err
 	}
-	r.Execute, r.PlanDigest = true, digest
+	r.Execute = true
+	r.PlanDigest = digest
 	result.Next = []Way{{Do: r}}
 	return result, nil
 }

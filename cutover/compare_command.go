@@ -12,7 +12,8 @@ import (
 // planCompare compares the stores while planning, since a comparison only reads. Executing the plan
 // records the verdict.
 func (pl planner) planCompare(ctx context.Context) (Plan, error) {
-	p, m := pl.newPlan(), pl.seen.Snapshot.Manifest
+	p := pl.newPlan()
+	m := pl.seen.Snapshot.Manifest
 	if m.Phase != manifest.PhasePlanned {
 		if err := checkStillFrozen(pl.seen, m); err != nil {
 			return p, err
@@ -73,7 +74,8 @@ func (r *run) recordParityVerdict(ctx context.Context) error {
 		Passed:   r.report.Verdict == parity.Qualified,
 		At:       r.f.Now(),
 	})
-	r.evidence["report"], r.facts["cursor"] = digest.String(), r.m.Target.Cursor.String()
+	r.evidence["report"] = digest.String()
+	r.facts["cursor"] = r.m.Target.Cursor.String()
 	if refusal := side.Unqualified(r.report); refusal != nil {
 		return errors.Join(refusal, r.clearIntent())
 	}

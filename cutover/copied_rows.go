@@ -47,9 +47,12 @@ func (f *Flow) renderStateFileAfterImport(ctx context.Context, r Request, result
 	saved, err := f.removeImportedCopies(ctx, r, result)
 	switch {
 	case err != nil:
-		return []Note{{"Warning", "the state file may show Todos twice (" + hold.AsRefusal(err).Sentence + "); `loopx-migrate project --confirm` updates it"}}
+		text := "the state file may show Todos twice (" + hold.AsRefusal(err).Sentence + "); " +
+			"`loopx-migrate project --confirm` updates it"
+		return []Note{{"Warning", text}}
 	case saved != "":
-		return []Note{{stateFileLabel, "its rows are now in LoopX's sections; the old file is saved beside the original"}}
+		const text = "its rows are now in LoopX's sections; the old file is saved beside the original"
+		return []Note{{stateFileLabel, text}}
 	}
 	return nil
 }
@@ -58,8 +61,11 @@ func (f *Flow) renderStateFileAfterImport(ctx context.Context, r Request, result
 func (f *Flow) removeImportedCopies(ctx context.Context, r Request, result Result) (saved string, err error) {
 	now, err := f.Folder.Load()
 	m := now.Manifest
-	if err != nil || m == nil || m.Kept == nil || m.MigrationID != result.MigrationID || m.Phase != manifest.PhasePromoted {
+	if err != nil || m == nil {
 		return "", err
+	}
+	if m.Kept == nil || m.MigrationID != result.MigrationID || m.Phase != manifest.PhasePromoted {
+		return "", nil
 	}
 	state, _ := legacy.ReadState(f.Registration.StateFile) // the result's health reports an unreadable file
 	if result.Status == "replayed" && authority.DigestOf(state) != m.Kept.State {
@@ -90,7 +96,8 @@ func planRemovalOfCopies(p *Plan, copies []legacy.Copy) {
 		"the sections show these Todos, each on one line")
 	for _, c := range copies {
 		if len(c.Differences) > 0 {
-			p.Notes = append(p.Notes, Note{screen.DiffersLabel, c.TodoID + " in line " + strconv.Itoa(c.Line) + ": " + strings.Join(c.Differences, "; ")})
+			text := c.TodoID + " in line " + strconv.Itoa(c.Line) + ": " + strings.Join(c.Differences, "; ")
+			p.Notes = append(p.Notes, Note{screen.DiffersLabel, text})
 		}
 	}
 }

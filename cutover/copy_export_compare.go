@@ -68,7 +68,8 @@ func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Res
 			"store_identity": string(to.Identity),
 		},
 	}
-	if there, err := g.Prove(ctx, to, nil, authority.Bookmark{}); err == nil && there.Identity == to.Identity && bootstrap.Done(source.Lineage, there.Lineage) == nil {
+	there, err := g.Prove(ctx, to, nil, authority.Bookmark{})
+	if err == nil && there.Identity == to.Identity && bootstrap.Done(source.Lineage, there.Lineage) == nil {
 		result.Status = "replayed"
 		return result, nil
 	}
@@ -140,12 +141,13 @@ func planStandaloneCopy(
 		return p, hold.Refuse(hold.KindUsage, "plan_required",
 			"--execute needs --operation-id and --plan-digest of a preview; run %s without --execute first", r.Command)
 	}
-	found, err := side.ProveLive(ctx, f.Goal(), from, manifest.Binding{
+	target := manifest.Binding{
 		Kind:     to.Kind,
 		Identity: to.Identity,
 		Tenant:   to.Tenant,
 		Cursor:   to.Cursor,
-	}, r.Through)
+	}
+	found, err := side.ProveLive(ctx, f.Goal(), from, target, r.Through)
 	p.Source = PlanSide{Kind: from.Kind, Identity: found.Identity}
 	p.pinCommit(&p.Source, found.At)
 	p.Holds = found.Oversized
@@ -170,7 +172,8 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 	if err := SamePlan(plan, r); err != nil {
 		return Result{}, err
 	}
-	status, seal := "done", export.Seal{}
+	status := "done"
+	seal := export.Seal{}
 	_, before := os.Lstat(path)
 	err = f.Goal().With(ctx, from, func(store side.History) error {
 		seal, err = export.WriteArchive(ctx, path, pinnedSource{store, plan.Source.Cursor})
@@ -179,7 +182,11 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 	if errors.Is(err, fs.ErrExist) {
 		status = "replayed"
 		seal, err = export.ProveArchive(ctx, path)
-		if end := seal.Lineage.End; err == nil && (end.Revision != plan.Source.Revision || end.Cursor != plan.Source.Cursor || seal.Lineage.Logical != plan.Source.Logical) {
+		end := seal.Lineage.End
+		isPlanned := end.Revision == plan.Source.Revision &&
+			end.Cursor == plan.Source.Cursor &&
+			seal.Lineage.Logical == plan.Source.Logical
+		if err == nil && !isPlanned {
 			err = hold.Refuse(hold.KindConflict, "archive_exists",
 				"there is already another archive; nothing is ever overwritten")
 		}
@@ -219,7 +226,8 @@ func (s pinnedSource) Load(ctx context.Context) (authority.Head, error) {
 	}
 	page, err := s.Scan(ctx, s.through-1, 1)
 	if err != nil || len(page.Transactions) == 0 {
-		return head, cmp.Or(err, error(hold.Refuse(hold.KindConflict, "plan_changed", "the history no longer has cursor %s", s.through)))
+		changed := hold.Refuse(hold.KindConflict, "plan_changed", "the history no longer has cursor %s", s.through)
+		return head, cmp.Or(err, error(changed))
 	}
 	pinned := page.Transactions[0]
 	return authority.Head{Cursor: pinned.Cursor, Revision: pinned.Revision, Projection: pinned.Projection}, nil

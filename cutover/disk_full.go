@@ -13,7 +13,9 @@ import (
 // error may say that the store does not know whether its last commit succeeded, and the refusal omits that.
 // The doubt is harmless here: a run commits only to copies, and verifies a copy before it is used.
 func (r *run) explainFullDisk(err error) error {
-	if _, worded := errors.AsType[*hold.Refusal](err); worded || r == nil || r.m == nil || !system.DiskFull(err) {
+	_, worded := errors.AsType[*hold.Refusal](err)
+	hasManifest := r != nil && r.m != nil
+	if worded || !hasManifest || !system.DiskFull(err) {
 		return err
 	}
 	size := max(r.m.Source.Bytes, r.m.Target.Bytes)

@@ -78,7 +78,8 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 	if err := d.run.f.Folder.WriteTranslation(d.run.m.MigrationID, list); err != nil {
 		return err
 	}
-	d.run.m.Promotion.FullReread, d.run.m.Promotion.Consumers = true, side.ConsumersIn(ctx, d.run.g, d.run.m)
+	d.run.m.Promotion.FullReread = true
+	d.run.m.Promotion.Consumers = side.ConsumersIn(ctx, d.run.g, d.run.m)
 	d.run.facts["authority"] = string(d.run.m.Target.Kind)
 	d.run.facts["store_identity"] = string(d.run.m.Target.Identity)
 	d.run.facts["cursor"] = d.run.m.Target.Cursor.String()
@@ -175,14 +176,19 @@ func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
 // verification. It reads the selector rather than the manifest's incidents, because a crash can occur after
 // the selector is frozen and before the incident is saved.
 func (f *Flow) isRefrozenAfterPromotion(m *manifest.Manifest) bool {
-	return m.Promotion != nil && !m.Promotion.FullReread && m.Rollback == nil && isFrozenByMigration(fence.ReadSelector(f.Place), m)
+	isUnverified := m.Promotion != nil && !m.Promotion.FullReread && m.Rollback == nil
+	return isUnverified && isFrozenByMigration(fence.ReadSelector(f.Place), m)
 }
 
 // isFrozenAfterMismatch reports whether the new store was published and freezeAfterMismatch then
 // froze the Goal again.
 func (d direction) isFrozenAfterMismatch() bool {
 	m := d.run.m
-	return d.run.f.isRefrozenAfterPromotion(m) || d.rollback && m.Rollback != nil && !m.Rollback.RestoredAt.IsZero() && isFrozenByMigration(fence.ReadSelector(d.run.f.Place), m)
+	if d.run.f.isRefrozenAfterPromotion(m) {
+		return true
+	}
+	sourcePublished := d.rollback && m.Rollback != nil && !m.Rollback.RestoredAt.IsZero()
+	return sourcePublished && isFrozenByMigration(fence.ReadSelector(d.run.f.Place), m)
 }
 
 func refuseToPublishAgain() error {
@@ -231,7 +237,9 @@ func (d direction) finishRollback(ctx context.Context) error {
 		return err
 	}
 	if v := now.Authority(); v.Blocked || v.Kind != d.run.m.Source.Kind {
-		return preferReadError(now, hold.Refuse(hold.KindUnproved, "authority_not_restored", "the rollback did not make the source the authority: the state is %q", v.Row))
+		refusal := hold.Refuse(hold.KindUnproved, "authority_not_restored",
+			"the rollback did not make the source the authority: the state is %q", v.Row)
+		return preferReadError(now, refusal)
 	}
 	inPlace, err := d.to.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {
@@ -253,13 +261,15 @@ func (d direction) finishRollback(ctx context.Context) error {
 	}
 	back := d.run.m.Rollback
 	back.StallMillis = stallMillis(back.FrozenAt, back.RestoredAt)
-	d.run.m.Tripwires, d.run.m.Phase = nil, manifest.PhaseRolledBack
+	d.run.m.Tripwires = nil
+	d.run.m.Phase = manifest.PhaseRolledBack
 	d.run.facts["authority"] = string(d.run.m.Source.Kind)
 	d.run.facts["cursor"] = back.RolledBackFrom.Cursor.String()
 	d.run.facts["exported_transactions"] = strconv.FormatUint(back.Exported, 10)
 	d.run.facts["outage_ms"] = strconv.FormatInt(back.StallMillis, 10)
 	if a := back.Archive; a != nil {
-		d.run.facts["archive"], d.run.facts["archive_sha256"] = a.Where, a.SHA256.String()
+		d.run.facts["archive"] = a.Where
+		d.run.facts["archive_sha256"] = a.SHA256.String()
 	}
 	return nil
 }
@@ -275,7 +285,8 @@ func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref
 		return err
 	}
 	options := d.run.request.Parity
-	options.Through, live.Moving = d.run.m.Rollback.RolledBackFrom.Cursor, true
+	options.Through = d.run.m.Rollback.RolledBackFrom.Cursor
+	live.Moving = true
 	report, err := d.run.f.compareArms(ctx, options, live, aside)
 	switch {
 	case err != nil && !isTransient(err): // the server has just passed verification, so do not freeze the Goal

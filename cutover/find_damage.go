@@ -66,7 +66,9 @@ func (f *Flow) findDamageAfterCommand(
 // shouldVerifyInFull reports whether to read the stores in full. Reading only the newest commit
 // misses damage in older rows.
 func (f *Flow) shouldVerifyInFull(ctx context.Context, record position.Record, seen position.Sight) bool {
-	p, m := position.Locate(record, seen), record.Manifest
+	p := position.Locate(record, seen)
+	m := record.Manifest
+	isMigrating := m != nil && p.Leg != position.LegNone && p.Reached < position.ReachedSettled
 	switch running := lockfile.Running(f.Folder.OperatorLock()).PID; {
 	case p.A.How == position.HowAway && !damage.Is(seen.A.Err), p.B.How == position.HowAway && !damage.Is(seen.B.Err):
 		return false
@@ -74,7 +76,7 @@ func (f *Flow) shouldVerifyInFull(ctx context.Context, record position.Record, s
 		return true
 	case running != 0 && running != os.Getpid(), max(seen.A.End.Cursor, seen.B.End.Cursor) > autoVerifyMaxCommits:
 		return false // another command is verifying the stores, or they are too large
-	case m != nil && p.Leg != position.LegNone && p.Reached < position.ReachedSettled && max(m.Source.Cursor, m.Target.Cursor) > 0:
+	case isMigrating && max(m.Source.Cursor, m.Target.Cursor) > 0:
 		return max(m.Source.Bytes, m.Target.Bytes) <= autoVerifyMaxBytes
 	}
 	return !p.Authority.Blocked && reconcile.Traits(f.Goal(), p.Authority.Kind).Bare && f.isSmallDamagedJournal(ctx)
@@ -99,7 +101,8 @@ func (f *Flow) findDamage(ctx context.Context, record position.Record, seen *pos
 	if !f.shouldVerifyInFull(ctx, record, *seen) {
 		return false
 	}
-	g, m := f.Goal(), record.Manifest
+	g := f.Goal()
+	m := record.Manifest
 	g.Watch = nil
 	copies, err := reconcile.Local(ctx, g, m, seen.Observation)
 	stores := map[*position.Glance]manifest.Binding{&seen.A: a, &seen.B: b}
@@ -136,7 +139,8 @@ func assessRepairability(
 	sound, damaged := reconcile.Separate(m, copies)
 	var base reconcile.Copy
 	for _, c := range sound {
-		if !c.Unfenced && (c.End() > base.End() || c.End() == base.End() && c.Selected) {
+		isBetter := c.End() > base.End() || c.End() == base.End() && c.Selected
+		if !c.Unfenced && isBetter {
 			base = c
 		}
 	}

@@ -85,7 +85,8 @@ func (r *run) verifyBothStores(ctx context.Context) error {
 			return err
 		}
 		err = r.g.Holds(ctx, ref, bound)
-		if refusal, is := errors.AsType[*hold.Refusal](err); is && side.End(end) == side.Target && refusal.Kind == hold.KindUnproved {
+		refusal, is := errors.AsType[*hold.Refusal](err)
+		if is && side.End(end) == side.Target && refusal.Kind == hold.KindUnproved {
 			return refusal.WithRemedy("abort, and migrate again; the source has every commit")
 		}
 		if err != nil {

@@ -101,8 +101,9 @@ func planGrantOrRevoke(f *Flow, r Request) (Plan, error) {
 		OperationID:   r.OperationID,
 		Principal:     r.Principal,
 		Grants:        digest,
-		Source:        PlanSide{Place: Target{Path: f.Place.Root()}.Place()},
-	} // tells this Goal from another project's with the same id
+		// The path tells this Goal from another project's with the same id.
+		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()},
+	}
 	standing := grants.Standing(r.Principal)
 	switch {
 	case r.Principal == owner:

@@ -78,36 +78,47 @@ func HealthOf(goal string, p Position) Health {
 	h := Health{Answer: no, Agents: p.Agents(), Live: p.Live() && p.State() != "fence_lost", goal: goal}
 	switch {
 	case h.Live:
-		h.Answer, h.Summary = yes, "agents can work on "+goal
+		h.Answer = yes
+		h.Summary = "agents can work on " + goal
 		return h
 	case h.Agents == position.AgentsRead:
 		h.Summary = "agents can read " + goal + " and cannot write it"
 	case h.Agents == position.AgentsNothing:
 		h.Summary = "agents can neither read nor write " + goal
 	case h.Agents == position.AgentsUnknown:
-		h.Answer, h.Summary = unknown, "this host cannot tell whether agents can write "+goal
+		h.Answer = unknown
+		h.Summary = "this host cannot tell whether agents can write " + goal
 	case p.Leads == position.EndOther:
-		h.Answer, h.Summary = unknown, "agents can write "+goal+", in a third store"
+		h.Answer = unknown
+		h.Summary = "agents can write " + goal + ", in a third store"
 	default:
-		h.Answer, h.Summary = unknown, "agents can write "+goal+", and should not"
+		h.Answer = unknown
+		h.Summary = "agents can write " + goal + ", and should not"
 	}
-	reason, found := p.Authority.Reason, "no store is the authority now: "+p.Authority.Detail
+	reason := p.Authority.Reason
+	found := "no store is the authority now: " + p.Authority.Detail
 	switch state := p.State(); state {
 	case "unfinished":
-		reason, found = "step_unfinished", "a command was begun and did not finish"
+		reason = "step_unfinished"
+		found = "a command was begun and did not finish"
 	case hold.CommitsMissing, "handed_over", "fence_lost", "record_missing", "record_unreadable", "record_outdated":
-		reason, found = state, p.Means()
+		reason = state
+		found = p.Means()
 	}
 	if p.Row().ID == "authority_unreachable" {
 		found = p.Means()
 	}
 	if reason == "" && p.Row().ID == "store_damaged" {
-		reason, found = "store_damaged", p.Means()
+		reason = "store_damaged"
+		found = p.Means()
 	}
 	if reason == "" {
-		reason, found = "authority_closed", p.Means()
+		reason = "authority_closed"
+		found = p.Means()
 	}
-	h.Reason, h.Cause, h.err = reason, found, hold.Refuse(max(p.Exit(), hold.KindUnproved), reason, "%s", found)
+	h.Reason = reason
+	h.Cause = found
+	h.err = hold.Refuse(max(p.Exit(), hold.KindUnproved), reason, "%s", found)
 	return h
 }
 
@@ -128,7 +139,10 @@ func (h *Health) downgradeAnswer(answer, reason, cause string) (decides bool) {
 	if h.Answer == unknown && h.Live {
 		h.warn(h.Reason, h.Cause)
 	}
-	h.Answer, h.Reason, h.Cause, h.Summary = answer, reason, cause, "agents cannot work on "+h.goal+": "+cause
+	h.Answer = answer
+	h.Reason = reason
+	h.Cause = cause
+	h.Summary = "agents cannot work on " + h.goal + ": " + cause
 	if answer == unknown {
 		h.Summary = "it is unknown whether agents can work on " + h.goal + ": " + cause
 	}
@@ -167,7 +181,8 @@ type examination struct {
 // examineHealth runs the health checks and updates s with their findings. freshReport is the result of a
 // LoopX check that the caller has just run, or nil.
 func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, freshReport *loopx.Report) {
-	x, h := examination{s, f, seen}, &s.Health
+	x := examination{s, f, seen}
+	h := &s.Health
 	h.Running = lockfile.Running(f.Folder.OperatorLock())
 	if writable.ServerDown(seen.Observation.SelectedErr) && h.Answer == unknown {
 		cause := h.Cause
@@ -208,7 +223,8 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, freshRep
 		h.needsExec = true
 		h.Summary = "agents can work on " + h.describeGoal()
 	}
-	s.Idle = (s.Idle || x.needsNoMigration()) && h.err == nil && h.Answer != no && h.Running.PID == 0
+	isHealthy := h.err == nil && h.Answer != no
+	s.Idle = (s.Idle || x.needsNoMigration()) && isHealthy && h.Running.PID == 0
 }
 
 // needsNoMigration reports whether a Goal that was never migrated is healthy where it is.
@@ -219,20 +235,24 @@ func (x examination) needsNoMigration() bool {
 	}
 	store := x.f.Goal().Store(&manifest.Manifest{Source: x.seen.Authority()}, side.Source).Traits()
 	inDatabase := !store.Files && !store.Bare
-	return inDatabase || h.Answer == yes && h.LoopX != nil && h.LoopX.Passed()
+	worksWithLoopX := h.Answer == yes && h.LoopX != nil && h.LoopX.Passed()
+	return inDatabase || worksWithLoopX
 }
 
 // checkRegisteredAfterHandOverAbort detects an interrupted abort of a hand-over that has unfrozen the Goal,
 // but has not put it back into the registry. LoopX does not find such a Goal, so the answer becomes "no".
 func (x examination) checkRegisteredAfterHandOverAbort() {
-	h, path := &x.Health, x.f.Registration.Path
+	h := &x.Health
+	path := x.f.Registration.Path
 	if !h.Live || path == "" || x.Position.Row().ID != "hand_over_interrupted" {
 		return
 	}
 	if _, err := fence.ReadRegistry(path, x.f.Place.GoalID()); err != nil {
 		const cause = "the abort of its hand-over has not put it back into LoopX's registry"
 		h.downgradeAnswer(no, "step_unfinished", cause)
-		h.Live, h.Agents, h.err = false, position.AgentsNothing, hold.Refuse(hold.KindUnproved, "step_unfinished", cause)
+		h.Live = false
+		h.Agents = position.AgentsNothing
+		h.err = hold.Refuse(hold.KindUnproved, "step_unfinished", cause)
 	}
 }
 
@@ -243,7 +263,9 @@ func (x examination) markWritesBlocked(f writable.Finding) {
 	if !h.Live && h.Answer != no || !h.downgradeAnswer(no, f.Code, f.Cause) {
 		return
 	}
-	h.Live, h.Agents, h.err = false, position.AgentsRead, hold.Refuse(hold.KindUnproved, f.Code, "%s", f.Cause)
+	h.Live = false
+	h.Agents = position.AgentsRead
+	h.err = hold.Refuse(hold.KindUnproved, f.Code, "%s", f.Cause)
 	x.suggestNextStep(f.Remedy, Request{Command: "status"})
 	last := len(x.Next) - 1 // move the new step to the front: the obstacle would stop the others too
 	x.Next = append([]Way{x.Next[last]}, x.Next[:last]...)
@@ -253,14 +275,16 @@ func (x examination) markWritesBlocked(f writable.Finding) {
 // nextCommand. The new step replaces all others if the Goal is idle or takes no writes. Otherwise it follows
 // the first two existing steps.
 func (x examination) suggestNextStep(remedy string, nextCommand Request) {
-	step, row := x.Position.Remedy(remedy, nextCommand), x.Position.Row()
+	step := x.Position.Remedy(remedy, nextCommand)
+	row := x.Position.Row()
 	if row.Idle || row.ID == "not_migrated" || !x.Position.Live() {
 		x.Next = nil
 	}
 	if len(x.Next) > 2 { // freeze is only a slower form of cutover, whereas abort has no substitute
 		x.Next = slices.DeleteFunc(x.Next, func(w Way) bool { return w.Do.Command == CommandFreeze })
 	}
-	x.Next, x.Idle = append(x.Next[:min(2, len(x.Next))], step), false
+	x.Next = append(x.Next[:min(2, len(x.Next))], step)
+	x.Idle = false
 }
 
 func (x examination) warnOfStuckLocks() {
@@ -296,7 +320,9 @@ func (x examination) warnOfRetiredStoreWrites() {
 // checkStoreTakesWrites reads the head as LoopX would, and tests whether a commit would be
 // accepted. The returned head is zero for Markdown files and if it cannot be read.
 func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.Head) {
-	h, g, live := &x.Health, x.f.Goal(), x.seen.Authority()
+	h := &x.Health
+	g := x.f.Goal()
+	live := x.seen.Authority()
 	var err error
 	if x.f.InStore(x.seen) {
 		head, err = x.f.loadHead(ctx, side.Beside(g, live))
@@ -325,7 +351,8 @@ func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.
 		h.warn(w.Code, w.Cause)
 		x.Idle = false
 	}
-	reach, obstacle := h.Shared.Reach, x.installOwnerDecisions(ctx)
+	reach := h.Shared.Reach
+	obstacle := x.installOwnerDecisions(ctx)
 	h.Shared = sharedgoal.Check(ctx, g)
 	h.Shared.Reach = reach
 	x.reportPendingOwnerDecisions(cmp.Or(obstacle, h.Shared.DecisionsObstacle()))
@@ -341,7 +368,8 @@ func (x examination) checkRollbackJournalSize(ctx context.Context) {
 	h := &x.Health
 	var err error
 	if h.Rollback, err = side.BackRoom(ctx, x.f.Goal(), x.Manifest); err != nil {
-		h.warn(hold.AsRefusal(err).Reason, "the journal size after a rollback could not be estimated: "+hold.AsRefusal(err).Sentence)
+		cause := hold.AsRefusal(err)
+		h.warn(cause.Reason, "the journal size after a rollback could not be estimated: "+cause.Sentence)
 	}
 	const nearlyFull = 75 // percent
 	if h.Rollback.Full < nearlyFull {

@@ -31,14 +31,18 @@ func (x examination) findHowAgentsConnect(ctx context.Context) plain.Reach {
 // checkHook reports whether agents depend on a hook that does not work, and updates the health accordingly.
 // It uses the state of the hook's files, and the result of running LoopX (freshReport, which may be nil).
 func (x examination) checkHook(freshReport *loopx.Report) (broken bool) {
-	h, reach := &x.Health, &x.Health.Shared.Reach
+	h := &x.Health
+	reach := &x.Health.Shared.Reach
 	if !reach.ByHook() || !x.Position.Live() {
 		return false
 	}
 	ran := freshReport != nil && freshReport.Plain
 	reach.Seen = ran && freshReport.Passed()
-	if ran && reach.State == plain.Installed && strings.Contains(freshReport.Summary, "local_authority_provider_unavailable") {
-		reach.State, reach.Fault, reach.NeedsExec = plain.Broken, "LoopX does not load the hook", true
+	lacksProvider := ran && strings.Contains(freshReport.Summary, "local_authority_provider_unavailable")
+	if lacksProvider && reach.State == plain.Installed {
+		reach.State = plain.Broken
+		reach.Fault = "LoopX does not load the hook"
+		reach.NeedsExec = true
 	}
 	if reach.State != plain.Broken {
 		return false
@@ -58,7 +62,9 @@ func (x examination) checkHook(freshReport *loopx.Report) (broken bool) {
 		h.err = hold.Refuse(hold.KindUnproved, loopx.HookMismatch, "%s", cause)
 	}
 	if reach.NeedsExec {
-		x.suggestNextStep("run all of LoopX under `loopx-migrate exec`, and remove the hook with `loopx-migrate hook --remove --confirm`", Request{Command: "status"})
+		const remedy = "run all of LoopX under `loopx-migrate exec`, " +
+			"and remove the hook with `loopx-migrate hook --remove --confirm`"
+		x.suggestNextStep(remedy, Request{Command: "status"})
 	} else {
 		x.suggestNextStep("", Request{Command: "hook"})
 	}
@@ -70,7 +76,8 @@ func (x examination) checkHook(freshReport *loopx.Report) (broken bool) {
 // has just been run through the hook.
 func (x examination) checkHookCanLogIn(ctx context.Context, freshReport *loopx.Report) {
 	h := &x.Health
-	if !h.Shared.Reach.ByHook() || h.Joined || h.Answer != yes || freshReport != nil && freshReport.Plain {
+	ranThroughHook := freshReport != nil && freshReport.Plain
+	if !h.Shared.Reach.ByHook() || h.Joined || h.Answer != yes || ranThroughHook {
 		return
 	}
 	host, _ := x.f.Folder.LoadHost() // status reports an unreadable host record elsewhere
@@ -79,9 +86,11 @@ func (x examination) checkHookCanLogIn(ctx context.Context, freshReport *loopx.R
 	if login.Fault == "" {
 		return
 	}
-	cause, need := "the hook cannot connect: "+login.Fault, "correct that; the hook gets none of your environment"
+	cause := "the hook cannot connect: " + login.Fault
+	need := "correct that; the hook gets none of your environment"
 	if prefix, _ := pgurl.PasswordLine(user.Server(host.Postgres)); login.PasswordRefused {
-		cause, need = "the hook's password is missing or wrong", "put the line "+prefix+"PASSWORD into ~/.pgpass (mode 0600)"
+		cause = "the hook's password is missing or wrong"
+		need = "put the line " + prefix + "PASSWORD into ~/.pgpass (mode 0600)"
 	}
 	if h.downgradeAnswer(no, string(authority.ReasonReadUnavailable), cause) && h.err == nil {
 		h.err = hold.Refuse(hold.KindUnproved, h.Reason, "%s", cause)

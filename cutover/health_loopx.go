@@ -21,11 +21,13 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 		return
 	}
 	known := x.f.lookUpLoopXCompatibility(ctx, x.seen, head.Projection)
-	if freshReport == nil && x.runsLoopXDryRun() && h.Answer == yes && !isLoopXKnownIncompatible(known) {
+	needsDryRun := freshReport == nil && x.runsLoopXDryRun() && h.Answer == yes
+	if needsDryRun && !isLoopXKnownIncompatible(known) {
 		freshReport = x.f.testLoopXCanWrite(ctx, x.seen)
 	}
 	defer x.reportRefusedTurn(ctx, freshReport) // any other finding comes first
-	if known != nil && known.Remedy != "" && freshReport != nil && freshReport.Status != loopx.NotChecked && !freshReport.Unusable() {
+	worksNow := freshReport != nil && freshReport.Status != loopx.NotChecked && !freshReport.Unusable()
+	if known != nil && known.Remedy != "" && worksNow {
 		h.warn(known.Reason, "agents can work only until LoopX's background process ends: "+known.Summary)
 	}
 	h.LoopX = known
@@ -47,16 +49,19 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 	case known.Status == loopx.Compatible || known.Status == loopx.Checked:
 		h.Evidence = append(h.Evidence, known.Summary)
 		return
-	case h.Display.Elsewhere != "" && known.Reason == loopx.LegacyReadOnly && h.Answer == unknown: // LoopX's problem is only a symptom of the missing store
+	case h.Display.Elsewhere != "" && known.Reason == loopx.LegacyReadOnly && h.Answer == unknown:
+		// LoopX's problem is only a symptom of the missing store.
 		h.Answer = ""
 		h.downgradeAnswer(no, h.Reason, h.Cause)
 	case known.TimedOut:
 		if h.downgradeAnswer(unknown, known.Reason, known.Doubt) && h.err == nil {
 			h.err = hold.Refuse(hold.KindUnproved, known.Reason, "%s", known.Doubt)
-			x.suggestNextStep("allow more time with --loopx-timeout, or wait until the machine is less busy", Request{Command: "status"})
+			const remedy = "allow more time with --loopx-timeout, or wait until the machine is less busy"
+			x.suggestNextStep(remedy, Request{Command: "status"})
 		}
 	case known.Status == loopx.NotChecked:
-		if known.Doubt != "" && h.downgradeAnswer(unknown, known.Reason, known.Doubt) && known.Version != "" && h.err == nil {
+		decides := known.Doubt != "" && h.downgradeAnswer(unknown, known.Reason, known.Doubt)
+		if decides && known.Version != "" && h.err == nil {
 			if known.Reason == legacy.CodeStateUnreadable {
 				recheck = Request{Command: "inspect"}
 			}
@@ -113,7 +118,8 @@ func (x examination) suggestLoopXFix(report *loopx.Report, recheck Request) {
 		need = "correct what LoopX reports; the hook takes passwords only from ~/.pgpass"
 	}
 	x.suggestNextStep(need, recheck)
-	if i := slices.IndexFunc(steps, func(w Way) bool { return w.Do.Command == CommandRollback }); i >= 0 && len(x.Next) == 1 {
+	i := slices.IndexFunc(steps, func(w Way) bool { return w.Do.Command == CommandRollback })
+	if i >= 0 && len(x.Next) == 1 {
 		x.Next = append(x.Next, steps[i])
 	}
 }

@@ -10,7 +10,8 @@ import (
 // checkGoalIsRegistered examines a Goal that was named by its runtime root alone. LoopX finds a Goal only through a
 // registry. The answer is "unknown" rather than "no", because a project that is not known here may have the entry.
 func (x examination) checkGoalIsRegistered() {
-	id, machine := x.f.Place.GoalID(), filepath.Join(x.f.Place.Root(), registry.Global)
+	id := x.f.Place.GoalID()
+	machine := filepath.Join(x.f.Place.Root(), registry.Global)
 	if x.f.Registration.Path != "" || x.Health.Answer != yes || !pathname.Exists(machine) {
 		return
 	}

@@ -33,7 +33,10 @@ func (x examination) checkSharedGoal() {
 	}
 	// This user cannot read the token, but the agents' user may.
 	if errors.Is(x.seen.Observation.SelectedErr, fs.ErrPermission) {
-		h.Answer, h.Live, h.Agents, h.err = "", false, position.AgentsUnknown, nil
+		h.Answer = ""
+		h.Live = false
+		h.Agents = position.AgentsUnknown
+		h.err = nil
 		h.markUnexamined("the service", x.seen.Observation.SelectedErr)
 		x.suggestNextStep("switch to the user that agents run as", Request{Command: "status"})
 		return
@@ -53,10 +56,14 @@ func (x examination) checkSharedGoal() {
 			"and run loopx-migrate join",
 		"certificate_mismatch": "find out why the service's key has changed; then " + again,
 	}
-	h.Answer, h.Reason, h.Live, h.Agents = no, refusal.Reason, false, position.AgentsNothing
+	h.Answer = no
+	h.Reason = refusal.Reason
+	h.Live = false
+	h.Agents = position.AgentsNothing
 	h.Summary = "agents cannot work on " + h.goal + ": " + cause
 	h.err = hold.Refuse(max(refusal.Kind, hold.KindUnproved), refusal.Reason, "%s", cause)
-	x.suggestNextStep(cmp.Or(remedies[refusal.Reason], "run loopx-migrate status on the serving host, and follow its advice"), Request{Command: "status"})
+	remedy := cmp.Or(remedies[refusal.Reason], "run loopx-migrate status on the serving host, and follow its advice")
+	x.suggestNextStep(remedy, Request{Command: "status"})
 	if refusal.Reason != "goal_frozen" {
 		x.Next = append(x.Next, x.Position.Remedy("", Request{Command: "leave"}))
 	}
@@ -79,7 +86,8 @@ func (x examination) checkJoinedHosts() {
 			lockedOut = append(lockedOut, m.Name)
 		}
 	}
-	if slices.ContainsFunc(members, gateway.Member.HasAccess) && gateway.ServiceState(x.f.Place.Root()) == gateway.ServiceStopped {
+	hasHosts := slices.ContainsFunc(members, gateway.Member.HasAccess)
+	if hasHosts && gateway.ServiceState(x.f.Place.Root()) == gateway.ServiceStopped {
 		h.warn("gateway_unreachable",
 			"the service is not running, so no other host can work; start it with loopx-migrate gateway --listen")
 		x.Idle = false

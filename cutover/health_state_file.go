@@ -18,7 +18,8 @@ import (
 // checkStateFile examines the state file. For a Goal in Markdown files, that file is the authority. Otherwise
 // it only displays the Todos, and is compared with the store's head.
 func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
-	h, inStore := &x.Health, x.f.InStore(x.seen)
+	h := &x.Health
+	inStore := x.f.InStore(x.seen)
 	if x.seen.Verdict.Blocked || inStore && head.Cursor == 0 {
 		return
 	}
@@ -28,8 +29,9 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 	}
 	project := x.f.Registration.Project
 	_, statErr := os.Stat(project)
+	isProjectGone := project != "" && errors.Is(statErr, fs.ErrNotExist)
 	switch d := h.Display; {
-	case project != "" && errors.Is(statErr, fs.ErrNotExist) && (d.Missing || inStore && errors.Is(err, fs.ErrNotExist)):
+	case isProjectGone && (d.Missing || inStore && errors.Is(err, fs.ErrNotExist)):
 		x.reportMissingProject(ctx, inStore)
 	case d.Missing:
 		x.markWritesBlocked(writable.Finding{
@@ -59,9 +61,12 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 			}
 			// Do not suggest a migration, which the same finding would block.
 			if remark.Code == side.WorkOutside && x.Position.Row().ID == "not_migrated" {
-				x.suggestNextStep("copy the state file, if you want to repeat that work", Request{Command: CommandProject})
+				const remedy = "copy the state file, if you want to repeat that work"
+				x.suggestNextStep(remedy, Request{Command: CommandProject})
 			} else if remark.Code == hold.CommitsMissing {
-				x.suggestNextStep("put back a newer copy of the database if there is one, and run status; otherwise give those commits up", Request{Command: CommandProject})
+				const remedy = "put back a newer copy of the database if there is one, and run status; " +
+					"otherwise give those commits up"
+				x.suggestNextStep(remedy, Request{Command: CommandProject})
 			}
 		}
 	}
@@ -84,7 +89,8 @@ func (x examination) nameSavedStateFile() string {
 // a store that is now missing, or is on another machine. Migrating those files would start a second history,
 // so a migration is the last of the suggested steps.
 func (x examination) reportMissingStore() {
-	const code, cause = showsOtherStore, "its store is missing: the state file shows one that this runtime root does not have"
+	const code = showsOtherStore
+	const cause = "its store is missing: the state file shows one that this runtime root does not have"
 	h := &x.Health
 	if !h.downgradeAnswer(unknown, code, cause) {
 		return
@@ -95,11 +101,14 @@ func (x examination) reportMissingStore() {
 	for i := range migrations {
 		migrations[i].Need = "make sure that the store is gone for good, since this starts a new history"
 	}
-	restore := x.Position.Remedy("mount the runtime root's disk, restore a backup, or name the right root with --runtime-root", Request{Command: "status"})
+	const findStore = "mount the runtime root's disk, restore a backup, or name the right root with --runtime-root"
+	restore := x.Position.Remedy(findStore, Request{Command: "status"})
 	restore.Ends = ""
-	join := x.Position.Remedy("get an invitation from the machine that has the store, if this is a clone", Request{Command: commandJoin})
+	const getInvitation = "get an invitation from the machine that has the store, if this is a clone"
+	join := x.Position.Remedy(getInvitation, Request{Command: commandJoin})
 	join.Ends = ""
-	x.Next, x.Idle = append([]Way{restore, join}, migrations...), false
+	x.Next = append([]Way{restore, join}, migrations...)
+	x.Idle = false
 }
 
 // reportMissingProject handles a Goal that the registry still lists although its project folder is
@@ -125,11 +134,15 @@ func (x examination) reportMissingProject(ctx context.Context, inStore bool) {
 func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority.Head, readErr error) {
 	h := &x.Health
 	if errors.Is(readErr, fs.ErrNotExist) && x.findLoopXRelease(ctx).NeedsStateFile() {
-		need, then := "if you need its prose, restore the state file from version control or a backup"+x.nameSavedStateFile(), CommandProject
+		need := "if you need its prose, restore the state file from version control or a backup" +
+			x.nameSavedStateFile()
+		then := CommandProject
 		if h.Joined {
-			need, then = "", commandJoin
+			need = ""
+			then = commandJoin
 		}
-		x.markAgentsGetNoTurn(legacy.CodeStateMissing, "its state file is missing, and LoopX gives no turn without one", need, Request{Command: then})
+		const cause = "its state file is missing, and LoopX gives no turn without one"
+		x.markAgentsGetNoTurn(legacy.CodeStateMissing, cause, need, Request{Command: then})
 		return
 	}
 	if errors.Is(readErr, fs.ErrNotExist) {
@@ -143,7 +156,8 @@ func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority
 		return
 	}
 	if readErr != nil {
-		x.warnOfStateFile(legacy.CodeStateUnreadable, cannotUpdate+hold.AsRefusal(readErr).Sentence, "make the state file readable")
+		summary := cannotUpdate + hold.AsRefusal(readErr).Sentence
+		x.warnOfStateFile(legacy.CodeStateUnreadable, summary, "make the state file readable")
 		return
 	}
 	x.checkTodoSections(ctx, head)

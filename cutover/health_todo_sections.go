@@ -32,26 +32,30 @@ func (x examination) warnOfStateFile(code, summary, need string) {
 // checkTodoSections reports Todo sections that are malformed, behind the store or edited, and Todos that are shown
 // twice. Each is confirmed by rendering the file, so that project is suggested only where it helps.
 func (x examination) checkTodoSections(ctx context.Context, head authority.Head) {
-	h, d := &x.Health, x.Health.Display
+	h := &x.Health
+	d := x.Health.Display
 	state, err := legacy.ReadState(x.f.Registration.StateFile)
 	if err != nil {
 		return // it is too large, as a remark says
 	}
 	shown, err := x.loadShownCommit(ctx, state, head)
 	if err != nil {
-		h.warn(hold.AsRefusal(err).Reason, "the state file could not be checked for edits: "+hold.AsRefusal(err).Sentence)
+		cause := hold.AsRefusal(err)
+		h.warn(cause.Reason, "the state file could not be checked for edits: "+cause.Sentence)
 	}
 	found, err := legacy.CheckDisplay(state, shown)
 	hasStrayWork := slices.ContainsFunc(d.Remarks, func(r hold.Hold) bool { return r.Code == side.WorkOutside })
 	typed := 0
-	if !hasStrayWork && (err != nil || found.Edited != 0 || found.Foreign != 0) {
+	isAltered := err != nil || found.Edited != 0 || found.Foreign != 0
+	if !hasStrayWork && isAltered {
 		typed = findTypedEdit(state, shown, found)
 	}
 	if x.checkStateFileSyntax(ctx, state, head, found, err, typed) {
 		return
 	}
 	_, copies := legacy.RemoveCopies(state, head.Projection)
-	if d.Committed != 0 && !d.Pending() && found.Edited == 0 && len(copies) == 0 {
+	isCurrent := d.Committed != 0 && !d.Pending()
+	if isCurrent && found.Edited == 0 && len(copies) == 0 {
 		return
 	}
 	rendered, err := renderStateFileFrom(ctx, x.f, x.seen, func(context.Context, side.Ref) (authority.Head, error) {
@@ -63,13 +67,17 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 	}
 	switch {
 	case len(copies) > 0:
-		x.warnOfStateFile(legacy.CodeTodoIDTwice, "LoopX does not update "+describeCopies(copies)+" of the state file, so agents may read a Todo twice, once with an old status", "")
+		summary := "LoopX does not update " + describeCopies(copies) + " of the state file, " +
+			"so agents may read a Todo twice, once with an old status"
+		x.warnOfStateFile(legacy.CodeTodoIDTwice, summary, "")
 	case len(rendered.recovered) > 0:
-		x.warnOfStateFile(validationMissing, cannotUpdate+"a validation command is only in the Markdown files that the migration saved", "")
+		summary := cannotUpdate + "a validation command is only in the Markdown files that the migration saved"
+		x.warnOfStateFile(validationMissing, summary, "")
 	case rendered.rebuilt:
 		x.warnOfStateFile("section_missing", cannotUpdate+"it has no Todo sections", "")
 	case typed != 0:
-		x.warnOfStateFile("state_file_edited", describeTypedEdit(typed)+", and LoopX's next write erases the edit", repeatTheEdit)
+		summary := describeTypedEdit(typed) + ", and LoopX's next write erases the edit"
+		x.warnOfStateFile("state_file_edited", summary, repeatTheEdit)
 	case found.Edited != 0 && !hasStrayWork:
 		x.warnOfStateFile("state_file_edited", "a formatter has changed the Todo sections of the state file", "")
 	case d.Pending():
@@ -96,7 +104,8 @@ func describeTypedEdit(line int) string {
 // loadShownCommit returns the commit that the state file would show if nobody had edited it. It is zero if that is
 // unknown, or if the file is exactly as it was imported.
 func (x examination) loadShownCommit(ctx context.Context, state []byte, head authority.Head) (authority.Head, error) {
-	cursor, m := x.Health.Display.Shown, x.seen.Snapshot.Manifest
+	cursor := x.Health.Display.Shown
+	m := x.seen.Snapshot.Manifest
 	marks, err := legacy.Watermarks(state)
 	if err != nil { // the caller reports it; a formatter breaks the markers, but keeps the watermarks
 		cursor = reconcile.ShownCursor(state)
@@ -152,12 +161,16 @@ func (x examination) checkStateFileSyntax(
 	unformatted := legacy.UndoFormatting(state, head.Projection)
 	_, unparsed := legacy.Parse(unformatted).Read(legacy.Later)
 	var why string
-	code, need := legacy.CodeStateUnreadable, "correct that in the state file"
+	code := legacy.CodeStateUnreadable
+	need := "correct that in the state file"
 	switch conflict := findMergeConflict(state); {
 	case conflict != nil:
-		code, why, need = legacy.CodeStateConflict, hold.AsRefusal(conflict).Sentence, "take either side of the conflict"
+		code = legacy.CodeStateConflict
+		why = hold.AsRefusal(conflict).Sentence
+		need = "take either side of the conflict"
 	case unparsed == nil && !bytes.Equal(unformatted, state):
-		why, need = "a formatter has changed its Todo sections", ""
+		why = "a formatter has changed its Todo sections"
+		need = ""
 		if typed != 0 {
 			x.Health.warn("state_file_edited", describeTypedEdit(typed)+", and `project` erases the edit")
 			need = repeatTheEdit
@@ -165,7 +178,8 @@ func (x examination) checkStateFileSyntax(
 	case broken == nil && untested, unparsed == nil && release == "":
 		return false
 	case unparsed == nil:
-		why, need = "a later release has shortened it, and wrote line "+strconv.Itoa(found.Foreign), ""
+		why = "a later release has shortened it, and wrote line " + strconv.Itoa(found.Foreign)
+		need = ""
 	default:
 		why = unparsed.Error()
 	}
@@ -174,7 +188,8 @@ func (x examination) checkStateFileSyntax(
 		x.warnOfStateFile(code, "loopx-migrate cannot parse the state file: "+why, need)
 	case release.NeedsStateFile():
 		x.Health.warn(code, cannotUpdate+why)
-		x.markAgentsGetNoTurn(loopx.CheckFailed, "LoopX cannot read its state file", need, Request{Command: CommandProject})
+		const cause = "LoopX cannot read its state file"
+		x.markAgentsGetNoTurn(loopx.CheckFailed, cause, need, Request{Command: CommandProject})
 	default:
 		x.warnOfStateFile(code, cannotUpdate+why, need)
 	}
@@ -186,7 +201,8 @@ func (x examination) checkStateFileSyntax(
 
 // reportRenderError says why a state file that needs rendering cannot be rendered.
 func (x examination) reportRenderError(err error) {
-	h, r := &x.Health, hold.AsRefusal(err)
+	h := &x.Health
+	r := hold.AsRefusal(err)
 	stale := func(need string) { x.warnOfStateFile(r.Reason, cannotUpdate+r.Sentence, need) }
 	switch syntax, malformed := errors.AsType[*legacy.SyntaxError](err); {
 	case r.Reason == legacy.CodeStateConflict:
@@ -196,8 +212,10 @@ func (x examination) reportRenderError(err error) {
 	case r.Reason == validationMissing:
 		stale("get the command from the host that added the Todo")
 	case malformed:
-		x.warnOfStateFile(r.Reason, "the state file differs from the store, and loopx-migrate cannot update it: "+syntax.Error(), "move that line out of the section")
-	case slices.Contains([]string{"file_too_large", hold.StateOutside, "two_state_files", "no_permission"}, r.Reason): // these stop only the project command, not LoopX
+		summary := "the state file differs from the store, and loopx-migrate cannot update it: " + syntax.Error()
+		x.warnOfStateFile(r.Reason, summary, "move that line out of the section")
+	case slices.Contains([]string{"file_too_large", hold.StateOutside, "two_state_files", "no_permission"}, r.Reason):
+		// These stop only the project command, not LoopX.
 	case r.Reason == legacy.CodeSectionRepeated:
 		stale("move any prose out of the second section, and delete that section")
 	case r.Reason == "section_missing":

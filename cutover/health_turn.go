@@ -80,7 +80,8 @@ func (x examination) findLoopXRelease(ctx context.Context) loopx.Release {
 // host to this joined host. The hook does the same before each of an agent's commands. The function returns
 // an error only if the hook would then refuse to start a turn.
 func (x examination) installOwnerDecisions(ctx context.Context) error {
-	if !x.Health.Joined || !x.runsLoopXDryRun() || x.f.LoopX.SkipCheck || x.Health.Shared.Reach.State == "" {
+	checksLoopX := x.runsLoopXDryRun() && !x.f.LoopX.SkipCheck
+	if !x.Health.Joined || !checksLoopX || x.Health.Shared.Reach.State == "" {
 		return nil
 	}
 	if err := gateway.EnforceDecisions(ctx, x.f.Place); gateway.IsDecisionsPending(err) {
@@ -93,11 +94,16 @@ func (x examination) reportPendingOwnerDecisions(obstacle error) {
 	if obstacle == nil {
 		return
 	}
-	cause, need, then := gateway.Explain(obstacle), "remove that cause", "status"
+	cause := gateway.Explain(obstacle)
+	need := "remove that cause"
+	then := "status"
 	if link, err := gateway.LoadLink(x.f.Place); err == nil && !pathname.Exists(link.Registry) {
-		cause, need, then = "the project's registry is missing", "", commandJoin
+		cause = "the project's registry is missing"
+		need = ""
+		then = commandJoin
 	}
-	x.markAgentsGetNoTurn(gateway.DecisionsPending, "the owner's decisions are not in force on this host: "+cause, need, Request{Command: then})
+	summary := "the owner's decisions are not in force on this host: " + cause
+	x.markAgentsGetNoTurn(gateway.DecisionsPending, summary, need, Request{Command: then})
 }
 
 // checkRegistryOfJoinedHost reports whether a joined host's registry was replaced by the serving host's
@@ -106,7 +112,8 @@ func (x examination) reportPendingOwnerDecisions(obstacle error) {
 func (x examination) checkRegistryOfJoinedHost() (replaced bool) {
 	at := x.f.Registration
 	dir := filepath.Dir(at.Path)
-	namesOtherProject := filepath.Base(dir) == ".loopx" && filepath.Base(at.Path) == "registry.json" && !pathname.Within(at.Path, at.Project)
+	isProjectRegistry := filepath.Base(dir) == ".loopx" && filepath.Base(at.Path) == "registry.json"
+	namesOtherProject := isProjectRegistry && !pathname.Within(at.Path, at.Project)
 	if at.Path == "" || x.f.InStore(x.seen) && !namesOtherProject {
 		return false
 	}
@@ -143,7 +150,8 @@ func (x examination) checkTodosFitLoopXRequest(ctx context.Context, head authori
 	for _, limit := range hold.PlanningLimit(head.Projection, x.f.Place.GoalID()) {
 		if h := &x.Health; h.downgradeAnswer(unknown, limit.Code, limit.Detail) {
 			h.err = errors.Join(h.err, hold.Refuse(hold.KindUnproved, limit.Code, "%s", limit.Detail))
-			x.suggestNextStep("complete and archive some Todos, unless `loopx quota should-run` still answers", Request{Command: "status"})
+			const remedy = "complete and archive some Todos, unless `loopx quota should-run` still answers"
+			x.suggestNextStep(remedy, Request{Command: "status"})
 		}
 	}
 }

@@ -80,7 +80,8 @@ func isWrittenByOtherStore(ctx context.Context, g *side.Goal, seen Seen, state [
 	if err != nil || len(marks) == 0 || gateway.Joined(g.Place) {
 		return false
 	}
-	revision, cursor := marks[0].Revision, reconcile.ShownCursor(state)
+	revision := marks[0].Revision
+	cursor := reconcile.ShownCursor(state)
 	stores := []manifest.Binding{seen.Authority()}
 	for _, m := range ownership.Manifests(g.Folder, seen.Snapshot.Manifest) {
 		stores = append(stores, m.Source, m.Target)
@@ -131,7 +132,9 @@ func findCommitsThatOnlyStateFileShows(state []byte, head authority.Head) []hold
 	marks, _ := legacy.Watermarks(state) // a file with broken markers still has them
 	for _, mark := range marks {
 		text, same := strings.CutPrefix(string(mark.Revision), store+":")
-		if shown, err := authority.ParseCursor(text); isDatabase && same && err == nil && shown > head.Cursor {
+		shown, err := authority.ParseCursor(text)
+		isOwnCommit := isDatabase && same && err == nil
+		if isOwnCommit && shown > head.Cursor {
 			return []hold.Hold{{
 				Code:   hold.CommitsMissing,
 				Record: "state_file",

@@ -8,8 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/legacy"
-	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -67,8 +67,10 @@ func (f *Flow) Inspect(ctx context.Context) (Inspection, error) {
 		// Holds come from the authority's head. If the Goal is frozen or in Markdown files, they
 		// come from the journal's head instead: that journal is the frozen source, or is there to
 		// be imported.
-		if store.Defect == nil && (store.Authority || !f.InStore(seen) && cannotBeFenced(f.Goal(), kind)) {
-			inspection.Holds = append(inspection.Holds, hold.Head(store.Head.Projection, f.Place.GoalID(), store.Lineage.Identity)...)
+		isSource := store.Authority || !f.InStore(seen) && cannotBeFenced(f.Goal(), kind)
+		if store.Defect == nil && isSource {
+			holds := hold.Head(store.Head.Projection, f.Place.GoalID(), store.Lineage.Identity)
+			inspection.Holds = append(inspection.Holds, holds...)
 		}
 	}
 	if inspection.Nothing, err = f.isUnknownGoal(seen.Observation); err != nil {
@@ -80,14 +82,16 @@ func (f *Flow) Inspect(ctx context.Context) (Inspection, error) {
 	around, err := hold.Around(f.Place, f.Registration)
 	inspection.Holds = append(inspection.Holds, around...)
 	hold.Sort(inspection.Holds)
-	inspection.record, inspection.sight = record, sight
+	inspection.record = record
+	inspection.sight = sight
 	inspection.updateStateAndNextSteps(append(planner{f: f, seen: seen}.strayFileHolds(Plan{}), inspection.Holds...))
 	return inspection, err
 }
 
 // updateStateAndNextSteps recomputes the inspection's state and next commands, given these holds.
 func (i *Inspection) updateStateAndNextSteps(holds []hold.Hold) {
-	i.sight.Holds, i.sight.HoldsAsked = holds, true
+	i.sight.Holds = holds
+	i.sight.HoldsAsked = true
 	i.Position = position.Locate(i.record, i.sight)
 	i.Next = i.Position.Ways()
 }
@@ -129,8 +133,10 @@ func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
 // runtime root has none of its files. The id may be mistyped, or the Goal may be in Markdown files whose
 // location was not given. The two cases cannot be told apart.
 func (f *Flow) isUnknownGoal(o fence.Observation) (bool, error) {
-	if f.Registration.Path != "" || f.Registration.StateFile != "" || o.Journal || o.Database ||
-		o.Selector.State != fence.SelectorAbsent || o.WriterFence.State != fence.WriterFenceAbsent {
+	isLocated := f.Registration.Path != "" || f.Registration.StateFile != ""
+	hasStore := o.Journal || o.Database
+	hasSelectorOrFence := o.Selector.State != fence.SelectorAbsent || o.WriterFence.State != fence.WriterFenceAbsent
+	if isLocated || hasStore || hasSelectorOrFence {
 		return false, nil
 	}
 	for _, path := range []string{filepath.Dir(f.Place.LeaseDir()), f.Place.ShadowOutbox(), f.Folder.Dir()} {
@@ -192,5 +198,5 @@ func (f *Flow) inspectStore(ctx context.Context, kind authority.Kind) (s StoreIn
 
 // cannotBeFenced reports whether a kind of store cannot be fenced, which is true of the journal.
 func cannotBeFenced(g *side.Goal, kind authority.Kind) bool {
-	return g.Store(&manifest.Manifest{Source: manifest.Binding{Kind: kind}}, side.Source).Traits().Bare
+	return reconcile.Traits(g, kind).Bare
 }

@@ -117,11 +117,14 @@ func (f *Flow) planInstallValidationCommands(
 	for i, offer := range offers {
 		todos := strings.Join(offer.Todos, ", ")
 		if len(plan.Accepted) > 0 && !plan.Holds[i].Accepted {
-			plan.Notes = append(plan.Notes, Note{"Left out", "the command of " + todos + ", without which the state file is not updated"})
+			text := "the command of " + todos + ", without which the state file is not updated"
+			plan.Notes = append(plan.Notes, Note{"Left out", text})
 			continue
 		}
 		chosen = append(chosen, offer)
-		plan.Effects = append(plan.Effects, "install the validation command "+validationHoldSubject(offer.Digest)+" of "+todos+": "+offer.Command.String())
+		subject := validationHoldSubject(offer.Digest)
+		effect := "install the validation command " + subject + " of " + todos + ": " + offer.Command.String()
+		plan.Effects = append(plan.Effects, effect)
 	}
 	if len(plan.Accepted) > 0 {
 		plan.Holds = slices.DeleteFunc(plan.Holds, func(h hold.Hold) bool { return !h.Accepted })

@@ -53,9 +53,13 @@ func describeStuckLock(lock lockfile.Stuck) Warning {
 	w := Warning{Reason: "lock_stuck", Path: lock.File}
 	switch {
 	case lock.Cause == lockfile.SuspendedCommand:
-		w.Summary, w.Path = fmt.Sprintf("a loopx-migrate command is stopped (process %d). Continue it with: kill -CONT %[1]d", lock.PID), ""
+		w.Summary = fmt.Sprintf("a loopx-migrate command is stopped (process %d). "+
+			"Continue it with: kill -CONT %[1]d", lock.PID)
+		w.Path = ""
 	case lock.Cause == lockfile.Suspended:
-		w.Summary, w.Path = fmt.Sprintf("process %d is stopped and holds a lock. Continue it with: kill -CONT %[1]d", lock.PID), ""
+		w.Summary = fmt.Sprintf("process %d is stopped and holds a lock. "+
+			"Continue it with: kill -CONT %[1]d", lock.PID)
+		w.Path = ""
 	case lock.Cause == lockfile.Abandoned:
 		w.Summary = "a killed command left a lock that LoopX treats as still held. It is safe to delete its file"
 	case lock.Cause == lockfile.Invisible:

@@ -13,9 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // LoopXStatus says whether the installed LoopX can work on the Goal, from the table of releases and
@@ -38,7 +38,8 @@ func (f *Flow) lookUpLoopXCompatibility(ctx context.Context, seen Seen, head aut
 	c.Head = head
 	doubt := func(reason, why string) *loopx.Report {
 		report := c.NotChecked(why)
-		report.Reason, report.Doubt = reason, why
+		report.Reason = reason
+		report.Doubt = why
 		return report
 	}
 	switch {
@@ -58,8 +59,9 @@ func (f *Flow) lookUpLoopXCompatibility(ctx context.Context, seen Seen, head aut
 		lacks, remedy = c.Installation.Lacks(ctx, c.Program)
 	}
 	var report *loopx.Report
+	failureRemains := last != nil && (last.Reason == loopx.CheckFailed || problem != nil && problem.Code == last.Reason)
 	switch here := last != nil && last.Store == seen.Verdict.Kind && last.Node == c.Installation.Node(ctx).Version; {
-	case here && !last.Passed && (last.Reason == loopx.CheckFailed || problem != nil && problem.Code == last.Reason):
+	case here && !last.Passed && failureRemains:
 		report = c.Report(loopx.Failed, last.Reason, last.Summary)
 	case problem != nil:
 		return c.Report(loopx.Incompatible, problem.Code, problem.Detail)
@@ -75,11 +77,13 @@ func (f *Flow) lookUpLoopXCompatibility(ctx context.Context, seen Seen, head aut
 	case last != nil && last.Reason == loopx.CheckFailed:
 		return doubt(loopx.CheckFailed, "the last check with "+c.Name()+" failed, with another store or Node.js")
 	case here && last.Passed:
-		report = c.Report(loopx.Compatible, "", c.Name()+" can use this Goal; it last checked on "+last.At.Format("2006-01-02 15:04 MST"))
+		checkedAt := last.At.Format("2006-01-02 15:04 MST")
+		report = c.Report(loopx.Compatible, "", c.Name()+" can use this Goal; it last checked on "+checkedAt)
 	case !c.Release.Known():
 		return doubt(loopx.NotUsable, c.Release.Untested()+"; status --check-loopx tests it")
 	default:
-		return c.Report(loopx.Compatible, "", c.Name()+" can use this Goal, judging by its release; no check is on record")
+		summary := c.Name() + " can use this Goal, judging by its release; no check is on record"
+		return c.Report(loopx.Compatible, "", summary)
 	}
 	report.CheckedAt = last.At
 	return report
@@ -109,7 +113,8 @@ func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 	}
 	if report.Status != loopx.NotChecked {
 		report.CheckedAt = f.Now()
-		if err := errors.Join(c.Save(ctx, seen.Verdict.Kind, report), c.SaveTurn(seen.Verdict.Kind, report)); err != nil {
+		err := errors.Join(c.Save(ctx, seen.Verdict.Kind, report), c.SaveTurn(seen.Verdict.Kind, report))
+		if err != nil {
 			report.Summary += "; the result could not be recorded (" + hold.AsRefusal(err).Sentence + ")"
 		}
 	}
@@ -164,7 +169,10 @@ func (f *Flow) changedByOtherCommand(ctx context.Context, oldState Seen) bool {
 // recorded, since any other may occur only in this user's environment.
 func (f *Flow) testLoopXCanWrite(ctx context.Context, seen Seen) *loopx.Report {
 	c, err := f.findLoopX(ctx)
-	if err != nil || c.Release == "" || f.areLocksBusy() || isLoopXHoldAccepted(seen.Snapshot.Manifest, c.Release, loopx.TrialFailed) {
+	if err != nil || c.Release == "" || f.areLocksBusy() {
+		return nil
+	}
+	if isLoopXHoldAccepted(seen.Snapshot.Manifest, c.Release, loopx.TrialFailed) {
 		return nil
 	}
 	var report *loopx.Report
@@ -263,7 +271,8 @@ func (f *Flow) addLoopXCompatibility(ctx context.Context, r Request, result Resu
 		}
 	}
 	if err != nil {
-		result.Status, result.Idle = "", false
+		result.Status = ""
+		result.Idle = false
 	}
 	return result, err
 }
@@ -279,7 +288,8 @@ func (f *Flow) explainFailedCheck(report *loopx.Report) string {
 	}
 	now, err := f.Folder.Load()
 	isRepeatedSection := func(a manifest.Accepted) bool { return a.Hold == legacy.CodeSectionRepeated }
-	if err == nil && now.Phase() == manifest.PhasePromoted && slices.ContainsFunc(now.Manifest.Accepted, isRepeatedSection) {
+	isPromoted := err == nil && now.Phase() == manifest.PhasePromoted
+	if isPromoted && slices.ContainsFunc(now.Manifest.Accepted, isRepeatedSection) {
 		return report.Turn.Refusal
 	}
 	return ""
@@ -306,7 +316,7 @@ func (f *Flow) predictLoopXCompatibility(ctx context.Context, p Plan) *loopx.Rep
 		return nil
 	}
 	if c.Release == "" {
-		files := c.Goal.Store(&manifest.Manifest{Source: manifest.Binding{Kind: p.Source.Kind}}, side.Source).Traits().Files
+		files := reconcile.Traits(c.Goal, p.Source.Kind).Files
 		if files && (p.Command == CommandCutover || p.Command == CommandFreeze) {
 			return c.NotChecked(c.Missing + "; the Goal will need LoopX 1.4 or later")
 		}

@@ -28,7 +28,8 @@ func (f *Flow) askGivenUpServers(ctx context.Context) (report func(*Status)) {
 	asking, cancel := context.WithCancel(ctx)
 	var servers []reconcile.GivenUpServer
 	var err error
-	answered, patience := make(chan struct{}), time.After(givenUpServerWait)
+	answered := make(chan struct{})
+	patience := time.After(givenUpServerWait)
 	go func() {
 		defer close(answered)
 		snap, _ := f.Folder.Load() // the status reports an unreadable manifest
@@ -42,7 +43,9 @@ func (f *Flow) askGivenUpServers(ctx context.Context) (report func(*Status)) {
 		cancel()
 		<-answered
 		if err != nil {
-			s.Health.warn(hold.AsRefusal(err).Reason, "the list of lost servers, "+lostserver.FileName+", cannot be read: "+hold.AsRefusal(err).Sentence)
+			cause := hold.AsRefusal(err)
+			s.Health.warn(cause.Reason,
+				"the list of lost servers, "+lostserver.FileName+", cannot be read: "+cause.Sentence)
 		}
 		for _, server := range servers {
 			f.reportGivenUpServer(ctx, s, server)
@@ -51,7 +54,8 @@ func (f *Flow) askGivenUpServers(ctx context.Context) (report func(*Status)) {
 }
 
 func (f *Flow) reportGivenUpServer(ctx context.Context, s *Status, server reconcile.GivenUpServer) {
-	h, name := &s.Health, "the PostgreSQL server that "+server.Owner+" gave up on "+server.At.Format(time.DateOnly)
+	h := &s.Health
+	name := "the PostgreSQL server that " + server.Owner + " gave up on " + server.At.Format(time.DateOnly)
 	switch {
 	case server.IsSelected(s.Observation): // the Goal's state reports the interrupted adoption
 	case server.Unknown != "":
@@ -68,10 +72,11 @@ func (f *Flow) reportGivenUpServer(ctx context.Context, s *Status, server reconc
 // reportReturnedServer compares a server that has come back with the authority, and offers to continue with either.
 func (f *Flow) reportReturnedServer(ctx context.Context, s *Status, server reconcile.GivenUpServer, name string) {
 	h := &s.Health
-	compared := server.Compare(ctx, f.Goal(), Seen{
+	seen := Seen{
 		Observation: s.Observation,
 		Verdict:     s.Observation.Authority(),
-	}.Authority())
+	}
+	compared := server.Compare(ctx, f.Goal(), seen.Authority())
 	choices := choicesForReturnedServer(s, server, compared)
 	closed := !server.Now.Open || server.Now.End.Cursor == 0
 	s.Idle = false
@@ -124,5 +129,6 @@ func (d direction) skipLeaseEpochsOfLostStore(ctx context.Context) error {
 	if !d.from.Traits().Files || seen.Identity != "" || len(seen.Epochs) == 0 {
 		return nil
 	}
-	return side.PassOver(ctx, d.run.g, d.run.g.Live(d.run.m.Target, side.AccessWrite), d.run.request.OperationID, seen.Epochs)
+	target := d.run.g.Live(d.run.m.Target, side.AccessWrite)
+	return side.PassOver(ctx, d.run.g, target, d.run.request.OperationID, seen.Epochs)
 }

@@ -28,7 +28,9 @@ func (d direction) chooseTestWriter() (writer fence.Prober, agentsWait bool) {
 	// Do not block agents if either store is in PostgreSQL. A server can delay a run for a long time, and the
 	// hook in LoopX's processes waits for it instead. Do not block them in a rollback to Markdown files
 	// either: a reader that has seen the writer fence cannot be sent back to the files.
-	if to := d.to.Traits(); d.run.timer == nil || d.from.Traits().Fixed || to.Fixed || to.Files {
+	to := d.to.Traits()
+	usesServer := d.from.Traits().Fixed || to.Fixed
+	if d.run.timer == nil || usesServer || to.Files {
 		return writer, false
 	}
 	switch writer := writer.(type) {

@@ -61,7 +61,9 @@ func (op Operation) storeSuccess(ctx context.Context, r Result) (Result, error) 
 		Facts:         r.Facts,
 		At:            op.f.Now(),
 	})
-	r.Command, r.Status, r.OperationID = op.Kind, "done", op.OperationID
+	r.Command = op.Kind
+	r.Status = "done"
+	r.OperationID = op.OperationID
 	return r, err
 }
 

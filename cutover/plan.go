@@ -26,7 +26,7 @@ type Plan struct {
 	OperationID   string              `json:"operation_id"`
 	MigrationID   string              `json:"migration_id"`
 	Phase         manifest.Phase      `json:"phase"`
-	Manifest      authority.Digest    `json:"manifest"` // digest of the manifest; zero if the plan pins a live store instead
+	Manifest      authority.Digest    `json:"manifest"` // zero if the plan pins a live store instead
 	Source        PlanSide            `json:"source"`
 	Target        PlanSide            `json:"target"`
 	Limits        map[string]string   `json:"limits,omitempty"`
@@ -48,9 +48,10 @@ type Plan struct {
 	verifiedStore *side.Proof        // the result of verifying the live store while planning
 	pinned        authority.Bookmark // the commit pinned in the live store's history; zero for Markdown files
 	stallLimit    time.Duration      // the longest downtime that a cutover may cause
-	clearsTarget  bool               // an earlier attempt left a copy at the target's location, which the command sets aside
-	leasesEnd     time.Time          // the latest expiry among the leases that block the plan
-	report        *Report            // the comparison's result, in a plan of compare
+	// clearsTarget says that an earlier attempt left a copy at the target's location, which the command sets aside.
+	clearsTarget bool
+	leasesEnd    time.Time // the latest expiry among the leases that block the plan
+	report       *Report   // the comparison's result, in a plan of compare
 }
 
 // PlanSide identifies the source or the target in a plan.
@@ -59,7 +60,7 @@ type PlanSide struct {
 	Identity  authority.Identity `json:"store_identity"`
 	Tenant    string             `json:"tenant_id,omitempty"`
 	Elsewhere bool               `json:"elsewhere,omitempty"`
-	Place     string             `json:"place_sha256,omitempty"` // digest of a path or URL, which the plan must not reveal
+	Place     string             `json:"place_sha256,omitempty"` // digest of a path or URL, to keep that private
 	Cursor    authority.Cursor   `json:"cursor,omitempty"`
 	Revision  authority.Revision `json:"revision,omitempty"`
 	Copied    authority.Cursor   `json:"copied,omitempty"` // the cursor that import --follow had reached at the preview
@@ -71,7 +72,9 @@ type PlanSide struct {
 
 // pinCommit records in s, the plan's source or target, the commit that a live history must contain.
 func (p *Plan) pinCommit(s *PlanSide, at authority.Bookmark) {
-	s.Cursor, s.Revision, p.pinned = at.Cursor, at.Revision, at
+	s.Cursor = at.Cursor
+	s.Revision = at.Revision
+	p.pinned = at
 	if rows, err := authority.ResumeLogicalHash(at.Logical); err == nil && at.Cursor != 0 {
 		s.Logical = rows.Digest()
 	}
@@ -132,13 +135,15 @@ func (pl planner) newPlan() Plan {
 	}
 	if m := pl.seen.Snapshot.Manifest; m != nil && !startsMigration(pl.r.Command, m.Phase) {
 		bound := pl.seen.Snapshot.Bound()
-		p.MigrationID, p.Manifest = m.MigrationID, bound.Digest
+		p.MigrationID = m.MigrationID
+		p.Manifest = bound.Digest
 		p.Source, p.Target = newPlanSide(m.Source), newPlanSide(bound.Manifest.Target)
 		// Distinguishes a copied runtime root, which has the same manifest.
 		p.Source.Place = Target{Path: pl.f.Place.Root()}.Place()
 		return p
 	}
-	p.Phase, p.MigrationID = manifest.PhaseNone, pl.newMigrationID(pl.r.OperationID)
+	p.Phase = manifest.PhaseNone
+	p.MigrationID = pl.newMigrationID(pl.r.OperationID)
 	p.Source = PlanSide{Kind: pl.seen.Verdict.Kind}
 	p.Target = PlanSide{
 		Kind:      pl.r.To.Kind,

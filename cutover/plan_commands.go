@@ -34,13 +34,15 @@ func (pl planner) planFreeze(ctx context.Context) (Plan, error) {
 }
 
 func (pl planner) planImport(ctx context.Context) (p Plan, err error) {
-	if m := pl.seen.Snapshot.Manifest; m == nil || startsMigration(pl.r.Command, m.Phase) || m.Phase == manifest.PhasePlanned {
+	m := pl.seen.Snapshot.Manifest
+	if m == nil || startsMigration(pl.r.Command, m.Phase) || m.Phase == manifest.PhasePlanned {
 		if err := pl.checkSameTarget(); err != nil {
 			return Plan{}, err
 		}
 		p, err = pl.planImportFromLiveSource(ctx)
 	} else {
-		p, err = pl.newPlan(), errors.Join(side.CannotFollow(pl.r.Follow), checkStillFrozen(pl.seen, m), pl.checkSameTarget())
+		p = pl.newPlan()
+		err = errors.Join(side.CannotFollow(pl.r.Follow), checkStillFrozen(pl.seen, m), pl.checkSameTarget())
 	}
 	p.Effects = append(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects...)
 	if pl.r.Follow {
@@ -50,7 +52,9 @@ func (pl planner) planImport(ctx context.Context) (p Plan, err error) {
 }
 
 func (pl planner) planPromote(ctx context.Context) (Plan, error) {
-	p, m, g := pl.newPlan(), pl.seen.Snapshot.Manifest, pl.f.Goal()
+	p := pl.newPlan()
+	m := pl.seen.Snapshot.Manifest
+	g := pl.f.Goal()
 	if m.Target.Elsewhere {
 		return p, notPromotableError()
 	}
@@ -118,7 +122,8 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	if err != nil {
 		return p, err
 	}
-	p.Holds, p.Limits = append(p.Holds, rehearsal...), pl.r.Demand.Limits(p.Limits)
+	p.Holds = append(p.Holds, rehearsal...)
+	p.Limits = pl.r.Demand.Limits(p.Limits)
 	err = pl.addPromotionLoopXHolds(ctx, &p, kept)
 	return p, err
 }
@@ -158,7 +163,8 @@ func (pl planner) planCutover(ctx context.Context) (Plan, error) {
 }
 
 func (pl planner) planAbort(ctx context.Context) (Plan, error) {
-	p, m := pl.newPlan(), pl.seen.Snapshot.Manifest
+	p := pl.newPlan()
+	m := pl.seen.Snapshot.Manifest
 	if intentAcceptsHold(m, hold.TargetRewound) {
 		return p, hold.Refuse(hold.KindRefused, "already_given_up", "the migration is already being aborted")
 	}
@@ -177,7 +183,8 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 			Detail:     "only the abandoned store has the commits made after its publication; it is kept in quarantine",
 		}}
 	}
-	source, v := pl.f.Goal().Store(m, side.Source).Traits(), pl.seen.Verdict
+	source := pl.f.Goal().Store(m, side.Source).Traits()
+	v := pl.seen.Verdict
 	if m.Promotion != nil && !pl.f.isRefrozenAfterPromotion(m) {
 		p.Effects = []string{
 			"move the target back and lift its fence",
@@ -189,9 +196,12 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 		// not yet lifted the writer fence.
 		lifting := source.Files && m.Phase == manifest.PhaseExported &&
 			isOriginalSelector(pl.seen.Observation.Selector, m) && v.Reason == "authority_missing"
-		return p, refuseIfPublished(!v.Blocked && v.Kind == m.Source.Kind || lifting, "already_restored", "the rollback has already returned it to "+m.Source.Kind.Called())
+		restored := !v.Blocked && v.Kind == m.Source.Kind || lifting
+		return p, refuseIfPublished(restored, "already_restored",
+			"the rollback has already returned it to "+m.Source.Kind.Called())
 	}
-	restore, back := "leave the selector as it is", "put "+m.Source.Kind.Called()+" back if a promotion had moved it"
+	restore := "leave the selector as it is"
+	back := "put " + m.Source.Kind.Called() + " back if a promotion had moved it"
 	if m.Fence != nil {
 		restore = describeSelectorRestore(m.Selector)
 	}
@@ -223,7 +233,9 @@ func describeSelectorRestore(s manifest.Selector) string {
 }
 
 func (pl planner) planRollback(ctx context.Context) (Plan, error) {
-	p, m, g := pl.newPlan(), pl.seen.Snapshot.Manifest, pl.f.Goal()
+	p := pl.newPlan()
+	m := pl.seen.Snapshot.Manifest
+	g := pl.f.Goal()
 	if !selectorNamesTarget(pl.seen.Observation.Selector, m) {
 		return p, pl.targetNotAuthorityError()
 	}
@@ -237,7 +249,9 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	if err := pl.checkServerOfSource(ctx, m.Source); err != nil {
 		return p, err
 	}
-	if target := g.Stands(ctx, m, side.Target); target.Err == nil && target.End.Cursor < m.Target.Cursor || errors.Is(target.Err, authority.ErrMissing) {
+	target := g.Stands(ctx, m, side.Target)
+	isRewound := target.Err == nil && target.End.Cursor < m.Target.Cursor
+	if isRewound || errors.Is(target.Err, authority.ErrMissing) {
 		if err := pl.checkServerIsUsableTarget(ctx, target); err != nil {
 			return p, err
 		}
@@ -256,7 +270,8 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	if err != nil {
 		return p, err
 	}
-	p.Manifest, p.verifiedStore = authority.Digest{}, &found.Proof
+	p.Manifest = authority.Digest{}
+	p.verifiedStore = &found.Proof
 	p.pinCommit(&p.Target, found.At)
 	if p.Holds, err = pl.rollbackHolds(ctx, m, found, onto); err != nil {
 		return p, err
@@ -321,7 +336,8 @@ func (pl planner) rollbackHolds(
 		holds = append(holds, pl.retiredDatabaseHolds(ctx, m)...)
 	}
 	around, err := hold.Around(pl.f.Place, pl.f.Registration)
-	holds = hold.OncePerRecord(slices.Concat(pl.addFolderAndLockHolds(holds, m), long, inServer, around, found.Oversized))
+	holds = pl.addFolderAndLockHolds(holds, m)
+	holds = hold.OncePerRecord(slices.Concat(holds, long, inServer, around, found.Oversized))
 	hold.Sort(holds)
 	return holds, err
 }
@@ -348,7 +364,8 @@ func (pl planner) checkSameTarget() error {
 	if err != nil {
 		return err
 	}
-	if m.Target.Kind == pl.r.To.Kind && (pl.r.To.Tenant == "" || pl.r.To.Tenant == m.Target.Tenant) && host.Targets[m.MigrationID] == pl.r.To.Path {
+	isSameTenant := pl.r.To.Tenant == "" || pl.r.To.Tenant == m.Target.Tenant
+	if m.Target.Kind == pl.r.To.Kind && isSameTenant && host.Targets[m.MigrationID] == pl.r.To.Path {
 		return nil
 	}
 	return hold.Refuse(hold.KindRefused, "target_differs",
@@ -377,7 +394,10 @@ func selectorNamesTarget(v fence.SelectorView, m *manifest.Manifest) bool {
 
 // isOriginalSelector reports whether the selector is what it was before the migration.
 func isOriginalSelector(v fence.SelectorView, m *manifest.Manifest) bool {
-	return v.State == fence.SelectorAbsent && !m.Selector.Present || m.Selector.Present && string(v.Text) == m.Selector.Text
+	if m.Selector.Present {
+		return string(v.Text) == m.Selector.Text
+	}
+	return v.State == fence.SelectorAbsent
 }
 
 // selectorChangedError is the refusal to overwrite a selector that another program has changed:

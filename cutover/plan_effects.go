@@ -2,7 +2,7 @@ package cutover
 
 import (
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -10,7 +10,7 @@ import (
 // plan's digest, so rewording it invalidates previewed plans.
 func (pl planner) describeEffects(from, to authority.Kind) []string {
 	traits := func(kind authority.Kind) side.Traits {
-		return pl.f.Goal().Store(&manifest.Manifest{Source: manifest.Binding{Kind: kind}}, side.Source).Traits()
+		return reconcile.Traits(pl.f.Goal(), kind)
 	}
 	freeze := "freeze the Goal, and check that a write to " + from.Called() + " is refused"
 	copyAll := "copy the history to " + to.Called() + " and verify the copy"
@@ -29,7 +29,8 @@ func (pl planner) describeEffects(from, to authority.Kind) []string {
 	case CommandPromote:
 		return []string{publish, keep}
 	case CommandRollback:
-		preCopies, keep = traits(to).Ahead, "keep the data of "+from.Called()+" in quarantine"
+		preCopies = traits(to).Ahead
+		keep = "keep the data of " + from.Called() + " in quarantine"
 		if traits(to).Files {
 			copyAll = "archive the history, write the Todos and leases to the files, and compare both"
 		}

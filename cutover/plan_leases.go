@@ -45,11 +45,20 @@ func (pl planner) describeRunningLeases(p *Plan, holds []hold.Hold, leases map[s
 		if ends, err := time.Parse(time.RFC3339, lease.Text("expires_at")); err == nil && ends.After(p.leasesEnd) {
 			p.leasesEnd = ends
 		}
-		p.Notes = append(p.Notes, Note{screen.ReleaseLabel, screen.Shell([]string{"loopx", "task-lease", "release", "--goal-id=" + p.GoalID, "--todo-id=" + h.Record,
-			"--owner=" + lease.Text("owner"), "--idempotency-key=" + lease.Text("idempotency_key"), "--expected-version=" + string(lease["version"])})})
+		release := []string{
+			"loopx", "task-lease", "release",
+			"--goal-id=" + p.GoalID,
+			"--todo-id=" + h.Record,
+			"--owner=" + lease.Text("owner"),
+			"--idempotency-key=" + lease.Text("idempotency_key"),
+			"--expected-version=" + string(lease["version"]),
+		}
+		p.Notes = append(p.Notes, Note{screen.ReleaseLabel, screen.Shell(release)})
 	}
 	if pl.r.Wait > 0 && p.leasesEnd.After(pl.f.Now().Add(pl.r.Wait)) {
-		p.Notes = append(p.Notes, Note{"Warning", "a lease runs until " + p.leasesEnd.UTC().Format(time.RFC3339) + ", longer than --wait; the wait succeeds only if it is released first"})
+		text := "a lease runs until " + p.leasesEnd.UTC().Format(time.RFC3339) + ", longer than --wait; " +
+			"the wait succeeds only if it is released first"
+		p.Notes = append(p.Notes, Note{"Warning", text})
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/git"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -24,7 +25,8 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	if err := checkSupportedMove(pl.seen, p); err != nil {
 		return p, err
 	}
-	g, source := pl.f.Goal(), pl.seen.Authority()
+	g := pl.f.Goal()
+	source := pl.seen.Authority()
 	traits := g.Store(&manifest.Manifest{Source: source}, side.Source).Traits()
 	if err := hold.FilesAlone(pl.r.WritersStopped, pl.r.HandoffMode); err != nil && !traits.Files {
 		return p, err
@@ -40,8 +42,11 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	if old := pl.f.findAbandonedCopy(ctx, pl.seen.Snapshot.Manifest, target); old != nil && !p.Target.Elsewhere {
 		p.clearsTarget = true
 		if old.MigrationID != p.MigrationID {
-			p.Effects = append(p.Effects, "quarantine the copy that migration "+old.MigrationID+" left in "+target.Kind.Called()+"; it was never published")
-			p.Notes = append(p.Notes, Note{"Old copy", "an earlier attempt left one in " + target.Kind.Called() + "; it goes to quarantine"})
+			effect := "quarantine the copy that migration " + old.MigrationID + " left in " + target.Kind.Called() +
+				"; it was never published"
+			p.Effects = append(p.Effects, effect)
+			text := "an earlier attempt left one in " + target.Kind.Called() + "; it goes to quarantine"
+			p.Notes = append(p.Notes, Note{"Old copy", text})
 		}
 	}
 	if err := pl.planQuarantineOfRetiredRows(ctx, &p, target); err != nil {
@@ -50,21 +55,27 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	if traits.Files {
 		return pl.planFromMarkdownFiles(ctx, p)
 	}
-	found, err := side.ProveOn(ctx, g, pl.seen.Snapshot.Manifest, g.Live(source, side.AccessUntouched), target, pl.r.Through)
+	live := g.Live(source, side.AccessUntouched)
+	found, err := side.ProveOn(ctx, g, pl.seen.Snapshot.Manifest, live, target, pl.r.Through)
 	if err != nil {
 		return p, err
 	}
-	p.Target.Cursor, p.Target.Revision, p.Target.Copied = 0, "", found.Copied // import --follow may advance the candidate meanwhile
+	// import --follow may advance the candidate meanwhile.
+	p.Target.Cursor = 0
+	p.Target.Revision = ""
+	p.Target.Copied = found.Copied
 	p.verifiedStore = &found.Proof
 	p.Source = PlanSide{
 		Kind:     source.Kind,
 		Identity: found.Identity,
 		Tenant:   source.Tenant,
-		Place:    Target{Path: pl.f.Place.Root()}.Place(),
-	} // distinguishes a copied runtime root, whose store has the same identity
+		// The path distinguishes a copied runtime root, whose store has the same identity.
+		Place: Target{Path: pl.f.Place.Root()}.Place(),
+	}
 	p.pinCommit(&p.Source, found.At)
 	if m := pl.seen.Snapshot.Manifest; found.Copied != 0 {
-		p.Source.Cursor, p.Source.Revision = m.Following.Since, m.Following.Revision
+		p.Source.Cursor = m.Following.Since
+		p.Source.Revision = m.Following.Revision
 	}
 	p.Holds, err = pl.migrationHolds(ctx, p, found)
 	return p, err
@@ -74,7 +85,9 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 func checkSupportedMove(seen Seen, p Plan) error {
 	switch {
 	case seen.Verdict.Blocked:
-		return preferReadError(seen.Observation, hold.Refuse(hold.KindUnproved, seen.Verdict.Reason, "LoopX has no store to use: %s", seen.Verdict.Detail))
+		refusal := hold.Refuse(hold.KindUnproved, seen.Verdict.Reason,
+			"LoopX has no store to use: %s", seen.Verdict.Detail)
+		return preferReadError(seen.Observation, refusal)
 	case !canonical.ValidID(p.GoalID):
 		return hold.Refuse(hold.KindUsage, "goal_id_not_one_segment",
 			"the Goal id %q begins or ends with white space, which no store accepts; "+
@@ -102,7 +115,8 @@ func (pl planner) resolveTargetIdentity(ctx context.Context, to Target, p *Plan)
 	if p.Target.Elsewhere && !to.Elsewhere() {
 		return nil // the open migration's target is at another path, and keeps its identity
 	}
-	found, err := pl.f.Goal().GivenIdentity(ctx, manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}, to.Path)
+	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}
+	found, err := pl.f.Goal().GivenIdentity(ctx, target, to.Path)
 	if err != nil || found == "" {
 		return explainTargetWithoutIdentity(err)
 	}
@@ -117,7 +131,8 @@ func (pl planner) resolveTargetIdentity(ctx context.Context, to Target, p *Plan)
 // migrationHolds collects the holds against migrating a live source. For a cutover they include
 // those about its rehearsal.
 func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LiveProof) ([]hold.Hold, error) {
-	g, holds := pl.f.Goal(), found.Oversized
+	g := pl.f.Goal()
+	holds := found.Oversized
 	if len(found.Head) > 0 {
 		holds = append(holds, hold.Head(found.Head, p.GoalID, found.Identity)...)
 	}
@@ -183,7 +198,7 @@ func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) (
 		At:       pl.f.Now(),
 	}
 	holds, err := pl.r.Demand.Holds(promotion, func(g *hold.Rehearsed) (passes bool, err error) {
-		if !pl.f.Goal().Store(&manifest.Manifest{Source: manifest.Binding{Kind: source.Kind}}, side.Source).Traits().Follows {
+		if !reconcile.Traits(pl.f.Goal(), source.Kind).Follows {
 			return true, nil
 		}
 		err = pl.f.Goal().With(ctx, source, func(store side.History) error {
@@ -235,7 +250,8 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 		live.Mode = hold.SuggestMode(live)
 	}
 	goal := legacy.Inspect(live, pl.f.Now())
-	p.Mode, p.Notes = hold.ChangeOfMode(goal), append(p.Notes, previewNotesOnMarkdown(pl.f.Goal(), goal)...)
+	p.Mode = hold.ChangeOfMode(goal)
+	p.Notes = append(p.Notes, previewNotesOnMarkdown(pl.f.Goal(), goal)...)
 	if !pl.r.Execute && git.Tracks(ctx, pl.f.Registration.StateFile) {
 		p.Notes = append(p.Notes, clonesNote)
 	}
@@ -254,18 +270,21 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 	}
 	var found side.LiveProof
 	if _, err := goal.Projection(); err == nil {
-		source, err := pl.f.Goal().Store(&manifest.Manifest{
+		planned := &manifest.Manifest{
 			Source:   pl.seen.Authority(),
 			Retained: p.retained,
 			Mode:     p.Mode,
-		}, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
+		}
+		source, err := pl.f.Goal().Store(planned, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
 		if err != nil {
 			return p, err
 		}
-		if found, err = side.ProveLive(ctx, pl.f.Goal(), source, manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}, pl.r.Through); err != nil {
+		target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}
+		if found, err = side.ProveLive(ctx, pl.f.Goal(), source, target, pl.r.Through); err != nil {
 			return p, err
 		}
-		p.Source.Identity, p.Source.Cursor = found.Identity, found.At.Cursor
+		p.Source.Identity = found.Identity
+		p.Source.Cursor = found.At.Cursor
 		p.verifiedFiles = &found.Proof
 	}
 	others, err := pl.migrationHolds(ctx, p, found)
@@ -279,7 +298,8 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 			"the move cannot lock them out",
 	}
 	if pl.r.WritersStopped {
-		attested.Accepted, attested.Detail = true, "attested with --writers-stopped"
+		attested.Accepted = true
+		attested.Detail = "attested with --writers-stopped"
 		p.Accepted = append(p.Accepted, manifest.Accepted{
 			Hold:   attested.Code,
 			Record: attested.Record,
@@ -313,7 +333,8 @@ func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 		earlier = append(earlier, snap.Manifest)
 	}
 	for _, m := range earlier {
-		if m != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool { return a.Hold == hold.OldRelease }) {
+		isOldRelease := func(a manifest.Accepted) bool { return a.Hold == hold.OldRelease }
+		if m != nil && slices.ContainsFunc(m.Accepted, isOldRelease) {
 			holds = append(holds, hold.Hold{
 				Code:       hold.OldRelease,
 				Record:     id,

@@ -46,7 +46,8 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 	if c.Release == "" {
 		return pl.planFromLiveSource(ctx)
 	}
-	unattested, files := pl, pl.f.authorityTraits(pl.seen).Files
+	unattested := pl
+	files := pl.f.authorityTraits(pl.seen).Files
 	defer c.AskAhead(ctx, pl.r.To.Kind)()
 	pl.startLoopXEarly(ctx, c, pl.r.To.Kind)
 	if c.Release.IgnoresSelector() && !files {
@@ -63,17 +64,21 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 	}
 	layout := loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: pl.seen.Observation.WriterFence.Schema}
 	if files && c.Release.NeedsOldestFormats() && projection != nil {
-		layout.Fence, projection = fence.WriterFenceSchema, head.WithOldestContract(projection)
+		layout.Fence = fence.WriterFenceSchema
+		projection = head.WithOldestContract(projection)
 		p.Effects = []string{
 			"write the writer fence and the list of Todo fields in the formats that LoopX before 1.4 reads",
 		}
 	}
 	if !files && projection != nil && !hold.TakesMode(canonical.Text(canonical.Member(projection, "handoff_mode"))) {
-		p.Notes = append(p.Notes, Note{"Handoff", "the mode stays legacy, in which LoopX 2 refuses claims. To change it, " + c.AdviseOnRetiredMode(projection)})
+		text := "the mode stays legacy, in which LoopX 2 refuses claims. " +
+			"To change it, " + c.AdviseOnRetiredMode(projection)
+		p.Notes = append(p.Notes, Note{"Handoff", text})
 	}
 	problem, err := findLoopXProblem(ctx, c, &p, layout, projection, files)
 	pl.addLoopXProblemHold(&p, c.Release, problem)
-	if files && projection != nil && problem == nil && err == nil {
+	importsFiles := files && projection != nil
+	if importsFiles && problem == nil && err == nil {
 		err = pl.forecastTurn(ctx, c, &p, layout, projection)
 	}
 	return p, err
@@ -85,7 +90,8 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 func (pl planner) startLoopXEarly(ctx context.Context, c check.Checker, to authority.Kind) {
 	whole := pl.r.Command == CommandCutover || pl.r.Command == CommandRollback
 	target := c.Goal.Store(&manifest.Manifest{Source: manifest.Binding{Kind: to}}, side.Source)
-	if whole && pl.r.Execute && pl.f.InStore(pl.seen) && !target.Traits().Files {
+	executesMove := whole && pl.r.Execute
+	if executesMove && pl.f.InStore(pl.seen) && !target.Traits().Files {
 		c.Prepare(ctx, to)
 	}
 }
@@ -104,11 +110,12 @@ func (pl planner) planImportFromLiveSource(ctx context.Context) (Plan, error) {
 	}
 	projection, err := pl.loadLiveHead(ctx, p)
 	if err == nil {
-		_, err = findLoopXProblem(ctx, c, &p, loopx.Layout{
+		layout := loopx.Layout{
 			Kind:     p.Target.Kind,
 			Selected: true,
 			Fence:    pl.seen.Observation.WriterFence.Schema,
-		}, projection, false)
+		}
+		_, err = findLoopXProblem(ctx, c, &p, layout, projection, false)
 	}
 	return p, err
 }
@@ -148,7 +155,8 @@ func (pl planner) loadLiveHead(ctx context.Context, p Plan) (authority.Canonical
 	if p.verifiedStore != nil && len(p.verifiedStore.Head) > 0 {
 		return p.verifiedStore.Head, nil
 	}
-	ref, err := pl.f.Goal().Store(&manifest.Manifest{Source: pl.seen.Authority(), Mode: p.Mode}, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
+	source := pl.f.Goal().Store(&manifest.Manifest{Source: pl.seen.Authority(), Mode: p.Mode}, side.Source)
+	ref, err := source.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {
 		return nil, err
 	}
@@ -172,12 +180,12 @@ func (pl planner) addPromotionLoopXHolds(ctx context.Context, p *Plan, source si
 		return err
 	}
 	m := pl.seen.Snapshot.Manifest
-	problem, err := findLoopXProblem(ctx, c, p, loopx.Layout{
+	layout := loopx.Layout{
 		Kind:     p.Target.Kind,
 		Selected: true,
 		Fence:    pl.seen.Observation.WriterFence.Schema,
-	},
-		projection, pl.f.Goal().Store(m, side.Source).Traits().Files)
+	}
+	problem, err := findLoopXProblem(ctx, c, p, layout, projection, pl.f.Goal().Store(m, side.Source).Traits().Files)
 	if problem != nil && !isLoopXHoldAccepted(m, c.Release, problem.Code) {
 		pl.addLoopXProblemHold(p, c.Release, problem)
 	}
@@ -200,12 +208,13 @@ func (pl planner) addRollbackLoopXHolds(
 	// The hold about read-only Markdown files was raised without knowing which LoopX is installed.
 	// Remove it; the check below adds it again if it applies to this release.
 	p.Holds = slices.DeleteFunc(p.Holds, func(h hold.Hold) bool { return h.Code == loopx.LegacyReadOnly })
-	problem, err := findLoopXProblem(ctx, c, p, loopx.Layout{
+	layout := loopx.Layout{
 		Kind:     onto.Kind,
 		Format:   onto.Format,
 		Selected: pl.seen.Snapshot.Manifest.Selector.Present,
 		Fence:    pl.seen.Observation.WriterFence.Schema,
-	}, projection, false)
+	}
+	problem, err := findLoopXProblem(ctx, c, p, layout, projection, false)
 	pl.addLoopXProblemHold(p, c.Release, problem)
 	return err
 }
@@ -262,7 +271,8 @@ func (pl planner) addLoopXProblemHold(p *Plan, release loopx.Release, problem *l
 		Detail:     problem.Detail,
 		Acceptable: true,
 	})
-	if release.IgnoresSelector() && !slices.ContainsFunc(p.Holds, func(h hold.Hold) bool { return h.Code == hold.WritersRunning }) {
+	asksForAttestation := slices.ContainsFunc(p.Holds, func(h hold.Hold) bool { return h.Code == hold.WritersRunning })
+	if release.IgnoresSelector() && !asksForAttestation {
 		h := hold.Hold{
 			Code:   hold.WritersRunning,
 			Record: "operator",
@@ -270,7 +280,8 @@ func (pl planner) addLoopXProblemHold(p *Plan, release loopx.Release, problem *l
 			Remedy: "stop every agent that uses it, then add `--writers-stopped`",
 		}
 		if pl.r.WritersStopped {
-			h.Accepted, h.Detail = true, "attested with --writers-stopped"
+			h.Accepted = true
+			h.Detail = "attested with --writers-stopped"
 			p.Accepted = append(p.Accepted, manifest.Accepted{
 				Hold:   h.Code,
 				Record: h.Record,
@@ -297,7 +308,8 @@ func loopXHoldSubject(code string, release loopx.Release, goal string) string {
 // Once a rollback has begun, only the rollback's own acceptances count.
 func isLoopXHoldAccepted(m *manifest.Manifest, release loopx.Release, code string) bool {
 	return m != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
-		return a.Hold == code && a.Record == loopXHoldSubject(code, release, m.GoalID) && (m.Rollback == nil || a.OperationID == m.Rollback.OperationID)
+		counts := m.Rollback == nil || a.OperationID == m.Rollback.OperationID
+		return a.Hold == code && a.Record == loopXHoldSubject(code, release, m.GoalID) && counts
 	})
 }
 
@@ -307,7 +319,10 @@ func sourceAfterRollback(m *manifest.Manifest, r Request, release loopx.Release)
 	b, err := side.Returning(m, r.UpgradeJournal)
 	journal := b.Format == authority.FormatFileV0 || b.Format == authority.FormatFileV1
 	if format := cmp.Or(release.Journal(), b.Format); journal && !r.UpgradeJournal && format != b.Format {
-		b.Format, b.Cursor, b.Revision, b.Bytes = format, 0, "", 0
+		b.Format = format
+		b.Cursor = 0
+		b.Revision = ""
+		b.Bytes = 0
 	}
 	return b, err
 }
@@ -315,12 +330,14 @@ func sourceAfterRollback(m *manifest.Manifest, r Request, release loopx.Release)
 // chooseStoreFileFormats records in the manifest which file formats the command will write, so that
 // a resumed command writes the same ones even if LoopX was replaced.
 func (r *run) chooseStoreFileFormats() {
-	release, intent := r.f.loopXOfProject().Found(), r.m.Intent
+	release := r.f.loopXOfProject().Found()
+	intent := r.m.Intent
 	switch {
 	case release == "" || intentAcceptsHold(r.m, hold.TargetRewound):
 	case intent.Command == CommandRollback:
 		if onto, err := sourceAfterRollback(r.m, r.request, release); err == nil && onto.Format != r.m.Source.Format {
-			intent.UpgradeJournal, intent.OldestFormats = onto.Format == authority.FormatFileV1, onto.Format == authority.FormatFileV0
+			intent.UpgradeJournal = onto.Format == authority.FormatFileV1
+			intent.OldestFormats = onto.Format == authority.FormatFileV0
 		}
 	case movingCommands[intent.Command] == side.Leaves:
 		intent.OldestFormats = r.g.Store(r.m, side.Source).Traits().Files && release.NeedsOldestFormats()

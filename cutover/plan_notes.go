@@ -33,18 +33,23 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 			notes = append(notes, Note{"Not migrated", f.Detail})
 		}
 		if f.Code == "box_contradicts_status" {
-			notes = append(notes, Note{screen.BoxLabel, f.TodoID + " in line " + strconv.Itoa(f.Line) + ": " + f.Detail})
+			text := f.TodoID + " in line " + strconv.Itoa(f.Line) + ": " + f.Detail
+			notes = append(notes, Note{screen.BoxLabel, text})
 		}
 		// A screen shows only one hold of each kind.
 		if slices.Contains(codesOfRowsLeftBehind, f.Code) && f.Value != "" {
-			notes = append(notes, Note{screen.AwaitedLabel, f.TodoID + " in line " + strconv.Itoa(f.Line) + ": this row does not move, and is awaited by " + f.Value})
+			text := f.TodoID + " in line " + strconv.Itoa(f.Line) + ": " +
+				"this row does not move, and is awaited by " + f.Value
+			notes = append(notes, Note{screen.AwaitedLabel, text})
 		}
 		if note, worth := findingNotes[f.Code]; worth && !slices.Contains(notes, note) {
 			notes = append(notes, note)
 		}
 	}
 	for _, h := range side.Irreplaceable(g) {
-		notes = append(notes, Note{"Warning", h.Detail + ", so LoopX will not update it and a rollback may be refused. " + reason.Of(h.Code).Remedy})
+		text := h.Detail + ", so LoopX will not update it and a rollback may be refused. " +
+			reason.Of(h.Code).Remedy
+		notes = append(notes, Note{"Warning", text})
 	}
 	return slices.Concat(notes, previewNotesOnOldLeases(goal), previewNotesOnCopies(goal))
 }
@@ -52,7 +57,8 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 // previewNotesOnOldLeases names the unfinished Todos that have had a lease, if the store will be in the mode soft_claim.
 // LoopX demands a lease for most changes to such a Todo, and grants none in that mode.
 func previewNotesOnOldLeases(goal *legacy.Goal) (notes []Note) {
-	if current, _ := goal.Document.HandoffMode(legacy.Later); cmp.Or(goal.Files.Mode, current) != "soft_claim" || goal.Listing == nil {
+	current, _ := goal.Document.HandoffMode(legacy.Later)
+	if cmp.Or(goal.Files.Mode, current) != "soft_claim" || goal.Listing == nil {
 		return nil
 	}
 	hadLease := map[string]bool{}
@@ -61,8 +67,10 @@ func previewNotesOnOldLeases(goal *legacy.Goal) (notes []Note) {
 	}
 	for _, row := range goal.Listing.Rows {
 		if hadLease[row.TodoID] && !row.Archived && row.Status != "done" {
-			notes = append(notes, Note{screen.OldLeaseLabel, row.TodoID + ": it has had a lease, so in soft_claim LoopX refuses to set it to blocked or to reassign it. " +
-				"It can still be completed; hard_lease lets its agent block it"})
+			text := row.TodoID + ": it has had a lease, " +
+				"so in soft_claim LoopX refuses to set it to blocked or to reassign it. " +
+				"It can still be completed; hard_lease lets its agent block it"
+			notes = append(notes, Note{screen.OldLeaseLabel, text})
 		}
 	}
 	return notes

@@ -25,7 +25,8 @@ func (pl planner) addRepairCommands(p *Plan, goal *legacy.Goal) {
 	add := func(words ...string) {
 		p.Notes = append(p.Notes, Note{screen.RepairLabel, screen.Shell(append([]string{"loopx"}, words...))})
 	}
-	onGoal, at := "--goal-id="+p.GoalID, pl.f.Registration
+	onGoal := "--goal-id=" + p.GoalID
+	at := pl.f.Registration
 	if has(legacy.CodeStateMissing) && filepath.Base(at.Path) == registry.Global && !pathname.Exists(at.Project) {
 		add("retire-global-goal", onGoal, "--execute")
 	}
@@ -33,7 +34,8 @@ func (pl planner) addRepairCommands(p *Plan, goal *legacy.Goal) {
 		journal := pl.readShadowJournal()
 		isOld := strings.HasSuffix(journal.Text("schema_version"), "_v0") // later releases cannot drain into it either
 		if isOld {
-			p.Notes = append(p.Notes, Note{"Shadow", "releases after LoopX 1.2.0 cannot end this capture: install 1.2.0 for the command below"})
+			const text = "releases after LoopX 1.2.0 cannot end this capture: install 1.2.0 for the command below"
+			p.Notes = append(p.Notes, Note{"Shadow", text})
 		}
 		if isPending && !isOld {
 			add("authority-shadow", "drain", onGoal) // it changes the revision that the rollback has to name
@@ -52,7 +54,8 @@ func (pl planner) addRepairCommands(p *Plan, goal *legacy.Goal) {
 
 // readShadowJournal returns the journal that LoopX's shadow capture writes, or nil.
 func (pl planner) readShadowJournal() canonical.Map {
-	text, err := system.ReadFile(filepath.Join(pl.f.Place.Root(), "authority-shadow", "file-v0", filepath.Base(pl.f.Place.Journal())))
+	path := filepath.Join(pl.f.Place.Root(), "authority-shadow", "file-v0", filepath.Base(pl.f.Place.Journal()))
+	text, err := system.ReadFile(path)
 	if err != nil {
 		return nil
 	}
@@ -66,7 +69,9 @@ func (pl planner) readShadowJournal() canonical.Map {
 func agentsAndClaimants(goal *legacy.Goal, registered []string) []string {
 	agents := slices.Clone(registered)
 	for _, row := range goal.Listing.Rows {
-		if owner := row.Fields.Text("claimed_by"); owner != "" && !row.Archived && !row.Done && !slices.Contains(agents, owner) {
+		owner := row.Fields.Text("claimed_by")
+		isOpen := !row.Archived && !row.Done
+		if owner != "" && isOpen && !slices.Contains(agents, owner) {
 			agents = append(agents, owner)
 		}
 	}
@@ -83,7 +88,8 @@ func (pl planner) locateMarkdownHolds(holds []hold.Hold, goal *legacy.Goal) {
 		if place := places[[2]string{h.Code, h.Record}]; place != "" && h.Code != hold.LeaseActive {
 			holds[i].Local = strings.TrimSpace(place + " " + h.Local)
 		}
-		if project := pl.f.Registration.Project; h.Code == legacy.CodeStateMissing && project != "" && !pathname.Exists(project) {
+		project := pl.f.Registration.Project
+		if h.Code == legacy.CodeStateMissing && project != "" && !pathname.Exists(project) {
 			holds[i].Remedy = "correct `repo` in the registry if the project was moved or renamed; " +
 				"if it was deleted, `loopx retire-global-goal` removes the Goal"
 		}

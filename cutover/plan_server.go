@@ -80,12 +80,14 @@ func foreignObjectHolds(objects []string, consequence string) (holds []hold.Hold
 func (pl planner) checkServerCanFence(ctx context.Context, server manifest.Binding) error {
 	g := pl.f.Goal()
 	server.Identity = ""
-	err := side.AwaitServer(ctx, g.Store(&manifest.Manifest{Source: server, Lead: pl.seen.Snapshot.Lead()}, side.Source))
+	store := g.Store(&manifest.Manifest{Source: server, Lead: pl.seen.Snapshot.Lead()}, side.Source)
+	err := side.AwaitServer(ctx, store)
 	if hold.AsRefusal(err).Reason == "database_copy" {
 		return err
 	}
-	if refusal := hold.AsRefusal(err); refusal.Kind == hold.KindRefused && refusal.Reason == "loopx_migrate_not_installed" ||
-		damage.Unread(err) && diagnosis.Of(err).Condition == diagnosis.ReadOnly {
+	refusal := hold.AsRefusal(err)
+	isNotInstalled := refusal.Kind == hold.KindRefused && refusal.Reason == "loopx_migrate_not_installed"
+	if isNotInstalled || damage.Unread(err) && diagnosis.Of(err).Condition == diagnosis.ReadOnly {
 		return err
 	}
 	return nil

@@ -66,8 +66,11 @@ func (pl planner) summarizePlan(p Plan) Summary {
 	}
 	if read := cmp.Or(p.verifiedStore, p.verifiedFiles); read != nil && len(read.Head) > 0 {
 		state := head.Of(read.Head)
-		s.Todos, s.Leases, s.Commits = len(state.Todos), len(state.Leases), uint64(read.End.Cursor)
-		s.Bytes, s.HeadBytes = read.Bytes, int64(len(read.Head))
+		s.Todos = len(state.Todos)
+		s.Leases = len(state.Leases)
+		s.Commits = uint64(read.End.Cursor)
+		s.Bytes = read.Bytes
+		s.HeadBytes = int64(len(read.Head))
 	}
 	switch p.Command {
 	case CommandCutover, CommandFreeze:

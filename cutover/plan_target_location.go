@@ -52,10 +52,14 @@ func (pl planner) targetLocationHolds(ctx context.Context, p Plan, m *manifest.M
 // is therefore never printed as a next step.
 func describeOtherOwner(server authority.Glance) (cause, remedy string) {
 	if server.Open {
-		return "another runtime root owns the Goal in this server, and has it open", "if that is an unrelated Goal, choose another --tenant. " +
+		cause = "another runtime root owns the Goal in this server, and has it open"
+		remedy = "if that is an unrelated Goal, choose another --tenant. " +
 			"If that root gave the server up, run adopt there first. " +
 			"Use adopt --take-the-lead only if that root is gone for good (docs/recovery.md)"
+		return cause, remedy
 	}
-	return "another runtime root owns the Goal in this server", "only if that root has handed the Goal over or is gone for good, " +
+	cause = "another runtime root owns the Goal in this server"
+	remedy = "only if that root has handed the Goal over or is gone for good, " +
 		"run adopt --take-the-lead with --tenant, and with the role that owns the tables in --postgres"
+	return cause, remedy
 }

@@ -40,18 +40,21 @@ func (pl planner) forecastTurn(
 	}
 	forecast, err := c.ForecastTurn(ctx, layout, projection)
 	if err != nil {
-		p.Notes = append(p.Notes, Note{"Turns", "not checked, since no copy could be made: " + hold.AsRefusal(err).Sentence})
+		text := "not checked, since no copy could be made: " + hold.AsRefusal(err).Sentence
+		p.Notes = append(p.Notes, Note{"Turns", text})
 		return ctx.Err()
 	}
 	findLines := sync.OnceValue(c.FindTodoLines)
 	for _, fault := range forecast.Faults {
 		at := pl.f.Registration
-		where, path := "the state file", at.StateFile
+		where := "the state file"
+		path := at.StateFile
 		if inProject, err := filepath.Rel(at.Project, path); err == nil && filepath.IsLocal(inProject) {
 			where = inProject
 		}
 		if line := findLines()[fault.TodoID]; line != "" {
-			where, path = "line "+line+" of "+where+" or the metadata below it", path+":"+line
+			where = "line " + line + " of " + where + " or the metadata below it"
+			path += ":" + line
 		}
 		quote := strconv.Quote(fault.Message)
 		if forecast.LostByMove {
@@ -66,8 +69,9 @@ func (pl planner) forecastTurn(
 			if strings.Contains(fault.Message, "registered") {
 				quote += " (registered: " + cmp.Or(strings.Join(at.Agents, ", "), "none") + ")"
 			}
-			p.Notes = append(p.Notes, Note{screen.NoTurnLabel, cmp.Or(fault.TodoID, p.GoalID) + ": LoopX gives no turn for ordinary work: " + quote +
-				". Mend " + where + " before you migrate, while it can be edited"})
+			text := cmp.Or(fault.TodoID, p.GoalID) + ": LoopX gives no turn for ordinary work: " + quote +
+				". Mend " + where + " before you migrate, while it can be edited"
+			p.Notes = append(p.Notes, Note{screen.NoTurnLabel, text})
 		}
 	}
 	p.Holds = hold.OncePerRecord(p.Holds)

@@ -40,12 +40,14 @@ func (r *run) preCopy(ctx context.Context) error {
 	if err := r.recordParityVerdict(ctx); err != nil {
 		return err
 	}
-	begun, copied := time.Now(), r.m.Target.Cursor
+	begun := time.Now()
+	copied := r.m.Target.Cursor
 	if err := d.copyRemainder(ctx); err != nil { // copy the commits made meanwhile, to measure what that costs
 		return err
 	}
 	r.comparedBeforeFreeze = true
-	tail, trips := time.Since(begun), 1 // verifying a store in a server takes one round trip
+	tail := time.Since(begun)
+	trips := 1 // verifying a store in a server takes one round trip
 	if d.to.Traits().Fixed {
 		trips++ // to open the candidate
 		if r.m.Target.Cursor > copied {
@@ -139,7 +141,8 @@ func (r *run) checkPredictedStall(
 // preCopyRollback brings the retired source up to date with the live target, and compares the two.
 // The result is not saved, so a resumed rollback compares both stores in full during the downtime.
 func (r *run) preCopyRollback(ctx context.Context, d direction) error {
-	if d.to.Traits().Files || d.isRollbackToServer() && (d.from.Traits().Fixed || r.request.Parity.Gated()) {
+	skipsServer := d.isRollbackToServer() && (d.from.Traits().Fixed || r.request.Parity.Gated())
+	if d.to.Traits().Files || skipsServer {
 		return nil // no pre-copy: the stores are compared in full during the downtime
 	}
 	live, err := d.from.Ref(side.OwnPlace, side.AccessLive)
@@ -157,9 +160,12 @@ func (r *run) preCopyRollback(ctx context.Context, d direction) error {
 	// Rows that were added to a server cannot be removed again. If the source is in a server, nothing is
 	// therefore copied to it before the freeze, and the comparison covers only the commits that it had when
 	// it was retired.
-	through, logical := r.m.Source.Cursor, r.m.Source.LogicalDigest
+	through := r.m.Source.Cursor
+	logical := r.m.Source.LogicalDigest
 	if d.to.Traits().Ahead {
-		r.preCopied, through, logical = r.oldVerified.End, r.oldVerified.End.Cursor, r.oldVerified.Logical
+		r.preCopied = r.oldVerified.End
+		through = r.oldVerified.End.Cursor
+		logical = r.oldVerified.Logical
 		if err := d.copyToSource(ctx, through, side.AccessLive); err != nil {
 			return err
 		}
@@ -182,7 +188,8 @@ func (r *run) preCopyRollback(ctx context.Context, d direction) error {
 	if report.Verdict != parity.Qualified {
 		return rollbackCopyDiffersError()
 	}
-	r.newVerified, r.comparedBeforeFreeze = &built, true
+	r.newVerified = &built
+	r.comparedBeforeFreeze = true
 	return nil
 }
 

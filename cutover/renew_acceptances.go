@@ -31,8 +31,10 @@ func (pl planner) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewe
 	pl.indexAcceptancesByText(earlier, pl.seen.Snapshot.Manifest)
 	for i, h := range holds {
 		if accepted, same := earlier[now[holdKey{h.Code, h.Record}]]; same && h.Acceptable {
-			accepted.Record, accepted.OperationID = h.Record, "" // the name may contain a line number, which may have changed
-			holds[i].Accepted, renewed = true, append(renewed, accepted)
+			accepted.Record = h.Record // the name may contain a line number, which may have changed
+			accepted.OperationID = ""
+			holds[i].Accepted = true
+			renewed = append(renewed, accepted)
 		}
 	}
 	return renewed
@@ -84,7 +86,8 @@ func acceptableFindings(goal *legacy.Goal) map[holdKey]findingText {
 	lines := bytes.Split(goal.Files.State, []byte("\n"))
 	records := map[holdKey]findingText{}
 	for _, f := range findings {
-		text, first := goal.Files.State, cmp.Or(todoLines[f.TodoID], f.Line)
+		text := goal.Files.State
+		first := cmp.Or(todoLines[f.TodoID], f.Line)
 		if 0 < first && first <= f.Line && f.Line <= len(lines) {
 			last := f.Line
 			for last < len(lines) && len(bytes.TrimLeft(lines[last], " \t")) < len(lines[last]) {

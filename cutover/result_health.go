@@ -22,7 +22,9 @@ const finalStatusTimeout = 4 * time.Second
 // Conclude completes the result of a command with the Goal's health and, after a failure, with what
 // the command changed. migrate.Goal calls it. It also works after ctx has ended.
 func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error) (Result, error) {
-	if err == nil && result.Plan != nil || err != nil && hold.AsRefusal(err).Kind == hold.KindUsage {
+	isPreview := err == nil && result.Plan != nil
+	isUsageError := err != nil && hold.AsRefusal(err).Kind == hold.KindUsage
+	if isPreview || isUsageError {
 		return result, err
 	}
 	statusCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -38,15 +40,20 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	if result.LoopX != nil && !result.LoopX.Turn.Given && h.Answer == yes {
 		h.Summary = "agents can write to " + h.describeGoal()
 	}
-	result.Health, result.Agents = &h, h.Agents
+	result.Health = &h
+	result.Agents = h.Agents
 	if err == nil {
 		// Use the status's next steps only if the Goal is otherwise idle and has a problem that stops agents.
 		// In all other cases the command's own suggestion stays: the next step of an open migration, or a
 		// rollback after a finished one.
-		if result.Idle && !s.Idle && s.Position.Row().Idle && h.Answer == no {
-			result.Next, result.Idle = s.Next, false
+		isIdleButStopped := !s.Idle && s.Position.Row().Idle && h.Answer == no
+		if result.Idle && isIdleButStopped {
+			result.Next = s.Next
+			result.Idle = false
 		} else if mayShowGivenUpWork(r, h) {
-			result.Next, result.Idle = []Way{s.Position.Remedy("copy the state file, if you want to repeat the work that only it shows", Request{Command: CommandProject})}, false
+			const remedy = "copy the state file, if you want to repeat the work that only it shows"
+			result.Next = []Way{s.Position.Remedy(remedy, Request{Command: CommandProject})}
+			result.Idle = false
 		}
 		return result, nil
 	}
@@ -61,7 +68,8 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 		r.OperationID = result.begunOperation
 		result.Effect = cmp.Or(ending.Effect(r, s.Manifest, s.Position), result.Effect)
 		if _, runsSteps := migrationCommands()[r.Command]; statusErr != nil || !runsSteps {
-			result.Effect = cmp.Or(result.Effect, "the "+position.Noun(r.Command)+" did not finish, and may have changed something")
+			unfinished := "the " + position.Noun(r.Command) + " did not finish, and may have changed something"
+			result.Effect = cmp.Or(result.Effect, unfinished)
 		}
 	}
 	// A signal can make the command fail with an unrelated error, so report any error after a signal as an
@@ -82,10 +90,11 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 
 // summarizeAfterFailure words the Goal's health so that it neither repeats the failure's cause nor reads as a second one.
 func summarizeAfterFailure(s Status, h Health, failure *hold.Refusal) string {
+	onlyLacksLoopX := h.LoopX != nil && h.LoopX.Version == "" && h.Cause == h.LoopX.Doubt
 	switch {
 	case s.Nothing:
 		return "the Goal's state is unknown"
-	case h.Answer == unknown && h.Live && h.LoopX != nil && h.LoopX.Version == "" && h.Cause == h.LoopX.Doubt:
+	case h.Answer == unknown && h.Live && onlyLacksLoopX:
 		return "the Goal is in " + s.Position.Leading().Kind.Called() + " and is not frozen " +
 			"(not checked with LoopX: " + h.Cause + ")"
 	case h.Reason == "fence_lost" && h.Agents == position.AgentsWork:
@@ -99,8 +108,15 @@ func summarizeAfterFailure(s Status, h Health, failure *hold.Refusal) string {
 // mayShowGivenUpWork reports whether a command has accepted a loss of commits, and the state file shows work that the
 // authority lacks.
 func mayShowGivenUpWork(r Request, h Health) bool {
+	losses := []string{
+		hold.CommitsMissing,
+		hold.OtherCommits,
+		hold.CommitsLost,
+		hold.TargetRewound,
+		reason.ServerLost,
+	}
 	acceptsLoss := slices.ContainsFunc(r.Accept, func(a manifest.Accepted) bool {
-		return slices.Contains([]string{hold.CommitsMissing, hold.OtherCommits, hold.CommitsLost, hold.TargetRewound, reason.ServerLost}, a.Hold)
+		return slices.Contains(losses, a.Hold)
 	})
 	return acceptsLoss && slices.ContainsFunc(h.Display.Remarks, func(remark hold.Hold) bool {
 		return remark.Code == side.WorkOutside || remark.Code == hold.CommitsMissing

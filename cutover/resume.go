@@ -22,7 +22,8 @@ func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 		Plan: func(ctx context.Context) (Plan, error) { return f.planResume(ctx, r) },
 		Do:   func(ctx context.Context, _ Operation) (Result, error) { return f.executeResume(ctx, r) },
 	})
-	if err == nil && before.Manifest != nil && before.Manifest.Intent != nil && before.Manifest.Rollback == nil {
+	wasMigrating := before.Manifest != nil && before.Manifest.Intent != nil && before.Manifest.Rollback == nil
+	if err == nil && wasMigrating {
 		result.Notes = append(result.Notes, f.renderStateFileAfterImport(ctx, r, result)...)
 	}
 	keepOptionsOfUndoneCommand(result.Next, before.Manifest)
@@ -53,7 +54,8 @@ func (f *Flow) planResume(ctx context.Context, r Request) (Plan, error) {
 	if err := f.Recordless(seen.Snapshot.Manifest); err != nil {
 		return Plan{}, err
 	}
-	m, p := seen.Snapshot.Manifest, planner{f, seen, r}.newPlan()
+	m := seen.Snapshot.Manifest
+	p := planner{f, seen, r}.newPlan()
 	if m != nil && m.Intent != nil {
 		p.Effects = []string{"finish " + m.Intent.Command + ", begun by operation " + m.Intent.OperationID}
 		return p, f.useRecordedStateFile(seen, r)
@@ -63,7 +65,8 @@ func (f *Flow) planResume(ctx context.Context, r Request) (Plan, error) {
 		return Plan{}, err
 	}
 	repair := current.Mends()
-	if repair == position.MendNothing && m != nil && !m.Phase.Closed() && m.Phase != manifest.PhasePromoted {
+	isOpen := m != nil && !m.Phase.Closed() && m.Phase != manifest.PhasePromoted
+	if repair == position.MendNothing && isOpen {
 		return Plan{}, hold.Refuse(hold.KindRefused, "nothing_to_resume",
 			"its move to %s is unfinished, but needs its next command and not resume", m.Target.Kind.Called())
 	}

@@ -86,7 +86,8 @@ func (r *run) closeOutdatedManifest(ctx context.Context) error {
 		RestoredAt:     at,
 		RolledBackFrom: r.m.Target,
 	}
-	r.m.Phase, r.m.Tripwires = manifest.PhaseRolledBack, nil
+	r.m.Phase = manifest.PhaseRolledBack
+	r.m.Tripwires = nil
 	return r.saveManifest()
 }
 
@@ -130,13 +131,15 @@ func (r *run) addMissingFreezeToManifest(v fence.SelectorView) {
 		if r.m.Promotion == nil {
 			r.m.Promotion = &manifest.Promotion{OperationID: r.request.OperationID, PublishedAt: at}
 		}
-		r.m.Promotion.FullReread, r.m.Phase = true, manifest.PhasePromoted
+		r.m.Promotion.FullReread = true
+		r.m.Phase = manifest.PhasePromoted
 		r.m.Rollback = &manifest.Rollback{
-			OperationID:    r.request.OperationID,
-			FenceID:        v.Frozen.FenceID,
-			FrozenAt:       at,
+			OperationID: r.request.OperationID,
+			FenceID:     v.Frozen.FenceID,
+			FrozenAt:    at,
+			// This manifest never recorded the target's last commit.
 			RolledBackFrom: r.m.Target,
-		} // this manifest never recorded the target's last commit
+		}
 	case !back && r.m.Fence == nil:
 		r.m.Fence = &manifest.Fence{ID: r.direction().fenceID, FrozenAt: at}
 		if v.State == fence.SelectorFrozen {
@@ -184,7 +187,8 @@ func (r *run) liftLeftoverFence(ctx context.Context) error {
 		if end == side.Target && r.m.Target.Kind == "" {
 			continue // without a manifest, the caller passes the authority as the source
 		}
-		found, store := r.g.Stands(ctx, r.m, end), r.g.Store(r.m, end)
+		found := r.g.Stands(ctx, r.m, end)
+		store := r.g.Store(r.m, end)
 		if found.Err != nil && r.m.Target.Kind == "" {
 			return found.Err // there is no other store that could have the fence
 		}
@@ -220,9 +224,11 @@ func (f *Flow) verifyFrozenSource(ctx context.Context) (*fence.Frozen, manifest.
 	if !g.Store(&manifest.Manifest{Source: source}, side.Source).Traits().Follows {
 		return o.Selector.Frozen, source, nil
 	}
-	found, err := g.Prove(ctx, g.Live(manifest.Binding{Kind: source.Kind}, side.AccessUntouched), nil, authority.Bookmark{})
+	live := g.Live(manifest.Binding{Kind: source.Kind}, side.AccessUntouched)
+	found, err := g.Prove(ctx, live, nil, authority.Bookmark{})
+	isOtherStore := source.Identity != "" && found.Identity != source.Identity
 	// A missing store verifies as an empty one, so an empty store is refused.
-	if err == nil && (found.End.Cursor == 0 || source.Identity != "" && found.Identity != source.Identity) {
+	if err == nil && (found.End.Cursor == 0 || isOtherStore) {
 		err = refusal
 	}
 	return o.Selector.Frozen, source, err
@@ -261,8 +267,9 @@ func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Deed, 
 		Command:       r.Command,
 		GoalID:        f.Place.GoalID(),
 		OperationID:   r.OperationID,
-		Source:        PlanSide{Place: Target{Path: f.Place.Root()}.Place()},
-	} // only the path tells two Goals with one id apart
+		// Only the path tells two Goals with one id apart.
+		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()},
+	}
 	d := &Deed{Plan: func(context.Context) (Plan, error) { return plan, nil }}
 	switch {
 	case r.WithoutRecord:

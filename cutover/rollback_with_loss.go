@@ -94,8 +94,12 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 	}
 	back.RestoredAt = r.f.Now()
 	back.StallMillis = stallMillis(back.FrozenAt, back.RestoredAt)
-	r.m.Promotion.FullReread, r.m.Rollback, r.m.Phase, r.m.Tripwires = true, back, manifest.PhaseRolledBack, nil
-	r.facts["authority"], r.facts["cursor"] = string(r.m.Source.Kind), r.m.Source.Cursor.String()
+	r.m.Promotion.FullReread = true
+	r.m.Rollback = back
+	r.m.Phase = manifest.PhaseRolledBack
+	r.m.Tripwires = nil
+	r.facts["authority"] = string(r.m.Source.Kind)
+	r.facts["cursor"] = r.m.Source.Cursor.String()
 	r.facts["exported_transactions"] = "0"
 	return nil
 }
@@ -106,11 +110,14 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 func (r *run) quarantineReplacementOfTarget(ctx context.Context) error {
 	found := r.g.Stands(ctx, r.m, side.Target)
 	replaced := found.Err == nil && found.Identity != r.m.Target.Identity || errors.Is(found.Err, authority.ErrMissing)
-	if t := r.g.Store(r.m, side.Target).Traits(); t.Fixed || t.Bare || !found.Asked || !replaced || found.End.Cursor != 0 {
+	t := r.g.Store(r.m, side.Target).Traits()
+	isEmptyReplacement := found.Asked && replaced && found.End.Cursor == 0
+	if t.Fixed || t.Bare || !isEmptyReplacement {
 		return nil
 	}
 	inPlace := r.g.Ref(r.m.Target.Kind, side.AccessWrite)
-	return reconcile.Move(ctx, r.g, inPlace, filepath.Join(r.f.Folder.Quarantine(r.m.MigrationID), "found-"+filepath.Base(inPlace.Path)))
+	quarantined := filepath.Join(r.f.Folder.Quarantine(r.m.MigrationID), "found-"+filepath.Base(inPlace.Path))
+	return reconcile.Move(ctx, r.g, inPlace, quarantined)
 }
 
 // renderStateFileIfSaved shows the authority's Todos in the state file after a command that has given up commits, and

@@ -46,11 +46,13 @@ func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
 		return p, err
 	}
 	from := manifest.Binding{}
-	if selected := pl.seen.Observation.Selector.Selection; selected != nil && movingCommands[pl.r.Command] == side.Leaves {
+	selected := pl.seen.Observation.Selector.Selection
+	if selected != nil && movingCommands[pl.r.Command] == side.Leaves {
 		from = manifest.Binding{Kind: selected.Provider, Tenant: selected.TenantID}
 	}
 	// The move does nothing to another tenant's Goal of the same name, so that hint stays out of the digest.
-	hints, errHints := side.Bystanders(ctx, pl.f.Goal(), manifest.Binding{}, manifest.Binding{Kind: pl.r.To.Kind, Tenant: pl.r.To.Tenant})
+	to := manifest.Binding{Kind: pl.r.To.Kind, Tenant: pl.r.To.Tenant}
+	hints, errHints := side.Bystanders(ctx, pl.f.Goal(), manifest.Binding{}, to)
 	affected, err := side.Bystanders(ctx, pl.f.Goal(), from, manifest.Binding{})
 	p.Effects = append(p.Effects, affected...)
 	p.Notes = append(p.Notes, pl.previewNotesOnOptions()...)
@@ -156,7 +158,8 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 	result, err := f.buildPreviewResult(r, plan, denied...)
 	result.Phase = seen.Snapshot.Phase()
 	if len(result.Next) > 0 && plan.Manifest.IsZero() {
-		result.Next[0].Do.Through, result.Next[0].Do.MaxStall = max(plan.liveStore().Cursor, plan.Target.Copied), cmp.Or(plan.stallLimit, r.MaxStall)
+		result.Next[0].Do.Through = max(plan.liveStore().Cursor, plan.Target.Copied)
+		result.Next[0].Do.MaxStall = cmp.Or(plan.stallLimit, r.MaxStall)
 	}
 	return result, err
 }
@@ -308,7 +311,8 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 	run := op.f.newRun(seen.Snapshot, r)
 	if m := seen.Snapshot.Manifest; m != nil && m.Intent != nil && !mayOverrideIntent(r, m.Intent) {
 		side.TakeUp(ctx, run.g, m)
-		if err := errors.Join(checkIntentIsSameOperation(m.Intent, r, op.Fingerprint), run.flushInterruptedWrites(m)); err != nil {
+		err := errors.Join(checkIntentIsSameOperation(m.Intent, r, op.Fingerprint), run.flushInterruptedWrites(m))
+		if err != nil {
 			return nil, err
 		}
 		if err := run.checkNotUnfrozenByAbort(ctx); err != nil {
@@ -321,7 +325,8 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 	if err != nil {
 		return nil, err
 	}
-	run.oldVerified, run.report = plan.verifiedStore, plan.report
+	run.oldVerified = plan.verifiedStore
+	run.report = plan.report
 	if run.m == nil || run.m.MigrationID != plan.MigrationID {
 		run.m = newManifest(plan, seen.Snapshot)
 		if err := run.continueOwnership(ctx, seen.Snapshot.Manifest); err != nil {
@@ -459,7 +464,8 @@ func (f *Flow) checkCommandMayBegin(r Request, seen Seen) error {
 		return Unfinished(m)
 	}
 	// In any phase, abort may undo this migration's freeze or an unfinished rollback.
-	undoable := m != nil && (isFrozenByMigration(seen.Observation.Selector, m) || m.Intent != nil && m.Intent.Command == CommandRollback)
+	rollsBack := m != nil && m.Intent != nil && m.Intent.Command == CommandRollback
+	undoable := m != nil && isFrozenByMigration(seen.Observation.Selector, m) || rollsBack
 	if allowedInPhase(r.Command, seen.Snapshot.Phase()) || r.Command == CommandAbort && undoable {
 		return f.useRecordedStateFile(seen, r)
 	}
@@ -481,7 +487,8 @@ func (op Operation) recordCompletion(run *run) error {
 		run.facts["fence_id"] = run.m.Fence.ID
 	}
 	for _, kept := range run.m.Quarantine {
-		if kept.Kind == run.m.Target.Kind && (run.request.Command == CommandRollback || run.request.Command == CommandAbort) {
+		leavesTarget := run.request.Command == CommandRollback || run.request.Command == CommandAbort
+		if kept.Kind == run.m.Target.Kind && leavesTarget {
 			run.facts["quarantine"] = kept.Where
 		}
 	}

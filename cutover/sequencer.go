@@ -157,7 +157,8 @@ func (r *run) releaseLoopXLocks() error {
 	if r.resumeReaders != nil {
 		r.resumeReaders(nil)
 	}
-	r.agentsWait, r.resumeReaders = false, nil
+	r.agentsWait = false
+	r.resumeReaders = nil
 	if r.locks == nil {
 		return nil
 	}
@@ -302,7 +303,8 @@ func (d direction) selectorNamesNewStore(ctx context.Context) bool {
 	}
 	target := d.run.g.Stands(ctx, d.run.m, side.Target)
 	// A server that no longer has the Goal reports cursor 0 instead of an error.
-	gone := errors.Is(target.Err, authority.ErrMissing) || target.Asked && target.Err == nil && target.End.Cursor == 0
+	isEmpty := target.Asked && target.Err == nil && target.End.Cursor == 0
+	gone := errors.Is(target.Err, authority.ErrMissing) || isEmpty
 	return v.State != fence.SelectorAbsent || !slices.Contains(target.At, side.OwnPlace) || gone
 }
 

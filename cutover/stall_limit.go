@@ -67,10 +67,12 @@ func startStallTimer(ctx context.Context, limit, roundTrip time.Duration) (*stal
 	t := &stallTimer{limit: limit, grace: max(serverGrace, graceRoundTrips*roundTrip)}
 	if limit != 0 {
 		ends, release := context.WithTimeoutCause(ctx, limit, errStall)
-		t.limitCtx, t.cancelFuncs = ends, append(t.cancelFuncs, release)
+		t.limitCtx = ends
+		t.cancelFuncs = append(t.cancelFuncs, release)
 	} else {
 		ends, end := context.WithCancelCause(ctx)
-		t.limitCtx, t.noProgressTimer = ends, time.AfterFunc(noProgressLimit, func() { end(errStall) })
+		t.limitCtx = ends
+		t.noProgressTimer = time.AfterFunc(noProgressLimit, func() { end(errStall) })
 		t.cancelFuncs = append(t.cancelFuncs, func() { t.noProgressTimer.Stop() }, func() { end(nil) })
 	}
 	watched, cancel := context.WithCancelCause(ctx)

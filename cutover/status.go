@@ -79,7 +79,9 @@ func (f *Flow) buildStatus(ctx context.Context, freshReport *loopx.Report) (Stat
 		Idle:        p.Row().Idle,
 	}
 	if s.Nothing, err = f.isUnknownGoal(seen.Observation); s.Nothing {
-		s.Next, s.Idle, s.Health = nil, false, Unexamined(f.Place.GoalID(), goalNotFoundError())
+		s.Next = nil
+		s.Idle = false
+		s.Health = Unexamined(f.Place.GoalID(), goalNotFoundError())
 		s.Health.err = goalNotFoundError()
 		return s, nil
 	}
@@ -87,18 +89,21 @@ func (f *Flow) buildStatus(ctx context.Context, freshReport *loopx.Report) (Stat
 		s.Tripped, err = f.findWritesToRetiredStore(ctx, &s)
 	}
 	if err == nil {
-		f.examineHealth(ctx, &s, Seen{
+		current := Seen{
 			Snapshot:    manifest.Snapshot{Manifest: record.Manifest},
 			Observation: seen.Observation,
 			Verdict:     seen.Observation.Authority(),
-		}, freshReport)
+		}
+		f.examineHealth(ctx, &s, current, freshReport)
 		err = ctx.Err()
 	}
 	if err != nil {
-		s.Health, s.Idle = Unexamined(f.Place.GoalID(), err), false
+		s.Health = Unexamined(f.Place.GoalID(), err)
+		s.Idle = false
 	}
 	if running != "" { // any other command would only wait for the running one
-		s.Next, s.Idle = []Way{p.Remedy("", Request{Command: "status"})}, false
+		s.Next = []Way{p.Remedy("", Request{Command: "status"})}
+		s.Idle = false
 	}
 	return s, err
 }
@@ -156,7 +161,8 @@ func (f *Flow) observeGoalUntilStable(ctx context.Context) (position.Record, pos
 		if p := position.Locate(record, seen); p.Live() && p.Row().Idle {
 			return record, seen, err
 		}
-		if now, _ := f.Folder.Load(); now.Digest == snap.Digest && bytes.Equal(fence.ReadSelector(f.Place).Text, seen.Selector.Text) {
+		now, _ := f.Folder.Load()
+		if now.Digest == snap.Digest && bytes.Equal(fence.ReadSelector(f.Place).Text, seen.Selector.Text) {
 			return record, seen, nil
 		}
 	}
@@ -234,7 +240,8 @@ func (f *Flow) discountGivenUpRows(store *position.Glance, o fence.Observation) 
 	if store.Lead == "" || store.End.Cursor == 0 || store.Identity == o.Authority().Identity {
 		return
 	}
-	if reconcile.IsServerCopyGivenUp(f.Goal(), authority.Glance{Identity: store.Identity, Fence: store.Fence, End: store.End}) {
+	rows := authority.Glance{Identity: store.Identity, Fence: store.Fence, End: store.End}
+	if reconcile.IsServerCopyGivenUp(f.Goal(), rows) {
 		store.End = authority.Applied{}
 	}
 }
@@ -242,7 +249,8 @@ func (f *Flow) discountGivenUpRows(store *position.Glance, o fence.Observation) 
 // suggestedMigration returns the target and the options to suggest for migrating the given store.
 func (f *Flow) suggestedMigration(live manifest.Binding) Request {
 	r := Request{To: Target{Kind: side.TargetOf(live.Kind)}}
-	if r.WritersStopped = f.Goal().Store(&manifest.Manifest{Source: live}, side.Source).Traits().Files; r.WritersStopped {
+	r.WritersStopped = f.Goal().Store(&manifest.Manifest{Source: live}, side.Source).Traits().Files
+	if r.WritersStopped {
 		r.HandoffMode = side.SuggestMode(f.Goal())
 	}
 	return r

@@ -22,11 +22,13 @@ import (
 // downtime counts from here, even across a crash.
 func (d direction) recordStart(ctx context.Context) error {
 	writer, agentsWait := d.chooseTestWriter()
-	d.run.prober, d.run.agentsWait = fence.Ready(ctx, writer), agentsWait
+	d.run.prober = fence.Ready(ctx, writer)
+	d.run.agentsWait = agentsWait
 	if err := d.run.takeLoopXLocks(ctx); err != nil {
 		return err
 	}
-	now, id := fence.ReadSelector(d.run.f.Place), d.run.m.Intent.OperationID
+	now := fence.ReadSelector(d.run.f.Place)
+	id := d.run.m.Intent.OperationID
 	switch {
 	case d.rollback && !selectorNamesTarget(now, d.run.m) && !isFrozenByMigration(now, d.run.m):
 		return selectorChangedError(now)
@@ -86,7 +88,8 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 	case !d.rollback:
 		// Unknown Todo fields are copied exactly, and the plan has already settled whether LoopX
 		// reads them.
-		holds = slices.DeleteFunc(hold.Head(verified.Head, d.run.f.Place.GoalID(), verified.Identity), isUnknownFieldsHold)
+		holds = hold.Head(verified.Head, d.run.f.Place.GoalID(), verified.Identity)
+		holds = slices.DeleteFunc(holds, isUnknownFieldsHold)
 	}
 	if left := hold.Unaccepted(holds, d.run.m.Accepted, false); len(left) > 0 {
 		refusal := hold.Refuse(hold.KindRefused, left[0].Code,
@@ -96,15 +99,18 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 		return refusal
 	}
 	if d.rollback {
-		d.run.m.Rollback.RolledBackFrom, d.run.m.Phase = verified.Bound(d.run.m.Target), manifest.PhaseTargetFenced
+		d.run.m.Rollback.RolledBackFrom = verified.Bound(d.run.m.Target)
+		d.run.m.Phase = manifest.PhaseTargetFenced
 	} else {
-		d.run.m.Source, d.run.m.Phase = verified.Bound(d.run.m.Source), manifest.PhaseFrozen
+		d.run.m.Source = verified.Bound(d.run.m.Source)
+		d.run.m.Phase = manifest.PhaseFrozen
 		d.run.m.Fence.Consumers = d.run.readConsumers(verified.Newest())
 	}
 	d.run.oldVerified = &verified
 	// Until step 6, such a cutover or rollback writes only in the migration folder.
 	local := d.run.timer != nil && !d.to.Traits().Fixed
-	if d.run.lastCommitUnsaved = local || d.run.comparedBeforeFreeze && !d.isRollbackToServer(); d.run.lastCommitUnsaved {
+	d.run.lastCommitUnsaved = local || d.run.comparedBeforeFreeze && !d.isRollbackToServer()
+	if d.run.lastCommitUnsaved {
 		return nil // step 6 saves the manifest before any store moves; a resumed run repeats this step
 	}
 	return d.run.saveManifest()
@@ -169,7 +175,8 @@ func (d direction) copyRemainder(ctx context.Context) error {
 	d.run.newVerified = &candidate
 	d.run.m.Target = candidate.Bound(d.run.m.Target)
 	d.run.m.Copied = &manifest.Copied{Bookmark: copied.End, TargetDigest: copied.Logical}
-	d.run.facts["copied_through"], d.run.facts["logical_digest"] = copied.End.Cursor.String(), copied.Logical.String()
+	d.run.facts["copied_through"] = copied.End.Cursor.String()
+	d.run.facts["logical_digest"] = copied.Logical.String()
 	d.run.evidence["candidate"] = copied.Logical.String()
 	if d.run.m.Phase == manifest.PhasePlanned {
 		return nil // the phase stays planned while the source is live
@@ -271,7 +278,8 @@ func (d direction) compareStoresForRollback(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		report, err := d.run.g.Compare(ctx, d.run.request.Parity, []string{string(staged.Kind), string(target.Kind)}, staged, target)
+		names := []string{string(staged.Kind), string(target.Kind)}
+		report, err := d.run.g.Compare(ctx, d.run.request.Parity, names, staged, target)
 		if err != nil {
 			return err
 		}
@@ -284,7 +292,8 @@ func (d direction) compareStoresForRollback(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.run.m.Rollback.Report, d.run.evidence["report"] = digest, digest.String()
+	d.run.m.Rollback.Report = digest
+	d.run.evidence["report"] = digest.String()
 	d.run.m.Rollback.Exported = uint64(from.Cursor - d.run.m.Source.Cursor)
 	d.run.m.Phase = manifest.PhaseExported
 	return d.run.saveManifest()
@@ -378,7 +387,8 @@ func (d direction) retireOldStore(ctx context.Context) error {
 	}
 	d.run.g.Tell(side.Progress{Act: "verify", Arm: string(inPlace.Kind)})
 	err = d.run.g.EndsAsBound(ctx, inPlace, verified)
-	if err == nil || damage.Unread(err) || inPlace.Tenant != "" && isOtherDatabase(err) {
+	isOtherServer := inPlace.Tenant != "" && isOtherDatabase(err)
+	if err == nil || damage.Unread(err) || isOtherServer {
 		return err
 	}
 	return hold.Refuse(hold.KindUnproved, "read_back_differs",
@@ -534,7 +544,8 @@ func (d direction) testWriteAgainstFence(ctx context.Context, store side.History
 	if tried == nil {
 		return d.recordFenceBreach(head.Cursor + 1)
 	}
-	if reason != authority.ReasonTransactionFailed || d.from.Traits().Fixed && !strings.Contains(tried.Error(), authority.FenceMessage) {
+	isOtherServerError := d.from.Traits().Fixed && !strings.Contains(tried.Error(), authority.FenceMessage)
+	if reason != authority.ReasonTransactionFailed || isOtherServerError {
 		return tried // the commit failed for another reason, so the fence is untested
 	}
 	return nil

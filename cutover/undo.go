@@ -39,7 +39,8 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err erro
 	sourcePublished := d.rollback && d.selectorNamesNewStore(ctx)
 	// Never overwrite a selector that another program wrote. A missing or unreadable selector names no
 	// third store, so it may be replaced once the old store is verified.
-	if !isFrozenByMigration(v, r.m) && !d.selectorNamesOldStore(v) && !sourcePublished && (v.State == fence.SelectorSelection || v.State == fence.SelectorFrozen) {
+	isOwn := isFrozenByMigration(v, r.m) || d.selectorNamesOldStore(v) || sourcePublished
+	if !isOwn && (v.State == fence.SelectorSelection || v.State == fence.SelectorFrozen) {
 		return selectorChangedError(v)
 	}
 	bounded := r.timer.contextForUndo(ctx)
@@ -50,7 +51,8 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err erro
 	// therefore be let back in before that server is cleaned up.
 	unfreezeFirst := r.timer != nil && d.to.Traits().Fixed
 	if unfreezeFirst {
-		if err := errors.Join(d.unfreezeOldStore(ctx), r.releaseLoopXLocks()); err != nil || newStorePlace == side.Staged {
+		err := errors.Join(d.unfreezeOldStore(ctx), r.releaseLoopXLocks())
+		if err != nil || newStorePlace == side.Staged {
 			return err
 		}
 	}
@@ -85,7 +87,8 @@ func (d direction) newStoreMayTakeWrites(sourcePublished bool) bool {
 // restoreOldStore moves the old store back to its default location, and verifies that it has the
 // history that the manifest records.
 func (d direction) restoreOldStore(ctx context.Context) error {
-	r, bound := d.run, d.run.m.Source
+	r := d.run
+	bound := d.run.m.Source
 	if d.rollback {
 		bound = r.m.Rollback.RolledBackFrom
 	}
@@ -94,7 +97,8 @@ func (d direction) restoreOldStore(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := side.Return(ctx, r.g, r.m, d.from, bound); err != nil || bound.Cursor == 0 || r.m.Phase == manifest.PhasePlanned {
+	err := side.Return(ctx, r.g, r.m, d.from, bound)
+	if err != nil || bound.Cursor == 0 || r.m.Phase == manifest.PhasePlanned {
 		return err
 	}
 	// Markdown files never moved; verifying would only read their saved copy, which may be what failed.
@@ -103,7 +107,9 @@ func (d direction) restoreOldStore(ctx context.Context) error {
 	}
 	// This run has just verified the history, so check only its last commit. Reading all of it
 	// again would make the downtime grow with the history.
-	if t := d.from.Traits(); t.Follows && r.timer.expired() || t.Fixed && r.timer != nil {
+	t := d.from.Traits()
+	wasJustVerified := t.Follows && r.timer.expired() || t.Fixed && r.timer != nil
+	if wasJustVerified {
 		inPlace, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
 		if err == nil {
 			err = r.g.EndsAsBound(ctx, inPlace, bound)
@@ -133,7 +139,8 @@ func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
 	unusable := refusal.Kind == hold.KindUnreachable ||
 		refusal.Reason == "loopx_migrate_not_installed" ||
 		d.to.Traits().Fixed && isOtherDatabase(err)
-	if err == nil || !foreign && (!unusable || loopXWouldUse || d.run.m.Promotion != nil) {
+	mayStay := unusable && !loopXWouldUse && d.run.m.Promotion == nil
+	if err == nil || !foreign && !mayStay {
 		return err
 	}
 	code, left := "candidate_left_behind", d.run.m.Target
@@ -153,7 +160,11 @@ func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
 // recordedFenceID returns the id of this direction's fence, or "" if the manifest records no freeze
 // for it yet.
 func (d direction) recordedFenceID() string {
-	if d.rollback && d.run.m.Rollback == nil || !d.rollback && d.run.m.Fence == nil {
+	isRecorded := d.run.m.Fence != nil
+	if d.rollback {
+		isRecorded = d.run.m.Rollback != nil
+	}
+	if !isRecorded {
 		return ""
 	}
 	return d.fenceID
@@ -200,11 +211,13 @@ func (d direction) restoreSourceSelector() error {
 // failure and the result of the undo.
 func (r *run) undoAndExplain(ctx context.Context, failure error) error {
 	r.commitInDoubt = errors.Is(failure, authority.ErrAmbiguous)
-	why, expired := r.timer.explainFailure(failure), r.timer.expired()
+	why := r.timer.explainFailure(failure)
+	expired := r.timer.expired()
 	err := r.undoAndClearIntent(ctx, why)
 	switch wait := asServerTimeout(err); {
 	case wait != nil && !r.oldStoreWritable && r.direction().recordedFenceID() != "":
-		return writersBlockedError("the "+r.request.Command+" was aborted, but PostgreSQL could not be opened for writes again", wait)
+		state := "the " + r.request.Command + " was aborted, but PostgreSQL could not be opened for writes again"
+		return writersBlockedError(state, wait)
 	case wait != nil && r.oldStoreWritable:
 		return hold.Refuse(hold.KindUnproved, "step_unfinished",
 			"agents can write again, but the copy in PostgreSQL could not be cleaned up: %v", wait)
@@ -253,7 +266,8 @@ func (r *run) undoWasInterrupted(ctx context.Context) bool {
 		manifest.PhaseTargetFenced: true,
 		manifest.PhaseExported:     true,
 	}
-	v, d := fence.ReadSelector(r.f.Place), r.direction()
+	v := fence.ReadSelector(r.f.Place)
+	d := r.direction()
 	return frozenPhases[r.m.Phase] && !d.selectorNamesNewStore(ctx) && d.selectorNamesOldStore(v)
 }
 
@@ -263,7 +277,8 @@ func (d direction) selectorNamesOldStore(v fence.SelectorView) bool {
 		return selectorNamesTarget(v, d.run.m)
 	}
 	source := d.run.m.Source // restoreSourceSelector may have named the source explicitly
-	return isOriginalSelector(v, d.run.m) || v.State == fence.SelectorSelection && v.Selection.StoreIdentity == source.Identity
+	namesSource := v.State == fence.SelectorSelection && v.Selection.StoreIdentity == source.Identity
+	return isOriginalSelector(v, d.run.m) || namesSource
 }
 
 // finishUndo finishes an interrupted undo. It returns a refusal even on success, because the
@@ -296,8 +311,12 @@ func (r *run) performAbort(ctx context.Context) error {
 		r.addMissingFreezeToManifest(v) // the manifest may predate the freeze
 	}
 	d := r.direction()
-	if r.m.Fence != nil && v.State == fence.SelectorSelection && !selectorNamesTarget(v, r.m) && !isOriginalSelector(v, r.m) && !d.selectorNamesOldStore(v) {
-		r.m.Phase, r.m.Previous = manifest.PhaseAborted, "" // a third store is the authority: close the manifest and touch no store
+	namesThirdStore := v.State == fence.SelectorSelection &&
+		!selectorNamesTarget(v, r.m) && !isOriginalSelector(v, r.m) && !d.selectorNamesOldStore(v)
+	if r.m.Fence != nil && namesThirdStore {
+		// A third store is the authority: close the manifest and touch no store.
+		r.m.Phase = manifest.PhaseAborted
+		r.m.Previous = ""
 		r.facts["authority"] = string(v.Selection.Provider)
 		return nil
 	}
@@ -316,14 +335,18 @@ func (r *run) performAbort(ctx context.Context) error {
 		old = r.m.Target.Kind
 	}
 	if v := now.Authority(); d.recordedFenceID() != "" && (v.Blocked || v.Kind != old) {
-		return preferReadError(now, hold.Refuse(hold.KindUnproved, "authority_not_restored", "the abort did not make the old store the authority: the state is %q", v.Row))
+		refusal := hold.Refuse(hold.KindUnproved, "authority_not_restored",
+			"the abort did not make the old store the authority: the state is %q", v.Row)
+		return preferReadError(now, refusal)
 	}
 	r.facts["authority"] = string(old)
 	if d.rollback {
 		r.recordUndo(manifest.GivenUp)
 		return nil
 	}
-	r.m.Phase, r.m.Promotion, r.m.Tripwires = manifest.PhaseAborted, nil, nil
+	r.m.Phase = manifest.PhaseAborted
+	r.m.Promotion = nil
+	r.m.Tripwires = nil
 	return nil
 }
 
@@ -336,7 +359,8 @@ func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 	if err != nil || lastCursor == "" {
 		return err
 	}
-	if slices.ContainsFunc(d.run.m.Accepted, func(a manifest.Accepted) bool { return a.Hold == hold.CommitsLost && a.Record == lastCursor }) {
+	acceptsLoss := func(a manifest.Accepted) bool { return a.Hold == hold.CommitsLost && a.Record == lastCursor }
+	if slices.ContainsFunc(d.run.m.Accepted, acceptsLoss) {
 		reserved, err := side.ReserveRest(ctx, d.run.g, d.run.m)
 		if reserved > 0 {
 			d.run.facts["reserved_operations"] = strconv.Itoa(reserved)
@@ -351,7 +375,9 @@ func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 // it, and "" otherwise. Commits are lost if the store took some and then failed verification. They also count
 // as lost if the store is missing or truncated, because its commits are then unknown.
 func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) (string, error) {
-	end, bound, lost := side.Target, m.Target.Cursor, false
+	end := side.Target
+	bound := m.Target.Cursor
+	lost := false
 	switch back := m.Rollback; {
 	case f.isRefrozenAfterPromotion(m):
 	case back != nil && f.newRun(manifest.Snapshot{Manifest: m}, Request{}).direction().selectorNamesNewStore(ctx):
@@ -365,10 +391,11 @@ func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) 
 	}
 	store := f.Goal().Stands(ctx, m, end)
 	gone := !slices.Contains(store.At, side.OwnPlace) || errors.Is(store.Err, authority.ErrMissing)
+	isTruncated := store.Err == nil && store.End.Cursor < bound
 	switch {
 	case !store.Asked && store.Err != nil: // a failure to locate the store does not show that it is gone
 		return "", store.Err
-	case lost && (gone || store.Err == nil && store.End.Cursor < bound):
+	case lost && (gone || isTruncated):
 		return store.End.Cursor.String(), nil
 	case gone: // the interrupted command had already set the store aside
 		return "", nil

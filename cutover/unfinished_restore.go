@@ -21,14 +21,16 @@ func (f *Flow) restoreOrHandOverState() (string, error) {
 // checkNoOpenRestoreOrHandOver refuses a command that could unfence or move a store while a restore
 // or a hand-over is open.
 func (f *Flow) checkNoOpenRestoreOrHandOver(r Request) error {
-	if !r.WithoutRecord && slices.Contains([]string{"restore", "export", CommandResume, CommandAbort, CommandGrant, CommandRevoke}, r.Command) {
+	allowed := []string{"restore", "export", CommandResume, CommandAbort, CommandGrant, CommandRevoke}
+	if !r.WithoutRecord && slices.Contains(allowed, r.Command) {
 		return nil
 	}
 	open, err := record.Open(f.Folder)
 	if open == nil {
 		return err
 	}
-	if r.Command == CommandAdopt && open.State == record.HandedOver && r.To.Kind == "" && !r.Detach && !r.TakeLead {
+	isPlainAdopt := r.Command == CommandAdopt && r.To.Kind == "" && !r.Detach && !r.TakeLead
+	if isPlainAdopt && open.State == record.HandedOver {
 		return nil // adopt may close a server that was given up, and refuses anything else itself
 	}
 	return open.Refusal()

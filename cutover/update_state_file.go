@@ -168,7 +168,8 @@ func renderStateFileFrom(
 	if d.before, err = f.Goal().LoadFiles(); err != nil {
 		return d, err
 	}
-	if d.before.StateMissing && !pathname.Exists(cmp.Or(f.Registration.Project, filepath.Dir(f.Registration.StateFile))) {
+	project := cmp.Or(f.Registration.Project, filepath.Dir(f.Registration.StateFile))
+	if d.before.StateMissing && !pathname.Exists(project) {
 		return d, hold.Refuse(hold.KindRefused, legacy.CodeStateMissing, "%s", legacy.Moved)
 	}
 	d.backupPath = stateFileBackupPath(f, seen, d.before)
@@ -176,7 +177,8 @@ func renderStateFileFrom(
 	if d.head, err = loadHead(ctx, d.from); err != nil {
 		return d, err
 	}
-	if err := side.OtherProject(f.Goal(), seen.Snapshot.Manifest); err != nil && len(side.StrayWork(ctx, f.Goal(), seen.Authority(), d.head)) > 0 {
+	err = side.OtherProject(f.Goal(), seen.Snapshot.Manifest)
+	if err != nil && len(side.StrayWork(ctx, f.Goal(), seen.Authority(), d.head)) > 0 {
 		return d, err
 	}
 	err = d.renderTodoSections(f.Goal())
@@ -187,12 +189,14 @@ func renderStateFileFrom(
 	if d.formatted && hold.AsRefusal(err).Reason == validationMissing {
 		state := legacy.UndoFormatting(d.before.State, d.head.Projection)
 		if d.isCurrentForLaterLoopX(ctx, f, state) {
-			d.after.State, d.after.Changed = state, true
+			d.after.State = state
+			d.after.Changed = true
 			return d, checkStateFileReplaceable(f.Goal())
 		}
 	}
 	if d.isCurrentForLaterLoopX(ctx, f, d.before.State) {
-		d.after.State, d.after.Changed = d.before.State, false
+		d.after.State = d.before.State
+		d.after.Changed = false
 		return d, nil
 	}
 	return d, err
@@ -202,7 +206,9 @@ func renderStateFileFrom(
 // undo our rendering with its next write.
 func (d rendering) isCurrentForLaterLoopX(ctx context.Context, f *Flow, state []byte) bool {
 	found, err := legacy.CheckDisplay(state, d.head)
-	if err != nil || !found.Shortened && found.Foreign == 0 || found.Edited != 0 || len(d.copies) > 0 || findMergeConflict(state) != nil {
+	hasLaterForm := found.Shortened || found.Foreign != 0
+	needsRepair := found.Edited != 0 || len(d.copies) > 0
+	if err != nil || !hasLaterForm || needsRepair || findMergeConflict(state) != nil {
 		return false
 	}
 	program, _ := f.LoopX.Find(ctx) // without a LoopX, nothing is known to refuse the file
@@ -275,7 +281,8 @@ func checkStateFileReplaceable(g *side.Goal) error {
 // hasActiveRows reports whether a state file has Todo rows outside an archive.
 func hasActiveRows(state []byte) bool {
 	found := legacy.Inspect(legacy.Files{State: state}, time.Time{})
-	return found.Listing != nil && slices.ContainsFunc(found.Listing.Rows, func(r *legacy.Row) bool { return !r.Archived }) ||
+	isActive := func(r *legacy.Row) bool { return !r.Archived }
+	return found.Listing != nil && slices.ContainsFunc(found.Listing.Rows, isActive) ||
 		slices.ContainsFunc(found.Findings, func(f legacy.Finding) bool { return f.Code == legacy.CodeRowsUnlisted })
 }
 
@@ -290,10 +297,12 @@ func appendEmptyTodoSection(state []byte) []byte {
 
 // Displayed says how the state file compares with the Goal's store.
 type Displayed struct {
-	Committed, Shown authority.Cursor // the newest commit, and the last one that the file shows; equal if the file is current
-	Served           bool             // the Goal is in PostgreSQL, where LoopX's commands do not update the file
-	Unknown          []string         // Todos that are in the file but not in the store
-	Missing          bool             // the Goal is in Markdown files and the file is missing, so LoopX cannot read the Goal
+	// Committed is the newest commit, and Shown the last one that the file shows. They are equal if it is current.
+	Committed, Shown authority.Cursor
+	Served           bool     // the Goal is in PostgreSQL, where LoopX's commands do not update the file
+	Unknown          []string // Todos that are in the file but not in the store
+	// Missing is set if the Goal is in Markdown files and the file is missing, so that LoopX cannot read the Goal.
+	Missing bool
 	// Elsewhere is the revision of the store from which the file was rendered. It is set only if this runtime
 	// root lacks that store, so that the file wrongly counts as the authority.
 	Elsewhere authority.Revision
@@ -343,7 +352,8 @@ func (f *Flow) compareStateFileWithHead(ctx context.Context, seen Seen, head aut
 	d := &Displayed{Served: seen.Authority().Tenant != "", Unknown: legacy.Unknown(state, head.Projection)}
 	d.Remarks = findStatusWarnings(ctx, f.Goal(), seen, head)
 	if shown, found := side.Displayed(f.Goal(), seen.Snapshot.Manifest, head); found {
-		d.Committed, d.Shown = head.Cursor, shown
+		d.Committed = head.Cursor
+		d.Shown = shown
 	}
 	return d, nil
 }
@@ -404,7 +414,8 @@ func stateFileBackupPath(f *Flow, seen Seen, files legacy.Files) string {
 	if m := seen.Snapshot.Manifest; m != nil {
 		migration = m.MigrationID
 	}
-	return filepath.Join(f.Folder.Frozen(migration), "before-project-"+authority.DigestOf(files.State).String()[:16]+".json")
+	name := "before-project-" + authority.DigestOf(files.State).String()[:16] + ".json"
+	return filepath.Join(f.Folder.Frozen(migration), name)
 }
 
 func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
@@ -439,7 +450,8 @@ func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
 		p.Effects = append(p.Effects, describeTodoDroppedFromStateFile(row))
 	}
 	if len(d.recovered) > 0 {
-		p.Effects = append(p.Effects, "recover "+screen.Count(len(d.recovered), "validation command")+" from the Markdown files that the migration saved")
+		commands := screen.Count(len(d.recovered), "validation command")
+		p.Effects = append(p.Effects, "recover "+commands+" from the Markdown files that the migration saved")
 	}
 	stays := "every byte outside the sections stays"
 	if len(d.copies) > 0 {

@@ -84,7 +84,8 @@ func planHeadChange(ctx context.Context, f *Flow, r Request) (headChange, error)
 	}
 	switch v := seen.Verdict; {
 	case v.Blocked:
-		return headChange{}, preferReadError(seen.Observation, hold.Refuse(hold.KindUnproved, v.Reason, "no store is the authority now: %s", v.Detail))
+		refusal := hold.Refuse(hold.KindUnproved, v.Reason, "no store is the authority now: %s", v.Detail)
+		return headChange{}, preferReadError(seen.Observation, refusal)
 	case !f.InStore(seen):
 		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority",
 			"the Goal is in Markdown files; this command needs a journal or a database")
@@ -148,7 +149,8 @@ func planUpgradeHead(f *Flow, c headChange, head authority.Head, r Request) (hea
 
 // planRebindHeadToStore plans the transaction that makes a migrated head name the store that now holds it.
 func planRebindHeadToStore(f *Flow, c headChange, head authority.Head, seen Seen) (headChange, error) {
-	m, identity := seen.Snapshot.Manifest, c.plan.Source.Identity
+	m := seen.Snapshot.Manifest
+	identity := c.plan.Source.Identity
 	switch {
 	case m == nil:
 		return c, hold.Refuse(hold.KindRefused, "manifest_missing",
@@ -174,7 +176,8 @@ func planRebindHeadToStore(f *Flow, c headChange, head authority.Head, seen Seen
 	if _, err := coordination.Rebind(head.Projection, request, f.Now()); err != nil {
 		return c, classifyHeadChangeError(err)
 	}
-	c.plan.MigrationID, c.plan.Manifest = m.MigrationID, seen.Snapshot.Digest
+	c.plan.MigrationID = m.MigrationID
+	c.plan.Manifest = seen.Snapshot.Digest
 	c.plan.Effects = []string{
 		"commit the head bound to " + string(identity) + " as one transaction, " +
 			"with a receipt that names migration " + m.MigrationID + " and its manifest",
@@ -279,13 +282,20 @@ func classifyHeadChangeError(err error) error {
 // store's error, an invalid head, or a commit whose result is unknown.
 func classifyHeadCommitFailure(result *hold.Refusal, refusal *coordination.Refusal) error {
 	var store *authority.Error
+	invalidHead := []coordination.Reason{
+		coordination.ReasonHeadCorruption,
+		coordination.ReasonHeadSchema,
+		coordination.ReasonHeadMigration,
+	}
 	switch {
 	case errors.As(result.Err, &store) && refusal.Reason != coordination.ReasonUnproved:
 		return store
-	case slices.Contains([]coordination.Reason{coordination.ReasonHeadCorruption, coordination.ReasonHeadSchema, coordination.ReasonHeadMigration}, refusal.Reason):
+	case slices.Contains(invalidHead, refusal.Reason):
 		result.Kind = hold.KindRefused
 	default:
-		result.Kind, result.Sentence = hold.KindUnproved, "it is not known whether the transaction was committed; run the same command again to find out"
+		result.Kind = hold.KindUnproved
+		result.Sentence = "it is not known whether the transaction was committed; " +
+			"run the same command again to find out"
 	}
 	return result
 }

@@ -25,7 +25,7 @@ const autoMode = "auto"
 // [Flow.Resume] and [Flow.Once] call it before they change anything.
 func (f *Flow) Validate(r Request) error {
 	switch {
-	case r.MaxStall < 0 || r.Wait < 0 || r.For < 0 || r.Demand.MaxAge < 0:
+	case min(r.MaxStall, r.Wait, r.For, r.Demand.MaxAge) < 0:
 		return hold.Refuse(hold.KindUsage, "flag_value", "a time limit must not be negative")
 	case r.HandoffMode != "" && r.HandoffMode != autoMode && !hold.TakesMode(r.HandoffMode):
 		return hold.Refuse(hold.KindUsage, "flag_value",
@@ -110,6 +110,7 @@ func (s simulatedWriter) Probe(ctx context.Context) (manifest.Probe, error) {
 	if refusal.Kind != hold.KindRefused {
 		return probe, &fence.ProbeError{By: probe.By, Detail: refusal.Reason, Err: err}
 	}
-	probe.Refused, probe.Answer = true, refusal.Reason
+	probe.Refused = true
+	probe.Answer = refusal.Reason
 	return probe, nil
 }

@@ -31,16 +31,22 @@ func (d direction) listRenameRoutes() (routes []renameRoute, err error) {
 		return filepath.Dir(ref.Path)
 	}
 	within := func(folder string) renameRoute { return renameRoute{folder, folder} }
-	own, id := d.run.f.Folder, d.run.m.MigrationID
+	own := d.run.f.Folder
+	id := d.run.m.MigrationID
 	switch to := d.to.Traits(); {
 	case to.Files:
-		routes = append(routes, within(folder(d.to, side.Staged)), within(own.Frozen(id)), within(filepath.Dir(own.Retained(id, 0))))
+		routes = append(routes,
+			within(folder(d.to, side.Staged)),
+			within(own.Frozen(id)),
+			within(filepath.Dir(own.Retained(id, 0))),
+		)
 	case !to.Fixed:
 		routes = append(routes, renameRoute{folder(d.to, side.Staged), folder(d.to, side.OwnPlace)})
 	}
 	switch from := d.from.Traits(); {
 	case from.Files && d.to.Traits().Bare: // an undo has to move the new journal away
-		routes = append(routes, within(own.Frozen(id)), renameRoute{folder(d.to, side.OwnPlace), folder(d.to, side.Discarded)})
+		undo := renameRoute{folder(d.to, side.OwnPlace), folder(d.to, side.Discarded)}
+		routes = append(routes, within(own.Frozen(id)), undo)
 	case from.Files:
 		routes = append(routes, within(own.Frozen(id)))
 	case !from.Fixed:
@@ -104,8 +110,8 @@ func (pl planner) addFolderAndLockHolds(holds []hold.Hold, m *manifest.Manifest)
 	for _, r := range routes {
 		folders = append(folders, r.from, r.to)
 		if from, to := nearestExistingPath(r.from), nearestExistingPath(r.to); !system.SameMount(from, to) {
-			add(differentFileSystems, to, "a store cannot be renamed between this folder and "+pl.f.Place.Rel(from)+", "+
-				"which is on another file system")
+			add(differentFileSystems, to, "a store cannot be renamed between this folder and "+pl.f.Place.Rel(from)+
+				", which is on another file system")
 		}
 	}
 	// A preview may run on a read-only snapshot, where unwritable folders are expected and cause no hold. An
@@ -131,7 +137,8 @@ func (d direction) listPathsToLock() []string {
 	targets := fence.LockTargets(f.Place, f.Registration.StateFile)
 	if !d.from.Traits().Files && !d.to.Traits().Files {
 		return slices.DeleteFunc(targets, func(target string) bool {
-			return (target == f.Registration.StateFile || target == f.Place.LeaseLock()) && !pathname.Exists(filepath.Dir(target))
+			isOptional := target == f.Registration.StateFile || target == f.Place.LeaseLock()
+			return isOptional && !pathname.Exists(filepath.Dir(target))
 		})
 	}
 	if f.Registration.Path != "" {

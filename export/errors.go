@@ -76,8 +76,11 @@ func jsonViolation(field string, err error) *formatError {
 
 func (d *formatError) toLineError(verb, goal string, line int, cursor authority.Cursor, operation string) error {
 	refusal := authority.Error(*d)
-	refusal.Verb, refusal.Kind, refusal.Goal = verb, KindArchive, goal
-	refusal.Cursor, refusal.OperationID = cursor, operation
+	refusal.Verb = verb
+	refusal.Kind = KindArchive
+	refusal.Goal = goal
+	refusal.Cursor = cursor
+	refusal.OperationID = operation
 	return &LineError{Line: line, Refusal: &refusal}
 }
 
@@ -93,7 +96,9 @@ func wrapReadError(verb, goal string, err error) error {
 		Err:    err,
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		refusal.Class, refusal.Reason, refusal.Detail = authority.ClassMissing, authority.ReasonNone, ""
+		refusal.Class = authority.ClassMissing
+		refusal.Reason = authority.ReasonNone
+		refusal.Detail = ""
 	}
 	return &LineError{Refusal: refusal}
 }

@@ -32,7 +32,8 @@ func parseLine(source []byte) (*line, error) {
 	l := &line{source: source, keys: make([]string, 0, most), values: make([][]byte, 0, most)}
 	body := newLineHasher()
 	for key, value := range canonical.Members(text) {
-		l.keys, l.values = append(l.keys, key), append(l.values, value)
+		l.keys = append(l.keys, key)
+		l.values = append(l.values, value)
 		if key != "sha256" {
 			body.addJSON(key, value)
 		}

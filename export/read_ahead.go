@@ -31,7 +31,8 @@ func (r *lineReader) readAhead() (next func() parsedLine, stop func()) {
 			var batch []parsedLine
 			for start := r.bytes; !last && r.bytes-start < batchBytes; {
 				p := r.parseNext()
-				batch, last = append(batch, p), p.readErr != nil || p.parseErr != nil
+				batch = append(batch, p)
+				last = p.readErr != nil || p.parseErr != nil
 			}
 			select {
 			case batches <- batch:

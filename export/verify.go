@@ -144,7 +144,8 @@ func (w *verifier) readHeader(l *line) error {
 		Kind:     authority.Kind(l.stringField("source_provider")),
 		Identity: authority.Identity(l.idField("store_identity")),
 	}
-	h.Cursor, h.Revision = l.cursorField(), authority.Revision(l.idField("provider_revision"))
+	h.Cursor = l.cursorField()
+	h.Revision = authority.Revision(l.idField("provider_revision"))
 	h.Projection = l.digestField("projection_sha256")
 	schema := l.stringField("schema_version")
 	switch {
@@ -237,8 +238,10 @@ func (w *verifier) readRow(l *line) (row authority.Row, err error) {
 		return row, err
 	}
 	row.OperationID = l.idField("operation_id")
-	row.Cursor, row.Revision = l.cursorField(), authority.Revision(l.idField("provider_revision"))
-	row.Events, row.Receipts = l.objectListField("events"), l.objectListField("receipts")
+	row.Cursor = l.cursorField()
+	row.Revision = authority.Revision(l.idField("provider_revision"))
+	row.Events = l.objectListField("events")
+	row.Receipts = l.objectListField("receipts")
 	row.StateDigest = l.digestField("projection_sha256")
 	previous := l.digestField("previous_sha256")
 	_, twice := w.operations[operationKeyOf(row.OperationID)]
@@ -292,14 +295,17 @@ func (w *verifier) verifySeal(l *line) error {
 	if err := l.checkKindAndKeys("seal"); err != nil {
 		return err
 	}
-	cursor, projection, previous := l.cursorField(), l.digestField("projection_sha256"), l.digestField("previous_sha256")
+	cursor := l.cursorField()
+	projection := l.digestField("projection_sha256")
+	previous := l.digestField("previous_sha256")
 	switch {
 	case l.firstErr != nil:
 		return l.firstErr
 	case previous != w.digest:
 		return formatViolation("previous_sha256", "the line does not follow the one before")
 	case cursor != w.header.Cursor || w.row.Cursor != cursor:
-		return formatViolation("cursor", fmt.Sprintf("%s transactions, header %s, seal %s", w.row.Cursor, w.header.Cursor, cursor))
+		counts := fmt.Sprintf("%s transactions, header %s, seal %s", w.row.Cursor, w.header.Cursor, cursor)
+		return formatViolation("cursor", counts)
 	case w.row.Revision != w.header.Revision:
 		return formatViolation("provider_revision",
 			"the header promises another revision than the last transaction has")
@@ -314,7 +320,9 @@ func (w *verifier) verifySeal(l *line) error {
 func (w *verifier) lineage() authority.Lineage {
 	w.trail.Finish("")
 	l := w.trail.Lineage
-	l.Format, l.Identity, l.Bytes = FormatArchive, w.header.Identity, w.last.bytes
+	l.Format = FormatArchive
+	l.Identity = w.header.Identity
+	l.Bytes = w.last.bytes
 	if w.header.Kind == authority.KindNoKV && w.tenant == "" {
 		l.Findings = append(l.Findings, authority.Finding{
 			Code:   FindingRevisions,

@@ -69,7 +69,8 @@ func writeAndVerifyTemp(
 	header Header,
 ) (staged string, seal Seal, err error) {
 	t := &archiveWriter{header: header, projection: authority.Canonical("{}")}
-	if staged, err = atomicfile.Stage(path+".partial", 0o600, func(out io.Writer) error { return t.write(ctx, out, source) }); err != nil {
+	write := func(out io.Writer) error { return t.write(ctx, out, source) }
+	if staged, err = atomicfile.Stage(path+".partial", 0o600, write); err != nil {
 		return "", Seal{}, err
 	}
 	if seal, err = ProveArchive(ctx, staged); err == nil && seal.SHA256 != t.digest {
@@ -124,9 +125,13 @@ func wrapWriteError(source Source, err error) error {
 	}
 	switch {
 	case errors.Is(err, fs.ErrExist):
-		refusal.Class, refusal.Reason, refusal.Detail = authority.ClassConflict, ReasonExists, "there is already a file at the archive's place"
+		refusal.Class = authority.ClassConflict
+		refusal.Reason = ReasonExists
+		refusal.Detail = "there is already a file at the archive's place"
 	case errors.Is(err, atomicfile.ErrUnsettled):
-		refusal.Class, refusal.Reason, refusal.Detail = authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, "the archive is already there, and complete"
+		refusal.Class = authority.ClassAmbiguous
+		refusal.Reason = authority.ReasonOutcomeUnknown
+		refusal.Detail = "the archive is already there, and complete"
 	}
 	return refusal
 }
@@ -170,7 +175,8 @@ func (t *archiveWriter) writeRow(row authority.Row) error {
 		return nil
 	}
 	if row.Cursor != t.cursor+1 {
-		return t.wrapError(formatViolation("cursor", fmt.Sprintf("cursor %s after %s", row.Cursor, t.cursor)), row.Cursor, row.OperationID)
+		d := formatViolation("cursor", fmt.Sprintf("cursor %s after %s", row.Cursor, t.cursor))
+		return t.wrapError(d, row.Cursor, row.OperationID)
 	}
 	if !stateBelongsToGoal(row.Projection, t.header.Goal) {
 		d := formatViolation("projection.goal_id", "the state does not name this Goal, and LoopX then takes no archive")
@@ -186,7 +192,9 @@ func (t *archiveWriter) writeRow(row authority.Row) error {
 		d.Reason = authority.ReasonCapacity
 		return t.wrapError(d, row.Cursor, row.OperationID)
 	}
-	t.cursor, t.revision, t.state = row.Cursor, row.Revision, row.StateDigest
+	t.cursor = row.Cursor
+	t.revision = row.Revision
+	t.state = row.StateDigest
 	t.projection = append(t.projection[:0], row.Projection...)
 	return t.writeLine()
 }

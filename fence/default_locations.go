@@ -53,7 +53,8 @@ func DefaultRoot(s Surroundings) (string, error) {
 	inCurrent, inEarlier := rootInUse(current), rootInUse(earlier)
 	// LoopX's settings can be older than its first Goal.
 	if !inCurrent && !inEarlier && hasMoreThanLocksAndLogs(earlier) {
-		inCurrent, inEarlier = hasMoreThanLocksAndLogs(current, "registry.json", "goals"), true
+		inCurrent = hasMoreThanLocksAndLogs(current, "registry.json", "goals")
+		inEarlier = true
 	}
 	switch {
 	case inCurrent && inEarlier:
@@ -72,7 +73,14 @@ func DefaultRoot(s Surroundings) (string, error) {
 // rootInUse reports whether a folder is used as a runtime root. It ignores project registries and state
 // files, which a home directory that is also a project has in the same folder.
 func rootInUse(root string) bool {
-	for _, name := range []string{globalRegistry, "authority", "authority-transition", "goals/*/task-leases", "goals/*/rollout-event-log.jsonl"} {
+	patterns := []string{
+		globalRegistry,
+		"authority",
+		"authority-transition",
+		"goals/*/task-leases",
+		"goals/*/rollout-event-log.jsonl",
+	}
+	for _, name := range patterns {
 		if found, err := fs.Glob(os.DirFS(root), name); err == nil && len(found) > 0 {
 			return true
 		}
@@ -108,7 +116,8 @@ func GoalsUnder(root string) ([]string, error) {
 		}
 		ids = registered
 	}
-	for _, pattern := range []string{"authority/provider-*.json", "authority-transition/file-v0/legacy-writer-fence-*.json"} {
+	patterns := []string{"authority/provider-*.json", "authority-transition/file-v0/legacy-writer-fence-*.json"}
+	for _, pattern := range patterns {
 		paths, err := fs.Glob(os.DirFS(root), pattern)
 		if err != nil {
 			return nil, fmt.Errorf("the runtime root cannot be searched: %w", err)

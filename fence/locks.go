@@ -80,7 +80,8 @@ func Lock(ctx context.Context, place authority.Place, request LockRequest) (*Hel
 		// The migration of another Goal may hold the registry's lock. Wait for it without holding this
 		// Goal's locks, which cannot deadlock and does not block the Goal's writers.
 		failed.noWait = false
-		if held, _, err = lockAll(ctx, []lockStep{failed}, LockRequest{Wait: time.Until(end), Operation: request.Operation}); err != nil {
+		remaining := LockRequest{Wait: time.Until(end), Operation: request.Operation}
+		if held, _, err = lockAll(ctx, []lockStep{failed}, remaining); err != nil {
 			return nil, err
 		}
 		if err := held.Release(); err != nil {
@@ -112,7 +113,9 @@ func lockOrder(place authority.Place, request LockRequest) []lockStep {
 		{target: place.TodoWriterLock(), kernel: true},
 	}
 	// A move between stores must not recreate the folder of a project that was renamed.
-	if _, err := os.Stat(filepath.Dir(request.StateFile)); request.StateFile != "" && (!os.IsNotExist(err) || request.Legacy != nil) {
+	_, err := os.Stat(filepath.Dir(request.StateFile))
+	hasFolder := !os.IsNotExist(err)
+	if request.StateFile != "" && (hasFolder || request.Legacy != nil) {
 		steps = append(steps, lockStep{target: request.StateFile, kernel: true})
 	}
 	steps = append(steps, lockStep{target: place.LeaseWriterLock(), kernel: true})

@@ -35,7 +35,13 @@ type Remark struct {
 // registry was given.
 func Around(place authority.Place, registered Registration) ([]Remark, error) {
 	var remarks []Remark
-	for _, look := range []func(authority.Place) ([]Remark, error){checkShadowOutbox, checkShadowManagement, checkColdImports, checkProviderMigrations} {
+	checks := []func(authority.Place) ([]Remark, error){
+		checkShadowOutbox,
+		checkShadowManagement,
+		checkColdImports,
+		checkProviderMigrations,
+	}
+	for _, look := range checks {
 		found, err := look(place)
 		if err != nil {
 			return nil, err
@@ -169,7 +175,8 @@ func checkActiveShadow(place authority.Place) ([]Remark, error) {
 	if ReadWriterFence(place).State != WriterFenceEngaged {
 		return []Remark{remark}, nil
 	}
-	if journal, err := pathExists(place.Journal()); err != nil || journal || ReadSelector(place).State != SelectorAbsent {
+	journal, err := pathExists(place.Journal())
+	if err != nil || journal || ReadSelector(place).State != SelectorAbsent {
 		return nil, err
 	}
 	remark.Detail = "LoopX's promotion of its shadow did not finish; run its coordination-shadow promote again"

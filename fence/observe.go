@@ -122,7 +122,9 @@ func (o Observation) selectedStoreVerdict() Verdict {
 	if s.TenantID == storename.ServiceTenant {
 		name = "a service"
 	}
-	if s.Provider == authority.KindFile && !o.Journal || s.Provider == authority.KindSQLite && !o.Database {
+	lacksJournal := s.Provider == authority.KindFile && !o.Journal
+	lacksDatabase := s.Provider == authority.KindSQLite && !o.Database
+	if lacksJournal || lacksDatabase {
 		return blockedVerdict("fence engaged, selector names "+name, "selected_store_missing",
 			"the selector names a "+name+" store that is not there")
 	}

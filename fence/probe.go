@@ -113,7 +113,10 @@ func (p CommandProbe) start(ctx context.Context) *runningProbe {
 	}
 	cmd := exec.CommandContext(ctx, p.Command[0], p.Command[1:]...)
 	system.Group(cmd) // Ctrl-Z must not stop the probe, which would prolong the downtime
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.WaitDelay = p.Dir, p.Environment, &s.output, time.Second
+	cmd.Dir = p.Dir
+	cmd.Env = p.Environment
+	cmd.Stdout = &s.output
+	cmd.WaitDelay = time.Second
 	if p.Wait != "" {
 		cmd.Args = append(cmd.Args, p.Wait)
 		s.input, s.err = cmd.StdinPipe()

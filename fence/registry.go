@@ -75,7 +75,9 @@ func OpenRegistry(path string) (*Registry, error) {
 
 // groupByStateFile returns the ids of the Goals that name each state file.
 func (r *Registry) groupByStateFile() map[string][]string {
-	ids, seen, paths := map[string][]string{}, map[string]bool{}, pathname.Resolver{}
+	ids := map[string][]string{}
+	seen := map[string]bool{}
+	paths := pathname.Resolver{}
 	for id, written := range r.parsed.AllPaths {
 		if seen[id] {
 			continue // LoopX uses the first entry
@@ -140,17 +142,22 @@ func (r *Registry) Goal(id string) (Registration, error) {
 	if err != nil {
 		return Registration{}, err
 	}
-	found.Path, found.RuntimeRoot, found.Remote = r.path, r.RuntimeRoot(""), registry.IsRemote(entry.fields)
+	found.Path = r.path
+	found.RuntimeRoot = r.RuntimeRoot("")
+	found.Remote = registry.IsRemote(entry.fields)
 	for _, twin := range entries[1:] {
 		if other, err := r.resolveEntryPaths(twin); err != nil || !pathname.Same(other.StateFile, found.StateFile) {
-			return Registration{}, cmp.Or(err, ambiguousEntryError(id, "has two entries with different state files: remove one", found.StateFile, other.StateFile))
+			const why = "has two entries with different state files: remove one"
+			return Registration{}, cmp.Or(err, ambiguousEntryError(id, why, found.StateFile, other.StateFile))
 		}
 	}
 	if err := cmp.Or(r.refusePathsOfOtherOS(entry, found), r.checkAgainstProjectRegistry(entry, found)); err != nil {
 		return Registration{}, err
 	}
-	if more, ok := legacy.RegistryEntry(fmt.Appendf(nil, `{"goals":[%s]}`, entry.fields.JSON()), id, found.Project); ok {
-		found.EventLogs, found.Agents = more.EventLogs, more.Agents
+	ownEntry := fmt.Appendf(nil, `{"goals":[%s]}`, entry.fields.JSON())
+	if more, ok := legacy.RegistryEntry(ownEntry, id, found.Project); ok {
+		found.EventLogs = more.EventLogs
+		found.Agents = more.Agents
 	}
 	for _, other := range r.byState()[found.StateFile] {
 		if other != id {
@@ -186,8 +193,9 @@ func (r *Registry) resolveEntryPathsWith(
 	case pathname.Same(here.StateFile, inProject.StateFile) || !pathname.Exists(here.StateFile):
 		return inProject, nil
 	case pathname.Exists(inProject.StateFile):
-		return Registration{}, ambiguousEntryError(entry.id, "has a relative repo that names one state file from here and another from its project: make repo absolute",
-			here.StateFile, inProject.StateFile)
+		const why = "has a relative repo that names one state file from here and another from its project: " +
+			"make repo absolute"
+		return Registration{}, ambiguousEntryError(entry.id, why, here.StateFile, inProject.StateFile)
 	default:
 		return here, nil
 	}
@@ -247,7 +255,8 @@ func (r *Registry) refusePathsOfOtherOS(entry registryEntry, found Registration)
 		{"state_file", entry.StateFile, found.StateFile},
 	} {
 		if foreign := pathname.Foreign(p.written); foreign != "" && !pathname.Exists(p.resolved) {
-			keys, family = append(keys, p.key), foreign
+			keys = append(keys, p.key)
+			family = foreign
 		}
 	}
 	if keys == nil {

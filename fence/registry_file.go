@@ -45,7 +45,8 @@ func (r *Registry) read() error {
 	if err != nil || !utf8.Valid(text) || bytes.HasPrefix(text, []byte(byteOrderMark)) {
 		return r.malformedError(text)
 	}
-	r.parsed, r.root = parsed, parsed.Root()
+	r.parsed = parsed
+	r.root = parsed.Root()
 	return nil
 }
 
@@ -71,7 +72,8 @@ func (r *Registry) malformedError(text []byte) error {
 	case len(bytes.TrimSpace(text)) == 0:
 		refusal.Detail += ": it is empty"
 	case broken:
-		refusal.Detail += fmt.Sprintf(": line %d: %v", 1+bytes.Count(text[:max(syntax.Offset-1, 0)], []byte("\n")), syntax)
+		line := 1 + bytes.Count(text[:max(syntax.Offset-1, 0)], []byte("\n"))
+		refusal.Detail += fmt.Sprintf(": line %d: %v", line, syntax)
 	case json.Unmarshal(text, &envelope) == nil && envelope[0].Schema != "":
 		refusal.Reason = "registry_schema_unknown"
 		refusal.Detail = fmt.Sprintf("the registry has schema %q, which this release does not know; "+

@@ -96,7 +96,9 @@ func parseSelector(goal string, text []byte) SelectorView {
 	switch peek.SchemaVersion {
 	case FrozenSchema:
 		var f Frozen
-		if err := canonical.DecodeStrict(text, &f); err != nil || f.GoalID != goal || f.MigrationID == "" || f.FenceID == "" {
+		err := canonical.DecodeStrict(text, &f)
+		hasIDs := f.MigrationID != "" && f.FenceID != ""
+		if err != nil || f.GoalID != goal || !hasIDs {
 			return unreadable("it is a frozen selector, but a malformed one or another goal's")
 		}
 		return SelectorView{State: SelectorFrozen, Frozen: &f, Text: text}
@@ -153,7 +155,8 @@ func marshalIndented(v any, indent string) ([]byte, error) {
 
 // Freeze publishes a frozen selector and reads it back. Writing the same one again changes nothing.
 func Freeze(place authority.Place, f Frozen) error {
-	f.SchemaVersion, f.GoalID = FrozenSchema, place.GoalID()
+	f.SchemaVersion = FrozenSchema
+	f.GoalID = place.GoalID()
 	text, err := marshalIndented(f, " ")
 	if err != nil {
 		return err
@@ -219,7 +222,8 @@ func Looks(place authority.Place) func() (frozen bool, selects string) {
 	var seen SelectorView
 	return func() (bool, string) {
 		if now := time.Now(); now.Sub(last) > 100*time.Millisecond {
-			last, seen = now, ReadSelector(place)
+			last = now
+			seen = ReadSelector(place)
 		}
 		return seen.State == SelectorFrozen, string(seen.Text)
 	}

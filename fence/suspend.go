@@ -39,7 +39,9 @@ func FrozenBy(m *manifest.Manifest) (Frozen, error) {
 		StoreIdentity: m.Target.Identity,
 		TenantID:      m.Target.Tenant,
 	})
-	f.FenceID, f.Original, f.From = f.FenceID+":rollback", manifest.Selector{Present: true, Text: string(text)}, m.Target.Kind
+	f.FenceID = f.FenceID + ":rollback"
+	f.Original = manifest.Selector{Present: true, Text: string(text)}
+	f.From = m.Target.Kind
 	return f, err
 }
 
@@ -90,9 +92,12 @@ func readSelectorText(place authority.Place) (text []byte, err error) {
 			return text, err
 		}
 		snap, unreadable := manifest.Open(place).Load()
-		if m := snap.Manifest; unreadable == nil && m != nil && m.Intent != nil && (m.Fence != nil || m.Rollback != nil) {
+		m := snap.Manifest
+		hasIntent := unreadable == nil && m != nil && m.Intent != nil
+		if hasIntent && (m.Fence != nil || m.Rollback != nil) {
 			text, malformed := frozenSelectorText(m)
-			if file, missing := os.Stat(place.Selector()); errors.Join(malformed, missing) == nil && file.Size() == int64(len(text)) {
+			file, missing := os.Stat(place.Selector())
+			if errors.Join(malformed, missing) == nil && file.Size() == int64(len(text)) {
 				return text, nil
 			}
 		}

@@ -87,9 +87,13 @@ func (s Snapshot) Bound() Snapshot {
 	if s.Manifest == nil || s.Manifest.Following == nil || s.Manifest.Phase != PhasePlanned {
 		return s
 	}
-	m, to := *s.Manifest, s.Manifest.Target
+	m := *s.Manifest
+	to := s.Manifest.Target
 	m.Target = Binding{Kind: to.Kind, Identity: to.Identity, Tenant: to.Tenant, Elsewhere: to.Elsewhere}
-	m.Copied, m.Following, m.Verdicts, m.Lead = nil, nil, nil, nil
+	m.Copied = nil
+	m.Following = nil
+	m.Verdicts = nil
+	m.Lead = nil
 	digest, err := DigestOf(m)
 	if err != nil {
 		return s
@@ -158,7 +162,8 @@ func (f *Folder) Save(old Snapshot, m *Manifest) (Snapshot, error) {
 		return now, ErrStale
 	}
 	if now.Manifest != nil && now.Manifest.MigrationID != m.MigrationID {
-		if err := manifestFormat.write(filepath.Join(f.dir, "closed", now.Manifest.MigrationID+".json"), now.Manifest); err != nil {
+		closed := filepath.Join(f.dir, "closed", now.Manifest.MigrationID+".json")
+		if err := manifestFormat.write(closed, now.Manifest); err != nil {
 			return now, err
 		}
 	}
@@ -188,7 +193,7 @@ type Host struct {
 	Targets       map[string]string `json:"targets,omitempty"`    // paths of non-default targets, by migration id
 	Postgres      string            `json:"postgres,omitempty"`   // URL of the server, without a password
 	Place         *Place            `json:"place,omitempty"`      // set for a Goal in such a server
-	Left          *Left             `json:"left,omitempty"`       // set if another host moved the Goal out of the server
+	Left          *Left             `json:"left,omitempty"`       // set if another host moved the Goal out of it
 }
 
 // Left records that another host moved the Goal out of a server in which this host used it.
@@ -272,7 +277,8 @@ func (f *Folder) Reinstate(m *Manifest) error {
 		return err
 	}
 	left, entered := previous.Manifest.Source, m.Target
-	twoServers := left.Tenant != "" && entered.Tenant != "" && (left.Identity != entered.Identity || left.Tenant != entered.Tenant)
+	differ := left.Identity != entered.Identity || left.Tenant != entered.Tenant
+	twoServers := left.Tenant != "" && entered.Tenant != "" && differ
 	if !twoServers {
 		previous.Manifest.Lead = current.Manifest.Lead // the server counted the aborted steps too
 	}
@@ -291,7 +297,8 @@ func (f *Folder) Close(old Snapshot) error {
 		return ErrStale
 	}
 	closed := *now.Manifest
-	closed.Phase, closed.Intent = PhaseAborted, nil
+	closed.Phase = PhaseAborted
+	closed.Intent = nil
 	closed.SchemaVersion = closed.oldestSchema()
 	if err := manifestFormat.write(filepath.Join(f.dir, "closed", closed.MigrationID+".json"), &closed); err != nil {
 		return err

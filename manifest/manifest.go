@@ -65,7 +65,7 @@ type Manifest struct {
 	Source      Binding       `json:"source"`
 	Target      Binding       `json:"target"`
 	Selector    Selector      `json:"original_selector"`
-	Lead        *Lead         `json:"lead,omitempty"` // set once the Goal has used a database server; later migrations keep it
+	Lead        *Lead         `json:"lead,omitempty"` // set once the Goal has used a server; later migrations keep it
 	Mode        *Mode         `json:"handoff_mode,omitempty"`
 	Kept        *Kept         `json:"kept_files,omitempty"`
 	Retained    *Archive      `json:"retained_history,omitempty"`
@@ -92,7 +92,7 @@ type Binding struct {
 	Format        authority.Format   `json:"format,omitempty"`
 	Identity      authority.Identity `json:"store_identity"`
 	Tenant        string             `json:"tenant_id,omitempty"`
-	Elsewhere     bool               `json:"elsewhere,omitempty"` // not at the default location; the path is in host.json
+	Elsewhere     bool               `json:"elsewhere,omitempty"` // at the non-default path in host.json
 	Revision      authority.Revision `json:"revision,omitempty"`
 	Cursor        authority.Cursor   `json:"cursor"`
 	LogicalDigest authority.Digest   `json:"logical_digest"`

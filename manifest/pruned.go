@@ -22,7 +22,8 @@ func (m *Manifest) Pruned(folder string) *Step {
 
 // Final reports whether prune has removed the files that a rollback of this migration needs. m may be nil.
 func (m *Manifest) Final() bool {
-	return m != nil && m.Phase == PhasePromoted && (m.Pruned("retired") != nil || m.Pruned("frozen") != nil)
+	isPromoted := m != nil && m.Phase == PhasePromoted
+	return isPromoted && (m.Pruned("retired") != nil || m.Pruned("frozen") != nil)
 }
 
 // LastMove returns the last step other than a prune, or the zero value.

@@ -43,7 +43,8 @@ func (f *Folder) Here(h Host) (bool, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	return err == nil && inode == h.Place.Inode && born == h.Place.Born && sameHost(h.Place.Host, hostID()), err
+	isSameFile := err == nil && inode == h.Place.Inode && born == h.Place.Born
+	return isSameFile && sameHost(h.Place.Host, hostID()), err
 }
 
 // Root returns the runtime root's identity as a server knows it, and whether this folder is in a copy of
@@ -104,7 +105,8 @@ const hostV2 = "v2:"
 // a machine. Such an id always matches, so that inode and creation time alone decide.
 func sameHost(recorded, now string) bool {
 	outdated := strings.HasPrefix(now, hostV2) && !strings.HasPrefix(recorded, hostV2)
-	return recorded == now || recorded == "" || now == "" || outdated
+	isUnknown := recorded == "" || now == ""
+	return recorded == now || isUnknown || outdated
 }
 
 // Lead keeps a manifest in step with a database server. Epoch is the last change of the Goal in the server
@@ -141,7 +143,8 @@ func (m *Manifest) Leads() bool {
 // Renamed returns a copy of the manifest for a database whose store identity has changed. The old identity
 // is replaced everywhere, also inside revisions, except in the finished steps.
 func (m *Manifest) Renamed(old, now authority.Identity) (*Manifest, error) {
-	steps, renamed := m.Steps, *m
+	steps := m.Steps
+	renamed := *m
 	renamed.Steps = nil
 	text, err := json.Marshal(&renamed)
 	if err != nil {

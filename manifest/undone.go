@@ -37,16 +37,20 @@ func (m *Manifest) TurnBack(back bool, undone Undone) {
 		if m.Rollback != nil {
 			undone.FrozenAt = m.Rollback.FrozenAt
 		}
-		m.Rollback, m.Phase = nil, PhasePromoted
+		m.Rollback = nil
+		m.Phase = PhasePromoted
 	default:
 		if m.Fence != nil {
 			undone.FrozenAt = m.Fence.FrozenAt
 		}
-		m.Phase, m.Fence, m.Selector = PhasePlanned, nil, Selector{}
+		m.Phase = PhasePlanned
+		m.Fence = nil
+		m.Selector = Selector{}
 	}
 	// If Begin has already recorded the interrupted command that is being given up, update that entry.
 	if last := len(m.Undone) - 1; last >= 0 && m.Intent != nil && m.Undone[last].At.Equal(m.Intent.At) {
-		m.Undone[last].FrozenAt, m.Undone[last].At = undone.FrozenAt, undone.At
+		m.Undone[last].FrozenAt = undone.FrozenAt
+		m.Undone[last].At = undone.At
 		return
 	}
 	m.Undone = append(m.Undone, undone)

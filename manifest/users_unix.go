@@ -58,7 +58,8 @@ var uidPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompil
 
 func parseUser(name string) (string, error) {
 	if uid, ok := strings.CutPrefix(name, "#"); ok {
-		if number, err := strconv.ParseUint(uid, 10, 32); err != nil || !uidPattern().MatchString(uid) || number == 1<<32-1 {
+		number, err := strconv.ParseUint(uid, 10, 32)
+		if err != nil || !uidPattern().MatchString(uid) || number == 1<<32-1 {
 			return "", &PrincipalError{Text: principalUser + name, Detail: "is no user id"}
 		}
 		return uidPrincipal(uid), nil

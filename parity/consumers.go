@@ -66,14 +66,17 @@ func (c *comparison) compareConsumerViews(context.Context) {
 			seen[i] = buildConsumerLists(s.head.Projection)
 		}
 		if seen[i] == nil {
-			c.skip(CheckConsumers, fmt.Sprintf("the head of arm %s has no list of Todos; it is compared by its bytes alone", s.Name))
+			why := fmt.Sprintf("the head of arm %s has no list of Todos; it is compared by its bytes alone", s.Name)
+			c.skip(CheckConsumers, why)
 			return
 		}
 		for name := range seen[i] {
 			names[name] = true
 		}
 		if !s.readModelMatches { // LoopX's stores never check the read model, so this alone is no difference
-			c.addNote(CheckConsumers, fmt.Sprintf("%s: the read model of arm %s does not describe its records", authority.FindingReadModel, s.Name))
+			note := fmt.Sprintf("%s: the read model of arm %s does not describe its records",
+				authority.FindingReadModel, s.Name)
+			c.addNote(CheckConsumers, note)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
@@ -103,7 +106,8 @@ func (c *comparison) compareList(name string, seen []consumerLists) {
 		},
 	}
 	for i := range max(len(a), len(b)) {
-		if i < len(a) && i < len(b) && a[i].id == b[i].id && bytes.Equal(a[i].fields, b[i].fields) {
+		inBoth := i < len(a) && i < len(b)
+		if inBoth && a[i].id == b[i].id && bytes.Equal(a[i].fields, b[i].fields) {
 			continue
 		}
 		d.Field, d.TodoID = locateListDifference(name, i, a, b)
@@ -168,7 +172,8 @@ func (l consumerLists) addTodo(todo canonical.Map) {
 		l.add("claims", todo, claimFields)
 	}
 	class := todo.Text("task_class")
-	if class == "user_gate" || class == "blocker" || string(todo["global_gate"]) == "true" || todo["decision_scope"] != nil {
+	hasGateClass := class == "user_gate" || class == "blocker"
+	if hasGateClass || string(todo["global_gate"]) == "true" || todo["decision_scope"] != nil {
 		l.add("gates", todo, gateFields)
 	}
 	if class == "continuous_monitor" || todo["target_key"] != nil || todo["cadence"] != nil {

@@ -32,11 +32,12 @@ func (c *comparison) compareHeads(context.Context) {
 	}
 	h := headPair{comparison: c, left: c.sides[left], right: c.sides[right], odd: findOutlier(c.sides, values)}
 	h.compare(values[left], values[right])
-	c.readableDiff = commitdiff.Diff{
+	diff := commitdiff.Diff{
 		Left:    h.left.Name,
 		Right:   h.right.Name,
 		Changes: commitdiff.BetweenStates(values[left], values[right]),
-	}.String()
+	}
+	c.readableDiff = diff.String()
 }
 
 type headPair struct {
@@ -116,7 +117,8 @@ func (h headPair) compareFields(name, id string, left, right []byte) {
 func (h headPair) reportOrderDifference(key string, left, right []string) {
 	for i := range left {
 		if left[i] != right[i] {
-			h.addDifference("order_differs", left[i], fmt.Sprintf("%s[%d].todo_id", key, i), []byte(left[i]), []byte(right[i]))
+			field := fmt.Sprintf("%s[%d].todo_id", key, i)
+			h.addDifference("order_differs", left[i], field, []byte(left[i]), []byte(right[i]))
 			return
 		}
 	}

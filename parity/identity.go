@@ -53,11 +53,12 @@ func (c *comparison) checkReusedOperationID(ctx context.Context, s *armState, af
 	}
 	if err != nil && !errors.Is(err, authority.ErrConflict) {
 		// Any other error, as from a store that is open read-only, leaves the check undecided.
-		c.recordFailure(CheckIdentity, s, Difference{
+		undecided := Difference{
 			Code:        "known_id_not_judged",
 			Cursor:      after + 1,
 			OperationID: id,
-		}, err)
+		}
+		c.recordFailure(CheckIdentity, s, undecided, err)
 		return
 	}
 	c.recordDifference(CheckIdentity, Difference{
@@ -121,7 +122,8 @@ func (c *comparison) checkArmDigestsUnchanged(ctx context.Context) {
 // hashArms computes the digests of the wanted arms concurrently. It yields those that could be read, in the
 // order of the arms.
 func (c *comparison) hashArms(ctx context.Context, wanted func(*armState) bool) iter.Seq2[*armState, authority.Digest] {
-	digests, errs := make([]authority.Digest, len(c.sides)), make([]error, len(c.sides))
+	digests := make([]authority.Digest, len(c.sides))
+	errs := make([]error, len(c.sides))
 	var hashing sync.WaitGroup
 	for i, s := range c.sides {
 		if s.Digest != nil && wanted(s) {

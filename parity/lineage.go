@@ -119,7 +119,8 @@ func (c *comparison) compareAnswers(name CheckName, d Difference, sides []*armSt
 	if left, _ := findDifferingPair(values); left < 0 {
 		return
 	}
-	d.Arm, d.Values = findOutlier(sides, values), map[string]string{}
+	d.Arm = findOutlier(sides, values)
+	d.Values = map[string]string{}
 	for i, s := range sides {
 		if values[i] != nil {
 			d.Values[s.Name] = string(values[i])

@@ -68,11 +68,21 @@ func Compare(ctx context.Context, arms []Arm, options Options) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	for _, step := range []func(context.Context){
-		c.recordArmDigests, c.loadHeads, c.compareHeads, c.compareAllRows, c.checkUnknownOperationIDs,
-		c.checkPageSizes, c.checkInvalidScans, c.checkReusedOperationIDs, c.compareLineages, c.compareConsumerViews,
-		c.diffFirstDifferingCommit, c.checkArmDigestsUnchanged,
-	} {
+	steps := []func(context.Context){
+		c.recordArmDigests,
+		c.loadHeads,
+		c.compareHeads,
+		c.compareAllRows,
+		c.checkUnknownOperationIDs,
+		c.checkPageSizes,
+		c.checkInvalidScans,
+		c.checkReusedOperationIDs,
+		c.compareLineages,
+		c.compareConsumerViews,
+		c.diffFirstDifferingCommit,
+		c.checkArmDigestsUnchanged,
+	}
+	for _, step := range steps {
 		if ctx.Err() != nil {
 			c.markInterrupted()
 			break
@@ -126,7 +136,8 @@ func newComparison(arms []Arm, options Options) (*comparison, error) {
 			c.withHistory = append(c.withHistory, s)
 		}
 	}
-	if len(arms) < 2 || len(arms) > 3 || len(names) != len(arms) || len(c.withHistory) == 0 {
+	isTwoOrThree := len(arms) == 2 || len(arms) == 3
+	if !isTwoOrThree || len(names) != len(arms) || len(c.withHistory) == 0 {
 		return nil, ErrArms
 	}
 	for _, name := range checkOrder {
@@ -154,7 +165,8 @@ func (c *comparison) loadHeads(ctx context.Context) {
 		}
 		s.lineage = s.View.Lineage()
 		head, err := s.View.Load(ctx)
-		s.latest, s.end = head, head.Cursor
+		s.latest = head
+		s.end = head.Cursor
 		if errors.Is(err, authority.ErrMissing) {
 			c.recordDifference(CheckHead, Difference{Code: "arm_empty", Arm: s.Name})
 			c.incomplete = true
@@ -213,7 +225,8 @@ func (c *comparison) recordReadError(name CheckName, s *armState, err error) boo
 
 // recordFailure marks a check as failed because an arm returned an error.
 func (c *comparison) recordFailure(name CheckName, s *armState, d Difference, err error) {
-	d.Arm, d.Values = s.Name, map[string]string{s.Name: errorCode(err)}
+	d.Arm = s.Name
+	d.Values = map[string]string{s.Name: errorCode(err)}
 	c.checks[name].Outcome = Failed
 	c.addDifferenceOnce(c.checks[name], d)
 	if !errors.Is(err, authority.ErrFailed) {
@@ -233,7 +246,8 @@ func (c *comparison) recordDifference(name CheckName, d Difference) {
 // same row.
 func (c *comparison) addDifferenceOnce(check *Check, d Difference) {
 	for _, known := range check.Differences {
-		if known.Code == d.Code && known.Arm == d.Arm && known.Cursor == d.Cursor && known.Field == d.Field && known.OperationID == d.OperationID {
+		isSamePlace := known.Cursor == d.Cursor && known.Field == d.Field && known.OperationID == d.OperationID
+		if known.Code == d.Code && known.Arm == d.Arm && isSamePlace {
 			return
 		}
 	}
@@ -320,8 +334,11 @@ func (s *armState) facts() ArmFacts {
 	if !s.hasHistory() {
 		return facts
 	}
-	facts.Kind, facts.Format, facts.Identity = s.View.Kind(), s.lineage.Format, s.lineage.Identity
-	facts.Cursor, facts.Revision = s.head.Cursor, s.head.Revision
+	facts.Kind = s.View.Kind()
+	facts.Format = s.lineage.Format
+	facts.Identity = s.lineage.Identity
+	facts.Cursor = s.head.Cursor
+	facts.Revision = s.head.Revision
 	facts.Transactions = s.lineage.Transactions
 	facts.Logical = &s.lineage.Logical
 	return facts

@@ -45,18 +45,18 @@ func (c *comparison) compareReceipts(ctx context.Context, m rowSet, id string) b
 			Values:      here.presenceByArm(),
 		})
 	}
-	c.compareAnswers(CheckReceipts, Difference{
+	elsewhere := Difference{
 		Code:        "receipt_elsewhere",
 		Cursor:      m.cursor,
 		OperationID: id,
 		Field:       "cursor",
-	}, m.sides,
-		func(i int) string {
-			if here.rows[i] == nil {
-				return ""
-			}
-			return here.rows[i].Cursor.String()
-		})
+	}
+	c.compareAnswers(CheckReceipts, elsewhere, m.sides, func(i int) string {
+		if here.rows[i] == nil {
+			return ""
+		}
+		return here.rows[i].Cursor.String()
+	})
 	c.compareValues(here, "receipts", CheckReceipts, "receipt_differs", values)
 	return c.checks[CheckReceipts].Total == before
 }
@@ -93,7 +93,8 @@ func (c *comparison) checkReceiptAgainstRow(s *armState, row *authority.Transact
 	d := Difference{Code: "receipt_not_of_row", Arm: s.Name, Cursor: row.Cursor, OperationID: row.OperationID}
 	switch {
 	case receipt.Cursor != row.Cursor:
-		d.Field, d.Values = "cursor", map[string]string{s.Name: receipt.Cursor.String()}
+		d.Field = "cursor"
+		d.Values = map[string]string{s.Name: receipt.Cursor.String()}
 	case receipt.Revision != row.Revision:
 		d.Field = "provider_revision"
 	case string(receipt.Receipts) != string(row.Receipts):

@@ -81,7 +81,9 @@ func takeRows(streams []*rowStream, cursor authority.Cursor) rowSet {
 	m := rowSet{cursor, make([]*armState, 0, n), make([]*authority.Transaction, 0, n), make([]authority.Digest, 0, n)}
 	for _, s := range streams {
 		row, state := s.takeRow(cursor)
-		m.sides, m.rows, m.states = append(m.sides, s.armState), append(m.rows, row), append(m.states, state)
+		m.sides = append(m.sides, s.armState)
+		m.rows = append(m.rows, row)
+		m.states = append(m.states, state)
 	}
 	return m
 }
@@ -220,8 +222,11 @@ func (c *comparison) compareValues(m rowSet, name string, check CheckName, code 
 	d := Difference{Code: code, Arm: findOutlier(m.sides, values), Cursor: m.cursor, OperationID: m.operationID()}
 	if c.hasRoomForDifference(check) {
 		where := jsondiff.First(values[left], values[right])
-		d.Field, d.TodoID, d.Values = joinPath(name, where.Path), where.Todo, map[string]string{}
-		d.Values[m.sides[left].Name], d.Values[m.sides[right].Name] = jsondiff.Digest(where.Left), jsondiff.Digest(where.Right)
+		d.Field = joinPath(name, where.Path)
+		d.TodoID = where.Todo
+		d.Values = map[string]string{}
+		d.Values[m.sides[left].Name] = jsondiff.Digest(where.Left)
+		d.Values[m.sides[right].Name] = jsondiff.Digest(where.Right)
 		d.Readable = jsondiff.ReadableByName(m.sides[left].Name, m.sides[right].Name, where.Left, where.Right)
 		c.keepDifferingField(m, name, values)
 	}

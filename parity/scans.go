@@ -30,7 +30,9 @@ func (c *comparison) checkPageSizes(ctx context.Context) {
 	}
 	for _, size := range sizes {
 		if size > 1 && size > rowsPerPage(row, maxTestPageBytes) {
-			c.addNote(CheckScans, fmt.Sprintf("pages of %d rows would hold more than %d bytes of one arm and were left out", size, maxTestPageBytes))
+			note := fmt.Sprintf("pages of %d rows would hold more than %d bytes of one arm and were left out",
+				size, maxTestPageBytes)
+			c.addNote(CheckScans, note)
 			continue
 		}
 		for _, after := range pageStarts(n, size) {
@@ -79,7 +81,8 @@ func (c *comparison) comparePage(ctx context.Context, after authority.Cursor, li
 		found := false
 		for i, page := range pages {
 			if row < len(page.Transactions) {
-				m.rows[i], found = &page.Transactions[row], true
+				m.rows[i] = &page.Transactions[row]
+				found = true
 			}
 		}
 		if !found {

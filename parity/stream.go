@@ -59,7 +59,8 @@ func (c *comparison) openStreams() []*rowStream {
 	}
 	for _, s := range all {
 		if outlined {
-			s.outline, s.outlineHash = s.View.(authority.Outliner), authority.NewLogicalHash()
+			s.outline = s.View.(authority.Outliner)
+			s.outlineHash = authority.NewLogicalHash()
 		}
 	}
 	return all
@@ -103,7 +104,9 @@ func (s *rowStream) requestPage(ctx context.Context) {
 	if s.prefetch != nil {
 		return
 	}
-	f, after, coming := fetchedPage{limit: s.limit}, s.after, make(chan fetchedPage, 1)
+	f := fetchedPage{limit: s.limit}
+	after := s.after
+	coming := make(chan fetchedPage, 1)
 	if s.through != 0 {
 		f.limit = int(min(uint64(f.limit), uint64(s.through-after)))
 	}
@@ -124,14 +127,20 @@ func (s *rowStream) requestPage(ctx context.Context) {
 // receivePage waits for the requested page and makes it the current one.
 func (s *rowStream) receivePage(ctx context.Context) {
 	f := <-s.prefetch
-	s.page, s.next, s.prefetch = nil, 0, nil
+	s.page = nil
+	s.next = 0
+	s.prefetch = nil
 	if f.err != nil {
-		s.err, s.ended = f.err, true
+		s.err = f.err
+		s.ended = true
 		return
 	}
 	s.violation = pageViolation(f.Page, s.after, f.limit)
 	s.ended = !f.HasMore || s.violation != "" || f.Next == s.through
-	s.page, s.after, s.states, s.receipts = f.Transactions, f.Next, f.states, f.receipts
+	s.page = f.Transactions
+	s.after = f.Next
+	s.states = f.states
+	s.receipts = f.receipts
 	s.limit = rowsPerPage(largestRowSize(f.Transactions), scanPageBytes)
 	if !s.ended && s.outline != nil { // prefetching a page with full states would take too much memory
 		s.requestPage(ctx)

@@ -62,7 +62,14 @@ func (r *run) createArms(ctx context.Context) error {
 		return err
 	}
 	kinds := []authority.Kind{r.kind}
-	for _, kind := range []authority.Kind{authority.KindLegacy, authority.KindFile, authority.KindSQLite, authority.KindPostgreSQL, authority.KindNoKV} {
+	order := []authority.Kind{
+		authority.KindLegacy,
+		authority.KindFile,
+		authority.KindSQLite,
+		authority.KindPostgreSQL,
+		authority.KindNoKV,
+	}
+	for _, kind := range order {
 		if slices.Contains(r.Arms, kind) && kind != r.kind {
 			kinds = append(kinds, kind)
 		}
@@ -118,7 +125,8 @@ func (r *run) createArm(ctx context.Context, a *arm) (err error) {
 	a.flow.Tenant = cmp.Or(a.goalCopy.tenant, a.flow.Tenant)
 	if a.kind != authority.KindPostgreSQL && a.goalCopy.tenant == "" {
 		// Otherwise it would mistake the PostgreSQL arm for another runtime root's copy of its Goal.
-		a.flow.Server, a.flow.Tenant = "", ""
+		a.flow.Server = ""
+		a.flow.Tenant = ""
 	}
 	if err := closePlannedMigration(a.flow.Folder); err != nil {
 		return err
@@ -193,7 +201,8 @@ func (r *run) migrateArms(ctx context.Context) error {
 	for _, a := range r.migratedArms() {
 		to := cutover.Target{Kind: a.kind}
 		if a.kind == authority.KindPostgreSQL {
-			to.Server, to.Tenant = r.Server.URL, r.Server.Tenant
+			to.Server = r.Server.URL
+			to.Tenant = r.Server.Tenant
 			a.flow.Server = r.Server.URL
 		}
 		request := cutover.Request{
@@ -242,12 +251,15 @@ func (r *run) cutOver(ctx context.Context, a *arm, request cutover.Request) erro
 func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Request) (cutover.Result, error) {
 	request.OperationID = r.ID + "-" + request.Command // the same in every arm, because an import stores it in its row
 	preview, err := a.flow.Run(ctx, request)
-	if refusal, is := errors.AsType[*hold.Refusal](err); is && len(refusal.Holds) > 0 && !slices.ContainsFunc(refusal.Holds, endsArm) {
+	refusal, is := errors.AsType[*hold.Refusal](err)
+	if is && len(refusal.Holds) > 0 && !slices.ContainsFunc(refusal.Holds, endsArm) {
 		for _, h := range refusal.Holds {
 			request.Accept = append(request.Accept, acceptHoldOnCopy(h.Code, h.Record))
 			// The real migration's own check of LoopX clears this hold.
 			tried := h.Code == "contract_unknown" && r.LoopX != nil && !r.program.Release.Known()
-			if !tried && !strings.HasPrefix(h.Record, syntheticTodoPrefix) && !slices.Contains(r.leasedTodos, h.Record) {
+			existsOnlyOnCopy := strings.HasPrefix(h.Record, syntheticTodoPrefix) ||
+				slices.Contains(r.leasedTodos, h.Record)
+			if !tried && !existsOnlyOnCopy {
 				r.noteIgnoredHold(h, request.Command)
 			}
 		}
@@ -361,7 +373,9 @@ func (c *rateSampler) addSample(now time.Time, p side.Progress) {
 		return
 	}
 	if c.began.IsZero() {
-		c.began, c.last, c.rows = now, now, p.Done
+		c.began = now
+		c.last = now
+		c.rows = p.Done
 		return
 	}
 	took := now.Sub(c.last).Seconds()
@@ -369,7 +383,8 @@ func (c *rateSampler) addSample(now time.Time, p side.Progress) {
 		return
 	}
 	c.points = append(c.points, [2]float64{round(now.Sub(c.began).Seconds()), round(float64(p.Done-c.rows) / took)})
-	c.last, c.rows = now, p.Done
+	c.last = now
+	c.rows = p.Done
 }
 
 func round(x float64) float64 {

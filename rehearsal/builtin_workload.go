@@ -39,7 +39,8 @@ func BuiltIn(projection authority.Canonical, operations int, begins time.Time) W
 	h := head.Of(projection)
 	b.coordinationHead = h.Members.Text("schema_version") != head.Schema
 	for _, r := range h.Todos {
-		todo, lease := canonical.MapOf(r.Text), h.Leases.Of(r.TodoID)
+		todo := canonical.MapOf(r.Text)
+		lease := h.Leases.Of(r.TodoID)
 		free := todo.Text("status") == "open" && todo.Text("claimed_by") == "" && lease.Text("status") != "active"
 		if free && todo.Text("role") == "agent" && todo.Text("archive_state") == "active" {
 			b.existing = append(b.existing, r.TodoID)
@@ -80,8 +81,10 @@ func (b *workloadBuilder) addClaim(agent, todo string) string {
 func (b *workloadBuilder) addCreate(todo, members string) {
 	set := `"text":"[P2] Rehearse ` + todo + `",` + members
 	if b.coordinationHead {
-		set = `"repository":"git:example.org/rehearsal","code_revision":"rehearsal","eligibility":{"allowed_agent_ids":["` + agentNorth + `","` + agentSouth + `"],` +
-			`"authorization_projection_digest":"sha256:` + strings.Repeat("0", 64) + `","authorization_projection_revision":1,` +
+		set = `"repository":"git:example.org/rehearsal","code_revision":"rehearsal",` +
+			`"eligibility":{"allowed_agent_ids":["` + agentNorth + `","` + agentSouth + `"],` +
+			`"authorization_projection_digest":"sha256:` + strings.Repeat("0", 64) + `",` +
+			`"authorization_projection_revision":1,` +
 			`"dependencies_satisfied":true,"dependency_revision":1,"gate_revision":1,"gates_open":true}`
 	}
 	b.addCommand(agentOwner, coordination.CreateTodo, todo, `"set":{`+set+`}`)
@@ -120,7 +123,8 @@ func (b *workloadBuilder) addTodoLifecycle(id string, n int) {
 	b.addOperation(Operation{Verb: RevisionConflict})
 	b.addCommand(agentSouth, coordination.CompleteWork, id, `"successor_todo_ids":["`+next+`"]`)
 	b.addCreate(gate, `"role":"user","task_class":"user_gate","unblocks_todo_id":"`+next+`"`)
-	b.addCreate(watch, `"role":"agent","task_class":"continuous_monitor","target_key":"crane","cadence":"2h","resume_when":"todo_done:`+gate+`"`)
+	b.addCreate(watch, `"role":"agent","task_class":"continuous_monitor","target_key":"crane","cadence":"2h",`+
+		`"resume_when":"todo_done:`+gate+`"`)
 	b.addClaim(agentNorth, watch) // the Todo is waiting for the gate
 	b.addCommand(agentOwner, coordination.CompleteWork, gate, `"no_followup":true`)
 	b.addClaim(agentNorth, next)

@@ -112,7 +112,8 @@ func cloneSource(
 	registration fence.Registration,
 	dir string,
 ) (goalCopy, fileStates, error) {
-	ofAuthority, ofMarkdown := authorityFileFilter(place), markdownFileFilter(place)
+	ofAuthority := authorityFileFilter(place)
+	ofMarkdown := markdownFileFilter(place)
 	verified := func(rel string) bool { return ofAuthority(rel) || ofMarkdown(rel) || rel == manifestInCopy(place) }
 	var changed []string
 	for range maxCopyAttempts {

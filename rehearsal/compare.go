@@ -57,7 +57,8 @@ func closeAll(all []*side.Arm) {
 // openViews opens a view of each arm's store, concurrently because each view verifies its store. The caller
 // must close all of them, even if some failed to open.
 func (r *run) openViews(ctx context.Context, arms []*arm, at func(*arm) side.Ref) ([]*side.Arm, []error) {
-	all, errs := make([]*side.Arm, len(arms)), make([]error, len(arms))
+	all := make([]*side.Arm, len(arms))
+	errs := make([]error, len(arms))
 	var views sync.WaitGroup
 	for i, a := range arms {
 		all[i] = &side.Arm{Arm: parity.Arm{Name: a.name}}
@@ -146,12 +147,16 @@ func (r *run) compareArms(ctx context.Context, arms []*arm, throughFiles bool) (
 		}
 		o := *a.view
 		if throughFiles {
-			o.Projection, o.Compatible = legacy.CompatibleName, func(head authority.Canonical) authority.Canonical { return legacy.Compatible(head) }
+			o.Projection = legacy.CompatibleName
+			o.Compatible = func(head authority.Canonical) authority.Canonical { return legacy.Compatible(head) }
 		}
 		if lineage := o.Proved.Lineage(); a.kind != authority.KindLegacy {
-			a.facts.Events, a.facts.Receipts, a.facts.Bytes = lineage.Events, lineage.Receipts, lineage.Bytes
+			a.facts.Events = lineage.Events
+			a.facts.Receipts = lineage.Receipts
+			a.facts.Bytes = lineage.Bytes
 		}
-		compared, names = append(compared, o.Arm), append(names, a.name)
+		compared = append(compared, o.Arm)
+		names = append(names, a.name)
 	}
 	report, err := parity.Compare(ctx, compared, parity.Options{})
 	if err != nil && ctx.Err() != nil {
@@ -189,10 +194,12 @@ func (r *run) addVerdict(v evidence.CheckVerdict) parity.Outcome {
 	own := []string{"events[0].import_plan_sha256", "receipts[0].import_plan_sha256"}
 	rest := slices.DeleteFunc(slices.Clone(v.Differences), func(d parity.Difference) bool {
 		whole := d.Code == "lineage_differs" && d.Field == "logical_sha256" // the logical digest covers that commit
-		return r.kind == authority.KindLegacy && (whole || d.Cursor == r.importCursor && slices.Contains(own, d.Field))
+		isPlanDigest := d.Cursor == r.importCursor && slices.Contains(own, d.Field)
+		return r.kind == authority.KindLegacy && (whole || isPlanDigest)
 	})
 	if let := uint64(len(v.Differences) - len(rest)); let > 0 {
-		v.Differences, v.Total = rest, v.Total-let
+		v.Differences = rest
+		v.Total -= let
 		v.Notes = append(v.Notes, "the plan digest in each arm's own import was not compared")
 		if v.Outcome == parity.Differs && v.Total == 0 {
 			v.Outcome = parity.Equal
@@ -249,12 +256,19 @@ func (r *run) addParityReport(report parity.Report, names []string, prefix strin
 func (r *run) updateArmFacts(report parity.Report, throughFiles bool) {
 	for _, facts := range report.Arms {
 		i := slices.IndexFunc(r.arms, func(a *arm) bool { return a.name == facts.Name })
+		if i < 0 {
+			continue
+		}
 		// Keep the fuller facts from the exact comparison.
-		if i < 0 || throughFiles && !r.arms[i].facts.HeadDigest.IsZero() && facts.Kind != authority.KindLegacy {
+		if throughFiles && !r.arms[i].facts.HeadDigest.IsZero() && facts.Kind != authority.KindLegacy {
 			continue
 		}
 		f := &r.arms[i].facts
-		f.Projection, f.Format, f.Identity, f.Cursor, f.Transactions = facts.Projection, facts.Format, facts.Identity, facts.Cursor, facts.Transactions
+		f.Projection = facts.Projection
+		f.Format = facts.Format
+		f.Identity = facts.Identity
+		f.Cursor = facts.Cursor
+		f.Transactions = facts.Transactions
 		if facts.Head != nil {
 			f.HeadDigest = *facts.Head
 		}
@@ -262,7 +276,8 @@ func (r *run) updateArmFacts(report parity.Report, throughFiles bool) {
 			f.LogicalDigest = *facts.Logical
 		}
 		if facts.Kind != authority.KindLegacy {
-			f.ReceiptsCompared, f.RowsScanned = report.Check(parity.CheckReceipts).Compared, report.Check(parity.CheckScans).Compared
+			f.ReceiptsCompared = report.Check(parity.CheckReceipts).Compared
+			f.RowsScanned = report.Check(parity.CheckScans).Compared
 		}
 	}
 }

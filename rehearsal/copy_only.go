@@ -44,11 +44,12 @@ func (a *arm) checkCapacity(ctx context.Context, source, to side.Ref) error {
 	if err != nil {
 		return err
 	}
-	found, err := side.ProveLive(ctx, goal, source, manifest.Binding{
+	target := manifest.Binding{
 		Kind:     to.Kind,
 		Identity: identity,
 		Tenant:   to.Tenant,
-	}, 0)
+	}
+	found, err := side.ProveLive(ctx, goal, source, target, 0)
 	if err != nil || len(found.Oversized) == 0 {
 		return err
 	}

@@ -48,7 +48,10 @@ func isExcludedFromCopy(rel string) bool {
 	}
 	if _, inside, found := strings.Cut(rel, "authority-transition/loopx-migrate/"); found {
 		_, own, _ := strings.Cut(inside, "/")
-		for _, name := range []string{"host.json", "grants.json", "operator", "outcomes/", "quarantine/", "seen.json", "staging/"} {
+		excluded := []string{
+			"host.json", "grants.json", "operator", "outcomes/", "quarantine/", "seen.json", "staging/",
+		}
+		for _, name := range excluded {
 			if strings.HasPrefix(own, name) {
 				return true
 			}
@@ -200,7 +203,8 @@ func (s fileStates) changedIn(other fileStates, compared func(rel string) bool) 
 	names := slices.AppendSeq(slices.Collect(maps.Keys(s)), maps.Keys(other))
 	slices.Sort(names)
 	return slices.DeleteFunc(slices.Compact(names), func(rel string) bool {
-		return !compared(rel) || s[rel] == other[rel] || strings.HasSuffix(rel, "-wal") && s[rel].size+other[rel].size == 0
+		isEmptyLog := strings.HasSuffix(rel, "-wal") && s[rel].size+other[rel].size == 0
+		return !compared(rel) || s[rel] == other[rel] || isEmptyLog
 	})
 }
 

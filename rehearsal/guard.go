@@ -173,7 +173,8 @@ func (g *Guard) checkInode(path string, info fs.FileInfo, way, what string) erro
 	if _, seen := g.inodes[inodeOf(path, info)]; !seen {
 		return nil
 	}
-	g.resolvedPaths, g.inodes = nil, nil
+	g.resolvedPaths = nil
+	g.inodes = nil
 	if err := g.scanProduction(); err != nil {
 		return err
 	}
@@ -223,7 +224,8 @@ func (g *Guard) Output(path string) error {
 func (g *Guard) Server(at Whereabouts) error {
 	for _, production := range g.Servers {
 		if production.System == at.System && production.Database == at.Database {
-			return (&GuardError{"database", "the server given for copies is the same database, by its system identifier"}).refusal()
+			const detail = "the server given for copies is the same database, by its system identifier"
+			return (&GuardError{"database", detail}).refusal()
 		}
 	}
 	return nil
@@ -264,7 +266,8 @@ func findOverlayUpperPath(table, real string) string {
 		if point != real && !isInside(real, point) || len(point) < len(innermost) {
 			continue
 		}
-		innermost, found = point, ""
+		innermost = point
+		found = ""
 		for _, option := range strings.Split(kind[2], ",") {
 			if dir, is := strings.CutPrefix(option, "upperdir="); is && kind[0] == "overlay" {
 				found = filepath.Join(unescapeMountPath(dir), root, strings.TrimPrefix(real, point))

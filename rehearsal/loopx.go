@@ -66,13 +66,16 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 	if err == nil && t.Refusal(list) == "" {
 		return t.compareTodoList(ctx, checkReads, list)
 	}
-	if run, is := errors.AsType[*loopx.RunError](err); (err == nil || is && run.Unreadable) && t.storeCodeMisreadsCopy(ctx) {
+	run, is := errors.AsType[*loopx.RunError](err)
+	hasAnswered := err == nil || is && run.Unreadable
+	if hasAnswered && t.storeCodeMisreadsCopy(ctx) {
 		return nil // the store check of the control arm reports this
 	}
 	if err != nil {
 		return wrapLoopXError(err)
 	}
-	return notUsableError("LoopX "+r.report.Environment.LoopX+" cannot read the Goal: todo list answered "+t.Refusal(list), nil)
+	why := "LoopX " + r.report.Environment.LoopX + " cannot read the Goal: todo list answered " + t.Refusal(list)
+	return notUsableError(why, nil)
 }
 
 // checkHookCompatible fails a rehearsal with PostgreSQL if the hook does not fit the installed LoopX, which exec
@@ -85,7 +88,8 @@ func (r *run) checkHookCompatible() {
 		v := newVerdict(checkHook, string(authority.KindPostgreSQL))
 		v.Compared++
 		v.addArmDifference(parity.Difference{Code: problem.Code, Values: map[string]string{byLoopX: problem.Detail}})
-		r.report.Verdicts, r.hookProblem = append(r.report.Verdicts, v.CheckVerdict), problem.Detail
+		r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
+		r.hookProblem = problem.Detail
 	}
 }
 
@@ -107,7 +111,10 @@ func (r *run) loopxCanRead(ctx context.Context, at goalCopy, kind authority.Kind
 		if err != nil {
 			return false, err
 		}
-		if problem != nil && (problem.Code == loopx.JournalOutdated || problem.Code == loopx.LegacyReadOnly && !r.program.Release.ReadsLegacy()) {
+		isOutdated := problem != nil && problem.Code == loopx.JournalOutdated
+		isUnreadableMarkdown := problem != nil && problem.Code == loopx.LegacyReadOnly &&
+			!r.program.Release.ReadsLegacy()
+		if isOutdated || isUnreadableMarkdown {
 			why = problem.Detail
 		}
 	}
@@ -142,11 +149,15 @@ func (r *run) checkLoopXCommands(ctx context.Context) error {
 		reference := onControl
 		switch {
 		case arms[i].role == control:
-			onControl, reference = &tried.work, &tried.work // a refusal on the source's kind is the Goal's own policy
-		case reference == nil && r.kind != authority.KindLegacy && tried.work.Refused() != nil: // this release cannot open the source
+			onControl = &tried.work
+			reference = &tried.work // a refusal on the source's kind is the Goal's own policy
+		case reference == nil && r.kind != authority.KindLegacy && tried.work.Refused() != nil:
+			// This release cannot open the source.
 			goal := &side.Goal{Place: arms[i].goalCopy.place, Registration: r.Registration, Stores: r.Stores}
-			goal.Registration.Path, goal.Registration.StateFile = r.LoopX.Registry, arms[i].goalCopy.registration.StateFile
-			reference = check.Checker{Program: r.program, Goal: goal}.Control(ctx, tried.Session, loopx.Layout{Kind: tried.kind}, tried.before)
+			goal.Registration.Path = r.LoopX.Registry
+			goal.Registration.StateFile = arms[i].goalCopy.registration.StateFile
+			checker := check.Checker{Program: r.program, Goal: goal}
+			reference = checker.Control(ctx, tried.Session, loopx.Layout{Kind: tried.kind}, tried.before)
 		}
 		r.compareCommandResults(tried, reference)
 	}
@@ -272,7 +283,8 @@ func (t *trial) runReferenceCommands(ctx context.Context) (err error) {
 // compareCommandResults compares LoopX's answers with those on the control, and the records that it wrote
 // with those that package coordination wrote.
 func (r *run) compareCommandResults(tried *commandRun, onControl *check.Work) {
-	v, work := newVerdict(checkWorks, tried.arm), tried.work
+	v := newVerdict(checkWorks, tried.arm)
+	work := tried.work
 	v.Compared = uint64(len(work.Steps))
 	if m := work.Compare(onControl); m != nil {
 		d := parity.Difference{
@@ -282,7 +294,8 @@ func (r *run) compareCommandResults(tried *commandRun, onControl *check.Work) {
 			Values: map[string]string{"expected": m.Want.Refusal, byLoopX: m.Got.Refusal},
 		}
 		if m.Got.Code == "" { // only the control refused
-			d.Arm, d.Values = r.arms[0].name, map[string]string{"expected": "", byLoopX: m.Want.Refusal}
+			d.Arm = r.arms[0].name
+			d.Values = map[string]string{"expected": "", byLoopX: m.Want.Refusal}
 		}
 		d.Readable = map[string]string{"expected": cmp.Or(d.Values["expected"], "success")}
 		v.addDifference(d)

@@ -68,8 +68,13 @@ func (r *run) createAdapterDatabase(ctx context.Context) (err error) {
 		return err
 	}
 	defer side.Closing(server, &err)
-	for _, statement := range []string{"CREATE ROLE " + adapterRole + " LOGIN", "CREATE DATABASE " + adapterRole + " OWNER " + adapterRole,
-		"ALTER DATABASE " + adapterRole + " SET synchronous_commit = off"} { // nothing is timed there, and no crash is tried
+	statements := []string{
+		"CREATE ROLE " + adapterRole + " LOGIN",
+		"CREATE DATABASE " + adapterRole + " OWNER " + adapterRole,
+		// Nothing is timed there, and no crash is tried.
+		"ALTER DATABASE " + adapterRole + " SET synchronous_commit = off",
+	}
+	for _, statement := range statements {
 		if _, err := server.ExecContext(ctx, statement); err != nil {
 			return err
 		}
@@ -118,10 +123,11 @@ func (r *run) readAdapterDatabase(ctx context.Context, tenant, goal string, use 
 		if err != nil {
 			return err
 		}
-		return use(unsealedView{store, authority.Lineage{
+		lineage := authority.Lineage{
 			Identity: identity,
 			End:      authority.Bookmark{Cursor: head.Cursor, Revision: head.Revision},
-		}})
+		}
+		return use(unsealedView{store, lineage})
 	})
 }
 

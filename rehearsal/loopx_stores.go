@@ -51,7 +51,9 @@ func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) 
 	if reads, err := r.loopxCanRead(ctx, a.goalCopy, a.kind, a.name); !reads {
 		return err
 	}
-	if a.afterWorkload, err = r.newTrial(ctx, a.goalCopy, a.kind, a.name, a.name, func(t *trial) error { return t.runReferenceCommands(ctx) }); err != nil || a.kind == authority.KindLegacy {
+	prepare := func(t *trial) error { return t.runReferenceCommands(ctx) }
+	a.afterWorkload, err = r.newTrial(ctx, a.goalCopy, a.kind, a.name, a.name, prepare)
+	if err != nil || a.kind == authority.KindLegacy {
 		return err
 	}
 	var runner storecheck.Runner
@@ -61,9 +63,10 @@ func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) 
 			return err
 		}
 	}
-	read, err := r.runStoreCheck(checkStoreReads, a.afterWorkload, func(store storecheck.Store) (storecheck.Result, error) {
+	readCopy := func(store storecheck.Store) (storecheck.Result, error) {
 		return runner.Read(ctx, a.afterWorkload.storeSession(store), store)
-	})
+	}
+	read, err := r.runStoreCheck(checkStoreReads, a.afterWorkload, readCopy)
 	if err != nil || a.beforeWorkload == nil {
 		return err
 	}
@@ -77,9 +80,10 @@ func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) 
 			return r.withView(ctx, r.storeRef(a.goalCopy, a.kind, side.AccessUntouched), use)
 		},
 	}
-	written, err := r.runStoreCheck(checkStoreWrites, a.beforeWorkload, func(store storecheck.Store) (storecheck.Result, error) {
+	writeWorkload := func(store storecheck.Store) (storecheck.Result, error) {
 		return runner.Write(ctx, a.beforeWorkload.storeSession(store), store, workload)
-	})
+	}
+	written, err := r.runStoreCheck(checkStoreWrites, a.beforeWorkload, writeWorkload)
 	if written.Difference == nil {
 		a.retryAnswer = written.Retry
 	}
@@ -93,7 +97,8 @@ func (r *run) runStoreCheck(
 	t *trial,
 	check func(storecheck.Store) (storecheck.Result, error),
 ) (result storecheck.Result, err error) {
-	what, by := "LoopX's store code on arm "+t.arm, byLoopX
+	what := "LoopX's store code on arm " + t.arm
+	by := byLoopX
 	store := t.describeStore()
 	if why := t.storeCodeProblem(); why != "" {
 		err = &storecheck.UnavailableError{Why: why}
@@ -101,8 +106,10 @@ func (r *run) runStoreCheck(
 		result, err = r.withDatabase(store, check)
 	}
 	if unavailable, is := errors.AsType[*storecheck.UnavailableError](err); is && t.kind == authority.KindPostgreSQL {
-		r.noteUncheckedOnce(what, r.shareableMessage(unavailable.Why, "it cannot be loaded")+"; the gateway was checked in its place")
-		what, by = "the gateway on arm "+t.arm, byGateway
+		why := r.shareableMessage(unavailable.Why, "it cannot be loaded")
+		r.noteUncheckedOnce(what, why+"; the gateway was checked in its place")
+		what = "the gateway on arm " + t.arm
+		by = byGateway
 		store.GatewayRoot = t.at.place.Root()
 		result, err = check(store)
 	}
@@ -122,7 +129,9 @@ func (r *run) runStoreCheck(
 
 func (r *run) addStoreVerdict(name, by, arm string, result storecheck.Result) {
 	v := newVerdict(name, arm)
-	v.By, v.Compared, v.Notes = by, result.Compared, []string{"ran " + result.Code}
+	v.By = by
+	v.Compared = result.Compared
+	v.Notes = []string{"ran " + result.Code}
 	if by == byLoopX {
 		v.Notes[0] += " of LoopX " + r.report.Environment.LoopX
 		for _, weakness := range result.Weaknesses {
@@ -245,7 +254,8 @@ func (r *run) compareRetries() {
 	answers := map[string]string{}
 	for _, a := range r.arms {
 		if a.retryAnswer != "" && a.kind != authority.KindPostgreSQL {
-			arms, answers[a.name] = append(arms, a.name), a.retryAnswer
+			arms = append(arms, a.name)
+			answers[a.name] = a.retryAnswer
 		}
 	}
 	if len(arms) < 2 {

@@ -73,7 +73,8 @@ func openFilesStore(at goalCopy) (*filesStore, error) {
 }
 
 func (s *filesStore) wrapError(verb string, err error) error {
-	return authority.Speaker{Kind: s.Kind(), Goal: s.GoalID()}.Answer(verb, err, authority.Error{Class: authority.ClassFailed})
+	speaker := authority.Speaker{Kind: s.Kind(), Goal: s.GoalID()}
+	return speaker.Answer(verb, err, authority.Error{Class: authority.ClassFailed})
 }
 
 // Identity returns an empty identity, because Markdown files have none.
@@ -102,7 +103,8 @@ func (s *filesStore) findOperation(operation string) (authority.Transaction, boo
 func (s *filesStore) Receipt(_ context.Context, operation string) (authority.Receipt, error) {
 	row, found := s.findOperation(operation)
 	if !found {
-		return authority.Receipt{}, s.wrapError("receipt", authority.Refuse(authority.ClassMissing, authority.ReasonNone, "no such operation"))
+		missing := authority.Refuse(authority.ClassMissing, authority.ReasonNone, "no such operation")
+		return authority.Receipt{}, s.wrapError("receipt", missing)
 	}
 	return authority.Receipt{Cursor: row.Cursor, Revision: row.Revision, Receipts: row.Receipts}, nil
 }
@@ -124,7 +126,8 @@ func (s *filesStore) CheckCommit(_ context.Context, r authority.CommitRequest) e
 	}
 	last := s.rows[len(s.rows)-1]
 	known, _ := s.findOperation(r.OperationID)
-	return s.wrapError("commit", offer.Meets(authority.Applied{Cursor: last.Cursor, Revision: last.Revision}, known.Cursor))
+	head := authority.Applied{Cursor: last.Cursor, Revision: last.Revision}
+	return s.wrapError("commit", offer.Meets(head, known.Cursor))
 }
 
 // Commit writes the new head to the files, and keeps the transaction in memory.

@@ -16,7 +16,8 @@ import (
 // reports are merged in the order of the arms. Steps whose durations are reported as measurements must not
 // use it.
 func (r *run) runInParallel(activity string, arms []*arm, do func(*run, *arm) error) error {
-	branches, errs := make([]*run, len(arms)), make([]error, len(arms))
+	branches := make([]*run, len(arms))
+	errs := make([]error, len(arms))
 	slots := make(chan struct{}, max(2, runtime.GOMAXPROCS(0)))
 	var mu sync.Mutex
 	var running []*arm
@@ -54,7 +55,8 @@ func (r *run) branchForGoroutine() *run {
 
 // mergeBranchReport adds the report of a branch that has ended.
 func (r *run) mergeBranchReport(b *run) {
-	r.report.Phases, r.report.Verdicts = append(r.report.Phases, b.report.Phases...), append(r.report.Verdicts, b.report.Verdicts...)
+	r.report.Phases = append(r.report.Phases, b.report.Phases...)
+	r.report.Verdicts = append(r.report.Verdicts, b.report.Verdicts...)
 	for _, n := range b.report.NotChecked {
 		r.noteUncheckedOnce(n.What, n.Why)
 	}

@@ -31,11 +31,12 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 			"a Goal in PostgreSQL needs a disposable server for its copies")
 	}
 	source := side.Goal{Place: r.Place, Folder: manifest.Open(r.Place), Stores: r.Stores, Server: r.SourceServer}
-	r.remote = &remoteSource{ref: source.Live(manifest.Binding{
+	selected := manifest.Binding{
 		Kind:     s.Provider,
 		Identity: s.StoreIdentity,
 		Tenant:   s.TenantID,
-	}, side.AccessUntouched)}
+	}
+	r.remote = &remoteSource{ref: source.Live(selected, side.AccessUntouched)}
 	seen, err := r.Stores.Glance(ctx, r.remote.ref)
 	if err != nil {
 		return err
@@ -74,7 +75,8 @@ func (r *run) copyRows(ctx context.Context, from side.Ref, to *goalCopy) (lineag
 	if err != nil {
 		return lineage, err
 	}
-	host.RuntimeRoot, host.Postgres = to.place.Root(), r.Server.URL
+	host.RuntimeRoot = to.place.Root()
+	host.Postgres = r.Server.URL
 	if err := g.Folder.Bind(&host, r.now()); err != nil {
 		return lineage, err
 	}
@@ -83,20 +85,21 @@ func (r *run) copyRows(ctx context.Context, from side.Ref, to *goalCopy) (lineag
 	if err != nil {
 		return lineage, err
 	}
-	ref.Identity, ref.CandidateID = server.Identity, r.ID
+	ref.Identity = server.Identity
+	ref.CandidateID = r.ID
 	if lineage, err = g.CopyInto(ctx, side.Rows{From: from}, ref); err != nil {
 		return lineage, err
 	}
 	if err := openCandidate(ctx, &g, ref, authority.Lead{Root: host.Place.ID, Name: host.Place.Name}); err != nil {
 		return lineage, err
 	}
-	return lineage, errors.Join(g.Folder.SaveHost(host),
-		fence.Select(to.place, fence.Selection{
-			Provider:      ref.Kind,
-			GoalID:        ref.Goal,
-			StoreIdentity: ref.Identity,
-			TenantID:      ref.Tenant,
-		}))
+	selection := fence.Selection{
+		Provider:      ref.Kind,
+		GoalID:        ref.Goal,
+		StoreIdentity: ref.Identity,
+		TenantID:      ref.Tenant,
+	}
+	return lineage, errors.Join(g.Folder.SaveHost(host), fence.Select(to.place, selection))
 }
 
 // openCandidate opens a candidate for writes and gives it an owner.

@@ -103,12 +103,13 @@ func (c goalCopy) register(source []byte) (loopx.Goal, error) {
 	if err := system.RemoveAll(filepath.Join(c.place.ShadowManagement(), "state.json")); err != nil {
 		return loopx.Goal{}, err
 	}
-	return loopx.Copy{
+	described := loopx.Copy{
 		Project:   filepath.Join(c.dir, "project"),
 		Place:     c.place,
 		EventLogs: c.registration.EventLogs,
 		Agents:    []string{check.Agent},
-	}.Register(source)
+	}
+	return described.Register(source)
 }
 
 func (t *trial) loadHead(ctx context.Context) (authority.Head, error) {

@@ -50,7 +50,8 @@ func (r *run) awaitReadCommands(context.Context) error {
 
 // compareReadCommands compares the output of LoopX's read commands on the source and on each arm.
 func (r *run) compareReadCommands(ctx context.Context) error {
-	p, start := r.readerCopies, r.elapsedMillis()
+	p := r.readerCopies
+	start := r.elapsedMillis()
 	for _, t := range p.copies {
 		defer t.remove()
 	}
@@ -78,13 +79,16 @@ func (r *run) compareReadCommands(ctx context.Context) error {
 // each store is also compared with a copy of itself that lacks the state file.
 func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 	add := func(a *arm, bare bool) (int, error) {
-		folder, prepare := "readers-"+a.name, (func(*trial) error)(nil)
+		folder := "readers-" + a.name
+		var prepare func(*trial) error
 		if bare {
-			folder, prepare = folder+"-bare", func(t *trial) error { return system.RemoveAll(t.at.registration.StateFile) }
+			folder += "-bare"
+			prepare = func(t *trial) error { return system.RemoveAll(t.at.registration.StateFile) }
 		}
 		t, err := r.newTrial(ctx, a.goalCopy, a.kind, a.name, folder, prepare)
 		if err == nil {
-			p.copies, p.withoutStateFile = append(p.copies, t), append(p.withoutStateFile, bare)
+			p.copies = append(p.copies, t)
+			p.withoutStateFile = append(p.withoutStateFile, bare)
 		}
 		return len(p.copies) - 1, err
 	}
@@ -98,7 +102,8 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 			})
 		}
 	}
-	files, first, firstBare, sourceIsStore := -1, -1, -1, false
+	files, first, firstBare := -1, -1, -1
+	sourceIsStore := false
 	for _, a := range r.healthyArms() {
 		if a.role == copyOnly {
 			continue
@@ -129,7 +134,9 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 		pair(first, whole, check.BetweenStores)
 		pair(firstBare, bare, check.BetweenStores)
 		if first < 0 {
-			first, firstBare, sourceIsStore = whole, bare, a.role == control
+			first = whole
+			firstBare = bare
+			sourceIsStore = a.role == control
 		}
 		if !sourceIsStore {
 			pair(whole, bare, check.WithoutStateFile)
@@ -152,7 +159,8 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 			if p.withoutStateFile[pair.Got] {
 				name += "_without_state_file"
 			}
-			verdicts[reader] = append(verdicts[reader], newVerdict(name, slices.Compact([]string{p.copies[pair.Want].arm, p.copies[pair.Got].arm})...))
+			arms := slices.Compact([]string{p.copies[pair.Want].arm, p.copies[pair.Got].arm})
+			verdicts[reader] = append(verdicts[reader], newVerdict(name, arms...))
 		}
 	}
 	for n, q := range questions {
@@ -189,7 +197,8 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 func (r *run) controlMaker(p readerCopies, question int) check.Duplicator {
 	return func(ctx context.Context, index int) (check.Driver, func(), error) {
 		original := p.copies[index]
-		t, err := r.newTrial(ctx, original.at, original.kind, original.arm, fmt.Sprintf("control-%d-%d", question, index), nil)
+		folder := fmt.Sprintf("control-%d-%d", question, index)
+		t, err := r.newTrial(ctx, original.at, original.kind, original.arm, folder, nil)
 		if err != nil {
 			return check.Driver{}, nil, err
 		}
@@ -237,7 +246,8 @@ func (r *run) addReaderComparison(v *verdict, command string, c check.Comparison
 		return
 	}
 	if c.ControlError != nil {
-		r.noteUncheckedOnce("whether loopx "+command+" depends on the copy's path", r.shareableMessage(c.ControlError.Error(), "a duplicate of the copy could not be asked"))
+		why := r.shareableMessage(c.ControlError.Error(), "a duplicate of the copy could not be asked")
+		r.noteUncheckedOnce("whether loopx "+command+" depends on the copy's path", why)
 	}
 	if cause := c.WhyTurnsWereNotCompared(); cause != "" {
 		r.noteUncheckedOnce("whether agents get the same turns", cause)

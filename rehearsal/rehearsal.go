@@ -173,9 +173,23 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 	defer r.closeViews()
 	defer func() { err = errors.Join(err, r.sessions.close()) }()
 	defer func() { r.readers.stop() }()
-	for _, act := range []func(context.Context) error{r.copySource, r.inspectSource, r.createArms, r.migrateArms, r.copyForLoopX, r.runWorkloads,
-		r.startReadCommands, r.compareAllArms, r.runIndependentReaders, r.checkLoopXStoreCode, r.awaitReadCommands, r.checkLoopXCommands, r.rollBackArms} {
-		if err := act(ctx); err != nil {
+	stages := []func(context.Context) error{
+		r.copySource,
+		r.inspectSource,
+		r.createArms,
+		r.migrateArms,
+		r.copyForLoopX,
+		r.runWorkloads,
+		r.startReadCommands,
+		r.compareAllArms,
+		r.runIndependentReaders,
+		r.checkLoopXStoreCode,
+		r.awaitReadCommands,
+		r.checkLoopXCommands,
+		r.rollBackArms,
+	}
+	for _, stage := range stages {
+		if err := stage(ctx); err != nil {
 			return nil, kept, err
 		}
 	}
@@ -211,7 +225,8 @@ func (r *run) checkNotProduction() error {
 func (r *run) runPhase(ctx context.Context, a *arm, name string, do func() error) error {
 	p := evidence.Phase{Arm: a.name, Name: name, StartMillis: r.elapsedMillis()}
 	err := do()
-	p.DurationMillis, p.Failed = r.elapsedMillis()-p.StartMillis, err != nil
+	p.DurationMillis = r.elapsedMillis() - p.StartMillis
+	p.Failed = err != nil
 	refusal := hold.AsRefusal(err)
 	p.Differs = err != nil && refusal.Kind == hold.KindDiffers
 	if err == nil || ctx.Err() != nil {
@@ -219,7 +234,8 @@ func (r *run) runPhase(ctx context.Context, a *arm, name string, do func() error
 		return err
 	}
 	a.failed = true
-	why, cause := refusal.Reason+": "+refusal.Sentence, ""
+	why := refusal.Reason + ": " + refusal.Sentence
+	cause := ""
 	if refusal.Err != nil && diagnosis.Of(refusal.Err).What == "" && !strings.Contains(why, refusal.Err.Error()) {
 		cause = ": " + refusal.Err.Error()
 	}
@@ -305,7 +321,8 @@ func (r *run) inspectSource(ctx context.Context) error {
 		return err
 	}
 	r.copiedTo = lineage.End
-	r.report.Source.Format, r.report.Source.Transactions = lineage.Format, lineage.Transactions
+	r.report.Source.Format = lineage.Format
+	r.report.Source.Transactions = lineage.Transactions
 	r.report.Plan = evidence.RehearsedPlan{
 		SourceKind:     r.kind,
 		SourceIdentity: lineage.Identity,
@@ -356,13 +373,16 @@ func (r *run) checkRehearsable(flow *cutover.Flow, seen cutover.Inspection) erro
 	if err != nil {
 		return err
 	}
-	switch phase := snap.Phase(); {
+	phase := snap.Phase()
+	hasIntent := snap.Manifest != nil && snap.Manifest.Intent != nil
+	isUnderWay := !phase.Closed() && phase != manifest.PhasePlanned && phase != manifest.PhasePromoted
+	switch {
 	case seen.Verdict.Reason == "migration_frozen":
 		return hold.Refuse(hold.KindRefused, seen.Verdict.Reason, "a frozen Goal cannot be rehearsed").
 			WithRemedy("finish the migration, or abort it and rehearse before the next freeze")
 	case seen.Verdict.Blocked:
 		return refuse(seen.Verdict.Reason, "no store is the authority of this goal: "+seen.Verdict.Detail)
-	case snap.Manifest != nil && snap.Manifest.Intent != nil || !slices.Contains([]manifest.Phase{manifest.PhaseNone, manifest.PhasePlanned, manifest.PhasePromoted, manifest.PhaseAborted, manifest.PhaseRolledBack}, phase):
+	case hasIntent || isUnderWay:
 		return refuse("migration_open",
 			"a migration of this goal is in phase "+string(phase)+": rehearse before the freeze")
 	case seen.Legacy != nil:
@@ -385,7 +405,8 @@ func (r *run) storeRef(c goalCopy, kind authority.Kind, access side.Access) side
 			EventLogs: c.registration.EventLogs,
 		}
 	case authority.KindPostgreSQL:
-		ref.Server, ref.Tenant = r.Server.URL, cmp.Or(c.tenant, r.Server.Tenant)
+		ref.Server = r.Server.URL
+		ref.Tenant = cmp.Or(c.tenant, r.Server.Tenant)
 	}
 	return ref
 }

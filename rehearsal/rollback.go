@@ -145,7 +145,8 @@ func (r *run) verifyMarkdownRollback(control, a *arm, names []string) (bool, err
 	}
 	v.Compared = uint64(len(head.Of(heads[0]).Todos))
 	if !bytes.Equal(heads[0], heads[1]) {
-		v.Outcome, v.Total = parity.Differs, 1
+		v.Outcome = parity.Differs
+		v.Total = 1
 		v.Differences = []parity.Difference{firstDifference(names, heads[0], heads[1])}
 	}
 	r.report.Verdicts = append(r.report.Verdicts, v)

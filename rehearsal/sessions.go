@@ -34,7 +34,8 @@ func (r *run) sessionFor(ctx context.Context, at goalCopy, kind authority.Kind) 
 	}
 	config := gateway.Config{Stores: r.Stores, Server: r.Server.URL}
 	if as := all.local.Account(); as != nil { // another user must not choose the root that this one reads
-		config.Root, config.Users = at.place.Root(), []int{as.UID}
+		config.Root = at.place.Root()
+		config.Users = []int{as.UID}
 	}
 	if all.hooked[config.Root] == nil {
 		variables, stop, err := gateway.Start(config, nil)

@@ -34,7 +34,8 @@ func authorityFileFilter(place authority.Place) func(rel string) bool {
 func markdownFileFilter(place authority.Place) func(rel string) bool {
 	leases := pathInCopy(place, place.LeaseDir())
 	return func(rel string) bool {
-		return rel == stateRel || path.Dir(rel) == leases && path.Ext(rel) == ".json" && !strings.Contains(path.Base(rel), ".lock")
+		isLease := path.Dir(rel) == leases && path.Ext(rel) == ".json" && !strings.Contains(path.Base(rel), ".lock")
+		return rel == stateRel || isLease
 	}
 }
 
@@ -73,12 +74,14 @@ func (r *run) recheckSource(ctx context.Context) error {
 	case err != nil:
 		return err
 	case len(changed) > 0:
-		phase.Differs, phase.Error = true, nameSourceFiles(r.Registration, changed)+" changed, and not by an agent's commit"
+		phase.Differs = true
+		phase.Error = nameSourceFiles(r.Registration, changed) + " changed, and not by an agent's commit"
 	case r.kind == authority.KindLegacy:
 		phase.Error = r.describeMarkdownChange(ctx, now)
 	}
 	if phase.Error == "" {
-		source.Meanwhile, source.SameHistory = commits, commits == 0
+		source.Meanwhile = commits
+		source.SameHistory = commits == 0
 		return nil
 	}
 	phase.DurationMillis = r.elapsedMillis() - phase.StartMillis
@@ -92,7 +95,8 @@ func (r *run) findForeignChanges(ctx context.Context, now fileStates) (changed [
 	source := r.storeRef(goalCopy{place: r.Place}, r.kind, side.AccessUntouched)
 	store := pathInCopy(r.Place, source.Path)
 	if r.remote != nil {
-		source, store = r.remote.ref, "the Goal in PostgreSQL"
+		source = r.remote.ref
+		store = "the Goal in PostgreSQL"
 	}
 	ofAuthority := authorityFileFilter(r.Place)
 	changed = r.copiedFiles.changedIn(now, func(rel string) bool {
@@ -112,7 +116,8 @@ func (r *run) findForeignChanges(ctx context.Context, now fileStates) (changed [
 	commits, err = side.Patiently(ctx, source, func(ref side.Ref) (uint64, error) {
 		return r.countAgentCommits(ctx, ref)
 	})
-	if class, _ := authority.ReasonOf(err); class == authority.ClassFailed || class == authority.ClassMissing || errors.Is(err, errSourceChanged) {
+	class, _ := authority.ReasonOf(err)
+	if class == authority.ClassFailed || class == authority.ClassMissing || errors.Is(err, errSourceChanged) {
 		return []string{store}, 0, nil
 	}
 	return nil, commits, err
@@ -162,7 +167,8 @@ func (r *run) countAgentCommits(ctx context.Context, source side.Ref) (commits u
 			}
 			return nil
 		})
-		if err == nil && (rows.Digest() != r.report.Plan.LogicalDigest || lineage.Identity != r.report.Plan.SourceIdentity) {
+		differs := rows.Digest() != r.report.Plan.LogicalDigest || lineage.Identity != r.report.Plan.SourceIdentity
+		if err == nil && differs {
 			return errSourceChanged
 		}
 		return err

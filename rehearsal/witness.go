@@ -35,7 +35,9 @@ func (w Readers) Testify(ctx context.Context, standing []Standing) (t Testimony,
 		}
 		arms = append(arms, a)
 	}
-	said, readings, errs := make([]Testimony, len(arms)+1), make([]*witness.Reading, len(arms)), make([]error, len(arms))
+	said := make([]Testimony, len(arms)+1)
+	readings := make([]*witness.Reading, len(arms))
+	errs := make([]error, len(arms))
 	var reading sync.WaitGroup
 	for i, a := range arms {
 		history, release, refused := w.History(a.Name, a.Ref)
@@ -120,7 +122,8 @@ func (w Readers) readStore(
 		return nil, err
 	}
 	planted, not := evidence.PlantedBy(proof)
-	said.Planted, said.NotChecked = append(said.Planted, planted...), append(said.NotChecked, not...)
+	said.Planted = append(said.Planted, planted...)
+	said.NotChecked = append(said.NotChecked, not...)
 	return r, nil
 }
 
@@ -172,7 +175,9 @@ func compareAndMergeReadings(ctx context.Context, readings []*witness.Reading, s
 			}
 			t.Verdicts = append(t.Verdicts, evidence.Witnessed(comparison)...)
 		}
-		t.Verdicts, t.Planted, t.NotChecked = append(t.Verdicts, own.Verdicts...), append(t.Planted, own.Planted...), append(t.NotChecked, own.NotChecked...)
+		t.Verdicts = append(t.Verdicts, own.Verdicts...)
+		t.Planted = append(t.Planted, own.Planted...)
+		t.NotChecked = append(t.NotChecked, own.NotChecked...)
 	}
 	return t, nil
 }
@@ -181,7 +186,8 @@ func compareAndMergeReadings(ctx context.Context, readings []*witness.Reading, s
 // store and with the head that this program builds from them, and tests the witness on corrupted copies.
 func (w Readers) readMarkdownFiles(ctx context.Context, a Standing, stores []*witness.Reading, said *Testimony) error {
 	goal := a.Ref.Goal
-	loaded, err := witness.LoadFiles(goal, a.Ref.Live.StateFile, filepath.Join(a.Ref.Live.Root, "goals", goal, "task-leases"))
+	leases := filepath.Join(a.Ref.Live.Root, "goals", goal, "task-leases")
+	loaded, err := witness.LoadFiles(goal, a.Ref.Live.StateFile, leases)
 	if err != nil {
 		return err
 	}
@@ -215,7 +221,8 @@ func (w Readers) readMarkdownFiles(ctx context.Context, a Standing, stores []*wi
 	for _, s := range stores {
 		comparison := witness.CompareFiles(r, s)
 		verdicts, not := evidence.WitnessedFiles(comparison)
-		said.Verdicts, said.NotChecked = append(said.Verdicts, verdicts...), append(said.NotChecked, not...)
+		said.Verdicts = append(said.Verdicts, verdicts...)
+		said.NotChecked = append(said.NotChecked, not...)
 		if against == nil && comparison.Alike() {
 			against = s
 		}
@@ -225,7 +232,8 @@ func (w Readers) readMarkdownFiles(ctx context.Context, a Standing, stores []*wi
 		return err
 	}
 	planted, not := evidence.PlantedBy(proof)
-	said.Planted, said.NotChecked = append(said.Planted, planted...), append(said.NotChecked, not...)
+	said.Planted = append(said.Planted, planted...)
+	said.NotChecked = append(said.NotChecked, not...)
 	return nil
 }
 

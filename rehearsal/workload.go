@@ -90,7 +90,8 @@ func (o Operation) envelope(goal string, revision int64, lease coordination.Rece
 	if o.TodoID != "" {
 		command.SetText("todo_id", o.TodoID)
 	}
-	actor, envelope := canonical.Map{}, canonical.Map{"command": command.Spell()}
+	actor := canonical.Map{}
+	envelope := canonical.Map{"command": command.Spell()}
 	actor.SetText("agent_id", o.Agent)
 	actor.SetText("device_id", "rehearsal")
 	envelope["actor"] = actor.Spell()
@@ -163,10 +164,15 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 				return w, err
 			}
 			var h workloadHeader
-			if err := canonical.DecodeStrict(lines.Bytes(), &h); err != nil || h.Schema != WorkloadSchema && h.Schema != workloadSchemaV1 || h.Name == "" || h.Begins.IsZero() {
-				return w, &WorkloadError{n, "the first line must be the header {\"schema_version\":\"" + WorkloadSchema + "\",\"name\":...,\"begins_at\":...}"}
+			err := canonical.DecodeStrict(lines.Bytes(), &h)
+			isKnownSchema := h.Schema == WorkloadSchema || h.Schema == workloadSchemaV1
+			if err != nil || !isKnownSchema || h.Name == "" || h.Begins.IsZero() {
+				const header = `{"schema_version":"` + WorkloadSchema + `","name":...,"begins_at":...}`
+				return w, &WorkloadError{n, "the first line must be the header " + header}
 			}
-			w.Name, w.Begins, w.Delegates = h.Name, h.Begins.UTC(), h.Delegates
+			w.Name = h.Name
+			w.Begins = h.Begins.UTC()
+			w.Delegates = h.Delegates
 			continue
 		}
 		var o Operation
@@ -199,7 +205,8 @@ func (o Operation) invalidReason(before map[string]bool) string {
 	if o.isV1() {
 		return o.invalidReasonV1()
 	}
-	if o.Text != "" || o.Role != "" || o.Key != "" || o.TTL != 0 || o.Record != nil {
+	hasV1Arguments := o.Text != "" || o.Role != "" || o.Key != "" || o.TTL != 0 || o.Record != nil
+	if hasV1Arguments {
 		return "the arguments of " + string(o.Verb) + " belong in with"
 	}
 	switch o.Verb {
@@ -243,7 +250,8 @@ func (w Workload) summary() (evidence.Workload, error) {
 			leases = append(leases, o.TodoID)
 		}
 	}
-	f.Todos, f.Leases = uint64(len(todos)), uint64(len(leases))
+	f.Todos = uint64(len(todos))
+	f.Leases = uint64(len(leases))
 	return f, err
 }
 
@@ -257,5 +265,6 @@ func describeInvalidCommand(verb coordination.Verb, err error) string {
 	case invalid.Field == "command/type":
 		return fmt.Sprintf("there is no op %q; the manual lists them under Workloads", verb)
 	}
-	return fmt.Sprintf("%s of %s: %s", strings.TrimPrefix(strings.TrimPrefix(invalid.Field, "command/"), "actor/"), verb, invalid.Detail)
+	field := strings.TrimPrefix(strings.TrimPrefix(invalid.Field, "command/"), "actor/")
+	return fmt.Sprintf("%s of %s: %s", field, verb, invalid.Detail)
 }

@@ -51,8 +51,10 @@ func (h *workloadRunner) runAll(ctx context.Context, w Workload) (workloadResult
 		Clock:     func() time.Time { return h.now },
 		Delegates: w.Delegates,
 	}
-	h.requests, h.receipts = map[string]coordination.Envelope{}, map[string]authority.Canonical{}
-	h.leases, h.durations = map[[2]string]coordination.Receipt{}, map[coordination.Verb][]time.Duration{}
+	h.requests = map[string]coordination.Envelope{}
+	h.receipts = map[string]authority.Canonical{}
+	h.leases = map[[2]string]coordination.Receipt{}
+	h.durations = map[coordination.Verb][]time.Duration{}
 	for i, o := range w.Operations {
 		began := h.clock()
 		h.now = w.timeOf(i)

@@ -29,7 +29,10 @@ const (
 )
 
 func (o Operation) isV1() bool {
-	return slices.Contains([]coordination.Verb{Add, Note, Claim, LeaseAcquire, LeaseRenew, LeaseRelease, Complete, Archive, PutTodo, PutLease}, o.Verb)
+	verbs := []coordination.Verb{
+		Add, Note, Claim, LeaseAcquire, LeaseRenew, LeaseRelease, Complete, Archive, PutTodo, PutLease,
+	}
+	return slices.Contains(verbs, o.Verb)
 }
 
 // schema returns the format version in which to encode the workload. One with v1 operations stays in v1.
@@ -70,28 +73,33 @@ func (h *workloadRunner) runV1Operation(ctx context.Context, o Operation) (strin
 	case PutTodo, PutLease:
 		return h.putRecord(ctx, o, state, now.Revision)
 	case Add:
-		role, class := cmp.Or(o.Role, "agent"), "advancement_task"
+		role := cmp.Or(o.Role, "agent")
+		class := "advancement_task"
 		if role == "user" {
 			class = "user_action"
 		}
-		command.Verb, with["set"] = coordination.CreateTodo, map[string]string{
+		command.Verb = coordination.CreateTodo
+		with["set"] = map[string]string{
 			"text":       o.Text,
 			"role":       role,
 			"task_class": class,
 		}
 	case Note:
-		command.Verb, with["set"] = coordination.UpdateTodo, map[string]string{"note": o.Text}
+		command.Verb = coordination.UpdateTodo
+		with["set"] = map[string]string{"note": o.Text}
 	case Claim, LeaseAcquire:
 		// One command takes both the claim and, if the handoff mode has leases, the lease.
 		if soft != (o.Verb == Claim) {
 			return "unchanged", nil
 		}
-		command.Verb, with["lease_ttl_seconds"] = coordination.ClaimWork, max(o.TTL, 1)
+		command.Verb = coordination.ClaimWork
+		with["lease_ttl_seconds"] = max(o.TTL, 1)
 		if state.Leases.Of(o.TodoID).Text("status") == "active" {
 			command.Verb = coordination.ReclaimWork // refused unless that lease has expired
 		}
 	case LeaseRenew:
-		command.Verb, with["lease_ttl_seconds"] = coordination.RenewWork, o.TTL
+		command.Verb = coordination.RenewWork
+		with["lease_ttl_seconds"] = o.TTL
 	case LeaseRelease:
 		command.Verb = coordination.ReleaseWork
 	case Complete:
