@@ -226,6 +226,11 @@ func (f *Flow) addLoopXCompatibility(ctx context.Context, r Request, result Resu
 	case err != nil || !f.isLatestMove(result):
 		return result, err
 	}
+	return f.checkLoopXAfterMove(ctx, result)
+}
+
+// checkLoopXAfterMove adds LoopX's check to the result of a finished move. Each error says that the Goal has moved.
+func (f *Flow) checkLoopXAfterMove(ctx context.Context, result Result) (_ Result, err error) {
 	result.LoopX, err = f.CheckLoopX(ctx)
 	switch {
 	case result.LoopX != nil:

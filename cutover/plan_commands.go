@@ -91,17 +91,7 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	for _, t := range trips {
-		remedy := "stop that writer; then abort, which keeps the change, and migrate again"
-		if path := pl.f.Registration.StateFile; source.Traits().Files && path != "" && !pathname.Exists(path) {
-			remedy = "put the file back, and repeat the command"
-		}
-		p.Holds = append(p.Holds, hold.Hold{
-			Code:   "source_written",
-			Record: t.Where,
-			Cursor: t.Cursor,
-			Detail: describeTrip(t),
-			Remedy: remedy,
-		})
+		p.Holds = append(p.Holds, pl.writtenSourceHold(t, source))
 	}
 	if !slices.ContainsFunc(m.Fence.Probes, func(p manifest.Probe) bool { return p.Refused }) {
 		p.Holds = append(p.Holds, hold.Hold{
@@ -126,6 +116,21 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	p.Limits = pl.r.Demand.Limits(p.Limits)
 	err = pl.addPromotionLoopXHolds(ctx, &p, kept)
 	return p, err
+}
+
+// writtenSourceHold returns the hold for a source that has changed since it was frozen.
+func (pl planner) writtenSourceHold(t side.Trip, source side.Store) hold.Hold {
+	remedy := "stop that writer; then abort, which keeps the change, and migrate again"
+	if path := pl.f.Registration.StateFile; source.Traits().Files && path != "" && !pathname.Exists(path) {
+		remedy = "put the file back, and repeat the command"
+	}
+	return hold.Hold{
+		Code:   "source_written",
+		Record: t.Where,
+		Cursor: t.Cursor,
+		Detail: describeTrip(t),
+		Remedy: remedy,
+	}
 }
 
 // describeTrip says what has changed in a fenced or retired store, and by which operation if that is known.

@@ -39,16 +39,7 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	if err := pl.checkTargetServerTakesCopy(ctx, target); err != nil {
 		return p, err
 	}
-	if old := pl.f.findAbandonedCopy(ctx, pl.seen.Snapshot.Manifest, target); old != nil && !p.Target.Elsewhere {
-		p.clearsTarget = true
-		if old.MigrationID != p.MigrationID {
-			effect := "quarantine the copy that migration " + old.MigrationID + " left in " + target.Kind.Called() +
-				"; it was never published"
-			p.Effects = append(p.Effects, effect)
-			text := "an earlier attempt left one in " + target.Kind.Called() + "; it goes to quarantine"
-			p.Notes = append(p.Notes, Note{"Old copy", text})
-		}
-	}
+	pl.planQuarantineOfAbandonedCopy(ctx, &p, target)
 	if err := pl.planQuarantineOfRetiredRows(ctx, &p, target); err != nil {
 		return p, err
 	}
@@ -79,6 +70,22 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	}
 	p.Holds, err = pl.migrationHolds(ctx, p, found)
 	return p, err
+}
+
+// planQuarantineOfAbandonedCopy adds that effect to the plan, if the target's location has such a copy.
+func (pl planner) planQuarantineOfAbandonedCopy(ctx context.Context, p *Plan, target manifest.Binding) {
+	old := pl.f.findAbandonedCopy(ctx, pl.seen.Snapshot.Manifest, target)
+	if old == nil || p.Target.Elsewhere {
+		return
+	}
+	p.clearsTarget = true
+	if old.MigrationID != p.MigrationID {
+		effect := "quarantine the copy that migration " + old.MigrationID + " left in " + target.Kind.Called() +
+			"; it was never published"
+		p.Effects = append(p.Effects, effect)
+		text := "an earlier attempt left one in " + target.Kind.Called() + "; it goes to quarantine"
+		p.Notes = append(p.Notes, Note{"Old copy", text})
+	}
 }
 
 // checkSupportedMove refuses a plan whose source, target or Goal id rules out a migration.
@@ -297,20 +304,26 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 		Detail: "you have not confirmed that old LoopX releases, editors and scripts are stopped; " +
 			"the move cannot lock them out",
 	}
-	if pl.r.WritersStopped {
-		attested.Accepted = true
-		attested.Detail = "attested with --writers-stopped"
-		p.Accepted = append(p.Accepted, manifest.Accepted{
-			Hold:   attested.Code,
-			Record: attested.Record,
-			Owner:  pl.f.Principal,
-			Reason: attested.Detail,
-		})
-	}
+	pl.acceptIfWritersStopped(&p, &attested)
 	p.Holds = append(hold.OncePerRecord(append(holds, others...)), attested)
 	hold.Sort(p.Holds)
 	pl.addRepairCommands(&p, goal)
 	return p, nil
+}
+
+// acceptIfWritersStopped accepts a hold about running writers, if the request attests that they are stopped.
+func (pl planner) acceptIfWritersStopped(p *Plan, h *hold.Hold) {
+	if !pl.r.WritersStopped {
+		return
+	}
+	h.Accepted = true
+	h.Detail = "attested with --writers-stopped"
+	p.Accepted = append(p.Accepted, manifest.Accepted{
+		Hold:   h.Code,
+		Record: h.Record,
+		Owner:  pl.f.Principal,
+		Reason: h.Detail,
+	})
 }
 
 // markdownHolds returns the holds that the Markdown files cause. One of them, hold.OldRelease, depends on

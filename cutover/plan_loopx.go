@@ -279,16 +279,7 @@ func (pl planner) addLoopXProblemHold(p *Plan, release loopx.Release, problem *l
 			Detail: "LoopX " + string(release) + " can write to a frozen Goal",
 			Remedy: "stop every agent that uses it, then add `--writers-stopped`",
 		}
-		if pl.r.WritersStopped {
-			h.Accepted = true
-			h.Detail = "attested with --writers-stopped"
-			p.Accepted = append(p.Accepted, manifest.Accepted{
-				Hold:   h.Code,
-				Record: h.Record,
-				Owner:  pl.f.Principal,
-				Reason: h.Detail,
-			})
-		}
+		pl.acceptIfWritersStopped(p, &h)
 		p.Holds = append(p.Holds, h)
 	}
 	hold.Sort(p.Holds)
