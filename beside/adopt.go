@@ -6,13 +6,13 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/ownership"
@@ -341,7 +341,7 @@ func (a *adoption) planTakeover(ctx context.Context) error {
 		a.mustCompareCopies = true
 	}
 	m, id := a.snap.Manifest, a.migrationFenceID()
-	if id != "" && (state.End.Cursor > 0 || state.Candidate != "") && (m == nil || id != "loopx-migrate:"+m.MigrationID) {
+	if id != "" && (state.End.Cursor > 0 || state.Candidate != "") && (m == nil || id != fenceid.Of(m.MigrationID)) {
 		a.addHold("owner_step_unfinished", id, state.LeadName+" fenced the Goal in the server for a migration that this runtime root does not know; "+
 			undetectableLossDetail, "end that migration")
 	}
@@ -359,7 +359,7 @@ func (a *adoption) planTakeover(ctx context.Context) error {
 // migrationFenceID returns the id under which a migration fenced the Goal in the server or built its
 // candidate there, without the suffix that a rollback adds. It is empty if there is neither.
 func (a *adoption) migrationFenceID() string {
-	return strings.TrimSuffix(cmp.Or(a.serverState.Fence, a.serverState.Candidate), ":rollback")
+	return fenceid.WithoutRollback(cmp.Or(a.serverState.Fence, a.serverState.Candidate))
 }
 
 // planAcceptNewIdentity adds a hold if the database has a new identity. It refuses a database that

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -83,7 +84,7 @@ func (a *adoption) rebuildStore(ctx context.Context) error {
 		return rebuild()
 	}
 	// LoopX's locks do not stop writers on other hosts, so the Goal is fenced in the server first.
-	id := "loopx-migrate:" + a.adoptionID()
+	id := fenceid.Of(a.adoptionID())
 	if err := a.fenceServerAtHead(ctx, id); err != nil {
 		return err
 	}

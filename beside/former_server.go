@@ -3,11 +3,11 @@ package beside
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
@@ -54,7 +54,7 @@ func (a *adoption) reportClosedServerCopies() {
 
 // canReturnTo reports whether adopt --to would find a copy once it is given up.
 func (a *adoption) canReturnTo(c reconcile.Copy) bool {
-	return c.Fence == a.serverState.Fence && !strings.HasPrefix(c.Fence, "loopx-migrate:handover-")
+	return c.Fence == a.serverState.Fence && !fenceid.IsOfKind(c.Fence, fenceid.HandOver)
 }
 
 // reportReturnToFormerServer says what it means that a closed copy in the server was chosen.

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -14,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
@@ -203,7 +203,7 @@ func (a *adoption) joinServer(ctx context.Context, op cutover.Operation) error {
 func (a *adoption) planDisconnectFromServer(state authority.Glance) (leaving bool, err error) {
 	o, m := a.observed.Observation, a.snap.Manifest
 	s, ownedElsewhere := o.Selector.Selection, state.Lead != "" && (a.host.Place == nil || state.Lead != a.host.Place.ID)
-	if !ownedElsewhere || a.req.TakeLead || !strings.HasPrefix(state.Fence, "loopx-migrate:") || s == nil || s.TenantID != a.serverRef.Tenant ||
+	if !ownedElsewhere || a.req.TakeLead || !fenceid.IsOurs(state.Fence) || s == nil || s.TenantID != a.serverRef.Tenant ||
 		m != nil && (m.Phase != manifest.PhasePromoted || m.Intent != nil) {
 		return false, nil
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
@@ -234,7 +235,7 @@ func (l *Leftover) description() string {
 // reasonToKeep says why a leftover must be kept even if the rollback is given up, or returns "".
 // Anything that cannot be verified to be redundant is kept.
 func (s *leftoverSurvey) reasonToKeep(ctx context.Context, l *Leftover) (string, error) {
-	needsNoManifest := strings.HasPrefix(l.id, restorePrefix) || strings.HasPrefix(l.id, "adopt-") || l.id == joinQuarantine
+	needsNoManifest := strings.HasPrefix(l.id, restorePrefix) || strings.HasPrefix(l.id, fenceid.Adoption+"-") || l.id == joinQuarantine
 	switch m := s.current; {
 	case s.status.State == "handed_over":
 		return "the Goal was handed over", nil

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
@@ -185,7 +186,7 @@ func (a *adoption) fenceLocalStore(ctx context.Context) error {
 		if !able {
 			return hold.Refuse(hold.KindUnproved, "fence_does_not_hold", "the %s store has no fence", ref.Kind)
 		}
-		return fencer.EngageFence(ctx, "loopx-migrate:"+a.adoptionID(), authority.Applied{Cursor: a.copies[i].End(), Revision: state.End.Revision})
+		return fencer.EngageFence(ctx, fenceid.Of(a.adoptionID()), authority.Applied{Cursor: a.copies[i].End(), Revision: state.End.Revision})
 	})
 }
 
@@ -215,7 +216,7 @@ func (a *adoption) planClosingReturnedServer(ctx context.Context, server reconci
 // closeReturnedServer fences the Goal at whatever commit it has reached, reads it again, and quarantines it.
 func (a *adoption) closeReturnedServer(ctx context.Context) error {
 	if a.serverState.Open {
-		if err := a.fenceServerAtHead(ctx, "loopx-migrate:"+a.adoptionID()); err != nil {
+		if err := a.fenceServerAtHead(ctx, fenceid.Of(a.adoptionID())); err != nil {
 			return err
 		}
 	}

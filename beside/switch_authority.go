@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -103,7 +104,7 @@ func (a *adoption) quarantineServerCopy(ctx context.Context, server side.Standin
 
 // serverFenceID returns the fence under which this adoption quarantines the server's copy.
 func (a *adoption) serverFenceID() string {
-	return cmp.Or(a.serverState.Fence, a.serverState.Candidate, "loopx-migrate:"+a.adoptionID())
+	return cmp.Or(a.serverState.Fence, a.serverState.Candidate, fenceid.Of(a.adoptionID()))
 }
 
 func (a *adoption) unfenceServer(ctx context.Context, server side.Standing) (err error) {
@@ -124,7 +125,7 @@ func (a *adoption) unfenceServer(ctx context.Context, server side.Standing) (err
 // adoptionID returns the name of this adoption in fence ids and in the quarantine. A repeated run
 // gets the same name.
 func (a *adoption) adoptionID() string {
-	return "adopt-" + authority.DigestOf([]byte(a.req.OperationID)).String()[:16]
+	return fenceid.Adoption + "-" + authority.DigestOf([]byte(a.req.OperationID)).String()[:16]
 }
 
 // pointSelectorAtChosenCopy points LoopX at the chosen copy, and quarantines the other local stores

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -56,7 +57,7 @@ func (f *Flow) isUnpublishedCopyOf(ctx context.Context, m *manifest.Manifest) bo
 	now, err := g.Stores.Glance(ctx, inPlace)
 	return err == nil &&
 		now.Identity == m.Target.Identity &&
-		now.Candidate == "loopx-migrate:"+m.MigrationID &&
+		now.Candidate == fenceid.Of(m.MigrationID) &&
 		now.Lead == root.ID
 }
 

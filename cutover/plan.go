@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -173,7 +174,7 @@ func (pl planner) newMigrationID(operationID string) string {
 	mint := func(operation string) string {
 		goal := pl.f.Place.GoalID()
 		sum := authority.DigestOf(fmt.Appendf(nil, "loopx-migrate migration\n%d:%s\n%s", len(goal), goal, operation))
-		return "mig-" + sum.String()[:16]
+		return fenceid.Migration + "-" + sum.String()[:16]
 	}
 	id := mint(operationID)
 	if m := pl.seen.Snapshot.Manifest; slices.Contains(pl.seen.closedIDs, id) || m != nil && m.MigrationID == id {

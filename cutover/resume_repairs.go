@@ -3,11 +3,11 @@ package cutover
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -125,7 +125,7 @@ func (r *run) undoUnrecordedFreeze(ctx context.Context) error {
 // selector, which says whether a migration or a rollback froze the Goal, and contains the previous selector.
 // The time of the freeze is unknown, so the current time is recorded.
 func (r *run) addMissingFreezeToManifest(v fence.SelectorView) {
-	back := v.State == fence.SelectorFrozen && strings.HasSuffix(v.Frozen.FenceID, ":rollback")
+	back := v.State == fence.SelectorFrozen && fenceid.IsRollback(v.Frozen.FenceID)
 	switch at := r.f.Now(); {
 	case back && r.m.Rollback == nil:
 		if r.m.Promotion == nil {
@@ -192,7 +192,7 @@ func (r *run) liftLeftoverFence(ctx context.Context) error {
 		if found.Err != nil && r.m.Target.Kind == "" {
 			return found.Err // there is no other store that could have the fence
 		}
-		if !strings.HasPrefix(found.Fence, "loopx-migrate:") || !slices.Contains(found.At, side.OwnPlace) {
+		if !fenceid.IsOurs(found.Fence) || !slices.Contains(found.At, side.OwnPlace) {
 			continue
 		}
 		if found.End.Cursor == 0 { // restore the rows that were set aside first: an empty store must not take writes

@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -21,7 +22,7 @@ type retiredRows struct {
 	store  manifest.Binding
 }
 
-func (rows retiredRows) fenceID() string { return "loopx-migrate:" + rows.leftBy }
+func (rows retiredRows) fenceID() string { return fenceid.Of(rows.leftBy) }
 
 // areUnchanged reports whether the server has these rows, under their fence and with their last commit.
 func (rows retiredRows) areUnchanged(server authority.Glance) bool {

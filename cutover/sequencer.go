@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -93,7 +94,6 @@ type direction struct {
 // step 11, and the rollback's direction after that.
 func (r *run) direction() direction {
 	source, target := r.g.Store(r.m, side.Source), r.g.Store(r.m, side.Target)
-	id := "loopx-migrate:" + r.m.MigrationID
 	if r.m.Promotion != nil && r.m.Promotion.FullReread {
 		return direction{
 			run:      r,
@@ -101,7 +101,7 @@ func (r *run) direction() direction {
 			to:       source,
 			fromKind: r.m.Target.Kind,
 			rollback: true,
-			fenceID:  id + ":rollback",
+			fenceID:  fenceid.OfRollback(r.m.MigrationID),
 			retireTo: side.Quarantine,
 			abortTo:  side.Discarded,
 		}
@@ -111,7 +111,7 @@ func (r *run) direction() direction {
 		from:     source,
 		to:       target,
 		fromKind: r.m.Source.Kind,
-		fenceID:  id,
+		fenceID:  fenceid.Of(r.m.MigrationID),
 		retireTo: side.Retired,
 		abortTo:  side.Quarantine,
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -26,7 +27,7 @@ func FrozenBy(m *manifest.Manifest) (Frozen, error) {
 		SchemaVersion: FrozenSchema,
 		GoalID:        m.GoalID,
 		MigrationID:   m.MigrationID,
-		FenceID:       "loopx-migrate:" + m.MigrationID,
+		FenceID:       fenceid.Of(m.MigrationID),
 		Original:      m.Selector,
 		From:          m.Source.Kind,
 	}
@@ -39,7 +40,7 @@ func FrozenBy(m *manifest.Manifest) (Frozen, error) {
 		StoreIdentity: m.Target.Identity,
 		TenantID:      m.Target.Tenant,
 	})
-	f.FenceID = f.FenceID + ":rollback"
+	f.FenceID = fenceid.OfRollback(m.MigrationID)
 	f.Original = manifest.Selector{Present: true, Text: string(text)}
 	f.From = m.Target.Kind
 	return f, err

@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -321,7 +321,7 @@ func (g Glance) classifyFence() OwnFence {
 		return FenceUnasked
 	case g.Fence == "":
 		return FenceNone
-	case strings.HasPrefix(g.Fence, "loopx-migrate:"):
+	case fenceid.IsOurs(g.Fence):
 		return FenceOurs
 	}
 	return FenceForeign
@@ -376,7 +376,7 @@ func (p Position) hasAcceptedLoss(m *manifest.Manifest, code string) bool {
 // isUnrecordedRollback reports whether the selector was frozen by a rollback that the manifest does
 // not record. A rollback freezes with a different fence id than its migration.
 func isUnrecordedRollback(m *manifest.Manifest, view fence.SelectorView) bool {
-	return m.Rollback == nil && view.Frozen.FenceID == "loopx-migrate:"+m.MigrationID+":rollback"
+	return m.Rollback == nil && view.Frozen.FenceID == fenceid.OfRollback(m.MigrationID)
 }
 
 // isPublishedButUnverified reports whether the manifest records that the new store was published, but

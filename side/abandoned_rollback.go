@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -12,7 +13,7 @@ import (
 // Only that rollback can have added commits to the candidate, so the next rollback keeps them and
 // continues.
 func isCandidateOfUndoneRollback(m *manifest.Manifest, source authority.Glance) bool {
-	return m.Phase == manifest.PhasePromoted && source.Identity == m.Source.Identity && source.Candidate == "loopx-migrate:"+m.MigrationID &&
+	return m.Phase == manifest.PhasePromoted && source.Identity == m.Source.Identity && source.Candidate == fenceid.Of(m.MigrationID) &&
 		source.End.Cursor >= m.Source.Cursor &&
 		slices.ContainsFunc(m.Incidents, func(i manifest.Incident) bool { return i.Code == "source_left_behind" })
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -22,11 +23,11 @@ type postgresStore struct{ baseStore }
 // cannot be removed.
 func (s postgresStore) Traits() Traits { return Traits{Follows: true, Fixed: true} }
 
-func (s postgresStore) fenceID() string { return "loopx-migrate:" + s.m.MigrationID }
+func (s postgresStore) fenceID() string { return fenceid.Of(s.m.MigrationID) }
 
 // isOwnFence reports whether a fence id belongs to this migration or its rollback.
 func (s postgresStore) isOwnFence(fence string) bool {
-	return fence == s.fenceID() || fence == s.fenceID()+":rollback"
+	return fenceid.BelongsTo(fence, s.m.MigrationID)
 }
 
 // recordedHead returns the store's last commit according to the manifest. A candidate had this head
@@ -204,7 +205,7 @@ func (s postgresStore) Leave(ctx context.Context, to Place) error {
 		if s.m.Phase == manifest.PhaseExported && s.m.Intent != nil && s.m.Intent.Command == "rollback" {
 			// Writers are waiting, so try the move first: the server checks the fence itself. Only
 			// a missing or different fence needs the checks below.
-			_, err := server.SetAside(ctx, s.fenceID()+":rollback")
+			_, err := server.SetAside(ctx, fenceid.OfRollback(s.m.MigrationID))
 			if err == nil || !errors.Is(err, authority.ErrMissing) && !strings.Contains(err.Error(), authority.FenceMessage) {
 				return err
 			}
@@ -310,7 +311,7 @@ func (s postgresStore) Return(ctx context.Context) error {
 		if _, err := store.Load(ctx); !errors.Is(err, authority.ErrMissing) {
 			return err // the rows are back already, or were never quarantined
 		}
-		kept, err := server.SetAside(ctx, s.fenceID()+":rollback") // already quarantined, so this only returns the id
+		kept, err := server.SetAside(ctx, fenceid.OfRollback(s.m.MigrationID)) // already quarantined, so this only returns the id
 		if err != nil {
 			return err
 		}

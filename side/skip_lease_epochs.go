@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -114,7 +115,7 @@ func newEpochSkip(ctx context.Context, g *Goal, m *manifest.Manifest) epochSkip 
 }
 
 func epochSkipID(operation string) string {
-	return "loopx-migrate:lease-epochs:" + authority.DigestOf([]byte(operation)).String()[:32]
+	return fenceid.LeaseEpochsPrefix + authority.DigestOf([]byte(operation)).String()[:32]
 }
 
 // PassOver raises the lease epochs in a live store above the given epochs, which were issued in

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -195,7 +196,7 @@ type linkedStore struct{ *client }
 
 // Commit accepts only the commit with which adopt raises lease epochs above those of lost commits, and refuses all others.
 func (l linkedStore) Commit(ctx context.Context, r authority.CommitRequest) (applied authority.Applied, err error) {
-	if !strings.HasPrefix(r.OperationID, "loopx-migrate:lease-epochs:") {
+	if !strings.HasPrefix(r.OperationID, fenceid.LeaseEpochsPrefix) {
 		return l.client.Commit(ctx, r)
 	}
 	answer, err := l.call(ctx, l.newRequest("commit").text("expected_provider_revision", string(r.Expected)).text("operation_id", r.OperationID).

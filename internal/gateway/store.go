@@ -6,12 +6,12 @@ import (
 	"io"
 	"path/filepath"
 	"strconv"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/writable"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -138,7 +138,7 @@ func checkNotMigrating(seen authority.Glance) error {
 	switch {
 	case seen.Fence != "" && (seen.End.Cursor == 0 || seen.Went != ""):
 		return failedCallError("goal_left_server", "the Goal was moved out of PostgreSQL%s; see loopx-migrate status", byOwnerSuffix(seen))
-	case seen.Candidate != "" || strings.HasPrefix(seen.Fence, "loopx-migrate:"):
+	case seen.Candidate != "" || fenceid.IsOurs(seen.Fence):
 		return frozenError(seen)
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
@@ -57,14 +58,13 @@ func listServerMoves(g *side.Goal, current *manifest.Manifest) (moves []FormerSe
 		}
 	}
 	for _, m := range ownership.Manifests(g.Folder, current) {
-		fenceID := "loopx-migrate:" + m.MigrationID
 		rolledBack := m.Rollback != nil && !m.Rollback.RestoredAt.IsZero() // closing a manifest overwrites its phase
 		switch at := ownership.LastUsed(m); {
 		case !m.Served() || m.Promotion == nil:
 		case m.Source.Tenant != "" && !rolledBack:
-			add(m.Source, fenceID, m.Source, at)
+			add(m.Source, fenceid.Of(m.MigrationID), m.Source, at)
 		case m.Target.Tenant != "" && rolledBack:
-			add(m.Target, fenceID+":rollback", m.Rollback.RolledBackFrom, at)
+			add(m.Target, fenceid.OfRollback(m.MigrationID), m.Rollback.RolledBackFrom, at)
 		default:
 			add(ownership.ServerOf(m), "", manifest.Binding{}, at)
 		}
@@ -76,7 +76,7 @@ func listServerMoves(g *side.Goal, current *manifest.Manifest) (moves []FormerSe
 // WasLeftByThisRoot reports whether this runtime root's own migration or hand-over closed a copy in a server. Only then
 // would its records show a decision to give that copy up. m may be nil.
 func WasLeftByThisRoot(g *side.Goal, m *manifest.Manifest, c Copy) bool {
-	if m != nil && c.Fence == "loopx-migrate:"+m.MigrationID {
+	if m != nil && c.Fence == fenceid.Of(m.MigrationID) {
 		return true
 	}
 	return c.Fence != "" && slices.ContainsFunc(listServerMoves(g, m), func(s FormerServer) bool { return s.Fence == c.Fence })

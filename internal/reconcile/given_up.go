@@ -7,11 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
@@ -93,7 +93,7 @@ func hasRestoredWithLossSince(g *side.Goal, at time.Time) bool {
 // when. The head is zero if the fence is another's.
 func findFencedHead(g *side.Goal, fenceID string) (manifest.Binding, time.Time) {
 	for _, m := range ownership.Manifests(g.Folder, nil) {
-		if strings.TrimSuffix(fenceID, ":rollback") == "loopx-migrate:"+m.MigrationID {
+		if fenceid.BelongsTo(fenceID, m.MigrationID) {
 			return ownership.ServerOf(m), ownership.LastUsed(m)
 		}
 	}
@@ -116,7 +116,7 @@ func restoresWithLoss(g *side.Goal) []*record.Record {
 // GivenUpStores reads the local stores that a restore with an accepted loss, or an adoption, has quarantined, and the
 // archived histories of Markdown files that such a restore has replaced. It leaves out those that do not verify.
 func GivenUpStores(ctx context.Context, g *side.Goal) (copies []Copy, err error) {
-	refs := quarantinedStores(g, "adopt-*")
+	refs := quarantinedStores(g, fenceid.Adoption+"-*")
 	for _, restored := range restoresWithLoss(g) {
 		refs = append(refs, quarantinedStores(g, restored.ID)...)
 	}
@@ -141,7 +141,7 @@ func GivenUpStores(ctx context.Context, g *side.Goal) (copies []Copy, err error)
 func LastKeptByAdoption(ctx context.Context, g *side.Goal) ([]Copy, error) {
 	var newest side.Ref
 	var written time.Time
-	for _, ref := range quarantinedStores(g, "adopt-*") {
+	for _, ref := range quarantinedStores(g, fenceid.Adoption+"-*") {
 		if info, err := os.Stat(ref.Path); err == nil && info.ModTime().After(written) {
 			newest, written = ref, info.ModTime()
 		}

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -106,7 +106,7 @@ func FindReturnedServer(ctx context.Context, g *side.Goal, ref side.Ref) (*Given
 
 // IsClosedByAdoption reports whether the Goal's fence in the server is that of the adopt command.
 func (s GivenUpServer) IsClosedByAdoption() bool {
-	return strings.HasPrefix(s.Now.Fence, "loopx-migrate:adopt-")
+	return fenceid.IsOfKind(s.Now.Fence, fenceid.Adoption)
 }
 
 // IsSelected reports whether the selector names the server.
@@ -127,7 +127,7 @@ func (s GivenUpServer) CheckCanContinue(m *manifest.Manifest, o fence.Observatio
 		return diagnosis.ErrStandby
 	case !s.Owned:
 		return refuse(hold.LedElsewhere, "this runtime root does not own it there")
-	case state == record.HandedOver, strings.HasPrefix(s.Now.Fence, "loopx-migrate:handover-"):
+	case state == record.HandedOver, fenceid.IsOfKind(s.Now.Fence, fenceid.HandOver):
 		return refuse("handed_over", "it was handed over, and may be live on another machine")
 	case m.Served(), selected != nil && selected.TenantID != "" && !s.IsSelected(o):
 		return refuse("goal_in_server", "it has moved to a server or a service since")
@@ -135,7 +135,7 @@ func (s GivenUpServer) CheckCanContinue(m *manifest.Manifest, o fence.Observatio
 		return refuse("wrong_phase", "a migration or another command is unfinished")
 	case selected == nil && o.Authority().Blocked:
 		return refuse("no_store_is_authority", "this host cannot tell where it is now")
-	case s.Now.Candidate != "", s.Now.Fence != "" && !strings.HasPrefix(s.Now.Fence, "loopx-migrate:"):
+	case s.Now.Candidate != "", s.Now.Fence != "" && !fenceid.IsOurs(s.Now.Fence):
 		return refuse("wrong_phase", "the copy there was never opened, or another program has fenced it")
 	}
 	return nil

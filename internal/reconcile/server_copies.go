@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -74,7 +74,7 @@ func locateServerCopies(ctx context.Context, g *side.Goal, ref side.Ref, now aut
 }
 
 func findMigration(manifests []*manifest.Manifest, fenceID string) *manifest.Manifest {
-	i := slices.IndexFunc(manifests, func(m *manifest.Manifest) bool { return fenceID == "loopx-migrate:"+m.MigrationID })
+	i := slices.IndexFunc(manifests, func(m *manifest.Manifest) bool { return fenceID == fenceid.Of(m.MigrationID) })
 	if i < 0 {
 		return nil
 	}
@@ -87,7 +87,7 @@ func wasAuthority(fenceID string, made *manifest.Manifest) bool {
 	if made != nil {
 		return made.Source.Tenant != "" || made.Promotion != nil
 	}
-	return !strings.HasPrefix(fenceID, "loopx-migrate:mig-") || strings.HasSuffix(fenceID, ":rollback")
+	return !fenceid.IsOfKind(fenceID, fenceid.Migration) || fenceid.IsRollback(fenceID)
 }
 
 // FencedHead returns the name under which a decision records a copy in a server.

@@ -5,12 +5,13 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 )
 
 // IsEpochCommit reports whether an operation is the commit with which this program skips lease epochs. It holds no
 // agent's work, and is made again in whichever copy continues, so it never counts as a difference between copies.
 func IsEpochCommit(operationID string) bool {
-	return strings.HasPrefix(operationID, "loopx-migrate:lease-epochs:")
+	return strings.HasPrefix(operationID, fenceid.LeaseEpochsPrefix)
 }
 
 // WorkAfter returns the operation ids of the commits after a cursor, without those that only skip lease epochs.

@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
@@ -27,7 +28,7 @@ import (
 
 func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var source exportSource
-	id := recordID("handover", f.Principal, r.OperationID)
+	id := recordID(fenceid.HandOver, f.Principal, r.OperationID)
 	result, err := f.Once(ctx, r, cutover.Deed{
 		Found: func(ctx context.Context, op cutover.Operation) (*cutover.Result, error) {
 			_, result, err := finishIfRecorded(ctx, f, op, id)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -157,7 +158,7 @@ type Export struct {
 }
 
 // FenceID names the frozen selector and the fence in the store.
-func (r *Record) FenceID() string { return "loopx-migrate:" + r.ID }
+func (r *Record) FenceID() string { return fenceid.Of(r.ID) }
 
 // Called returns the name of the record's command for use in a sentence, such as "the restore".
 func (r *Record) Called() string {
