@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/promotion"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -276,7 +277,7 @@ func (s *leftoverSurvey) mayBecomeCurrentMigration(closed *manifest.Manifest) bo
 		return false
 	}
 	for _, later := range s.manifests {
-		if later.Previous == closed.MigrationID && later.Promotion != nil && later.Promotion.FullReread {
+		if later.Previous == closed.MigrationID && promotion.IsFinished(later) {
 			return false
 		}
 	}

@@ -69,7 +69,8 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 		FrozenAt:       r.f.Now(),
 		RolledBackFrom: r.m.Source,
 	}
-	r.m.Promotion.FullReread = false // so that r.direction() is the migration's, whose steps are undone below
+	// Reopen the promotion (see promotion.IsFinished), so that the steps undone below are the migration's.
+	r.m.Promotion.FullReread = false
 	if err := r.direction().freezeSelector(ctx); err != nil {
 		return err
 	}

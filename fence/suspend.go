@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
+	"github.com/loopx-project/loopx-migrate/internal/promotion"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -31,7 +32,7 @@ func FrozenBy(m *manifest.Manifest) (Frozen, error) {
 		Original:      m.Selector,
 		From:          m.Source.Kind,
 	}
-	if m.Promotion == nil || !m.Promotion.FullReread {
+	if !promotion.IsFinished(m) {
 		return f, nil
 	}
 	text, err := SelectionText(Selection{

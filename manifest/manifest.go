@@ -277,6 +277,8 @@ type Promotion struct {
 	// StallMillis is the downtime, from freezing the selector to publishing the new one.
 	StallMillis int64 `json:"stall_ms"`
 	// FullReread is set once both histories have been read in full after the publication, and they agree.
+	// It is also set if the promotion ends without that: the retired source is lost, or the Goal has moved on.
+	// It thus marks the promotion as finished, after which the steps run in the direction of a rollback.
 	FullReread bool `json:"full_reread"`
 	// Consumers records how far each consumer has read in the target.
 	Consumers []Consumer `json:"consumers,omitempty"`

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
+	"github.com/loopx-project/loopx-migrate/internal/promotion"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -347,7 +348,7 @@ func (p *Position) setProgressFromManifest(m *manifest.Manifest) {
 			p.Walk = WalkTurning
 		}
 	}
-	verified := m.Promotion != nil && m.Promotion.FullReread
+	verified := promotion.IsFinished(m)
 	switch {
 	case m.Phase == manifest.PhaseAborted:
 		p.Leg = LegNone
@@ -386,7 +387,7 @@ func isPublishedButUnverified(m *manifest.Manifest) bool {
 	if rollback := m.Rollback; rollback != nil {
 		return !rollback.RestoredAt.IsZero() && m.Phase != manifest.PhaseRolledBack
 	}
-	return m.Promotion != nil && !m.Promotion.FullReread
+	return promotion.AwaitsVerification(m)
 }
 
 // manifestOutdated reports whether the selector or a fence shows more progress than the manifest.
