@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -80,7 +81,10 @@ func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover
 // why LoopX did not check the Goal.
 func healthExplainsMissingCheck(result cutover.Result) bool {
 	h := result.Health
-	return h != nil && h.Cause != "" && result.LoopX.Summary == "not checked: "+h.Cause && strings.HasSuffix(h.Summary, h.Cause)
+	if h == nil || h.Cause == "" {
+		return false
+	}
+	return result.LoopX.Summary == notchecked.Summary(h.Cause) && strings.HasSuffix(h.Summary, h.Cause)
 }
 
 // detailFacts are the facts of a migration step that text output shows only with --details.

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -323,7 +324,7 @@ func (f *Flow) predictLoopXCompatibility(ctx context.Context, p Plan) *loopx.Rep
 	if c.Release == "" {
 		files := reconcile.Traits(c.Goal, p.Source.Kind).Files
 		if files && (p.Command == CommandCutover || p.Command == CommandFreeze) {
-			return c.NotChecked(c.Missing + "; the Goal will need LoopX 1.4 or later")
+			return c.NotChecked(notchecked.WithRemark(c.Missing, "the Goal will need LoopX 1.4 or later"))
 		}
 		return c.NotChecked(c.Missing)
 	}

@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"github.com/loopx-project/loopx-migrate/internal/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/witness"
 )
@@ -61,7 +62,7 @@ func PlantedBy(p witness.Proof) ([]Planted, []NotChecked) {
 	}
 	var not []NotChecked
 	for _, u := range p.Unplanted {
-		not = append(not, NotChecked{What: "planted difference " + u.Name + " on arm " + p.Arm, Why: u.Why})
+		not = append(not, NotChecked{What: notchecked.PlantedDifference(u.Name, p.Arm), Why: u.Why})
 	}
 	return planted, not
 }

@@ -264,7 +264,7 @@ func (r *run) addReaderComparison(v *verdict, command string, c check.Comparison
 		})
 	}
 	for _, reason := range c.Excepted {
-		if note := "except " + reason; !slices.Contains(v.Notes, note) {
+		if note := check.ExceptionPrefix + reason; !slices.Contains(v.Notes, note) {
 			v.Notes = append(v.Notes, note)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -429,7 +430,7 @@ func (r *run) finish(ctx context.Context) error {
 			"no LoopX or no registry was found, or the checks were switched off")
 	}
 	for _, h := range slices.Sorted(maps.Keys(r.ignoredHolds)) {
-		r.noteUnchecked("hold "+h,
+		r.noteUnchecked(notchecked.Hold(h),
 			"it was ignored on the copies; if a real "+r.ignoredHolds[h]+" raises it, you must decide on it there")
 	}
 	if r.report.First = failures.First(r.report.Verdicts); r.report.First != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
@@ -257,11 +258,14 @@ func (d *dialog) printNewRows(tables ...screen.Table) {
 // withoutMissingLoopX removes from a preview's rows that no LoopX was found. It keeps what else that row says, such as
 // the release that the Goal will need.
 func withoutMissingLoopX(rows []screen.Row) (kept []screen.Row) {
-	const missing = "not checked: " + loopx.NotOnPath
 	for _, row := range rows {
-		if len(row.Cells) != 2 || !strings.HasPrefix(row.Cells[1], missing) {
+		if len(row.Cells) != 2 {
 			kept = append(kept, row)
-		} else if _, rest, more := strings.Cut(row.Cells[1], "; "); more {
+			continue
+		}
+		if rest, isMissing := notchecked.CutCause(row.Cells[1], loopx.NotOnPath); !isMissing {
+			kept = append(kept, row)
+		} else if rest != "" {
 			kept = append(kept, screen.Row{Cells: []string{row.Cells[0], rest}})
 		}
 	}

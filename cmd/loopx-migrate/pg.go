@@ -181,7 +181,7 @@ func (e *env) pgDoctor(ctx context.Context, c *cli.Context, g globals) (*answer.
 	if !found.OK() {
 		a.Next = e.words
 	}
-	if slices.ContainsFunc(found, func(one pgstore.Check) bool { return !one.OK && strings.Contains(one.Fix, "pg install") }) {
+	if slices.ContainsFunc(found, fixedByInstall) {
 		a.Next = answer.Installing(pgstore.InstallOptions{Runtime: []string{c.String("runtime-role")}, Operators: []string{c.String("operator-role")}})
 	}
 	failed := slices.DeleteFunc(slices.Clone(found), func(one pgstore.Check) bool { return one.OK })

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
@@ -59,10 +60,9 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	add("Excused", joinFirstDistinct(noteworthyExceptions(r)))
 	var holds, unchecked []string
 	for _, n := range r.NotChecked {
-		if name, is := strings.CutPrefix(n.What, "hold "); is {
-			code, _, _ := strings.Cut(name, ":")
+		if code, is := notchecked.HoldCode(n.What); is {
 			holds = append(holds, describeIgnoredHold(code))
-		} else if !strings.HasPrefix(n.What, "planted difference") {
+		} else if !notchecked.IsPlantedDifference(n.What) {
 			unchecked = append(unchecked, cmp.Or(uncheckedDescriptions[n.What], n.What))
 		}
 	}
@@ -103,7 +103,7 @@ func noteworthyExceptions(r *evidence.Rehearsal) (all []string) {
 	for _, v := range r.Verdicts {
 		for _, note := range v.Notes {
 			if check.IsNoteworthy(note) {
-				all = append(all, strings.TrimPrefix(note, "except "))
+				all = append(all, strings.TrimPrefix(note, check.ExceptionPrefix))
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/failures"
+	"github.com/loopx-project/loopx-migrate/internal/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
@@ -66,8 +67,7 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 		p.addAcceptedHold(accepted{What: a.ID, By: a.Owner}, pluralize(a.Used, "difference"))
 	}
 	for _, n := range r.NotChecked {
-		if held, is := strings.CutPrefix(n.What, "hold "); is {
-			code, _, _ := strings.Cut(held, ":")
+		if code, is := notchecked.HoldCode(n.What); is {
 			p.addUncheckedItem(n.What, code+": "+n.Why) // one row for each code
 			continue
 		}
@@ -221,7 +221,7 @@ func buildPlantedDifferencesTable(r *evidence.Rehearsal) (table plantedTable) {
 
 // unplantedCellText distinguishes a difference that could not be planted from one that does not apply to the store.
 func unplantedCellText(r *evidence.Rehearsal, name, arm string) string {
-	if slices.ContainsFunc(r.NotChecked, func(n evidence.NotChecked) bool { return n.What == "planted difference "+name+" on arm "+arm }) {
+	if slices.ContainsFunc(r.NotChecked, func(n evidence.NotChecked) bool { return n.What == notchecked.PlantedDifference(name, arm) }) {
 		return "not planted"
 	}
 	return "–"

@@ -15,7 +15,7 @@ const (
 )
 
 // everyone may import these: they change nothing, and know no command.
-const everyone = "internal/capability internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl internal/diagnosis internal/git internal/fenceid"
+const everyone = "internal/capability internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl internal/diagnosis internal/git internal/fenceid internal/notchecked"
 
 var layers = []layer{
 	{".", nouns + "rehearsal manifest fence hold position side cutover beside follow goals store store/... internal/backup internal/transfer internal/build internal/gateway internal/loopx internal/registry internal/sharedgoal internal/storename internal/reconcile internal/servertarget", "the API: it wires the engine and knows no screen"},
@@ -64,6 +64,7 @@ var layers = []layer{
 	{"internal/servertarget", "authority manifest fence hold side store/pgstore internal/storename", "tells two databases apart, which the engine cannot: it knows one server"},
 	{"internal/fenceid", "", "the form of a fence's id, without a notion of what is fenced"},
 	{"internal/promotion", "manifest", "reads the direction of the steps from the manifest"},
+	{"internal/notchecked", "", "keeps the writer and the reader of a stored name together"},
 	{"internal/build", "evidence", "names this build as evidence does"},
 	{"internal/ending", "manifest position", "reads from the manifest what an operation did"},
 	{"internal/writable", nouns + base + "manifest side internal/screen internal/damage internal/diagnosis", "tests whether a store would take a write, and makes none"},

@@ -30,6 +30,12 @@ type SchemaChecker interface {
 	CheckSchema(context.Context) (authority.Findings, error)
 }
 
+// The beginnings of those obstacles of a RoleLister that have a remedy of their own. They are used in SQL literals.
+const (
+	StandbyObstacle  = "the server is a standby"
+	ReadOnlyObstacle = "default_transaction_read_only is on"
+)
+
 // RoleLister is a store that can list the database roles that are able to commit, and what blocks the others.
 type RoleLister interface {
 	Writers(context.Context, time.Duration) (able, obstacles []string, err error)

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -26,7 +27,7 @@ func (x *restore) checkLoopXCompatibility(ctx context.Context) error {
 		return cmp.Or(ctx.Err(), error(&hold.Refusal{Kind: hold.KindRefused, Reason: loopx.NotUsable, Err: err,
 			Sentence: "the program that --loopx names cannot be used: " + hold.FirstLine(err)}))
 	case program.Release == "":
-		x.addNote("LoopX", "not checked: "+program.Missing)
+		x.addNote("LoopX", notchecked.Summary(program.Missing))
 		return nil
 	case x.contents.Kind == authority.KindLegacy: // the import by cutover has already checked LoopX
 		return nil

@@ -274,9 +274,9 @@ func (c checker) checkPostgres(ctx context.Context, live manifest.Binding) error
 		roles, obstacles, err := s.Writers(ctx, stuckAfter)
 		if err == nil && len(roles) == 0 {
 			cause, remedy := strings.Join(obstacles, "; "), "correct that in PostgreSQL; pg install restores any missing privilege"
-			if strings.HasPrefix(cause, "the server is a standby") {
+			if strings.HasPrefix(cause, capability.StandbyObstacle) {
 				remedy = diagnosis.Standby.Remedy
-			} else if strings.HasPrefix(cause, "default_transaction_read_only") {
+			} else if strings.HasPrefix(cause, capability.ReadOnlyObstacle) {
 				remedy = diagnosis.OfAnswer("25006", "").Remedy
 			}
 			c.setObstacle(code, "PostgreSQL refuses writes: "+cause, remedy)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
@@ -24,7 +25,7 @@ roles AS (SELECT r.*, r.rolname = session_user AS own,
 			OR r.oid IN (SELECT grantee FROM aclexplode(nspacl)) AND NOT has_table_privilege(r.oid, heads, 'SELECT')), FALSE) AS runtime
 	FROM pg_catalog.pg_roles AS r, here)
 SELECT r.rolname::text, r.own, r.runtime, r.rolcanlogin, coalesce(CASE
-	WHEN pg_is_in_recovery() THEN 'the server is a standby'
+	WHEN pg_is_in_recovery() THEN '` + capability.StandbyObstacle + `'
 	WHEN NOT r.rolcanlogin OR r.rolconnlimit = 0 AND NOT r.rolsuper THEN 'the role may not log in'
 	WHEN NOT r.own AND r.rolvaliduntil < now() THEN 'the role''s password has expired'
 	WHEN NOT has_database_privilege(r.oid, db, 'CONNECT') THEN 'the role lacks CONNECT on the database'
@@ -35,7 +36,7 @@ SELECT r.rolname::text, r.own, r.runtime, r.rolcanlogin, coalesce(CASE
 			ORDER BY s.setrole DESC, s.setdatabase DESC LIMIT 1),
 		(SELECT setting FROM pg_catalog.pg_settings
 			WHERE name = 'default_transaction_read_only' AND source NOT IN ('user', 'database user', 'client', 'session')))
-		END::boolean THEN 'default_transaction_read_only is on'
+		END::boolean THEN '` + capability.ReadOnlyObstacle + `'
 	WHEN current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') <> 'local'
 		AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_replication WHERE coalesce(sync_state, 'sync') IN ('sync', 'quorum'))
 		THEN 'commits wait for a synchronous standby, and none is connected'

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/notchecked"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -32,7 +33,7 @@ func (c Checker) Report(status, reason, summary string) *loopx.Report {
 
 // NotChecked is the report of a check that was not made.
 func (c Checker) NotChecked(why string) *loopx.Report {
-	return c.Report(loopx.NotChecked, "", "not checked: "+why)
+	return c.Report(loopx.NotChecked, "", notchecked.Summary(why))
 }
 
 // Name is "LoopX" with the release.

@@ -35,6 +35,9 @@ const (
 	exceptPathSuffix       = ": it depends on the copy's path" // follows the member's name
 )
 
+// ExceptionPrefix begins the stored note of a verdict that names an exception.
+const ExceptionPrefix = "except "
+
 // IsNoteworthy reports whether a note ends with an exception that is particular to this Goal or this LoopX.
 func IsNoteworthy(note string) bool {
 	return strings.HasSuffix(note, exceptPathSuffix) || strings.HasSuffix(note, exceptHealed) || strings.HasSuffix(note, exceptStillRepeated)

@@ -1,0 +1,48 @@
+// Package notchecked writes and reads the texts that say what was not checked. A rehearsal's result stores the names
+// of its entries, so those are permanent.
+package notchecked
+
+import "strings"
+
+const (
+	holdPrefix      = "hold "
+	plantedPrefix   = "planted difference "
+	remarkSeparator = "; "
+)
+
+// Hold names the entry for a hold, given as CODE or CODE:RECORD, that a rehearsal ignored.
+func Hold(hold string) string { return holdPrefix + hold }
+
+// HoldCode returns the code in a name that Hold made.
+func HoldCode(name string) (code string, isHold bool) {
+	hold, isHold := strings.CutPrefix(name, holdPrefix)
+	if !isHold {
+		return "", false
+	}
+	code, _, _ = strings.Cut(hold, ":")
+	return code, true
+}
+
+// PlantedDifference names the entry for a difference that could not be planted on an arm.
+func PlantedDifference(difference, arm string) string {
+	return plantedPrefix + difference + " on arm " + arm
+}
+
+// IsPlantedDifference reports whether PlantedDifference made a name.
+func IsPlantedDifference(name string) bool { return strings.HasPrefix(name, plantedPrefix) }
+
+// Summary says that LoopX did not check a Goal, and why.
+func Summary(cause string) string { return "not checked: " + cause }
+
+// WithRemark adds a remark to the cause of a Summary.
+func WithRemark(cause, remark string) string { return cause + remarkSeparator + remark }
+
+// CutCause reports whether text is a Summary of the given cause, and returns its remark, if any.
+func CutCause(text, cause string) (remark string, found bool) {
+	rest, found := strings.CutPrefix(text, Summary(cause))
+	if !found {
+		return "", false
+	}
+	_, remark, _ = strings.Cut(rest, remarkSeparator)
+	return remark, true
+}
