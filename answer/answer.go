@@ -59,6 +59,9 @@ type Answer struct {
 type Way struct {
 	Argv       []string
 	Need, Ends string
+	// AfterPrevious is set if Need asks only that the previous step has finished. This step is no alternative to it.
+	AfterPrevious bool
+
 	hidden     bool // an optional step that only JSON output lists
 	isVerbatim bool // the screen shows Argv as it is
 }

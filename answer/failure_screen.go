@@ -113,7 +113,7 @@ func (a *Answer) soleHold() (hold.Group, bool) {
 }
 
 func (a *Answer) listsOnlyRefusalsHolds(t screen.Table) bool {
-	return slices.EqualFunc(t.Rows, view.Holds(a.Refusal.Holds, false).Rows, func(x, y screen.Row) bool { return slices.Equal(x.Cells, y.Cells) })
+	return slices.Equal(t.Summarizes, wording.HoldKeys(a.Refusal.Holds))
 }
 
 // tablesToPrint returns the tables, except one that the failure screen would repeat.

@@ -66,7 +66,7 @@ func (l Lines) labelStep(a *Answer, step Way, isAlternative bool) string {
 	need := step.Need
 	purpose := l.describePurpose(a, step)
 	switch {
-	case need == advice.AfterPreviousStep:
+	case step.AfterPrevious:
 		return "Afterwards, to " + purpose + ":"
 	case isAlternative && need != "":
 		return "Or " + need + ". Then, to " + purpose + ":"
@@ -97,7 +97,7 @@ func (l Lines) describePurpose(a *Answer, step Way) string {
 		return "accept this as it is and " + purpose
 	case command == cutover.CommandAbort && a.Command == cutover.CommandRollback && step.Need == "":
 		return purpose + ", which loses nothing"
-	case command != a.Command, step.Need == advice.AfterPreviousStep:
+	case command != a.Command, step.AfterPrevious:
 		return purpose
 	case adds("--confirm"):
 		return "give your answers at the terminal and " + purpose

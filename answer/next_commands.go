@@ -30,7 +30,13 @@ func (l Lines) Lead(a *Answer, ways []cutover.Way, idle bool) {
 	a.Idle = idle
 	var all []Way
 	for _, w := range ways {
-		all = append(all, Way{Argv: l.Spell(w.Do), Need: w.Need, Ends: string(w.Ends), hidden: idle && !w.Wanted()})
+		all = append(all, Way{
+			Argv:          l.Spell(w.Do),
+			Need:          w.Need,
+			Ends:          string(w.Ends),
+			AfterPrevious: w.AfterPrevious,
+			hidden:        idle && !w.Wanted(),
+		})
 	}
 	if len(all) > 0 {
 		a.Follow(all...)

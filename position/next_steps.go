@@ -24,6 +24,8 @@ type Way struct {
 	// Ends is the kind of store that takes writes after the command has finished, or empty if none
 	// does.
 	Ends authority.Kind
+	// AfterPrevious is set if Need asks only that the previous step has finished. This step is no alternative to it.
+	AfterPrevious bool
 }
 
 // Other commands that a next step can name.
@@ -156,12 +158,19 @@ func newNextStep(command string, ends authority.Kind) Way {
 	return Way{Do: Request{Command: command}, Ends: ends}
 }
 
+// afterPreviousStep returns the step as one that has to wait for the step before it.
+func (w Way) afterPreviousStep() Way {
+	w.AfterPrevious = w.Need == ""
+	return w.withPrerequisite(advice.AfterPreviousStep)
+}
+
 // withPrerequisite returns the step with one more thing that the operator must do first.
 func (w Way) withPrerequisite(need string) Way {
 	if w.Need == "" {
 		w.Need = need
 	} else if need != "" && need != w.Need {
 		w.Need += "; " + need
+		w.AfterPrevious = false
 	}
 	return w
 }

@@ -139,13 +139,13 @@ func (p Position) nextStepsAfterCommand(result commandResult) []Way {
 	case result.reason == "insufficient_evidence" && p.Reached <= ReachedAhead && p.Leads == EndA:
 		follow := newNextStep(CommandImport, p.A.Kind).adjustedForHolds(p.holds)
 		follow.Do.Follow = true
-		return []Way{follow, retry.withPrerequisite(advice.AfterPreviousStep)}
+		return []Way{follow, retry.afterPreviousStep()}
 	case result.reason == "source_not_frozen":
 		return p.adviseCutoverOrFreeze(result.request.To)
 	case result.reason == "acceptance_without_hold", result.reason == "flag_without_effect", result.reason == "target_not_promotable" && !p.inProgress():
 		return []Way{retry}
 	case result.reason == "target_differs" && p.inProgress():
-		return []Way{p.adviseUndo(), retry.withPrerequisite(advice.AfterPreviousStep)}
+		return []Way{p.adviseUndo(), retry.afterPreviousStep()}
 	case result.reason == "store_not_as_bound" && p.Row().ID == "candidate_lost": // a copy has no backup, and needs none
 		return []Way{p.adviseUndo()}
 	case result.failed() && typed != CommandAbort && p.copyIsNotInDatabase(): // pg install would not bring the copy back

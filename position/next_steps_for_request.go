@@ -3,8 +3,6 @@ package position
 import (
 	"cmp"
 	"slices"
-
-	"github.com/loopx-project/loopx-migrate/internal/advice"
 )
 
 // fitStepsToRequest adapts the steps of a Goal's state to a command that failed in it, so that the first leads where
@@ -72,5 +70,5 @@ func (p Position) stepsLeadingBack(steps []Way, typed string) []Way {
 }
 
 func (p Position) adviseRollbackAfterwards() Way {
-	return newNextStep(CommandRollback, p.A.Kind).withPrerequisite(advice.AfterPreviousStep)
+	return newNextStep(CommandRollback, p.A.Kind).afterPreviousStep()
 }

@@ -39,6 +39,8 @@ type SideProof struct {
 	Later uint64
 	// Problem says how the store differs from the manifest. It is empty if they agree.
 	Problem string
+	// Gone is set if the problem is that the store no longer exists.
+	Gone bool
 	// Pruned is set if the manifest records that prune removed the store.
 	Pruned bool
 }
@@ -86,7 +88,7 @@ func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 		if err != nil {
 			return proof, err
 		}
-		if found.Problem == problemGone && end == Source && m.Phase == manifest.PhasePromoted && ref.Path != "" {
+		if found.Gone && end == Source && m.Phase == manifest.PhasePromoted && ref.Path != "" {
 			if retired, err := store.Ref(Retired, AccessUntouched); err == nil { // that is where it belongs
 				found.Where = g.Where(retired)
 			}
@@ -124,6 +126,7 @@ func verifyQuarantinedStore(ctx context.Context, g *Goal, m *manifest.Manifest, 
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if found.Pruned = m.Pruned("quarantine") != nil; !found.Pruned {
+			found.Gone = true
 			found.Problem = problemGone
 		}
 		return found, nil
@@ -157,7 +160,8 @@ func verifyQuarantineInServer(ctx context.Context, g *Goal, ref Ref, q manifest.
 	lineage, err := g.Audit(ctx, store, nil, nil)
 	switch class, _ := authority.ReasonOf(err); {
 	case class == authority.ClassMissing:
-		found.Problem = "it is gone; it was removed by hand"
+		found.Gone = true
+		found.Problem = problemGone + "; it was removed by hand"
 		return found, nil
 	case class == authority.ClassFailed && !damage.Unread(err):
 		found.Problem = err.Error()
@@ -207,6 +211,7 @@ func verifyAgainstManifest(ctx context.Context, g *Goal, side string, pinned man
 	found.Later = uint64(max(lineage.End.Cursor, pinned.Cursor) - pinned.Cursor)
 	switch {
 	case lineage.End.Cursor == 0 && (lineage.Identity == "" || ref.Path != "" && !pathname.Exists(ref.Path)):
+		found.Gone = true
 		found.Problem = problemGone
 	case lineage.Identity != pinned.Identity:
 		found.Problem = "it has another identity than the one that was recorded"

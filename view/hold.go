@@ -25,7 +25,7 @@ func Holds(holds []hold.Hold, details bool) screen.Table {
 // Kinds shows holds grouped by code. The table has only two columns, so that a terminal need not
 // wrap a code or a Todo's id.
 func Kinds(title string, holds []hold.Hold) screen.Table {
-	table := screen.Table{Title: title}
+	table := screen.Table{Title: title, Summarizes: wording.HoldKeys(holds)}
 	for _, kind := range hold.ByKind(holds) {
 		h := kind.Holds[0]
 		isQuestion, needs := reason.Of(h.Code).Question, "must be resolved"

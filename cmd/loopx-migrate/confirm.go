@@ -147,7 +147,7 @@ func (d *dialog) confirmAndExecute(ctx context.Context, s *subcommand, preview *
 			return nil, err
 		}
 		if !agreed || s.unattested != nil {
-			if err := d.confirmMove(ctx, wording.Question(preview.Command), leases, s); err != nil {
+			if err := d.confirmMove(ctx, wording.Imperative(preview.Command), leases, s); err != nil {
 				return nil, err
 			}
 		}

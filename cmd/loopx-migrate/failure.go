@@ -12,7 +12,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/advice"
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -47,7 +46,7 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 		a.Next, a.Alone = e.suggestSimilarGoal(e.globals.GoalID)
 	}
 	if a.Command == "rehearse" && a.Refusal.Reason == "migration_frozen" {
-		a.Follow(answer.Way{Argv: []string{cutover.CommandAbort}}, answer.Way{Argv: e.words, Need: advice.AfterPreviousStep})
+		a.Follow(answer.Way{Argv: []string{cutover.CommandAbort}}, e.retryAfterPreviousStep())
 	}
 	e.commandFormatter().After(a)
 	return a

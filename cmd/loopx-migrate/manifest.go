@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -66,7 +65,7 @@ func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.A
 	a.Fact("migration_id", proof.Manifest.MigrationID, "steps_proved", proof.Steps, "sides", sides)
 	a.Show(table)
 	if slices.ContainsFunc(proof.Sides, func(s side.SideProof) bool {
-		return s.Side != "quarantine" && s.Problem != "" && !strings.HasPrefix(s.Problem, "it is gone")
+		return s.Side != "quarantine" && s.Problem != "" && !s.Gone
 	}) {
 		markPossiblyDamaged(flow.Goal())
 	}

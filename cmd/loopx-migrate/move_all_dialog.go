@@ -134,7 +134,7 @@ func (b *batch) confirmBatch(ctx context.Context, rows []*goalRow) error {
 			leases = append(leases, h)
 		}
 	}
-	return b.confirmMove(ctx, wording.Action(b.request.Command)+" "+screen.Count(len(rows), "Goal")+" now?", leases, commandsOf(rows)...)
+	return b.confirmMove(ctx, wording.Action(b.request.Command)+" "+screen.Count(len(rows), "Goal"), leases, commandsOf(rows)...)
 }
 
 func commandsOf(rows []*goalRow) (commands []*subcommand) {

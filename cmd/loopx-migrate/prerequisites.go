@@ -39,7 +39,7 @@ func (e *env) showMissingPrerequisites(ctx context.Context, g globals, r cutover
 		if r.To.Server != g.postgres {
 			install = append(install, "--postgres="+r.To.Server)
 		}
-		a.Follow(answer.Way{Argv: install}, answer.Way{Argv: e.words, Need: advice.AfterPreviousStep})
+		a.Follow(answer.Way{Argv: install}, e.retryAfterPreviousStep())
 		err = &hold.Refusal{Kind: hold.KindRefused, Reason: reasonNotInstalled, Sentence: refusal.Sentence}
 	}
 	if r.To.Tenant == "" && e.asSubcommand == nil { // a plain preview's usage error contacts no server
@@ -118,4 +118,9 @@ func (b *batch) rehearsalCommandsTable() screen.Table {
 		}
 	}
 	return t
+}
+
+// retryAfterPreviousStep returns the typed command as a step that follows another one.
+func (e *env) retryAfterPreviousStep() answer.Way {
+	return answer.Way{Argv: e.words, Need: advice.AfterPreviousStep, AfterPrevious: true}
 }

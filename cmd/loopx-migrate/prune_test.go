@@ -209,3 +209,16 @@ func TestPruneAfterAHandOverAndARestore_Slow(t *testing.T) {
 	}
 	run("status")
 }
+
+func TestManifestVerifyDoesNotTakeAMissingStoreForDamage(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	l := newManyGoals(t, 1)
+	l.expectOutput(0, moveToSQLite)
+	l.expectOutput(0, moveToJournal)
+	removeAll(t, l.leaves(1, "retired/*/*.sqlite")[0])
+
+	l.expectOutput(3, "manifest verify", "it is gone")
+
+	l.leaves(0, "damaged")
+}

@@ -124,7 +124,7 @@ func (d *dialog) acceptanceFlags(group hold.Group) (flags []string) {
 
 // confirmMove asks for the final confirmation. The same question confirms that old writers are stopped, if
 // the preview assumed that, and offers to wait for leases.
-func (d *dialog) confirmMove(ctx context.Context, question string, leases []hold.Hold, commands ...*subcommand) error {
+func (d *dialog) confirmMove(ctx context.Context, action string, leases []hold.Hold, commands ...*subcommand) error {
 	var first, old []string
 	attest := false
 	for _, s := range commands {
@@ -153,8 +153,9 @@ func (d *dialog) confirmMove(ctx context.Context, question string, leases []hold
 		}
 		first = append(first, wait)
 	}
+	question := action + " now?"
 	if first != nil {
-		question = strings.Join(first, ", ") + ", and " + strings.ToLower(question[:1]) + strings.TrimSuffix(question[1:], " now?") + "?"
+		question = strings.Join(first, ", ") + ", and " + strings.ToLower(action[:1]) + action[1:] + "?"
 		question = strings.ToUpper(question[:1]) + question[1:]
 	}
 	return d.askForConfirmation(ctx, question)

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -137,8 +138,12 @@ func (r *restoreBatch) addGoal(row *goalRow, choice backup.Choice, home string) 
 // previewGoal previews one Goal's restore, and marks the Goal as skipped if no part of it is missing.
 func (r *restoreBatch) previewGoal(ctx context.Context, row *goalRow) {
 	r.previewRow(ctx, row)
-	if row.answer.Refusal != nil && transfer.NothingMissing(row.answer.Refusal.Err) {
-		row.Status, row.Sentence = goalSkipped, "it"+strings.TrimPrefix(row.Sentence, "Goal "+row.Goal)
+	if row.answer.Refusal == nil {
+		return
+	}
+	if complete, is := errors.AsType[*transfer.NothingMissingError](row.answer.Refusal.Err); is {
+		row.Status = goalSkipped
+		row.Sentence = "it " + complete.State
 		r.addFollowUpCommands(row, row.answer)
 	}
 }

@@ -2,6 +2,7 @@ package transfer_test
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -142,7 +143,7 @@ func TestAWreckIsMissing(t *testing.T) {
 
 	written := stub + "\n## Objective\n\n> Sell it\n"
 	write(t, m.stateFile(), written)
-	if _, err := m.restored(file); read(t, m.stateFile()) != written || transfer.NothingMissing(err) == strings.Contains(err.Error(), "lacks nothing") {
+	if _, err := m.restored(file); read(t, m.stateFile()) != written || errors.As(err, new(*transfer.NothingMissingError)) == strings.Contains(err.Error(), "lacks nothing") {
 		t.Errorf("prose in a stub was replaced, or passed over: %v", err)
 	}
 }

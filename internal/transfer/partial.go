@@ -18,16 +18,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// The reasons for refusing a restore that would write nothing.
-var (
-	errLacksNothing = errors.New("lacks nothing that the backup has")
-	errOnlyDiffers  = errors.New("differs from the backup")
-)
-
-// NothingMissing reports whether a restore was refused because the Goal has all its parts.
-func NothingMissing(err error) bool {
-	return errors.Is(err, errLacksNothing) || errors.Is(err, errOnlyDiffers)
+// NothingMissingError is the cause of a refusal to restore a Goal that has all its parts.
+type NothingMissingError struct {
+	// State describes the Goal in a clause without a subject, such as "is here and healthy, and ...".
+	State   string
+	finding string
 }
+
+func (e *NothingMissingError) Error() string { return e.finding }
 
 // refuseIfNothingToRestore refuses a restore that would change neither the store nor any other part. The first
 // restore of a file with differing versions still proceeds, and saves them in the quarantine.
@@ -43,19 +41,23 @@ func (x *restore) refuseIfNothingToRestore(context.Context) error {
 	} else if x.needsToSelectServer() {
 		state = "has its parts here and its commits in the server"
 	}
-	refusal := hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s %s, ", x.goal.ID, state)
+	var finding string
 	switch {
 	case x.unrestorable != "":
-		refusal.Sentence += "but " + x.unrestorable
+		state += ", but " + x.unrestorable
 	case len(others) > 0:
-		refusal.Sentence += fmt.Sprintf("but %s in %s, such as %s", errOnlyDiffers, screen.Count(len(others), "part"), others[0])
-		refusal.Err = errOnlyDiffers
+		finding = "differs from the backup"
+		state += fmt.Sprintf(", but %s in %s, such as %s", finding, screen.Count(len(others), "part"), others[0])
 	default:
-		refusal.Sentence += "and " + errLacksNothing.Error()
-		refusal.Err = errLacksNothing
+		finding = "lacks nothing that the backup has"
+		state += ", and " + finding
 	}
 	if later := x.here.laterCommits; later > 0 {
-		refusal.Sentence += "; it has " + screen.Count(later, "later commit")
+		state += "; it has " + screen.Count(later, "later commit")
+	}
+	refusal := hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s %s", x.goal.ID, state)
+	if finding != "" {
+		refusal.Err = &NothingMissingError{State: state, finding: finding}
 	}
 	return refusal
 }

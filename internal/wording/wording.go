@@ -41,11 +41,14 @@ func Failure(command, goal string) string {
 }
 
 // Question returns the question that asks whether to execute a previewed command.
-func Question(command string) string {
+func Question(command string) string { return Imperative(command) + " now?" }
+
+// Imperative returns the words that ask for a command to be executed.
+func Imperative(command string) string {
 	if Moves(command) {
-		return actions[command] + " now?"
+		return actions[command]
 	}
-	return "Run " + command + " now?"
+	return "Run " + command
 }
 
 // Moves reports whether a command ends with another store as the authority.
@@ -73,6 +76,14 @@ func Hold(group hold.Group) string {
 		return group.Means() + " [" + local + "]"
 	}
 	return group.Means()
+}
+
+// HoldKeys identifies holds by their codes and records, for screen.Table.Summarizes.
+func HoldKeys(holds []hold.Hold) (keys []string) {
+	for _, h := range holds {
+		keys = append(keys, h.Code+":"+h.Record)
+	}
+	return keys
 }
 
 // HoldSubjects returns the lines that say what a group of holds concerns: its Todos, processes or other records, and
