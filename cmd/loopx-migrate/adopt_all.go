@@ -86,12 +86,13 @@ func (e *env) limitAdoptionsOfOtherProjects(ctx context.Context, g globals, r cu
 			continue
 		}
 		preview, err := e.adoptGoals(ctx, g, r, found)
+		flow, openErr := e.flowOpener(g, found.Set)(found.ID)
 		switch {
 		case hasNothingToAdopt(err):
 			continue
 		case preview == nil:
 			found.Excluded = "it is in another project, and its preview failed: " + hold.AsRefusal(err).Sentence
-		case e.mayCloseServer(ctx, g, found):
+		case openErr != nil || reconcile.MayCloseServer(ctx, flow.Goal()):
 			found.Excluded = "it is in another project, and adopt would close a server that was given up"
 		case err != nil && projectHasWork:
 			found.Excluded = "it is in another project, and its hold " + hold.AsRefusal(err).Reason + " was not accepted"
@@ -102,18 +103,4 @@ func (e *env) limitAdoptionsOfOtherProjects(ctx context.Context, g globals, r cu
 		leftOut = append(leftOut, found)
 	}
 	return included, leftOut
-}
-
-// mayCloseServer reports whether a server that a Goal has given up is back, or that cannot be ruled out.
-func (e *env) mayCloseServer(ctx context.Context, g globals, found discovery.Found) bool {
-	flow, err := e.flowOpener(g, found.Set)(found.ID)
-	if err != nil {
-		return true
-	}
-	seen, err := flow.Look(ctx)
-	if err != nil {
-		return true
-	}
-	servers, err := reconcile.AskGivenUpServers(ctx, flow.Goal(), seen.Snapshot.Manifest)
-	return err != nil || slices.ContainsFunc(servers, func(s reconcile.GivenUpServer) bool { return s.Owned })
 }

@@ -30,6 +30,16 @@ type GivenUpServer struct {
 	Unknown string
 }
 
+// MayCloseServer reports whether adopt would close a server that was given up and is back, or that cannot be ruled out.
+func MayCloseServer(ctx context.Context, g *side.Goal) bool {
+	current, err := g.Folder.Load()
+	if err != nil {
+		return true
+	}
+	servers, err := AskGivenUpServers(ctx, g, current.Manifest)
+	return err != nil || slices.ContainsFunc(servers, func(s GivenUpServer) bool { return s.Owned })
+}
+
 // AskGivenUpServers asks each server that was given up whether it has come back, until ctx ends. It leaves out
 // one that the Goal is using, unless an interrupted adoption was returning to it. m may be nil.
 func AskGivenUpServers(ctx context.Context, g *side.Goal, m *manifest.Manifest) (found []GivenUpServer, err error) {
