@@ -71,7 +71,7 @@ func TestFullDiskIsNamedWithItsFigures(t *testing.T) {
 	if !inMountNamespace(t) {
 		return
 	}
-	figures := regexp.MustCompile(`[\d.]+ [KM]iB needed, \d+ KiB free`)
+	figures := regexp.MustCompile(`[\d.]+ [kM]B needed, \d+ k?B free`)
 	failed, moved := 0, 0
 	for free := int64(0); free <= 320<<10; free += 8 << 10 {
 		b := newBakery(t, fixture.BakeryState)
@@ -85,7 +85,7 @@ func TestFullDiskIsNamedWithItsFigures(t *testing.T) {
 		}
 		requireHold := func(r migrate.Request) {
 			leave(16 << 10)
-			if holds := b.refuses(r, "no_space").Holds; !figures.MatchString(holds[0].Detail) || !strings.Contains(holds[0].Detail, " 16 KiB free") {
+			if holds := b.refuses(r, "no_space").Holds; !figures.MatchString(holds[0].Detail) || !strings.Contains(holds[0].Detail, " 16 kB free") {
 				t.Errorf("%s: %+v", r.Command, holds)
 			}
 			b.check(os.Remove(filler))

@@ -65,6 +65,7 @@ var layers = []layer{
 	{"internal/fenceid", "", "the form of a fence's id, without a notion of what is fenced"},
 	{"internal/promotion", "manifest", "reads the direction of the steps from the manifest"},
 	{"internal/notchecked", "", "keeps the writer and the reader of a stored name together"},
+	{"internal/diskspace", "internal/system internal/screen", "compares two sizes, and words them as every screen does"},
 	{"internal/build", "evidence", "names this build as evidence does"},
 	{"internal/ending", "manifest position", "reads from the manifest what an operation did"},
 	{"internal/writable", nouns + base + "manifest side internal/screen internal/damage internal/diagnosis", "tests whether a store would take a write, and makes none"},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -27,17 +28,7 @@ func Check(dir string, needed uint64) (Space, error) {
 // Short reports whether less is free than is needed.
 func (s Space) Short() bool { return s.Free < s.Needed }
 
-// String gives both figures: "3.0 MiB needed, 80 KiB free".
+// String gives both figures: "3.1 MB needed, 82 kB free".
 func (s Space) String() string {
-	return formatSize(s.Needed) + " needed, " + formatSize(s.Free) + " free"
-}
-
-func formatSize(bytes uint64) string {
-	switch {
-	case bytes < 1<<20:
-		return fmt.Sprintf("%d KiB", bytes>>10)
-	case bytes < 10<<30:
-		return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20))
-	}
-	return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
+	return screen.Size(int64(s.Needed)) + " needed, " + screen.Size(int64(s.Free)) + " free"
 }
