@@ -2,18 +2,23 @@ package archtest
 
 import (
 	"go/ast"
+	"go/parser"
 	"go/token"
 	"go/types"
-	"path/filepath"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // What keeps the flow a table that is read in one sitting.
 const (
 	// Kinds of stores are compared where a kind is the subject; the line knows their traits.
 	mayCompareKinds = "side store store/... hold fence export rehearsal cmd/... authority internal/... witness evidence parity coordination legacy canary canary/arms soak manifest bootstrap writer demo answer"
-	// A next line is decided in one place; elsewhere a way is only the execution of its own preview.
+	// A next line is decided in one place, except for stepsMadeElsewhere.
 	mayMakeWays = "position"
 )
 
@@ -52,22 +57,74 @@ func (p *pkg) isKind(e ast.Expr) bool {
 	return ok && strings.HasSuffix(constant.Type().String(), "/authority.Kind")
 }
 
+// stepsMadeElsewhere names the functions that may build a next step, each with the reason why package position cannot.
+var stepsMadeElsewhere = map[string]string{
+	"migrate.refuseTargetServer":        "only the API compares two databases",
+	"migrate.adviseAfterRefusedLogin":   "the steps depend on a server's answer to this login",
+	"beside.adviseFollowing":            "the step names a replacement server, which only adopt examines",
+	"beside.noCopyLeftError":            "the steps depend on the copies that adopt has searched for",
+	"cutover.buildPreviewResult":        "the step executes its own preview",
+	"cutover.installValidationCommands": "the step repeats its own preview, and accepts each offer",
+	"cutover.choicesForReturnedServer":  "a server that was given up is no part of the Goal's state",
+	"transfer.Resume":                   "a restore or hand-over has its own sequencer",
+	"transfer.adoptServerCommand":       "the step names the server of a Goal that is being restored",
+	"transfer.adviseOtherBackups":       "the steps name other backup files",
+	"transfer.explainNothingMissing":    "the steps depend on the backup's content",
+}
+
 func TestNextLinesAreDecidedInOnePlace(t *testing.T) {
+	unused := maps.Clone(stepsMadeElsewhere)
 	for _, p := range packages(t) {
 		if matches(p.name, mayMakeWays) {
 			continue
 		}
 		for _, file := range p.files {
-			ast.Inspect(file, func(n ast.Node) bool {
-				literal, ok := n.(*ast.CompositeLit)
-				if !ok || !strings.HasSuffix(types.TypeString(p.info.Types[literal].Type, nil), "/position.Way") {
-					return true
+			for function, at := range findWayLiterals(file, p.info) {
+				delete(unused, function)
+				if stepsMadeElsewhere[function] == "" {
+					t.Errorf("%s: %s builds a next step: package position does", p.at(at), function)
 				}
-				if p.name+"/"+filepath.Base(p.fset.Position(literal.Pos()).Filename) != "cutover/command_without_steps.go" {
-					t.Errorf("%s words a next line: package position does", p.at(literal.Pos()))
-				}
-				return true
-			})
+			}
 		}
 	}
+	assert.Empty(t, unused, "these exceptions are no longer needed")
+}
+
+func TestRuleOnNextStepsSeesOffences(t *testing.T) {
+	const text = `package position
+type Way struct{}
+type Alias = Way
+var global = Way{}
+func direct() Way { return Way{} }
+func aliased() Alias { return Alias{} }
+func elided() []Alias { return []Alias{{}} }
+func passedOn(w Way) []Way { return []Way{w} }`
+	fset := token.NewFileSet()
+	file, err := parser.ParseFile(fset, "bad.go", text, 0)
+	require.NoError(t, err)
+	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
+	_, err = new(types.Config).Check(module+"/position", fset, []*ast.File{file}, info)
+	require.NoError(t, err)
+
+	found := slices.Sorted(maps.Keys(findWayLiterals(file, info)))
+
+	assert.Equal(t, []string{"position", "position.aliased", "position.direct", "position.elided"}, found)
+}
+
+// findWayLiterals returns where a file builds a position.Way, by PACKAGE.FUNCTION, or by PACKAGE outside functions.
+func findWayLiterals(file *ast.File, info *types.Info) map[string]token.Pos {
+	found := map[string]token.Pos{}
+	for _, decl := range file.Decls {
+		name := file.Name.Name
+		if function, is := decl.(*ast.FuncDecl); is {
+			name += "." + function.Name.Name
+		}
+		for n := range ast.Preorder(decl) {
+			literal, is := n.(*ast.CompositeLit)
+			if is && types.TypeString(types.Unalias(info.Types[literal].Type), nil) == module+"/position.Way" {
+				found[name] = literal.Pos()
+			}
+		}
+	}
+	return found
 }
