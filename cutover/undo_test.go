@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -13,59 +17,100 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// failingOpens fails the openings that fails selects.
-type failingOpens struct {
+// selectivelyFailingStores fails to open the stores that shouldFail selects.
+type selectivelyFailingStores struct {
 	side.Stores
-	fails func(side.Ref) bool
+	shouldFail func(side.Ref) bool
 }
 
-func (s failingOpens) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	if s.fails(ref) {
+func (s selectivelyFailingStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	if s.shouldFail(ref) {
 		return nil, errors.New("planted")
 	}
 	return s.Stores.Open(ctx, ref)
 }
 
-// failTwice fails an opening in the stall, and then the removal of the fence by the undo.
-func (r *rig) failTwice(first func(side.Ref) bool) {
-	failed := false
-	r.flow.Stores = failingOpens{r.flow.Stores, func(ref side.Ref) bool {
-		if fence.ReadSelector(r.flow.Place).State != fence.SelectorFrozen {
-			return failed && ref.Access == side.AccessWrite
+// breakStepAndItsUndo fails the first matching open behind the fence. Once the undo has restored the selector, it
+// also fails every open for writing, so that the undo cannot lift the store's own fence.
+func (r *rig) breakStepAndItsUndo(matches func(side.Ref) bool) {
+	stepFailed := false
+	shouldFail := func(ref side.Ref) bool {
+		if !r.isFrozen() {
+			return stepFailed && ref.Access == side.AccessWrite
 		}
-		now := !failed && first(ref)
-		failed = failed || now
-		return now
-	}}
+		if stepFailed || !matches(ref) {
+			return false
+		}
+		stepFailed = true
+		return true
+	}
+	r.flow.Stores = selectivelyFailingStores{Stores: r.flow.Stores, shouldFail: shouldFail}
 }
 
 func TestResumeFinishesAnUndoThatBeganInTheTail(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.migrateToSQLite()
-	restore := r.beforeExportOpen(exportUse{writing: true}, 0, func(string) error { r.appendCommits(authority.KindSQLite, "tail", 1); return nil })
-	r.failTwice(func(ref side.Ref) bool { return ref.Kind == authority.KindFile && ref.Access == side.AccessWrite })
-	if _, err := r.tryRun(rollbackRequest()); err == nil {
-		t.Fatal("the rollback succeeded")
-	}
-	restore()
-	_ = r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindRefused, "rollback_undone")
-	r.appendCommits(authority.KindSQLite, "free", 1)
+	r := newTinyRigAfterCutover(t)
+	restoreStores := r.commitBeforeExport("tail", 1)
+	r.breakStepAndItsUndo(func(ref side.Ref) bool {
+		return ref.Kind == authority.KindFile && ref.Access == side.AccessWrite
+	})
+	_, err := r.tryRun(rollbackRequest())
+	require.Error(t, err, "the rollback succeeded")
+	restoreStores()
+
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindRefused, "rollback_undone")
+
+	assert.NoError(t, r.tryCommit(authority.KindSQLite), "the target is still fenced")
 }
 
-func TestASecondUndoOfOneRollbackThaws(t *testing.T) {
+func TestSecondUndoOfTheSameRollbackUnfreezesTheGoal(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.migrateToSQLite()
-	good := r.flow.Stores
+	r := newTinyRigAfterCutover(t)
+	stores := r.flow.Stores
+
 	for _, command := range []string{cutover.CommandRollback, cutover.CommandResume} {
-		r.failTwice(func(ref side.Ref) bool { return ref.Access == side.AccessWrite })
-		if _, err := r.tryRun(cutover.Request{Command: command}); err == nil {
-			t.Fatal(command, "succeeded")
-		}
-		r.flow.Stores = good
+		r.breakStepAndItsUndo(func(ref side.Ref) bool { return ref.Access == side.AccessWrite })
+		_, err := r.tryRun(cutover.Request{Command: command})
+		r.flow.Stores = stores
+
+		require.Error(t, err, "%s succeeded", command)
 		r.requireAuthority(authority.KindSQLite)
 	}
+}
+
+func TestCutoverIsUndoneUnlessItMeetsTheStallLimit_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newRig(t, "goal-file-v0")
+	request := requestToSQLite(cutover.CommandCutover)
+
+	// The estimate exceeds the limit, so the Goal is not frozen.
+	request.MaxStall = time.Microsecond
+	r.requireRefusal(request, hold.KindRefused, "stall_too_long")
+	r.requireAuthority(authority.KindFile)
+
+	// The limit is reached behind the fence.
+	probes := r.flow.Probes
+	r.flow.Probes = func(authority.Kind) fence.Prober { return hangingProber{} }
+	request.MaxStall = 5 * time.Second
+	r.requireRefusal(request, hold.KindRefused, "stall_exceeded")
+	r.requireAuthority(authority.KindFile)
+	require.NoError(t, r.tryCommit(authority.KindFile), "the source is not writable after the undo")
+
+	// The limit is met.
+	r.flow.Probes = probes
+	request.MaxStall = time.Minute
+	r.run(request)
+	r.requireAuthority(authority.KindSQLite)
+	r.requireFixtureReceipts(authority.KindSQLite, "goal-file-v0")
+
+	r.assertUndoneCommands("cutover stall_too_long", "cutover stall_exceeded frozen")
+	m := r.readManifest()
+	require.NotNil(t, m.Promotion, "the promotion is not recorded")
+	assert.Positive(t, m.Promotion.StallMillis, "the downtime is not recorded")
+	assert.True(t, m.Promotion.FullReread, "the final verification is not recorded")
+	assert.Equal(t, time.Minute.Milliseconds(), m.Steps[0].MaxStall, "the wrong limit is recorded")
+	assert.Zero(t, m.Steps[0].ResumedAt, "the last cutover is recorded as resumed")
 }

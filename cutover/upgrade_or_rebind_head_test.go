@@ -2,13 +2,12 @@ package cutover_test
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -19,205 +18,254 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// claims lets an agent claim the free Todo, and returns the reason of a refusal.
-func (r *rig) claims(kind authority.Kind, operation string) coordination.Reason {
+// tryClaimFreeTodo lets an agent claim the free Todo of claimedHeadV0. It returns the reason if that is refused.
+func (r *rig) tryClaimFreeTodo(kind authority.Kind, operation string) coordination.Reason {
 	r.Helper()
-	s := r.openStore(kind, side.AccessWrite)
-	a := &coordination.Authority{Store: s, Clock: time.Now}
-	result := a.Apply(context.Background(), coordination.Envelope{OperationID: operation, Actor: coordination.Actor{AgentID: "agent-0", DeviceID: "host-1"}, GoalID: goal,
-		Command: coordination.Command{Type: coordination.ClaimWork, TodoID: "todo_2", ExpectedRevision: new(int64), TTLSeconds: 60, Scopes: []string{"docs/todo_2"},
-			Preconditions: canonical.Map{"authorization_projection_revision": []byte("1"), "authorization_projection_digest": []byte(`"sha256:` + strings.Repeat("0", 64) + `"`),
-				"dependency_revision": []byte("1"), "gate_revision": []byte("1"), "repository": []byte(`"git:example.org/crane"`), "code_revision": []byte(`"c0ffee"`)}}})
-	if err := s.Close(); err != nil {
-		r.Fatal(err)
-	}
+	store := r.openStore(kind, side.AccessWrite)
+	coordinator := &coordination.Authority{Store: store, Clock: time.Now}
+	result := coordinator.Apply(r.Context(), coordination.Envelope{
+		OperationID: operation,
+		Actor:       coordination.Actor{AgentID: "agent-0", DeviceID: "host-1"},
+		GoalID:      goal,
+		Command: coordination.Command{
+			Type:             coordination.ClaimWork,
+			TodoID:           "todo_2",
+			ExpectedRevision: new(int64),
+			TTLSeconds:       60,
+			Scopes:           []string{"docs/todo_2"},
+			Preconditions: canonical.Map{
+				"authorization_projection_revision": []byte("1"),
+				"authorization_projection_digest":   []byte(`"sha256:` + strings.Repeat("0", 64) + `"`),
+				"dependency_revision":               []byte("1"),
+				"gate_revision":                     []byte("1"),
+				"repository":                        []byte(`"git:example.org/crane"`),
+				"code_revision":                     []byte(`"c0ffee"`),
+			},
+		},
+	})
+	require.NoError(r.T, store.Close())
 	if result.Refusal != nil {
 		return result.Refusal.Reason
 	}
 	return ""
 }
 
-// inspectionHolds demands that an inspection names a hold of the authority's head.
-func (r *rig) inspectionHolds(code string) {
+func (r *rig) assertClaimNeedsRebind(kind authority.Kind, operation string) {
 	r.Helper()
-	seen, err := r.flow.Inspect(r.Context())
-	if err != nil || !slices.ContainsFunc(seen.Holds, func(h hold.Hold) bool { return h.Code == code }) {
-		r.Errorf("an inspection names %+v, %v, and not %s", seen.Holds, err, code)
-	}
+	reason := r.tryClaimFreeTodo(kind, operation)
+	assert.Equal(r.T, coordination.ReasonLineage, reason, "a head that is bound to another store must refuse claims")
 }
 
-// A head of schema v0 is upgraded in its store, migrated, and bound to its new store by a
-// transaction that names the migration. All of that is repeated for the rollback.
-func TestHeadIsUpgradedMigratedAndRebound(t *testing.T) {
+func TestV0HeadAdmitsOnlyAnUpgradeInItsOwnStore(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRigWithHead(t, claimedHeadV0())
-	file := r.readIdentity(authority.KindFile)
+	anotherStore := authority.Identity("sqlite:" + strings.Repeat("0", 32))
+
 	r.requireRefusal(freezeToSQLite(), hold.KindRefused, "head_schema_migration_required")
 	r.requireRefusal(rebindRequest(), hold.KindRefused, "manifest_missing")
-	r.requireRefusal(upgradeHeadRequest("sqlite:"+authority.Identity(strings.Repeat("0", 32))), hold.KindRefused, "store_lineage_mismatch")
-	result := r.run(upgradeHeadRequest(file))
-	if got := r.readHead(authority.KindFile); got.Cursor != 2 || result.Facts["store_binding"] != string(file) || result.Facts["accepted_authority_revision"] != "3" {
-		t.Fatalf("cursor %s, %v", got.Cursor, result.Facts)
-	}
-	r.requireRefusal(upgradeHeadRequest(file), hold.KindRefused, "head_schema_current")
+	r.requireRefusal(upgradeHeadRequest(anotherStore), hold.KindRefused, "store_lineage_mismatch")
+
+	assert.EqualValues(t, 1, r.readHead(authority.KindFile).Cursor, "a refused command made a commit")
+}
+
+func TestUpgradeBindsTheHeadToItsStoreInOneCommit(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newRigWithHead(t, claimedHeadV0())
+	journal := r.readIdentity(authority.KindFile)
+
+	result := r.run(upgradeHeadRequest(journal))
+
+	assert.EqualValues(t, 2, r.readHead(authority.KindFile).Cursor, "the upgrade must add one commit")
+	assert.Equal(t, string(journal), result.Facts["store_binding"], "the head is bound to the wrong store")
+	assert.Equal(t, "3", result.Facts["accepted_authority_revision"], "wrong authority revision")
+	r.requireRefusal(upgradeHeadRequest(journal), hold.KindRefused, "head_schema_current")
+}
+
+func TestHeadMustBeReboundAfterAMigrationAndAfterItsRollback(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newRigWithHead(t, claimedHeadV0())
+	journal := r.readIdentity(authority.KindFile)
+	r.run(upgradeHeadRequest(journal))
 
 	r.run(freezeToSQLite())
 	r.requireRefusal(rebindRequest(), hold.KindUnproved, "migration_frozen")
+
 	r.run(cutover.Request{Command: cutover.CommandImport})
 	r.run(cutover.Request{Command: cutover.CommandCompare})
 	r.run(cutover.Request{Command: cutover.CommandPromote})
 	r.requireAuthority(authority.KindSQLite)
-	if reason := r.claims(authority.KindSQLite, "claim-before"); reason != coordination.ReasonLineage {
-		t.Errorf("a claim before rebind: %q", reason)
-	}
-	promoted := r.readManifestDigest()
-	result = r.run(rebindRequest())
-	sqlite := r.readIdentity(authority.KindSQLite)
-	if result.Facts["store_binding"] != string(sqlite) || result.Facts["previous_store_binding"] != string(file) ||
-		result.Facts["migration_id"] != r.readManifest().MigrationID || result.Facts["manifest_digest"] != "sha256:"+promoted {
-		t.Errorf("rebound: %v", result.Facts)
-	}
-	if reason := r.claims(authority.KindSQLite, "claim-after"); reason != "" {
-		t.Errorf("a claim after rebind: %s", reason)
-	}
+	r.assertClaimNeedsRebind(authority.KindSQLite, "claim-before")
+	manifestDigest := "sha256:" + r.readManifestDigest()
+
+	facts := r.run(rebindRequest()).Facts
+	assert.EqualValues(t, r.readIdentity(authority.KindSQLite), facts["store_binding"], "wrong new binding")
+	assert.EqualValues(t, journal, facts["previous_store_binding"], "wrong previous binding")
+	assert.Equal(t, r.readManifest().MigrationID, facts["migration_id"], "the rebind names the wrong migration")
+	assert.Equal(t, manifestDigest, facts["manifest_digest"], "the rebind names the wrong manifest")
+	assert.Empty(t, r.tryClaimFreeTodo(authority.KindSQLite, "claim-after"), "the rebound head refuses a claim")
 	r.requireRefusal(rebindRequest(), hold.KindRefused, "store_bound_already")
-	r.run(rollbackRequest()) // the lease of that claim runs, and goes with the head
+
+	// The lease of that claim is still active, and moves with the head.
+	r.run(rollbackRequest())
 	r.requireAuthority(authority.KindFile)
 	r.requireRefusal(freezeToSQLite(), hold.KindRefused, "store_binding")
-	if reason := r.claims(authority.KindFile, "claim-back"); reason != coordination.ReasonLineage {
-		t.Errorf("a claim after the way back: %q", reason)
-	}
-	if got := r.run(rebindRequest()).Facts["store_binding"]; got != string(file) {
-		t.Errorf("bound back to %s", got)
-	}
-	if err := r.proved(); err != nil {
-		t.Errorf("manifest verify: %v", err)
-	}
+	r.assertClaimNeedsRebind(authority.KindFile, "claim-back")
+
+	facts = r.run(rebindRequest()).Facts
+	assert.EqualValues(t, journal, facts["store_binding"], "the head is not bound to the journal again")
+	r.requireManifestVerifies()
 }
 
-// The same on a server, whose identity all its Goals share.
+// All Goals on a server share its identity.
 func TestHeadIsReboundOnAServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRigWithHead(t, claimedHeadV0())
 	r.addServer()
 	r.run(upgradeHeadRequest(r.readIdentity(authority.KindFile)))
-	r.run(requestToServer(r, cutover.CommandFreeze))
-	r.run(cutover.Request{Command: cutover.CommandImport})
-	r.run(cutover.Request{Command: cutover.CommandCompare})
-	r.run(cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()})
-	r.requireAuthority(authority.KindPostgreSQL)
-	if reason := r.claims(authority.KindPostgreSQL, "claim-before"); reason != coordination.ReasonLineage {
-		t.Errorf("a claim before rebind: %q", reason)
-	}
+	r.migrateToServer()
+	r.assertClaimNeedsRebind(authority.KindPostgreSQL, "claim-before")
 	r.requireRefusal(freezeToSQLite(), hold.KindRefused, "store_binding")
 	plan := r.previewDigest(rebindRequest(), "op-server")
+
 	first, err := r.tryExecute(rebindRequest(), "op-server", plan)
-	if err != nil || first.Facts["store_binding"] != string(r.readIdentity(authority.KindPostgreSQL)) {
-		t.Fatalf("%+v, %v", first, err)
-	}
-	for _, path := range r.listOutcomeFiles() { // this host lost the outcome, and the server has it
-		if text, err := os.ReadFile(path); err == nil && strings.Contains(string(text), "op-server") {
-			if err := os.Remove(path); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	again, err := r.tryExecute(rebindRequest(), "op-server", plan)
-	if err != nil || again.Status != "replayed" || fmt.Sprint(again.Facts) != fmt.Sprint(first.Facts) || r.readHead(authority.KindPostgreSQL).Cursor != 3 {
-		t.Errorf("from the server: %+v, %v", again, err)
-	}
-	if reason := r.claims(authority.KindPostgreSQL, "claim-after"); reason != "" {
-		t.Errorf("a claim after rebind: %s", reason)
-	}
+
+	require.NoError(t, err, "the rebind failed")
+	assert.EqualValues(t, r.readIdentity(authority.KindPostgreSQL), first.Facts["store_binding"], "wrong new binding")
+
+	// The server keeps the outcome too.
+	r.loseOutcome("op-server")
+	retry, err := r.tryExecute(rebindRequest(), "op-server", plan)
+
+	require.NoError(t, err, "the retry failed")
+	assert.Equal(t, "replayed", retry.Status, "the retry was not replayed")
+	assert.Equal(t, first.Facts, retry.Facts, "the replay has other facts")
+	assert.EqualValues(t, 3, r.readHead(authority.KindPostgreSQL).Cursor, "the rebind must be committed once")
+	assert.Empty(t, r.tryClaimFreeTodo(authority.KindPostgreSQL, "claim-after"), "the rebound head refuses a claim")
 }
 
-func (r *rig) proved() error {
-	r.Helper()
-	_, err := r.flow.Goal().ProveRecord(context.Background())
-	return err
-}
-
-// A head that is bound to another store than its own is held until it is rebound.
-func TestHeadBoundElsewhereIsHeld(t *testing.T) {
+func TestHeadBoundToAnotherStoreCausesAHoldThatCannotBeAccepted(t *testing.T) {
 	r := newRigWithHead(t, claimedHeadV0())
-	r.run(upgradeHeadRequest(r.readIdentity(authority.KindFile)))
-	text := string(r.readHead(authority.KindFile).Projection)
-	last := strings.LastIndex(text, string(r.readIdentity(authority.KindFile))) // the earlier occurrence is in the receipt
-	head := text[:last] + "sqlite:" + strings.Repeat("1", 32) + text[last+len("file:")+32:]
-	s := r.openStore(authority.KindFile, side.AccessWrite)
-	before, err := s.Load(context.Background())
-	if err != nil {
-		t.Fatal(err)
+	journal := r.readIdentity(authority.KindFile)
+	r.run(upgradeHeadRequest(journal))
+	head := string(r.readHead(authority.KindFile).Projection)
+	binding := strings.LastIndex(head, string(journal)) // the earlier occurrence is in the receipt
+	head = head[:binding] + "sqlite:" + strings.Repeat("1", 32) + head[binding+len(journal):]
+	r.commitJournalProjection("bound-elsewhere", []byte(head))
+
+	inspection, err := r.flow.Inspect(t.Context())
+	require.NoError(t, err)
+	var codes []string
+	for _, h := range inspection.Holds {
+		codes = append(codes, h.Code)
 	}
-	_, err = s.Commit(context.Background(), authority.CommitRequest{Expected: before.Revision, OperationID: "bound-elsewhere", Events: []byte("[]"), Projection: []byte(head), Receipts: []byte("[]")})
-	if err := errors.Join(err, s.Close()); err != nil {
-		t.Fatal(err)
-	}
-	r.inspectionHolds("store_binding")
+	assert.Contains(t, codes, "store_binding", "inspect does not report the hold")
+
 	refusal := r.requireRefusal(freezeToSQLite(), hold.KindRefused, "store_binding")
-	if refusal.Holds[0].Acceptable {
-		t.Error("nobody may accept it")
-	}
+	assert.False(t, refusal.Holds[0].Acceptable, "the hold can be accepted")
 }
 
-// The change and its receipt are one transaction. A command that was killed after it, but before
-// storing its outcome, is answered from the receipt and commits nothing again.
-func TestHeadChangeThatDiedBeforeItsOutcome(t *testing.T) {
+func TestRetriedHeadChangeIsCommittedOnlyOnce(t *testing.T) {
 	r := newRigWithHead(t, claimedHeadV0())
-	request := upgradeHeadRequest(r.readIdentity(authority.KindFile))
-	plan := r.previewDigest(request, "op-head")
-	first, err := r.tryExecute(request, "op-head", plan)
-	if err != nil {
-		t.Fatal(err)
-	}
-	again, err := r.tryExecute(request, "op-head", plan)
-	if err != nil || again.Status != "replayed" || fmt.Sprint(again.Facts) != fmt.Sprint(first.Facts) {
-		t.Errorf("replayed: %+v, %v", again, err)
-	}
-	if err := os.Remove(r.listOutcomeFiles()[0]); err != nil {
-		t.Fatal(err)
-	}
-	again, err = r.tryExecute(request, "op-head", plan)
-	if err != nil || again.Status != "done" || fmt.Sprint(again.Facts) != fmt.Sprint(first.Facts) {
-		t.Errorf("from the receipt: %+v, %v", again, err)
-	}
-	if cursor := r.readHead(authority.KindFile).Cursor; cursor != 2 {
-		t.Errorf("head at cursor %s", cursor)
-	}
-	if _, err := r.tryExecute(request, "op-head", otherPlanDigest); hold.AsRefusal(err).Reason != "operation_identity_mismatch" {
-		t.Errorf("other content: %v", err)
-	}
+	upgrade := upgradeHeadRequest(r.readIdentity(authority.KindFile))
+	plan := r.previewDigest(upgrade, "op-head")
+	first, err := r.tryExecute(upgrade, "op-head", plan)
+	require.NoError(t, err)
+
+	retry, err := r.tryExecute(upgrade, "op-head", plan)
+	require.NoError(t, err, "the retry failed")
+	assert.Equal(t, "replayed", retry.Status, "the retry was not replayed")
+	assert.Equal(t, first.Facts, retry.Facts, "the replay has other facts")
+
+	// The receipt is committed with the change, so it can replace a lost outcome.
+	r.loseOutcome("op-head")
+	retry, err = r.tryExecute(upgrade, "op-head", plan)
+	require.NoError(t, err, "the retry without an outcome failed")
+	assert.Equal(t, "done", retry.Status, "the retry without an outcome has the wrong status")
+	assert.Equal(t, first.Facts, retry.Facts, "the receipt gives other facts")
+	assert.EqualValues(t, 2, r.readHead(authority.KindFile).Cursor, "the upgrade must be committed once")
+
+	_, err = r.tryExecute(upgrade, "op-head", otherPlanDigest)
+	assertErrorReason(t, err, "operation_identity_mismatch")
 }
 
-// A head whose receipts and claims disagree, and one of no known schema, are refused, and
-// the refusal is the outcome.
-func TestHeadsThatAreNotUpgraded(t *testing.T) {
-	for reason, spoil := range map[string]func(head map[string]any){
-		"head_corruption":     func(h map[string]any) { h["authority_revision"] = 3 },
-		"head_schema_unknown": func(h map[string]any) { h["schema_version"] = "loopx_coordination_head_v2" },
+// emptyReceiptStore claims to have every operation, but has no receipt for any.
+type emptyReceiptStore struct{ side.History }
+
+func (emptyReceiptStore) Receipt(context.Context, string) (authority.Receipt, error) {
+	return authority.Receipt{Receipts: []byte("[]")}, nil
+}
+
+func TestHeadChangeIsNotReplayedFromACommitWithoutItsReceipt(t *testing.T) {
+	r := newRigWithHead(t, claimedHeadV0())
+	upgrade := upgradeHeadRequest(r.readIdentity(authority.KindFile))
+	commits := r.listCommits(authority.KindFile)
+	dropReceipts := func(s side.History) side.History { return emptyReceiptStore{s} }
+	r.flow.Stores = wrappingStores{Stores: r.flow.Stores, wrap: dropReceipts}
+
+	r.requireRefusal(upgrade, hold.KindUnproved, "receipt_malformed")
+
+	assert.Equal(t, commits, r.listCommits(authority.KindFile), "the head was changed")
+}
+
+func TestUpgradeOfAnInvalidHeadEndsInAStoredRefusal(t *testing.T) {
+	for name, test := range map[string]struct {
+		field      string
+		value      any
+		wantReason string
+	}{
+		"revision contradicts the receipts": {
+			field:      "authority_revision",
+			value:      3,
+			wantReason: "head_corruption",
+		},
+		"unknown schema": {
+			field:      "schema_version",
+			value:      "loopx_coordination_head_v2",
+			wantReason: "head_schema_unknown",
+		},
 	} {
-		t.Run(reason, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			head := claimedHeadV0()
-			spoil(head)
+			head[test.field] = test.value
 			r := newRigWithHead(t, head)
-			request := upgradeHeadRequest(r.readIdentity(authority.KindFile))
-			r.requireRefusal(request, hold.KindRefused, reason)
-			_, err := r.tryExecute(request, "op-head", otherPlanDigest)
-			if refusal := hold.AsRefusal(err); refusal.Reason != reason || len(r.listOutcomeFiles()) != 1 {
-				t.Errorf("executed: %v, %d outcomes", err, len(r.listOutcomeFiles()))
-			}
+			upgrade := upgradeHeadRequest(r.readIdentity(authority.KindFile))
+
+			r.requireRefusal(upgrade, hold.KindRefused, test.wantReason)
+
+			_, err := r.tryExecute(upgrade, "op-head", otherPlanDigest)
+			assertErrorReason(t, err, test.wantReason)
+			assert.Len(t, r.listOutcomeFiles(), 1, "the refusal was not stored")
+
 			before := r.hashRoot()
-			again, err := r.tryExecute(request, "op-head", otherPlanDigest)
-			if refusal := hold.AsRefusal(err); refusal.Reason != reason || again.Status != "replayed" {
-				t.Errorf("again: %+v, %v", again, err)
-			}
-			if changed := before.Diff(r.hashRoot()); len(changed) != 0 || r.readHead(authority.KindFile).Cursor != 1 {
-				t.Errorf("changed %v", changed)
-			}
+			retry, err := r.tryExecute(upgrade, "op-head", otherPlanDigest)
+			assertErrorReason(t, err, test.wantReason)
+			assert.Equal(t, "replayed", retry.Status, "the retry was not replayed")
+			assert.Empty(t, before.Diff(r.hashRoot()), "the replay changed files")
+			assert.EqualValues(t, 1, r.readHead(authority.KindFile).Cursor, "the refused upgrade made a commit")
 		})
 	}
+}
+
+func TestUpgradeRefusesAHeadThatIsNotACoordinationHead(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
-	r.requireRefusal(upgradeHeadRequest(r.readIdentity(authority.KindFile)), hold.KindRefused, "head_has_no_binding")
+	upgrade := upgradeHeadRequest(r.readIdentity(authority.KindFile))
+
+	r.requireRefusal(upgrade, hold.KindRefused, "head_has_no_binding")
+}
+
+func TestRebindRefusesAGoalInMarkdown(t *testing.T) {
+	r := newMarkdownRig(t)
+
+	r.requireRefusalWithoutChange(rebindRequest(), hold.KindRefused, "no_store_is_authority")
+}
+
+func TestRebindIsRefusedWhileAMigrationIsOpen(t *testing.T) {
+	r := newTinyRig(t)
+	r.run(requestToSQLite(cutover.CommandImport))
+
+	r.requireRefusalWithoutChange(rebindRequest(), hold.KindRefused, "wrong_phase")
 }

@@ -1,49 +1,89 @@
 package cutover_test
 
 import (
-	"errors"
+	"database/sql"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	_ "modernc.org/sqlite"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/damagetest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-// These tests verify a store that is consistent in itself but is not the recorded one.
+// These tests verify a store that is not the recorded one.
 
-func TestManifestProofNamesASoundStoreThatIsNotTheRecordedOne(t *testing.T) {
-	for want, replace := range map[string]func(r *rig, older func()){
-		"before the recorded cursor 5":        func(_ *rig, older func()) { older() },
-		"are not the ones that were recorded": func(r *rig, _ func()) { r.damageRow(damagetest.Rewrite, r.storeRef(authority.KindFile), 2) },
-		"another identity": func(r *rig, _ func()) {
-			require.NoError(r.T, os.Remove(r.flow.Place.Journal()))
-			writeFile(r.T, r.flow.Place.StoreIdentity(), []byte(anotherFileIdentity))
-			journal := r.openStore(authority.KindFile, side.AccessCreate)
-			defer journal.Close()
-			_, err := journal.Commit(r.Context(), authority.CommitRequest{OperationID: "first", Events: []byte("[]"), Projection: []byte("{}"), Receipts: []byte("[]")})
-			require.NoError(r.T, err)
+func TestCandidateEditedAfterTheComparisonIsNotPublished(t *testing.T) {
+	r := newRig(t, "goal-file-v1")
+	r.runThroughCompare(authority.KindSQLite)
+	db, err := sql.Open("sqlite", r.stagedRef().Path)
+	require.NoError(t, err)
+	_, err = db.Exec("UPDATE commits SET receipts = '[]' WHERE cursor = 5; PRAGMA wal_checkpoint(TRUNCATE)")
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+
+	r.requireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindUnproved, "store_not_as_bound")
+	r.requireSelectorState(fence.SelectorFrozen)
+
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireAuthority(authority.KindFile)
+}
+
+func (r *rig) recreateJournalWithAnotherIdentity() {
+	r.Helper()
+	require.NoError(r.T, os.Remove(r.flow.Place.Journal()))
+	writeFile(r.T, r.flow.Place.StoreIdentity(), []byte(anotherFileIdentity))
+	journal := r.openStore(authority.KindFile, side.AccessCreate)
+	defer journal.Close()
+	_, err := journal.Commit(r.Context(), authority.CommitRequest{
+		OperationID: "first",
+		Events:      []byte("[]"),
+		Projection:  []byte("{}"),
+		Receipts:    []byte("[]"),
+	})
+	require.NoError(r.T, err)
+}
+
+func TestManifestVerificationReportsAValidStoreThatIsNotTheRecordedOne(t *testing.T) {
+	for name, test := range map[string]struct {
+		replace     func(r *rig, restoreOlder func())
+		wantProblem string
+	}{
+		"older backup": {
+			replace:     func(_ *rig, restoreOlder func()) { restoreOlder() },
+			wantProblem: "before the recorded cursor 5",
+		},
+		"rewritten commit": {
+			replace:     func(r *rig, _ func()) { r.damageRow(damagetest.Rewrite, r.storeRef(authority.KindFile), 2) },
+			wantProblem: "are not the ones that were recorded",
+		},
+		"another store": {
+			replace:     func(r *rig, _ func()) { r.recreateJournalWithAnotherIdentity() },
+			wantProblem: "another identity",
 		},
 	} {
-		t.Run(want, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			r := newTinyRig(t)
-			older := r.backUpFile(r.flow.Place.Journal())
+			restoreOlder := r.backUpFile(r.flow.Place.Journal())
 			r.appendCommits(authority.KindFile, "later", 1)
 			r.run(freezeToSQLite())
-			replace(r, older)
+			test.replace(r, restoreOlder)
+
 			proof, err := r.flow.Goal().ProveRecord(t.Context())
-			if err != nil || len(proof.Sides) != 1 || !strings.Contains(proof.Sides[0].Problem, want) {
-				t.Errorf("got %+v, %v", proof.Sides, err)
-			}
+
+			require.NoError(t, err)
+			require.Len(t, proof.Sides, 1, "only the source must be verified")
+			assert.Contains(t, proof.Sides[0].Problem, test.wantProblem, "wrong problem")
 		})
 	}
 }
@@ -52,55 +92,38 @@ func TestManifestProofNamesASoundStoreThatIsNotTheRecordedOne(t *testing.T) {
 func TestRecognisedJournalMustStillBeTheBoundOne(t *testing.T) {
 	r := newTinyRig(t)
 	r.flow.Stores = store.Remembering()
-	g, ref := r.flow.Goal(), r.storeRef(authority.KindFile)
-	proof, err := g.Prove(t.Context(), ref, nil, authority.Bookmark{})
+	g := r.flow.Goal()
+	journal := r.storeRef(authority.KindFile)
+	proof, err := g.Prove(t.Context(), journal, nil, authority.Bookmark{})
 	require.NoError(t, err)
-	bound, ignore := proof.Bound(manifest.Binding{Kind: authority.KindFile}), func(authority.Cursor, authority.Revision) error { return nil }
-	_, err = g.Carries(t.Context(), ref, bound, bound.Cursor, bound.LogicalDigest)
-	require.NoError(t, err)
-	require.NoError(t, g.Revisions(t.Context(), ref, bound, ignore))
+	bound := proof.Bound(manifest.Binding{Kind: authority.KindFile})
+	ignore := func(authority.Cursor, authority.Revision) error { return nil }
 
-	if _, err := g.Carries(t.Context(), ref, bound, bound.Cursor+1, bound.LogicalDigest); err == nil {
-		t.Error("a journal passed for a longer one")
-	}
+	_, err = g.Carries(t.Context(), journal, bound, bound.Cursor, bound.LogicalDigest)
+	require.NoError(t, err, "the bound journal was refused")
+	require.NoError(t, g.Revisions(t.Context(), journal, bound, ignore), "its revisions were not listed")
+
+	_, err = g.Carries(t.Context(), journal, bound, bound.Cursor+1, bound.LogicalDigest)
+	assert.Error(t, err, "the journal passed for a longer one")
+
 	bound.Revision = authority.Revision(fmt.Sprintf("file:%d:%024d", bound.Cursor, 0))
-	if _, err := g.Carries(t.Context(), ref, bound, bound.Cursor, bound.LogicalDigest); err == nil {
-		t.Error("a journal passed for one with another revision")
-	}
-	if g.Revisions(t.Context(), ref, bound, ignore) == nil {
-		t.Error("the revisions of another journal were listed")
-	}
+	_, err = g.Carries(t.Context(), journal, bound, bound.Cursor, bound.LogicalDigest)
+	assert.Error(t, err, "the journal passed for one with another revision")
+	assert.Error(t, g.Revisions(t.Context(), journal, bound, ignore), "the revisions of another journal were listed")
 }
 
 // A mistyped anchor must not be taken for none, which every store would pass.
 func TestMalformedAnchorIsRefused(t *testing.T) {
-	for _, text := range []string{"4", "4:", "four:" + strings.Repeat("a", 64), "4:" + strings.Repeat("a", 63)} {
-		if _, err := side.ParseAnchor(text); hold.AsRefusal(err).Reason != "flag_value" {
-			t.Errorf("%q: got %v, want flag_value", text, err)
-		}
-	}
-}
+	for name, text := range map[string]string{
+		"no digest":              "4",
+		"empty digest":           "4:",
+		"cursor is not a number": "four:" + strings.Repeat("a", 64),
+		"short digest":           "4:" + strings.Repeat("a", 63),
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := side.ParseAnchor(text)
 
-func TestAbortLeavesRowsInPostgreSQLThatAnotherMigrationHasFenced(t *testing.T) {
-	fixture.SkipIfShort(t)
-	t.Parallel()
-	r := newTinyRig(t)
-	commits := r.listCommits(authority.KindFile)
-	r.addServer()
-	r.runThroughCompareOnServer()
-	m := r.readManifest()
-	ref, err := r.flow.Goal().Store(m, side.Target).Ref(side.OwnPlace, side.AccessWrite)
-	require.NoError(t, err)
-	require.NoError(t, r.flow.Goal().With(t.Context(), ref, func(s side.History) error {
-		fencer, head := s.(side.Fencer), authority.Applied{Cursor: m.Target.Cursor, Revision: m.Target.Revision}
-		return errors.Join(fencer.LiftFence(t.Context(), ref.CandidateID), fencer.EngageFence(t.Context(), "loopx-migrate:another", head))
-	}))
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	if found := r.readManifest().Incidents; len(found) != 1 || found[0].Detail != "postgresql: fence_held" {
-		t.Errorf("incidents %+v", found)
+			assertErrorReason(t, err, "flag_value")
+		})
 	}
-	if left := r.listCommits(authority.KindPostgreSQL); len(left) != len(commits) {
-		t.Errorf("PostgreSQL holds %d of the %d commits", len(left), len(commits))
-	}
-	r.requireWritableWith(authority.KindFile, commits)
 }

@@ -1,0 +1,135 @@
+package cutover_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// fixedAnswerProber is a test write with a predetermined result.
+type fixedAnswerProber struct {
+	refused bool
+	answer  string
+}
+
+func (p fixedAnswerProber) Probe(context.Context) (manifest.Probe, error) {
+	return manifest.Probe{By: "a writer", Refused: p.refused, Answer: p.answer}, nil
+}
+
+func TestWriteRefusedForAnotherReasonProvesNoFence(t *testing.T) {
+	for _, request := range []cutover.Request{freezeToSQLite(), cutoverTo(authority.KindSQLite)} {
+		t.Run(request.Command, func(t *testing.T) {
+			r := newTinyRig(t)
+			r.flow.Probes = func(authority.Kind) fence.Prober {
+				return fixedAnswerProber{refused: true, answer: "goal_not_registered"}
+			}
+
+			r.requireRefusal(request, hold.KindUnproved, "probe_inconclusive")
+
+			r.requireAuthority(authority.KindFile)
+			assert.NoError(t, r.tryCommit(authority.KindFile), "the source is not writable")
+		})
+	}
+}
+
+func TestIncidentOfAnEarlierFreezeDoesNotStopAResumedPromotion(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRig(t)
+	probes := r.flow.Probes
+	r.flow.Probes = func(authority.Kind) fence.Prober { return fixedAnswerProber{answer: "written"} }
+	r.requireRefusal(freezeToSQLite(), hold.KindUnproved, "fence_does_not_hold")
+	r.flow.Probes = probes
+	require.NotEmpty(t, r.readManifest().Incidents, "the write through the fence was not recorded")
+
+	r.runThroughCompare(authority.KindSQLite)
+	stores := r.flow.Stores
+	r.flow.Stores = unopenableStores{stores, r.flow.Place.Database(), side.AccessLive}
+	r.requireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindInterrupted, "interrupted")
+	r.flow.Stores = stores
+
+	r.run(cutover.Request{Command: cutover.CommandResume})
+
+	r.requireAuthority(authority.KindSQLite)
+}
+
+// fencedOpenHookStores replaces the first store that is opened for writing with its own fence engaged.
+type fencedOpenHookStores struct {
+	side.Stores
+	replace func(store side.History, fenceID string) side.History
+}
+
+func (s *fencedOpenHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	store, err := s.Stores.Open(ctx, ref)
+	if err != nil {
+		return store, err
+	}
+	fencer, canBeFenced := store.(side.Fencer)
+	if !canBeFenced || ref.Access != side.AccessWrite || s.replace == nil {
+		return store, nil
+	}
+	if id, engaged, _ := fencer.Fence(ctx); engaged {
+		store = s.replace(store, id)
+		s.replace = nil
+	}
+	return store, nil
+}
+
+func TestCutoverIsUndoneWhenTheFenceInsideTheSourceLetsACommitThrough(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRigAfterCutover(t)
+	liftFence := func(store side.History, id string) side.History {
+		assert.NoError(t, store.(side.Fencer).LiftFence(t.Context(), id))
+		return store
+	}
+	r.flow.Stores = &fencedOpenHookStores{Stores: r.flow.Stores, replace: liftFence}
+
+	r.requireRefusal(cutoverTo(authority.KindFile), hold.KindUnproved, "fence_does_not_hold")
+
+	r.requireNoFile(r.flow.Place.Journal())
+	incident := r.requireSoleIncident()
+	assert.Equal(t, "fence_does_not_hold", incident.Code, "wrong incident")
+	assert.EqualValues(t, r.rows+1, incident.Cursor, "the incident names the wrong commit")
+	r.requireAuthority(authority.KindSQLite)
+	assert.NoError(t, r.tryCommit(authority.KindSQLite), "the source is not writable")
+}
+
+// failingCommitStore fails every commit with err.
+type failingCommitStore struct {
+	side.History
+	err error
+}
+
+func (s failingCommitStore) Commit(context.Context, authority.CommitRequest) (authority.Applied, error) {
+	return authority.Applied{}, s.err
+}
+
+func TestCommitThatFailsForAnotherReasonProvesNoFence(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRigAfterCutover(t)
+	commits := r.listCommits(authority.KindSQLite)
+	errDriver := errors.New("the driver failed")
+	failCommits := func(store side.History, _ string) side.History {
+		return failingCommitStore{History: store, err: errDriver}
+	}
+	r.flow.Stores = &fencedOpenHookStores{Stores: r.flow.Stores, replace: failCommits}
+
+	_, err := r.tryRun(cutoverTo(authority.KindFile))
+
+	require.ErrorIs(t, err, errDriver, "the cutover did not report the commit's error")
+	r.requireNoFile(r.flow.Place.Journal())
+	r.requireWritableWith(authority.KindSQLite, commits)
+}

@@ -1,0 +1,190 @@
+package cutover_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/damagetest"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// A journal has no fence of its own. In these tests, a program that ignores the selector writes to one.
+
+// requireStatusNamesStrayCommit checks that status reports the commit of commitIgnoringFence, and no other.
+func (r *rig) requireStatusNamesStrayCommit() {
+	r.Helper()
+	status, err := r.flow.Status(r.Context())
+	require.NoError(r.T, err)
+	require.Len(r.T, status.Tripped, 1, "status must report one stray commit")
+	require.EqualValues(r.T, r.rows+1, status.Tripped[0].Cursor, "status names the wrong cursor")
+	require.Equal(r.T, "rogue-1", status.Tripped[0].OperationID, "status names the wrong operation")
+}
+
+func TestStrayCommitOnTheFrozenJournalStopsPromoteAndSurvivesAbort(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRig(t)
+	r.runThroughCompare(authority.KindSQLite)
+
+	r.commitIgnoringFence(r.flow.Place.Journal())
+
+	r.requireStatusNamesStrayCommit()
+	r.requireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindRefused, "source_written")
+
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireAuthority(authority.KindFile)
+	assert.EqualValues(t, r.rows+1, r.readHead(authority.KindFile).Cursor, "the stray commit was lost")
+
+	// The aborted migration does not obstruct the next one.
+	r.migrateToSQLite()
+}
+
+func TestRollbackQuarantinesARetiredJournalOnceItsStrayCommitIsAccepted(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newRigAfterCutover(t, "goal-file-v0")
+	r.appendCommits(authority.KindSQLite, "after", 3)
+	r.commitIgnoringFence(r.retiredJournalPath())
+	r.requireStatusNamesStrayCommit()
+	rollback := rollbackRequest()
+	refusal := r.requireRefusal(rollback, hold.KindRefused, "retired_store_written")
+	rollback.Accept = []manifest.Accepted{
+		{Hold: "retired_store_written", Record: refusal.Holds[0].Record, Owner: "ops", Reason: "a stray script"},
+	}
+
+	r.run(rollback)
+
+	r.requireAuthority(authority.KindFile)
+	quarantine := r.readManifest().Quarantine
+	require.Len(t, quarantine, 2, "the target and the retired journal must be in quarantine")
+	r.requireManifestVerifies()
+
+	t.Run("the rebuilt journal has the original receipts and revisions", func(t *testing.T) {
+		r := r.in(t)
+
+		r.requireFixtureReceipts(authority.KindFile, "goal-file-v0")
+		r.requireFixtureRevisions("goal-file-v0")
+	})
+
+	t.Run("the rebuilt journal has only the target's commits", func(t *testing.T) {
+		r := r.in(t)
+		journal := r.openStore(authority.KindFile, side.AccessUntouched)
+		defer journal.Close()
+
+		_, err := journal.Receipt(t.Context(), "rogue-1")
+
+		assert.ErrorIs(t, err, authority.ErrMissing, "the stray commit came back")
+		assert.EqualValues(t, r.rows+3, r.readHead(authority.KindFile).Cursor, "the journal ends at the wrong commit")
+	})
+
+	t.Run("verification reports a changed or missing file in quarantine", func(t *testing.T) {
+		r := r.in(t)
+		for _, entry := range quarantine {
+			path := filepath.Join(r.flow.Place.Root(), entry.Where)
+			restore := r.backUpFile(path)
+
+			damagetest.Edit(t, path, flipMiddleBit)
+			assert.Equal(t, entry.Where, r.findLastStoreWithAProblem(), "the changed file is not reported")
+
+			require.NoError(t, os.Remove(path))
+			assert.Equal(t, entry.Where, r.findLastStoreWithAProblem(), "the missing file is not reported")
+
+			restore()
+		}
+	})
+}
+
+// findLastStoreWithAProblem verifies the manifest, and returns the location of the last store that fails.
+func (r *rig) findLastStoreWithAProblem() (location string) {
+	r.Helper()
+	proof, err := r.flow.Goal().ProveRecord(r.Context())
+	require.NoError(r.T, err)
+	for _, store := range proof.Sides {
+		if store.Problem != "" {
+			location = store.Where
+		}
+	}
+	return location
+}
+
+func TestRollbackReplacesAJournalRestoredByHandOnlyIfThatIsAccepted(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newRigAfterCutover(t, "goal-file-v1")
+	writeFile(t, r.flow.Place.Journal(), []byte(r.readText(r.retiredJournalPath())))
+	rollback := rollbackRequest()
+
+	refusal := r.requireRefusal(rollback, hold.KindRefused, "retired_store_written")
+
+	for _, h := range refusal.Holds {
+		accepted := manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: "ops", Reason: "restored by mistake"}
+		rollback.Accept = append(rollback.Accept, accepted)
+	}
+	r.run(rollback)
+
+	r.requireAuthority(authority.KindFile)
+	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
+}
+
+// frozenJournalHookStores calls afterClose whenever a journal is closed that was opened while the Goal was frozen.
+type frozenJournalHookStores struct {
+	side.Stores
+	place      authority.Place
+	afterClose func()
+}
+
+func (s frozenJournalHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	store, err := s.Stores.Open(ctx, ref)
+	if err == nil && ref.Kind == authority.KindFile && fence.ReadSelector(s.place).State == fence.SelectorFrozen {
+		store = closeHookJournal{History: store, afterClose: s.afterClose}
+	}
+	return store, err
+}
+
+type closeHookJournal struct {
+	side.History
+	afterClose func()
+}
+
+func (j closeHookJournal) Close() error {
+	defer j.afterClose()
+	return j.History.Close()
+}
+
+// The commit arrives after the rollback has recorded the target's last commit, and before it moves the target.
+func TestRollbackIsUndoneWhenTheTargetJournalTakesAStrayCommit(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRigAfterCutover(t)
+	r.run(cutoverTo(authority.KindFile))
+	r.requireJournalSelected()
+	committed := false
+	commitOnce := func() {
+		if !committed {
+			committed = true // set first, because the commit closes a journal too
+			r.commitIgnoringFence(r.flow.Place.Journal())
+		}
+	}
+	stores := r.flow.Stores
+	r.flow.Stores = frozenJournalHookStores{Stores: stores, place: r.flow.Place, afterClose: commitOnce}
+
+	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "target_moved_while_frozen")
+	r.flow.Stores = stores
+
+	r.requireJournalSelected()
+	assert.EqualValues(t, r.rows+1, r.readHead(authority.KindFile).Cursor, "the stray commit was lost")
+
+	r.run(rollbackRequest())
+	r.requireReceipt(authority.KindSQLite, "rogue-1")
+}
