@@ -144,7 +144,7 @@ func (r *rig) requireRetriedRollbackKeepsEveryCommit(earlier int) {
 	r.requireReceipt(authority.KindFile, "free-0")
 }
 
-func TestRollbackIsUndoneWhenItsExportGainsACommitBehindTheFence(t *testing.T) {
+func TestRollbackIsUndoneWhenItsExportGainsACommitBehindTheFence_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRigAfterCutover(t, "goal-file-v1")

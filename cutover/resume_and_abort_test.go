@@ -245,7 +245,7 @@ func TestAbortWithoutRecordNeedsTheSourceJournal(t *testing.T) {
 	r.requireWritableWith(authority.KindFile, commits)
 }
 
-func TestAbortWithoutRecordNeedsTheSourceDatabase(t *testing.T) {
+func TestAbortWithoutRecordNeedsTheSourceDatabase_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newTinyRigAfterCutover(t)

@@ -72,7 +72,7 @@ func TestResumedRollbackRebuildsATruncatedExport_Slow(t *testing.T) {
 	r.requireManifestVerifies()
 }
 
-func TestRollbackThatGetsNoLocksLeavesNothingToFinish(t *testing.T) {
+func TestRollbackThatGetsNoLocksLeavesNothingToFinish_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newTinyRigAfterCutover(t)

@@ -118,7 +118,7 @@ func (r *rig) findLastStoreWithAProblem() (location string) {
 	return location
 }
 
-func TestRollbackReplacesAJournalRestoredByHandOnlyIfThatIsAccepted(t *testing.T) {
+func TestRollbackReplacesAJournalRestoredByHandOnlyIfThatIsAccepted_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRigAfterCutover(t, "goal-file-v1")

@@ -64,7 +64,7 @@ func TestResumeFinishesAnUndoThatBeganInTheTail(t *testing.T) {
 	assert.NoError(t, r.tryCommit(authority.KindSQLite), "the target is still fenced")
 }
 
-func TestSecondUndoOfTheSameRollbackUnfreezesTheGoal(t *testing.T) {
+func TestSecondUndoOfTheSameRollbackUnfreezesTheGoal_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newTinyRigAfterCutover(t)
