@@ -10,70 +10,120 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-func newRigWithImportedFiles(t *testing.T) *markdownRig {
+func newImportedMarkdownRig(t *testing.T) *markdownRig {
+	t.Helper()
 	r := newMarkdownRig(t)
-	freeze := requestToSQLite(cutover.CommandFreeze)
-	freeze.WritersStopped = true
-	r.run(freeze)
+	r.run(freezeMarkdown())
 	r.run(cutover.Request{Command: cutover.CommandImport})
 	return r
 }
 
-func TestCompareFindsEditsOfFrozenMarkdownFiles(t *testing.T) {
+func TestCompareFindsEditsOfFrozenMarkdown(t *testing.T) {
 	t.Parallel()
-	r := newRigWithImportedFiles(t)
-	compare := cutover.Request{Command: cutover.CommandCompare}
-	for _, edit := range []struct{ file, from, to, shown string }{
-		{r.statePath(), "Implement the parser", "Secretly parse", `+  "text": "[P0] Secretly parse"`},
-		{r.statePath(), "claimed_by=alice", "claimed_by=carol", `+  "claimed_by": "carol"`},
-		{r.statePath(), "- [-] ", "- [ ] Secretly sweep\n- [-] ", "@@ -0,0 +1,"},
-		{r.statePath(), "- [-] ", "- [-] \xff", "state_file_unreadable"},
-		{r.leasePath("todo_fce99541009e"), "2026-11-30T16:00:00Z", "2026-11-30T16:00:01Z", "@@ leases[todo_fce99541009e]"},
+	r := newImportedMarkdownRig(t)
+	for name, edit := range map[string]struct{ file, from, to, shown string }{
+		"changed text": {
+			file:  r.statePath(),
+			from:  "Implement the parser",
+			to:    "Secretly parse",
+			shown: `+  "text": "[P0] Secretly parse"`,
+		},
+		"changed claim": {
+			file:  r.statePath(),
+			from:  "claimed_by=alice",
+			to:    "claimed_by=carol",
+			shown: `+  "claimed_by": "carol"`,
+		},
+		"added Todo": {
+			file:  r.statePath(),
+			from:  "- [-] ",
+			to:    "- [ ] Secretly sweep\n- [-] ",
+			shown: "@@ -0,0 +1,",
+		},
+		"invalid UTF-8": {
+			file:  r.statePath(),
+			from:  "- [-] ",
+			to:    "- [-] \xff",
+			shown: "state_file_unreadable",
+		},
+		"changed lease": {
+			file:  r.leasePath(leasedTodoID),
+			from:  "2026-11-30T16:00:00Z",
+			to:    "2026-11-30T16:00:01Z",
+			shown: "@@ leases[todo_fce99541009e]",
+		},
 	} {
-		r.editFile(edit.file, edit.from, edit.to)
+		t.Run(name, func(t *testing.T) {
+			r := r.in(t)
+			t.Cleanup(r.backUpFile(edit.file))
+			r.editFile(edit.file, edit.from, edit.to)
 
-		result, err := r.tryRun(compare)
+			result, err := r.tryRun(cutover.Request{Command: cutover.CommandCompare})
 
-		require.Error(t, err, "the stores match after %q", edit.to)
-		assert.Equal(t, hold.KindDiffers, hold.AsRefusal(err).Kind, "wrong exit status after %q", edit.to)
-		assert.ErrorContains(t, err, "changed after the freeze")
-		assert.Contains(t, result.Report.Readable, edit.shown)
-		shared, err := json.Marshal(result.Report)
-		require.NoError(t, err)
-		assert.NotContains(t, string(shared), "Secretly", "the report has the text of a Todo")
-		r.editFile(edit.file, edit.to, edit.from)
+			require.ErrorContains(t, err, "changed after the freeze", "the edit was not reported")
+			assert.Equal(t, hold.KindDiffers, hold.AsRefusal(err).Kind, "wrong exit status")
+			assert.Contains(t, result.Report.Readable, edit.shown, "the diff does not show the edit")
+			shared, err := json.Marshal(result.Report)
+			require.NoError(t, err)
+			assert.NotContains(t, string(shared), "Secretly", "the JSON report has the text of a Todo")
+		})
 	}
-	r.run(compare)
-	r.run(cutover.Request{Command: cutover.CommandPromote})
+
+	// Once the edits are reverted, the failed comparisons do not block the migration.
+	r.runEach(cutover.CommandCompare, cutover.CommandPromote)
 	r.requireAuthority(authority.KindSQLite)
 }
 
-func TestCompareAllowsNewProseInFrozenMarkdownFiles(t *testing.T) {
+func TestCompareAllowsNewProseInFrozenMarkdown(t *testing.T) {
 	t.Parallel()
-	r := newRigWithImportedFiles(t)
+	r := newImportedMarkdownRig(t)
 	r.editFile(r.statePath(), "## Objective\n", "## Objective\n\nA remark.\n")
-	r.run(cutover.Request{Command: cutover.CommandCompare})
+
+	_, err := r.tryRun(cutover.Request{Command: cutover.CommandCompare})
+
+	assert.NoError(t, err, "prose counts as a difference")
 }
 
-func TestResumedCompareFindsAnEditOfFrozenMarkdownFiles(t *testing.T) {
+func TestResumedCompareFindsAnEditOfFrozenMarkdown(t *testing.T) {
 	t.Parallel()
-	r := newRigWithImportedFiles(t)
-	r.killAsSoonAs(func() bool { return r.readManifest().Intent != nil }, cutover.Request{Command: cutover.CommandCompare})
+	r := newImportedMarkdownRig(t)
+	r.killAsSoonAs(r.hasBegun(cutover.CommandCompare), cutover.Request{Command: cutover.CommandCompare})
 	r.editFile(r.statePath(), "claimed_by=alice", "claimed_by=carol")
+
 	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindDiffers, "parity_differs")
 }
 
 func TestPromoteNamesTheRecordThatWasEdited(t *testing.T) {
 	t.Parallel()
-	r := newRigWithImportedFiles(t)
+	r := newImportedMarkdownRig(t)
 	r.run(cutover.Request{Command: cutover.CommandCompare})
-	r.editFile(r.leasePath("todo_fce99541009e"), "2026-11-30T16:00:00Z", "2026-11-30T16:00:01Z")
+	r.editFile(r.leasePath(leasedTodoID), "2026-11-30T16:00:00Z", "2026-11-30T16:00:01Z")
 
 	refusal := r.requireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindRefused, "source_written")
 
-	require.Len(t, refusal.Holds, 1)
-	assert.Contains(t, refusal.Holds[0].Detail, "todo_fce99541009e")
-	assert.NotContains(t, refusal.Holds[0].Detail, "(operation")
+	require.Len(t, refusal.Holds, 1, "wrong number of holds")
+	assert.Contains(t, refusal.Holds[0].Detail, leasedTodoID, "the edited lease is not named")
+	assert.NotContains(t, refusal.Holds[0].Detail, "(operation", "an edit is described as a commit")
+}
+
+func TestPromoteAllowsOnlyProseToChangeAfterCompare(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newImportedMarkdownRig(t)
+	r.run(cutover.Request{Command: cutover.CommandCompare})
+	promote := cutover.Request{Command: cutover.CommandPromote}
+	r.typeProse()
+	restoreTodo := r.backUpFile(r.statePath())
+
+	r.rewordTodo()
+	r.requireRefusal(promote, hold.KindRefused, "source_written")
+
+	restoreTodo()
+	r.run(promote)
+
+	r.requireAuthority(authority.KindSQLite)
+	assert.Contains(t, r.readStateFile(), typedProse, "the prose was lost")
 }

@@ -3,12 +3,13 @@
 package cutover_test
 
 import (
-	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -18,10 +19,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // These tests cover the read-backs: a change is reported as done, and is not there afterwards.
+// They cannot run in parallel, because faultio.Interpose affects the whole process.
 
 // loseNextChange makes the next replacement or removal of a file succeed without an effect on it.
 func (r *rig) loseNextChange(path string) {
@@ -40,31 +41,29 @@ func (r *rig) loseNextChange(path string) {
 		return e.Do()
 	})
 	r.Cleanup(func() {
-		if faultio.Interpose(nil); !lost {
-			r.Errorf("%s was never changed", path)
-		}
+		faultio.Interpose(nil)
+		assert.True(r.T, lost, "%s was never changed", path)
 	})
-}
-
-func (r *rig) failsWith(request cutover.Request, text string) {
-	r.Helper()
-	if _, err := r.tryRun(request); err == nil || !strings.Contains(err.Error(), text) {
-		r.Fatalf("%s: got %v, want %q", request.Command, err, text)
-	}
 }
 
 func TestFreezeIsUndoneWhenTheFrozenSelectorIsLost(t *testing.T) {
 	r := newTinyRig(t)
 	commits := r.listCommits(authority.KindFile)
 	r.loseNextChange(r.flow.Place.Selector())
-	r.failsWith(freezeToSQLite(), "publish selector")
+
+	_, err := r.tryRun(freezeToSQLite())
+
+	require.ErrorContains(t, err, "publish selector", "the lost write was not reported")
 	r.requireWritableWith(authority.KindFile, commits)
 }
 
 func TestFreezeIsUndoneWhenTheWriterFenceIsLost(t *testing.T) {
 	r := newMarkdownRig(t)
 	r.loseNextChange(r.flow.Place.WriterFence())
-	r.failsWith(freezeMarkdown(), "engage the writer fence")
+
+	_, err := r.tryRun(freezeMarkdown())
+
+	require.ErrorContains(t, err, "engage the writer fence", "the lost write was not reported")
 	r.requireMarkdownAuthority()
 }
 
@@ -74,9 +73,13 @@ func TestAbortKeepsTheWriterFenceWhileTheFrozenSelectorIsStillThere(t *testing.T
 	r.run(freezeMarkdown())
 	writerFence := r.readText(r.flow.Place.WriterFence())
 	r.loseNextChange(r.flow.Place.Selector())
-	r.failsWith(cutover.Request{Command: cutover.CommandAbort}, "remove selector")
+
+	_, err := r.tryRun(cutover.Request{Command: cutover.CommandAbort})
+
+	require.ErrorContains(t, err, "remove selector", "the lost removal was not reported")
 	r.requireSelectorState(fence.SelectorFrozen)
 	r.requireFileText(r.flow.Place.WriterFence(), writerFence)
+
 	r.run(cutover.Request{Command: cutover.CommandResume})
 	r.requireMarkdownAuthority()
 }
@@ -85,60 +88,67 @@ func TestRollbackIsUndoneWhenTheNewStateFileIsLost(t *testing.T) {
 	r := newMigratedMarkdownRig(t)
 	commits := r.listCommits(authority.KindSQLite)
 	r.loseNextChange(r.statePath())
+
 	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "read_back_differs")
+
 	r.requireWritableWith(authority.KindSQLite, commits)
 }
 
 func TestProjectFailsWhenTheNewStateFileIsLost(t *testing.T) {
 	r := newMigratedMarkdownRig(t)
-	execute, err := r.previewProject()
+	request, err := r.previewProject()
 	require.NoError(t, err)
 	r.loseNextChange(r.statePath())
-	if _, err := beside.Project(t.Context(), r.flow, execute); hold.AsRefusal(err).Reason != "read_back_differs" {
-		t.Errorf("got %v, want read_back_differs", err)
-	}
+
+	_, err = beside.Project(t.Context(), r.flow, request)
+
+	assert.Equal(t, "read_back_differs", hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
 }
 
 func TestExportPublishesNoArchiveThatReadsBackAsAnother(t *testing.T) {
-	r, folder := newTinyRig(t), t.TempDir()
-	_, err := r.tryExportArchive(folder + "/older")
+	r := newTinyRig(t)
+	folder := t.TempDir()
+	older := filepath.Join(folder, "older")
+	newer := filepath.Join(folder, "newer")
+	_, err := r.tryExportArchive(older)
 	require.NoError(t, err)
 	r.appendCommits(authority.KindFile, "later", 1)
 	faultio.Interpose(func(e faultio.Effect) error {
-		err := e.Do()
-		if err == nil && e.Kind == "sync" && strings.HasPrefix(e.Label, folder+"/newer.partial") {
-			return os.Rename(folder+"/older", e.Label)
+		if err := e.Do(); err != nil {
+			return err
 		}
-		return err
+		if e.Kind == "sync" && strings.HasPrefix(e.Label, newer+".partial") {
+			return os.Rename(older, e.Label)
+		}
+		return nil
 	})
 	defer faultio.Interpose(nil)
-	if _, err := r.tryExportArchive(folder + "/newer"); err == nil || !strings.Contains(err.Error(), "read back") {
-		t.Errorf("got %v, want a failed read-back", err)
-	}
-	r.requireNoFile(folder + "/newer")
+
+	_, err = r.tryExportArchive(newer)
+
+	assert.ErrorContains(t, err, "read back", "the replaced archive was not reported")
+	r.requireNoFile(newer)
 }
 
 func TestResumedRollbackNeedsTheSyncOfItsLeaseFiles(t *testing.T) {
 	r := newMigratedMarkdownRig(t)
-	store := r.openSQLite(side.AccessWrite)
-	r.commitTodoChanges(store, "leases", 8)
-	require.NoError(t, store.Close())
-	var fault func() error
+	r.changeTodos(authority.KindSQLite, "leases", 8)
+	syncSkipped := false
+	var syncError error
 	faultio.Interpose(func(e faultio.Effect) error {
 		if e.Kind == "syncdir" && e.Label == r.flow.Place.LeaseDir() {
-			return fault()
+			syncSkipped = true
+			return syncError
 		}
 		return e.Do()
 	})
 	defer faultio.Interpose(nil)
-	lost := false
-	fault = func() error { lost = true; return nil }
-	r.killAsSoonAs(func() bool { return lost }, rollbackToMarkdown())
-	fault = func() error { return syscall.EIO }
-	if _, err := r.tryRun(cutover.Request{Command: cutover.CommandResume}); !errors.Is(err, syscall.EIO) {
-		t.Errorf("got %v, want the error of the sync", err)
-	}
-	if phase := r.readManifest().Phase; phase == manifest.PhaseRolledBack {
-		t.Error("the rollback finished over lease files that a power cut could take back")
-	}
+	r.killAsSoonAs(func() bool { return syncSkipped }, rollbackToMarkdown())
+	syncError = syscall.EIO
+
+	_, err := r.tryRun(cutover.Request{Command: cutover.CommandResume})
+
+	assert.ErrorIs(t, err, syscall.EIO, "the failed sync was not reported")
+	assert.NotEqual(t, manifest.PhaseRolledBack, r.readManifest().Phase,
+		"the rollback finished although a power cut could lose its lease files")
 }

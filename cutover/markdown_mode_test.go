@@ -1,11 +1,11 @@
 package cutover_test
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -15,14 +15,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// in is a freeze that says how agents hand work over from then on.
-func in(mode string) cutover.Request {
-	r := freezeMarkdown()
-	r.HandoffMode = mode
-	return r
+func freezeWithHandoffMode(mode string) cutover.Request {
+	request := freezeMarkdown()
+	request.HandoffMode = mode
+	return request
 }
 
-// newLegacyModeRig is the Goal with the mode that LoopX gives to every new one.
+// newLegacyModeRig is a Goal with the handoff mode that LoopX gives to every new one.
 func newLegacyModeRig(t *testing.T) *markdownRig {
 	t.Helper()
 	r := newMarkdownRig(t)
@@ -30,108 +29,112 @@ func newLegacyModeRig(t *testing.T) *markdownRig {
 	return r
 }
 
-// rows are the first row of the promoted store and its head.
-func (r *markdownRig) rows() (first authority.Transaction, last authority.Head) {
+func TestHardLeaseIsSuggestedForAGoalInLegacyMode(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newLegacyModeRig(t)
+
+	t.Run("by freeze", func(t *testing.T) {
+		result, err := r.in(t).tryRun(freezeMarkdown())
+
+		assert.Equal(t, hold.ModeUnsaid, hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
+		require.NotEmpty(t, result.Next, "no command is suggested")
+		assert.Equal(t, "hard_lease", result.Next[0].Do.HandoffMode, "another mode is suggested")
+		assert.Empty(t, result.Next[0].Need, "the suggested command has a precondition")
+	})
+
+	t.Run("by inspect", func(t *testing.T) {
+		inspection, err := r.flow.Inspect(t.Context())
+
+		require.NoError(t, err)
+		assert.Empty(t, hold.Standing(inspection.Holds), "the Goal is reported as held")
+		require.NotEmpty(t, inspection.Next, "no command is suggested")
+		assert.Equal(t, "hard_lease", inspection.Next[0].Do.HandoffMode, "another mode is suggested")
+	})
+}
+
+func TestChosenHandoffModeAppliesOnlyToTheStore_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newLegacyModeRig(t)
+	original := r.readStateFile()
+	migrateInMode := func(mode string) (head string) {
+		r.run(freezeWithHandoffMode(mode))
+		head = r.finishMigration()
+
+		assert.Equal(t, &manifest.Mode{From: "legacy", To: mode}, r.readManifest().Mode, "wrong mode in the manifest")
+		assert.Contains(t, head, `"handoff_mode":"`+mode+`"`, "wrong mode in the head")
+		assert.Contains(t, head, `"claimed_by":"bob"`, "a claim was lost in mode %s", mode)
+		return head
+	}
+
+	head := migrateInMode("hard_lease")
+	source := strings.Replace(head, `"handoff_mode":"hard_lease"`, `"handoff_mode":"legacy"`, 1)
+	assert.Contains(t, r.readImportReceipt(), `"source_projection_sha256":"`+fixture.SHA256([]byte(source))+`"`,
+		"the head differs from the source in more than its mode")
+
+	r.run(rollbackOfImportOnly(markdownGoal))
+	r.requireAuthority(authority.KindLegacy)
+	r.requireFileText(r.statePath(), original)
+
+	migrateInMode("soft_claim")
+
+	r.run(rollbackToMarkdown())
+	r.requireAuthority(authority.KindLegacy)
+	r.requireFileText(r.statePath(), original)
+}
+
+func (r *markdownRig) readImportReceipt() string {
 	r.Helper()
-	s := r.openSQLite(side.AccessUntouched)
-	page, err := s.Scan(context.Background(), 0, 1)
-	if err != nil || len(page.Transactions) != 1 {
-		r.Fatal(page, err)
-	}
-	if last, err = s.Load(context.Background()); err != nil {
-		r.Fatal(err)
-	}
-	return page.Transactions[0], last
+	store := r.openSQLite(side.AccessUntouched)
+	defer store.Close()
+	page, err := store.Scan(r.Context(), 0, 1)
+	require.NoError(r.T, err)
+	require.Len(r.T, page.Transactions, 1, "the store has no first commit")
+	return string(page.Transactions[0].Receipts)
 }
 
-// TestFilesInModeLegacy: the mode belongs to the plan, nothing else of the head changes with it, and the
-// files keep theirs, there and back twice.
-func TestFilesInModeLegacy(t *testing.T) {
+func TestRollbackDropsALaterHandoffModeOnlyIfAccepted_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newLegacyModeRig(t)
-	before := r.readFile(r.statePath())
-	result, err := r.tryRun(freezeMarkdown())
-	if hold.AsRefusal(err).Reason != hold.ModeUnsaid || len(result.Next) == 0 || result.Next[0].Do.HandoffMode != "hard_lease" || result.Next[0].Need != "" {
-		t.Fatalf("without a mode: %v, next %+v", err, result.Next)
-	}
-	if seen, err := r.flow.Inspect(context.Background()); err != nil || len(hold.Standing(seen.Holds)) != 0 || seen.Next[0].Do.HandoffMode != "hard_lease" {
-		t.Errorf("inspect: %+v, next %+v, %v", seen.Holds, seen.Next, err)
-	}
-	for _, mode := range []string{"hard_lease", "soft_claim"} {
-		r.run(in(mode))
-		for _, command := range []string{cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote} {
-			r.run(cutover.Request{Command: command})
-		}
-		if m := r.readManifest().Mode; m == nil || *m != (manifest.Mode{From: "legacy", To: mode}) {
-			t.Errorf("on record is %+v", m)
-		}
-		first, last := r.rows()
-		said := strings.Replace(string(last.Projection), `"handoff_mode":"`+mode+`"`, `"handoff_mode":"legacy"`, 1)
-		if said == string(last.Projection) || !strings.Contains(said, `"claimed_by":"bob"`) {
-			t.Errorf("the head is %s", last.Projection)
-		}
-		if last.Cursor == 1 && !strings.Contains(string(first.Receipts), `"source_projection_sha256":"`+fixture.SHA256([]byte(said))+`"`) {
-			t.Errorf("the receipt names another source: %s", first.Receipts)
-		}
-		back := rollbackToMarkdown()
-		if last.Cursor == 1 {
-			back.Accept = back.Accept[1:]
-		}
-		r.run(back)
-		r.requireAuthority(authority.KindLegacy)
-		if !bytes.Equal(r.readFile(r.statePath()), before) {
-			t.Errorf("after %s the state file is\n%s", mode, r.readFile(r.statePath()))
-		}
-	}
-}
+	r := newPromotedMarkdownRig(t)
+	store := r.openSQLite(side.AccessWrite)
+	r.commitHeadChange(store, "mode", func(h decodedHead) { h["handoff_mode"] = "soft_claim" })
+	require.NoError(t, store.Close())
 
-// A handoff mode that was set after the promotion is not rolled back into the files, and that is
-// reported.
-func TestModeSetInTheStore(t *testing.T) {
-	fixture.SkipIfShort(t)
-	t.Parallel()
-	r := newMarkdownRig(t)
-	r.migrateToSQLite()
-	s := r.openSQLite(side.AccessWrite)
-	_, now := r.rows()
-	var h decodedHead
-	if err := json.Unmarshal(now.Projection, &h); err != nil {
-		t.Fatal(err)
-	}
-	h["handoff_mode"] = "soft_claim"
-	if _, err := s.Commit(context.Background(), authority.CommitRequest{Expected: now.Revision, OperationID: "mode", Events: []byte("[]"),
-		Receipts: []byte("[]"), Projection: fixture.Canonical(map[string]any(h))}); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
 	r.requireRefusal(rollbackToMarkdown(), hold.KindRefused, "handoff_mode_differs")
-	r.run(rollbackToMarkdown(manifest.Accepted{Hold: "handoff_mode_differs", Record: markdownGoal + ".handoff_mode", Owner: "ops", Reason: "known"}))
-	if !bytes.Contains(r.readFile(r.statePath()), []byte("\nhandoff_mode: hard_lease\n")) {
-		t.Error("the files have another mode")
-	}
+	r.run(rollbackToMarkdown(knownHold("handoff_mode_differs", markdownGoal+".handoff_mode")))
+
+	assert.Contains(t, r.readStateFile(), "\nhandoff_mode: hard_lease\n", "the state file's mode changed")
 }
 
-// TestModeRules are those of LoopX's own import.
-func TestModeRules(t *testing.T) {
+// LoopX's own import has this rule and the next.
+func TestHardLeaseModeNeedsRegisteredClaimOwners(t *testing.T) {
 	r := newLegacyModeRig(t)
-	agents := r.flow.Registration.Agents
 	r.flow.Registration.Agents = []string{"bob"} // whose Todo is done
-	refusal := r.requireRefusal(in("hard_lease"), hold.KindRefused, "claim_owner_not_registered")
-	if len(refusal.Holds) != 1 || !strings.Contains(refusal.Holds[0].Detail, "alice claimed") {
-		t.Errorf("%+v", refusal.Holds)
-	}
-	r.flow.Registration.Agents = agents
-	r.editFile(r.leasePath("todo_fce99541009e"), `"status": "released"`, `"status": "active"`)
-	r.requireRefusal(in("soft_claim"), hold.KindRefused, "lease_in_soft_claim")
-	r.run(in("hard_lease"))
+
+	refusal := r.requireRefusal(freezeWithHandoffMode("hard_lease"), hold.KindRefused, "claim_owner_not_registered")
+
+	require.Len(t, refusal.Holds, 1, "wrong number of holds")
+	assert.Contains(t, refusal.Holds[0].Detail, "alice claimed", "the owner is not named")
+}
+
+func TestUnreleasedLeaseNeedsHardLeaseMode(t *testing.T) {
+	r := newLegacyModeRig(t)
+	r.editFile(r.leasePath(leasedTodoID), `"status": "released"`, `"status": "active"`)
+
+	r.requireRefusal(freezeWithHandoffMode("soft_claim"), hold.KindRefused, "lease_in_soft_claim")
+
+	r.run(freezeWithHandoffMode("hard_lease"))
 	r.run(cutover.Request{Command: cutover.CommandAbort})
-	store := newRig(t, "goal-file-v1")
+}
+
+func TestHandoffModeCannotBeChosenForAJournal(t *testing.T) {
+	r := newTinyRig(t)
 	request := freezeToSQLite()
 	request.HandoffMode = "hard_lease"
-	if _, err := store.tryRun(request); hold.AsRefusal(err).Reason != "flag_without_effect" {
-		t.Errorf("of a store: %v", err)
-	}
+
+	_, err := r.tryRun(request)
+
+	assert.Equal(t, "flag_without_effect", hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
 }

@@ -1,285 +1,272 @@
 package cutover_test
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/legacy"
-	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// proseOf are the lines of a state file that are neither Todo nor metadata.
-func proseOf(state []byte) []string {
-	var prose []string
-	for line := range strings.Lines(string(state)) {
-		if !strings.HasPrefix(line, "- [") && !strings.HasPrefix(line, "  <!-- loopx:todo") {
+// readProse returns the lines of the state file that a rollback must not touch.
+func (r *markdownRig) readProse() (prose []string) {
+	r.Helper()
+	for line := range strings.Lines(r.readStateFile()) {
+		isTodo := strings.HasPrefix(line, "- [") || strings.HasPrefix(line, "  <!-- loopx:todo")
+		isLayout := line == "\n" || line == "## Completed Work Archive\n"
+		if !isTodo && !isLayout {
 			prose = append(prose, line)
 		}
 	}
 	return prose
 }
 
-// There and back with forty changes in between, and there again: the files say what the
-// head said, prose keeps its bytes, and every old receipt is in the second store.
-func TestFilesThereAndBack(t *testing.T) {
-	fixture.SkipIfShort(t)
-	t.Parallel()
-	r := newMarkdownRig(t)
-	prose := proseOf(r.readFile(r.statePath()))
-	var operations []string
-	before := r.leaseNow("todo_fce99541009e")
-	for round := range 2 {
-		r.migrateToSQLite()
-		s := r.openSQLite(side.AccessWrite)
-		r.commitTodoChanges(s, fmt.Sprintf("round%d", round), 40)
-		last, err := s.Load(context.Background())
-		if err != nil {
-			t.Fatal(err)
-		}
-		view, err := s.View(context.Background())
-		if err != nil {
-			t.Fatal(err)
-		}
-		all, err := view.Operations(context.Background())
-		if err = errors.Join(err, view.Close(), s.Close()); err != nil {
-			t.Fatal(err)
-		}
-		if !slices.Equal(all[:len(operations)], operations) || len(all) != len(operations)+41 {
-			t.Fatalf("%d operations begin with other ones than the %d before", len(all), len(operations))
-		}
-		operations = all
-		result := r.run(rollbackToMarkdown())
-		if result.Facts["exported_transactions"] != "40" || result.Facts["archive"] == "" {
-			t.Errorf("%v", result.Facts)
-		}
-		r.requireAuthority(authority.KindLegacy)
-		r.assertMarkdownMatches(last.Projection)
-		lease := r.leaseNow("todo_fce99541009e")
-		if lease.Version <= before.Version || lease.Epoch <= before.Epoch {
-			t.Errorf("round %d: the lease was %+v and is %+v", round, before, lease)
-		}
-		before = lease
-		if got := proseOf(r.readFile(r.statePath())); !slices.Equal(without(got, "## Completed Work Archive\n", "\n"), without(prose, "## Completed Work Archive\n", "\n")) {
-			t.Errorf("prose is %q, was %q", got, prose)
-		}
-		if _, err := os.Stat(r.flow.Place.WriterFence()); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("the writer fence: %v", err)
-		}
-	}
-	if proof, err := r.flow.Goal().ProveRecord(context.Background()); err != nil || proof.Sides[0].Problem != "" {
-		t.Errorf("%+v, %v", proof.Sides, err)
-	}
-}
-
-// counters are what of a lease only ever goes up.
-type counters struct {
+// leaseCounters are the fields of a lease that may only increase.
+type leaseCounters struct {
 	Version int `json:"version"`
 	Epoch   int `json:"lease_epoch"`
 }
 
-func (r *markdownRig) leaseNow(id string) (c counters) {
+func (r *markdownRig) readLeaseCounters() (counters leaseCounters) {
 	r.Helper()
-	if err := json.Unmarshal(r.readFile(r.leasePath(id)), &c); err != nil {
-		r.Fatal(err)
-	}
-	return c
+	require.NoError(r.T, json.Unmarshal(r.readFile(r.leasePath(leasedTodoID)), &counters))
+	return counters
 }
 
-func without(lines []string, drop ...string) []string {
-	return slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return slices.Contains(drop, line) })
-}
-
-// Prose that is written while the store is the authority comes along; an edit that cannot
-// is held, and when it is accepted the edited file is kept in the migration's folder.
-func TestFilesEditedAfterPromotion(t *testing.T) {
+func TestRoundTripsBetweenMarkdownAndSQLiteLoseNothing(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newMarkdownRig(t)
-	r.migrateToSQLite()
-	r.editFile(r.statePath(), "- Nothing yet.", "- Prose of after the promotion.")
-	s := r.openSQLite(side.AccessWrite)
-	r.commitTodoChanges(s, "a", 3)
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
+	prose := r.readProse()
+	earlier := []string{}
+	for round := range 2 {
+		oldLease := r.readLeaseCounters()
+		r.migrateToSQLite()
+		head := r.changeTodos(authority.KindSQLite, fmt.Sprint("round", round), 40)
+
+		operations := r.listOperations(authority.KindSQLite)
+		require.Len(t, operations, len(earlier)+41, "the history did not grow by the import and 40 commits")
+		require.Equal(t, earlier, operations[:len(earlier)], "the earlier history was lost")
+		earlier = operations
+
+		result := r.run(rollbackToMarkdown())
+
+		assert.Equal(t, "40", result.Facts["exported_transactions"], "round %d: wrong number of commits", round)
+		assert.NotEmpty(t, result.Facts["archive"], "round %d: no archive is named", round)
+		r.requireMarkdownAuthority()
+		r.assertMarkdownMatches(head.Projection)
+		lease := r.readLeaseCounters()
+		assert.Greater(t, lease.Version, oldLease.Version, "round %d: the lease's version did not increase", round)
+		assert.Greater(t, lease.Epoch, oldLease.Epoch, "round %d: the lease's epoch did not increase", round)
+		assert.Equal(t, prose, r.readProse(), "round %d: the prose changed", round)
 	}
+
+	proof, err := r.flow.Goal().ProveRecord(t.Context())
+	require.NoError(t, err)
+	assert.Empty(t, proof.Sides[0].Problem, "the source does not match the manifest")
+}
+
+func TestRoundTripsBetweenMarkdownAndPostgreSQLLoseNothing_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newMarkdownRig(t)
+	r.addServer()
+	for _, round := range []string{"one", "two"} {
+		freeze := requestToServer(r.rig, cutover.CommandFreeze)
+		freeze.WritersStopped = true
+		r.run(freeze)
+		r.runEach(cutover.CommandImport, cutover.CommandCompare)
+		r.run(cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()})
+		r.requireAuthority(authority.KindPostgreSQL)
+		head := r.changeTodos(authority.KindPostgreSQL, round, 40)
+
+		r.run(rollbackToMarkdown())
+
+		r.requireAuthority(authority.KindLegacy)
+		r.assertMarkdownMatches(head.Projection)
+	}
+}
+
+func TestRollbackLosesNoEditMadeAfterPromotion_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newMarkdownRig(t)
+
+	// Prose stays in the state file.
+	r.migrateToSQLite()
+	r.typeProse()
+	r.changeTodos(authority.KindSQLite, "a", 3)
 	r.requireRefusal(rollbackRequest(), hold.KindRefused, "legacy_read_only_in_loopx_2_1")
+
 	r.run(rollbackToMarkdown())
-	if !bytes.Contains(r.readFile(r.statePath()), []byte("- Prose of after the promotion.\n")) {
-		t.Errorf("the prose is lost:\n%s", r.readFile(r.statePath()))
-	}
+
+	assert.Contains(t, r.readStateFile(), typedProse+"\n", "the prose was lost")
+
+	// An edited Todo cannot stay. It needs an acceptance, and the file is saved with this migration.
 	r.migrateToSQLite()
-	r.editFile(r.statePath(), "todo_id=todo_fce99541009e", "todo_id=todo_of_nobody")
+	r.editFile(r.statePath(), "todo_id="+leasedTodoID, "todo_id=todo_of_nobody")
 	r.editFile(r.statePath(), "Small goal\n\n", "Another goal\n\n")
-	refusal := r.requireRefusal(rollbackToMarkdown(), hold.KindRefused, "state_file_edited")
-	r.run(rollbackToMarkdown(manifest.Accepted{Hold: refusal.Holds[0].Code, Record: refusal.Holds[0].Record, Owner: "ops", Reason: "a stray edit"}))
+	held := r.requireRefusal(rollbackToMarkdown(), hold.KindRefused, "state_file_edited").Holds[0]
+
+	r.run(rollbackToMarkdown(knownHold(held.Code, held.Record)))
+
 	r.requireAuthority(authority.KindLegacy)
-	if bytes.Contains(r.readFile(r.statePath()), []byte("todo_of_nobody")) {
-		t.Error("the stray edit came back")
-	}
-	kept, err := filepath.Glob(filepath.Join(r.flow.Folder.Frozen(r.readManifest().MigrationID), "before-rollback-*.json"))
-	if err != nil || len(kept) != 1 {
-		t.Fatalf("%v %v", kept, err)
-	}
-	if before, err := legacy.DecodeKept(r.readFile(kept[0])); err != nil || !bytes.Contains(before.Files.State, []byte("todo_of_nobody")) {
-		t.Errorf("the edited file was not kept: %v", err)
-	}
+	assert.NotContains(t, r.readStateFile(), "todo_of_nobody", "the edit became part of the Goal")
+	folder := r.flow.Folder.Frozen(r.readManifest().MigrationID)
+	copies, err := filepath.Glob(filepath.Join(folder, "before-rollback-*.json"))
+	require.NoError(t, err)
+	require.Len(t, copies, 1, "wrong number of saved copies")
+	saved := r.readSavedFiles(r.flow.Place.Rel(copies[0]))
+	assert.Contains(t, string(saved.Files.State), "todo_of_nobody", "the saved copy lacks the edit")
 }
 
-// A rollback that died behind the fence is taken back, with every commit, or finished.
-func TestFilesUndoAndResume(t *testing.T) {
+func TestKilledRollbackToMarkdownCanBeAbortedOrResumed_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newMarkdownRig(t)
 	r.migrateToSQLite()
-	s := r.openSQLite(side.AccessWrite)
-	r.commitTodoChanges(s, "a", 8)
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
-	before := r.readFile(r.statePath())
+	r.changeTodos(authority.KindSQLite, "a", 8)
+	state := r.readStateFile()
+
 	r.killBehindFence(rollbackToMarkdown())
 	r.run(cutover.Request{Command: cutover.CommandAbort})
+
 	r.requireAuthority(authority.KindSQLite)
-	if !bytes.Equal(before, r.readFile(r.statePath())) {
-		t.Error("the state file changed")
-	}
-	s = r.openSQLite(side.AccessWrite)
-	r.commitTodoChanges(s, "b", 8)
-	last, err := s.Load(context.Background())
-	if err = errors.Join(err, s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	r.requireFileText(r.statePath(), state)
+
+	// These commits make anything that the aborted rollback left behind stale.
+	head := r.changeTodos(authority.KindSQLite, "b", 8)
 	r.killBehindFence(rollbackToMarkdown())
 	r.run(cutover.Request{Command: cutover.CommandResume})
+
 	r.requireAuthority(authority.KindLegacy)
-	r.assertMarkdownMatches(last.Projection)
+	r.assertMarkdownMatches(head.Projection)
 }
 
-// What Markdown cannot hold is refused before the fence, Todo and field named; an active
-// lease too.
-func TestFilesRollbackHolds(t *testing.T) {
+func TestRollbackIsHeldByAHeadThatCannotReturnToMarkdown(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	r.migrateToSQLite()
-	s := r.openSQLite(side.AccessWrite)
-	commit := func(id string, change func(h decodedHead)) {
-		now, err := s.Load(context.Background())
-		if err != nil {
-			t.Fatal(err)
-		}
-		var h decodedHead
-		if err := json.Unmarshal(now.Projection, &h); err != nil {
-			t.Fatal(err)
-		}
-		change(h)
-		h.applyChange("x", 0)
-		if _, err := s.Commit(context.Background(), authority.CommitRequest{Expected: now.Revision, OperationID: id, Events: []byte("[]"),
-			Projection: fixture.Canonical(map[string]any(h)), Receipts: []byte("[]")}); err != nil {
-			t.Fatal(err)
-		}
+	r := newPromotedMarkdownRig(t)
+	store := r.openSQLite(side.AccessWrite)
+	defer store.Close()
+	commit := func(operation string, change func(decodedHead)) {
+		r.commitHeadChange(store, operation, func(h decodedHead) {
+			change(h)
+			h.applyChange("x", 0) // also updates the digest of the Todos
+		})
 	}
-	commit("lease", func(h decodedHead) {
-		lease := h.records("leases")["todo_fce99541009e"]
-		lease["status"], lease["expires_at"] = "active", "2099-01-01T00:00:00Z"
+
+	t.Run("active lease", func(t *testing.T) {
+		r := r.in(t)
+		commit("lease", func(h decodedHead) {
+			lease := h.records("leases")[leasedTodoID]
+			lease["status"] = "active"
+			lease["expires_at"] = "2099-01-01T00:00:00Z"
+		})
+		defer commit("release", func(h decodedHead) { h.records("leases")[leasedTodoID]["status"] = "released" })
+
+		r.requireRefusal(rollbackRequest(), hold.KindRefused, "lease_active")
 	})
-	r.requireRefusal(rollbackRequest(), hold.KindRefused, "lease_active")
-	commit("release", func(h decodedHead) { h.records("leases")["todo_fce99541009e"]["status"] = "released" })
-	commit("scope", func(h decodedHead) {
-		h.records("todos")["todo_ea9f53d270de"]["decision_scope"].(map[string]any)["decision_id"] = "d-1"
+
+	t.Run("field that Markdown cannot express", func(t *testing.T) {
+		r := r.in(t)
+		commit("scope", func(h decodedHead) {
+			scope := h.records("todos")["todo_ea9f53d270de"]["decision_scope"].(map[string]any)
+			scope["decision_id"] = "d-1"
+		})
+
+		refusal := r.requireRefusal(rollbackRequest(), hold.KindRefused, "field_not_expressible")
+
+		require.NotEmpty(t, refusal.Holds, "the refusal has no hold")
+		assert.Regexp(t, `^todo_ea9f53d270de\.`, refusal.Holds[0].Record, "the Todo's field is not named")
+		r.requireAuthority(authority.KindSQLite)
 	})
-	refusal := r.requireRefusal(rollbackRequest(), hold.KindRefused, "field_not_expressible")
-	if len(refusal.Holds) == 0 || !strings.HasPrefix(refusal.Holds[0].Record, "todo_ea9f53d270de.") {
-		t.Errorf("%+v", refusal.Holds)
-	}
-	r.requireAuthority(authority.KindSQLite)
 }
 
-// The history that came back must be the one that was written, or nothing moves forward;
-// a command that names another state file than the migration began with is refused, and
-// one that names none works on that.
-func TestFilesAreTheSameAllTheWay(t *testing.T) {
+func TestRollbackUsesOnlyTheStateFileThatWasFrozen(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	r.migrateToSQLite()
-	registered := r.flow.Registration.StateFile
+	r := newPromotedMarkdownRig(t)
+	frozen := r.flow.Registration.StateFile
 	other := filepath.Join(r.dir, "other.md")
-	if err := os.WriteFile(other, r.readFile(r.statePath()), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, other, r.readFile(frozen))
+
 	r.flow.Registration.StateFile = other
 	r.requireRefusal(rollbackToMarkdown(), hold.KindRefused, "two_state_files")
+
 	r.flow.Registration.StateFile = ""
-	s := r.openSQLite(side.AccessWrite)
-	r.commitTodoChanges(s, "a", 2)
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	r.changeTodos(authority.KindSQLite, "a", 2)
 	r.run(rollbackToMarkdown())
-	if r.flow.Registration.StateFile != registered || !bytes.Contains(r.readFile(registered), []byte("part 1")) {
-		t.Error("the rollback did not work on the state file of the freeze")
-	}
+
+	assert.Equal(t, frozen, r.flow.Registration.StateFile, "the rollback chose another state file")
+	assert.Contains(t, r.readText(frozen), "part 1", "the state file lacks the last commit")
+}
+
+func TestDamagedRollbackArchiveBlocksTheNextMigration(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newMigratedMarkdownRig(t)
+	r.run(rollbackToMarkdown())
 	archive := filepath.Join(r.flow.Place.Root(), r.readManifest().Rollback.Archive.Where)
-	text := r.readFile(archive)
-	if err := os.WriteFile(archive, text[:len(text)-1], 0o600); err != nil {
-		t.Fatal(err)
-	}
+	intact := r.readFile(archive)
+
+	writeFile(t, archive, intact[:len(intact)-1])
 	r.requireRefusal(freezeMarkdown(), hold.KindUnproved, "retained_history_damaged")
-	if err := os.WriteFile(archive, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
+
+	writeFile(t, archive, intact)
 	r.migrateToSQLite()
 }
 
-// What a display made of the file is taken back: it comes back byte for byte, also with a second
-// section of the agents, and what LoopX 0.5 adds at the end of a section goes along the next time.
-// A Todo that was written into the display by hand is named before anything is fenced.
-func TestFilesBackAfterADisplay_Slow(t *testing.T) {
+// A second section of agents' Todos makes the promotion render the state file.
+func TestRollbackRestoresARenderedStateFileByteForByte_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
+	const (
+		secondHeading  = "## Agent Todo of old"
+		todoOfOldLoopX = "- [ ] By LoopX 0.5\n" +
+			"  <!-- loopx:todo todo_id=todo_by_old status=open task_class=advancement_task -->\n"
+	)
 	r := newMarkdownRig(t)
-	const end, hand = "<!-- loopx:todo-region-v0 role=agent end -->\n", "- [ ] By hand\n"
-	const further = "- [ ] Further\n  <!-- loopx:todo todo_id=todo_further status=open task_class=advancement_task -->\n"
-	r.editFile(r.statePath(), "## Next Action\n", "## Agent Todo of old\n\nProse.\n\n"+further+"\n## Next Action\n")
-	for round := range 2 {
-		before := string(r.readFile(r.statePath()))
+	migrate := func() (head string) {
 		r.freezeAcceptingHolds()
-		if head := r.finishMigration(); strings.Contains(head, "todo_by_old") != (round > 0) || !strings.Contains(head, "todo_further") {
-			t.Fatalf("round %d: the head is %s", round, head)
-		}
-		shown, err := beside.Project(context.Background(), r.flow, cutover.Request{OperationID: fmt.Sprint("show", round)})
-		if err != nil || shown.Status != "nothing_to_do" || strings.Count(string(r.readFile(r.statePath())), "todo_further") != 1 {
-			t.Fatalf("%v: the display is\n%s", err, r.readFile(r.statePath()))
-		}
-		if round > 0 { // release 0.6.0 left the row there
-			r.editFile(r.statePath(), "Prose.\n\n", "Prose.\n\n"+further)
-		}
-		r.editFile(r.statePath(), end, end+hand)
-		back := rollbackToMarkdown()
-		if round == 0 {
-			back.Accept = back.Accept[1:] // no receipt but that of the import
-		}
-		r.requireRefusal(back, hold.KindRefused, "state_file_edited")
-		r.editFile(r.statePath(), end+hand, end)
-		r.run(back)
-		if after := string(r.readFile(r.statePath())); after != before {
-			t.Fatalf("round %d: the file is\n%s\nwas\n%s", round, after, before)
-		}
-		r.editFile(r.statePath(), "\n## Agent Todo of old", "- [ ] By LoopX 0.5\n  <!-- loopx:todo todo_id=todo_by_old status=open task_class=advancement_task -->\n\n## Agent Todo of old")
+		head = r.finishMigration()
+
+		require.Contains(t, head, "todo_further", "the second section's Todo was lost")
+		r.requireNothingToProject()
+		require.Equal(t, 1, strings.Count(r.readStateFile(), "todo_further"), "the Todo is not shown exactly once")
+		return head
 	}
+	requireRollbackRestores := func(request cutover.Request, want string) {
+		removeTodo := r.backUpFile(r.statePath())
+		r.editFile(r.statePath(), agentRegionEnd, agentRegionEnd+"- [ ] By hand\n")
+		r.requireRefusal(request, hold.KindRefused, "state_file_edited")
+		removeTodo()
+
+		r.run(request)
+
+		require.Equal(t, want, r.readStateFile(), "the state file was not restored")
+	}
+
+	r.editFile(r.statePath(), "## Next Action\n", secondHeading+"\n\nProse.\n\n"+furtherTodo+"\n## Next Action\n")
+	original := r.readStateFile()
+	head := migrate()
+	require.NotContains(t, head, "todo_by_old", "the head has a Todo that was not added yet")
+	requireRollbackRestores(rollbackOfImportOnly(markdownGoal), original)
+
+	// LoopX 0.5 adds a Todo at the end of a section.
+	r.editFile(r.statePath(), "\n"+secondHeading, todoOfOldLoopX+"\n"+secondHeading)
+	original = r.readStateFile()
+	head = migrate()
+	require.Contains(t, head, "todo_by_old", "the Todo of LoopX 0.5 was lost")
+	r.editFile(r.statePath(), "Prose.\n\n", "Prose.\n\n"+furtherTodo) // release 0.6.0 left the Todo there
+	requireRollbackRestores(rollbackToMarkdown(), original)
 }

@@ -1,83 +1,66 @@
 package cutover_test
 
 import (
-	"errors"
 	"fmt"
-	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// writer starts a process that writes, and returns the file of its answers and its end.
-func (r *markdownRig) writer(kind string) (answers string, stop func()) {
+// startMarkdownWriter starts a process that writes "todos" or "leases". They take different kinds of lock.
+func (r *markdownRig) startMarkdownWriter(kind string) (answers string, stop func()) {
 	r.Helper()
-	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), "LM_FILES_WRITER="+kind, "LM_FILES_ROOT="+r.flow.Place.Root(), "LM_FILES_STATE="+r.statePath())
-	input, err := cmd.StdinPipe()
-	if err != nil {
-		r.Fatal(err)
-	}
-	out, err := os.Create(filepath.Join(r.TempDir(), kind))
-	if err != nil {
-		r.Fatal(err)
-	}
-	cmd.Stdout, cmd.Stderr = out, os.Stderr
-	if err := cmd.Start(); err != nil {
-		r.Fatal(err)
-	}
-	return out.Name(), func() {
-		if err := errors.Join(io.Closer(input).Close(), cmd.Wait()); err != nil {
-			r.Error(err)
+	return startWriterProcess(r.T,
+		"LM_FILES_WRITER="+kind, "LM_FILES_ROOT="+r.flow.Place.Root(), "LM_FILES_STATE="+r.statePath())
+}
+
+// freezeDespiteWriters retries the freeze, which gives up if the files change while it reads them.
+func (r *markdownRig) freezeDespiteWriters() {
+	r.Helper()
+	deadline := time.Now().Add(5 * time.Minute)
+	for {
+		_, err := r.tryRun(freezeMarkdown())
+		if err == nil {
+			return
 		}
+		require.Equal(r.T, hold.KindUnreachable, hold.AsRefusal(err).Kind, "the freeze cannot be retried: %v", err)
+		require.False(r.T, time.Now().After(deadline), "the freeze keeps failing: %v", err)
 	}
 }
 
-// Writers of both lock families race the freeze: each change of theirs that was applied
-// is in the import, and every other one was refused.
-func TestFilesWritersRaceTheFreeze(t *testing.T) {
+func TestImportHasExactlyTheAcknowledgedChangesOfMarkdownWriters(t *testing.T) {
 	r := newMarkdownRig(t)
 	r.flow.LockWait = 30 * time.Second
 	r.hasConcurrentWriter = true
-	todos, stopTodos := r.writer("todos")
-	leases, stopLeases := r.writer("leases")
-	r.waitForWriterAnswer(todos, "applied")
-	r.waitForWriterAnswer(leases, "applied")
-	deadline := time.Now().Add(5 * time.Minute)
-	for { // while files are being written a look at them can fail, and says so
-		_, err := r.tryRun(freezeMarkdown())
-		if err == nil {
-			break
-		}
-		if hold.AsRefusal(err).Kind != hold.KindUnreachable || time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
-	r.waitForWriterAnswer(todos, "refused")
-	r.waitForWriterAnswer(leases, "refused")
+	todoAnswers, stopTodoWriter := r.startMarkdownWriter("todos")
+	leaseAnswers, stopLeaseWriter := r.startMarkdownWriter("leases")
+	r.waitForWriterAnswer(todoAnswers, "applied")
+	r.waitForWriterAnswer(leaseAnswers, "applied")
+
+	r.freezeDespiteWriters()
+	r.waitForWriterAnswer(todoAnswers, "refused")
+	r.waitForWriterAnswer(leaseAnswers, "refused")
 	head := r.finishMigration()
-	stopTodos()
-	stopLeases()
-	applied, refused := readWriterAnswers(t, todos)
-	renewed, _ := readWriterAnswers(t, leases)
-	if len(applied) == 0 || len(refused) == 0 || len(renewed) == 0 {
-		t.Fatalf("%d Todos applied, %d refused, %d leases renewed", len(applied), len(refused), len(renewed))
+	stopTodoWriter()
+	stopLeaseWriter()
+
+	added, refused := readWriterAnswers(t, todoAnswers)
+	require.NotEmpty(t, added, "no Todo was added")
+	require.NotEmpty(t, refused, "no Todo was refused")
+	assert.Equal(t, len(added), strings.Count(head, "todo_raced_"), "wrong number of the writer's Todos in the head")
+	for _, number := range added {
+		assert.Contains(t, head, `"todo_raced_`+number+`"`, "an acknowledged Todo was lost")
 	}
-	if got := strings.Count(head, "todo_raced_"); got != len(applied) {
-		t.Errorf("the head has %d raced Todos, the writer was told of %d", got, len(applied))
-	}
-	for _, n := range applied {
-		if !strings.Contains(head, `"todo_raced_`+n+`"`) {
-			t.Errorf("Todo %s was applied and is not in the head", n)
-		}
-	}
-	var last int
-	if _, err := fmt.Sscan(renewed[len(renewed)-1], &last); err != nil || !strings.Contains(head, fmt.Sprintf(`"version":%d,`, last+1)) {
-		t.Errorf("the lease in the head is not version %d", last+1)
-	}
+
+	renewals, _ := readWriterAnswers(t, leaseAnswers)
+	require.NotEmpty(t, renewals, "the lease was never renewed")
+	last, err := strconv.Atoi(renewals[len(renewals)-1])
+	require.NoError(t, err)
+	assert.Contains(t, head, fmt.Sprintf(`"version":%d,`, last+1), "the lease is not that of the last renewal")
 }

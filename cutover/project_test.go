@@ -1,16 +1,14 @@
 package cutover_test
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -19,204 +17,213 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/legacy"
-	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// A Todo that was added by hand to a rendered section is named by its line, and the file is saved
-// before it is replaced. If that copy cannot be written, the file stays.
-func TestProjectKeepsWhatItReplaces(t *testing.T) {
-	r := newMarkdownRig(t)
-	r.migrateToSQLite()
-	project := func() (preview, done cutover.Result, err error) {
-		t.Helper()
-		if preview, err = beside.Project(context.Background(), r.flow, cutover.Request{OperationID: "show"}); err != nil {
-			t.Fatal(err)
-		}
-		done, err = beside.Project(context.Background(), r.flow, cutover.Request{OperationID: "show", Execute: true, PlanDigest: preview.PlanDigest})
-		return preview, done, err
-	}
-	if _, _, err := project(); err != nil {
-		t.Fatal(err)
-	}
-	const end, added = "<!-- loopx:todo-region-v0 role=agent end -->", "- [ ] Added by hand\n"
-	r.editFile(r.statePath(), end, added+end)
-	edited := r.readFile(r.statePath())
-	line := 1 + strings.Count(string(edited[:strings.Index(string(edited), added)]), "\n")
+func (r *markdownRig) requireNothingToProject() {
+	r.Helper()
+	preview, err := beside.Project(r.Context(), r.flow, cutover.Request{OperationID: "show"})
+	require.NoError(r.T, err)
+	require.Equal(r.T, "nothing_to_do", preview.Status, "the state file is not taken as current")
+}
 
-	preview, err := beside.Project(context.Background(), r.flow, cutover.Request{OperationID: "look"})
-	if err != nil {
-		t.Fatal(err)
+// beforeProjectLocks calls do after project has read the state file, and before it has locked it.
+func (r *markdownRig) beforeProjectLocks(do func()) {
+	r.beforeFirstOpen(func(ref side.Ref) bool { return ref.Kind == authority.KindSQLite }, do)
+}
+
+func TestProjectIsRefusedWhileMarkdownIsTheAuthority(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	_, err := newMarkdownRig(t).previewProject()
+
+	assert.Equal(t, "no_store_is_authority", hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
+}
+
+func TestProjectRepairsMissingStaleAndEditedSections_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newPromotedMarkdownRig(t)
+	assertProjectRepairs := func(condition string) {
+		t.Helper()
+		preview, result := r.runProject()
+		assert.Equal(t, "done", result.Status, "the sections were not repaired")
+		assert.Regexp(t, "the sections are "+condition+"$", preview.Plan.Effects[0], "the preview gives another cause")
 	}
+
+	assertProjectRepairs("missing")
+	rendered := r.readStateFile()
+	assert.GreaterOrEqual(t, strings.Count(rendered, "todo-section-projection-v0"), 2, "a section has no watermark")
+	assert.Regexp(t, `## Next Action\n\n- Nothing yet\.\n$`, rendered, "the prose changed")
+	r.requireNothingToProject()
+
+	head := r.changeTodos(authority.KindSQLite, "a", 1)
+	assertProjectRepairs("stale")
+
+	r.rewordTodo()
+	assertProjectRepairs("edited by hand")
+
+	// A rollback would be held by any edit that remained.
+	r.run(rollbackToMarkdown())
+	r.assertMarkdownMatches(head.Projection)
+}
+
+func TestProjectSavesAnEditedStateFileBeforeReplacingIt(t *testing.T) {
+	const added = "- [ ] Added by hand\n"
+	r := newPromotedMarkdownRig(t)
+	r.runProject()
+	r.editFile(r.statePath(), agentRegionEnd, added+agentRegionEnd)
+	edited := r.readStateFile()
+
+	preview, err := beside.Project(t.Context(), r.flow, cutover.Request{OperationID: "look"})
+	require.NoError(t, err)
 	effects := strings.Join(preview.Plan.Effects, "\n")
-	if want := fmt.Sprintf("drop a Todo without an id from the file, because the store does not have it (line %d)\n", line); !strings.Contains(effects, want) {
-		t.Errorf("the preview says\n%s", effects)
-	}
 	_, where, _ := strings.Cut(effects, "keep the state file as it is now in ")
 	where, _, _ = strings.Cut(where, "\n")
-	kept := filepath.Join(r.flow.Place.Root(), filepath.FromSlash(where))
-	if err := os.Mkdir(kept, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := project(); err == nil || string(r.readFile(r.statePath())) != string(edited) {
-		t.Errorf("without a copy: %v", err)
-	}
-	r.removeFiles(kept)
 
-	_, done, err := project()
-	if err != nil || done.Facts["kept"] != where {
-		t.Errorf("%v, facts %v, not kept in %s", err, done.Facts, where)
-	}
-	if strings.Contains(string(r.readFile(r.statePath())), added) {
-		t.Error("the display has the line still")
-	}
-	copied, err := legacy.DecodeKept(r.readFile(kept))
-	if err != nil || string(copied.Files.State) != string(edited) || copied.OperationID != "show" {
-		t.Errorf("%v, kept is\n%s", err, copied.Files.State)
-	}
-	if path.Dir(where) != path.Dir(r.readManifest().Kept.Where) {
-		t.Errorf("%s is not beside what the freeze kept", where)
-	}
+	t.Run("the preview names the line that is dropped", func(t *testing.T) {
+		const want = "drop a Todo without an id from the file, because the store does not have it (line %d)\n"
+		above, _, _ := strings.Cut(edited, added)
+
+		assert.Contains(t, effects, fmt.Sprintf(want, strings.Count(above, "\n")+1), "the line is not named")
+	})
+
+	t.Run("the file stays if the copy cannot be written", func(t *testing.T) {
+		r := r.in(t)
+		obstacle := filepath.Join(r.flow.Place.Root(), filepath.FromSlash(where))
+		require.NoError(t, os.Mkdir(obstacle, 0o700))
+		defer r.removeFiles(obstacle)
+		request, err := r.previewProject()
+		require.NoError(t, err)
+
+		_, err = beside.Project(t.Context(), r.flow, request)
+
+		assert.Error(t, err, "project succeeded without a copy")
+		r.requireFileText(r.statePath(), edited)
+	})
+
+	t.Run("the copy is where the preview said", func(t *testing.T) {
+		r := r.in(t)
+
+		_, result := r.runProject()
+
+		assert.Equal(t, where, result.Facts["kept"], "the result names another copy")
+		assert.NotContains(t, r.readStateFile(), added, "the state file was not replaced")
+		saved := r.readSavedFiles(where)
+		assert.Equal(t, edited, string(saved.Files.State), "the copy is not the edited file")
+		assert.Equal(t, "show", saved.OperationID, "the copy names another operation")
+		assert.Equal(t, path.Dir(r.readManifest().Kept.Where), path.Dir(where), "the copy is not beside the freeze's")
+	})
 }
 
-// The state file shows what is committed, also when the Goal has moved to another store since. A
-// commit that it does not show yet is said to be pending.
-func TestDisplayAcrossStores(t *testing.T) {
+// LoopX accepts a note of two lines, but cannot render it either.
+func TestProjectNamesAFieldThatMarkdownCannotExpress_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	r.migrateToSQLite()
-	project := func() {
-		t.Helper()
-		request := cutover.Request{OperationID: "show"}
-		preview, err := beside.Project(context.Background(), r.flow, request)
-		if err != nil {
-			t.Fatal(err)
-		}
-		request.Execute, request.PlanDigest = true, preview.PlanDigest
-		if _, err := beside.Project(context.Background(), r.flow, request); err != nil {
-			t.Fatal(err)
-		}
-	}
-	shows := func(pending bool) {
-		t.Helper()
-		seen, err := beside.Display(context.Background(), r.flow)
-		if err != nil || seen == nil || seen.Pending() != pending {
-			t.Fatalf("%+v, %v, want pending %t", seen, err, pending)
-		}
-	}
-	shows(false) // nothing was written since the file was imported
-	r.appendCommits(authority.KindSQLite, "no-todo", 1)
-	shows(false) // and no Todo is changed
-	project()
-	shows(false)
-	r.migrateToJournal()
-	shows(false)
-	r.commitEditedHead("edited", `"status":"open"`, `"note":"later","status":"open"`)
-	shows(true)
-	status, err := r.flow.Status(t.Context())
-	if got := fmt.Sprint(status.Health.Warnings); err != nil || !strings.Contains(got, "project --confirm") || strings.Contains(got, "next write") {
-		t.Errorf("LoopX has failed to show a commit, and may fail again: %s, %v", got, err)
-	}
-	project()
-	shows(false)
-}
-
-// LoopX adds a Todo with a note of two lines, which it then cannot show: neither its next write nor project can. The
-// refusal names the Todo and what helps.
-func TestProjectNamesWhatNoFileCanShow(t *testing.T) {
-	fixture.SkipIfShort(t)
-	t.Parallel()
-	r := newMarkdownRig(t)
-	r.migrateToSQLite()
-	r.migrateToJournal()
+	r := newPromotedMarkdownRig(t)
+	r.run(cutoverTo(authority.KindFile))
 	r.commitEditedHead("noted", `"status":"open"`, `"note":"two\nlines","status":"open"`)
-	_, err := beside.Project(context.Background(), r.flow, cutover.Request{OperationID: "show"})
+
+	_, err := r.previewProject()
+
 	refusal := hold.AsRefusal(err)
-	if refusal.Reason != "field_not_expressible" || !regexp.MustCompile(`^no state file can hold the note of todo_\w+: change it with LoopX's todo update, `).MatchString(refusal.Sentence) {
-		t.Errorf("%v", err)
-	}
+	assert.Equal(t, "field_not_expressible", refusal.Reason, "wrong reason for: %v", err)
+	assert.Regexp(t, `^no state file can hold the note of todo_\w+: change it with LoopX's todo update, `,
+		refusal.Sentence, "the field or the remedy is not named")
 }
 
-// LoopX 0.5 heeds no fence, and adds Todos to the state file of a Goal that has left it. They are named before LoopX's
-// next write drops them.
-func TestDisplayNamesWhatTheGoalLacks(t *testing.T) {
-	r := newMarkdownRig(t)
-	r.migrateToSQLite()
-	unknown := func() []string {
-		t.Helper()
-		seen, err := beside.Display(context.Background(), r.flow)
-		if err != nil || seen == nil {
-			t.Fatalf("%+v, %v", seen, err)
-		}
-		return seen.Unknown
-	}
-	if got := unknown(); got != nil {
-		t.Errorf("the file that was imported has %q besides", got)
-	}
-	r.editFile(r.statePath(), "## Agent Todo\n", "## Agent Todo\n\n- [ ] By 0.5\n  <!-- loopx:todo todo_id=todo_by_old status=open -->\n")
-	if got := unknown(); !slices.Equal(got, []string{"todo_by_old"}) {
-		t.Errorf("it names %q", got)
-	}
+func TestProjectIsRefusedAfterTheProjectFolderWasRenamed(t *testing.T) {
+	r := newPromotedMarkdownRig(t)
+	require.NoError(t, os.Rename(r.flow.Registration.Project, r.flow.Registration.Project+"-renamed"))
+
+	_, err := r.previewProject()
+
+	assert.Equal(t, legacy.CodeStateMissing, hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
 }
 
-// A project that was renamed has its state file where the registry does not look.
-func TestDisplayOfARenamedProject(t *testing.T) {
-	r := newMarkdownRig(t)
-	seen := func() *beside.Displayed {
-		t.Helper()
-		seen, err := beside.Display(context.Background(), r.flow)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return seen
-	}
-	if got := seen(); got != nil {
-		t.Errorf("files that are the authority display %+v", got)
-	}
-	state := r.readFile(r.statePath())
-	r.removeFiles(r.statePath())
-	if got := seen(); got == nil || !got.Missing {
-		t.Errorf("without the file: %+v", got)
-	}
-	if err := os.WriteFile(r.statePath(), state, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	r.migrateToSQLite()
-	if err := os.Rename(r.flow.Registration.Project, r.flow.Registration.Project+"-renamed"); err != nil {
-		t.Fatal(err)
-	}
-	_, err := beside.Project(context.Background(), r.flow, cutover.Request{OperationID: "show"})
-	if refusal := hold.AsRefusal(err); refusal.Reason != legacy.CodeStateMissing {
-		t.Errorf("%v", err)
-	}
-}
-
-// The runtime root was restored from before the migration, and the state file was not: it names the store that is gone.
-func TestDisplayOfAStoreThatIsGone(t *testing.T) {
-	r := newMarkdownRig(t)
-	shown := r.readFile(filepath.Join("..", "testdata", "fixtures", "legacy-2.1.1", "small", "display.md"))
-	if err := os.WriteFile(r.statePath(), shown, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	seen, err := beside.Display(context.Background(), r.flow)
-	if err != nil || seen == nil || !strings.Contains(string(shown), " provider_revision="+string(seen.Elsewhere)+" ") {
-		t.Errorf("%+v, %v", seen, err)
-	}
-}
-
-// A quick look at a database, which `status` takes thrice, counts only the commits that came since the last one.
-func TestQuickLookCountsWhatIsNew(t *testing.T) {
+func TestProjectKeepsProseTypedWhileItWaitsForTheLock(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRigWithRows(t, "goal-file-v1", 70)
-	r.migrateToSQLite()
-	r.appendCommits(authority.KindSQLite, "since", 5)
-	status, err := r.flow.Status(t.Context())
+	r := newMigratedMarkdownRig(t)
+	request, err := r.previewProject()
 	require.NoError(t, err)
-	require.NoError(t, side.Remember(t.Context(), r.flow.Goal(), status.Position.Newest()))
-	live := manifest.Binding{Kind: authority.KindSQLite, Identity: status.Verdict.Identity}
-	if look := side.Beside(r.flow.Goal(), live); look.Proved != 70+5 {
-		t.Errorf("it passes over %s commits", look.Proved)
+	r.beforeProjectLocks(r.typeProse)
+
+	result, err := beside.Project(t.Context(), r.flow, request)
+
+	require.NoError(t, err, "new prose stopped project")
+	assert.Equal(t, "current", result.Facts["display"], "the state file was not updated")
+	assert.Contains(t, r.readStateFile(), typedProse, "the prose was lost")
+}
+
+func TestProjectLeavesAStateFileAloneThatBecameUnsafeToReplace(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newMigratedMarkdownRig(t)
+	addTodo := func() { r.editFile(r.statePath(), "## Agent Todo\n", "## Agent Todo\n\n- [ ] Added by hand\n") }
+	for name, tc := range map[string]struct {
+		change       func()
+		whileRunning bool
+		reason       string
+	}{
+		"Todo added after the preview":    {change: addTodo, reason: "plan_changed"},
+		"Todo added just before the lock": {change: addTodo, whileRunning: true, reason: "plan_changed"},
+		"invalid UTF-8": {
+			change: func() { r.editFile(r.statePath(), originalProse, "- Not UTF-8: \xff") },
+			reason: legacy.CodeStateUnreadable,
+		},
+		"outside the project": {
+			change: func() { r.flow.Registration.Project = filepath.Join(r.dir, "runtime") },
+			reason: hold.StateOutside,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := r.in(t)
+			registration := r.flow.Registration
+			t.Cleanup(func() { r.flow.Registration = registration })
+			t.Cleanup(r.backUpFile(r.statePath()))
+			request, err := r.previewProject()
+			require.NoError(t, err)
+			var want string
+			change := func() {
+				tc.change()
+				want = r.readStateFile()
+			}
+			if tc.whileRunning {
+				r.beforeProjectLocks(change)
+			} else {
+				change()
+			}
+
+			_, err = beside.Project(t.Context(), r.flow, request)
+
+			assert.Equal(t, tc.reason, hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
+			r.requireFileText(r.statePath(), want)
+		})
 	}
+}
+
+// Like those of other hosts, the commits take no lock on this host.
+func TestProjectSucceedsWhileAgentsCommit_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newMigratedMarkdownRig(t)
+	request, err := r.previewProject()
+	require.NoError(t, err)
+	store := r.openSQLite(side.AccessWrite)
+	defer store.Close()
+	commits := 0
+	r.flow.Stores = openHookStores{Stores: r.flow.Stores, do: func(side.Ref) {
+		commits++
+		r.commitTodoChanges(store, fmt.Sprint("meanwhile-", commits), 1)
+	}}
+
+	result, err := beside.Project(t.Context(), r.flow, request)
+
+	require.NoError(t, err, "the commits stopped project")
+	assert.Equal(t, "done", result.Status, "the state file was not written")
+	assert.GreaterOrEqual(t, commits, 2, "no commit came between two reads")
+	head, err := store.Load(t.Context())
+	require.NoError(t, err)
+	assert.Contains(t, r.readStateFile(), "provider_revision="+string(head.Revision)+" ", "the last commit is not shown")
 }

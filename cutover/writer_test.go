@@ -1,54 +1,62 @@
 package cutover_test
 
 import (
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// A process that commits through LoopX's protocol in every phase of both directions:
-// each of its commits is in the surviving store, or was refused to it.
-func TestAWriterInEveryPhase_Slow(t *testing.T) {
+// startWriterProcess runs the test binary as the writer that env selects (see TestMain). It returns the
+// file of the writer's answers and a function that stops it.
+func startWriterProcess(t *testing.T, env ...string) (answers string, stop func()) {
+	t.Helper()
+	output, err := os.Create(filepath.Join(t.TempDir(), "answers"))
+	require.NoError(t, err)
+	defer output.Close()
+
+	cmd := exec.CommandContext(t.Context(), os.Args[0])
+	cmd.Env = append(os.Environ(), env...)
+	cmd.Stdout = output
+	cmd.Stderr = os.Stderr
+	input, err := cmd.StdinPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+
+	return output.Name(), func() {
+		require.NoError(t, input.Close())
+		require.NoError(t, cmd.Wait(), "the writer failed")
+	}
+}
+
+// The writer commits through LoopX's protocol in every phase of both directions.
+func TestMovesKeepExactlyTheAcknowledgedCommitsOfAWriter_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	r := newRig(t, "goal-file-v1")
 	r.flow.LockWait = 30 * time.Second
-	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), "LM_WRITER_ROOT="+r.flow.Place.Root())
-	stop, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := os.Create(filepath.Join(t.TempDir(), "answers"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd.Stdout, cmd.Stderr = out, os.Stderr
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
 	r.hasConcurrentWriter = true
+	answers, stopWriter := startWriterProcess(t, "LM_WRITER_ROOT="+r.flow.Place.Root())
+
 	for range 2 {
-		r.run(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindSQLite}})
+		r.run(requestToSQLite(cutover.CommandImport))
 		r.migrateToSQLite()
-		r.waitForWriterAnswer(out.Name(), "applied")
-		r.run(cutover.Request{Command: cutover.CommandRollback})
-		r.waitForWriterAnswer(out.Name(), "applied")
+		r.waitForWriterAnswer(answers, "applied")
+		r.run(rollbackRequest())
+		r.waitForWriterAnswer(answers, "applied")
 	}
-	r.run(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}})
-	r.waitForWriterAnswer(out.Name(), "applied")
-	if err := errors.Join(stop.Close(), cmd.Wait()); err != nil {
-		t.Fatal(err)
-	}
-	applied, refused := readWriterAnswers(t, out.Name())
-	if len(applied) < 3 || len(refused) < 3 {
-		t.Fatalf("%d commits applied, %d refused: the writer did not meet every phase", len(applied), len(refused))
-	}
+	r.run(requestToSQLite(cutover.CommandCutover))
+	r.waitForWriterAnswer(answers, "applied")
+	stopWriter()
+
+	applied, refused := readWriterAnswers(t, answers)
+	require.GreaterOrEqual(t, len(applied), 3, "too few commits were applied to cover every phase")
+	require.GreaterOrEqual(t, len(refused), 3, "too few commits were refused to cover every phase")
 	r.requireOperationsAfterFixture(authority.KindSQLite, applied)
 }

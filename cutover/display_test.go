@@ -1,0 +1,88 @@
+package cutover_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/beside"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// readDisplay returns the report on what the state file shows, which must exist.
+func (r *markdownRig) readDisplay() *beside.Displayed {
+	r.Helper()
+	display, err := beside.Display(r.Context(), r.flow)
+	require.NoError(r.T, err)
+	require.NotNil(r.T, display, "there is no report on the state file")
+	return display
+}
+
+func TestDisplayIsPendingOnlyWhileItLacksAChangeOfATodo_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newMarkdownRig(t)
+
+	r.migrateToSQLite()
+	require.False(t, r.readDisplay().Pending(), "pending after the import")
+
+	r.appendCommits(authority.KindSQLite, "no-todo", 1)
+	require.False(t, r.readDisplay().Pending(), "pending after a commit that changes no Todo")
+
+	r.runProject()
+	require.False(t, r.readDisplay().Pending(), "pending after project")
+
+	r.migrateToJournal()
+	require.False(t, r.readDisplay().Pending(), "pending after a move to another store")
+
+	r.commitEditedHead("edited", `"status":"open"`, `"note":"later","status":"open"`)
+	require.True(t, r.readDisplay().Pending(), "not pending after a Todo changed")
+	warnings := fmt.Sprint(r.readHealth().Warnings)
+	assert.Contains(t, warnings, "project --confirm", "status does not suggest project")
+	assert.NotContains(t, warnings, "next write", "status relies on LoopX, which has already failed to show a commit")
+
+	r.runProject()
+	require.False(t, r.readDisplay().Pending(), "still pending after project")
+}
+
+// LoopX 0.5 ignores the fence and adds Todos to the state file. A newer LoopX's next write would drop them.
+func TestDisplayNamesTodosThatTheStoreLacks(t *testing.T) {
+	const added = "\n- [ ] By 0.5\n  <!-- loopx:todo todo_id=todo_by_old status=open -->\n"
+	r := newPromotedMarkdownRig(t)
+	assert.Nil(t, r.readDisplay().Unknown, "an imported Todo is reported as unknown")
+
+	r.editFile(r.statePath(), "## Agent Todo\n", "## Agent Todo\n"+added)
+
+	assert.Equal(t, []string{"todo_by_old"}, r.readDisplay().Unknown, "the added Todo is not named")
+}
+
+func TestDisplayReportsNothingWhileMarkdownIsTheAuthority(t *testing.T) {
+	r := newMarkdownRig(t)
+
+	display, err := beside.Display(t.Context(), r.flow)
+
+	require.NoError(t, err)
+	assert.Nil(t, display, "the state file is taken for the display of a store")
+}
+
+func TestDisplayReportsAMissingStateFile(t *testing.T) {
+	r := newMarkdownRig(t)
+
+	r.removeFiles(r.statePath())
+
+	assert.True(t, r.readDisplay().Missing, "the missing file is not reported")
+}
+
+// The runtime root was restored from before the migration, and the state file was not.
+func TestDisplayNamesTheRevisionOfAStoreThatIsGone(t *testing.T) {
+	r := newMarkdownRig(t)
+	rendered := fixture.Read(t, "legacy-2.1.1", "small", "display.md")
+	writeFile(t, r.statePath(), rendered)
+
+	revision := string(r.readDisplay().Elsewhere)
+
+	assert.Contains(t, string(rendered), " provider_revision="+revision+" ", "the revision is not the state file's")
+}
