@@ -1,10 +1,13 @@
 package cutover_test
 
 import (
-	"os"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -12,172 +15,319 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
+// readListedHealth returns the health that a list of Goals shows, for which LoopX is not run.
+func (r *rig) readListedHealth() cutover.Health {
+	r.Helper()
+	policy := r.flow.LoopX.DryRuns
+	defer func() { r.flow.LoopX.DryRuns = policy }()
+	r.flow.LoopX.DryRuns = loopx.DryRunAfterMove
+	return r.readHealth()
+}
+
+// scriptUntilRepaired is a LoopX that runs one script before repairLoopX is called, and another after it.
+func scriptUntilRepaired(before, after string) string {
+	return `[ -e "$0.repaired" ] && exec ` + after + "\n" + before
+}
+
+func (r *rig) repairLoopX() {
+	r.Helper()
+	writeFile(r.T, r.flow.LoopX.Program+".repaired", nil)
+}
+
+func scriptRefusingWith(code string) string {
+	return `echo '{"ok":false,"error_code":"` + code + `"}'; exit 1`
+}
+
 func TestStatusAnswersAsTheDryRunDoes(t *testing.T) {
 	t.Parallel()
-	for body, want := range map[string]string{
-		acceptsAll: "yes",
-		refusesAll: "no",
-		"exit 1":   "no",
-		`echo '{"ok":false,"error_code":"goal_acceptance_unbound"}'; exit 1`:                                                                                   "yes",
-		`echo '{"ok":false,"error_code":"owner_only","code":"owner_only"}'; exit 1`:                                                                            "yes",
-		`echo '{"ok":false,"error_code":"provider_read_unavailable"}'; exit 1`:                                                                                 "no",
-		`case "$*" in *quota*) exit 2;; esac; mkdir "$0.once" || exec echo '{"ok":true}'; echo '{"ok":false,"error_code":"authority_source_changed"}'; exit 1`: "yes",
+	for name, tc := range map[string]struct{ script, answer, cause string }{
+		"accepted":            {script: acceptsAll, answer: "yes"},
+		"broken installation": {script: refusesAll, answer: "no", cause: "No module named yaml"},
+		"no output":           {script: "exit 1", answer: "no"},
+		"unreadable store":    {script: scriptRefusingWith("provider_read_unavailable"), answer: "no"},
+		"unbound acceptance":  {script: scriptRefusingWith("goal_acceptance_unbound"), answer: "yes"},
+		"only the owner may write": {
+			script: `echo '{"ok":false,"error_code":"owner_only","code":"owner_only"}'; exit 1`,
+			answer: "yes",
+		},
+		"accepted at the second attempt": {
+			script: `case "$*" in *quota*) exit 2;; esac; mkdir "$0.once" || exec ` + acceptsAll + "; " +
+				scriptRefusingWith("authority_source_changed"),
+			answer: "yes",
+		},
 	} {
-		r := newRegisteredRig(t)
-		commands := r.installRecordingLoopX("2.1.1", body)
-		h := r.readHealth()
-		if h.Answer != want || (h.Err() == nil) != (want == "yes") || !strings.Contains(commands(), "todo add --dry-run") {
-			t.Errorf("%s: %s, %v, after %q", body, h.Summary, h.Err(), commands())
-		}
-		if want == "no" && hold.AsRefusal(h.Err()).Kind != hold.KindUnproved || body == refusesAll && !strings.Contains(h.Summary, "No module named yaml") {
-			t.Errorf("%s: %s, %v", body, h.Summary, h.Err())
-		}
-		if _, err := os.Stat(r.flow.Folder.Dir()); err == nil {
-			t.Errorf("%s: status made the migration folder", body)
-		}
+		t.Run(name, func(t *testing.T) {
+			r := newRegisteredRig(t)
+			commands := r.installRecordingLoopX("2.1.1", tc.script)
+
+			health := r.readHealth()
+
+			assert.Contains(t, commands(), "todo add --dry-run", "no dry run was made")
+			assert.Equal(t, tc.answer, health.Answer, "wrong answer: %s", health.Summary)
+			if tc.answer == "yes" {
+				assert.NoError(t, health.Err(), "status fails although agents can work")
+			} else {
+				require.Error(t, health.Err(), "status succeeds although agents cannot work")
+				assert.Equal(t, hold.KindUnproved, hold.AsRefusal(health.Err()).Kind, "wrong exit status")
+				assert.Contains(t, health.Summary, tc.cause, "LoopX's error is not shown")
+			}
+			r.requireNoFile(r.flow.Folder.Dir())
+		})
 	}
 }
 
-func TestStatusRecordsAPassAndNoFailure(t *testing.T) {
+func TestListsRememberEveryCheckExceptAFailedDryRun_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRegisteredRig(t)
 	r.run(cutoverAccepting())
-	r.installRecordingLoopX("2.1.1", `[ -e "$0.mended" ] && exec `+acceptsAll+"\n"+refusesAll)
-	listed := func() cutover.Health {
-		defer func() { r.flow.LoopX.DryRuns = loopx.DryRunEachGoal }()
-		r.flow.LoopX.DryRuns = loopx.DryRunAfterMove
-		return r.readHealth()
-	}
-	if asked, then := r.readHealth(), listed(); asked.Answer != "no" || then.Answer != "yes" || !then.LoopX.CheckedAt.IsZero() {
-		t.Errorf("after a failure: %s; then %s, %+v", asked.Summary, then.Summary, then.LoopX)
-	}
-	if err := os.WriteFile(r.flow.LoopX.Program+".mended", nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if asked, then := r.readHealth(), listed(); asked.Answer != "yes" || then.LoopX.CheckedAt.IsZero() {
-		t.Errorf("after a pass: %s; then %+v", asked.Summary, then.LoopX)
-	}
-	// This LoopX passes a dry run, and lists nothing. Only a listing can clear that failure.
-	if s, err := r.flow.Check(t.Context()); err != nil || s.Health.Answer != "no" || r.readHealth().Answer != "no" || listed().Answer != "no" {
-		t.Errorf("a failed listing was forgotten: %v", err)
-	}
+	r.installRecordingLoopX("2.1.1", scriptUntilRepaired(refusesAll, acceptsAll))
+
+	assert.Equal(t, "no", r.readHealth().Answer, "status ignored the failed dry run")
+	listed := r.readListedHealth()
+	assert.Equal(t, "yes", listed.Answer, "the failed dry run was remembered")
+	assert.Zero(t, listed.LoopX.CheckedAt, "the failed dry run was recorded as a check")
+
+	r.repairLoopX()
+	assert.Equal(t, "yes", r.readHealth().Answer, "status ignored the repair")
+	assert.False(t, r.readListedHealth().LoopX.CheckedAt.IsZero(), "the successful dry run was not recorded")
+
+	// This LoopX passes a dry run, but lists no Todos. Only a listing can clear that failure.
+	checked, err := r.flow.Check(t.Context())
+	require.NoError(t, err)
+	assert.Equal(t, "no", checked.Health.Answer, "the empty listing passed")
+	assert.Equal(t, "no", r.readHealth().Answer, "a dry run cleared the failed listing")
+	assert.Equal(t, "no", r.readListedHealth().Answer, "the failed listing was forgotten")
 }
 
-func TestStatusMakesNoDryRunWhereItTellsNothing(t *testing.T) {
+func TestStatusSkipsADryRunThatIsUnwantedOrPointless(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		release, answer string
-		prepare         func(*rig)
+	for name, tc := range map[string]struct {
+		release string
+		prepare func(*rig)
+		answer  string
 	}{
-		"the API":           {"2.1.1", "yes", func(r *rig) { r.flow.LoopX.DryRuns = loopx.DryRunAfterMove }},
-		"the fleet":         {"2.1.1", "yes", func(r *rig) { r.flow.LoopX = r.flow.LoopX.ForFleet().With(loopx.DryRunEachGoal) }},
-		"--no-loopx-check":  {"2.1.1", "yes", func(r *rig) { r.flow.LoopX.SkipCheck = true }},
-		"a release too old": {"1.2.0", "no", func(*rig) {}},
-		"a frozen Goal":     {"2.1.1", "no", func(r *rig) { r.run(cutover.Request{Command: cutover.CommandFreeze, To: cutoverAccepting().To}) }},
+		"through the API": {
+			release: "2.1.1",
+			prepare: func(r *rig) { r.flow.LoopX.DryRuns = loopx.DryRunAfterMove },
+			answer:  "yes",
+		},
+		"in a fleet": {
+			release: "2.1.1",
+			prepare: func(r *rig) { r.flow.LoopX = r.flow.LoopX.ForFleet().With(loopx.DryRunEachGoal) },
+			answer:  "yes",
+		},
+		"with --no-loopx-check": {
+			release: "2.1.1",
+			prepare: func(r *rig) { r.flow.LoopX.SkipCheck = true },
+			answer:  "yes",
+		},
+		"release too old": {
+			release: "1.2.0",
+			prepare: func(*rig) {},
+			answer:  "no",
+		},
+		"frozen Goal": {
+			release: "2.1.1",
+			prepare: func(r *rig) { r.run(freezeToSQLite()) },
+			answer:  "no",
+		},
 	} {
-		r := newRegisteredRig(t)
-		commands := r.installRecordingLoopX(c.release, refusesAll)
-		c.prepare(r)
-		if h := r.readHealth(); h.Answer != c.answer || commands() != "" {
-			t.Errorf("%s: %s, after %q", name, h.Summary, commands())
-		}
+		t.Run(name, func(t *testing.T) {
+			r := newRegisteredRig(t)
+			commands := r.installRecordingLoopX(tc.release, refusesAll)
+			tc.prepare(r)
+
+			health := r.readHealth()
+
+			assert.Equal(t, tc.answer, health.Answer, "wrong answer: %s", health.Summary)
+			assert.Empty(t, commands(), "LoopX was run")
+		})
 	}
 }
 
-// A dry run records itself as the last holder of the Markdown file's lock.
+// A dry run records itself as the last holder of the state file's lock. A listing does not.
 func TestStatusKeepsTheEvidenceInALock(t *testing.T) {
 	t.Parallel()
-	const old, recent, died = `{"pid":7,"released_at":"then"}`, `{"pid":7,"host":"desk","released_at":"then"}`, `{"pid":7,"host":"desk"}`
-	for _, c := range []struct {
+	const (
+		oldHolder  = `{"pid":7,"released_at":"then"}`
+		newHolder  = `{"pid":7,"host":"desk","released_at":"then"}`
+		deadHolder = `{"pid":7,"host":"desk"}`
+	)
+	for name, tc := range map[string]struct {
 		release, holder string
-		dryRun          bool
-	}{{"1.2.0", "", true}, {"1.2.0", recent, true}, {"1.2.0", old, false}, {"1.2.0", died, false}, {"1.0.5", old, true}, {"1.0.5", recent, false}, {"1.0.5", "", false}} {
-		r := newMarkdownRig(t)
-		if err := os.WriteFile(r.flow.Registration.StateFile+".lock", []byte(c.holder), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		commands := r.installRecordingLoopX(c.release, refusesAll)
-		if h := r.readHealth(); h.Answer != "no" || strings.Contains(commands(), "todo list") == c.dryRun || strings.Contains(commands(), "todo add") != c.dryRun {
-			t.Errorf("%+v: %s, after %q", c, h.Summary, commands())
-		}
+		wantDryRun      bool
+	}{
+		"new LoopX, no holder":   {release: "1.2.0", wantDryRun: true},
+		"new LoopX, new holder":  {release: "1.2.0", holder: newHolder, wantDryRun: true},
+		"new LoopX, old holder":  {release: "1.2.0", holder: oldHolder},
+		"new LoopX, dead holder": {release: "1.2.0", holder: deadHolder},
+		"old LoopX, old holder":  {release: "1.0.5", holder: oldHolder, wantDryRun: true},
+		"old LoopX, new holder":  {release: "1.0.5", holder: newHolder},
+		"old LoopX, no holder":   {release: "1.0.5"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newMarkdownRig(t)
+			writeFile(t, r.flow.Registration.StateFile+".lock", []byte(tc.holder))
+			commands := r.installRecordingLoopX(tc.release, refusesAll)
+
+			health := r.readHealth()
+
+			assert.Equal(t, "no", health.Answer, "LoopX's refusal was ignored")
+			if tc.wantDryRun {
+				assert.Contains(t, commands(), "todo add", "no dry run was made")
+				assert.NotContains(t, commands(), "todo list", "a needless listing was made")
+			} else {
+				assert.NotContains(t, commands(), "todo add", "a dry run would overwrite the lock")
+				assert.Contains(t, commands(), "todo list", "no listing was made instead")
+			}
+		})
 	}
 }
 
-func TestStatusAsksForATurn(t *testing.T) {
+func TestStatusReportsWhetherLoopXGivesATurn(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	const unhealthy = `echo '{"ok":false,"groups":{}}'; exit 1`
-	for _, c := range []struct{ plan, status, answer, says string }{
-		{`echo '{"ok":true,"groups":{"eligible":[{"goal_id":"GOAL"}]}}'`, "", "yes", "finds the Goal healthy"},
-		{`echo '{"ok":true,"groups":{"paused":[{"goal_id":"GOAL","quota":{"reason":"stopped"}}],"blocked_health":[{"goal_id":"other"}]}}'`, "", "yes", "(stopped)"},
-		{`echo '{"ok":true,"groups":{"blocked_health":[{"goal_id":"GOAL","recommended_action":"mend it"}]}}'`, "", "no", "mend it"},
-		{unhealthy, `echo '{"ok":false,"contract":{"errors":["a secret is public"]}}'; exit 1`, "no", "a secret is public"},
-		{unhealthy, acceptsAll, "yes", "passed a dry run"}, // another Goal's fault
-		{`echo '{"ok":false,"envelope":{}}'; exit 1`, refusesAll, "yes", "passed a dry run"},
-		{"echo usage; exit 2", refusesAll, "yes", "passed a dry run"},
+	planWith := func(groups string) string { return `echo '{"ok":true,"groups":{` + groups + `}}'` }
+	for name, tc := range map[string]struct{ plan, status, answer, summary string }{
+		"eligible": {
+			plan:    planWith(`"eligible":[{"goal_id":"GOAL"}]`),
+			answer:  "yes",
+			summary: "finds the Goal healthy",
+		},
+		"paused": {
+			plan: planWith(`"paused":[{"goal_id":"GOAL","quota":{"reason":"stopped"}}],` +
+				`"blocked_health":[{"goal_id":"other"}]`),
+			answer:  "yes",
+			summary: "(stopped)",
+		},
+		"blocked": {
+			plan:    planWith(`"blocked_health":[{"goal_id":"GOAL","recommended_action":"mend it"}]`),
+			answer:  "no",
+			summary: "mend it",
+		},
+		"this Goal is unhealthy": {
+			plan:    unhealthy,
+			status:  `echo '{"ok":false,"contract":{"errors":["a secret is public"]}}'; exit 1`,
+			answer:  "no",
+			summary: "a secret is public",
+		},
+		"another Goal is unhealthy": {
+			plan:    unhealthy,
+			status:  acceptsAll,
+			answer:  "yes",
+			summary: "passed a dry run",
+		},
+		"plan in an unknown format": {
+			plan:    `echo '{"ok":false,"envelope":{}}'; exit 1`,
+			status:  refusesAll,
+			answer:  "yes",
+			summary: "passed a dry run",
+		},
+		"no plan command": {
+			plan:    "echo usage; exit 2",
+			status:  refusesAll,
+			answer:  "yes",
+			summary: "passed a dry run",
+		},
 	} {
-		r := newRegisteredRig(t)
-		plan := strings.ReplaceAll(c.plan, "GOAL", r.flow.Place.GoalID())
-		commands := r.installRecordingLoopX("2.1.1", `case " $* " in *" plan "*) `+plan+`;; *" status "*) `+c.status+`;; *) `+acceptsAll+`;; esac`)
-		if h := r.readHealth(); h.Answer != c.answer || !strings.Contains(h.LoopX.Summary, c.says) || strings.Contains(commands(), "should-run") {
-			t.Errorf("%s: %s; %s", c.plan, h.Summary, h.LoopX.Summary)
-		}
+		t.Run(name, func(t *testing.T) {
+			const script = `case " $* " in *" plan "*) %s;; *" status "*) %s;; *) %s;; esac`
+			r := newRegisteredRig(t)
+			plan := strings.ReplaceAll(tc.plan, "GOAL", goal)
+			commands := r.installRecordingLoopX("2.1.1", fmt.Sprintf(script, plan, tc.status, acceptsAll))
+
+			health := r.readHealth()
+
+			assert.Equal(t, tc.answer, health.Answer, "wrong answer: %s", health.Summary)
+			assert.Contains(t, health.LoopX.Summary, tc.summary, "wrong account of what LoopX said")
+			assert.NotContains(t, commands(), "should-run", "status ran an agent's command")
+		})
 	}
 }
 
-func TestSlowLoopXIsUnknown(t *testing.T) {
+func TestHealthIsUnknownWhenLoopXTimesOut_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	for _, slow := range []string{"todo", "quota"} {
-		r := newRegisteredRig(t)
-		r.installRecordingLoopX("2.1.1", `case " $* " in *" `+slow+` "*) sleep 600;; esac; `+acceptsAll)
-		if _, err := r.flow.LoopX.Find(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		r.flow.LoopX.Timeout = time.Second
-		if h := r.readHealth(); h.Answer != "unknown" || h.Err() == nil || hold.AsRefusal(h.Err()).Kind != hold.KindUnproved || !strings.Contains(h.Summary, "--loopx-timeout") {
-			t.Errorf("a slow %s: %s, %v", slow, h.Summary, h.Err())
-		}
+	for _, command := range []string{"todo", "quota"} {
+		t.Run(command, func(t *testing.T) {
+			r := newRegisteredRig(t)
+			r.installRecordingLoopX("2.1.1", `case " $* " in *" `+command+` "*) sleep 600;; esac; `+acceptsAll)
+			_, err := r.flow.LoopX.Find(t.Context())
+			require.NoError(t, err)
+			r.flow.LoopX.Timeout = time.Second
+
+			health := r.readHealth()
+
+			assert.Equal(t, "unknown", health.Answer, "wrong answer: %s", health.Summary)
+			assert.Contains(t, health.Summary, "--loopx-timeout", "the remedy is not named")
+			require.Error(t, health.Err(), "status succeeds without an answer")
+			assert.Equal(t, hold.KindUnproved, hold.AsRefusal(health.Err()).Kind, "wrong exit status")
+		})
 	}
 }
 
-func TestRefusalBehindOurFreezeIsNoFailure(t *testing.T) {
+// A freeze that begins during the dry run makes LoopX refuse it.
+func TestStatusDoesNotBlameLoopXWhenTheSelectorChangesDuringTheDryRun(t *testing.T) {
 	t.Parallel()
 	r := newRegisteredRig(t)
-	selector := r.flow.Place.Selector()
-	r.installRecordingLoopX("2.1.1", `echo '{}' >'`+selector+"'\n"+refusesAll)
-	if h := r.readHealth(); h.Reason == loopx.CheckFailed {
-		t.Error(h.Summary)
-	}
+	r.installRecordingLoopX("2.1.1", `echo '{}' >'`+r.flow.Place.Selector()+"'\n"+refusesAll)
+
+	health := r.readHealth()
+
+	assert.NotEqual(t, loopx.CheckFailed, health.Reason, "LoopX is blamed: %s", health.Summary)
 }
 
 func TestMoveIsFollowedByADryRun(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	for policy, want := range map[loopx.DryRuns]bool{loopx.DryRunAfterMove: true, loopx.NoDryRun: false} {
-		r := newRegisteredRig(t)
-		commands := r.installRecordingLoopX("2.1.1", refusesAll)
-		r.flow.LoopX.DryRuns = policy
-		if _, err := r.tryRun(cutoverAccepting()); err == nil || strings.Contains(commands(), "--dry-run") != want {
-			t.Errorf("policy %d: %v, after %q", policy, err, commands())
-		}
-	}
+	commands := recordLoopXDuringCutover(t, loopx.DryRunAfterMove)
+
+	assert.Contains(t, commands, "--dry-run", "no dry run was made")
 }
 
-func TestAMoveSaysNoMoreAboutTurnsThanWasChecked(t *testing.T) {
+func TestDryRunAfterAMoveCanBeDisabled_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
+	commands := recordLoopXDuringCutover(t, loopx.NoDryRun)
+
+	assert.NotContains(t, commands, "--dry-run", "a dry run was made")
+}
+
+// recordLoopXDuringCutover returns the commands that a cutover gives to a LoopX that refuses them all.
+func recordLoopXDuringCutover(t *testing.T, policy loopx.DryRuns) string {
+	t.Helper()
+	r := newRegisteredRig(t)
+	commands := r.installRecordingLoopX("2.1.1", refusesAll)
+	r.flow.LoopX.DryRuns = policy
+	_, err := r.tryRun(cutoverAccepting())
+	require.Error(t, err, "the cutover ignored LoopX's refusal")
+	return commands()
+}
+
+func TestMoveSaysNoMoreAboutTurnsThanWasChecked(t *testing.T) {
+	t.Parallel()
+	const refusal = "git tracks its registry"
 	r := newRegisteredRig(t)
 	r.installLoopX("2.1.1", acceptsAll)
-	for want, turn := range map[string]loopx.Turn{
-		"agents can work on":      {Given: true},
-		"agents can write to":     {},
-		"git tracks its registry": {Refusal: "git tracks its registry"},
+	for name, tc := range map[string]struct {
+		turn    loopx.Turn
+		summary string
+		blocked bool
+	}{
+		"given":       {turn: loopx.Turn{Given: true}, summary: "agents can work on"},
+		"not checked": {summary: "agents can write to"},
+		"refused":     {turn: loopx.Turn{Refusal: refusal}, summary: refusal, blocked: true},
 	} {
-		moved := cutover.Result{LoopX: &loopx.Report{Status: loopx.Checked, Turn: turn}}
-		result, err := r.flow.Conclude(t.Context(), cutover.Request{Command: cutover.CommandCutover}, moved, nil)
-		if h := result.Health; err != nil || (h.Answer == "no") != (turn.Refusal != "") || !strings.Contains(h.Summary, want) {
-			t.Errorf("want %q, got %q, %v", want, h.Summary, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			moved := cutover.Result{LoopX: &loopx.Report{Status: loopx.Checked, Turn: tc.turn}}
+
+			result, err := r.flow.Conclude(t.Context(), cutover.Request{Command: cutover.CommandCutover}, moved, nil)
+
+			require.NoError(t, err)
+			assert.Equal(t, tc.blocked, result.Health.Answer == "no", "wrong answer %q", result.Health.Answer)
+			assert.Contains(t, result.Health.Summary, tc.summary, "wrong summary")
+		})
 	}
 }

@@ -2,11 +2,11 @@ package cutover_test
 
 import (
 	"bytes"
-	"os"
-	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -19,135 +19,189 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-func (r *rig) heldWith(request cutover.Request, code, detail string) {
+// requireHoldSaying fails unless the command has a hold with that code, whose detail contains the text.
+func (r *rig) requireHoldSaying(request cutover.Request, code, text string) {
 	r.Helper()
 	_, err := r.tryRun(request)
-	if err == nil || !slices.ContainsFunc(hold.AsRefusal(err).Holds, func(h hold.Hold) bool { return h.Code == code && strings.Contains(h.Detail, detail) }) {
-		r.Fatalf("%s: want %s with %q, got %#v", request.Command, code, detail, err)
-	}
+	require.Error(r.T, err, "%s was not held", request.Command)
+	found := requireHoldWithCode(r.T, hold.AsRefusal(err).Holds, code)
+	require.Contains(r.T, found.Detail, text, "wrong explanation of %s", code)
 }
 
-func (r *rig) headIn(kind authority.Kind) authority.Head {
-	r.Helper()
-	h, err := side.Ask(r.Context(), r.flow.Stores, r.flow.Goal().Ref(kind, side.AccessUntouched), side.History.Load)
-	if err != nil {
-		r.Fatal(err)
-	}
-	return h
-}
-
-func TestResumeKeepsTheFormatsOfThePlan(t *testing.T) {
+func TestMovesOfMarkdownFollowTheInstalledLoopX_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newMarkdownRig(t)
 	r.installLoopX("1.1.0", "")
-	request := cutoverAccepting()
-	request.WritersStopped = true
-	r.killBehindFence(request)
+	r.killBehindFence(cutoverMarkdown())
 	r.flow.LoopX = nil
+
 	r.run(cutover.Request{Command: cutover.CommandResume})
-	fields := canonical.Texts(canonical.Member(canonical.Member(r.headIn(authority.KindSQLite).Projection, "todo_read_model"), "contract_fields"))
-	if schema := fence.ReadWriterFence(r.flow.Place).Schema; schema != "loopx_legacy_coordination_writer_fence_v0" || len(fields) != 66 {
-		t.Errorf("fence %s, %d fields", schema, len(fields))
-	}
-	r.installLoopX("2.2.0", "")
-	r.heldWith(rollbackRequest(), loopx.LegacyReadOnly, "LoopX 2.2.0 neither reads nor writes")
-	r.installLoopX("1.4.2", "")
-	r.run(rollbackRequest())
-	r.requireAuthority(authority.KindLegacy)
+
+	t.Run("resume keeps the formats of the plan", func(t *testing.T) {
+		readModel := canonical.Member(r.in(t).readHead(authority.KindSQLite).Projection, "todo_read_model")
+		fields := canonical.Texts(canonical.Member(readModel, "contract_fields"))
+		schema := fence.ReadWriterFence(r.flow.Place).Schema
+
+		assert.Len(t, fields, 66, "the Todo fields are not those of LoopX 1.1.0")
+		assert.Equal(t, "loopx_legacy_coordination_writer_fence_v0", schema, "the fence is not that of LoopX 1.1.0")
+	})
+
+	t.Run("rollback needs a LoopX that writes Markdown", func(t *testing.T) {
+		r := r.in(t)
+
+		r.installLoopX("2.2.0", "")
+		r.requireHoldSaying(rollbackRequest(), loopx.LegacyReadOnly, "LoopX 2.2.0 neither reads nor writes")
+
+		r.installLoopX("1.4.2", "")
+		r.run(rollbackRequest())
+		r.requireAuthority(authority.KindLegacy)
+	})
 }
 
 func TestJournalReturnsInTheInstalledFormat_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	for _, c := range []struct{ fixture, release, schema string }{
-		{"promoted-1.2.0", "1.2.0", "v0"}, {"promoted-1.2.0", "1.2.1", "v1"}, {"promoted-1.2.4", "1.2.0", "v0"},
+	for name, tc := range map[string]struct{ fixture, release, format string }{
+		"same release":  {fixture: "promoted-1.2.0", release: "1.2.0", format: "v0"},
+		"newer release": {fixture: "promoted-1.2.0", release: "1.2.1", format: "v1"},
+		"older release": {fixture: "promoted-1.2.4", release: "1.2.0", format: "v0"},
 	} {
-		r := newFullRig(t, c.fixture)
-		before := r.headIn(authority.KindFile)
-		r.run(cutoverAccepting())
-		r.installLoopX(c.release, "")
-		r.killBehindFence(rollbackRequest())
-		r.flow.LoopX = nil
-		r.run(cutover.Request{Command: cutover.CommandResume})
-		text, err := os.ReadFile(r.flow.Place.Journal())
-		if err != nil || !bytes.Contains(text, []byte("loopx_file_authority_store_"+c.schema)) || r.headIn(authority.KindFile).Revision != before.Revision {
-			t.Errorf("%+v: another format or revision, %v", c, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			r := newFullRig(t, tc.fixture)
+			revision := r.readHead(authority.KindFile).Revision
+			r.run(cutoverAccepting())
+			r.installLoopX(tc.release, "")
+			r.killBehindFence(rollbackRequest())
+			r.flow.LoopX = nil // resume must take the format from the plan
+
+			r.run(cutover.Request{Command: cutover.CommandResume})
+
+			journal := r.readText(r.flow.Place.Journal())
+			assert.Contains(t, journal, "loopx_file_authority_store_"+tc.format, "wrong format")
+			assert.Equal(t, revision, r.readHead(authority.KindFile).Revision, "the revision changed")
+		})
 	}
 }
 
-func TestPromotionJudgesAReplacedLoopX(t *testing.T) {
+func TestPromoteIsHeldWhenLoopXWasDowngradedAfterTheFreeze(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newMarkdownRig(t)
 	r.installLoopX("2.1.1", "")
 	r.run(freezeMarkdown())
-	r.run(cutover.Request{Command: cutover.CommandImport})
-	r.run(cutover.Request{Command: cutover.CommandCompare})
+	r.runEach(cutover.CommandImport, cutover.CommandCompare)
+
 	r.installLoopX("1.3.0", "")
-	r.heldWith(cutover.Request{Command: cutover.CommandPromote}, loopx.TooOld, "upgrade LoopX to 1.4.0")
+
+	r.requireHoldSaying(cutover.Request{Command: cutover.CommandPromote}, loopx.TooOld, "upgrade LoopX to 1.4.0")
 }
 
-func TestUnsuitableNodeHoldsTheMove(t *testing.T) {
+func TestUnsuitableNodeHoldsTheMoveUntilAccepted(t *testing.T) {
 	t.Parallel()
 	r := newFullRig(t, "promoted-1.2.4")
 	r.installLoopX("2.1.1", "exit 1")
 	r.flow.LoopX.AdmitsSQLite = func(string) bool { return false }
-	r.heldWith(cutoverAccepting(), loopx.NodeTooOld, "Node.js")
-	if report := r.run(cutoverAccepting(loopx.NodeTooOld)).LoopX; report.Status != loopx.NotChecked || !strings.Contains(report.Summary, "was accepted") {
-		t.Errorf("%+v", report)
-	}
+
+	r.requireHoldSaying(cutoverAccepting(), loopx.NodeTooOld, "Node.js")
+	report := r.run(cutoverAccepting(loopx.NodeTooOld)).LoopX
+
+	assert.Equal(t, loopx.NotChecked, report.Status, "LoopX was checked although it cannot open the store")
+	assert.Contains(t, report.Summary, "was accepted", "the report does not say why the check was skipped")
 }
 
-func TestCheckThatFails(t *testing.T) {
+func TestCutoverSuggestsRollbackWhenLoopXStillReadsMarkdown(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	for body, want := range map[string]string{
-		"sleep 600":                          "did not answer within 50ms",
-		"echo ImportError: yaml >&2; exit 1": "ImportError: yaml",
-		`echo '{"ok":false,"error_code":"store_locked"}'; exit 1`: "store_locked",
-		`echo '{"ok":true,"todos":[]}'`:                           "Markdown files instead of the store",
+	r := newMarkdownRig(t)
+	r.installLoopX("2.1.1", `echo '{"ok":true,"todos":[]}'`)
+
+	r.assertCutoverFailsItsCheck("Markdown files instead of the store")
+}
+
+func TestCutoverSuggestsRollbackWhenLoopXFails_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		script  string
+		timeout time.Duration
+		cause   string
+	}{
+		"timeout": {script: "sleep 600", timeout: 50 * time.Millisecond, cause: "did not answer within 50ms"},
+		"crash":   {script: "echo ImportError: yaml >&2; exit 1", cause: "ImportError: yaml"},
+		"refusal": {script: scriptRefusingWith("store_locked"), cause: "store_locked"},
 	} {
-		r := newMarkdownRig(t)
-		if r.installLoopX("2.1.1", body); body == "sleep 600" {
-			r.flow.LoopX.Timeout = 50 * time.Millisecond
-		}
-		request := cutoverAccepting()
-		request.WritersStopped = true
-		result, err := r.tryRun(request)
-		if err == nil || hold.AsRefusal(err).Reason != loopx.CheckFailed || !strings.Contains(err.Error(), want) ||
-			result.Status == "done" || result.Idle || result.Next[0].Do.Command != cutover.CommandRollback {
-			t.Errorf("%s: %+v, %v", body, result, err)
-		}
-		r.requireAuthority(authority.KindSQLite)
+		t.Run(name, func(t *testing.T) {
+			r := newMarkdownRig(t)
+			r.installLoopX("2.1.1", tc.script)
+			r.flow.LoopX.Timeout = tc.timeout
+
+			r.assertCutoverFailsItsCheck(tc.cause)
+		})
 	}
 }
 
-func TestUnknownTodoFieldTravelsUnchanged(t *testing.T) {
+// assertCutoverFailsItsCheck runs a cutover that moves the Goal and then finds that LoopX cannot use it.
+func (r *markdownRig) assertCutoverFailsItsCheck(cause string) {
+	r.Helper()
+	result, err := r.tryRun(cutoverMarkdown())
+
+	require.ErrorContains(r.T, err, cause, "the cause is not reported")
+	assert.Equal(r.T, loopx.CheckFailed, hold.AsRefusal(err).Reason, "wrong reason")
+	assert.NotEqual(r.T, "done", result.Status, "the cutover is reported as a success")
+	assert.False(r.T, result.Idle, "the result says that nothing is left to do")
+	require.NotEmpty(r.T, result.Next, "no command is suggested")
+	assert.Equal(r.T, cutover.CommandRollback, result.Next[0].Do.Command, "another command is suggested")
+	r.requireAuthority(authority.KindSQLite)
+}
+
+// commitUnknownTodoField commits a head of a future LoopX to the journal, and returns it.
+func (r *rig) commitUnknownTodoField() string {
+	r.Helper()
+	current := r.readHead(authority.KindFile)
+	head := heads.Of(bytes.Replace(current.Projection,
+		[]byte(`"updated_at","superseded_by"`), []byte(`"updated_at","reviewers","superseded_by"`), 1))
+	todo := canonical.MapOf(head.Todos[0].Text)
+	todo["reviewers"] = []byte(`[{"weight":0.5}]`)
+	head.Todos[0].Text = todo.Spell()
+	projection := head.Spell()
+
+	journal := r.openStore(authority.KindFile, side.AccessWrite)
+	_, err := journal.Commit(r.Context(), authority.CommitRequest{
+		Expected:    current.Revision,
+		OperationID: "newer",
+		Events:      []byte("[]"),
+		Projection:  projection,
+		Receipts:    []byte("[]"),
+	})
+	require.NoError(r.T, err)
+	require.NoError(r.T, journal.Close())
+	return string(projection)
+}
+
+func TestUnknownTodoFieldHoldsTheMove(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFullRig(t, "promoted-1.2.4")
-	at := r.headIn(authority.KindFile)
-	h := heads.Of(bytes.Replace(at.Projection, []byte(`"updated_at","superseded_by"`), []byte(`"updated_at","reviewers","superseded_by"`), 1))
-	todo := canonical.MapOf(h.Todos[0].Text)
-	todo["reviewers"] = []byte(`[{"weight":0.5}]`)
-	h.Todos[0].Text = todo.Spell()
-	newer := h.Spell()
-	if err := r.flow.Goal().With(t.Context(), r.flow.Goal().Ref(authority.KindFile, side.AccessWrite), func(s side.History) error {
-		_, err := s.Commit(t.Context(), authority.CommitRequest{Expected: at.Revision, OperationID: "newer", Events: []byte("[]"), Projection: newer, Receipts: []byte("[]")})
-		return err
-	}); err != nil {
-		t.Fatal(err)
-	}
+	r.commitUnknownTodoField()
+
 	r.installLoopX("2.1.1", "")
-	r.heldWith(cutoverAccepting("contract_unknown"), loopx.TooOld, "reviewers")
+	r.requireHoldSaying(cutoverAccepting("contract_unknown"), loopx.TooOld, "reviewers")
+
 	r.installLoopX("2.4.0", "")
-	r.heldWith(cutoverAccepting(), "contract_unknown", "newer LoopX")
+	r.requireHoldSaying(cutoverAccepting(), "contract_unknown", "newer LoopX")
+}
+
+func TestUnknownTodoFieldSurvivesMigrationAndRollback_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newFullRig(t, "promoted-1.2.4")
+	want := r.commitUnknownTodoField()
+	r.installLoopX("2.4.0", "")
+
 	r.run(cutoverAccepting("contract_unknown"))
-	moved := r.headIn(authority.KindSQLite).Projection
+	assert.Equal(t, want, string(r.readHead(authority.KindSQLite).Projection), "the migration changed the head")
+
 	r.run(rollbackRequest())
-	if !bytes.Equal(moved, newer) || !bytes.Equal(r.headIn(authority.KindFile).Projection, newer) {
-		t.Error("the head changed on its way")
-	}
+	assert.Equal(t, want, string(r.readHead(authority.KindFile).Projection), "the rollback changed the head")
 }

@@ -2,114 +2,132 @@ package cutover_test
 
 import (
 	"fmt"
-	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
+// Parts of a LoopX script that answers "quota plan". readsGoalID must come first.
 const (
-	givesTurn   = `echo '{"ok":true,"groups":{"eligible":[{"goal_id":"'$goal'"}]}}'`
-	givesNoTurn = `echo '{"ok":false,"groups":{},"contract":{"errors":["canonical todo todo_fce99541009e excludes a stranger"]}}'; exit 1`
 	readsGoalID = `for word; do goal=${word#--goal-id=}; done; `
+	givesTurn   = `echo '{"ok":true,"groups":{"eligible":[{"goal_id":"'$goal'"}]}}'`
+	waitsAtGate = `echo '{"ok":true,"groups":{"operator_gate":[{"goal_id":"'$goal'"}]}}'`
+	givesNoTurn = `echo '{"ok":false,"groups":{},` +
+		`"contract":{"errors":["canonical todo todo_fce99541009e excludes a stranger"]}}'; exit 1`
 )
+
+// turnForecast is what LoopX answers before and after a migration, and what the preview must make of it.
+type turnForecast struct {
+	before, after      string
+	timeout            time.Duration
+	wantHold, wantNote bool
+}
 
 func TestPreviewForecastsTheTurn(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	const gated = `echo '{"ok":true,"groups":{"operator_gate":[{"goal_id":"'$goal'"}]}}'`
-	for name, c := range map[string]struct {
-		migrated, markdown string
-		isHeld, isNoted    bool
-	}{
-		"healthy":             {givesTurn, givesNoTurn, false, false},
-		"behind a gate":       {gated, givesTurn, false, false},
-		"too slow":            {"sleep 600", givesTurn, false, false},
-		"lost by the move":    {givesNoTurn, givesTurn, true, false},
-		"lost behind a gate":  {givesNoTurn, gated, true, false},
-		"already lost":        {givesNoTurn, givesNoTurn, false, true},
-		"Markdown unreadable": {givesNoTurn, refusesAll, false, true},
+	for name, tc := range map[string]turnForecast{
+		"healthy":             {before: givesNoTurn, after: givesTurn},
+		"behind a gate":       {before: givesTurn, after: waitsAtGate},
+		"lost by the move":    {before: givesTurn, after: givesNoTurn, wantHold: true},
+		"lost behind a gate":  {before: waitsAtGate, after: givesNoTurn, wantHold: true},
+		"already lost":        {before: givesNoTurn, after: givesNoTurn, wantNote: true},
+		"Markdown unreadable": {before: refusesAll, after: givesNoTurn, wantNote: true},
 	} {
-		r := newMarkdownRig(t)
-		commands := r.installRecordingLoopX("2.1.1", readsGoalID+`if [ -d "$4/authority" ]; then `+c.migrated+`; else `+c.markdown+`; fi`)
-		if name == "too slow" {
-			r.flow.LoopX.Timeout = time.Second
-		}
-		request := cutoverAccepting()
-		request.WritersStopped, request.OperationID = true, "preview"
-		before := fixture.TreeHash(t, r.dir)
-		preview, err := r.flow.Run(t.Context(), request)
-		if preview.Plan == nil {
-			t.Fatal(err)
-		}
-		isHeld := slices.ContainsFunc(preview.Plan.Holds, func(h hold.Hold) bool {
-			return h.Code == "loopx_no_turn" && h.Acceptable && h.Record == "todo_fce99541009e" && strings.Contains(h.Detail, "excludes a stranger")
-		})
-		if isNoted := strings.Contains(fmt.Sprint(preview.Plan.Notes), "Mend line "); isHeld != c.isHeld || isNoted != c.isNoted {
-			t.Errorf("%s: want hold %t and note %t, got %v and %v", name, c.isHeld, c.isNoted, preview.Plan.Holds, preview.Plan.Notes)
-		}
-		fixture.Unchanged(t, r.dir, before)
-		asked := commands()
-		r.flow.LoopX.SkipCheck = true
-		_, _ = r.flow.Run(t.Context(), request)
-		if commands() != asked || strings.Contains(asked, r.dir) || strings.Contains(asked, "todo add") {
-			t.Errorf("%s: want only reads of copies, and none with --no-loopx-check:\n%s", name, commands())
-		}
+		t.Run(name, func(t *testing.T) { assertTurnForecast(t, tc) })
 	}
 }
 
-func TestAFleetForecastsTheTurnOnlyInPreviews(t *testing.T) {
+func TestPreviewIsNotHeldWhenTheForecastTimesOut_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
-	for _, inFleet := range []bool{false, true} {
-		r := newMarkdownRig(t)
-		commands := r.installRecordingLoopX("2.1.1", readsGoalID+givesTurn)
-		r.flow.LoopX.DryRuns = loopx.DryRunAfterMove
-		if inFleet {
-			r.flow.LoopX = r.flow.LoopX.ForFleet()
+	assertTurnForecast(t, turnForecast{before: givesTurn, after: "sleep 600", timeout: time.Second})
+}
+
+func assertTurnForecast(t *testing.T, tc turnForecast) {
+	r := newMarkdownRig(t)
+	script := readsGoalID + `if [ -d "$4/authority" ]; then ` + tc.after + `; else ` + tc.before + `; fi`
+	commands := r.installRecordingLoopX("2.1.1", script)
+	r.flow.LoopX.Timeout = tc.timeout
+	request := cutoverMarkdown()
+	request.OperationID = "preview"
+	original := fixture.TreeHash(t, r.dir)
+
+	preview, err := r.flow.Run(t.Context(), request)
+
+	require.NotNil(t, preview.Plan, "there is no plan: %v", err)
+	if tc.wantHold {
+		found := requireHoldWithCode(t, preview.Plan.Holds, "loopx_no_turn")
+		assert.True(t, found.Acceptable, "the hold cannot be accepted")
+		assert.Equal(t, leasedTodoID, found.Record, "the hold names another Todo")
+		assert.Contains(t, found.Detail, "excludes a stranger", "LoopX's reason is not shown")
+	} else {
+		for _, h := range preview.Plan.Holds {
+			assert.NotEqual(t, "loopx_no_turn", h.Code, "the move is held although it costs no turn")
 		}
-		request := cutoverAccepting()
-		request.WritersStopped, request.OperationID = true, "preview"
-		inspection, err := r.flow.Inspect(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := r.flow.Foresee(t.Context(), &inspection); err != nil {
-			t.Fatal(err)
-		}
-		inspected := strings.Count(commands(), "quota plan")
-		if (inspected == 0) != inFleet {
-			t.Errorf("in a fleet: %t; want an inspection to ask about a turn only outside a fleet, got:\n%s", inFleet, commands())
-		}
-		if _, err := r.flow.Run(t.Context(), request); strings.Count(commands(), "quota plan") != inspected+1 {
-			t.Errorf("in a fleet: %t; want the preview to ask once (%v), got:\n%s", inFleet, err, commands())
-		}
+	}
+	notes := fmt.Sprint(preview.Plan.Notes)
+	assert.Equal(t, tc.wantNote, strings.Contains(notes, "Mend line "), "wrong notes: %s", notes)
+
+	fixture.Unchanged(t, r.dir, original)
+	asked := commands()
+	assert.NotContains(t, asked, r.dir, "LoopX ran on the Goal instead of a copy")
+	assert.NotContains(t, asked, "todo add", "LoopX was asked to write")
+
+	r.flow.LoopX.SkipCheck = true
+	_, _ = r.flow.Run(t.Context(), request) // only the commands matter
+	assert.Equal(t, asked, commands(), "LoopX ran despite --no-loopx-check")
+}
+
+func TestFleetForecastsTheTurnOnlyInPreviews(t *testing.T) {
+	t.Parallel()
+	for name, inFleet := range map[string]bool{"one Goal": false, "fleet": true} {
+		t.Run(name, func(t *testing.T) {
+			r := newMarkdownRig(t)
+			commands := r.installRecordingLoopX("2.1.1", readsGoalID+givesTurn)
+			countForecasts := func() int { return strings.Count(commands(), "quota plan") }
+			r.flow.LoopX.DryRuns = loopx.DryRunAfterMove
+			if inFleet {
+				r.flow.LoopX = r.flow.LoopX.ForFleet()
+			}
+
+			inspection, err := r.flow.Inspect(t.Context())
+			require.NoError(t, err)
+			require.NoError(t, r.flow.Foresee(t.Context(), &inspection))
+
+			byInspect := countForecasts()
+			assert.Equal(t, inFleet, byInspect == 0, "inspect made %d forecasts", byInspect)
+
+			r.previewDigest(cutoverMarkdown(), "preview")
+
+			assert.Equal(t, byInspect+1, countForecasts(), "the preview did not make exactly one forecast")
+		})
 	}
 }
 
 func TestListsRememberARefusedTurnUntilItIsRepaired(t *testing.T) {
 	t.Parallel()
+	const acceptsDryRuns = `case "$*" in *--dry-run*) exec ` + acceptsAll + `;; esac; `
 	r := newRegisteredRig(t)
-	r.installRecordingLoopX("2.1.1", readsGoalID+`case "$*" in *--dry-run*) exec `+acceptsAll+`;; esac; [ -e "$0.mended" ] && exec `+givesTurn+"\n"+givesNoTurn)
-	statusThenList := func() (cutover.Health, cutover.Health) {
-		r.flow.LoopX.DryRuns = loopx.DryRunEachGoal
-		asked := r.readHealth()
-		r.flow.LoopX.DryRuns = loopx.DryRunAfterMove
-		return asked, r.readHealth()
-	}
-	asked, listed := statusThenList()
-	if asked.Err() == nil || listed.Answer != "no" || listed.Err() != nil || !strings.HasPrefix(listed.Cause, "as of 20") || r.runStatus().Next[0].Do.Command != "status" {
-		t.Errorf("want a failed status, and a list with the dated finding and exit status 0; got %v, then %q, %v", asked.Err(), listed.Summary, listed.Err())
-	}
-	if err := os.WriteFile(r.flow.LoopX.Program+".mended", nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if asked, listed = statusThenList(); asked.Answer != "yes" || listed.Answer != "yes" {
-		t.Errorf("after the repair: %q, then %q", asked.Summary, listed.Summary)
-	}
+	r.installRecordingLoopX("2.1.1", readsGoalID+acceptsDryRuns+scriptUntilRepaired(givesNoTurn, givesTurn))
+
+	assert.Error(t, r.readHealth().Err(), "status succeeds although LoopX gives no turn")
+
+	r.flow.LoopX.DryRuns = loopx.DryRunAfterMove // as in a list
+	listed := r.readHealth()
+	assert.Equal(t, "no", listed.Answer, "the list forgot the refusal")
+	assert.NoError(t, listed.Err(), "the list fails on an earlier finding")
+	assert.Regexp(t, "^as of 20", listed.Cause, "the finding has no date")
+	assert.Equal(t, "status", r.runStatus().Next[0].Do.Command, "the list does not suggest a new check")
+
+	r.repairLoopX()
+	r.flow.LoopX.DryRuns = loopx.DryRunEachGoal
+	assert.Equal(t, "yes", r.readHealth().Answer, "status ignored the repair")
+	assert.Equal(t, "yes", r.readListedHealth().Answer, "the list still shows the refusal")
 }
