@@ -1,11 +1,12 @@
 package cutover_test
 
 import (
-	"errors"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -14,112 +15,141 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// rehearsed is a rehearsal of what the rig's Goal is about to do.
-func rehearsed(r *rig, target authority.Kind) *hold.Rehearsed {
+// newPassedRehearsal describes a recent rehearsal of moving the fixture goal-file-v1 to the target.
+func (r *rig) newPassedRehearsal(target authority.Kind) *hold.Rehearsed {
 	r.Helper()
-	made := fixture.ExpectedGoal(r.T, "goal-file-v1")
-	return &hold.Rehearsed{Digest: authority.DigestOf([]byte("result")), Passed: true, FinishedAt: time.Now().Add(-time.Hour), Program: r.flow.Program,
-		GoalID: goal, Kind: authority.KindFile, Identity: authority.Identity(made.StoreIdentity), Cursor: authority.Cursor(r.rows), Revision: authority.Revision(made.Receipts[r.rows-1].ProviderRevision),
-		Targets: []authority.Kind{target}}
+	expected := fixture.ExpectedGoal(r.T, "goal-file-v1")
+	return &hold.Rehearsed{
+		Digest:     authority.DigestOf([]byte("result")),
+		Passed:     true,
+		FinishedAt: time.Now().Add(-time.Hour),
+		Program:    r.flow.Program,
+		GoalID:     goal,
+		Kind:       authority.KindFile,
+		Identity:   authority.Identity(expected.StoreIdentity),
+		Cursor:     authority.Cursor(r.rows),
+		Revision:   authority.Revision(expected.Receipts[r.rows-1].ProviderRevision),
+		Targets:    []authority.Kind{target},
+	}
 }
 
-// Each mismatch between the rehearsal and this promotion blocks cutover and promote, with a hold
-// that cannot be accepted.
-func TestOutdatedRehearsals_Slow(t *testing.T) {
+// readLastEvidence returns what the manifest records of the last command under that name.
+func (r *rig) readLastEvidence(name string) string {
+	r.Helper()
+	steps := r.readManifest().Steps
+	return steps[len(steps)-1].Evidence[name]
+}
+
+// assertOutdatedRehearsalsHold has a subtest for each way in which a rehearsal can differ from the move.
+func (r *rig) assertOutdatedRehearsalsHold(request cutover.Request) {
+	for mismatch, change := range map[string]func(*hold.Rehearsed){
+		"not_passed":      func(h *hold.Rehearsed) { h.Passed = false },
+		"another_goal":    func(h *hold.Rehearsed) { h.GoalID = "another" },
+		"another_source":  func(h *hold.Rehearsed) { h.Identity = "file:00000000000000000000000000000000" },
+		"another_target":  func(h *hold.Rehearsed) { h.Targets = []authority.Kind{authority.KindPostgreSQL} },
+		"another_program": func(h *hold.Rehearsed) { h.Program = "loopx-migrate v0.0.0" },
+		"too_old":         func(h *hold.Rehearsed) { h.FinishedAt = time.Now().Add(-25 * time.Hour) },
+		"not_yet":         func(h *hold.Rehearsed) { h.FinishedAt = time.Now().Add(time.Hour) },
+		"another_history": func(h *hold.Rehearsed) { h.Revision = "file:231:000000000000000000000000" },
+	} {
+		r.Run(mismatch, func(t *testing.T) {
+			r := r.in(t)
+			request.Demand.Rehearsed = r.newPassedRehearsal(authority.KindSQLite)
+			change(request.Demand.Rehearsed)
+
+			refusal := r.requireRefusal(request, hold.KindRefused, hold.RehearsalOutdated)
+
+			require.Len(t, refusal.Holds, 1, "wrong number of holds")
+			assert.Equal(t, mismatch, refusal.Holds[0].Record, "the hold names another mismatch")
+			assert.False(t, refusal.Holds[0].Acceptable, "the hold can be accepted")
+		})
+	}
+}
+
+func TestCutoverIsHeldByAnOutdatedRehearsal_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	ways := map[string]func(*hold.Rehearsed){
-		"not_passed":      func(g *hold.Rehearsed) { g.Passed = false },
-		"another_goal":    func(g *hold.Rehearsed) { g.GoalID = "another" },
-		"another_source":  func(g *hold.Rehearsed) { g.Identity = "file:00000000000000000000000000000000" },
-		"another_target":  func(g *hold.Rehearsed) { g.Targets = []authority.Kind{authority.KindPostgreSQL} },
-		"another_program": func(g *hold.Rehearsed) { g.Program = "loopx-migrate v0.0.0" },
-		"too_old":         func(g *hold.Rehearsed) { g.FinishedAt = time.Now().Add(-25 * time.Hour) },
-		"not_yet":         func(g *hold.Rehearsed) { g.FinishedAt = time.Now().Add(time.Hour) },
-		"another_history": func(g *hold.Rehearsed) { g.Revision = "file:231:000000000000000000000000" },
-	}
 	r := newRig(t, "goal-file-v1")
 	r.flow.Program = "loopx-migrate v1.0.0"
-	held := func(request cutover.Request, way string) {
-		t.Helper()
-		_, err := r.tryRun(request)
-		refusal := hold.AsRefusal(err)
-		if refusal.Reason != hold.RehearsalOutdated || len(refusal.Holds) != 1 || refusal.Holds[0].Record != way || refusal.Holds[0].Acceptable {
-			t.Errorf("%s of %s: %v %+v", request.Command, way, err, refusal.Holds)
-		}
-	}
-	for way, spoil := range ways {
-		given := rehearsed(r, authority.KindSQLite)
-		spoil(given)
-		held(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}, MaxStall: time.Minute,
-			Demand: hold.Demand{Rehearsed: given}}, way)
-	}
-	r.run(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}})
-	r.run(cutover.Request{Command: cutover.CommandImport})
-	r.run(cutover.Request{Command: cutover.CommandCompare})
-	for way, spoil := range ways {
-		given := rehearsed(r, authority.KindSQLite)
-		spoil(given)
-		held(cutover.Request{Command: cutover.CommandPromote, Demand: hold.Demand{Rehearsed: given}}, way)
-	}
-	required := cutover.Request{Command: cutover.CommandPromote, Demand: hold.Demand{Required: true}}
-	r.requireRefusal(required, hold.KindRefused, hold.RehearsalMissing)
-	old := rehearsed(r, authority.KindSQLite)
-	old.FinishedAt = time.Now().Add(-25 * time.Hour)
-	r.run(cutover.Request{Command: cutover.CommandPromote, Demand: hold.Demand{Rehearsed: old, Required: true, MaxAge: 26 * time.Hour}})
-	r.requireAuthority(authority.KindSQLite)
+
+	r.assertOutdatedRehearsalsHold(cutoverTo(authority.KindSQLite))
 }
 
-// A source that went on since is the one that was rehearsed. Into a server a rehearsal is
-// asked for without a word.
-func TestARehearsedCutover_Slow(t *testing.T) {
+func TestPromoteAcceptsOnlyAMatchingRehearsal_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newRig(t, "goal-file-v1")
+	r.flow.Program = "loopx-migrate v1.0.0"
+	r.runThroughCompare(authority.KindSQLite)
+	promoteWith := func(demand hold.Demand) cutover.Request {
+		return cutover.Request{Command: cutover.CommandPromote, Demand: demand}
+	}
+
+	r.assertOutdatedRehearsalsHold(cutover.Request{Command: cutover.CommandPromote})
+
+	t.Run("required but missing", func(t *testing.T) {
+		r.in(t).requireRefusal(promoteWith(hold.Demand{Required: true}), hold.KindRefused, hold.RehearsalMissing)
+	})
+
+	t.Run("within a raised age limit", func(t *testing.T) {
+		r := r.in(t)
+		rehearsal := r.newPassedRehearsal(authority.KindSQLite)
+		rehearsal.FinishedAt = time.Now().Add(-25 * time.Hour)
+
+		r.run(promoteWith(hold.Demand{Rehearsed: rehearsal, Required: true, MaxAge: 26 * time.Hour}))
+
+		r.requireAuthority(authority.KindSQLite)
+	})
+}
+
+func TestCutoverToAServerNeedsARehearsalByDefault_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.addServer()
-	r.appendCommits(authority.KindFile, "since", 2)
+	rehearsal := r.newPassedRehearsal(authority.KindPostgreSQL)
+	r.appendCommits(authority.KindFile, "since", 2) // later commits do not outdate a rehearsal
 	request := requestToServer(r, cutover.CommandCutover)
-	request.MaxStall, request.Accept = time.Minute, request.Accept[:1]
+	request.MaxStall = time.Minute
+	request.Accept = []manifest.Accepted{knownHold("needs_service_runtime", tenant)}
+
 	r.requireRefusal(request, hold.KindRefused, hold.RehearsalMissing)
-	given := rehearsed(r, authority.KindPostgreSQL)
-	request.Demand.Rehearsed = given
+
+	request.Demand.Rehearsed = rehearsal
 	r.run(request)
+
 	r.requireAuthority(authority.KindPostgreSQL)
-	snap, err := r.flow.Folder.Load()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if steps := snap.Manifest.Steps; steps[len(steps)-1].Evidence["rehearsal"] != given.Digest.String() {
-		t.Errorf("the record does not name the rehearsal: %v", steps[len(steps)-1].Evidence)
-	}
+	assert.Equal(t, rehearsal.Digest.String(), r.readLastEvidence("rehearsal"), "the rehearsal is not recorded")
 }
 
-// Who moves a Goal with a long history names a qualification, or accepts that there is none.
-func TestLongHistoriesAskForAQualification_Slow(t *testing.T) {
+func TestCutoverOfALongHistoryNeedsAQualification_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	journal := filepath.Dir(r.flow.Place.Journal())
-	if err := errors.Join(os.RemoveAll(journal), os.Mkdir(journal, 0o700)); err != nil {
-		t.Fatal(err)
-	}
-	fixture.FileV0(t, journal, goal, fixture.History(1, hold.LongHistory, 1, 0))
-	r.requireRefusal(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}}, hold.KindRefused, hold.QualificationMissing)
+	folder := r.flow.Place.FileDir()
+	require.NoError(t, os.RemoveAll(folder))
+	require.NoError(t, os.Mkdir(folder, 0o700))
+	fixture.FileV0(t, folder, goal, fixture.History(1, hold.LongHistory, 1, 0))
+
+	r.requireRefusal(requestToSQLite(cutover.CommandCutover), hold.KindRefused, hold.QualificationMissing)
 }
 
-// What is wrong with a qualification can be accepted, and both are on record.
-func TestAcceptedQualification(t *testing.T) {
-	r := newRig(t, "goal-file-v1")
-	slow := &hold.Qualified{Digest: authority.DigestOf([]byte("ledger")), Kind: authority.KindSQLite, Here: true, Measured: true, Exceeded: true}
-	request := cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}, MaxStall: time.Minute, Demand: hold.Demand{Qualified: slow}}
+func TestUnsuitableQualificationHoldsTheCutoverUntilAccepted(t *testing.T) {
+	r := newTinyRig(t)
+	overBudget := &hold.Qualified{
+		Digest:   authority.DigestOf([]byte("ledger")),
+		Kind:     authority.KindSQLite,
+		Here:     true,
+		Measured: true,
+		Exceeded: true,
+	}
+	request := cutoverTo(authority.KindSQLite)
+	request.Demand.Qualified = overBudget
+
 	r.requireRefusal(request, hold.KindRefused, hold.QualificationUnsuitable)
-	request.Accept = []manifest.Accepted{{Hold: hold.QualificationUnsuitable, Record: "budget_exceeded", Owner: "ops", Reason: "it is a test"}}
+
+	request.Accept = []manifest.Accepted{knownHold(hold.QualificationUnsuitable, "budget_exceeded")}
 	r.run(request)
-	snap, err := r.flow.Folder.Load()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if steps := snap.Manifest.Steps; steps[len(steps)-1].Evidence["qualification"] != slow.Digest.String() {
-		t.Errorf("the record does not name the qualification: %v", steps[len(steps)-1].Evidence)
-	}
+
+	assert.Equal(t, overBudget.Digest.String(), r.readLastEvidence("qualification"), "the qualification is not recorded")
 }

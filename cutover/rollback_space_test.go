@@ -1,0 +1,91 @@
+package cutover_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+)
+
+// Without that folder, nothing could be saved for a rollback.
+func TestFreezeIsRefusedWhenAFileBlocksTheMigrationFolder(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newRig(t, "goal-file-v1")
+	writeFile(t, filepath.Dir(r.flow.Folder.Dir()), []byte("in the way"))
+
+	r.requireRefusalWithoutChange(freezeToSQLite(), hold.KindUnreachable, "place_taken")
+}
+
+func TestRollbackOnAFullDiskFinishesOnceSpaceIsFreed_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newRig(t, "goal-file-v1")
+	r.moveToSmallDisk()
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "later", 3)
+	filler := filepath.Join(r.flow.Place.Root(), "filler")
+	fillSmallDisk(t, filler)
+
+	_, err := r.tryRun(rollbackRequest())
+
+	require.Contains(t, []hold.Kind{hold.KindUnproved, hold.KindUnreachable}, hold.AsRefusal(err).Kind,
+		"wrong exit status for: %v", err)
+	require.NotEqual(t, fence.SelectorAbsent, fence.ReadSelector(r.flow.Place).State,
+		"the failed rollback published the source")
+
+	require.NoError(t, os.Remove(filler))
+	if r.readManifest().Intent != nil {
+		r.run(cutover.Request{Command: cutover.CommandResume})
+	} else {
+		r.run(rollbackRequest())
+	}
+
+	r.requireAuthority(authority.KindFile)
+	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
+	assert.Equal(t, authority.Cursor(r.rows+3), r.readHead(authority.KindFile).Cursor, "wrong last commit")
+}
+
+// moveToSmallDisk moves the Goal to a file system of 16 MiB, or skips the test.
+func (r *rig) moveToSmallDisk() {
+	r.Helper()
+	if os.Getuid() != 0 {
+		r.Skip("only root can mount a small file system")
+	}
+	mount := filepath.Join(r.TempDir(), "small")
+	require.NoError(r.T, os.Mkdir(mount, 0o700))
+	host := clitest.Local(r.T)
+	if mounted := host.Run("mount", "-t", "tmpfs", "-o", "size=16m", "tmpfs", mount); mounted.Exit != 0 {
+		r.Skipf("cannot mount a small file system: %s", mounted.Text)
+	}
+	r.Cleanup(func() { host.Run("umount", "-l", mount).OK(r.T) })
+
+	root := filepath.Join(mount, "runtime")
+	require.NoError(r.T, os.CopyFS(root, os.DirFS(r.flow.Place.Root())))
+	r.useRoot(root)
+}
+
+// fillSmallDisk writes a file until the disk is full.
+func fillSmallDisk(t *testing.T, path string) {
+	t.Helper()
+	file, err := os.Create(path)
+	require.NoError(t, err)
+	defer file.Close()
+
+	block := make([]byte, 64<<10)
+	for range 1 << 12 {
+		if _, err := file.Write(block); err != nil {
+			return
+		}
+	}
+	require.FailNow(t, "the small disk never filled up")
+}

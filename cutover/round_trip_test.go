@@ -1,0 +1,72 @@
+package cutover_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+func TestRoundTripsBetweenAJournalAndSQLiteLoseNothing_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
+		t.Run(name, func(t *testing.T) {
+			r := newRigWithRows(t, name, 70)
+			for round := range fixture.Scale(2, 5) {
+				r.migrateToSQLite()
+				r.requireFixtureReceipts(authority.KindSQLite, name)
+				r.appendCommits(authority.KindSQLite, fmt.Sprint("round", round), 50)
+
+				result := r.run(rollbackRequest())
+
+				require.Equal(t, "50", result.Facts["exported_transactions"], "round %d: wrong number of commits", round)
+				r.requireAuthority(authority.KindFile)
+				r.requireFixtureReceipts(authority.KindFile, name)
+				want := authority.Cursor(r.rows + 50*(round+1))
+				require.Equal(t, want, r.readHead(authority.KindFile).Cursor, "round %d: wrong last commit", round)
+			}
+		})
+	}
+}
+
+func TestRollbackKeepsUnusualCharactersOfALaterCommit_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	const operation = "unusual \u00e9%"
+	note := `"a \"quoted\" note, 100% long ` + strings.Repeat("and longer ", 200) + `ending in \u2028"`
+	r := newRig(t, "goal-file-v0")
+	r.migrateToSQLite()
+	promoted := r.readHead(authority.KindSQLite)
+	projection := strings.Replace(string(promoted.Projection), `"handoff_mode"`, `"case_note":`+note+`,"handoff_mode"`, 1)
+	database := r.openStore(authority.KindSQLite, side.AccessWrite)
+	_, err := database.Commit(t.Context(), authority.CommitRequest{
+		Expected:    promoted.Revision,
+		OperationID: operation,
+		Events:      []byte("[]"),
+		Projection:  []byte(projection),
+		Receipts:    []byte(`[{"note":` + note + `}]`),
+	})
+	require.NoError(t, err)
+	wantReceipt, err := database.Receipt(t.Context(), operation)
+	require.NoError(t, err)
+	require.NoError(t, database.Close())
+	wantHead := r.readHead(authority.KindSQLite)
+
+	r.run(rollbackRequest())
+
+	head := r.readHead(authority.KindFile)
+	assert.Equal(t, string(wantHead.Projection), string(head.Projection), "the head changed")
+	assert.Equal(t, authority.Cursor(r.rows+1), head.Cursor, "wrong last commit")
+	journal := r.openStore(authority.KindFile, side.AccessUntouched)
+	defer journal.Close()
+	receipt, err := journal.Receipt(t.Context(), operation)
+	require.NoError(t, err, "the receipt was lost")
+	assert.Equal(t, string(wantReceipt.Receipts), string(receipt.Receipts), "the receipt changed")
+}
