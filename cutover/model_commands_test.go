@@ -3,291 +3,323 @@ package cutover_test
 import (
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// run runs a command through its last step. It passes every intermediate world to show, since a
-// process may be killed there.
-func (m *model) run(w world, command string, show func(world)) (world, bool) {
-	stop := cutover.StepSettled
-	for _, s := range commandEnds {
-		if s.command == command {
-			stop = s.after
-		}
+// execute simulates a command, with the preconditions of the real one, and reports whether it succeeded.
+// It calls visit for every state in which a kill could leave the Goal.
+func (m *model) execute(s modelState, request cutover.Request, visit stateVisitor) (after modelState, ok bool) {
+	if request.Command == cutover.CommandAdopt {
+		return m.adopt(s, request)
 	}
-	for range 3 * len(m.line) {
-		k := walker{model: m, w: &w, command: command}
-		if w.incident() && !k.turning() {
-			return w, false
-		}
-		next := ""
-		for _, s := range m.line {
-			if (walkedBack(s) || !k.turning()) && !k.done(s.Name) {
-				next = s.Name
-				break
-			}
-			if s.Name == stop {
-				w.book.intent = ""
-				show(w)
-				return w, true
-			}
-		}
-		before := w
-		if next == "" || !k.do(next) {
-			return before, false
-		}
-		show(w)
-		if next == cutover.StepSettled && w.book.intent == "" {
-			return w, true
-		}
+	if s.owner != ownedByThisRoot {
+		return s, false
 	}
-	return w, false
-}
 
-// give gives a command, as an operator does. What it may begin from is what the commands of the
-// flow say of themselves.
-func (m *model) give(w world, r cutover.Request, show func(world)) (world, bool) {
-	b := w.book
-	open := b.phase == manifest.PhasePlanned || b.phase == ""
-	frozen := b.phase == manifest.PhaseFrozen || b.phase == manifest.PhaseImported ||
-		b.phase == manifest.PhaseVerified
-	ready := w.bookHarm == whole && b.intent == ""
-	accepts := func(hold string) bool {
-		return slices.ContainsFunc(r.Accept, func(a manifest.Accepted) bool { return a.Hold == hold })
-	}
-	switch {
-	case r.Command == cutover.CommandAdopt && w.lead == "" && !r.Detach:
-		return m.reconcile(w), true
-	case r.Command == cutover.CommandAdopt:
-		able := w.lead != "another" && r.Detach || w.lead == "nobody"
-		w.lead = map[bool]string{true: "another"}[r.Detach]
-		return w, able
-	case w.lead != "": // refused, and told which root is the owner
-		return w, false
-	}
-	switch r.Command {
-	case cutover.CommandResume:
-		switch {
-		case w.bookHarm != whole || b.intent == "" || w.selector == "back" && !b.back:
-			return m.mend(w, show)
-		case m.yields(&w), m.reopens(&w):
-			show(w)
-			return w, true
-		case b.intent == cutover.CommandCutover && frozen && w.selector == "A" && w.b.where != position.WhereHome:
-			return m.run(w, cutover.CommandAbort, show) // it died while it took itself back
-		}
-		return m.run(w, b.intent, show)
-	case cutover.CommandAbort:
-		return m.abort(w, r.WithoutRecord, accepts("commits_lost"), show)
+	switch request.Command {
 	case cutover.CommandFreeze, cutover.CommandCutover:
-		closed := b.phase == manifest.PhaseAborted || b.phase == manifest.PhaseRolledBack
-		if closed && w.bookHarm == whole || w.bookHarm == gone {
-			w.book, w.backup, w.bookHarm = book{}, book{}, whole // another migration begins
-			w.b = shop{where: position.WhereNowhere, harm: w.b.harm}
-			ready, open = true, true
-		}
-		if ready && open && m.taking(w) == "A" && w.selector == "A" && w.b.harm != doubled {
-			return m.run(w, r.Command, show)
-		}
+		return m.startMigration(s, request.Command, visit)
 	case cutover.CommandImport:
-		if ready && open && m.pair.takes(w, "A") {
-			w.b = shop{where: position.WhereStaged, rows: w.a.rows, fence: m.pair.servedB, harm: w.b.harm}
-			w.book.phase, w.book.copied, w.book.boundB = manifest.PhasePlanned, true, w.a.rows
-			show(w)
-			return w, w.b.harm == whole
-		}
-		if ready && frozen && w.selector == "frozen" {
-			w.book.phase = manifest.PhaseFrozen // whatever was compared, it is copied anew
-			return m.run(w, r.Command, show)
-		}
+		return m.importCommits(s, visit)
 	case cutover.CommandCompare:
-		if ready && (b.phase == manifest.PhaseImported || b.phase == manifest.PhaseVerified) {
-			return m.run(w, r.Command, show)
+		if s.canStartCommand() && s.manifest.isIn(manifest.PhaseImported, manifest.PhaseVerified) {
+			return m.runSteps(s, request.Command, visit)
 		}
 	case cutover.CommandPromote:
-		if ready && b.phase == manifest.PhaseVerified && w.b.harm == whole && w.a.rows == b.boundA {
-			return m.run(w, r.Command, show)
+		storesUnchanged := s.b.fault == faultNone && s.a.commits == s.manifest.pinnedA
+		if s.canStartCommand() && s.manifest.isIn(manifest.PhaseVerified) && storesUnchanged {
+			return m.runSteps(s, request.Command, visit)
 		}
 	case cutover.CommandRollback:
-		return m.rollback(w, accepts, show)
+		return m.rollBack(s, request, visit)
+	case cutover.CommandAbort:
+		return m.abort(s, request, visit)
+	case cutover.CommandResume:
+		return m.resume(s, visit)
 	}
-	return w, false
+	return s, false
 }
 
-// rollback begins a rollback. A loss has to be accepted by name.
-func (m *model) rollback(w world, accepts func(string) bool, show func(world)) (world, bool) {
-	b := w.book
-	if w.bookHarm != whole || b.intent != "" || b.phase != manifest.PhasePromoted || !b.settled ||
-		w.selector != "B" {
-		return w, false
-	}
-	if w.a.harm != whole || w.a.rows != b.boundA {
-		if !accepts("retired_store_written") {
-			return w, false
-		}
-		w.excused |= w.a.rows &^ w.b.rows
-		w.a.harm, w.a.rows = whole, b.boundA // what was there is set aside, and A is built anew
-	}
-	if w.b.harm != whole {
-		if !accepts("target_rewound") {
-			return w, false
-		}
-		left := map[harm]commits{short: oldest, gone: b.boundA}[w.b.harm] | b.boundA
-		w.excused |= w.b.rows &^ left
-		w.b.harm, w.b.rows, w.b.where = whole, left, position.WhereHome
-	}
-	return m.run(w, cutover.CommandRollback, show)
+func isFreezeOrCutover(command string) bool {
+	return command == cutover.CommandFreeze || command == cutover.CommandCutover
 }
 
-// abort undoes a migration or a rollback, or removes what a migration left.
-func (m *model) abort(w world, withoutRecord, accepted bool, show func(world)) (world, bool) {
-	b := w.book
-	if w.selector == "back" && !b.back { // the record is from before that
-		w.book.back, b.back, w.book.phase = true, true, manifest.PhasePromoted
+func requestAcceptsHold(request cutover.Request, code string) bool {
+	return slices.ContainsFunc(request.Accept, func(accepted manifest.Accepted) bool { return accepted.Hold == code })
+}
+
+func (m *model) startMigration(s modelState, command string, visit stateVisitor) (modelState, bool) {
+	previousIsClosed := s.hasReadableManifest() && s.manifest.isClosed()
+	if previousIsClosed || s.manifestFault == faultDeleted {
+		s.manifest = modelManifest{}
+		s.manifestFault = faultNone
+		s.backup = modelManifest{}
+		s.b = modelStore{where: position.WhereNowhere, fault: s.b.fault}
 	}
-	live := m.taking(w)
-	open := b.back && b.phase != manifest.PhaseRolledBack || b.intent != "" ||
-		b.phase != "" && b.phase != manifest.PhaseAborted && b.phase != manifest.PhaseRolledBack && !b.settled
+
+	if !s.canStartCommand() || !s.manifest.isBeforeFreeze() {
+		return s, false
+	}
+	if m.liveStore(s) != storeA || s.selector != storeA || s.b.fault == faultObstructed {
+		return s, false
+	}
+	return m.runSteps(s, command, visit)
+}
+
+func (m *model) importCommits(s modelState, visit stateVisitor) (modelState, bool) {
 	switch {
-	case w.bookHarm != whole || b.phase == "":
-		return m.clear(w, withoutRecord, show)
-	case live == "third":
-		w.book = book{phase: manifest.PhaseAborted, fenced: true}
-		show(w)
-		return w, true
-	case b.intent == cutover.CommandAbort, !open:
-		return w, false
-	case live == "B" && !b.back && b.intent != cutover.CommandRollback: // published already
-		return w, false
-	case !b.fenced && w.selector != "frozen": // nothing was frozen, so the authority does not change
-		w.book, w.b.where = book{phase: manifest.PhaseAborted}, position.WhereAside
-		show(w)
-		return w, true
-	case !accepted && m.losses(w) != 0, m.openAndAway(w):
-		return w, false
-	case b.back && w.selector == "A" && w.a.where == position.WhereHome && w.a.harm == whole &&
-		w.b.where != position.WhereHome: // A is published
-		return w, false
+	case !s.canStartCommand():
+		return s, false
+	case s.manifest.isBeforeFreeze() && m.acceptsWrites(s, storeA):
+		s.b = modelStore{where: position.WhereStaged, commits: s.a.commits, fenced: m.isServer(storeB), fault: s.b.fault}
+		s.manifest.phase = manifest.PhasePlanned
+		s.manifest.precopied = true
+		s.manifest.pinnedB = s.a.commits
+		visit(s)
+		return s, s.b.fault == faultNone
+	case s.manifest.isFrozen() && s.selector == frozenForMigration:
+		s.manifest.phase = manifest.PhaseFrozen // an earlier copy or comparison no longer counts
+		return m.runSteps(s, cutover.CommandImport, visit)
 	}
-	if m.losses(w) != 0 {
-		w.book.accepted = w.b.rows
-		if b.back || b.intent == cutover.CommandRollback {
-			w.book.accepted = w.a.rows
+	return s, false
+}
+
+// rollBack starts a rollback. If either store has changed, the request must accept the matching hold.
+func (m *model) rollBack(s modelState, request cutover.Request, visit stateVisitor) (modelState, bool) {
+	if !s.canStartCommand() || !s.manifest.isSettledOnB() || s.selector != storeB {
+		return s, false
+	}
+
+	if s.a.fault != faultNone || s.a.commits != s.manifest.pinnedA {
+		if !requestAcceptsHold(request, "retired_store_written") {
+			return s, false
 		}
+		// The retired store is set aside, and A is rebuilt.
+		s.givenUp |= s.a.commits &^ s.b.commits
+		s.a.fault = faultNone
+		s.a.commits = s.manifest.pinnedA
 	}
-	w.excused |= m.losses(w)
-	return m.run(w, cutover.CommandAbort, show)
-}
 
-// openAndAway reports whether a store that was opened cannot be fenced again.
-func (m *model) openAndAway(w world) bool {
-	opened := func(s shop) bool { return s.harm == away && s.where == position.WhereHome && !s.fence }
-	return opened(w.a) && (w.book.back || w.book.intent == cutover.CommandRollback) ||
-		opened(w.b) && !w.book.back
-}
-
-// yields closes the manifest if the old store is the authority although it was fenced: a person has
-// selected it by hand, and it stays the authority.
-func (m *model) yields(w *world) bool {
-	k := walker{model: m, w: w, command: w.book.intent}
-	old, entering, name := k.leg()
-	closed := k.turning() || k.reached(manifest.PhaseFrozen, manifest.PhaseTargetFenced)
-	live := m.taking(*w)
-	if !closed || live == "" || live == name || live == "third" || entering.rows&^old.rows != 0 {
-		return false
-	}
-	w.settle(live)
-	return true
-}
-
-// reopens ends an abort that found commits on the store it was to take out of use: that store is
-// opened again, with all of them.
-func (m *model) reopens(w *world) bool {
-	if w.book.intent != cutover.CommandAbort || m.losses(*w) == 0 {
-		return false
-	}
-	end, s := "B", &w.b
-	if w.book.back {
-		end, s = "A", &w.a
-	}
-	w.settle(end)
-	w.selector, s.fence = end, false
-	return true
-}
-
-// settle closes the record in favour of a store.
-func (w *world) settle(live string) {
-	b := &w.book
-	if live == "B" {
-		*b = book{
-			phase:    manifest.PhasePromoted,
-			fenced:   true,
-			promoted: true,
-			settled:  true,
-			boundA:   w.a.rows,
-			boundB:   w.b.rows,
+	if s.b.fault != faultNone {
+		if !requestAcceptsHold(request, "target_rewound") {
+			return s, false
 		}
-		return
+		surviving := s.manifest.pinnedA
+		if s.b.fault == faultRewound {
+			surviving |= oldestModelCommit
+		}
+		s.givenUp |= s.b.commits &^ surviving
+		s.b = modelStore{where: position.WhereHome, commits: surviving, fenced: s.b.fenced}
 	}
-	*b = book{phase: manifest.PhaseAborted, fenced: b.fenced, boundA: b.boundA, boundB: b.boundB}
+	return m.runSteps(s, cutover.CommandRollback, visit)
 }
 
-// losses are the commits that only the store has which an abort takes out of use.
-func (m *model) losses(w world) commits {
-	if w.book.back || w.book.intent == cutover.CommandRollback {
-		return w.a.rows &^ w.b.rows &^ w.excused
+// abort undoes a migration or a rollback, or removes what one left behind.
+func (m *model) abort(s modelState, request cutover.Request, visit stateVisitor) (modelState, bool) {
+	recorded := s.manifest
+	readable := s.hasReadableManifest()
+	if s.hasUnrecordedRollback() {
+		recorded.rollback = true
+		s.manifest.rollback = true
+		s.manifest.phase = manifest.PhasePromoted
 	}
-	return w.b.rows &^ w.a.rows &^ w.excused
-}
+	live := m.liveStore(s)
+	lost := s.commitsLostByAbort()
+	onlyAIsInstalled := s.a.isInstalledWithoutFault() && !s.b.isInstalled()
 
-// clear is abort without a record: it lifts a fence that was left, and gives a frozen Goal to the
-// store from before, if that store is the authority then.
-func (m *model) clear(w world, withoutRecord bool, show func(world)) (world, bool) {
-	frozen := w.selector == "frozen" || w.selector == "back"
-	if frozen {
-		w.selector = map[string]string{"frozen": "A", "back": "B"}[w.selector]
-	}
-	s := map[string]*shop{"A": &w.a, "B": &w.b}[m.pair.authority(w)]
-	if s == nil || s.harm != whole || frozen != withoutRecord || w.bookHarm == damaged && !frozen {
-		return w, false
-	}
-	s.fence, w.bookHarm, w.book = false, whole, book{}
-	show(w)
-	return w, true
-}
-
-// mend is resume without an interrupted command: the manifest and the selector follow the store
-// that has every commit.
-func (m *model) mend(w world, show func(world)) (world, bool) {
-	b := &w.book
-	onB := b.phase == manifest.PhasePromoted && b.settled
-	closed := b.phase == manifest.PhaseAborted || b.phase == manifest.PhaseRolledBack
-	live := m.taking(w)
 	switch {
-	case w.bookHarm != whole || b.phase == "" || live == "third":
-		return w, false
-	case live == "A" && onB:
-		w.settle("A")
-	case live == "B" && !onB:
-		w.settle("B")
-		w.b.fence = false
-	case onB && w.selector != "back" && w.b.harm == whole && w.b.where == position.WhereHome:
-		w.selector, w.b.fence = "B", false
-	case closed && b.fenced && w.a.harm == whole && w.a.where == position.WhereHome:
-		w.selector, w.a.fence = "A", false
-	case w.selector == "back" && w.b.harm == whole: // a rollback was begun, and the manifest predates it
-		w.selector, w.b.where, w.b.fence = "B", position.WhereHome, false
-		if w.a.where == position.WhereHome {
-			w.a.where, w.a.rows = position.WhereAside, b.boundA
+	case !readable:
+		return m.abortWithoutManifest(s, request, visit)
+	case live == storeThird:
+		s.manifest = modelManifest{phase: manifest.PhaseAborted, fenced: true}
+		visit(s)
+		return s, true
+	case recorded.intent == cutover.CommandAbort, !recorded.isUnfinished():
+		return s, false
+	case live == storeB && !recorded.hasRollback(): // B is already published
+		return s, false
+	case !recorded.fenced && s.selector != frozenForMigration: // there is only a pre-copy to set aside
+		s.manifest = modelManifest{phase: manifest.PhaseAborted}
+		s.b.where = position.WhereAside
+		visit(s)
+		return s, true
+	case lost != 0 && !requestAcceptsHold(request, "commits_lost"), s.cannotFenceNewStore():
+		return s, false
+	case recorded.rollback && s.selector == storeA && onlyAIsInstalled: // A is already published
+		return s, false
+	}
+
+	if lost != 0 {
+		s.givenUp |= lost
+		s.manifest.accepted = s.b.commits
+		if recorded.hasRollback() {
+			s.manifest.accepted = s.a.commits
 		}
-		*b = book{phase: manifest.PhasePromoted, fenced: true, promoted: true, settled: true, boundA: b.boundA, boundB: b.boundB}
-	case w.selector == "frozen" && !b.fenced && w.a.harm == whole:
-		w.selector, w.a.where, w.a.fence = "A", position.WhereHome, false
+	}
+	return m.runSteps(s, cutover.CommandAbort, visit)
+}
+
+// commitsLostByAbort returns the commits that only the new store has, unless their loss was accepted.
+func (s *modelState) commitsLostByAbort() commitSet {
+	if s.manifest.hasRollback() {
+		return s.a.commits &^ s.b.commits &^ s.givenUp
+	}
+	return s.b.commits &^ s.a.commits &^ s.givenUp
+}
+
+// cannotFenceNewStore reports whether the new store is open to other hosts and unreachable from this one.
+func (s *modelState) cannotFenceNewStore() bool {
+	store := s.b
+	if s.manifest.hasRollback() {
+		store = s.a
+	}
+	return store.fault == faultUnreachable && store.isInstalled() && !store.fenced
+}
+
+// abortWithoutManifest lifts a leftover fence. With WithoutRecord, it restores the selector that a freeze saved.
+func (m *model) abortWithoutManifest(s modelState, request cutover.Request, visit stateVisitor) (modelState, bool) {
+	wasFrozen := s.isFrozen()
+	switch s.selector {
+	case frozenForMigration:
+		s.selector = storeA
+	case frozenForRollback:
+		s.selector = storeB
+	}
+
+	store := s.store(m.authority(s))
+	if store == nil || store.fault != faultNone {
+		return s, false
+	}
+	if request.WithoutRecord != wasFrozen || s.manifestFault == faultDamaged && !wasFrozen {
+		return s, false
+	}
+
+	store.fenced = false
+	s.manifest = modelManifest{}
+	s.manifestFault = faultNone
+	visit(s)
+	return s, true
+}
+
+func (m *model) resume(s modelState, visit stateVisitor) (modelState, bool) {
+	intent := s.manifest.intent
+	partlyUndone := s.manifest.isFrozen() && s.selector == storeA && !s.b.isInstalled()
+
+	switch {
+	case s.manifestFault != faultNone, intent == "", s.hasUnrecordedRollback():
+		return m.repair(s, visit)
+	case m.wasOldStoreSelectedByHand(s):
+		s.closeManifestOn(m.liveStore(s))
+	case intent == cutover.CommandAbort && s.commitsLostByAbort() != 0:
+		// The store that the abort was to set aside has new commits, so it stays the authority.
+		kept := storeB
+		if s.manifest.rollback {
+			kept = storeA
+		}
+		s.closeManifestOn(kept)
+		s.selectAndUnfence(kept)
+	case intent == cutover.CommandCutover && partlyUndone:
+		return m.runSteps(s, cutover.CommandAbort, visit)
 	default:
-		return w, false
+		return m.runSteps(s, intent, visit)
 	}
-	show(w)
-	return w, true
+	visit(s)
+	return s, true
+}
+
+// wasOldStoreSelectedByHand reports whether the store that the interrupted command had fenced is live
+// again, and has every commit.
+func (m *model) wasOldStoreSelectedByHand(s modelState) bool {
+	r := m.newRun(&s, s.manifest.intent)
+	wasFenced := r.isUndo || r.hasPinnedLastCommit()
+	return wasFenced && m.liveStore(s) == r.fromName && r.to.commits&^r.from.commits == 0
+}
+
+// closeManifestOn records that a store is the authority, and that no command is unfinished.
+func (s *modelState) closeManifestOn(name string) {
+	if name == storeB {
+		s.manifest = settledModelManifest(s.a.commits, s.b.commits)
+	} else {
+		s.manifest = s.manifest.asAborted()
+	}
+}
+
+// repair is resume without an interrupted command. It makes the manifest, the selector and the fences agree.
+func (m *model) repair(s modelState, visit stateVisitor) (modelState, bool) {
+	live := m.liveStore(s)
+	settledOnB := s.manifest.isSettledOnB()
+
+	switch {
+	case !s.hasReadableManifest(), live == storeThird:
+		return s, false
+	case live == storeA && settledOnB, live == storeB && !settledOnB:
+		s.closeManifestOn(live)
+	case settledOnB && s.selector != frozenForRollback && s.b.isInstalledWithoutFault():
+		s.selectAndUnfence(storeB)
+	case s.manifest.isClosed() && s.manifest.fenced && s.a.isInstalledWithoutFault():
+		s.selectAndUnfence(storeA)
+	case s.selector == frozenForRollback && s.b.fault == faultNone: // the manifest is older than the rollback
+		s.b.where = position.WhereHome
+		s.selectAndUnfence(storeB)
+		if s.a.isInstalled() {
+			s.a.where = position.WhereAside
+			s.a.commits = s.manifest.pinnedA
+		}
+		s.manifest = settledModelManifest(s.manifest.pinnedA, s.manifest.pinnedB)
+	case s.selector == frozenForMigration && !s.manifest.fenced && s.a.fault == faultNone:
+		s.a.where = position.WhereHome
+		s.selectAndUnfence(storeA)
+	default:
+		return s, false
+	}
+	visit(s)
+	return s, true
+}
+
+func (m *model) adopt(s modelState, request cutover.Request) (modelState, bool) {
+	previousOwner := s.owner
+	switch {
+	case request.Detach:
+		s.owner = ownedByAnotherRoot
+		return s, previousOwner != ownedByAnotherRoot
+	case previousOwner != ownedByThisRoot:
+		s.owner = ownedByThisRoot
+		return s, previousOwner == ownedByNobody
+	}
+
+	// After a restore, the program's own function chooses between the stores.
+	kept, dropped := storeA, storeB
+	if chosen, _ := reconcile.Decide([]reconcile.History{s.a.history(), s.b.history()}, 0); chosen == 1 {
+		kept, dropped = storeB, storeA
+	}
+	*s.store(kept) = modelStore{where: position.WhereHome, commits: s.store(kept).commits}
+	s.store(dropped).where = position.WhereAside
+	s.store(dropped).fenced = true
+	s.selector = kept
+	s.manifest = modelManifest{}
+	return s, true
+}
+
+// history returns a digest for each readable commit. Like a real one, it covers all earlier commits too.
+func (s modelStore) history() (history reconcile.History) {
+	var readable commitSet
+	switch {
+	case s.verifies():
+		readable = s.commits
+	case s.fault == faultRewound:
+		readable = oldestModelCommit
+	}
+
+	var prefix commitSet
+	for commit := oldestModelCommit; commit&allModelCommits != 0; commit <<= 1 {
+		if readable&commit != 0 {
+			prefix |= commit
+			history = append(history, authority.Digest{byte(prefix)})
+		}
+	}
+	return history
 }

@@ -3,280 +3,342 @@ package cutover_test
 import (
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// walker runs one command in a world, step by step.
-type walker struct {
-	*model
-	w       *world
+// runSteps runs the first pending step of a command until none is left, and calls visit after each.
+func (m *model) runSteps(s modelState, command string, visit stateVisitor) (after modelState, ok bool) {
+	for range 3 * len(m.steps) { // a planted mistake may cause an endless loop
+		r := m.newRun(&s, command)
+		if s.isFrozenAgain() && !r.isUndo {
+			return s, false
+		}
+		step, finished := r.findPendingStep()
+		if finished {
+			s.manifest.intent = ""
+			visit(s)
+			return s, true
+		}
+
+		before := s
+		if step == "" || !r.runStep(step) {
+			return before, false
+		}
+		visit(s)
+		if step == cutover.StepSettled && s.manifest.intent == "" {
+			return s, true
+		}
+	}
+	return s, false
+}
+
+// modelRun applies the steps of one command to a state. An undo runs the same steps with the stores swapped.
+type modelRun struct {
+	*modelState
+	model   *model
 	command string
+
+	isUndo     bool
+	isRollback bool // also during the undo of a rollback
+
+	// The steps pass the authority from one store to the other.
+	from, to         *modelStore
+	fromName, toName string
 }
 
-// turning and back say in which direction the command runs; see walkedBack.
-func (k walker) turning() bool { return k.command == cutover.CommandAbort }
-func (k walker) back() bool    { return k.w.book.back || k.command == cutover.CommandRollback }
-
-// leg returns the old store, the new one, and the selector's content when it names the new one.
-func (k walker) leg() (old, entering *shop, name string) {
-	if k.back() == k.turning() {
-		return &k.w.a, &k.w.b, "B"
+func (m *model) newRun(s *modelState, command string) modelRun {
+	r := modelRun{
+		modelState: s,
+		model:      m,
+		command:    command,
+		isUndo:     command == cutover.CommandAbort,
+		isRollback: s.manifest.rollback || command == cutover.CommandRollback,
+		fromName:   storeA,
+		toName:     storeB,
 	}
-	return &k.w.b, &k.w.a, "A"
+	if r.isRollback != r.isUndo {
+		r.fromName, r.toName = r.toName, r.fromName
+	}
+	r.from = s.store(r.fromName)
+	r.to = s.store(r.toName)
+	return r
 }
 
-// reached reports whether the manifest has reached the given phase of this direction.
-func (k walker) reached(forward, back manifest.Phase) bool {
-	order := []manifest.Phase{
-		manifest.PhasePlanned,
-		manifest.PhaseFrozen,
-		manifest.PhaseImported,
-		manifest.PhaseVerified,
-		manifest.PhasePromoted,
-	}
-	least := forward
-	if k.back() {
-		order = []manifest.Phase{
-			manifest.PhasePromoted,
-			manifest.PhaseTargetFenced,
-			manifest.PhaseExported,
-			manifest.PhaseRolledBack,
+// findPendingStep returns the command's first step that is not done. It returns neither a step nor true
+// if the command's last step is missing from the table.
+func (r modelRun) findPendingStep() (name string, finished bool) {
+	last := cutover.StepSettled
+	for _, end := range commandEnds {
+		if end.command == r.command {
+			last = end.after
 		}
-		least = back
 	}
-	return slices.Index(order, k.w.book.phase) >= slices.Index(order, least)
+
+	for _, step := range r.model.steps {
+		// An undo neither copies nor compares, because it returns to a store that has every commit.
+		skipped := r.isUndo && (step.Name == cutover.StepLoaded || step.Name == cutover.StepProved)
+		if !skipped && !r.isDone(step.Name) {
+			return step.Name, false
+		}
+		if step.Name == last {
+			return "", true
+		}
+	}
+	return "", false
 }
 
-func (k walker) fenced(s *shop) bool {
-	return s.fence || s == &k.w.a && !k.pair.fenceA || s == &k.w.b && !k.pair.fenceB
-}
-
-// stays reports whether a store is retired without being moved.
-func (k walker) stays(s *shop) bool {
-	return s == &k.w.a && (k.pair.servedA || k.pair.a == "legacy")
-}
-
-// done reports whether a step has been done already, from what is there alone.
-func (k walker) done(step string) bool {
-	old, entering, name := k.leg()
-	b := k.w.book
-	kept := k.stays(old) && k.fenced(old) ||
-		k.turning() && old.harm == away && old.fence // it is fenced, and stays where it is
-	live := k.taking(
-		*k.w,
-	) == name // a journal may be the authority without a selector
-	published := entering.where == position.WhereHome &&
-		(live || k.w.selector == name && (kept || old.where != position.WhereHome))
-	closes := k.command == cutover.CommandFreeze || k.command == cutover.CommandCutover
+// isDone decides from the state alone, as a resumed command must.
+func (r modelRun) isDone(step string) bool {
 	switch step {
 	case cutover.StepRecorded:
-		return b.intent == k.command && (!closes || b.fenced) && (!k.back() || k.turning() || b.back)
+		lacksFence := isFreezeOrCutover(r.command) && !r.manifest.fenced
+		lacksRollback := r.command == cutover.CommandRollback && !r.manifest.rollback
+		return r.manifest.intent == r.command && !lacksFence && !lacksRollback
 	case cutover.StepFrozen:
-		return published || k.w.selector == "frozen" || k.w.selector == "back"
+		return r.isPublished() || r.isFrozen()
 	case cutover.StepFenced:
-		return published || k.fenced(old) || k.turning() && (old.where != position.WhereHome || old.harm == gone)
+		nothingToFence := r.isUndo && (!r.from.isInstalled() || r.from.fault == faultDeleted)
+		return r.isPublished() || r.isOldStoreFenced() || nothingToFence
 	case cutover.StepBound:
-		return published || !k.turning() && k.reached(manifest.PhaseFrozen, manifest.PhaseTargetFenced) ||
-			k.turning() && old.rows&^entering.rows&^k.w.excused == 0
+		if r.isUndo {
+			return r.isPublished() || r.from.commits&^r.to.commits&^r.givenUp == 0
+		}
+		return r.isPublished() || r.hasPinnedLastCommit()
 	case cutover.StepLoaded:
-		return published || k.reached(manifest.PhaseImported, manifest.PhaseExported) ||
-			k.back() && b.rebuilt
+		rebuilt := r.isRollback && r.manifest.rebuilt
+		return r.isPublished() || r.hasReached(manifest.PhaseImported, manifest.PhaseExported) || rebuilt
 	case cutover.StepProved:
-		return published || k.reached(manifest.PhaseVerified, manifest.PhaseExported)
+		return r.isPublished() || r.hasReached(manifest.PhaseVerified, manifest.PhaseExported)
 	case cutover.StepEntered:
-		return entering.where == position.WhereHome && entering.harm == whole
+		return r.to.isInstalledWithoutFault()
 	case cutover.StepLeft:
-		return kept || old.where != position.WhereHome && old.where != position.WhereStaged
+		movedAway := !r.from.isInstalled() && r.from.where != position.WhereStaged
+		return movedAway || r.isOldStoreRetiredInPlace()
 	case cutover.StepSelected:
-		return k.w.selector == name
+		return r.selector == r.toName
 	case cutover.StepOpened:
-		return !entering.fence
+		return !r.to.fenced
 	}
-	return b.intent == ""
+	return r.manifest.intent == ""
 }
 
-// do does a step. It reports whether that was possible; nothing is changed if not.
-func (k walker) do(step string) bool {
-	old, entering, name := k.leg()
+// runStep reports whether the step succeeded. If not, the caller must discard the state.
+func (r modelRun) runStep(step string) bool {
 	switch step {
 	case cutover.StepRecorded:
-		k.recorded()
+		r.recordStart()
 	case cutover.StepFrozen:
-		return k.freeze()
+		return r.freezeSelector()
 	case cutover.StepFenced:
-		old.fence = old.harm != gone && old.harm != away
-		return old.fence
+		r.from.fenced = true
+		return r.from.fault != faultDeleted && r.from.fault != faultUnreachable
 	case cutover.StepBound:
-		return k.bind(old)
+		return r.recordLastCommit()
 	case cutover.StepLoaded:
-		return k.load(old, entering)
+		return r.copyRemainder()
 	case cutover.StepProved:
-		k.w.book.phase = manifest.PhaseVerified
-		if k.back() {
-			k.w.book.phase = manifest.PhaseExported
-		}
-		return k.sound(entering) && entering.rows&old.rows == old.rows
+		return r.compareStores()
 	case cutover.StepEntered:
-		ok := entering.harm == whole && entering.where != position.WhereNowhere
-		entering.where = position.WhereHome
-		return ok
+		return r.installNewStore()
 	case cutover.StepLeft:
-		return k.leave(old)
+		return r.retireOldStore()
 	case cutover.StepSelected:
-		frozen, live := k.w.selector == "frozen" || k.w.selector == "back", k.taking(*k.w) == name
-		k.w.selector = name
-		return k.turning() || live || frozen && old.rows == k.bound() // both are read back first
+		return r.publishSelector()
 	case cutover.StepOpened:
-		entering.fence = false
-		return entering.harm != away
+		r.to.fenced = false
+		return r.to.fault != faultUnreachable
 	case cutover.StepSettled:
-		return k.settle(old, entering)
+		return r.verifyAndFinish()
 	}
 	return true
 }
 
-func (k walker) sound(s *shop) bool { return s.harm == whole || s.harm == doubled }
-
-func (k walker) recorded() {
-	b := &k.w.book
-	if b.phase == "" {
-		b.phase = manifest.PhasePlanned
+func (r modelRun) recordStart() {
+	if !r.manifest.exists() {
+		r.manifest.phase = manifest.PhasePlanned
 	}
-	b.intent = k.command
-	// A frozen selector tells an older record what stood there before.
-	b.fenced = b.fenced || k.w.selector == "frozen" || k.command == cutover.CommandFreeze ||
-		k.command == cutover.CommandCutover
-	b.back = b.back || k.command == cutover.CommandRollback
+	r.manifest.intent = r.command
+	r.manifest.rollback = r.isRollback
+	// A manifest that is older than the freeze gets the original selector from the frozen one.
+	if isFreezeOrCutover(r.command) || r.selector == frozenForMigration {
+		r.manifest.fenced = true
+	}
 }
 
-// freeze publishes the frozen selector over that of the store that is live.
-func (k walker) freeze() bool {
-	before, nobody := k.w.selector, k.taking(*k.w) == ""
-	k.w.selector = "frozen"
-	live := "A"
-	if k.back() {
-		k.w.selector, live = "back", "B"
-	}
-	old, _, name := k.leg()
-	if !k.turning() && (k.w.book.promoted && !k.back() || k.w.book.restored) {
-		k.w.selector = name // it was published, and a frozen selector would say that it was found wrong
-		return nobody || k.taking(*k.w) == name
-	}
-	lost := k.reached(
-		manifest.PhaseFrozen,
-		manifest.PhaseTargetFenced,
-	) // then the pinned commit may not be the last
+func (r modelRun) freezeSelector() bool {
+	previous := r.selector
+	wasBlocked := r.liveStore() == storeNone
+	wasPublished := r.manifest.restored || r.manifest.promoted && !r.isRollback
+	r.selector = r.frozenSelector()
+
 	switch {
-	case k.turning():
-		return before != "third"
-	case lost: // both stores have to stand as recorded
-		return nobody && old.rows == k.bound()
+	case r.isUndo:
+		return previous != storeThird
+	case wasPublished: // a frozen selector would now mean that the final verification failed
+		r.selector = r.toName
+		return wasBlocked || r.liveStore() == r.toName
+	case r.hasPinnedLastCommit(): // the frozen selector was lost, so commits may have arrived
+		return wasBlocked && r.isOldStoreAsPinned()
 	}
-	return before == live
+	return previous == r.fromName
 }
 
-// bind takes the old store's end down.
-func (k walker) bind(old *shop) bool {
-	b := &k.w.book
+func (r modelRun) recordLastCommit() bool {
 	switch {
-	case k.turning():
+	case r.isUndo:
 		return false // commits arrived whose loss was not accepted
-	case k.back():
-		b.boundBack, b.phase = old.rows, manifest.PhaseTargetFenced
+	case r.isRollback:
+		r.manifest.pinnedByRollback = r.from.commits
+		r.manifest.phase = manifest.PhaseTargetFenced
 	default:
-		b.boundA, b.phase = old.rows, manifest.PhaseFrozen
+		r.manifest.pinnedA = r.from.commits
+		r.manifest.phase = manifest.PhaseFrozen
 	}
-	return k.sound(old)
+	return r.from.verifies()
 }
 
-// bound returns the commits that the old store had when its last commit was recorded.
-func (k walker) bound() commits {
-	if k.back() {
-		return k.w.book.boundBack
-	}
-	return k.w.book.boundA
-}
-
-// load copies all commits of the old store to the new one, if they are those that were pinned.
-func (k walker) load(old, entering *shop) bool {
-	b := &k.w.book
-	if k.back() {
-		b.rebuilt = true
-		if !k.stays(entering) {
-			entering.where = position.WhereStaged
-		}
-	} else {
-		b.phase, b.boundB = manifest.PhaseImported, old.rows
-		entering.where, entering.fence = position.WhereStaged, k.pair.servedB
-	}
-	ok := k.sound(old) && old.rows == k.bound() && entering.harm != away
-	if entering.harm != doubled { // a candidate that is no longer itself is set aside
-		entering.harm = whole
-	}
-	entering.rows = old.rows
-	return ok
-}
-
-// leave takes the old store out of LoopX's place. A copy that was to be A again is set aside, and
-// the retired one is as it was.
-func (k walker) leave(old *shop) bool {
-	ok := old.harm != away
-	switch {
-	case k.stays(old):
-		old.fence = true
-	default:
-		old.where = position.WhereAside
-	}
-	return ok
-}
-
-// incident reports whether a store was published and the Goal frozen again.
-func (w world) incident() bool {
-	b := w.book
-	return w.selector == "frozen" && b.promoted && !b.settled ||
-		w.selector == "back" && b.restored && b.phase != manifest.PhaseRolledBack
-}
-
-// settle records the publication, reads both stores, and closes the record.
-func (k walker) settle(old, entering *shop) bool {
-	b := &k.w.book
-	switch {
-	case k.turning() && k.back():
-		if k.pair.servedA { // rows are never removed from a history: they are B's, and are pinned now
-			b.boundA = old.rows
-		}
-		old.rows = b.boundA
-		*b = book{
-			phase:    manifest.PhasePromoted,
-			fenced:   true,
-			promoted: true,
-			settled:  true,
-			boundA:   b.boundA,
-			boundB:   b.boundB,
-		}
-	case k.turning():
-		*b = book{phase: manifest.PhaseAborted, fenced: b.fenced, boundA: b.boundA, boundB: b.boundB}
-	case k.back() && !b.restored:
-		b.restored = true
-	case !k.back() && !b.promoted:
-		b.promoted, b.phase = true, manifest.PhasePromoted
-	case entering.harm == away:
+func (r modelRun) copyRemainder() bool {
+	if !r.from.verifies() || !r.isOldStoreAsPinned() || r.to.fault == faultUnreachable {
 		return false
-	case !k.sound(entering): // an incident: frozen again, and no further
-		k.w.selector = map[bool]string{false: "frozen", true: "back"}[k.back()]
-		entering.fence = entering == &k.w.a && k.pair.fenceA || entering == &k.w.b && k.pair.fenceB
-	case k.back():
-		b.phase, b.intent = manifest.PhaseRolledBack, ""
-	default:
-		b.settled, b.intent = true, ""
+	}
+
+	r.to.commits = r.from.commits
+	if !r.to.verifies() {
+		r.to.fault = faultNone // a bad candidate is set aside and rebuilt
+	}
+	if !r.staysInPlace(r.toName) {
+		r.to.where = position.WhereStaged
+	}
+	if r.isRollback {
+		r.manifest.rebuilt = true
+	} else {
+		r.to.fenced = r.model.isServer(storeB)
+		r.manifest.phase = manifest.PhaseImported
+		r.manifest.pinnedB = r.from.commits
 	}
 	return true
 }
 
-// walkedBack reports whether a step is part of an undo. Copying and comparing are not repeated,
-// since the store that becomes the authority again has every commit.
-func walkedBack(s cutover.Step) bool {
-	return s.Name != cutover.StepLoaded && s.Name != cutover.StepProved
+func (r modelRun) compareStores() bool {
+	r.manifest.phase = manifest.PhaseVerified
+	if r.isRollback {
+		r.manifest.phase = manifest.PhaseExported
+	}
+	return r.to.verifies() && r.from.commits&^r.to.commits == 0
+}
+
+func (r modelRun) installNewStore() bool {
+	if r.to.fault != faultNone || r.to.where == position.WhereNowhere {
+		return false
+	}
+	r.to.where = position.WhereHome
+	return true
+}
+
+func (r modelRun) retireOldStore() bool {
+	if r.staysInPlace(r.fromName) {
+		r.from.fenced = true
+	} else {
+		r.from.where = position.WhereAside
+	}
+	return r.from.fault != faultUnreachable
+}
+
+func (r modelRun) publishSelector() bool {
+	freezeHeld := r.isFrozen() && r.isOldStoreAsPinned()
+	alreadyLive := r.liveStore() == r.toName
+	r.selector = r.toName
+	return r.isUndo || alreadyLive || freezeHeld
+}
+
+// verifyAndFinish runs twice outside an undo, so that a kill can fall between recording the publication
+// and verifying the new store.
+func (r modelRun) verifyAndFinish() bool {
+	switch {
+	case r.isUndo && r.isRollback:
+		if r.model.isServer(storeA) { // a server keeps the commits that the rollback appended
+			r.manifest.pinnedA = r.a.commits
+		}
+		r.a.commits = r.manifest.pinnedA
+		r.manifest = settledModelManifest(r.manifest.pinnedA, r.manifest.pinnedB)
+	case r.isUndo:
+		r.manifest = r.manifest.asAborted()
+
+	case r.isRollback && !r.manifest.restored:
+		r.manifest.restored = true
+	case !r.isRollback && !r.manifest.promoted:
+		r.manifest.promoted = true
+		r.manifest.phase = manifest.PhasePromoted
+
+	case r.to.fault == faultUnreachable:
+		return false
+	case !r.to.verifies():
+		r.selector = r.frozenSelector()
+		r.to.fenced = r.model.hasFence(r.toName)
+
+	case r.isRollback:
+		r.manifest.phase = manifest.PhaseRolledBack
+		r.manifest.intent = ""
+	default:
+		r.manifest.settled = true
+		r.manifest.intent = ""
+	}
+	return true
+}
+
+func (r modelRun) liveStore() string { return r.model.liveStore(*r.modelState) }
+
+func (r modelRun) frozenSelector() string {
+	if r.isRollback {
+		return frozenForRollback
+	}
+	return frozenForMigration
+}
+
+// hasReached reports whether the manifest is in or past the phase given for this run's direction.
+func (r modelRun) hasReached(inMigration, inRollback manifest.Phase) bool {
+	if r.isRollback {
+		order := []manifest.Phase{manifest.PhaseTargetFenced, manifest.PhaseExported, manifest.PhaseRolledBack}
+		return slices.Index(order, r.manifest.phase) >= slices.Index(order, inRollback)
+	}
+	order := []manifest.Phase{
+		manifest.PhaseFrozen, manifest.PhaseImported, manifest.PhaseVerified, manifest.PhasePromoted,
+	}
+	return slices.Index(order, r.manifest.phase) >= slices.Index(order, inMigration)
+}
+
+func (r modelRun) hasPinnedLastCommit() bool {
+	return r.hasReached(manifest.PhaseFrozen, manifest.PhaseTargetFenced)
+}
+
+func (r modelRun) isOldStoreAsPinned() bool {
+	if r.isRollback {
+		return r.from.commits == r.manifest.pinnedByRollback
+	}
+	return r.from.commits == r.manifest.pinnedA
+}
+
+func (r modelRun) isOldStoreFenced() bool { return r.from.fenced || !r.model.hasFence(r.fromName) }
+
+// staysInPlace reports whether a store is retired by its fence alone, without being moved.
+func (r modelRun) staysInPlace(name string) bool {
+	return name == storeA && (r.model.isServer(storeA) || r.model.a == authority.KindLegacy)
+}
+
+func (r modelRun) isOldStoreRetiredInPlace() bool {
+	leftByUndo := r.isUndo && r.from.fault == faultUnreachable
+	return r.from.fenced && (r.staysInPlace(r.fromName) || leftByUndo)
+}
+
+func (r modelRun) isPublished() bool {
+	if !r.to.isInstalled() {
+		return false
+	}
+	if r.liveStore() == r.toName { // a journal can be live without a selector
+		return true
+	}
+	return r.selector == r.toName && (!r.from.isInstalled() || r.isOldStoreRetiredInPlace())
 }
