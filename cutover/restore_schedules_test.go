@@ -3,16 +3,11 @@
 package cutover_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -20,249 +15,266 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // Each schedule backs up a runtime root, a store or the server after one durable effect, stops everything
-// after a later one, and restores the backup. Agents of two hosts may write before anybody notices. Then an
+// after a later one, and restores the backup. Agents on two hosts may write before anybody notices. Then an
 // operator follows docs/recovery.md and the printed commands. A schedule's name is its seed.
+//
+// The test is not parallel, because faultio.Interpose applies to the whole process.
 func TestRestoreSchedules(t *testing.T) {
-	for _, life := range []struct {
-		name, commands string
-		long           int
+	tests := []struct {
+		name      string
+		script    string // see runScript
+		markdown  bool   // the Goal starts in Markdown instead of a journal
+		local     bool   // the Goal never uses the server, and only its store is restored
+		longSeeds int
 	}{
-		{"journal", "import:postgresql write freeze import compare promote write rollback write", 700},
-		{"sqlite", "cutover:sqlite write cutover:postgresql write freeze:sqlite abort write cutover:sqlite write rollback write", 700},
-		{"legacy", "cutover:postgresql write rollback", 300},
-		{"local", "cutover:sqlite write write rollback write cutover:sqlite write", 300},
-	} {
-		t.Run(life.name, func(t *testing.T) {
-			r := newTinyRig(t)
-			if life.name == "legacy" {
-				r = newMarkdownRig(t).rig
+		{
+			name:      "journal",
+			script:    "import:postgresql write freeze import compare promote write rollback write",
+			longSeeds: 700,
+		},
+		{
+			name: "sqlite",
+			script: "cutover:sqlite write cutover:postgresql write freeze:sqlite abort write " +
+				"cutover:sqlite write rollback write",
+			longSeeds: 700,
+		},
+		{
+			name:      "legacy",
+			script:    "cutover:postgresql write rollback",
+			markdown:  true,
+			longSeeds: 300,
+		},
+		{
+			name:      "local",
+			script:    "cutover:sqlite write write rollback write cutover:sqlite write",
+			local:     true,
+			longSeeds: 300,
+		},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			r := newTimelineRig(t, test.markdown)
+			r.recordSnapshots(func() { r.runScript(test.script) })
+			t.Logf("%d snapshots", len(r.snapshots))
+
+			if test.local {
+				t.Run("oldest journal", func(t *testing.T) {
+					r := r.in(t)
+					for _, current := range r.snapshots {
+						r.runOldestJournalSchedule(current)
+					}
+				})
 			}
-			db := pgtest.New(t)
-			r.installSchema(db)
-			stores := store.Opener{Wait: time.Minute}.Pooled()
-			defer stores.Close()
-			r.hasConcurrentWriter, r.flow.Tenant, r.flow.Stores = true, tenant, stores
-			l := &timeline{rig: r, dir: filepath.Dir(r.flow.Place.Root()), admin: db.Connect(t, pgtest.Admin)}
-			l.record(func() { l.live(life.commands) })
-			t.Logf("%d moments", len(l.moments))
-			if life.name == "local" {
-				l.oldestStoreAtEveryMoment()
-			}
-			for seed := range fixture.Scale(8, life.long) {
+			for seed := range fixture.Scale(8, test.longSeeds) {
 				t.Run(fmt.Sprint(seed), func(t *testing.T) {
-					l.T = t
-					l.schedule(rand.New(rand.NewPCG(uint64(seed), 0)), life.name == "local")
+					r.in(t).runRandomSchedule(rand.New(rand.NewPCG(uint64(seed), 0)), test.local)
 				})
 			}
 		})
 	}
 }
 
-func (l *timeline) live(commands string) {
-	for word := range strings.FieldsSeq(commands) {
-		command, to, _ := strings.Cut(word, ":")
-		if command == "write" {
-			l.acked = append(l.acked, l.offer(l.selected(), fmt.Sprintf("acked-%d.", len(l.acked)))...)
-			require.NoError(l.T, l.backUp("write"))
-			l.runStatus()
-			l.seen = len(l.acked)
-			require.NoError(l.T, l.backUp("status"))
-			continue
-		}
-		r := cutover.Request{Command: command, To: cutover.Target{Kind: authority.Kind(to)}, WritersStopped: l.selected() == authority.KindLegacy}
-		if r.To.Kind == authority.KindPostgreSQL {
-			r.To = requestToServer(l.rig, command).To
-		}
-		if command == cutover.CommandCutover {
-			r.MaxStall = time.Minute
-		}
-		_, err := l.tryRunAcceptingHolds(r)
-		require.NoError(l.T, err)
-	}
-}
+// restoreScope says what is restored from the backup.
+type restoreScope string
 
-// selected is the kind of store that LoopX on this host uses, empty for none.
-func (l *timeline) selected() authority.Kind {
-	o, err := l.flow.Goal().Observe(l.Context())
-	require.NoError(l.T, err)
-	if v := o.Authority(); !v.Blocked {
-		return v.Kind
-	}
-	return ""
-}
+const (
+	scopeRoot   restoreScope = "root" // the host's files, which the program recognises as a copy
+	scopeDisk   restoreScope = "disk" // the same files, indistinguishable from the originals
+	scopeServer restoreScope = "server"
+	scopeStore  restoreScope = "store" // only the journal or the SQLite database
+)
 
-// offer tries a commit and returns its operation if it was acknowledged.
-func (l *timeline) offer(kind authority.Kind, id string) []string {
-	if kind == "" || kind == authority.KindLegacy {
-		return nil
-	}
-	store := l.openStore(kind, side.AccessWrite)
-	defer func() { require.NoError(l.T, store.Close()) }()
-	head, err := store.Load(l.Context())
-	if err == nil {
-		_, err = store.Commit(l.Context(), authority.CommitRequest{Expected: head.Revision, OperationID: id,
-			Events: []byte("[]"), Projection: head.Projection, Receipts: []byte("[]")})
-	}
-	if err != nil {
-		return nil
-	}
-	return []string{id}
-}
-
-func (l *timeline) schedule(rng *rand.Rand, local bool) {
-	i, j := rng.IntN(len(l.moments)), rng.IntN(len(l.moments))
-	backup, now := l.moments[min(i, j)], l.moments[max(i, j)]
-	what := []string{"root", "disk", "server"}[rng.IntN(3)]
+// runRandomSchedule runs one schedule. Changing the order of its draws from rng changes what every seed does.
+func (r *timelineRig) runRandomSchedule(rng *rand.Rand, local bool) {
+	i := rng.IntN(len(r.snapshots))
+	j := rng.IntN(len(r.snapshots))
+	backup := r.snapshots[min(i, j)]
+	current := r.snapshots[max(i, j)]
+	scope := drawOne(rng, scopeRoot, scopeDisk, scopeServer)
 	if local {
-		what = "store"
+		scope = scopeStore
 	}
-	l.Logf("%s of %s restored after %s", what, backup.label, now.label)
-	// survive are commits that the restore does not destroy; known are those that a surviving file has seen.
-	var survive, known []string
-	switch what {
-	case "root", "disk":
-		l.layOut(backup.files, now.rows)
-		survive = slices.DeleteFunc(slices.Clone(now.acked), func(id string) bool {
-			return !slices.Contains(backup.acked, id) && !strings.Contains(strings.Join(now.rows, ""), id)
-		})
-	case "server":
-		l.layOut(now.files, backup.rows)
-		survive, known = backup.acked, now.acked[:now.seen]
-	case "store":
-		l.layOut(l.withStores(now, backup), now.rows)
-		known = now.acked[:now.seen]
-	}
-	if what != "root" {
-		fixture.SamePlace(l, l.flow.Place.Root())
-	}
-	var early []string
-	for host, kind := range []authority.Kind{l.selected(), authority.KindPostgreSQL} {
-		for n := range []int{0, 0, 1, 3}[rng.IntN(4)] {
-			early = append(early, l.offer(kind, fmt.Sprintf("host%d-%d.", host+1, n))...)
-		}
-	}
-	if len(early) > 0 && strings.Contains(now.rows[len(now.rows)-1], `"candidate"`) && what == "disk" {
+
+	surviving, seen := r.restoreBackup(scope, backup, current)
+	written := r.writeFromTwoHosts(rng)
+	if scope == scopeDisk && len(written) > 0 && current.serverHasCandidate() {
 		// Only the lost root acknowledged what its import copied, and heads cannot show that the copy differs.
-		survive = backup.acked
+		surviving = backup.acknowledged
 	}
-	l.Logf("written after the restore: %v", early)
-	reported, done := l.recover(rng, what)
-	if !done {
+	lossReported, recovered := r.recoverAsOperator(rng, scope)
+	if !recovered {
 		return
 	}
+
+	var want []string
 	switch {
-	case !reported:
-		l.hasAlone(slices.Concat(survive, known, early))
-	case len(early) == 0: // nothing diverged, so no hold excuses the loss of a commit that still existed
-		l.hasAlone(survive)
-	default:
-		l.hasAlone(nil)
+	case !lossReported:
+		want = slices.Concat(surviving, seen, written)
+	case len(written) == 0: // nothing diverged, so no hold excuses the loss of a commit that still existed
+		want = surviving
+	}
+	r.requireSoleAuthorityWith(want)
+}
+
+// runOldestJournalSchedule restores the first journal, and writes until its cursor hides the missing commits.
+func (r *timelineRig) runOldestJournalSchedule(current timelineSnapshot) {
+	_, seen := r.restoreBackup(scopeStore, r.snapshots[0], current)
+	for n := range 5 {
+		r.offerCommit(r.readAuthority(), fmt.Sprint("past-", n))
+	}
+
+	lossReported, recovered := r.recoverAsOperator(rand.New(rand.NewPCG(1, 0)), scopeStore)
+
+	if recovered && !lossReported {
+		r.requireSoleAuthorityWith(seen)
 	}
 }
 
-// oldestStoreAtEveryMoment restores the first journal and writes past the cursor of the commits that it lacks.
-func (l *timeline) oldestStoreAtEveryMoment() {
-	for _, now := range l.moments {
-		l.Logf("the first journal restored after %s", now.label)
-		l.layOut(l.withStores(now, l.moments[0]), now.rows)
-		fixture.SamePlace(l, l.flow.Place.Root())
-		for n := range 5 {
-			l.offer(l.selected(), fmt.Sprint("past-", n))
-		}
-		if reported, done := l.recover(rand.New(rand.NewPCG(1, 0)), "store"); done && !reported {
-			l.hasAlone(now.acked[:now.seen])
-		}
-	}
-}
+func drawOne[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
 
-// withStores are the files of now, with those stores at LoopX's locations that the backup has too.
-func (l *timeline) withStores(now, backup moment) map[string][]byte {
-	files := maps.Clone(now.files)
-	for _, path := range []string{l.flow.Place.Journal(), l.flow.Place.Database()} {
-		if now.files[path] != nil && backup.files[path] != nil {
-			files[path] = backup.files[path]
-			if delete(files, path+"-wal"); backup.files[path+"-wal"] != nil {
-				files[path+"-wal"] = backup.files[path+"-wal"]
+// restoreBackup takes one scope from backup and everything else from current. It returns the operations
+// that must survive this, and those that a surviving file records as seen.
+func (r *timelineRig) restoreBackup(scope restoreScope, backup, current timelineSnapshot) (surviving, seen []string) {
+	r.Logf("%s of %s restored after %s", scope, backup.label, current.label)
+	switch scope {
+	case scopeRoot, scopeDisk:
+		r.replaceHostFiles(backup.files)
+		r.replaceServerRows(current.rows)
+		for _, id := range current.acknowledged {
+			if slices.Contains(backup.acknowledged, id) || current.serverHasOperation(id) {
+				surviving = append(surviving, id)
 			}
+		}
+	case scopeServer:
+		r.replaceHostFiles(current.files)
+		r.replaceServerRows(backup.rows)
+		surviving = backup.acknowledged
+		seen = current.seen
+	case scopeStore:
+		r.replaceHostFiles(r.filesWithOlderStores(current, backup))
+		r.replaceServerRows(current.rows)
+		seen = current.seen
+	}
+	if scope != scopeRoot {
+		fixture.SamePlace(r, r.flow.Place.Root())
+	}
+	return surviving, seen
+}
+
+// filesWithOlderStores returns the current files, with the backup's version of each store that both have.
+func (r *timelineRig) filesWithOlderStores(current, backup timelineSnapshot) map[string][]byte {
+	files := maps.Clone(current.files)
+	for _, path := range []string{r.flow.Place.Journal(), r.flow.Place.Database()} {
+		if current.files[path] == nil || backup.files[path] == nil {
+			continue
+		}
+		files[path] = backup.files[path]
+		delete(files, path+"-wal")
+		if wal := backup.files[path+"-wal"]; wal != nil {
+			files[path+"-wal"] = wal
 		}
 	}
 	return files
 }
 
-// recover follows any printed command that needs no other action, until status is healthy. It reports
-// whether a hold named lost commits, and false for done where status asks for the newer store instead.
-func (l *timeline) recover(rng *rand.Rand, what string) (reported, done bool) {
-	interrupt := rng.IntN(4) == 0
-	run := func(r cutover.Request) {
-		if interrupt && r.Command == cutover.CommandAdopt {
-			interrupt = false
-			defer failAfter(rng.IntN(8))()
-		}
-		accepted, err := l.tryRunAcceptingHolds(r)
-		l.Logf("%s, accepting %v: %v", r.Command, accepted, err)
-		for _, code := range []string{hold.CommitsMissing, hold.OtherCommits, hold.CommitsLost, hold.TargetRewound} {
-			reported = reported || slices.Contains(accepted, code)
-		}
-		if err == nil {
-			l.oneWriter()
+// writeFromTwoHosts lets this host write to its authority, and another host to the server.
+func (r *timelineRig) writeFromTwoHosts(rng *rand.Rand) (acknowledged []string) {
+	for host, kind := range []authority.Kind{r.readAuthority(), authority.KindPostgreSQL} {
+		for n := range drawOne(rng, 0, 0, 1, 3) {
+			if id := fmt.Sprintf("host%d-%d.", host+1, n); r.offerCommit(kind, id) {
+				acknowledged = append(acknowledged, id)
+			}
 		}
 	}
-	if what == "root" || what == "disk" && rng.IntN(2) == 0 {
-		if l.runStatus().Position.Live() {
-			l.oneWriter()
+	r.Logf("written after the restore: %v", acknowledged)
+	return acknowledged
+}
+
+// recoverAsOperator runs printed commands that have no prerequisite, until status is healthy. lossReported
+// says that a hold named lost commits. recovered is false if status can only ask for the newer store.
+func (r *timelineRig) recoverAsOperator(rng *rand.Rand, scope restoreScope) (lossReported, recovered bool) {
+	takeOwnership := cutover.Request{Command: cutover.CommandAdopt, TakeLead: true}
+	killNextAdopt := rng.IntN(4) == 0
+	run := func(request cutover.Request) {
+		if killNextAdopt && request.Command == cutover.CommandAdopt {
+			killNextAdopt = false
+			stop := failVisibleEffectsAfter(rng.IntN(8))
+			defer stop()
 		}
-		run(cutover.Request{Command: cutover.CommandAdopt, TakeLead: true})
+		if r.runRecoveryCommand(request) {
+			lossReported = true
+		}
 	}
+
+	// The manual says to adopt a restored root. After a restore of the disk, the operator may omit that.
+	if scope == scopeRoot || scope == scopeDisk && rng.IntN(2) == 0 {
+		if r.runStatus().Position.Live() {
+			r.requireAtMostOneWritableStore()
+		}
+		run(takeOwnership)
+	}
+
 	for range 10 {
-		s := l.runStatus()
-		l.Logf("status: %s", s.Position.Row().Name)
-		if s.Position.Live() && (s.Manifest == nil || s.Manifest.Intent == nil) {
-			return reported, true
+		status := r.runStatus()
+		r.Logf("status: %s", status.Position.Row().Name)
+		interrupted := status.Manifest != nil && status.Manifest.Intent != nil
+		if status.Position.Live() && !interrupted {
+			return lossReported, true
 		}
-		ways := slices.DeleteFunc(s.Next, func(w cutover.Way) bool { return w.Need != "" || w.Do.Command == "export" })
+
+		runnable := slices.DeleteFunc(status.Next, func(next cutover.Way) bool {
+			return next.Need != "" || next.Do.Command == "export"
+		})
 		switch {
-		case len(ways) > 0:
-			run(ways[rng.IntN(len(ways))].Do)
-		case what == "store" && !s.Position.Live():
+		case len(runnable) > 0:
+			run(drawOne(rng, runnable...).Do)
+		case scope == scopeStore && !status.Position.Live():
 			return false, false
-		case what != "server":
-			run(cutover.Request{Command: cutover.CommandAdopt, TakeLead: true})
+		case scope != scopeServer:
+			run(takeOwnership)
 		}
 	}
-	l.Fatal("the printed commands do not end in a healthy Goal")
+	r.Fatal("the printed commands do not lead to a healthy Goal")
 	return false, false
 }
 
-// oneWriter fails if a second host can commit to the server while this host uses another store.
-func (l *timeline) oneWriter() {
-	if kind := l.selected(); kind != "" && kind != authority.KindPostgreSQL && l.offer(authority.KindPostgreSQL, "second") != nil {
-		l.Fatalf("the %s store and the server both accept writes", kind)
+// runRecoveryCommand accepts every hold. The command may fail, but a success must not leave two writable stores.
+func (r *timelineRig) runRecoveryCommand(request cutover.Request) (lossReported bool) {
+	accepted, err := r.tryRunAcceptingHolds(request)
+	r.Logf("%s, accepting %v: %v", request.Command, accepted, err)
+	if err == nil {
+		r.requireAtMostOneWritableStore()
 	}
+
+	lossHolds := []string{hold.CommitsMissing, hold.OtherCommits, hold.CommitsLost, hold.TargetRewound}
+	return slices.ContainsFunc(accepted, func(code string) bool { return slices.Contains(lossHolds, code) })
 }
 
-// hasAlone fails unless the authority has the operations, accepts a write, and is the only store that does.
-func (l *timeline) hasAlone(operations []string) {
-	l.oneWriter()
-	kind := l.selected()
-	if kind == authority.KindLegacy { // it keeps no operations
+// requireAtMostOneWritableStore checks that no other host can commit to the server while this one uses a local store.
+func (r *timelineRig) requireAtMostOneWritableStore() {
+	r.Helper()
+	kind := r.readAuthority()
+	if kind == "" || kind == authority.KindPostgreSQL {
 		return
 	}
-	if l.offer(kind, "last") == nil {
-		l.Fatalf("status is healthy, and the %s store refuses a write", kind)
+	accepted := r.offerCommit(authority.KindPostgreSQL, "second")
+	require.False(r.T, accepted, "the %s store and the server both accept writes", kind)
+}
+
+// requireSoleAuthorityWith checks that the authority has the operations, and that it alone accepts a write.
+func (r *timelineRig) requireSoleAuthorityWith(operations []string) {
+	r.Helper()
+	r.requireAtMostOneWritableStore()
+	kind := r.readAuthority()
+	if kind == authority.KindLegacy { // Markdown keeps no operations
+		return
 	}
-	lacks := slices.Clone(operations)
-	store := l.openStore(kind, side.AccessLive)
-	_, err := store.Audit(context.Background(), nil, func(row authority.Row) error {
-		lacks = slices.DeleteFunc(lacks, func(id string) bool { return id == row.OperationID })
-		return nil
-	})
-	if err = errors.Join(err, store.Close()); err != nil || len(lacks) > 0 {
-		l.Errorf("the %s store lacks %v; %v", kind, lacks, err)
-	}
+
+	require.True(r.T, r.offerCommit(kind, "last"), "status is healthy, but the %s store refuses a write", kind)
+	stored := r.auditOperations(kind, side.AccessLive)
+	require.Subset(r.T, stored, operations, "the %s store lacks acknowledged commits", kind)
 }
