@@ -5,8 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -14,70 +18,54 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the tables of docs/states.md and docs/concepts.md")
 
-// lineTable returns the table of steps, with the commands that end after each.
-func lineTable() string {
-	ends := map[string][]string{}
-	for _, stop := range commandEnds {
-		ends[stop.after] = append(ends[stop.after], "`"+stop.command+"`")
-	}
-	var b strings.Builder
-	b.WriteString("| step | what it does | how it is undone | ends here |\n|---|---|---|---|\n")
-	for i, step := range cutover.Line() {
-		fmt.Fprintf(&b, "| %d | %s | %s | %s |\n", i+1, step.Does, step.Undo, strings.Join(ends[step.Name], ", "))
-	}
-	return b.String()
-}
-
-// statesTable is every state, in the order in which they are tried.
-func statesTable() string {
-	var b strings.Builder
-	b.WriteString("| Id | Meaning | Next step |\n|---|---|---|\n")
+func TestDocumentedStatesMatchTheCode(t *testing.T) {
+	var table strings.Builder
+	table.WriteString("| Id | Meaning | Next step |\n|---|---|---|\n")
 	for _, row := range position.PositionsTable() {
 		next := row.Ways
 		if row.Idle {
 			next = "none needed; " + next
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", row.ID, row.Means, next)
+		fmt.Fprintf(&table, "| `%s` | %s | %s |\n", row.ID, row.Means, next)
 	}
-	return b.String()
+
+	assertDocumentedTable(t, "states.md", "All states", table.String())
 }
 
-// withTable returns a page with the table below a heading replaced. The text around that table is
-// not generated.
-func withTable(t *testing.T, page, heading, table string) string {
+func TestDocumentedStepsMatchTheCode(t *testing.T) {
+	commandsEndingAt := map[string][]string{}
+	for _, end := range commandEnds {
+		commandsEndingAt[end.after] = append(commandsEndingAt[end.after], "`"+end.command+"`")
+	}
+
+	var table strings.Builder
+	table.WriteString("| step | what it does | how it is undone | ends here |\n|---|---|---|---|\n")
+	for i, step := range cutover.Line() {
+		commands := strings.Join(commandsEndingAt[step.Name], ", ")
+		fmt.Fprintf(&table, "| %d | %s | %s | %s |\n", i+1, step.Does, step.Undo, commands)
+	}
+
+	assertDocumentedTable(t, "concepts.md", "The steps of a migration", table.String())
+}
+
+// assertDocumentedTable checks the first table below a heading of a page in docs. With -update, it
+// replaces that table and keeps the text around it.
+func assertDocumentedTable(t *testing.T, name, heading, want string) {
 	t.Helper()
-	before, after, found := strings.Cut(page, "\n## "+heading+"\n")
-	text, rows, tabled := strings.Cut(after, "\n|")
-	if !found || !tabled {
-		t.Fatalf("there is no table below %q", heading)
-	}
-	_, rest, _ := strings.Cut("|"+rows+"\n", "\n\n")
-	if rest != "" {
-		rest = "\n" + strings.TrimSuffix(rest, "\n")
-	}
-	return before + "\n## " + heading + "\n" + text + "\n" + table + rest
-}
+	path := filepath.Join("..", "docs", name)
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	page := string(text)
 
-// Two pages say what the code does: their tables are made of Line and PositionsTable.
-func TestPositionsPage(t *testing.T) {
-	for _, c := range []struct{ page, heading, table string }{
-		{"states.md", "All states", statesTable()},
-		{"concepts.md", "The steps of a migration", lineTable()},
-	} {
-		path := filepath.Join("..", "docs", c.page)
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		want := withTable(t, string(text), c.heading, c.table)
-		switch {
-		case string(text) == want:
-		case !*update:
-			t.Errorf("docs/%s is not what the code says; run make golden and read the difference", c.page)
-		default:
-			if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
+	// A table runs from its first row to the next blank line.
+	pattern := regexp.MustCompile(`(?m)^## ` + regexp.QuoteMeta(heading) + `\n(?:.*\n)*?(\|(?:.+\n?)+)`)
+	match := pattern.FindStringSubmatchIndex(page)
+	require.NotNil(t, match, "docs/%s has no table below %q", name, heading)
+	start, end := match[2], match[3]
+
+	if *update {
+		require.NoError(t, os.WriteFile(path, []byte(page[:start]+want+page[end:]), 0o644))
+		return
 	}
+	assert.Equal(t, want, page[start:end], "docs/%s is out of date; run make golden and read the difference", name)
 }
