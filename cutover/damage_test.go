@@ -1,16 +1,15 @@
 package cutover_test
 
 import (
-	"bytes"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -23,71 +22,94 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-var spoilers = map[string]damageFunc{"a byte": damagetest.Byte, "a rewritten row": damagetest.Rewrite}
-
-// followsStatus runs the first printed command that needs nothing of a person, until the Goal is live. Each must
-// succeed. It returns the commands, each with the holds that it had to accept.
-func (r *rig) followsStatus() string {
-	r.Helper()
-	var ran []string
-	for s := r.runStatus(); !s.Position.Live() || s.State == "planned" && s.Position.B.Damaged; s = r.runStatus() {
-		i := slices.IndexFunc(s.Next, func(w cutover.Way) bool { return w.Need == "" })
-		if i < 0 || len(ran) == 3 {
-			r.Fatalf("after %v: %s; status prints %s", ran, s.Position.Means(), formatNextSteps(s.Next))
-		}
-		holds, err := r.tryRunAcceptingHolds(s.Next[i].Do)
-		if ran = append(ran, strings.Join(append([]string{s.Next[i].Do.Command}, holds...), " ")); err != nil {
-			r.Fatalf("%v, printed for %s: %v", ran, s.Position.Row().ID, err)
-		}
-	}
-	return strings.Join(ran, "; ")
+// damageCase is a migration between local stores, and the kind of damage that one of them suffers.
+type damageCase struct {
+	name     string
+	from, to authority.Kind
+	damage   damageFunc
 }
 
-// recovers fails unless the printed commands are these, and lead to a store of that kind with exactly these commits.
-func (r *rig) recovers(commands string, kind authority.Kind, commits []string) {
+var damageCases = []damageCase{
+	{name: "byte, from a journal", from: authority.KindFile, to: authority.KindSQLite, damage: damagetest.Byte},
+	{name: "byte, from SQLite", from: authority.KindSQLite, to: authority.KindFile, damage: damagetest.Byte},
+	{name: "whole row, from a journal", from: authority.KindFile, to: authority.KindSQLite, damage: damagetest.Rewrite},
+	{name: "whole row, from SQLite", from: authority.KindSQLite, to: authority.KindFile, damage: damagetest.Rewrite},
+}
+
+// runDamageCases runs each case on a Goal of seven commits in the case's source.
+func runDamageCases(t *testing.T, cases []damageCase, test func(*rig, damageCase)) {
+	for _, c := range cases {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			r := newTinyRigStoredIn(t, c.from)
+			r.appendCommits(c.from, "before", 3)
+			test(r, c)
+		})
+	}
+}
+
+// newTinyRigStoredIn is a Goal of four commits in a journal or in SQLite.
+func newTinyRigStoredIn(t *testing.T, kind authority.Kind) *rig {
+	t.Helper()
+	r := newTinyRig(t)
+	if kind != authority.KindFile {
+		r.run(cutoverTo(kind))
+	}
+	return r
+}
+
+// repairAsStatusAdvises runs up to three commands that status prints, until the Goal is live and has no damaged
+// copy. Each must succeed. It returns the commands, each with the holds that it had to accept.
+func (r *rig) repairAsStatusAdvises() string {
 	r.Helper()
-	if s := r.runStatus(); s.Position.Complete() && s.Position.A.Damaged {
-		r.Error("status calls a damaged store intact")
+	var ran []string
+	for {
+		status := r.runStatus()
+		hasDamagedCopy := status.State == "planned" && status.Position.B.Damaged
+		if status.Position.Live() && !hasDamagedCopy {
+			return strings.Join(ran, "; ")
+		}
+		require.Less(r.T, len(ran), 3, "%q did not repair the Goal: %s", ran, status.Position.Means())
+
+		request := r.requireUnattendedStep(status)
+		holds, err := r.tryRunAcceptingHolds(request)
+		words := append([]string{request.Command}, holds...)
+		ran = append(ran, strings.Join(words, " "))
+		require.NoError(r.T, err, "the last of %q, printed for %s, failed", ran, status.Position.Row().ID)
 	}
-	if got := r.followsStatus(); got != commands {
-		r.Errorf("the printed commands were %q, want %q", got, commands)
+}
+
+// requireRepairedBy fails unless status prints these commands, and they lead to a writable store of that kind
+// with exactly these commits.
+func (r *rig) requireRepairedBy(commands string, kind authority.Kind, commits []string) {
+	r.Helper()
+	if found := r.runStatus().Position; found.A.Damaged {
+		assert.False(r.T, found.Complete(), "status calls a damaged store intact")
 	}
+
+	ran := r.repairAsStatusAdvises()
+
+	assert.Equal(r.T, commands, ran, "status printed the wrong commands")
 	r.requireAuthority(kind)
-	if got := r.listCommits(kind); !slices.Equal(got, commits) {
-		r.Errorf("%s has\n%s\nwant\n%s", kind, strings.Join(got, "\n"), strings.Join(commits, "\n"))
-	}
+	assert.Equal(r.T, commits, r.listCommits(kind), "the repaired store has other commits")
 	r.appendCommits(kind, fmt.Sprint("recovered", len(commits)), 1)
 }
 
-// eachDamage runs a test on a Goal in each local kind of store, for each kind of damage.
-func eachDamage(t *testing.T, test func(r *rig, from, to authority.Kind, how damageFunc)) {
-	for name, how := range spoilers {
-		for from, to := range map[authority.Kind]authority.Kind{authority.KindFile: authority.KindSQLite, authority.KindSQLite: authority.KindFile} {
-			t.Run(fmt.Sprintf("%s, from %s", name, from), func(t *testing.T) {
-				t.Parallel()
-				r := newTinyRig(t)
-				if from == authority.KindSQLite {
-					r.run(cutoverTo(from))
-				}
-				r.appendCommits(from, "before", 3)
-				test(r, from, to, how)
-			})
-		}
-	}
-}
-
-// The damage comes between the comparison and the reading after the publication, and so do two commits.
-func (r *rig) publishesDamaged(request cutover.Request, kind authority.Kind, spoil func()) (commits []string) {
+// damageAfterPublication runs a move whose new store takes two commits and is then damaged, just before the final
+// verification. It returns the commits as they were before the damage.
+func (r *rig) damageAfterPublication(move cutover.Request, kind authority.Kind, damage func()) (commits []string) {
 	r.Helper()
 	r.afterPublication(kind, func() {
 		r.appendCommits(kind, "published", 2)
 		commits = r.listCommits(kind)
-		spoil()
+		damage()
 	})
-	if _, err := r.tryRun(request); hold.AsRefusal(err).Kind != hold.KindUnproved {
-		r.Fatalf("%s: %v", request.Command, err)
-	}
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "incident") // undoing the move would lose the two
+
+	_, err := r.tryRun(move)
+
+	require.Equal(r.T, hold.KindUnproved, hold.AsRefusal(err).Kind, "%s missed the damage: %v", move.Command, err)
+	// Undoing the move would lose the two commits.
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "incident")
 	r.requireSelectorState(fence.SelectorFrozen)
 	return commits
 }
@@ -95,276 +117,333 @@ func (r *rig) publishesDamaged(request cutover.Request, kind authority.Kind, spo
 func TestCommitsSincePublicationSurviveADamagedTarget(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	eachDamage(t, func(r *rig, _, to authority.Kind, how damageFunc) {
-		commits := r.publishesDamaged(cutoverTo(to), to, func() { r.damageRow(how, r.storeRef(to), damagedRow) })
-		r.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "incident")
-		damaged, err := os.ReadFile(r.storeRef(to).Path)
-		require.NoError(r.T, err)
-		r.recovers("adopt store_damaged", to, commits)
-		kept, _ := filepath.Glob(filepath.Join(r.flow.Folder.Quarantine("adopt-*"), filepath.Base(r.storeRef(to).Path)))
-		if len(kept) != 1 {
-			r.Fatalf("the quarantine has %v", kept)
-		}
-		if text, err := os.ReadFile(kept[0]); err != nil || to == authority.KindFile && !bytes.Equal(text, damaged) {
-			r.Errorf("the damaged store was not kept: %v", err)
-		}
-	})
+	runDamageCases(t, damageCases[:1], testDamagedTarget)
+}
+
+func TestCommitsSincePublicationSurviveADamagedTarget_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	runDamageCases(t, damageCases[1:], testDamagedTarget)
+}
+
+func testDamagedTarget(r *rig, c damageCase) {
+	target := r.storeRef(c.to)
+	commits := r.damageAfterPublication(cutoverTo(c.to), c.to, func() { r.damageRow(c.damage, target, damagedRow) })
+	r.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "incident")
+	damaged := r.readText(target.Path)
+
+	r.requireRepairedBy("adopt store_damaged", c.to, commits)
+
+	paths, err := filepath.Glob(filepath.Join(r.flow.Folder.Quarantine("adopt-*"), filepath.Base(target.Path)))
+	require.NoError(r.T, err)
+	require.Len(r.T, paths, 1, "the damaged store was not quarantined once")
+	quarantined := r.readText(paths[0])
+	if c.to == authority.KindFile {
+		assert.Equal(r.T, damaged, quarantined, "the quarantined journal was changed")
+	}
 }
 
 func TestCommitsSincePublicationSurviveADamagedRollback_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	eachDamage(t, func(r *rig, from, to authority.Kind, how damageFunc) {
-		r.run(cutoverTo(to))
-		r.appendCommits(to, "moved", 1)
-		commits := r.publishesDamaged(rollbackRequest(), from, func() { r.damageRow(how, r.storeRef(from), damagedRow) })
-		r.recovers("adopt store_damaged", from, commits)
+	runDamageCases(t, damageCases, func(r *rig, c damageCase) {
+		r.run(cutoverTo(c.to))
+		r.appendCommits(c.to, "moved", 1)
+
+		commits := r.damageAfterPublication(rollbackRequest(), c.from, func() {
+			r.damageRow(c.damage, r.storeRef(c.from), damagedRow)
+		})
+
+		r.requireRepairedBy("adopt store_damaged", c.from, commits)
 	})
+}
+
+// The imported commit can be rebuilt from the Markdown files that were saved at the freeze.
+func TestCommitsSincePublicationSurviveADamagedImport(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newMarkdownRig(t)
+	request := cutoverTo(authority.KindSQLite)
+	request.WritersStopped = true
+
+	commits := r.damageAfterPublication(request, authority.KindSQLite, func() {
+		r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 1)
+	})
+
+	r.requireRepairedBy("adopt store_damaged", authority.KindSQLite, commits)
 }
 
 func TestDamagedFrozenSourceIsRebuiltFromItsCopy(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	eachDamage(t, func(r *rig, from, to authority.Kind, how damageFunc) {
-		commits := r.listCommits(from)
-		before, err := r.flow.Goal().Prove(r.Context(), r.storeRef(from), nil, authority.Bookmark{})
-		require.NoError(r.T, err)
-		r.runThroughCompare(to)
-		r.damageRow(how, r.storeRef(from), damagedRow)
-		if result, err := r.tryRun(cutover.Request{Command: cutover.CommandPromote}); err == nil || formatNextSteps(result.Next) != formatNextSteps(r.runStatus().Next) {
-			r.Errorf("promote: %v, and prints %s", err, formatNextSteps(result.Next))
-		}
-		_, _ = r.tryRun(cutover.Request{Command: cutover.CommandAbort}) // it cannot finish, and must not block the recovery
-		r.recovers("adopt store_damaged", from, commits)
-		after, err := r.flow.Goal().Prove(r.Context(), r.storeRef(from), nil, before.End)
-		if err != nil || after.Format != before.Format || after.Identity != before.Identity {
-			r.Errorf("the rebuilt store is %s in format %s, and was %s in format %s: %v", after.Identity, after.Format, before.Identity, before.Format, err)
-		}
-	})
+	runDamageCases(t, damageCases[:1], testDamagedFrozenSource)
 }
 
-func TestDamagedCopyIsGivenUp_Slow(t *testing.T) {
+func TestDamagedFrozenSourceIsRebuiltFromItsCopy_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	eachDamage(t, func(r *rig, from, to authority.Kind, how damageFunc) {
-		commits := r.listCommits(from)
-		r.runThroughCompare(to)
-		r.damageRow(how, r.stagedRef(), damagedRow)
-		r.recovers("abort", from, commits)
-		commits = r.listCommits(from)
-		r.run(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: to}})
-		r.damageRow(how, r.stagedRef(), damagedRow)
-		r.recovers("abort", from, commits)
+	runDamageCases(t, damageCases[1:], testDamagedFrozenSource)
+}
+
+func testDamagedFrozenSource(r *rig, c damageCase) {
+	commits := r.listCommits(c.from)
+	before, err := r.flow.Goal().Prove(r.Context(), r.storeRef(c.from), nil, authority.Bookmark{})
+	require.NoError(r.T, err)
+	r.runThroughCompare(c.to)
+	r.damageRow(c.damage, r.storeRef(c.from), damagedRow)
+
+	refused, err := r.tryRun(cutover.Request{Command: cutover.CommandPromote})
+
+	require.Error(r.T, err, "promote missed the damage")
+	assert.Equal(r.T, formatNextSteps(r.runStatus().Next), formatNextSteps(refused.Next), "promote and status disagree")
+
+	// An abort cannot finish, and must not block the repair.
+	_, _ = r.tryRun(cutover.Request{Command: cutover.CommandAbort})
+	r.requireRepairedBy("adopt store_damaged", c.from, commits)
+
+	after, err := r.flow.Goal().Prove(r.Context(), r.storeRef(c.from), nil, before.End)
+	require.NoError(r.T, err, "the rebuilt store does not continue the old history")
+	assert.Equal(r.T, before.Format, after.Format, "the rebuilt store has another format")
+	assert.Equal(r.T, before.Identity, after.Identity, "the rebuilt store has another identity")
+}
+
+func TestStatusAdvisesAbortForADamagedCopy_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	runDamageCases(t, damageCases, func(r *rig, c damageCase) {
+		// The source is frozen.
+		commits := r.listCommits(c.from)
+		r.runThroughCompare(c.to)
+		r.damageRow(c.damage, r.stagedRef(), damagedRow)
+		r.requireRepairedBy("abort", c.from, commits)
+
+		// The source is live.
+		commits = r.listCommits(c.from)
+		r.run(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: c.to}})
+		r.damageRow(c.damage, r.stagedRef(), damagedRow)
+		r.requireRepairedBy("abort", c.from, commits)
 	})
 }
 
-func TestResumedCutoverVerifiesItsCopy(t *testing.T) {
-	r := newTinyRig(t)
-	commits := r.listCommits(authority.KindFile)
+// killCutoverOnceInstalled ends a cutover to SQLite when the database is in place, but not yet published.
+func (r *rig) killCutoverOnceInstalled() {
+	r.Helper()
 	r.flow.Watch = func(side.Progress) {
-		if there, _ := side.Exists(r.flow.Place.Database()); there {
+		if installed, _ := side.Exists(r.flow.Place.Database()); installed {
 			panic(killSignal{})
 		}
 	}
 	r.runUntilKilled(func() { _, _ = r.tryRun(cutoverTo(authority.KindSQLite)) })
 	r.flow.Watch = nil
-	require.NoError(t, filepath.WalkDir(r.flow.Place.Root(), func(path string, _ fs.DirEntry, err error) error {
-		if strings.HasSuffix(path, ".ts-effect.lock") { // its holder is this process, which lives on
+
+	// The marker locks name this process, which keeps running, so nothing would take them over.
+	err := filepath.WalkDir(r.flow.Place.Root(), func(path string, _ fs.DirEntry, err error) error {
+		if strings.HasSuffix(path, ".ts-effect.lock") {
 			return os.Remove(path)
 		}
 		return err
-	}))
+	})
+	require.NoError(r.T, err)
+}
+
+func TestResumedCutoverVerifiesItsCopy(t *testing.T) {
+	r := newTinyRig(t)
+	commits := r.listCommits(authority.KindFile)
+	r.killCutoverOnceInstalled()
 	r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 2)
+
 	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "store_not_as_bound")
-	if r.readManifest().Promotion != nil {
-		t.Error("the damaged copy was published")
-	}
-	r.recovers("abort", authority.KindFile, commits)
+
+	assert.Nil(t, r.readManifest().Promotion, "the damaged copy was published")
+	r.requireRepairedBy("abort", authority.KindFile, commits)
 }
 
 // Each store has the row that is damaged in the other, and only the live one has the newest commits.
 func TestTwoDamagedStoresFillEachOthersGaps(t *testing.T) {
 	r := newTinyRig(t)
-	r.run(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindSQLite}})
+	r.run(requestToSQLite(cutover.CommandImport))
 	r.appendCommits(authority.KindFile, "since", 2)
 	commits := r.listCommits(authority.KindFile)
+
 	r.damageRow(damagetest.Byte, r.storeRef(authority.KindFile), 2)
 	r.damageRow(damagetest.Byte, r.stagedRef(), 4)
-	r.recovers("adopt store_damaged", authority.KindFile, commits)
+
+	r.requireRepairedBy("adopt store_damaged", authority.KindFile, commits)
 }
 
-// The damaged row came after the publication, so no other store has it.
 func TestOnlyCommitsThatVerifyNowhereAreLost(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	for name, c := range map[string]struct {
-		from, to authority.Kind
-		row      int
-		commands string
-		kept     int
-	}{
-		"the last of a journal":  {authority.KindSQLite, authority.KindFile, 6, "adopt store_damaged commits_lost", 5},
-		"the last of a database": {authority.KindFile, authority.KindSQLite, 6, "adopt store_damaged commits_lost", 5},
+	const lastRow = 6 // committed after the publication, so no other store has it
+	for name, c := range map[string]struct{ from, to authority.Kind }{
+		"journal":  {from: authority.KindSQLite, to: authority.KindFile},
+		"database": {from: authority.KindFile, to: authority.KindSQLite},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newTinyRig(t)
-			if c.from == authority.KindSQLite {
-				r.run(cutoverTo(c.from))
-			}
-			commits := r.publishesDamaged(cutoverTo(c.to), c.to, func() { r.damageRow(damagetest.Byte, r.storeRef(c.to), c.row) })
-			r.recovers(c.commands, c.to, commits[:c.kept])
+			r := newTinyRigStoredIn(t, c.from)
+
+			commits := r.damageAfterPublication(cutoverTo(c.to), c.to, func() {
+				r.damageRow(damagetest.Byte, r.storeRef(c.to), lastRow)
+			})
+
+			r.requireRepairedBy("adopt store_damaged commits_lost", c.to, commits[:lastRow-1])
 		})
 	}
 }
 
 // LoopX reads a database's head and not its old rows, so the commits after a damaged one are not given up.
-func TestDatabaseWithoutAnotherCopyIsKeptAsItIs(t *testing.T) {
+func TestDamagedDatabaseWithoutAnotherCopyIsKept(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.run(cutoverTo(authority.KindSQLite))
+	r := newTinyRigStoredIn(t, authority.KindSQLite)
 	r.appendCommits(authority.KindSQLite, "later", 3)
-	r.run(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindFile}})
+	r.run(freezeToFile())
 	r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), damagedRow)
-	if need := r.runStatus().Next[0].Need; !strings.Contains(need, "backup") {
-		t.Errorf("the first advice needs %q", need)
-	}
-	if got := r.followsStatus(); got != "adopt store_damaged" {
-		t.Errorf("the printed commands were %q", got)
-	}
-	if head := r.readHead(authority.KindSQLite); head.Cursor != 7 {
-		t.Errorf("the head is at cursor %s", head.Cursor)
-	}
-	require.NoError(t, r.tryCommit(authority.KindSQLite))
+	assert.Contains(t, r.runStatus().Next[0].Need, "backup", "the first advice is not to restore a backup")
+
+	ran := r.repairAsStatusAdvises()
+
+	assert.Equal(t, "adopt store_damaged", ran, "status printed the wrong commands")
+	assert.Equal(t, authority.Cursor(7), r.readHead(authority.KindSQLite).Cursor, "the head moved")
+	assert.NoError(t, r.tryCommit(authority.KindSQLite), "the database takes no writes")
 }
 
-// Status does not read a live Goal in full unasked, but does after a command has met damage, until it is gone.
-func TestStatusRemembersDamage(t *testing.T) {
+// Status does not usually read a live Goal in full.
+func TestStatusChecksForDamageOnceACommandHasFoundSome(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.run(cutoverTo(authority.KindSQLite))
+	r := newTinyRigStoredIn(t, authority.KindSQLite)
 	r.appendCommits(authority.KindSQLite, "later", 2)
-	commits, back := r.listCommits(authority.KindSQLite), r.previewRequest(rollbackRequest(), "back")
-	restore := r.backUpFile(r.flow.Place.Database())
+	commits := r.listCommits(authority.KindSQLite)
+	rollback := r.previewRequest(rollbackRequest(), "back")
+	restoreDatabase := r.backUpFile(r.flow.Place.Database())
+
 	r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 2)
-	r.requireOutcome(back, hold.KindRefused, "provider_protocol_violation")
-	if row := r.runStatus().Position.Row().ID; row != "store_damaged" {
-		t.Fatalf("status says %s", row)
-	}
-	restore()
-	if row := r.runStatus().Position.Row().ID; row != "migrated" {
-		t.Fatalf("after the restore status says %s", row)
-	}
+	r.requireOutcome(rollback, hold.KindRefused, "provider_protocol_violation")
+	require.Equal(t, "store_damaged", r.runStatus().Position.Row().ID, "status missed the damage")
+
+	restoreDatabase()
+	require.Equal(t, "migrated", r.runStatus().Position.Row().ID, "status missed the restore")
+
 	r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 2)
-	r.recovers("adopt store_damaged", authority.KindSQLite, commits)
+	r.requireRepairedBy("adopt store_damaged", authority.KindSQLite, commits)
 	r.run(rollbackRequest())
 }
 
-// Any byte of a file may be hit, also one that frames the rows.
-func TestAnyDamagedByteOfAFrozenSource_Slow(t *testing.T) {
+// flipRandomBit may hit any non-zero byte of a file, including one that frames the rows.
+func flipRandomBit(t *testing.T, path string, seed uint64) {
+	t.Helper()
+	random := rand.New(rand.NewPCG(seed, 0))
+	damagetest.Edit(t, path, func(file []byte) []byte {
+		at := random.IntN(len(file))
+		for file[at] == 0 { // most of a small database is free space
+			at = random.IntN(len(file))
+		}
+		t.Logf("byte %d of %d, in %q", at, len(file), file[max(0, at-20):min(len(file), at+20)])
+		file[at] ^= 1 << random.IntN(8)
+		return file
+	})
+}
+
+func TestFlippedBitInAFrozenSourceLosesNoCommit_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	for seed := range fixture.Scale(uint64(12), 600) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			rng, r := rand.New(rand.NewPCG(seed, 0)), newTinyRig(t)
 			from, to := authority.KindFile, authority.KindSQLite
 			if seed%2 == 1 {
-				r.run(cutoverTo(to))
 				from, to = to, from
 			}
+			r := newTinyRigStoredIn(t, from)
 			r.appendCommits(from, "before", 2)
 			commits := r.listCommits(from)
 			r.runThroughCompare(to)
-			damagetest.Edit(t, r.storeRef(from).Path, func(file []byte) []byte {
-				at := rng.IntN(len(file))
-				for file[at] == 0 { // most of a small database is free space
-					at = rng.IntN(len(file))
-				}
-				t.Logf("byte %d of %d, in %q", at, len(file), file[max(0, at-20):min(len(file), at+20)])
-				file[at] ^= 1 << rng.IntN(8)
-				return file
-			})
-			r.followsStatus()
-			if live := r.runStatus().Verdict.Kind; !slices.Equal(r.listCommits(live), commits) {
-				t.Errorf("%s has other commits", live)
-			}
+			flipRandomBit(t, r.storeRef(from).Path, seed)
+
+			r.repairAsStatusAdvises()
+
+			live := r.runStatus().Verdict.Kind
+			assert.Equal(t, commits, r.listCommits(live), "the %s store has other commits", live)
 		})
 	}
 }
 
-func TestDamageInPostgreSQL_Slow(t *testing.T) {
+func TestDamageDuringAPostgreSQLMigrationLosesNoCommit_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	const pg = authority.KindPostgreSQL
-	served := func(t *testing.T) *rig {
-		t.Parallel()
+	setUp := func(t *testing.T) *rig {
 		r := newTinyRig(t)
 		r.addServer()
 		r.appendCommits(authority.KindFile, "before", 3)
 		return r
 	}
-	t.Run("the published target", func(t *testing.T) {
-		r := served(t)
+
+	t.Run("published target", func(t *testing.T) {
+		t.Parallel()
+		r := setUp(t)
 		request := requestToServer(r, cutover.CommandCutover)
-		request.MaxStall = cutoverTo(pg).MaxStall
-		commits := r.publishesDamaged(request, pg, func() { r.damageServerRow(damagedRow) })
-		r.recovers("adopt store_damaged", authority.KindFile, commits)
-		if now, err := r.flow.Stores.Glance(t.Context(), r.flow.Goal().Live(manifest.Binding{Kind: pg, Tenant: tenant}, side.AccessUntouched)); err != nil || now.Open {
-			t.Errorf("the damaged server takes writes: %v", err)
-		}
+
+		commits := r.damageAfterPublication(request, authority.KindPostgreSQL, func() { r.damageServerRow(damagedRow) })
+
+		r.requireRepairedBy("adopt store_damaged", authority.KindFile, commits)
+		binding := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: tenant}
+		server, err := r.flow.Stores.Glance(t.Context(), r.flow.Goal().Live(binding, side.AccessUntouched))
+		require.NoError(t, err)
+		assert.False(t, server.Open, "the damaged server takes writes")
 	})
-	t.Run("the copy", func(t *testing.T) {
-		r := served(t)
+
+	t.Run("copy", func(t *testing.T) {
+		t.Parallel()
+		r := setUp(t)
 		commits := r.listCommits(authority.KindFile)
 		r.runThroughCompareOnServer()
+
 		r.damageServerRow(damagedRow)
-		r.recovers("abort", authority.KindFile, commits)
+
+		r.requireRepairedBy("abort", authority.KindFile, commits)
 	})
-	t.Run("the frozen journal", func(t *testing.T) {
-		r := served(t)
+
+	t.Run("frozen journal", func(t *testing.T) {
+		t.Parallel()
+		r := setUp(t)
 		commits := r.listCommits(authority.KindFile)
 		r.runThroughCompareOnServer()
+
 		r.damageRow(damagetest.Byte, r.storeRef(authority.KindFile), damagedRow)
-		r.recovers("adopt store_damaged", authority.KindFile, commits)
+
+		r.requireRepairedBy("adopt store_damaged", authority.KindFile, commits)
 	})
-	t.Run("the frozen server", func(t *testing.T) {
-		r := served(t)
+
+	t.Run("frozen server", func(t *testing.T) {
+		t.Parallel()
+		r := setUp(t)
 		r.migrateToServer()
-		r.appendCommits(pg, "moved", 2)
-		commits := r.listCommits(pg)
+		r.appendCommits(authority.KindPostgreSQL, "moved", 2)
+		commits := r.listCommits(authority.KindPostgreSQL)
 		r.runThroughCompare(authority.KindSQLite)
+
 		r.damageServerRow(8)
-		r.recovers("adopt store_damaged", authority.KindSQLite, commits)
+
+		r.requireRepairedBy("adopt store_damaged", authority.KindSQLite, commits)
 	})
 }
 
-// The files that were kept at the freeze have the imported commit.
-func TestCommitsSincePublicationSurviveADamagedImport(t *testing.T) {
-	fixture.SkipIfShort(t)
-	t.Parallel()
-	r := newMarkdownRig(t)
-	request := freezeMarkdown()
-	request.Command, request.MaxStall = cutover.CommandCutover, cutoverTo(authority.KindSQLite).MaxStall
-	commits := r.publishesDamaged(request, authority.KindSQLite, func() { r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 1) })
-	r.recovers("adopt store_damaged", authority.KindSQLite, commits)
-}
-
-// A kill has come between moving the damaged database away and renaming the rebuilt one.
+// The kill comes between moving the damaged database away and renaming the rebuilt one.
 func TestRebuiltDatabaseIsFoundAfterAKill(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newTinyRig(t)
 	r.migrateToSQLite()
 	r.appendCommits(authority.KindSQLite, "late", 2)
-	commits, database := r.listCommits(authority.KindSQLite), r.flow.Place.Database()
+	commits := r.listCommits(authority.KindSQLite)
+	database := r.flow.Place.Database()
 	verified := filepath.Join(r.flow.Folder.Quarantine("adopt-1"), "verified")
 	require.NoError(t, os.MkdirAll(verified, 0o700))
 	require.NoError(t, os.Rename(database, filepath.Join(verified, filepath.Base(database))))
 	require.NoError(t, r.flow.Folder.BeginAdoption())
-	r.followsStatus()
-	if got := r.listCommits(authority.KindSQLite); !slices.Equal(got, commits) {
-		t.Errorf("commits %q, want %q", got, commits)
-	}
+
+	r.repairAsStatusAdvises()
+
+	assert.Equal(t, commits, r.listCommits(authority.KindSQLite), "the database has other commits")
 }

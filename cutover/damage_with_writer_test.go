@@ -2,14 +2,14 @@ package cutover_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -23,255 +23,305 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// agentInBackground commits without a pause.
-func (r *rig) agentInBackground() (_ *agent, stop func()) {
-	a, done := r.newAgent(), make(chan struct{})
-	ctx, cancel := context.WithCancel(r.Context())
+// commitInBackground starts an agent that commits until it is stopped, or the test ends.
+func (r *rig) commitInBackground() (_ *agent, stop func()) {
+	r.Helper()
+	a := r.newAgent()
 	require.NoError(r.T, a.tryCommit())
-	go func() {
-		defer close(done)
+	r.flow.LockWait = time.Minute
+
+	ctx, cancel := context.WithCancel(r.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
 		for ctx.Err() == nil {
 			_ = a.tryCommit()
 			time.Sleep(time.Millisecond) // lets others take the lock
 		}
-	}()
-	stop = func() { cancel(); <-done }
+	})
+	stop = func() {
+		cancel()
+		running.Wait()
+	}
 	r.Cleanup(stop)
-	r.flow.LockWait = time.Minute
 	return a, stop
 }
 
-// eachAgent runs a test on a Goal that was migrated to SQLite at cursor 4 and has 7 commits.
-func eachAgent(t *testing.T, test func(r *rig, start func() (*agent, func()))) {
-	for name, start := range map[string]func(*rig) (*agent, func()){"at every open": (*rig).commitBeforeEveryOpen, "in the background": (*rig).agentInBackground} {
+type agentStarter func(*rig) (_ *agent, stop func())
+
+// runWithEachAgent runs a test on a Goal that was migrated to SQLite at cursor 4 and has 7 commits.
+func runWithEachAgent(t *testing.T, test func(*rig, agentStarter)) {
+	for name, startAgent := range map[string]agentStarter{
+		"before every open": (*rig).commitBeforeEveryOpen,
+		"in the background": (*rig).commitInBackground,
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newTinyRig(t)
-			r.run(cutoverTo(authority.KindSQLite))
+			r := newTinyRigStoredIn(t, authority.KindSQLite)
 			r.appendCommits(authority.KindSQLite, "later", 3)
-			test(r, func() (*agent, func()) { return start(r) })
+			test(r, startAgent)
 		})
 	}
 }
 
-func (r *rig) retiredSource() side.Ref {
+// commitPastCheckpoint lets agents work despite a damaged early row: LoopX replays only the rows since the last
+// checkpoint.
+func (r *rig) commitPastCheckpoint() {
+	r.Helper()
+	r.appendCommits(authority.KindSQLite, "checkpoint", 60)
+}
+
+func (r *rig) retiredSourceRef() side.Ref {
+	r.Helper()
 	ref, err := r.flow.Goal().Store(r.readManifest(), side.Source).Ref(side.Retired, side.AccessUntouched)
 	require.NoError(r.T, err)
 	return ref
 }
 
-func (r *rig) adoptsWith(want string) {
+// adoptBesideWriter runs adopt, and returns the holds that it had to accept.
+func (r *rig) adoptBesideWriter() string {
 	r.Helper()
-	execute, holds := r.previewAdoption()
-	if _, err := beside.Adopt(r.Context(), r.flow, execute); err != nil || holds != want {
-		r.Fatalf("adopt %s: %v", holds, err)
-	}
+	request, holds := r.previewAdoption()
+	_, err := beside.Adopt(r.Context(), r.flow, request)
+	require.NoError(r.T, err, "adopt failed with the holds %q", holds)
+	return holds
 }
 
-// hasCommits fails unless a store verifies, and has the earlier commits followed by those of an agent.
-func (r *rig) hasCommits(kind authority.Kind, before []string, a *agent) {
+// assertAgentCommitsFollow fails unless a store verifies, and has the earlier commits followed by the agent's.
+func (r *rig) assertAgentCommitsFollow(kind authority.Kind, earlier []string, a *agent) {
 	r.Helper()
-	after := r.listCommits(kind)
-	var since []string
-	for _, commit := range after[len(before):] {
-		since = append(since, strings.Fields(commit)[0])
+	commits := r.listCommits(kind)
+	require.Greater(r.T, len(commits), len(earlier), "the store has no commit of the agent")
+	assert.Equal(r.T, earlier, commits[:len(earlier)], "the earlier commits changed")
+
+	var operations []string
+	for _, commit := range commits[len(earlier):] {
+		operations = append(operations, strings.Fields(commit)[0])
 	}
-	if !slices.Equal(after[:len(before)], before) || !slices.Equal(since, a.acknowledged) || since == nil {
-		r.Errorf("the rebuilt store has %v after the old commits, and the agent was told of %v", since, a.acknowledged)
-	}
+	assert.Equal(r.T, a.acknowledged, operations, "the later commits are not the acknowledged ones")
 }
 
 func TestDamagedDatabaseIsRebuiltBesideAWriter_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	eachAgent(t, func(r *rig, start func() (*agent, func())) {
-		r.appendCommits(authority.KindSQLite, "checkpoint", 60) // LoopX replays only the rows since the last one
-		before := r.listCommits(authority.KindSQLite)
+	runWithEachAgent(t, func(r *rig, startAgent agentStarter) {
+		r.commitPastCheckpoint()
+		earlier := r.listCommits(authority.KindSQLite)
 		r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 2)
-		a, stop := start()
+		a, stop := startAgent(r)
+
 		refused, err := r.flow.Run(r.Context(), rollbackRequest())
-		if err == nil || formatNextSteps(refused.Next) != "adopt" {
-			r.Fatalf("rollback: %v, and prints %s", err, formatNextSteps(refused.Next))
-		}
+		require.Error(r.T, err, "the rollback missed the damage")
+		assert.Equal(r.T, "adopt", formatNextSteps(refused.Next), "the rollback prints the wrong command")
+
 		require.NoError(r.T, reconcile.Remember(r.flow.Goal(), true)) // as verify does
-		if s := r.runStatus(); s.Position.Row().ID != "store_damaged" || formatNextSteps(s.Next) != "adopt" {
-			r.Fatalf("status says %s, and prints %s", s.Position.Row().ID, formatNextSteps(s.Next))
-		}
-		r.adoptsWith("store_damaged")
+		status := r.runStatus()
+		assert.Equal(r.T, "store_damaged", status.Position.Row().ID, "status missed the damage")
+		assert.Equal(r.T, "adopt", formatNextSteps(status.Next), "status prints the wrong command")
+
+		holds := r.adoptBesideWriter()
 		stop()
-		r.hasCommits(authority.KindSQLite, before, a)
+
+		assert.Equal(r.T, "store_damaged", holds, "adopt has the wrong holds")
+		r.assertAgentCommitsFollow(authority.KindSQLite, earlier, a)
 		r.run(rollbackRequest())
 	})
 }
 
 func TestDamageWithoutAnotherCopyIsReportedBesideAWriter(t *testing.T) {
 	t.Parallel()
-	eachAgent(t, func(r *rig, start func() (*agent, func())) {
-		r.appendCommits(authority.KindSQLite, "checkpoint", 60)
+	runWithEachAgent(t, func(r *rig, startAgent agentStarter) {
+		r.commitPastCheckpoint()
 		r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), damagedRow)
 		require.NoError(r.T, reconcile.Remember(r.flow.Goal(), true))
-		a, stop := start()
-		s := r.runStatus()
-		if stop(); s.Position.Row().ID != "store_damaged" || !strings.Contains(s.Next[0].Need, "backup") || a.acknowledged == nil {
-			r.Errorf("beside %d commits status says %s, and prints %s", len(a.acknowledged), s.Position.Row().ID, formatNextSteps(s.Next))
-		}
+		a, stop := startAgent(r)
+
+		status := r.runStatus()
+		stop()
+
+		assert.NotEmpty(r.T, a.acknowledged, "the agent committed nothing")
+		assert.Equal(r.T, "store_damaged", status.Position.Row().ID, "status missed the damage")
+		assert.Contains(r.T, status.Next[0].Need, "backup", "the first advice is not to restore a backup")
 	})
 }
 
 func TestDamagedServerIsRebuiltBesideAWriter_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	r.migrateToServer()
+	r := newTinyRigOnServer(t)
 	r.appendCommits(authority.KindPostgreSQL, "later", 2)
-	before := r.listCommits(authority.KindPostgreSQL)
+	earlier := r.listCommits(authority.KindPostgreSQL)
 	r.damageServerRow(2)
 	a, stop := r.commitBeforeEveryOpen()
 	a.server = r.flow.Goal().Live(r.readManifest().Target, side.AccessWrite)
 
-	blocked := r.flow.Folder.Quarantine("")
-	execute, _ := r.previewAdoption()
-	require.NoError(t, os.WriteFile(blocked, nil, 0o600))
-	if _, err := beside.Adopt(t.Context(), r.flow, execute); err == nil {
-		t.Fatal("the store was rebuilt without a folder")
-	}
-	if told := len(a.acknowledged); a.tryCommit() != nil || told == 0 {
-		t.Fatal("a rebuild that failed keeps the agents out")
-	}
-	require.NoError(t, os.Remove(blocked))
+	// The first attempt fails, because a file has the name of the quarantine folder.
+	request, _ := r.previewAdoption()
+	obstacle := r.flow.Folder.Quarantine("")
+	writeFile(t, obstacle, nil)
+	_, err := beside.Adopt(t.Context(), r.flow, request)
+	require.Error(t, err, "the store was rebuilt without a folder")
+	require.NotEmpty(t, a.acknowledged, "the agent committed nothing")
+	require.NoError(t, a.tryCommit(), "a failed rebuild keeps the agents out")
+	require.NoError(t, os.Remove(obstacle))
 
-	r.adoptsWith("record_outdated store_damaged") // the first run has taken a step in the server
+	holds := r.adoptBesideWriter()
 	stop()
+
+	// The manifest is outdated because the first attempt took a step in the server.
+	assert.Equal(t, "record_outdated store_damaged", holds, "adopt has the wrong holds")
 	r.requireAuthority(authority.KindFile)
-	r.hasCommits(authority.KindFile, before, a)
+	r.assertAgentCommitsFollow(authority.KindFile, earlier, a)
 }
 
-// cancelsOnceFenced interrupts a command as soon as it looks at a server that it has fenced.
-type cancelsOnceFenced struct {
+// cancelOnceFencedStores interrupt a command as soon as it looks at a server that it has fenced.
+type cancelOnceFencedStores struct {
 	side.Stores
 	cancel context.CancelFunc
 }
 
-func (s cancelsOnceFenced) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+func (s cancelOnceFencedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	if now, err := s.Stores.Glance(context.WithoutCancel(ctx), ref); err == nil && now.Fence != "" {
 		s.cancel()
 	}
 	return s.Stores.Glance(ctx, ref)
 }
 
-func TestAnInterruptedRebuildLeavesTheServerOpen_Slow(t *testing.T) {
+func TestInterruptedRebuildLeavesTheServerOpen_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	r.migrateToServer()
+	r := newTinyRigOnServer(t)
 	r.appendCommits(authority.KindPostgreSQL, "later", 2)
 	r.damageServerRow(2)
-	execute, _ := r.previewAdoption()
+	request, _ := r.previewAdoption()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	stores := r.flow.Stores
-	r.flow.Stores = cancelsOnceFenced{stores, cancel}
-	if _, err := beside.Adopt(ctx, r.flow, execute); !errors.Is(err, context.Canceled) {
-		t.Fatalf("adopt was not interrupted: %v", err)
-	}
-	if now, err := stores.Glance(t.Context(), r.flow.Goal().Live(r.readManifest().Target, side.AccessLive)); err != nil || !now.Open {
-		t.Errorf("the server stays fenced by %q: %v", now.Fence, err)
-	}
+	r.flow.Stores = cancelOnceFencedStores{Stores: stores, cancel: cancel}
+
+	_, err := beside.Adopt(ctx, r.flow, request)
+
+	require.ErrorIs(t, err, context.Canceled, "adopt was not interrupted")
+	server, err := stores.Glance(t.Context(), r.flow.Goal().Live(r.readManifest().Target, side.AccessLive))
+	require.NoError(t, err)
+	assert.True(t, server.Open, "the server is still fenced by %q", server.Fence)
 }
 
 // Rows that the live store took since it was read must not count as rows of the damaged one.
 func TestSoundStoreThatGrowsIsNotRebuilt(t *testing.T) {
-	eachAgent(t, func(r *rig, start func() (*agent, func())) {
-		retired := r.retiredSource()
+	runWithEachAgent(t, func(r *rig, startAgent agentStarter) {
+		retired := r.retiredSourceRef()
 		r.damageRow(damagetest.Byte, retired, 2)
-		start()
+		startAgent(r)
 		g := r.flow.Goal()
-		live, errLive := reconcile.Examine(r.Context(), g, r.storeRef(authority.KindSQLite))
-		damaged, errDamaged := reconcile.Examine(r.Context(), g, retired)
-		require.NoError(r.T, errors.Join(errLive, errDamaged))
+		live, err := reconcile.Examine(r.Context(), g, r.storeRef(authority.KindSQLite))
+		require.NoError(r.T, err)
 		live.Selected = true
+		damaged, err := reconcile.Examine(r.Context(), g, retired)
+		require.NoError(r.T, err)
+
 		repair, err := reconcile.Plan(r.Context(), g, live, []reconcile.Copy{damaged})
-		if err != nil || repair.Rebuilds || repair.Missing != 0 || repair.End() != live.End() {
-			r.Errorf("rebuilds %v, through %s of %s, %s missing: %v", repair.Rebuilds, repair.End(), live.End(), repair.Missing, err)
-		}
+
+		require.NoError(r.T, err)
+		assert.False(r.T, repair.Rebuilds, "the sound store would be rebuilt")
+		assert.Zero(r.T, repair.Missing, "commits are reported as missing")
+		assert.Equal(r.T, live.End(), repair.End(), "the repair does not end where the store was read")
 	})
 }
 
 func TestRepairReadsEachCopyOnce(t *testing.T) {
-	r := newTinyRig(t)
-	r.run(cutoverTo(authority.KindSQLite))
+	r := newTinyRigStoredIn(t, authority.KindSQLite)
 	var damaged []reconcile.Copy
-	for i := range 6 { // each has a commit that the earlier ones lack
+	for i := range 6 { // each copy has a commit that the earlier ones lack
 		r.appendCommits(authority.KindSQLite, fmt.Sprint("more", i), 1)
-		copied := r.storeRef(authority.KindSQLite)
-		text, err := os.ReadFile(copied.Path)
-		copied.Path += fmt.Sprint(i)
-		require.NoError(t, errors.Join(err, os.WriteFile(copied.Path, text, 0o600)))
-		r.damageRow(damagetest.Byte, copied, 2)
-		c, err := reconcile.Examine(t.Context(), r.flow.Goal(), copied)
+		ref := r.storeRef(authority.KindSQLite)
+		database := r.readText(ref.Path)
+		ref.Path += fmt.Sprint(i)
+		writeFile(t, ref.Path, []byte(database))
+		r.damageRow(damagetest.Byte, ref, 2)
+		examined, err := reconcile.Examine(t.Context(), r.flow.Goal(), ref)
 		require.NoError(t, err)
-		damaged = append(damaged, c)
+		damaged = append(damaged, examined)
 	}
-	base, err := reconcile.Read(t.Context(), r.flow.Goal(), r.retiredSource())
+	sound, err := reconcile.Read(t.Context(), r.flow.Goal(), r.retiredSourceRef())
 	require.NoError(t, err)
 	opened := 0
 	r.flow.Stores = openHookStores{r.flow.Stores, func(side.Ref) { opened++ }}
-	repair, err := reconcile.Plan(t.Context(), r.flow.Goal(), base, damaged)
-	if err != nil || repair.End() != 10 || repair.Missing != 0 || opened != 7 {
-		t.Errorf("%d openings saved %s commits: %v", opened, repair.End(), err)
-	}
+
+	repair, err := reconcile.Plan(t.Context(), r.flow.Goal(), sound, damaged)
+
+	require.NoError(t, err)
+	assert.Equal(t, authority.Cursor(10), repair.End(), "the repair does not save every commit")
+	assert.Zero(t, repair.Missing, "commits are reported as missing")
+	assert.Equal(t, 7, opened, "the seven stores were not opened once each")
 }
 
-func TestSoundDatabaseIsExaminedBesideAWriter(t *testing.T) {
+func TestSoundDatabaseShowsNoDamageBesideAWriter(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.run(cutoverTo(authority.KindSQLite))
+	r := newTinyRigStoredIn(t, authority.KindSQLite)
 	r.appendCommits(authority.KindSQLite, "later", 300)
-	r.agentInBackground()
-	if seen, err := r.flow.Inspect(t.Context()); err != nil || seen.Stores[0].Defect != nil {
-		t.Errorf("inspect: %v, %+v", err, seen.Stores)
-	}
-	if proof, err := r.flow.Goal().ProveRecord(t.Context()); err != nil || proof.Sides[1].Problem != "" {
-		t.Errorf("manifest verify: %v, %+v", err, proof.Sides)
-	}
+	r.commitInBackground()
+
+	t.Run("inspect", func(t *testing.T) {
+		inspection, err := r.flow.Inspect(t.Context())
+
+		require.NoError(t, err)
+		assert.Nil(t, inspection.Stores[0].Defect, "a sound database is reported as damaged")
+	})
+
+	t.Run("manifest verify", func(t *testing.T) {
+		proof, err := r.flow.Goal().ProveRecord(t.Context())
+
+		require.NoError(t, err)
+		assert.Empty(t, proof.Sides[1].Problem, "a sound database is reported as damaged")
+	})
 }
 
+// Between two renames of a running move, status finds a store in neither place.
 func TestStatusDiagnosesNoLossBesideARunningMove(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		interrupt     func(*rig) (moved string)
-		running, dead string
+	for command, c := range map[string]struct {
+		begin                    func(*rig) (movingStore string)
+		whileRunning, afterwards string
 	}{
-		"cutover": {func(r *rig) string {
-			r.runThroughCompare(authority.KindSQLite)
-			snap, err := r.flow.Folder.Load()
-			require.NoError(r.T, err)
-			promoting := r.readManifest()
-			promoting.Intent = &manifest.Intent{Command: cutover.CommandPromote, OperationID: "promoting"}
-			_, err = r.flow.Folder.Save(snap, promoting)
-			require.NoError(r.T, err)
-			return r.stagedRef().Path
-		}, "migration_interrupted", "candidate_lost"},
-		"rollback": {func(r *rig) string {
-			r.run(cutoverTo(authority.KindSQLite))
-			r.killBehindFence(rollbackRequest())
-			return r.retiredSource().Path
-		}, "rollback_interrupted", "rollback_source_changed"},
+		"cutover": {
+			begin: func(r *rig) string {
+				r.runThroughCompare(authority.KindSQLite)
+				snapshot, err := r.flow.Folder.Load()
+				require.NoError(r.T, err)
+				promoting := r.readManifest()
+				promoting.Intent = &manifest.Intent{Command: cutover.CommandPromote, OperationID: "promoting"}
+				_, err = r.flow.Folder.Save(snapshot, promoting)
+				require.NoError(r.T, err)
+				return r.stagedRef().Path
+			},
+			whileRunning: "migration_interrupted",
+			afterwards:   "candidate_lost",
+		},
+		"rollback": {
+			begin: func(r *rig) string {
+				r.run(cutoverTo(authority.KindSQLite))
+				r.killBehindFence(rollbackRequest())
+				return r.retiredSourceRef().Path
+			},
+			whileRunning: "rollback_interrupted",
+			afterwards:   "rollback_source_changed",
+		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		t.Run(command, func(t *testing.T) {
 			r := newTinyRig(t)
-			require.NoError(t, os.Remove(c.interrupt(r))) // as a look between two renames finds it
-			lock, err := lockfile.AcquireKernel(t.Context(), r.flow.Folder.OperatorLock(), time.Minute, "loopx-migrate "+name)
+			movingStore := c.begin(r)
+			require.NoError(t, os.Remove(movingStore))
+			holder := "loopx-migrate " + command
+			lock, err := lockfile.AcquireKernel(t.Context(), r.flow.Folder.OperatorLock(), time.Minute, holder)
 			require.NoError(t, err)
-			if s := r.runStatus(); s.Position.Row().ID != c.running || formatNextSteps(s.Next) != "status" {
-				t.Errorf("beside the move status says %s, and prints %s", s.Position.Row().ID, formatNextSteps(s.Next))
-			}
+
+			whileRunning := r.runStatus()
 			require.NoError(t, lock.Release())
-			if s := r.runStatus(); s.Position.Row().ID != c.dead {
-				t.Errorf("afterwards status says %s", s.Position.Row().ID)
-			}
+			afterwards := r.runStatus()
+
+			assert.Equal(t, c.whileRunning, whileRunning.Position.Row().ID, "wrong diagnosis during the move")
+			assert.Equal(t, "status", formatNextSteps(whileRunning.Next), "wrong advice during the move")
+			assert.Equal(t, c.afterwards, afterwards.Position.Row().ID, "wrong diagnosis after the move")
 		})
 	}
 }

@@ -3,89 +3,107 @@ package cutover_test
 import (
 	"testing"
 
-	"github.com/stretchr/testify/require"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/damagetest"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
-func TestOutcomeEndsWithItsDatabaseFile(t *testing.T) {
+func TestOutcomeIsNotReplayedForAReplacedDatabase(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newTinyRig(t)
-	first := r.previewRequest(cutoverTo(authority.KindSQLite), "first")
-	r.requireOutcome(first, hold.KindDone, "done")
-	back := r.previewRequest(rollbackRequest(), "back")
-	r.requireOutcome(back, hold.KindDone, "done")
-	r.requireOutcome(first, hold.KindDone, "replayed")
+	firstCutover := r.previewRequest(cutoverTo(authority.KindSQLite), "first")
+	r.requireOutcome(firstCutover, hold.KindDone, "done")
+	rollback := r.previewRequest(rollbackRequest(), "back")
+	r.requireOutcome(rollback, hold.KindDone, "done")
+	r.requireOutcome(firstCutover, hold.KindDone, "replayed")
 
 	r.run(cutoverTo(authority.KindSQLite))
+
 	before := r.hashRoot()
-	r.requireOutcome(first, hold.KindConflict, "operation_identity_mismatch")
-	r.requireOutcome(back, hold.KindDone, "replayed")
-	if changed := before.Diff(r.hashRoot()); len(changed) != 0 {
-		t.Errorf("changed %v", changed)
-	}
+	r.requireOutcome(firstCutover, hold.KindConflict, "operation_identity_mismatch")
+	r.requireOutcome(rollback, hold.KindDone, "replayed")
+	assert.Empty(t, before.Diff(r.hashRoot()), "a retry changed the runtime root")
 }
 
-func TestOutcomeEndsWithItsServer_Slow(t *testing.T) {
+func TestOutcomeIsNotReplayedForAReinstalledServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newTinyRig(t)
-	r.addServer()
-	var lines []cutover.Request
-	for _, request := range []cutover.Request{requestToServer(r, cutover.CommandFreeze), {Command: cutover.CommandImport},
-		{Command: cutover.CommandCompare}, {Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()}} {
-		line := r.previewRequest(request, request.Command)
-		r.requireOutcome(line, hold.KindDone, "done")
-		r.requireOutcome(line, hold.KindDone, "replayed")
-		lines = append(lines, line)
+	db := pgtest.New(t)
+	r.installSchema(db)
+	var executed []cutover.Request
+	for _, request := range []cutover.Request{
+		requestToServer(r, cutover.CommandFreeze),
+		{Command: cutover.CommandImport},
+		{Command: cutover.CommandCompare},
+		promoteWithoutRehearsal(),
+	} {
+		previewed := r.previewRequest(request, request.Command)
+		r.requireOutcome(previewed, hold.KindDone, "done")
+		r.requireOutcome(previewed, hold.KindDone, "replayed")
+		executed = append(executed, previewed)
 	}
+
 	r.execSQL("DROP SCHEMA loopx_control_plane CASCADE")
-	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: r.flow.Server}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
-	require.NoError(t, err)
+	r.installSchema(db)
+
 	before := r.hashRoot()
-	for _, line := range lines {
-		r.requireOutcome(line, hold.KindUnproved, "selected_store_mismatch")
+	for _, request := range executed {
+		r.requireOutcome(request, hold.KindUnproved, "selected_store_mismatch")
 	}
-	if changed := before.Diff(r.hashRoot()); len(changed) != 0 {
-		t.Errorf("changed %v", changed)
-	}
+	assert.Empty(t, before.Diff(r.hashRoot()), "a retry changed the runtime root")
 }
 
-// A database's revision is its identity and a count, so it is the same after a row was rewritten.
-func TestPlanBindsTheHistoryOfADatabase(t *testing.T) {
+func TestPlanPinsTheHistoryOfADatabase(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	for _, request := range []cutover.Request{cutoverTo(authority.KindFile), rollbackRequest(),
-		{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindFile}},
-		{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindFile}}} {
+	testPlanPinsHistory(t, cutoverTo(authority.KindFile), rollbackRequest())
+}
+
+func TestPlanPinsTheHistoryOfADatabase_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	importToFile := cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindFile}}
+	testPlanPinsHistory(t, importToFile, freezeToFile())
+}
+
+// A database's revision is its identity and a count, so it stays the same when a row is rewritten.
+func testPlanPinsHistory(t *testing.T, requests ...cutover.Request) {
+	for _, request := range requests {
 		t.Run(request.Command, func(t *testing.T) {
 			r := newTinyRig(t)
 			r.migrateToSQLite()
 			r.appendCommits(authority.KindSQLite, "later", 2)
-			stale, kept := r.previewRequest(request, "stale"), r.previewRequest(request, "kept")
-			original := r.backUpFile(r.flow.Place.Database())
+			first := r.previewRequest(request, "first")
+			second := r.previewRequest(request, "second")
+			restoreDatabase := r.backUpFile(r.flow.Place.Database())
+
 			r.damageRow(damagetest.Rewrite, r.storeRef(authority.KindSQLite), r.rows+1)
-			r.requireOutcome(stale, hold.KindConflict, "plan_changed")
-			original()
+			r.requireOutcome(first, hold.KindConflict, "plan_changed")
+
+			// A history that has only grown still matches the plan.
+			restoreDatabase()
 			r.appendCommits(authority.KindSQLite, "since", 1)
-			r.requireOutcome(kept, hold.KindDone, "done")
+			r.requireOutcome(second, hold.KindDone, "done")
 		})
 	}
 }
 
-func TestResumedFreezeBindsTheHistoryOfADatabase(t *testing.T) {
+func TestResumedFreezeNoticesARewrittenDatabaseRow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newTinyRig(t)
 	r.migrateToSQLite()
 	r.appendCommits(authority.KindSQLite, "later", 2)
-	r.killBehindFence(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindFile}})
+	r.killBehindFence(freezeToFile())
+
 	r.damageRow(damagetest.Rewrite, r.storeRef(authority.KindSQLite), r.rows+1)
+
 	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "history_rewritten")
 }

@@ -1,0 +1,191 @@
+package cutover_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/bootstrap"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// leaseEpochs maps a Todo's id to the epoch of its last lease.
+type leaseEpochs map[string]float64
+
+// grantLeases leases one Todo three more times, and another for the first time. It returns their epochs.
+func (r *rig) grantLeases(kind authority.Kind) leaseEpochs {
+	r.Helper()
+	history := r.openStore(kind, side.AccessWrite)
+	head, err := history.Load(r.Context())
+	require.NoError(r.T, err)
+	var decoded decodedHead
+	require.NoError(r.T, json.Unmarshal(head.Projection, &decoded))
+	leases := decoded.records("leases")
+
+	leasedBefore := slices.Sorted(maps.Keys(leases))[0]
+	epoch := leases[leasedBefore]["lease_epoch"].(float64) + 3
+	leases[leasedBefore]["lease_epoch"] = epoch
+
+	var neverLeased string
+	for id, todo := range decoded.records("todos") {
+		if leases[id] == nil && todo["archive_state"] != "archive" {
+			neverLeased = max(neverLeased, id)
+		}
+	}
+	leases[neverLeased] = maps.Clone(leases[leasedBefore])
+	leases[neverLeased]["todo_id"] = neverLeased
+	leases[neverLeased]["lease_epoch"] = 1
+
+	_, err = history.Commit(r.Context(), authority.CommitRequest{
+		Expected:    head.Revision,
+		OperationID: "leases-given",
+		Events:      []byte("[]"),
+		Projection:  replaceLeases(r.T, head.Projection, leases),
+		Receipts:    []byte("[]"),
+	})
+	require.NoError(r.T, err)
+	require.NoError(r.T, history.Close())
+	return leaseEpochs{leasedBefore: epoch, neverLeased: 1}
+}
+
+// replaceLeases returns the projection with these leases, in the order of their Todos.
+func replaceLeases(t *testing.T, projection []byte, leases map[string]map[string]any) []byte {
+	t.Helper()
+	var records []any
+	for _, todo := range slices.Sorted(maps.Keys(leases)) {
+		records = append(records, leases[todo])
+	}
+	var fields map[string]json.RawMessage
+	require.NoError(t, json.Unmarshal(projection, &fields))
+	fields["leases"] = fixture.Canonical(records)
+	text, err := json.Marshal(fields)
+	require.NoError(t, err)
+	return text
+}
+
+// assertEpochsAtLeast fails unless the next lease of each Todo gets an epoch that no earlier lease had.
+func (r *rig) assertEpochsAtLeast(kind authority.Kind, granted leaseEpochs) {
+	r.Helper()
+	var head decodedHead
+	require.NoError(r.T, json.Unmarshal(r.readHead(kind).Projection, &head))
+	leases := head.records("leases")
+	for todo, epoch := range granted {
+		require.Contains(r.T, leases, todo, "a Todo's epoch was forgotten")
+		assert.GreaterOrEqual(r.T, leases[todo]["lease_epoch"], epoch, "the epoch of %s fell", todo)
+	}
+}
+
+// lostSealAnswerStores seal a candidate, and then report a failure.
+type lostSealAnswerStores struct{ side.Stores }
+
+func (s lostSealAnswerStores) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
+	candidate, err := s.Stores.Candidate(ctx, ref)
+	return lostSealAnswerCandidate{candidate}, err
+}
+
+type lostSealAnswerCandidate struct{ bootstrap.Candidate }
+
+func (c lostSealAnswerCandidate) Seal(ctx context.Context) error {
+	return errors.Join(c.Candidate.Seal(ctx), errors.New("the answer was lost"))
+}
+
+func TestRollbackOfARewoundTargetKeepsTheEpochsThatStatusSaw_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newFullRig(t, "goal-file-v1")
+	r.run(requestToSQLite(cutover.CommandImport))
+	backup := r.readText(r.stagedRef().Path)
+	r.appendCommits(authority.KindFile, "more", 2)
+	r.migrateToSQLite()
+	granted := r.grantLeases(authority.KindSQLite)
+	newest := r.peekAtStatus().Position.Newest()
+	require.NoError(t, side.Remember(t.Context(), r.flow.Goal(), newest))
+
+	// A later status finds one more commit, but cannot read the leases.
+	busy := r.flow.Goal()
+	busy.Stores = unopenableStores{busy.Stores, r.flow.Place.Database(), side.AccessUntouched}
+	newest.Cursor++
+	require.NoError(t, side.Remember(t.Context(), busy, newest))
+	writeFile(t, r.flow.Place.Database(), []byte(backup))
+
+	r.run(cutover.Request{
+		Command: cutover.CommandRollback,
+		Accept:  []manifest.Accepted{{Hold: hold.TargetRewound, Record: "231", Owner: "ops", Reason: "no newer backup"}},
+	})
+
+	r.requireAuthority(authority.KindFile)
+	r.assertEpochsAtLeast(authority.KindFile, granted)
+	r.appendCommits(authority.KindFile, "later", 1)
+}
+
+// failRollbackAfterLeases runs a rollback whose published journal is replaced by an older one. That journal
+// grants leases before it fails verification.
+func (r *rig) failRollbackAfterLeases(restoreJournal func()) (granted leaseEpochs) {
+	r.Helper()
+	r.beforeJournalReread(originalSelectorState(r), func() {
+		restoreJournal()
+		r.commitIgnoringFence(r.flow.Place.Journal())
+		granted = r.grantLeases(authority.KindFile)
+	})
+	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "incident")
+	require.Len(r.T, granted, 2, "the published journal was not read")
+	return granted
+}
+
+func TestAbortKeepsTheEpochsOfCommitsThatItGivesUp_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	abort := cutover.Request{
+		Command: cutover.CommandAbort,
+		Accept:  []manifest.Accepted{{Hold: hold.CommitsLost, Record: "233", Owner: "ops", Reason: "wrong journal"}},
+	}
+
+	t.Run("SQLite", func(t *testing.T) {
+		r := newFullRig(t, "goal-file-v1")
+		restoreJournal := r.backUpFile(r.flow.Place.Journal())
+		r.migrateToSQLite()
+		r.appendCommits(authority.KindSQLite, "kept", 1)
+		granted := r.failRollbackAfterLeases(restoreJournal)
+
+		r.run(abort)
+
+		r.requireAuthority(authority.KindSQLite)
+		r.requireSelectorState(fence.SelectorSelection)
+		r.assertEpochsAtLeast(authority.KindSQLite, granted)
+		r.appendCommits(authority.KindSQLite, "later", 1)
+	})
+
+	t.Run("PostgreSQL, resumed", func(t *testing.T) {
+		r := newFullRig(t, "goal-file-v1")
+		restoreJournal := r.backUpFile(r.flow.Place.Journal())
+		r.addServer()
+		r.migrateToServer()
+		r.appendCommits(authority.KindPostgreSQL, "kept", 1)
+		granted := r.failRollbackAfterLeases(restoreJournal)
+
+		// The abort stops when the server has the epochs, and has not yet opened the Goal.
+		stores := r.flow.Stores
+		r.flow.Stores = lostSealAnswerStores{stores}
+		_, err := r.tryRun(abort)
+		require.Error(t, err, "the abort succeeded without the server's answer")
+		r.flow.Stores = stores
+		r.run(cutover.Request{Command: cutover.CommandResume})
+
+		r.requireAuthority(authority.KindPostgreSQL)
+		r.requireSelectorState(fence.SelectorSelection)
+		r.assertEpochsAtLeast(authority.KindPostgreSQL, granted)
+		r.appendCommits(authority.KindPostgreSQL, "later", 1)
+	})
+}

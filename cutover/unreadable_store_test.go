@@ -1,0 +1,126 @@
+package cutover_test
+
+import (
+	"context"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// ioErrorStores fail to open or query one kind of store, from the call numbered firstFailure on.
+type ioErrorStores struct {
+	side.Stores
+	kind         authority.Kind
+	firstFailure int64
+	calls        atomic.Int64
+}
+
+func (s *ioErrorStores) injectError(ref side.Ref) error {
+	if ref.Kind != s.kind || s.calls.Add(1) < s.firstFailure {
+		return nil
+	}
+	return &authority.Error{
+		Verb:   "load",
+		Kind:   ref.Kind,
+		Class:  authority.ClassUnavailable,
+		Reason: authority.ReasonReadUnavailable,
+		Err:    syscall.EIO,
+	}
+}
+
+func (s *ioErrorStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	if err := s.injectError(ref); err != nil {
+		return nil, err
+	}
+	return s.Stores.Open(ctx, ref)
+}
+
+func (s *ioErrorStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+	if err := s.injectError(ref); err != nil {
+		return authority.Glance{}, err
+	}
+	return s.Stores.Glance(ctx, ref)
+}
+
+// assertReadErrorsAreNamed makes a store fail from each of a command's calls in turn, in copies of the runtime root.
+// The command must not mistake that for a difference, a write or another authority.
+func (r *rig) assertReadErrorsAreNamed(request cutover.Request, kind authority.Kind) {
+	r.Helper()
+	reasons := []string{"provider_read_unavailable", "selected_store_unreadable"}
+	for call := int64(1); ; call++ {
+		attempt := r.copyRoot()
+		stores := &ioErrorStores{Stores: attempt.flow.Stores, kind: kind, firstFailure: call}
+		attempt.flow.Stores = stores
+		attempt.hasConcurrentWriter = true // skips hashing the root
+
+		_, err := attempt.tryRun(request)
+
+		if err != nil {
+			assert.Contains(r.T, reasons, hold.AsRefusal(err).Reason, "wrong reason for %s call %d: %v", kind, call, err)
+		}
+		if stores.calls.Load() < call {
+			return
+		}
+	}
+}
+
+func TestCutoverReportsAnUnreadableSourceAsUnreadable(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRig(t)
+
+	r.assertReadErrorsAreNamed(cutoverTo(authority.KindSQLite), authority.KindFile)
+}
+
+func TestCutoverReportsAnUnreadableTargetAsUnreadable_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRig(t)
+
+	r.assertReadErrorsAreNamed(cutoverTo(authority.KindSQLite), authority.KindSQLite)
+}
+
+func TestRollbackReportsAnUnreadableStoreAsUnreadable_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRig(t)
+	r.migrateToSQLite()
+
+	r.assertReadErrorsAreNamed(rollbackRequest(), authority.KindFile)
+	r.assertReadErrorsAreNamed(rollbackRequest(), authority.KindSQLite)
+}
+
+func TestPromoteReportsAnUnreadableStoreAsUnreadable_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRig(t)
+	r.runThroughCompare(authority.KindSQLite)
+
+	r.assertReadErrorsAreNamed(cutover.Request{Command: cutover.CommandPromote}, authority.KindFile)
+	r.assertReadErrorsAreNamed(cutover.Request{Command: cutover.CommandPromote}, authority.KindSQLite)
+}
+
+func TestUnreadableRetiredStoreIsOnlyAWarning(t *testing.T) {
+	t.Parallel()
+	r := newTinyRig(t)
+	r.migrateToSQLite()
+	r.flow.Stores = &ioErrorStores{Stores: r.flow.Stores, kind: authority.KindFile}
+
+	status := r.peekAtStatus()
+
+	assert.Empty(t, status.Tripped, "status reports a write behind the fence")
+	assert.NoError(t, status.Health.Err(), "status calls the Goal unhealthy")
+	var warnings []string
+	for _, warning := range status.Health.Warnings {
+		warnings = append(warnings, warning.Reason)
+	}
+	assert.Contains(t, warnings, "retired_store_lost", "status does not warn")
+}
