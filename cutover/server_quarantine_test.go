@@ -1,0 +1,159 @@
+package cutover_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+)
+
+// addServerAsOperator is addServer with the role that an installation gives this tool. That role owns nothing and
+// is bound by row-level security.
+func (r *rig) addServerAsOperator() *pgtest.Database {
+	r.Helper()
+	db := pgtest.New(r.T)
+	operator := db.Role(r.T, "operator")
+	options := pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}}
+	_, err := pgstore.Install(r.Context(), pgstore.Server{DSN: db.DSN(pgtest.Admin)}, options)
+	require.NoError(r.T, err)
+	r.flow.Server = db.DSN(operator)
+	return db
+}
+
+// verifyLastQuarantine verifies the manifest, and returns the result for the last quarantine in the server. If that
+// one is intact, all other stores must be too.
+func (r *rig) verifyLastQuarantine() side.SideProof {
+	r.Helper()
+	proof, err := r.flow.Goal().ProveRecord(r.Context())
+	require.NoError(r.T, err)
+	var last side.SideProof
+	for _, result := range proof.Sides {
+		if result.Side == "quarantine" && result.Kind == authority.KindPostgreSQL {
+			last = result
+		}
+	}
+	require.NotEmpty(r.T, last.Where, "no quarantine in the server was verified")
+	if last.Problem == "" {
+		for _, result := range proof.Sides {
+			require.Empty(r.T, result.Problem, "the untouched %s has a problem", result.Side)
+		}
+	}
+	return last
+}
+
+func (r *rig) requireIntactQuarantine(commits int) {
+	r.Helper()
+	result := r.verifyLastQuarantine()
+	require.Empty(r.T, result.Problem, "an intact quarantine has a problem")
+	require.Equal(r.T, authority.Cursor(commits), result.RetainedPrefix, "wrong number of verified commits")
+}
+
+// quarantineSQL expands @quarantine to the table that lists the quarantines, and @name to their table of that name.
+var quarantineSQL = strings.NewReplacer(
+	"@quarantine", "loopx_control_plane.loopx_migrate_quarantine",
+	"@", "loopx_control_plane.loopx_migrate_quarantine_",
+).Replace
+
+// quarantineEdits are what a superuser can do to a quarantine of 72 commits.
+var quarantineEdits = []struct{ name, edit, undo, problem string }{
+	{
+		name:    "receipt edited",
+		edit:    `UPDATE @receipts SET receipt = jsonb_set(receipt, '{n}', '77') WHERE cursor = 72`,
+		undo:    `UPDATE @receipts SET receipt = jsonb_set(receipt, '{n}', '1') WHERE cursor = 72`,
+		problem: "authority_receipts[0].receipt",
+	},
+	{
+		name: "event removed",
+		edit: `CREATE TABLE kept AS SELECT * FROM @events WHERE cursor = 71;
+			DELETE FROM @events WHERE cursor = 71`,
+		undo:    `INSERT INTO @events SELECT * FROM kept; DROP TABLE kept`,
+		problem: "authority_events[0]",
+	},
+	{
+		name: "middle row removed",
+		edit: `CREATE TABLE kept AS SELECT * FROM @commits WHERE cursor = 35;
+			DELETE FROM @commits WHERE cursor = 35`,
+		undo:    `INSERT INTO @commits SELECT * FROM kept; DROP TABLE kept`,
+		problem: "the row is missing",
+	},
+	{
+		name: "last commit removed with its seal",
+		edit: `CREATE TABLE kept AS SELECT * FROM @heads;
+			CREATE TABLE kept_row AS SELECT * FROM @commits WHERE cursor = 72;
+			CREATE TABLE kept_events AS SELECT * FROM @events WHERE cursor = 72;
+			CREATE TABLE kept_receipts AS SELECT * FROM @receipts WHERE cursor = 72;
+			CREATE TABLE kept_seal AS SELECT * FROM @seals WHERE cursor = 72;
+			DELETE FROM @commits WHERE cursor = 72;
+			DELETE FROM @events WHERE cursor = 72;
+			DELETE FROM @receipts WHERE cursor = 72;
+			DELETE FROM @seals WHERE cursor = 72;
+			UPDATE @heads AS h SET cursor = c.cursor, provider_revision = c.provider_revision,
+				head = c.projection, updated_at = s.head_updated_at
+				FROM @commits AS c, @seals AS s WHERE c.cursor = 71 AND s.cursor = 71`,
+		undo: `DELETE FROM @heads;
+			INSERT INTO @heads SELECT * FROM kept;
+			INSERT INTO @commits SELECT * FROM kept_row;
+			INSERT INTO @events SELECT * FROM kept_events;
+			INSERT INTO @receipts SELECT * FROM kept_receipts;
+			INSERT INTO @seals SELECT * FROM kept_seal;
+			DROP TABLE kept, kept_row, kept_events, kept_receipts, kept_seal`,
+		problem: "ends at cursor 71",
+	},
+	{
+		name:    "quarantine removed",
+		edit:    `CREATE TABLE kept AS SELECT * FROM @quarantine; DELETE FROM @quarantine`,
+		undo:    `INSERT INTO @quarantine SELECT * FROM kept; DROP TABLE kept`,
+		problem: "it is gone",
+	},
+}
+
+func TestManifestVerifyFindsEditsToAQuarantineInTheServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newRigWithRows(t, "goal-file-v1", 70)
+	db := r.addServerAsOperator()
+	r.migrateToServer()
+	r.appendCommits(authority.KindPostgreSQL, "pg", 2)
+	r.run(rollbackRequest())
+	r.requireIntactQuarantine(72)
+
+	for _, c := range quarantineEdits {
+		t.Run(c.name, func(t *testing.T) {
+			r := r.in(t)
+
+			db.Exec(t, quarantineSQL(c.edit))
+			assert.Contains(t, r.verifyLastQuarantine().Problem, c.problem, "the edit is not reported")
+
+			db.Exec(t, quarantineSQL(c.undo))
+			r.requireIntactQuarantine(72)
+		})
+	}
+}
+
+func TestAbortedCandidatesInTheServerAreVerifiedSeparately_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newRig(t, "goal-file-v1")
+	db := r.addServerAsOperator()
+	for range 2 {
+		r.run(requestToServer(r, cutover.CommandImport))
+		r.run(cutover.Request{Command: cutover.CommandAbort})
+		r.requireIntactQuarantine(r.rows)
+	}
+	lastID := strings.TrimPrefix(r.readManifest().Quarantine[0].Where, "postgresql:")
+	edit := quarantineSQL("UPDATE @commits SET operation_id = 'other' WHERE cursor = 7")
+
+	db.Exec(t, edit+" AND quarantine_id <> '"+lastID+"'")
+	assert.Empty(t, r.verifyLastQuarantine().Problem, "an edit of another quarantine is reported")
+
+	db.Exec(t, edit)
+	assert.Contains(t, r.verifyLastQuarantine().Problem, "authority_commits.operation_id", "the edit is not reported")
+}
