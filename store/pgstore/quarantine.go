@@ -47,7 +47,7 @@ const refenceCandidateSQL = `SELECT loopx_control_plane.loopx_migrate_turn($1, $
 const restoreEarlierFenceSQL = `SELECT loopx_control_plane.loopx_migrate_turn($1, $2, 'fenced', q.fence_id, $4, $5, $6, $7)
 	FROM loopx_control_plane.loopx_migrate_lead($1, $2, $4, $6, $7) AS f
 		JOIN loopx_control_plane.loopx_migrate_quarantine AS q USING (tenant_id, goal_id)
-	WHERE q.quarantine_id = $3 AND q.restored_at IS NULL AND q.state = 'fenced' AND f.state = 'fenced' AND f.fence_id <> q.fence_id
+	WHERE q.quarantine_id = $3 AND q.restored_at IS NULL AND q.state = 'fenced' AND f.state = 'fenced'
 		AND EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_quarantine AS later
 			WHERE later.tenant_id = $1 AND later.goal_id = $2 AND later.fence_id = f.fence_id AND later.restored_at IS NULL)`
 
