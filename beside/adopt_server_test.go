@@ -21,6 +21,7 @@ func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 type server struct {
 	t   *testing.T
 	url string
+	db  *pgtest.Database
 }
 
 func newServer(t *testing.T) server {
@@ -28,7 +29,7 @@ func newServer(t *testing.T) server {
 	db := pgtest.New(t)
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: db.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
 	must(t, err)
-	return server{t, db.Cluster.URL(db.Name, pgtest.Admin)}
+	return server{t, db.Cluster.URL(db.Name, pgtest.Admin), db}
 }
 
 func (s server) host(state string) goal {
