@@ -103,14 +103,13 @@ func (r *remoteRig) commitAsAgent() {
 type remoteRun struct {
 	request      cutover.Request
 	network      *pgtest.Network
-	lockWait     time.Duration // zero selects the default
-	beforeFreeze func()        // optional
+	beforeFreeze func() // optional
 }
 
 // tryRunRemotely runs the command. An agent commits just before the freeze, so that there is a tail to copy.
 func (r *remoteRig) tryRunRemotely(run remoteRun) error {
 	r.Helper()
-	stores := store.Opener{Wait: run.lockWait}.Pooled()
+	stores := store.Opener{}.Pooled()
 	defer stores.Close()
 	beforeFreeze := sync.OnceFunc(func() {
 		r.commitAsAgent()
@@ -149,10 +148,6 @@ func (r *remoteRig) requireLive() {
 	}
 }
 
-// unreachedLimit is the lock wait and the stall limit of tests that count round trips. When a statement has used
-// half of either, pgstore opens a second connection to ask who blocks it. A busy machine must not cause that.
-const unreachedLimit = 10 * time.Minute
-
 // stallTripCounter is a proxy that counts the round trips during which agents cannot write.
 type stallTripCounter struct {
 	network pgtest.Network
@@ -181,15 +176,15 @@ func (c *stallTripCounter) assertAtMostTenOnOneConnection(t *testing.T) {
 
 func TestStallTakesAtMostTenRoundTrips_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
-	t.Parallel()
+	fixture.TolerateSlowServer(t)
 	for _, move := range serverMoves {
 		t.Run(move.name, func(t *testing.T) {
 			r := newRemoteRig(t)
 			request := move.prepare(r.rig)
-			request.MaxStall = unreachedLimit
+			request.MaxStall = 5 * time.Minute
 			counter := r.newStallTripCounter()
 
-			err := r.tryRunRemotely(remoteRun{request: request, network: &counter.network, lockWait: unreachedLimit})
+			err := r.tryRunRemotely(remoteRun{request: request, network: &counter.network})
 
 			require.NoError(t, err)
 			counter.assertAtMostTenOnOneConnection(t)
@@ -201,16 +196,16 @@ func TestStallTakesAtMostTenRoundTrips_Slow(t *testing.T) {
 // Markdown files have no history to pre-copy, so they are copied and compared entirely during the stall.
 func TestStallOfAMarkdownCutoverTakesAtMostTenRoundTrips_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
-	t.Parallel()
+	fixture.TolerateSlowServer(t)
 	r := &remoteRig{rig: newMarkdownRig(t).rig, db: pgtest.New(t)}
 	r.installSchema(r.db)
 	counter := r.newStallTripCounter()
-	stores := store.Opener{Wait: unreachedLimit}.Pooled()
+	stores := store.Opener{}.Pooled()
 	defer stores.Close()
 	r.flow.Stores = stores
 	r.flow.Server = r.db.URL(pgtest.Admin, counter.network.Start(t, r.db.Cluster))
 	request := requestToServer(r.rig, cutover.CommandCutover)
-	request.MaxStall = unreachedLimit
+	request.MaxStall = 5 * time.Minute
 	request.WritersStopped = true
 
 	r.run(request)

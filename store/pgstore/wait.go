@@ -24,6 +24,7 @@ type wait struct {
 }
 
 func (e *endpoint) startWait(ctx context.Context, patience time.Duration) *wait {
+	patience += deadline.ExtraPatience
 	w := &wait{endpoint: e, caller: ctx, silenceLimit: patience}
 	w.ctx, w.cancel = deadline.Apply(ctx)
 	w.silence = time.AfterFunc(patience, w.cancel)
@@ -76,7 +77,7 @@ const taggedBackendsQuery = `SELECT l.pid FROM pg_catalog.pg_locks AS l WHERE l.
 // during the wait, because afterwards the server no longer knows.
 func (w *wait) watchLocks(tag int64, after time.Duration) {
 	found := make(chan string, 1)
-	timer := time.AfterFunc(after, func() { found <- w.endpoint.blockersOf(w.ctx, tag) })
+	timer := time.AfterFunc(after+deadline.ExtraPatience, func() { found <- w.endpoint.blockersOf(w.ctx, tag) })
 	w.blockers = func() string {
 		if timer.Stop() {
 			return ""
