@@ -5,9 +5,12 @@ package platformtest
 import (
 	"bufio"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func (g goal) loopx(words ...string) result {
@@ -49,10 +52,13 @@ with getattr(file_lock, sys.argv[1])(pathlib.Path(sys.argv[2]), timeout_seconds=
 `
 
 func TestPlatformLoopXsOwnLocks(t *testing.T) {
+	// Python finds its virtual environment by its own path, and the Goal's PATH lacks that folder.
+	python, err := exec.LookPath("python")
+	require.NoError(t, err)
 	for _, function := range []string{"exclusive_file_lock", "exclusive_mutation_file_lock"} {
 		t.Run(function, func(t *testing.T) {
 			g := journalGoal(t, "g")
-			argv := []string{"python", "-c", holdWithLoopX, function, g.stateFile()}
+			argv := []string{python, "-c", holdWithLoopX, function, g.stateFile()}
 			cutover, holder := g.preview(g.cutover("--lock-timeout=50ms")...), g.command(argv...)
 			input, err := holder.StdinPipe()
 			must(t, err)
