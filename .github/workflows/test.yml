@@ -16,7 +16,7 @@ jobs:
       matrix:
         os: [ubuntu-24.04, macos-latest, windows-latest]
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 30
+    timeout-minutes: 60
     defaults:
       run:
         shell: bash
@@ -42,6 +42,8 @@ jobs:
       - name: Compile the tests of the packages that differ by system
         run: go vet -tags faultinject,installed ./internal/lockfile ./internal/pathname ./internal/platformtest ./internal/system
       - run: go test -v -tags faultinject,installed -skip PostgreSQL ./internal/platformtest
+      - run: make test
+        if: runner.os == 'macOS'
 
   # The whole suite, which is written for Linux.
   suite:
