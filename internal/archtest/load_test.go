@@ -47,13 +47,14 @@ var load = sync.OnceValues(func() ([]*pkg, error) {
 	if err != nil {
 		return nil, err
 	}
+	imports := newImporter(exports)
 	var all []*pkg
 	for _, l := range own {
 		p, err := parse(l)
 		if err != nil {
 			return nil, err
 		}
-		p.check(l.ImportPath, exports)
+		p.check(l.ImportPath, imports)
 		all = append(all, p)
 	}
 	return all, nil
@@ -99,11 +100,17 @@ func parse(l listed) (*pkg, error) {
 	return p, nil
 }
 
+// newImporter returns an importer that reads each package's export data once.
+func newImporter(exports map[string]string) types.Importer {
+	open := func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) }
+	return importer.ForCompiler(token.NewFileSet(), "gc", open)
+}
+
 // check finds out what each name means.
-func (p *pkg) check(path string, exports map[string]string) {
+func (p *pkg) check(path string, imports types.Importer) {
 	p.info = &types.Info{Uses: map[*ast.Ident]types.Object{}, Types: map[ast.Expr]types.TypeAndValue{}}
 	config := types.Config{
-		Importer: importer.ForCompiler(p.fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) }),
+		Importer: imports,
 		Error:    func(error) {},
 	}
 	// With an Error function the result is as complete as the source allows.

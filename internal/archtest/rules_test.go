@@ -112,7 +112,7 @@ func f(flags int) {
 		t.Fatal(err)
 	}
 	p.files = []*ast.File{file}
-	p.check("bad", exports)
+	p.check("bad", newImporter(exports))
 	want := []string{
 		"bad/bad.go:8: os.Rename", "bad/bad.go:10: os.OpenFile", "bad/bad.go:11: os.OpenFile",
 		"bad/bad.go:12: os.OpenFile", "bad/bad.go:13: os.Open", "bad/bad.go:14: (*os.File).Sync",

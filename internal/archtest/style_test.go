@@ -12,7 +12,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // source is one Go file of the tree, whatever its build tags.
@@ -31,6 +34,12 @@ func (s source) at(n ast.Node) string {
 
 func tree(t *testing.T) []source {
 	t.Helper()
+	all, err := parseTree()
+	require.NoError(t, err)
+	return all
+}
+
+var parseTree = sync.OnceValues(func() ([]source, error) {
 	var all []source
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -46,16 +55,13 @@ func tree(t *testing.T) []source {
 		if s.text, err = os.ReadFile(path); err != nil {
 			return err
 		}
-		if s.file, err = parser.ParseFile(s.fset, path, s.text, parser.ParseComments); err == nil && !ast.IsGenerated(s.file) {
+		if s.file, err = parser.ParseFile(s.fset, path, s.text, parser.ParseComments|parser.SkipObjectResolution); err == nil && !ast.IsGenerated(s.file) {
 			all = append(all, s)
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return all
-}
+	return all, err
+})
 
 func TestSourceIsFormatted(t *testing.T) {
 	for _, s := range tree(t) {
