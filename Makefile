@@ -127,20 +127,20 @@ $(LINT):
 $(GOTESTSUM):
 	GOBIN="$$PWD/$(@D)" $(GO) install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
 
-# test skips exactly the names that test-slow runs, so each test is in one of the two. Plain go test runs both.
+# Without -run, fixture.Main leaves out exactly the names that test-slow runs. With -run . both kinds run.
 # Add the suffix to a test that takes several seconds, unless it is the only test of a guard against data loss.
 # pgstore is named first because its tests run one by one and would otherwise finish last.
 SLOW := _Slow
 OTHER_TARGETS := real LoopX (make interop), earlier releases (make compat), crash points (make crash)
 test: $(GOTESTSUM)
-	$(GOTEST) -skip '$(SLOW)$$' ./store/pgstore ./...
+	$(GOTEST) ./store/pgstore ./...
 	@echo 'Not part of this target: slow tests (make test-slow), $(OTHER_TARGETS).'
 
 test-slow: $(GOTESTSUM)
 	$(GOTEST) -run '$(SLOW)$$' $(call with_text,$(SLOW))
 
 test-long: $(GOTESTSUM)
-	$(GOTEST) ./...
+	$(GOTEST) -run . ./...
 	@echo 'Not part of this target: $(OTHER_TARGETS).'
 
 compat compat-short: $(GOTESTSUM)
@@ -162,7 +162,7 @@ test-windows-short:
 
 # Long sequential tests leave this run by fixture.SkipIfShort.
 race: $(GOTESTSUM)
-	CGO_ENABLED=1 $(GOTEST) -race -short $(CONCURRENT)
+	CGO_ENABLED=1 $(GOTEST) -race -short -run . $(CONCURRENT)
 
 GOALS ?= 200
 fleet:
@@ -225,7 +225,7 @@ pg-matrix:
 	@for version in $(PG_VERSIONS); do \
 		programs=$$(scripts/pg-install.sh $$version) || exit $$?; \
 		echo "PostgreSQL $$version"; \
-		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) ./store/pgstore; \
+		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run . ./store/pgstore; \
 		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run 'PostgreSQL|Server' ./cutover; \
 	done
 	LOOPX_MIGRATE_REQUIRE_PG=1 $(GO) test -count=1 -tags scale -run TestAnEarlierProgramInACopy ./cmd/loopx-migrate

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	if scratch, err = os.MkdirTemp("", "loopx-migrate-bench-"); err != nil {
 		panic(err)
 	}
-	code := m.Run()
+	code := fixture.Main(m)
 	if err := os.RemoveAll(scratch); err != nil {
 		panic(err)
 	}

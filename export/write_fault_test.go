@@ -32,7 +32,7 @@ const (
 func TestMain(m *testing.M) {
 	path := os.Getenv("EXPORT_TEST_CHILD")
 	if path == "" {
-		os.Exit(m.Run())
+		os.Exit(fixture.Main(m))
 	}
 	_, err := export.WriteArchive(context.Background(), path, tinySource(child{}))
 	switch {

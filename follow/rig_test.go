@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -21,7 +22,7 @@ import (
 
 func TestMain(m *testing.M) {
 	fixture.RaiseStallLimit()
-	m.Run()
+	os.Exit(fixture.Main(m))
 }
 
 // rig is a Goal of LoopX in a journal, and a flow over it.

@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 	if err := prepare(); err != nil {
 		fmt.Fprintln(os.Stderr, "interop:", err)
 	} else {
-		status = m.Run()
+		status = fixture.Main(m)
 	}
 	if err := closeSessions(); err != nil {
 		fmt.Fprintln(os.Stderr, "interop:", err)

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/qualify"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -28,7 +29,7 @@ func TestMain(m *testing.M) {
 			panic(err)
 		}
 	}
-	os.Exit(m.Run())
+	os.Exit(fixture.Main(m))
 }
 
 func scratch(dir string) store.Scratch {

@@ -8,15 +8,7 @@ if [ -z "${TEST_TMP:-}" ] && [ -w /dev/shm ] && ! grep -q ' /dev/shm .*noexec' /
     [ "$(df -Pk /dev/shm | awk 'NR == 2 { print $4 }')" -gt 4000000 ]; then
     TEST_TMP=/dev/shm
 fi
-# The programs print paths with their links resolved, and a socket's path has about 100 bytes at most.
-TMPDIR=$(cd "${TEST_TMP:-${TMPDIR:-/tmp}}" && pwd -P)
-[ -n "${TEST_TMP:-}" ] || [ "${#TMPDIR}" -le 20 ] || TMPDIR=$(cd /tmp && pwd -P)
-export TMPDIR
-
-# In a container, the tests' writers and the program share its process ids.
-if [ -e /proc/self/ns/pid ] && [ "$(readlink /proc/self/ns/pid)" != 'pid:[4026531836]' ]; then
-    export LOOPX_MIGRATE_SHARED_PIDS=1
-fi
+[ -z "${TEST_TMP:-}" ] || export TMPDIR=$TEST_TMP
 
 events=${TEST_EVENTS:-$(mktemp)}
 [ -n "${TEST_EVENTS:-}" ] || trap 'rm -f "$events"' EXIT

@@ -30,7 +30,7 @@ var layers = []layer{
 	{"internal/damage", "authority", "sorts the errors of all stores, and so knows none of them"},
 	{"internal/fixture/clitest", "", "sees the programs from outside"},
 	{"internal/fixture/damagetest", "authority side", "damages stores through the openers that a test gives it"},
-	{"internal/pgtest", nouns + "internal/system internal/faultio internal/atomicfile internal/pgserver", "gives tests databases and knows no schema"},
+	{"internal/pgtest", nouns + "internal/system internal/faultio internal/atomicfile internal/pgserver internal/fixture", "gives tests databases and knows no schema"},
 	{"internal/cmdline", "internal/storename internal/screen", "reads words by a description of the commands, and knows none of them"},
 	{"internal/trial", base, "tests locks and renames, and knows no Goal"},
 	{"internal/systemd", "", "writes unit files, and knows no command"},

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 const (
@@ -26,7 +27,7 @@ const (
 func TestMain(m *testing.M) {
 	dir := os.Getenv("ATOMICFILE_TEST_CHILD")
 	if dir == "" {
-		os.Exit(m.Run())
+		os.Exit(fixture.Main(m))
 	}
 	err := operations[os.Getenv("ATOMICFILE_TEST_OPERATION")].run(filepath.Join(dir, "f"))
 	switch {

@@ -13,12 +13,14 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // TestMain is a coprocess whose commands print the process id.
 func TestMain(m *testing.M) {
 	if !slices.Equal(os.Args[1:], Args) {
-		os.Exit(m.Run())
+		os.Exit(fixture.Main(m))
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

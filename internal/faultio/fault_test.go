@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // TestMain doubles as the process that a fault breaks.
@@ -27,7 +28,7 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
-	os.Exit(m.Run())
+	os.Exit(fixture.Main(m))
 }
 
 // child performs seven effects: create, write, sync, rename, remove, syncdir, commit.

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
@@ -23,7 +24,7 @@ func TestMain(m *testing.M) {
 		contend(target, lockfile.Family(os.Getenv("LOCKFILE_TEST_FAMILY")))
 		return
 	}
-	os.Exit(m.Run())
+	os.Exit(fixture.Main(m))
 }
 
 func contend(target string, family lockfile.Family) {

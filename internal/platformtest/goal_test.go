@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -31,7 +32,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	} else {
-		status = m.Run()
+		status = fixture.Main(m)
 	}
 	_ = system.RemoveAll(dir)
 	os.Exit(status)

@@ -3,6 +3,8 @@ package filestore_test
 import (
 	"os"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // child, where it is set, is what this binary does in place of testing: a process
@@ -13,7 +15,7 @@ func TestMain(m *testing.M) {
 	if child != nil {
 		child()
 	}
-	code := m.Run()
+	code := fixture.Main(m)
 	if journals.dir != "" {
 		os.RemoveAll(journals.dir) //nolint:errcheck // a temporary folder
 	}

@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("rapid.checks", fixture.Scale("25", "100")); err != nil { // each check starts a process
 		panic(err)
 	}
-	os.Exit(m.Run())
+	os.Exit(fixture.Main(m))
 }
 
 // served is a store with the server behind it.

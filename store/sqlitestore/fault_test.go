@@ -21,7 +21,7 @@ import (
 func TestMain(m *testing.M) {
 	folder := os.Getenv("SQLITESTORE_TEST_CHILD")
 	if folder == "" {
-		os.Exit(m.Run())
+		os.Exit(fixture.Main(m))
 	}
 	err := breakable[os.Getenv("SQLITESTORE_TEST_OPERATION")].run(filepath.Join(folder, "s", "d.sqlite"))
 	class, reason := authority.ReasonOf(err)

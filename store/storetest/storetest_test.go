@@ -17,7 +17,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("rapid.nofailfile", "true"); err != nil {
 		panic(err)
 	}
-	os.Exit(m.Run())
+	os.Exit(fixture.Main(m))
 }
 
 func TestRightStorePasses(t *testing.T) { Run(t, naiveHarness("")) }
