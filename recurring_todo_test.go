@@ -16,7 +16,7 @@ func archivedRow(id, metadata string) string {
 	return "- [x] Run the tests\n  <!-- loopx:todo todo_id=" + id + " status=done " + metadata + " -->\n"
 }
 
-func TestARecurringTodoMovesRollsBackAndMovesAgain(t *testing.T) {
+func TestARecurringTodoMovesRollsBackAndMovesAgain_Slow(t *testing.T) {
 	t.Parallel()
 	earlier, last := archivedRow("todo_oven", "role=agent note=earlier"), archivedRow("todo_tests", "role=agent note=last")
 	for name, c := range map[string]struct {

@@ -68,7 +68,7 @@ func changeOneCharacter(random *rand.Rand, text string) string {
 	return text[:at] + typed[random.IntN(len(typed))] + text[at+random.IntN(2):]
 }
 
-func TestOneChangedCharacterIsReportedUnlessAFormatterMakesIt(t *testing.T) {
+func TestOneChangedCharacterIsReportedUnlessAFormatterMakesIt_Slow(t *testing.T) {
 	t.Parallel()
 	for stream, formatter := range append([]string{"rendered"}, formatters...) {
 		t.Run(formatter, func(t *testing.T) {

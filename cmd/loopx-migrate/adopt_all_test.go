@@ -72,7 +72,7 @@ func (p hostedProject) runCommandOfOtherGoal(result clitest.Result) clitest.Resu
 	return runOn(p.Host, printed.Facts.Others[0].Argv[1:]...)
 }
 
-func TestAdoptAllLeavesOutAnotherProjectWhosePreviewFails(t *testing.T) {
+func TestAdoptAllLeavesOutAnotherProjectWhosePreviewFails_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	own, _ := newHostedProjects(t)
@@ -85,7 +85,7 @@ func TestAdoptAllLeavesOutAnotherProjectWhosePreviewFails(t *testing.T) {
 	again.Want(t, 3, "its preview failed")
 }
 
-func TestAdoptAllLeavesOutAnotherProjectWithAHold(t *testing.T) {
+func TestAdoptAllLeavesOutAnotherProjectWithAHold_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	own, other := newHostedProjects(t)

@@ -178,7 +178,7 @@ func TestGoingBackToABackupCanBeUndone(t *testing.T) {
 	}
 }
 
-func TestRestoreAllPrintsAWorkingCommandForAGoalInAServer(t *testing.T) {
+func TestRestoreAllPrintsAWorkingCommandForAGoalInAServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	db, desk, laptop := pgtest.New(t), newBackupHome(t), newBackupHome(t)
 	t.Setenv("PGPASSWORD", db.Password())

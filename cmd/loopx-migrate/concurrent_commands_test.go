@@ -103,9 +103,9 @@ func TestForeignRuntimeRoot(t *testing.T) {
 	fixture.Unchanged(t, dir, before)
 }
 
-// TestWatchStatus: it prints a status, and again what changes, until Ctrl-C. It ends as
+// TestWatchStatus_Slow: it prints a status, and again what changes, until Ctrl-C. It ends as
 // the last status did.
-func TestWatchStatus(t *testing.T) {
+func TestWatchStatus_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}

@@ -225,7 +225,7 @@ func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
 	l.expectOutput(3, again+" --tenant other", "1 blocked")
 }
 
-func TestConfirmAllAsksOnceForTenantAndInstall(t *testing.T) {
+func TestConfirmAllAsksOnceForTenantAndInstall_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l, db := newManyGoals(t, 2), pgtest.New(t)

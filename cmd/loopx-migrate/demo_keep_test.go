@@ -12,7 +12,7 @@ import (
 )
 
 // TestMain has removed LoopX from PATH.
-func TestKeptDemoGoalsStayHealthyThroughThePrintedCommands(t *testing.T) {
+func TestKeptDemoGoalsStayHealthyThroughThePrintedCommands_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	user := clitest.New(t)

@@ -26,7 +26,7 @@ func backsUp(t *testing.T, g []string) {
 	}
 }
 
-func TestNothingForeignInAServerKeepsCommitsIn(t *testing.T) {
+func TestNothingForeignInAServerKeepsCommitsIn_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ change, reason, names string }{
@@ -51,7 +51,7 @@ func TestNothingForeignInAServerKeepsCommitsIn(t *testing.T) {
 	}
 }
 
-func TestAPolicyThatHidesRowsIsNoDamage(t *testing.T) {
+func TestAPolicyThatHidesRowsIsNoDamage_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	server, _, g, _ := movedBehindProxy(t)
@@ -65,7 +65,7 @@ func TestAPolicyThatHidesRowsIsNoDamage(t *testing.T) {
 }
 
 // A preview cannot tell such a trigger from one that only audits.
-func TestATriggerThatFailsARollbackIsNamed(t *testing.T) {
+func TestATriggerThatFailsARollbackIsNamed_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	server, _, g, _ := movedBehindProxy(t)

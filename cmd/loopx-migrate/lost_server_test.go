@@ -153,7 +153,7 @@ func TestAStandbyWithoutTheGoalIsNotGivenUp_Slow(t *testing.T) {
 	previewAndExecute(t, 0, giveUpAt(empty)...)
 }
 
-func TestARefusedLoginIsGivenUpOnlyByTheTypedHold(t *testing.T) {
+func TestARefusedLoginIsGivenUpOnlyByTheTypedHold_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, command := range []string{"rollback", "restore", "rollback with another URL"} {
@@ -191,7 +191,7 @@ func TestARefusedLoginIsGivenUpOnlyByTheTypedHold(t *testing.T) {
 	}
 }
 
-func TestCase139DatabaseOverItsQuota(t *testing.T) {
+func TestCase139DatabaseOverItsQuota_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	c, dir, g, _ := movedBehindProxy(t)

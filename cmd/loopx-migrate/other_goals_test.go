@@ -20,7 +20,7 @@ func (l manyGoals) unlistedProject(i int) (inside, registry string) {
 	return l.subfolder(i, id), filepath.Join(filepath.Dir(l.stateFile(i)), ".loopx", "registry.json")
 }
 
-func TestAllMovesTheEnclosingProjectAndNamesTheRest(t *testing.T) {
+func TestAllMovesTheEnclosingProjectAndNamesTheRest_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)

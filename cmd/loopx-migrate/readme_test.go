@@ -130,7 +130,7 @@ func TestArchitectureNamesEveryTopLevelPackage(t *testing.T) {
 	}
 }
 
-func TestFixturesREADMECommandsRunAsWritten(t *testing.T) {
+func TestFixturesREADMECommandsRunAsWritten_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	user := clitest.New(t).In(fixture.Path(t)).With("TMPDIR=" + t.TempDir())

@@ -103,7 +103,7 @@ func TestRehearseOnServersUnderOtherNames_Slow(t *testing.T) {
 
 // A database that was renamed or is gone cannot be told from the one for copies, and a
 // standby or a physical copy of production counts as production.
-func TestRehearseOnServersThatMoved(t *testing.T) {
+func TestRehearseOnServersThatMoved_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	program := builtProgram(t)
 	s := newNamedServer(t)

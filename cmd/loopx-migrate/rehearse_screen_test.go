@@ -14,7 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-func TestPassedRehearsalLeadsToItsCutover(t *testing.T) {
+func TestPassedRehearsalLeadsToItsCutover_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	program, out := builtProgram(t), filepath.Join(t.TempDir(), "result.json")

@@ -26,7 +26,7 @@ func TestRehearsalExplainsAHoldInTheMarkdown(t *testing.T) {
 	assert.NotContains(t, got.Stderr, "adopt")
 }
 
-func TestRehearsalLeadsWithAHoldThatEndsItsArms(t *testing.T) {
+func TestRehearsalLeadsWithAHoldThatEndsItsArms_Slow(t *testing.T) {
 	t.Parallel()
 	dir := fixture.Case(t, "36-journal-good-baseline")
 	journal := filepath.Join(dir, "runtime", "authority", "file-v0", fixture.JournalName("j-good"))
@@ -43,7 +43,7 @@ func TestRehearsalLeadsWithAHoldThatEndsItsArms(t *testing.T) {
 	run(t, rehearse...).Want(t, 0)
 }
 
-func TestRehearsalOfMarkdownCountsEachLookupOnce(t *testing.T) {
+func TestRehearsalOfMarkdownCountsEachLookupOnce_Slow(t *testing.T) {
 	t.Parallel()
 	b := fixture.NewBakery(t, fixture.BakeryState)
 

@@ -12,7 +12,7 @@ import (
 )
 
 // A bundle says what a look at the Goal shows, too: the record does not know of a write on a retired store.
-func TestReportLooksAtTheRetiredStore(t *testing.T) {
+func TestReportLooksAtTheRetiredStore_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	dir := fixture.ShortCopy(t, "goal-file-v1")

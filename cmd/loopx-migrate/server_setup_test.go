@@ -14,7 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
-func TestAMoveSaysWhatTheServerAndTheHookLack(t *testing.T) {
+func TestAMoveSaysWhatTheServerAndTheHookLack_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l, db := newManyGoals(t, 1), pgtest.Own(t).Database(t)
@@ -63,7 +63,7 @@ func TestThePrintedUnitHasTheEffectiveURL(t *testing.T) {
 	}
 }
 
-func TestAListWaitsOnceForItsServer(t *testing.T) {
+func TestAListWaitsOnceForItsServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l, db := newManyGoals(t, 3), pgtest.New(t)

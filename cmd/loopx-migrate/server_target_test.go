@@ -93,7 +93,7 @@ func TestDirectMoveBetweenDatabasesIsRefusedAndLeadsThroughSQLite_Slow(t *testin
 	m.Expect("loopx-migrate cutover --tenant acme --to "+installed+waiveAndMove, 0, "has another address than --to", "Migrated")
 }
 
-func TestAllSkipsAGoalInTheTargetHoweverItsURLIsSpelled(t *testing.T) {
+func TestAllSkipsAGoalInTheTargetHoweverItsURLIsSpelled_Slow(t *testing.T) {
 	t.Parallel()
 	m := newServerUserInPostgreSQL(t)
 	const move = "loopx-migrate cutover --all --yes --to "
@@ -163,7 +163,7 @@ func TestPreviewNamesAPrivilegeThatOnlyALaterStageNeeds(t *testing.T) {
 	assert.NotContains(t, preview, "is missing or outdated")
 }
 
-func TestNamesakeInAPreviewedTargetIsNoDamageToTheGoal(t *testing.T) {
+func TestNamesakeInAPreviewedTargetIsNoDamageToTheGoal_Slow(t *testing.T) {
 	t.Parallel()
 	first := newServerUserInPostgreSQL(t)
 	second := newServerUser(t).With("LOOPX_MIGRATE_POSTGRES=", "PGPASSWORD="+first.db.Password())

@@ -42,7 +42,7 @@ func TestStoppedOnCopies(t *testing.T) {
 }
 
 // A command that was started to outlive its terminal, as by nohup, is not stopped by its end.
-func TestNotStoppedUnderNohup(t *testing.T) {
+func TestNotStoppedUnderNohup_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	signal.Ignore(syscall.SIGHUP)
 	defer signal.Reset(syscall.SIGHUP)

@@ -92,7 +92,7 @@ func TestAnOlderBackupLeadsToTheFormerServer(t *testing.T) {
 	}
 }
 
-func TestAFormerServerReplacesALostStoreWithoutABackup(t *testing.T) {
+func TestAFormerServerReplacesALostStoreWithoutABackup_Slow(t *testing.T) {
 	for name, leave := range map[string][]migrate.Request{
 		"after a rollback":          {rollback},
 		"after an aborted freeze":   {toSQLite, freezeForServer, abort},
@@ -109,7 +109,7 @@ func TestAFormerServerReplacesALostStoreWithoutABackup(t *testing.T) {
 	}
 }
 
-func TestAFormerServerRepairsAnUnreadableStore(t *testing.T) {
+func TestAFormerServerRepairsAnUnreadableStore_Slow(t *testing.T) {
 	m := leaveServer(t, rollback)
 	write(t, m.place.Database(), strings.Repeat("garbage ", 1000))
 	assert.True(t, m.offersAdopt(), "status does not print adopt")
@@ -117,7 +117,7 @@ func TestAFormerServerRepairsAnUnreadableStore(t *testing.T) {
 	m.expectHealthyWith(t, "second")
 }
 
-func TestTheLastAbortedReturnKeepsLaterWork(t *testing.T) {
+func TestTheLastAbortedReturnKeepsLaterWork_Slow(t *testing.T) {
 	m := leaveServer(t, toSQLite)
 	require.NoError(t, m.commit("third"))
 	m.runAll(importToServer, abort)
@@ -126,7 +126,7 @@ func TestTheLastAbortedReturnKeepsLaterWork(t *testing.T) {
 	m.expectServerContinuesWith(t, "first second third")
 }
 
-func TestAnEarlierAbortedReturnDoesNotReviveWork(t *testing.T) {
+func TestAnEarlierAbortedReturnDoesNotReviveWork_Slow(t *testing.T) {
 	m := leaveServer(t, toSQLite)
 	good := m.export(false)
 	require.NoError(t, m.commit("wreck"))
@@ -137,7 +137,7 @@ func TestAnEarlierAbortedReturnDoesNotReviveWork(t *testing.T) {
 	m.expectServerContinuesWith(t, "first second")
 }
 
-func TestARestoredRootFindsTheRowsBehindAFailedReturn(t *testing.T) {
+func TestARestoredRootFindsTheRowsBehindAFailedReturn_Slow(t *testing.T) {
 	for name, afterwards := range map[string][]migrate.Request{"aborted": {abort}, "left open": nil} {
 		t.Run(name, func(t *testing.T) {
 			m := leftServer{db: pgtest.New(t)}
@@ -161,7 +161,7 @@ func TestARestoredRootFindsTheRowsBehindAFailedReturn(t *testing.T) {
 	}
 }
 
-func TestALossThatDoesNotNameTheServerLeavesItsCopyInUse(t *testing.T) {
+func TestALossThatDoesNotNameTheServerLeavesItsCopyInUse_Slow(t *testing.T) {
 	m := leaveServer(t, rollback)
 	complete := m.export(false)
 	require.NoError(t, m.commit("wreck"))
@@ -172,7 +172,7 @@ func TestALossThatDoesNotNameTheServerLeavesItsCopyInUse(t *testing.T) {
 	m.expectServerContinuesWith(t, "first second")
 }
 
-func TestTakingTheBackupsHistoryNamesTheServersCopyAndGivesItUp(t *testing.T) {
+func TestTakingTheBackupsHistoryNamesTheServersCopyAndGivesItUp_Slow(t *testing.T) {
 	m := leaveServer(t, toSQLite)
 	m.loseStore()
 	held, err := m.restored(m.backup, "backup:history")
@@ -185,14 +185,14 @@ func TestTakingTheBackupsHistoryNamesTheServersCopyAndGivesItUp(t *testing.T) {
 	m.expectHealthyWith(t, "!second")
 }
 
-func TestACopyThatAnotherRootOwnsIsNamedAndBlocksNoRestore(t *testing.T) {
+func TestACopyThatAnotherRootOwnsIsNamedAndBlocksNoRestore_Slow(t *testing.T) {
 	m := leaveServer(t, rollback)
 	m.db.Exec(t, setFence+"lead = 'another root'")
 	m.loseStore()
 	assert.Contains(t, m.expectHolds(m.backup, "commits_missing:5").Holds[0].Detail, "PostgreSQL")
 }
 
-func TestADamagedServerCopyCanBeGivenUp(t *testing.T) {
+func TestADamagedServerCopyCanBeGivenUp_Slow(t *testing.T) {
 	m := leaveServer(t, toSQLite)
 	m.db.Exec(t, "UPDATE loopx_control_plane.loopx_migrate_seals SET seal = sha256('other') WHERE cursor = 6")
 	m.loseStore()
@@ -200,7 +200,7 @@ func TestADamagedServerCopyCanBeGivenUp(t *testing.T) {
 	m.expectHealthyWith(t, "!second")
 }
 
-func TestAServerThatOnlySkippedLeaseEpochsRaisesNoAlarm(t *testing.T) {
+func TestAServerThatOnlySkippedLeaseEpochsRaisesNoAlarm_Slow(t *testing.T) {
 	m := leaveServer(t)
 	complete := m.export(false)
 	require.NoError(t, m.direct(m.server, "loopx-migrate:lease-epochs:1"))
@@ -210,7 +210,7 @@ func TestAServerThatOnlySkippedLeaseEpochsRaisesNoAlarm(t *testing.T) {
 	m.expectHealthyWith(t, "second")
 }
 
-func TestRowsFromBeforeAFinishedReturnAreNotCompared(t *testing.T) {
+func TestRowsFromBeforeAFinishedReturnAreNotCompared_Slow(t *testing.T) {
 	m := leaveServer(t, rollback)
 	require.NoError(t, m.restoreWith(takingHistory(m.backup, "commits_missing:5")))
 	m.runAll(toServer, rollback)
@@ -220,7 +220,7 @@ func TestRowsFromBeforeAFinishedReturnAreNotCompared(t *testing.T) {
 	m.expectServerContinuesWith(t, "first")
 }
 
-func TestADecisionNeedsNeitherTheClockNorTheDatabasesIdentity(t *testing.T) {
+func TestADecisionNeedsNeitherTheClockNorTheDatabasesIdentity_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	m, _, _ := afterGivingUpAWreck(t, d, rollback)
 	m.editRestoreRecords(func(r *record.Record) { r.At = r.At.Add(-time.Hour) })
@@ -230,7 +230,7 @@ func TestADecisionNeedsNeitherTheClockNorTheDatabasesIdentity(t *testing.T) {
 	m.expectHealthyWith(t, "!wreck")
 }
 
-func TestAnEarlierReleasesRestoreStillGivesTheServersCopyUp(t *testing.T) {
+func TestAnEarlierReleasesRestoreStillGivesTheServersCopyUp_Slow(t *testing.T) {
 	m, _, _ := afterGivingUpAWreck(t, pgtest.New(t), toSQLite)
 	m.editRestoreRecords(func(r *record.Record) {
 		assert.Equal(t, "loopx_migrate_transfer_v4", r.SchemaVersion)
@@ -239,7 +239,7 @@ func TestAnEarlierReleasesRestoreStillGivesTheServersCopyUp(t *testing.T) {
 	m.expectHealthyWith(t, "!wreck")
 }
 
-func TestAnUnreachableFormerServerIsNamedAndBlocksNoRestore(t *testing.T) {
+func TestAnUnreachableFormerServerIsNamedAndBlocksNoRestore_Slow(t *testing.T) {
 	m := leaveServer(t, toSQLite)
 	m.loseStore()
 	whileLost(t, m.db, func() {
@@ -251,13 +251,13 @@ func TestAnUnreachableFormerServerIsNamedAndBlocksNoRestore(t *testing.T) {
 	m.expectServerContinuesWith(t, "first second")
 }
 
-func TestAdoptNamesAnUnreachableServerThatHasTheLastCopy(t *testing.T) {
+func TestAdoptNamesAnUnreachableServerThatHasTheLastCopy_Slow(t *testing.T) {
 	m := leaveServer(t, rollback)
 	m.loseStore()
 	whileLost(t, m.db, func() { assert.ErrorContains(t, m.runRequest(adopt), "through cursor 6") })
 }
 
-func TestAdoptGivesUpAnUnreachableFormerServerByName(t *testing.T) {
+func TestAdoptGivesUpAnUnreachableFormerServerByName_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	m, server := changeServerStore(t, d)
 	m.runAll(rollback)
@@ -275,7 +275,7 @@ func TestAdoptGivesUpAnUnreachableFormerServerByName(t *testing.T) {
 	m.expectHealthyWith(t, "!wreck")
 }
 
-func TestARestoredServerDoesNotReviveGivenUpRowsAfterAReturn(t *testing.T) {
+func TestARestoredServerDoesNotReviveGivenUpRowsAfterAReturn_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	m, _, _ := afterGivingUpAWreck(t, d, toSQLite)
 	disconnect := "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE datname = '" + d.Name + "'"
@@ -289,7 +289,7 @@ func TestARestoredServerDoesNotReviveGivenUpRowsAfterAReturn(t *testing.T) {
 }
 
 // A killed adopt stores no outcome.
-func TestACopyWhoseDecisionWasLostComesBackOnlyUnderAHold(t *testing.T) {
+func TestACopyWhoseDecisionWasLostComesBackOnlyUnderAHold_Slow(t *testing.T) {
 	m := leaveServer(t, rollback)
 	m.loseStore()
 	m.runAll(adopt)
@@ -301,7 +301,7 @@ func TestACopyWhoseDecisionWasLostComesBackOnlyUnderAHold(t *testing.T) {
 	assert.Contains(t, m.holdsOf(adopt), "given up")
 }
 
-func TestTheHoldForAPreviousOwnersCopyNamesTheCommandThatTakesIt(t *testing.T) {
+func TestTheHoldForAPreviousOwnersCopyNamesTheCommandThatTakesIt_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	desk, _, _ := afterGivingUpAWreck(t, d, rollback)
 	laptop := newMachine(t, "shop")
@@ -335,21 +335,21 @@ func TestAHigherCursorOfTheSameStoreDoesNotProveThatNothingIsLost(t *testing.T) 
 	}
 }
 
-func TestAReturnsPreviewRefusesARestoredDump(t *testing.T) {
+func TestAReturnsPreviewRefusesARestoredDump_Slow(t *testing.T) {
 	m := leaveServer(t, toSQLite)
 	m.db.Exec(t, "UPDATE loopx_control_plane.loopx_migrate_home SET place = 'where it was dumped'")
 	_, err := m.goal().Preview(t.Context(), toServer)
 	expectRefusal(t, err, "database_copy")
 }
 
-func TestAReturnsPreviewWarnsOfACascadingDelete(t *testing.T) {
+func TestAReturnsPreviewWarnsOfACascadingDelete_Slow(t *testing.T) {
 	m := leaveServer(t, toSQLite)
 	m.db.Exec(t, `CREATE TABLE notes (tenant_id text, goal_id text,
 		FOREIGN KEY (tenant_id, goal_id) REFERENCES loopx_control_plane.authority_heads ON DELETE CASCADE)`)
 	assert.Contains(t, m.holdsOf(toServer), "deletes your own rows")
 }
 
-func TestARollbackKeepsTheAgentsRole(t *testing.T) {
+func TestARollbackKeepsTheAgentsRole_Slow(t *testing.T) {
 	for name, change := range map[string][2]string{
 		"at another spelling of the address": {"", ""},
 		"without the agents' password":       {"_operator@", "_agents@"},
@@ -375,7 +375,7 @@ func TestARollbackKeepsTheAgentsRole(t *testing.T) {
 	}
 }
 
-func TestTheManualsSQLLeavesAFormerServerFenced(t *testing.T) {
+func TestTheManualsSQLLeavesAFormerServerFenced_Slow(t *testing.T) {
 	recipe := regexp.MustCompile("(?s)### Remove an abandoned copy.*?```sql(.*?)```").FindStringSubmatch(read(t, "../../docs/postgresql.md"))
 	require.NotNil(t, recipe)
 	m := leaveServer(t, toSQLite, importToServer)

@@ -52,7 +52,7 @@ func afterGivingUpAWreck(t *testing.T, d *pgtest.Database, leave migrate.Request
 	return m, server, backup
 }
 
-func TestAServersGivenUpWorkIsNoConflictAndNoDefault(t *testing.T) {
+func TestAServersGivenUpWorkIsNoConflictAndNoDefault_Slow(t *testing.T) {
 	for _, leave := range []migrate.Request{rollback, toSQLite} {
 		t.Run(leave.Command, func(t *testing.T) {
 			m, _, backup := afterGivingUpAWreck(t, pgtest.New(t), leave)
@@ -74,7 +74,7 @@ func TestAServersGivenUpWorkIsNoConflictAndNoDefault(t *testing.T) {
 	}
 }
 
-func TestAGivenUpCopyThatChangesIsComparedAgain(t *testing.T) {
+func TestAGivenUpCopyThatChangesIsComparedAgain_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	m, server, _ := afterGivingUpAWreck(t, d, toSQLite)
 	fenceID := d.Text(t, "SELECT fence_id FROM loopx_control_plane.loopx_migrate_fences")
@@ -85,7 +85,7 @@ func TestAGivenUpCopyThatChangesIsComparedAgain(t *testing.T) {
 	expectRefusal(t, m.status().Health.Err(), hold.Outdated)
 }
 
-func TestARestoredServerIsNoticedAfterItsManifestWasClosed(t *testing.T) {
+func TestARestoredServerIsNoticedAfterItsManifestWasClosed_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	m, _, _ := afterGivingUpAWreck(t, d, rollback)
 	d.Exec(t, setFence+"epoch = 1, step = 'earlier'")
@@ -99,7 +99,7 @@ func TestARestoredServerIsNoticedAfterItsManifestWasClosed(t *testing.T) {
 }
 
 // Neither a closed manifest nor a loss that was accepted before the migration gives the server's copy up.
-func TestAServersCopyStillReplacesALostStore(t *testing.T) {
+func TestAServersCopyStillReplacesALostStore_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	m, server, _ := afterGivingUpAWreck(t, d, rollback)
 	must(t, m.acceptingAll(toServer))
@@ -116,7 +116,7 @@ func TestAServersCopyStillReplacesALostStore(t *testing.T) {
 }
 
 // Release 0.7.0 recorded no fence when it closed a server, and a command that is killed stores no outcome.
-func TestAServerThatWasClosedWithoutARecordIsNoDefault(t *testing.T) {
+func TestAServerThatWasClosedWithoutARecordIsNoDefault_Slow(t *testing.T) {
 	m, _, d := withReturnedServer(t)
 	must(t, m.runRequest(adopt))
 	must(t, os.RemoveAll(filepath.Join(m.place.Migration(), "outcomes")))
@@ -138,7 +138,7 @@ func TestAdoptLeavesTheRowsOfAnOpenHandOverInPlace(t *testing.T) {
 	m.expectLiveInServer()
 }
 
-func TestEachDatabaseKeepsItsOwnEpoch(t *testing.T) {
+func TestEachDatabaseKeepsItsOwnEpoch_Slow(t *testing.T) {
 	m, first := changeServerStore(t, pgtest.New(t))
 	must(t, m.runRequest(rollback))
 	second := m.moveToNewServer(t)
@@ -155,7 +155,7 @@ func TestEachDatabaseKeepsItsOwnEpoch(t *testing.T) {
 	m.expectLiveInServer()
 }
 
-func TestASecondLossSaysThatGivenUpWorkComesBack(t *testing.T) {
+func TestASecondLossSaysThatGivenUpWorkComesBack_Slow(t *testing.T) {
 	m, _, d := withReturnedServer(t)
 	for _, operation := range []string{"given-up-1", "given-up-2", "given-up-3"} {
 		must(t, m.commit(operation))
@@ -217,7 +217,7 @@ func TestAGoalIsHandedBackAfterItReturnedToAnEarlierBackup(t *testing.T) {
 	desk.expectHealthyWith(t, "!wreck")
 }
 
-func TestTheNextOwnerDoesNotReviveGivenUpWork(t *testing.T) {
+func TestTheNextOwnerDoesNotReviveGivenUpWork_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	desk, _, _ := afterGivingUpAWreck(t, d, rollback)
 	laptop := newMachine(t, "shop")
@@ -230,7 +230,7 @@ func TestTheNextOwnerDoesNotReviveGivenUpWork(t *testing.T) {
 	laptop.expectLiveInServer()
 }
 
-func TestOwnershipIsTakenInASecondDatabaseOnceTheGoalHasLeftTheFirst(t *testing.T) {
+func TestOwnershipIsTakenInASecondDatabaseOnceTheGoalHasLeftTheFirst_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	desk, _ := changeServerStore(t, d)
 	laptop := newMachine(t, "shop")
@@ -247,7 +247,7 @@ func TestOwnershipIsTakenInASecondDatabaseOnceTheGoalHasLeftTheFirst(t *testing.
 	laptop.expectLiveInServer()
 }
 
-func TestAGoalIsHandedBackFromTheServersNextOwner(t *testing.T) {
+func TestAGoalIsHandedBackFromTheServersNextOwner_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	desk, server := changeServerStore(t, d)
 	laptop, sent := newMachine(t, "shop"), desk.export(true)
@@ -274,7 +274,7 @@ func TestAGoalIsHandedBackFromTheServersNextOwner(t *testing.T) {
 	laptop.expectHealthyWith(t, "on-the-laptop")
 }
 
-func TestAGoalIsHandedBackWhileItsOldServerRefusesTheLogin(t *testing.T) {
+func TestAGoalIsHandedBackWhileItsOldServerRefusesTheLogin_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	desk, _ := changeServerStore(t, d)
 	laptop := newMachine(t, "shop")

@@ -7,7 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
-func TestOnlyWhatAMoveDoesToOthersChangesItsPlan(t *testing.T) {
+func TestOnlyWhatAMoveDoesToOthersChangesItsPlan_Slow(t *testing.T) {
 	first, server := changeServerStore(t, pgtest.New(t))
 	ours, theirs := newMachineWithShop(t), newMachineWithShop(t)
 	ours.options.Postgres, ours.options.Tenant = server.Server, "ours"

@@ -177,7 +177,7 @@ func TestACommitAfterTheComparisonStopsTheReturn(t *testing.T) {
 	}
 }
 
-func TestAClosedServerRaisesTheEpochsAndCanStillBeChosen(t *testing.T) {
+func TestAClosedServerRaisesTheEpochsAndCanStillBeChosen_Slow(t *testing.T) {
 	m, server, _ := withReturnedServer(t)
 	commitLease(t, server, 7)
 	must(t, m.runRequest(adopt))
@@ -192,7 +192,7 @@ func TestAClosedServerRaisesTheEpochsAndCanStillBeChosen(t *testing.T) {
 	expectEpochAtLeast(t, server, 8)
 }
 
-func TestAnEpochCommitIsNoDivergenceInAnOrdinaryAdoption(t *testing.T) {
+func TestAnEpochCommitIsNoDivergenceInAnOrdinaryAdoption_Slow(t *testing.T) {
 	m, _, _ := withReturnedServer(t)
 	must(t, os.Remove(filepath.Join(m.place.Migration(), "lost-servers.json")))
 	must(t, m.runRequest(adopt, "record_outdated:acme"))
@@ -232,7 +232,7 @@ func TestAReturnedServerIsNotChosenUnsafely_Slow(t *testing.T) {
 	}
 }
 
-func TestAfterAHandOverAReturnedServerCanOnlyBeClosed(t *testing.T) {
+func TestAfterAHandOverAReturnedServerCanOnlyBeClosed_Slow(t *testing.T) {
 	m, server, d := withReturnedServer(t)
 	whileLost(t, d, func() {
 		plan, err := m.goal().Preview(t.Context(), migrate.Request{Command: migrate.Export, Backup: t.TempDir(), HandOver: true})
@@ -289,7 +289,7 @@ func TestAReturnedServerOfAnotherOwnerIsLeftAlone(t *testing.T) {
 	must(t, other.direct(server, "still-open"))
 }
 
-func TestABackupThatTurnsUpAfterARollbackIsRestored(t *testing.T) {
+func TestABackupThatTurnsUpAfterARollbackIsRestored_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	m, server := changeServerStore(t, d)
 	commitLease(t, server, 3)
@@ -318,7 +318,7 @@ func TestOneHoldCountsWhatTheStateFileShows(t *testing.T) {
 	})
 }
 
-func TestASecondHostFollowsToTheNewServer(t *testing.T) {
+func TestASecondHostFollowsToTheNewServer_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	owner, old := changeServerStore(t, d)
 	file := owner.export(false)
@@ -358,7 +358,7 @@ func TestASecondHostFollowsToTheNewServer(t *testing.T) {
 	}
 }
 
-func TestAnOwnerDoesNotFollowToAnotherGoal(t *testing.T) {
+func TestAnOwnerDoesNotFollowToAnotherGoal_Slow(t *testing.T) {
 	m, _, d := withReturnedServer(t)
 	must(t, m.runRequest(adoptTo))
 	_, other := changeServerStore(t, pgtest.New(t))

@@ -116,7 +116,7 @@ func TestABackupFromALaggingStandbyIsWrittenAndFails_Slow(t *testing.T) {
 	}
 }
 
-func TestAHandOverComesBackAfterItsServerIsLost(t *testing.T) {
+func TestAHandOverComesBackAfterItsServerIsLost_Slow(t *testing.T) {
 	for name, replaced := range map[string]bool{"dropped": false, "replaced": true} {
 		t.Run(name, func(t *testing.T) {
 			d := pgtest.New(t)

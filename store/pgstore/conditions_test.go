@@ -73,7 +73,7 @@ func TestConditionsOfAServer(t *testing.T) {
 	}
 }
 
-func TestConditionsOfTLSAndAStandby(t *testing.T) {
+func TestConditionsOfTLSAndAStandby_Slow(t *testing.T) {
 	t.Parallel()
 	primary := pgtest.Own(t)
 	b := newTestDBOn(t, primary.Database(t))
@@ -108,7 +108,7 @@ func TestConditionsOfTLSAndAStandby(t *testing.T) {
 
 // A database that wakes keeps the connection waiting, or says that it is starting. Behind a pooler it is the first
 // query that waits.
-func TestGlanceWaitsForADatabaseThatWakes(t *testing.T) {
+func TestGlanceWaitsForADatabaseThatWakes_Slow(t *testing.T) {
 	t.Parallel()
 	b := newTestDB(t)
 	const wakes = GlanceWait + 500*time.Millisecond
