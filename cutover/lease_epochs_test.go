@@ -134,7 +134,7 @@ func TestRollbackOfARewoundTargetKeepsTheEpochsThatStatusSaw_Slow(t *testing.T) 
 // grants leases before it fails verification.
 func (r *rig) failRollbackAfterLeases(restoreJournal func()) (granted leaseEpochs) {
 	r.Helper()
-	r.beforeJournalReread(originalSelectorState(r), func() {
+	r.beforeJournalReread(fence.SelectorAbsent, func() {
 		restoreJournal()
 		r.commitIgnoringFence(r.flow.Place.Journal())
 		granted = r.grantLeases(authority.KindFile)

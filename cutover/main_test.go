@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
-// TestMain lets the test binary be the writer of TestAWriterInEveryPhase_Slow as well.
+// TestMain also serves as the process of startWriterProcess.
 func TestMain(m *testing.M) {
 	if root := os.Getenv("LM_WRITER_ROOT"); root != "" {
 		if err := writeUntilClosed(root); err != nil {

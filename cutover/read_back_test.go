@@ -99,7 +99,7 @@ func TestResumedRollbackRecordsTheStoresThatTheKilledRunSetAside_Slow(t *testing
 		t.Run(string(target), func(t *testing.T) {
 			r := newRig(t, "goal-file-v1")
 			r.migrateStepwiseTo(target)
-			r.beforeJournalReread(originalSelectorState(r), func() { panic(killSignal{}) })
+			r.beforeJournalReread(fence.SelectorAbsent, func() { panic(killSignal{}) })
 			r.runUntilKilled(func() { _, _ = r.tryRun(rollbackRequest()) })
 
 			r.run(cutover.Request{Command: cutover.CommandResume})
@@ -134,7 +134,7 @@ func TestUnreadableSetAsideStoresDoNotLeaveARollbackUnfinished_Slow(t *testing.T
 	quarantine := r.flow.Folder.Quarantine(r.readManifest().MigrationID)
 	target := filepath.Join(quarantine, filepath.Base(r.flow.Place.Database()))
 	retired := r.retiredJournalPath()
-	wasReadBack := r.beforeJournalReread(originalSelectorState(r), func() {
+	wasReadBack := r.beforeJournalReread(fence.SelectorAbsent, func() {
 		assert.NoError(t, tryReplaceFileWithFolder(target))
 		assert.NoError(t, tryReplaceFileWithFolder(retired))
 	})
@@ -173,7 +173,7 @@ func TestRollbackFinishesWhenTheServerFailsAfterTheSourceIsPublished_Slow(t *tes
 	r.migrateStepwiseTo(authority.KindPostgreSQL)
 	server := &serverOutageStores{Stores: r.flow.Stores}
 	r.flow.Stores = server
-	r.beforeJournalReread(originalSelectorState(r), func() { server.isDown = true })
+	r.beforeJournalReread(fence.SelectorAbsent, func() { server.isDown = true })
 
 	r.run(rollbackRequest())
 

@@ -1,7 +1,6 @@
 package cutover_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -66,15 +65,6 @@ func (r *rig) tryDispatch(request cutover.Request) (cutover.Result, error) {
 		return beside.Adopt(r.Context(), r.flow, request)
 	default:
 		return r.flow.Run(r.Context(), request)
-	}
-}
-
-// bindCommand binds a command of package beside to the rig's Flow.
-func (r *rig) bindCommand(
-	command func(context.Context, *cutover.Flow, cutover.Request) (cutover.Result, error),
-) func(context.Context, cutover.Request) (cutover.Result, error) {
-	return func(ctx context.Context, request cutover.Request) (cutover.Result, error) {
-		return command(ctx, r.flow, request)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -60,7 +59,3 @@ func (r *rig) backUpFile(path string) (restore func()) {
 	text := r.readText(path)
 	return func() { writeFile(r.T, path, []byte(text)) }
 }
-
-// originalSelectorState returns the state that a rollback to a rig's first journal restores. LoopX
-// creates a journal without a selector.
-func originalSelectorState(*rig) fence.SelectorState { return fence.SelectorAbsent }

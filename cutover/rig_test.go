@@ -41,7 +41,6 @@ type rig struct {
 
 	// hasConcurrentWriter turns off the checks that a preview or a refusal changes no file.
 	hasConcurrentWriter bool
-	changed             bool // set by a hook that must change the head only once
 
 	disconnect func() // closes idle connections, since PostgreSQL cannot copy a database that is in use
 }

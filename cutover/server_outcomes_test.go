@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -161,7 +162,7 @@ func TestServerRefusesARetryOfOperationsThatWereGivenUp_Slow(t *testing.T) {
 	restoreJournal := r.backUpFile(r.flow.Place.Journal())
 	r.migrateToServer()
 	r.appendCommits(authority.KindPostgreSQL, "kept", 1)
-	called := r.beforeJournalReread(originalSelectorState(r), func() {
+	called := r.beforeJournalReread(fence.SelectorAbsent, func() {
 		restoreJournal()
 		r.commitIgnoringFence(r.flow.Place.Journal()) // at the cursor where the server has kept-0
 		r.appendCommits(authority.KindFile, "lost", 2)
