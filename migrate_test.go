@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/follow"
@@ -18,26 +20,19 @@ import (
 
 var toSQLite = migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, MaxStall: time.Minute}
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func open(t *testing.T) *migrate.Goal {
 	t.Helper()
 	goal, err := migrate.Open(migrate.Options{RuntimeRoot: filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime"), LoopX: "none"})
-	must(t, err)
+	require.NoError(t, err)
 	return goal
 }
 
 func apply(t *testing.T, goal *migrate.Goal, r migrate.Request) migrate.Result {
 	t.Helper()
 	plan, err := goal.Preview(t.Context(), r)
-	must(t, err)
+	require.NoError(t, err)
 	result, err := goal.Execute(t.Context(), plan)
-	must(t, err)
+	require.NoError(t, err)
 	return result
 }
 
@@ -83,9 +78,9 @@ func TestFlowNeedsNoClockAndNoProbes(t *testing.T) {
 	flow, r := open(t).Flow, toSQLite
 	flow.Clock, flow.Probes, r.OperationID = nil, nil, "op"
 	preview, err := flow.Run(t.Context(), r)
-	must(t, err)
+	require.NoError(t, err)
 	result, err := flow.Run(t.Context(), preview.Next[0].Do)
-	must(t, err)
+	require.NoError(t, err)
 	if result.Phase != manifest.PhasePromoted || result.Facts["probe"] != "model: migration_frozen" {
 		t.Errorf("%+v", result)
 	}
@@ -97,7 +92,7 @@ func TestFollowIsDispatched(t *testing.T) {
 	t.Parallel()
 	goal := open(t)
 	preview, err := goal.Run(t.Context(), migrate.Request{Command: cutover.CommandImport, To: toSQLite.To, Follow: true, For: time.Hour})
-	must(t, err)
+	require.NoError(t, err)
 	_, err = goal.Flow.Run(t.Context(), preview.Next[0].Do)
 	refused(t, err, "flag_without_effect")
 
@@ -157,10 +152,10 @@ func TestAPlanIsExecutedOnce(t *testing.T) {
 	t.Parallel()
 	goal := open(t)
 	plan, err := goal.Preview(t.Context(), toSQLite)
-	must(t, err)
+	require.NoError(t, err)
 	for _, want := range [][2]string{{"done", "rollback"}, {"replayed", "cutover"}} {
 		result, err := goal.Execute(t.Context(), plan)
-		must(t, err)
+		require.NoError(t, err)
 		if got := [2]string{result.Status, result.Next[0].Do.Command}; got != want {
 			t.Errorf("got %v, want %v", got, want)
 		}

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
@@ -20,12 +22,12 @@ func TestExampleInAnotherModule(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"go.mod", "go.sum", "example_test.go"} {
 		text, err := os.ReadFile(name)
-		must(t, err)
+		require.NoError(t, err)
 		if name == "go.mod" {
 			text = bytes.Replace(text, []byte(module), []byte("example.org/outside"), 1)
 			text = fmt.Appendf(text, "\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, fixture.Root(t))
 		}
-		must(t, os.WriteFile(filepath.Join(dir, name), text, 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), text, 0o600))
 	}
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-v", ".")
 	cmd.Dir = dir

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
 )
@@ -16,9 +18,9 @@ func backupCosts(b *testing.B, commits, files int) map[string]perf.Cost {
 	b.Helper()
 	g, path, dir := newGoal(b, load{format: "v1", rows: commits, todos: 2, text: 100}), program(b, released), b.TempDir()
 	runs, file := filepath.Join(g.runtime, "goals", fixture.HistoryGoal, "runs"), filepath.Join(dir, "backup.tar.gz")
-	must(b, os.MkdirAll(runs, 0o700))
+	require.NoError(b, os.MkdirAll(runs, 0o700))
 	for i := range files {
-		must(b, os.WriteFile(filepath.Join(runs, fmt.Sprintf("run-%07d.md", i)), []byte(strings.Repeat(fmt.Sprintln("step", i), 100)), 0o600))
+		require.NoError(b, os.WriteFile(filepath.Join(runs, fmt.Sprintf("run-%07d.md", i)), []byte(strings.Repeat(fmt.Sprintln("step", i), 100)), 0o600))
 	}
 	costs := map[string]perf.Cost{}
 	costs["export"] = g.previewAndExecuteCost(b, path, "--registry", filepath.Join(g.runtime, "..", "project", ".loopx", "registry.json"), "export", "--to", "backup:"+file)

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -69,9 +71,9 @@ func BenchmarkStatus(b *testing.B) {
 	stop()
 	<-written
 	place, err := authority.NewPlace(g.runtime, fixture.HistoryGoal)
-	must(b, err)
+	require.NoError(b, err)
 	size, err := os.Stat(place.Database())
-	must(b, err)
+	require.NoError(b, err)
 	b.ReportMetric(float64(size.Size())/1e6, "MB")
 	b.ReportMetric(float64(storetest.Percentile(took, 50).Microseconds())/1000, "ms/p50")
 	b.ReportMetric(float64(storetest.Percentile(took, 95).Microseconds())/1000, "ms/p95")
@@ -101,7 +103,7 @@ func BenchmarkImportOnly(b *testing.B) {
 		b.Run(l.name, func(b *testing.B) {
 			g := newGoal(b, l)
 			source, err := filestore.Open(filestore.Options{Dir: filepath.Dir(g.journal), GoalID: fixture.HistoryGoal, Mode: filestore.ReadWrite})
-			must(b, err)
+			require.NoError(b, err)
 			var ratio perf.Ratio
 			for b.Loop() {
 				path := filepath.Join(b.TempDir(), "candidate.sqlite")

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
 	earlier "github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
@@ -24,7 +26,7 @@ func BenchmarkWholeCutover(b *testing.B) {
 	l := load{format: "v0", rows: 6000, todos: 15, text: 550}
 	g, current := newGoal(b, l), program(b, released)
 	journal, err := os.Stat(g.journal)
-	must(b, err)
+	require.NoError(b, err)
 	fmt.Printf("journal-MiB: %d\n", journal.Size()>>20)
 	b.Run("yes", func(b *testing.B) {
 		compareWithHashing(b, g, func() perf.Cost {

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
@@ -20,8 +22,8 @@ func markdownGoal(b *testing.B) (goal, []string) {
 	g, state := goalAt(dir), filepath.Join(dir, "ACTIVE_GOAL_STATE.md")
 	text := string(fixture.Read(b, "legacy", "small", "project", ".codex", "goals", "demo-small", "ACTIVE_GOAL_STATE.md"))
 	text = strings.NewReplacer("demo-small", fixture.HistoryGoal, "\nadapter_id", "\nhandoff_mode: soft_claim\nadapter_id").Replace(text)
-	must(b, os.Mkdir(g.runtime, 0o700))
-	must(b, os.WriteFile(state, []byte(text), 0o600))
+	require.NoError(b, os.Mkdir(g.runtime, 0o700))
+	require.NoError(b, os.WriteFile(state, []byte(text), 0o600))
 	return g, []string{"--state-file", state, "--loopx", "none"}
 }
 
@@ -75,7 +77,7 @@ func BenchmarkFlushesWhileFrozen(b *testing.B) {
 					run(b, traceCommand(b, line, "-o", trace, "-e", "trace=fsync,fdatasync,renameat,renameat2,unlinkat"))
 				}
 				text, err := os.ReadFile(trace)
-				must(b, err)
+				require.NoError(b, err)
 				b.ReportMetric(float64(frozenFlushes(string(text))), "flushes")
 			}
 		})
@@ -97,7 +99,7 @@ func BenchmarkSlowFlushes(b *testing.B) {
 			b.Fatalf("%v\n%s", err, screen)
 		}
 		estimate, err := time.ParseDuration(string(found[1]) + string(found[2]))
-		must(b, err)
+		require.NoError(b, err)
 		downtime := g.stalls(b).Promotion.duration()
 		b.ReportMetric(float64(downtime.Milliseconds()), "ms-stall")
 		b.ReportMetric(float64(downtime)/float64(estimate), "x-preview")

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // The crash tests keep these lists of effects equal to what the program does. SQLite's own flushes are not in them.
@@ -13,7 +15,7 @@ func TestFlushesInTheStall(t *testing.T) {
 	selector := regexp.MustCompile("`(create|rename|remove) authority/provider-")
 	for _, command := range []string{"cutover", "rollback"} {
 		text, err := os.ReadFile(filepath.Join("..", "testdata", "crash", command+".md"))
-		must(t, err)
+		require.NoError(t, err)
 		_, effects, _ := strings.Cut(string(text), "## All effects")
 		changes := selector.FindAllStringIndex(effects, -1)
 		if len(changes) < 2 {

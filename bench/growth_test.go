@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
@@ -30,11 +32,11 @@ type machine struct {
 func newMachine(b *testing.B, goals int) *machine {
 	m := &machine{b: b, home: b.TempDir(), backups: b.TempDir(), target: []string{"--to=file"}}
 	text, err := os.ReadFile(filepath.Join(fixture.Copy(b, "legacy/complex"), "project", ".loopx", "registry.json"))
-	must(b, err)
+	require.NoError(b, err)
 	var entries []map[string]any
 	for i := range goals {
 		var written struct{ Goals []map[string]any }
-		must(b, json.Unmarshal(text, &written))
+		require.NoError(b, json.Unmarshal(text, &written))
 		id, entry := fmt.Sprint("g", i), written.Goals[0]
 		stateFile := ".loopx/goals/" + id + "/ACTIVE_GOAL_STATE.md"
 		entry["id"], entry["repo"], entry["state_file"] = id, filepath.Join(m.home, id), stateFile
@@ -49,13 +51,13 @@ func newMachine(b *testing.B, goals int) *machine {
 
 func (m *machine) write(name, text string) {
 	path := filepath.Join(m.home, name)
-	must(m.b, os.MkdirAll(filepath.Dir(path), 0o700))
-	must(m.b, os.WriteFile(path, []byte(text), 0o600))
+	require.NoError(m.b, os.MkdirAll(filepath.Dir(path), 0o700))
+	require.NoError(m.b, os.WriteFile(path, []byte(text), 0o600))
 }
 
 func (m *machine) writeRegistry(name string, entries ...map[string]any) {
 	text, err := json.MarshalIndent(map[string]any{"schema_version": "0.1", "common_runtime_root": filepath.Join(m.home, ".loopx"), "goals": entries}, "", "  ")
-	must(m.b, err)
+	require.NoError(m.b, err)
 	m.write(name, string(text))
 }
 
@@ -133,8 +135,8 @@ func (m *machine) timeCommands() map[string]time.Duration {
 	stalls := goal{runtime: filepath.Join(m.home, ".loopx")}.stalls(m.b)
 	took["downtime"] = stalls.Promotion.duration() + stalls.Rollback.duration()
 	took["export"] = m.exportAll().Wall
-	must(m.b, os.RemoveAll(filepath.Join(m.home, ".loopx")))
-	must(m.b, os.RemoveAll(filepath.Join(m.home, "g0", ".loopx")))
+	require.NoError(m.b, os.RemoveAll(filepath.Join(m.home, ".loopx")))
+	require.NoError(m.b, os.RemoveAll(filepath.Join(m.home, "g0", ".loopx")))
 	took["restore"] = m.run("restore", "--all", "--yes", "--accept=commands_in_backup", "--reason=benchmark", m.backups).Wall
 	return took
 }
@@ -174,7 +176,7 @@ func (m *machine) addDatabaseWithGoals(n int) {
 	db := pgtest.Own(m.b).Database(m.b)
 	operator := db.Role(m.b, "operator")
 	_, err := pgstore.Install(m.b.Context(), pgstore.Server{DSN: db.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})
-	must(m.b, err)
+	require.NoError(m.b, err)
 	m.b.Setenv("PGPASSWORD", db.Password())
 	target := []string{fmt.Sprintf("--to=postgres://%s@127.0.0.1:%d/%s?sslmode=disable", operator, db.Port(), db.Name),
 		"--accept=needs_service_runtime", "--accept=rehearsal_missing", "--reason=benchmark"}

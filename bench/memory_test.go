@@ -4,6 +4,8 @@ import (
 	"os/exec"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
 )
@@ -36,7 +38,7 @@ func (g goal) step(b *testing.B, l load, command string) perf.Cost {
 		line := g.commandArgs(program(b, released), command)
 		cost, err := perf.Run(exec.Command(line[0], line[1:]...))
 		if l.rows < hold.LongHistory { // others have a hold
-			must(b, err)
+			require.NoError(b, err)
 		}
 		return cost
 	case "freeze":

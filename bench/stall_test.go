@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -115,7 +117,7 @@ func (g goal) effectsBeforeLocks(b *testing.B, path string, words ...string) int
 	trace := filepath.Join(b.TempDir(), "trace")
 	run(b, rehearsed.preview(b, path, words...), "LM_FAULT_TRACE="+trace, "LM_FAULT_ROOT="+rehearsed.runtime)
 	text, err := os.ReadFile(trace)
-	must(b, err)
+	require.NoError(b, err)
 	for i, line := range strings.Split(string(text), "\n") {
 		if strings.Contains(line, firstLock) {
 			return i + 1
@@ -133,7 +135,7 @@ func (g goal) pausedAt(b *testing.B, path string, effect int, meanwhile func(), 
 	process := exec.Command(argv[0], argv[1:]...)
 	process.Env = append(os.Environ(), fmt.Sprintf("LM_PAUSE=%d:%s", effect, gate))
 	process.Stderr = os.Stderr
-	must(b, process.Start())
+	require.NoError(b, process.Start())
 	ended := make(chan error, 1)
 	go func() { ended <- process.Wait() }()
 	for reached := false; !reached; {
@@ -146,8 +148,8 @@ func (g goal) pausedAt(b *testing.B, path string, effect int, meanwhile func(), 
 		}
 	}
 	meanwhile()
-	must(b, os.WriteFile(gate, nil, 0o600))
-	must(b, <-ended)
+	require.NoError(b, os.WriteFile(gate, nil, 0o600))
+	require.NoError(b, <-ended)
 }
 
 // write commits to the database of the promoted Goal until it is told to stop.
@@ -155,20 +157,20 @@ func (g goal) write(ctx context.Context, b *testing.B) {
 	store := g.database(b)
 	for n := 0; ctx.Err() == nil; n++ {
 		head, err := store.Load(b.Context())
-		must(b, err)
+		require.NoError(b, err)
 		_, err = store.Commit(b.Context(), authority.CommitRequest{Expected: head.Revision, OperationID: fmt.Sprint("meanwhile-", n),
 			Events: []byte("[]"), Projection: head.Projection, Receipts: []byte("[]")})
-		must(b, err)
+		require.NoError(b, err)
 	}
-	must(b, store.Close())
+	require.NoError(b, store.Close())
 }
 
 func (g goal) database(b *testing.B) *sqlitestore.Store {
 	b.Helper()
 	place, err := authority.NewPlace(g.runtime, fixture.HistoryGoal)
-	must(b, err)
+	require.NoError(b, err)
 	store, err := sqlitestore.Open(sqlitestore.Options{Path: place.Database(), GoalID: fixture.HistoryGoal, Mode: sqlitestore.ReadWrite})
-	must(b, err)
+	require.NoError(b, err)
 	return store
 }
 
@@ -178,15 +180,15 @@ func (g goal) commit(b *testing.B, steps iter.Seq[fixture.Step]) {
 	store := g.database(b)
 	for s := range steps {
 		head, err := store.Load(b.Context())
-		must(b, err)
+		require.NoError(b, err)
 		if uint64(s.Cursor) <= uint64(head.Cursor) {
 			continue
 		}
 		_, err = store.Commit(b.Context(), authority.CommitRequest{Expected: head.Revision, OperationID: s.OperationID,
 			Events: s.Events, Projection: s.Projection, Receipts: s.Receipts})
-		must(b, err)
+		require.NoError(b, err)
 	}
-	must(b, store.Close())
+	require.NoError(b, store.Close())
 }
 
 // stalls are what the record of the migration says.
@@ -201,16 +203,16 @@ func (s stall) duration() time.Duration { return time.Duration(s.Milliseconds) *
 func (g goal) stalls(b *testing.B) stalls {
 	b.Helper()
 	found, err := filepath.Glob(filepath.Join(g.runtime, "authority-transition", "loopx-migrate", "*", "manifest.json"))
-	must(b, err)
+	require.NoError(b, err)
 	if len(found) != 1 {
 		b.Fatalf("%d manifests", len(found))
 	}
 	text, err := os.ReadFile(found[0])
-	must(b, err)
+	require.NoError(b, err)
 	var sealed struct {
 		Body stalls `json:"body"`
 	}
-	must(b, json.Unmarshal(text, &sealed))
+	require.NoError(b, json.Unmarshal(text, &sealed))
 	return sealed.Body
 }
 

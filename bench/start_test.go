@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
 )
 
@@ -23,7 +25,7 @@ func BenchmarkVersion(b *testing.B) {
 	for b.Loop() {
 		for _, path := range []string{ours, least} {
 			cost, err := perf.Run(exec.Command(path, "version"))
-			must(b, err)
+			require.NoError(b, err)
 			took[path] = append(took[path], cost.Wall)
 		}
 	}
@@ -37,7 +39,7 @@ func BenchmarkVersion(b *testing.B) {
 // BenchmarkBinarySize reports how long the program is, stripped. The target is 25 MB.
 func BenchmarkBinarySize(b *testing.B) {
 	info, err := os.Stat(program(b, released))
-	must(b, err)
+	require.NoError(b, err)
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(float64(info.Size())/1e6, "MB")
 }

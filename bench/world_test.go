@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
@@ -33,13 +35,6 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	os.Exit(code)
-}
-
-func must(b testing.TB, err error) {
-	b.Helper()
-	if err != nil {
-		b.Fatal(err)
-	}
 }
 
 // released is the program as it is given away; broken is it with the seam at which
@@ -65,7 +60,7 @@ func build(name, folder string, flags ...string) (string, error) {
 func program(b *testing.B, get func() (string, error)) string {
 	b.Helper()
 	path, err := get()
-	must(b, err)
+	require.NoError(b, err)
 	return path
 }
 
@@ -103,11 +98,11 @@ func newGoal(b *testing.B, l load) goal {
 	b.Helper()
 	g := goalAt(fixture.Copy(b, "goal-file-v0"))
 	dir := filepath.Dir(g.journal)
-	must(b, os.RemoveAll(dir))
-	must(b, os.Mkdir(dir, 0o700))
+	require.NoError(b, os.RemoveAll(dir))
+	require.NoError(b, os.Mkdir(dir, 0o700))
 	switch l.format {
 	case "v1":
-		must(b, os.WriteFile(filestore.IdentityPath(dir), []byte(fixture.Identity), 0o600))
+		require.NoError(b, os.WriteFile(filestore.IdentityPath(dir), []byte(fixture.Identity), 0o600))
 		g.append(b, l.steps())
 	case "respelled":
 		fixture.FileV0(b, dir, fixture.HistoryGoal, l.steps())
@@ -121,21 +116,21 @@ func newGoal(b *testing.B, l load) goal {
 func respell(b *testing.B, path string) {
 	b.Helper()
 	text, err := os.Open(path)
-	must(b, err)
+	require.NoError(b, err)
 	out, err := os.Create(path + ".respelled")
-	must(b, err)
+	require.NoError(b, err)
 	_, err = io.Copy(fixture.Respelled(out), text)
-	must(b, errors.Join(err, text.Close(), out.Close(), os.Rename(path+".respelled", path)))
+	require.NoError(b, errors.Join(err, text.Close(), out.Close(), os.Rename(path+".respelled", path)))
 }
 
 // append commits rows to the journal as LoopX's writer would, at once.
 func (g goal) append(b *testing.B, steps iter.Seq[fixture.Step]) {
 	b.Helper()
 	store, err := filestore.Open(filestore.Options{Dir: filepath.Dir(g.journal), GoalID: fixture.HistoryGoal})
-	must(b, err)
+	require.NoError(b, err)
 	head, err := store.Load(b.Context())
 	if !errors.Is(err, authority.ErrMissing) {
-		must(b, err)
+		require.NoError(b, err)
 	}
 	rows := func(yield func(authority.Transaction, error) bool) {
 		for s := range steps {
@@ -145,14 +140,14 @@ func (g goal) append(b *testing.B, steps iter.Seq[fixture.Step]) {
 		}
 	}
 	_, err = store.Append(b.Context(), authority.Applied{Cursor: head.Cursor, Revision: head.Revision}, rows)
-	must(b, err)
+	require.NoError(b, err)
 }
 
 // copyGoal copies the Goal to another folder.
 func (g goal) copyGoal(b *testing.B) goal {
 	b.Helper()
 	dir := b.TempDir()
-	must(b, os.CopyFS(filepath.Join(dir, "runtime"), os.DirFS(g.runtime)))
+	require.NoError(b, os.CopyFS(filepath.Join(dir, "runtime"), os.DirFS(g.runtime)))
 	syscall.Sync() // or the command's first flush would write the copy
 	return goalAt(dir)
 }

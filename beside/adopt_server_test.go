@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -28,7 +30,7 @@ func newServer(t *testing.T) server {
 	t.Helper()
 	db := pgtest.New(t)
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: db.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
-	must(t, err)
+	require.NoError(t, err)
 	return server{t, db.Cluster.URL(db.Name, pgtest.Admin), db}
 }
 
@@ -62,7 +64,7 @@ func (s server) bootstrapped(state string) goal {
 	s.t.Helper()
 	g := s.host(state)
 	openGoal(s.t, migrate.Options{Registry: g.Found.Registry}).run(fromMarkdown)
-	must(s.t, os.RemoveAll(g.Flow.Folder.Dir()))
+	require.NoError(s.t, os.RemoveAll(g.Flow.Folder.Dir()))
 	return g
 }
 
@@ -70,7 +72,7 @@ func (s server) bootstrapped(state string) goal {
 func (s server) copyRuntimeRoot(g goal) goal {
 	s.t.Helper()
 	root := filepath.Join(s.t.TempDir(), "runtime")
-	must(s.t, os.CopyFS(root, os.DirFS(g.Flow.Place.Root())))
+	require.NoError(s.t, os.CopyFS(root, os.DirFS(g.Flow.Place.Root())))
 	return openGoal(s.t, migrate.Options{GoalID: "bakery", RuntimeRoot: root, StateFile: g.Flow.Registration.StateFile, Postgres: s.url, Tenant: "shop"})
 }
 
@@ -84,7 +86,7 @@ func TestJoinRefusesAHostWithWorkOfItsOwn(t *testing.T) {
 	s.bootstrapped(fixture.BakeryState).requirePreviewRefused(join, "goal_is_here", "its own work")
 
 	g := s.bootstrapped(withoutTodos)
-	must(t, os.Remove(g.Flow.Place.Database()))
+	require.NoError(t, os.Remove(g.Flow.Place.Database()))
 	g.requirePreviewRefused(join, "goal_is_here", "a local store that is missing")
 	g.write(g.Flow.Place.Selector(), []byte("{"))
 	g.requirePreviewRefused(join, "goal_is_here", "is unreadable")
@@ -114,9 +116,9 @@ func TestAdoptOnAHostThatDoesNotOwnTheGoal(t *testing.T) {
 	selected := *fence.ReadSelector(g.Flow.Place).Selection
 	other := selected
 	other.StoreIdentity = pgstore.NewIdentity()
-	must(t, fence.Select(g.Flow.Place, other))
+	require.NoError(t, fence.Select(g.Flow.Place, other))
 	g.requirePreviewRefused(adopt, "selected_store_mismatch", "which the database never had")
-	must(t, fence.Select(g.Flow.Place, selected))
+	require.NoError(t, fence.Select(g.Flow.Place, selected))
 
 	stale := s.copyRuntimeRoot(owner)
 	owner.run(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.SQLite}})
@@ -141,7 +143,7 @@ func TestAdoptFencesMarkdownFilesOnlyThroughAHold(t *testing.T) {
 	s := newServer(t)
 	g := s.owner()
 	place := g.Flow.Place
-	must(t, errors.Join(os.Remove(place.Selector()), os.Remove(place.WriterFence()), os.Remove(filepath.Join(g.Flow.Folder.Dir(), "manifest.json"))))
+	require.NoError(t, errors.Join(os.Remove(place.Selector()), os.Remove(place.WriterFence()), os.Remove(filepath.Join(g.Flow.Folder.Dir(), "manifest.json"))))
 	g.requirePreviewRefused(adopt, "other_commits", "the Markdown files accept writes")
 }
 

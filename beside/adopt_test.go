@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
@@ -42,7 +44,7 @@ func (g goal) previewAccepted(r migrate.Request) migrate.Plan {
 		r.Accept = append(r.Accept, migrate.Acceptance{Hold: h.Code, Record: h.Record, Reason: "test"})
 	}
 	plan, err := g.Preview(g.Context(), r)
-	must(g.T, err)
+	require.NoError(g.T, err)
 	return plan
 }
 
@@ -89,7 +91,7 @@ func (g goal) local(kind authority.Kind) side.Ref {
 func (g goal) retired() side.Ref {
 	g.Helper()
 	ref, err := g.Flow.Goal().Store(g.manifest(), side.Source).Ref(side.Retired, side.AccessUntouched)
-	must(g.T, err)
+	require.NoError(g.T, err)
 	return ref
 }
 
@@ -97,7 +99,7 @@ func (g goal) retired() side.Ref {
 func (g goal) commitTo(ref side.Ref, operation, from, to string) {
 	g.Helper()
 	ref.Access = side.AccessWrite
-	must(g.T, g.Flow.Goal().With(g.Context(), ref, func(store side.History) error {
+	require.NoError(g.T, g.Flow.Goal().With(g.Context(), ref, func(store side.History) error {
 		head, err := store.Load(g.Context())
 		if err == nil {
 			_, err = store.Commit(g.Context(), authority.CommitRequest{Expected: head.Revision, OperationID: operation, Events: []byte("[]"),
@@ -117,13 +119,13 @@ func (g goal) damage(ref side.Ref, cursor authority.Cursor) {
 // interruptAdoption makes adopt compare all copies, whatever their heads say.
 func (g goal) interruptAdoption() {
 	g.Helper()
-	must(g.T, errors.Join(os.MkdirAll(g.Flow.Folder.Dir(), 0o700), g.Flow.Folder.BeginAdoption()))
+	require.NoError(g.T, errors.Join(os.MkdirAll(g.Flow.Folder.Dir(), 0o700), g.Flow.Folder.BeginAdoption()))
 }
 
 func (g goal) seeHead() {
 	g.Helper()
 	_, err := g.Status(g.Context())
-	must(g.T, err)
+	require.NoError(g.T, err)
 }
 
 func TestAdoptRefuses(t *testing.T) {
@@ -135,7 +137,7 @@ func TestAdoptRefuses(t *testing.T) {
 		"a healthy Goal": {journalGoal, "nothing_to_adopt", "PostgreSQL was not checked", func(goal) {}},
 		"a Goal without any store": {journalGoal, "store_missing", "no readable copy", func(g goal) {
 			g.interruptAdoption()
-			must(g.T, os.Remove(g.Flow.Place.Journal()))
+			require.NoError(g.T, os.Remove(g.Flow.Place.Journal()))
 		}},
 		"a store of which no commit verifies": {journalGoal, "store_not_as_bound", "no other copy has its commits", func(g goal) {
 			g.damage(g.local(migrate.File), 1)
@@ -147,7 +149,7 @@ func TestAdoptRefuses(t *testing.T) {
 			g.interruptAdoption()
 		}},
 		"to pass over a store that it cannot open": {journalGoal, "provider_read_unavailable", "", func(g goal) {
-			must(g.T, os.MkdirAll(g.Flow.Place.Database(), 0o700))
+			require.NoError(g.T, os.MkdirAll(g.Flow.Place.Database(), 0o700))
 			g.interruptAdoption()
 		}},
 		"to drop the commits of a copy that diverged": {journalGoal, "other_commits", "1 commit(s) after cursor 4", func(g goal) {
@@ -160,14 +162,14 @@ func TestAdoptRefuses(t *testing.T) {
 			g.run(moveTo(migrate.SQLite))
 			g.commit("seen-1", "seen-2")
 			g.seeHead()
-			must(g.T, os.Remove(g.Flow.Place.Database()))
+			require.NoError(g.T, os.Remove(g.Flow.Place.Database()))
 			g.interruptAdoption()
 		}},
 		"to forget a commit that the manifest records": {journalGoal, "commits_missing", "up to cursor 5", func(g goal) {
 			g.commit("migrated")
 			g.run(moveTo(migrate.SQLite))
 			g.write(g.retired().Path, g.journalWith("other-1", "other-2"))
-			must(g.T, os.Remove(g.Flow.Place.Database()))
+			require.NoError(g.T, os.Remove(g.Flow.Place.Database()))
 			g.interruptAdoption()
 		}},
 		"to prefer Markdown files to a damaged store": {markdownGoal, "store_damaged", "commits that the Markdown files lack", func(g goal) {
@@ -223,7 +225,7 @@ func TestAdoptAllExecutesOnlyWhatWasPreviewed(t *testing.T) {
 	r := *held.Next
 	r.OperationID, r.Accept[0].Owner, r.Accept[0].Reason = "all", "ops", "test"
 	preview, err := all(r, "healthy", "restored")
-	must(t, err)
+	require.NoError(t, err)
 	goals["since"] = restoredJournal(t)
 	_, err = all(*preview.Next, "healthy", "restored", "since")
 	requireRefusal(t, err, "plan_changed", "")
@@ -238,7 +240,7 @@ func (g goal) planRepair(live side.Ref) reconcile.Repair {
 	var copies []reconcile.Copy
 	for _, ref := range []side.Ref{g.retired(), live} {
 		c, err := reconcile.Examine(g.Context(), g.Flow.Goal(), ref)
-		must(g.T, err)
+		require.NoError(g.T, err)
 		copies = append(copies, c)
 	}
 	sound, damaged := reconcile.Separate(g.manifest(), copies)
@@ -246,7 +248,7 @@ func (g goal) planRepair(live side.Ref) reconcile.Repair {
 		g.Fatalf("%d copies are sound", len(sound))
 	}
 	repair, err := reconcile.Plan(g.Context(), g.Flow.Goal(), sound[0], damaged)
-	must(g.T, err)
+	require.NoError(g.T, err)
 	return repair
 }
 
@@ -268,7 +270,7 @@ func TestRebuildReplacesNothingThatChangedSinceThePlan(t *testing.T) {
 			older := g.read(g.Flow.Place.Database())
 			g.commitTo(g.local(migrate.SQLite), "planned", "", "")
 			return func() {
-				must(g.T, g.Flow.Stores.Settle(g.Context(), g.Flow.Goal().Ref(migrate.SQLite, side.AccessWrite)))
+				require.NoError(g.T, g.Flow.Stores.Settle(g.Context(), g.Flow.Goal().Ref(migrate.SQLite, side.AccessWrite)))
 				g.write(g.Flow.Place.Database(), older)
 			}
 		}},

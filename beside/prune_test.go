@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
@@ -27,18 +29,11 @@ type goal struct {
 	*migrate.Goal
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func openGoal(t *testing.T, o migrate.Options) goal {
 	t.Helper()
 	o.LoopX = "none"
 	opened, err := migrate.Open(o)
-	must(t, err)
+	require.NoError(t, err)
 	return goal{t, opened}
 }
 
@@ -76,9 +71,9 @@ func (g goal) run(requests ...migrate.Request) {
 	g.Helper()
 	for _, r := range requests {
 		plan, err := g.Preview(g.Context(), r)
-		must(g.T, err)
+		require.NoError(g.T, err)
 		_, err = g.Execute(g.Context(), plan)
-		must(g.T, err)
+		require.NoError(g.T, err)
 	}
 }
 
@@ -92,7 +87,7 @@ func (g goal) importAndAbort() {
 func (g goal) manifest() *manifest.Manifest {
 	g.Helper()
 	snap, err := g.Flow.Folder.Load()
-	must(g.T, err)
+	require.NoError(g.T, err)
 	return snap.Manifest
 }
 
@@ -109,20 +104,20 @@ func (g goal) file(pattern string) string {
 func (g goal) read(path string) []byte {
 	g.Helper()
 	text, err := os.ReadFile(path)
-	must(g.T, err)
+	require.NoError(g.T, err)
 	return text
 }
 
 func (g goal) write(path string, text []byte) {
 	g.Helper()
-	must(g.T, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600)))
+	require.NoError(g.T, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600)))
 }
 
 func (g goal) commit(operations ...string) {
 	g.Helper()
 	for _, id := range operations {
 		_, err := writer.Writer{Place: g.Flow.Place, Stores: g.Flow.Stores, LockWait: time.Minute}.Write(g.Context(), id)
-		must(g.T, err)
+		require.NoError(g.T, err)
 	}
 }
 
@@ -167,14 +162,14 @@ func requireRefusal(t *testing.T, err error, reason, sentence string) {
 func (g goal) requireKept(path, why string) {
 	g.Helper()
 	relative, err := filepath.Rel(g.Flow.Folder.Dir(), path)
-	must(g.T, err)
+	require.NoError(g.T, err)
 	before, named := g.read(path), pruneAll
 	named.Free = []string{strings.Join(strings.Split(filepath.ToSlash(relative), "/")[:2], "/")}
 	_, err = g.Preview(g.Context(), named)
 	requireRefusal(g.T, err, "leftover_needed", why)
 	if plan, err := g.Preview(g.Context(), pruneAll); err == nil {
 		_, err = g.Execute(g.Context(), plan)
-		must(g.T, err)
+		require.NoError(g.T, err)
 	}
 	if !bytes.Equal(g.read(path), before) {
 		g.Errorf("%s was changed", path)
@@ -200,7 +195,7 @@ func TestPruneKeeps(t *testing.T) {
 			other.run(moveTo(migrate.SQLite))
 			ref := other.Flow.Goal().Ref(migrate.SQLite, side.AccessWrite)
 			kept := filepath.Join(g.Flow.Folder.Quarantine("adopt-1"), filepath.Base(ref.Path))
-			must(g.T, other.Flow.Goal().With(g.Context(), ref, func(store side.History) error {
+			require.NoError(g.T, other.Flow.Goal().With(g.Context(), ref, func(store side.History) error {
 				_, err := store.Load(g.Context()) // an open connection keeps the log
 				other.commit("only-here")
 				g.write(kept, g.read(ref.Path))
@@ -235,12 +230,12 @@ func TestPruneKeeps(t *testing.T) {
 		}},
 		"a link": {journalGoal, "is a link", func(g goal) string {
 			path, elsewhere := g.placeReplacedJournal(g.journalWith()), filepath.Join(g.TempDir(), "journal")
-			must(g.T, errors.Join(os.Rename(path, elsewhere), os.Symlink(elsewhere, path)))
+			require.NoError(g.T, errors.Join(os.Rename(path, elsewhere), os.Symlink(elsewhere, path)))
 			return path
 		}},
 		"the authority under another name": {journalGoal, "the authority is a link to it", func(g goal) string {
 			path := g.placeReplacedJournal(nil)
-			must(g.T, errors.Join(os.Remove(path), os.Link(g.Flow.Place.Journal(), path)))
+			require.NoError(g.T, errors.Join(os.Remove(path), os.Link(g.Flow.Place.Journal(), path)))
 			return path
 		}},
 		"the copy of an open migration": {journalGoal, "its migration is open", func(g goal) string {
@@ -254,11 +249,11 @@ func TestPruneKeeps(t *testing.T) {
 		"a store after a killed command": {journalGoal, "a command is unfinished", func(g goal) string {
 			g.run(moveTo(migrate.SQLite))
 			snap, err := g.Flow.Folder.Load()
-			must(g.T, err)
+			require.NoError(g.T, err)
 			killed := g.manifest()
 			killed.Intent = &manifest.Intent{Command: migrate.Rollback, OperationID: "killed"}
 			_, err = g.Flow.Folder.Save(snap, killed)
-			must(g.T, err)
+			require.NoError(g.T, err)
 			return g.placeReplacedJournal(g.journalWith())
 		}},
 		"the original while the next migration is open": {journalGoal, "may be needed for a rollback", func(g goal) string {
@@ -320,7 +315,7 @@ func TestPruneKeeps(t *testing.T) {
 func (g goal) leftovers() (names []string) {
 	g.Helper()
 	all, err := beside.Leftovers(g.Context(), g.Flow)
-	must(g.T, err)
+	require.NoError(g.T, err)
 	for _, l := range all {
 		names = append(names, l.Name)
 	}
@@ -386,7 +381,7 @@ func TestPruneVerifiesAgainBeforeItRemoves(t *testing.T) {
 	g := journalGoal(t)
 	path := g.placeReplacedJournal(g.journalWith())
 	plan, err := g.Preview(t.Context(), pruneAll)
-	must(t, err)
+	require.NoError(t, err)
 	g.placeReplacedJournal(g.journalWith("since-the-preview"))
 	_, err = g.Execute(t.Context(), plan)
 	requireRefusal(t, err, "leftover_needed", "commits that the authority lacks")
@@ -401,12 +396,12 @@ func TestResumedPruneIsVerifiedAgain(t *testing.T) {
 	path, first := g.file("retired/*/authority-store-*.json"), pruneAll
 	first.OperationID = "first"
 	preview, err := g.Goal.Run(t.Context(), first)
-	must(t, err)
+	require.NoError(t, err)
 	execute := preview.Next[0].Do
 	_, err = g.Goal.Run(t.Context(), execute)
-	must(t, err)
+	require.NoError(t, err)
 	killed := func() {
-		must(t, os.RemoveAll(filepath.Join(g.Flow.Folder.Dir(), "outcomes")))
+		require.NoError(t, os.RemoveAll(filepath.Join(g.Flow.Folder.Dir(), "outcomes")))
 		g.write(path, g.journalWith("only-here"))
 	}
 

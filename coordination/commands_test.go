@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -16,7 +18,7 @@ import (
 func (r *rig) head() map[string]any {
 	r.Helper()
 	head, err := r.Store.Load(r.Context())
-	must(r, err)
+	require.NoError(r, err)
 	return decoded(r, head.Projection)
 }
 
@@ -239,10 +241,10 @@ func TestEvidence(t *testing.T) {
 func TestMutationEventIsLoopXs(t *testing.T) {
 	r := newRig(t, authority.KindFile, projected, 1)
 	before, err := r.Store.Load(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	r.must(claimRequest(r.place.Goal, "op-claim", 1, 0, 0))
 	page, err := r.Store.Scan(t.Context(), 1, 1)
-	must(t, err)
+	require.NoError(t, err)
 	row := page.Transactions[0]
 	mutations := []any{map[string]any{"kind": "todo_upsert", "todo": r.todo(0)}, map[string]any{"kind": "lease_upsert", "lease": r.lease(0)}}
 	want := fixture.Canonical([]any{map[string]any{"schema_version": "loopx_coordination_projection_mutation_event_v0", "goal_id": r.place.Goal,

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/coordination"
 )
@@ -43,7 +45,7 @@ func effects(t *testing.T, r *rig, fault string) []string {
 		t.Fatalf("%v: %s", err, answer)
 	}
 	text, err := os.ReadFile(trace)
-	must(t, err)
+	require.NoError(t, err)
 	r.check(fault, strings.TrimSpace(string(answer)))
 	return strings.Split(strings.TrimSpace(string(text)), "\n")
 }
@@ -64,9 +66,9 @@ func broken(t *testing.T, r *rig, fault string) {
 func (r *rig) age() {
 	r.Helper()
 	locks, err := filepath.Glob(filepath.Join(r.place.Path, "*.ts-effect.lock"))
-	must(r, err)
+	require.NoError(r, err)
 	for _, lock := range locks {
-		must(r, os.Chtimes(lock, time.Time{}, time.Now().Add(-time.Minute)))
+		require.NoError(r, os.Chtimes(lock, time.Time{}, time.Now().Add(-time.Minute)))
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -83,7 +85,7 @@ func vacant(t testing.TB, kind authority.Kind) address {
 	case authority.KindFile:
 		a.Path = t.TempDir()
 		identity := fmt.Sprintf("file:%032x", goals.Add(1))
-		must(t, os.WriteFile(filepath.Join(a.Path, "store-identity"), []byte(identity), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(a.Path, "store-identity"), []byte(identity), 0o600))
 	case authority.KindSQLite:
 		a.Path = filepath.Join(t.TempDir(), sqlitestore.DatabaseName(a.Goal))
 	default:
@@ -130,15 +132,8 @@ func (a address) handle(t testing.TB) authority.Store {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { must(t, s.Close()) })
+	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	return s
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // clock is a clock that stands until it is moved.
@@ -191,7 +186,7 @@ func (r *rig) attach(store authority.Store) *coordination.Authority {
 func (r *rig) seed(store authority.Store, todos int) {
 	r.Helper()
 	identity, err := store.Identity(r.Context())
-	must(r, err)
+	require.NoError(r, err)
 	head := projectionHead(r.place.Goal, "hard_lease", todos)
 	if r.shape == bound {
 		head = coordinationHead(r.place.Goal, string(identity), todos)
@@ -206,7 +201,7 @@ func commit(t testing.TB, store authority.Store, operation string, head map[stri
 		request.Expected = head.Revision
 	}
 	_, err := store.Commit(t.Context(), request)
-	must(t, err)
+	require.NoError(t, err)
 }
 
 func todoID(i int) string  { return fmt.Sprintf("todo_%03d", i) }

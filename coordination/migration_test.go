@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/coordination"
@@ -31,7 +33,7 @@ func newHarbour(t *testing.T) *harbour {
 	t.Helper()
 	opened, err := migrate.Open(migrate.Options{RuntimeRoot: filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime"),
 		GoalID: harbourGoal, LoopX: "none"})
-	must(t, err)
+	require.NoError(t, err)
 	stores := store.Remembering().Pooled() // as in a command
 	opened.Flow.Server, opened.Flow.Stores = another(t), stores
 	t.Cleanup(stores.Close)
@@ -44,10 +46,10 @@ func (h *harbour) do(request cutover.Request) {
 	h.ops++
 	request.OperationID = fmt.Sprintf("step-%d", h.ops)
 	preview, err := h.flow.Run(h.Context(), request)
-	must(h, err)
+	require.NoError(h, err)
 	request.Execute, request.PlanDigest = true, preview.PlanDigest
 	_, err = h.flow.Run(h.Context(), request)
-	must(h, err)
+	require.NoError(h, err)
 }
 
 // forward promotes the Goal to a store of a kind.
@@ -79,9 +81,9 @@ func (h *harbour) on(kind authority.Kind, work func(a *coordination.Authority)) 
 		ref = side.Ref{Kind: kind, Goal: harbourGoal, Server: h.flow.Server, Tenant: harbourTenant, Access: side.AccessWrite}
 	}
 	s, err := h.flow.Stores.Open(h.Context(), ref)
-	must(h, err)
+	require.NoError(h, err)
 	work(&coordination.Authority{Store: s, Clock: (&clock{epochAt.AddDate(0, 1, 0)}).now})
-	must(h, s.Close())
+	require.NoError(h, s.Close())
 }
 
 // TestLeaseAcrossMigrations_Slow: an agent that has a lease goes on with it in whichever store the Goal

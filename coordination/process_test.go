@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/coordination"
 )
@@ -113,18 +115,18 @@ func TestTwoProcesses_Slow(t *testing.T) {
 			r := newRig(t, kind, projected, 2)
 			first := child(t, errand{Place: r.place, First: true, Retries: 100})
 			hold, err := first.StdinPipe()
-			must(t, err)
+			require.NoError(t, err)
 			defer hold.Close()
 			out, err := first.StdoutPipe()
-			must(t, err)
+			require.NoError(t, err)
 			var said bytes.Buffer
 			first.Stderr = &said
-			must(t, first.Start())
+			require.NoError(t, first.Start())
 			receipt, err := bufio.NewReader(out).ReadString('\n')
 			if err != nil {
 				t.Fatalf("%v: %s", err, &said)
 			}
-			must(t, first.Process.Kill())
+			require.NoError(t, first.Process.Kill())
 			if err := first.Wait(); err == nil {
 				t.Fatal("it was not killed")
 			}
@@ -135,7 +137,7 @@ func TestTwoProcesses_Slow(t *testing.T) {
 				t.Fatalf("%v: %s", err, again)
 			}
 			head, err := r.Store.Load(t.Context())
-			must(t, err)
+			require.NoError(t, err)
 			if head.Cursor != 3 {
 				t.Errorf("%s transactions, want the seed and two claims", head.Cursor)
 			}

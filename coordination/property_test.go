@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -47,7 +48,7 @@ func begin(t *testing.T, kind authority.Kind, shape string) *play {
 	r := &rig{TB: t, place: vacant(t, kind), shape: shape, clock: &clock{epochAt}}
 	store := r.place.handle(t)
 	identity, err := store.Identity(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	m := &naive{shape: shape, goal: r.place.Goal, binding: string(identity), now: epochAt.UnixMilli(), grace: 5000,
 		todos: map[string]*naiveTodo{}, asked: map[string]naiveAnswer{}, index: map[string]any{}}
 	if shape == projected {
@@ -68,7 +69,7 @@ func begin(t *testing.T, kind authority.Kind, shape string) *play {
 		at(m.todos["todo_002"].record, "eligibility")["allowed_agent_ids"] = []any{"agent-000", "agent-001", "agent-002"}
 	}
 	_, err = store.Commit(t.Context(), authority.CommitRequest{OperationID: "seed", Events: []byte("[]"), Receipts: []byte("[]"), Projection: m.head()})
-	must(t, err)
+	require.NoError(t, err)
 	r.Authority = r.attach(store)
 	r.Grace = 5 * time.Second
 	return &play{rig: r, model: m}
@@ -183,7 +184,7 @@ func (p *play) migrate(draw *rapid.T) {
 		return
 	}
 	identity, err := to.Identity(p.Context())
-	must(p.TB, err)
+	require.NoError(p.TB, err)
 	request := coordination.RebindRequest{OperationID: "rebind-" + fmt.Sprint(goals.Add(1)), GoalID: next.Goal, Store: identity, MigrationID: "migration-1",
 		ManifestDigest: authority.DigestOf([]byte("m")), Actor: coordination.Actor{AgentID: "agent-owner", DeviceID: "host-1"}}
 	got := p.Rebind(p.Context(), request)
@@ -202,13 +203,13 @@ func (p *play) migrate(draw *rapid.T) {
 // compare holds the head and every receipt against the model.
 func (p *play) compare(draw *rapid.T) {
 	head, err := p.Store.Load(p.Context())
-	must(p.TB, err)
+	require.NoError(p.TB, err)
 	if want := p.model.head(); !bytes.Equal(head.Projection, want) {
 		draw.Fatalf("head\n%s\nwant\n%s", head.Projection, want)
 	}
 	for id, answer := range p.model.asked {
 		stored, err := p.Store.Receipt(p.Context(), id)
-		must(p.TB, err)
+		require.NoError(p.TB, err)
 		if want := fixture.Canonical([]any{answer.receipt}); !bytes.Equal(stored.Receipts, want) {
 			draw.Fatalf("receipt of %s\n%s\nwant\n%s", id, stored.Receipts, want)
 		}

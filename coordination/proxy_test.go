@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
@@ -17,7 +19,7 @@ func TestCommitsLostOnTheWay(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			db := pgtest.New(t)
 			_, err := pgstore.Install(context.Background(), pgstore.Server{DSN: db.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
-			must(t, err)
+			require.NoError(t, err)
 			r := &rig{TB: t, place: address{Kind: authority.KindPostgreSQL, Path: db.DSN(pgtest.Admin), Tenant: "tenant-a", Goal: "goal-proxy"}, shape: projected, clock: &clock{epochAt}}
 			direct := r.place.handle(t)
 			r.seed(direct, 1)

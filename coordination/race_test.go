@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/coordination"
 )
@@ -84,7 +86,7 @@ func TestIndependentTodosFromOneRevision(t *testing.T) {
 func (r *rig) receiptsOf(operation string) int {
 	r.Helper()
 	page, err := r.Store.Scan(r.Context(), 0, 10000)
-	must(r, err)
+	require.NoError(r, err)
 	n := 0
 	for _, row := range page.Transactions {
 		for _, receipt := range decoded(r, []byte(`{"all":`+string(row.Receipts)+`}`))["all"].([]any) {
@@ -171,7 +173,7 @@ func TestConcurrentClaims_Slow(t *testing.T) {
 					applied(t, result)
 				}
 				head, err := r.Store.Load(t.Context())
-				must(t, err)
+				require.NoError(t, err)
 				if int(head.Cursor) != k+1 {
 					t.Errorf("%s transactions, want the seed and %d claims", head.Cursor, k)
 				}

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/coordination"
@@ -45,7 +47,7 @@ func spoiledTargets(t *testing.T, kind authority.Kind, shape string, spoil func(
 	r := &rig{TB: t, place: vacant(t, kind), shape: shape, clock: &clock{epochAt}}
 	store := r.place.handle(t)
 	identity, err := store.Identity(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	head := projectionHead(r.place.Goal, "hard_lease", 6)
 	if shape == bound {
 		head = coordinationHead(r.place.Goal, string(identity), 6)
@@ -121,7 +123,7 @@ func TestEnvelopesAreClosed(t *testing.T) {
 		})
 	}
 	parsed, err := coordination.ParseEnvelope(mustJSON(t, good))
-	must(t, err)
+	require.NoError(t, err)
 	if parsed.Digest() != claimRequest(r.place.Goal, "another-id", 1, 0, 0).Digest() {
 		t.Error("the digest holds more than the request")
 	}
@@ -145,7 +147,7 @@ func TestStoreLayerIsNoDecision(t *testing.T) {
 			place := vacant(t, kind)
 			store := place.handle(t)
 			_, err := store.Identity(t.Context())
-			must(t, err)
+			require.NoError(t, err)
 			a := &coordination.Authority{Store: store, Clock: (&clock{epochAt}).now}
 			refused(t, a.Apply(t.Context(), claimRequest(place.Goal, "op", 1, 0, 0)), coordination.Failed, coordination.ReasonMissing)
 			head := projectionHead(place.Goal, "hard_lease", 1)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/coordination"
@@ -67,7 +69,7 @@ func (r *rig) must(e coordination.Envelope) coordination.Receipt {
 	result := r.do(e)
 	applied(r, result)
 	stored, err := r.Store.Receipt(r.Context(), e.OperationID)
-	must(r, err)
+	require.NoError(r, err)
 	if want := append(append([]byte("["), result.ReceiptText...), ']'); !bytes.Equal(stored.Receipts, want) {
 		r.Fatalf("the store holds %s, answered was %s", stored.Receipts, result.ReceiptText)
 	}
@@ -103,10 +105,10 @@ func refused(t testing.TB, result coordination.Result, outcome coordination.Outc
 func (r *rig) without(work func()) {
 	r.Helper()
 	before, err := r.Store.Load(r.Context())
-	must(r, err)
+	require.NoError(r, err)
 	work()
 	after, err := r.Store.Load(r.Context())
-	must(r, err)
+	require.NoError(r, err)
 	if before.Revision != after.Revision || !bytes.Equal(before.Projection, after.Projection) {
 		r.Fatal("a refusal left a trace")
 	}
@@ -116,12 +118,12 @@ func (r *rig) without(work func()) {
 func copyHistory(t testing.TB, from, to authority.Store) {
 	t.Helper()
 	page, err := from.Scan(t.Context(), 0, 1<<20)
-	must(t, err)
+	require.NoError(t, err)
 	var at authority.Revision
 	for _, row := range page.Transactions {
 		done, err := to.Commit(t.Context(), authority.CommitRequest{Expected: at, OperationID: row.OperationID,
 			Events: row.Events, Projection: row.Projection, Receipts: row.Receipts})
-		must(t, err)
+		require.NoError(t, err)
 		at = done.Revision
 	}
 }
@@ -129,6 +131,6 @@ func copyHistory(t testing.TB, from, to authority.Store) {
 func mustJSON(t testing.TB, v any) []byte {
 	t.Helper()
 	text, err := json.Marshal(v)
-	must(t, err)
+	require.NoError(t, err)
 	return text
 }

@@ -8,6 +8,8 @@ import (
 	"maps"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -53,7 +55,7 @@ func decoded(t testing.TB, text []byte) map[string]any {
 	var v map[string]any
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
-	must(t, d.Decode(&v))
+	require.NoError(t, d.Decode(&v))
 	return v
 }
 
@@ -61,7 +63,7 @@ func TestUpgradeKeepsEverythingAndBindsWhatTheOperatorNamed(t *testing.T) {
 	before := fixture.Canonical(claimsV0("goal-a", 3, 2))
 	input := bytes.Clone(before)
 	step, err := coordination.UpgradeHead(before, upgradeRequest("goal-a", someStore), epochAt)
-	must(t, err)
+	require.NoError(t, err)
 	if !bytes.Equal(before, input) {
 		t.Error("the input was changed")
 	}
@@ -163,7 +165,7 @@ func TestUpgradeAndRebindThroughAStore(t *testing.T) {
 			store := place.handle(t)
 			commit(t, store, "seed", claimsV0(place.Goal, 2, 1))
 			identity, err := store.Identity(t.Context())
-			must(t, err)
+			require.NoError(t, err)
 			a := &coordination.Authority{Store: store, Clock: (&clock{epochAt}).now}
 			wrong := a.Upgrade(t.Context(), upgradeRequest(place.Goal, otherIdentity(identity)))
 			refused(t, wrong, coordination.Rejected, coordination.ReasonLineage)
@@ -200,7 +202,7 @@ func rebound(t *testing.T, a *coordination.Authority) {
 	goal := a.Store.GoalID()
 	refused(t, a.Apply(t.Context(), claimRequest(goal, "claim-moved", 0, 2, 0)), coordination.Rejected, coordination.ReasonLineage)
 	identity, err := a.Store.Identity(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	request := coordination.RebindRequest{OperationID: "rebind-1", GoalID: goal, Store: otherIdentity(identity), MigrationID: "migration-1",
 		ManifestDigest: authority.DigestOf([]byte("manifest")), Actor: coordination.Actor{AgentID: "agent-owner", DeviceID: "host-1"}}
 	refused(t, a.Rebind(t.Context(), request), coordination.Rejected, coordination.ReasonLineage)

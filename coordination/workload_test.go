@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/coordination"
@@ -215,7 +217,7 @@ func TestNothingPrivateIsKeptOrSaid(t *testing.T) {
 					fmt.Fprintf(&all, "%+v %v %s\n", result, result.Refusal, result.ReceiptText)
 				}
 				page, err := r.Store.Scan(t.Context(), 0, 1000)
-				must(t, err)
+				require.NoError(t, err)
 				for _, row := range page.Transactions {
 					all.Write(row.Events)
 					all.Write(row.Receipts)

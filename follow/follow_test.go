@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/follow"
@@ -61,10 +63,10 @@ func TestWhatEndsAFollowing(t *testing.T) {
 		change func(r *rig)
 	}{
 		"restored": {"history_rewritten", func(r *rig) {
-			must(r.T, os.Rename(r.flow.Place.Journal()+".before", r.flow.Place.Journal()))
+			require.NoError(r.T, os.Rename(r.flow.Place.Journal()+".before", r.flow.Place.Journal()))
 		}},
 		"restored, and written to": {"history_rewritten", func(r *rig) {
-			must(r.T, os.Rename(r.flow.Place.Journal()+".before", r.flow.Place.Journal()))
+			require.NoError(r.T, os.Rename(r.flow.Place.Journal()+".before", r.flow.Place.Journal()))
 			r.commits(authority.KindFile, "other", 5)
 		}},
 		"frozen":   {"source_frozen", func(r *rig) { r.do(cutover.Request{Command: cutover.CommandFreeze}) }},
@@ -79,8 +81,8 @@ func TestWhatEndsAFollowing(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			text, err := os.ReadFile(r.flow.Place.Journal())
-			must(t, err)
-			must(t, os.WriteFile(r.flow.Place.Journal()+".before", text, 0o600))
+			require.NoError(t, err)
+			require.NoError(t, os.WriteFile(r.flow.Place.Journal()+".before", text, 0o600))
 			r.commits(authority.KindFile, "more", 2)
 			r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite, Follow: true})
 			r.through(rows + 2)
@@ -104,26 +106,26 @@ func TestWaitsForTheSource(t *testing.T) {
 	r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite, Follow: true})
 	r.through(rows)
 	journal := r.flow.Place.Journal()
-	must(t, os.Rename(journal, journal+".away"))
+	require.NoError(t, os.Rename(journal, journal+".away"))
 	_, err := r.follows(func(s follow.Stand) bool {
 		if strings.HasPrefix(s.Waits, "the journal") {
-			must(t, os.Rename(journal+".away", journal))
+			require.NoError(t, os.Rename(journal+".away", journal))
 			r.commits(authority.KindFile, "back", 1)
 		}
 		return s.Proved == rows+1
 	})
-	must(t, err)
+	require.NoError(t, err)
 	lock, err := lockfile.AcquireKernel(t.Context(), r.flow.Folder.OperatorLock(), time.Second, "test")
-	must(t, err)
+	require.NoError(t, err)
 	r.commits(authority.KindFile, "locked", 1)
 	r.flow.LockWait = time.Millisecond
 	_, err = r.follows(func(s follow.Stand) bool {
 		if strings.HasPrefix(s.Waits, "another command") {
-			must(t, lock.Release())
+			require.NoError(t, lock.Release())
 		}
 		return s.Proved == rows+2
 	})
-	must(t, err)
+	require.NoError(t, err)
 }
 
 // A Todo is shown from the copy while both have the same state. Otherwise the refusal says how far apart they are.
@@ -134,11 +136,11 @@ func TestReadsWhileBothAreTheSame(t *testing.T) {
 	_ = refused(t, err, "candidate_missing")
 	r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite})
 	journal, err := side.Ask(t.Context(), r.flow.Stores, r.flow.Goal().Ref(authority.KindFile, side.AccessUntouched), side.History.Load)
-	must(t, err)
+	require.NoError(t, err)
 	_, text, _ := strings.Cut(string(journal.Projection), `"todo_id":"`)
 	id, _, _ := strings.Cut(text, `"`)
 	found, err := follow.Read(t.Context(), r.flow, id)
-	must(t, err)
+	require.NoError(t, err)
 	if !strings.Contains(string(journal.Projection), string(found.Record)) || found.Cursor != rows || found.Kind != authority.KindSQLite {
 		t.Errorf("%+v", found)
 	}
@@ -183,7 +185,7 @@ func TestDamageAfterFollowingIsFoundBeforeTheFreeze(t *testing.T) {
 			r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite, Follow: true})
 			r.through(rows)
 			ref, err := r.flow.Goal().Store(r.record(), c.end).Ref(c.place, side.AccessUntouched)
-			must(t, err)
+			require.NoError(t, err)
 			if !c.spoil(t, r.flow.Stores, ref, 3) {
 				t.Fatal("nothing was damaged")
 			}
@@ -204,7 +206,7 @@ func TestNothingToFollow(t *testing.T) {
 	_, err := r.try(cutover.Request{Command: cutover.CommandImport, Follow: true})
 	_ = refused(t, err, "source_frozen")
 	files := newRig(t)
-	must(t, os.Remove(files.flow.Place.WriterFence()))
+	require.NoError(t, os.Remove(files.flow.Place.WriterFence()))
 	_, err = files.try(cutover.Request{Command: cutover.CommandImport, To: toSQLite, Follow: true})
 	if said := refused(t, err, "source_not_frozen"); said.Kind != hold.KindRefused {
 		t.Error(said)
@@ -217,7 +219,7 @@ func TestRecordWithoutAFollowing(t *testing.T) {
 	r := newRig(t)
 	r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite})
 	text, err := os.ReadFile(filepath.Join(r.flow.Folder.Dir(), "manifest.json"))
-	must(t, err)
+	require.NoError(t, err)
 	if slices.Contains(strings.Split(string(text), `"`), "following") {
 		t.Error("an import without --follow writes the field")
 	}
@@ -231,18 +233,18 @@ func TestRecordPutBack(t *testing.T) {
 	r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite})
 	record := filepath.Join(r.flow.Folder.Dir(), "manifest.json")
 	before, err := os.ReadFile(record)
-	must(t, err)
+	require.NoError(t, err)
 	r.through(rows)
 	back := false
 	stand, err := r.follows(func(s follow.Stand) bool {
 		if !back {
 			back = true
-			must(t, os.WriteFile(record, before, 0o600))
+			require.NoError(t, os.WriteFile(record, before, 0o600))
 			r.commits(authority.KindFile, "later", 1)
 		}
 		return s.Proved == rows+1
 	})
-	must(t, err)
+	require.NoError(t, err)
 	if stand.Since != rows || r.record().Following == nil {
 		t.Errorf("%+v", stand)
 	}
@@ -256,11 +258,11 @@ func TestRestoredToTheSameLength(t *testing.T) {
 	r.do(cutover.Request{Command: cutover.CommandCutover, To: toSQLite})
 	database := r.flow.Place.Database()
 	before, err := os.ReadFile(database)
-	must(t, err)
+	require.NoError(t, err)
 	r.commits(authority.KindSQLite, "lost", 2)
 	r.do(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindFile}, Follow: true})
 	r.through(rows + 2)
-	must(t, os.WriteFile(database, before, 0o600))
+	require.NoError(t, os.WriteFile(database, before, 0o600))
 	r.commits(authority.KindSQLite, "other", 2)
 	looks := 0
 	_, err = r.follows(func(follow.Stand) bool { looks++; return looks > 3 })
@@ -279,7 +281,7 @@ func TestPreviewKeepsItsLength(t *testing.T) {
 	lines := map[string]cutover.Request{}
 	for _, operation := range []string{"another", "kept"} {
 		preview, err := r.flow.Run(t.Context(), cutover.Request{Command: cutover.CommandCutover, OperationID: operation})
-		must(t, err)
+		require.NoError(t, err)
 		if lines[operation] = preview.Next[0].Do; preview.Next[0].Do.Through != rows+2 || preview.Plan.Target.Copied != rows+2 {
 			t.Errorf("previewed through %s, copied through %s", preview.Next[0].Do.Through, preview.Plan.Target.Copied)
 		}
@@ -291,7 +293,7 @@ func TestPreviewKeepsItsLength(t *testing.T) {
 	_, err := r.flow.Run(t.Context(), another)
 	_ = refused(t, err, "plan_changed")
 	_, err = r.flow.Run(t.Context(), lines["kept"])
-	must(t, err)
+	require.NoError(t, err)
 }
 
 // A copy that somebody changed since it was compared is found before the Goal is frozen, and not after agents work on it.
@@ -301,11 +303,11 @@ func TestChangedCopyIsNotPromoted(t *testing.T) {
 	r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite, Follow: true})
 	r.through(rows)
 	staged, err := r.flow.Goal().Store(r.record(), side.Target).Ref(side.Staged, side.AccessUntouched)
-	must(t, err)
+	require.NoError(t, err)
 	db, err := sql.Open("sqlite", staged.Path)
-	must(t, err)
+	require.NoError(t, err)
 	_, err = db.ExecContext(t.Context(), "UPDATE commits SET receipts = '[]' WHERE cursor = 7")
-	must(t, errors.Join(err, db.Close()))
+	require.NoError(t, errors.Join(err, db.Close()))
 	result, err := r.try(cutover.Request{Command: cutover.CommandCutover})
 	_ = refused(t, err, "candidate_diverged")
 	if next := result.Next[0].Do.Command; next != cutover.CommandAbort {
@@ -327,11 +329,11 @@ func TestCommandsBesideAFollowing(t *testing.T) {
 	r.through(rows)
 	for i, command := range []string{cutover.CommandCompare, cutover.CommandAbort} {
 		preview, err := r.flow.Run(t.Context(), cutover.Request{Command: command, OperationID: "beside-" + command})
-		must(t, err)
+		require.NoError(t, err)
 		r.commits(authority.KindFile, command, 1)
 		r.through(rows + authority.Cursor(i) + 1)
 		_, err = r.flow.Run(t.Context(), preview.Next[0].Do)
-		must(t, err)
+		require.NoError(t, err)
 	}
 }
 
@@ -342,10 +344,10 @@ func TestStartedAgainAndAgain(t *testing.T) {
 	r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite, Follow: true})
 	r.through(rows)
 	staged, err := r.flow.Goal().Store(r.record(), side.Target).Ref(side.Staged, side.AccessUntouched)
-	must(t, err)
-	must(t, os.Remove(staged.Path))
+	require.NoError(t, err)
+	require.NoError(t, os.Remove(staged.Path))
 	_, err = r.flow.Run(t.Context(), cutover.Request{Command: cutover.CommandCutover, OperationID: "without-it"})
-	must(t, err) // it copies everything again
+	require.NoError(t, err) // it copies everything again
 	for range 3 {
 		_, err := r.follows(func(follow.Stand) bool { return false })
 		_ = refused(t, err, "parity_differs")

@@ -4,6 +4,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/follow"
@@ -21,9 +23,9 @@ func following(t *testing.T) *rig {
 
 // beginAgain replaces the journal with a new one that has a single commit.
 func (r *rig) beginAgain(identity string) {
-	must(r.T, os.Remove(r.flow.Place.Journal()))
-	must(r.T, os.WriteFile(r.flow.Place.StoreIdentity(), []byte(identity), 0o600))
-	must(r.T, r.flow.Goal().With(r.Context(), r.flow.Goal().Ref(authority.KindFile, side.AccessCreate), func(s side.History) error {
+	require.NoError(r.T, os.Remove(r.flow.Place.Journal()))
+	require.NoError(r.T, os.WriteFile(r.flow.Place.StoreIdentity(), []byte(identity), 0o600))
+	require.NoError(r.T, r.flow.Goal().With(r.Context(), r.flow.Goal().Ref(authority.KindFile, side.AccessCreate), func(s side.History) error {
 		_, err := s.Commit(r.Context(), authority.CommitRequest{OperationID: "first", Events: []byte("[]"), Projection: []byte("{}"), Receipts: []byte("[]")})
 		return err
 	}))
@@ -31,15 +33,15 @@ func (r *rig) beginAgain(identity string) {
 
 func (r *rig) editManifest(edit func(*manifest.Manifest)) {
 	snap, err := r.flow.Folder.Load()
-	must(r.T, err)
+	require.NoError(r.T, err)
 	edit(snap.Manifest)
 	_, err = r.flow.Folder.Save(snap, snap.Manifest)
-	must(r.T, err)
+	require.NoError(r.T, err)
 }
 
 func TestNothingIsCopiedOnceTheSourceOrTheCopyIsAnother(t *testing.T) {
 	for reason, change := range map[string]func(r *rig){
-		"authority_changed":       func(r *rig) { must(r.T, os.Remove(r.flow.Place.WriterFence())) },
+		"authority_changed":       func(r *rig) { require.NoError(r.T, os.Remove(r.flow.Place.WriterFence())) },
 		"source_identity_changed": func(r *rig) { r.beginAgain("file:ffffffffffffffffffffffffffffffff") },
 		"candidate_missing":       func(r *rig) { r.editManifest(func(m *manifest.Manifest) { m.Copied = nil }) },
 		"step_unfinished": func(r *rig) {
@@ -71,13 +73,13 @@ func TestReadShowsNothingOfACopyWithAnotherHead(t *testing.T) {
 	t.Parallel()
 	r := following(t)
 	before, err := os.ReadFile(r.flow.Place.Journal())
-	must(t, err)
+	require.NoError(t, err)
 	r.commits(authority.KindFile, "lost", 1)
 	r.through(rows + 1)
-	must(t, os.WriteFile(r.flow.Place.Journal(), before, 0o600))
-	must(t, r.flow.Goal().With(t.Context(), r.flow.Goal().Ref(authority.KindFile, side.AccessWrite), func(s side.History) error {
+	require.NoError(t, os.WriteFile(r.flow.Place.Journal(), before, 0o600))
+	require.NoError(t, r.flow.Goal().With(t.Context(), r.flow.Goal().Ref(authority.KindFile, side.AccessWrite), func(s side.History) error {
 		head, err := s.Load(t.Context())
-		must(t, err)
+		require.NoError(t, err)
 		_, err = s.Commit(t.Context(), authority.CommitRequest{Expected: head.Revision, OperationID: "other",
 			Events: []byte("[]"), Projection: []byte("{}"), Receipts: []byte("[]")})
 		return err

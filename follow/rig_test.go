@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -36,16 +38,9 @@ func newRig(t *testing.T) *rig {
 	t.Helper()
 	goal, err := migrate.Open(migrate.Options{RuntimeRoot: filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime"),
 		GoalID: fixture.HistoryGoal, LockTimeout: 2 * time.Second, LoopX: "none"})
-	must(t, err)
+	require.NoError(t, err)
 	goal.Flow.Stores = store.Opener{Wait: 2 * time.Second}
 	return &rig{T: t, flow: goal.Flow}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 var toSQLite = cutover.Target{Kind: authority.KindSQLite}
@@ -64,21 +59,21 @@ func (r *rig) try(request cutover.Request) (cutover.Result, error) {
 func (r *rig) do(request cutover.Request) cutover.Result {
 	r.Helper()
 	result, err := r.try(request)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	return result
 }
 
 func (r *rig) record() *manifest.Manifest {
 	r.Helper()
 	now, err := r.flow.Folder.Load()
-	must(r.T, err)
+	require.NoError(r.T, err)
 	return now.Manifest
 }
 
 // commits puts transactions onto the store of a kind at LoopX's place.
 func (r *rig) commits(kind authority.Kind, name string, n int) {
 	r.Helper()
-	must(r.T, r.flow.Goal().With(r.Context(), r.flow.Goal().Ref(kind, side.AccessWrite), func(s side.History) error {
+	require.NoError(r.T, r.flow.Goal().With(r.Context(), r.flow.Goal().Ref(kind, side.AccessWrite), func(s side.History) error {
 		for i := range n {
 			head, err := s.Load(r.Context())
 			if err != nil {
@@ -116,7 +111,7 @@ func (r *rig) follows(seen func(follow.Stand) bool) (follow.Stand, error) {
 func (r *rig) through(cursor authority.Cursor) follow.Stand {
 	r.Helper()
 	stand, err := r.follows(func(s follow.Stand) bool { return s.Proved >= cursor })
-	must(r.T, err)
+	require.NoError(r.T, err)
 	return stand
 }
 

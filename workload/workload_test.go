@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/coordination"
@@ -17,24 +19,17 @@ import (
 
 const goal = "harbour-crane"
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // empty is a database without a transaction.
 func empty(t testing.TB) *sqlitestore.Store {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "goal.sqlite")
 	c, err := sqlitestore.CreateCandidate(t.Context(), sqlitestore.CandidateOptions{Path: path, GoalID: goal, Identity: "sqlite:0123456789abcdef0123456789abcdef"})
-	must(t, err)
-	must(t, c.Seal(t.Context()))
-	must(t, c.Close())
+	require.NoError(t, err)
+	require.NoError(t, c.Seal(t.Context()))
+	require.NoError(t, c.Close())
 	store, err := sqlitestore.Open(sqlitestore.Options{Path: path, GoalID: goal, Mode: sqlitestore.ReadWrite})
-	must(t, err)
-	t.Cleanup(func() { must(t, store.Close()) })
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, store.Close()) })
 	return store
 }
 
@@ -53,7 +48,7 @@ func newWorld(t testing.TB, seed uint64, store authority.Store) *world {
 	a := &coordination.Authority{Store: store, Clock: func() time.Time { return w.now }, Grace: 5 * time.Second, Delegates: []string{"agent-a"}}
 	w.Crew = &workload.Crew{Authority: a, Goal: goal, Run: "run-1", Seed: seed, Agents: []string{"agent-a", "agent-b", "agent-c"},
 		Size: workload.Size{Bytes: 8 << 10, Active: 12, Payload: 512}, Leased: 3, TTL: 5 * time.Minute, Renew: 2 * time.Minute, Lapse: 30}
-	must(t, workload.Begin(t.Context(), store, goal, w.Size))
+	require.NoError(t, workload.Begin(t.Context(), store, goal, w.Size))
 	return w
 }
 
@@ -61,9 +56,9 @@ func (w *world) work(t testing.TB, turns int) {
 	t.Helper()
 	for i := range turns {
 		e, err := w.Next(t.Context(), w.Agents[i%len(w.Agents)])
-		must(t, err)
+		require.NoError(t, err)
 		result, err := w.Do(t.Context(), e)
-		must(t, err)
+		require.NoError(t, err)
 		w.now = w.now.Add(10 * time.Second)
 		if result.Refusal != nil {
 			w.reasons[result.Refusal.Reason]++
@@ -100,14 +95,14 @@ func TestCrewMeetsEveryCommand_Slow(t *testing.T) {
 	}
 	for operation, receipt := range w.receipts {
 		stored, err := store.Receipt(t.Context(), operation)
-		must(t, err)
+		require.NoError(t, err)
 		if string(stored.Receipts) != "["+receipt+"]" {
 			t.Errorf("%s: the store has another receipt", operation)
 		}
 	}
 	now, err := store.Load(t.Context())
-	must(t, err)
-	must(t, head.Check(now.Projection))
+	require.NoError(t, err)
+	require.NoError(t, head.Check(now.Projection))
 	if size := len(now.Projection); size > w.Size.Bytes*5/4 || size < w.Size.Bytes/2 {
 		t.Errorf("the projection has %d bytes, wanted about %d", size, w.Size.Bytes)
 	}
@@ -141,11 +136,11 @@ func TestSeedDecides_Slow(t *testing.T) {
 func digest(t testing.TB, store authority.Store) string {
 	t.Helper()
 	page, err := store.Scan(t.Context(), 0, 1000)
-	must(t, err)
+	require.NoError(t, err)
 	sum := sha256.New()
 	for _, row := range page.Transactions {
 		_, err := fmt.Fprintf(sum, "%s %s %s %s\n", row.OperationID, row.Events, row.Projection, row.Receipts)
-		must(t, err)
+		require.NoError(t, err)
 	}
 	return fmt.Sprintf("%d %x", len(page.Transactions), sum.Sum(nil))
 }
@@ -170,20 +165,20 @@ func TestUnansweredOperationIsAskedAgain(t *testing.T) {
 	store := &deaf{Store: empty(t)}
 	w := newWorld(t, 3, store)
 	asked, err := w.Next(t.Context(), "agent-a")
-	must(t, err)
+	require.NoError(t, err)
 	store.once = true
 	if _, err := w.Do(t.Context(), asked); err == nil {
 		t.Fatal("an operation without an answer was none the worse")
 	}
 	again, err := w.Next(t.Context(), "agent-a")
-	must(t, err)
+	require.NoError(t, err)
 	result, err := w.Do(t.Context(), again)
-	must(t, err)
+	require.NoError(t, err)
 	if again.OperationID != asked.OperationID || result.Outcome != coordination.AlreadyApplied {
 		t.Errorf("%s was followed by %s, %s", asked.OperationID, again.OperationID, result.Outcome)
 	}
 	next, err := w.Next(t.Context(), "agent-a")
-	must(t, err)
+	require.NoError(t, err)
 	if next.OperationID == asked.OperationID {
 		t.Error("it was asked for ever")
 	}
@@ -192,8 +187,8 @@ func TestUnansweredOperationIsAskedAgain(t *testing.T) {
 func TestProjectionHasItsSize(t *testing.T) {
 	for _, size := range []workload.Size{{Bytes: 8 << 10}, {Bytes: 64 << 10}, {Bytes: 1 << 20}, {Bytes: 512 << 10, Active: 1000}} {
 		text, err := workload.Projection(goal, size)
-		must(t, err)
-		must(t, head.Check(text))
+		require.NoError(t, err)
+		require.NoError(t, head.Check(text))
 		if len(text) < size.Bytes*4/5 || len(text) > size.Bytes*11/10 {
 			t.Errorf("%+v: %d bytes", size, len(text))
 		}

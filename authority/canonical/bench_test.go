@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // projections gives two canonical states of about size bytes, built from the
@@ -81,12 +83,6 @@ func benchmark(b *testing.B, run func(b *testing.B, prev, next []byte)) {
 	}
 }
 
-func must(b *testing.B, err error) {
-	if err != nil {
-		b.Fatal(err)
-	}
-}
-
 // BenchmarkSHA256 is the yardstick: whoever checks a state also hashes it.
 func BenchmarkSHA256(b *testing.B) {
 	benchmark(b, func(b *testing.B, _, next []byte) {
@@ -99,7 +95,7 @@ func BenchmarkSHA256(b *testing.B) {
 func BenchmarkCheck(b *testing.B) {
 	benchmark(b, func(b *testing.B, _, next []byte) {
 		for b.Loop() {
-			must(b, Check(next))
+			require.NoError(b, Check(next))
 		}
 	})
 }
@@ -112,7 +108,7 @@ func BenchmarkTracker(b *testing.B) {
 			if i%2 == 0 {
 				text = prev
 			}
-			must(b, tracker.Check(text))
+			require.NoError(b, tracker.Check(text))
 		}
 	})
 }
@@ -123,7 +119,7 @@ func BenchmarkAppend(b *testing.B) {
 		dst := make([]byte, 0, len(spaced))
 		for b.Loop() {
 			_, err := Append(dst, spaced)
-			must(b, err)
+			require.NoError(b, err)
 		}
 	})
 }
@@ -132,7 +128,7 @@ func BenchmarkDiff(b *testing.B) {
 	benchmark(b, func(b *testing.B, prev, next []byte) {
 		for b.Loop() {
 			_, err := Diff(prev, next)
-			must(b, err)
+			require.NoError(b, err)
 		}
 	})
 }
@@ -140,11 +136,11 @@ func BenchmarkDiff(b *testing.B) {
 func BenchmarkApply(b *testing.B) {
 	benchmark(b, func(b *testing.B, prev, next []byte) {
 		d, err := Diff(prev, next)
-		must(b, err)
+		require.NoError(b, err)
 		dst := make([]byte, 0, 2*len(next))
 		for b.Loop() {
 			_, err := d.Apply(dst, prev)
-			must(b, err)
+			require.NoError(b, err)
 		}
 	})
 }
@@ -153,18 +149,18 @@ func BenchmarkApply(b *testing.B) {
 func BenchmarkState(b *testing.B) {
 	benchmark(b, func(b *testing.B, prev, next []byte) {
 		there, err := Diff(prev, next)
-		must(b, err)
+		require.NoError(b, err)
 		back, err := Diff(next, prev)
-		must(b, err)
+		require.NoError(b, err)
 		state, err := NewState(prev)
-		must(b, err)
+		require.NoError(b, err)
 		dst := make([]byte, 0, 2*len(next))
 		for i := 0; b.Loop(); i++ {
 			d := there
 			if i%2 == 1 {
 				d = back
 			}
-			must(b, state.Apply(d))
+			require.NoError(b, state.Apply(d))
 			state.AppendTo(dst)
 		}
 	})

@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -25,7 +27,7 @@ import (
 // and has strace count the programs that the agents and their descendants start.
 func TestFleetCost(t *testing.T) {
 	goals, err := strconv.Atoi(cmp.Or(os.Getenv("LOOPX_FLEET_GOALS"), "100"))
-	must(t, err)
+	require.NoError(t, err)
 	waves := cmp.Or(os.Getenv("LOOPX_FLEET_WAVES"), tenWaves(goals))
 	bin, interop := binaries(t), filepath.Join(fixture.Root(t), ".interop")
 	t.Setenv("PATH", strings.Join([]string{filepath.Join(interop, "loopx", "bin"), filepath.Join(interop, "node", "node_modules", ".bin"), os.Getenv("PATH")}, ":"))
@@ -34,12 +36,12 @@ func TestFleetCost(t *testing.T) {
 	t.Setenv("LOOPX_MIGRATE_LOOPX", "")
 	t.Setenv("LOOPX_MIGRATE_LOOPX_TIMEOUT", "10m") // the counts do not depend on the load
 	site, err := demo.New(t.Context(), filepath.Join(bin, "loopx-fleet"), "east", "north", "south")
-	t.Cleanup(func() { must(t, site.Close()) })
-	must(t, err)
+	t.Cleanup(func() { require.NoError(t, site.Close()) })
+	require.NoError(t, err)
 	layOut(t, site, filepath.Join(bin, "loopx-migrate"), goals, "legacy")
 	traces := startTraced(t, site)
 	_, err = site.Serve()
-	must(t, err)
+	require.NoError(t, err)
 
 	o := &operator{t: t, site: site, began: time.Now()}
 	waveCount := o.runWholePlan(goals, waves)
@@ -89,7 +91,7 @@ func (o *operator) runWholePlan(goals int, waves string) int {
 // no other one splits a line. They are appended to, because process ids are reused.
 func startTraced(t *testing.T, site *demo.Site) string {
 	strace, err := exec.LookPath("strace")
-	must(t, err)
+	require.NoError(t, err)
 	traces, program := t.TempDir(), site.Program
 	site.Program = filepath.Join(t.TempDir(), "traced")
 	log := filepath.Join(t.TempDir(), "agents.log")
@@ -100,7 +102,7 @@ func startTraced(t *testing.T, site *demo.Site) string {
 		}
 	})
 	writeFile(t, site.Program, fmt.Sprintf("#!/bin/sh\nexec '%s' -D -ff -A -qq -s 4096 --seccomp-bpf -e trace=execve,sendmsg -e signal=none -o '%s/exec' '%s' \"$@\" 2>>'%s'\n", strace, traces, program, log))
-	must(t, os.Chmod(site.Program, 0o700))
+	require.NoError(t, os.Chmod(site.Program, 0o700))
 	startAgents(t, site)
 	site.Program = program
 	return traces
@@ -109,8 +111,8 @@ func startTraced(t *testing.T, site *demo.Site) string {
 func startAgents(t testing.TB, site *demo.Site) {
 	for _, h := range site.Hosts {
 		h.Registries = []string{filepath.Join(h.Dir(), "registry.json")}
-		must(t, os.MkdirAll(filepath.Join(h.Dir(), "runtime"), 0o700))
-		must(t, h.Start())
+		require.NoError(t, os.MkdirAll(filepath.Join(h.Dir(), "runtime"), 0o700))
+		require.NoError(t, h.Start())
 	}
 }
 
@@ -121,11 +123,11 @@ func programsIn(t *testing.T, traces string) map[string]int {
 	command := regexp.MustCompile(`, "([a-z_][a-z_-]*)"`)
 	forked := regexp.MustCompile(`(?m)^sendmsg\(.*iov_base="\{\\"args\\":\[(.*)`)
 	files, err := os.ReadDir(traces)
-	must(t, err)
+	require.NoError(t, err)
 	started := map[string]int{}
 	for _, file := range files {
 		text, err := os.ReadFile(filepath.Join(traces, file.Name()))
-		must(t, err)
+		require.NoError(t, err)
 		for _, request := range forked.FindAllStringSubmatch(string(text), -1) {
 			if strings.Contains(request[1], `\"todo\",\"list\",\"--goal-id=goal-`) {
 				started["loopx todo list"]++

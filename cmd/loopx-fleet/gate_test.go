@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
@@ -18,7 +20,7 @@ func TestADamagedCanaryStopsThePlan_Slow(t *testing.T) {
 	t.Parallel()
 	o := newOneHostFleet(t, 2)
 	_, err := o.site.Serve()
-	must(t, errors.Join(err, o.site.Hosts[0].Start()))
+	require.NoError(t, errors.Join(err, o.site.Hosts[0].Start()))
 	o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 2 })
 	o.mustRun("plan", "spring", "--to", "sqlite", "--max-stall", "1m")
 	o.waitForState(fleet.Ready, 2)
@@ -34,12 +36,12 @@ func TestADamagedCanaryStopsThePlan_Slow(t *testing.T) {
 	}
 	o.mustRun("start", "spring", "--plan-digest", start.Digest, "--execute")
 	o.soaks()
-	must(t, os.Rename(canary.SQLiteDir(), canary.SQLiteDir()+".away"))
+	require.NoError(t, os.Rename(canary.SQLiteDir(), canary.SQLiteDir()+".away"))
 	stops("selected_store_missing")
 	if _, err := os.Stat(other.Journal()); err != nil {
 		t.Fatal("the second wave has moved:", err)
 	}
-	must(t, os.Rename(canary.SQLiteDir()+".away", canary.SQLiteDir()))
+	require.NoError(t, os.Rename(canary.SQLiteDir()+".away", canary.SQLiteDir()))
 	commit(t, canary, "ends-the-soak")
 	o.mustRun("retry", "spring", name)
 	o.mustRun("continue", "spring")
@@ -47,9 +49,9 @@ func TestADamagedCanaryStopsThePlan_Slow(t *testing.T) {
 	o.waitForState(fleet.Moved, 1)
 
 	db, err := sql.Open("sqlite", canary.Database()+"?_pragma=busy_timeout(60000)")
-	must(t, err)
+	require.NoError(t, err)
 	_, err = db.ExecContext(t.Context(), "UPDATE commits SET receipts = '[]' WHERE cursor = 2")
-	must(t, errors.Join(err, db.Close()))
+	require.NoError(t, errors.Join(err, db.Close()))
 	commit(t, other, "ends-the-soak")
 	stops("manifest_not_proved")
 	for _, g := range o.writeAndReadReport("spring").Goals {

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/control"
@@ -33,10 +35,10 @@ func binaries(t testing.TB) string {
 	defer builds.Unlock()
 	if builds.dir == "" {
 		dir, err := os.MkdirTemp("", "fleet-test")
-		must(t, err)
+		require.NoError(t, err)
 		builds.dir = dir
 		// Another process copies: a child forked meanwhile would keep a file open for writing, and it could not be run.
-		must(t, exec.Command("cp", fixture.Program(t, "loopx-fleet"), fixture.Program(t, "loopx-migrate"), dir).Run())
+		require.NoError(t, exec.Command("cp", fixture.Program(t, "loopx-fleet"), fixture.Program(t, "loopx-migrate"), dir).Run())
 	}
 	return builds.dir
 }
@@ -46,22 +48,15 @@ var builds struct {
 	dir string
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // newOneHostFleet is a fleet whose host north has some Goals in journals. Nothing runs yet.
 func newOneHostFleet(t *testing.T, goals int) *operator {
 	t.Helper()
 	pgtest.Server(t) // skips when there are no programs
 	site, err := demo.New(t.Context(), filepath.Join(binaries(t), "loopx-fleet"), "north")
-	t.Cleanup(func() { must(t, site.Close()) })
-	must(t, err)
+	t.Cleanup(func() { require.NoError(t, site.Close()) })
+	require.NoError(t, err)
 	for range goals {
-		must(t, site.Hosts[0].Lay())
+		require.NoError(t, site.Hosts[0].Lay())
 	}
 	return &operator{t: t, site: site, began: time.Now()}
 }
@@ -89,14 +84,14 @@ func (o *operator) writeAndReadReport(plan string) (r fleet.Record) {
 	o.mustRun("report", plan, "--to", folder)
 	o.mustRun("verify", folder)
 	text, err := os.ReadFile(filepath.Join(folder, "plan.json"))
-	must(o.t, errors.Join(err, json.Unmarshal(text, &r)))
+	require.NoError(o.t, errors.Join(err, json.Unmarshal(text, &r)))
 	return r
 }
 
 func commit(t *testing.T, place authority.Place, id string) {
 	t.Helper()
 	_, err := (writer.Writer{Place: place, Stores: store.Remembering(), LockWait: time.Minute}).Write(t.Context(), id)
-	must(t, err)
+	require.NoError(t, err)
 }
 
 // port is a Goal of a test.
@@ -152,7 +147,7 @@ func (o *operator) snapshot() (fleet.Snapshot, error) {
 		if ledgertest.Reason(err) == "fleet_older" {
 			return o.run("status").Facts.Fleet, nil
 		}
-		must(o.t, err)
+		require.NoError(o.t, err)
 		o.ledger = l
 		o.t.Cleanup(l.Close)
 	}

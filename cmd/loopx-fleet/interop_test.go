@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
@@ -18,7 +20,7 @@ func TestInteropFleetAsksLoopX(t *testing.T) {
 	o, interop := newOneHostFleet(t, 1), filepath.Join(fixture.Root(t), ".interop")
 	link := filepath.Join(t.TempDir(), "loopx")
 	install := func(release string) {
-		must(t, errors.Join(os.Symlink(filepath.Join(interop, release, "bin", "loopx"), link+".new"), os.Rename(link+".new", link)))
+		require.NoError(t, errors.Join(os.Symlink(filepath.Join(interop, release, "bin", "loopx"), link+".new"), os.Rename(link+".new", link)))
 	}
 	t.Setenv("PATH", filepath.Join(interop, "node", "node_modules", ".bin")+string(os.PathListSeparator)+os.Getenv("PATH"))
 	t.Setenv("HOME", t.TempDir())
@@ -27,7 +29,7 @@ func TestInteropFleetAsksLoopX(t *testing.T) {
 	t.Setenv("PATH", filepath.Dir(link)+string(os.PathListSeparator)+os.Getenv("PATH"))
 	install("loopx-0.5.2")
 	_, err := o.site.Serve()
-	must(t, errors.Join(err, o.site.Hosts[0].Start()))
+	require.NoError(t, errors.Join(err, o.site.Hosts[0].Start()))
 	o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 1 })
 	o.mustRun("plan", "spring", "--to", "sqlite", "--max-stall", "1m", "--writers-stopped")
 	o.waitForState(fleet.Held, 1)

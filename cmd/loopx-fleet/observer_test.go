@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
@@ -94,7 +96,7 @@ func (d *damage) inflict(o *operator, f fleet.Snapshot) {
 			continue
 		}
 		o.say("the store of %s is taken away", p.place.GoalID())
-		must(o.t, os.Rename(p.place.Database(), p.place.Database()+".away"))
+		require.NoError(o.t, os.Rename(p.place.Database(), p.place.Database()+".away"))
 		d.lost, d.repaired = d.repaired, p
 	}
 }
@@ -106,7 +108,7 @@ func (d *damage) repair(t testing.TB, trouble fleet.Trouble) bool {
 		return false
 	case d.repaired != nil && id == d.repaired.place.GoalID():
 		if err := os.Rename(d.repaired.place.Database()+".away", d.repaired.place.Database()); !errors.Is(err, fs.ErrNotExist) {
-			must(t, err)
+			require.NoError(t, err)
 		}
 	default:
 		t.Fatalf("a Goal that nobody damaged is reported unhealthy: %+v", trouble)

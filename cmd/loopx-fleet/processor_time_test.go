@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 )
@@ -34,18 +36,18 @@ func BenchmarkFleetProcessorTime(b *testing.B) {
 
 func measureFleet(b *testing.B, goals int) map[string]float64 {
 	site, err := demo.New(b.Context(), filepath.Join(binaries(b), "loopx-fleet"), "east", "north", "south")
-	defer func() { must(b, site.Close()) }()
-	must(b, err)
+	defer func() { require.NoError(b, site.Close()) }()
+	require.NoError(b, err)
 	layOut(b, site, "", goals, "legacy")
 	address, err := url.Parse(site.URL(demo.Operator))
-	must(b, err)
+	require.NoError(b, err)
 	observer, err := ledger.Open(b.Context(), site.Server.DSN(address.Path[1:], demo.Operator))
-	must(b, err)
+	require.NoError(b, err)
 	defer observer.Close()
 	setUp := processorTimes(b)["database"]
 	startAgents(b, site)
 	_, err = site.Serve()
-	must(b, err)
+	require.NoError(b, err)
 	(&operator{t: b, site: site, began: time.Now(), ledger: observer}).runWholePlan(goals, tenWaves(goals))
 	spent := processorTimes(b)
 	spent["database"] -= setUp
@@ -59,7 +61,7 @@ func processorTimes(b *testing.B) map[string]float64 {
 	var addChildren func(parent string)
 	addChildren = func(parent string) {
 		lists, err := filepath.Glob("/proc/[0-9]*/stat")
-		must(b, err)
+		require.NoError(b, err)
 		for _, path := range lists {
 			stat, _ := os.ReadFile(path) // it may have ended
 			fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
@@ -68,7 +70,7 @@ func processorTimes(b *testing.B) map[string]float64 {
 			}
 			var user, system, childUser, childSystem float64 // in hundredths of a second
 			_, err := fmt.Sscan(strings.Join(fields[11:15], " "), &user, &system, &childUser, &childSystem)
-			must(b, err)
+			require.NoError(b, err)
 			own, children := 10*(user+system), 10*(childUser+childSystem)
 			switch args, _ := os.ReadFile(filepath.Join(filepath.Dir(path), "cmdline")); {
 			case bytes.Contains(args, []byte("[local]")):

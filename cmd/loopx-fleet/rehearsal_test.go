@@ -8,24 +8,25 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
+	migration "github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-import migration "github.com/loopx-project/loopx-migrate/demo"
-
 // A legacy Goal is rehearsed, moves to PostgreSQL under an approval, and comes back by the commands that are printed.
 func TestALegacyGoalRehearsedAndRolledBack(t *testing.T) {
 	o := newOneHostFleet(t, 0)
 	target, err := migration.Server(t.Context())
-	must(t, err)
-	defer func() { must(t, target.Remove()) }()
+	require.NoError(t, err)
+	defer func() { require.NoError(t, target.Remove()) }()
 	north := o.site.Hosts[0]
 	north.Registries = []string{filepath.Join(fixture.Copy(t, "legacy/soft"), "project", ".loopx", "registry.json")}
 	north.Flags = []string{"--postgres=" + target.URL("postgres", "loopx_admin"), "--tenant=harbour"}
 	_, err = o.site.Serve()
-	must(t, errors.Join(err, north.Start()))
+	require.NoError(t, errors.Join(err, north.Start()))
 	author, approver := person{t, o.site.Server.URL("postgres", demo.Operator), o.site.Program}, person{t, o.site.Server.URL("postgres", "loopx_admin"), o.site.Program}
 	shown := func(out string) string { t.Log("\n" + out); return out }
 	run := func(plan string, codes ...string) {

@@ -21,6 +21,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	migration "github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/fleet"
@@ -122,7 +124,7 @@ func TestAFleetThroughTrouble(t *testing.T) {
 		return f.Count(func(c fleet.GoalCount) bool { return c.Standing == fleet.GoalLive }) == goals-1
 	})
 	agree(t, ports, append(operator.writeAndReadReport("files").Goals, operator.writeAndReadReport("databases").Goals...))
-	must(t, os.Rename(damage.lost.place.Database()+".away", damage.lost.place.Database()))
+	require.NoError(t, os.Rename(damage.lost.place.Database()+".away", damage.lost.place.Database()))
 	check(t, ports, filepath.Join(bin, "loopx-migrate"))
 	t.Logf("%d commands were stopped", stopped.Load())
 }

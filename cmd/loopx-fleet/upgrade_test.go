@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
@@ -26,7 +28,7 @@ func TestAPlanOfTheLastReleaseFinishes(t *testing.T) {
 	site.Program, north.Flags = owner.program, []string{"--program=" + released.Program(t, "1e0fbee", "loopx-migrate")}
 	t.Setenv("LOOPX_MIGRATE_LOOPX", "") // that release does not know "none"
 	server := owner.command(owner.program, "serve", "--listen=127.0.0.1:0")
-	must(t, errors.Join(server.Start(), north.Start()))
+	require.NoError(t, errors.Join(server.Start(), north.Start()))
 	o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 3 })
 	o.mustRun("plan", "autumn", "--to", "sqlite", "--max-stall", "1m", "--soak", "0s", "--second-person", "--registry", "pier-3")
 	o.waitForState(fleet.Ready, 1)
@@ -42,17 +44,17 @@ func TestAPlanOfTheLastReleaseFinishes(t *testing.T) {
 	owner.program = today
 	owner.types(0, "install")
 	o.mustRun("status") // the old program, on the new tables
-	must(t, errors.Join(server.Process.Signal(os.Interrupt), server.Wait()))
+	require.NoError(t, errors.Join(server.Process.Signal(os.Interrupt), server.Wait()))
 	site.Program = today
 	_, err := site.Serve()
-	must(t, err)
+	require.NoError(t, err)
 	commit(t, at(t, site, start.Waves[0].First[0]), "ends-the-soak")
 	// The old agent completes its Goal and cannot answer the gate.
 	o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Gate.Pending == 1 })
 	north.Kill()
 	north.Flags = nil
 	t.Setenv("LOOPX_MIGRATE_LOOPX", "none")
-	must(t, north.Start())
+	require.NoError(t, north.Start())
 	o.mustRun("start", "autumn", "--waves", "rest", "--digest", o.mustRun("start", "autumn", "--waves", "rest").Facts.Start.Digest, "--execute")
 	o.waitForState(fleet.Moved, 1)
 	commit(t, at(t, site, start.Waves[1].First[0]), "ends-the-soak")

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	migration "github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/fleet"
@@ -44,10 +46,10 @@ type condition struct {
 
 var conditions = []condition{
 	{"store-gone", "file", "sqlite", func(v victim) {
-		must(v.TB, os.Rename(v.place.SQLiteDir(), v.place.SQLiteDir()+".away"))
+		require.NoError(v.TB, os.Rename(v.place.SQLiteDir(), v.place.SQLiteDir()+".away"))
 	}, fleet.GoalUnreadable, "selected_store_missing"},
 	{"root-unmounted", "legacy", "sqlite", func(v victim) {
-		must(v.TB, os.Rename(v.place.Root(), v.place.Root()+".away"))
+		require.NoError(v.TB, os.Rename(v.place.Root(), v.place.Root()+".away"))
 	}, fleet.GoalLive, "moved_elsewhere"},
 	{"rolled-back", "file", "sqlite", func(v victim) {
 		if answer, line := v.program.Preview(v.Context(), "rollback"); line == nil || v.program.Execute(v.Context(), line).Exit != 0 {
@@ -56,7 +58,7 @@ var conditions = []condition{
 	}, fleet.GoalLive, "moved_elsewhere"},
 	{"work-outside", "legacy", "sqlite", func(v victim) {
 		text, err := os.ReadFile(v.stateFile)
-		must(v.TB, err)
+		require.NoError(v.TB, err)
 		const todo = "- [ ] [P1] Typed after the move\n  <!-- loopx:todo todo_id=todo_aaaaaaaaaaaa role=agent status=open -->\n"
 		writeFile(v.TB, v.stateFile, strings.Replace(string(text), "## Agent Todo\n", "## Agent Todo\n"+todo, 1))
 	}, fleet.GoalLive, "work_outside_authority"},
@@ -80,11 +82,11 @@ func TestReportersFollowTheVerdict_Slow(t *testing.T) {
 		names = append(names, c.name)
 	}
 	site, err := demo.New(t.Context(), filepath.Join(binaries(t), "loopx-fleet"), names...)
-	t.Cleanup(func() { must(t, site.Close()) })
-	must(t, err)
+	t.Cleanup(func() { require.NoError(t, site.Close()) })
+	require.NoError(t, err)
 	o := &operator{t: t, site: site, began: time.Now()}
 	page, err := site.Serve()
-	must(t, err)
+	require.NoError(t, err)
 	var victims []victim
 	for i, c := range rows {
 		victims = append(victims, o.lay(site.Hosts[i], c))
@@ -96,7 +98,7 @@ func TestReportersFollowTheVerdict_Slow(t *testing.T) {
 	for i, c := range rows {
 		site.Hosts[i].Kill() // a new agent surveys at once
 		c.apply(victims[i])
-		must(t, site.Hosts[i].Start())
+		require.NoError(t, site.Hosts[i].Start())
 	}
 	o.waitUntil(5*time.Minute, func(f fleet.Snapshot) bool { return len(f.Trouble) == len(rows)-1 })
 
@@ -136,19 +138,19 @@ func (o *operator) lay(h *demo.Host, c condition) victim {
 	if c.from == "legacy" {
 		h.Registries = []string{filepath.Join(fixture.Copy(t, "legacy/soft"), "project", ".loopx", "registry.json")}
 	} else {
-		must(t, h.Lay())
+		require.NoError(t, h.Lay())
 	}
 	if c.to == "postgresql" {
 		server, err := migration.Server(t.Context())
-		must(t, err)
-		t.Cleanup(func() { must(t, server.Remove()) })
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, server.Remove()) })
 		v.server = pgtest.Database{Cluster: &pgtest.Cluster{Cluster: server}, Name: "postgres"}
 		h.Flags = []string{"--postgres=" + server.URL("postgres", "loopx_admin"), "--tenant=harbour"}
 	}
 	set, err := goals.Open(goals.Choice{Registry: h.Registries[0]}, goals.Environment)
-	must(t, err)
+	require.NoError(t, err)
 	home, err := set.Home(set.IDs[0])
-	must(t, errors.Join(err, h.Start()))
+	require.NoError(t, errors.Join(err, h.Start()))
 	v.place, v.stateFile = home.Place, home.Registration.StateFile
 	v.program = child.Program{Path: filepath.Join(binaries(t), "loopx-migrate"), Globals: []string{"--registry=" + h.Registries[0]},
 		Env: append(os.Environ(), "LOOPX_MIGRATE_LOOPX=none")}
@@ -184,25 +186,25 @@ func (o *operator) moveAll(rows []condition) {
 func (o *operator) goalOf(host string) fleet.Entry {
 	var answer struct{ Facts struct{ Goals []fleet.Entry } }
 	out, err := o.site.Run(o.t.Context(), "--output=json", "goals", "--host", host)
-	must(o.t, errors.Join(err, json.Unmarshal([]byte(out), &answer)))
+	require.NoError(o.t, errors.Join(err, json.Unmarshal([]byte(out), &answer)))
 	return answer.Facts.Goals[0]
 }
 
 // browser signs in to the page, and returns a function that reads from it.
 func (o *operator) browser(page string) func(path string) string {
 	jar, err := cookiejar.New(nil)
-	must(o.t, err)
+	require.NoError(o.t, err)
 	client, page := &http.Client{Jar: jar}, strings.TrimSuffix(page, "/")
 	read := func(answer *http.Response, err error) string {
-		must(o.t, err)
+		require.NoError(o.t, err)
 		text, err := io.ReadAll(answer.Body)
-		must(o.t, errors.Join(err, answer.Body.Close()))
+		require.NoError(o.t, errors.Join(err, answer.Body.Close()))
 		return string(text)
 	}
 	read(client.PostForm(page+"/sign-in", url.Values{"name": {demo.Operator}, "password": {o.site.Server.Password}, "to": {"/healthz"}}))
 	return func(path string) string {
 		request, err := http.NewRequestWithContext(o.t.Context(), http.MethodGet, page+path, nil)
-		must(o.t, err)
+		require.NoError(o.t, err)
 		request.SetBasicAuth(demo.Operator, o.site.Server.Password)
 		return read(client.Do(request))
 	}

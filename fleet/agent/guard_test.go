@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/riverqueue/river"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/child"
@@ -29,7 +30,7 @@ func hang(t *testing.T) hanging {
 	t.Helper()
 	a, folder := surveyor(t)
 	self, err := os.Executable()
-	must(t, err)
+	require.NoError(t, err)
 	h := hanging{agent: a, gate: t.TempDir(), s: &savedRequest{Request: "r1", Verb: fleet.Cutover, Registry: "harbour", Goal: fixture.HistoryGoal}}
 	a.Registries["harbour"] = filepath.Join(folder, "registry.json")
 	a.program = child.Program{Path: self, Env: append(os.Environ(), gateFolder+"="+h.gate, gateProgram+"="+a.program.Path)}
@@ -62,8 +63,8 @@ func TestAnOverdueCommandIsKilled_Slow(t *testing.T) {
 	h := hang(t)
 	h.s.Limit = time.Millisecond
 	done := h.frozen(t.Context())
-	must(t, syscall.Kill(h.findOrphanedCommands()[0].PID, syscall.SIGSTOP))
-	must(t, os.WriteFile(filepath.Join(h.gate, "go"), nil, 0o600))
+	require.NoError(t, syscall.Kill(h.findOrphanedCommands()[0].PID, syscall.SIGSTOP))
+	require.NoError(t, os.WriteFile(filepath.Join(h.gate, "go"), nil, 0o600))
 	p := <-done
 	if !h.g.Run(t.Context(), "status").Facts.Live || p.LongestStall() == nil || *p.LongestStall() < 5000 || len(h.findOrphanedCommands()) > 0 {
 		t.Errorf("%+v", p)
@@ -77,17 +78,17 @@ func TestTheCommandOfADeadAgentIsKilled_Slow(t *testing.T) {
 	orphan, bystander := exec.CommandContext(t.Context(), h.s.Line[0], h.s.Line[1:]...), exec.CommandContext(t.Context(), "cat")
 	orphan.Env = h.program.Env
 	input, err := bystander.StdinPipe()
-	must(t, errors.Join(err, orphan.Start(), bystander.Start()))
+	require.NoError(t, errors.Join(err, orphan.Start(), bystander.Start()))
 	until(filepath.Join(h.gate, "frozen"))
 	place, err := h.locateGoal(h.g.key)
-	must(t, errors.Join(err, os.Chtimes(place.Selector(), time.Time{}, time.Now().Add(-2*time.Hour))))
+	require.NoError(t, errors.Join(err, os.Chtimes(place.Selector(), time.Time{}, time.Now().Add(-2*time.Hour))))
 	for _, pid := range []int{bystander.Process.Pid, orphan.Process.Pid} { // the first got the id of a command that has ended
 		h.enforceStallLimitOnOrphans(t.Context(), []command{{PID: pid, Goal: h.g.key, Limit: time.Hour}})
 	}
 	if err := orphan.Wait(); orphan.ProcessState.ExitCode() != child.Killed {
 		t.Error(err)
 	}
-	must(t, errors.Join(input.Close(), bystander.Wait()))
+	require.NoError(t, errors.Join(input.Close(), bystander.Wait()))
 }
 
 // Cancelling a job frees its Goal and holds it. The stall of that attempt still counts after a later one succeeds.
@@ -101,7 +102,7 @@ func TestACancelledMove_Slow(t *testing.T) {
 	if status := h.g.Run(t.Context(), "status").Facts; first.State != fleet.Held || first.Code != "job_cancelled" || len(first.Stalls) != 1 || !status.Live || status.Authority.Kind != "file" {
 		t.Fatalf("%+v", first)
 	}
-	must(t, os.WriteFile(filepath.Join(h.gate, "go"), nil, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(h.gate, "go"), nil, 0o600))
 	h.preview(t)
 	if p := <-h.frozen(t.Context()); p.State != fleet.Moved || len(p.Stalls) != 2 || p.Stalls[0] != first.Stalls[0] {
 		t.Errorf("%+v after %v", p, first.Stalls)

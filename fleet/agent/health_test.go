@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -72,7 +74,7 @@ func TestRehearsals(t *testing.T) {
 		a, p, script := newFakeAgent(t, c.script)
 		p.item.Released, p.plan.Limits.Rehearse = nil, true
 		if g, _ := a.findGoal("harbour", "crane"); c.earlier {
-			must(t, os.WriteFile(a.rehearsalPath(g), nil, 0o600))
+			require.NoError(t, os.WriteFile(a.rehearsalPath(g), nil, 0o600))
 		}
 		a.processRequest(t.Context(), "r1", 1)
 		if left, err := os.ReadFile(script); err != nil || len(left) > 0 || !slices.Equal(p.told, []fleet.State{c.want}) {
@@ -106,20 +108,13 @@ func TestAMovedGoalIsNoOrphan(t *testing.T) {
 func TestVersionsOfTheStateFolder(t *testing.T) {
 	folder := requestFolder(t.TempDir())
 	for version, want := range map[string]string{``: "", `"version": 1,`: "", `"version": 2, "line": 7,`: "agent_state_newer"} {
-		must(t, os.WriteFile(folder.path("r1"), []byte(`{`+version+`"request": "r1", "attempt": 2, "waits": 1}`), 0o600))
+		require.NoError(t, os.WriteFile(folder.path("r1"), []byte(`{`+version+`"request": "r1", "attempt": 2, "waits": 1}`), 0o600))
 		if s, err := folder.read(folder.path("r1")); ledgertest.Reason(err) != want || want == "" && s.Attempt != 2 {
 			t.Errorf("%s: %+v, %v", version, s, err)
 		}
 	}
-	must(t, os.WriteFile(folder.path("turn"), []byte(`{"version": 2}`), 0o600))
+	require.NoError(t, os.WriteFile(folder.path("turn"), []byte(`{"version": 2}`), 0o600))
 	if err := (&hostClaim{folder: string(folder)}).incrementTurnCounter(t.Context()); ledgertest.Reason(err) != "agent_state_newer" {
 		t.Error(err)
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

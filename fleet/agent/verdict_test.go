@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
@@ -69,7 +71,7 @@ func TestTheInventoryShowsALongFreezeOfTheFleet_Slow(t *testing.T) {
 	done := h.frozen(t.Context())
 	waitForSignal(t.Context(), time.Minute, h.inventory.news)
 	during := h.inventory.allGoals()[0]
-	must(t, os.WriteFile(h.gate+"/go", nil, 0o600))
+	require.NoError(t, os.WriteFile(h.gate+"/go", nil, 0o600))
 	if <-done; during.Live || during.Frozen == nil || h.inventory.allGoals()[0].Frozen != nil {
 		t.Errorf("during the freeze %+v, after it %+v", during, h.inventory.allGoals()[0])
 	}

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/control"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
@@ -77,7 +79,7 @@ func TestSteeringInChromium_Slow(t *testing.T) {
 			agents := w.drafted(t)
 			served := make(chan error)
 			go func() { served <- control.Run(t.Context(), w.ledger, slog.New(slog.DiscardHandler)) }()
-			t.Cleanup(func() { must(t, <-served) })
+			t.Cleanup(func() { require.NoError(t, <-served) })
 			var problem string
 			browsertest.Ask(t, program, http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/agents" {
@@ -120,7 +122,7 @@ func (w *world) drafted(t *testing.T) ledgertest.Agents {
 		agents.Report(t, host, fleet.Goal{Key: fleet.Key{Registry: "harbour", Goal: "crane"}, Authority: "legacy", Live: true})
 	}
 	_, err := control.Draft(t.Context(), w.ledger, fleet.Plan{Name: "spring", Target: "sqlite", Limits: fleet.Limits{Stall: time.Second, Second: true, Waves: "1,rest"}}, fleet.Filter{}, nil)
-	must(t, err)
+	require.NoError(t, err)
 	play(t, agents, fleet.Ready)
 	return agents
 }
@@ -165,7 +167,7 @@ func TestWhoCanPress(t *testing.T) {
 	} {
 		c.who.get("/plans/spring/pause?token=" + c.token) // a preview changes nothing
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, c.who.at+"/plans/spring/pause", strings.NewReader("token="+c.token))
-		must(t, err)
+		require.NoError(t, err)
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		r.Header.Set("Sec-Fetch-Site", c.site)
 		if status, _ := c.who.read(c.who.Do(r)); status != c.status || w.DB.Text(t, "SELECT phase FROM loopx_fleet.plan") != c.phase {
@@ -181,9 +183,9 @@ func TestASilentAgentsGoalsAreUnknown(t *testing.T) {
 	w.drafted(t).Say(t, fleet.Progress{State: fleet.Running}, func(i fleet.Item) bool { return i.Host == "east" })
 	w.DB.Exec(t, "UPDATE loopx_fleet.request SET released_at = now()", "UPDATE loopx_fleet.agent SET seen_at = now() - interval '46 seconds'")
 	s, err := w.ledger.Snapshot(t.Context(), "")
-	must(t, err)
+	require.NoError(t, err)
 	record, err := w.ledger.Record(t.Context(), "spring")
-	must(t, err)
+	require.NoError(t, err)
 	if alarm := Alarm(s); ledgertest.Reason(alarm) != "goal_state_unknown" || !strings.Contains(alarm.Error(), "east/harbour/crane") ||
 		record.Goals[0].Standing != fleet.GoalUnknown || record.Goals[1].Standing != fleet.GoalLive {
 		t.Errorf("%v, %+v", alarm, record.Goals)
@@ -195,12 +197,5 @@ func TestASilentAgentsGoalsAreUnknown(t *testing.T) {
 		if !strings.Contains(exported.String()+page, want) || strings.Contains(page, "No Goal is frozen") {
 			t.Errorf("want %q, and no all-clear", want)
 		}
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -9,17 +9,19 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 )
 
 func TestReplaceNewAndOld(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
 	for _, content := range []string{"", "first", strings.Repeat("x", 1<<20)} {
-		must(t, atomicfile.Replace(path, 0o600, []byte(content)))
+		require.NoError(t, atomicfile.Replace(path, 0o600, []byte(content)))
 		expect(t, path, content)
 	}
 	info, err := os.Stat(path)
-	must(t, err)
+	require.NoError(t, err)
 	if info.Mode() != 0o600 {
 		t.Errorf("mode %v", info.Mode())
 	}
@@ -28,7 +30,7 @@ func TestReplaceNewAndOld(t *testing.T) {
 
 func TestReplaceFromKeepsTheOldWhenTheSourceFails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
-	must(t, atomicfile.Replace(path, 0o600, []byte("old")))
+	require.NoError(t, atomicfile.Replace(path, 0o600, []byte("old")))
 	broken := errors.New("source broke")
 	err := atomicfile.ReplaceFrom(path, 0o600, func(w io.Writer) error {
 		_, writeErr := io.WriteString(w, strings.Repeat("half", 1<<18))
@@ -40,7 +42,7 @@ func TestReplaceFromKeepsTheOldWhenTheSourceFails(t *testing.T) {
 	expect(t, path, "old")
 	expectNames(t, filepath.Dir(path), "f")
 
-	must(t, atomicfile.ReplaceFrom(path, 0o600, func(w io.Writer) error {
+	require.NoError(t, atomicfile.ReplaceFrom(path, 0o600, func(w io.Writer) error {
 		_, err := io.Copy(w, strings.NewReader("new"))
 		return err
 	}))
@@ -49,7 +51,7 @@ func TestReplaceFromKeepsTheOldWhenTheSourceFails(t *testing.T) {
 
 func TestReplaceWhereItCannot(t *testing.T) {
 	dir := t.TempDir()
-	must(t, os.Mkdir(filepath.Join(dir, "d"), 0o700))
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "d"), 0o700))
 	if err := atomicfile.Replace(filepath.Join(dir, "d"), 0o600, nil); err == nil {
 		t.Error("a directory was replaced by a file")
 	}
@@ -61,7 +63,7 @@ func TestReplaceWhereItCannot(t *testing.T) {
 
 func TestCreateRefusesWhatIsThere(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
-	must(t, atomicfile.Create(path, 0o600, []byte("first")))
+	require.NoError(t, atomicfile.Create(path, 0o600, []byte("first")))
 	if err := atomicfile.Create(path, 0o600, []byte("second")); !errors.Is(err, fs.ErrExist) {
 		t.Errorf("error = %v", err)
 	}
@@ -92,14 +94,14 @@ func TestCreateHasOneWinner(t *testing.T) {
 
 func TestMoveRefusesToOverwrite(t *testing.T) {
 	dir := t.TempDir()
-	must(t, atomicfile.MkdirAll(filepath.Join(dir, "a", "b"), 0o700))
+	require.NoError(t, atomicfile.MkdirAll(filepath.Join(dir, "a", "b"), 0o700))
 	from, to := filepath.Join(dir, "from"), filepath.Join(dir, "a", "b", "to")
-	must(t, atomicfile.Replace(from, 0o600, []byte("content")))
-	must(t, atomicfile.Move(from, to))
+	require.NoError(t, atomicfile.Replace(from, 0o600, []byte("content")))
+	require.NoError(t, atomicfile.Move(from, to))
 	expect(t, to, "content")
 	expectNames(t, dir, "a")
 
-	must(t, atomicfile.Replace(from, 0o600, []byte("other")))
+	require.NoError(t, atomicfile.Replace(from, 0o600, []byte("other")))
 	if err := atomicfile.Move(from, to); !errors.Is(err, fs.ErrExist) {
 		t.Errorf("error = %v", err)
 	}
@@ -110,15 +112,15 @@ func TestMoveRefusesToOverwrite(t *testing.T) {
 func TestMkdirAll(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "a", "b", "c")
-	must(t, atomicfile.MkdirAll(path, 0o700))
-	must(t, atomicfile.MkdirAll(path, 0o700))
+	require.NoError(t, atomicfile.MkdirAll(path, 0o700))
+	require.NoError(t, atomicfile.MkdirAll(path, 0o700))
 	info, err := os.Stat(path)
-	must(t, err)
+	require.NoError(t, err)
 	if info.Mode() != fs.ModeDir|0o700 {
 		t.Errorf("mode %v", info.Mode())
 	}
 	file := filepath.Join(dir, "f")
-	must(t, os.WriteFile(file, nil, 0o600))
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	if err := atomicfile.MkdirAll(file, 0o700); !errors.Is(err, fs.ErrExist) {
 		t.Errorf("over a file: %v", err)
 	}
@@ -127,17 +129,10 @@ func TestMkdirAll(t *testing.T) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func expect(t *testing.T, path, content string) {
 	t.Helper()
 	got, err := os.ReadFile(path)
-	must(t, err)
+	require.NoError(t, err)
 	if string(got) != content {
 		t.Errorf("%s holds %d bytes %.20q, want %d bytes %.20q", filepath.Base(path), len(got), got, len(content), content)
 	}
@@ -146,7 +141,7 @@ func expect(t *testing.T, path, content string) {
 func expectNames(t *testing.T, dir string, want ...string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
-	must(t, err)
+	require.NoError(t, err)
 	var got []string
 	for _, entry := range entries {
 		got = append(got, entry.Name())

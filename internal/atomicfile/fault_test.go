@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
@@ -72,9 +74,9 @@ var operations = map[string]operation{
 func prepare(t *testing.T, o operation) string {
 	t.Helper()
 	dir := t.TempDir()
-	must(t, os.Mkdir(filepath.Join(dir, "sub"), 0o700))
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "sub"), 0o700))
 	if o.old != "" {
-		must(t, os.WriteFile(filepath.Join(dir, "f"), []byte(o.old), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "f"), []byte(o.old), 0o600))
 	}
 	return dir
 }
@@ -90,7 +92,7 @@ func run(t *testing.T, name, dir, fault string) (status syscall.WaitStatus, trac
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(tracePath)
-	must(t, err)
+	require.NoError(t, err)
 	return command.ProcessState.Sys().(syscall.WaitStatus), strings.Split(strings.TrimSpace(string(text)), "\n")
 }
 
@@ -177,7 +179,7 @@ func wholeState(t *testing.T, name string, o operation, dir string) bool {
 	if errors.Is(err, fs.ErrNotExist) && o.old == "" {
 		return false
 	}
-	must(t, err)
+	require.NoError(t, err)
 	if got := string(content); got != newContent && (o.old == "" || got != oldContent) {
 		t.Fatalf("neither old nor new: %q", got)
 	}

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/systemtest"
@@ -20,18 +22,18 @@ func TestLimitedFileSystems(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			must(t, os.Chmod(dir, 0o777)) // new files are to inherit this access
+			require.NoError(t, os.Chmod(dir, 0o777)) // new files are to inherit this access
 			if os.Geteuid() == 0 {
-				must(t, os.Chown(dir, 1000, 1000))
+				require.NoError(t, os.Chown(dir, 1000, 1000))
 			}
 			old, err := os.Stat(dir)
-			must(t, err)
+			require.NoError(t, err)
 			systemtest.Without(t, missing...)
 			a, b, c, sub := filepath.Join(dir, "a"), filepath.Join(dir, "b"), filepath.Join(dir, "c"), filepath.Join(dir, "sub")
-			must(t, atomicfile.Create(a, 0o600, []byte("a")))
-			must(t, atomicfile.ReplaceLike(b, old, []byte("b")))
-			must(t, atomicfile.MkdirAll(sub, 0o700))
-			must(t, os.Symlink("nowhere", filepath.Join(dir, "dangling")))
+			require.NoError(t, atomicfile.Create(a, 0o600, []byte("a")))
+			require.NoError(t, atomicfile.ReplaceLike(b, old, []byte("b")))
+			require.NoError(t, atomicfile.MkdirAll(sub, 0o700))
+			require.NoError(t, os.Symlink("nowhere", filepath.Join(dir, "dangling")))
 			for what, err := range map[string]error{
 				"create over a file": atomicfile.Create(b, 0o600, nil),
 				"move over a file":   atomicfile.Move(a, b),
@@ -41,8 +43,8 @@ func TestLimitedFileSystems(t *testing.T) {
 					t.Errorf("%s: %v, want fs.ErrExist", what, err)
 				}
 			}
-			must(t, atomicfile.Move(a, c))
-			must(t, atomicfile.Move(sub, filepath.Join(dir, "moved")))
+			require.NoError(t, atomicfile.Move(a, c))
+			require.NoError(t, atomicfile.Move(sub, filepath.Join(dir, "moved")))
 			if err := atomicfile.Move(a, sub); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("move of a missing file: %v", err)
 			}
@@ -55,7 +57,7 @@ func TestLimitedFileSystems(t *testing.T) {
 
 // procfs answers EINVAL to the flush of a directory, as some SMB mounts do.
 func TestDirectoryThatCannotBeFlushed(t *testing.T) {
-	must(t, faultio.SyncDir("/proc"))
+	require.NoError(t, faultio.SyncDir("/proc"))
 	if err := faultio.SyncDir(filepath.Join(t.TempDir(), "missing")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing directory: %v", err)
 	}

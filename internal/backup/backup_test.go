@@ -14,19 +14,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // extract reads a Goal of a file into a new stage. It fails the test if anything appears outside
 // the stage, or anything but a private file or folder inside.
@@ -39,7 +34,7 @@ func extract(t *testing.T, content []byte, id string) (contents backup.Contents,
 func saveBackup(t testing.TB, content []byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "backup")
-	must(t, os.WriteFile(path, content, 0o600))
+	require.NoError(t, os.WriteFile(path, content, 0o600))
 	return path
 }
 
@@ -48,7 +43,7 @@ func extractFrom(ctx context.Context, t *testing.T, path, id string) (contents b
 	t.Helper()
 	dir, files := t.TempDir(), map[string]string{}
 	inner := filepath.Join(dir, "a", "b", "stage")
-	must(t, os.MkdirAll(inner, 0o700))
+	require.NoError(t, os.MkdirAll(inner, 0o700))
 	file, err := backup.Open(ctx, path)
 	if err != nil {
 		return contents, nil, err
@@ -61,9 +56,9 @@ func extractFrom(ctx context.Context, t *testing.T, path, id string) (contents b
 		return contents, nil, err
 	}
 	stage, err := backup.NewStage(inner, id)
-	must(t, err)
+	require.NoError(t, err)
 	contents, err = file.Extract(t.Context(), goal, stage)
-	must(t, filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {
+	require.NoError(t, filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
@@ -85,7 +80,7 @@ func TestOnlyTheGoalsOwnFilesAreExtracted(t *testing.T) {
 		backuptest.File("codex/automations/nightly.toml", "x"), backuptest.File("runtime-root/authority-transition/loopx-migrate/8d9001d32c6a703d/host.json", "{}"),
 		link("runtime-root/extensions/one", "/etc"), link("runtime-root/goals/shop/latest", "/etc/passwd"))
 	contents, files, err := extract(t, all.Pack(t), "shop")
-	must(t, err)
+	require.NoError(t, err)
 	want := []string{"authority.jsonl", "project/ACTIVE_GOAL_STATE.md", "root/authority-transition/file-v0/legacy-writer-fence-8d9001d32c6a703d.json",
 		"root/goals/shop/rollout-event-log.jsonl", "root/goals/shop/runs/2026-12-25T20-20-07-00-00.json", "root/goals/shop/runs/2026-12-25T20-20-07-00-00.md",
 		"root/goals/shop/runs/index.jsonl",
@@ -223,14 +218,14 @@ func TestBombsAreRefused(t *testing.T) {
 func TestAFileThatChangesBetweenItsReadingsIsRefused(t *testing.T) {
 	t.Parallel()
 	path, all := filepath.Join(t.TempDir(), "backup"), backuptest.Unchecked(t, backuptest.State)
-	must(t, os.WriteFile(path, all.Pack(t), 0o600))
+	require.NoError(t, os.WriteFile(path, all.Pack(t), 0o600))
 	file, err := backup.Open(t.Context(), path)
-	must(t, err)
+	require.NoError(t, err)
 	goal, err := file.Goal("shop")
-	must(t, err)
+	require.NoError(t, err)
 	stage, err := backup.NewStage(t.TempDir(), "shop")
-	must(t, err)
-	must(t, os.WriteFile(path, all.Replace("active-state", "make%20test", "make%20pest").Pack(t), 0o600))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(path, all.Replace("active-state", "make%20test", "make%20pest").Pack(t), 0o600))
 	if _, err := file.Extract(t.Context(), goal, stage); err == nil || !strings.Contains(err.Error(), "changed") {
 		t.Errorf("got %v", err)
 	}

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
@@ -93,7 +95,7 @@ func TestBackupsAsPeopleKeepThemGiveTheCleanResult(t *testing.T) {
 	}
 	ctx := backup.WithStdio(t.Context(), bytes.NewReader(backuptest.State), nil)
 	_, want, err := extractFrom(ctx, t, saveBackup(t, backuptest.State), "shop")
-	must(t, err)
+	require.NoError(t, err)
 	for name, path := range forms {
 		for range 2 { // a preview and its execution
 			if contents, got, err := extractFrom(ctx, t, path, "shop"); err != nil || !maps.Equal(got, want) || len(contents.Omitted) > 0 {
@@ -148,9 +150,9 @@ func TestAUsersFileIsNeverDroppedForItsName(t *testing.T) {
 		all = all.With(backuptest.File(shopFiles+name, fmt.Sprint("mine ", i)))
 	}
 	_, clean, err := extractFrom(t.Context(), t, saveBackup(t, backuptest.State), "shop")
-	must(t, err)
+	require.NoError(t, err)
 	_, files, err := extractFrom(t.Context(), t, saveBackup(t, append(all, hardLink(shopFiles+"second name", shopFiles+names[0])).Pack(t)), "shop")
-	must(t, err)
+	require.NoError(t, err)
 	for i, name := range names {
 		want := fmt.Sprint("mine ", i)
 		if !slices.Contains(slices.Collect(maps.Values(files)), want) || runtime.GOOS == "linux" && files["root/goals/shop/"+name] != want {
@@ -166,15 +168,15 @@ func TestAUsersFileIsNeverDroppedForItsName(t *testing.T) {
 func TestANameThatIsTaken(t *testing.T) {
 	t.Parallel()
 	file, err := backup.Open(t.Context(), saveBackup(t, backuptest.Unchecked(t, backuptest.State).With(backuptest.File(shopFiles+"notes.md", "mine")).Pack(t)))
-	must(t, err)
+	require.NoError(t, err)
 	goal, err := file.Goal("shop")
-	must(t, err)
+	require.NoError(t, err)
 	for taken, refusal := range map[string]string{"notes.md": "", "runs/index.jsonl": "backup_form"} {
 		stage, err := backup.NewStage(t.TempDir(), "shop")
-		must(t, err)
+		require.NoError(t, err)
 		other := filepath.Join(stage.Files(), taken)
-		must(t, os.MkdirAll(filepath.Dir(other), 0o700))
-		must(t, os.WriteFile(other, nil, 0o600))
+		require.NoError(t, os.MkdirAll(filepath.Dir(other), 0o700))
+		require.NoError(t, os.WriteFile(other, nil, 0o600))
 		contents, err := file.Extract(t.Context(), goal, stage)
 		kept, _ := filepath.Glob(filepath.Join(stage.Files(), "renamed-*-notes.md"))
 		if refusal != "" && hold.AsRefusal(err).Reason != refusal || refusal == "" && (len(kept) != 1 || !strings.Contains(fmt.Sprint(contents.Omitted), filepath.Base(kept[0]))) {
@@ -220,9 +222,9 @@ func TestALinkInAnUnpackedBackupIsNotFollowed(t *testing.T) {
 func TestThePartsInLoopXsOwnBackup(t *testing.T) {
 	t.Parallel()
 	opened, err := backup.Open(t.Context(), saveBackup(t, backuptest.State))
-	must(t, err)
+	require.NoError(t, err)
 	shop, err := opened.Goal("shop")
-	must(t, err)
+	require.NoError(t, err)
 	file, cadence := backuptest.File, "goals/shop-"+authority.GoalHash16("shop")+"/scheduler-state/owner/cadence.json"
 	own := preferences("", "ana", "shop", shop.StateFile)
 	all := backuptest.Unchecked(t, backuptest.State).With(file("runtime-root/"+cadence, "x"), own, file(path.Dir(own.Name)+"/store-identity", "x"),
@@ -232,9 +234,9 @@ func TestThePartsInLoopXsOwnBackup(t *testing.T) {
 		file("codex/automations/paused/automation.toml", "prompt = \"--goal-id shop\"\nstatus = \"PAUSED\""), file("codex/automations/other/automation.toml", `prompt = "--goal-id shop-2"`),
 	).Replace("manifest.json", `"included":[`, `"included":[{"key":"codex_automations","source_path":"/home/ana/.codex/automations","archive_path":"codex/automations"},`)
 	_, clean, err := extract(t, backuptest.State, "shop")
-	must(t, err)
+	require.NoError(t, err)
 	contents, files, err := extract(t, all.Pack(t), "shop")
-	must(t, err)
+	require.NoError(t, err)
 	remembered := "root" + strings.TrimPrefix(own.Name, "runtime-root")
 	want := []string{"project-files/.loopx/domain-state/shop/ledger.jsonl", "project-files/.loopx/goals/shop/notes.md", remembered, path.Dir(remembered) + "/store-identity", "root/" + cadence}
 	if files = slices.DeleteFunc(files, func(name string) bool { return slices.Contains(clean, name) }); !slices.Equal(files, want) {

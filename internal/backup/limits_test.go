@@ -15,19 +15,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
 )
 
 const eventsOfShop = "runtime-root/goals/shop/rollout-event-log.jsonl"
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func expectRefusal(t *testing.T, err error, reason, says string) {
 	t.Helper()
@@ -40,7 +35,7 @@ func expectRefusal(t *testing.T, err error, reason, says string) {
 func extractAfter(t *testing.T, all backuptest.Members, id string, meanwhile func(*File)) (string, error) {
 	t.Helper()
 	path, dir := filepath.Join(t.TempDir(), "backup.tar"), t.TempDir()
-	must(t, os.WriteFile(path, all.Tar(t), 0o600))
+	require.NoError(t, os.WriteFile(path, all.Tar(t), 0o600))
 	file, err := Open(t.Context(), path)
 	if err != nil {
 		return dir, err
@@ -50,7 +45,7 @@ func extractAfter(t *testing.T, all backuptest.Members, id string, meanwhile fun
 		return dir, err
 	}
 	stage, err := NewStage(dir, id)
-	must(t, err)
+	require.NoError(t, err)
 	meanwhile(file)
 	_, err = file.Extract(t.Context(), goal, stage)
 	return dir, err
@@ -119,22 +114,22 @@ func TestHardLinksCountTowardsTheSizeLimit(t *testing.T) {
 func TestARunThatIsRecordedDuringTheBackupIsLeftOutWhole(t *testing.T) {
 	t.Parallel()
 	place, err := authority.NewPlace(t.TempDir(), "shop")
-	must(t, err)
+	require.NoError(t, err)
 	runs := filepath.Join(place.Root(), "goals", "shop", "runs")
-	must(t, os.MkdirAll(runs, 0o700))
+	require.NoError(t, os.MkdirAll(runs, 0o700))
 	record := func(run string) {
-		must(t, os.WriteFile(filepath.Join(runs, run+".json"), []byte("{}"), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(runs, run+".json"), []byte("{}"), 0o600))
 		index, err := os.OpenFile(filepath.Join(runs, "index.jsonl"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-		must(t, err)
+		require.NoError(t, err)
 		_, err = index.WriteString(run + "\n")
-		must(t, errors.Join(err, index.Close()))
+		require.NoError(t, errors.Join(err, index.Close()))
 	}
 	record("first")
 	inventory, err := TakeInventory(Source{Place: place, Entry: []byte(`{"id": "shop"}`)})
-	must(t, err)
+	require.NoError(t, err)
 	record("second")
 	var file bytes.Buffer
-	must(t, Write(t.Context(), &file, inventory))
+	require.NoError(t, Write(t.Context(), &file, inventory))
 	if index := backuptest.Unpack(t, file.Bytes()).Content(t, "index.jsonl"); string(index) != "first\n" {
 		t.Errorf("the index is %q", index)
 	}
@@ -147,7 +142,7 @@ func TestMemberThatGrowsOrVanishesAfterTheScanIsRefused(t *testing.T) {
 		"grows":    all.Without(eventsOfShop).With(backuptest.File(eventsOfShop, strings.Repeat("x", 1<<20))),
 		"vanishes": all.Without(eventsOfShop),
 	} {
-		dir, err := extractAfter(t, all, "shop", func(f *File) { must(t, os.WriteFile(f.Path, changed.Tar(t), 0o600)) })
+		dir, err := extractAfter(t, all, "shop", func(f *File) { require.NoError(t, os.WriteFile(f.Path, changed.Tar(t), 0o600)) })
 		expectRefusal(t, err, "backup_invalid", "changed while it was read")
 		if _, err := os.Lstat(filepath.Join(dir, "root", "goals", "shop", "rollout-event-log.jsonl")); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("a member that %s was staged: %v", name, err)
@@ -159,9 +154,9 @@ func TestFileThatIsSwappedInAnUnpackedBackupIsNotRead(t *testing.T) {
 	t.Parallel()
 	f := &File{folder: t.TempDir()}
 	listed, swapped := filepath.Join(f.folder, "listed"), filepath.Join(f.folder, "swapped")
-	must(t, errors.Join(os.WriteFile(listed, []byte("one"), 0o600), os.WriteFile(swapped, []byte("two"), 0o600)))
+	require.NoError(t, errors.Join(os.WriteFile(listed, []byte("one"), 0o600), os.WriteFile(swapped, []byte("two"), 0o600)))
 	info, err := os.Lstat(listed)
-	must(t, err)
+	require.NoError(t, err)
 	err = f.visitFile(t.Context(), swapped, fs.FileInfoToDirEntry(info), func(*tar.Header, io.Reader) error { return nil })
 	expectRefusal(t, err, "backup_invalid", "changed while it was read")
 }
@@ -181,7 +176,7 @@ func TestDecompressionStopsAtItsLimit(t *testing.T) {
 func TestScanStopsWhenTheNamesExceedTheirLimit(t *testing.T) {
 	t.Parallel()
 	s := scanner{members: map[string]*member{}, names: 64<<20 - 2}
-	must(t, s.addMember(&tar.Header{Name: "a", Typeflag: tar.TypeDir}, nil))
+	require.NoError(t, s.addMember(&tar.Header{Name: "a", Typeflag: tar.TypeDir}, nil))
 	expectRefusal(t, s.addMember(&tar.Header{Name: "b", Typeflag: tar.TypeDir}, nil), "backup_invalid", "names exceed 64 MiB")
 }
 
@@ -196,7 +191,7 @@ func TestManifestThatRepeatsAFolderIsRefused_Slow(t *testing.T) {
 func TestGoalWhoseIDRestoreWouldRefuseIsNotBackedUp(t *testing.T) {
 	t.Parallel()
 	place, err := authority.NewPlace(t.TempDir(), "shop\x1b[2J")
-	must(t, err)
+	require.NoError(t, err)
 	_, err = TakeInventory(Source{Place: place, Entry: []byte("{}")})
 	expectRefusal(t, err, "goal_id_not_one_segment", "a restore would refuse")
 }
@@ -204,9 +199,9 @@ func TestGoalWhoseIDRestoreWouldRefuseIsNotBackedUp(t *testing.T) {
 func TestFileThatShrinksWhileItIsBackedUpIsRefused(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "notes")
-	must(t, os.WriteFile(path, []byte("short"), 0o600))
+	require.NoError(t, os.WriteFile(path, []byte("short"), 0o600))
 	file, err := os.Open(path)
-	must(t, err)
+	require.NoError(t, err)
 	defer file.Close()
 	w := &writer{ctx: t.Context(), tar: tar.NewWriter(io.Discard)}
 	expectRefusal(t, w.add("notes", 100, 0o600, time.Now(), sourceReader{file}), "plan_changed", "became shorter")

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func (h *testHost) addRuns(lines ...string) {
@@ -26,7 +28,7 @@ func (h *testHost) hasRuns(want ...string) {
 	var last map[string]any
 	for line := range strings.Lines(string(text)) {
 		last = nil
-		must(h.T, json.Unmarshal([]byte(line), &last))
+		require.NoError(h.T, json.Unmarshal([]byte(line), &last))
 		got = append(got, strings.TrimPrefix(last["classification"].(string), "operator_gate_"))
 	}
 	if !slices.Equal(got, want) {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
@@ -60,19 +62,12 @@ type testHost struct {
 	home, state, global string
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func newHost(t *testing.T, name string) *testHost {
 	home, err := filepath.EvalSymlinks(t.TempDir())
-	must(t, err)
+	require.NoError(t, err)
 	project := filepath.Join(home, "project")
 	place, err := authority.NewPlace(filepath.Join(home, "runtime"), "shop")
-	must(t, err)
+	require.NoError(t, err)
 	h := &testHost{T: t, home: home, state: filepath.Join(project, "STATE.md"), global: filepath.Join(place.Root(), registry.Global),
 		Host: Host{Place: place, Registry: filepath.Join(project, ".loopx", "registry.json"), Dir: filepath.Join(place.Migration(), "service")}}
 	const text = `{"goals": [{"id": "other", "guards": ["its own"]}, {"id": "shop", "repo": %s, "state_file": "STATE.md", "guards": ["default"],
@@ -80,7 +75,7 @@ func newHost(t *testing.T, name string) *testHost {
 	h.write(h.Registry, fmt.Sprintf(text, registry.Quote(project), name, ""))
 	h.write(h.global, fmt.Sprintf(text, registry.Quote(project), name, `, "authority_registry": {"declared": false}, "source_registry": `+string(registry.Quote(h.Registry))))
 	h.write(h.state, strings.ReplaceAll(stateFile, "HOST", name))
-	must(t, os.MkdirAll(h.Dir, 0o700))
+	require.NoError(t, os.MkdirAll(h.Dir, 0o700))
 	return h
 }
 
@@ -93,14 +88,14 @@ func newTeam(t *testing.T) (desk, laptop *testHost) {
 
 func (h *testHost) write(path, text string) {
 	h.Helper()
-	must(h.T, os.MkdirAll(filepath.Dir(path), 0o700))
-	must(h.T, os.WriteFile(path, []byte(text), 0o600))
+	require.NoError(h.T, os.MkdirAll(filepath.Dir(path), 0o700))
+	require.NoError(h.T, os.WriteFile(path, []byte(text), 0o600))
 }
 
 func (h *testHost) read(path string) string {
 	h.Helper()
 	text, err := os.ReadFile(path)
-	must(h.T, err)
+	require.NoError(h.T, err)
 	return string(text)
 }
 
@@ -115,7 +110,7 @@ func (h *testHost) editState(before, after string) {
 // set changes a key of the project's entry. An empty value removes it.
 func (h *testHost) set(key, value string) {
 	h.Helper()
-	must(h.T, registry.Edit(h.Context(), h.Registry, 0, func(r *registry.Registry) {
+	require.NoError(h.T, registry.Edit(h.Context(), h.Registry, 0, func(r *registry.Registry) {
 		entry := r.Entry("shop")
 		if entry.Delete(key); value != "" {
 			entry.Set(key, json.RawMessage(value))
@@ -129,7 +124,7 @@ func (h *testHost) expect(key, want string) {
 	h.Helper()
 	for _, path := range []string{h.Registry, h.global} {
 		r, err := registry.Read(path)
-		must(h.T, err)
+		require.NoError(h.T, err)
 		if got := strings.Join(strings.Fields(string(r.Entry("shop").Get(key))), ""); got != strings.ReplaceAll(want, " ", "") {
 			h.Errorf("%s has %s: %s, want %s", filepath.Base(path), key, got, want)
 		}
@@ -139,7 +134,7 @@ func (h *testHost) expect(key, want string) {
 func (h *testHost) decisions() Set {
 	h.Helper()
 	registration, err := fence.ReadRegistry(h.Registry, "shop")
-	must(h.T, err)
+	require.NoError(h.T, err)
 	return Read(h.Place, registration)
 }
 
@@ -149,8 +144,8 @@ func (h *testHost) updateWith(s Set) Update {
 	u := Update{Known: h.Known(), Digest: s.Digest()}
 	if u.Known != u.Digest {
 		text, err := json.Marshal(s)
-		must(h.T, err)
-		must(h.T, json.Unmarshal(text, &u.Set))
+		require.NoError(h.T, err)
+		require.NoError(h.T, json.Unmarshal(text, &u.Set))
 	}
 	return u
 }
@@ -158,9 +153,9 @@ func (h *testHost) updateWith(s Set) Update {
 // follow also requires that a second round finds nothing to do.
 func (h *testHost) follow(owner *testHost) {
 	h.Helper()
-	must(h.T, h.Install(h.Context(), h.updateWith(owner.decisions())))
+	require.NoError(h.T, h.Install(h.Context(), h.updateWith(owner.decisions())))
 	before := h.files()
-	must(h.T, h.Install(h.Context(), h.updateWith(owner.decisions())))
+	require.NoError(h.T, h.Install(h.Context(), h.updateWith(owner.decisions())))
 	if changed := h.changedSince(before); len(changed) > 0 || len(h.compare(owner).Pending) > 0 {
 		h.Errorf("a second round changes %v, and %v is pending", changed, h.compare(owner).Pending)
 	}
@@ -169,7 +164,7 @@ func (h *testHost) follow(owner *testHost) {
 func (h *testHost) compare(owner *testHost) Report {
 	h.Helper()
 	report, err := h.Compare(h.Context(), h.updateWith(owner.decisions()))
-	must(h.T, err)
+	require.NoError(h.T, err)
 	return report
 }
 
@@ -183,7 +178,7 @@ func (h *testHost) warns(owner *testHost, want string) {
 // files maps each path below the home folder to its content. Lock files are left out.
 func (h *testHost) files() map[string]string {
 	files := map[string]string{}
-	must(h.T, filepath.WalkDir(h.home, func(path string, entry fs.DirEntry, err error) error {
+	require.NoError(h.T, filepath.WalkDir(h.home, func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() && !strings.Contains(entry.Name(), ".lock") {
 			files[path] = h.read(path)
 		}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
@@ -87,7 +89,7 @@ func TestAHostFiltersWhatTheServiceSends(t *testing.T) {
 			t.Run(fmt.Sprint(name, "/joining=", joining), func(t *testing.T) {
 				laptop := newHost(t, "laptop")
 				u, before := Update{Digest: "sent"}, laptop.files()
-				if must(t, json.Unmarshal([]byte(text), &u.Set)); joining {
+				if require.NoError(t, json.Unmarshal([]byte(text), &u.Set)); joining {
 					u.InitialProse = u.Set.Prose
 				}
 				_ = laptop.Install(t.Context(), u) // it may refuse a part, or install the rest of it
@@ -113,7 +115,7 @@ func FuzzProse(f *testing.F) {
 			return
 		}
 		local, err := splitStateFile(state)
-		must(t, err)
+		require.NoError(t, err)
 		merged, err := withProse(state, owners, local, []pieceKind{ownersText, localSection})
 		if err != nil {
 			return

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func (h *testHost) expectNotice(want string) (line string) {
@@ -31,7 +33,7 @@ func TestEachUndoneChangeIsReportedOnce(t *testing.T) {
 		}, "settings (coordination)", "Mine"},
 		"prose":             {func(h *testHost) { h.editState("- Initialized.", "- Mine.") }, "prose", "Mine"},
 		"a cadence":         {func(h *testHost) { h.write(cadencePath(h.Place), strings.Replace(cadence, "NAME", "Mine", 1)) }, "cadence", "Mine"},
-		"a removed cadence": {func(h *testHost) { must(h.T, os.Remove(cadencePath(h.Place))) }, "cadence", "rules"},
+		"a removed cadence": {func(h *testHost) { require.NoError(h.T, os.Remove(cadencePath(h.Place))) }, "cadence", "rules"},
 		"a resume":          {func(h *testHost) { h.set("activation", activation("active", "Mine")) }, "resume of the Goal", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -48,7 +50,7 @@ func TestEachUndoneChangeIsReportedOnce(t *testing.T) {
 			desk.set("quota", `{"compute": 0.5}`) // the owner's change is not named as this host's
 			u := laptop.updateWith(desk.decisions())
 			u.ServingHost = "desk\x1b\n"
-			must(t, laptop.Install(t.Context(), u))
+			require.NoError(t, laptop.Install(t.Context(), u))
 			line := laptop.expectNotice("Goal shop: the serving host's version replaced this host's " + c.says + ".")
 			if !slices.Equal(live, []string{line}) || !strings.Contains(line, "on the serving host, desk") || strings.ContainsAny(line, "\x1b\n") {
 				t.Errorf("got %q, and at the time %q", line, live)
@@ -81,7 +83,7 @@ func TestANewAgentStaysUntilTheServiceHasAnswered(t *testing.T) {
 				t.Errorf("the host would ask for %q", got)
 			}
 			u.Refused = map[string]string{"dee": "it says so", "ana": "it was not asked"}
-			must(t, laptop.Install(t.Context(), u))
+			require.NoError(t, laptop.Install(t.Context(), u))
 			laptop.expect("coordination", `{"registered_agents": ["ana", "cy"]}`)
 			laptop.expectNotice("the registration of dee on this host was undone, because it says so.")
 			laptop.warns(desk, "registration of dee (it says so)")

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
@@ -16,7 +18,7 @@ import (
 func (h *testHost) omissions() Omissions {
 	h.Helper()
 	registration, err := fence.ReadRegistry(h.Registry, "shop")
-	must(h.T, err)
+	require.NoError(h.T, err)
 	return FindOmissions(h.Place, registration)
 }
 
@@ -193,11 +195,11 @@ func TestSentencesAreNoPaths(t *testing.T) {
 	laptop.follow(desk)
 	desk.set("guards", guards)
 	var stored map[string]any
-	must(t, json.Unmarshal([]byte(laptop.read(laptop.recordPath())), &stored))
+	require.NoError(t, json.Unmarshal([]byte(laptop.read(laptop.recordPath())), &stored))
 	stored["decisions_sha256"] = desk.decisions().Digest()
 	stored["decisions"].(map[string]any)["withheld"] = []Withheld{{"guards[0]", reasonPrivate}}
 	text, err := json.Marshal(stored)
-	must(t, err)
+	require.NoError(t, err)
 	laptop.write(laptop.recordPath(), string(text))
 	check()
 }

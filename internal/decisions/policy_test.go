@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
@@ -113,9 +115,9 @@ func TestAStopIsRecordedBeforeItIsInstalled(t *testing.T) {
 	desk, laptop := newTeam(t)
 	desk.set("activation", activation("stopped", "storm"))
 	interrupted, err := laptop.newSyncRound(laptop.updateWith(desk.decisions()), true)
-	must(t, err)
+	require.NoError(t, err)
 	_, err = interrupted.syncPolicy(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	desk.set("activation", "")
 	laptop.follow(desk)
 	laptop.expect("activation", "")
@@ -126,7 +128,7 @@ func TestAStopArrivesWhateverElseIsWrong(t *testing.T) {
 	desk.set("guards", `["`+strings.Repeat("x", maxPolicy)+`"]`)
 	desk.set("activation", activation("stopped", "storm"))
 	desk.write(cadencePath(desk.Place), "damaged")
-	must(t, errors.Join(os.Remove(desk.state), os.MkdirAll(runIndexPath(desk.Place), 0o700)))
+	require.NoError(t, errors.Join(os.Remove(desk.state), os.MkdirAll(runIndexPath(desk.Place), 0o700)))
 	laptop.write(laptop.recordPath(), "damaged")
 	laptop.follow(desk)
 	laptop.expect("activation", activation("stopped", "storm"))
@@ -141,12 +143,12 @@ func TestStatusSaysWhyAPartIsNotInstalled(t *testing.T) {
 	desk.set("guards", `["new"]`)
 	desk.editState("- Initialized.", "- Well done.")
 	lock, err := lockfile.AcquireMarker(t.Context(), laptop.Registry, 0)
-	must(t, err)
+	require.NoError(t, err)
 	if err := laptop.Install(t.Context(), laptop.updateWith(desk.decisions())); err == nil || !strings.Contains(laptop.read(laptop.state), "Well done") {
 		t.Errorf("behind the registry's lock: %v, with\n%s", err, laptop.read(laptop.state))
 	}
 	laptop.warns(desk, "policy cannot be installed on this host")
-	must(t, lock.Release())
+	require.NoError(t, lock.Release())
 	laptop.follow(desk)
 	laptop.warns(desk, "")
 }
@@ -178,6 +180,6 @@ func TestARecordOfALaterReleaseIsLeftAlone(t *testing.T) {
 
 func TestRegisterAgentsOnlyAdds(t *testing.T) {
 	laptop := newHost(t, "laptop")
-	must(t, laptop.RegisterAgents(t.Context(), []string{"ben"}))
+	require.NoError(t, laptop.RegisterAgents(t.Context(), []string{"ben"}))
 	laptop.expect("coordination", `{"registered_agents": ["ana", "ben"], "agent_model": "peer_v1"}`)
 }

@@ -1,12 +1,16 @@
 package decisions
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
 
 func TestProseIsNotWrittenOverAnEditMadeSinceItWasRead(t *testing.T) {
 	_, laptop := newTeam(t)
 	before := laptop.read(laptop.state)
 	pieces, err := splitStateFile(before)
-	must(t, err)
+	require.NoError(t, err)
 	laptop.editState("Next on laptop", "Typed meanwhile")
 	typed := laptop.read(laptop.state)
 	r := &syncRound{Host: laptop.Host}

@@ -3,6 +3,8 @@ package decisions
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // asOn is a state file of the desk as the laptop has to show it.
@@ -57,7 +59,7 @@ func TestLocalSectionsComeOnce(t *testing.T) {
 	joins := func() {
 		u := laptop.updateWith(desk.decisions())
 		u.InitialProse = InitialProse(desk.state)
-		must(t, laptop.Install(t.Context(), u))
+		require.NoError(t, laptop.Install(t.Context(), u))
 	}
 	joins()
 	want := strings.NewReplacer("Next on laptop", "Next on desk", "Done on laptop", "Done on desk").Replace(strings.ReplaceAll(stateFile, "HOST", "laptop"))

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestProseIsNotWrittenOutsideTheProject(t *testing.T) {
@@ -20,7 +22,7 @@ func TestProseIsNotWrittenOutsideTheProject(t *testing.T) {
 
 func TestProseDoesNotCreateAMissingStateFile(t *testing.T) {
 	desk, laptop := newTeam(t)
-	must(t, os.Remove(laptop.state))
+	require.NoError(t, os.Remove(laptop.state))
 	desk.editState("private project evidence", "anything")
 	err := laptop.Install(t.Context(), laptop.updateWith(desk.decisions()))
 	if _, missing := os.Lstat(laptop.state); err == nil || missing == nil {

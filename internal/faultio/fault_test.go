@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
@@ -71,8 +73,8 @@ type outcome struct {
 func run(t *testing.T, env ...string) outcome {
 	t.Helper()
 	dir := t.TempDir()
-	must(t, os.Mkdir(filepath.Join(dir, "goals"), 0o700))
-	must(t, os.WriteFile(filepath.Join(dir, "old"), nil, 0o600))
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "goals"), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "old"), nil, 0o600))
 	trace := filepath.Join(t.TempDir(), "trace")
 	command := exec.Command(os.Args[0])
 	command.Env = append(os.Environ(), append(env,
@@ -134,12 +136,12 @@ func TestKillStopsBeforeAndKillAfterStopsBehindTheEffect(t *testing.T) {
 func TestTornWritesHalf(t *testing.T) {
 	got := run(t, "LM_FAULT=torn:2")
 	found, err := filepath.Glob(filepath.Join(got.dir, "goals", "t-*"))
-	must(t, err)
+	require.NoError(t, err)
 	if !got.killed || len(found) != 1 {
 		t.Fatalf("killed %v, files %v", got.killed, found)
 	}
 	content, err := os.ReadFile(found[0])
-	must(t, err)
+	require.NoError(t, err)
 	if string(content) != "01234" {
 		t.Errorf("content %q", content)
 	}
@@ -176,7 +178,7 @@ func TestOperationFilterCountsOnlyWhatItNames(t *testing.T) {
 func TestPauseWaitsForItsFile(t *testing.T) {
 	// The file is there already: the child must announce itself and go on.
 	gate := filepath.Join(t.TempDir(), "gate")
-	must(t, os.WriteFile(gate, nil, 0o600))
+	require.NoError(t, os.WriteFile(gate, nil, 0o600))
 	got := run(t, "LM_PAUSE=4:"+gate)
 	if _, err := os.Stat(gate + ".reached"); err != nil || got.status != 0 {
 		t.Errorf("status %d, %v", got.status, err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
@@ -31,11 +32,11 @@ func socketPairOf(t *testing.T, uid int) (ends [2]net.Conn) {
 		}
 		created <- err
 	}()
-	must(t, <-created)
+	require.NoError(t, <-created)
 	for i, fd := range fds {
 		file := os.NewFile(uintptr(fd), "socket")
 		conn, err := net.FileConn(file)
-		must(t, errors.Join(err, file.Close()))
+		require.NoError(t, errors.Join(err, file.Close()))
 		t.Cleanup(func() { _ = conn.Close() })
 		ends[i] = conn
 	}

@@ -24,6 +24,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -58,45 +60,45 @@ func (r *serviceRig) joinThroughProxy() (place authority.Place, wire *recordingP
 		_, _ = w.Write(answer)
 	}))
 	certificate, err := Certificate(r.root, "", "")
-	must(r.T, err)
+	require.NoError(r.T, err)
 	between.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
 	between.StartTLS()
 	r.Cleanup(between.Close)
 	place, _ = r.joined()
-	must(r.T, Link{Endpoint: Endpoint{between.Listener.Addr().String(), r.Pin}, Token: r.token, Alias: r.alias()}.Save(place))
+	require.NoError(r.T, Link{Endpoint: Endpoint{between.Listener.Addr().String(), r.Pin}, Token: r.token, Alias: r.alias()}.Save(place))
 	return place, wire, func(method string, changes ...fields) canonical.Map {
 		if method != "commit" {
 			changes = append(changes, fields{"next_projection": nil})
 		}
 		line, err := io.ReadAll(r.body(method, changes...))
-		must(r.T, err)
+		require.NoError(r.T, err)
 		call, err := parseRequest(line)
-		must(r.T, err)
+		require.NoError(r.T, err)
 		var answer bytes.Buffer
-		must(r.T, newServer(Config{}).relayToService(r.Context(), &answer, place, call))
+		require.NoError(r.T, newServer(Config{}).relayToService(r.Context(), &answer, place, call))
 		return parseObject(answer.Bytes())
 	}
 }
 
 func (r *serviceRig) head() authority.Head {
 	head, err := side.Ask(r.Context(), store.Opener{}, r.database(), side.History.Load)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	return head
 }
 
 // edited is a state with some Todos added at random places, and one changed.
 func edited(t *testing.T, random *rand.Rand, state []byte, added int) json.RawMessage {
 	var s struct{ Todos, Leases []fields }
-	must(t, json.Unmarshal(state, &s))
+	require.NoError(t, json.Unmarshal(state, &s))
 	s.Todos[random.IntN(len(s.Todos))]["text"] = fmt.Sprint("changed },{ <é> ", random.Uint64())
 	for range added {
 		s.Todos = append(s.Todos, fields{"todo_id": fmt.Sprintf("todo_%x", random.Uint64()), "text": fmt.Sprint("Do ", random.Uint64()), "note": strings.Repeat("usual words ", 30)})
 	}
 	slices.SortFunc(s.Todos, func(a, b fields) int { return cmp.Compare(a["todo_id"].(string), b["todo_id"].(string)) })
 	text, err := json.Marshal(fields{"todos": s.Todos, "leases": s.Leases})
-	must(t, err)
+	require.NoError(t, err)
 	text, err = canonical.Append(nil, text)
-	must(t, err)
+	require.NoError(t, err)
 	return text
 }
 
@@ -110,7 +112,7 @@ func TestAHostsHeadAlwaysEqualsTheServices_Slow(t *testing.T) {
 	r, random := newServiceRig(t, time.Minute), rand.New(rand.NewPCG(7, 7))
 	place, wire, ask := r.joinThroughProxy()
 	restore := r.snapshot()
-	putBack := func() { restore(); must(t, os.RemoveAll(filepath.Join(r.place.Migration(), "seen.json"))) }
+	putBack := func() { restore(); require.NoError(t, os.RemoveAll(filepath.Join(r.place.Migration(), "seen.json"))) }
 	other := func(operation string) {
 		now := r.ask("load")
 		r.expect(r.ask("commit", fields{"expected_provider_revision": now["provider_revision"], "operation_id": operation,
@@ -134,7 +136,7 @@ func TestAHostsHeadAlwaysEqualsTheServices_Slow(t *testing.T) {
 		case 4: // a new process finds one byte of the file changed
 			if text, err := os.ReadFile(recordPath(place, lastHeadName)); err == nil {
 				text[random.IntN(len(text))] ^= 1
-				must(t, os.WriteFile(recordPath(place, lastHeadName), text, 0o600))
+				require.NoError(t, os.WriteFile(recordPath(place, lastHeadName), text, 0o600))
 			}
 			lastHeads.Delete(place)
 		case 5:
@@ -188,7 +190,7 @@ func TestACommitOnAReplacedHeadConflicts(t *testing.T) {
 
 func TestALateAnswerDoesNotReplaceANewerHead(t *testing.T) {
 	place, err := authority.NewPlace(t.TempDir(), "shop")
-	must(t, err)
+	require.NoError(t, err)
 	at := func(cursor string) canonical.Map {
 		return parseObject([]byte(`{"cursor":"` + cursor + `","provider_revision":"r` + cursor + `"}`))
 	}
@@ -205,9 +207,9 @@ func TestALateAnswerDoesNotReplaceANewerHead(t *testing.T) {
 func TestOnlyOneFirstDownloadRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		place, err := authority.NewPlace(t.TempDir(), "shop")
-		must(t, err)
+		require.NoError(t, err)
 		done, err := awaitFirstDownload(t.Context(), place)
-		must(t, err)
+		require.NoError(t, err)
 		defer done()
 		if _, err := (Link{}).readWithPatch(t.Context(), place, canonical.Map{}); !errors.Is(err, errTimedOut) {
 			t.Errorf("a second download: %v", err)
@@ -246,7 +248,7 @@ func TestFewPatchesExpandToALargeStateAtOnce(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	hosts, err := LoadHosts(r.place)
-	must(t, err)
+	require.NoError(t, err)
 	s := newServer(Config{Root: r.root, Stores: store.Opener{}, Timeout: 4 * time.Second})
 	for range maxLargeCalls {
 		s.semaphore("expanded", maxLargeCalls) <- struct{}{}
@@ -255,7 +257,7 @@ func TestFewPatchesExpandToALargeStateAtOnce(t *testing.T) {
 		head := r.head()
 		state := edited(t, rand.New(rand.NewPCG(1, 1)), head.Projection, added)
 		body, err := io.ReadAll(r.body("commit", fields{"expected_provider_revision": head.Revision, "next_projection": state}))
-		must(t, err)
+		require.NoError(t, err)
 		_, err = s.servedGoalAt(r.place).commit(t.Context(), caller{name: "laptop", hosts: hosts, sentAt: time.Now()}, lastHead{}.encodeRequestAsPatch(parseObject(body), authority.DigestOf(state).String()))
 		return err
 	}
@@ -272,14 +274,14 @@ func TestAPageOfHistoryIsCompressed(t *testing.T) {
 	r := newServiceRig(t, time.Minute)
 	r.expect(r.ask("commit", fields{"next_projection": edited(t, rand.New(rand.NewPCG(1, 1)), r.head().Projection, 1000)}), fields{"status": "applied"})
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+r.Address+"/v1/goals/shop/call", r.body("scan", fields{"limit": 10}))
-	must(t, err)
+	require.NoError(t, err)
 	request.Header = http.Header{"Authorization": {"Bearer " + r.token}, timeHeader: {fmt.Sprint(time.Now().UnixMilli())}, "Accept-Encoding": {"gzip"}}
 	response, err := r.transport().RoundTrip(request)
-	must(t, err)
+	require.NoError(t, err)
 	defer response.Body.Close()
 	var carried bytes.Buffer
 	unpacked, err := gzip.NewReader(io.TeeReader(response.Body, &carried))
-	must(t, err)
+	require.NoError(t, err)
 	page, err := io.ReadAll(unpacked)
 	if err != nil || !bytes.Contains(page, r.head().Projection) || carried.Len() > len(page)/4 {
 		t.Errorf("a page of %d bytes takes %d: %v", len(page), carried.Len(), err)
@@ -299,7 +301,7 @@ func TestAnAnswerThatExpandsBeyondTheLimitIsRefused_Slow(t *testing.T) {
 		})
 	}))
 	certificate, err := Certificate(r.root, "", "")
-	must(t, err)
+	require.NoError(t, err)
 	service.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
 	service.StartTLS()
 	defer service.Close()
@@ -316,7 +318,7 @@ func TestReadsFromAServiceOfRelease040DoNotTakeTurns(t *testing.T) {
 	wire.old.Store(true)
 	ask("load")
 	done, err := awaitFirstDownload(t.Context(), place)
-	must(t, err)
+	require.NoError(t, err)
 	defer done()
 	if answer := ask("load"); answer.Text("status") != "loaded" {
 		t.Errorf("a read beside another: %s", answer.Spell())
@@ -351,7 +353,7 @@ func TestATransferGetsTimeWhileItProgresses(t *testing.T) {
 			for ctx.Err() == nil {
 				select {
 				case <-time.After(pause):
-					must(t, progress())
+					require.NoError(t, progress())
 				case <-ctx.Done():
 				}
 			}

@@ -7,6 +7,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -15,8 +17,8 @@ func TestADirectConnectionRecordsLeaseEpochs(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, pgtest.New(t))
 	folder := manifest.Open(r.place)
-	must(t, os.MkdirAll(folder.Dir(), 0o700))
-	must(t, folder.Forget(manifest.Seen{Identity: identity, Cursor: 7, Mark: "lost", Epochs: map[string]int64{"a": 5}}))
+	require.NoError(t, os.MkdirAll(folder.Dir(), 0o700))
+	require.NoError(t, folder.Forget(manifest.Seen{Identity: identity, Cursor: 7, Mark: "lost", Epochs: map[string]int64{"a": 5}}))
 	leases := func(epoch int) fields {
 		return fields{"next_projection": fields{"leases": []fields{{"todo_id": "a", "lease_epoch": epoch}, {"todo_id": "b", "lease_epoch": epoch}}}}
 	}

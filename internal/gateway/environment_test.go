@@ -9,14 +9,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
 func socketPath(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp(shortTempDir(), "gw")
-	must(t, err)
-	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
 	return filepath.Join(dir, "s")
 }
 
@@ -30,23 +32,23 @@ func expectRefusal(t *testing.T, reason string, err error) {
 func TestListenReplacesOnlyADeadSocket(t *testing.T) {
 	path := socketPath(t)
 	first, err := Listen(path)
-	must(t, err)
-	must(t, os.WriteFile(path+".txt", nil, 0o600))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(path+".txt", nil, 0o600))
 	for _, taken := range []string{path, path + ".txt", filepath.Join(path+"-missing", "s"), path + strings.Repeat("s", 100)} {
 		_, err := Listen(taken)
 		expectRefusal(t, "gateway_socket_unusable", err)
 	}
 	first.SetUnlinkOnClose(false)
-	must(t, first.Close())
+	require.NoError(t, first.Close())
 	second, err := Listen(path)
-	must(t, err)
-	must(t, second.Close())
+	require.NoError(t, err)
+	require.NoError(t, second.Close())
 }
 
 func TestTheHookNeedsAPrivateDirectory(t *testing.T) {
 	open, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
-	must(t, os.Chmod(open, 0o777))
-	must(t, os.Symlink(t.TempDir(), link))
+	require.NoError(t, os.Chmod(open, 0o777))
+	require.NoError(t, os.Symlink(t.TempDir(), link))
 	for _, base := range []string{open, link} {
 		_, err := prepareHookDir(base, "", nil)
 		expectRefusal(t, "gateway_directory_unusable", err)
@@ -57,9 +59,9 @@ func TestAShellReadsTheEnvironmentFile(t *testing.T) {
 	home := filepath.Join(t.TempDir(), "it's $my home")
 	t.Setenv("HOME", home)
 	text, err := EnvironmentFile([]string{"NODE_OPTIONS=--no-warnings"}, "/run/a b.sock")
-	must(t, err)
+	require.NoError(t, err)
 	out, err := exec.Command("sh", "-c", text+`test -d "$TMPDIR" && echo "$NODE_OPTIONS|$LOOPX_MIGRATE_GATEWAY"`).Output()
-	must(t, err)
+	require.NoError(t, err)
 	if got := string(out); !strings.HasPrefix(got, `--require="`+home) || !strings.HasSuffix(got, "hook.cjs\" --no-warnings|/run/a b.sock\n") {
 		t.Errorf("the shell has %s", got)
 	}

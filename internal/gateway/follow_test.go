@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
@@ -31,11 +33,11 @@ type follower struct {
 func (r *serviceRig) newFollower(name string) follower {
 	project := r.TempDir()
 	place, err := authority.NewPlace(r.TempDir(), "shop")
-	must(r.T, err)
+	require.NoError(r.T, err)
 	f := follower{r.T, place, filepath.Join(project, "registry.json"), filepath.Join(project, "STATE.md")}
 	link := Link{Endpoint: r.Endpoint, Alias: r.alias(), Host: name, Token: r.join("shop", name), Registry: f.registry}
 	link.GoalID = "shop"
-	must(r.T, errors.Join(os.WriteFile(f.registry, fmt.Appendf(nil, `{"goals": [{"id": "shop", "repo": %q, "state_file": "STATE.md"}]}`, project), 0o600),
+	require.NoError(r.T, errors.Join(os.WriteFile(f.registry, fmt.Appendf(nil, `{"goals": [{"id": "shop", "repo": %q, "state_file": "STATE.md"}]}`, project), 0o600),
 		os.WriteFile(f.state, []byte("## Agent Todo\n"), 0o600), os.MkdirAll(filepath.Dir(place.Selector()), 0o700), os.MkdirAll(place.Transition(), 0o700),
 		link.Save(place), fence.Select(place, link.Selection()), fence.ColdImport{OperationID: "join"}.Engage(place)))
 	return f
@@ -43,18 +45,18 @@ func (r *serviceRig) newFollower(name string) follower {
 
 func (f follower) has(path, text string) bool {
 	content, err := os.ReadFile(path)
-	must(f.T, err)
+	require.NoError(f.T, err)
 	return strings.Contains(string(content), text)
 }
 
 func (f follower) open() joinedGoal {
 	j, err := openJoinedGoal(f.place)
-	must(f.T, err)
+	require.NoError(f.T, err)
 	return j
 }
 
 func (r *serviceRig) setState(state string) {
-	must(r.T, os.WriteFile(filepath.Join(r.root, "registry.json"),
+	require.NoError(r.T, os.WriteFile(filepath.Join(r.root, "registry.json"),
 		[]byte(`{"goals": [{"id": "shop", "coordination": {"registered_agents": ["ana"]}, "activation": {"state": "`+state+`"}}]}`), 0o600))
 }
 
@@ -76,11 +78,11 @@ func TestDecisionsFollowBeforeACommandAndBesideIt(t *testing.T) {
 		t.Errorf("before the command: %+v, %v", report, err)
 	}
 	joining, err := lockfile.AcquireKernel(t.Context(), manifest.Open(f.place).OperatorLock(), time.Minute, "loopx-migrate join")
-	must(t, err)
+	require.NoError(t, err)
 	if failures := FollowDecisions(t.Context(), f.place.Root(), ""); failures != nil || f.has(f.registry, "stopped") {
 		t.Errorf("the decisions were installed beside a join: %v", failures)
 	}
-	must(t, joining.Release())
+	require.NoError(t, joining.Release())
 	if failures := FollowDecisions(t.Context(), f.place.Root(), ""); failures != nil || !f.has(f.registry, "stopped") {
 		t.Errorf("the stop is not in force: %v", failures)
 	}
@@ -130,7 +132,7 @@ func TestTheServiceCarriesOnlyCommandsOfTheGoal(t *testing.T) {
 	author, reader := r.newFollower("author"), r.newFollower("reader")
 	command, other := shellCommand("make check"), shellCommand("make harm")
 	both := []string{command.Digest(), other.Digest()}
-	must(t, errors.Join(validation.Install(author.place, command), validation.Install(r.place, other)))
+	require.NoError(t, errors.Join(validation.Install(author.place, command), validation.Install(r.place, other)))
 	r.expect(r.ask("commit", withValidatedTodo(command)), fields{"status": "applied"})
 
 	_, err := reader.open().exchangeValidations(t.Context(), []validation.Command{other}, nil)
@@ -186,7 +188,7 @@ func TestAFailedRenderingWaitsForAChange(t *testing.T) {
 			t.Fatal("the Todo was rendered without its command")
 		}
 	}
-	must(t, validation.Install(f.place, command))
+	require.NoError(t, validation.Install(f.place, command))
 	if err := errors.Join(round(false, 4), round(false, 4)); err != nil || !f.has(f.state, "make%20check") {
 		t.Errorf("with the command: %v", err)
 	}
@@ -224,10 +226,10 @@ func TestAHostThatHangsUpIsNoFailureOfTheStore(t *testing.T) {
 	r := newServiceRig(t, time.Minute)
 	eventually(t, "the service notices a host that hangs up", func() bool {
 		body, err := io.ReadAll(r.body("load"))
-		must(t, err)
+		require.NoError(t, err)
 		conn := r.openRawRequest(r.token, len(body))
 		_, err = conn.Write(body[1:])
-		must(t, errors.Join(err, conn.Close()))
+		require.NoError(t, errors.Join(err, conn.Close()))
 		log := readText(t, r.log.Name())
 		return strings.Contains(log, "hung up") || strings.Contains(log, "call failed")
 	})

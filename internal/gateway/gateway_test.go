@@ -18,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -40,22 +42,15 @@ type rig struct {
 	place        authority.Place
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func newRig(t *testing.T, db *pgtest.Database) *rig {
 	t.Helper()
 	r := &rig{T: t, db: db, role: db.Role(t, "agents")}
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: db.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: identity, Runtime: []string{r.role}})
-	must(t, err)
+	require.NoError(t, err)
 	r.place, err = authority.NewPlace(t.TempDir(), "shop")
-	must(t, err)
-	must(t, os.MkdirAll(filepath.Dir(r.place.Selector()), 0o700))
-	must(t, fence.Select(r.place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop", TenantID: "acme", StoreIdentity: identity}))
+	require.NoError(t, err)
+	require.NoError(t, os.MkdirAll(filepath.Dir(r.place.Selector()), 0o700))
+	require.NoError(t, fence.Select(r.place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop", TenantID: "acme", StoreIdentity: identity}))
 	r.serve(db.DSN(r.role), time.Minute)
 	return r
 }
@@ -64,14 +59,14 @@ func (r *rig) serve(server string, timeout time.Duration) {
 	stores := store.Opener{}.Pooled()
 	r.Cleanup(stores.Close)
 	env, stop, err := Start(Config{Stores: stores, Server: server, Root: r.place.Root(), Timeout: timeout}, nil)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	r.socket = lookupEnv(env, addressVariable)
-	r.Cleanup(func() { must(r.T, stop()) })
+	r.Cleanup(func() { require.NoError(r.T, stop()) })
 }
 
 func (r *rig) dial() (net.Conn, *bufio.Reader) {
 	conn, err := net.Dial("unix", r.socket)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	r.Cleanup(func() { _ = conn.Close() })
 	return conn, bufio.NewReader(conn)
 }
@@ -79,8 +74,8 @@ func (r *rig) dial() (net.Conn, *bufio.Reader) {
 func (r *rig) read(in *bufio.Reader) (answer fields) {
 	r.Helper()
 	line, err := in.ReadBytes('\n')
-	must(r.T, err)
-	must(r.T, json.Unmarshal(line, &answer))
+	require.NoError(r.T, err)
+	require.NoError(r.T, json.Unmarshal(line, &answer))
 	return answer
 }
 
@@ -89,7 +84,7 @@ func (r *rig) send(line string) fields {
 	conn, in := r.dial()
 	r.expect(r.read(in), fields{"status": "ready"})
 	_, err := io.WriteString(conn, line+"\n")
-	must(r.T, err)
+	require.NoError(r.T, err)
 	return r.read(in)
 }
 
@@ -100,7 +95,7 @@ func (r *rig) call(method string, arguments ...fields) fields {
 		maps.Copy(request, more)
 	}
 	line, err := json.Marshal(request)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	return r.send(string(line))
 }
 
@@ -165,9 +160,9 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, pgtest.New(t))
 	elsewhere, err := authority.NewPlace(t.TempDir(), "shop")
-	must(t, err)
-	must(t, os.MkdirAll(filepath.Dir(elsewhere.Selector()), 0o700))
-	must(t, fence.Select(elsewhere, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop", TenantID: "other", StoreIdentity: identity}))
+	require.NoError(t, err)
+	require.NoError(t, os.MkdirAll(filepath.Dir(elsewhere.Selector()), 0o700))
+	require.NoError(t, fence.Select(elsewhere, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop", TenantID: "other", StoreIdentity: identity}))
 	for code, changes := range map[string][]fields{
 		"gateway_goal_not_served":   {{"tenant_id": "other"}, {"tenant_id": "other", "runtime_root": elsewhere.Root()}, {"goal_id": "other"}, {"store_identity": nil}},
 		"gateway_request_invalid":   {{"goal_id": "../shop"}, {"protocol": 2}, {"method": "fence"}, {"expected_provider_revision": 7}},
@@ -191,19 +186,19 @@ func TestMigrationsAreNamed(t *testing.T) {
 	r := newRig(t, pgtest.New(t))
 	r.call("commit", commitFields(1))
 	operator, err := pgstore.Open(pgstore.Options{Server: pgstore.Server{DSN: r.db.DSN(pgtest.Admin)}, Tenant: "acme", GoalID: "shop", Mode: pgstore.ReadWrite})
-	must(t, err)
-	defer func() { must(t, operator.Close()) }()
-	must(t, operator.EngageFence(t.Context(), "loopx-migrate:mig", authority.Applied{Cursor: 1, Revision: identity + ":1"}))
+	require.NoError(t, err)
+	defer func() { require.NoError(t, operator.Close()) }()
+	require.NoError(t, operator.EngageFence(t.Context(), "loopx-migrate:mig", authority.Applied{Cursor: 1, Revision: identity + ":1"}))
 	r.expect(r.call("identity"), failedFields("goal_frozen"))
 	r.expect(r.call("commit", commitFields(2)), failedFields("goal_frozen"))
 	_, err = operator.SetAside(t.Context(), "loopx-migrate:mig")
-	must(t, err)
+	require.NoError(t, err)
 	for _, method := range []string{"identity", "load", "receipt", "commit"} {
 		r.expect(r.call(method, commitFields(1)), failedFields("goal_left_server"))
 	}
-	must(t, fence.Freeze(r.place, fence.Frozen{MigrationID: "mig", FenceID: "fence"}))
+	require.NoError(t, fence.Freeze(r.place, fence.Frozen{MigrationID: "mig", FenceID: "fence"}))
 	r.expect(r.call("load"), failedFields("goal_frozen"))
-	must(t, fence.Select(r.place, fence.Selection{Provider: authority.KindSQLite, GoalID: "shop", StoreIdentity: "sqlite:0123456789abcdef0123456789abcdef"}))
+	require.NoError(t, fence.Select(r.place, fence.Selection{Provider: authority.KindSQLite, GoalID: "shop", StoreIdentity: "sqlite:0123456789abcdef0123456789abcdef"}))
 	r.expect(r.call("load"), failedFields("goal_left_server"))
 }
 
@@ -250,17 +245,17 @@ func TestConcurrencyAndTimeAreBounded(t *testing.T) {
 		served = conn
 	}
 	ninth, in := r.dial()
-	must(t, ninth.SetReadDeadline(time.Now().Add(100*time.Millisecond)))
+	require.NoError(t, ninth.SetReadDeadline(time.Now().Add(100*time.Millisecond)))
 	if _, err := in.Peek(1); !os.IsTimeout(err) {
 		t.Fatalf("a ninth call does not wait: %v", err)
 	}
-	must(t, ninth.SetReadDeadline(time.Time{}))
-	must(t, served.Close())
+	require.NoError(t, ninth.SetReadDeadline(time.Time{}))
+	require.NoError(t, served.Close())
 	r.expect(r.read(in), fields{"status": "ready"})
 
 	r.serve("", 50*time.Millisecond)
 	silent, in := r.dial()
-	must(t, silent.SetReadDeadline(time.Now().Add(time.Minute)))
+	require.NoError(t, silent.SetReadDeadline(time.Now().Add(time.Minute)))
 	if _, err := io.ReadAll(in); err != nil {
 		t.Errorf("a silent peer stays connected: %v", err)
 	}
@@ -270,7 +265,7 @@ func TestShutdownFinishesAGreetedCall(t *testing.T) {
 	t.Parallel()
 	r := &rig{T: t, socket: socketPath(t)}
 	listener, err := Listen(r.socket)
-	must(t, err)
+	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	served := make(chan error)
 	go func() { served <- Serve(ctx, listener, Config{Timeout: time.Minute}) }()
@@ -283,7 +278,7 @@ func TestShutdownFinishesAGreetedCall(t *testing.T) {
 	case <-time.After(50 * time.Millisecond):
 	}
 	_, err = io.WriteString(conn, "{}\n")
-	must(t, err)
+	require.NoError(t, err)
 	r.expect(r.read(in), failedFields("gateway_request_invalid"))
-	must(t, <-served)
+	require.NoError(t, <-served)
 }

@@ -26,6 +26,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
@@ -47,28 +49,28 @@ const sqliteIdentity = "sqlite:0123456789abcdef0123456789abcdef"
 func newServiceRig(t *testing.T, timeout time.Duration) *serviceRig {
 	t.Helper()
 	r := &serviceRig{rig: rig{T: t}, root: t.TempDir()}
-	must(t, os.WriteFile(filepath.Join(r.root, "registry.json"), []byte(`{"goals": [{"id": "other"},
+	require.NoError(t, os.WriteFile(filepath.Join(r.root, "registry.json"), []byte(`{"goals": [{"id": "other"},
 		{"id": "shop", "coordination": {"registered_agents": ["ana"]}}]}`), 0o600))
 	for _, goal := range []string{"other", "shop"} {
 		r.place = r.placeOf(goal)
 		for _, dir := range []string{r.place.SQLiteDir(), r.place.Transition()} {
-			must(t, os.MkdirAll(dir, 0o700))
+			require.NoError(t, os.MkdirAll(dir, 0o700))
 		}
 		ref := (&side.Goal{Place: r.place}).Ref(authority.KindSQLite, side.AccessWrite)
 		ref.Identity = sqliteIdentity
 		db, err := store.Opener{}.Begin(t.Context(), ref)
-		must(t, err)
+		require.NoError(t, err)
 		_, err = db.Commit(t.Context(), authority.CommitRequest{OperationID: "first", Events: []byte("[]"), Receipts: []byte("[]"),
 			Projection: []byte(`{"todos": [{"todo_id": "t"}], "leases": [{"todo_id": "t", "owner": "ana", "status": "active", "lease_epoch": 3, "version": 5}]}`)})
-		must(t, errors.Join(err, db.Close(), r.writeSelector(sqliteIdentity), fence.ColdImport{OperationID: "import"}.Engage(r.place)))
+		require.NoError(t, errors.Join(err, db.Close(), r.writeSelector(sqliteIdentity), fence.ColdImport{OperationID: "import"}.Engage(r.place)))
 	}
 	certificate, err := Certificate(r.root, "", "")
-	must(t, err)
+	require.NoError(t, err)
 	listener, err := ListenTCP("127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	r.Endpoint = Endpoint{listener.Addr().String(), publicKeyDigest(certificate.Leaf)}
 	r.log, err = os.Create(filepath.Join(r.root, "log"))
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(r.expectNoStoredSecret)
 	t.Cleanup(runInBackground(context.Background(), func(ctx context.Context) {
 		log := slog.New(slog.NewTextHandler(r.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
@@ -83,7 +85,7 @@ func newServiceRig(t *testing.T, timeout time.Duration) *serviceRig {
 
 func (r *serviceRig) placeOf(goal string) authority.Place {
 	place, err := authority.NewPlace(r.root, goal)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	return place
 }
 
@@ -92,7 +94,7 @@ func (r *serviceRig) writeSelector(identity authority.Identity) error {
 }
 
 func (r *serviceRig) expectNoStoredSecret() {
-	must(r.T, filepath.WalkDir(r.root, func(path string, entry fs.DirEntry, err error) error {
+	require.NoError(r.T, filepath.WalkDir(r.root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
@@ -105,7 +107,7 @@ func (r *serviceRig) expectNoStoredSecret() {
 }
 
 func (r *serviceRig) update(goal string, change func(*Hosts) error) {
-	must(r.T, UpdateHosts(r.Context(), r.placeOf(goal), time.Minute, change))
+	require.NoError(r.T, UpdateHosts(r.Context(), r.placeOf(goal), time.Minute, change))
 }
 
 func (r *serviceRig) invite(goal, name string, lifetime time.Duration) Invitation {
@@ -121,14 +123,14 @@ func (r *serviceRig) invite(goal, name string, lifetime time.Duration) Invitatio
 
 func (r *serviceRig) join(goal, name string) string {
 	token := rand.Text()
-	must(r.T, r.invite(goal, name, time.Hour).Redeem(r.Context(), token))
+	require.NoError(r.T, r.invite(goal, name, time.Hour).Redeem(r.Context(), token))
 	r.secrets = append(r.secrets, token)
 	return token
 }
 
 func (r *serviceRig) alias() authority.Identity {
 	hosts, err := LoadHosts(r.place)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	return hosts.Alias
 }
 
@@ -140,7 +142,7 @@ func (r *serviceRig) body(method string, changes ...fields) io.Reader {
 		maps.Copy(request, change)
 	}
 	text, err := json.Marshal(request)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	return bytes.NewReader(text)
 }
 
@@ -161,13 +163,13 @@ func (r *serviceRig) post(path, secret string, skew time.Duration, body io.Reade
 func (r *serviceRig) postOver(transport *http.Transport, path, secret string, skew time.Duration, body io.Reader) (answer fields) {
 	r.Helper()
 	request, err := http.NewRequestWithContext(r.Context(), http.MethodPost, "https://"+r.Address+path, body)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	request.Header.Set("Authorization", "Bearer "+secret)
 	request.Header.Set(timeHeader, strconv.FormatInt(time.Now().Add(skew).UnixMilli(), 10))
 	response, err := transport.RoundTrip(request)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	defer response.Body.Close()
-	must(r.T, json.NewDecoder(response.Body).Decode(&answer))
+	require.NoError(r.T, json.NewDecoder(response.Body).Decode(&answer))
 	return answer
 }
 
@@ -188,7 +190,7 @@ func (r *serviceRig) expectUnchanged() {
 func (r *serviceRig) expectTrail(want ...string) {
 	r.Helper()
 	events, err := Trail(r.place)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	var got []string
 	for _, e := range events {
 		got = append(got, strings.Join(strings.Fields(fmt.Sprint(e.Host, " ", e.Event, " ", e.Reason, " ", e.OperationID)), " "))
@@ -201,18 +203,18 @@ func (r *serviceRig) expectTrail(want ...string) {
 // openRawRequest opens a connection that has sent the head of a call.
 func (r *serviceRig) openRawRequest(token string, length int) net.Conn {
 	conn, err := tls.Dial("tcp", r.Address, r.transport().TLSClientConfig)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	r.Cleanup(func() { _ = conn.Close() })
 	_, err = fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s\r\n%s: %d\r\nContent-Length: %d\r\n\r\n{",
 		shopCall, token, timeHeader, time.Now().UnixMilli(), length)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	return conn
 }
 
 // readLastAnswer is what the service sends before it closes a connection.
 func (r *serviceRig) readLastAnswer(conn net.Conn) string {
 	r.Helper()
-	must(r.T, conn.SetReadDeadline(time.Now().Add(time.Minute)))
+	require.NoError(r.T, conn.SetReadDeadline(time.Now().Add(time.Minute)))
 	text, err := io.ReadAll(conn)
 	if os.IsTimeout(err) {
 		r.Error("the connection stays open")
@@ -279,7 +281,7 @@ func TestAnotherCertificateGetsNoSecret(t *testing.T) {
 	i := r.invite("shop", "desk", time.Hour)
 	var err error
 	i.Pin, err = Pin(t.TempDir())
-	must(t, err)
+	require.NoError(t, err)
 	err = i.Redeem(t.Context(), "token")
 	expectRefusal(t, "certificate_mismatch", err)
 	r.expectTrail("laptop joined")
@@ -287,13 +289,13 @@ func TestAnotherCertificateGetsNoSecret(t *testing.T) {
 	// Invitations follow the certificate that the service was given.
 	elsewhere := t.TempDir()
 	given, err := Certificate(elsewhere, certificatePath(r.root, selfSignedName), certificatePath(r.root, selfSignedName))
-	must(t, err)
+	require.NoError(t, err)
 	_, err = Publish(t.Context(), elsewhere, given)
-	must(t, err)
+	require.NoError(t, err)
 	i.Pin, err = Pin(elsewhere)
-	must(t, err)
+	require.NoError(t, err)
 	err = i.Redeem(t.Context(), "token")
-	must(t, err)
+	require.NoError(t, err)
 }
 
 func TestTheServiceRefusesBadCommits(t *testing.T) {
@@ -337,7 +339,7 @@ func TestSlowRequestsEnd(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Second)
 	silent, err := net.Dial("tcp", r.Address)
-	must(t, err)
+	require.NoError(t, err)
 	defer silent.Close()
 	slow, stranger := r.openRawRequest(r.token, 100), r.openRawRequest("guess", 100)
 	r.readLastAnswer(silent)
@@ -358,7 +360,7 @@ func TestOneHostOrStrangersCannotStarveAnother(t *testing.T) {
 	var extra net.Conn
 	for range maxUnauthenticatedPerAddress + 1 {
 		conn, err := net.Dial("tcp", r.Address)
-		must(t, err)
+		require.NoError(t, err)
 		defer conn.Close()
 		extra = conn
 	}
@@ -369,25 +371,25 @@ func TestOneHostOrStrangersCannotStarveAnother(t *testing.T) {
 func TestARemoteCommitWaitsForLoopXAndThenReadsTheSelector(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
-	must(t, os.MkdirAll(r.place.ShadowManagement(), 0o700))
+	require.NoError(t, os.MkdirAll(r.place.ShadowManagement(), 0o700))
 	lock, err := lockfile.AcquireMarker(t.Context(), r.place.MaintenanceLock(), 0)
-	must(t, err)
+	require.NoError(t, err)
 	answered := make(chan fields, 1)
 	go func() { answered <- r.ask("commit") }()
 	time.Sleep(200 * time.Millisecond)
 	r.expect(r.ask("load"), fields{"cursor": "1"})
-	must(t, errors.Join(fence.Freeze(r.place, fence.Frozen{MigrationID: "mig", FenceID: "fence"}), lock.Release()))
+	require.NoError(t, errors.Join(fence.Freeze(r.place, fence.Frozen{MigrationID: "mig", FenceID: "fence"}), lock.Release()))
 	r.expect(<-answered, failedFields("goal_frozen"))
 	r.expect(r.ask("receipt"), failedFields("goal_frozen"))
 
-	must(t, r.writeSelector("sqlite:ffffffffffffffffffffffffffffffff"))
+	require.NoError(t, r.writeSelector("sqlite:ffffffffffffffffffffffffffffffff"))
 	if answer := r.ask("load"); answer["status"] != "failed" {
 		t.Errorf("a store of another identity is served: %v", answer)
 	}
-	must(t, errors.Join(r.writeSelector(sqliteIdentity), os.Rename(r.place.Database(), r.place.Database()+".away")))
+	require.NoError(t, errors.Join(r.writeSelector(sqliteIdentity), os.Rename(r.place.Database(), r.place.Database()+".away")))
 	r.expect(r.ask("receipt"), failedFields("gateway_goal_not_served")) // not "missing", which would prove that nothing was written
 	r.expect(r.ask("commit"), failedFields("gateway_goal_not_served"))
-	must(t, os.Rename(r.place.Database()+".away", r.place.Database()))
+	require.NoError(t, os.Rename(r.place.Database()+".away", r.place.Database()))
 	r.expectUnchanged()
 }
 
@@ -397,26 +399,26 @@ func TestAJoinedHostRelays(t *testing.T) {
 	r := &rig{T: t}
 	var err error
 	r.place, err = authority.NewPlace(t.TempDir(), "shop")
-	must(t, err)
-	must(t, os.MkdirAll(filepath.Dir(r.place.Selector()), 0o700))
-	must(t, fence.Select(r.place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop", TenantID: ServiceTenant, StoreIdentity: service.alias()}))
+	require.NoError(t, err)
+	require.NoError(t, os.MkdirAll(filepath.Dir(r.place.Selector()), 0o700))
+	require.NoError(t, fence.Select(r.place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop", TenantID: ServiceTenant, StoreIdentity: service.alias()}))
 	r.serve("", time.Minute)
 	call := func(method string) fields {
 		line, err := io.ReadAll(service.body(method))
-		must(t, err)
+		require.NoError(t, err)
 		return r.send(string(line))
 	}
 	r.expect(call("load"), failedFields("service_file_unusable"))
 	link := Link{Endpoint: service.Endpoint, Token: service.token}
-	must(t, link.Save(r.place))
+	require.NoError(t, link.Save(r.place))
 	r.expect(call("commit"), fields{"status": "applied", "provider_revision": sqliteIdentity + ":2"})
 	r.expect(call("receipt"), fields{"status": "found", "cursor": "2"})
 
 	// This one has the service's key, reads a request and does not answer.
 	certificate, err := Certificate(service.root, "", "")
-	must(t, err)
+	require.NoError(t, err)
 	mute, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{certificate}})
-	must(t, err)
+	require.NoError(t, err)
 	go func() {
 		for conn, err := mute.Accept(); err == nil; conn, err = mute.Accept() {
 			_, _ = conn.Read(make([]byte, 1))
@@ -424,9 +426,9 @@ func TestAJoinedHostRelays(t *testing.T) {
 		}
 	}()
 	link.Address = mute.Addr().String()
-	must(t, link.Save(r.place))
+	require.NoError(t, link.Save(r.place))
 	r.expect(call("commit"), fields{"status": "ambiguous", "reason_code": "commit_outcome_unknown"})
-	must(t, mute.Close())
+	require.NoError(t, mute.Close())
 	r.expect(call("commit"), failedFields("gateway_unreachable"))
 	r.expect(call("load"), fields{"status": "unavailable", "reason_code": "gateway_unreachable"})
 }
@@ -434,7 +436,7 @@ func TestAJoinedHostRelays(t *testing.T) {
 func TestMalformedInvitations(t *testing.T) {
 	good := Invitation{Endpoint{"desk.example:7420", authority.DigestOf(nil)}, "shop", "SECRET"}
 	word, err := good.Encode()
-	must(t, err)
+	require.NoError(t, err)
 	if got, err := ParseInvitation(" \"" + word + "\"\r\n"); err != nil || got != good {
 		t.Errorf("read back as %+v, %v", got, err)
 	}
@@ -458,7 +460,7 @@ func TestMalformedInvitations(t *testing.T) {
 
 func encoded(t *testing.T, i Invitation) string {
 	word, err := i.Encode()
-	must(t, err)
+	require.NoError(t, err)
 	return word
 }
 
@@ -466,15 +468,15 @@ func TestALoopbackGatewayNeedsItsKey(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "a"+portSuffix)
 	listener, err := listenLoopback(path)
-	must(t, err)
+	require.NoError(t, err)
 	defer runInBackground(t.Context(), func(ctx context.Context) { _ = Serve(ctx, listener, Config{}) })()
 	conn, err := dialLoopback(t.Context(), path)
-	must(t, errors.Join(err, conn.Close()))
+	require.NoError(t, errors.Join(err, conn.Close()))
 	stranger, err := net.Dial("tcp", listener.Addr().String())
-	must(t, err)
+	require.NoError(t, err)
 	defer stranger.Close()
 	_, err = io.WriteString(stranger, strings.Repeat("A", 26))
-	must(t, err)
+	require.NoError(t, err)
 	if said, _ := io.ReadAll(stranger); len(said) > 0 {
 		t.Errorf("a peer without the key got %q", said)
 	}
@@ -482,14 +484,14 @@ func TestALoopbackGatewayNeedsItsKey(t *testing.T) {
 
 func TestSecretsStayPrivateInAnOpenRuntimeRoot(t *testing.T) {
 	root := t.TempDir()
-	must(t, os.Chmod(root, 0o777))
+	require.NoError(t, os.Chmod(root, 0o777))
 	place, err := authority.NewPlace(root, "shop")
-	must(t, err)
+	require.NoError(t, err)
 	_, err = Certificate(root, "", "")
-	must(t, errors.Join(err, Link{}.SavePending(place), Link{}.Save(place)))
+	require.NoError(t, errors.Join(err, Link{}.SavePending(place), Link{}.Save(place)))
 	for _, path := range []string{certificatePath(root, selfSignedName), recordPath(place, pendingName), LinkPath(place)} {
 		info, err := os.Stat(path)
-		if must(t, err); info.Mode().Perm() != 0o600 {
+		if require.NoError(t, err); info.Mode().Perm() != 0o600 {
 			t.Errorf("%s has the mode %v", path, info.Mode())
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -24,7 +26,7 @@ func TestAHostGetsOnlyItsShareOfCalls(t *testing.T) {
 	admitted := func(host string, length int64) func() {
 		t.Helper()
 		release, err := s.acquireSlotsForCall(t.Context(), host, length)
-		must(t, err)
+		require.NoError(t, err)
 		return release
 	}
 	refused := func(host string, length int64) {
@@ -85,11 +87,11 @@ func TestACommitGivesUpBehindOtherWriters(t *testing.T) {
 	g.commitSlot <- struct{}{}
 	waits()
 	<-g.commitSlot
-	must(t, os.MkdirAll(r.place.ShadowManagement(), 0o700))
+	require.NoError(t, os.MkdirAll(r.place.ShadowManagement(), 0o700))
 	lock, err := lockfile.AcquireMarker(t.Context(), r.place.MaintenanceLock(), 0)
-	must(t, err)
+	require.NoError(t, err)
 	waits()
-	if must(t, lock.Release()); len(g.commitSlot) != 0 {
+	if require.NoError(t, lock.Release()); len(g.commitSlot) != 0 {
 		t.Error("a commit that gave up keeps the others out")
 	}
 }
@@ -100,7 +102,7 @@ func TestWhatWasReadDuringAMoveIsNotAnswered(t *testing.T) {
 	g, _ := r.servedDirectly(nil)
 	freeze := func() error { return fence.Freeze(r.place, fence.Frozen{MigrationID: "mig", FenceID: "fence"}) }
 	expectRefusal(t, "goal_frozen", g.withStore(t.Context(), "load", func(side.Ref, authority.Store) error { return freeze() }))
-	must(t, r.writeSelector(sqliteIdentity))
+	require.NoError(t, r.writeSelector(sqliteIdentity))
 
 	// The selector changes while a commit waits for another call's store to close.
 	g.files.Lock()
@@ -109,7 +111,7 @@ func TestWhatWasReadDuringAMoveIsNotAnswered(t *testing.T) {
 		ended <- g.withStore(t.Context(), "commit", func(side.Ref, authority.Store) error { return nil })
 	}()
 	time.Sleep(100 * time.Millisecond) // a slower call meets the frozen selector earlier
-	must(t, freeze())
+	require.NoError(t, freeze())
 	g.files.Unlock()
 	expectRefusal(t, "goal_frozen", <-ended)
 }
@@ -130,7 +132,7 @@ func TestAHostEndsOnlyItsOwnAccess(t *testing.T) {
 	leaving := Link{header: header{GoalID: "shop"}, Endpoint: r.Endpoint, Token: r.invite("shop", "guest", time.Hour).Secret}
 	expectRefusal(t, "token_refused", leaving.Leave(t.Context()))
 	leaving.Token = r.join("shop", "desk")
-	must(t, leaving.Leave(t.Context()))
+	require.NoError(t, leaving.Leave(t.Context()))
 	r.expect(r.post(shopCall, leaving.Token, 0, r.body("commit")), failedFields("token_refused"))
 	r.expectUnchanged()
 	r.expectTrail("laptop joined", "desk joined", "desk left", "desk refused token_refused", "laptop commit second")
@@ -144,7 +146,7 @@ func TestAnInvitedHostLearnsWhatTheServiceLacks(t *testing.T) {
 	work := Work{Todos: []string{"t", "own"}, Commits: append([]Mark{{1, OperationMark("first")}}, foreign...)}
 	byInvitation, err := i.Lacks(t.Context(), work)
 	byToken, err2 := Link{header: header{GoalID: "shop"}, Endpoint: r.Endpoint, Alias: r.alias(), Token: r.token}.Lacks(t.Context(), work)
-	must(t, errors.Join(err, err2))
+	require.NoError(t, errors.Join(err, err2))
 	for _, lacked := range []Work{byInvitation, byToken} {
 		if !slices.Equal(lacked.Todos, []string{"own"}) || !slices.Equal(lacked.Commits, foreign) {
 			t.Errorf("the service lacks %+v", lacked)
@@ -152,5 +154,5 @@ func TestAnInvitedHostLearnsWhatTheServiceLacks(t *testing.T) {
 	}
 	r.expect(r.post("/v1/goals/shop/compare", i.Secret, 0, strings.NewReader(`{"work":{"commits":[{},{},{},{},{}]}}`)), failedFields("gateway_request_invalid"))
 	r.expect(r.post("/v1/goals/shop/compare", r.token, 0, strings.NewReader(`{}`)), failedFields("invitation_invalid"))
-	must(t, i.Redeem(t.Context(), "token"))
+	require.NoError(t, i.Redeem(t.Context(), "token"))
 }

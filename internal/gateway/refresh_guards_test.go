@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
@@ -31,7 +33,7 @@ func TestRefreshOverwritesNoStateFileThatHasWorkOfItsOwn(t *testing.T) {
 		"unfenced": {empty, empty, func(f follower) error { return os.Remove(f.place.WriterFence()) }},
 	} {
 		f := r.newFollower(name)
-		must(t, os.WriteFile(f.state, []byte(c.before), 0o600))
+		require.NoError(t, os.WriteFile(f.state, []byte(c.before), 0o600))
 		_, err := refreshStateFile(t.Context(), f.place, f.registry, func(context.Context) (authority.Head, error) { return head, c.meanwhile(f) })
 		if state, _ := os.ReadFile(f.state); err == nil || errors.Is(err, errChanged) == (name == "todo") || string(state) != c.after {
 			t.Errorf("%s: got %v, and the state file is\n%s", name, err, state)

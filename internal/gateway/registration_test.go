@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
@@ -27,14 +29,14 @@ func (r *serviceRig) registryPath() string { return filepath.Join(r.root, "regis
 func readText(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
-	must(t, err)
+	require.NoError(t, err)
 	return string(text)
 }
 
 func agentsIn(t *testing.T, path string) string {
 	t.Helper()
 	registration, err := fence.ReadRegistry(path, "shop")
-	must(t, err)
+	require.NoError(t, err)
 	return strings.Join(registration.Agents, " ")
 }
 
@@ -42,8 +44,8 @@ func agentsIn(t *testing.T, path string) string {
 func setAgents(t *testing.T, path string, agents ...string) {
 	t.Helper()
 	list, err := json.Marshal(agents)
-	must(t, err)
-	must(t, registry.Edit(t.Context(), path, time.Minute, func(r *registry.Registry) {
+	require.NoError(t, err)
+	require.NoError(t, registry.Edit(t.Context(), path, time.Minute, func(r *registry.Registry) {
 		entry := r.Entry("shop")
 		entry.Set("coordination", fmt.Appendf(nil, `{"registered_agents": %s, "agent_model": "peer_v1"}`, list))
 		r.Put(entry.JSON())
@@ -100,7 +102,7 @@ func TestAHostCanOnlyAddAgentIDs(t *testing.T) {
 	expectAgents := func(list string) {
 		t.Helper()
 		var got, want any
-		must(t, errors.Join(json.Unmarshal([]byte(readText(t, r.registryPath())), &got), json.Unmarshal(fmt.Appendf(nil, owners, list), &want)))
+		require.NoError(t, errors.Join(json.Unmarshal([]byte(readText(t, r.registryPath())), &got), json.Unmarshal(fmt.Appendf(nil, owners, list), &want)))
 		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("the registry is %v, want %v", got, want)
 		}
@@ -132,7 +134,7 @@ func TestOnlyAJoinedHostOfAServedGoalAddsAgents(t *testing.T) {
 	for _, secret := range []string{bench, "unknown", r.invite("shop", "dock", time.Hour).Secret, r.join("other", "crane")} {
 		r.expect(r.requestRegistration(secret, "cy"), fields{"reason_code": "token_refused"})
 	}
-	must(t, fence.Freeze(r.place, fence.Frozen{MigrationID: "away", FenceID: "fence"}))
+	require.NoError(t, fence.Freeze(r.place, fence.Frozen{MigrationID: "away", FenceID: "fence"}))
 	r.expect(r.requestRegistration(r.token, "cy"), fields{"reason_code": "goal_frozen"})
 	if got := agentsIn(t, r.registryPath()); got != "ana" {
 		t.Errorf("the agents are %s", got)
@@ -218,7 +220,7 @@ func TestAnAgentWaitsWhileTheServiceCannotAddIt(t *testing.T) {
 				!f.has(f.registry, "stopped") || agentsIn(t, f.registry) != "ana cy" {
 				t.Errorf("the command says %q, and the registry is %s", got, readText(t, f.registry))
 			}
-			must(t, os.Remove(cause(r)))
+			require.NoError(t, os.Remove(cause(r)))
 			if report, err := CompareDecisions(t.Context(), f.place); err != nil || !strings.Contains(fmt.Sprint(report.Warnings), "not registered cy") ||
 				agentsIn(t, r.registryPath()) != "ana" {
 				t.Errorf("a comparison only reports: %q, %v", report.Warnings, err)
@@ -253,7 +255,7 @@ func TestATurnAndACommitRegisterTheirAgentFirst(t *testing.T) {
 	for _, c := range [][2]string{{"eve", `"agent_not_listed"`}, {"dee", `"applied"`}} {
 		line, err := io.ReadAll(r.body("commit", nextStateFields(fields{"claimed_by": c[0]}, lease("ana", 3, 5))))
 		commit, unparsed := parseRequest(line)
-		must(t, errors.Join(err, unparsed))
+		require.NoError(t, errors.Join(err, unparsed))
 		var answer strings.Builder
 		if err = newServer(Config{}).relayToService(t.Context(), &answer, f.place, commit); err != nil || !strings.Contains(answer.String(), c[1]) {
 			t.Errorf("the claim of %s: %s, %v", c[0], answer.String(), err)

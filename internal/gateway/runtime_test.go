@@ -7,20 +7,22 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestOnlyAProcessWithoutTheHookIsEvicted(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
 	base, err := stateDir()
-	must(t, err)
+	require.NoError(t, err)
 	dir, err := prepareHookDir(base, "", nil)
-	must(t, err)
+	require.NoError(t, err)
 	tmp := filepath.Join(dir, "tmp")
 	locator := func(name string) string { return filepath.Join(tmp, "loopx-effect-runtime-1", "runtime-"+name+".json") }
-	must(t, os.Mkdir(filepath.Dir(locator("")), 0o700))
+	require.NoError(t, os.Mkdir(filepath.Dir(locator("")), 0o700))
 	for name, announced := range map[string]string{"hooked": "now", "unhooked": "of an earlier process"} {
-		must(t, os.WriteFile(locator(name), fmt.Appendf(nil, `{"pid": %d, "token": "now"}`, os.Getpid()), 0o600))
-		must(t, os.WriteFile(locator(name)+".hook", []byte(announced), 0o600))
+		require.NoError(t, os.WriteFile(locator(name), fmt.Appendf(nil, `{"pid": %d, "token": "now"}`, os.Getpid()), 0o600))
+		require.NoError(t, os.WriteFile(locator(name)+".hook", []byte(announced), 0o600))
 	}
 	if !Unhooked() {
 		t.Error("status would not report it")

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -22,7 +24,7 @@ import (
 // servedDirectly is the rig's Goal in a second service, whose methods a test calls itself.
 func (r *serviceRig) servedDirectly(now func() time.Time) (*servedGoal, caller) {
 	hosts, err := LoadHosts(r.place)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	return newServer(Config{Stores: store.Opener{}, Root: r.root, Now: now}).servedGoalAt(r.place), caller{name: "laptop", hosts: hosts}
 }
 
@@ -36,9 +38,9 @@ func TestNoCommitReachesALocalStoreWithoutLoopXsLock(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	g, c := r.servedDirectly(nil)
-	must(t, fence.Select(r.place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop", TenantID: "acme", StoreIdentity: identity}))
+	require.NoError(t, fence.Select(r.place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop", TenantID: "acme", StoreIdentity: identity}))
 	locked, release, err := g.lockForCommit(t.Context())
-	must(t, errors.Join(err, r.writeSelector(sqliteIdentity)))
+	require.NoError(t, errors.Join(err, r.writeSelector(sqliteIdentity)))
 	_, err = g.applyCommit(t.Context(), c, commitRequest("1", "unlocked", `{"lease_epoch":3,"todo_id":"t","version":6}`), locked)
 	release()
 	expectRefusal(t, "goal_frozen", err)
@@ -70,7 +72,7 @@ func TestTheServiceRefusesAGoalThatItCannotServe(t *testing.T) {
 			t.Parallel()
 			r := newServiceRig(t, time.Minute)
 			commit := r.body("commit")
-			must(t, c.breaks(r))
+			require.NoError(t, c.breaks(r))
 			r.expect(r.post(shopCall, r.token, 0, commit), failedFields(c.code))
 			if now, err := (store.Opener{}).Glance(t.Context(), r.database()); err != nil || now.End.Cursor != 1 {
 				t.Errorf("the store ends at %s, %v", now.End.Cursor, err)
@@ -83,7 +85,7 @@ func TestAHostIsToldOfAHandOverThatUnregisteredTheGoal(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	g, c := r.servedDirectly(nil)
-	must(t, errors.Join(fence.Freeze(r.place, fence.Frozen{MigrationID: "away", FenceID: "fence"}),
+	require.NoError(t, errors.Join(fence.Freeze(r.place, fence.Frozen{MigrationID: "away", FenceID: "fence"}),
 		(&record.Record{ID: "away"}).Save(manifest.Open(r.place), record.HandedOver), os.Remove(filepath.Join(r.root, "registry.json"))))
 	_, err := g.describe(t.Context(), c, nil)
 	expectRefusal(t, "handed_over", err)
@@ -153,9 +155,9 @@ func TestARenewalWinsWhileATakeoverWaits(t *testing.T) {
 	g, c := r.servedDirectly(func() time.Time {
 		if asked++; asked == 2 { // the wait begins
 			lock, err := lockfile.AcquireMarker(t.Context(), r.place.MaintenanceLock(), 0)
-			must(t, err)
+			require.NoError(t, err)
 			r.commitLocally("renewal")
-			must(t, lock.Release())
+			require.NoError(t, lock.Release())
 			now = now.Add(10 * time.Second)
 		}
 		return now
@@ -172,18 +174,18 @@ func TestTheServingHostKnowsItsHosts(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	own, err := Certificate(r.root, "", "")
-	must(t, err)
+	require.NoError(t, err)
 	renewed, err := Certificate(t.TempDir(), "", "")
-	must(t, err)
+	require.NoError(t, err)
 	r.invite("shop", "waiting", time.Hour)
 	r.invite("shop", "expired", time.Nanosecond)
 	r.ask("load")
 	members, err := Members(r.place)
-	if must(t, err); len(members) != 3 || members[0].LastSeen.IsZero() || !members[1].LastSeen.IsZero() {
+	if require.NoError(t, err); len(members) != 3 || members[0].LastSeen.IsZero() || !members[1].LastSeen.IsZero() {
 		t.Errorf("the members are %+v", members)
 	}
 	lockedOut := func(lockouts []Lockout, err error) (hosts []string) {
-		must(t, err)
+		require.NoError(t, err)
 		for _, l := range lockouts {
 			hosts = append(hosts, l.Hosts...)
 		}
@@ -213,9 +215,9 @@ func TestServiceState(t *testing.T) {
 	}
 	expect(ServiceStopped)
 	own, err := Certificate(root, "", "")
-	must(t, err)
+	require.NoError(t, err)
 	_, err = Publish(t.Context(), root, own) // all that a service of 0.4.0 leaves
-	must(t, err)
+	require.NoError(t, err)
 	expect(ServiceUnknown)
 	stop := runInBackground(t.Context(), newServer(Config{Root: root}).holdRunningLock)
 	for ServiceState(root) != ServiceRunning {

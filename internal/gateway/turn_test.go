@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/decisions"
@@ -26,10 +28,10 @@ import (
 func (f follower) asksForTurn(c Config, readAt time.Time) string {
 	f.Helper()
 	var out bytes.Buffer
-	must(f.T, newServer(c).confirmAgentTurn(f.Context(), &out, f.place,
+	require.NoError(f.T, newServer(c).confirmAgentTurn(f.Context(), &out, f.place,
 		request{method: "describe", root: f.place.Root(), arguments: canonical.Map{argTurn: []byte(strconv.FormatInt(readAt.UnixMilli(), 10))}}))
 	var answer map[string]string
-	must(f.T, json.Unmarshal(out.Bytes(), &answer))
+	require.NoError(f.T, json.Unmarshal(out.Bytes(), &answer))
 	if answer["status"] == "described" {
 		return ""
 	}
@@ -38,7 +40,7 @@ func (f follower) asksForTurn(c Config, readAt time.Time) string {
 
 func (f follower) follows() {
 	f.Helper()
-	must(f.T, errors.Join(FollowDecisions(f.Context(), f.place.Root(), "shop")...))
+	require.NoError(f.T, errors.Join(FollowDecisions(f.Context(), f.place.Root(), "shop")...))
 }
 
 // now is as LoopX tells it.
@@ -46,26 +48,26 @@ func now() time.Time { return time.Now().Truncate(time.Second) }
 
 func put(t *testing.T, path, text string) {
 	t.Helper()
-	must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.RemoveAll(path), os.WriteFile(path, []byte(text), 0o600)))
+	require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.RemoveAll(path), os.WriteFile(path, []byte(text), 0o600)))
 }
 
 func directoryAt(t *testing.T, path string) {
 	t.Helper()
-	must(t, errors.Join(os.RemoveAll(path), os.MkdirAll(path, 0o700)))
+	require.NoError(t, errors.Join(os.RemoveAll(path), os.MkdirAll(path, 0o700)))
 }
 
 func holdLock(t *testing.T, target, operation string) {
 	t.Helper()
 	lock, err := lockfile.AcquireKernel(t.Context(), target, time.Minute, operation)
-	must(t, err)
-	t.Cleanup(func() { must(t, lock.Release()) })
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, lock.Release()) })
 }
 
 func (f follower) relink(change func(*Link)) {
 	link, err := LoadLink(f.place)
-	must(f.T, err)
+	require.NoError(f.T, err)
 	change(&link)
-	must(f.T, link.Save(f.place))
+	require.NoError(f.T, link.Save(f.place))
 }
 
 // The rows follow the error paths of withDecisions, served.describe, decisions.Read and Host.Install.
@@ -76,15 +78,15 @@ func TestNoTurnWhileTheOwnersStopCannotFollow(t *testing.T) {
 		cause func(*serviceRig, follower)
 		says  string
 	}{
-		"the token is lost":   {func(_ *serviceRig, f follower) { must(f.T, os.Remove(LinkPath(f.place))) }, "service_file_unusable"},
+		"the token is lost":   {func(_ *serviceRig, f follower) { require.NoError(f.T, os.Remove(LinkPath(f.place))) }, "service_file_unusable"},
 		"the link is damaged": {func(_ *serviceRig, f follower) { put(f.T, LinkPath(f.place), "{") }, "link.json"},
 		"a join is under way": {func(_ *serviceRig, f follower) {
 			holdLock(f.T, manifest.Open(f.place).OperatorLock(), "loopx-migrate join")
 		}, "gateway_busy"},
 		"the service is silent": {func(_ *serviceRig, f follower) {
 			silent, err := net.Listen("tcp", "127.0.0.1:0")
-			must(f.T, err)
-			f.Cleanup(func() { must(f.T, silent.Close()) })
+			require.NoError(f.T, err)
+			f.Cleanup(func() { require.NoError(f.T, silent.Close()) })
 			f.relink(func(l *Link) { l.Address = silent.Addr().String() })
 		}, "gateway_unreachable"},
 		"the service has another key": {func(_ *serviceRig, f follower) { f.relink(func(l *Link) { l.Pin[0]++ }) }, "certificate_mismatch"},
@@ -92,17 +94,17 @@ func TestNoTurnWhileTheOwnersStopCannotFollow(t *testing.T) {
 			r.update("shop", func(h *Hosts) error { h.Named("bench").RevokedAt = time.Now(); return nil })
 		}, "token_refused"},
 		"the Goal is frozen": {func(r *serviceRig, _ follower) {
-			must(r.T, fence.Freeze(r.place, fence.Frozen{MigrationID: "away", FenceID: "fence"}))
+			require.NoError(r.T, fence.Freeze(r.place, fence.Frozen{MigrationID: "away", FenceID: "fence"}))
 		}, "goal_frozen"},
 		"the Goal is handed over": {func(r *serviceRig, _ follower) {
-			must(r.T, errors.Join(fence.Freeze(r.place, fence.Frozen{MigrationID: "away", FenceID: "fence"}), (&record.Record{ID: "away"}).Save(manifest.Open(r.place), record.HandedOver)))
+			require.NoError(r.T, errors.Join(fence.Freeze(r.place, fence.Frozen{MigrationID: "away", FenceID: "fence"}), (&record.Record{ID: "away"}).Save(manifest.Open(r.place), record.HandedOver)))
 		}, "handed_over"},
-		"the Goal is back in Markdown":      {func(r *serviceRig, _ follower) { must(r.T, os.Remove(r.place.WriterFence())) }, "not in a store"},
+		"the Goal is back in Markdown":      {func(r *serviceRig, _ follower) { require.NoError(r.T, os.Remove(r.place.WriterFence())) }, "not in a store"},
 		"the owner's selector is damaged":   {func(r *serviceRig, _ follower) { put(r.T, r.place.Selector(), "{") }, "cannot use its selector"},
-		"the owner's store is missing":      {func(r *serviceRig, _ follower) { must(r.T, os.Remove(r.place.Database())) }, "missing or was replaced"},
+		"the owner's store is missing":      {func(r *serviceRig, _ follower) { require.NoError(r.T, os.Remove(r.place.Database())) }, "missing or was replaced"},
 		"the owner's registry is damaged":   {func(r *serviceRig, _ follower) { put(r.T, filepath.Join(r.root, "registry.json"), "{") }, "on the serving host"},
 		"the owner's gate cannot be read":   {func(r *serviceRig, _ follower) { directoryAt(r.T, runs(r.root)) }, "the operator gate: it cannot be read on the serving host"},
-		"the registry is missing":           {func(_ *serviceRig, f follower) { must(f.T, os.Remove(f.registry)) }, DecisionsPending},
+		"the registry is missing":           {func(_ *serviceRig, f follower) { require.NoError(f.T, os.Remove(f.registry)) }, DecisionsPending},
 		"the registry lacks the Goal":       {func(_ *serviceRig, f follower) { put(f.T, f.registry, `{"goals": []}`) }, "has no Goal"},
 		"the registry is locked":            {func(_ *serviceRig, f follower) { holdLock(f.T, f.registry, "loopx") }, "the policy: "},
 		"the registry cannot be locked":     {func(_ *serviceRig, f follower) { directoryAt(f.T, f.registry+".lock") }, "the policy: "},

@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -27,9 +29,9 @@ func TestHostsOfANewerReleaseAreNeitherServedNorOverwritten(t *testing.T) {
 	r := newServiceRig(t, time.Minute)
 	path, commit := recordPath(r.place, hostsName), r.body("commit")
 	text, err := os.ReadFile(path)
-	must(t, err)
+	require.NoError(t, err)
 	newer := bytes.Replace(text, []byte(hostsSchema), []byte("loopx_migrate_service_hosts_v99"), 1)
-	must(t, os.WriteFile(path, newer, 0o600))
+	require.NoError(t, os.WriteFile(path, newer, 0o600))
 
 	err = UpdateHosts(t.Context(), r.place, time.Minute, func(*Hosts) error { return nil })
 	if now, _ := os.ReadFile(path); err == nil || !strings.Contains(err.Error(), "newer release") || !bytes.Equal(now, newer) {
@@ -37,7 +39,7 @@ func TestHostsOfANewerReleaseAreNeitherServedNorOverwritten(t *testing.T) {
 	}
 	expectRefusal(t, "service_file_unusable", err)
 	r.expect(r.post(shopCall, r.token, 0, commit), fields{"status": "failed"})
-	must(t, os.WriteFile(path, text, 0o600))
+	require.NoError(t, os.WriteFile(path, text, 0o600))
 	r.expectUnchanged()
 }
 
@@ -53,7 +55,7 @@ func TestValidationCommandsThatCannotBeKeptAreRefused(t *testing.T) {
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a malformed request was recorded: %v", err)
 	}
-	must(t, os.MkdirAll(filepath.Join(path, "in the way"), 0o700))
+	require.NoError(t, os.MkdirAll(filepath.Join(path, "in the way"), 0o700))
 	r.expect(r.ask("validations", fields{"offered": offered, "wanted": []any{}}), failedFields("service_file_unusable"))
 }
 
@@ -78,7 +80,7 @@ func TestDamagedCertificateGivesNoPin(t *testing.T) {
 	for _, damaged := range [][]byte{nil, certificatePEM([]byte("not DER"))} {
 		root := t.TempDir()
 		path := certificatePath(root, publishedCertificateName)
-		must(t, errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path, damaged, 0o600)))
+		require.NoError(t, errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path, damaged, 0o600)))
 		before := fixture.TreeHash(t, root)
 		_, err := Pin(root)
 		expectRefusal(t, "service_file_unusable", err)
@@ -89,8 +91,8 @@ func TestDamagedCertificateGivesNoPin(t *testing.T) {
 func TestGatewayOpensNoStoreBehindADamagedSelector(t *testing.T) {
 	t.Parallel()
 	place, err := authority.NewPlace(t.TempDir(), "shop")
-	must(t, err)
-	must(t, errors.Join(os.MkdirAll(filepath.Dir(place.Selector()), 0o700), os.WriteFile(place.Selector(), []byte("{"), 0o600)))
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(place.Selector()), 0o700), os.WriteFile(place.Selector(), []byte("{"), 0o600)))
 	_, _, err = newServer(Config{}).authorize(request{root: place.Root(), goal: "shop", tenant: "acme", identity: identity})
 	if expectRefusal(t, "gateway_goal_not_served", err); err != nil && !strings.Contains(err.Error(), "cannot use its selector") {
 		t.Errorf("got %v", err)
@@ -100,7 +102,7 @@ func TestGatewayOpensNoStoreBehindADamagedSelector(t *testing.T) {
 func TestHostWithALeftoverLinkDoesNotFollow(t *testing.T) {
 	t.Parallel()
 	f := newServiceRig(t, time.Minute).newFollower("bench")
-	must(t, fence.Select(f.place, fence.Selection{Provider: authority.KindSQLite, GoalID: "shop", StoreIdentity: sqliteIdentity}))
+	require.NoError(t, fence.Select(f.place, fence.Selection{Provider: authority.KindSQLite, GoalID: "shop", StoreIdentity: sqliteIdentity}))
 	if _, err := openJoinedGoal(f.place); !errors.Is(err, errChanged) {
 		t.Errorf("got %v", err)
 	}
@@ -113,13 +115,13 @@ func TestRefreshWritesNoStateFileThatLoopXHasLocked(t *testing.T) {
 		"leases": []any{}, "todos": []any{map[string]any{"todo_id": "todo_work", "role": "agent", "text": "Work", "status": "open", "done": false, "archive_state": "active"}}})}
 	load := func(context.Context) (authority.Head, error) { return head, nil }
 	held, err := fence.Lock(t.Context(), f.place, fence.LockRequest{StateFile: f.state, Wait: time.Minute})
-	must(t, err)
+	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := refreshStateFile(ctx, f.place, f.registry, load); !errors.Is(err, errChanged) || f.has(f.state, "todo_work") {
 		t.Errorf("got %v, or the state file was written", err)
 	}
-	must(t, held.Release())
+	require.NoError(t, held.Release())
 	if _, err := refreshStateFile(t.Context(), f.place, f.registry, load); err != nil || !f.has(f.state, "todo_work") {
 		t.Error("the state file is not written without the lock either")
 	}

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
@@ -49,7 +51,7 @@ func breakEach(t *testing.T, family lockfile.Family, planted, fault string) {
 		if err != nil {
 			t.Fatalf("after %s at effect %d: %v", fault, n, err)
 		}
-		must(t, lock.Release())
+		require.NoError(t, lock.Release())
 	}
 }
 
@@ -60,12 +62,12 @@ func breakAt(t *testing.T, family lockfile.Family, target, fault string, n int) 
 	trace := filepath.Join(t.TempDir(), "trace")
 	p := start(t, family, target, "LM_FAULT="+fault, "LM_FAULT_TRACE="+trace)
 	said := p.try()
-	must(t, p.input.Close())
+	require.NoError(t, p.input.Close())
 	rest, err := io.ReadAll(p.output)
-	must(t, err)
+	require.NoError(t, err)
 	failed := p.command.Wait() != nil || strings.Contains(said+string(rest), "error")
 	text, err := os.ReadFile(trace)
-	must(t, err)
+	require.NoError(t, err)
 	happened := strings.Count(string(text), "\n") >= n
 	// The only writes to a kernel lock are those of its holder's record, which may fail.
 	informs := family == lockfile.Kernel && strings.HasPrefix(fault, "error") && n > 1
@@ -78,9 +80,9 @@ func breakAt(t *testing.T, family lockfile.Family, target, fault string, n int) 
 func makeOld(t *testing.T, dir string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
-	must(t, err)
+	require.NoError(t, err)
 	then := time.Now().Add(-11 * time.Second)
 	for _, entry := range entries {
-		must(t, os.Chtimes(filepath.Join(dir, entry.Name()), then, then))
+		require.NoError(t, os.Chtimes(filepath.Join(dir, entry.Name()), then, then))
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
@@ -22,21 +24,21 @@ const loopxRecord = `{"acquired_at":"2026-11-30T15:47:19.629887Z","agent_id":"bo
 
 func TestKernelRecordHasLoopXsShape(t *testing.T) {
 	target := filepath.Join(t.TempDir(), "STATE.md")
-	must(t, os.WriteFile(target+".lock", []byte(loopxRecord), 0o600))
+	require.NoError(t, os.WriteFile(target+".lock", []byte(loopxRecord), 0o600))
 	inode, err := os.Stat(target + ".lock")
-	must(t, err)
+	require.NoError(t, err)
 	lock, err := acquire(lockfile.Kernel, target, 0)
-	must(t, err)
+	require.NoError(t, err)
 	const instant = `"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z"`
 	begin := `^\{"acquired_at":` + instant + `,"agent_id":"loopx-migrate","lock_id":"[0-9a-f]{16}","operation":"test_operation",` +
 		fmt.Sprintf(`"pid":%d,"policy":"mutation",`, os.Getpid())
 	const end = `"schema_version":"file_lock_holder_v0"\}\n$`
 	expectMatch(t, target+".lock", begin+end)
-	must(t, lock.Release())
+	require.NoError(t, lock.Release())
 	expectMatch(t, target+".lock", begin+`"released_at":`+instant+`,`+end)
 
 	after, err := os.Stat(target + ".lock")
-	must(t, err)
+	require.NoError(t, err)
 	if !os.SameFile(inode, after) {
 		t.Error("the lock file was replaced")
 	}
@@ -45,7 +47,7 @@ func TestKernelRecordHasLoopXsShape(t *testing.T) {
 func expectMatch(t *testing.T, path, pattern string) {
 	t.Helper()
 	content, err := os.ReadFile(path)
-	must(t, err)
+	require.NoError(t, err)
 	if !regexp.MustCompile(pattern).Match(content) {
 		t.Errorf("content %q\nwant    %s", content, pattern)
 	}
@@ -53,9 +55,9 @@ func expectMatch(t *testing.T, path, pattern string) {
 
 func TestKernelRecordReadsBackLoopXs(t *testing.T) {
 	var h lockfile.Holder
-	must(t, json.Unmarshal([]byte(loopxRecord), &h))
+	require.NoError(t, json.Unmarshal([]byte(loopxRecord), &h))
 	text, err := json.Marshal(h)
-	must(t, err)
+	require.NoError(t, err)
 	if string(text)+"\n" != loopxRecord {
 		t.Errorf("%s", text)
 	}
@@ -64,10 +66,10 @@ func TestKernelRecordReadsBackLoopXs(t *testing.T) {
 func TestKernelNewLockFileIsPrivate(t *testing.T) {
 	target := filepath.Join(t.TempDir(), "new", "STATE.md")
 	lock, err := acquire(lockfile.Kernel, target, 0)
-	must(t, err)
-	must(t, lock.Release())
+	require.NoError(t, err)
+	require.NoError(t, lock.Release())
 	info, err := os.Stat(target + ".lock")
-	must(t, err)
+	require.NoError(t, err)
 	if info.Mode() != 0o600 {
 		t.Errorf("mode %v", info.Mode())
 	}
@@ -76,10 +78,10 @@ func TestKernelNewLockFileIsPrivate(t *testing.T) {
 func TestKernelContentHindersNobody(t *testing.T) {
 	for _, content := range []string{"", "\x00", "[]", `{"schema_version":7}`, `{"schema_version":"file_lock_holder_v9"}`} {
 		target := filepath.Join(t.TempDir(), "t")
-		must(t, os.WriteFile(target+".lock", []byte(content), 0o600))
+		require.NoError(t, os.WriteFile(target+".lock", []byte(content), 0o600))
 		lock, err := acquire(lockfile.Kernel, target, 0)
-		must(t, err)
-		must(t, lock.Release())
+		require.NoError(t, err)
+		require.NoError(t, lock.Release())
 	}
 }
 
@@ -89,13 +91,13 @@ func TestKernelHolderWithoutRecord(t *testing.T) {
 		t.Skip("no flock command on this machine")
 	}
 	target := filepath.Join(t.TempDir(), "STATE.md")
-	must(t, os.WriteFile(target+".lock", []byte(loopxRecord), 0o600))
+	require.NoError(t, os.WriteFile(target+".lock", []byte(loopxRecord), 0o600))
 	command := exec.Command("flock", "-x", "-F", target+".lock", "sh", "-c", "echo held; exec cat")
 	input, err := command.StdinPipe()
-	must(t, err)
+	require.NoError(t, err)
 	output, err := command.StdoutPipe()
-	must(t, err)
-	must(t, command.Start())
+	require.NoError(t, err)
+	require.NoError(t, command.Start())
 	if _, err := output.Read(make([]byte, 5)); err != nil {
 		t.Fatal(err)
 	}
@@ -104,9 +106,9 @@ func TestKernelHolderWithoutRecord(t *testing.T) {
 	if !errors.As(err, &busy) || busy.PID == 18153 || busy.PID != 0 && busy.PID != command.Process.Pid {
 		t.Errorf("error = %v, holder %d", err, command.Process.Pid)
 	}
-	must(t, input.Close())
+	require.NoError(t, input.Close())
 	lock, err := acquire(lockfile.Kernel, target, time.Minute)
-	must(t, err)
-	must(t, lock.Release())
-	must(t, command.Wait())
+	require.NoError(t, err)
+	require.NoError(t, lock.Release())
+	require.NoError(t, command.Wait())
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
@@ -52,8 +54,8 @@ func TestLiveHolderIsNamedAndLeftAlone(t *testing.T) {
 			t.Error(got)
 		}
 		lock, err := acquire(family, target, 0)
-		must(t, err)
-		must(t, lock.Release())
+		require.NoError(t, err)
+		require.NoError(t, lock.Release())
 	})
 }
 
@@ -65,8 +67,8 @@ func TestKilledHolderCostsNoTime(t *testing.T) {
 		}
 		holder.kill()
 		lock, err := acquire(family, target, 0)
-		must(t, err)
-		must(t, lock.Release())
+		require.NoError(t, err)
+		require.NoError(t, lock.Release())
 		expectOnlyLockFiles(t, family, target)
 	})
 }
@@ -91,7 +93,7 @@ func expectOneWinner(t *testing.T, contenders []*process) {
 	t.Helper()
 	for _, p := range contenders {
 		_, err := p.input.Write([]byte("\n"))
-		must(t, err)
+		require.NoError(t, err)
 	}
 	held := 0
 	for _, p := range contenders {
@@ -147,7 +149,7 @@ func TestGoroutinesExcludeEachOther(t *testing.T) {
 func TestContextEndsTheWait(t *testing.T) {
 	eachFamily(t, func(t *testing.T, family lockfile.Family, target string) {
 		lock, err := acquire(family, target, 0)
-		must(t, err)
+		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		if family == lockfile.Kernel {
@@ -159,7 +161,7 @@ func TestContextEndsTheWait(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) || !errors.As(err, &busy) || busy.PID != os.Getpid() {
 			t.Errorf("error = %v", err)
 		}
-		must(t, lock.Release())
+		require.NoError(t, lock.Release())
 		// A context that ended before is refused even when the lock is free.
 		if _, err := lockfile.AcquireMarker(ctx, target, 0); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("error = %v", err)
@@ -170,10 +172,10 @@ func TestContextEndsTheWait(t *testing.T) {
 func TestWhatIsNoLockFileIsLeftAlone(t *testing.T) {
 	suffix := map[lockfile.Family]string{lockfile.Marker: ".ts-effect.lock", lockfile.Kernel: ".lock"}
 	eachFamily(t, func(t *testing.T, family lockfile.Family, target string) {
-		must(t, os.MkdirAll(filepath.Dir(target), 0o700))
+		require.NoError(t, os.MkdirAll(filepath.Dir(target), 0o700))
 		path := target + suffix[family]
 		elsewhere := filepath.Join(filepath.Dir(target), "elsewhere")
-		must(t, os.WriteFile(elsewhere, []byte("precious"), 0o600))
+		require.NoError(t, os.WriteFile(elsewhere, []byte("precious"), 0o600))
 		places := map[string]func() error{
 			"symbolic link": func() error { return os.Symlink(elsewhere, path) },
 			"directory":     func() error { return os.Mkdir(path, 0o700) },
@@ -186,9 +188,9 @@ func TestWhatIsNoLockFileIsLeftAlone(t *testing.T) {
 			if name == "second name" && family == lockfile.Marker {
 				continue // LoopX sets no such rule for markers
 			}
-			must(t, take())
+			require.NoError(t, take())
 			before, err := os.Lstat(path)
-			must(t, err)
+			require.NoError(t, err)
 			if _, err := acquire(family, target, 0); err == nil {
 				t.Errorf("%s: locked", name)
 			}
@@ -196,7 +198,7 @@ func TestWhatIsNoLockFileIsLeftAlone(t *testing.T) {
 			if err != nil || !os.SameFile(before, after) {
 				t.Errorf("%s: not left alone: %v", name, err)
 			}
-			must(t, os.Remove(path))
+			require.NoError(t, os.Remove(path))
 		}
 		content, err := os.ReadFile(elsewhere)
 		if err != nil || string(content) != "precious" {
@@ -209,11 +211,11 @@ func TestWhatIsNoLockFileIsLeftAlone(t *testing.T) {
 func snapshot(t *testing.T, target string) string {
 	t.Helper()
 	entries, err := os.ReadDir(filepath.Dir(target))
-	must(t, err)
+	require.NoError(t, err)
 	var b strings.Builder
 	for _, entry := range entries {
 		content, err := os.ReadFile(filepath.Join(filepath.Dir(target), entry.Name()))
-		must(t, err)
+		require.NoError(t, err)
 		fmt.Fprintf(&b, "%s %s\n", entry.Name(), content)
 	}
 	return b.String()
@@ -223,7 +225,7 @@ func snapshot(t *testing.T, target string) string {
 func expectOnlyLockFiles(t *testing.T, family lockfile.Family, target string) {
 	t.Helper()
 	entries, err := os.ReadDir(filepath.Dir(target))
-	must(t, err)
+	require.NoError(t, err)
 	want := 0
 	if family == lockfile.Kernel {
 		want = 1

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
@@ -20,21 +22,21 @@ const marker = ".ts-effect.lock"
 func TestMarkerContentIsLoopXs(t *testing.T) {
 	target := filepath.Join(t.TempDir(), "new", "maintenance")
 	lock, err := acquire(lockfile.Marker, target, 0)
-	must(t, err)
+	require.NoError(t, err)
 	content, err := os.ReadFile(target + marker)
-	must(t, err)
+	require.NoError(t, err)
 	want := fmt.Sprintf(`^\{"pid":%d,"token":"loopx-migrate:%[1]d:[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"\}$`, os.Getpid())
 	if !regexp.MustCompile(want).Match(content) {
 		t.Errorf("content %q", content)
 	}
 	for path, mode := range map[string]os.FileMode{target + marker: 0o600, filepath.Dir(target): 0o700 | os.ModeDir} {
 		info, err := os.Stat(path)
-		must(t, err)
+		require.NoError(t, err)
 		if info.Mode() != mode {
 			t.Errorf("%s: mode %v", filepath.Base(path), info.Mode())
 		}
 	}
-	must(t, lock.Release())
+	require.NoError(t, lock.Release())
 	expectOnlyLockFiles(t, lockfile.Marker, target)
 }
 
@@ -88,7 +90,7 @@ func TestMarkerStaleness(t *testing.T) {
 			var busy *lockfile.BusyError
 			switch {
 			case c.stale && err == nil:
-				must(t, lock.Release())
+				require.NoError(t, lock.Release())
 				expectOnlyLockFiles(t, lockfile.Marker, target)
 			case !c.stale && errors.As(err, &busy):
 				content, err := os.ReadFile(target + marker)
@@ -104,9 +106,9 @@ func TestMarkerStaleness(t *testing.T) {
 
 func writeAgedFile(t *testing.T, path, content string, age time.Duration) {
 	t.Helper()
-	must(t, os.WriteFile(path, []byte(content), 0o600))
+	require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 	then := time.Now().Add(-age)
-	must(t, os.Chtimes(path, then, then))
+	require.NoError(t, os.Chtimes(path, then, then))
 }
 
 // TestMarkerClaim: whoever holds the claim for a stale lock's token clears it away,
@@ -144,7 +146,7 @@ func TestMarkerClaim(t *testing.T) {
 					t.Fatalf("error = %v, want free %v", err, c.free)
 				}
 				if c.free {
-					must(t, lock.Release())
+					require.NoError(t, lock.Release())
 					expectOnlyLockFiles(t, lockfile.Marker, target)
 					return
 				}
@@ -159,7 +161,7 @@ func TestMarkerClaim(t *testing.T) {
 func TestMarkerReleaseByNonOwnerDoesNothing(t *testing.T) {
 	usurpations := map[string]func(t *testing.T, path string){
 		"another file": func(t *testing.T, path string) {
-			must(t, os.Remove(path))
+			require.NoError(t, os.Remove(path))
 			writeAgedFile(t, path, fmt.Sprintf(`{"pid":%d,"token":"successor"}`, os.Getpid()), 0)
 		},
 		"another owner": func(t *testing.T, path string) {
@@ -170,7 +172,7 @@ func TestMarkerReleaseByNonOwnerDoesNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			target := filepath.Join(t.TempDir(), "t")
 			lock, err := acquire(lockfile.Marker, target, 0)
-			must(t, err)
+			require.NoError(t, err)
 			usurp(t, target+marker)
 			before := fmt.Sprintf(`t%s {"pid":%d,"token":"successor"}`+"\n", marker, os.Getpid()) // without our claim
 			for range 2 {
@@ -186,8 +188,8 @@ func TestMarkerReleaseByNonOwnerDoesNothing(t *testing.T) {
 	t.Run("gone", func(t *testing.T) {
 		target := filepath.Join(t.TempDir(), "t")
 		lock, err := acquire(lockfile.Marker, target, 0)
-		must(t, err)
-		must(t, os.Remove(target+marker))
+		require.NoError(t, err)
+		require.NoError(t, os.Remove(target+marker))
 		if err := lock.Release(); !errors.Is(err, lockfile.ErrLost) {
 			t.Errorf("error = %v", err)
 		}
@@ -197,7 +199,7 @@ func TestMarkerReleaseByNonOwnerDoesNothing(t *testing.T) {
 func TestMarkerWaitsForItsHolderToRelease(t *testing.T) {
 	target := filepath.Join(t.TempDir(), "t")
 	first, err := acquire(lockfile.Marker, target, 0)
-	must(t, err)
+	require.NoError(t, err)
 	second := make(chan error)
 	go func() {
 		lock, err := acquire(lockfile.Marker, target, time.Minute)
@@ -206,8 +208,8 @@ func TestMarkerWaitsForItsHolderToRelease(t *testing.T) {
 		}
 		second <- err
 	}()
-	must(t, first.Release())
-	must(t, <-second)
+	require.NoError(t, first.Release())
+	require.NoError(t, <-second)
 	expectOnlyLockFiles(t, lockfile.Marker, target)
 }
 
@@ -215,13 +217,13 @@ func TestMarkerWaitsForItsHolderToRelease(t *testing.T) {
 func TestMarkerIsJSON(t *testing.T) {
 	target := filepath.Join(t.TempDir(), "t")
 	lock, err := acquire(lockfile.Marker, target, 0)
-	must(t, err)
+	require.NoError(t, err)
 	content, err := os.ReadFile(target + marker)
-	must(t, err)
+	require.NoError(t, err)
 	var owner map[string]any
-	must(t, json.Unmarshal(content, &owner))
+	require.NoError(t, json.Unmarshal(content, &owner))
 	if len(owner) != 2 || owner["pid"] != float64(os.Getpid()) {
 		t.Errorf("owner %v", owner)
 	}
-	must(t, lock.Release())
+	require.NoError(t, lock.Release())
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
@@ -75,10 +77,10 @@ func start(t *testing.T, family lockfile.Family, target string, env ...string) *
 	command.Env = append(os.Environ(), env...)
 	command.Stderr = os.Stderr
 	input, err := command.StdinPipe()
-	must(t, err)
+	require.NoError(t, err)
 	output, err := command.StdoutPipe()
-	must(t, err)
-	must(t, command.Start())
+	require.NoError(t, err)
+	require.NoError(t, command.Start())
 	p := &process{t, command, input, bufio.NewReader(output)}
 	// A test that failed half-way leaves nobody behind.
 	t.Cleanup(func() { _ = command.Process.Kill(); _ = command.Wait() })
@@ -92,7 +94,7 @@ func (p *process) pid() int { return p.command.Process.Pid }
 func (p *process) try() string {
 	p.t.Helper()
 	_, err := io.WriteString(p.input, "\n")
-	must(p.t, err)
+	require.NoError(p.t, err)
 	return p.answer()
 }
 
@@ -108,7 +110,7 @@ func (p *process) answer() string {
 // process id is dead.
 func (p *process) kill() {
 	p.t.Helper()
-	must(p.t, p.command.Process.Kill())
+	require.NoError(p.t, p.command.Process.Kill())
 	if err := p.command.Wait(); err == nil {
 		p.t.Fatal("killed, but ended well")
 	}
@@ -117,16 +119,9 @@ func (p *process) kill() {
 // finish lets the process release and end, and returns what it complained of.
 func (p *process) finish() string {
 	p.t.Helper()
-	must(p.t, p.input.Close())
+	require.NoError(p.t, p.input.Close())
 	rest, err := io.ReadAll(p.output)
-	must(p.t, err)
-	must(p.t, p.command.Wait())
+	require.NoError(p.t, err)
+	require.NoError(p.t, p.command.Wait())
 	return strings.TrimSpace(string(rest))
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -11,16 +11,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // installed is a user who has installed the hook into a LoopX that has only the names which it relies on.
 func installed(t *testing.T) (u User, p loopx.Program, site string) {
@@ -32,14 +27,14 @@ func installed(t *testing.T) (u User, p loopx.Program, site string) {
 	}
 	for file, text := range sources {
 		path := filepath.Join(site, "loopx", "control_plane", file)
-		must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))
+		require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))
 	}
 	if err := u.Check(p); !errors.Is(err, ErrNotInstalled) {
 		t.Fatalf("before the installation: %v", err)
 	}
 	plan, err := u.PlanInstall(p, "/bin/sh", "postgres://agents@db.invalid/loopx")
-	must(t, err)
-	must(t, errors.Join(plan.Apply(), u.Check(p)))
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(plan.Apply(), u.Check(p)))
 	return u, p, site
 }
 
@@ -56,7 +51,7 @@ func TestTheLineRunsOnlyAPrivateLoader(t *testing.T) {
 		t.Skip("python3 is not installed")
 	}
 	u, p, site := installed(t)
-	must(t, os.WriteFile(u.path(loaderName), []byte(`print("loaded")`), 0o600))
+	require.NoError(t, os.WriteFile(u.path(loaderName), []byte(`print("loaded")`), 0o600))
 	loads := func(module string) bool {
 		t.Helper()
 		run := exec.Command(python, "-S", "-B", "-c", "import site, sys; site.addsitedir(sys.argv[1]); import "+module, site)
@@ -71,16 +66,16 @@ func TestTheLineRunsOnlyAPrivateLoader(t *testing.T) {
 		t.Error("the loader must run for LoopX, and for nothing else")
 	}
 	for _, path := range []string{u.path(loaderName), u.dir()} {
-		must(t, os.Chmod(path, 0o770))
+		require.NoError(t, os.Chmod(path, 0o770))
 		if loads("loopx.control_plane") {
 			t.Errorf("the loader runs although others can write to %s", path)
 		}
-		must(t, os.Chmod(path, 0o700))
+		require.NoError(t, os.Chmod(path, 0o700))
 	}
-	must(t, os.Chmod(u.dir(), 0o770))
+	require.NoError(t, os.Chmod(u.dir(), 0o770))
 	plan, err := u.PlanInstall(p, "/bin/sh", "")
-	must(t, err)
-	must(t, errors.Join(plan.Apply(), u.Check(p)))
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(plan.Apply(), u.Check(p)))
 }
 
 func TestTheLoaderFindsTheRuntimeRootAsLoopXDoes(t *testing.T) {
@@ -90,10 +85,10 @@ func TestTheLoaderFindsTheRuntimeRootAsLoopXDoes(t *testing.T) {
 	}
 	project := t.TempDir()
 	registry := filepath.Join(project, ".loopx", "registry.json")
-	must(t, os.Mkdir(filepath.Dir(registry), 0o700))
+	require.NoError(t, os.Mkdir(filepath.Dir(registry), 0o700))
 	for text, want := range map[string]string{`{}`: "/home/ana/.loopx", `{"common_runtime_root": "state"}`: filepath.Join(project, "state"),
 		`{"common_runtime_root": "~/state"}`: "/home/ana/state", `{"common_runtime_root": "/disk"}`: "/disk"} {
-		must(t, os.WriteFile(registry, []byte(text), 0o600))
+		require.NoError(t, os.WriteFile(registry, []byte(text), 0o600))
 		run := exec.Command(python, "-S", "-B", "-c", `import runpy, sys; print(*runpy.run_path("loader.py")["runtime_roots"](sys.argv[1]), sep="\n")`, registry)
 		run.Env = append(os.Environ(), "HOME=/home/ana", "LOOPX_MIGRATE_HOOK=off")
 		if out, err := run.CombinedOutput(); err != nil || !slices.Contains(strings.Split(string(out), "\n"), want) {
@@ -108,13 +103,13 @@ func TestInstallingAgainRepairsAndKeepsTheServer(t *testing.T) {
 		t.Errorf("a second installation writes %v, %v", plan.Write, err)
 	}
 	for path, why := range map[string]string{filepath.Join(site, pthName): "reinstallation", u.path("hook.cjs"): "damaged", u.path(loaderName): "damaged"} {
-		must(t, os.WriteFile(path, []byte("damaged"), 0o600))
+		require.NoError(t, os.WriteFile(path, []byte("damaged"), 0o600))
 		if err := u.Check(p); err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("with a damaged %s: %v", filepath.Base(path), err)
 		}
 		plan, err := u.PlanInstall(p, "/bin/sh", "")
-		must(t, err)
-		if must(t, errors.Join(plan.Apply(), u.Check(p))); plan.Postgres == "" {
+		require.NoError(t, err)
+		if require.NoError(t, errors.Join(plan.Apply(), u.Check(p))); plan.Postgres == "" {
 			t.Error("the server was forgotten")
 		}
 	}
@@ -125,14 +120,14 @@ func TestRefreshReplacesAnotherReleasesFilesOnlyWithConsent(t *testing.T) {
 	older := func() {
 		s, err := u.readSettings()
 		s.Files["hook.cjs"] = authority.DigestOf([]byte("older"))
-		must(t, errors.Join(err, settingsFormat.Write(u.path(settingsName), s), os.WriteFile(u.path("hook.cjs"), []byte("older"), 0o600)))
+		require.NoError(t, errors.Join(err, settingsFormat.Write(u.path(settingsName), s), os.WriteFile(u.path("hook.cjs"), []byte("older"), 0o600)))
 	}
 	older()
-	if must(t, errors.Join(u.Check(p), u.Refresh(), u.Check(p))); fileHasContent(u.path("hook.cjs"), []byte("older")) {
+	if require.NoError(t, errors.Join(u.Check(p), u.Refresh(), u.Check(p))); fileHasContent(u.path("hook.cjs"), []byte("older")) {
 		t.Error("the older hook stays")
 	}
 	older()
-	must(t, errors.Join(os.Remove(u.path(loaderName)), u.Refresh()))
+	require.NoError(t, errors.Join(os.Remove(u.path(loaderName)), u.Refresh()))
 	if _, err := os.Stat(u.path(loaderName)); err == nil {
 		t.Error("a loader that the user has deleted is back")
 	}
@@ -140,7 +135,7 @@ func TestRefreshReplacesAnotherReleasesFilesOnlyWithConsent(t *testing.T) {
 
 func TestRemovalFindsTheLineWithoutLoopX(t *testing.T) {
 	u, _, site := installed(t)
-	must(t, u.PlanRemoval(loopx.Program{}).Apply())
+	require.NoError(t, u.PlanRemoval(loopx.Program{}).Apply())
 	if _, err := os.Stat(filepath.Join(site, pthName)); err == nil || u.Consented() {
 		t.Error("the hook is still there")
 	}
@@ -154,7 +149,7 @@ func TestRemovalDeletesOnlyTheUsersOwnLines(t *testing.T) {
 	other := filepath.Join(site, "notes.txt")
 	s, err := u.readSettings()
 	s.Lines = append(s.Lines, other)
-	must(t, errors.Join(err, os.WriteFile(other, nil, 0o600), settingsFormat.Write(u.path(settingsName), s)))
+	require.NoError(t, errors.Join(err, os.WriteFile(other, nil, 0o600), settingsFormat.Write(u.path(settingsName), s)))
 	if plan := u.PlanRemoval(p); slices.Contains(plan.Remove, other) {
 		t.Error("a file that the settings name is removed, although it is no line")
 	}

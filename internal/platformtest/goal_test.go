@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
@@ -38,13 +40,6 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // goal is a disposable Goal and the way to run commands on it.
 type goal struct {
 	*testing.T
@@ -57,10 +52,10 @@ type goal struct {
 // tempDir is t.TempDir, whose own removal fails under Wine 8.
 func tempDir(t *testing.T) string {
 	dir, err := os.MkdirTemp("", "platformtest")
-	must(t, err)
-	t.Cleanup(func() { must(t, system.RemoveAll(dir)) })
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, system.RemoveAll(dir)) })
 	dir, err = filepath.EvalSymlinks(dir)
-	must(t, err)
+	require.NoError(t, err)
 	return dir
 }
 
@@ -88,18 +83,18 @@ func journalGoal(t *testing.T, folder string) goal {
 func markdownGoal(t *testing.T, folder string) goal {
 	g := emptyGoal(t, "demo-small", folder).from("legacy/small")
 	// The fixture's lease has expired, and its lock records are those of LoopX 0.5.
-	must(t, system.RemoveAll(g.path("runtime/goals/demo-small/task-leases")))
-	must(t, os.Remove(g.stateFile()+".lock"))
+	require.NoError(t, system.RemoveAll(g.path("runtime/goals/demo-small/task-leases")))
+	require.NoError(t, os.Remove(g.stateFile()+".lock"))
 	g.flags = []string{"--writers-stopped", "--handoff-mode", "hard_lease"}
 	return g
 }
 
 func (g goal) from(fixture string) goal {
-	must(g.T, os.CopyFS(g.dir, os.DirFS(filepath.Join("../../testdata/fixtures", fixture))))
+	require.NoError(g.T, os.CopyFS(g.dir, os.DirFS(filepath.Join("../../testdata/fixtures", fixture))))
 	for _, registry := range []string{g.registry(), g.path("runtime/registry.global.json")} {
 		if exists(registry) {
 			text := strings.ReplaceAll(g.read(registry), "@GOAL@", strings.ReplaceAll(g.dir, `\`, `\\`))
-			must(g.T, os.WriteFile(registry, []byte(text), 0o600))
+			require.NoError(g.T, os.WriteFile(registry, []byte(text), 0o600))
 		}
 	}
 	return g
@@ -122,7 +117,7 @@ func (g goal) find(pattern string) string {
 func (g goal) read(path string) string {
 	g.Helper()
 	text, err := os.ReadFile(path)
-	must(g.T, err)
+	require.NoError(g.T, err)
 	return string(text)
 }
 
@@ -156,7 +151,7 @@ func (g goal) start(command *exec.Cmd) (wait func() result) {
 	g.Helper()
 	var out, complaints bytes.Buffer
 	command.Stdout, command.Stderr = &out, &complaints
-	must(g.T, command.Start())
+	require.NoError(g.T, command.Start())
 	return func() result {
 		_ = command.Wait() // the exit status is in the result
 		r := result{exit: command.ProcessState.ExitCode(), text: out.String() + complaints.String()}
@@ -255,7 +250,7 @@ func (g goal) gate(text string, nth int) gate {
 	return gate{g.counting(text).with(fmt.Sprintf("LM_PAUSE=%d:%s", nth, file)), file}
 }
 
-func (g gate) open() { must(g.T, os.WriteFile(g.file, nil, 0o600)) }
+func (g gate) open() { require.NoError(g.T, os.WriteFile(g.file, nil, 0o600)) }
 
 // hold starts a command and returns when it is at the gate. finish lets it run to its end.
 func (g gate) hold(command *exec.Cmd) (finish func() result) {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -20,19 +22,19 @@ func TestPlatformJoin(t *testing.T) {
 	patient := []string{"LOOPX_MIGRATE_LOOPX_TIMEOUT=10m", "LOOPX_EFFECT_RUNTIME_IDLE_MS=60000"} // Wine is slow
 	desk := journalGoal(t, "desk").besideLoopX().with(patient...)
 	certificate, err := gateway.Certificate(desk.path("runtime"), "", "")
-	must(t, err)
+	require.NoError(t, err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	served := make(chan error)
 	go func() {
 		served <- gateway.ServeTLS(ctx, listener, certificate, gateway.Config{Stores: store.Opener{}, Root: desk.path("runtime")})
 	}()
-	defer func() { cancel(); must(t, <-served) }()
+	defer func() { cancel(); require.NoError(t, <-served) }()
 	invitation, _ := desk.expect(desk.run("invite", "laptop", "--address", listener.Addr().String(), "--agent", "ben"), 0).Facts["invitation"].(string)
 
 	laptop := emptyGoal(t, desk.id, "Zoë's laptop").besideLoopX().with(patient...)
-	must(t, os.MkdirAll(laptop.dir, 0o700))
+	require.NoError(t, os.MkdirAll(laptop.dir, 0o700))
 	run := func(input string, words ...string) result {
 		command := laptop.command(append([]string{program}, words...)...)
 		command.Dir, command.Stdin = laptop.dir, strings.NewReader(input)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite"
 )
 
@@ -66,20 +67,20 @@ func TestPlatformLocksExcludeBothWays(t *testing.T) {
 		t.Fatal("a free lock was refused")
 	}
 	g.expect(g.exec(cutover...), 7, "lock_timeout", "kernel")
-	must(t, kernel.Close())
+	require.NoError(t, kernel.Close())
 
 	marker := state + ".ts-effect.lock"
-	must(t, os.WriteFile(marker, fmt.Appendf(nil, `{"pid":%d,"token":"loopx"}`, os.Getpid()), 0o600))
+	require.NoError(t, os.WriteFile(marker, fmt.Appendf(nil, `{"pid":%d,"token":"loopx"}`, os.Getpid()), 0o600))
 	g.expect(g.exec(g.preview(g.cutover("--lock-timeout=50ms")...)...), 7, "lock_timeout", "marker")
-	must(t, os.Chtimes(marker, time.Time{}, time.Now().Add(-time.Minute)))
+	require.NoError(t, os.Chtimes(marker, time.Time{}, time.Now().Add(-time.Minute)))
 	g.status(6, "BLOCKED", "agents cannot work", filepath.Base(marker))
-	must(t, os.Remove(marker))
+	require.NoError(t, os.Remove(marker))
 
 	stall := g.gate(selector, 1)
 	command := stall.command(g.preview(g.cutover()...)...)
 	finish := stall.hold(command)
 	kernel, granted = lockAsLoopX(t, state+".lock")
-	must(t, kernel.Close())
+	require.NoError(t, kernel.Close())
 	if granted || !strings.Contains(g.read(marker), fmt.Sprint(command.Process.Pid)) {
 		t.Errorf("kernel lock granted: %v, marker: %s", granted, g.read(marker))
 	}
@@ -100,10 +101,10 @@ func findsUsers(g goal) {
 	g.expect(finish(), 0)
 
 	db, err := sql.Open("sqlite", g.find("runtime/authority/sqlite-v0/*.sqlite"))
-	must(g.T, err)
-	must(g.T, db.QueryRow("SELECT count(*) FROM commits").Scan(new(int)))
+	require.NoError(g.T, err)
+	require.NoError(g.T, db.QueryRow("SELECT count(*) FROM commits").Scan(new(int)))
 	g.expect(g.run("rollback"), 3, "database_open")
-	must(g.T, db.Close())
+	require.NoError(g.T, db.Close())
 	g.previewAndExecute(g.rollback()...)
 }
 
@@ -113,7 +114,7 @@ func TestPlatformChecksAgainBeforePublication(t *testing.T) {
 		g := journalGoal(t, "g")
 		stall := g.gate("sqlite-v0", 3) // a rename and a removal try the destination
 		finish := stall.hold(stall.command(g.preview(g.cutover()...)...))
-		must(t, os.Rename(g.journal()+".ts-effect.lock", g.path("broken")))
+		require.NoError(t, os.Rename(g.journal()+".ts-effect.lock", g.path("broken")))
 		g.expect(finish(), 7, "lock_lost")
 		g.requireLiveOn("file")
 	})
@@ -122,7 +123,7 @@ func TestPlatformChecksAgainBeforePublication(t *testing.T) {
 		stall := g.gate("sqlite-v0", 3) // a rename and a removal try the destination
 		finish := stall.hold(stall.command(g.preview(g.cutover()...)...))
 		edited := g.read(g.stateFile()) + "\nWritten without a lock.\n"
-		must(t, os.WriteFile(g.stateFile(), []byte(edited), 0o600))
+		require.NoError(t, os.WriteFile(g.stateFile(), []byte(edited), 0o600))
 		g.expect(finish(), 6, "source_moved_while_frozen")
 		g.requireLiveOn("legacy")
 		if g.read(g.stateFile()) != edited {

@@ -8,12 +8,14 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 func lockAsLoopX(t *testing.T, path string) (file *os.File, granted bool) {
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
-	must(t, err)
+	require.NoError(t, err)
 	return file, syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil
 }
 
@@ -23,9 +25,9 @@ func TestPlatformStatusNamesAStoppedCommand(t *testing.T) {
 	stall := g.gate(selector, 2)
 	command := stall.command(g.preview(g.cutover()...)...)
 	finish := stall.hold(command)
-	must(t, command.Process.Signal(syscall.SIGSTOP))
+	require.NoError(t, command.Process.Signal(syscall.SIGSTOP))
 	g.waitUntil("it is stopped", func() bool { return system.Stopped(command.Process.Pid) })
 	g.status(6, "is stopped", fmt.Sprint("kill -CONT ", command.Process.Pid))
-	must(t, command.Process.Signal(syscall.SIGCONT))
+	require.NoError(t, command.Process.Signal(syscall.SIGCONT))
 	g.expect(finish(), 0)
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -30,24 +31,24 @@ func TestPlatformWithoutTheListOfLocks(t *testing.T) {
 // runInTerminal runs a command in an interactive bash on a terminal of its own.
 func runInTerminal(g goal, argv []string) (terminal *os.File, hangUp func()) {
 	master, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
-	must(g.T, err)
-	must(g.T, unix.IoctlSetPointerInt(master, unix.TIOCSPTLCK, 0))
+	require.NoError(g.T, err)
+	require.NoError(g.T, unix.IoctlSetPointerInt(master, unix.TIOCSPTLCK, 0))
 	number, err := unix.IoctlGetUint32(master, unix.TIOCGPTN)
-	must(g.T, err)
+	require.NoError(g.T, err)
 	slave, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	must(g.T, err)
+	require.NoError(g.T, err)
 	shell := g.command("env", "--default-signal", "bash", "--norc", "--noediting", "-i")
 	shell.Stdin, shell.Stdout, shell.Stderr = slave, slave, slave
 	shell.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	must(g.T, shell.Start())
-	must(g.T, slave.Close())
+	require.NoError(g.T, shell.Start())
+	require.NoError(g.T, slave.Close())
 	terminal = os.NewFile(uintptr(master), "terminal")
-	must(g.T, terminal.SetDeadline(time.Now().Add(2*time.Minute)))
+	require.NoError(g.T, terminal.SetDeadline(time.Now().Add(2*time.Minute)))
 	argv = slices.DeleteFunc(argv, func(word string) bool { return word == "--output=json" })
 	_, err = terminal.WriteString(screen.Shell(argv) + "; echo status=$?\n")
-	must(g.T, err)
+	require.NoError(g.T, err)
 	return terminal, func() {
-		must(g.T, terminal.Close())
+		require.NoError(g.T, terminal.Close())
 		_ = shell.Wait() // SIGHUP ends it
 	}
 }
@@ -72,7 +73,7 @@ func TestPlatformClosedTerminalLeavesTheGoalLive(t *testing.T) {
 				t.Fatal("status names no process")
 			}
 			process, err := os.FindProcess(int(pid))
-			must(t, err)
+			require.NoError(t, err)
 			hangUp()
 			stall.open()
 			g.waitUntil("the command has ended", func() bool {
@@ -94,7 +95,7 @@ func TestPlatformCtrlZDoesNotSuspendTheStall(t *testing.T) {
 	defer hangUp()
 	g.waitUntil("the stall begins", func() bool { return exists(stall.file + ".reached") })
 	_, err := terminal.WriteString("\x1a")
-	must(t, err)
+	require.NoError(t, err)
 	lines := bufio.NewScanner(terminal)
 	await := func(text string) {
 		for !strings.Contains(lines.Text(), text) {

@@ -5,13 +5,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 )
 
 func TestInvitationsThatAreRefusedBeforeAnythingIsWritten(t *testing.T) {
 	const address, week = "127.0.0.1:8443", 7 * 24 * time.Hour
-	must(t, Invite{Name: "bench", Address: address, Agents: []string{"ana"}, Lifetime: week}.Check())
+	require.NoError(t, Invite{Name: "bench", Address: address, Agents: []string{"ana"}, Lifetime: week}.Check())
 	for name, c := range map[string]struct {
 		invite Invite
 		reason string

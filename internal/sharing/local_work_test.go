@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 )
@@ -40,7 +42,7 @@ func TestOnlyAnImportIsJudgedByItsTodos(t *testing.T) {
 
 func TestAStateFileWithTodosOfItsOwnIsNotReplaced(t *testing.T) {
 	j := &joinRun{f: emptyFlow(t), stateFileTodos: []string{"todo_oven", "todo_till"}}
-	must(t, j.refuseUnsharedWork(t.Context(), gateway.Work{}))
+	require.NoError(t, j.refuseUnsharedWork(t.Context(), gateway.Work{}))
 	if err := j.refuseUnsharedWork(t.Context(), gateway.Work{Todos: []string{"todo_till"}}); reasonOf(err) != "goal_is_here" || !strings.Contains(err.Error(), "(todo_till)") {
 		t.Errorf("got %v", err)
 	}
@@ -57,5 +59,5 @@ func TestAProjectOfAnotherServiceMustLeaveFirst(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	j.seen.Mark = "a commit that the new service has"
-	must(t, j.refuseUnsharedWork(t.Context(), gateway.Work{}))
+	require.NoError(t, j.refuseUnsharedWork(t.Context(), gateway.Work{}))
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -20,13 +22,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/store"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func put(path, text string) error {
 	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600))
@@ -49,7 +44,7 @@ func TestAClonesPathsAreNotTrusted(t *testing.T) {
 		return strings.Replace(registry, "}]", `}, {"id": "blog", "repo": "@/`+repo+`", "state_file": "blog.md"}]`, 1)
 	}
 	blog, err := authority.NewPlace(t.TempDir(), "blog")
-	must(t, err)
+	require.NoError(t, err)
 	for name, c := range map[string]struct {
 		files               map[string]string
 		given, from         string
@@ -76,12 +71,12 @@ func TestAClonesPathsAreNotTrusted(t *testing.T) {
 			"ana/.loopx/registry.global.json": registry("ana/.loopx", "ana/shop", "goal.md")}, root: "home/.loopx", state: "home/shop/goal.md"},
 	} {
 		dir := pathname.Resolve(t.TempDir(), "")
-		must(t, os.MkdirAll(filepath.Join(dir, "home", "shop", "src"), 0o700))
+		require.NoError(t, os.MkdirAll(filepath.Join(dir, "home", "shop", "src"), 0o700))
 		for path, text := range c.files {
 			if path == "" {
 				path = "home/shop/.loopx/registry.json"
 			}
-			must(t, put(filepath.Join(dir, path), strings.ReplaceAll(text, "@", filepath.ToSlash(dir))))
+			require.NoError(t, put(filepath.Join(dir, path), strings.ReplaceAll(text, "@", filepath.ToSlash(dir))))
 		}
 		var choice goals.Choice
 		if c.given != "" {
@@ -96,8 +91,8 @@ func TestAClonesPathsAreNotTrusted(t *testing.T) {
 
 func emptyFlow(t *testing.T) *cutover.Flow {
 	place, err := authority.NewPlace(pathname.Resolve(t.TempDir(), ""), "shop")
-	must(t, err)
-	must(t, errors.Join(os.MkdirAll(filepath.Dir(place.Selector()), 0o700), os.MkdirAll(place.Transition(), 0o700)))
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(place.Selector()), 0o700), os.MkdirAll(place.Transition(), 0o700)))
 	return &cutover.Flow{Place: place, Folder: manifest.Open(place), Stores: store.Opener{}, Clock: time.Now, LockWait: time.Minute, Principal: manifest.Principal()}
 }
 
@@ -135,7 +130,7 @@ func TestJoinReplacesNoAuthorityThatItCannotCompare(t *testing.T) {
 		}},
 	} {
 		f := emptyFlow(t)
-		must(t, c.has(f))
+		require.NoError(t, c.has(f))
 		if err := checkLocalGoalReplaceable(f, alias); reasonOf(err) != c.reason {
 			t.Errorf("a host with %s: %v", name, err)
 		}
@@ -145,12 +140,12 @@ func TestJoinReplacesNoAuthorityThatItCannotCompare(t *testing.T) {
 func TestWorkThatArrivesDuringAJoinIsKept(t *testing.T) {
 	j := &joinRun{f: emptyFlow(t)}
 	j.project.Registration.StateFile, j.project.state = filepath.Join(t.TempDir(), "goal.md"), []byte("before")
-	must(t, put(j.project.Registration.StateFile, "before"))
-	must(t, j.checkNoNewLocalWork(t.Context(), false))
+	require.NoError(t, put(j.project.Registration.StateFile, "before"))
+	require.NoError(t, j.checkNoNewLocalWork(t.Context(), false))
 	j.localHeads = []localHead{{Mark: gateway.Mark{Cursor: 1}}}
 	changedStore := j.checkNoNewLocalWork(t.Context(), false)
 	j.localHeads = nil
-	must(t, put(j.project.Registration.StateFile, "after"))
+	require.NoError(t, put(j.project.Registration.StateFile, "after"))
 	if changedFile := j.checkNoNewLocalWork(t.Context(), false); reasonOf(changedStore) != "plan_changed" || reasonOf(changedFile) != "plan_changed" {
 		t.Errorf("a changed store: %v; a changed state file: %v", changedStore, changedFile)
 	}
@@ -167,11 +162,11 @@ func TestLeaveRemovesOnlyAJoinedGoal(t *testing.T) {
 		return err
 	}
 	f := emptyFlow(t)
-	must(t, selects(f, "acme"))
+	require.NoError(t, selects(f, "acme"))
 	if err := run(f); reasonOf(err) != "wrong_phase" {
 		t.Errorf("a Goal in PostgreSQL: %v", err)
 	}
-	must(t, errors.Join(selects(f, gateway.ServiceTenant), put(f.Place.Journal(), "{}")))
+	require.NoError(t, errors.Join(selects(f, gateway.ServiceTenant), put(f.Place.Journal(), "{}")))
 	if err := run(f); reasonOf(err) != "place_taken" || !gateway.Joined(f.Place) {
 		t.Errorf("beside a local store: %v", err)
 	}
@@ -179,9 +174,9 @@ func TestLeaveRemovesOnlyAJoinedGoal(t *testing.T) {
 	// This host has lost its token, and its project now has another Goal of that name.
 	global, other := filepath.Join(f.Place.Root(), "registry.global.json"), filepath.Join(t.TempDir(), "registry.json")
 	f.Registration.Path = other
-	must(t, errors.Join(os.Remove(f.Place.Journal()), fence.ColdImport{OperationID: "join"}.Engage(f.Place),
+	require.NoError(t, errors.Join(os.Remove(f.Place.Journal()), fence.ColdImport{OperationID: "join"}.Engage(f.Place),
 		put(global, `{"goals": [{"id": "shop"}, {"id": "blog"}]}`), put(other, `{"common_runtime_root": "elsewhere", "goals": [{"id": "shop"}]}`)))
-	must(t, run(f))
+	require.NoError(t, run(f))
 	if registryListsGoal(global, "shop") || !registryListsGoal(global, "blog") || !registryListsGoal(other, "shop") || pathname.Exists(f.Place.Selector()) || pathname.Exists(f.Place.WriterFence()) {
 		t.Error("leave removed too little or too much")
 	}
@@ -189,7 +184,7 @@ func TestLeaveRemovesOnlyAJoinedGoal(t *testing.T) {
 	const own = `{"goals": [{"id": "shop", "next_probe": "make probe"}]}`
 	f = emptyFlow(t)
 	f.Registration.Path = other
-	must(t, errors.Join(selects(f, gateway.ServiceTenant), put(other, own), run(f)))
+	require.NoError(t, errors.Join(selects(f, gateway.ServiceTenant), put(other, own), run(f)))
 	copies, _ := filepath.Glob(filepath.Join(f.Folder.Quarantine("before-leave"), "*", "registry.json"))
 	if len(copies) != 1 || registryListsGoal(other, "shop") {
 		t.Fatalf("the entry is still registered, or has not one copy: %v", copies)
@@ -201,7 +196,7 @@ func TestLeaveRemovesOnlyAJoinedGoal(t *testing.T) {
 
 func TestAClonesPolicyIsTakenWithoutItsStop(t *testing.T) {
 	cloned, err := registry.ParseObject([]byte(`{"id": "shop", "activation": {"state": "stopped"}, "activation_state": "stopped", "role": "x"}`))
-	must(t, err)
+	require.NoError(t, err)
 	p := project{entry: cloned}
 	if entry := p.withClonedPolicy(nil); len(entry) != 1 || entry.Text("role") != "x" {
 		t.Errorf("the entry is %s", entry.JSON())

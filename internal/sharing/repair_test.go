@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -33,10 +35,10 @@ func joinedHome(t *testing.T) (home string) {
 		link.GoalID = id
 		entry := fmt.Sprintf(`{"id": %q, "repo": %q, "state_file": "docs/goal.md", "next_probe": "make probe"`, id, filepath.Join(home, id))
 		copies = append(copies, entry+fmt.Sprintf(`, "source_registry": %q, "synced_at": "today"}`, link.Registry))
-		must(t, errors.Join(err, os.MkdirAll(filepath.Dir(place.Selector()), 0o700), fence.Select(place, link.Selection()), link.Save(place),
+		require.NoError(t, errors.Join(err, os.MkdirAll(filepath.Dir(place.Selector()), 0o700), fence.Select(place, link.Selection()), link.Save(place),
 			put(link.Registry, fmt.Sprintf(`{"common_runtime_root": %q, "goals": [%s}]}`, root, entry)), put(filepath.Join(home, id, "docs", "goal.md"), "prose")))
 	}
-	must(t, put(filepath.Join(root, "registry.global.json"), `{"goals": [`+strings.Join(copies, ",")+`]}`))
+	require.NoError(t, put(filepath.Join(root, "registry.global.json"), `{"goals": [`+strings.Join(copies, ",")+`]}`))
 	return home
 }
 
@@ -54,7 +56,7 @@ func TestWhichGoalAJoinWithoutInvitationMeans(t *testing.T) {
 	} {
 		home := joinedHome(t)
 		for _, id := range strings.Fields(c.removed) {
-			must(t, os.Remove(registryIn(home, id)))
+			require.NoError(t, os.Remove(registryIn(home, id)))
 		}
 		j := Join{Choice: goals.Choice{GoalID: c.goal, Registry: pathname.Resolve(c.registry, home)}, Around: fence.Surroundings{Home: home, Folder: filepath.Join(home, c.from)}}
 		found := FindMemberships(j.Choice, j.Around)
@@ -73,11 +75,11 @@ func TestWhichGoalAJoinWithoutInvitationMeans(t *testing.T) {
 
 func TestARepairRecallsTheProjectsOwnEntry(t *testing.T) {
 	home := joinedHome(t)
-	must(t, os.Remove(registryIn(home, "shop")))
+	require.NoError(t, os.Remove(registryIn(home, "shop")))
 	j := Join{Around: fence.Surroundings{Home: home, Folder: filepath.Join(home, "shop")}}
-	must(t, j.UseToken(FindMemberships(j.Choice, j.Around)))
+	require.NoError(t, j.UseToken(FindMemberships(j.Choice, j.Around)))
 	p, err := findProject("shop", j.Choice, j.Around)
-	must(t, errors.Join(err, p.recoverEntry(j.member)))
+	require.NoError(t, errors.Join(err, p.recoverEntry(j.member)))
 	made, err := p.prepareTemplate(t.Context(), LoopX{Program: "absent"}, "")
 	if err != nil || string(made.state) != "prose" || made.entry.Text("next_probe") != "make probe" || made.entry.Get("synced_at") != nil {
 		t.Errorf("%v: the entry is %s, the state file %q", err, made.entry.JSON(), made.state)
@@ -85,7 +87,7 @@ func TestARepairRecallsTheProjectsOwnEntry(t *testing.T) {
 
 	// The token must not be copied into a second runtime root.
 	p, err = findProject("shop", goals.Choice{RuntimeRoot: t.TempDir()}, j.Around)
-	if must(t, err); reasonOf(p.recoverEntry(j.member)) != "two_runtime_roots" {
+	if require.NoError(t, err); reasonOf(p.recoverEntry(j.member)) != "two_runtime_roots" {
 		t.Error("another runtime root is not refused")
 	}
 }
@@ -93,10 +95,10 @@ func TestARepairRecallsTheProjectsOwnEntry(t *testing.T) {
 // repairOfShop returns a join without an invitation, as it stands after the comparison with the service.
 func repairOfShop(t *testing.T, home string) *joinRun {
 	j := &joinRun{Join: Join{OperationID: "join", Around: fence.Surroundings{Home: home, Folder: filepath.Join(home, "shop")}}}
-	must(t, j.UseToken(FindMemberships(j.Choice, j.Around)))
+	require.NoError(t, j.UseToken(FindMemberships(j.Choice, j.Around)))
 	var err error
 	j.project, err = findProject("shop", j.Choice, j.Around)
-	must(t, errors.Join(err, j.project.recoverEntry(j.member)))
+	require.NoError(t, errors.Join(err, j.project.recoverEntry(j.member)))
 	j.f, j.link, j.keptDir = emptyFlow(t), j.member.link, filepath.Join(home, "kept")
 	j.f.Place, j.f.Folder = j.project.Place, manifest.Open(j.project.Place)
 	return j
@@ -105,11 +107,11 @@ func repairOfShop(t *testing.T, home string) *joinRun {
 func TestARepairKeepsThisHostsFiles(t *testing.T) {
 	const pulled = `{"goals": [{"id": "shop", "repo": "/home/teammate/shop", "state_file": "other.md"}]}`
 	home := joinedHome(t)
-	must(t, put(registryIn(home, "shop"), pulled))
+	require.NoError(t, put(registryIn(home, "shop"), pulled))
 	j := repairOfShop(t, home)
 	followed := filepath.Join(filepath.Dir(gateway.LinkPath(j.f.Place)), decisions.RecordName)
-	must(t, put(followed, "this host's own stop"))
-	must(t, j.switchToService(t.Context(), []byte("a new state file")))
+	require.NoError(t, put(followed, "this host's own stop"))
+	require.NoError(t, j.switchToService(t.Context(), []byte("a new state file")))
 	for path, want := range map[string]string{
 		filepath.Join(home, "shop", "docs", "goal.md"): "prose",
 		filepath.Join(home, "kept", "goal.md"):         "prose",
@@ -125,7 +127,7 @@ func TestARepairKeepsThisHostsFiles(t *testing.T) {
 // The machine's registry has one entry for a Goal, which another project may have replaced.
 func TestARepairTakesNoEntryOfAnotherProject(t *testing.T) {
 	home := joinedHome(t)
-	must(t, errors.Join(os.Remove(registryIn(home, "shop")), put(filepath.Join(home, ".loopx", "registry.global.json"),
+	require.NoError(t, errors.Join(os.Remove(registryIn(home, "shop")), put(filepath.Join(home, ".loopx", "registry.global.json"),
 		fmt.Sprintf(`{"goals": [{"id": "shop", "repo": %q, "state_file": "docs/goal.md", "source_registry": %q}]}`, filepath.Join(home, "blog"), registryIn(home, "blog")))))
 	if p := repairOfShop(t, home).project; p.recoveredEntry != nil || p.Registration.Project != filepath.Join(home, "shop") {
 		t.Errorf("the project %s got the entry %s", p.Registration.Project, p.recoveredEntry.JSON())
@@ -134,11 +136,11 @@ func TestARepairTakesNoEntryOfAnotherProject(t *testing.T) {
 	// A project that was deleted, and cloned again into another folder, starts with a new entry.
 	home = joinedHome(t)
 	clone := filepath.Join(home, "clone")
-	must(t, errors.Join(os.RemoveAll(filepath.Join(home, "shop")), os.Mkdir(clone, 0o700)))
+	require.NoError(t, errors.Join(os.RemoveAll(filepath.Join(home, "shop")), os.Mkdir(clone, 0o700)))
 	j := Join{Choice: goals.Choice{GoalID: "shop"}, Around: fence.Surroundings{Home: home, Folder: clone}}
-	must(t, j.UseToken(FindMemberships(j.Choice, j.Around)))
+	require.NoError(t, j.UseToken(FindMemberships(j.Choice, j.Around)))
 	p, err := findProject("shop", j.Choice, j.Around)
-	if must(t, errors.Join(err, p.recoverEntry(j.member))); p.recoveredEntry != nil {
+	if require.NoError(t, errors.Join(err, p.recoverEntry(j.member))); p.recoveredEntry != nil {
 		t.Errorf("the clone got the entry %s", p.recoveredEntry.JSON())
 	}
 }
@@ -146,16 +148,16 @@ func TestARepairTakesNoEntryOfAnotherProject(t *testing.T) {
 func TestAnInterruptedLeaveIsFoundByItsPlan(t *testing.T) {
 	home := joinedHome(t)
 	place, err := authority.NewPlace(filepath.Join(home, ".loopx"), "shop")
-	must(t, err)
+	require.NoError(t, err)
 	r := cutover.Request{Command: "leave", OperationID: "op", Execute: true}
 	plan, err := planLeave(&cutover.Flow{Place: place, Folder: manifest.Open(place)}, r)
-	must(t, err)
+	require.NoError(t, err)
 	r.PlanDigest, err = plan.Digest()
-	must(t, errors.Join(err, put(registryIn(home, "blog"), `{"goals": []}`)))
+	require.NoError(t, errors.Join(err, put(registryIn(home, "blog"), `{"goals": []}`)))
 	if found, is := FindEarlierLeave(place.Root(), "", r); is {
 		t.Errorf("before it began: %s", found.GoalID())
 	}
-	must(t, put(registryIn(home, "shop"), `{"goals": []}`))
+	require.NoError(t, put(registryIn(home, "shop"), `{"goals": []}`))
 	if found, _ := FindEarlierLeave(place.Root(), "", r); found != place {
 		t.Errorf("found %q", found.GoalID())
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
 )
 
@@ -20,7 +22,7 @@ func BenchmarkTenTimesTheGoal(b *testing.B) {
 			took[i][name] = time.Since(began)
 		}
 		desk, laptop := newMachine(b, "shop"), newMachine(b, "shop")
-		must(b, desk.restore(saveBackup(b, backuptest.State), "commands_in_backup"))
+		require.NoError(b, desk.restore(saveBackup(b, backuptest.State), "commands_in_backup"))
 		rewrite := func(m *machine, every int, text string) {
 			for n := 0; n < size; n += every {
 				write(b, m.note(filepath.Join(fmt.Sprint(n%20), fmt.Sprint(n, ".md"))), fmt.Sprintln(text, n))
@@ -28,7 +30,7 @@ func BenchmarkTenTimesTheGoal(b *testing.B) {
 		}
 		rewrite(desk, 1, "Written")
 		for n := range size {
-			must(b, desk.commit(fmt.Sprint("commit-", n)))
+			require.NoError(b, desk.commit(fmt.Sprint("commit-", n)))
 		}
 		var file string
 		timed("export", func() { file = desk.export(false) })

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
@@ -37,7 +39,7 @@ func (m *machine) restored(file string, take ...string) (migrate.Result, error) 
 func (m *machine) restoreTaking(file string, take ...string) (reverse []string) {
 	m.t.Helper()
 	result, err := m.restored(file, take...)
-	must(m.t, err)
+	require.NoError(m.t, err)
 	return transfer.OtherVersions(result.Facts)
 }
 
@@ -89,7 +91,7 @@ func TestAChoiceThatNamesNothingIsRefused(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
 	file := m.export(false)
-	must(t, os.Remove(m.stateFile()))
+	require.NoError(t, os.Remove(m.stateFile()))
 	for take, want := range map[string]string{"theirs": "flag_value", "backup:": "flag_value", "backup:porse": "flag_value", "../..:prose": "flag_value",
 		"backup:prose host:prose": "flags_exclude", "restore-0123456789abcdef": "file_missing"} {
 		_, err := m.restored(file, strings.Fields(take)...)
@@ -108,7 +110,7 @@ func TestAChoiceOutlastsTheNextRestore(t *testing.T) {
 	write(t, m.note("a.md"), "one\n")
 	write(t, m.note("b.md"), "one\n")
 	m.restoreTaking(file, "backup", "host:project/.loopx/goals/shop/a.md")
-	must(t, os.Remove(m.stateFile()))
+	require.NoError(t, os.Remove(m.stateFile()))
 	if m.restoreTaking(file); read(t, m.note("a.md")) != "one\n" || read(t, m.note("b.md")) != "one\ntwo\n" {
 		t.Errorf("the notes are %q and %q", read(t, m.note("a.md")), read(t, m.note("b.md")))
 	}
@@ -126,7 +128,7 @@ func TestAWreckIsMissing(t *testing.T) {
 	for _, wreck := range []string{stub, stub + "\n## Progress Ledger\n\n- Rewarded.\n", "", "\n", "\x00\x00\x00"} {
 		write(t, m.stateFile(), wreck)
 		write(t, m.note("notes.md"), "")
-		must(t, m.commit("after "+time.Now().Format(time.RFC3339Nano)))
+		require.NoError(t, m.commit("after "+time.Now().Format(time.RFC3339Nano)))
 		if others := m.restoreTaking(file); others != nil || !strings.Contains(read(t, m.stateFile()), "> Ship it") || read(t, m.note("notes.md")) != "Buy flour.\n" {
 			t.Errorf("after %q the other versions are %q, and the state file is\n%s", wreck, others, read(t, m.stateFile()))
 		}
@@ -134,7 +136,7 @@ func TestAWreckIsMissing(t *testing.T) {
 	prose := read(t, m.stateFile())
 	write(t, m.stateFile(), stub)
 	plan, err := m.goal().Preview(t.Context(), exportTo(filepath.Join(t.TempDir(), "x")))
-	must(t, err)
+	require.NoError(t, err)
 	expectMentions(t, "the preview of the export", notesOf(plan), "the backup has no prose")
 	ofStub := m.export(false)
 	write(t, m.stateFile(), prose)
@@ -186,19 +188,19 @@ func TestAHandOverLeavesOtherGoalsAndLinks(t *testing.T) {
 	t.Parallel()
 	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	runs, disk := filepath.Join(desk.place.Root(), "goals", "shop", "runs"), filepath.Join(t.TempDir(), "runs")
-	must(t, os.Rename(runs, disk))
+	require.NoError(t, os.Rename(runs, disk))
 	if os.Symlink(disk, runs) != nil { // Windows needs a privilege
 		return
 	}
 	desk.edit(t, desk.options.Registry, `"goals": [`, `"goals": [{"id": "other", "repo": ".", "state_file": ".loopx/goals/shop/OTHER.md"},`)
 	write(t, filepath.Join(disk, "old.json"), "{}")
-	must(t, laptop.restore(desk.export(true), "commands_in_backup"))
+	require.NoError(t, laptop.restore(desk.export(true), "commands_in_backup"))
 	stay := []string{desk.note("OTHER.md"), filepath.Join(desk.project, ".loopx", "goals", "shop2", "notes.md"), filepath.Join(desk.place.Root(), "goals", "other", "log")}
 	for _, path := range stay {
 		write(t, path, "Another Goal's.")
 	}
 	theirs := filepath.Join(laptop.place.Root(), "goals", "shop", "runs")
-	must(t, os.Rename(filepath.Join(theirs, "old.json"), filepath.Join(theirs, "new.json")))
+	require.NoError(t, os.Rename(filepath.Join(theirs, "old.json"), filepath.Join(theirs, "new.json")))
 	desk.restoreTaking(laptop.export(true))
 	for _, path := range append(stay, filepath.Join(disk, "new.json")) {
 		read(t, path)
@@ -215,8 +217,8 @@ func TestAHandOverToAProjectInTheHomeFolder(t *testing.T) {
 	laptop.place, _ = authority.NewPlace(filepath.Join(laptop.project, ".loopx"), "shop")
 	laptop.options.RuntimeRoot = laptop.place.Root()
 	write(t, desk.note("notes.md"), "Buy flour.\n")
-	must(t, laptop.restore(desk.export(false), "commands_in_backup"))
-	must(t, desk.commit("later"))
+	require.NoError(t, laptop.restore(desk.export(false), "commands_in_backup"))
+	require.NoError(t, desk.commit("later"))
 	if others := laptop.restoreTaking(desk.export(true)); others != nil || read(t, laptop.note("rollout-event-log.jsonl")) == "" {
 		t.Errorf("it has quarantined %q", others)
 	}
@@ -226,14 +228,14 @@ func TestEarlierBackupsSayNothingOfWhatTheyCannotCarry(t *testing.T) {
 	t.Parallel()
 	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	write(t, desk.note("check.sh"), "one\ntwo\n")
-	must(t, laptop.restore(desk.export(false), "commands_in_backup"))
+	require.NoError(t, laptop.restore(desk.export(false), "commands_in_backup"))
 	all := backuptest.Unpack(t, []byte(read(t, desk.export(true))))
 	write(t, laptop.note("check.sh"), "one\n")
 	write(t, laptop.note("notes.md"), "Version 1 has no notes.\n")
-	must(t, os.Chmod(laptop.note("check.sh"), 0o700))
+	require.NoError(t, os.Chmod(laptop.note("check.sh"), 0o700))
 	laptop.restoreTaking(saveBackup(t, all.Replace("manifest.json", "loopx_migrate_backup_v3", "loopx_migrate_backup_v1").Replace("manifest.json", `"execute_bits"`, `"unknown"`).Pack(t)))
 	info, err := os.Stat(laptop.note("check.sh"))
-	if must(t, err); info.Size() != 8 || info.Mode()&0o100 == 0 && runtime.GOOS != "windows" || !pathname.Exists(laptop.note("notes.md")) {
+	if require.NoError(t, err); info.Size() != 8 || info.Mode()&0o100 == 0 && runtime.GOOS != "windows" || !pathname.Exists(laptop.note("notes.md")) {
 		t.Errorf("the script has %d bytes and the mode %s, or the notes are gone", info.Size(), info.Mode())
 	}
 }
@@ -241,9 +243,9 @@ func TestEarlierBackupsSayNothingOfWhatTheyCannotCarry(t *testing.T) {
 func TestEveryFileOfAHandOverIsTheSameHandOver(t *testing.T) {
 	t.Parallel()
 	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
-	must(t, laptop.restore(desk.export(true), "commands_in_backup"))
+	require.NoError(t, laptop.restore(desk.export(true), "commands_in_backup"))
 	again := desk.export(false)
-	must(t, desk.restore(laptop.export(true)))
+	require.NoError(t, desk.restore(laptop.export(true)))
 	laptop.expectHolds(again, "handed_over:4")
 }
 
@@ -255,12 +257,12 @@ func TestTheProjectRecordTravels(t *testing.T) {
 		"session_bindings": [{"session_id": "a", "foreground_goal_id": "shop"}, {"session_id": "b", "foreground_goal_id": "shop"}, {"session_id": "c", "foreground_goal_id": "x"}], "goals": [`)
 	write(t, laptop.options.Registry, `{"session_bindings": [{"session_id": "b", "foreground_goal_id": "other"}]}`)
 	file := desk.export(true)
-	must(t, laptop.restore(file, "commands_in_backup"))
+	require.NoError(t, laptop.restore(file, "commands_in_backup"))
 	var got struct {
 		Projects json.RawMessage
 		Bindings json.RawMessage `json:"session_bindings"`
 	}
-	must(t, json.Unmarshal([]byte(read(t, laptop.options.Registry)), &got))
+	require.NoError(t, json.Unmarshal([]byte(read(t, laptop.options.Registry)), &got))
 	want := `[{"project_id":"p","knowledge_root":` + string(registry.Quote(laptop.project)) + `}]` +
 		`[{"session_id":"b","foreground_goal_id":"other"},{"session_id":"a","foreground_goal_id":"shop"}]`
 	if text := strings.Join(strings.Fields(string(got.Projects)+string(got.Bindings)), ""); text != want {
@@ -273,21 +275,21 @@ func TestOffersComeBackAsOffers(t *testing.T) {
 	t.Parallel()
 	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	installed, err := validation.Installed(desk.place, desk.stateFile())
-	must(t, err)
-	must(t, os.RemoveAll(validation.Dir(desk.place)))
+	require.NoError(t, err)
+	require.NoError(t, os.RemoveAll(validation.Dir(desk.place)))
 	write(t, desk.stateFile(), "# Shop\n\n## Agent Todo\n")
 	plan, err := desk.goal().Preview(t.Context(), exportTo(filepath.Join(t.TempDir(), "x")))
-	must(t, err)
+	require.NoError(t, err)
 	expectMentions(t, "the preview of the export", notesOf(plan), "does not have the validation command of "+validated)
 	for digest, command := range installed {
-		must(t, gateway.KeepOffers(desk.place, []validation.Command{command}))
-		must(t, laptop.restore(desk.export(false)))
+		require.NoError(t, gateway.KeepOffers(desk.place, []validation.Command{command}))
+		require.NoError(t, laptop.restore(desk.export(false)))
 		offered, err := gateway.OfferedValidations(laptop.place, []string{digest})
-		must(t, err)
+		require.NoError(t, err)
 		if has, _ := validation.Installed(laptop.place, laptop.stateFile()); len(has) > 0 || offered[digest].String() != `"make test"` {
 			t.Errorf("the laptop has installed %v, and is offered %v", has, offered)
 		}
-		must(t, laptop.acceptingAll(migrate.Request{Command: "project"}))
+		require.NoError(t, laptop.acceptingAll(migrate.Request{Command: "project"}))
 	}
 	expectMentions(t, "the state file", read(t, laptop.stateFile()), "make%20test")
 }
@@ -295,9 +297,9 @@ func TestOffersComeBackAsOffers(t *testing.T) {
 func TestAHostsOwnOldHandOverReplacesNothing(t *testing.T) {
 	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	first := desk.export(true)
-	must(t, laptop.restore(first, "commands_in_backup"))
-	must(t, desk.restore(laptop.export(true)))
-	must(t, os.WriteFile(desk.note("NEW.md"), []byte("written since\n"), 0o600))
+	require.NoError(t, laptop.restore(first, "commands_in_backup"))
+	require.NoError(t, desk.restore(laptop.export(true)))
+	require.NoError(t, os.WriteFile(desk.note("NEW.md"), []byte("written since\n"), 0o600))
 	expectRefusal(t, desk.restore(first), "goal_exists")
 	expectMentions(t, "the note", read(t, desk.note("NEW.md")), "written since")
 }
@@ -306,7 +308,7 @@ func TestABackupOfAStubDoesNotSayThatNothingIsLacking(t *testing.T) {
 	m := newMachineWithShop(t)
 	const stub = "# Recovered Todo projection\n\n> Regenerated from canonical Todo authority. Non-Todo sections are not in this provider " +
 		"snapshot and were not recovered. This is a Todo projection, not a complete Goal-state restore.\n"
-	must(t, os.WriteFile(m.stateFile(), []byte(stub), 0o600))
+	require.NoError(t, os.WriteFile(m.stateFile(), []byte(stub), 0o600))
 	err := m.restore(m.export(false))
 	expectRefusal(t, err, "goal_exists")
 	expectMentions(t, "the refusal", err.Error(), "restore an earlier one")

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
@@ -44,7 +46,7 @@ func TestAHandOverToADriveThatFails(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "goal.tar.gz")
 		frozen := m.readOnlyWhen(filepath.Dir(file), func(e faultio.Effect) bool { return c.from(e, file) })
 		expectRefusal(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: file, HandOver: true}), "backup_unwritable")
-		must(t, m.commit(name))
+		require.NoError(t, m.commit(name))
 		if _, err := os.Stat(file); err == nil || *frozen != c.frozen || m.status().State == "unfinished" {
 			t.Errorf("%s: frozen %v, then %s; the file: %v", name, *frozen, m.status().State, err)
 		}
@@ -57,7 +59,7 @@ func TestAHandOverTriesTheRegistryBeforeTheFreeze(t *testing.T) {
 	if err := m.runRequest(migrate.Request{Command: migrate.Export, Backup: t.TempDir(), HandOver: true}); err == nil || *frozen || m.status().State == "unfinished" {
 		t.Errorf("frozen %v, then %s: %v", *frozen, m.status().State, err)
 	}
-	must(t, m.commit("still-here"))
+	require.NoError(t, m.commit("still-here"))
 }
 
 func TestTakingBackFromAReadOnlyDriveNamesTheFile(t *testing.T) {
@@ -66,10 +68,10 @@ func TestTakingBackFromAReadOnlyDriveNamesTheFile(t *testing.T) {
 	m.readOnlyWhen(filepath.Dir(file), func(faultio.Effect) bool { return true })
 	goal := m.goal()
 	plan, err := goal.Preview(t.Context(), accepting(abort, "handed_over:4"))
-	must(t, err)
+	require.NoError(t, err)
 	result, err := goal.Execute(t.Context(), plan)
-	must(t, err)
-	must(t, m.commit("back"))
+	require.NoError(t, err)
+	require.NoError(t, m.commit("back"))
 	if len(result.Notes) == 0 || !strings.Contains(result.Notes[0].Text, file+" could not be removed") {
 		t.Errorf("the notes are %q", result.Notes)
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
@@ -19,16 +21,16 @@ func TestLaterCommitsAreGivenUpOnlyByNameAndHold(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
 	file := m.export(false)
-	must(t, m.commit("wreck"))
-	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
-	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}}))
+	require.NoError(t, m.commit("wreck"))
+	require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
+	require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}}))
 	commitLease(t, m.database(side.AccessWrite), 6)
 	refused, err := m.restored(file, "backup")
 	expectRefusal(t, err, "goal_exists")
 	expectMentions(t, "the refusal", err.Error(), "2 later commits")
 	offered := refused.Next[len(refused.Next)-1].Do
 	expectRefusal(t, m.restoreWith(offered), hold.CommitsMissing)
-	must(t, m.restoreWith(accepting(offered, "commits_missing:4")))
+	require.NoError(t, m.restoreWith(accepting(offered, "commits_missing:4")))
 	if got := m.operations(); len(got) != 5 || !slices.Equal(got[:4], shopOperations) || got[4] == "wreck" {
 		t.Errorf("the Goal has %q, want the backup's commits and one that skips epochs", got)
 	}
@@ -40,10 +42,10 @@ func TestLaterCommitsAreGivenUpOnlyByNameAndHold(t *testing.T) {
 func TestAServersHistoryIsNeverTaken(t *testing.T) {
 	m, server := changeServerStore(t, pgtest.New(t))
 	file := m.export(false)
-	must(t, m.direct(server, "wreck"))
+	require.NoError(t, m.direct(server, "wreck"))
 	expectRefusal(t, m.restoreWith(takingHistory(file, "commits_missing:4")), "goal_in_server")
-	must(t, m.runRequest(rollback))
-	must(t, m.restoreWith(takingHistory(file, "commits_missing:4")))
+	require.NoError(t, m.runRequest(rollback))
+	require.NoError(t, m.restoreWith(takingHistory(file, "commits_missing:4")))
 }
 
 func TestHistoryIsTakenAcrossAMigrationFromMarkdown(t *testing.T) {
@@ -51,20 +53,20 @@ func TestHistoryIsTakenAcrossAMigrationFromMarkdown(t *testing.T) {
 	m := newMachineInMarkdown(t)
 	ofMarkdown := m.export(false)
 	expectRefusal(t, m.restoreWith(takingHistory(ofMarkdown)), "flag_value")
-	must(t, m.runRequest(importToSQLite))
-	must(t, m.commit("in-the-store"))
+	require.NoError(t, m.runRequest(importToSQLite))
+	require.NoError(t, m.commit("in-the-store"))
 	ofStore := m.export(false)
-	must(t, m.acceptingAll(rollback))
+	require.NoError(t, m.acceptingAll(rollback))
 	expectRefusal(t, m.restoreWith(takingHistory(ofStore)), hold.CommitsMissing)
-	must(t, m.restoreWith(takingHistory(ofStore, "commits_missing:2")))
+	require.NoError(t, m.restoreWith(takingHistory(ofStore, "commits_missing:2")))
 	expectRefusal(t, m.restoreWith(takingHistory(ofMarkdown)), hold.CommitsMissing)
-	must(t, m.restoreWith(takingHistory(ofMarkdown, "commits_missing:1")))
+	require.NoError(t, m.restoreWith(takingHistory(ofMarkdown, "commits_missing:1")))
 	if got := m.operations(); len(got) != 1 {
 		t.Errorf("the Goal has %q, want only the import", got)
 	}
 
 	plan, err := m.goal().Preview(t.Context(), migrate.Request{Command: migrate.Export, Backup: t.TempDir(), HandOver: true})
-	must(t, err)
+	require.NoError(t, err)
 	expectMentions(t, "the hand-over", notesOf(plan), "original Markdown files stay", "files.json")
 }
 

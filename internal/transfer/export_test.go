@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
@@ -29,13 +31,13 @@ func exportTo(path string) migrate.Request {
 func unpacked(t *testing.T, path string) (backup.Stage, backup.Contents) {
 	t.Helper()
 	file, err := backup.Open(t.Context(), path)
-	must(t, err)
+	require.NoError(t, err)
 	goal, err := file.Goal(file.IDs[0])
-	must(t, err)
+	require.NoError(t, err)
 	stage, err := backup.NewStage(t.TempDir(), goal.ID)
-	must(t, err)
+	require.NoError(t, err)
 	contents, err := file.Extract(t.Context(), goal, stage)
-	must(t, err)
+	require.NoError(t, err)
 	return stage, contents
 }
 
@@ -75,18 +77,18 @@ func TestExportCarriesOrNames(t *testing.T) {
 	write(t, filepath.Join(codex, "automations", "nightly", "automation.toml"), `prompt = "loopx quota should-run --goal-id shop"`)
 	named := []string{"deeper than a backup allows", "ben remembered", "1 open request", "nightly", "private settings", "chat bindings"}
 	if runs, disk := filepath.Join(m.place.Root(), "goals", "shop", "runs"), filepath.Join(m.dir, "disk"); runtime.GOOS != "windows" {
-		must(t, os.Rename(runs, disk))
-		must(t, os.Symlink(disk, runs))
-		must(t, os.Symlink(filepath.Join(m.project, ".loopx", "config"), filepath.Join(runs, "..", "materials")))
+		require.NoError(t, os.Rename(runs, disk))
+		require.NoError(t, os.Symlink(disk, runs))
+		require.NoError(t, os.Symlink(filepath.Join(m.project, ".loopx", "config"), filepath.Join(runs, "..", "materials")))
 		carried["runtime/goals/shop/runs/index.jsonl"], named = read(t, disk, "index.jsonl"), append(named, "materials is a link")
 		expectRefusal(t, m.runRequest(exportTo(disk)), "flag_value")
 	}
 
 	goal, file := m.goal(), filepath.Join(t.TempDir(), "shop.tar.gz")
 	plan, err := goal.Preview(t.Context(), exportTo(file))
-	must(t, err)
+	require.NoError(t, err)
 	_, err = goal.Execute(t.Context(), plan)
-	must(t, err)
+	require.NoError(t, err)
 	stage, contents := unpacked(t, file)
 	for path, want := range carried {
 		if got := read(t, stage.Dir, strings.NewReplacer("runtime/", "root/", "project/", "project-files/").Replace(path)); got != want {
@@ -110,20 +112,20 @@ func TestExportCarriesTheReceiptsOfARolledBackGoal(t *testing.T) {
 	bakery := fixture.NewBakery(t, fixture.BakeryState)
 	m := &machine{t: t, options: migrate.Options{Registry: bakery.Registry, LoopX: "none"}}
 	m.place = m.goal().Flow.Place
-	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true}))
-	must(t, m.commit("in-sqlite"))
-	must(t, m.runRequest(migrate.Request{Command: migrate.Rollback, WritersStopped: true}, "receipts_not_replayable", "legacy_read_only_in_loopx_2_1"))
+	require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true}))
+	require.NoError(t, m.commit("in-sqlite"))
+	require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Rollback, WritersStopped: true}, "receipts_not_replayable", "legacy_read_only_in_loopx_2_1"))
 	file, err := backup.Open(t.Context(), m.export(false))
-	must(t, err)
+	require.NoError(t, err)
 	if found, err := transfer.Verify(t.Context(), store.Opener{}, file, "bakery"); err != nil || !found.Markdown || found.OperationID != "in-sqlite" {
 		t.Fatalf("the backup has %+v: %v", found, err)
 	}
 
-	must(t, os.RemoveAll(filepath.Join(m.place.Migration(), "retained")))
+	require.NoError(t, os.RemoveAll(filepath.Join(m.place.Migration(), "retained")))
 	if _, contents := unpacked(t, m.export(false)); contents.Retained != nil || !strings.Contains(fmt.Sprint(contents.Omitted), "receipts") {
 		t.Errorf("without the archive, the backup says %q", contents.Omitted)
 	}
-	must(t, os.Remove(m.goal().Flow.Registration.StateFile))
+	require.NoError(t, os.Remove(m.goal().Flow.Registration.StateFile))
 	_, err = m.goal().Preview(t.Context(), exportTo(t.TempDir()))
 	expectRefusal(t, err, "state_file_missing")
 }
@@ -133,9 +135,9 @@ func TestAFolderGetsANewNameEachTime(t *testing.T) {
 	m, dir := newMachineWithShop(t), t.TempDir()
 	goal := m.goal()
 	goal.Flow.Clock = func() time.Time { return time.Date(2031, 2, 3, 4, 5, 6, 0, time.UTC) }
-	must(t, m.apply(goal, exportTo(dir)))
+	require.NoError(t, m.apply(goal, exportTo(dir)))
 	plan, err := goal.Preview(t.Context(), exportTo(dir))
-	must(t, err)
+	require.NoError(t, err)
 	for _, want := range []string{"done", "replayed"} {
 		if result, err := goal.Execute(t.Context(), plan); err != nil || result.Status != want {
 			t.Fatalf("want %s, got %s: %v", want, result.Status, err)
@@ -144,7 +146,7 @@ func TestAFolderGetsANewNameEachTime(t *testing.T) {
 	if files, _ := filepath.Glob(filepath.Join(dir, "*")); len(files) != 2 || !strings.HasPrefix(filepath.Base(files[1]), "shop-2031-02-03T040506Z-") {
 		t.Errorf("the folder has %q", files)
 	}
-	must(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: dir, HandOver: true}))
+	require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: dir, HandOver: true}))
 	expectRefusal(t, m.runRequest(exportTo(dir)), "handed_over") // or the newest file of each night would be another hand-over
 }
 
@@ -159,21 +161,21 @@ func TestTheNextExportRemovesWhatAKilledOneLeft(t *testing.T) {
 		}
 		return time.Now()
 	}
-	must(t, m.apply(goal, exportTo(dir)))
+	require.NoError(t, m.apply(goal, exportTo(dir)))
 	killed, running := own[:len(own)-8]+"00000000", own[:len(own)-8]+"11111111"
 	old, recent := filepath.Join(dir, ".loopx-migrate-backup-0000000000000000"), filepath.Join(dir, ".loopx-migrate-backup-1111111111111111")
 	handOver := filepath.Join(dir, ".loopx-migrate-handover-0000000000000000")
 	for _, work := range []string{killed, running, old, recent, handOver} {
 		write(t, filepath.Join(work, "partial"), "x")
 		if work == old || work == handOver || work == killed && runtime.GOOS == "windows" { // which cannot lock a folder
-			must(t, os.Chtimes(work, time.Time{}, time.Now().Add(-48*time.Hour)))
+			require.NoError(t, os.Chtimes(work, time.Time{}, time.Now().Add(-48*time.Hour)))
 		}
 	}
 	held, err := system.Open(running)
-	must(t, err)
+	require.NoError(t, err)
 	defer held.Close()
 	_, _ = system.TryLock(held.Fd())
-	must(t, m.runRequest(exportTo(dir)))
+	require.NoError(t, m.runRequest(exportTo(dir)))
 	left, _ := filepath.Glob(filepath.Join(dir, ".*"))
 	if want := slices.Sorted(slices.Values([]string{running, recent, handOver})); !slices.Equal(left, want) {
 		t.Errorf("left %q, want %q", left, want)
@@ -188,17 +190,17 @@ func TestWhatThePreviewOfAHandOverRefuses_Slow(t *testing.T) {
 		return err
 	}
 	expectRefusal(t, preview(backup.Stdio), "flag_value")
-	must(t, os.Truncate(m.stateFile(), 17<<20))
+	require.NoError(t, os.Truncate(m.stateFile(), 17<<20))
 	expectRefusal(t, preview(t.TempDir()), "file_too_large")
-	must(t, os.Remove(m.stateFile()))
-	must(t, os.Mkdir(m.stateFile(), 0o700))
+	require.NoError(t, os.Remove(m.stateFile()))
+	require.NoError(t, os.Mkdir(m.stateFile(), 0o700))
 	expectRefusal(t, preview(t.TempDir()), "place_taken")
 }
 
 func TestThePreviewOfAHandOverNamesTheHostsThatItLocksOut(t *testing.T) {
 	t.Parallel()
 	m, now := newMachineWithShop(t), time.Now()
-	must(t, gateway.UpdateHosts(t.Context(), m.place, time.Minute, func(h *gateway.Hosts) error {
+	require.NoError(t, gateway.UpdateHosts(t.Context(), m.place, time.Minute, func(h *gateway.Hosts) error {
 		h.Hosts = []gateway.Host{{Name: "laptop", JoinedAt: now}, {Name: "sold", JoinedAt: now, RevokedAt: now}, {Name: "desk", JoinedAt: now}}
 		return nil
 	}))

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -24,15 +26,15 @@ func newMachineInMarkdown(t *testing.T) *machine {
 func TestSavedOriginalsDoNotRefuseAnEarlierBackup(t *testing.T) {
 	t.Parallel()
 	m := newMachineInMarkdown(t)
-	must(t, m.runRequest(importToSQLite))
-	must(t, m.commit("backed-up"))
+	require.NoError(t, m.runRequest(importToSQLite))
+	require.NoError(t, m.commit("backed-up"))
 	backup := m.export(false)
-	must(t, m.acceptingAll(rollback))
-	must(t, m.runRequest(importToSQLite))
-	must(t, os.Remove(m.place.Database()))
+	require.NoError(t, m.acceptingAll(rollback))
+	require.NoError(t, m.runRequest(importToSQLite))
+	require.NoError(t, os.Remove(m.place.Database()))
 	expectMentions(t, "status", m.status().Next[0].Need, "restore FILE")
 	m.expectHolds(backup, "commits_missing:2")
-	must(t, m.restore(backup, "commits_missing:2"))
+	require.NoError(t, m.restore(backup, "commits_missing:2"))
 	m.expectHealthyWith(t, "backed-up")
 }
 
@@ -42,13 +44,13 @@ func TestABackupOfTheImportedFilesLosesNothing(t *testing.T) {
 	earlier := m.export(false)
 	m.edit(t, m.stateFile(), "Bake", "Bake bread")
 	backup := m.export(false)
-	must(t, m.runRequest(importToSQLite))
-	must(t, os.Remove(m.place.Database()))
+	require.NoError(t, m.runRequest(importToSQLite))
+	require.NoError(t, os.Remove(m.place.Database()))
 	m.expectHolds(earlier, "other_commits:1")
 	m.expectHolds(backup)
-	must(t, m.restore(backup, "other_commits:1")) // as release 0.7.0 printed it
+	require.NoError(t, m.restore(backup, "other_commits:1")) // as release 0.7.0 printed it
 	m.expectHealthyWith(t)
-	must(t, os.Remove(m.place.Database()))
+	require.NoError(t, os.Remove(m.place.Database()))
 	m.expectHolds(earlier, "commits_missing:1")
 	m.expectHolds(backup)
 }
@@ -56,34 +58,34 @@ func TestABackupOfTheImportedFilesLosesNothing(t *testing.T) {
 func TestARestoreOverMarkdownFilesSkipsTheirLeaseEpochs(t *testing.T) {
 	t.Parallel()
 	m := newMachineInMarkdown(t)
-	must(t, m.runRequest(importToSQLite))
+	require.NoError(t, m.runRequest(importToSQLite))
 	backup := m.export(false)
-	must(t, m.acceptingAll(rollback))
+	require.NoError(t, m.acceptingAll(rollback))
 	write(t, filepath.Join(m.place.LeaseDir(), validated+".json"), `{"schema_version": "task_lease_v0", "goal_id": "bakery", "todo_id": "`+validated+`",
 		"owner": "ana", "idempotency_key": "k", "version": 2, "lease_epoch": 7, "status": "released", "expires_at": "2020-01-01T00:00:00Z", "write_scopes": []}`)
-	must(t, m.restoreWith(takingHistory(backup, "commits_missing:1")))
+	require.NoError(t, m.restoreWith(takingHistory(backup, "commits_missing:1")))
 	expectEpochAtLeast(t, m.database(side.AccessUntouched), 7)
 }
 
 func TestARefusedRestoreFindsMarkdownFilesHealthy(t *testing.T) {
 	t.Parallel()
 	m := newMachineInMarkdown(t)
-	must(t, m.runRequest(importToSQLite))
-	must(t, m.commit("in-the-store"))
-	must(t, m.acceptingAll(rollback))
+	require.NoError(t, m.runRequest(importToSQLite))
+	require.NoError(t, m.commit("in-the-store"))
+	require.NoError(t, m.acceptingAll(rollback))
 	refused, err := m.restored(m.export(false))
 	expectRefusal(t, err, "goal_exists")
-	must(t, refused.Health.Err())
+	require.NoError(t, refused.Health.Err())
 }
 
 func TestWorkGivenUpWithMarkdownFilesStaysGivenUp(t *testing.T) {
 	t.Parallel()
 	m := newMachineInMarkdown(t)
-	must(t, m.runRequest(importToSQLite))
+	require.NoError(t, m.runRequest(importToSQLite))
 	good := m.export(false)
-	must(t, m.commit("wreck"))
+	require.NoError(t, m.commit("wreck"))
 	wrecked := m.export(false)
-	must(t, m.acceptingAll(rollback))
-	must(t, m.restoreWith(takingHistory(good, "commits_missing:1")))
+	require.NoError(t, m.acceptingAll(rollback))
+	require.NoError(t, m.restoreWith(takingHistory(good, "commits_missing:1")))
 	expectRefusal(t, m.restore(wrecked), "goal_exists")
 }

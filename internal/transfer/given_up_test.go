@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -28,7 +30,7 @@ const setFence = "SET loopx_migrate.turning = yes; UPDATE loopx_control_plane.lo
 // that begin with "!".
 func (m *machine) expectHealthyWith(t *testing.T, operations ...string) {
 	t.Helper()
-	must(t, m.status().Health.Err())
+	require.NoError(t, m.status().Health.Err())
 	expectMentions(t, "the history", fmt.Sprint(m.operations()), operations...)
 }
 
@@ -45,10 +47,10 @@ func afterGivingUpAWreck(t *testing.T, d *pgtest.Database, leave migrate.Request
 	t.Helper()
 	m, server = changeServerStore(t, d)
 	backup = m.export(false)
-	must(t, m.direct(server, "wreck-1"))
-	must(t, m.direct(server, "wreck-2"))
-	must(t, m.acceptingAll(leave))
-	must(t, m.restoreWith(takingHistory(backup, "commits_missing:4")))
+	require.NoError(t, m.direct(server, "wreck-1"))
+	require.NoError(t, m.direct(server, "wreck-2"))
+	require.NoError(t, m.acceptingAll(leave))
+	require.NoError(t, m.restoreWith(takingHistory(backup, "commits_missing:4")))
 	return m, server, backup
 }
 
@@ -57,18 +59,18 @@ func TestAServersGivenUpWorkIsNoConflictAndNoDefault_Slow(t *testing.T) {
 		t.Run(leave.Command, func(t *testing.T) {
 			m, _, backup := afterGivingUpAWreck(t, pgtest.New(t), leave)
 			m.expectHealthyWith(t, "!wreck")
-			must(t, m.commit("regretted"))
-			must(t, m.restoreWith(takingHistory(backup, "commits_missing:4")))
+			require.NoError(t, m.commit("regretted"))
+			require.NoError(t, m.restoreWith(takingHistory(backup, "commits_missing:4")))
 
 			older := read(t, m.place.Database())
-			must(t, m.commit("lost"))
+			require.NoError(t, m.commit("lost"))
 			m.status()
 			write(t, m.place.Database(), older)
-			must(t, m.runRequest(adopt, "other_commits:4"))
+			require.NoError(t, m.runRequest(adopt, "other_commits:4"))
 			m.expectHealthyWith(t, "!wreck")
 
 			expectMentions(t, "the holds", m.holdsOf(adoptTo), "was given up")
-			must(t, m.runRequest(adoptTo, "other_commits:acme"))
+			require.NoError(t, m.runRequest(adoptTo, "other_commits:acme"))
 			m.expectLiveInServer()
 		})
 	}
@@ -80,7 +82,7 @@ func TestAGivenUpCopyThatChangesIsComparedAgain_Slow(t *testing.T) {
 	fenceID := d.Text(t, "SELECT fence_id FROM loopx_control_plane.loopx_migrate_fences")
 	d.Exec(t, setFence+"state = 'open', fence_id = ''")
 	expectRefusal(t, m.status().Health.Err(), hold.Outdated)
-	must(t, m.direct(server, "grown"))
+	require.NoError(t, m.direct(server, "grown"))
 	d.Exec(t, setFence+"state = 'fenced', fence_id = '"+fenceID+"'")
 	expectRefusal(t, m.status().Health.Err(), hold.Outdated)
 }
@@ -90,38 +92,38 @@ func TestARestoredServerIsNoticedAfterItsManifestWasClosed_Slow(t *testing.T) {
 	m, _, _ := afterGivingUpAWreck(t, d, rollback)
 	d.Exec(t, setFence+"epoch = 1, step = 'earlier'")
 	expectRefusal(t, m.status().Health.Err(), hold.Outdated)
-	must(t, m.runRequest(adopt, "record_outdated:acme"))
+	require.NoError(t, m.runRequest(adopt, "record_outdated:acme"))
 	m.expectHealthyWith(t, "!wreck")
-	must(t, m.acceptingAll(toServer))
-	must(t, m.runRequest(rollback))
-	must(t, m.acceptingAll(toJournal))
-	must(t, m.status().Health.Err())
+	require.NoError(t, m.acceptingAll(toServer))
+	require.NoError(t, m.runRequest(rollback))
+	require.NoError(t, m.acceptingAll(toJournal))
+	require.NoError(t, m.status().Health.Err())
 }
 
 // Neither a closed manifest nor a loss that was accepted before the migration gives the server's copy up.
 func TestAServersCopyStillReplacesALostStore_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	m, server, _ := afterGivingUpAWreck(t, d, rollback)
-	must(t, m.acceptingAll(toServer))
-	must(t, m.direct(server, "wanted"))
-	must(t, m.runRequest(rollback))
+	require.NoError(t, m.acceptingAll(toServer))
+	require.NoError(t, m.direct(server, "wanted"))
+	require.NoError(t, m.runRequest(rollback))
 	backup := m.export(false)
-	must(t, os.Remove(m.place.Database()))
-	must(t, m.restore(backup))
+	require.NoError(t, os.Remove(m.place.Database()))
+	require.NoError(t, m.restore(backup))
 	m.expectHealthyWith(t, "wanted")
-	must(t, os.Remove(m.place.Database()))
+	require.NoError(t, os.Remove(m.place.Database()))
 	d.Exec(t, setFence+"epoch = 1, step = 'earlier'")
-	must(t, m.runRequest(adopt, "record_outdated:acme"))
+	require.NoError(t, m.runRequest(adopt, "record_outdated:acme"))
 	m.expectLiveInServer()
 }
 
 // Release 0.7.0 recorded no fence when it closed a server, and a command that is killed stores no outcome.
 func TestAServerThatWasClosedWithoutARecordIsNoDefault_Slow(t *testing.T) {
 	m, _, d := withReturnedServer(t)
-	must(t, m.runRequest(adopt))
-	must(t, os.RemoveAll(filepath.Join(m.place.Migration(), "outcomes")))
+	require.NoError(t, m.runRequest(adopt))
+	require.NoError(t, os.RemoveAll(filepath.Join(m.place.Migration(), "outcomes")))
 	d.Exec(t, setFence+"epoch = 1, step = 'earlier'")
-	must(t, m.runRequest(adopt, "record_outdated:acme", "other_commits:6"))
+	require.NoError(t, m.runRequest(adopt, "record_outdated:acme", "other_commits:6"))
 	m.expectHealthyWith(t, "!in-the-server")
 }
 
@@ -130,42 +132,42 @@ func TestAdoptLeavesTheRowsOfAnOpenHandOverInPlace(t *testing.T) {
 	m, _, _ := withReturnedServer(t)
 	list := filepath.Join(m.place.Migration(), "lost-servers.json")
 	listed := read(t, list)
-	must(t, m.runRequest(adoptTo))
+	require.NoError(t, m.runRequest(adoptTo))
 	m.export(true)
 	write(t, list, listed)
 	expectRefusal(t, m.runRequest(adopt), "handed_over")
-	must(t, m.acceptingAll(abort))
+	require.NoError(t, m.acceptingAll(abort))
 	m.expectLiveInServer()
 }
 
 func TestEachDatabaseKeepsItsOwnEpoch_Slow(t *testing.T) {
 	m, first := changeServerStore(t, pgtest.New(t))
-	must(t, m.runRequest(rollback))
+	require.NoError(t, m.runRequest(rollback))
 	second := m.moveToNewServer(t)
-	must(t, m.runRequest(rollback))
+	require.NoError(t, m.runRequest(rollback))
 	m.options.Postgres = first.Server
-	must(t, m.acceptingAll(toServer))
-	must(t, m.acceptingAll(toSQLite))
+	require.NoError(t, m.acceptingAll(toServer))
+	require.NoError(t, m.acceptingAll(toSQLite))
 
 	m.options.Postgres = second.Server
-	must(t, m.acceptingAll(migrate.Request{Command: cutover.CommandImport, To: toServer.To}))
-	must(t, m.runRequest(abort))
+	require.NoError(t, m.acceptingAll(migrate.Request{Command: cutover.CommandImport, To: toServer.To}))
+	require.NoError(t, m.runRequest(abort))
 	m.options.Postgres = first.Server
-	must(t, m.acceptingAll(rollback))
+	require.NoError(t, m.acceptingAll(rollback))
 	m.expectLiveInServer()
 }
 
 func TestASecondLossSaysThatGivenUpWorkComesBack_Slow(t *testing.T) {
 	m, _, d := withReturnedServer(t)
 	for _, operation := range []string{"given-up-1", "given-up-2", "given-up-3"} {
-		must(t, m.commit(operation))
+		require.NoError(t, m.commit(operation))
 	}
 	backup := m.export(false)
-	must(t, m.acceptingAll(adoptTo))
+	require.NoError(t, m.acceptingAll(adoptTo))
 	whileLost(t, d, func() {
 		expectMentions(t, "the restore's hold", m.expectHolds(backup, "server_lost:acme").Holds[0].Detail, "at least 2 commits lost")
 		expectMentions(t, "the rollback's hold", m.holdsOf(rollback), "at least 2 commits lost", "given up by adopt")
-		must(t, m.runRequest(rollback, "server_lost:acme"))
+		require.NoError(t, m.runRequest(rollback, "server_lost:acme"))
 		m.expectHealthyWith(t, "given-up-3")
 	})
 	expectMentions(t, "the state file", read(t, m.stateFile()), "!provider_revision=postgresql:")
@@ -175,31 +177,31 @@ func TestABackupOfGivenUpWorkIsRestoredOnlyByNameAndHold(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
 	good := m.export(false)
-	must(t, m.commit("wreck"))
+	require.NoError(t, m.commit("wreck"))
 	wrecked := m.export(false)
-	must(t, m.restoreWith(takingHistory(good, "commits_missing:4")))
-	must(t, os.Remove(m.stateFile()))
-	must(t, m.restore(wrecked))
+	require.NoError(t, m.restoreWith(takingHistory(good, "commits_missing:4")))
+	require.NoError(t, os.Remove(m.stateFile()))
+	require.NoError(t, m.restore(wrecked))
 	m.expectHealthyWith(t, "!wreck")
 	expectRefusal(t, m.restoreWith(takingHistory(wrecked)), hold.OtherCommits)
-	must(t, os.Remove(m.place.Database()))
+	require.NoError(t, os.Remove(m.place.Database()))
 	expectMentions(t, "the hold", m.expectHolds(wrecked, "other_commits:5").Holds[0].Detail, "given up")
-	must(t, m.restore(wrecked, "other_commits:5"))
+	require.NoError(t, m.restore(wrecked, "other_commits:5"))
 	m.expectHealthyWith(t, "wreck")
 }
 
 func TestALongerBackupOfAnotherStoreReplacesALostOneOnlyUnderAHold(t *testing.T) {
 	t.Parallel()
 	m, fork := newMachineWithShop(t), newMachineWithShop(t)
-	must(t, m.commit("here"))
+	require.NoError(t, m.commit("here"))
 	m.status()
-	must(t, fork.commit("there-1"))
-	must(t, fork.commit("there-2"))
+	require.NoError(t, fork.commit("there-1"))
+	require.NoError(t, fork.commit("there-2"))
 	own := m.export(false)
-	must(t, os.Remove(m.place.Database()))
+	require.NoError(t, os.Remove(m.place.Database()))
 	m.expectHolds(fork.export(false), "commits_missing:6")
-	must(t, m.restore(own))
-	must(t, os.Remove(m.place.Database()))
+	require.NoError(t, m.restore(own))
+	require.NoError(t, os.Remove(m.place.Database()))
 	m.expectHolds(fork.export(false), "commits_missing:6")
 	m.expectHolds(own)
 }
@@ -208,12 +210,12 @@ func TestAGoalIsHandedBackAfterItReturnedToAnEarlierBackup(t *testing.T) {
 	t.Parallel()
 	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	good := desk.export(false)
-	must(t, desk.commit("wreck"))
+	require.NoError(t, desk.commit("wreck"))
 	laptop.restoreTaking(desk.export(true))
-	must(t, laptop.restoreWith(takingHistory(good, "commits_missing:4")))
+	require.NoError(t, laptop.restoreWith(takingHistory(good, "commits_missing:4")))
 	back := laptop.export(true)
 	desk.expectHolds(back, "commits_missing:4", "other_commits:5")
-	must(t, desk.restore(back, "commits_missing:4", "other_commits:5"))
+	require.NoError(t, desk.restore(back, "commits_missing:4", "other_commits:5"))
 	desk.expectHealthyWith(t, "!wreck")
 }
 
@@ -224,9 +226,9 @@ func TestTheNextOwnerDoesNotReviveGivenUpWork_Slow(t *testing.T) {
 	laptop.restoreTaking(desk.export(true))
 	laptop.options.Postgres, laptop.options.Tenant = urlOf(d, pgtest.Admin), "acme"
 	expectMentions(t, "the holds", laptop.holdsOf(takeLead), "has 2 commit(s) after cursor 4")
-	must(t, laptop.acceptingAll(takeLead))
+	require.NoError(t, laptop.acceptingAll(takeLead))
 	laptop.expectHealthyWith(t, "!wreck")
-	must(t, laptop.runRequest(adoptTo, "other_commits:acme"))
+	require.NoError(t, laptop.runRequest(adoptTo, "other_commits:acme"))
 	laptop.expectLiveInServer()
 }
 
@@ -240,10 +242,10 @@ func TestOwnershipIsTakenInASecondDatabaseOnceTheGoalHasLeftTheFirst_Slow(t *tes
 	laptop.options.Postgres = second
 	expectRefusal(t, laptop.acceptingAll(takeLead), "selected_store_mismatch")
 	laptop.options.Postgres = first
-	must(t, laptop.acceptingAll(toSQLite))
+	require.NoError(t, laptop.acceptingAll(toSQLite))
 	laptop.options.Postgres = second
-	must(t, laptop.acceptingAll(takeLead))
-	must(t, laptop.acceptingAll(toServer))
+	require.NoError(t, laptop.acceptingAll(takeLead))
+	require.NoError(t, laptop.acceptingAll(toServer))
 	laptop.expectLiveInServer()
 }
 
@@ -253,24 +255,24 @@ func TestAGoalIsHandedBackFromTheServersNextOwner_Slow(t *testing.T) {
 	laptop, sent := newMachine(t, "shop"), desk.export(true)
 	laptop.restoreTaking(sent)
 	laptop.options.Postgres, laptop.options.Tenant = urlOf(d, pgtest.Admin), "acme"
-	must(t, laptop.acceptingAll(takeLead))
-	must(t, laptop.acceptingAll(toServer))
-	must(t, laptop.direct(server, "on-the-laptop"))
+	require.NoError(t, laptop.acceptingAll(takeLead))
+	require.NoError(t, laptop.acceptingAll(toServer))
+	require.NoError(t, laptop.direct(server, "on-the-laptop"))
 	takenBack := saveBackup(t, []byte(read(t, laptop.export(true))))
-	must(t, laptop.acceptingAll(abort))
+	require.NoError(t, laptop.acceptingAll(abort))
 	expectRefusal(t, desk.restore(takenBack), hold.LedElsewhere)
 	back := laptop.export(true)
 	expectRefusal(t, desk.restore(sent, "handed_over:4"), hold.LedElsewhere)
-	must(t, desk.restore(back))
+	require.NoError(t, desk.restore(back))
 	desk.expectHealthyWith(t, "on-the-laptop")
 
 	desk.options.Postgres = laptop.options.Postgres
 	previousOwner := d.Text(t, "SELECT lead FROM loopx_control_plane.loopx_migrate_fences")
-	must(t, desk.acceptingAll(takeLead))
+	require.NoError(t, desk.acceptingAll(takeLead))
 	d.Exec(t, setFence+"lead = '"+previousOwner+"'")
 	expectRefusal(t, desk.status().Health.Err(), hold.Outdated)
-	must(t, desk.acceptingAll(takeLead))
-	must(t, laptop.restore(desk.export(true)))
+	require.NoError(t, desk.acceptingAll(takeLead))
+	require.NoError(t, laptop.restore(desk.export(true)))
 	laptop.expectHealthyWith(t, "on-the-laptop")
 }
 
@@ -279,7 +281,7 @@ func TestAGoalIsHandedBackWhileItsOldServerRefusesTheLogin_Slow(t *testing.T) {
 	desk, _ := changeServerStore(t, d)
 	laptop := newMachine(t, "shop")
 	laptop.restoreTaking(desk.export(true))
-	must(t, laptop.commit("on-the-laptop"))
+	require.NoError(t, laptop.commit("on-the-laptop"))
 	d.Exec(t, "ALTER ROLE "+d.Name+"_operator NOLOGIN")
 	refused, err := desk.restored(laptop.export(true))
 	expectRefusal(t, err, "provider_read_unavailable")
@@ -287,30 +289,30 @@ func TestAGoalIsHandedBackWhileItsOldServerRefusesTheLogin_Slow(t *testing.T) {
 	for i := range giveUp.Accept {
 		giveUp.Accept[i].Reason = "it is a test"
 	}
-	must(t, desk.restoreWith(giveUp))
+	require.NoError(t, desk.restoreWith(giveUp))
 	desk.expectHealthyWith(t, "on-the-laptop")
 }
 
 func TestALostJournalsLeaseEpochsAreSkipped(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
-	must(t, m.runRequest(toJournal))
+	require.NoError(t, m.runRequest(toJournal))
 	commitLease(t, (&side.Goal{Place: m.place}).Ref(migrate.File, side.AccessWrite), 5)
 	m.status()
-	must(t, os.Remove(m.place.Journal()))
-	must(t, m.acceptingAll(rollback))
+	require.NoError(t, os.Remove(m.place.Journal()))
+	require.NoError(t, m.acceptingAll(rollback))
 	expectEpochAtLeast(t, m.database(side.AccessUntouched), 5)
 }
 
 func TestARollbackWithALossUpdatesTheStateFile(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
-	must(t, m.runRequest(toJournal))
-	must(t, m.commit("lost"))
-	must(t, m.runRequest(project))
+	require.NoError(t, m.runRequest(toJournal))
+	require.NoError(t, m.commit("lost"))
+	require.NoError(t, m.runRequest(project))
 	m.edit(t, m.stateFile(), "todo_8a1c", "todo_0000")
-	must(t, os.Remove(m.place.Journal()))
-	must(t, m.acceptingAll(rollback))
+	require.NoError(t, os.Remove(m.place.Journal()))
+	require.NoError(t, m.acceptingAll(rollback))
 	m.expectHealthyWith(t, "!lost")
 	saved, _ := filepath.Glob(filepath.Join(m.place.Migration(), "quarantine", "mig-*", "*.md"))
 	expectMentions(t, "the saved state file", read(t, saved...), "todo_0000")
@@ -319,21 +321,21 @@ func TestARollbackWithALossUpdatesTheStateFile(t *testing.T) {
 func TestAnAdoptionWithALossPrintsTheCommandThatUpdatesTheStateFile(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
-	must(t, m.runRequest(toJournal))
-	must(t, m.runRequest(rollback))
-	must(t, m.commit("lost"))
-	must(t, m.runRequest(project))
+	require.NoError(t, m.runRequest(toJournal))
+	require.NoError(t, m.runRequest(rollback))
+	require.NoError(t, m.commit("lost"))
+	require.NoError(t, m.runRequest(project))
 	m.status()
 	m.edit(t, m.stateFile(), "todo_8a1c", "todo_0000")
-	must(t, os.Remove(m.place.Database()))
+	require.NoError(t, os.Remove(m.place.Database()))
 	next := m.status().Next
 	plan, err := m.goal().Preview(t.Context(), accepting(next[len(next)-1].Do, "commits_missing:4"))
-	must(t, err)
+	require.NoError(t, err)
 	adopted, err := m.goal().Execute(t.Context(), plan)
-	must(t, err)
+	require.NoError(t, err)
 	if slices.ContainsFunc(m.status().Next, func(w cutover.Way) bool { return w.Do.Command == "join" }) {
 		t.Error("status blames another machine for this host's own lost store")
 	}
-	must(t, m.runRequest(adopted.Next[0].Do))
-	must(t, m.status().Health.Err())
+	require.NoError(t, m.runRequest(adopted.Next[0].Do))
+	require.NoError(t, m.status().Health.Err())
 }

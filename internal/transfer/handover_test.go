@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -35,9 +37,9 @@ func TestHandedOverWorkedOnAndHandedBack(t *testing.T) {
 			t.Parallel()
 			old, laptop := newMachineWithShop(t), newMachine(t, "shop")
 			if kind.Kind == migrate.File {
-				must(t, old.runRequest(migrate.Request{Command: migrate.Cutover, To: kind}))
+				require.NoError(t, old.runRequest(migrate.Request{Command: migrate.Cutover, To: kind}))
 			}
-			must(t, old.commit("at-home"))
+			require.NoError(t, old.commit("at-home"))
 			there := old.export(true)
 			if old.commit("too-late") == nil || old.direct(old.database(side.AccessWrite), "too-late") == nil || strings.Contains(read(t, old.options.Registry), `"shop"`) {
 				t.Fatal("the Goal still takes writes here, or is still registered")
@@ -52,16 +54,16 @@ func TestHandedOverWorkedOnAndHandedBack(t *testing.T) {
 			}
 			old.expectHolds(there, "handed_over:5") // restoring its own file would take it back
 
-			must(t, os.Remove(there))
-			must(t, laptop.restore(old.export(false), "commands_in_backup")) // a lost file can be written again
-			must(t, laptop.commit("on-the-road"))
+			require.NoError(t, os.Remove(there))
+			require.NoError(t, laptop.restore(old.export(false), "commands_in_backup")) // a lost file can be written again
+			require.NoError(t, laptop.commit("on-the-road"))
 			write(t, laptop.stateFile(), read(t, laptop.stateFile())+"- Written on the road.\n")
 			write(t, filepath.Join(laptop.place.Root(), "goals", "shop", "rollout-event-log.jsonl"), "longer\n")
 			want, _ := laptop.expectLive()
 
 			old.expectHolds(laptop.export(false), "handed_over:5") // the laptop has not stopped
 			back := laptop.export(true)
-			must(t, old.restore(back))
+			require.NoError(t, old.restore(back))
 			if got, _ := old.expectLive(); !slices.Equal(got, want) || len(got) != 6 {
 				t.Errorf("it came back with\n%q, want\n%q", got, want)
 			}
@@ -70,8 +72,8 @@ func TestHandedOverWorkedOnAndHandedBack(t *testing.T) {
 			}
 			old.export(true)
 			old.expectHolds(back, "handed_over:6") // that file is spent
-			must(t, old.runRequest(abort, "handed_over:6"))
-			must(t, old.commit("home-again"))
+			require.NoError(t, old.runRequest(abort, "handed_over:6"))
+			require.NoError(t, old.commit("home-again"))
 		})
 	}
 }
@@ -81,9 +83,9 @@ func TestTakingBackNeedsTheHoldAndRemovesTheFile(t *testing.T) {
 	m := newMachineWithShop(t)
 	before := read(t, m.options.Registry)
 	file := m.export(true)
-	must(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: file + ".again"}))
-	must(t, m.runRequest(abort, "handed_over:4"))
-	must(t, m.commit("back"))
+	require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: file + ".again"}))
+	require.NoError(t, m.runRequest(abort, "handed_over:4"))
+	require.NoError(t, m.commit("back"))
 	if left, err := os.ReadDir(filepath.Dir(file)); err != nil || len(left) > 0 || read(t, m.options.Registry) != before {
 		t.Errorf("%v is left, and the registry is %s: %v", left, read(t, m.options.Registry), err)
 	}
@@ -93,8 +95,8 @@ func TestAFileThatDoesNotExtendTheFencedStore(t *testing.T) {
 	t.Parallel()
 	m, fork := newMachineWithShop(t), newMachineWithShop(t)
 	older := fork.export(false)
-	must(t, m.commit("here"))
-	must(t, fork.commit("there"))
+	require.NoError(t, m.commit("here"))
+	require.NoError(t, fork.commit("there"))
 	m.export(true)
 	expectRefusal(t, m.restore(older), "backup_outdated")
 	m.expectHolds(fork.export(true), "other_commits:5")
@@ -115,14 +117,14 @@ func TestAFailedHandOverIsUndone(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
 	for want, spoil := range map[string]func(file string){
-		"backup_unwritable": func(file string) { must(t, os.RemoveAll(filepath.Dir(file))) }, // the drive is pulled
-		"plan_changed":      func(string) { m.addAgent(t, "agent-late") },                    // the file would lack the setting
-		"archive_exists":    func(file string) { write(t, file, "mine") },                    // only the last rename fails
+		"backup_unwritable": func(file string) { require.NoError(t, os.RemoveAll(filepath.Dir(file))) }, // the drive is pulled
+		"plan_changed":      func(string) { m.addAgent(t, "agent-late") },                               // the file would lack the setting
+		"archive_exists":    func(file string) { write(t, file, "mine") },                               // only the last rename fails
 	} {
 		goal, file := m.goal(), filepath.Join(t.TempDir(), "goal.tar.gz")
 		m.whileFrozen(goal, func() { spoil(file) })
 		expectRefusal(t, m.apply(goal, migrate.Request{Command: migrate.Export, Backup: file, HandOver: true}), want)
-		must(t, m.commit("after-"+want))
+		require.NoError(t, m.commit("after-"+want))
 		if left, _ := filepath.Glob(filepath.Join(filepath.Dir(file), ".*")); len(left) > 0 || !m.status().Position.Live() || want == "archive_exists" && read(t, file) != "mine" {
 			t.Errorf("%s: %v is left, and %s", want, left, m.status().Position.Means())
 		}
@@ -139,7 +141,7 @@ func TestExportRefusals(t *testing.T) {
 			expectRefusal(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: file, HandOver: handOver}), want)
 		}
 	}
-	must(t, m.runRequest(migrate.Request{Command: cutover.CommandImport, To: migrate.Target{Kind: migrate.File}}))
+	require.NoError(t, m.runRequest(migrate.Request{Command: cutover.CommandImport, To: migrate.Target{Kind: migrate.File}}))
 	expectRefusal(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: taken + "2", HandOver: true}), "wrong_phase")
 }
 
@@ -148,7 +150,7 @@ func TestMarkdownIsBackedUpButNotHandedOver(t *testing.T) {
 	bakery := fixture.NewBakery(t, fixture.BakeryState)
 	m, other := &machine{t: t, options: migrate.Options{Registry: bakery.Registry, LoopX: "none"}}, newMachine(t, "bakery")
 	expectRefusal(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: filepath.Join(t.TempDir(), "x"), HandOver: true}), "no_store_is_authority")
-	must(t, other.restore(m.export(false)))
+	require.NoError(t, other.restore(m.export(false)))
 	if _, last := other.expectLive(); len(last.Todos) != 2 {
 		t.Errorf("the head is %s", last.Spell())
 	}
@@ -157,7 +159,7 @@ func TestMarkdownIsBackedUpButNotHandedOver(t *testing.T) {
 func TestAGoalInPostgreSQL_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	m, server := changeServerStore(t, d)
-	must(t, m.direct(server, "in-the-server"))
+	require.NoError(t, m.direct(server, "in-the-server"))
 
 	file := m.export(false)
 	for _, member := range backuptest.Unpack(t, []byte(read(t, file))) {
@@ -168,7 +170,7 @@ func TestAGoalInPostgreSQL_Slow(t *testing.T) {
 	expectRefusal(t, m.restore(file), "goal_exists")
 
 	copied := newMachine(t, "shop")
-	must(t, os.CopyFS(copied.place.Root(), os.DirFS(m.place.Root())))
+	require.NoError(t, os.CopyFS(copied.place.Root(), os.DirFS(m.place.Root())))
 	write(t, copied.options.Registry, `{"goals": [{"id": "shop", "repo": ".", "state_file": "GOAL.md"}]}`)
 	expectRefusal(t, copied.runRequest(migrate.Request{Command: migrate.Export, Backup: file + "2", HandOver: true}), "led_elsewhere")
 
@@ -176,19 +178,19 @@ func TestAGoalInPostgreSQL_Slow(t *testing.T) {
 	if m.direct(server, "another-host") == nil {
 		t.Fatal("another host can still write")
 	}
-	must(t, m.runRequest(abort, "handed_over:5"))
-	must(t, m.direct(server, "taken-back"))
+	require.NoError(t, m.runRequest(abort, "handed_over:5"))
+	require.NoError(t, m.direct(server, "taken-back"))
 	if s := m.status(); s.Position.Row().ID != "migrated" {
 		t.Fatalf("after the abort: %s", s.Position.Means())
 	}
 
 	laptop := newMachine(t, "shop")
-	must(t, laptop.restore(m.export(true), "commands_in_backup"))
-	must(t, laptop.commit("on-the-road"))
-	must(t, m.restore(laptop.export(true)))
+	require.NoError(t, laptop.restore(m.export(true), "commands_in_backup"))
+	require.NoError(t, laptop.commit("on-the-road"))
+	require.NoError(t, m.restore(laptop.export(true)))
 	if got := m.operations()[4:]; !slices.Equal(got, []string{"in-the-server", "taken-back", "on-the-road"}) || m.direct(server, "stale-host") == nil {
 		t.Errorf("it came back with %q, or the server takes writes", got)
 	}
-	must(t, m.runRequest(toServer, "needs_service_runtime", "rehearsal_missing"))
-	must(t, m.direct(server, "served-again"))
+	require.NoError(t, m.runRequest(toServer, "needs_service_runtime", "rehearsal_missing"))
+	require.NoError(t, m.direct(server, "served-again"))
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
@@ -25,7 +27,7 @@ func (m *machine) preferences() (scope, dir string) {
 func (m *machine) instruct(t *testing.T, instructions ...string) {
 	t.Helper()
 	scope, dir := m.preferences()
-	must(t, os.RemoveAll(dir))
+	require.NoError(t, os.RemoveAll(dir))
 	write(t, filestore.IdentityPath(dir), "file:"+strings.Repeat("a", 32))
 	var records []string
 	for _, instruction := range instructions {
@@ -33,11 +35,11 @@ func (m *machine) instruct(t *testing.T, instructions ...string) {
 		records = append(records, fmt.Sprintf(`{"key":%q,"recorded_at":"2026-01-%sT00:00:00.000Z","state":"active","statement":%q}`, words[0], words[1], words[2]))
 	}
 	journal, err := filestore.Open(filestore.Options{Dir: dir, GoalID: "preferences"})
-	must(t, err)
+	require.NoError(t, err)
 	defer journal.Close()
 	_, err = journal.Commit(t.Context(), authority.CommitRequest{OperationID: "instruct", Events: []byte("[]"), Receipts: []byte("[]"),
 		Projection: fmt.Appendf(nil, `{"records":[%s],"schema_version":"agent_preferences_v1","scope":%s}`, strings.Join(records, ","), scope)})
-	must(t, err)
+	require.NoError(t, err)
 }
 
 func (m *machine) instructed(t *testing.T, want map[string]string) {
@@ -49,7 +51,7 @@ func (m *machine) instructed(t *testing.T, want map[string]string) {
 			Records []struct{ Key, Statement string }
 		}
 	}
-	must(t, json.Unmarshal([]byte(read(t, filestore.DocumentPath(dir, "preferences"))), &journal))
+	require.NoError(t, json.Unmarshal([]byte(read(t, filestore.DocumentPath(dir, "preferences"))), &journal))
 	got := map[string]string{}
 	for _, r := range journal.Head.Records {
 		got[r.Key] = r.Statement
@@ -64,7 +66,7 @@ func TestInstructionsAreReplayedByKey(t *testing.T) {
 	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	desk.instruct(t, "hours 02 Open at six", "prices 02 Never change prices", "rye 02 Bake rye")
 	file := desk.export(false)
-	must(t, laptop.restore(file, "commands_in_backup"))
+	require.NoError(t, laptop.restore(file, "commands_in_backup"))
 	laptop.instructed(t, map[string]string{"hours": "Open at six", "prices": "Never change prices", "rye": "Bake rye"})
 
 	desk.instruct(t, "hours 01 Open at five", "prices 03 Prices may change", "salt 01 Less salt")
@@ -80,7 +82,7 @@ func TestAHandOverHasOnlyTheSendersInstructions(t *testing.T) {
 	t.Parallel()
 	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	desk.instruct(t, "hours 02 Open at six", "rye 02 Bake rye")
-	must(t, laptop.restore(desk.export(true), "commands_in_backup"))
+	require.NoError(t, laptop.restore(desk.export(true), "commands_in_backup"))
 	laptop.instruct(t, "hours 01 Open at five")
 	back := laptop.export(true)
 	reverse := desk.restoreTaking(back)

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -45,7 +47,7 @@ func TestHandOverIsUndoneWhenAWriteGoesThroughTheFence(t *testing.T) {
 	goal := m.goal()
 	goal.Flow.Probes = func(authority.Kind) fence.Prober { return unhinderedWriter{} }
 	m.exportsNothing(t, goal, true, "fence_does_not_hold")
-	must(t, m.commit("still-here"))
+	require.NoError(t, m.commit("still-here"))
 }
 
 // beforeGlance calls a function before a store is asked for its end.
@@ -63,16 +65,16 @@ func (s beforeGlance) Glance(ctx context.Context, ref side.Ref) (authority.Glanc
 func TestHandOverIsUndoneWhenTheJournalIsWrittenBehindTheFence(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
-	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
+	require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
 	goal, commits := m.goal(), 0
 	goal.Flow.Stores = beforeGlance{goal.Flow.Stores, func(ref side.Ref) {
 		if ref.Access = side.AccessWrite; fence.ReadSelector(m.place).Frozen != nil {
 			commits++
-			must(t, m.direct(ref, "late-"+strconv.Itoa(commits)))
+			require.NoError(t, m.direct(ref, "late-"+strconv.Itoa(commits)))
 		}
 	}}
 	m.exportsNothing(t, goal, true, "source_moved_while_frozen")
-	must(t, m.commit("still-here"))
+	require.NoError(t, m.commit("still-here"))
 }
 
 // whileItWaitsForTheLock holds LoopX's locks until a hand-over is recorded, and calls do before
@@ -80,7 +82,7 @@ func TestHandOverIsUndoneWhenTheJournalIsWrittenBehindTheFence(t *testing.T) {
 func (m *machine) whileItWaitsForTheLock(t *testing.T, goal *migrate.Goal, do func() error) {
 	goal.Flow.LockWait = time.Minute
 	held, err := fence.Lock(t.Context(), m.place, fence.LockRequest{Wait: time.Minute})
-	must(t, err)
+	require.NoError(t, err)
 	done := make(chan error, 1)
 	go func() {
 		for open := (*record.Record)(nil); open == nil && t.Context().Err() == nil; time.Sleep(time.Millisecond) {
@@ -88,7 +90,7 @@ func (m *machine) whileItWaitsForTheLock(t *testing.T, goal *migrate.Goal, do fu
 		}
 		done <- errors.Join(do(), held.Release())
 	}()
-	t.Cleanup(func() { must(t, <-done) })
+	t.Cleanup(func() { require.NoError(t, <-done) })
 }
 
 func TestHandOverLeavesASelectorThatChangedWhileItWaitedForTheLock(t *testing.T) {
@@ -100,22 +102,22 @@ func TestHandOverLeavesASelectorThatChangedWhileItWaitedForTheLock(t *testing.T)
 	if read(t, m.place.Selector()) != changed {
 		t.Error("the selector was replaced")
 	}
-	must(t, m.commit("still-here"))
+	require.NoError(t, m.commit("still-here"))
 }
 
 func TestCopyOfARootCannotRestoreOverItsHandOverFromPostgreSQL(t *testing.T) {
 	d := pgtest.New(t)
 	operator := d.Role(t, "operator")
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})
-	must(t, err)
+	require.NoError(t, err)
 	t.Setenv("PGPASSWORD", d.Password())
 	m := newMachineWithShop(t)
 	m.options.Postgres, m.options.Tenant = "postgres://"+operator+"@127.0.0.1:"+strconv.Itoa(d.Port())+"/"+d.Name+"?sslmode=disable", "acme"
-	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}}, "needs_service_runtime", "rehearsal_missing"))
+	require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}}, "needs_service_runtime", "rehearsal_missing"))
 	file := m.export(true)
 
 	copied := newMachine(t, "shop")
-	must(t, os.CopyFS(copied.place.Root(), os.DirFS(m.place.Root())))
+	require.NoError(t, os.CopyFS(copied.place.Root(), os.DirFS(m.place.Root())))
 	expectRefusal(t, copied.restore(file, "commands_in_backup", "handed_over:4"), hold.LedElsewhere)
 	if fence.ReadSelector(copied.place).Frozen == nil {
 		t.Error("the copy of the runtime root is no longer frozen")
@@ -135,7 +137,7 @@ func TestExportNeedsALiveGoalOfThisHostAndItsRegistry(t *testing.T) {
 	goal = m.goal()
 	goal.Flow.Registration.Path = ""
 	m.exportsNothing(t, goal, true, "registry_required")
-	must(t, os.Remove(m.place.Database()))
+	require.NoError(t, os.Remove(m.place.Database()))
 	m.exportsNothing(t, m.goal(), false, "no_store_is_authority")
 }
 
@@ -144,7 +146,7 @@ func TestRestoreIsHeldByADamagedRecordOfWhatWasSeen(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
 	file := m.export(false)
-	must(t, os.Remove(m.place.Database()))
+	require.NoError(t, os.Remove(m.place.Database()))
 	write(t, filepath.Join(m.place.Migration(), "seen.json"), "{")
 	m.expectHolds(file, "seen_unreadable:seen.json")
 }
@@ -165,7 +167,7 @@ func TestRestoreCorrectsAnEntryThatNamesAnotherProject(t *testing.T) {
 	m := newMachineWithShop(t)
 	file := m.export(false)
 	write(t, m.options.Registry, strings.ReplaceAll(read(t, m.options.Registry), m.project, "/nowhere"))
-	must(t, m.restore(file))
+	require.NoError(t, m.restore(file))
 	if registry := read(t, m.options.Registry); strings.Contains(registry, "/nowhere") {
 		t.Errorf("the registry is still\n%s", registry)
 	}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
@@ -28,13 +30,6 @@ func TestMain(m *testing.M) {
 // validated is the Todo of backuptest.State that has a validation command.
 const validated = "todo_a441db717b2ac83a2d57b3e4"
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func expectRefusal(t *testing.T, err error, want string) {
 	t.Helper()
 	if e, is := errors.AsType[*migrate.Error](err); !is || e.Reason != want {
@@ -45,20 +40,20 @@ func expectRefusal(t *testing.T, err error, want string) {
 func saveBackup(t testing.TB, content []byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "backup.tar.gz")
-	must(t, os.WriteFile(path, content, 0o600))
+	require.NoError(t, os.WriteFile(path, content, 0o600))
 	return path
 }
 
 func read(t *testing.T, elem ...string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(elem...))
-	must(t, err)
+	require.NoError(t, err)
 	return string(text)
 }
 
 func write(t testing.TB, path, text string) {
 	t.Helper()
-	must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))
+	require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))
 }
 
 // machine is an empty project, and a runtime root that does not exist yet.
@@ -72,11 +67,11 @@ type machine struct {
 func newMachine(t testing.TB, id string) *machine {
 	t.Helper()
 	dir, err := filepath.EvalSymlinks(t.TempDir())
-	must(t, err)
+	require.NoError(t, err)
 	m := &machine{t: t, dir: dir, project: filepath.Join(dir, "project")}
-	must(t, os.Mkdir(m.project, 0o700))
+	require.NoError(t, os.Mkdir(m.project, 0o700))
 	m.place, err = authority.NewPlace(filepath.Join(dir, "runtime"), id)
-	must(t, err)
+	require.NoError(t, err)
 	m.options = migrate.Options{GoalID: id, Registry: filepath.Join(m.project, ".loopx", "registry.json"), RuntimeRoot: m.place.Root(), LoopX: "none"}
 	return m
 }
@@ -85,7 +80,7 @@ func newMachine(t testing.TB, id string) *machine {
 func newMachineWithShop(t *testing.T) *machine {
 	t.Helper()
 	m := newMachine(t, "shop")
-	must(t, m.restore(saveBackup(t, backuptest.State), "commands_in_backup"))
+	require.NoError(t, m.restore(saveBackup(t, backuptest.State), "commands_in_backup"))
 	return m
 }
 
@@ -96,7 +91,7 @@ func (m *machine) stateFile() string {
 func (m *machine) goal() *migrate.Goal {
 	m.t.Helper()
 	goal, err := migrate.Open(m.options)
-	must(m.t, err)
+	require.NoError(m.t, err)
 	return goal
 }
 
@@ -136,7 +131,7 @@ func (m *machine) restoreWith(r migrate.Request) error {
 func (m *machine) expectHolds(file string, want ...string) migrate.Plan {
 	m.t.Helper()
 	goal, err := migrate.OpenBackup(m.t.Context(), file, m.options)
-	must(m.t, err)
+	require.NoError(m.t, err)
 	plan, err := goal.Preview(m.t.Context(), migrate.Request{Command: migrate.Restore, Backup: file})
 	var got []string
 	for _, h := range plan.Holds {
@@ -153,7 +148,7 @@ func (m *machine) expectHolds(file string, want ...string) migrate.Plan {
 func (m *machine) export(handOver bool) string {
 	m.t.Helper()
 	file := filepath.Join(m.t.TempDir(), "goal.tar.gz")
-	must(m.t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: file, HandOver: handOver}))
+	require.NoError(m.t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: file, HandOver: handOver}))
 	return file
 }
 
@@ -166,7 +161,7 @@ func (m *machine) commit(operation string) error {
 func (m *machine) status() migrate.Status {
 	m.t.Helper()
 	s, err := m.goal().Status(m.t.Context())
-	must(m.t, err)
+	require.NoError(m.t, err)
 	return s
 }
 
@@ -181,14 +176,14 @@ func (m *machine) expectLive() (rows []string, last head.Head) {
 		m.t.Fatalf("the Goal is %s: %s", s.State, s.Position.Means())
 	}
 	opened, err := store.Opener{}.Open(m.t.Context(), m.database(side.AccessUntouched))
-	must(m.t, err)
+	require.NoError(m.t, err)
 	defer opened.Close()
 	_, err = opened.Audit(m.t.Context(), nil, func(row authority.Row) error {
 		rows = append(rows, strings.Join([]string{row.OperationID, string(row.Events), string(row.Receipts), row.StateDigest.String()}, " "))
 		last = head.Of(slices.Clone(row.Projection))
 		return nil
 	})
-	must(m.t, err)
+	require.NoError(m.t, err)
 	return rows, last
 }
 

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -18,13 +20,13 @@ import (
 func TestCommitsThatCanBeReadGetABackup_Slow(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]func(*testing.T, *machine){
-		"the selector":      func(t *testing.T, m *machine) { must(t, os.Remove(m.place.Selector())) },
+		"the selector":      func(t *testing.T, m *machine) { require.NoError(t, os.Remove(m.place.Selector())) },
 		"a sound selector":  func(t *testing.T, m *machine) { write(t, m.place.Selector(), "{") },
-		"the writer fence":  func(t *testing.T, m *machine) { must(t, os.Remove(m.place.WriterFence())) },
+		"the writer fence":  func(t *testing.T, m *machine) { require.NoError(t, os.Remove(m.place.WriterFence())) },
 		"a sound fence":     func(t *testing.T, m *machine) { write(t, m.place.WriterFence(), "{") },
-		"its whole project": func(t *testing.T, m *machine) { must(t, os.RemoveAll(m.project)); m.options.Registry = "" },
+		"its whole project": func(t *testing.T, m *machine) { require.NoError(t, os.RemoveAll(m.project)); m.options.Registry = "" },
 		"the right to write": func(t *testing.T, m *machine) {
-			must(t, m.runRequest(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.File}}))
+			require.NoError(t, m.runRequest(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.File}}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -44,9 +46,9 @@ func TestCommitsThatCanBeReadGetABackup_Slow(t *testing.T) {
 func TestARetiredStoreIsNotBackedUpForALostOne(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
-	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
-	must(t, m.commit("after the move"))
-	must(t, os.Remove(m.place.Journal()))
+	require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
+	require.NoError(t, m.commit("after the move"))
+	require.NoError(t, os.Remove(m.place.Journal()))
 	m.exportsNothing(t, m.goal(), false, "no_store_is_authority")
 }
 
@@ -55,13 +57,13 @@ func TestAnIncompleteBackupIsWrittenAndFails(t *testing.T) {
 	for want, spoil := range map[string]func(*machine){
 		hold.CommitsMissing: func(m *machine) { // an older copy of the store is put back
 			older := read(t, m.place.Database())
-			must(t, m.commit("lost"))
+			require.NoError(t, m.commit("lost"))
 			m.status()
 			write(t, m.place.Database(), older)
 		},
 		"place_taken": func(m *machine) {
-			must(t, os.Remove(m.stateFile()))
-			must(t, os.Mkdir(m.stateFile(), 0o700))
+			require.NoError(t, os.Remove(m.stateFile()))
+			require.NoError(t, os.Mkdir(m.stateFile(), 0o700))
 		},
 	} {
 		m, file := newMachineWithShop(t), filepath.Join(t.TempDir(), "shop.tar.gz")
@@ -80,9 +82,9 @@ func TestAnOperationIDRepeatsOnlyTheSameGoalsBackup(t *testing.T) {
 	t.Parallel()
 	r := migrate.Request{Command: migrate.Export, Backup: t.TempDir(), OperationID: "nightly"}
 	other := newMachine(t, "imp")
-	must(t, other.restore(saveBackup(t, backuptest.State)))
+	require.NoError(t, other.restore(saveBackup(t, backuptest.State)))
 	for _, m := range []*machine{newMachineWithShop(t), other, other} {
-		must(t, m.runRequest(r))
+		require.NoError(t, m.runRequest(r))
 	}
 	if files, err := os.ReadDir(r.Backup); err != nil || len(files) != 2 {
 		t.Errorf("the folder has %v: %v", files, err)
@@ -101,7 +103,7 @@ func TestWhatTheTableDoesNotKnowIsNamed(t *testing.T) {
 	}
 	m.edit(t, m.options.Registry, `"goals": [`, `"agent_backends": [], "goals": [`)
 	plan, err := m.goal().Preview(t.Context(), exportTo(filepath.Join(t.TempDir(), "x")))
-	must(t, err)
+	require.NoError(t, err)
 	expectMentions(t, "the preview", filepath.ToSlash(notesOf(plan)), ".loopx/deepresearch stays", "lark-kanban.json stays", "goals/README.md stays", "recall/shop (",
 		"runtime/later stays", "runtime/index stays", "agent_backends", "!other", "!.lock", "!unrelated")
 	if n := strings.Count(notesOf(plan), "Left out"); n != 7 {

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -46,7 +48,7 @@ func (m *machine) addAgent(t *testing.T, agent string) {
 func (m *machine) clone(t *testing.T) *machine {
 	t.Helper()
 	other := newMachine(t, m.place.GoalID())
-	must(t, os.CopyFS(other.project, os.DirFS(m.project)))
+	require.NoError(t, os.CopyFS(other.project, os.DirFS(m.project)))
 	return other
 }
 
@@ -87,7 +89,7 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 	works := func(t *testing.T, m *machine) {
 		m.addRule(t, "No discounts.")
 		m.addAgent(t, "agent-east")
-		must(t, m.commit("later"))
+		require.NoError(t, m.commit("later"))
 	}
 	const notes = ".loopx/goals/shop/notes.md"
 	for name, c := range map[string]struct {
@@ -103,8 +105,8 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 				works(t, m)
 				write(t, filepath.Join(m.project, notes), "Buy flour.\n")
 				file := m.export(false)
-				must(t, m.commit("after the backup"))
-				must(t, os.RemoveAll(filepath.Join(m.project, ".loopx")))
+				require.NoError(t, m.commit("after the backup"))
+				require.NoError(t, os.RemoveAll(filepath.Join(m.project, ".loopx")))
 				return m, file
 			},
 			preview: []string{"Restores: registry entry, prose, notes"}, prose: []string{"No discounts.", ":6 records"}, entry: []string{"agent-east"},
@@ -116,7 +118,7 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 				m.addAgent(t, "agent-east")
 				synced := fmt.Sprintf(`"id": "shop", "source_registry": %s, "synced_at": "2999-01-01T00:00:00+00:00"`, registry.Quote(m.options.Registry))
 				write(t, filepath.Join(m.place.Root(), registry.Global), strings.Replace(read(t, m.options.Registry), `"id": "shop"`, synced, 1))
-				must(t, os.Remove(m.options.Registry))
+				require.NoError(t, os.Remove(m.options.Registry))
 				return m, file
 			},
 			entry: []string{"agent-east", "!synced_at"}, commits: 4, keepsStore: true,
@@ -124,7 +126,7 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 		"the store is an older copy": {
 			prepare: func(t *testing.T, m *machine) (*machine, string) {
 				old := m.clone(t)
-				must(t, old.restore(m.export(false)))
+				require.NoError(t, old.restore(m.export(false)))
 				works(t, m)
 				return old, m.export(false)
 			},
@@ -195,9 +197,9 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 		"an old hand-over does not undo later work": {
 			prepare: func(t *testing.T, m *machine) (*machine, string) {
 				file, next := m.export(true), newMachine(t, "shop")
-				must(t, next.restore(file, "commands_in_backup"))
+				require.NoError(t, next.restore(file, "commands_in_backup"))
 				works(t, next)
-				must(t, os.RemoveAll(filepath.Join(next.place.Root(), "goals", "shop", "runs")))
+				require.NoError(t, os.RemoveAll(filepath.Join(next.place.Root(), "goals", "shop", "runs")))
 				return next, file
 			},
 			preview: []string{"Restores: run history\n"}, prose: []string{"No discounts."}, entry: []string{"agent-east"}, commits: 5, keepsStore: true,
@@ -208,7 +210,7 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 				m.addAgent(t, "agent-east")
 				file := m.export(false)
 				write(t, m.options.Registry, before)
-				must(t, os.Remove(m.place.Database()))
+				require.NoError(t, os.Remove(m.place.Database()))
 				return m, file
 			},
 			preview: []string{"settings: this host's stays"}, entry: []string{"!agent-east"}, commits: 4,
@@ -225,11 +227,11 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 				file, project := m.export(false), newMachine(t, "shop")
 				route, err := json.Marshal(map[string]any{"goals": []any{map[string]string{"id": "shop", "repo": m.project,
 					"state_file": m.stateFile(), "source_registry": m.options.Registry}}})
-				must(t, err)
+				require.NoError(t, err)
 				write(t, filepath.Join(m.place.Root(), registry.Global), string(route))
 				project.place, project.options.RuntimeRoot = m.place, m.place.Root()
 				expectRefusal(t, project.restore(file), "goal_exists")
-				must(t, os.Remove(m.options.Registry))
+				require.NoError(t, os.Remove(m.options.Registry))
 				return project, file
 			},
 			prose: []string{"> Ship it"}, commits: 4, keepsStore: true,
@@ -240,7 +242,7 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 			m, file := c.prepare(t, newMachineWithShop(t))
 			selector, _ := os.ReadFile(m.place.Selector())
 			expectMentions(t, "the preview", notesOf(m.expectHolds(file)), c.preview...)
-			must(t, m.restore(file))
+			require.NoError(t, m.restore(file))
 
 			expectMentions(t, "the state file", read(t, m.stateFile()), c.prose...)
 			expectMentions(t, "the registry", read(t, m.options.Registry), append(c.entry, string(registry.Quote(m.project)), string(registry.Quote(m.place.Root())))...)
@@ -250,7 +252,7 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 			if rows, _ := m.expectLive(); len(rows) != c.commits || (read(t, m.place.Selector()) == string(selector)) != c.keepsStore {
 				t.Errorf("there are %d commits, and the selector is %s", len(rows), read(t, m.place.Selector()))
 			}
-			must(t, m.commit("afterwards"))
+			require.NoError(t, m.commit("afterwards"))
 			expectRefusal(t, m.restore(file), "goal_exists")
 		})
 	}
@@ -271,8 +273,8 @@ func TestLogsAndCadence_Slow(t *testing.T) {
 		write(t, path, c.backup)
 		file := m.export(false)
 		write(t, path, c.here)
-		must(t, os.Remove(m.stateFile()))
-		if must(t, m.restore(file)); read(t, path) != c.want {
+		require.NoError(t, os.Remove(m.stateFile()))
+		if require.NoError(t, m.restore(file)); read(t, path) != c.want {
 			t.Errorf("%s is %q, want %q", c.path, read(t, path), c.want)
 		}
 	}
@@ -281,7 +283,7 @@ func TestLogsAndCadence_Slow(t *testing.T) {
 func TestARepackedHandOverIsRecognized(t *testing.T) {
 	t.Parallel()
 	file, next := newMachineWithShop(t).export(true), newMachine(t, "shop")
-	must(t, next.restore(file, "commands_in_backup"))
+	require.NoError(t, next.restore(file, "commands_in_backup"))
 	next.addRule(t, "No credit.")
 	repacked := backuptest.Unpack(t, []byte(read(t, file))).With(backuptest.File(".DS_Store", "")).Pack(t)
 	expectRefusal(t, next.restore(saveBackup(t, repacked)), "goal_exists")
@@ -291,24 +293,24 @@ func TestTwoLiveHistories(t *testing.T) {
 	t.Parallel()
 	desk := newMachineWithShop(t)
 	laptop := desk.clone(t)
-	must(t, laptop.restore(desk.export(false)))
-	must(t, desk.commit("at-the-desk"))
-	must(t, laptop.commit("on the road"))
+	require.NoError(t, laptop.restore(desk.export(false)))
+	require.NoError(t, desk.commit("at-the-desk"))
+	require.NoError(t, laptop.commit("on the road"))
 	expectRefusal(t, laptop.restore(desk.export(false)), "goal_exists")
 	file := desk.export(true)
 	laptop.expectHolds(file, "other_commits:5")
-	must(t, laptop.restore(file, "other_commits:5"))
+	require.NoError(t, laptop.restore(file, "other_commits:5"))
 	if got := laptop.operations(); !slices.Contains(got, "at-the-desk") || !strings.Contains(laptop.readQuarantined(t, "*.sqlite"), "on the road") {
 		t.Errorf("the store has %q", got)
 	}
 
 	namesake, other := newMachine(t, "notes"), newMachine(t, "notes")
 	for _, m := range []*machine{namesake, other} { // each import has a first commit of its own
-		must(t, m.restoreWith(migrate.Request{Command: migrate.Restore, Backup: saveBackup(t, backuptest.State), HandoffMode: map[bool]string{true: "hard_lease", false: "soft_claim"}[m == other]}))
+		require.NoError(t, m.restoreWith(migrate.Request{Command: migrate.Restore, Backup: saveBackup(t, backuptest.State), HandoffMode: map[bool]string{true: "hard_lease", false: "soft_claim"}[m == other]}))
 	}
 	file = other.export(false)
 	namesake.expectHolds(file, "other_commits:1")
-	must(t, namesake.restore(file, "other_commits:1"))
+	require.NoError(t, namesake.restore(file, "other_commits:1"))
 	if got, want := namesake.operations(), other.operations(); !slices.Equal(got, want) {
 		t.Errorf("the store has %q, want %q", got, want)
 	}
@@ -326,14 +328,14 @@ func TestAMarkdownGoalInAClone(t *testing.T) {
 		return m
 	}
 	m := cloned(state)
-	must(t, m.restoreWith(r))
+	require.NoError(t, m.restoreWith(r))
 	m.expectLive()
 
 	reworded := strings.Replace(state, "Old todo", "Changed todo", 1)
 	expectRefusal(t, cloned(reworded).restoreWith(r), "commits_missing")
 	m = cloned(reworded)
 	m.checkIn(t, time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC))
-	must(t, m.restoreWith(r))
+	require.NoError(t, m.restoreWith(r))
 	expectMentions(t, "the state file", read(t, m.project, "GOAL.md"), "Old todo", "!Changed todo")
 }
 
@@ -342,19 +344,19 @@ func TestARolledBackGoalKeepsItsReceipts(t *testing.T) {
 	m := newMachine(t, "bakery")
 	write(t, m.options.Registry, `{"goals": [{"id": "bakery", "repo": ".", "state_file": ".loopx/goals/bakery/ACTIVE_GOAL_STATE.md"}]}`)
 	write(t, m.stateFile(), "---\nstatus: active\n---\n\n## Agent Todo\n\n- [ ] Bake\n  <!-- loopx:todo todo_id=todo_0123456789ab status=open -->\n")
-	must(t, os.Mkdir(m.place.Root(), 0o700))
-	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true, HandoffMode: "hard_lease"}))
-	must(t, m.commit("before the rollback"))
+	require.NoError(t, os.Mkdir(m.place.Root(), 0o700))
+	require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true, HandoffMode: "hard_lease"}))
+	require.NoError(t, m.commit("before the rollback"))
 	before, _ := m.expectLive()
 	back := migrate.Request{Command: migrate.Rollback}
 	plan, _ := m.goal().Preview(t.Context(), back)
 	for _, h := range plan.Holds { // about what Markdown files cannot hold
 		back = accepting(back, h.Code+":"+h.Record)
 	}
-	must(t, m.runRequest(back))
+	require.NoError(t, m.runRequest(back))
 
 	other := newMachine(t, "bakery")
-	must(t, other.restoreWith(migrate.Request{Command: migrate.Restore, Backup: m.export(false), HandoffMode: "hard_lease"}))
+	require.NoError(t, other.restoreWith(migrate.Request{Command: migrate.Restore, Backup: m.export(false), HandoffMode: "hard_lease"}))
 	if rows, _ := other.expectLive(); len(rows) != 3 || !slices.Equal(rows[:2], before) {
 		t.Errorf("the history is %q, and was %q", rows, before)
 	}
@@ -364,14 +366,14 @@ func TestARolledBackGoalKeepsItsReceipts(t *testing.T) {
 func (m *machine) changeHead(key, value string) {
 	m.t.Helper()
 	opened, err := store.Opener{}.Open(m.t.Context(), m.database(side.AccessWrite))
-	must(m.t, err)
+	require.NoError(m.t, err)
 	defer opened.Close()
 	now, err := opened.Load(m.t.Context())
-	must(m.t, err)
+	require.NoError(m.t, err)
 	_, next := m.expectLive()
 	next.Members[key] = []byte(value)
 	_, err = opened.Commit(m.t.Context(), authority.CommitRequest{Expected: now.Revision, OperationID: key, Events: []byte("[]"), Receipts: []byte("[]"), Projection: next.Spell()})
-	must(m.t, err)
+	require.NoError(m.t, err)
 }
 
 func TestEveryCommandIsListed(t *testing.T) {
@@ -382,7 +384,7 @@ func TestEveryCommandIsListed(t *testing.T) {
 	write(t, filepath.Join(goal, "runs", "index.jsonl"), `{"command": "quota spend", "operator_gate": {"agent_command": "gate"}}
 {"x": NaN, "operator_gate": {"agent_\u0063ommand" : "hidden", "agent_command": null}}`)
 	write(t, filepath.Join(goal, "runs", "1.json"), "{\"agent_command\"\n:\n\"in a run\"}")
-	must(t, validation.Install(m.place, validation.Command{Argv: []string{"in", "a blob"}}))
+	require.NoError(t, validation.Install(m.place, validation.Command{Argv: []string{"in", "a blob"}}))
 	write(t, filepath.Join(filepath.Dir(m.stateFile()), "older.md"), "<!-- loopx:todo validation_command=in%20notes -->")
 	m.edit(t, m.options.Registry, `"adapter": {`, `"adapter": {"probe": "in the entry",`)
 	archive := filepath.Join(t.TempDir(), "shop.jsonl")
@@ -394,14 +396,14 @@ func TestEveryCommandIsListed(t *testing.T) {
 		archive: {`["touch","accepted"]`},
 	} {
 		goal, err := migrate.OpenBackup(t.Context(), file, newMachine(t, "shop").options)
-		must(t, err)
+		require.NoError(t, err)
 		plan, err := goal.Preview(t.Context(), migrate.Request{Command: migrate.Restore, Backup: file})
 		expectRefusal(t, err, "commands_in_backup")
 		var got []string
 		for _, note := range plan.Notes {
 			if note.Label == "Command" {
 				got = append(got, "")
-				must(t, json.Unmarshal([]byte(note.Text), &got[len(got)-1]))
+				require.NoError(t, json.Unmarshal([]byte(note.Text), &got[len(got)-1]))
 			}
 		}
 		if !slices.Equal(got, want) {
@@ -431,10 +433,10 @@ func TestARefusedFirstRestoreSaysNothingOfAgents(t *testing.T) {
 	damaged := saveBackup(t, backuptest.Unchecked(t, backuptest.State).Replace(shopCapture, "Write the manual", "Write the manuel").Pack(t))
 	for _, file := range []string{saveBackup(t, backuptest.State), damaged} {
 		m := newMachine(t, "shop")
-		must(t, os.Mkdir(m.place.Root(), 0o700))
+		require.NoError(t, os.Mkdir(m.place.Root(), 0o700))
 		write(t, m.stateFile(), fixture.BakeryState)
 		goal, err := migrate.OpenBackup(t.Context(), file, m.options)
-		must(t, err)
+		require.NoError(t, err)
 		result, err := goal.Run(t.Context(), migrate.Request{Command: migrate.Restore, Backup: file})
 		if err == nil || result.Health != nil || slices.ContainsFunc(result.Next, func(w cutover.Way) bool { return w.Do.Command != migrate.Restore }) {
 			t.Errorf("the health is %+v, and next is %+v: %v", result.Health, result.Next, err)

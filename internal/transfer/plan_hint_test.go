@@ -3,6 +3,8 @@ package transfer_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
@@ -14,14 +16,14 @@ func TestOnlyWhatAMoveDoesToOthersChangesItsPlan_Slow(t *testing.T) {
 	theirs.options.Postgres, theirs.options.Tenant = server.Server, "theirs"
 	move := accepting(toServer, "needs_service_runtime", "rehearsal_missing")
 	plan, err := ours.goal().Preview(t.Context(), move)
-	must(t, err)
+	require.NoError(t, err)
 	expectMentions(t, "the preview", notesOf(plan), "one of this name under acme")
-	must(t, theirs.runRequest(move))
+	require.NoError(t, theirs.runRequest(move))
 	_, err = ours.goal().Execute(t.Context(), plan)
-	must(t, err)
+	require.NoError(t, err)
 
 	plan, err = first.goal().Preview(t.Context(), migrate.Request{Command: migrate.Rollback})
-	must(t, err)
+	require.NoError(t, err)
 	newSecondHost(t, first.export(false), server.Server) // it would lose access
 	_, err = first.goal().Execute(t.Context(), plan)
 	expectRefusal(t, err, "plan_changed")

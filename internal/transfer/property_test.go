@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/transfer"
 )
@@ -37,8 +39,8 @@ func (m *machine) tree(t *testing.T) tree {
 	t.Helper()
 	files := tree{}
 	for _, folder := range editedFolders {
-		must(t, os.MkdirAll(m.pathOf(folder), 0o700))
-		must(t, fs.WalkDir(os.DirFS(m.pathOf(folder)), ".", func(name string, entry fs.DirEntry, err error) error {
+		require.NoError(t, os.MkdirAll(m.pathOf(folder), 0o700))
+		require.NoError(t, fs.WalkDir(os.DirFS(m.pathOf(folder)), ".", func(name string, entry fs.DirEntry, err error) error {
 			if err != nil || entry.IsDir() || strings.Contains(name, ".lock") || name == "ACTIVE_GOAL_STATE.md" || name == "runs/index.jsonl" {
 				return err
 			}
@@ -72,10 +74,10 @@ func (m *machine) meddle(t *testing.T, random *rand.Rand, steps int) {
 			_ = os.Rename(path, anyPath()) // a folder may be in the way, here and below
 			continue
 		case step == 6:
-			must(t, os.Remove(path))
+			require.NoError(t, os.Remove(path))
 			continue
 		default:
-			must(t, os.Chmod(path, fs.FileMode(0o600+0o100*random.IntN(2))))
+			require.NoError(t, os.Chmod(path, fs.FileMode(0o600+0o100*random.IntN(2))))
 			continue
 		}
 		_ = os.MkdirAll(filepath.Dir(path), 0o700)
@@ -104,7 +106,7 @@ func TestRandomEditsOnTwoHosts_Slow(t *testing.T) {
 				sender.meddle(t, random, 25)
 				host.meddle(t, random, 25)
 				if random.IntN(2) == 0 { // the store is replaced too
-					must(t, sender.commit(fmt.Sprint("before ", handOver)))
+					require.NoError(t, sender.commit(fmt.Sprint("before ", handOver)))
 				}
 				checkRestore(t, host, sender.tree(t), sender.export(handOver), handOver)
 			}
@@ -116,7 +118,7 @@ func checkRestore(t *testing.T, host *machine, sent tree, file string, handOver 
 	t.Helper()
 	before := host.tree(t)
 	result, err := host.restored(file)
-	must(t, err)
+	require.NoError(t, err)
 	after, said := host.tree(t), fmt.Sprint(result.Notes)
 	if handOver && !maps.Equal(after, sent) {
 		t.Fatalf("after the hand-over the folders have\n%v, and the sender's had\n%v", after, sent)
@@ -147,7 +149,7 @@ func checkRestore(t *testing.T, host *machine, sent tree, file string, handOver 
 		return
 	}
 	result, err = host.restored(file, take...)
-	must(t, err)
+	require.NoError(t, err)
 	after, said = host.tree(t), fmt.Sprint(result.Notes)
 	for name, v := range others {
 		if now, exists := after[name]; (!exists || now != v) && !strings.Contains(said, "Not restored "+name+": ") {

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -32,9 +34,9 @@ func (m *machine) killedBeforePublishing(t *testing.T) *record.Record {
 	registered := read(t, m.options.Registry)
 	m.export(true)
 	open, err := record.Open(manifest.Open(m.place))
-	must(t, err)
+	require.NoError(t, err)
 	partial := filepath.Join(filepath.Dir(open.File), ".loopx-migrate-"+open.ID, "partial")
-	must(t, errors.Join(os.Mkdir(filepath.Dir(partial), 0o700), os.Rename(open.File, partial), open.Save(manifest.Open(m.place), record.Publishing)))
+	require.NoError(t, errors.Join(os.Mkdir(filepath.Dir(partial), 0o700), os.Rename(open.File, partial), open.Save(manifest.Open(m.place), record.Publishing)))
 	write(t, m.options.Registry, registered)
 	return open
 }
@@ -43,32 +45,32 @@ func TestResumeDoesNotPublishAHandOverThatWasUnfrozen(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
 	open := m.killedBeforePublishing(t)
-	must(t, fence.Restore(m.place, open.Selector))
+	require.NoError(t, fence.Restore(m.place, open.Selector))
 	expectRefusal(t, m.runRequest(migrate.Request{Command: migrate.Resume}), "hand_over_undone")
 	if left, err := os.ReadDir(filepath.Dir(open.File)); err != nil || len(left) > 0 {
 		t.Errorf("%v is left at the destination: %v", left, err)
 	}
-	must(t, m.commit("still-here"))
+	require.NoError(t, m.commit("still-here"))
 }
 
 func TestResumeDoesNotPublishAHandOverThatPostgreSQLNoLongerFences(t *testing.T) {
 	d := pgtest.New(t)
 	operator := d.Role(t, "operator")
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})
-	must(t, err)
+	require.NoError(t, err)
 	t.Setenv("PGPASSWORD", d.Password())
 	m := newMachineWithShop(t)
 	m.options.Postgres, m.options.Tenant = "postgres://"+operator+"@127.0.0.1:"+strconv.Itoa(d.Port())+"/"+d.Name+"?sslmode=disable", "acme"
-	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}}, "needs_service_runtime", "rehearsal_missing"))
+	require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}}, "needs_service_runtime", "rehearsal_missing"))
 	open := m.killedBeforePublishing(t)
 
 	// The abort lifts the server's fence, and then this host's files are put back as they were before it.
 	partial := filepath.Join(filepath.Dir(open.File), ".loopx-migrate-"+open.ID, "partial")
 	frozen, content := read(t, m.place.Selector()), read(t, partial)
-	must(t, m.runRequest(abort, "handed_over:4"))
+	require.NoError(t, m.runRequest(abort, "handed_over:4"))
 	write(t, m.place.Selector(), frozen)
 	write(t, partial, content)
-	must(t, open.Save(manifest.Open(m.place), record.Publishing))
+	require.NoError(t, open.Save(manifest.Open(m.place), record.Publishing))
 
 	err = m.runRequest(migrate.Request{Command: migrate.Resume})
 	expectRefusal(t, err, "step_unfinished")
@@ -81,29 +83,29 @@ func TestRepeatingAnAbortedHandOverWritesNoFile(t *testing.T) {
 	t.Parallel()
 	m, file := newMachineWithShop(t), filepath.Join(t.TempDir(), "goal.tar.gz")
 	plan, err := m.goal().Preview(t.Context(), migrate.Request{Command: migrate.Export, Backup: file, HandOver: true})
-	must(t, err)
+	require.NoError(t, err)
 	_, err = m.goal().Execute(t.Context(), plan)
-	must(t, err)
-	must(t, m.runRequest(abort, "handed_over:4"))
-	must(t, os.RemoveAll(filepath.Join(m.place.Migration(), "outcomes"))) // as after a kill just before the outcome is stored
+	require.NoError(t, err)
+	require.NoError(t, m.runRequest(abort, "handed_over:4"))
+	require.NoError(t, os.RemoveAll(filepath.Join(m.place.Migration(), "outcomes"))) // as after a kill just before the outcome is stored
 	_, err = m.goal().Execute(t.Context(), plan)
 	if expectRefusal(t, err, "hand_over_undone"); pathname.Exists(file) {
 		t.Error("the file was written again")
 	}
-	must(t, m.commit("still-here"))
+	require.NoError(t, m.commit("still-here"))
 }
 
 func TestGoalBehindAnotherProgramsFenceIsNotHandedOver(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
 	opened, err := store.Opener{}.Open(t.Context(), m.database(side.AccessWrite))
-	must(t, err)
+	require.NoError(t, err)
 	now, err := opened.Load(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	fenced := opened.(interface {
 		EngageFence(context.Context, string, authority.Applied) error
 	})
-	must(t, errors.Join(fenced.EngageFence(t.Context(), "another-program", authority.Applied{Cursor: now.Cursor, Revision: now.Revision}), opened.Close()))
+	require.NoError(t, errors.Join(fenced.EngageFence(t.Context(), "another-program", authority.Applied{Cursor: now.Cursor, Revision: now.Revision}), opened.Close()))
 	if m.exportsNothing(t, m.goal(), true, "no_store_is_authority"); fence.ReadSelector(m.place).Frozen != nil {
 		t.Error("the Goal was frozen")
 	}
@@ -117,7 +119,7 @@ func TestFileThatRestoreWouldRefuseIsNotPublished(t *testing.T) {
 	for _, handOver := range []bool{false, true} {
 		m.exportsNothing(t, m.goal(), handOver, "read_back_differs")
 	}
-	must(t, m.commit("still-here"))
+	require.NoError(t, m.commit("still-here"))
 }
 
 func TestSettingsChangedBetweenAKillAndResumeAreKept(t *testing.T) {
@@ -128,7 +130,7 @@ func TestSettingsChangedBetweenAKillAndResumeAreKept(t *testing.T) {
 		kept = filepath.Join(m.place.Migration(), "quarantine", m.killedBeforePublishing(t).ID, "registry-at-hand-over.json")
 		meanwhile(m, kept)
 		plan, err := m.goal().Preview(t.Context(), migrate.Request{Command: migrate.Resume})
-		must(t, err)
+		require.NoError(t, err)
 		result, err := m.goal().Execute(t.Context(), plan)
 		return m, fmt.Sprint(result.Notes), kept, err
 	}
@@ -145,7 +147,7 @@ func TestSettingsChangedBetweenAKillAndResumeAreKept(t *testing.T) {
 					write(t, kept, read(t, m.options.Registry))
 				}
 			})
-			must(t, err)
+			require.NoError(t, err)
 			expectMentions(t, "the warning", warnings, "settings were changed", filepath.Base(kept))
 			if expectMentions(t, "the copy", read(t, kept), "agent-east"); strings.Contains(read(t, m.options.Registry), "agent-east") {
 				t.Error("the Goal is still registered")
@@ -166,29 +168,29 @@ func TestJoinedHostRestoresNoHandOverThatItsServiceTookBack(t *testing.T) {
 	t.Parallel()
 	serving, joined := newMachineWithShop(t), newMachine(t, "shop")
 	file := saveBackup(t, []byte(read(t, serving.export(true))))
-	must(t, serving.runRequest(abort, "handed_over:4"))
+	require.NoError(t, serving.runRequest(abort, "handed_over:4"))
 
 	certificate, err := gateway.Certificate(serving.place.Root(), "", "")
-	must(t, err)
+	require.NoError(t, err)
 	pin, err := gateway.Pin(serving.place.Root())
-	must(t, err)
+	require.NoError(t, err)
 	listener, err := gateway.ListenTCP("127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	served := make(chan error, 1)
 	go func() {
 		served <- gateway.ServeTLS(t.Context(), listener, certificate,
 			gateway.Config{Stores: store.Opener{}, Root: serving.place.Root(), Timeout: time.Minute, Log: slog.New(slog.DiscardHandler)})
 	}()
-	t.Cleanup(func() { must(t, <-served) })
+	t.Cleanup(func() { require.NoError(t, <-served) })
 	invitation := gateway.Invitation{Endpoint: gateway.Endpoint{Address: listener.Addr().String(), Pin: pin}, GoalID: "shop"}
 	link := gateway.Link{Endpoint: invitation.Endpoint, Host: "laptop", Token: rand.Text(), Registry: joined.options.Registry}
-	must(t, gateway.UpdateHosts(t.Context(), serving.place, time.Minute, func(h *gateway.Hosts) (err error) {
+	require.NoError(t, gateway.UpdateHosts(t.Context(), serving.place, time.Minute, func(h *gateway.Hosts) (err error) {
 		h.Registry, link.Alias, link.GoalID = serving.options.Registry, h.Alias, "shop"
 		invitation.Secret, err = h.Invite(gateway.Host{Name: link.Host}, time.Hour)
 		return err
 	}))
 	write(t, joined.place.WriterFence(), read(t, serving.place.WriterFence()))
-	must(t, errors.Join(invitation.Redeem(t.Context(), link.Token), link.Save(joined.place),
+	require.NoError(t, errors.Join(invitation.Redeem(t.Context(), link.Token), link.Save(joined.place),
 		os.MkdirAll(filepath.Dir(joined.place.Selector()), 0o700), fence.Select(joined.place, link.Selection())))
 
 	err = joined.restore(file, "commands_in_backup")

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
@@ -52,7 +54,7 @@ func (c meddledCandidate) Append(ctx context.Context, row authority.Row) error {
 func (m *machine) restoreMeddled(t *testing.T, file string, row func(*authority.Row), holds ...string) error {
 	t.Helper()
 	goal, err := migrate.OpenBackup(t.Context(), file, m.options)
-	must(t, err)
+	require.NoError(t, err)
 	goal.Flow.Stores = meddling{goal.Flow.Stores, row}
 	return m.apply(goal, accepting(migrate.Request{Command: migrate.Restore, Backup: file}, holds...))
 }
@@ -78,7 +80,7 @@ func TestAWriteDuringTheRestoreIsNotOverwritten(t *testing.T) {
 	} {
 		m := newMachineWithShop(t)
 		file := m.export(false)
-		must(t, os.Remove(lose(m)))
+		require.NoError(t, os.Remove(lose(m)))
 		expectRefusal(t, m.restoreMeddled(t, file, func(*authority.Row) { write(t, m.stateFile(), "Meanwhile.\n") }), "plan_changed")
 		if read(t, m.stateFile()) != "Meanwhile.\n" {
 			t.Errorf("without %s, the new text was replaced", name)
@@ -102,7 +104,7 @@ func TestFilesThatCannotBeExaminedAreNamed_Slow(t *testing.T) {
 	file, other := m.export(false), newMachine(t, "shop")
 	plan := other.expectHolds(file, "commands_in_backup", "commands_in_backup", "commands_in_backup") // the Todo's, the nested one and the rest
 	expectMentions(t, "the preview", notesOf(plan), "large.json (notes), long.json (notes)")
-	must(t, other.restore(file, "commands_in_backup"))
+	require.NoError(t, other.restore(file, "commands_in_backup"))
 }
 
 func TestPlacesThatAreRefused(t *testing.T) {
@@ -110,7 +112,7 @@ func TestPlacesThatAreRefused(t *testing.T) {
 	file := saveBackup(t, backuptest.State)
 	for want, prepare := range map[string]func(*testing.T, *machine){
 		"flag_without_effect": func(_ *testing.T, m *machine) { m.options.StateFile = "GOAL.md" },
-		"folder_missing":      func(t *testing.T, m *machine) { must(t, os.Remove(m.project)) },
+		"folder_missing":      func(t *testing.T, m *machine) { require.NoError(t, os.Remove(m.project)) },
 		"registry_required":   func(_ *testing.T, m *machine) { m.options.Registry = filepath.Join(m.project, "registry.global.json") },
 		"runtime_root_required": func(_ *testing.T, m *machine) {
 			m.options.RuntimeRoot, m.options.Surroundings = "", &fence.Surroundings{Folder: m.project}
@@ -136,11 +138,11 @@ func TestAnOperationIDBelongsToOneFile(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
 	first := m.export(false)
-	must(t, m.commit("later"))
+	require.NoError(t, m.commit("later"))
 	second, other := m.export(false), newMachine(t, "shop")
 	r := accepting(migrate.Request{Command: migrate.Restore, Backup: first, OperationID: "once"}, "commands_in_backup")
-	must(t, other.restoreWith(r))
-	must(t, os.RemoveAll(filepath.Join(other.place.Migration(), "outcomes"))) // as after a kill just before the outcome is stored
+	require.NoError(t, other.restoreWith(r))
+	require.NoError(t, os.RemoveAll(filepath.Join(other.place.Migration(), "outcomes"))) // as after a kill just before the outcome is stored
 	r.Backup, r.Execute, r.PlanDigest = second, true, authority.Digest{1}.String()
 	_, err := other.goal().Run(t.Context(), r)
 	expectRefusal(t, err, "operation_identity_mismatch")
@@ -151,12 +153,12 @@ func TestFilesAreNotWrittenThroughALink(t *testing.T) {
 	m, outside := newMachineWithShop(t), t.TempDir()
 	write(t, filepath.Join(m.project, ".loopx", "domain-state", "shop", "ledger.json"), "{}")
 	file, clone := m.export(false), newMachine(t, "shop")
-	must(t, os.Mkdir(filepath.Join(clone.project, ".loopx"), 0o700))
+	require.NoError(t, os.Mkdir(filepath.Join(clone.project, ".loopx"), 0o700))
 	if os.Symlink(outside, filepath.Join(clone.project, ".loopx", "domain-state")) != nil { // Windows needs a privilege
 		return
 	}
 	expectMentions(t, "the preview", notesOf(clone.expectHolds(file, "commands_in_backup")), "Not restored: project/.loopx/domain-state/shop/ledger.json")
-	must(t, clone.restore(file, "commands_in_backup"))
+	require.NoError(t, clone.restore(file, "commands_in_backup"))
 	if names, err := os.ReadDir(outside); err != nil || len(names) > 0 {
 		t.Errorf("the link's target has %v: %v", names, err)
 	}
@@ -171,7 +173,7 @@ func TestCommitsThatAnEarlierServiceAcknowledged(t *testing.T) {
 	for command, request := range map[string]func(*testing.T, *machine) migrate.Request{
 		"restore": func(t *testing.T, m *machine) migrate.Request {
 			file := m.export(false)
-			must(t, os.Remove(m.place.Database()))
+			require.NoError(t, os.Remove(m.place.Database()))
 			return migrate.Request{Command: migrate.Restore, Backup: file}
 		},
 		"adopt": func(*testing.T, *machine) migrate.Request { return migrate.Request{Command: cutover.CommandAdopt} },
@@ -188,7 +190,7 @@ func TestCommitsThatAnEarlierServiceAcknowledged(t *testing.T) {
 			if len(plan.Holds) != 1 || !strings.Contains(plan.Holds[0].Detail, "also on laptop, spare") {
 				t.Fatalf("the holds are %+v", plan.Holds)
 			}
-			must(t, m.runRequest(r, plan.Holds[0].Code+":"+plan.Holds[0].Record))
+			require.NoError(t, m.runRequest(r, plan.Holds[0].Code+":"+plan.Holds[0].Record))
 			if _, last := m.expectLive(); last.Epochs()[validated] != 3 {
 				t.Errorf("the epochs are %v, and two leases may have had 1 and 2", last.Epochs())
 			}
@@ -199,15 +201,15 @@ func TestCommitsThatAnEarlierServiceAcknowledged(t *testing.T) {
 func TestOnlyAHandOverIsRestoredOnAJoinedHost(t *testing.T) {
 	t.Parallel()
 	serving, joined := newMachineWithShop(t), newMachine(t, "shop")
-	must(t, os.MkdirAll(filepath.Dir(joined.place.Selector()), 0o700))
-	must(t, fence.Select(joined.place, fence.Selection{Provider: migrate.PostgreSQL, GoalID: "shop", TenantID: gateway.ServiceTenant,
+	require.NoError(t, os.MkdirAll(filepath.Dir(joined.place.Selector()), 0o700))
+	require.NoError(t, fence.Select(joined.place, fence.Selection{Provider: migrate.PostgreSQL, GoalID: "shop", TenantID: gateway.ServiceTenant,
 		StoreIdentity: "postgresql:a5dd2fa5af404c79a0cf18a7b7b5e5c4"}))
 	write(t, joined.place.WriterFence(), read(t, serving.place.WriterFence()))
 	write(t, gateway.LinkPath(joined.place), "{}") // it leads to no service
 	expectRefusal(t, joined.restore(serving.export(false), "commands_in_backup"), "goal_in_server")
 	file := serving.export(true)
 	joined.expectHolds(file, "commands_in_backup", "handed_over:service")
-	must(t, joined.restore(file, "commands_in_backup", "handed_over:service"))
+	require.NoError(t, joined.restore(file, "commands_in_backup", "handed_over:service"))
 	if joined.expectLive(); pathname.Exists(gateway.LinkPath(joined.place)) {
 		t.Error("the token is still there")
 	}
@@ -242,13 +244,13 @@ func TestAFailedRestoreIsUndone(t *testing.T) {
 	t.Parallel()
 	source := newMachineWithShop(t)
 	clone, damaged := source.clone(t), source.clone(t)
-	must(t, damaged.restore(source.export(false)))
+	require.NoError(t, damaged.restore(source.export(false)))
 	write(t, damaged.place.Database(), "damaged")
 	source.addRule(t, "No discounts.")
 	source.addAgent(t, "agent-east")
 	file := source.export(false)
 	away := source.clone(t)
-	must(t, away.restore(file))
+	require.NoError(t, away.restore(file))
 	write(t, filepath.Join(away.place.Root(), "goals", "shop", "only-here.txt"), "It may be a validation command.")
 	away.export(true)
 	file = source.export(true)
@@ -263,9 +265,9 @@ func TestAFailedRestoreIsUndone(t *testing.T) {
 		}
 		before := decisive()
 		goal, err := migrate.OpenBackup(t.Context(), file, m.options)
-		must(t, err)
+		require.NoError(t, err)
 		plan, err := goal.Preview(t.Context(), migrate.Request{Command: migrate.Restore, Backup: file})
-		must(t, err)
+		require.NoError(t, err)
 		goal.Flow.Stores = unselectable{goal.Flow.Stores, m.place}
 		if result, err := goal.Execute(t.Context(), plan); err == nil || !strings.Contains(result.Effect, "was undone") {
 			t.Fatalf("%s: %q: %v", name, result.Effect, err)
@@ -273,7 +275,7 @@ func TestAFailedRestoreIsUndone(t *testing.T) {
 		if after := decisive(); !slices.Equal(after, before) {
 			t.Errorf("%s: it has\n%q, and had\n%q", name, after, before)
 		}
-		must(t, m.restore(file))
+		require.NoError(t, m.restore(file))
 		m.expectLive()
 	}
 }
@@ -287,14 +289,14 @@ func TestHistoriesThatAreRefused(t *testing.T) {
 	})
 	t.Run("an operation id that SQLite cannot hold", func(t *testing.T) {
 		m := newMachineWithShop(t)
-		must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
+		require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
 		journal := (&side.Goal{Place: m.place}).Ref(authority.KindFile, side.AccessWrite)
-		must(t, m.direct(journal, "lone-\xed\xa0\x80"))
+		require.NoError(t, m.direct(journal, "lone-\xed\xa0\x80"))
 		archive := filepath.Join(t.TempDir(), "shop.jsonl")
 		_, err := side.Ask(t.Context(), store.Opener{}, journal, func(history side.History, ctx context.Context) (export.Seal, error) {
 			return export.WriteArchive(ctx, archive, history)
 		})
-		must(t, err)
+		require.NoError(t, err)
 		expectRefusal(t, newMachine(t, "shop").restore(archive), "operation_id_not_unicode")
 	})
 	t.Run("a creation that is none", func(t *testing.T) {
@@ -309,11 +311,11 @@ func TestWhatThisHostRecordedIsAHold(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
 	file, fork := m.export(false), m.clone(t)
-	must(t, fork.restore(file))
-	must(t, fork.commit("elsewhere"))
-	must(t, m.commit("here"))
-	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
-	must(t, errors.Join(os.Remove(m.place.Journal()), os.RemoveAll(filepath.Join(m.place.Migration(), "retired"))))
+	require.NoError(t, fork.restore(file))
+	require.NoError(t, fork.commit("elsewhere"))
+	require.NoError(t, m.commit("here"))
+	require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
+	require.NoError(t, errors.Join(os.Remove(m.place.Journal()), os.RemoveAll(filepath.Join(m.place.Migration(), "retired"))))
 	expectMentions(t, "the hold", m.expectHolds(fork.export(false), "commits_missing:5").Holds[0].Detail, "other commits up to cursor 5")
 
 	write(t, filepath.Join(m.place.Migration(), "seen.json"), "{")
@@ -331,10 +333,10 @@ func TestAnUnfinishedTransferComesFirst(t *testing.T) {
 			StateFile: m.stateFile(), Selector: fence.ReadSelector(m.place).Original(), Replaces: "an earlier state",
 			Before: &record.Before{StateFile: true, WriterFence: true, Selector: fence.ReadSelector(m.place).Original()}}
 		project, err := registry.Read(m.options.Registry)
-		must(t, err)
+		require.NoError(t, err)
 		r.Before.Entry = string(project.Entry("shop").JSON())
 		change(m, r)
-		must(t, r.Save(manifest.Open(m.place), state))
+		require.NoError(t, r.Save(manifest.Open(m.place), state))
 		return m, file
 	}
 	t.Run("a hand-over", func(t *testing.T) {
@@ -347,49 +349,49 @@ func TestAnUnfinishedTransferComesFirst(t *testing.T) {
 		})
 		expectRefusal(t, m.restore(file), "step_unfinished")
 		expectRefusal(t, m.runRequest(abort), "step_unfinished")
-		must(t, m.runRequest(resume))
+		require.NoError(t, m.runRequest(resume))
 		m.expectLive()
 	})
 	t.Run("the Goal has changed since", func(t *testing.T) {
 		m, _ := interrupted(t, record.Restoring, func(_ *machine, r *record.Record) { r.Before = &record.Before{} }) // the Goal was created since
 		plan, err := m.goal().Preview(t.Context(), resume)
-		must(t, err)
+		require.NoError(t, err)
 		result, err := m.goal().Execute(t.Context(), plan)
 		expectRefusal(t, err, "step_unfinished")
 		if next := result.Next[0].Do.Command; next != migrate.Abort {
 			t.Errorf("the next command is %s, want abort", next)
 		}
-		must(t, m.runRequest(abort))
+		require.NoError(t, m.runRequest(abort))
 		m.expectLive()
 	})
 	t.Run("a person has edited since", func(t *testing.T) {
 		var kept string
 		m, _ := interrupted(t, record.Restoring, func(m *machine, r *record.Record) {
-			must(t, fence.Freeze(m.place, fence.Frozen{MigrationID: r.ID, FenceID: r.FenceID(), Original: r.Selector, From: migrate.SQLite}))
+			require.NoError(t, fence.Freeze(m.place, fence.Frozen{MigrationID: r.ID, FenceID: r.FenceID(), Original: r.Selector, From: migrate.SQLite}))
 			kept = manifest.Open(m.place).Quarantine(r.ID)
 			write(t, filepath.Join(kept, "ACTIVE_GOAL_STATE.md"), read(t, m.stateFile()))
 		})
 		m.addRule(t, "No credit.")
 		m.addAgent(t, "agent-west")
-		must(t, m.runRequest(abort))
+		require.NoError(t, m.runRequest(abort))
 		expectMentions(t, "the project", read(t, m.stateFile())+read(t, m.options.Registry), "!No credit.", "!agent-west")
 		expectMentions(t, "the quarantine", read(t, kept, "edited", "ACTIVE_GOAL_STATE.md")+read(t, kept, "edited", "registry-entry.json"), "No credit.", "agent-west")
 	})
 	t.Run("the state file cannot be put back", func(t *testing.T) {
 		m, _ := interrupted(t, record.Restoring, func(m *machine, r *record.Record) {
-			must(t, fence.Freeze(m.place, fence.Frozen{MigrationID: r.ID, FenceID: r.FenceID(), Original: r.Selector, From: migrate.SQLite}))
-			must(t, os.MkdirAll(filepath.Join(manifest.Open(m.place).Quarantine(r.ID), "ACTIVE_GOAL_STATE.md"), 0o700)) // it cannot be read
+			require.NoError(t, fence.Freeze(m.place, fence.Frozen{MigrationID: r.ID, FenceID: r.FenceID(), Original: r.Selector, From: migrate.SQLite}))
+			require.NoError(t, os.MkdirAll(filepath.Join(manifest.Open(m.place).Quarantine(r.ID), "ACTIVE_GOAL_STATE.md"), 0o700)) // it cannot be read
 		})
 		plan, err := m.goal().Preview(t.Context(), abort)
-		must(t, err)
+		require.NoError(t, err)
 		result, err := m.goal().Execute(t.Context(), plan)
-		must(t, err)
+		require.NoError(t, err)
 		expectMentions(t, "the result", fmt.Sprint(result.Notes), "the state file was not put back", "restore-1")
 		m.expectLive()
 	})
 	t.Run("the stage is gone", func(t *testing.T) {
 		m, _ := interrupted(t, record.Restoring, func(m *machine, r *record.Record) {
-			must(t, fence.Freeze(m.place, fence.Frozen{MigrationID: r.ID, FenceID: r.FenceID(), Original: r.Selector, From: migrate.SQLite}))
+			require.NoError(t, fence.Freeze(m.place, fence.Frozen{MigrationID: r.ID, FenceID: r.FenceID(), Original: r.Selector, From: migrate.SQLite}))
 		})
 		expectRefusal(t, m.runRequest(resume), "plan_changed")
 		if got := m.operations(); !slices.Equal(got, shopOperations) {
@@ -405,16 +407,16 @@ func TestAQuarantinedFileIsNeverReplaced(t *testing.T) {
 	m.addRule(t, "No discounts.")
 	r := migrate.Request{Command: migrate.Restore, Backup: m.export(false), OperationID: "again"}
 	goal, err := migrate.OpenBackup(t.Context(), r.Backup, clone.options)
-	must(t, err)
+	require.NoError(t, err)
 	goal.Flow.Stores = unselectable{goal.Flow.Stores, clone.place}
 	if clone.apply(goal, r) == nil {
 		t.Fatal("the first run did not fail")
 	}
 	first := read(t, clone.stateFile())
 	clone.edit(t, clone.stateFile(), "> Ship it\n", "")
-	must(t, os.RemoveAll(filepath.Join(clone.place.Migration(), "outcomes"))) // as after a kill
-	must(t, os.RemoveAll(filepath.Join(clone.place.Migration(), "transfers")))
-	must(t, clone.restoreWith(r))
+	require.NoError(t, os.RemoveAll(filepath.Join(clone.place.Migration(), "outcomes"))) // as after a kill
+	require.NoError(t, os.RemoveAll(filepath.Join(clone.place.Migration(), "transfers")))
+	require.NoError(t, clone.restoreWith(r))
 	if clone.readQuarantined(t, "ACTIVE_GOAL_STATE.md") != first || strings.Contains(clone.readQuarantined(t, "ACTIVE_GOAL_STATE.md.*"), "> Ship it") {
 		t.Error("the quarantine does not have both versions")
 	}

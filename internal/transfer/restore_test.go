@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -44,7 +46,7 @@ func TestRestoreOnAnotherMachine(t *testing.T) {
 			if !slices.Contains(plan.Notes, cutover.Note{Label: "Command", Text: `"make test"`}) {
 				t.Errorf("the preview does not list the command: %q", plan.Notes)
 			}
-			must(t, m.restore(file, "commands_in_backup"))
+			require.NoError(t, m.restore(file, "commands_in_backup"))
 
 			if got := m.operations(); !slices.Equal(got, shopOperations) || m.status().Verdict.Identity == shopIdentity {
 				t.Errorf("the store %s has %q", m.status().Verdict.Identity, got)
@@ -56,7 +58,7 @@ func TestRestoreOnAnotherMachine(t *testing.T) {
 			var run struct {
 				Path string `json:"json_path"`
 			}
-			must(t, json.Unmarshal([]byte(runs), &run))
+			require.NoError(t, json.Unmarshal([]byte(runs), &run))
 			read(t, run.Path)
 			if !strings.Contains(state, "> Ship it") || strings.Contains(state, shopIdentity) || !strings.Contains(entry, "agent-north") ||
 				strings.Contains(entry+runs, oldMachine) || strings.Contains(entry, "creation_operation_id") || strings.Contains(entry, "storage_target") {
@@ -65,7 +67,7 @@ func TestRestoreOnAnotherMachine(t *testing.T) {
 			if names, err := os.ReadDir(filepath.Join(m.place.Root(), "goals")); err != nil || len(names) != 1 {
 				t.Errorf("the runtime root has the Goals %v: %v", names, err)
 			}
-			must(t, m.commit("after"))
+			require.NoError(t, m.commit("after"))
 			expectRefusal(t, m.restore(file), "goal_exists")
 		})
 	}
@@ -76,7 +78,7 @@ func TestMarkdownGoesThroughCutover(t *testing.T) {
 	for id, content := range map[string][]byte{"notes": backuptest.State, "imp": backuptest.Import} {
 		m, file := newMachine(t, id), saveBackup(t, content)
 		m.expectHolds(file, "handoff_mode_unsaid")
-		must(t, m.restoreWith(migrate.Request{Command: migrate.Restore, Backup: file, HandoffMode: "hard_lease"}))
+		require.NoError(t, m.restoreWith(migrate.Request{Command: migrate.Restore, Backup: file, HandoffMode: "hard_lease"}))
 		_, last := m.expectLive()
 		state := read(t, m.project, ".codex", "goals", id, "ACTIVE_GOAL_STATE.md")
 		if !strings.Contains(string(last.Spell()), "Old todo") || last.Members.Text("handoff_mode") != "hard_lease" || !strings.Contains(state, "Old todo") {
@@ -90,17 +92,17 @@ func TestPortableArchive(t *testing.T) {
 	all := backuptest.Unpack(t, backuptest.State)
 	m, file := newMachine(t, "shop"), saveBackup(t, all.Content(t, shopCapture))
 	m.expectHolds(file, "validation_missing")
-	must(t, m.restore(file, "validation_missing:"+validated))
+	require.NoError(t, m.restore(file, "validation_missing:"+validated))
 	if got := m.operations(); !slices.Equal(got, shopOperations) {
 		t.Errorf("the store has %q", got)
 	}
 
 	supplied := newMachine(t, "shop") // the project still has the state file, and with it the command
 	write(t, supplied.stateFile(), string(all.Content(t, "goals/shop/ACTIVE_GOAL_STATE.md")))
-	must(t, supplied.restore(file))
+	require.NoError(t, supplied.restore(file))
 
 	plain := newMachine(t, "imp")
-	must(t, plain.restore(saveBackup(t, all.Content(t, "9bd65b64aa13ed0aee217b1954e908f7279782863f8576c6751a89275148ff3f/authority.jsonl"))))
+	require.NoError(t, plain.restore(saveBackup(t, all.Content(t, "9bd65b64aa13ed0aee217b1954e908f7279782863f8576c6751a89275148ff3f/authority.jsonl"))))
 	if state := read(t, plain.stateFile()); !strings.Contains(state, "Old todo") {
 		t.Errorf("the state file is\n%s", state)
 	}
@@ -139,7 +141,7 @@ func TestTheBackupChoosesNoDestinationAndNoServer(t *testing.T) {
 			Replace("registry", "check --scan-root", "check; id; loopx check --scan-root")
 		file := saveBackup(t, all.Pack(t))
 		m.expectHolds(file, "commands_in_backup", "commands_in_backup", "commands_in_backup")
-		must(t, m.restore(file, "commands_in_backup"))
+		require.NoError(t, m.restore(file, "commands_in_backup"))
 		written := read(t, m.options.Registry) + read(t, m.place.Root(), "goals", "shop", "runs", "index.jsonl")
 		if !strings.Contains(written, usual) || strings.Contains(written, `"/etc/`) || strings.Contains(written, "old.example") {
 			t.Errorf("%s: registry and runs are %s", path, written)
@@ -158,8 +160,8 @@ func TestALinkInTheProjectIsNotFollowed(t *testing.T) {
 		return
 	}
 	m := newMachine(t, "shop")
-	must(t, os.MkdirAll(filepath.Join(m.project, ".loopx"), 0o700))
-	must(t, os.Symlink(t.TempDir(), filepath.Join(m.project, ".loopx", "goals")))
+	require.NoError(t, os.MkdirAll(filepath.Join(m.project, ".loopx"), 0o700))
+	require.NoError(t, os.Symlink(t.TempDir(), filepath.Join(m.project, ".loopx", "goals")))
 	expectRefusal(t, m.restore(saveBackup(t, backuptest.State), "commands_in_backup"), "state_file_outside")
 }
 
@@ -183,7 +185,7 @@ func TestCopiedRegistryIsCorrected(t *testing.T) {
 	m, all := newMachine(t, "shop"), backuptest.Unpack(t, backuptest.State)
 	write(t, m.options.Registry, strings.ReplaceAll(string(all.Content(t, "project/.loopx/registry.json")), oldMachine, "/nowhere"))
 	write(t, m.stateFile(), string(all.Content(t, "goals/shop/ACTIVE_GOAL_STATE.md")))
-	must(t, m.restore(saveBackup(t, backuptest.State))) // the project has the command already
+	require.NoError(t, m.restore(saveBackup(t, backuptest.State))) // the project has the command already
 	m.options.RuntimeRoot = ""
 	if m.expectLive(); strings.Contains(read(t, m.options.Registry), "/nowhere") {
 		t.Error(read(t, m.options.Registry))
@@ -198,7 +200,7 @@ func TestWhatIsNotLostIsRefused(t *testing.T) {
 		write(t, m.options.Registry, `{"goals": [{"id": "notes", "repo": ".", "state_file": "GOAL.md"}]}`)
 		write(t, filepath.Join(m.project, "GOAL.md"), string(all.Content(t, "goals/notes/ACTIVE_GOAL_STATE.md")))
 		write(t, filepath.Join(m.place.Root(), "goals", "notes", "rollout-event-log.jsonl"), "") // LoopX has worked on it here
-		must(t, m.restore(file))                                                                 // the entry lacks its settings
+		require.NoError(t, m.restore(file))                                                      // the entry lacks its settings
 		expectRefusal(t, m.restore(file), "goal_exists")
 		if kind := m.status().Verdict.Kind; kind != authority.KindLegacy {
 			t.Errorf("the Goal has moved to %s", kind)
@@ -212,25 +214,25 @@ func TestWhatIsNotLostIsRefused(t *testing.T) {
 	t.Run("another project's", func(t *testing.T) {
 		m, other := newMachine(t, "shop"), t.TempDir()
 		entry, err := json.Marshal(map[string]any{"goals": []any{map[string]string{"id": "shop", "repo": other, "state_file": "GOAL.md"}}})
-		must(t, err)
+		require.NoError(t, err)
 		write(t, filepath.Join(m.place.Root(), "registry.global.json"), string(entry))
 		write(t, filepath.Join(other, "GOAL.md"), "# Theirs\n")
 		expectRefusal(t, m.restore(file, "commands_in_backup"), "goal_exists")
 	})
 	t.Run("frozen", func(t *testing.T) {
 		m := newMachineWithShop(t)
-		must(t, m.runRequest(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.File}}))
+		require.NoError(t, m.runRequest(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.File}}))
 		expectRefusal(t, m.restore(file), "goal_exists")
 	})
 	t.Run("in a server that does not answer", func(t *testing.T) {
 		m := newMachineWithShop(t)
-		must(t, fence.Select(m.place, fence.Selection{Provider: migrate.PostgreSQL, GoalID: "shop", TenantID: "t", StoreIdentity: "postgresql:a5dd2fa5af404c79a0cf18a7b7b5e5c4"}))
+		require.NoError(t, fence.Select(m.place, fence.Selection{Provider: migrate.PostgreSQL, GoalID: "shop", TenantID: "t", StoreIdentity: "postgresql:a5dd2fa5af404c79a0cf18a7b7b5e5c4"}))
 		expectRefusal(t, m.restore(file), "goal_in_server")
 	})
 	t.Run("only the selector is lost", func(t *testing.T) {
 		m := newMachineWithShop(t)
-		must(t, m.commit("later"))
-		must(t, os.Remove(m.place.Selector()))
+		require.NoError(t, m.commit("later"))
+		require.NoError(t, os.Remove(m.place.Selector()))
 		expectRefusal(t, m.restore(file), "backup_outdated")
 	})
 }
@@ -239,20 +241,20 @@ func TestWhatIsNotLostIsRefused(t *testing.T) {
 func (m *machine) lease(epoch int64) {
 	m.t.Helper()
 	opened, err := store.Opener{}.Open(m.t.Context(), m.database(side.AccessWrite))
-	must(m.t, err)
+	require.NoError(m.t, err)
 	defer opened.Close()
 	now, err := opened.Load(m.t.Context())
-	must(m.t, err)
+	require.NoError(m.t, err)
 	_, next := m.expectLive()
 	next.PassOver(map[string]int64{validated: epoch - 1}, time.Now())
 	_, err = opened.Commit(m.t.Context(), authority.CommitRequest{Expected: now.Revision, OperationID: "lease", Events: []byte("[]"), Receipts: []byte("[]"), Projection: next.Spell()})
-	must(m.t, err)
+	require.NoError(m.t, err)
 }
 
 func TestALostStoreIsReplaced(t *testing.T) {
 	t.Parallel()
 	for name, spoil := range map[string]func(t *testing.T, database string){
-		"deleted": func(t *testing.T, database string) { must(t, os.Remove(database)) },
+		"deleted": func(t *testing.T, database string) { require.NoError(t, os.Remove(database)) },
 		"emptied": func(t *testing.T, database string) { write(t, database, "") },
 		"overwritten": func(t *testing.T, database string) {
 			write(t, database, "no database")
@@ -276,7 +278,7 @@ func TestALostStoreIsReplaced(t *testing.T) {
 			damaged, _ := os.ReadFile(m.place.Database())
 
 			m.expectHolds(file, "commits_missing:4")
-			must(t, m.restore(file, "commits_missing:4"))
+			require.NoError(t, m.restore(file, "commits_missing:4"))
 			rows, last := m.expectLive()
 			if len(rows) != 5 || last.Epochs()[validated] != 8 {
 				t.Errorf("there are %d commits, and the epochs are %v", len(rows), last.Epochs())
@@ -296,9 +298,9 @@ func TestTheStateFileAloneRevealsLostCommits(t *testing.T) {
 	m := newMachineWithShop(t)
 	file := m.export(false)
 	write(t, m.stateFile(), strings.ReplaceAll(read(t, m.stateFile()), ":4 records", ":9 records"))
-	must(t, os.RemoveAll(m.place.Root()))
+	require.NoError(t, os.RemoveAll(m.place.Root()))
 	m.expectHolds(file, "commits_missing:4", "runtime_root_lost:shop")
-	must(t, m.restore(file, "commits_missing:4", "runtime_root_lost:shop"))
+	require.NoError(t, m.restore(file, "commits_missing:4", "runtime_root_lost:shop"))
 }
 
 func TestATodoOnlyInAnOlderStateFileIsAHold(t *testing.T) {
@@ -319,13 +321,13 @@ func TestARestoreClosesTheManifest(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
 	old := m.export(false)
-	must(t, m.commit("before the move"))
-	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
-	must(t, m.commit("after the move"))
+	require.NoError(t, m.commit("before the move"))
+	require.NoError(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
+	require.NoError(t, m.commit("after the move"))
 	file := m.export(false)
 	write(t, m.place.Journal(), "{")
 	expectRefusal(t, m.restore(old), "backup_outdated") // the retired store has more
-	must(t, m.restore(file))
+	require.NoError(t, m.restore(file))
 	if rows, _ := m.expectLive(); len(rows) != 6 || m.status().Manifest != nil || m.readQuarantined(t, "*.json") != "{" {
 		t.Errorf("there are %d commits, and the manifest is %v", len(rows), m.status().Manifest)
 	}
@@ -335,7 +337,7 @@ func TestAPlanBindsWhatItReplaces(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
 	file := m.export(false)
-	must(t, os.Remove(m.place.Database()))
+	require.NoError(t, os.Remove(m.place.Database()))
 	plan := m.expectHolds(file)
 	write(t, m.stateFile(), read(t, m.stateFile())+"- Meanwhile.\n")
 	_, err := m.goal().Execute(t.Context(), plan)

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
@@ -48,21 +50,21 @@ func whileLost(t *testing.T, d *pgtest.Database, do func()) {
 func commitLease(t *testing.T, ref side.Ref, epoch int) {
 	t.Helper()
 	opened, err := store.Opener{}.Open(t.Context(), ref)
-	must(t, err)
+	require.NoError(t, err)
 	defer opened.Close()
 	now, err := opened.Load(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	next := head.Of(now.Projection)
 	next.Leases.Put(validated, fmt.Appendf(nil, `{"lease_epoch":%d,"status":"released","todo_id":"%s","version":%d}`, epoch, validated, epoch))
 	_, err = opened.Commit(t.Context(), authority.CommitRequest{Expected: now.Revision, OperationID: fmt.Sprint("lease-", epoch),
 		Events: []byte("[]"), Projection: next.Spell(), Receipts: []byte("[]")})
-	must(t, err)
+	require.NoError(t, err)
 }
 
 func expectEpochAtLeast(t *testing.T, ref side.Ref, issued int64) {
 	t.Helper()
 	now, err := side.Ask(t.Context(), store.Opener{}, ref, side.History.Load)
-	must(t, err)
+	require.NoError(t, err)
 	if got := head.Of(now.Projection).Epochs()[validated]; got < issued {
 		t.Errorf("%s has the lease epoch %d, although %d was issued", ref.Kind, got, issued)
 	}
@@ -82,9 +84,9 @@ func withReturnedServer(t *testing.T) (*machine, side.Ref, *pgtest.Database) {
 	d := pgtest.New(t)
 	m, server := changeServerStore(t, d)
 	commitLease(t, server, 3)
-	must(t, m.direct(server, "in-the-server"))
+	require.NoError(t, m.direct(server, "in-the-server"))
 	m.status()
-	whileLost(t, d, func() { must(t, m.runRequest(rollback, "server_lost:acme")) })
+	whileLost(t, d, func() { require.NoError(t, m.runRequest(rollback, "server_lost:acme")) })
 	expectEpochAtLeast(t, m.database(side.AccessUntouched), 3)
 	return m, server, d
 }
@@ -96,9 +98,9 @@ func (m *machine) moveToNewServer(t *testing.T) side.Ref {
 	operator := d.Role(t, "operator")
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)},
 		pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})
-	must(t, err)
+	require.NoError(t, err)
 	m.options.Postgres = urlOf(d, operator)
-	must(t, m.acceptingAll(toServer))
+	require.NoError(t, m.acceptingAll(toServer))
 	return side.Ref{Kind: migrate.PostgreSQL, Goal: "shop", Server: m.options.Postgres, Tenant: "acme", Access: side.AccessWrite}
 }
 
@@ -108,25 +110,25 @@ func TestAReturnedServerWithAllWorkIsOfferedFirst(t *testing.T) {
 	expectMentions(t, "status", fmt.Sprint(s.Health.Err()), "2 commits only in the server, 0 commits only on this host")
 	m.expectLive() // nothing has switched by itself
 	plan, err := m.goal().Preview(t.Context(), s.Next[0].Do)
-	must(t, err)
+	require.NoError(t, err)
 	expectMentions(t, "the preview", notesOf(plan), "2 commits only in the server, 0 commits only on this host")
-	must(t, m.direct(server, "of-another-host"))
+	require.NoError(t, m.direct(server, "of-another-host"))
 	_, err = m.goal().Execute(t.Context(), plan)
-	must(t, err)
+	require.NoError(t, err)
 	m.expectLiveInServer()
 	expectMentions(t, "the state file", read(t, m.stateFile()), "provider_revision=postgresql:")
 
 	whileLost(t, d, func() { // no migration describes the Goal now
 		next := m.status().Next
-		must(t, m.acceptingAll(next[len(next)-1].Do))
+		require.NoError(t, m.acceptingAll(next[len(next)-1].Do))
 	})
-	must(t, m.commit("after-the-second-loss"))
+	require.NoError(t, m.commit("after-the-second-loss"))
 }
 
 func TestWorkOnThisHostIsLeftOnlyUnderAHold(t *testing.T) {
 	m, server, _ := withReturnedServer(t)
 	stale, err := m.goal().Preview(t.Context(), adoptTo)
-	must(t, err)
+	require.NoError(t, err)
 	commitLease(t, m.database(side.AccessWrite), 9)
 	_, err = m.goal().Execute(t.Context(), stale)
 	expectRefusal(t, err, hold.OtherCommits)
@@ -135,7 +137,7 @@ func TestWorkOnThisHostIsLeftOnlyUnderAHold(t *testing.T) {
 	if s.Next[0].Ends != migrate.SQLite || s.Next[1].Ends != migrate.PostgreSQL {
 		t.Errorf("status offers %+v, want this host first", s.Next)
 	}
-	must(t, m.runRequest(adoptTo, "other_commits:6"))
+	require.NoError(t, m.runRequest(adoptTo, "other_commits:6"))
 	m.expectLiveInServer()
 	expectEpochAtLeast(t, server, 9)
 	if m.direct(server, "lease-9") == nil {
@@ -151,7 +153,7 @@ func TestWorkOnThisHostIsLeftOnlyUnderAHold(t *testing.T) {
 	if m.direct(kept, "late") == nil {
 		t.Error("the quarantined store takes writes")
 	}
-	must(t, m.acceptingAll(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}}))
+	require.NoError(t, m.acceptingAll(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}}))
 }
 
 // storesWithLateCommit calls commit when an adoption first changes the server, which is after its last comparison.
@@ -170,7 +172,7 @@ func (s storesWithLateCommit) Open(ctx context.Context, ref side.Ref) (side.Hist
 func TestACommitAfterTheComparisonStopsTheReturn(t *testing.T) {
 	m, _, _ := withReturnedServer(t)
 	goal := m.goal()
-	goal.Flow.Stores = storesWithLateCommit{goal.Flow.Stores, sync.OnceFunc(func() { must(t, m.commit("late")) })}
+	goal.Flow.Stores = storesWithLateCommit{goal.Flow.Stores, sync.OnceFunc(func() { require.NoError(t, m.commit("late")) })}
 	expectRefusal(t, m.apply(goal, adoptTo), "plan_changed")
 	if got := m.operations(); !slices.Contains(got, "late") {
 		t.Errorf("the Goal has %q, without the late commit", got)
@@ -180,22 +182,22 @@ func TestACommitAfterTheComparisonStopsTheReturn(t *testing.T) {
 func TestAClosedServerRaisesTheEpochsAndCanStillBeChosen_Slow(t *testing.T) {
 	m, server, _ := withReturnedServer(t)
 	commitLease(t, server, 7)
-	must(t, m.runRequest(adopt))
+	require.NoError(t, m.runRequest(adopt))
 	expectEpochAtLeast(t, m.database(side.AccessUntouched), 7)
 	if m.direct(server, "too-late") == nil {
 		t.Fatal("the closed server takes writes")
 	}
 	expectRefusal(t, m.runRequest(adoptTo), hold.OtherCommits)
-	must(t, m.runRequest(adoptTo, "other_commits:acme"))
+	require.NoError(t, m.runRequest(adoptTo, "other_commits:acme"))
 	m.expectLiveInServer()
-	must(t, m.direct(server, "again"))
+	require.NoError(t, m.direct(server, "again"))
 	expectEpochAtLeast(t, server, 8)
 }
 
 func TestAnEpochCommitIsNoDivergenceInAnOrdinaryAdoption_Slow(t *testing.T) {
 	m, _, _ := withReturnedServer(t)
-	must(t, os.Remove(filepath.Join(m.place.Migration(), "lost-servers.json")))
-	must(t, m.runRequest(adopt, "record_outdated:acme"))
+	require.NoError(t, os.Remove(filepath.Join(m.place.Migration(), "lost-servers.json")))
+	require.NoError(t, m.runRequest(adopt, "record_outdated:acme"))
 	m.expectLiveInServer()
 }
 
@@ -206,10 +208,10 @@ func TestAReturnedServerIsNotChosenUnsafely_Slow(t *testing.T) {
 	}{
 		"another server": {"goal_in_server", func(t *testing.T, m *machine, _ *pgtest.Database) { m.moveToNewServer(t) }},
 		"an open migration": {"wrong_phase", func(t *testing.T, m *machine, _ *pgtest.Database) {
-			must(t, m.acceptingAll(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.File}}))
+			require.NoError(t, m.acceptingAll(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.File}}))
 		}},
 		"a lost selector": {"no_store_is_authority", func(t *testing.T, m *machine, _ *pgtest.Database) { write(t, m.place.Selector(), "{") }},
-		"a lost store":    {hold.CommitsMissing, func(t *testing.T, m *machine, _ *pgtest.Database) { must(t, os.Remove(m.place.Database())) }},
+		"a lost store":    {hold.CommitsMissing, func(t *testing.T, m *machine, _ *pgtest.Database) { require.NoError(t, os.Remove(m.place.Database())) }},
 		"a damaged store": {"store_damaged", func(t *testing.T, m *machine, _ *pgtest.Database) { write(t, m.place.Database(), "") }},
 		"a damaged server": {"store_not_as_bound", func(t *testing.T, _ *machine, d *pgtest.Database) {
 			d.Exec(t, "UPDATE loopx_control_plane.authority_commits SET operation_id = 'edited' WHERE cursor = 6")
@@ -224,7 +226,7 @@ func TestAReturnedServerIsNotChosenUnsafely_Slow(t *testing.T) {
 			back := adoptTo
 			back.To.Server = server.Server
 			expectRefusal(t, m.runRequest(back), c.reason)
-			must(t, m.runRequest(adopt))
+			require.NoError(t, m.runRequest(adopt))
 			if m.direct(server, "too-late") == nil {
 				t.Error("adopt has not closed the server")
 			}
@@ -236,7 +238,7 @@ func TestAfterAHandOverAReturnedServerCanOnlyBeClosed_Slow(t *testing.T) {
 	m, server, d := withReturnedServer(t)
 	whileLost(t, d, func() {
 		plan, err := m.goal().Preview(t.Context(), migrate.Request{Command: migrate.Export, Backup: t.TempDir(), HandOver: true})
-		must(t, err)
+		require.NoError(t, err)
 		expectMentions(t, "the hand-over", notesOf(plan), "given up", d.Name, "tenant acme")
 		m.export(true)
 		expectRefusal(t, m.runRequest(adopt), "handed_over")
@@ -246,7 +248,7 @@ func TestAfterAHandOverAReturnedServerCanOnlyBeClosed_Slow(t *testing.T) {
 	}
 	s := m.status()
 	expectMentions(t, "status", fmt.Sprint(s.Health.Warnings), "second copy", "2 commits only in the server")
-	must(t, m.runRequest(s.Next[0].Do))
+	require.NoError(t, m.runRequest(s.Next[0].Do))
 	if m.direct(server, "too-late") == nil {
 		t.Error("the printed command has not closed the server")
 	}
@@ -261,7 +263,7 @@ func TestAServerThatAHandOverFencedIsNotOpenedAgain(t *testing.T) {
 	m, _ := changeServerStore(t, d)
 	laptop := newMachine(t, "shop")
 	laptop.restoreTaking(m.export(true))
-	whileLost(t, d, func() { must(t, m.restore(laptop.export(true), "server_lost:acme", "commands_in_backup")) })
+	whileLost(t, d, func() { require.NoError(t, m.restore(laptop.export(true), "server_lost:acme", "commands_in_backup")) })
 	expectRefusal(t, m.runRequest(adoptTo), "handed_over")
 }
 
@@ -271,14 +273,14 @@ func newSecondHost(t *testing.T, backup, url string) *machine {
 	second := newMachine(t, "shop")
 	second.options.Postgres, second.options.Tenant = url, "acme"
 	second.restoreTaking(backup)
-	must(t, second.runRequest(adoptTo))
+	require.NoError(t, second.runRequest(adoptTo))
 	return second
 }
 
 func TestAReturnedServerOfAnotherOwnerIsLeftAlone(t *testing.T) {
 	m, server, d := withReturnedServer(t)
 	other := newSecondHost(t, saveBackup(t, backuptest.State), urlOf(d, pgtest.Admin))
-	must(t, other.acceptingAll(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}))
+	require.NoError(t, other.acceptingAll(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}))
 	expectMentions(t, "status", fmt.Sprint(m.status().Health.Warnings), "does not own the Goal there")
 	_, err := m.goal().Preview(t.Context(), adopt)
 	expectRefusal(t, err, "nothing_to_adopt")
@@ -286,7 +288,7 @@ func TestAReturnedServerOfAnotherOwnerIsLeftAlone(t *testing.T) {
 	expectRefusal(t, err, hold.LedElsewhere)
 	m.export(true)
 	expectRefusal(t, m.runRequest(adopt), "handed_over")
-	must(t, other.direct(server, "still-open"))
+	require.NoError(t, other.direct(server, "still-open"))
 }
 
 func TestABackupThatTurnsUpAfterARollbackIsRestored_Slow(t *testing.T) {
@@ -296,9 +298,9 @@ func TestABackupThatTurnsUpAfterARollbackIsRestored_Slow(t *testing.T) {
 	file := m.export(false)
 	m.status()
 	whileLost(t, d, func() {
-		must(t, m.runRequest(rollback, "server_lost:acme"))
-		must(t, m.acceptingAll(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
-		must(t, m.restore(file))
+		require.NoError(t, m.runRequest(rollback, "server_lost:acme"))
+		require.NoError(t, m.acceptingAll(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
+		require.NoError(t, m.restore(file))
 	})
 	if got := m.operations(); !slices.Contains(got, "lease-3") {
 		t.Errorf("the Goal has %q, without the backup's last commit", got)
@@ -314,7 +316,7 @@ func TestOneHoldCountsWhatTheStateFileShows(t *testing.T) {
 	write(t, m.stateFile(), strings.ReplaceAll(state, "todo_8a1c", "todo_0000"))
 	whileLost(t, d, func() {
 		expectMentions(t, "the hold", m.expectHolds(file, "server_lost:acme").Holds[0].Detail, "at least 2 commits lost")
-		must(t, m.restore(file, "server_lost:acme", "commits_missing:4")) // as release 0.6.0 printed it
+		require.NoError(t, m.restore(file, "server_lost:acme", "commits_missing:4")) // as release 0.6.0 printed it
 	})
 }
 
@@ -330,10 +332,10 @@ func TestASecondHostFollowsToTheNewServer_Slow(t *testing.T) {
 		if next := second.status().Next; next[len(next)-1].Do.To.Tenant != "acme" {
 			t.Errorf("status does not offer to follow: %+v", next)
 		}
-		must(t, owner.runRequest(rollback, "server_lost:acme"))
+		require.NoError(t, owner.runRequest(rollback, "server_lost:acme"))
 		replacement = owner.moveToNewServer(t)
 	})
-	must(t, owner.direct(replacement, "hides-the-loss"))
+	require.NoError(t, owner.direct(replacement, "hides-the-loss"))
 	second.options.Postgres, third.options.Postgres = replacement.Server, replacement.Server
 	expectRefusal(t, second.runRequest(adoptTo), "goal_is_here")
 	administer(t, d, "ALTER DATABASE "+d.Name+" CONNECTION LIMIT 0")
@@ -348,7 +350,7 @@ func TestASecondHostFollowsToTheNewServer_Slow(t *testing.T) {
 		refused, err := second.goal().Run(t.Context(), second.status().Next[0].Do)
 		expectRefusal(t, err, "selected_store_mismatch")
 		expectRefusal(t, second.runRequest(refused.Next[0].Do), hold.CommitsMissing)
-		must(t, second.runRequest(refused.Next[0].Do, "commits_missing:5"))
+		require.NoError(t, second.runRequest(refused.Next[0].Do, "commits_missing:5"))
 	})
 	second.expectLiveInServer()
 	expectEpochAtLeast(t, replacement, 5)
@@ -360,7 +362,7 @@ func TestASecondHostFollowsToTheNewServer_Slow(t *testing.T) {
 
 func TestAnOwnerDoesNotFollowToAnotherGoal_Slow(t *testing.T) {
 	m, _, d := withReturnedServer(t)
-	must(t, m.runRequest(adoptTo))
+	require.NoError(t, m.runRequest(adoptTo))
 	_, other := changeServerStore(t, pgtest.New(t))
 	m.options.Postgres = other.Server
 	whileLost(t, d, func() { expectRefusal(t, m.runRequest(adoptTo), "goal_is_here") })

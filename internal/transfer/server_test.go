@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -30,11 +32,11 @@ func changeServerStore(t *testing.T, d *pgtest.Database) (*machine, side.Ref) {
 	t.Helper()
 	operator := d.Role(t, "operator")
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})
-	must(t, err)
+	require.NoError(t, err)
 	t.Setenv("PGPASSWORD", d.Password())
 	m := newMachineWithShop(t)
 	m.options.Postgres, m.options.Tenant = urlOf(d, operator), "acme"
-	must(t, m.runRequest(toServer, "needs_service_runtime", "rehearsal_missing"))
+	require.NoError(t, m.runRequest(toServer, "needs_service_runtime", "rehearsal_missing"))
 	return m, side.Ref{Kind: migrate.PostgreSQL, Goal: "shop", Server: m.options.Postgres, Tenant: "acme", Access: side.AccessWrite}
 }
 
@@ -51,40 +53,40 @@ func TestAGoalInAServerStaysThere_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	desk, server := changeServerStore(t, d)
 	file := desk.export(false)
-	must(t, desk.direct(server, "after-the-backup"))
+	require.NoError(t, desk.direct(server, "after-the-backup"))
 
-	must(t, os.Remove(desk.stateFile()))
-	must(t, desk.restore(file))
+	require.NoError(t, os.Remove(desk.stateFile()))
+	require.NoError(t, desk.restore(file))
 	expectMentions(t, "the state file", read(t, desk.stateFile()), "> Ship it", "provider_revision=postgresql:")
 
 	laptop := newMachine(t, "shop")
 	expectMentions(t, "the hold", laptop.expectHolds(file, "commands_in_backup", "goal_in_server:acme").Holds[1].Detail, "docs/backup.md")
 	laptop.options.Postgres = desk.options.Postgres
 	result, err := laptop.restored(file)
-	must(t, err)
+	require.NoError(t, err)
 	if pathname.Exists(laptop.place.Database()) || laptop.commit("second-goal") == nil || laptop.status().Verdict.Kind != "" {
 		t.Fatal("the laptop has a Goal of its own")
 	}
-	must(t, laptop.runRequest(result.Next[0].Do))
+	require.NoError(t, laptop.runRequest(result.Next[0].Do))
 	laptop.options.Postgres = urlOf(d, pgtest.Admin)
-	must(t, laptop.acceptingAll(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}))
+	require.NoError(t, laptop.acceptingAll(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}))
 	if s := laptop.status(); !s.Position.Live() || s.Verdict.Kind != migrate.PostgreSQL {
 		t.Fatalf("the Goal is %s: %s", s.State, s.Position.Means())
 	}
 
 	separate := newMachine(t, "shop")
-	must(t, separate.restore(file, "commands_in_backup", "goal_in_server:acme"))
-	must(t, separate.commit("elsewhere"))
+	require.NoError(t, separate.restore(file, "commands_in_backup", "goal_in_server:acme"))
+	require.NoError(t, separate.commit("elsewhere"))
 	expectRefusal(t, laptop.restore(separate.export(true)), "goal_in_server")
 
 	// The steps that the manual gives for a hand-over between machines that use one server.
 	next := newMachine(t, "shop")
 	next.options.Postgres, next.options.Tenant = desk.options.Postgres, "acme"
-	must(t, next.restore(laptop.export(true), "commands_in_backup"))
+	require.NoError(t, next.restore(laptop.export(true), "commands_in_backup"))
 	next.options.Postgres = urlOf(d, pgtest.Admin)
-	must(t, next.acceptingAll(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}))
-	must(t, next.acceptingAll(toServer))
-	must(t, next.direct(server, "served-again"))
+	require.NoError(t, next.acceptingAll(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}))
+	require.NoError(t, next.acceptingAll(toServer))
+	require.NoError(t, next.direct(server, "served-again"))
 }
 
 func TestABackupFromALaggingStandbyIsWrittenAndFails_Slow(t *testing.T) {
@@ -101,7 +103,7 @@ func TestABackupFromALaggingStandbyIsWrittenAndFails_Slow(t *testing.T) {
 	m.options.Postgres = onStandby
 	m.export(false) // it is up to date
 	m.options.Postgres = onPrimary
-	must(t, m.direct(server, "not-replayed"))
+	require.NoError(t, m.direct(server, "not-replayed"))
 	m.status()
 	m.options.Postgres = onStandby
 	file := filepath.Join(t.TempDir(), "shop.tar.gz")
@@ -110,7 +112,7 @@ func TestABackupFromALaggingStandbyIsWrittenAndFails_Slow(t *testing.T) {
 	expectMentions(t, "the remedy", diagnosis.Of(err).Remedy, "primary")
 	expectMentions(t, "the error", err.Error(), "was written", "1 commit", "standby")
 	other := newMachine(t, "shop")
-	must(t, other.restore(file, "commands_in_backup", "goal_in_server:acme"))
+	require.NoError(t, other.restore(file, "commands_in_backup", "goal_in_server:acme"))
 	if slices.Contains(other.operations(), "not-replayed") {
 		t.Error("the standby was not behind")
 	}
@@ -122,19 +124,19 @@ func TestAHandOverComesBackAfterItsServerIsLost_Slow(t *testing.T) {
 			d := pgtest.New(t)
 			desk, _ := changeServerStore(t, d)
 			laptop := newMachine(t, "shop")
-			must(t, laptop.restore(desk.export(true), "commands_in_backup"))
-			must(t, laptop.commit("on-the-laptop"))
+			require.NoError(t, laptop.restore(desk.export(true), "commands_in_backup"))
+			require.NoError(t, laptop.commit("on-the-laptop"))
 			back := laptop.export(true)
 			d.Exec(t, "DROP SCHEMA loopx_control_plane CASCADE")
 			if desk.options.Postgres = urlOf(d, pgtest.Admin); replaced {
 				_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
-				must(t, err)
+				require.NoError(t, err)
 			} else if err := desk.runRequest(migrate.Request{Command: migrate.Abort}); err != nil {
 				expectMentions(t, "abort", hold.AsRefusal(err).Sentence, "restore the newest file")
 			}
 			desk.expectHolds(back, "server_lost:acme")
-			must(t, desk.restore(back, "server_lost:acme"))
-			must(t, desk.commit("on-the-desk"))
+			require.NoError(t, desk.restore(back, "server_lost:acme"))
+			require.NoError(t, desk.commit("on-the-desk"))
 			if got := desk.operations(); !slices.Contains(got, "on-the-laptop") {
 				t.Errorf("the Goal has %q", got)
 			}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
@@ -20,12 +22,12 @@ import (
 func emptyDatabase(t *testing.T) string {
 	t.Helper()
 	m := newMachine(t, "shop")
-	must(t, os.MkdirAll(filepath.Dir(m.place.Database()), 0o700))
+	require.NoError(t, os.MkdirAll(filepath.Dir(m.place.Database()), 0o700))
 	ref := m.database(side.AccessWrite)
 	ref.Identity = "sqlite:0123456789abcdef0123456789abcdef"
 	db, err := store.Opener{}.Begin(t.Context(), ref)
-	must(t, err)
-	must(t, db.Close())
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
 	return read(t, m.place.Database())
 }
 
@@ -48,7 +50,7 @@ func TestBackupWithoutTheGoalsHistoryIsNeitherVerifiedNorRestored(t *testing.T) 
 			t.Parallel()
 			path, m := saveBackup(t, c.members.Pack(t)), newMachine(t, c.id)
 			file, err := backup.Open(t.Context(), path)
-			must(t, err)
+			require.NoError(t, err)
 			if _, err := transfer.Verify(t.Context(), store.Opener{}, file, c.id); err == nil || hold.AsRefusal(err).Reason != c.reason || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("verify: got %v, want %s with %q", err, c.reason, c.says)
 			}
@@ -72,17 +74,17 @@ func TestInstructionsOfAnUnknownFormatAreNotOverwritten(t *testing.T) {
 	path := filepath.Join(dir, "authority-store-"+authority.GoalHash16("preferences")+".json")
 	journal, err := store.Opener{}.Open(t.Context(), side.Ref{Kind: authority.KindFile, Goal: "preferences", Access: side.AccessWrite,
 		Path: path, IdentityFile: filepath.Join(dir, "store-identity")})
-	must(t, err)
+	require.NoError(t, err)
 	defer journal.Close()
 	now, err := journal.Load(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	_, err = journal.Commit(t.Context(), authority.CommitRequest{Expected: now.Revision, OperationID: "upgrade", Events: []byte("[]"), Receipts: []byte("[]"),
 		Projection: []byte(`{"records":[],"schema_version":"agent_preferences_v9"}`)})
-	must(t, err)
+	require.NoError(t, err)
 	before := read(t, path)
-	must(t, os.Remove(m.place.Database()))
+	require.NoError(t, os.Remove(m.place.Database()))
 	expectMentions(t, "the preview", notesOf(m.expectHolds(file)), "their format is unknown")
-	if must(t, m.restore(file)); read(t, path) != before {
+	if require.NoError(t, m.restore(file)); read(t, path) != before {
 		t.Error("the journal was changed")
 	}
 }

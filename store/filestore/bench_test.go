@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
@@ -36,14 +38,14 @@ func journal(b *testing.B, name string) (dir string, size int64) {
 		}
 		for _, name := range []string{"v0", "respelled", "v1"} {
 			dir := filepath.Join(journals.dir, name)
-			must(b, os.Mkdir(dir, 0o700))
+			require.NoError(b, os.Mkdir(dir, 0o700))
 			makeJournal(b, dir, name)
 		}
 	})
-	must(b, journals.err)
+	require.NoError(b, journals.err)
 	dir = filepath.Join(journals.dir, name)
 	info, err := os.Stat(filestore.DocumentPath(dir, fixture.HistoryGoal))
-	must(b, err)
+	require.NoError(b, err)
 	return dir, info.Size()
 }
 
@@ -56,7 +58,7 @@ func makeJournal(b *testing.B, dir, name string) {
 func makeJournalOf(b testing.TB, dir, name string, steps []fixture.Step) {
 	b.Helper()
 	if name == "v1" {
-		must(b, os.WriteFile(filestore.IdentityPath(dir), []byte(fixture.Identity), 0o600))
+		require.NoError(b, os.WriteFile(filestore.IdentityPath(dir), []byte(fixture.Identity), 0o600))
 		store := open(b, filestore.Options{Dir: dir, GoalID: fixture.HistoryGoal})
 		_, err := store.Append(context.Background(), authority.Applied{}, func(yield func(authority.Transaction, error) bool) {
 			for _, s := range steps {
@@ -65,7 +67,7 @@ func makeJournalOf(b testing.TB, dir, name string, steps []fixture.Step) {
 				}
 			}
 		})
-		must(b, err)
+		require.NoError(b, err)
 		return
 	}
 	path, _ := fixture.FileV0(b, dir, fixture.HistoryGoal, slices.Values(steps))
@@ -80,7 +82,7 @@ func processorTime(b *testing.B) func() {
 	b.Helper()
 	spent := func() time.Duration {
 		var usage syscall.Rusage
-		must(b, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+		require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
 		return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 	}
 	before := spent()
@@ -96,9 +98,9 @@ func BenchmarkSHA256(b *testing.B) {
 			defer processorTime(b)()
 			for b.Loop() {
 				file, err := os.Open(filestore.DocumentPath(dir, fixture.HistoryGoal))
-				must(b, err)
+				require.NoError(b, err)
 				_, err = io.CopyBuffer(struct{ io.Writer }{sha256.New()}, struct{ io.Reader }{file}, make([]byte, 1<<20))
-				must(b, errors.Join(err, file.Close()))
+				require.NoError(b, errors.Join(err, file.Close()))
 			}
 		})
 	}
@@ -113,7 +115,7 @@ func BenchmarkAudit(b *testing.B) {
 			for b.Loop() {
 				store := open(b, filestore.Options{Dir: dir, GoalID: fixture.HistoryGoal}) // one that has proved nothing
 				lineage, err := store.Audit(context.Background(), nil, nil)
-				must(b, err)
+				require.NoError(b, err)
 				if lineage.Transactions != 1000 {
 					b.Fatal(lineage)
 				}
@@ -128,7 +130,7 @@ func BenchmarkLoad(b *testing.B) {
 	for b.Loop() {
 		store := open(b, filestore.Options{Dir: dir, GoalID: fixture.HistoryGoal})
 		_, err := store.Load(context.Background())
-		must(b, err)
+		require.NoError(b, err)
 	}
 }
 
@@ -136,10 +138,10 @@ func BenchmarkLoad(b *testing.B) {
 func BenchmarkCommit(b *testing.B) {
 	from, size := journal(b, "v0")
 	dir := b.TempDir()
-	must(b, os.CopyFS(dir, os.DirFS(from)))
+	require.NoError(b, os.CopyFS(dir, os.DirFS(from)))
 	store := open(b, filestore.Options{Dir: dir, GoalID: fixture.HistoryGoal})
 	head, err := store.Load(context.Background())
-	must(b, err)
+	require.NoError(b, err)
 	b.SetBytes(size)
 	expected, n := head.Revision, 0
 	for b.Loop() {
@@ -148,7 +150,7 @@ func BenchmarkCommit(b *testing.B) {
 		applied, err := store.Commit(context.Background(), authority.CommitRequest{
 			Expected: expected, OperationID: "bench-" + strconv.Itoa(n), Events: []byte("[]"), Projection: head.Projection, Receipts: []byte("[]"),
 		})
-		must(b, err)
+		require.NoError(b, err)
 		expected = applied.Revision
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
@@ -34,7 +36,7 @@ func TestCases(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			lineage, err := openCase(t, name, c.goal).Audit(context.Background(), nil, nil)
-			must(t, err)
+			require.NoError(t, err)
 			found := map[string]bool{}
 			for _, finding := range lineage.Findings {
 				found[finding.Code] = true
@@ -82,13 +84,13 @@ func TestInexactIntegerInCanonicalText(t *testing.T) {
 			_, err := store.Append(context.Background(), authority.Applied{}, func(yield func(authority.Transaction, error) bool) {
 				yield(authority.Transaction{OperationID: projection, Events: []byte("[]"), Projection: []byte(projection), Receipts: []byte("[]")}, nil)
 			})
-			must(t, err)
+			require.NoError(t, err)
 			lineage, err := store.Audit(context.Background(), &authority.Bookmark{}, nil)
-			must(t, err)
+			require.NoError(t, err)
 			if len(lineage.Findings) != rows || rows == 1 && lineage.Findings[0].Code != authority.FindingInexactInteger {
 				t.Errorf("%s: %+v", projection, lineage.Findings)
 			}
-			must(t, os.Remove(store.Path()))
+			require.NoError(t, os.Remove(store.Path()))
 		}
 	})
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
@@ -20,7 +22,7 @@ import (
 func emptyStore(t testing.TB, name string, want fixture.Answers, format authority.Format) *filestore.Store {
 	t.Helper()
 	dir := t.TempDir()
-	must(t, os.WriteFile(filestore.IdentityPath(dir), []byte(want.Identity.StoreIdentity), 0o600))
+	require.NoError(t, os.WriteFile(filestore.IdentityPath(dir), []byte(want.Identity.StoreIdentity), 0o600))
 	return open(t, filestore.Options{Dir: dir, GoalID: string(want.Goal), NewFormat: format})
 }
 
@@ -36,7 +38,7 @@ func formatOf(name string) authority.Format { return authority.Format(name[:len(
 func expectDocument(t *testing.T, store *filestore.Store, name string) {
 	t.Helper()
 	got, err := os.ReadFile(store.Path())
-	must(t, err)
+	require.NoError(t, err)
 	if want := fixture.Read(t, name, "store", filepath.Base(store.Path())); string(got) != string(want) {
 		t.Errorf("the document differs from LoopX's: %d bytes, want %d", len(got), len(want))
 	}
@@ -48,9 +50,9 @@ func TestCommitsMakeLoopXsDocument(t *testing.T) {
 			want := fixture.Expected(t, name)
 			store := emptyStore(t, name, want, formatOf(name))
 			for i, commit := range fixture.Commits(t, name) {
-				must(t, store.CheckCommit(context.Background(), request(commit)))
+				require.NoError(t, store.CheckCommit(context.Background(), request(commit)))
 				applied, err := store.Commit(context.Background(), request(commit))
-				must(t, err)
+				require.NoError(t, err)
 				if string(applied.Revision) != want.ProviderRevisions[i] || int(applied.Cursor) != i+1 {
 					t.Fatalf("commit %d: %+v, want %s", i+1, applied, want.ProviderRevisions[i])
 				}
@@ -94,10 +96,10 @@ func TestAppendMakesLoopXsDocument(t *testing.T) {
 			store := emptyStore(t, name, want, formatOf(name))
 			half := len(commits) / 2
 			first, err := store.Append(context.Background(), authority.Applied{}, transactions(commits[:half]))
-			must(t, err)
+			require.NoError(t, err)
 			head := authority.Applied{Cursor: authority.Cursor(half), Revision: first[half-1]}
 			second, err := store.Append(context.Background(), head, skip(half, transactions(commits)))
-			must(t, err)
+			require.NoError(t, err)
 			for i, revision := range append(first, second...) {
 				if string(revision) != want.ProviderRevisions[i] {
 					t.Errorf("revision %d is %s, want %s", i+1, revision, want.ProviderRevisions[i])
@@ -115,10 +117,10 @@ func TestCommitOnRespelledDocument(t *testing.T) {
 		store := emptyStore(t, name, want, formatOf(name))
 		last := len(commits) - 1
 		_, err := store.Append(context.Background(), authority.Applied{}, transactions(commits[:last]))
-		must(t, err)
+		require.NoError(t, err)
 		respell(t, store.Path())
 		applied, err := store.Commit(context.Background(), request(commits[last]))
-		must(t, err)
+		require.NoError(t, err)
 		if string(applied.Revision) != want.ProviderRevisions[last] {
 			t.Errorf("%s: %s", name, applied.Revision)
 		}
@@ -129,11 +131,11 @@ func TestCommitOnRespelledDocument(t *testing.T) {
 func respell(t testing.TB, path string) {
 	t.Helper()
 	text, err := os.ReadFile(path)
-	must(t, err)
+	require.NoError(t, err)
 	out, err := os.Create(path)
-	must(t, err)
+	require.NoError(t, err)
 	_, err = fixture.Respelled(out).Write(text)
-	must(t, errors.Join(err, out.Close()))
+	require.NoError(t, errors.Join(err, out.Close()))
 }
 
 func TestAppendRefusesAndWritesNothing(t *testing.T) {
@@ -141,7 +143,7 @@ func TestAppendRefusesAndWritesNothing(t *testing.T) {
 	want, commits := fixture.Expected(t, name), fixture.Commits(t, name)
 	store := emptyStore(t, name, want, authority.FormatFileV0)
 	revisions, err := store.Append(context.Background(), authority.Applied{}, transactions(commits))
-	must(t, err)
+	require.NoError(t, err)
 	head := authority.Applied{Cursor: 12, Revision: revisions[11]}
 	before := fixture.TreeHash(t, filepath.Dir(store.Path()))
 	broken := errors.New("the other store broke")
@@ -234,7 +236,7 @@ func TestRepeatedOperationIsAConflict(t *testing.T) {
 	want, commits := fixture.Expected(t, name), fixture.Commits(t, name)
 	store := emptyStore(t, name, want, "")
 	first, err := store.Commit(context.Background(), request(commits[0]))
-	must(t, err)
+	require.NoError(t, err)
 	again := request(commits[0])
 	for expected, reason := range map[authority.Revision]authority.Reason{
 		"":             authority.ReasonRevisionMismatch, // the exact replay
@@ -258,17 +260,17 @@ func TestLiveHolderTimesOut(t *testing.T) {
 	want, commits := fixture.Expected(t, name), fixture.Commits(t, name)
 	store := newEmptyStore(t, filestore.Options{GoalID: string(want.Goal), LockWait: 60 * time.Millisecond})
 	lock, err := lockfile.AcquireMarker(context.Background(), store.Path(), time.Second)
-	must(t, err)
+	require.NoError(t, err)
 	_, err = store.Commit(context.Background(), request(commits[0]))
 	if class, reason := authority.ReasonOf(err); class != authority.ClassFailed || reason != authority.ReasonLockTimeout {
 		t.Errorf("with a live holder: %v", err)
 	}
-	must(t, store.CheckCommit(context.Background(), request(commits[0])))
-	must(t, lock.Release())
+	require.NoError(t, store.CheckCommit(context.Background(), request(commits[0])))
+	require.NoError(t, lock.Release())
 	_, err = store.Commit(context.Background(), request(commits[0]))
-	must(t, err)
+	require.NoError(t, err)
 	names, err := os.ReadDir(storeDir(store))
-	must(t, err)
+	require.NoError(t, err)
 	if len(names) != 2 {
 		t.Errorf("left behind: %v", names)
 	}
@@ -297,14 +299,14 @@ func TestFormatsHoldTheSameRows(t *testing.T) {
 	for _, format := range []authority.Format{authority.FormatFileV0, authority.FormatFileV1} {
 		store := emptyStore(t, name, want, format)
 		_, err := store.Append(context.Background(), authority.Applied{}, transactions(commits))
-		must(t, err)
+		require.NoError(t, err)
 		lineage, err := store.Audit(context.Background(), nil, func(row authority.Row) error {
 			if string(row.Revision) != want.ProviderRevisions[row.Cursor-1] {
 				t.Errorf("%s row %s: %s", format, row.Cursor, row.Revision)
 			}
 			return nil
 		})
-		must(t, err)
+		require.NoError(t, err)
 		if lineage.Format != format || lineage.Transactions != 200 || lineage.Events != countObjects(t, commits) {
 			t.Errorf("%+v", lineage)
 		}
@@ -319,7 +321,7 @@ func countObjects(t *testing.T, commits []fixture.Commit) (n uint64) {
 	t.Helper()
 	for _, c := range commits {
 		var events []json.RawMessage
-		must(t, json.Unmarshal(c.Events, &events))
+		require.NoError(t, json.Unmarshal(c.Events, &events))
 		n += uint64(len(events))
 	}
 	return n

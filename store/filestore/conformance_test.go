@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
@@ -38,7 +40,7 @@ func TestConformance(t *testing.T) {
 								}
 							}
 						})
-					must(t, err)
+					require.NoError(t, err)
 					return store
 				},
 				Snapshot: func(t testing.TB, store authority.Store) fixture.Tree {
@@ -60,8 +62,8 @@ func storeDir(store authority.Store) string { return filepath.Dir(store.(*filest
 func rewriteNewest(t testing.TB, store authority.Store, options filestore.Options) {
 	t.Helper()
 	identity, err := os.ReadFile(filestore.IdentityPath(storeDir(store)))
-	must(t, err)
-	must(t, os.WriteFile(filestore.IdentityPath(options.Dir), identity, 0o600))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filestore.IdentityPath(options.Dir), identity, 0o600))
 	forged, page := open(t, options), scanAll(t, store)
 	last := &page[len(page)-1]
 	last.Projection = authority.Canonical(bytes.Replace(last.Projection, []byte("{"), []byte(`{"a":"forged",`), 1))
@@ -72,13 +74,13 @@ func rewriteNewest(t testing.TB, store authority.Store, options filestore.Option
 			}
 		}
 	})
-	must(t, err)
-	must(t, os.Rename(forged.Path(), store.(*filestore.Store).Path()))
+	require.NoError(t, err)
+	require.NoError(t, os.Rename(forged.Path(), store.(*filestore.Store).Path()))
 }
 
 func scanAll(t testing.TB, store authority.Reader) []authority.Transaction {
 	t.Helper()
 	page, err := store.Scan(context.Background(), 0, 1<<20)
-	must(t, err)
+	require.NoError(t, err)
 	return page.Transactions
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
@@ -149,7 +151,7 @@ func ask(t *testing.T, store *filestore.Store, verb string) answer {
 	parts := strings.Split(verb, "_") // scan_<after>_<limit>
 	after := strings.Replace(parts[1], "null", "", 1)
 	limit, err := strconv.Atoi(parts[2])
-	must(t, err)
+	require.NoError(t, err)
 	page, err := store.Scan(ctx, cursor(t, after), limit)
 	next := ""
 	if page.Next > 0 {
@@ -202,7 +204,7 @@ func TestAuditOfDefects(t *testing.T) {
 				t.Errorf("audit of nothing: %v", err)
 			}
 		case "loaded":
-			must(t, err)
+			require.NoError(t, err)
 			want, odd := found[d.Name]
 			if odd && (len(lineage.Findings) == 0 || lineage.Findings[0] != want) || !odd && len(lineage.Findings) > 0 {
 				t.Errorf("findings %+v, want %+v", lineage.Findings, want)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
@@ -17,11 +19,11 @@ func TestExtendMakesLoopXsDocument(t *testing.T) {
 			for first := 1; first < len(commits); first += max(1, len(commits)/5) {
 				store := emptyStore(t, name, want, formatOf(name))
 				_, err := store.Append(t.Context(), authority.Applied{}, transactions(commits[:first]))
-				must(t, err)
+				require.NoError(t, err)
 				lineage, err := store.Audit(t.Context(), nil, nil)
-				must(t, err)
+				require.NoError(t, err)
 				revisions, err := store.Extend(t.Context(), lineage.End, skip(first, transactions(commits)))
-				must(t, err)
+				require.NoError(t, err)
 				if len(revisions) != len(commits)-first || string(revisions[len(revisions)-1]) != want.ProviderRevisions[len(commits)-1] {
 					t.Errorf("behind row %d: %d revisions, of which the last is %s", first, len(revisions), revisions[len(revisions)-1])
 				}
@@ -43,15 +45,15 @@ func TestExtendToAShorterDocument(t *testing.T) {
 	for _, first := range []int{rows, rows - 1} {
 		store := emptyStore(t, name, fixture.Expected(t, name), formatOf(name))
 		_, err := store.Append(t.Context(), authority.Applied{}, transactions(commits[:first]))
-		must(t, err)
+		require.NoError(t, err)
 		lineage, err := store.Audit(t.Context(), nil, nil)
-		must(t, err)
+		require.NoError(t, err)
 		before, err := os.ReadFile(store.Path())
-		must(t, err)
+		require.NoError(t, err)
 		_, err = store.Extend(t.Context(), lineage.End, skip(first, transactions(commits)))
-		must(t, err)
+		require.NoError(t, err)
 		after, err := os.ReadFile(store.Path())
-		must(t, err)
+		require.NoError(t, err)
 		if first < rows && len(after) >= len(before) {
 			t.Errorf("the document had %d bytes and has %d", len(before), len(after))
 		}
@@ -66,7 +68,7 @@ func TestExtendRefusesAnotherEnd(t *testing.T) {
 	const first = 5
 	store, before := grown(t, "file-v1-small", authority.FormatFileV1, first) // it has gone on since
 	text, err := os.ReadFile(store.Path())
-	must(t, err)
+	require.NoError(t, err)
 	rows := transactions(fixture.Commits(t, "file-v1-small")[:1])
 	if _, err := store.Extend(t.Context(), before, rows); !errors.Is(err, authority.ErrFailed) {
 		t.Errorf("extended behind a row that is not the last: %v", err)

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
@@ -98,7 +100,7 @@ func broken(t *testing.T, dir, verb, fault string) (syscall.WaitStatus, []string
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(trace)
-	must(t, err)
+	require.NoError(t, err)
 	return command.ProcessState.Sys().(syscall.WaitStatus), strings.Split(strings.TrimSpace(string(text)), "\n")
 }
 
@@ -179,16 +181,16 @@ func breakOnce(t *testing.T, verb, fault, effect string) {
 func ageLocks(t *testing.T, dir string) {
 	t.Helper()
 	locks, err := filepath.Glob(filepath.Join(dir, "*.ts-effect.lock*"))
-	must(t, err)
+	require.NoError(t, err)
 	old := time.Now().Add(-11 * time.Second)
 	for _, lock := range locks {
-		must(t, os.Chtimes(lock, old, old))
+		require.NoError(t, os.Chtimes(lock, old, old))
 	}
 }
 
 func transactionsIn(t *testing.T, dir string) int {
 	t.Helper()
 	lineage, err := open(t, filestore.Options{Dir: dir, GoalID: "goal-small"}).Audit(context.Background(), nil, nil)
-	must(t, err)
+	require.NoError(t, err)
 	return int(lineage.Transactions)
 }

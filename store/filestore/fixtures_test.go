@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
@@ -32,7 +34,7 @@ func openFixture(t testing.TB, name string) *filestore.Store {
 func open(t testing.TB, options filestore.Options) *filestore.Store {
 	t.Helper()
 	store, err := filestore.Open(options)
-	must(t, err)
+	require.NoError(t, err)
 	return store
 }
 
@@ -40,19 +42,12 @@ func open(t testing.TB, options filestore.Options) *filestore.Store {
 func newEmptyStore(t testing.TB, options filestore.Options) *filestore.Store {
 	t.Helper()
 	options.Dir = t.TempDir()
-	must(t, filestore.AdoptIdentity(filestore.IdentityPath(options.Dir), authority.Identity(fmt.Sprintf("file:%032x", begun.Add(1)))))
+	require.NoError(t, filestore.AdoptIdentity(filestore.IdentityPath(options.Dir), authority.Identity(fmt.Sprintf("file:%032x", begun.Add(1)))))
 	return open(t, options)
 }
 
 // begun counts identities, so that no two folders have the same.
 var begun atomic.Int64
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestLoopXAnswers_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
@@ -61,9 +56,9 @@ func TestLoopXAnswers_Slow(t *testing.T) {
 			store, want := openFixture(t, name), fixture.Expected(t, name)
 			storetest.Answers(t, store, want)
 			view, err := store.View(context.Background())
-			must(t, err)
+			require.NoError(t, err)
 			storetest.Answers(t, view, want)
-			must(t, view.Close())
+			require.NoError(t, view.Close())
 		})
 	}
 }
@@ -74,7 +69,7 @@ func cursor(t testing.TB, text string) authority.Cursor {
 		return 0
 	}
 	n, err := strconv.ParseUint(text, 10, 64)
-	must(t, err)
+	require.NoError(t, err)
 	return authority.Cursor(n)
 }
 
@@ -86,20 +81,20 @@ func TestLoopXGoals(t *testing.T) {
 			dir := filepath.Join(fixture.Copy(t, name), "runtime", "authority", "file-v0")
 			before := fixture.TreeHash(t, dir)
 			view, err := open(t, filestore.Options{Dir: dir, GoalID: want.Goal}).View(context.Background())
-			must(t, err)
+			require.NoError(t, err)
 			head, err := view.Load(context.Background())
-			must(t, err)
+			require.NoError(t, err)
 			if authority.DigestOf(head.Projection).String() != want.HeadSHA256 || head.Cursor.String() != want.Cursor {
 				t.Errorf("head %s at %s", authority.DigestOf(head.Projection), head.Cursor)
 			}
 			for _, answer := range want.Receipts {
 				got, err := view.Receipt(context.Background(), answer.OperationID)
-				must(t, err)
+				require.NoError(t, err)
 				if authority.DigestOf(got.Receipts).String() != answer.ReceiptsSHA256 || string(got.Revision) != answer.ProviderRevision {
 					t.Errorf("receipt of %s at %s", answer.OperationID, got.Revision)
 				}
 			}
-			must(t, view.Close())
+			require.NoError(t, view.Close())
 			fixture.Unchanged(t, dir, before)
 		})
 	}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
@@ -19,12 +21,12 @@ func longWriter(t *testing.T, format authority.Format) (*filestore.Store, []fixt
 	t.Helper()
 	steps := slices.Collect(fixture.History(1, 80, 9, 20))
 	dir := t.TempDir()
-	must(t, os.WriteFile(filestore.IdentityPath(dir), []byte(fixture.Identity), 0o600))
+	require.NoError(t, os.WriteFile(filestore.IdentityPath(dir), []byte(fixture.Identity), 0o600))
 	store := open(t, filestore.Options{Dir: dir, GoalID: fixture.HistoryGoal, NewFormat: format})
 	var at authority.Revision
 	for _, s := range steps[:75] {
 		applied, err := store.Commit(context.Background(), ofStep(at, s))
-		must(t, err)
+		require.NoError(t, err)
 		at = applied.Revision
 	}
 	return store, steps
@@ -38,7 +40,7 @@ func ofStep(at authority.Revision, s fixture.Step) authority.CommitRequest {
 func another(t *testing.T, store *filestore.Store) *filestore.Store {
 	t.Helper()
 	fresh, err := filestore.OpenDocument(store.Path(), filestore.IdentityPath(dirOf(store)), filestore.Options{GoalID: fixture.HistoryGoal})
-	must(t, err)
+	require.NoError(t, err)
 	return fresh
 }
 
@@ -80,16 +82,16 @@ func TestWriterSeesWhatOthersDo(t *testing.T) {
 	ctx := context.Background()
 	writer, steps := longWriter(t, authority.FormatFileV1)
 	head, err := writer.Load(ctx)
-	must(t, err)
+	require.NoError(t, err)
 	clear(head.Projection) // the caller's own
 
 	other := another(t, writer)
 	applied, err := other.Commit(ctx, ofStep(head.Revision, steps[75]))
-	must(t, err)
+	require.NoError(t, err)
 	conflict(t, writer, ofStep(head.Revision, steps[76]), authority.ReasonRevisionMismatch)
 	conflict(t, writer, ofStep(applied.Revision, steps[75]), authority.ReasonOperationExists)
 	next, err := writer.Commit(ctx, ofStep(applied.Revision, steps[76]))
-	must(t, err)
+	require.NoError(t, err)
 
 	// A failed append leaves its operation ids free.
 	failing := func(yield func(authority.Transaction, error) bool) {
@@ -101,7 +103,7 @@ func TestWriterSeesWhatOthersDo(t *testing.T) {
 		t.Fatal("an append that failed was not refused")
 	}
 	next, err = writer.Commit(ctx, ofStep(next.Revision, steps[77]))
-	must(t, err)
+	require.NoError(t, err)
 	loaded, err := writer.Load(ctx)
 	if err != nil || string(loaded.Projection) != string(steps[77].Projection) || loaded.Cursor != 78 {
 		t.Fatalf("head at %s, %v", loaded.Cursor, err)
@@ -109,25 +111,25 @@ func TestWriterSeesWhatOthersDo(t *testing.T) {
 
 	// A byte that changes under the same size and time.
 	info, err := os.Stat(writer.Path())
-	must(t, err)
+	require.NoError(t, err)
 	text, err := os.ReadFile(writer.Path())
-	must(t, err)
+	require.NoError(t, err)
 	spoilt := slices.Clone(text)
 	spoilt[len(spoilt)/2] ^= 1
-	must(t, os.WriteFile(writer.Path(), spoilt, 0o600))
-	must(t, os.Chtimes(writer.Path(), info.ModTime(), info.ModTime()))
+	require.NoError(t, os.WriteFile(writer.Path(), spoilt, 0o600))
+	require.NoError(t, os.Chtimes(writer.Path(), info.ModTime(), info.ModTime()))
 	if _, err := writer.Load(ctx); err == nil {
 		t.Error("a changed byte was not seen by a load")
 	}
 	if _, err := writer.Commit(ctx, ofStep(next.Revision, steps[78])); err == nil {
 		t.Error("a changed byte was not seen by a commit")
 	}
-	must(t, os.WriteFile(writer.Path(), text, 0o600))
-	must(t, os.WriteFile(filestore.IdentityPath(dirOf(writer)), []byte("file:ffffffffffffffffffffffffffffffff"), 0o600))
+	require.NoError(t, os.WriteFile(writer.Path(), text, 0o600))
+	require.NoError(t, os.WriteFile(filestore.IdentityPath(dirOf(writer)), []byte("file:ffffffffffffffffffffffffffffffff"), 0o600))
 	if _, err := writer.Load(ctx); err == nil {
 		t.Error("another identity was not seen")
 	}
-	must(t, os.Remove(writer.Path()))
+	require.NoError(t, os.Remove(writer.Path()))
 	if _, err := writer.Load(ctx); !errors.Is(err, authority.ErrMissing) {
 		t.Errorf("a document that is gone: %v", err)
 	}
@@ -148,11 +150,11 @@ func TestStoresShareProofs(t *testing.T) {
 	writer, _ := longWriter(t, authority.FormatFileV1)
 	opened := func() *filestore.Store {
 		s, err := filestore.OpenDocument(writer.Path(), filestore.IdentityPath(dirOf(writer)), filestore.Options{GoalID: fixture.HistoryGoal, Proofs: shared})
-		must(t, err)
+		require.NoError(t, err)
 		return s
 	}
 	want, err := another(t, writer).Audit(ctx, nil, nil)
-	must(t, err)
+	require.NoError(t, err)
 	for range 4 {
 		got, err := opened().Audit(ctx, nil, nil)
 		if err != nil || !reflect.DeepEqual(got, want) {
@@ -160,27 +162,27 @@ func TestStoresShareProofs(t *testing.T) {
 		}
 		got.Findings = append(got.Findings, authority.Finding{Code: "the_callers_own"})
 		view, err := opened().View(ctx)
-		must(t, err)
+		require.NoError(t, err)
 		if got := view.Lineage(); !reflect.DeepEqual(got, want) {
 			t.Fatalf("a view of %+v, want %+v", got, want)
 		}
-		must(t, view.Close())
+		require.NoError(t, view.Close())
 		rows := 0
 		if _, err := opened().Audit(ctx, nil, func(authority.Row) error { rows++; return nil }); err != nil || rows != 75 {
 			t.Fatalf("a visitor saw %d rows, %v", rows, err)
 		}
 	}
 	foreign, err := filestore.OpenDocument(writer.Path(), filestore.IdentityPath(dirOf(writer)), filestore.Options{GoalID: "another", Proofs: shared})
-	must(t, err)
+	require.NoError(t, err)
 	if _, err := foreign.Audit(ctx, nil, nil); err == nil {
 		t.Error("another goal was not refused")
 	}
 	text, err := os.ReadFile(writer.Path())
-	must(t, err)
+	require.NoError(t, err)
 	for _, at := range []int{0, len(text) / 3, len(text) - 40} {
 		spoilt := slices.Clone(text)
 		spoilt[at] ^= 1
-		must(t, os.WriteFile(writer.Path(), spoilt, 0o600))
+		require.NoError(t, os.WriteFile(writer.Path(), spoilt, 0o600))
 		if _, err := opened().Audit(ctx, nil, nil); err == nil {
 			t.Errorf("byte %d was changed and nobody saw it", at)
 		}
@@ -193,12 +195,12 @@ func BenchmarkAuditKnown(b *testing.B) {
 	options := filestore.Options{Dir: dir, GoalID: fixture.HistoryGoal, Proofs: &filestore.Proofs{}}
 	for range 2 {
 		_, err := open(b, options).Audit(context.Background(), nil, nil)
-		must(b, err)
+		require.NoError(b, err)
 	}
 	b.SetBytes(size)
 	for b.Loop() {
 		_, err := open(b, options).Audit(context.Background(), nil, nil)
-		must(b, err)
+		require.NoError(b, err)
 	}
 }
 
@@ -213,13 +215,13 @@ func benchmarkCommits(b *testing.B, foreign bool) {
 	options := filestore.Options{Dir: dir, GoalID: fixture.HistoryGoal}
 	store := open(b, options)
 	head, err := store.Load(context.Background())
-	must(b, err)
+	require.NoError(b, err)
 	at := head.Revision
 	commit := func(n int) {
 		step := steps[1000+n%64]
 		step.OperationID = fmt.Sprint("again-", n)
 		applied, err := store.Commit(context.Background(), ofStep(at, step))
-		must(b, err)
+		require.NoError(b, err)
 		at = applied.Revision
 	}
 	commit(0)

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
@@ -21,12 +23,12 @@ func grown(t *testing.T, name string, format authority.Format, first int) (*file
 	want, commits := fixture.Expected(t, name), fixture.Commits(t, name)
 	store := emptyStore(t, name, want, format)
 	revisions, err := store.Append(context.Background(), authority.Applied{}, transactions(commits[:first]))
-	must(t, err)
+	require.NoError(t, err)
 	lineage, err := store.Audit(context.Background(), nil, nil)
-	must(t, err)
+	require.NoError(t, err)
 	head := authority.Applied{Cursor: authority.Cursor(first), Revision: revisions[first-1]}
 	_, err = store.Append(context.Background(), head, skip(first, transactions(commits)))
-	must(t, err)
+	require.NoError(t, err)
 	return store, lineage.End
 }
 
@@ -42,7 +44,7 @@ func TestResumeShowsTheTailOnly_Slow(t *testing.T) {
 		for _, first := range []int{1, 64, 65, 100, 199, 200} {
 			store, mark := grown(t, "file-v0-mixed", format, first)
 			whole, err := store.Audit(context.Background(), nil, nil)
-			must(t, err)
+			require.NoError(t, err)
 			next := authority.Cursor(first)
 			tail, err := store.Audit(context.Background(), &mark, func(row authority.Row) error {
 				if next++; row.Cursor != next {
@@ -50,7 +52,7 @@ func TestResumeShowsTheTailOnly_Slow(t *testing.T) {
 				}
 				return nil
 			})
-			must(t, err)
+			require.NoError(t, err)
 			if tail.Logical != whole.Logical || tail.End.Position != whole.End.Position || tail.Transactions != 200 || tail.Events != whole.Events || next != 200 {
 				t.Errorf("from %d: %+v\nwhole: %+v", first, tail, whole)
 			}
@@ -64,16 +66,16 @@ func TestResumeReadsTheTailOnly(t *testing.T) {
 	eachFormat(t, func(t *testing.T, format authority.Format) {
 		store, mark := grown(t, "file-v0-mixed", format, 150)
 		text, err := os.ReadFile(store.Path())
-		must(t, err)
+		require.NoError(t, err)
 		before := bytes.Replace(text, []byte(`"operation_id":"op-0020"`), []byte(`"operation_id":"op-0X20"`), 1)
-		must(t, os.WriteFile(store.Path(), before, 0o600))
+		require.NoError(t, os.WriteFile(store.Path(), before, 0o600))
 		_, err = store.Audit(context.Background(), &mark, nil)
-		must(t, err)
+		require.NoError(t, err)
 		if _, err = store.Audit(context.Background(), nil, nil); err == nil {
 			t.Error("a whole audit passes over the edited row")
 		}
 		after := bytes.Replace(text, []byte(`"operation_id":"op-0180"`), []byte(`"operation_id":"op-0X80"`), 1)
-		must(t, os.WriteFile(store.Path(), after, 0o600))
+		require.NoError(t, os.WriteFile(store.Path(), after, 0o600))
 		_, err = store.Audit(context.Background(), &mark, nil)
 		var e *authority.Error
 		if !errors.As(err, &e) || e.Cursor != 180 || e.Field != "committed[179].provider_revision" || e.Class != authority.ClassFailed {
@@ -87,12 +89,12 @@ func TestResumeNoticesRewriting(t *testing.T) {
 	eachFormat(t, func(t *testing.T, format authority.Format) {
 		store, mark := grown(t, "file-v0-mixed", format, 100)
 		text, err := os.ReadFile(store.Path())
-		must(t, err)
+		require.NoError(t, err)
 		other, _ := grown(t, "file-v0-mixed", map[authority.Format]authority.Format{
 			authority.FormatFileV0: authority.FormatFileV1, authority.FormatFileV1: authority.FormatFileV0,
 		}[format], 100)
 		upgraded, err := os.ReadFile(other.Path())
-		must(t, err)
+		require.NoError(t, err)
 		shorter := slices.Concat(text[:bytes.Index(text, []byte(`,{"cursor":"3","events"`))], text[bytes.LastIndex(text, []byte(`],"cursor":"`)):])
 		for what, document := range map[string][]byte{
 			"ends before the bookmark": shorter,
@@ -102,13 +104,13 @@ func TestResumeNoticesRewriting(t *testing.T) {
 			"cut off":                  text[:len(text)/8],
 			"empty":                    nil,
 		} {
-			must(t, os.WriteFile(store.Path(), document, 0o600))
+			require.NoError(t, os.WriteFile(store.Path(), document, 0o600))
 			_, err := store.Audit(context.Background(), &mark, nil)
 			if class, reason := authority.ReasonOf(err); class != authority.ClassFailed || reason != authority.ReasonRewritten {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
-		must(t, os.Remove(store.Path()))
+		require.NoError(t, os.Remove(store.Path()))
 		_, err = store.Audit(context.Background(), &mark, nil)
 		if _, reason := authority.ReasonOf(err); reason != authority.ReasonRewritten {
 			t.Errorf("no document: %v", err)
@@ -127,15 +129,15 @@ func TestMovedJournal(t *testing.T) {
 	fixture.SkipIfShort(t)
 	store, _ := grown(t, "file-v0-mixed", authority.FormatFileV1, 100)
 	want, err := store.Audit(context.Background(), nil, nil)
-	must(t, err)
+	require.NoError(t, err)
 	dir := t.TempDir()
 	path, identity := filepath.Join(dir, "retired.json"), filepath.Join(dir, "identity")
-	must(t, os.Rename(store.Path(), path))
-	must(t, os.Rename(filestore.IdentityPath(filepath.Dir(store.Path())), identity))
+	require.NoError(t, os.Rename(store.Path(), path))
+	require.NoError(t, os.Rename(filestore.IdentityPath(filepath.Dir(store.Path())), identity))
 	moved, err := filestore.OpenDocument(path, identity, filestore.Options{GoalID: store.GoalID(), Mode: filestore.ReadOnly})
-	must(t, err)
+	require.NoError(t, err)
 	got, err := moved.Audit(context.Background(), nil, nil)
-	must(t, err)
+	require.NoError(t, err)
 	if got.Logical != want.Logical {
 		t.Errorf("logical digest %s, want %s", got.Logical, want.Logical)
 	}
@@ -145,15 +147,15 @@ func TestMovedJournal(t *testing.T) {
 func TestViewNoticesWritingInPlace(t *testing.T) {
 	store, _ := grown(t, "file-v0-mixed", authority.FormatFileV0, 100)
 	view, err := store.View(context.Background())
-	must(t, err)
+	require.NoError(t, err)
 	file, err := os.OpenFile(store.Path(), os.O_WRONLY|os.O_APPEND, 0)
-	must(t, err)
+	require.NoError(t, err)
 	_, err = file.WriteString(" ")
-	must(t, err)
-	must(t, file.Close())
+	require.NoError(t, err)
+	require.NoError(t, file.Close())
 	_, err = view.Scan(context.Background(), 0, 1)
 	if class, _ := authority.ReasonOf(err); class != authority.ClassUnavailable {
 		t.Errorf("scan of a file written in place: %v", err)
 	}
-	must(t, view.Close())
+	require.NoError(t, view.Close())
 }

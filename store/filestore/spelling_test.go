@@ -11,6 +11,8 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -100,9 +102,9 @@ func TestSpellings_Slow(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			store := openFixture(t, name)
 			want, err := store.Audit(context.Background(), nil, nil)
-			must(t, err)
+			require.NoError(t, err)
 			text, err := os.ReadFile(store.Path())
-			must(t, err)
+			require.NoError(t, err)
 			for _, seed := range fixture.Scale([]uint64{0, 2}, []uint64{0, 1, 2, 3}) {
 				s := &speller{random: rand.New(rand.NewPCG(seed, 1)), twice: seed > 1}
 				s.value(text)
@@ -116,9 +118,9 @@ func auditSpelling(t *testing.T, name string, text []byte, want authority.Lineag
 	t.Helper()
 	dir := filepath.Join(fixture.Copy(t, name), "store")
 	store := open(t, filestore.Options{Dir: dir, GoalID: string(fixture.Expected(t, name).Goal)})
-	must(t, os.WriteFile(store.Path(), text, 0o600))
+	require.NoError(t, os.WriteFile(store.Path(), text, 0o600))
 	got, err := store.Audit(context.Background(), nil, nil)
-	must(t, err)
+	require.NoError(t, err)
 	if got.Logical != want.Logical || got.End.Revision != want.End.Revision || got.Events != want.Events {
 		t.Errorf("another spelling has logical digest %s, %s", got.Logical, got.End.Revision)
 	}
@@ -130,17 +132,17 @@ func auditSpelling(t *testing.T, name string, text []byte, want authority.Lineag
 		t.Errorf("findings %+v", got.Findings)
 	}
 	resumed, err := store.Audit(context.Background(), &got.End, nil)
-	must(t, err)
+	require.NoError(t, err)
 	if resumed.Logical != want.Logical {
 		t.Errorf("resumed on another spelling: %s", resumed.Logical)
 	}
 	view, err := store.View(context.Background())
-	must(t, err)
+	require.NoError(t, err)
 	rows, operations := scanAll(t, view), must1(view.Operations(context.Background()))
 	if len(rows) != int(want.Transactions) || len(operations) != len(rows) || operations[len(rows)-1] != rows[len(rows)-1].OperationID {
 		t.Errorf("%d rows, %d operations", len(rows), len(operations))
 	}
-	must(t, view.Close())
+	require.NoError(t, view.Close())
 }
 
 func must1[T any](value T, err error) T {
@@ -158,10 +160,10 @@ func TestLastCommittedCounts(t *testing.T) {
 	store := emptyStore(t, name, want, authority.FormatFileV0)
 	document := func(n int) []byte {
 		_, err := store.Append(context.Background(), authority.Applied{}, transactions(commits[:n]))
-		must(t, err)
+		require.NoError(t, err)
 		text, err := os.ReadFile(store.Path())
-		must(t, err)
-		must(t, os.Remove(store.Path()))
+		require.NoError(t, err)
+		require.NoError(t, os.Remove(store.Path()))
 		return text
 	}
 	longer, shorter := document(12), document(11)
@@ -179,7 +181,7 @@ func TestLastCommittedCounts(t *testing.T) {
 		{"first edited", edited, longer, 12, true},
 		{"last edited", longer, edited, 0, false},
 	} {
-		must(t, os.WriteFile(store.Path(), slices.Concat(rows(c.first), []byte(","), c.last[1:]), 0o600))
+		require.NoError(t, os.WriteFile(store.Path(), slices.Concat(rows(c.first), []byte(","), c.last[1:]), 0o600))
 		head, err := store.Load(context.Background())
 		if head.Cursor != c.head || (err == nil) != (c.head > 0) {
 			t.Errorf("%s: head at %s, %v", c.what, head.Cursor, err)

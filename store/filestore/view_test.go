@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
@@ -42,10 +44,10 @@ func TestViewExcerpts(t *testing.T) {
 			makeJournalOf(t, dir, name, want)
 			store := open(t, filestore.Options{Dir: dir, GoalID: fixture.HistoryGoal})
 			view := must1(store.View(context.Background()))
-			defer func() { must(t, view.Close()) }()
+			defer func() { require.NoError(t, view.Close()) }()
 			operations := must1(view.Operations(context.Background()))
 			outline, states, err := view.(authority.Outliner).Outline(context.Background(), 0, len(want))
-			must(t, err)
+			require.NoError(t, err)
 			for i, step := range want {
 				receipt := must1(view.Receipt(context.Background(), step.OperationID))
 				if !bytes.Equal(receipt.Receipts, step.Receipts) || receipt.Cursor != authority.Cursor(i+1) || operations[i] != step.OperationID {
@@ -70,7 +72,7 @@ func TestViewJudgesCommits(t *testing.T) {
 	path, _ := fixture.FileV0(t, dir, fixture.HistoryGoal, fixture.History(3, 5, 3, 20))
 	store := open(t, filestore.Options{Dir: dir, GoalID: fixture.HistoryGoal})
 	view := must1(store.View(context.Background()))
-	defer func() { must(t, view.Close()) }()
+	defer func() { require.NoError(t, view.Close()) }()
 	judge := view.(interface {
 		CheckCommit(context.Context, authority.CommitRequest) error
 	})
@@ -87,7 +89,7 @@ func TestViewJudgesCommits(t *testing.T) {
 	if _, reason := authority.ReasonOf(judge.CheckCommit(context.Background(), known)); reason != authority.ReasonOperationExists {
 		t.Errorf("a known id is judged %q", reason)
 	}
-	must(t, os.Truncate(path, 100))
+	require.NoError(t, os.Truncate(path, 100))
 	if class, reason := authority.ReasonOf(judge.CheckCommit(context.Background(), known)); class != authority.ClassFailed || reason != authority.ReasonReadUnavailable {
 		t.Errorf("a journal that was written to: %s/%s", class, reason)
 	}

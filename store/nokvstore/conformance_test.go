@@ -7,6 +7,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/nokvtest"
@@ -36,15 +38,8 @@ func optionsOf(server nokvtest.Server) nokvstore.Options {
 func open(t testing.TB, server nokvtest.Server) served {
 	t.Helper()
 	store, err := nokvstore.Open(optionsOf(server))
-	must(t, err)
+	require.NoError(t, err)
 	return served{store, server}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // TestConformance_Slow runs the suite that all stores pass.
@@ -72,10 +67,10 @@ const largestRequest = (16<<20 - 101) / 2
 func load(t testing.TB, server nokvtest.Server, rows iter.Seq[authority.Row]) {
 	t.Helper()
 	candidate, err := nokvstore.OpenCandidate(context.Background(), optionsOf(server))
-	must(t, err)
+	require.NoError(t, err)
 	for row := range rows {
-		must(t, candidate.Append(context.Background(), row))
+		require.NoError(t, candidate.Append(context.Background(), row))
 	}
-	must(t, candidate.Seal(context.Background()))
-	must(t, candidate.Close())
+	require.NoError(t, candidate.Seal(context.Background()))
+	require.NoError(t, candidate.Close())
 }

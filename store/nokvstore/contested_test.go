@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/nokvtest"
@@ -85,7 +87,7 @@ func (c contest) happens(t *testing.T, loopx contested) {
 		theirs, his := c.server(t), request
 		his.OperationID, his.Projection = c.rival, []byte(c.state)
 		_, err := openAs(t, theirs, trapTenant, trapGoal).Commit(t.Context(), his)
-		must(t, err)
+		require.NoError(t, err)
 		generation, text := theirs.Document(t, documentPath)
 		server.Rival(t, documentPath, generation, text)
 		loopx.Publishes = loopx.Publishes[:1] // the second one is his

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/nokvtest"
@@ -35,10 +37,10 @@ func TestFaultsOfTheChild(t *testing.T) {
 			options := optionsOf(server)
 			options.Config.Timeout = time.Second
 			store, err := nokvstore.Open(options)
-			must(t, err)
+			require.NoError(t, err)
 			defer store.Close()
 			first, err := commit(t, store, "", "one")
-			must(t, err)
+			require.NoError(t, err)
 			server.Break(t, fault)
 			_, err = commit(t, store, first.Revision, "two")
 			class, reason := authority.ReasonOf(err)
@@ -78,7 +80,7 @@ func TestOutage(t *testing.T) {
 	}
 	for _, o := range fixture.Lines[outage](t, "nokv", "outage.jsonl") {
 		var said fixture.Answer
-		must(t, json.Unmarshal(o.Answer, &said))
+		require.NoError(t, json.Unmarshal(o.Answer, &said))
 		server := nokvtest.New(t)
 		server.Break(t, o.Operation+":say "+string(o.Answer))
 		store := open(t, server)
@@ -92,7 +94,7 @@ func TestOutage(t *testing.T) {
 		if _, err := commit(t, store, "", "one"); err != nil {
 			t.Errorf("after %s: %v", o.Case, err)
 		}
-		must(t, store.Close())
+		require.NoError(t, store.Close())
 	}
 }
 
@@ -109,7 +111,7 @@ func outageTold(t *testing.T, name string, err error, said fixture.Answer) {
 func TestImportGoesOn(t *testing.T) {
 	const rows = 4
 	whole := nokvtest.New(t)
-	must(t, loaded(t, whole, rows))
+	require.NoError(t, loaded(t, whole, rows))
 	at := nokvstore.Path("harbour", "harbour-crane")
 	_, want := whole.Document(t, at)
 	ends := func(server nokvtest.Server, fault string) {
@@ -121,7 +123,7 @@ func TestImportGoesOn(t *testing.T) {
 		for _, how := range []string{"lose_before", "lose_after", "ambiguous_before", "unwritten"} {
 			server, fault := nokvtest.New(t), fmt.Sprintf("cas_publish_blob@%d:%s", step, how)
 			server.Break(t, fault)
-			must(t, loaded(t, server, rows))
+			require.NoError(t, loaded(t, server, rows))
 			ends(server, fault)
 		}
 	}
@@ -138,7 +140,7 @@ func TestImportGoesOn(t *testing.T) {
 		if class, _ := authority.ReasonOf(err); err != nil && class != authority.ClassUnavailable {
 			t.Errorf("%s: %v", fault, err)
 		}
-		must(t, loaded(t, server, rows))
+		require.NoError(t, loaded(t, server, rows))
 		ends(server, fault)
 	}
 }
@@ -166,7 +168,7 @@ func loaded(t *testing.T, server nokvtest.Server, rows int) error {
 func TestTooLong(t *testing.T) {
 	server := nokvtest.New(t)
 	candidate, err := nokvstore.OpenCandidate(t.Context(), optionsOf(server))
-	must(t, err)
+	require.NoError(t, err)
 	defer candidate.Close()
 	measure := authority.NoKVDocument{Tenant: "harbour", Goal: "harbour-crane"}
 	for row := range storetest.SmallRows(3) {
@@ -192,21 +194,21 @@ func TestConfigFile(t *testing.T) {
 		`{"command":["x"],"client":{}}`: 0o620, `{"command":["x"],"client":{} }`: 0o602,
 		`{"command":["x"],"client":{},"hush":1}`: 0o600, `{"command":[],"client":{"k":"hush"}}`: 0o600, `{"command":["x"],"client":"hush"}`: 0o600,
 	} {
-		must(t, os.WriteFile(file, []byte(text), 0o600))
-		must(t, os.Chmod(file, mode))
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+		require.NoError(t, os.Chmod(file, mode))
 		_, err := nokvstore.ReadConfig(file)
 		if _, reason := authority.ReasonOf(err); reason != nokvstore.ReasonConfig || strings.Contains(err.Error(), "hush") || strings.Contains(err.Error(), file) {
 			t.Errorf("%s with mode %o: %v", text, mode, err)
 		}
 	}
-	must(t, os.WriteFile(file, []byte(`{"command":["x"],"client":{}}`), 0o600))
-	must(t, os.Chmod(file, 0o600)) // it was there already, with the mode of the last case
+	require.NoError(t, os.WriteFile(file, []byte(`{"command":["x"],"client":{}}`), 0o600))
+	require.NoError(t, os.Chmod(file, 0o600)) // it was there already, with the mode of the last case
 	link := filepath.Join(t.TempDir(), "link.json")
-	must(t, os.Symlink(file, link))
+	require.NoError(t, os.Symlink(file, link))
 	if _, err := nokvstore.ReadConfig(link); err != nil {
 		t.Errorf("a link to a sound file: %v", err)
 	}
-	must(t, os.Chmod(file, 0o666))
+	require.NoError(t, os.Chmod(file, 0o666))
 	if _, err := nokvstore.ReadConfig(link); err == nil {
 		t.Error("a link hides who can write the file")
 	}
@@ -221,7 +223,7 @@ func TestNoHelper(t *testing.T) {
 	if _, reason := authority.ReasonOf(err); reason != authority.ReasonProtocolViolation {
 		t.Errorf("an echo: %v", err)
 	}
-	must(t, store.Close())
+	require.NoError(t, store.Close())
 	_, err = store.Load(t.Context())
 	if _, reason := authority.ReasonOf(err); reason != nokvstore.ReasonTransport {
 		t.Errorf("after Close: %v", err)

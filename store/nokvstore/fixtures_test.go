@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -63,7 +65,7 @@ func TestDocumentsOfLoopX_Slow(t *testing.T) {
 			storetest.Answers(t, store, answers)
 			said.refuse(t, store)
 			page, err := store.Scan(t.Context(), 0, 1000)
-			must(t, err)
+			require.NoError(t, err)
 			bulk := nokvtest.New(t)
 			bulk.Rotate(t, trapIncarnation)
 			loadAs(t, bulk, said.Tenant, said.Goal, page.Transactions)
@@ -78,7 +80,7 @@ func TestDocumentsOfLoopX_Slow(t *testing.T) {
 			for i, row := range page.Transactions {
 				on, err = writer.Commit(t.Context(), authority.CommitRequest{Expected: on.Revision, OperationID: row.OperationID,
 					Events: row.Events, Projection: row.Projection, Receipts: row.Receipts})
-				must(t, err)
+				require.NoError(t, err)
 				generation, made := again.Document(t, said.Path)
 				if string(on.Revision) != said.Commits[i].Result.ProviderRevision || generation != int64(i+1) || fixture.SHA256(made) != digests[i] {
 					t.Fatalf("commit %d is %+v, generation %d; LoopX says %+v", i+1, on, generation, said.Commits[i].Result)
@@ -103,12 +105,12 @@ func loadAs(t *testing.T, server nokvtest.Server, tenant, goal string, history [
 	options := optionsOf(server)
 	options.Tenant, options.GoalID = tenant, goal
 	candidate, err := nokvstore.OpenCandidate(t.Context(), options)
-	must(t, err)
+	require.NoError(t, err)
 	for _, row := range history {
-		must(t, candidate.Append(t.Context(), authority.Row{Transaction: row}))
+		require.NoError(t, candidate.Append(t.Context(), authority.Row{Transaction: row}))
 	}
-	must(t, candidate.Seal(t.Context()))
-	must(t, candidate.Close())
+	require.NoError(t, candidate.Seal(t.Context()))
+	require.NoError(t, candidate.Close())
 }
 
 // refuse asks for what LoopX refused of a document that is sound.
@@ -179,8 +181,8 @@ func openAs(t *testing.T, server nokvtest.Server, tenant, goal string) *nokvstor
 	options := optionsOf(server)
 	options.Tenant, options.GoalID = tenant, goal
 	store, err := nokvstore.Open(options)
-	must(t, err)
-	t.Cleanup(func() { must(t, store.Close()) })
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, store.Close()) })
 	return store
 }
 
@@ -306,7 +308,7 @@ func TestDamagedDocuments(t *testing.T) {
 				Cursor     string `json:"cursor"`
 				Revision   string `json:"provider_revision"`
 			}
-			must(t, json.Unmarshal(answers[verb], &want))
+			require.NoError(t, json.Unmarshal(answers[verb], &want))
 			if name == "read_unavailable" && verb != "identity" {
 				server.Break(t, "read_blob:unavailable")
 			}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/store/nokvstore"
 	"github.com/loopx-project/loopx-migrate/store/storetest"
@@ -24,21 +26,21 @@ func TestLive(t *testing.T) {
 		Config: nokvstore.Config{Client: json.RawMessage(os.Getenv("LOOPX_NOKV_AUTHORITY_CONFIG_JSON")),
 			Command: []string{os.Getenv("LOOPX_NOKV_AUTHORITY_PYTHON"), "-I", os.Getenv("LOOPX_NOKV_HELPER")}}}
 	candidate, err := nokvstore.OpenCandidate(t.Context(), options)
-	must(t, err)
+	require.NoError(t, err)
 	for row := range storetest.SmallRows(3) {
-		must(t, candidate.Append(t.Context(), row))
+		require.NoError(t, candidate.Append(t.Context(), row))
 	}
-	must(t, candidate.Seal(t.Context()))
-	must(t, candidate.Close())
+	require.NoError(t, candidate.Seal(t.Context()))
+	require.NoError(t, candidate.Close())
 	writer, err := nokvstore.Open(options)
-	must(t, err)
+	require.NoError(t, err)
 	defer writer.Close()
 	head, err := writer.Load(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	applied, err := commit(t, writer, head.Revision, "live")
-	must(t, err)
+	require.NoError(t, err)
 	reader, err := nokvstore.Open(options)
-	must(t, err)
+	require.NoError(t, err)
 	defer reader.Close()
 	lineage, err := reader.Audit(t.Context(), nil, nil)
 	if err != nil || lineage.Transactions != 4 || lineage.End.Revision != applied.Revision {

@@ -3,6 +3,8 @@ package nokvstore_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/nokvtest"
 	"github.com/loopx-project/loopx-migrate/store/nokvstore"
@@ -12,7 +14,7 @@ func TestPublishThatIsOnlyCalledApplied(t *testing.T) {
 	server := nokvtest.New(t)
 	store := open(t, server)
 	first, err := commit(t, store, "", "one")
-	must(t, err)
+	require.NoError(t, err)
 	server.Break(t, `cas_publish_blob:say {"status":"applied","generation":2}`)
 	_, err = commit(t, store, first.Revision, "two")
 	if class, reason := authority.ReasonOf(err); class != authority.ClassAmbiguous || reason != nokvstore.ReasonUnproved {
