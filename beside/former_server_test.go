@@ -215,3 +215,15 @@ func TestAnUnreadCopyIsOfferedAgainIfTheDecisionWasLost_Slow(t *testing.T) {
 	g.commit("later")
 	g.requirePreviewRefused(adopt, hold.OtherCommits, "1 commit(s) after cursor 1 that are not in PostgreSQL")
 }
+
+func TestAnUnreadServerWhoseCopyWasGivenUpBlocksNoRecovery_Slow(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	g := s.withRefusedLogin(s.giveUpUnreadCopy())
+	older := g.read(g.Flow.Place.Journal())
+	g.commit("lost")
+	g.seeHead()
+	g.write(g.Flow.Place.Journal(), older)
+	g.runAccepted(adopt)
+	assert.NoError(t, g.status().Health.Err())
+}

@@ -28,18 +28,23 @@ type FormerServer struct {
 
 // ListFormerServers returns the databases in which the Goal has left a copy that was not given up. It asks no server.
 // m may be nil.
-func ListFormerServers(g *side.Goal, m *manifest.Manifest) (former []FormerServer) {
+func ListFormerServers(g *side.Goal, m *manifest.Manifest) []FormerServer {
+	return slices.DeleteFunc(ListLeftServers(g, m), func(s FormerServer) bool {
+		return IsServerCopyGivenUp(g, authority.Glance{Identity: s.Identity, Fence: s.Fence})
+	})
+}
+
+// ListLeftServers is like ListFormerServers, but includes the databases whose copy was given up.
+func ListLeftServers(g *side.Goal, m *manifest.Manifest) (left []FormerServer) {
 	moves := listServerMoves(g, m)
 	for i, s := range moves {
 		superseded := slices.ContainsFunc(moves[:i], func(later FormerServer) bool { return later.Identity == s.Identity && later.Tenant == s.Tenant })
 		if superseded || s.Fence == "" || lostserver.HasIdentity(g.Folder, s.Identity, s.Tenant) {
 			continue
 		}
-		if !IsServerCopyGivenUp(g, authority.Glance{Identity: s.Identity, Fence: s.Fence}) {
-			former = append(former, s)
-		}
+		left = append(left, s)
 	}
-	return former
+	return left
 }
 
 // listServerMoves returns the finished moves into and out of a server, newest first. A move into one has no fence.
