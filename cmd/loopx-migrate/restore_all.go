@@ -235,7 +235,7 @@ func (r *restoreBatch) summarize(a *answer.Answer) error {
 		lines = append(lines, "# "+screen.Clean(row.Goal+": "+why), screen.Shell(r.singleRestoreCommand(row)))
 	}
 	if len(lines) > 0 {
-		r.write("To restore the other Goals:\n  " + strings.Join(lines, "\n  ") + "\n\n")
+		r.write("These Goals need a command of their own:\n  " + strings.Join(lines, "\n  ") + "\n\n")
 	}
 	if len(r.followUpLines) > 0 {
 		r.write("Afterwards:\n  " + strings.Join(r.followUpLines, "\n  ") + "\n\n")
