@@ -13,8 +13,8 @@ import (
 
 // Otherwise a plain go test runs them, and may exceed its time limit.
 func TestEveryPackageWithSlowTestsLeavesThemOutByDefault(t *testing.T) {
-	callsMain := map[string]bool{}
-	slowTests := map[string]string{} // one for each folder
+	callsMain := map[string]bool{"internal/fixture": true} // it calls its own Main
+	slowTests := map[string]string{}                       // one for each folder
 	for _, s := range tree(t) {
 		if !s.isTest() {
 			continue
