@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -129,7 +130,7 @@ func (g Outcomes) withServerCommandLog(ctx context.Context, tenant string, lead 
 	if err != nil || url == "" || tenant == "" {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, serverQueryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, serverQueryTimeout+deadline.ExtraPatience)
 	defer cancel()
 	ref := Ref{Kind: authority.KindPostgreSQL, Goal: g.Place.GoalID(), Server: url, Tenant: tenant, Lead: lead, Access: access}
 	return g.With(ctx, ref, func(store History) error {

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/deadline"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -186,7 +187,7 @@ func checkOwnership(ctx context.Context, g *Goal, there manifest.Binding, lead *
 	if ref.Lead.Root == "" {
 		ref.Lead.Root = "unknown" // an id that owns no Goal
 	}
-	ctx, cancel := context.WithTimeout(ctx, serverQueryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, serverQueryTimeout+deadline.ExtraPatience)
 	defer cancel()
 	err := g.With(ctx, ref, func(store History) error {
 		if owned, able := store.(Led); able {
