@@ -43,7 +43,7 @@ func TestWriteRefusedForAnotherReasonProvesNoFence(t *testing.T) {
 	}
 }
 
-func TestIncidentOfAnEarlierFreezeDoesNotStopAResumedPromotion_Slow(t *testing.T) {
+func TestIncidentOfAnEarlierFreezeDoesNotStopAResumedPromotion(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newTinyRig(t)

@@ -24,7 +24,7 @@ import (
 func (r *rig) previewPinnedFreeze(operation string) (freeze cutover.Request, plan string) {
 	r.Helper()
 	freeze = freezeToSQLite()
-	plan = r.previewDigest(freeze, operation)
+	plan = r.previewRequest(freeze, operation).PlanDigest
 	freeze.Through = authority.Cursor(r.rows)
 	return freeze, plan
 }

@@ -201,7 +201,7 @@ func TestResumedRollbackFromAServerKeepsThePublishedJournal_Slow(t *testing.T) {
 	r.requireReceipt(authority.KindFile, "since-1")
 }
 
-func TestRollbackPreviewNamesACommitThatPostgreSQLCannotStore_Slow(t *testing.T) {
+func TestRollbackPreviewNamesACommitThatPostgreSQLCannotStore(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newTinyRigOnServer(t)

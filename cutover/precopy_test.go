@@ -162,7 +162,7 @@ func TestRollbackIsUndoneWhenItsExportGainsACommitBehindTheFence_Slow(t *testing
 	r.requireRetriedRollbackKeepsEveryCommit(3)
 }
 
-func TestRollbackIsUndoneWhenItsPrecopyLosesCommits_Slow(t *testing.T) {
+func TestRollbackIsUndoneWhenItsPrecopyLosesCommits(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	for name, test := range map[string]struct {

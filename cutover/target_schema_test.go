@@ -125,14 +125,14 @@ func TestPromoteAdvisesAbortForAnEditedCopy(t *testing.T) {
 
 func TestServerAlteredAfterTheImportIsNotPromoted(t *testing.T) {
 	t.Parallel()
-	testAlteredServer(t, unlogReceiptsSQL, "schema_differs")
+	t.Run("unlogged table", func(t *testing.T) { testAlteredServer(t, unlogReceiptsSQL, "schema_differs") })
+	t.Run("rule", func(t *testing.T) { testAlteredServer(t, addRuleSQL, "foreign_object") })
 }
 
 func TestServerAlteredAfterTheImportIsNotPromoted_Slow(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ change, reason string }{
 		"constraint": {change: addConstraintSQL, reason: "foreign_object"},
-		"rule":       {change: addRuleSQL, reason: "foreign_object"},
 		"disabled triggers": {
 			change: "ALTER TABLE loopx_control_plane.authority_events DISABLE TRIGGER USER",
 			reason: "loopx_migrate_not_installed",
