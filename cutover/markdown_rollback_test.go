@@ -85,7 +85,7 @@ func TestRoundTripsBetweenMarkdownAndPostgreSQLLoseNothing_Slow(t *testing.T) {
 		freeze.WritersStopped = true
 		r.run(freeze)
 		r.runEach(cutover.CommandImport, cutover.CommandCompare)
-		r.run(cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()})
+		r.run(promoteWithoutRehearsal())
 		r.requireAuthority(authority.KindPostgreSQL)
 		head := r.changeTodos(authority.KindPostgreSQL, round, 40)
 

@@ -47,7 +47,7 @@ func rollbackOfImportOnly(goalID string) cutover.Request {
 }
 
 func knownHold(code, record string) manifest.Accepted {
-	return manifest.Accepted{Hold: code, Record: record, Owner: "ops", Reason: "known"}
+	return acceptedByOps(code, record, "known")
 }
 
 // newPromotedMarkdownRig is a Goal that has just moved to SQLite. One cutover costs less than four commands.

@@ -37,7 +37,7 @@ func (r *markdownRig) freezeDespiteWriters() {
 func TestImportHasExactlyTheAcknowledgedChangesOfMarkdownWriters(t *testing.T) {
 	r := newMarkdownRig(t)
 	r.flow.LockWait = 30 * time.Second
-	r.hasConcurrentWriter = true
+	r.skipsRootHash = true
 	todoAnswers, stopTodoWriter := r.startMarkdownWriter("todos")
 	leaseAnswers, stopLeaseWriter := r.startMarkdownWriter("leases")
 	r.waitForWriterAnswer(todoAnswers, "applied")

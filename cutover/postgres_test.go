@@ -31,7 +31,7 @@ func TestJournalMigratesToPostgreSQLAndRollsBackTwice(t *testing.T) {
 
 		result := r.run(rollbackRequest())
 
-		require.Equal(t, "20", result.Facts["exported_transactions"], "wrong number of exported commits")
+		assertExportedCount(t, 20, result)
 		r.requireAuthority(authority.KindFile)
 		r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
 		end := authority.Cursor(r.rows + 20*(round+1))
@@ -73,7 +73,7 @@ func TestPostgreSQLMigratesToSQLiteAndRollsBackTwice_Slow(t *testing.T) {
 
 		result := r.run(rollbackRequest())
 
-		require.Equal(t, "5", result.Facts["exported_transactions"], "wrong number of exported commits")
+		assertExportedCount(t, 5, result)
 		r.requireAuthority(authority.KindPostgreSQL)
 		r.requireFixtureReceipts(authority.KindPostgreSQL, "goal-file-v0")
 	}

@@ -108,7 +108,7 @@ func TestFreezeRefusesAnUnreadableOutbox(t *testing.T) {
 	loop := filepath.Join(r.flow.Place.ShadowOutbox(), "todos")
 	require.NoError(t, os.MkdirAll(filepath.Dir(loop), 0o700))
 	require.NoError(t, os.Symlink("todos", loop))
-	r.hasConcurrentWriter = true // keeps the rig from hashing the tree, which the loop would fail
+	r.skipsRootHash = true // keeps the rig from hashing the tree, which the loop would fail
 
 	r.requireRefusal(freezeToSQLite(), hold.KindUnproved, "surroundings_unreadable")
 

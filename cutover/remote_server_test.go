@@ -124,7 +124,7 @@ func (r *remoteRig) tryRunRemotely(run remoteRun) error {
 		beforeFreeze()
 		return r.flow.Probes(arm)
 	}
-	operator := &rig{T: r.T, flow: &flow, ops: r.ops, hasConcurrentWriter: true}
+	operator := &rig{T: r.T, flow: &flow, ops: r.ops, skipsRootHash: true}
 	r.ops++
 
 	_, err := operator.tryRun(run.request)

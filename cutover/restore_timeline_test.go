@@ -87,7 +87,7 @@ func newTimelineRig(t *testing.T, markdown bool) *timelineRig {
 		r.rig = newTinyRig(t)
 	}
 	r.dir = filepath.Dir(r.flow.Place.Root())
-	r.hasConcurrentWriter = true
+	r.skipsRootHash = true
 
 	db := pgtest.New(t)
 	r.installSchema(db)

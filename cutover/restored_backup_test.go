@@ -195,7 +195,7 @@ func TestOutdatedManifestIsUpdatedFromTheStores(t *testing.T) {
 
 	r.requireManifestVerifies()
 	result := r.run(rollbackRequest())
-	assert.Equal(t, "2", result.Facts["exported_transactions"], "wrong number of exported commits")
+	assertExportedCount(t, 2, result)
 	r.requireAuthority(authority.KindFile)
 	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
 }

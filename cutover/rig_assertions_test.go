@@ -19,8 +19,7 @@ import (
 // requireAuthority checks that the store of that kind is the authority, and that nothing blocks it.
 func (r *rig) requireAuthority(kind authority.Kind) {
 	r.Helper()
-	status, err := r.flow.Status(r.Context())
-	require.NoError(r.T, err)
+	status := r.peekAtStatus()
 
 	require.False(r.T, status.Verdict.Blocked, "the Goal is blocked: %s", status.Verdict.Reason)
 	require.Equal(r.T, kind, status.Verdict.Kind, "the wrong store is the authority")

@@ -151,8 +151,7 @@ func (r *rig) migrateToJournal() {
 // runStatus reads the status and records the newest commit as seen, as the status command does.
 func (r *rig) runStatus() cutover.Status {
 	r.Helper()
-	status, err := r.flow.Status(r.Context())
-	require.NoError(r.T, err)
+	status := r.peekAtStatus()
 	if newest := status.Position.Newest(); newest.Cursor != 0 {
 		_ = side.Remember(r.Context(), r.flow.Goal(), newest) // there may be no migration folder
 	}
@@ -161,9 +160,7 @@ func (r *rig) runStatus() cutover.Status {
 
 func (r *rig) readHealth() cutover.Health {
 	r.Helper()
-	status, err := r.flow.Status(r.Context())
-	require.NoError(r.T, err)
-	return status.Health
+	return r.peekAtStatus().Health
 }
 
 // formatNextSteps joins next steps with semicolons. Each has this form, without the parts that are empty:

@@ -14,7 +14,7 @@ import (
 // hashRoot hashes every file of the runtime root, unless another writer may be changing them.
 func (r *rig) hashRoot() fixture.Tree {
 	r.Helper()
-	if r.hasConcurrentWriter {
+	if r.skipsRootHash {
 		return ""
 	}
 	return fixture.TreeHash(r.T, r.flow.Place.Root())

@@ -57,7 +57,7 @@ func (r *rig) runThroughCompareOnServer() {
 func (r *rig) migrateToServer() {
 	r.Helper()
 	r.runThroughCompareOnServer()
-	r.run(cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()})
+	r.run(promoteWithoutRehearsal())
 	r.requireAuthority(authority.KindPostgreSQL)
 }
 
@@ -142,7 +142,7 @@ func newRemoteRig(t *testing.T) *remoteRig {
 	stores := store.Opener{}.Pooled()
 	t.Cleanup(stores.Close)
 	r.flow.Stores = stores
-	r.hasConcurrentWriter = true
+	r.skipsRootHash = true
 	r.installSchema(r.db)
 	return r
 }

@@ -39,8 +39,8 @@ type rig struct {
 	ops  int // operation ids used so far
 	rows int // commits that the Goal had at the start
 
-	// hasConcurrentWriter turns off the checks that a preview or a refusal changes no file.
-	hasConcurrentWriter bool
+	// skipsRootHash turns off the checks that a preview or a refusal changes no file.
+	skipsRootHash bool
 
 	disconnect func() // closes idle connections, since PostgreSQL cannot copy a database that is in use
 }

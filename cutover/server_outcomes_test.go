@@ -189,12 +189,6 @@ func (r *rig) tryOperationOnServer(operation string) error {
 	defer server.Close()
 	head, err := server.Load(r.Context())
 	require.NoError(r.T, err)
-	_, err = server.Commit(r.Context(), authority.CommitRequest{
-		Expected:    head.Revision,
-		OperationID: operation,
-		Events:      []byte("[]"),
-		Projection:  head.Projection,
-		Receipts:    []byte("[]"),
-	})
+	_, err = server.Commit(r.Context(), plainCommitRequest(head, operation))
 	return err
 }

@@ -137,7 +137,7 @@ func testOutage(t *testing.T, o outage) (reached bool) {
 	return true
 }
 
-func TestSilentConnectionDoesNotProlongTheStall_Slow(t *testing.T) {
+func TestSilentConnectionEndsTheStallInTimeOrReportsBlockedWriters_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	if fixture.Long() {

@@ -24,8 +24,7 @@ import (
 // requireStatusNamesStrayCommit checks that status reports the commit of commitIgnoringFence, and no other.
 func (r *rig) requireStatusNamesStrayCommit() {
 	r.Helper()
-	status, err := r.flow.Status(r.Context())
-	require.NoError(r.T, err)
+	status := r.peekAtStatus()
 	require.Len(r.T, status.Tripped, 1, "status must report one stray commit")
 	require.EqualValues(r.T, r.rows+1, status.Tripped[0].Cursor, "status names the wrong cursor")
 	require.Equal(r.T, "rogue-1", status.Tripped[0].OperationID, "status names the wrong operation")

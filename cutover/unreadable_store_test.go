@@ -59,7 +59,7 @@ func (r *rig) assertReadErrorsAreNamed(request cutover.Request, kind authority.K
 		attempt := r.copyRoot()
 		stores := &ioErrorStores{Stores: attempt.flow.Stores, kind: kind, firstFailure: call}
 		attempt.flow.Stores = stores
-		attempt.hasConcurrentWriter = true // skips hashing the root
+		attempt.skipsRootHash = true // skips hashing the root
 
 		_, err := attempt.tryRun(request)
 

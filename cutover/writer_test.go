@@ -41,7 +41,7 @@ func TestMovesKeepExactlyTheAcknowledgedCommitsOfAWriter_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	r := newRig(t, "goal-file-v1")
 	r.flow.LockWait = 30 * time.Second
-	r.hasConcurrentWriter = true
+	r.skipsRootHash = true
 	answers, stopWriter := startWriterProcess(t, "LM_WRITER_ROOT="+r.flow.Place.Root())
 
 	for range 2 {

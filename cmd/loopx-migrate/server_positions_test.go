@@ -248,10 +248,10 @@ var unmet = map[string]string{
 	"B published, a step died while being undone": "an abort that is killed leads there: TestMendsBrokenAtEveryEffect",
 	"way back: a step died while being undone":    "an abort that is killed leads there: TestMendsBrokenAtEveryEffect",
 
-	"restored from before the last step in the server": "a backup that is put back leads there: TestOlderBackupPutBackOnAServer_Slow",
+	"restored from before the last step in the server": "a backup that is put back leads there: TestGoalOnAServerRecoversFromARestoredBackup_Slow",
 	"the server has this Goal from another root":       "TestRestoreSchedules",
-	"the store lacks commits that were seen":           "TestMissingCommitsInLocalStores",
-	"seen.json unreadable":                             "TestDamagedSeenFile_Slow",
+	"the store lacks commits that were seen":           "TestStoreWithMissingCommitsMovesOnlyAfterAdoption",
+	"seen.json unreadable":                             "TestDamagedSeenFileBlocksRollbackUntilAdoption_Slow",
 	"restore interrupted":                              "TestEveryEffectOfABackupBroken",
 	"hand-over interrupted":                            "TestEveryEffectOfABackupBroken",
 	"handed over":                                      "TestEveryEffectOfABackupBroken",
