@@ -100,7 +100,7 @@ func TestAdoptAllLeavesOutAnotherProjectWithAHold_Slow(t *testing.T) {
 	other.run("status").OK(t)
 }
 
-func TestAdoptAllDoesNotCloseTheServerOfAnotherProject(t *testing.T) {
+func TestAdoptAllDoesNotCloseTheServerOfAnotherProject_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	own, other := newHostedProjects(t)

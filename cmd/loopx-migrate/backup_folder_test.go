@@ -118,7 +118,7 @@ func lastPrintedCommand(t *testing.T, screen []byte) string {
 	return strings.Join(withoutFlags(strings.Fields(commands[len(commands)-1][2]), "loopx", "confirm", "yes"), " ")
 }
 
-func TestAnIncompleteBackupNamesTheCompleteOne(t *testing.T) {
+func TestAnIncompleteBackupNamesTheCompleteOne_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	const all, notes = "export --all --to backup:../nightly --yes", "project/.loopx/goals/shop/notes.md"
@@ -146,7 +146,7 @@ func TestAnIncompleteBackupNamesTheCompleteOne(t *testing.T) {
 }
 
 // The manual's commands go back to a backup, and from there to the store that was replaced.
-func TestGoingBackToABackupCanBeUndone(t *testing.T) {
+func TestGoingBackToABackupCanBeUndone_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, kind := range []string{"sqlite", "file"} {

@@ -78,7 +78,7 @@ func (c *serverCase) count(t *testing.T) string {
 
 // The answer to each COMMIT of an import is lost in turn. What was committed is told as
 // done or as unknown, never as failed, and the same line finishes it: one row each.
-func TestCase60CommitAnswerLost(t *testing.T) {
+func TestCase60CommitAnswerLost_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	for lost := 1; lost <= 2; lost++ {

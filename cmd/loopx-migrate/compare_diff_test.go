@@ -52,7 +52,7 @@ func assertGoldenComparison(t *testing.T, name string, got clitest.Result) {
 	assert.LessOrEqual(t, strings.Count(shown, "\n"), 40, "lines on the screen")
 }
 
-func TestCompareShowsWhatOneStoreLacks(t *testing.T) {
+func TestCompareShowsWhatOneStoreLacks_Slow(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ left, right int }{"added-todo": {225, 226}, "missing-commit": {231, 230}} {
 		t.Run(name, func(t *testing.T) {
@@ -105,7 +105,7 @@ func TestCompareShowsAnEventEditedInAReformattedJournal(t *testing.T) {
 	}
 }
 
-func TestCompareShowsAReceiptEditedInPostgreSQL(t *testing.T) {
+func TestCompareShowsAReceiptEditedInPostgreSQL_Slow(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	server := db.Cluster.URL(db.Name, pgtest.Admin)

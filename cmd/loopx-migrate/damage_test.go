@@ -14,7 +14,7 @@ import (
 )
 
 // Status does not read a live database in full, unless a command has found it damaged.
-func TestStatusKnowsWhatVerifyFound(t *testing.T) {
+func TestStatusKnowsWhatVerifyFound_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, command := range [][]string{{"verify", "sqlite:"}, {"manifest", "verify"}} {

@@ -38,7 +38,7 @@ func movedBehindProxy(t *testing.T) (c *serverCase, dir string, g []string, lose
 }
 
 // It is not parallel, because no other test may take the lost server's port.
-func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
+func TestALostServerIsGivenUpAndClosedWhenItReturns_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	c, dir, g, lose := movedBehindProxy(t)
 	lose()

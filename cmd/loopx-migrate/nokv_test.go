@@ -86,8 +86,8 @@ func (u nokvUser) digest(url string) string {
 	return a.Facts.Store.Logical
 }
 
-// TestHistoryThroughNoKV goes from a journal through NoKV into SQLite and into a journal again.
-func TestHistoryThroughNoKV(t *testing.T) {
+// TestHistoryThroughNoKV_Slow goes from a journal through NoKV into SQLite and into a journal again.
+func TestHistoryThroughNoKV_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	u, dir := newNokvUser(t, nokvtest.New(t)), t.TempDir()

@@ -62,7 +62,7 @@ func TestCutoverWaitsForLeases(t *testing.T) {
 
 // A rollback to the legacy files waits in the same way, for a lease that an agent took in the store. One
 // whose time is over changes nothing.
-func TestRollbackWaitsForLeases(t *testing.T) {
+func TestRollbackWaitsForLeases_Slow(t *testing.T) {
 	g := newTraveller(t, filepath.Join("legacy", "small"), "demo-small")
 	g.goes("cutover")
 	leave := g.atWork()

@@ -138,7 +138,7 @@ func TestAStopArrivesWhateverElseIsWrong(t *testing.T) {
 	}
 }
 
-func TestStatusSaysWhyAPartIsNotInstalled(t *testing.T) {
+func TestStatusSaysWhyAPartIsNotInstalled_Slow(t *testing.T) {
 	desk, laptop := newTeam(t)
 	desk.set("guards", `["new"]`)
 	desk.editState("- Initialized.", "- Well done.")

@@ -206,7 +206,7 @@ func TestALongerBackupOfAnotherStoreReplacesALostOneOnlyUnderAHold(t *testing.T)
 	m.expectHolds(own)
 }
 
-func TestAGoalIsHandedBackAfterItReturnedToAnEarlierBackup(t *testing.T) {
+func TestAGoalIsHandedBackAfterItReturnedToAnEarlierBackup_Slow(t *testing.T) {
 	t.Parallel()
 	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	good := desk.export(false)

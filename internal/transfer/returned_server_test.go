@@ -104,7 +104,7 @@ func (m *machine) moveToNewServer(t *testing.T) side.Ref {
 	return side.Ref{Kind: migrate.PostgreSQL, Goal: "shop", Server: m.options.Postgres, Tenant: "acme", Access: side.AccessWrite}
 }
 
-func TestAReturnedServerWithAllWorkIsOfferedFirst(t *testing.T) {
+func TestAReturnedServerWithAllWorkIsOfferedFirst_Slow(t *testing.T) {
 	m, server, d := withReturnedServer(t)
 	s := m.status()
 	expectMentions(t, "status", fmt.Sprint(s.Health.Err()), "2 commits only in the server, 0 commits only on this host")
@@ -308,7 +308,7 @@ func TestABackupThatTurnsUpAfterARollbackIsRestored_Slow(t *testing.T) {
 	expectEpochAtLeast(t, m.database(side.AccessUntouched), 4)
 }
 
-func TestOneHoldCountsWhatTheStateFileShows(t *testing.T) {
+func TestOneHoldCountsWhatTheStateFileShows_Slow(t *testing.T) {
 	d := pgtest.New(t)
 	m, _ := changeServerStore(t, d)
 	file := m.export(false)

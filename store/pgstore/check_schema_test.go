@@ -70,7 +70,7 @@ func TestEachHarmfulSchemaChangeIsFound(t *testing.T) {
 	}
 }
 
-func TestDoctorPrintsTheStatementThatRepairsATable(t *testing.T) {
+func TestDoctorPrintsTheStatementThatRepairsATable_Slow(t *testing.T) {
 	t.Parallel()
 	b := newTestDB(t)
 	ask := func(name string) Check {

@@ -31,7 +31,7 @@ func requireCondition(t *testing.T, what string, err error, condition diagnosis.
 	}
 }
 
-func TestConditionsOfAServer(t *testing.T) {
+func TestConditionsOfAServer_Slow(t *testing.T) {
 	t.Parallel()
 	b, empty := newTestDB(t), pgtest.New(t)
 	url := b.URL(b.operator, 0)

@@ -64,8 +64,8 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	}
 }
 
-// TestRandomCommitsFind: the random check finds bugs on its own.
-func TestRandomCommitsFind(t *testing.T) {
+// TestRandomCommitsFind_Slow: the random check finds bugs on its own.
+func TestRandomCommitsFind_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	for _, planted := range []bug{"the spelling of the caller is kept", "a full page always has more", "a stale revision is taken"} {
 		if len(failures(t, check{"random commits", testRandomCommits}, naiveHarness(planted))) == 0 {
