@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -55,7 +56,8 @@ func (d direction) freezeSelectorSoReadersWait(ctx context.Context) (err error) 
 	go func() { runtimes <- system.Processes(isLoopXBackgroundProcess) }()
 	d.run.resumeReaders, err = fence.Suspend(d.run.f.Place, d.run.m)
 	if err == nil && !d.from.Traits().Files { // Markdown files are not moved, so reads in flight are safe
-		awaitProcessesIdle(ctx, <-runtimes, min(time.Until(d.run.timer.expiryTime())/2, maxIdleWait))
+		limit := min(time.Until(d.run.timer.expiryTime())/2, maxIdleWait+deadline.ExtraPatience)
+		awaitProcessesIdle(ctx, <-runtimes, limit)
 	}
 	return err
 }

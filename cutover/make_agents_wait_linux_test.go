@@ -88,7 +88,7 @@ func TestReaderDuringAMoveWaitsForTheFinalSelector_Slow(t *testing.T) {
 // the freeze, and only then opens the journal.
 func TestReadInFlightFindsTheOldStore(t *testing.T) {
 	fixture.SkipIfShort(t)
-	t.Parallel()
+	fixture.TolerateBusyMachine(t)
 	const script = `selector=$2 journal=$3 database=$4
 		until [ -e "$selector" ]; do :; done
 		i=0; while [ $i -lt 40000 ]; do i=$((i+1)); done

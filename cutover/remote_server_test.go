@@ -176,7 +176,7 @@ func (c *stallTripCounter) assertAtMostTenOnOneConnection(t *testing.T) {
 
 func TestStallTakesAtMostTenRoundTrips_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
-	fixture.TolerateSlowServer(t)
+	fixture.TolerateBusyMachine(t)
 	for _, move := range serverMoves {
 		t.Run(move.name, func(t *testing.T) {
 			r := newRemoteRig(t)
@@ -196,7 +196,7 @@ func TestStallTakesAtMostTenRoundTrips_Slow(t *testing.T) {
 // Markdown files have no history to pre-copy, so they are copied and compared entirely during the stall.
 func TestStallOfAMarkdownCutoverTakesAtMostTenRoundTrips_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
-	fixture.TolerateSlowServer(t)
+	fixture.TolerateBusyMachine(t)
 	r := &remoteRig{rig: newMarkdownRig(t).rig, db: pgtest.New(t)}
 	r.installSchema(r.db)
 	counter := r.newStallTripCounter()

@@ -17,7 +17,7 @@ import (
 // round trip and keeps the default stall limit, so it needs a quiet machine.
 func TestManagedServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
-	fixture.TolerateSlowServer(t)
+	fixture.TolerateBusyMachine(t)
 	const keyPassword = "secret-of-the-key"
 	dir, db := fixture.Copy(t, "goal-file-v1"), pgtest.New(t)
 	operator := db.Role(t, "operator")

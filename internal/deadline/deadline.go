@@ -14,8 +14,8 @@ import (
 // It is zero in the programs. Only fixture.RaiseStallLimit sets it, before any test starts.
 var MinDefaultStall time.Duration
 
-// ExtraPatience is added to the times after which a slow server is suspected of being blocked or silent.
-// It is zero in the programs. Only fixture.TolerateSlowServer sets it, while no other test runs.
+// ExtraPatience is added to the short waits for a server's answer and for LoopX's running reads.
+// It is zero in the programs. Only fixture.TolerateBusyMachine sets it, while no other test runs.
 var ExtraPatience time.Duration
 
 type limitKey struct{}
