@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
@@ -59,7 +60,9 @@ func (s *serverSetup) lacksSchema() bool {
 	})
 }
 
-func fixedByInstall(c pgstore.Check) bool { return !c.OK && strings.Contains(c.Fix, "pg install") }
+func fixedByInstall(c pgstore.Check) bool {
+	return !c.OK && strings.HasPrefix(c.Fix, capability.InstallFix)
+}
 
 // notes describes the problems of the server, and of the hook's connection to it. configured is the value of
 // --postgres.

@@ -163,6 +163,21 @@ func TestPreviewNamesAPrivilegeThatOnlyALaterStageNeeds(t *testing.T) {
 	assert.NotContains(t, preview, "is missing or outdated")
 }
 
+func TestDoctorOffersPgInstallOnlyForWhatItRepairs(t *testing.T) {
+	t.Parallel()
+	m := newServerUser(t)
+	m.Sh("loopx-migrate pg install --yes")
+	m.db.Exec(t, "ALTER TABLE loopx_control_plane.authority_heads NO FORCE ROW LEVEL SECURITY")
+	m.Expect("loopx-migrate pg doctor", 3, "row_security_forced", "loopx-migrate pg install")
+	m.Sh("loopx-migrate pg install --yes")
+
+	// The fix of this check quotes the column's name.
+	m.db.Exec(t, `ALTER TABLE loopx_control_plane.authority_heads ADD COLUMN "pg install" text NOT NULL`)
+	refusal := m.Expect("loopx-migrate pg doctor", 3, "table_definitions")
+
+	assert.NotContains(t, refusal, "loopx-migrate pg install")
+}
+
 func TestNamesakeInAPreviewedTargetIsNoDamageToTheGoal_Slow(t *testing.T) {
 	t.Parallel()
 	first := newServerUserInPostgreSQL(t)

@@ -36,6 +36,9 @@ const (
 	ReadOnlyObstacle = "default_transaction_read_only is on"
 )
 
+// InstallFix begins the fix of each check of pg doctor that pg install repairs.
+const InstallFix = "run pg install"
+
 // RoleLister is a store that can list the database roles that are able to commit, and what blocks the others.
 type RoleLister interface {
 	Writers(context.Context, time.Duration) (able, obstacles []string, err error)

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 )
 
 // Check is the result of one of Doctor's checks.
@@ -211,7 +212,7 @@ func (d *doctor) checkSchema(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.addCheck("schema", len(found) == len(d.tables)+1, "run pg install", "%d of %d tables of LoopX are there", len(found), len(d.tables)+1)
+	d.addCheck("schema", len(found) == len(d.tables)+1, capability.InstallFix, "%d of %d tables of LoopX are there", len(found), len(d.tables)+1)
 	if len(found) <= len(d.tables) {
 		return nil
 	}
@@ -223,7 +224,7 @@ func (d *doctor) checkSchema(ctx context.Context) error {
 	}
 	identities, err := d.queryStrings(ctx, "SELECT store_identity FROM loopx_control_plane.authority_store_metadata WHERE singleton AND schema_version = ANY ($1)", slices.Collect(maps.Keys(formats)))
 	ok := len(identities) == 1 && authority.Identity(identities[0]).Valid(authority.KindPostgreSQL)
-	d.addCheck("metadata", ok, "run pg install", "identity %s", strings.Join(identities, ", "))
+	d.addCheck("metadata", ok, capability.InstallFix, "identity %s", strings.Join(identities, ", "))
 	return err
 }
 
@@ -268,7 +269,7 @@ func (d *doctor) checkRowSecurity(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.addCheck("row_security_forced", len(forced) == len(d.tables), "run pg install", "forced on %s", strings.Join(forced, ", "))
+	d.addCheck("row_security_forced", len(forced) == len(d.tables), capability.InstallFix, "forced on %s", strings.Join(forced, ", "))
 	right, wrong := 0, []string{}
 	var table, policy, kind, using, check string
 	err = d.forEachRow(ctx, []any{&table, &policy, &kind, &using, &check}, func() {
@@ -281,7 +282,7 @@ func (d *doctor) checkRowSecurity(ctx context.Context) error {
 		}
 	}, `SELECT tablename::text, policyname::text, permissive || ' ' || cmd || ' ' || array_to_string(roles, ','), qual, coalesce(with_check, '')
 		FROM pg_catalog.pg_policies WHERE schemaname = 'loopx_control_plane' AND tablename = ANY ($1)`, d.tables)
-	d.addCheck("row_security_policies", right == len(d.tables) && len(wrong) == 0, "run pg install and drop other policies",
+	d.addCheck("row_security_policies", right == len(d.tables) && len(wrong) == 0, capability.InstallFix+" and drop other policies",
 		"%d tenant policies as they should be, others: %v", right, wrong)
 	return err
 }

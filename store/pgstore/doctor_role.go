@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 )
 
 // allowedRuntimePrivileges lists, by table, all privileges that the runtime role may have.
@@ -36,7 +38,7 @@ func (d *doctor) checkRuntimeRole(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.addCheck("runtime_role", len(rows) == 1, "run pg install with this runtime role", "role %s exists: %t", role, len(rows) == 1)
+	d.addCheck("runtime_role", len(rows) == 1, capability.InstallFix+" with this runtime role", "role %s exists: %t", role, len(rows) == 1)
 	if len(rows) != 1 {
 		return nil
 	}
@@ -96,7 +98,7 @@ func (d *doctor) checkExcessPrivileges(ctx context.Context, role string) error {
 	if err != nil {
 		return err
 	}
-	d.addCheck("runtime_privileges", len(excess) == 0, "run pg install, which revokes them", "more than it needs: %s", cmp.Or(strings.Join(excess, ", "), "nothing"))
+	d.addCheck("runtime_privileges", len(excess) == 0, capability.InstallFix+", which revokes them", "more than it needs: %s", cmp.Or(strings.Join(excess, ", "), "nothing"))
 	var creates bool
 	err = d.conn.QueryRow(ctx, `SELECT coalesce(bool_or(has_schema_privilege($1, oid, 'CREATE')), FALSE) FROM pg_catalog.pg_namespace
 		WHERE nspname = 'loopx_control_plane'`, role).Scan(&creates)
@@ -130,15 +132,15 @@ func (d *doctor) checkFunctionsAndTriggers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.addCheck("functions", right == len(want) && len(wrong) == 0, "run pg install", "%d of %d are unchanged, others: %v", right, len(want), wrong)
+	d.addCheck("functions", right == len(want) && len(wrong) == 0, capability.InstallFix, "%d of %d are unchanged, others: %v", right, len(want), wrong)
 	var triggers int64
 	if err := d.conn.QueryRow(ctx, triggersQuery).Scan(&triggers); err != nil {
 		return err
 	}
-	d.addCheck("triggers", triggers == triggerCount, "run pg install", "there must be %d triggers on four tables, enabled ALWAYS", triggerCount)
+	d.addCheck("triggers", triggers == triggerCount, capability.InstallFix, "there must be %d triggers on four tables, enabled ALWAYS", triggerCount)
 	refuses, err := d.queryStrings(ctx, `SELECT t.tgname::text FROM pg_catalog.pg_trigger AS t
 		WHERE t.tgrelid = to_regclass('loopx_control_plane.authority_commits') AND t.tgname = 'loopx_migrate_refuse_lost' AND t.tgenabled = 'A'`)
-	d.addCheck("lost_operations", len(refuses) == 1, "run pg install", "a retry of an operation whose commit was lost is refused: %t", len(refuses) == 1)
+	d.addCheck("lost_operations", len(refuses) == 1, capability.InstallFix, "a retry of an operation whose commit was lost is refused: %t", len(refuses) == 1)
 	return err
 }
 
@@ -174,7 +176,7 @@ func (d *doctor) checkRequiredPrivileges(ctx context.Context) error {
 		if len(lacks) > 0 {
 			said = role + " lacks: " + strings.Join(lacks, ", ")
 		}
-		d.addCheck(name, len(lacks) == 0, "run pg install with this role", "%s", said)
+		d.addCheck(name, len(lacks) == 0, capability.InstallFix+" with this role", "%s", said)
 	}
 	return nil
 }
