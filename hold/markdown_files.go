@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
@@ -98,7 +99,7 @@ func OfFinding(finding legacy.Finding, id string) Hold {
 	case finding.File != "":
 		record = finding.File
 	case finding.Line > 0:
-		record = "line " + strconv.Itoa(finding.Line)
+		record = reason.LineRecord(finding.Line)
 	default:
 		record = id
 	}

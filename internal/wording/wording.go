@@ -92,7 +92,7 @@ func HoldSubjects(group hold.Group) (lines []string) {
 	first := group.Holds[0]
 	isOnlyAKey := first.Record == "state_file" || reason.Of(group.Code).OfWholeGoal
 	// A path names its file and line better than the record does.
-	isInPath := first.Local != "" && (strings.Contains(first.Local, first.Record) || strings.HasPrefix(first.Record, "line "))
+	isInPath := first.Local != "" && (strings.Contains(first.Local, first.Record) || reason.IsLineRecord(first.Record))
 	if !isOnlyAKey && !isInPath && first.Record != "" {
 		lines = append(lines, "affected: "+nameRecords(group))
 	}
