@@ -74,7 +74,7 @@ func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover
 	if result.LoopX.Path != "" {
 		text += " (" + result.LoopX.Path + ")"
 	}
-	return append([]cutover.Note{{Label: "LoopX", Text: text}}, notes...)
+	return append([]cutover.Note{{Label: screen.LoopXLabel, Text: text}}, notes...)
 }
 
 // healthExplainsMissingCheck reports whether the sentence on the Goal's health, which ends the output, already says
@@ -152,7 +152,7 @@ func migrationSummary(facts map[string]string, downtime time.Duration) screen.Ta
 	if later := facts["exported_transactions"]; later != "" {
 		data += ", " + later + " made since the migration"
 	}
-	t := screen.Pairs("", "Data", data, "Downtime", screen.Duration(downtime), "Archive", facts["archive"])
+	t := screen.Pairs("", screen.DataLabel, data, "Downtime", screen.Duration(downtime), "Archive", facts["archive"])
 	for _, name := range []string{"authority", "cursor", "copied_through", "exported_transactions", "outage_ms", "archive"} {
 		delete(facts, name)
 	}

@@ -67,10 +67,10 @@ func describeBlockingLeases(holds []hold.Hold) string {
 // describeLeaseAdvice returns the plan's notes on running leases, each on a line of its own.
 func describeLeaseAdvice(plan *cutover.Plan) (text string) {
 	for _, note := range plan.Notes {
-		switch {
-		case note.Label == screen.ReleaseLabel:
+		switch note.Label {
+		case screen.ReleaseLabel:
 			text += "\nif its agent has ended, release it:\n  " + note.Text
-		case note.Label == "Warning":
+		case screen.WarningLabel:
 			text += "\nwarning: " + note.Text
 		}
 	}

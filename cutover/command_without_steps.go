@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/request"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -99,11 +100,11 @@ func (f *Flow) buildPreviewResult(r Request, plan Plan, extraHolds ...hold.Hold)
 	}
 	for _, a := range r.Accept {
 		if !slices.ContainsFunc(plan.Holds, func(h hold.Hold) bool { return h.Code == a.Hold }) {
-			plan.Notes = append(plan.Notes, Note{"Warning", "--accept " + a.Hold + " is not needed here"})
+			plan.Notes = append(plan.Notes, Note{screen.WarningLabel, "--accept " + a.Hold + " is not needed here"})
 		}
 	}
 	for _, flag := range request.Ignored(r) {
-		plan.Notes = append(plan.Notes, Note{"Warning", flag + " has no effect on " + r.Command})
+		plan.Notes = append(plan.Notes, Note{screen.WarningLabel, flag + " has no effect on " + r.Command})
 	}
 	plan.Holds = append(extraHolds, plan.Holds...)
 	result := Result{

@@ -49,7 +49,7 @@ func (f *Flow) renderStateFileAfterImport(ctx context.Context, r Request, result
 	case err != nil:
 		text := "the state file may show Todos twice (" + hold.AsRefusal(err).Sentence + "); " +
 			"`loopx-migrate project --confirm` updates it"
-		return []Note{{"Warning", text}}
+		return []Note{{screen.WarningLabel, text}}
 	case saved != "":
 		const text = "its rows are now in LoopX's sections; the old file is saved beside the original"
 		return []Note{{stateFileLabel, text}}

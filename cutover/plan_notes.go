@@ -49,7 +49,7 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 	for _, h := range side.Irreplaceable(g) {
 		text := h.Detail + ", so LoopX will not update it and a rollback may be refused. " +
 			reason.Of(h.Code).Remedy
-		notes = append(notes, Note{"Warning", text})
+		notes = append(notes, Note{screen.WarningLabel, text})
 	}
 	return slices.Concat(notes, previewNotesOnOldLeases(goal), previewNotesOnCopies(goal))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/ownership"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/trial"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -131,7 +132,7 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	result, err = f.addLoopXCompatibility(ctx, r, result, err)
 	if left := endLoopX(); left != nil {
 		result.Notes = append(result.Notes, Note{
-			Label: "Warning",
+			Label: screen.WarningLabel,
 			Text:  "could not clean up after LoopX: " + hold.FirstLine(left),
 		})
 	}

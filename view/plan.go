@@ -59,7 +59,7 @@ func planOverviewTable(p cutover.Plan) screen.Table {
 	if from, to := wording.Direction(p); from != "" && to != "" && (wording.Moves(p.Command) || wording.Stepwise(p)) {
 		title += ": " + wording.Store(from) + " -> " + wording.Store(to)
 	}
-	t := screen.Pairs(title, "Data", wording.Data(p), "Tenant", cmp.Or(p.Target.Tenant, p.Source.Tenant), "Principal", p.Principal)
+	t := screen.Pairs(title, screen.DataLabel, wording.Data(p), "Tenant", cmp.Or(p.Target.Tenant, p.Source.Tenant), "Principal", p.Principal)
 	if p.Target.Copied != 0 {
 		t.Add("Copy", "copied through cursor "+p.Target.Copied.String())
 	}
@@ -76,7 +76,7 @@ func planOverviewTable(p cutover.Plan) screen.Table {
 		}
 	}
 	t.Rows = append(t.Rows, screen.Pairs("", "Downtime", wording.Downtime(p), "Handoff", wording.Handoff(p), "Changes", wording.Changes(p),
-		"Rollback", wording.Rollback(p), "Accepted", strings.Join(accepted, "; ")).Rows...)
+		"Rollback", wording.Rollback(p), screen.AcceptedLabel, strings.Join(accepted, "; ")).Rows...)
 	return t
 }
 

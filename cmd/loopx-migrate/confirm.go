@@ -185,7 +185,8 @@ func (d *dialog) resolveHolds(ctx context.Context, s *subcommand, preview *answe
 		}
 		preview = d.previewWithAssumedAnswers(ctx, s, s.run(ctx))
 		if len(preview.Tables) > 0 { // the operator has just accepted them
-			preview.Tables[0].Rows = slices.DeleteFunc(preview.Tables[0].Rows, func(row screen.Row) bool { return row.Cells[0] == "Accepted" })
+			listsAcceptedHolds := func(row screen.Row) bool { return row.Cells[0] == screen.AcceptedLabel }
+			preview.Tables[0].Rows = slices.DeleteFunc(preview.Tables[0].Rows, listsAcceptedHolds)
 		}
 	}
 	return preview, nil

@@ -44,7 +44,7 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 	}
 	t := &a.Tables[at]
 	for i, row := range t.Rows {
-		if row.Cells[0] == "Data" && move.Done {
+		if row.Cells[0] == screen.DataLabel && move.Done {
 			t.Rows[i].Cells[1] = describeMovedData(moved, result)
 		}
 	}

@@ -120,7 +120,7 @@ func (d *demoTour) showStep(ctx context.Context, step demoStep) (err error) {
 }
 
 // rowsAboutLoopX are the labels of the rows that matter only for a Goal that LoopX works on.
-var rowsAboutLoopX = []string{"LoopX", "Accept later", "Not checked"}
+var rowsAboutLoopX = []string{screen.LoopXLabel, acceptLaterLabel, notCheckedLabel}
 
 // runCommand prints a command's result without its advice. Of a preview that --yes executes, only a comparison is shown.
 func (d *demoTour) runCommand(ctx context.Context, words []string, out *bytes.Buffer) error {

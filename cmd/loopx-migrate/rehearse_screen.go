@@ -21,6 +21,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
+// The labels of the rows that the demo leaves out.
+const (
+	acceptLaterLabel = "Accept later"
+	notCheckedLabel  = "Not checked"
+)
+
 // rehearsalSummary summarizes a rehearsal on one screen, however many arms, checks and holds it has. With
 // details it lists every cause of a failure.
 func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
@@ -66,8 +72,8 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 			unchecked = append(unchecked, cmp.Or(uncheckedDescriptions[n.What], n.What))
 		}
 	}
-	add("Accept later", joinFirstDistinct(holds))
-	add("Not checked", joinFirstDistinct(unchecked))
+	add(acceptLaterLabel, joinFirstDistinct(holds))
+	add(notCheckedLabel, joinFirstDistinct(unchecked))
 	return t
 }
 

@@ -12,5 +12,16 @@ const (
 // TodoLabels lists those labels. A screen shows one row for each.
 var TodoLabels = []string{BoxLabel, NoTurnLabel, OldLeaseLabel, AwaitedLabel, DiffersLabel}
 
-// UndoesLabel is the label of the note that dates the migration which a rollback undoes.
-const UndoesLabel = "Undoes"
+// The labels by which one package finds a note or row that another has written.
+const (
+	// UndoesLabel dates the migration that a rollback undoes.
+	UndoesLabel = "Undoes"
+	// WarningLabel marks a problem that does not block a plan.
+	WarningLabel = "Warning"
+	// DataLabel says what a move copies, or has verified.
+	DataLabel = "Data"
+	// AcceptedLabel lists the accepted holds.
+	AcceptedLabel = "Accepted"
+	// LoopXLabel gives the result of LoopX's check of a command.
+	LoopXLabel = "LoopX"
+)
