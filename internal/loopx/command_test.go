@@ -9,6 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func fakeLoopX(t *testing.T, script string) *Installation {
@@ -39,6 +42,19 @@ func TestRunGivesTheUsersHomeAndNoCredentials(t *testing.T) {
 	}
 	if got.Home != home || got.Dir != project || got.Secrets != "" || got.Args != "--format=json --registry=/r.json todo list" {
 		t.Errorf("LoopX got %+v", got)
+	}
+}
+
+func TestCauseOfARefusalHasOnlyLoopXsOwnCode(t *testing.T) {
+	for answer, want := range map[string]string{
+		`{"ok":false,"error_code":"no_goal","error":"no such Goal"}`: "no_goal: no such Goal",
+		`{"ok":false,"error":"no such Goal"}`:                        "no such Goal",
+		`{"ok":false}`:                                               "refused",
+	} {
+		reply, err := fakeLoopX(t, "echo '"+answer+"'; exit 1").Run(t.Context(), Command{Args: []string{"todo", "list"}})
+
+		require.NoError(t, err)
+		assert.Equal(t, want, reply.Cause())
 	}
 }
 

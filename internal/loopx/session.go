@@ -300,12 +300,15 @@ type Reply struct {
 	Text []byte `json:"-"`
 }
 
+// genericRefusalCode stands in for the code of a refusal that has none.
+const genericRefusalCode = "refused"
+
 // Code is why LoopX refused, or "" if it did not.
 func (r Reply) Code() string {
 	if *r.OK {
 		return ""
 	}
-	return cmp.Or(r.ErrorCode, r.ReasonCode, "refused")
+	return cmp.Or(r.ErrorCode, r.ReasonCode, genericRefusalCode)
 }
 
 // Refusal is the code of a refusal with LoopX's own message, or "" if it did not refuse.
@@ -316,6 +319,9 @@ func (r Reply) Refusal() string {
 	}
 	return r.Code() + ": " + message
 }
+
+// Cause is like Refusal, for a sentence that already says that LoopX refused.
+func (r Reply) Cause() string { return strings.TrimPrefix(r.Refusal(), genericRefusalCode+": ") }
 
 // Verb is a command without its flags.
 func Verb(command []string) string {

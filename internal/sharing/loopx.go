@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -36,7 +35,7 @@ func (l LoopX) run(ctx context.Context, project, registry, root string, words ..
 	case err != nil:
 		why = loopx.Explain(err)
 	case answer.Code() != "":
-		why = strings.TrimPrefix(answer.Refusal(), "refused: ")
+		why = answer.Cause()
 	default:
 		return nil
 	}

@@ -151,7 +151,7 @@ func (c Checker) dryRun(ctx context.Context, run runner, args []string) error {
 		reply, err = run(ctx, goal, args...)
 	}
 	if err == nil && reply.Code() != "" && !refusedByPolicy(reply) {
-		err = refusalError(strings.TrimPrefix(reply.Refusal(), "refused: "))
+		err = refusalError(reply.Cause())
 	}
 	return err
 }

@@ -161,7 +161,7 @@ func findHealthFault(ctx context.Context, run runner, goal loopx.Goal) error {
 			return noTurnError{cause: "in " + registry.Global + ", " + finding.Message, remedy: finding.Action}
 		}
 	}
-	return noTurnError{cause: "its status fails: " + strings.TrimPrefix(reply.Refusal(), "refused: ")}
+	return noTurnError{cause: "its status fails: " + reply.Cause()}
 }
 
 // explainContractFaults turns LoopX's messages into an error, with the repair for a tracked registry.
