@@ -88,7 +88,7 @@ func (a *adoption) mayRecoverWithoutServer() bool {
 	if !a.mustCompareCopies || a.req.TakeLead || a.selectorNamesServer() || a.observed.Observation.Selector.Frozen != nil {
 		return false
 	}
-	return (!m.Served() || hasLeftServer(m)) && len(reconcile.ListLeftServers(a.flow.Goal(), m)) > 0
+	return (!m.Served() || hasLeftServer(m)) && reconcile.HasLeftACopy(a.flow.Goal(), m)
 }
 
 // hasLeftServer reports whether a migration has ended with the Goal in a local store.

@@ -29,13 +29,17 @@ type FormerServer struct {
 // ListFormerServers returns the databases in which the Goal has left a copy that was not given up. It asks no server.
 // m may be nil.
 func ListFormerServers(g *side.Goal, m *manifest.Manifest) []FormerServer {
-	return slices.DeleteFunc(ListLeftServers(g, m), func(s FormerServer) bool {
+	return slices.DeleteFunc(listFormerServersWithGivenUp(g, m), func(s FormerServer) bool {
 		return IsServerCopyGivenUp(g, authority.Glance{Identity: s.Identity, Fence: s.Fence})
 	})
 }
 
-// ListLeftServers is like ListFormerServers, but includes the databases whose copy was given up.
-func ListLeftServers(g *side.Goal, m *manifest.Manifest) (left []FormerServer) {
+// HasLeftACopy reports whether the Goal has left a copy in a database, even one that was given up. m may be nil.
+func HasLeftACopy(g *side.Goal, m *manifest.Manifest) bool {
+	return len(listFormerServersWithGivenUp(g, m)) > 0
+}
+
+func listFormerServersWithGivenUp(g *side.Goal, m *manifest.Manifest) (left []FormerServer) {
 	moves := listServerMoves(g, m)
 	for i, s := range moves {
 		superseded := slices.ContainsFunc(moves[:i], func(later FormerServer) bool { return later.Identity == s.Identity && later.Tenant == s.Tenant })
