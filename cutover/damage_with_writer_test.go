@@ -245,7 +245,10 @@ func TestRepairReadsEachCopyOnce(t *testing.T) {
 	sound, err := reconcile.Read(t.Context(), r.flow.Goal(), r.retiredSourceRef())
 	require.NoError(t, err)
 	opened := 0
-	r.flow.Stores = openHookStores{r.flow.Stores, func(side.Ref) { opened++ }}
+	r.beforeEachOpen(func(side.Ref) error {
+		opened++
+		return nil
+	})
 
 	repair, err := reconcile.Plan(t.Context(), r.flow.Goal(), sound, damaged)
 

@@ -54,10 +54,9 @@ func TestIncidentOfAnEarlierFreezeDoesNotStopAResumedPromotion(t *testing.T) {
 	require.NotEmpty(t, r.readManifest().Incidents, "the write through the fence was not recorded")
 
 	r.runThroughCompare(authority.KindSQLite)
-	stores := r.flow.Stores
-	r.flow.Stores = unopenableStores{stores, r.flow.Place.Database(), side.AccessLive}
+	stopInterrupting := r.interruptAtOpen(r.flow.Place.Database(), side.AccessLive)
 	r.requireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindInterrupted, "interrupted")
-	r.flow.Stores = stores
+	stopInterrupting()
 
 	r.run(cutover.Request{Command: cutover.CommandResume})
 

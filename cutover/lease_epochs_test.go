@@ -114,10 +114,10 @@ func TestRollbackOfARewoundTargetKeepsTheEpochsThatStatusSaw_Slow(t *testing.T) 
 	require.NoError(t, side.Remember(t.Context(), r.flow.Goal(), newest))
 
 	// A later status finds one more commit, but cannot read the leases.
-	busy := r.flow.Goal()
-	busy.Stores = unopenableStores{busy.Stores, r.flow.Place.Database(), side.AccessUntouched}
+	stopInterrupting := r.interruptAtOpen(r.flow.Place.Database(), side.AccessUntouched)
 	newest.Cursor++
-	require.NoError(t, side.Remember(t.Context(), busy, newest))
+	require.NoError(t, side.Remember(t.Context(), r.flow.Goal(), newest))
+	stopInterrupting()
 	writeFile(t, r.flow.Place.Database(), []byte(backup))
 
 	r.run(cutover.Request{

@@ -179,10 +179,9 @@ func TestResumedRollbackFromAServerKeepsThePublishedJournal_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newTinyRigOnServer(t)
-	stores := r.flow.Stores
-	r.flow.Stores = unopenableStores{stores, r.flow.Place.Journal(), side.AccessUntouched}
+	stopInterrupting := r.interruptAtOpen(r.flow.Place.Journal(), side.AccessUntouched)
 	r.requireRefusal(rollbackRequest(), hold.KindInterrupted, "interrupted")
-	r.flow.Stores = stores
+	stopInterrupting()
 	r.appendCommits(authority.KindFile, "since", 2)
 	locks, err := fence.Lock(t.Context(), r.flow.Place, fence.LockRequest{Wait: time.Second, Operation: "a writer"})
 	require.NoError(t, err)

@@ -213,10 +213,11 @@ func TestProjectSucceedsWhileAgentsCommit_Slow(t *testing.T) {
 	store := r.openSQLite(side.AccessWrite)
 	defer store.Close()
 	commits := 0
-	r.flow.Stores = openHookStores{Stores: r.flow.Stores, do: func(side.Ref) {
+	r.beforeEachOpen(func(side.Ref) error {
 		commits++
 		r.commitTodoChanges(store, fmt.Sprint("meanwhile-", commits), 1)
-	}}
+		return nil
+	})
 
 	result, err := beside.Project(t.Context(), r.flow, request)
 

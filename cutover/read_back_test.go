@@ -1,7 +1,6 @@
 package cutover_test
 
 import (
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -153,34 +152,26 @@ func TestUnreadableSetAsideStoresDoNotLeaveARollbackUnfinished_Slow(t *testing.T
 	}
 }
 
-// serverOutageStores cannot reach PostgreSQL while isDown is set.
-type serverOutageStores struct {
-	side.Stores
-	isDown bool
-}
-
-func (s *serverOutageStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	if s.isDown && ref.Kind == authority.KindPostgreSQL {
-		return nil, hold.Unreachable("server_unreachable", "the server does not answer", nil)
-	}
-	return s.Stores.Open(ctx, ref)
-}
-
 func TestRollbackFinishesWhenTheServerFailsAfterTheSourceIsPublished_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.migrateStepwiseTo(authority.KindPostgreSQL)
-	server := &serverOutageStores{Stores: r.flow.Stores}
-	r.flow.Stores = server
-	r.beforeJournalReread(fence.SelectorAbsent, func() { server.isDown = true })
+	serverIsDown := false
+	r.beforeEachOpen(func(ref side.Ref) error {
+		if serverIsDown && ref.Kind == authority.KindPostgreSQL {
+			return hold.Unreachable("server_unreachable", "the server does not answer", nil)
+		}
+		return nil
+	})
+	r.beforeJournalReread(fence.SelectorAbsent, func() { serverIsDown = true })
 
 	r.run(rollbackRequest())
 
-	require.True(t, server.isDown, "the outage never began")
+	require.True(t, serverIsDown, "the outage never began")
 	r.requireAuthority(authority.KindFile)
 	assert.Equal(t, "postgresql: server_unreachable", r.requireSoleIncident().Detail, "wrong incident")
 
-	server.isDown = false
+	serverIsDown = false
 	r.requireManifestVerifies()
 }

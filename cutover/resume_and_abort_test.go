@@ -107,10 +107,9 @@ func TestAbortGivesUpARepublishedSourceOnlyIfItsLossIsAccepted(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newTinyRigAfterCutover(t)
-	stores := r.flow.Stores
-	r.flow.Stores = unopenableStores{stores, r.flow.Place.Journal(), side.AccessUntouched}
+	stopInterrupting := r.interruptAtOpen(r.flow.Place.Journal(), side.AccessUntouched)
 	r.requireRefusal(rollbackRequest(), hold.KindInterrupted, "interrupted")
-	r.flow.Stores = stores
+	stopInterrupting()
 	r.requireAuthority(authority.KindFile)
 
 	abort := cutover.Request{Command: cutover.CommandAbort}

@@ -44,15 +44,14 @@ func (a *agent) tryCommit() (err error) {
 func (r *rig) commitBeforeEveryOpen() (_ *agent, stop func()) {
 	const maxTries = 300
 	a := r.newAgent()
-	stores := r.flow.Stores
 
 	var mu sync.Mutex // a comparison opens its stores concurrently
-	r.flow.Stores = openHookStores{stores, func(side.Ref) {
+	return a, r.beforeEachOpen(func(side.Ref) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if assert.Less(r.T, a.tries, maxTries, "the command keeps rereading the growing store") {
 			_ = a.tryCommit() // refused while the Goal is frozen
 		}
-	}}
-	return a, func() { r.flow.Stores = stores }
+		return nil
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,11 +57,28 @@ func (r *rig) isInPhase(phase manifest.Phase) func() bool {
 
 func (r *rig) isFrozen() bool { return fence.ReadSelector(r.flow.Place).State == fence.SelectorFrozen }
 
+// beforeEachOpen calls do before each store is opened. An error from do fails that Open. stop removes the hook.
+func (r *rig) beforeEachOpen(do func(side.Ref) error) (stop func()) {
+	stores := r.flow.Stores
+	r.flow.Stores = openHookStores{stores, do}
+	return func() { r.flow.Stores = stores }
+}
+
+// interruptAtOpen fails each Open of one store with one kind of access, as if the command were interrupted there.
+func (r *rig) interruptAtOpen(path string, access side.Access) (stop func()) {
+	return r.beforeEachOpen(func(ref side.Ref) error {
+		if ref.Path == path && ref.Access == access {
+			return context.Canceled
+		}
+		return nil
+	})
+}
+
 // beforeFirstOpen calls do before a matching store is first opened. The test fails if none is.
 func (r *rig) beforeFirstOpen(matches func(side.Ref) bool, do func()) {
 	var mu sync.Mutex // a comparison opens its stores concurrently
 	called := false
-	r.flow.Stores = openHookStores{r.flow.Stores, func(ref side.Ref) {
+	r.beforeEachOpen(func(ref side.Ref) error {
 		mu.Lock()
 		isFirst := !called && matches(ref)
 		called = called || isFirst
@@ -70,7 +86,8 @@ func (r *rig) beforeFirstOpen(matches func(side.Ref) bool, do func()) {
 		if isFirst {
 			do()
 		}
-	}}
+		return nil
+	})
 	r.Cleanup(func() { assert.True(r.T, called, "no matching store was opened") })
 }
 
@@ -129,31 +146,38 @@ type exportUse struct {
 func (r *rig) beforeExportOpen(use exportUse, nth int, do func(path string) error) (stop func()) {
 	staging := r.flow.Folder.Staging(r.readManifest().MigrationID)
 	path := filepath.Join(staging, "export", filepath.Base(r.flow.Place.Journal()))
-	stores := r.flow.Stores
-	called := false
+	opened := 0
 
-	r.flow.Stores = exportHookStores{stores, map[exportUse]int{}, func(current exportUse, before int) error {
-		if current != use || before != nth {
+	removeHook := r.beforeEachOpen(func(ref side.Ref) error {
+		if filepath.Base(filepath.Dir(ref.Path)) != "export" {
 			return nil
 		}
-		called = true
+		if (exportUse{writing: ref.Access == side.AccessWrite, fenced: r.isFrozen()}) != use {
+			return nil
+		}
+		opened++
+		if opened != nth+1 {
+			return nil
+		}
 		return do(path)
-	}}
+	})
 	return func() {
 		r.Helper()
-		r.flow.Stores = stores
-		require.True(r.T, called, "the export was opened fewer than %d times for %+v", nth+1, use)
+		removeHook()
+		require.Greater(r.T, opened, nth, "the export was opened fewer than %d times for %+v", nth+1, use)
 	}
 }
 
-// openHookStores calls do before each store is opened.
+// openHookStores calls do before each store is opened, and returns its error instead of the store.
 type openHookStores struct {
 	side.Stores
-	do func(side.Ref)
+	do func(side.Ref) error
 }
 
 func (s openHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	s.do(ref)
+	if err := s.do(ref); err != nil {
+		return nil, err
+	}
 	return s.Stores.Open(ctx, ref)
 }
 
@@ -171,50 +195,6 @@ func (s useHookStores) Open(ctx context.Context, ref side.Ref) (side.History, er
 func (s useHookStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	s.do()
 	return s.Stores.Glance(ctx, ref)
-}
-
-// exportHookStores calls do before a rollback opens its export, with the number of earlier opens for the
-// same use.
-type exportHookStores struct {
-	side.Stores
-	opened map[exportUse]int
-	do     func(use exportUse, before int) error
-}
-
-func (s exportHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	if filepath.Base(filepath.Dir(ref.Path)) != "export" {
-		return s.Stores.Open(ctx, ref)
-	}
-	root, _, _ := strings.Cut(ref.Path, "/authority-transition/")
-	place, err := authority.NewPlace(root, ref.Goal)
-	if err != nil {
-		return nil, err
-	}
-
-	use := exportUse{
-		writing: ref.Access == side.AccessWrite,
-		fenced:  fence.ReadSelector(place).State == fence.SelectorFrozen,
-	}
-	before := s.opened[use]
-	s.opened[use]++
-	if err := s.do(use, before); err != nil {
-		return nil, err
-	}
-	return s.Stores.Open(ctx, ref)
-}
-
-// unopenableStores fails to open one store with one kind of access, as if the command were interrupted there.
-type unopenableStores struct {
-	side.Stores
-	home string // the store's path
-	how  side.Access
-}
-
-func (s unopenableStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	if ref.Path == s.home && ref.Access == s.how {
-		return nil, context.Canceled
-	}
-	return s.Stores.Open(ctx, ref)
 }
 
 // viewHookStores calls write once, after a view of the journal is closed. A comparison has then finished

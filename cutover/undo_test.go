@@ -1,7 +1,6 @@
 package cutover_test
 
 import (
-	"context"
 	"errors"
 	"testing"
 	"time"
@@ -17,19 +16,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// selectivelyFailingStores fails to open the stores that shouldFail selects.
-type selectivelyFailingStores struct {
-	side.Stores
-	shouldFail func(side.Ref) bool
-}
-
-func (s selectivelyFailingStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	if s.shouldFail(ref) {
-		return nil, errors.New("planted")
-	}
-	return s.Stores.Open(ctx, ref)
-}
-
 // breakStepAndItsUndo fails the first matching open behind the fence. Once the undo has restored the selector, it
 // also fails every open for writing, so that the undo cannot lift the store's own fence.
 func (r *rig) breakStepAndItsUndo(matches func(side.Ref) bool) {
@@ -44,7 +30,12 @@ func (r *rig) breakStepAndItsUndo(matches func(side.Ref) bool) {
 		stepFailed = true
 		return true
 	}
-	r.flow.Stores = selectivelyFailingStores{Stores: r.flow.Stores, shouldFail: shouldFail}
+	r.beforeEachOpen(func(ref side.Ref) error {
+		if shouldFail(ref) {
+			return errors.New("planted")
+		}
+		return nil
+	})
 }
 
 func TestResumeFinishesAnUndoThatBeganInTheTail(t *testing.T) {
