@@ -25,7 +25,7 @@ func TestRestoreAll_Slow(t *testing.T) {
 	}
 	restore("--goal-id shop", 2, "flags_exclude")
 	restore("--registry r.json", 2, "flags_exclude")
-	restore("--yes", 3, "folder_missing", "--goal-id=shop restore --confirm")
+	restore("--yes", 3, "folder_missing", "These Goals need a command of their own:", "--goal-id=shop restore --confirm")
 	for _, project := range []string{"shop", "imp"} {
 		if err := os.Mkdir(filepath.Join(home, project), 0o700); err != nil {
 			t.Fatal(err)
