@@ -41,40 +41,44 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 		return
 	}
 	x.checkHookCanLogIn(ctx, freshReport)
-	if known == nil || !x.Position.Live() {
-		return
+	if known != nil && x.Position.Live() {
+		x.applyLoopXReport(known)
 	}
+}
+
+// applyLoopXReport records a report's findings in the health of a live Goal.
+func (x examination) applyLoopXReport(report *loopx.Report) {
+	h := &x.Health
 	recheck := Request{Command: "status", CheckLoopX: true}
 	switch {
-	case known.Status == loopx.Compatible || known.Status == loopx.Checked:
-		h.Evidence = append(h.Evidence, known.Summary)
-		return
-	case h.Display.Elsewhere != "" && known.Reason == loopx.LegacyReadOnly && h.Answer == unknown:
+	case report.Status == loopx.Compatible || report.Status == loopx.Checked:
+		h.Evidence = append(h.Evidence, report.Summary)
+	case h.Display.Elsewhere != "" && report.Reason == loopx.LegacyReadOnly && h.Answer == unknown:
 		// LoopX's problem is only a symptom of the missing store.
 		h.Answer = ""
 		h.downgradeAnswer(no, h.Reason, h.Cause)
-	case known.TimedOut:
-		if h.downgradeAnswer(unknown, known.Reason, known.Doubt) && h.err == nil {
-			h.err = hold.Refuse(hold.KindUnproved, known.Reason, "%s", known.Doubt)
+	case report.TimedOut:
+		if h.downgradeAnswer(unknown, report.Reason, report.Doubt) && h.err == nil {
+			h.err = hold.Refuse(hold.KindUnproved, report.Reason, "%s", report.Doubt)
 			const remedy = "allow more time with --loopx-timeout, or wait until the machine is less busy"
 			x.suggestNextStep(remedy, Request{Command: "status"})
 		}
-	case known.Status == loopx.NotChecked:
-		decides := known.Doubt != "" && h.downgradeAnswer(unknown, known.Reason, known.Doubt)
-		if decides && known.Version != "" && h.err == nil {
-			if known.Reason == legacy.CodeStateUnreadable {
+	case report.Status == loopx.NotChecked:
+		decides := report.Doubt != "" && h.downgradeAnswer(unknown, report.Reason, report.Doubt)
+		if decides && report.Version != "" && h.err == nil {
+			if report.Reason == legacy.CodeStateUnreadable {
 				recheck = Request{Command: "inspect"}
 			}
 			x.suggestNextStep("", recheck)
 		}
-	case known.Status == loopx.Failed:
+	case report.Status == loopx.Failed:
 		if h.err == nil {
-			h.err = hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "%s", known.Summary)
+			h.err = hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "%s", report.Summary)
 		}
 		fallthrough
 	default:
-		if h.downgradeAnswer(no, known.Reason, known.Summary) {
-			x.suggestLoopXFix(known, recheck)
+		if h.downgradeAnswer(no, report.Reason, report.Summary) {
+			x.suggestLoopXFix(report, recheck)
 		}
 		if h.Agents == position.AgentsWork {
 			h.Agents = position.AgentsUnknown // agents may use another installation

@@ -54,7 +54,6 @@ func (pl planner) planImport(ctx context.Context) (p Plan, err error) {
 func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	p := pl.newPlan()
 	m := pl.seen.Snapshot.Manifest
-	g := pl.f.Goal()
 	if m.Target.Elsewhere {
 		return p, notPromotableError()
 	}
@@ -66,45 +65,17 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 			"LoopX's writer fence is %s, so it would not use the promoted store", state)
 	}
 	p.Holds = pl.addFolderAndLockHolds(p.Holds, m)
-	source, target := g.Store(m, side.Source), g.Store(m, side.Target)
-	if at := g.Stands(ctx, m, side.Target); at.Err == nil && (len(at.At) == 0 || at.At[0] == side.Quarantine) {
-		return p, hold.Refuse(hold.KindUnproved, "candidate_missing", "the copy that was compared is gone")
-	}
-	taken, err := target.Taken(ctx)
-	if err != nil {
+	if err := pl.addCandidateHolds(ctx, &p, m); err != nil {
 		return p, err
 	}
-	if taken != "" {
-		p.Holds = append(p.Holds, hold.Hold{
-			Code:   "target_in_the_way",
-			Record: taken,
-			Detail: "there is already a store at the target's location",
-		})
-	}
-	altered, err := pl.targetSchemaHolds(ctx)
-	if err != nil {
+	if err := pl.addFrozenSourceHolds(ctx, &p, m); err != nil {
 		return p, err
-	}
-	p.Holds = append(p.Holds, altered...)
-	trips, err := g.Tripped(ctx, m, false)
-	if err != nil {
-		return p, err
-	}
-	for _, t := range trips {
-		p.Holds = append(p.Holds, pl.writtenSourceHold(t, source))
-	}
-	if !slices.ContainsFunc(m.Fence.Probes, func(p manifest.Probe) bool { return p.Refused }) {
-		p.Holds = append(p.Holds, hold.Hold{
-			Code:   "fence_not_probed",
-			Record: m.Fence.ID,
-			Detail: "the manifest records no test write that this fence refused",
-		})
 	}
 	p.Effects = pl.describeEffects(m.Source.Kind, m.Target.Kind)
 	if m.Previous != "" {
 		p.Effects = append(p.Effects, describeRollbackGivenUp(m.Previous, m.Source.Kind))
 	}
-	kept, err := source.Ref(side.OwnPlace, side.AccessUntouched)
+	kept, err := pl.f.Goal().Store(m, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {
 		return p, err
 	}
@@ -116,6 +87,51 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	p.Limits = pl.r.Demand.Limits(p.Limits)
 	err = pl.addPromotionLoopXHolds(ctx, &p, kept)
 	return p, err
+}
+
+// addCandidateHolds adds what keeps the compared copy from being installed.
+func (pl planner) addCandidateHolds(ctx context.Context, p *Plan, m *manifest.Manifest) error {
+	g := pl.f.Goal()
+	if at := g.Stands(ctx, m, side.Target); at.Err == nil && (len(at.At) == 0 || at.At[0] == side.Quarantine) {
+		return hold.Refuse(hold.KindUnproved, "candidate_missing", "the copy that was compared is gone")
+	}
+	taken, err := g.Store(m, side.Target).Taken(ctx)
+	if err != nil {
+		return err
+	}
+	if taken != "" {
+		p.Holds = append(p.Holds, hold.Hold{
+			Code:   "target_in_the_way",
+			Record: taken,
+			Detail: "there is already a store at the target's location",
+		})
+	}
+	altered, err := pl.targetSchemaHolds(ctx)
+	if err != nil {
+		return err
+	}
+	p.Holds = append(p.Holds, altered...)
+	return nil
+}
+
+// addFrozenSourceHolds adds a hold for each write behind the fence, and one if the fence was never tested.
+func (pl planner) addFrozenSourceHolds(ctx context.Context, p *Plan, m *manifest.Manifest) error {
+	g := pl.f.Goal()
+	trips, err := g.Tripped(ctx, m, false)
+	if err != nil {
+		return err
+	}
+	for _, t := range trips {
+		p.Holds = append(p.Holds, pl.writtenSourceHold(t, g.Store(m, side.Source)))
+	}
+	if !slices.ContainsFunc(m.Fence.Probes, func(p manifest.Probe) bool { return p.Refused }) {
+		p.Holds = append(p.Holds, hold.Hold{
+			Code:   "fence_not_probed",
+			Record: m.Fence.ID,
+			Detail: "the manifest records no test write that this fence refused",
+		})
+	}
+	return nil
 }
 
 // writtenSourceHold returns the hold for a source that has changed since it was frozen.
@@ -285,6 +301,15 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	if err := pl.addRollbackLoopXHolds(ctx, installed, &p, onto, found.Head); err != nil {
 		return p, err
 	}
+	pl.addRollbackEffects(&p, m, onto)
+	if pl.r.MaxStall != 0 {
+		p.Limits = map[string]string{"max_stall_ms": strconv.FormatInt(pl.r.MaxStall.Milliseconds(), 10)}
+	}
+	return p, nil
+}
+
+// addRollbackEffects describes a rollback after which onto is the authority.
+func (pl planner) addRollbackEffects(p *Plan, m *manifest.Manifest, onto manifest.Binding) {
 	p.Effects = pl.describeEffects(m.Target.Kind, m.Source.Kind)
 	if onto.Format != m.Source.Format {
 		format := strings.TrimPrefix(string(onto.Format), "file-")
@@ -294,10 +319,6 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 			Text:  "rewritten in format " + format + ", with the same commits and revisions",
 		})
 	}
-	if pl.r.MaxStall != 0 {
-		p.Limits = map[string]string{"max_stall_ms": strconv.FormatInt(pl.r.MaxStall.Milliseconds(), 10)}
-	}
-	return p, nil
 }
 
 func (pl planner) targetNotAuthorityError() error {

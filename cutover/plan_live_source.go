@@ -277,17 +277,7 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 	}
 	var found side.LiveProof
 	if _, err := goal.Projection(); err == nil {
-		planned := &manifest.Manifest{
-			Source:   pl.seen.Authority(),
-			Retained: p.retained,
-			Mode:     p.Mode,
-		}
-		source, err := pl.f.Goal().Store(planned, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
-		if err != nil {
-			return p, err
-		}
-		target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}
-		if found, err = side.ProveLive(ctx, pl.f.Goal(), source, target, pl.r.Through); err != nil {
+		if found, err = pl.verifyLiveFiles(ctx, p); err != nil {
 			return p, err
 		}
 		p.Source.Identity = found.Identity
@@ -309,6 +299,21 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 	hold.Sort(p.Holds)
 	pl.addRepairCommands(&p, goal)
 	return p, nil
+}
+
+// verifyLiveFiles verifies the history that the planned move would make of the Markdown files.
+func (pl planner) verifyLiveFiles(ctx context.Context, p Plan) (side.LiveProof, error) {
+	planned := &manifest.Manifest{
+		Source:   pl.seen.Authority(),
+		Retained: p.retained,
+		Mode:     p.Mode,
+	}
+	source, err := pl.f.Goal().Store(planned, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
+	if err != nil {
+		return side.LiveProof{}, err
+	}
+	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}
+	return side.ProveLive(ctx, pl.f.Goal(), source, target, pl.r.Through)
 }
 
 // acceptIfWritersStopped accepts a hold about running writers, if the request attests that they are stopped.

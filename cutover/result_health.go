@@ -43,19 +43,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	result.Health = &h
 	result.Agents = h.Agents
 	if err == nil {
-		// Use the status's next steps only if the Goal is otherwise idle and has a problem that stops agents.
-		// In all other cases the command's own suggestion stays: the next step of an open migration, or a
-		// rollback after a finished one.
-		isIdleButStopped := !s.Idle && s.Position.Row().Idle && h.Answer == no
-		if result.Idle && isIdleButStopped {
-			result.Next = s.Next
-			result.Idle = false
-		} else if mayShowGivenUpWork(r, h) {
-			const remedy = "copy the state file, if you want to repeat the work that only it shows"
-			result.Next = []Way{s.Position.Remedy(remedy, Request{Command: CommandProject})}
-			result.Idle = false
-		}
-		return result, nil
+		return withStatusSteps(r, result, s), nil
 	}
 	h.Summary = summarizeAfterFailure(s, h, hold.AsRefusal(err))
 	if _, done := errors.AsType[stoppedCheckError](err); done {
@@ -86,6 +74,22 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 		}
 	}
 	return result, err
+}
+
+// withStatusSteps gives a successful result the status's next steps if the Goal is otherwise idle and has a problem
+// that stops agents. Otherwise the command's own suggestion stays: the next step of an open migration, or a rollback
+// after a finished one.
+func withStatusSteps(r Request, result Result, s Status) Result {
+	isIdleButStopped := !s.Idle && s.Position.Row().Idle && result.Health.Answer == no
+	if result.Idle && isIdleButStopped {
+		result.Next = s.Next
+		result.Idle = false
+	} else if mayShowGivenUpWork(r, *result.Health) {
+		const remedy = "copy the state file, if you want to repeat the work that only it shows"
+		result.Next = []Way{s.Position.Remedy(remedy, Request{Command: CommandProject})}
+		result.Idle = false
+	}
+	return result
 }
 
 // summarizeAfterFailure words the Goal's health so that it neither repeats the failure's cause nor reads as a second one.

@@ -206,17 +206,7 @@ func (f *Flow) observeGoalOnce(
 	// Read second, so that a copy in progress never looks longer than its source.
 	seen.A = toPositionObservation(g.Stands(ctx, m, side.Source), m.Source)
 	if there := side.InServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
-		seen.Server = toPositionObservation(g.Stands(ctx, &manifest.Manifest{Source: there}, side.Source), there)
-		// Ignore a server that was given up and has come back under another address.
-		if lostserver.HasIdentity(f.Folder, seen.Server.Identity, there.Tenant) {
-			seen.Server = position.Glance{}
-		} else if seen.Server.Fence == "" {
-			seen.Join = Target{
-				Kind:   there.Kind,
-				Server: g.Live(there, side.AccessUntouched).Server,
-				Tenant: there.Tenant,
-			}
-		}
+		f.observeServerCopy(ctx, g, there, &seen)
 	}
 	for _, store := range []*position.Glance{&seen.A, &seen.B, &seen.Server} {
 		f.discountGivenUpRows(store, o)
@@ -232,6 +222,21 @@ func (f *Flow) observeGoalOnce(
 	}
 	seen.Begin = f.suggestedMigration(a)
 	return record, seen, nil
+}
+
+// observeServerCopy records what the configured server has of a Goal whose manifest names no server.
+func (f *Flow) observeServerCopy(ctx context.Context, g *side.Goal, there manifest.Binding, seen *position.Sight) {
+	seen.Server = toPositionObservation(g.Stands(ctx, &manifest.Manifest{Source: there}, side.Source), there)
+	// Ignore a server that was given up and has come back under another address.
+	if lostserver.HasIdentity(f.Folder, seen.Server.Identity, there.Tenant) {
+		seen.Server = position.Glance{}
+	} else if seen.Server.Fence == "" {
+		seen.Join = Target{
+			Kind:   there.Kind,
+			Server: g.Live(there, side.AccessUntouched).Server,
+			Tenant: there.Tenant,
+		}
+	}
 }
 
 // discountGivenUpRows reports a server's fenced rows like quarantined ones if the owner has given them up, so that
