@@ -144,6 +144,8 @@ type Phase struct {
 	// Error is the full error of a failed phase. It may name paths and servers, so it is shown only on the
 	// terminal; NotChecked has the part that may be shared.
 	Error string `json:"-"`
+	// Err is the error that Error describes. It is not stored either.
+	Err error `json:"-"`
 }
 
 // Stall is a period in which no store took writes, from freezing the selector to publishing the new one.

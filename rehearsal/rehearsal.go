@@ -241,6 +241,7 @@ func (r *run) runPhase(ctx context.Context, a *arm, name string, do func() error
 		cause = ": " + refusal.Err.Error()
 	}
 	p.Error = why + cause
+	p.Err = err
 	why = r.shareableMessage(p.Error, r.shareableMessage(why, refusal.Reason))
 	for _, h := range refusal.Holds {
 		why += "; " + h.Code + " " + h.Record

@@ -69,7 +69,7 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 	} else if err != nil {
 		return e.heldRehearsalAnswer(hold.AsRefusal(err).Holds), err
 	}
-	return e.rehearsalAnswer(report, c.String("out"), kept, g.postgres)
+	return e.rehearsalAnswer(c, report, kept, g.postgres)
 }
 
 // heldRehearsalAnswer shows the holds for which a rehearsal was refused. It returns nil if there are none.
@@ -82,9 +82,10 @@ func (e *env) heldRehearsalAnswer(holds []hold.Hold) *answer.Answer {
 	return a
 }
 
-// rehearsalAnswer saves a rehearsal's report to out and builds the answer. server is the PostgreSQL server of
+// rehearsalAnswer saves a rehearsal's report to --out and builds the answer. server is the PostgreSQL server of
 // the real migration, if one was named.
-func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server string) (*answer.Answer, error) {
+func (e *env) rehearsalAnswer(c *cli.Context, report *evidence.Rehearsal, kept, server string) (*answer.Answer, error) {
+	out := c.String("out")
 	a := &answer.Answer{Status: answer.Done, Sentence: "The rehearsal passed: every arm did the same, and the rollback is verified. The source was not changed."}
 	a.Fact("rehearsal", report)
 	a.Headline = map[evidence.Result]string{evidence.Passed: "The rehearsal passed. " + report.GoalID + " was not changed.",
@@ -108,7 +109,11 @@ func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server stri
 	if out != "" {
 		alsoNeeded = ", and move the result file away"
 	}
-	a.Follow(answer.Way{Argv: e.words, Need: "correct the cause above" + alsoNeeded})
+	remedy := "correct the cause above"
+	if report.Result == evidence.Incomplete {
+		remedy = cmp.Or(remedyForFailedPhase(report, c.String("server")), remedy)
+	}
+	a.Follow(answer.Way{Argv: e.words, Need: remedy + alsoNeeded})
 	if report.Result == evidence.Incomplete && len(report.Holds) > 0 {
 		a.Ways[0].Need = advice.ForHolds(report.Holds) + alsoNeeded
 		a.Tables[0].Title = a.Headline

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/demo"
+	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
@@ -75,10 +77,8 @@ func chooseRehearsalServer(ctx context.Context, given string, config *rehearsal.
 		return stop, nil
 	}
 	if given != "" {
-		if at, err := store.Parse(given); err != nil {
+		if err := checkRehearsalServerURL(given); err != nil {
 			return stop, err
-		} else if at.Server == "" {
-			return stop, usageError("flag_value", "--server names a server: postgres://HOST/DATABASE")
 		}
 	}
 	config.Server, stop, err = postgresServers.Choose(ctx, given, config.ID)
@@ -91,8 +91,21 @@ func chooseRehearsalServer(ctx context.Context, given string, config *rehearsal.
 	return stop, explainRehearsalServer(given, err)
 }
 
-// explainRehearsalServer gives an error of the server in --server its own remedy. The usual ones concern the
-// configured server, which is production.
+// checkRehearsalServerURL refuses a value of --server that is no server's URL, or has a password.
+func checkRehearsalServerURL(url string) error {
+	at, err := store.Parse(url)
+	switch {
+	case err == nil && at.Server == "":
+		return usageError("flag_value", "--server names a server: postgres://HOST/DATABASE")
+	case err != nil && hold.AsRefusal(err).Reason == "password_on_command_line":
+		// The usual advice would make this server the configured one, which counts as production.
+		return usageError("password_on_command_line",
+			"--server holds a password, and a command line is no place for one: move the password to PGPASSWORD or ~/.pgpass")
+	}
+	return err
+}
+
+// explainRehearsalServer names --server in one of its errors.
 func explainRehearsalServer(url string, err error) error {
 	cause := diagnosis.Of(err)
 	if cause.Condition == "" {
@@ -100,13 +113,29 @@ func explainRehearsalServer(url string, err error) error {
 	}
 	refusal := *hold.AsRefusal(err)
 	refusal.Sentence = "--server cannot be used: " + cause.What
+	refusal.Remedy = cmp.Or(remedyForRehearsalServer(url, cause), refusal.Remedy)
+	return &refusal
+}
+
+// remedyForRehearsalServer returns the remedy for a fault of the server in --server, or "". Two of the usual remedies
+// concern the configured server, which is production.
+func remedyForRehearsalServer(url string, cause diagnosis.Cause) string {
 	switch {
 	case cause.Condition == diagnosis.NoSchema:
-		refusal.Kind = hold.KindRefused
-		refusal.Reason = reasonNotInstalled
-		refusal.Remedy = "prepare that database with `" + installCommand(url, "") + "`"
+		return "prepare that database with `" + installCommand(url, "") + "`"
 	case cause == diagnosis.WrongPassword:
-		refusal.Remedy = "give its password in PGPASSWORD or ~/.pgpass"
+		return "give its password in PGPASSWORD or ~/.pgpass"
 	}
-	return &refusal
+	return cause.Remedy
+}
+
+// remedyForFailedPhase returns the remedy for the first phase that failed on the server in --server, or "". The
+// remedies of other errors would send the user to repair a disposable copy.
+func remedyForFailedPhase(report *evidence.Rehearsal, url string) string {
+	for _, phase := range report.Phases {
+		if cause := diagnosis.Of(phase.Err); url != "" && cause.Condition != "" {
+			return remedyForRehearsalServer(url, cause)
+		}
+	}
+	return ""
 }
