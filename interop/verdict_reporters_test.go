@@ -94,7 +94,7 @@ func healthIn(a clitest.Result, object any) reading {
 var phrases = map[string]*regexp.Regexp{
 	"yes":     regexp.MustCompile(`(: a|[.] A|^A)gents can work on`),
 	"no":      regexp.MustCompile(`gents (cannot work|can neither|can read \S+ and cannot)|Agents could not work|agents could not work`),
-	"unknown": regexp.MustCompile(`(is|was) unknown whether|his host cannot tell whether`),
+	"unknown": regexp.MustCompile(`(is|was) unknown whether|his host cannot tell whether|is not frozen \(not checked with LoopX: `),
 }
 
 // answerIn reads a text as a person would. Two different answers in it are none.
