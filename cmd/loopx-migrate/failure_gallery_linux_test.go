@@ -3,6 +3,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -132,8 +133,9 @@ func inGalleryShell(script string) string { return ". \"$FUNCTIONS\"\n" + script
 // failAndFollow causes a failure, makes its remedy, and follows the printed commands. It returns the transcript.
 func (h *galleryHost) failAndFollow(c galleryCase) string {
 	h.Sh(inGalleryShell("set -e\n" + c.fields["before"]))
-	failed := h.Shell(inGalleryShell(c.fields["with"] + " " + c.fields["typed"]))
-	transcript := fmt.Sprintf("%s[exit status %d]\n", failed.Text, failed.Exit)
+	log := filepath.Join(h.T.TempDir(), "answers")
+	failed := h.With(answerLogVariable + "=" + log).Shell(inGalleryShell(c.fields["with"] + " " + c.fields["typed"]))
+	transcript := failed.Text + h.describeAnswerForScripts(log, failed.Exit)
 	assert.Empty(h.T, contradiction(failed.Text))
 	_, err := parsePrintedCommands(failed.Text)
 	assert.NoError(h.T, err)
@@ -148,6 +150,27 @@ func (h *galleryHost) failAndFollow(c galleryCase) string {
 		transcript += "[followed: " + strings.Join(h.followCommands(next, ends), ", ") + "]\n"
 	}
 	return h.stabilize(transcript) + "\n"
+}
+
+// describeAnswerForScripts returns what JSON output says of the last answer in a log.
+func (h *galleryHost) describeAnswerForScripts(log string, exit int) string {
+	text, err := os.ReadFile(log)
+	require.NoError(h.T, err)
+	lines := slices.Collect(strings.Lines(string(text)))
+	var record answerRecord
+	require.NoError(h.T, json.Unmarshal([]byte(lines[len(lines)-1]), &record))
+	var a scriptedAnswer
+	require.NoError(h.T, json.Unmarshal(record.JSON, &a))
+	assert.Equal(h.T, exit, a.Exit)
+
+	described := fmt.Sprintf("[exit status %d: %s]\n", exit, a.Reason)
+	for _, step := range a.steps() {
+		described += "[step: " + strings.TrimPrefix(step.Shell, "loopx-migrate ") + "]\n"
+		if step.Need != "" {
+			described += "[  need: " + step.Need + "]\n"
+		}
+	}
+	return described
 }
 
 // followCommands runs a command, and then the first that each screen prints, until one prints the text ends. All

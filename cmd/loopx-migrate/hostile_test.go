@@ -27,7 +27,9 @@ func runJSONInProcess(t *testing.T, arguments ...string) (answer jsonResult, tex
 	if !slices.Contains(arguments, "--output=json") { // a printed line has both
 		arguments = append([]string{"--output=json", "--timeout=20s"}, arguments...)
 	}
-	e.runWithHardTimeout(t.Context(), arguments)
+	if e.runAndCheckAnswer(t.Context(), arguments) == exitBadAdvice {
+		t.Fatal(stderr.String())
+	}
 	if err := json.Unmarshal([]byte(stdout.String()), &answer); err != nil {
 		t.Fatalf("%q printed %q and %q: %v", arguments, stdout.String(), stderr.String(), err)
 	}

@@ -4,6 +4,7 @@
 package main
 
 import (
+	"context"
 	"os"
 	"slices"
 
@@ -14,10 +15,10 @@ import (
 )
 
 // main is the only place that exits, so that every deferred unlock runs.
-func main() { os.Exit(runProgram()) }
+func main() { os.Exit(runProgram((*env).runWithHardTimeout)) }
 
-// runProgram runs the command in os.Args and returns the exit status.
-func runProgram() int {
+// runProgram passes the command in os.Args to runCommand, and returns the exit status.
+func runProgram(runCommand func(*env, context.Context, []string) int) int {
 	if trial.Serve(os.Args[1:], os.Stdout) {
 		return 0
 	}
@@ -29,5 +30,5 @@ func runProgram() int {
 	if slices.Equal(os.Args[1:], coprocess.Args) {
 		return e.serveCommands(ctx, os.Stdin)
 	}
-	return e.runWithHardTimeout(ctx, os.Args[1:])
+	return runCommand(e, ctx, os.Args[1:])
 }

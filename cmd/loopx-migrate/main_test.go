@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 	switch name := filepath.Base(os.Args[0]); name {
 	case "loopx-migrate":
 		os.Args[0] = name // what it prints is to say no path of a test
-		main()
+		os.Exit(runProgram((*env).runAndCheckAnswer))
 	case "normal":
 		os.Exit(normal())
 	}
@@ -221,13 +221,14 @@ func leadsOn(ts *testscript.TestScript, said string) {
 // inScript runs a command line of this program as a process with the script's variables would, in
 // a tenth of the time.
 func inScript(ts *testscript.TestScript, args []string) (exit int) {
-	var environment []string
+	variables := map[string]string{config.Variable("config"): config.Off}
 	for _, flag := range globalFlags() {
-		if name := config.Variable(flag.Names()[0]); ts.Getenv(name) != "" {
-			environment = append(environment, name+"="+ts.Getenv(name))
-		}
+		name := config.Variable(flag.Names()[0])
+		variables[name] = ts.Getenv(name)
 	}
-	return newEnv("loopx-migrate", nil, nil).runInProcess(context.Background(), environment, args, ts.Stdout(), ts.Stderr())
+	e := newEnv("loopx-migrate", ts.Stdout(), ts.Stderr())
+	e.getenv = func(name string) string { return variables[name] }
+	return e.runAndCheckAnswer(context.Background(), args)
 }
 
 var commandOnItsOwnLine = regexp.MustCompile(`(?m)^  \S*loopx-migrate .*$`)
@@ -414,6 +415,6 @@ func runInside(ctx context.Context, prepare func(*env), argv ...string) clitest.
 	if prepare != nil {
 		prepare(e)
 	}
-	exit := e.run(ctx, argv[1:])
+	exit := e.runAndCheckAnswer(ctx, argv[1:])
 	return clitest.NewResult(argv, exit, stdout.String(), stderr.String())
 }

@@ -51,7 +51,7 @@ func TestNoPartOfAPasswordIsPrintedStoredOrLookedUp(t *testing.T) {
 				return map[string]string{"LOOPX_MIGRATE_CONFIG": "off", "LOOPX_MIGRATE_POSTGRES": configured, "LOOPX_MIGRATE_TENANT": "t", "LOOPX_MIGRATE_LOOPX": "none",
 					"LOOPX_MIGRATE_REGISTRY": goal.Registry, "LOOPX_MIGRATE_OUTPUT": []string{"table", "json"}[i%2]}[name]
 			}
-			exit := e.runWithHardTimeout(t.Context(), args)
+			exit := e.runAndCheckAnswer(t.Context(), args)
 			if fixture.Leaks(out.String()) {
 				t.Errorf("%q with %q printed\n%s", args, configured, &out)
 			}
