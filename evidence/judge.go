@@ -23,7 +23,7 @@ func (r *Rehearsal) Judge() (Result, []string) {
 		}
 	}
 	for _, w := range r.WayBack {
-		if !w.Proved {
+		if !w.Proved && !w.NotCompared {
 			failed = append(failed, "the rollback of arm "+w.Arm+" was not verified")
 		}
 	}
@@ -98,7 +98,33 @@ func (r *Rehearsal) Lacks() []string {
 			missing = append(missing, need.what)
 		}
 	}
+	if r.SchemaVersion == RehearsalSchema {
+		return missing
+	}
+	return append(missing, r.lacksSinceV2()...)
+}
+
+// lacksSinceV2 lists the missing parts that version 1 did not require.
+func (r *Rehearsal) lacksSinceV2() (missing []string) {
+	if r.Workload.Outcomes == nil {
+		missing = append(missing, "no arm finished the workload")
+	} else if r.Workload.Outcomes.Applied == 0 {
+		missing = append(missing, "the workload committed nothing")
+	}
+	if !r.hasCompared(parity.CheckReceipts) || !r.hasCompared(parity.CheckScans) {
+		missing = append(missing, "receipts and scans were not compared")
+	}
+	if slices.ContainsFunc(r.WayBack, func(w WayBack) bool { return w.NotCompared }) {
+		missing = append(missing, "a rollback was not compared")
+	}
 	return missing
+}
+
+// hasCompared reports whether a check has compared anything between two arms.
+func (r *Rehearsal) hasCompared(check parity.CheckName) bool {
+	return slices.ContainsFunc(r.Verdicts, func(v CheckVerdict) bool {
+		return v.Check == string(check) && len(v.Arms) >= 2 && v.Compared > 0
+	})
 }
 
 // Encode returns the canonical JSON of a rehearsal, with a final line feed.
@@ -114,8 +140,8 @@ func DecodeRehearsal(text []byte) (*Rehearsal, error) {
 	if err := canonical.DecodeStrict(text, &r); err != nil {
 		return nil, fmt.Errorf("rehearsal result: %w", err)
 	}
-	if r.SchemaVersion != RehearsalSchema {
-		return nil, fmt.Errorf("rehearsal result: its schema %q is not %s", r.SchemaVersion, RehearsalSchema)
+	if r.SchemaVersion != RehearsalSchema && r.SchemaVersion != RehearsalSchemaV2 {
+		return nil, fmt.Errorf("rehearsal result: its schema %q is not %s", r.SchemaVersion, RehearsalSchemaV2)
 	}
 	again, err := r.Encode()
 	if err != nil {

@@ -10,8 +10,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// RehearsalSchema is the schema version of a Rehearsal.
-const RehearsalSchema = "loopx_migrate_rehearsal_v1"
+// The schema versions of a Rehearsal. Each is judged by its own rules.
+const (
+	// RehearsalSchema is what releases up to 0.9.0 wrote. It can pass without a commit, a receipt or a scan.
+	RehearsalSchema = "loopx_migrate_rehearsal_v1"
+	// RehearsalSchemaV2 is what this release writes.
+	RehearsalSchemaV2 = "loopx_migrate_rehearsal_v2"
+)
 
 // Result is the overall result of a rehearsal.
 type Result string
@@ -23,14 +28,15 @@ const (
 	Passed Result = "passed"
 	// Failed: something differs, a planted difference was missed, or the source changed.
 	Failed Result = "failed"
-	// Incomplete means that nothing differs, but the rehearsal did not finish, or its Markdown files changed meanwhile.
+	// Incomplete means that nothing differs, but the rehearsal did not finish, compared too little, or its
+	// Markdown files changed meanwhile.
 	Incomplete Result = "incomplete"
 )
 
 // Rehearsal is the result of one rehearsal: ids, counts, times and digests. It is
 // stored and shared as JSON; times are UTC, durations whole milliseconds.
 type Rehearsal struct {
-	SchemaVersion string    `json:"schema_version"` // RehearsalSchema
+	SchemaVersion string    `json:"schema_version"` // RehearsalSchemaV2 or RehearsalSchema
 	RehearsalID   string    `json:"rehearsal_id"`
 	GoalID        string    `json:"goal_id"`
 	StartedAt     time.Time `json:"started_at"`
@@ -73,6 +79,8 @@ type RehearsedPlan struct {
 	Targets        []authority.Kind   `json:"target_kinds"`
 	// PlanDigest is the plan digest as sha256:HEX, if the engine reported one.
 	PlanDigest string `json:"plan_digest,omitempty"`
+	// HandoffMode is the mode in which the copies began to work. Version 1 does not record it.
+	HandoffMode string `json:"handoff_mode,omitempty"`
 }
 
 // RehearsedSource describes the source that was copied, with the evidence that the rehearsal did not change it.
@@ -105,12 +113,25 @@ type Workload struct {
 	Operations map[string]uint64 `json:"operations"`
 	Todos      uint64            `json:"todos,omitempty"`
 	Leases     uint64            `json:"leases,omitempty"`
+	// Outcomes is nil in version 1, and if no arm finished the workload.
+	Outcomes *WorkloadOutcomes `json:"outcomes,omitempty"`
+}
+
+// WorkloadOutcomes counts a workload's operations by their answer on one arm. Replays and reads are neither applied
+// nor refused.
+type WorkloadOutcomes struct {
+	Applied uint64 `json:"applied"` // each made one commit
+	Refused uint64 `json:"refused"`
+	// Refusals counts the refused operations by reason code.
+	Refusals map[string]uint64 `json:"refusals,omitempty"`
 }
 
 // RehearsedArm is one store of the rehearsal in its final state.
 type RehearsedArm struct {
 	Name string         `json:"arm"`
 	Kind authority.Kind `json:"kind"`
+	// Added says that the rehearsal added this arm to have a second history. It is not among the plan's targets.
+	Added bool `json:"added,omitempty"`
 	// Driver says what ran the arm's operations: "model" for package coordination, or "loopx" in results of
 	// earlier releases, which ran LoopX's command line on Markdown files.
 	Driver        string `json:"driver"`
@@ -166,6 +187,8 @@ type WayBack struct {
 	DurationMillis int64  `json:"duration_ms"`
 	// Exported counts the transactions that only the target had.
 	Exported uint64 `json:"exported_transactions"`
+	// NotCompared says that the rollback finished, but the control had failed.
+	NotCompared bool `json:"not_compared,omitempty"`
 }
 
 // CheckVerdict is the verdict of one check over some arms.
@@ -183,6 +206,9 @@ type CheckVerdict struct {
 	// Accepted counts the differences that an entry of the operator's file covers.
 	Accepted uint64   `json:"accepted,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
+	// Diff is a short unified diff of the first commit that differs. It may contain Todo text, and is for the
+	// terminal only.
+	Diff string `json:"-"`
 }
 
 // Planted is a difference that was made on purpose, on a copy.

@@ -17,9 +17,10 @@ var began = time.Date(2026, 11, 3, 9, 30, 0, 0, time.UTC)
 func passedRehearsal() *Rehearsal {
 	tree := authority.DigestOf([]byte("tree"))
 	return &Rehearsal{
-		SchemaVersion: RehearsalSchema, RehearsalID: "reh-1", GoalID: "harbour-crane", StartedAt: began, FinishedAt: began.Add(4 * time.Second), Result: Passed,
-		Plan:   RehearsedPlan{SourceKind: authority.KindFile, SourceIdentity: "file:00", Cursor: 231, Targets: []authority.Kind{authority.KindSQLite}},
-		Source: RehearsedSource{Format: authority.FormatFileV1, Transactions: 231, Bytes: 1000, TreeBefore: tree, TreeAfter: tree},
+		SchemaVersion: RehearsalSchemaV2, RehearsalID: "reh-1", GoalID: "harbour-crane", StartedAt: began, FinishedAt: began.Add(4 * time.Second), Result: Passed,
+		Plan:     RehearsedPlan{SourceKind: authority.KindFile, SourceIdentity: "file:00", Cursor: 231, Targets: []authority.Kind{authority.KindSQLite}},
+		Source:   RehearsedSource{Format: authority.FormatFileV1, Transactions: 231, Bytes: 1000, TreeBefore: tree, TreeAfter: tree},
+		Workload: Workload{Outcomes: &WorkloadOutcomes{Applied: 3}},
 		Arms: []RehearsedArm{
 			{Name: "file", Kind: authority.KindFile, Driver: "model", Transactions: 231, Receipts: 231, ReceiptsCompared: 231, RowsScanned: 231},
 			{Name: "sqlite", Kind: authority.KindSQLite, Driver: "model", Transactions: 231, Receipts: 231, ReceiptsCompared: 231, RowsScanned: 231},
@@ -29,6 +30,7 @@ func passedRehearsal() *Rehearsal {
 		Verdicts: []CheckVerdict{
 			{By: "parity", Check: "head", Arms: []string{"file", "sqlite"}, Outcome: parity.Equal, Compared: 1},
 			{By: "witness", Check: "receipts", Arms: []string{"file", "sqlite"}, Outcome: parity.Equal, Compared: 231},
+			{By: "parity", Check: "scans", Arms: []string{"file", "sqlite"}, Outcome: parity.Equal, Compared: 231},
 		},
 		Planted:    []Planted{{Name: "dropped_transaction", Arm: "sqlite", Cursor: 40, Found: true, FoundBy: "order", FoundAt: 40}},
 		NotChecked: []NotChecked{{What: "quota", Why: "it stays with its own ledger"}},
@@ -59,7 +61,13 @@ func TestJudge(t *testing.T) {
 		"one that differs":     {func(r *Rehearsal) { r.Phases[0].Failed, r.Phases[0].Differs = true, true }, Failed, "import"},
 		"a hole in the fence":  {func(r *Rehearsal) { r.Probes = []NamedProbe{{Phase: "freeze", Probe: manifest.Probe{Arm: "file"}}} }, Failed, "fence of file"},
 		"one arm":              {func(r *Rehearsal) { r.Arms = r.Arms[:1] }, Incomplete, "two arms"},
-		"no check":             {func(r *Rehearsal) { r.Verdicts = nil }, Incomplete, "no check"},
+		"no check":             {func(r *Rehearsal) { r.SchemaVersion, r.Verdicts = RehearsalSchema, nil }, Incomplete, "no check"},
+		"no commit":            {func(r *Rehearsal) { r.Workload.Outcomes.Applied = 0 }, Incomplete, "committed nothing"},
+		"no counts":            {func(r *Rehearsal) { r.Workload.Outcomes = nil }, Incomplete, "finished the workload"},
+		"no receipt":           {func(r *Rehearsal) { r.Verdicts[1].Compared = 0 }, Incomplete, "receipts and scans"},
+		"no scan":              {func(r *Rehearsal) { r.Verdicts = r.Verdicts[:2] }, Incomplete, "receipts and scans"},
+		"scans of one arm":     {func(r *Rehearsal) { r.Verdicts[2].Arms = []string{"file"} }, Incomplete, "receipts and scans"},
+		"no control":           {func(r *Rehearsal) { r.WayBack[0] = WayBack{NotCompared: true} }, Incomplete, "not compared"},
 		"no end":               {func(r *Rehearsal) { r.FinishedAt = time.Time{} }, Incomplete, "did not finish"},
 	} {
 		r := passedRehearsal()
@@ -76,6 +84,23 @@ func TestJudge(t *testing.T) {
 	}
 }
 
+func TestVersion1PassesWithoutCommitsReceiptsAndScans(t *testing.T) {
+	r := passedRehearsal()
+	r.SchemaVersion = "loopx_migrate_rehearsal_v1"
+	r.Workload.Outcomes = nil
+	r.Verdicts = r.Verdicts[:1]
+	text, err := r.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := DecodeRehearsal(text); err != nil {
+		t.Errorf("as version 1: %v", err)
+	}
+	if _, err := DecodeRehearsal(bytes.Replace(text, []byte("rehearsal_v1"), []byte("rehearsal_v2"), 1)); err == nil {
+		t.Error("it also passes as version 2")
+	}
+}
+
 func TestRehearsalIsReadBackStrictly(t *testing.T) {
 	text, err := passedRehearsal().Encode()
 	if err != nil {
@@ -86,7 +111,7 @@ func TestRehearsalIsReadBackStrictly(t *testing.T) {
 	}
 	for name, bad := range map[string]string{
 		"an unknown field": strings.Replace(string(text), `{"arms"`, `{"aaaa":1,"arms"`, 1),
-		"another schema":   strings.Replace(string(text), "rehearsal_v1", "rehearsal_v2", 1),
+		"another schema":   strings.Replace(string(text), "rehearsal_v2", "rehearsal_v3", 1),
 		"another spelling": strings.Replace(string(text), `{"arms"`, `{ "arms"`, 1),
 		"a finer result":   strings.Replace(string(text), `"found":true`, `"found":false`, 1),
 		"text behind it":   string(text) + "{}",

@@ -32,6 +32,8 @@ type Rehearsed struct {
 	Revision   authority.Revision
 	Targets    []authority.Kind
 	LoopX      string // the release that checked the copies, or "" if none did
+	// HandoffMode is the mode in which the copies worked, or "" if the result does not say.
+	HandoffMode string
 }
 
 // Demand holds the rehearsal and the qualification that were given for a promotion, and the

@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/witness"
@@ -36,6 +37,7 @@ type arm struct {
 	name     string
 	kind     authority.Kind
 	role     role
+	isAdded  bool // nobody asked for this arm; it supplies a second history
 	goalCopy goalCopy
 	flow     *cutover.Flow
 	base     authority.Cursor // the store's last cursor before the workload
@@ -61,6 +63,7 @@ func (r *run) createArms(ctx context.Context) error {
 	if err := r.advanceClockPastLeases(); err != nil {
 		return err
 	}
+	added := r.chooseAddedArm(ctx)
 	kinds := []authority.Kind{r.kind}
 	order := []authority.Kind{
 		authority.KindLegacy,
@@ -70,12 +73,12 @@ func (r *run) createArms(ctx context.Context) error {
 		authority.KindNoKV,
 	}
 	for _, kind := range order {
-		if slices.Contains(r.Arms, kind) && kind != r.kind {
+		if kind == added || slices.Contains(r.Arms, kind) && kind != r.kind {
 			kinds = append(kinds, kind)
 		}
 	}
 	for _, kind := range kinds {
-		a := &arm{name: string(kind), kind: kind, role: migrated}
+		a := &arm{name: string(kind), kind: kind, role: migrated, isAdded: kind == added}
 		switch {
 		case kind == r.kind:
 			a.role = control
@@ -110,6 +113,23 @@ func (r *run) createArms(ctx context.Context) error {
 	return nil
 }
 
+// chooseAddedArm returns the local store to add if Markdown files would leave only one arm with receipts and scans to
+// compare, and "" otherwise. It prefers one that the installed LoopX can open.
+func (r *run) chooseAddedArm(ctx context.Context) authority.Kind {
+	stores := slices.DeleteFunc(slices.Clone(r.Arms), func(kind authority.Kind) bool { return kind == r.kind })
+	if r.kind != authority.KindLegacy || len(slices.Compact(stores)) != 1 {
+		return ""
+	}
+	local := slices.DeleteFunc([]authority.Kind{authority.KindSQLite, authority.KindFile},
+		func(kind authority.Kind) bool { return kind == stores[0] })
+	for _, kind := range local {
+		if r.whyLoopXCannotOpenNewStore(ctx, kind) == "" {
+			return kind
+		}
+	}
+	return local[0]
+}
+
 func (r *run) createArm(ctx context.Context, a *arm) (err error) {
 	r.reportActivity("copy_arms", a)
 	if a.goalCopy, err = r.duplicateGoalCopy(ctx, r.base, r.kind, filepath.Join(r.dir, a.name)); err != nil {
@@ -122,6 +142,9 @@ func (r *run) createArm(ctx context.Context, a *arm) (err error) {
 		return err
 	}
 	a.flow.LoopX = cmp.Or(a.flow.LoopX, r.installed)
+	if a.isAdded { // agents will never use this store, so what LoopX needs for it is no hold
+		a.flow.LoopX = &loopx.Installation{Program: loopx.None}
+	}
 	a.flow.Tenant = cmp.Or(a.goalCopy.tenant, a.flow.Tenant)
 	if a.kind != authority.KindPostgreSQL && a.goalCopy.tenant == "" {
 		// Otherwise it would mistake the PostgreSQL arm for another runtime root's copy of its Goal.
@@ -242,7 +265,9 @@ func (r *run) cutOver(ctx context.Context, a *arm, request cutover.Request) erro
 		BudgetMillis:    r.MaxStall.Milliseconds(),
 	}
 	r.report.Stalls = append(r.report.Stalls, stall)
-	r.report.Plan.PlanDigest = cmp.Or(r.report.Plan.PlanDigest, result.PlanDigest)
+	if !a.isAdded {
+		r.report.Plan.PlanDigest = cmp.Or(r.report.Plan.PlanDigest, result.PlanDigest)
+	}
 	return nil
 }
 
@@ -259,7 +284,7 @@ func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Req
 			tried := h.Code == "contract_unknown" && r.LoopX != nil && !r.program.Release.Known()
 			existsOnlyOnCopy := strings.HasPrefix(h.Record, syntheticTodoPrefix) ||
 				slices.Contains(r.leasedTodos, h.Record)
-			if !tried && !existsOnlyOnCopy {
+			if !tried && !existsOnlyOnCopy && !a.isAdded {
 				r.noteIgnoredHold(h, request.Command)
 			}
 		}
@@ -291,6 +316,9 @@ func (r *run) runWorkloads(ctx context.Context) error {
 		if err := r.runPhase(ctx, a, "work", func() error { return r.runWorkload(ctx, a) }); err != nil {
 			return err
 		}
+		if !a.failed && r.report.Workload.Outcomes == nil {
+			r.report.Workload.Outcomes = a.work.countOutcomes()
+		}
 		r.report.Latencies = append(r.report.Latencies, a.work.latencies(a.name)...)
 		if len(a.work.growth) > 0 {
 			r.report.Growth = append(r.report.Growth, evidence.Series{
@@ -316,7 +344,7 @@ func (r *run) runWorkload(ctx context.Context, a *arm) (err error) {
 			})
 		}
 	}
-	a.facts = evidence.RehearsedArm{Name: a.name, Kind: a.kind, Driver: "model"}
+	a.facts = evidence.RehearsedArm{Name: a.name, Kind: a.kind, Added: a.isAdded, Driver: "model"}
 	if a.kind == authority.KindLegacy {
 		store, err := openFilesStore(a.goalCopy)
 		if err != nil {

@@ -95,9 +95,12 @@ func (r *run) checkHookCompatible() {
 
 // loopxCanRead reports whether the installed LoopX can read a copy. If not, that is only noted and fails
 // nothing, because a format that LoopX no longer reads is a reason to migrate.
-func (r *run) loopxCanRead(ctx context.Context, at goalCopy, kind authority.Kind, arm string) (bool, error) {
+func (r *run) loopxCanRead(ctx context.Context, at goalCopy, kind authority.Kind, armName string) (bool, error) {
 	why := ""
+	isAdded := slices.ContainsFunc(r.arms, func(a *arm) bool { return a.isAdded && a.kind == kind })
 	switch {
+	case isAdded:
+		why = r.whyLoopXCannotOpenNewStore(ctx, kind)
 	case kind == authority.KindPostgreSQL && gateway.Supported() != nil:
 		why = "LoopX opens PostgreSQL through the gateway, which does not run on this system"
 	case kind == authority.KindPostgreSQL:
@@ -119,9 +122,29 @@ func (r *run) loopxCanRead(ctx context.Context, at goalCopy, kind authority.Kind
 		}
 	}
 	if why != "" {
-		r.noteUncheckedOnce("LoopX on the "+string(kind)+" copy of arm "+arm, why)
+		r.noteUncheckedOnce("LoopX on the "+string(kind)+" copy of arm "+armName, why)
 	}
 	return why == "", nil
+}
+
+// whyLoopXCannotOpenNewStore returns "" if the installed LoopX can open a local store that a cutover creates, or if
+// there is no LoopX.
+func (r *run) whyLoopXCannotOpenNewStore(ctx context.Context, kind authority.Kind) string {
+	if r.LoopX == nil {
+		return ""
+	}
+	layout := loopx.Layout{Kind: kind, Selected: true}
+	if kind == authority.KindFile {
+		layout.Format = authority.FormatFileV1
+	}
+	problem := r.program.Release.Problem(layout)
+	if problem == nil && kind == authority.KindSQLite {
+		problem = r.installed.NodeProblem(ctx)
+	}
+	if problem == nil {
+		return ""
+	}
+	return problem.Detail
 }
 
 // checkLoopXCommands runs LoopX's read and write commands on a copy of each arm, as agents will after the

@@ -43,7 +43,8 @@ type Config struct {
 	Clock func() time.Time
 	// ID names the rehearsal.
 	ID string
-	// Arms are the kinds of store to rehearse. The source's own kind is always included.
+	// Arms are the kinds of store to rehearse. The source's own kind is always included. If only one
+	// arm would have a history, a local store is added.
 	Arms []authority.Kind
 	// Server is the disposable server for a PostgreSQL arm; nil if there is none.
 	Server *Server
@@ -151,7 +152,7 @@ type run struct {
 func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err error) {
 	r := &run{Config: c, ignoredHolds: map[string]string{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
 	r.report = &evidence.Rehearsal{
-		SchemaVersion: evidence.RehearsalSchema,
+		SchemaVersion: evidence.RehearsalSchemaV2,
 		RehearsalID:   c.ID,
 		GoalID:        c.Place.GoalID(),
 		StartedAt:     r.now(),
@@ -340,6 +341,7 @@ func (r *run) inspectSource(ctx context.Context) error {
 		return err
 	}
 	r.copiedHead = authority.DigestOf(now.Projection)
+	r.report.Plan.HandoffMode = canonical.MapOf(now.Projection).Text("handoff_mode")
 	r.private.Texts = evidence.TextsOf(now.Projection)
 	if canonical.Member(now.Projection, "store_binding") != nil {
 		r.noteUnchecked("binding of the head",
@@ -422,7 +424,7 @@ func (r *run) finish(ctx context.Context) error {
 		if a.facts.Name != "" { // an arm that failed before the workload has no facts
 			r.report.Arms = append(r.report.Arms, a.facts)
 		}
-		if a.role == migrated {
+		if a.role == migrated && !a.isAdded {
 			r.report.Plan.Targets = append(r.report.Plan.Targets, a.kind)
 		}
 	}

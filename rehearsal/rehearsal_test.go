@@ -154,6 +154,41 @@ func TestMarkdownGoalWithAnActiveLeaseIsRehearsed(t *testing.T) {
 	}
 }
 
+func TestMarkdownGoalWithOneTargetGetsASecondHistory(t *testing.T) {
+	s := newTestSetup(t, authority.KindSQLite)
+	s.onFiles()
+
+	report, err := s.run(t.Context())
+
+	require.NoError(t, err)
+	requireOnlyWitnessMissing(t, report)
+	assert.Equal(t, []authority.Kind{authority.KindSQLite}, report.Plan.Targets, "the added arm became a target")
+	require.Len(t, report.Arms, 3, "wrong number of arms")
+	assert.Equal(t, authority.KindFile, report.Arms[1].Kind, "wrong kind of store added")
+	assert.True(t, report.Arms[1].Added, "the result does not say which arm was added")
+	assert.NotZero(t, report.Arms[2].ReceiptsCompared, "no receipt of the target was compared")
+	assert.NotZero(t, report.Arms[2].RowsScanned, "no scan of the target was compared")
+	assert.Equal(t, "hard_lease", report.Plan.HandoffMode, "wrong handoff mode")
+	assert.Equal(t, report.Arms[2].Transactions-1, report.Workload.Outcomes.Applied, "commits after the import")
+}
+
+func TestWorkloadThatCommitsNothingIsIncomplete(t *testing.T) {
+	s := newTestSetup(t, authority.KindSQLite)
+	s.useWorkload(
+		`{"operation_id":"w-1","op":"archive_todo","agent":"alice","todo_id":"todo_nope"}`,
+		`{"operation_id":"w-2","op":"lag","rows":3,"page":2}`)
+
+	report, err := s.run(t.Context())
+
+	require.NoError(t, err)
+	assert.Contains(t, report.Reasons, "the workload committed nothing")
+	want := &evidence.WorkloadOutcomes{Refused: 1, Refusals: map[string]uint64{"todo_unknown": 1}}
+	assert.Equal(t, want, report.Workload.Outcomes)
+	for _, latency := range report.Latencies {
+		assert.Equal(t, "lag", latency.Operation, "a refused operation has a latency")
+	}
+}
+
 func TestHeadBoundToItsStoreIsRehearsedWithANoteToRebind(t *testing.T) {
 	type object = map[string]any
 	s := newTestSetup(t, authority.KindSQLite)

@@ -20,7 +20,7 @@ func Read(path string) (*hold.Rehearsed, error) {
 	if err != nil {
 		return nil, hold.Unreachable("rehearsal_unreachable", "the result of the rehearsal cannot be read", err)
 	}
-	if err := manifest.CheckFormat(filepath.Base(path), text, evidence.RehearsalSchema); err != nil {
+	if err := manifest.CheckFormat(filepath.Base(path), text, evidence.RehearsalSchemaV2); err != nil {
 		return nil, err
 	}
 	r, err := evidence.DecodeRehearsal(text)
@@ -33,16 +33,17 @@ func Read(path string) (*hold.Rehearsed, error) {
 		}
 	}
 	return &hold.Rehearsed{
-		Digest:     authority.DigestOf(text),
-		Passed:     r.Result == evidence.Passed,
-		FinishedAt: r.FinishedAt,
-		Program:    r.Environment.Build(),
-		GoalID:     r.GoalID,
-		Kind:       r.Plan.SourceKind,
-		Identity:   r.Plan.SourceIdentity,
-		Cursor:     r.Plan.Cursor,
-		Revision:   r.Plan.Revision,
-		Targets:    r.Plan.Targets,
-		LoopX:      r.Environment.LoopX,
+		Digest:      authority.DigestOf(text),
+		Passed:      r.Result == evidence.Passed,
+		FinishedAt:  r.FinishedAt,
+		Program:     r.Environment.Build(),
+		GoalID:      r.GoalID,
+		Kind:        r.Plan.SourceKind,
+		Identity:    r.Plan.SourceIdentity,
+		Cursor:      r.Plan.Cursor,
+		Revision:    r.Plan.Revision,
+		Targets:     r.Plan.Targets,
+		LoopX:       r.Environment.LoopX,
+		HandoffMode: r.Plan.HandoffMode,
 	}, nil
 }

@@ -37,7 +37,8 @@ func (r *run) rollBackArms(ctx context.Context) error {
 			return err
 		}
 		way.DurationMillis = r.elapsedMillis() - start
-		if !a.failed {
+		way.NotCompared = !a.failed && r.arms[0].failed
+		if !a.failed && !way.NotCompared {
 			if way.Proved, err = r.verifyRollback(ctx, a); err != nil {
 				return err
 			}
@@ -99,9 +100,6 @@ func (r *run) reportMigration(a *arm) error {
 // verifyRollback compares the store that a rollback restored with the control.
 func (r *run) verifyRollback(ctx context.Context, a *arm) (bool, error) {
 	control := r.arms[0]
-	if control.failed {
-		return false, nil
-	}
 	names := []string{control.name, a.name}
 	if r.kind == authority.KindLegacy {
 		return r.verifyMarkdownRollback(control, a, names)

@@ -151,6 +151,16 @@ func (s *testSetup) onFiles() {
 	s.config.Clock = func() time.Time { return time.Date(2026, 11, 30, 16, 5, 0, 0, time.UTC) }
 }
 
+// useWorkload replaces the built-in workload with a file that has a header and these lines.
+func (s *testSetup) useWorkload(lines ...string) {
+	s.Helper()
+	const header = `{"schema_version":"loopx_migrate_workload_v2","name":"w","begins_at":"2026-11-03T09:00:00Z",` +
+		`"delegates":["owner"]}`
+	var err error
+	s.config.Workload, err = rehearsal.FromFile(writeTempFile(s.T, header+"\n"+strings.Join(lines, "\n")))
+	require.NoError(s, err)
+}
+
 // onSQLite migrates the source to SQLite.
 func (s *testSetup) onSQLite() {
 	s.Helper()

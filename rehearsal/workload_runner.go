@@ -1,10 +1,12 @@
 package rehearsal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -63,7 +65,10 @@ func (h *workloadRunner) runAll(ctx context.Context, w Workload) (workloadResult
 			return h.workloadResult, fmt.Errorf("operation %s: %w", o.ID, err)
 		}
 		h.answers = append(h.answers, answer)
-		h.durations[o.Verb] = append(h.durations[o.Verb], h.clock().Sub(began))
+		// The time of a refusal is no commit's latency, except where the refusal is what the operation tests.
+		if refusalReason(answer) == "" || o.Verb == ContentConflict || o.Verb == RevisionConflict {
+			h.durations[o.Verb] = append(h.durations[o.Verb], h.clock().Sub(began))
+		}
 		if err := h.sampleStoreSize(ctx, i, len(w.Operations)); err != nil {
 			return h.workloadResult, err
 		}
@@ -124,6 +129,16 @@ func (h *workloadRunner) runOperation(ctx context.Context, o Operation) (string,
 }
 
 func refusalAnswer(r *coordination.Refusal) string { return string(r.Outcome) + " " + string(r.Reason) }
+
+// refusalReason returns the reason code in an answer, or "" if the operation was not refused.
+func refusalReason(answer string) string {
+	outcome, reason, _ := strings.Cut(answer, " ")
+	switch coordination.Outcome(outcome) {
+	case coordination.Rejected, coordination.Conflict, coordination.Failed:
+		return cmp.Or(reason, outcome)
+	}
+	return ""
+}
 
 // apply runs a command and returns its answer. A command that was applied before must get the same receipt.
 func (h *workloadRunner) apply(ctx context.Context, e coordination.Envelope) (string, error) {
@@ -223,6 +238,20 @@ func (h *workloadRunner) scanRecentRows(ctx context.Context, o Operation) (strin
 			return fmt.Sprintf("read %d rows sha256:%s", rows, authority.DigestOf(seen)), nil
 		}
 	}
+}
+
+func (w workloadResult) countOutcomes() *evidence.WorkloadOutcomes {
+	counts := &evidence.WorkloadOutcomes{Refusals: map[string]uint64{}}
+	for _, answer := range w.answers {
+		if answer == string(coordination.Applied) {
+			counts.Applied++
+		}
+		if reason := refusalReason(answer); reason != "" {
+			counts.Refused++
+			counts.Refusals[reason]++
+		}
+	}
+	return counts
 }
 
 // latencies returns the latency of each kind of operation.

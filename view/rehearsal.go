@@ -16,6 +16,9 @@ import (
 func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 	top := screen.Pairs("REHEARSAL", "result", string(r.Result), "rehearsal", r.RehearsalID, "source", string(r.Plan.SourceIdentity)+" at cursor "+r.Plan.Cursor.String(),
 		"source untouched", yesOrNo(r.Source.LeftAlone()), "workload", r.Workload.Name+", "+r.Workload.Origin, "arm at fault", r.OddArm)
+	if refusals := failures.Refusals(r.Workload); refusals != "" {
+		top.Add("refused operations", refusals)
+	}
 	if n := r.Source.Meanwhile; n > 0 {
 		top.Add("concurrent commits", strconv.FormatUint(n, 10)+", by agents")
 	}
@@ -58,7 +61,7 @@ func rehearsalDurationsTable(r *evidence.Rehearsal) screen.Table {
 		table.Add(s.Arm, s.Phase, strconv.FormatInt(s.DurationMillis, 10), what)
 	}
 	for _, w := range r.WayBack {
-		what := fmt.Sprintf("rollback, %d transactions, verified: %s", w.Exported, yesOrNo(w.Proved))
+		what := fmt.Sprintf("rollback, %d transactions, %s", w.Exported, failures.OfRollback(w))
 		table.Mark(!w.Proved, w.Arm, "rollback", strconv.FormatInt(w.DurationMillis, 10), what)
 	}
 	return table

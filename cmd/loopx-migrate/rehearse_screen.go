@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failures"
@@ -56,6 +55,7 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	for _, arm := range r.Arms {
 		add(wording.Store(arm.Kind), armSummary(r, arm))
 	}
+	add("Workload", failures.WorkloadOutcomes(r.Workload))
 	if r.Result == evidence.Passed {
 		t.Rows = append(t.Rows, parityTable(r).Rows...)
 	}
@@ -153,19 +153,22 @@ func summarizePassedChecks(r *evidence.Rehearsal) string {
 
 func armSummary(r *evidence.Rehearsal, arm evidence.RehearsedArm) string {
 	var parts []string
-	if arm.Kind == r.Plan.SourceKind && !slices.Contains(r.Plan.Targets, arm.Kind) {
+	switch {
+	case arm.Kind == r.Plan.SourceKind && !slices.Contains(r.Plan.Targets, arm.Kind):
 		parts = append(parts, "not migrated, for comparison")
-	} else if arm.Kind != authority.KindLegacy {
+	case arm.Added:
+		parts = append(parts, "added to compare receipts and scans")
+	case arm.Transactions > 0:
 		parts = append(parts, screen.Count(arm.Transactions, "commit"))
 	}
 	for _, s := range r.Stalls {
-		if s.Arm == arm.Name && s.Phase != "rollback" {
+		if s.Arm == arm.Name && s.Phase != "rollback" && !arm.Added {
 			parts = append(parts, "downtime "+screen.Duration(time.Duration(s.DurationMillis)*time.Millisecond))
 		}
 	}
 	for _, back := range r.WayBack {
 		if back.Arm == arm.Name {
-			parts = append(parts, map[bool]string{true: "rollback verified", false: "rollback FAILED"}[back.Proved])
+			parts = append(parts, "rollback "+failures.OfRollback(back))
 		}
 	}
 	return strings.Join(parts, ", ")

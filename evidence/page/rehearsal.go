@@ -58,9 +58,18 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	case r.Source.LeftAlone():
 		p.Summary += " The real Goal was not touched."
 	}
+	for _, arm := range r.Arms {
+		if arm.Added {
+			p.Summary += " A copy in " + storeNameWithArticle(arm.Kind) + " was added to compare receipts and scans."
+		}
+	}
+	if outcomes := failures.WorkloadOutcomes(r.Workload); outcomes != "" {
+		p.Summary += " Each copy ran " + outcomes + "."
+	}
 	p.About = fmt.Sprintf("%s, %s UTC, planned at cursor %s", r.RehearsalID, formatTime(r.StartedAt), r.Plan.Cursor)
 	d := &rehearsalDetails{Rehearsal: r, Checks: slices.Clone(r.Verdicts), Plantings: buildPlantedDifferencesTable(r)}
 	slices.SortStableFunc(d.Checks, func(a, b evidence.CheckVerdict) int { return cmp.Compare(verdictSortOrder(a), verdictSortOrder(b)) })
+	d.Checks = slices.DeleteFunc(d.Checks, isUnusedSourceCheck)
 	p.Rehearsal = d
 	p.Problems = rehearsalProblems(r)
 	for _, a := range r.Accepted {
@@ -78,6 +87,12 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	p.Pictures = rehearsalTimelines(r)
 	p.setKeyFigures(longestRehearsedStall(r))
 	return p, d.addPlots(r)
+}
+
+// isUnusedSourceCheck reports whether a verdict is the one that a comparison of arms leaves empty. Its name would
+// suggest that the real Goal was not checked.
+func isUnusedSourceCheck(c evidence.CheckVerdict) bool {
+	return strings.HasSuffix(c.Check, string(parity.CheckSourceUntouched)) && c.Outcome == parity.NotCompared
 }
 
 func verdictSortOrder(c evidence.CheckVerdict) int {
@@ -163,7 +178,7 @@ func rehearsalProblems(r *evidence.Rehearsal) (all []problem) {
 		}
 	}
 	for _, w := range r.WayBack {
-		if !w.Proved {
+		if !w.Proved && !w.NotCompared {
 			all = append(all, problem{"the rollback was not verified", storeName(w.Arm), "", bad})
 		}
 	}

@@ -17,12 +17,13 @@ func sample() evidence.Contents {
 	arms := []string{"legacy", "file", "sqlite", "postgresql"}
 	digest := authority.DigestOf([]byte("head"))
 	r := &evidence.Rehearsal{
-		SchemaVersion: evidence.RehearsalSchema, RehearsalID: "reh-8d3c0a51be7f2204", GoalID: "harbour-crane", StartedAt: began, FinishedAt: began.Add(4*time.Minute + 12*time.Second), Result: evidence.Passed,
+		SchemaVersion: evidence.RehearsalSchemaV2, RehearsalID: "reh-8d3c0a51be7f2204", GoalID: "harbour-crane", StartedAt: began, FinishedAt: began.Add(4*time.Minute + 12*time.Second), Result: evidence.Passed,
 		Plan: evidence.RehearsedPlan{SourceKind: authority.KindFile, SourceIdentity: "file:b1ffed5e26ca4803b6b891a35b097114", Cursor: 3000, LogicalDigest: digest,
 			Targets: []authority.Kind{authority.KindSQLite, authority.KindPostgreSQL}},
 		Source: evidence.RehearsedSource{Format: authority.FormatFileV1, Transactions: 3000, Bytes: 61_300_000, TreeBefore: digest, TreeAfter: digest},
 		Workload: evidence.Workload{Name: "production-scale", Origin: "built_in", SHA256: authority.DigestOf([]byte("w")), Todos: 2000, Leases: 300,
-			Operations: map[string]uint64{"claim": 120, "lease_acquire": 90, "lease_renew": 60, "complete": 75, "archive": 40, "replay": 25, "conflict": 10}},
+			Operations: map[string]uint64{"claim": 120, "lease_acquire": 90, "lease_renew": 60, "complete": 75, "archive": 40, "replay": 25, "conflict": 10},
+			Outcomes:   &evidence.WorkloadOutcomes{Applied: 380, Refused: 15}},
 		WayBack: []evidence.WayBack{{Arm: "sqlite", Proved: true, DurationMillis: 6120, Exported: 420}, {Arm: "postgresql", Proved: true, DurationMillis: 14400, Exported: 420}},
 		Stalls: []evidence.Stall{{Arm: "sqlite", Phase: "cutover", StartMillis: 66000, DurationMillis: 1840, PredictedMillis: 2100, BudgetMillis: 5000},
 			{Arm: "postgresql", Phase: "cutover", StartMillis: 164000, DurationMillis: 4310, PredictedMillis: 3900, BudgetMillis: 5000}},
