@@ -1,6 +1,7 @@
 package pgurl
 
 import (
+	"cmp"
 	"errors"
 	"regexp"
 	"strings"
@@ -77,13 +78,35 @@ func (a Address) Database() string { return a.settings["dbname"] }
 // WithoutRole is the URL without secrets and without the role before its host.
 func (a Address) WithoutRole() string { return strings.Replace(a.public, "://"+a.role, "://", 1) }
 
-// SameDatabase reports whether two connection strings name one database, whatever their roles and TLS settings.
-func SameDatabase(a, b string) bool {
+// SameDatabase is [SameAddress].
+func SameDatabase(a, b string) bool { return SameAddress(a, b) }
+
+// SameAddress reports whether two connection strings have the same host, port and database name. They may still name
+// two databases: a provider's pooler selects the project by the role or by options.
+func SameAddress(a, b string) bool {
 	first, errFirst := Parse(a)
 	second, errSecond := Parse(b)
 	return errFirst == nil && errSecond == nil && first.location() == second.location()
 }
 
+// Equivalent reports whether two connection strings are equal in every part that can select a database. If they are
+// not, only the servers can tell whether they name the same one.
+func Equivalent(a, b string) bool {
+	first, errFirst := Parse(a)
+	second, errSecond := Parse(b)
+	return errFirst == nil && errSecond == nil && first.location() == second.location() && first.login() == second.login()
+}
+
+// Role is the role's name. It is empty if the environment or a service file decides.
+func (a Address) Role() string { return a.settings["user"] }
+
 func (a Address) location() [4]string {
-	return [4]string{a.Host(), a.Port(), a.Database(), a.settings["service"]}
+	if service := a.settings["service"]; service != "" {
+		return [4]string{a.Host(), a.Port(), a.Database(), service}
+	}
+	return [4]string{a.Host(), cmp.Or(a.Port(), "5432"), cmp.Or(a.Database(), a.Role())} // libpq's defaults
+}
+
+func (a Address) login() [3]string {
+	return [3]string{a.Role(), a.settings["options"], a.settings["servicefile"]}
 }

@@ -1,20 +1,28 @@
 package pgurl
 
-import "testing"
+import (
+	"testing"
 
-func TestSameDatabase(t *testing.T) {
+	"github.com/stretchr/testify/assert"
+)
+
+func TestWhichPartsOfAURLSelectADatabase(t *testing.T) {
 	const known = "postgres://operator@db.example/loopx?sslmode=verify-full"
-	for other, want := range map[string]bool{
-		"postgres://owner@db.example/loopx":              true,
-		"host=db.example dbname=loopx user=owner":        true,
-		"postgres://owner@db.example:5433/loopx":         false,
-		"postgres://owner@db.example/loopx?host=standby": false,
-		"postgres://owner@db.example/restored":           false,
-		"postgres://owner@db.example/loopx?service=b":    false,
-		"": false,
+	for other, want := range map[string]struct{ sameAddress, equivalent bool }{
+		"postgres://operator:secret@db.example:5432/loopx":          {true, true},
+		"host=db.example dbname=loopx user=operator":                {true, true},
+		"postgres://owner@db.example/loopx":                         {true, false},
+		"postgres://operator@db.example/loopx?options=endpoint%3Db": {true, false},
+		"postgres://loopx@db.example":                               {true, false},
+		"postgres://operator@db.example":                            {},
+		"postgres://operator@db.example:5433/loopx":                 {},
+		"postgres://operator@db.example/loopx?host=standby":         {},
+		"postgres://operator@db.example/restored":                   {},
+		"postgres://operator@db.example/loopx?service=b":            {},
+		"": {},
 	} {
-		if got := SameDatabase(known, other); got != want {
-			t.Errorf("%q: %t, want %t", other, got, want)
-		}
+		assert.Equal(t, want.sameAddress, SameAddress(known, other), "the address of %q", other)
+		assert.Equal(t, want.equivalent, Equivalent(known, other), "the equivalence of %q", other)
 	}
+	assert.False(t, SameAddress("postgres://a@db.example", "postgres://b@db.example"), "each role has its own database")
 }
