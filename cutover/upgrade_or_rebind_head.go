@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/history"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -153,8 +154,7 @@ func planRebindHeadToStore(f *Flow, c headChange, head authority.Head, seen Seen
 	identity := c.plan.Source.Identity
 	switch {
 	case m == nil:
-		return c, hold.Refuse(hold.KindRefused, "manifest_missing",
-			"loopx-migrate has never migrated this Goal, so there is no manifest for the receipt to name")
+		return c, history.ManifestMissing(f.Folder)
 	case m.Phase == manifest.PhasePromoted && m.Target.Identity == identity,
 		m.Phase == manifest.PhaseRolledBack && m.Source.Identity == identity:
 	default:

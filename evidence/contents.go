@@ -2,6 +2,8 @@ package evidence
 
 import (
 	"bytes"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -25,6 +27,8 @@ type Contents struct {
 	Rehearsal   *Rehearsal
 	Environment Environment
 	Health      *Health // nil if Observed is nil
+	// Integrity is nil if Observed is nil, and in bundles of releases before 0.10.0.
+	Integrity *Integrity
 }
 
 // Names of the files of a bundle.
@@ -37,6 +41,7 @@ const (
 	fileTimings     = "timings.json"
 	fileObserved    = "observed.json"
 	fileHealth      = "health.json"
+	fileIntegrity   = "integrity.json"
 	fileRehearsal   = "rehearsal.json"
 	fileEnvironment = "environment.json"
 	// FilePage is the name of the bundle's HTML report.
@@ -57,6 +62,11 @@ func (c Contents) Files() ([]File, error) {
 		health := *c.Health
 		health.SchemaVersion = healthSchema
 		documents[fileHealth] = health
+	}
+	if c.Integrity != nil {
+		integrity := *c.Integrity
+		integrity.SchemaVersion = integritySchema
+		documents[fileIntegrity] = integrity
 	}
 	if c.Manifest != nil {
 		m := withSelectorTextHashed(c.Manifest)
@@ -87,7 +97,7 @@ func Read(dir string, index Index) (Contents, error) {
 		Outcomes *[]manifest.Outcome `json:"outcomes"`
 	}{&c.Outcomes}
 	documents := map[string]any{fileEnvironment: &c.Environment, fileRehearsal: &c.Rehearsal, fileObserved: &c.Observed, fileHealth: &c.Health,
-		fileManifest: &c.Manifest, fileOutcomes: &outcomes}
+		fileManifest: &c.Manifest, fileOutcomes: &outcomes, fileIntegrity: &c.Integrity}
 	for _, entry := range index.Entries {
 		document := documents[entry.Name]
 		if strings.HasPrefix(entry.Name, earlierDir) {
@@ -181,7 +191,11 @@ func (c *Checked) verifyContents(files []File) error {
 			}
 			c.Rehearsal = r.Result
 		case f.Name == fileHealth:
-			if err := validateHealthFile(f); err != nil {
+			if err := decodeDocument(f, healthSchema, new(Health)); err != nil {
+				return err
+			}
+		case f.Name == fileIntegrity:
+			if err := decodeDocument(f, integritySchema, new(Integrity)); err != nil {
 				return err
 			}
 		case f.Name == fileObserved:
@@ -193,6 +207,21 @@ func (c *Checked) verifyContents(files []File) error {
 				return err
 			}
 		}
+	}
+	return nil
+}
+
+// decodeDocument decodes a file into document, and rejects it unless it has that schema and no unknown field.
+func decodeDocument(f File, schema string, document any) error {
+	if err := manifest.CheckFormat(f.Name, f.Content, schema); err != nil {
+		return err
+	}
+	var header struct {
+		SchemaVersion string `json:"schema_version"`
+	}
+	err := errors.Join(json.Unmarshal(f.Content, &header), canonical.DecodeStrict(f.Content, document))
+	if err != nil || header.SchemaVersion != schema {
+		return &BundleError{f.Name, "it is not what this program writes"}
 	}
 	return nil
 }

@@ -1,11 +1,6 @@
 package evidence
 
-import (
-	"time"
-
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/manifest"
-)
+import "time"
 
 // healthSchema is the schema of health.json. Older bundles lack that file.
 const healthSchema = "loopx_migrate_health_v1"
@@ -21,16 +16,4 @@ type Health struct {
 	LoopX     string    `json:"loopx,omitempty"`
 	Check     string    `json:"loopx_check,omitempty"`
 	CheckedAt time.Time `json:"loopx_checked_at,omitzero"`
-}
-
-// validateHealthFile rejects a file that is not a valid health.json.
-func validateHealthFile(f File) error {
-	if err := manifest.CheckFormat(f.Name, f.Content, healthSchema); err != nil {
-		return err
-	}
-	var h Health
-	if err := canonical.DecodeStrict(f.Content, &h); err != nil || h.SchemaVersion != healthSchema {
-		return &BundleError{f.Name, "it is not what this program writes"}
-	}
-	return nil
 }

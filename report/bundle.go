@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/history"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -44,6 +45,9 @@ func (b Bundle) Write(ctx context.Context, dir string) (index evidence.Index, er
 	if contents.Manifest != nil {
 		contents.Observed = observeAuthority(ctx, b.Flow, seen.Verdict, contents)
 		contents.Health = summarizeHealth(ctx, b.Flow)
+		if contents.Integrity, err = verifyManifest(ctx, b.Flow); err != nil {
+			return index, err
+		}
 	}
 	private, err := collectPrivateData(b.Flow, seen)
 	if err != nil {
@@ -89,8 +93,7 @@ func (b Bundle) gatherContents() (evidence.Contents, error) {
 	}
 	c.Manifest = snap.Manifest
 	if c.Manifest == nil && b.Rehearsal == "" {
-		return c, hold.Refuse(hold.KindRefused, "manifest_missing",
-			"loopx-migrate has never migrated this Goal, and no --rehearsal was given: there is nothing to report")
+		return c, history.ManifestMissing(b.Flow.Folder).WithRemedy("to report a rehearsal, add --rehearsal FILE")
 	}
 	if c.Outcomes, err = b.Flow.Folder.Outcomes(); err != nil {
 		return c, err

@@ -1,6 +1,7 @@
 package side
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -8,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/history"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -24,6 +25,7 @@ type RecordProof struct {
 	// Documents counts the other records that were verified: stored outcomes and earlier manifests.
 	Documents int
 	Sides     []SideProof
+	Files     []FileProof
 }
 
 // SideProof is the result of verifying one store against the manifest.
@@ -43,12 +45,15 @@ type SideProof struct {
 	Gone bool
 	// Pruned is set if the manifest records that prune removed the store.
 	Pruned bool
+	// Unread is why the store could not be read, or nil. Nothing is then known about it.
+	Unread error
 }
 
-// ProveRecord verifies the chain of the manifest's steps. It then checks the source, the target and
-// the quarantined stores against the manifest. A store's commits up to the recorded cursor must have
-// the recorded digest. Later commits, which LoopX wrote after a promotion, are verified and counted.
-// A store with no recorded commit is skipped. ProveRecord changes nothing.
+// ProveRecord verifies the chain of the manifest's steps. It then checks the source, the target, the
+// quarantined stores and every other file that the manifest has a digest for. A store's commits up to the
+// recorded cursor must have the recorded digest. Later commits, which LoopX wrote after a promotion, are
+// verified and counted. A store with no recorded commit is skipped. If a store or file cannot be read,
+// ProveRecord verifies the others, and returns their results with the first error. It changes nothing.
 func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 	snap, err := g.Folder.Load()
 	if err != nil {
@@ -56,69 +61,100 @@ func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 	}
 	m := snap.Manifest
 	if m == nil {
-		return RecordProof{}, hold.Refuse(hold.KindRefused, "manifest_missing", "this Goal was never migrated by loopx-migrate: there is no manifest to verify")
+		return RecordProof{}, history.ManifestMissing(g.Folder)
 	}
 	proof := RecordProof{Manifest: m, Steps: len(m.Steps)}
 	if proof.Documents, err = g.Folder.Verify(); err != nil {
 		return proof, err
 	}
-	for _, end := range []End{Source, Target} {
-		pinned, name := m.Source, "source"
-		if end == Target {
-			pinned, name = m.Target, "target"
-		}
-		store := g.Store(m, end)
-		ref, err := store.Now(AccessUntouched)
-		if err != nil {
-			return proof, err
-		}
-		if pinned.Cursor == 0 {
-			continue
-		}
-		if ref.Path != "" && wasPruned(m, end, ref) {
-			proof.Sides = append(proof.Sides, SideProof{Side: name, Kind: pinned.Kind, Pruned: true})
-			continue
-		}
-		if postgres, is := store.(postgresStore); is {
-			if ref, err = postgres.findQuarantine(ctx, ref); err != nil {
-				return proof, err
-			}
-		}
-		found, err := verifyAgainstManifest(ctx, g, name, pinned, ref)
-		if err != nil {
-			return proof, err
-		}
-		if found.Gone && end == Source && m.Phase == manifest.PhasePromoted && ref.Path != "" {
-			if retired, err := store.Ref(Retired, AccessUntouched); err == nil { // that is where it belongs
-				found.Where = g.Where(retired)
-			}
-		}
-		proof.Sides = append(proof.Sides, found)
+	if m.Source.Cursor != 0 {
+		proof.addStore("source", m.Source.Kind, func() (SideProof, error) {
+			return verifySourceOrTarget(ctx, g, m, Source)
+		})
+	}
+	if m.Target.Cursor != 0 {
+		proof.addStore("target", m.Target.Kind, func() (SideProof, error) {
+			return verifySourceOrTarget(ctx, g, m, Target)
+		})
 	}
 	for _, q := range m.Quarantine {
-		found, err := verifyQuarantinedStore(ctx, g, m, q)
-		if err != nil {
-			return proof, err
-		}
-		proof.Sides = append(proof.Sides, found)
+		proof.addStore("quarantine", q.Kind, func() (SideProof, error) { return verifyQuarantinedStore(ctx, g, m, q) })
 	}
-	return proof, nil
+	proof.Files = g.verifyRecordedFiles(ctx, m)
+	return proof, proof.firstReadError()
 }
 
-// wasPruned reports whether prune has removed the store that a migration took out of use. Only
-// releases up to 0.4.0 removed the saved copy of Markdown files.
+// addStore adds the result of verify. It does not wait a second time for a server that could not be read.
+func (p *RecordProof) addStore(side string, kind authority.Kind, verify func() (SideProof, error)) {
+	for _, earlier := range p.Sides {
+		if kind == authority.KindPostgreSQL && earlier.Kind == kind && earlier.Unread != nil {
+			p.Sides = append(p.Sides, SideProof{Side: side, Kind: kind, Where: string(kind), Unread: earlier.Unread})
+			return
+		}
+	}
+	found, err := verify()
+	if err != nil {
+		found = SideProof{Where: found.Where, Unread: err}
+	}
+	found.Side = side
+	found.Kind = kind
+	p.Sides = append(p.Sides, found)
+}
+
+func (p *RecordProof) firstReadError() (err error) {
+	for _, s := range p.Sides {
+		err = cmp.Or(err, s.Unread)
+	}
+	for _, f := range p.Files {
+		err = cmp.Or(err, f.Unread)
+	}
+	return err
+}
+
+func verifySourceOrTarget(ctx context.Context, g *Goal, m *manifest.Manifest, end End) (SideProof, error) {
+	pinned := m.Source
+	if end == Target {
+		pinned = m.Target
+	}
+	store := g.Store(m, end)
+	ref, err := store.Now(AccessUntouched)
+	if err != nil {
+		return SideProof{}, err
+	}
+	if ref.Path != "" && wasPruned(m, end, ref) {
+		return SideProof{Pruned: true}, nil
+	}
+	if postgres, is := store.(postgresStore); is {
+		if ref, err = postgres.findQuarantine(ctx, ref); err != nil {
+			return SideProof{Where: string(pinned.Kind)}, err
+		}
+	}
+	found, err := verifyAgainstManifest(ctx, g, pinned, ref)
+	if found.Gone && end == Source && m.Phase == manifest.PhasePromoted && ref.Path != "" {
+		if retired, err := store.Ref(Retired, AccessUntouched); err == nil { // that is where it belongs
+			found.Where = g.Where(retired)
+		}
+	}
+	return found, err
+}
+
+// wasPruned reports whether prune has removed the store that a migration took out of use.
 func wasPruned(m *manifest.Manifest, end End, ref Ref) bool {
 	if end == Source {
-		return m.Final() && (m.Kept == nil || !pathname.Exists(ref.Path))
+		return m.Final() && m.Kept == nil || mayLackFrozenCopy(m) && !pathname.Exists(ref.Path)
 	}
 	step := m.Pruned("quarantine")
 	return step != nil && step.Phase.Closed() && !m.Target.Elsewhere
 }
 
+// mayLackFrozenCopy reports whether prune may have removed the saved copy of Markdown files, as releases up to
+// 0.4.0 did.
+func mayLackFrozenCopy(m *manifest.Manifest) bool { return m.Final() || m.Pruned("frozen") != nil }
+
 // verifyQuarantinedStore reads a quarantined store again. A file must have the recorded digest, and rows
 // in a server the recorded checksum.
 func verifyQuarantinedStore(ctx context.Context, g *Goal, m *manifest.Manifest, q manifest.Quarantined) (SideProof, error) {
-	found := SideProof{Side: "quarantine", Kind: q.Kind, Where: q.Where}
+	found := SideProof{Where: q.Where}
 	if id, rows := strings.CutPrefix(q.Where, string(q.Kind)+":"); rows {
 		return verifyQuarantineInServer(ctx, g, quarantineRef(g, m, q.Kind, id), q, found)
 	}
@@ -183,8 +219,8 @@ func verifyQuarantineInServer(ctx context.Context, g *Goal, ref Ref, q manifest.
 
 // verifyAgainstManifest verifies a store's whole history, and compares it with the store's entry in
 // the manifest up to the recorded cursor. Damage is reported in SideProof.Problem, not as an error.
-func verifyAgainstManifest(ctx context.Context, g *Goal, side string, pinned manifest.Binding, ref Ref) (_ SideProof, err error) {
-	found := SideProof{Side: side, Kind: pinned.Kind, Where: g.Where(ref)}
+func verifyAgainstManifest(ctx context.Context, g *Goal, pinned manifest.Binding, ref Ref) (_ SideProof, err error) {
+	found := SideProof{Where: g.Where(ref)}
 	if pinned.Elsewhere {
 		found.Where = "elsewhere"
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // MigrationFacts is the JSON form of [Migration].
@@ -145,32 +144,4 @@ func Accepted(m *manifest.Manifest) screen.Table {
 		table.Add(fmt.Sprintf("%s (%s). Accepted by %s: %s", codeWithMeaning(h.Hold), h.Record, h.Owner, h.Reason))
 	}
 	return table
-}
-
-// RecordSides shows the result of verifying a manifest against its source and target, for JSON
-// output and as a table. problem describes the last store that failed, and is empty if none did.
-func RecordSides(proof side.RecordProof) (sides []map[string]any, table screen.Table, problem string) {
-	table = screen.Table{Title: "MANIFEST " + proof.Manifest.MigrationID, Head: []string{"side", "verified prefix", "later rows", "intact", "where"}}
-	for _, s := range proof.Sides {
-		facts := map[string]any{"side": s.Side, "kind": s.Kind, "where": s.Where, "retained_prefix": s.RetainedPrefix.String(), "later_rows": s.Later}
-		intact := "yes"
-		if s.Pruned {
-			facts["pruned"] = true
-			sides = append(sides, facts)
-			table.Add(s.Side, "", "", "pruned", s.Where)
-			continue
-		}
-		if s.Problem != "" {
-			facts["problem"] = s.Problem
-			problem = "the migration's " + s.Side + ", " + s.Kind.Called() + ", does not match the manifest: " + s.Problem
-			intact = "NO: " + s.Problem
-		}
-		sides = append(sides, facts)
-		prefix := "none"
-		if s.RetainedPrefix != 0 {
-			prefix = "1.." + s.RetainedPrefix.String()
-		}
-		table.Mark(s.Problem != "", s.Side, prefix, fmt.Sprint(s.Later), intact, s.Where)
-	}
-	return sides, table, problem
 }

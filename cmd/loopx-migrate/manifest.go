@@ -3,15 +3,13 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"slices"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/history"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -23,7 +21,7 @@ func (e *env) manifestCommand() *cli.Command {
 		Name: "manifest", Usage: "show, verify or export the manifest of a migration", ArgsUsage: "show|verify|export",
 		Subcommands: []*cli.Command{
 			sub("show", "print it for people", e.manifestShow),
-			sub("verify", "verify it against both stores", e.manifestVerify),
+			sub("verify", "verify it against both stores and its other files", e.manifestVerify),
 			sub("export", "print it whole, as canonical JSON without any path of this host", e.manifestExport),
 		},
 	}
@@ -36,8 +34,7 @@ func loadManifest(flow *cutover.Flow) (*manifest.Manifest, error) {
 		return nil, err
 	}
 	if snap.Manifest == nil {
-		return nil, hold.Refuse(hold.KindRefused, "manifest_missing",
-			"loopx-migrate has never migrated this Goal: there is no manifest")
+		return nil, history.ManifestMissing(flow.Folder)
 	}
 	return snap.Manifest, nil
 }
@@ -50,28 +47,6 @@ func (e *env) manifestShow(_ context.Context, flow *cutover.Flow) (*answer.Answe
 	a := &answer.Answer{Status: answer.Done}
 	a.Fact("manifest", m)
 	a.Show(view.Migration(cutover.Status{Manifest: m, State: string(m.Phase)}), view.Sides(m), view.Steps(m), view.Consumers(m), view.Accepted(m))
-	return a, nil
-}
-
-// manifestVerify verifies the manifest against its stores. It exits with 3 if a store no longer has the
-// history that the manifest records.
-func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.Answer, error) {
-	proof, err := flow.Goal().ProveRecord(ctx)
-	if err != nil {
-		return nil, err
-	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "The manifest is valid, and the stores match it. Nothing was changed."}
-	sides, table, problem := view.RecordSides(proof)
-	a.Fact("migration_id", proof.Manifest.MigrationID, "steps_proved", proof.Steps, "sides", sides)
-	a.Show(table)
-	if slices.ContainsFunc(proof.Sides, func(s side.SideProof) bool {
-		return s.Side != "quarantine" && s.Problem != "" && !s.Gone
-	}) {
-		markPossiblyDamaged(flow.Goal())
-	}
-	if problem != "" {
-		return a, hold.Refuse(hold.KindRefused, "manifest_not_proved", "%s", problem)
-	}
 	return a, nil
 }
 

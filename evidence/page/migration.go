@@ -17,6 +17,7 @@ type migrationDetails struct {
 	From, To string
 	Retired  string // the result of the last check of the retired store
 	Earlier  []earlierMigration
+	Files    []evidence.Finding
 }
 
 // earlierMigration is one row in the table of earlier migrations.
@@ -37,18 +38,20 @@ func (s stall) millis() int64 { return s.To.Sub(s.From).Milliseconds() }
 // migrationData is a manifest with the related documents of its bundle.
 type migrationData struct {
 	*manifest.Manifest
-	outcomes []manifest.Outcome
-	observed *evidence.Observed
-	at       time.Time // when the bundle was made
-	health   *evidence.Health
+	outcomes  []manifest.Outcome
+	observed  *evidence.Observed
+	at        time.Time // when the bundle was made
+	health    *evidence.Health
+	integrity *evidence.Integrity
 }
 
 func buildMigrationSection(c evidence.Contents) part {
-	r := migrationData{c.Manifest, currentOutcomes(c), c.Observed, c.MadeAt, c.Health}
+	r := migrationData{c.Manifest, currentOutcomes(c), c.Observed, c.MadeAt, c.Health, c.Integrity}
 	p := r.buildSection()
 	p.Title = "Migration of " + c.GoalID
 	p.Migration = &migrationDetails{Manifest: c.Manifest, From: storeName(r.Source.Kind), To: storeName(r.Target.Kind)}
 	p.Migration.Retired = r.retiredStoreNote()
+	p.Migration.Files = r.findings()
 	before := slices.Clone(c.Earlier)
 	slices.SortStableFunc(before, func(a, b *manifest.Manifest) int { return lastStepTime(b).Compare(lastStepTime(a)) })
 	for _, m := range before {
@@ -257,5 +260,8 @@ func (r migrationData) addUncheckedItems(p *part) {
 	leave(copied, "Both stores, by a second reader with code of its own", "the manifest has no result of one")
 	if o := r.observed; o != nil {
 		leave(o.Unread != "", "Whether somebody wrote to the retired store", "it could not be read: "+codeToWords(o.Unread))
+	}
+	for _, f := range r.findings() {
+		leave(f.State == "unread", "Whether "+f.What+" matches the manifest", "it could not be read: "+codeToWords(f.Reason))
 	}
 }

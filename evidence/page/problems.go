@@ -11,7 +11,7 @@ import (
 // problems returns a migration's problems, the worst first: incidents, then commands that were interrupted or
 // undone, then refusals, which changed nothing.
 func (r migrationData) problems() []problem {
-	all := append(r.incidents(), r.healthProblems()...)
+	all := slices.Concat(r.incidents(), r.damagedFiles(), r.healthProblems())
 	if i := r.Intent; i != nil {
 		all = append(all, problem{i.Command + " has not finished", "begun " + formatTime(i.At) + " UTC", i.OperationID, bad})
 	}
@@ -85,6 +85,27 @@ func (r migrationData) incidents() (all []problem) {
 	for _, v := range r.Verdicts {
 		if !v.Passed {
 			all = append(all, problem{"Both stores were compared and differ", joinNonEmpty(", ", formatTime(v.At)+" UTC", formatCursor(v.Cursor)), "", bad})
+		}
+	}
+	return all
+}
+
+// findings returns what manifest verify found when the bundle was made.
+func (r migrationData) findings() []evidence.Finding {
+	if r.integrity == nil {
+		return nil
+	}
+	return r.integrity.Findings
+}
+
+// damagedFiles returns the stores and files that do not match the manifest, unless an incident names them already.
+func (r migrationData) damagedFiles() (all []problem) {
+	for _, f := range r.findings() {
+		namesFile := func(t evidence.Trip) bool { return t.Where == f.Where }
+		isListed := r.observed != nil && slices.ContainsFunc(r.observed.Trips, namesFile)
+		if (f.State == "missing" || f.State == "changed") && !isListed {
+			what := "Does not match the manifest: " + f.What
+			all = append(all, problem{what, f.Where, f.State + ", seen " + formatTime(r.at) + " UTC", bad})
 		}
 	}
 	return all

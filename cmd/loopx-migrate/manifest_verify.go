@@ -1,0 +1,94 @@
+package main
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/advice"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/view"
+)
+
+// manifestVerify verifies the manifest against its stores and files. It exits with 3 if one of them no longer has
+// what the manifest records, even if another could not be read.
+func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.Answer, error) {
+	proof, err := flow.Goal().ProveRecord(ctx)
+	if err != nil && (ctx.Err() != nil || len(proof.Sides)+len(proof.Files) == 0) {
+		return nil, err
+	}
+	a := &answer.Answer{Status: answer.Done}
+	sides, table, problem := view.RecordSides(proof)
+	a.Fact("migration_id", proof.Manifest.MigrationID, "steps_proved", proof.Steps)
+	a.Fact("sides", sides, "files", recordedFileFacts(proof.Files))
+	a.Show(table)
+	if slices.ContainsFunc(proof.Sides, func(s side.SideProof) bool {
+		return s.Side != "quarantine" && s.Problem != "" && !s.Gone
+	}) {
+		markPossiblyDamaged(flow.Goal())
+	}
+	switch {
+	case problem != "":
+		return a, refuseMismatch(proof, problem)
+	case err != nil && isOnlyFormerServerAffected(proof, func(s side.SideProof) bool { return s.Unread != nil }):
+		return a, explainFormerServer(hold.AsRefusal(err))
+	case err != nil:
+		return a, err
+	}
+	a.Sentence = "The manifest is valid, and the stores match it. Nothing was changed."
+	return a, nil
+}
+
+func recordedFileFacts(files []side.FileProof) []map[string]any {
+	all := []map[string]any{}
+	for _, f := range files {
+		facts := map[string]any{"file": f.File, "where": f.Where}
+		switch {
+		case f.Pruned:
+			facts["pruned"] = true
+		case f.Unread != nil:
+			facts["unread"] = hold.AsRefusal(f.Unread).Reason
+		case f.Problem != "":
+			facts["problem"] = f.Problem
+		}
+		all = append(all, facts)
+	}
+	return all
+}
+
+func refuseMismatch(proof side.RecordProof, problem string) error {
+	refusal := hold.Refuse(hold.KindRefused, "manifest_not_proved", "%s", problem)
+	switch {
+	case slices.ContainsFunc(proof.Files, func(f side.FileProof) bool { return f.Problem != "" }):
+		return refusal.WithRemedy("put that file back from a copy of the runtime root")
+	case isOnlyFormerServerAffected(proof, func(s side.SideProof) bool { return s.Problem != "" }):
+		return explainFormerServer(refusal)
+	}
+	return refusal
+}
+
+// isOnlyFormerServerAffected reports whether the affected stores are all in a PostgreSQL database that the Goal has
+// left. After a move between two databases, either could be meant.
+func isOnlyFormerServerAffected(proof side.RecordProof, isAffected func(side.SideProof) bool) bool {
+	m := proof.Manifest
+	fromServer := m.Source.Kind == authority.KindPostgreSQL
+	toServer := m.Target.Kind == authority.KindPostgreSQL
+	hasLeft := fromServer && !toServer && m.Phase == manifest.PhasePromoted || toServer && !fromServer && m.Phase.Closed()
+	isElsewhere := func(s side.SideProof) bool { return isAffected(s) && s.Kind != authority.KindPostgreSQL }
+	return hasLeft && slices.ContainsFunc(proof.Sides, isAffected) && !slices.ContainsFunc(proof.Sides, isElsewhere)
+}
+
+// explainFormerServer adds that the database may have been dropped on purpose, as after a trial. A server cannot say
+// so: without its password, it only refuses the login.
+func explainFormerServer(cause *hold.Refusal) error {
+	refusal := *cause
+	refusal.Remedy = "the Goal has left that database, so ignore this if you have dropped it"
+	if remedy := advice.For(cause).Remedy(); remedy != "" {
+		refusal.Remedy += "; otherwise " + remedy
+	}
+	return &refusal
+}

@@ -1,0 +1,19 @@
+package evidence
+
+// integritySchema is the schema of integrity.json. Older bundles lack that file.
+const integritySchema = "loopx_migrate_integrity_v1"
+
+// Integrity records what manifest verify found when the bundle was made.
+type Integrity struct {
+	SchemaVersion string    `json:"schema_version"` // set by Contents.Files
+	Findings      []Finding `json:"findings"`
+}
+
+// Finding is the state of one store or file that the manifest has a digest for.
+type Finding struct {
+	What  string `json:"what"`
+	Where string `json:"where,omitempty"` // relative to the runtime root
+	// State is "intact", "changed", "missing", "pruned", or "unread" with the cause in Reason.
+	State  string `json:"state"`
+	Reason string `json:"reason_code,omitempty"`
+}
