@@ -11,6 +11,8 @@ type Integrity struct {
 
 // Finding is the state of one store or file that the manifest has a digest for.
 type Finding struct {
+	// Part is "source", "target", "quarantine", "frozen", "archive" or "translation". What names it for people.
+	Part  string `json:"part,omitempty"`
 	What  string `json:"what"`
 	Where string `json:"where,omitempty"` // relative to the runtime root
 	// State is "intact", "changed", "missing", "pruned", or "unread" with the cause in Reason.

@@ -16,17 +16,23 @@ func verifyManifest(ctx context.Context, flow *cutover.Flow) (*evidence.Integrit
 		return nil, ctx.Err()
 	}
 	integrity := &evidence.Integrity{Findings: []evidence.Finding{}}
-	add := func(what, where string, r verification) {
-		integrity.Findings = append(integrity.Findings, r.finding(what, where))
+	add := func(f evidence.Finding, v verification) {
+		f.State = v.state()
+		if v.unread != nil {
+			f.Reason = hold.AsRefusal(v.unread).Reason // its sentence may name a path or a server
+		}
+		integrity.Findings = append(integrity.Findings, f)
 	}
 	for _, s := range proof.Sides {
-		add("the "+s.Side+" ("+s.Kind.Called()+")", s.Where, verification{s.Problem, s.Gone, s.Pruned, s.Unread})
+		store := evidence.Finding{Part: s.Side, What: "the " + s.Side + " (" + s.Kind.Called() + ")", Where: s.Where}
+		add(store, verification{s.Problem, s.Gone, s.Pruned, s.Unread})
 	}
 	for _, f := range proof.Files {
-		add(f.Called(), f.Where, verification{f.Problem, f.Gone, f.Pruned, f.Unread})
+		file := evidence.Finding{Part: f.File, What: f.Called(), Where: f.Where}
+		add(file, verification{f.Problem, f.Gone, f.Pruned, f.Unread})
 	}
 	if err != nil && len(integrity.Findings) == 0 {
-		add("the migration folder", "", verification{unread: err})
+		add(evidence.Finding{What: "the migration folder"}, verification{unread: err})
 	}
 	return integrity, nil
 }
@@ -38,19 +44,16 @@ type verification struct {
 	unread       error
 }
 
-// finding keeps only codes, because a problem's text may name a path or a server.
-func (v verification) finding(what, where string) evidence.Finding {
-	f := evidence.Finding{What: what, Where: where, State: "intact"}
+func (v verification) state() string {
 	switch {
 	case v.unread != nil:
-		f.State = "unread"
-		f.Reason = hold.AsRefusal(v.unread).Reason
+		return "unread"
 	case v.pruned:
-		f.State = "pruned"
+		return "pruned"
 	case v.gone:
-		f.State = "missing"
+		return "missing"
 	case v.problem != "":
-		f.State = "changed"
+		return "changed"
 	}
-	return f
+	return "intact"
 }
