@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
 	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -196,11 +197,19 @@ func classifyDiskError(err error) *Refusal {
 	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.ELOOP), errors.Is(err, syscall.EISDIR), errors.Is(err, system.ErrNotRegular):
 		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Sentence: "something else occupies the path of one of the Goal's files or folders", Err: err}
 	case errors.Is(err, fs.ErrNotExist):
-		return &Refusal{Kind: KindRefused, Reason: "file_missing", Sentence: "this file or folder does not exist", Err: err}
+		return missingFileError(err)
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.EFBIG), errors.Is(err, syscall.ENOMEM), errors.Is(err, syscall.ENAMETOOLONG):
 		return &Refusal{Kind: KindUnreachable, Reason: "system_limit", Sentence: "a limit of the operating system was reached", Err: err}
 	case errors.Is(err, syscall.EIO), errors.Is(err, syscall.ESTALE):
 		return &Refusal{Kind: KindUnreachable, Reason: "io_error", Sentence: "the disk reported an error", Err: err}
 	}
 	return nil
+}
+
+func missingFileError(err error) *Refusal {
+	r := &Refusal{Kind: KindRefused, Reason: "file_missing", Sentence: "this file or folder does not exist", Err: err}
+	if missing, ok := errors.AsType[*fs.PathError](err); ok && strings.Contains(missing.Path, "/~/") {
+		r.Remedy = "write $HOME in place of ~, which the shell expands only at the start of a word"
+	}
+	return r
 }

@@ -18,6 +18,7 @@ type commandResult struct {
 	reason  string
 	holds   []manifest.Hold
 	advice  advice.Advice
+	policy  reason.Policy
 }
 
 func (r commandResult) failed() bool { return r.reason != manifest.Done && r.reason != ReasonReplayed }
@@ -31,7 +32,13 @@ func (p Position) After(r Request, reason string, holds ...manifest.Hold) Positi
 
 // AfterRefusal is like After, and also takes the remedy from the refusal's cause.
 func (p Position) AfterRefusal(r Request, refusal *hold.Refusal) Position {
-	p.lastResult = &commandResult{request: r.asPreview(), reason: refusal.Reason, holds: refusal.Holds, advice: advice.For(refusal)}
+	p.lastResult = &commandResult{
+		request: r.asPreview(),
+		reason:  refusal.Reason,
+		holds:   refusal.Holds,
+		advice:  advice.For(refusal),
+		policy:  reason.Of(refusal.Reason).Policy,
+	}
 	return p
 }
 
@@ -48,12 +55,6 @@ func (r Request) asPreview() Request {
 // stored outcome, whether success or failure. A stored outcome never changes, so the next step is a
 // new preview.
 const ReasonReplayed = "replayed"
-
-// Reason codes of a command whose downtime would exceed, or did exceed, its limit.
-const (
-	stallTooLong  = "stall_too_long"
-	stallExceeded = "stall_exceeded"
-)
 
 // adviseRetry returns the step that gets the command done: the command itself, with corrected flags where the right
 // values are known, or resume if it is unfinished.
@@ -77,22 +78,29 @@ func (p Position) adviseRetry(result commandResult) Way {
 		retry.Do.Demand.File = "FILE" // the hold's remedy says how to make it
 		retry.Do.Demand.Rehearsed = nil
 	}
-	switch result.reason {
-	case stallTooLong, stallExceeded:
-		retry.Do.MaxStall = max(4*retry.Do.MaxStall, time.Second)
-		if typed == CommandRollback && result.request.MaxStall == 0 { // the default limit applied: 30 s without progress
-			retry.Do.MaxStall = 10 * time.Minute
-		}
-	case "acceptance_without_hold":
-		retry.Do.Accept = nil
-	case "flag_without_effect":
-		retry.Do.UpgradeJournal = false
-		retry.Do.WritersStopped = false
-		retry.Do.HandoffMode = ""
-	case "target_not_promotable":
-		retry.Do.To.Path = ""
-	}
+	retry.Do = retry.Do.withCorrection(result.policy.Correction)
 	return retry
+}
+
+// withCorrection returns the request with the flags that a failure calls for.
+func (r Request) withCorrection(correction reason.Correction) Request {
+	switch correction {
+	case reason.RaiseStallLimit:
+		if r.Command == CommandRollback && r.MaxStall == 0 { // the default limit applied: 30 s without progress
+			r.MaxStall = 10 * time.Minute
+		} else {
+			r.MaxStall = max(4*r.MaxStall, time.Second)
+		}
+	case reason.DropAcceptances:
+		r.Accept = nil
+	case reason.DropFlagsWithoutEffect:
+		r.UpgradeJournal = false
+		r.WritersStopped = false
+		r.HandoffMode = ""
+	case reason.DropTargetPath:
+		r.To.Path = ""
+	}
+	return r
 }
 
 func (r commandResult) hasHold(code string) bool {
@@ -113,64 +121,13 @@ func (p Position) commitsAreAtRisk(result commandResult) bool {
 	return result.reason == hold.CommitsLost || p.damagedStore().Damaged || moveHasDamage
 }
 
-// nextStepsAfterCommand returns the next steps that follow from a command's result, or nil if those
-// of the Goal's state apply.
-func (p Position) nextStepsAfterCommand(result commandResult) []Way {
-	if !result.recovers() && p.commitsAreAtRisk(result) {
-		return nil
-	}
-	typed := result.request.Command
-	retry := p.adviseRetry(result)
-	changedHead := result.reason == manifest.Done && (typed == CommandUpgradeHead || typed == CommandRebind)
-	needsAdoption := slices.Contains([]string{hold.NotLed, hold.Outdated, hold.Unsealed}, result.reason) && (p.A.inServer || p.B.inServer)
-	switch {
-	case result.reason == hold.Denied && isMigrationCommand(typed):
-		return []Way{retry.withPrerequisite(cmp.Or(result.advice.Need, reason.Of(hold.Denied).Advice.Need))}
-	case result.advice.Command == commandGrants, result.reason == manifest.Done && result.request.Principal != "":
-		return []Way{newNextStep(commandGrants, p.authorityStore().Kind)}
-	case changedHead, result.reason == "already_authority":
-		return []Way{newNextStep(commandStatus, p.authorityStore().Kind)}
-	case needsAdoption && typed != CommandAdopt:
-		return []Way{newNextStep(CommandAdopt, p.authorityStore().Kind)}
-	case len(result.holds) > 0 && result.recovers(): // adopt and restore can run even if another command is unfinished
-		return []Way{Way{Do: result.request}.adjustedForHolds(result.holds)}
-	case typed == CommandRollback && p.Leg == LegForward && p.inProgress():
-		return nil // a retry would be resume, which leads forward
-	case result.reason == "insufficient_evidence" && p.Reached <= ReachedAhead && p.Leads == EndA:
-		follow := newNextStep(CommandImport, p.A.Kind).adjustedForHolds(p.holds)
-		follow.Do.Follow = true
-		return []Way{follow, retry.afterPreviousStep()}
-	case result.reason == "source_not_frozen":
-		return p.adviseCutoverOrFreeze(result.request.To)
-	case result.reason == "acceptance_without_hold", result.reason == "flag_without_effect", result.reason == "target_not_promotable" && !p.inProgress():
-		return []Way{retry}
-	case result.reason == "target_differs" && p.inProgress():
-		return []Way{p.adviseUndo(), retry.afterPreviousStep()}
-	case result.reason == "store_not_as_bound" && p.Row().ID == "candidate_lost": // a copy has no backup, and needs none
-		return []Way{p.adviseUndo()}
-	case result.failed() && typed != CommandAbort && p.copyIsNotInDatabase(): // pg install would not bring the copy back
-		return []Way{p.adviseAbort(), retry.withPrerequisite("if the URL is wrong, name the database that has the copy")}
-	case result.advice.Step == reason.Abort && p.inProgress():
-		return []Way{p.adviseUndo().withPrerequisite(reason.Of(result.reason).Advice.Need)}
-	case len(result.holds) > 0:
-		return p.nextStepsAfterHolds(result, retry)
-	case result.reason == ReasonReplayed:
-		return []Way{retry}
-	case result.advice.Step == reason.Retry, result.advice.MayPass && p.isWritableAndIdle():
-		return p.withEndOfDowntime(retry.withPrerequisite(result.advice.BeforeRetry()))
-	case result.failed() && p.isWritableAndIdle():
-		return p.fitStepsToRequest(p.nextStepsExceptMigrations(result), result)
-	}
-	return nil
-}
-
 // copyIsNotInDatabase reports whether an open migration's target has no tables any more, as after it was recreated.
 func (p Position) copyIsNotInDatabase() bool {
 	return p.B.cause.Condition == diagnosis.NoSchema && p.Row().ID == "target_unreachable"
 }
 
-func (p Position) nextStepsAfterHolds(result commandResult, retry Way) []Way {
-	retry = retry.adjustedForHolds(result.holds)
+func (p Position) nextStepsAfterHolds(result commandResult) []Way {
+	retry := p.adviseRetry(result).adjustedForHolds(result.holds)
 	switch {
 	case p.interrupted != "":
 		return []Way{p.adviseUndo()} // the holds appeared after the preview, and would block resume as well
@@ -203,7 +160,7 @@ func (p Position) isWritableAndIdle() bool {
 // resumeUndidMove reports whether the result of resume means that it undid the interrupted migration
 // or rollback instead of finishing it.
 func resumeUndidMove(result commandResult) bool {
-	return len(result.holds) > 0 || slices.Contains([]string{"cutover_undone", "rollback_undone", stallTooLong, stallExceeded}, result.reason)
+	return len(result.holds) > 0 || result.policy.Undone
 }
 
 // nextStepsExceptMigrations returns the next steps after a command failed on a writable Goal with
@@ -211,7 +168,7 @@ func resumeUndidMove(result commandResult) bool {
 // They are left out here, because a failure is no reason to move the Goal.
 func (p Position) nextStepsExceptMigrations(result commandResult) []Way {
 	steps := slices.DeleteFunc(p.Row().nextSteps(p), func(w Way) bool {
-		completes := result.reason == "target_required" && w.Do.Command == result.request.Command
+		completes := result.policy.Correction == reason.AddTarget && w.Do.Command == result.request.Command
 		return !completes && slices.Contains([]string{CommandCutover, CommandFreeze, CommandRollback}, w.Do.Command)
 	})
 	if len(steps) > 0 || result.advice.Step == reason.Help { // do not suggest status: it could fail on the same bad argument

@@ -16,28 +16,60 @@ func (p Position) fitStepsToRequest(steps []Way, result commandResult) []Way {
 	if isUndoing && p.inProgress() {
 		return p.stepsLeadingBack(steps, typed)
 	}
-	retry := p.adviseRetry(result)
-	for i, step := range steps {
-		if step.Do.Command == commandStatus && step.Need != "" && p.canRepeat(result) {
-			steps[i] = retry.withPrerequisite(step.Need)
-		}
-	}
+	steps = p.replaceStatusByRetry(steps, result)
 	if p.commitsAreAtRisk(result) || !p.inProgress() {
 		return steps
 	}
-	if len(steps) > 1 && steps[0].abortsWithoutLoss() && isMigrationCommand(steps[1].Do.Command) {
-		steps[0], steps[1] = steps[1], steps[0]
-	}
-	if result.advice.MayPass && steps[0].Do.Command != CommandAbort && isMigrationCommand(steps[0].Do.Command) {
-		steps[0] = retry.withPrerequisite(cmp.Or(result.advice.Need, steps[0].Need, result.advice.General))
-	}
-	if len(steps) > 1 && steps[1].Do.Command == CommandFreeze { // it would only be a slower form of the first step
-		steps = slices.Delete(steps, 1, 2)
-	}
-	if typed == CommandRollback && len(steps) == 1 && steps[0].Ends == p.B.Kind {
-		return append(steps, p.adviseRollbackAfterwards())
+	steps = continueBeforeAborting(steps)
+	steps = p.retryInPlaceOfContinuing(steps, result)
+	steps = omitFreezeAsAlternative(steps)
+	return p.addRollbackAfterFinishing(steps, result)
+}
+
+// replaceStatusByRetry lets the typed command follow a repair, where the Goal's state would only have status check it.
+func (p Position) replaceStatusByRetry(steps []Way, result commandResult) []Way {
+	for i, step := range steps {
+		if step.Do.Command == commandStatus && step.Need != "" && p.canRepeat(result) {
+			steps[i] = p.adviseRetry(result).withPrerequisite(step.Need)
+		}
 	}
 	return steps
+}
+
+func continueBeforeAborting(steps []Way) []Way {
+	if len(steps) < 2 || !steps[0].abortsWithoutLoss() || !isMigrationCommand(steps[1].Do.Command) {
+		return steps
+	}
+	return moveToFront(steps, 1)
+}
+
+func moveToFront(steps []Way, i int) []Way {
+	return slices.Concat(steps[i:i+1], steps[:i], steps[i+1:])
+}
+
+// retryInPlaceOfContinuing keeps the typed flags and the remedy, if the cause lies outside the command.
+func (p Position) retryInPlaceOfContinuing(steps []Way, result commandResult) []Way {
+	first := steps[0]
+	if result.advice.MayPass && first.Do.Command != CommandAbort && isMigrationCommand(first.Do.Command) {
+		steps[0] = p.adviseRetry(result).withPrerequisite(cmp.Or(result.advice.Need, first.Need, result.advice.General))
+	}
+	return steps
+}
+
+// omitFreezeAsAlternative removes freeze after cutover, of which it would only be a slower form.
+func omitFreezeAsAlternative(steps []Way) []Way {
+	if len(steps) < 2 || steps[1].Do.Command != CommandFreeze {
+		return steps
+	}
+	return slices.Delete(steps, 1, 2)
+}
+
+// addRollbackAfterFinishing leads on to a typed rollback if the only step ends in the migration's target.
+func (p Position) addRollbackAfterFinishing(steps []Way, result commandResult) []Way {
+	if result.request.Command != CommandRollback || len(steps) != 1 || steps[0].Ends != p.B.Kind {
+		return steps
+	}
+	return append(steps, p.adviseRollbackAfterwards())
 }
 
 func isMigrationCommand(command string) bool {

@@ -31,7 +31,7 @@ func (e *env) compareCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "require-event-kind", Usage: "qualify only if an event of this `KIND` is among them (repeatable)"},
 			detailsFlag(),
 		}, executeFlags()...),
-		Action: e.newMutatingAction(e.compare),
+		Action: e.newMutatingAction(e.compareUnlessRetired),
 	}
 }
 

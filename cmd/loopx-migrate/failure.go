@@ -3,17 +3,12 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
-	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // failureAnswer adds an error and a next command to the answer a, which may be nil. It keeps the output that
@@ -26,10 +21,6 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 		err = usageError(mistaken.Reason, "%s", mistaken.Sentence)
 		a.Next, a.Alone = mistaken.Meant, true
 	}
-	if e.comparesRetiredStore(a.Command, err) {
-		err = hold.Refuse(hold.KindRefused, "wrong_phase", "its last move is over, and only one of the two stores is still in use")
-		a.Follow(answer.Way{Argv: []string{"manifest", "verify"}})
-	}
 	a.Refuse(err)
 	if a.Refusal.Reason == "registry_unreadable" && e.registryFrom != "" {
 		a.Refusal.Err = errors.Join(a.Refusal.Err, fmt.Errorf("--registry was set by %s", e.registryFrom))
@@ -38,9 +29,6 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 		a.Refusal.Remedy = "give --registry a project's .loopx/registry.json, or omit it in the project's folder"
 		a.Next = slices.Concat(withoutFlags(e.typedGlobals, "registry"), withoutFlags(e.words, "yes"))
 		a.Alone = true
-	}
-	if missing, is := errors.AsType[*fs.PathError](err); is && a.Refusal.Reason == "file_missing" && strings.Contains(missing.Path, "/~/") {
-		a.Refusal.Remedy = "write $HOME in place of ~, which the shell expands only at the start of a word"
 	}
 	if reason := a.Refusal.Reason; len(a.Next) == 0 && (reason == "goal_not_found" || reason == "goal_not_registered") {
 		a.Next, a.Alone = e.suggestSimilarGoal(e.globals.GoalID)
@@ -56,33 +44,6 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 func (e *env) typedOtherPathAsRegistry() bool {
 	path := parseLocationFlags(e.typedGlobals).Registry
 	return path != "" && (filepath.Ext(path) != ".json" || isMissingFile(path))
-}
-
-// comparesRetiredStore reports whether compare failed because a promotion or rollback has retired one of the Goal's
-// two stores.
-func (e *env) comparesRetiredStore(command string, err error) bool {
-	if command != cutover.CommandCompare || e.goal == nil {
-		return false
-	}
-	flow := e.goal.Flow
-	snapshot, unread := flow.Folder.Load()
-	if unread != nil {
-		return false
-	}
-	var retired authority.Kind
-	switch snapshot.Phase() {
-	case manifest.PhasePromoted:
-		retired = snapshot.Manifest.Source.Kind
-	case manifest.PhaseRolledBack:
-		retired = snapshot.Manifest.Target.Kind
-	default:
-		return false
-	}
-	if missing, is := errors.AsType[*fs.PathError](err); is && errors.Is(missing, fs.ErrNotExist) {
-		return retired == authority.KindFile && missing.Path == flow.Place.Journal() ||
-			retired == authority.KindSQLite && missing.Path == flow.Place.Database()
-	}
-	return hold.AsRefusal(err).Reason == "wrong_phase"
 }
 
 // findCommandName returns the first argument that names a command, for a command line that could not be run.

@@ -14,6 +14,19 @@ const (
 	None         // no command helps, unless the failing command names one
 )
 
+// Correction is a change of the typed flags.
+type Correction int
+
+// The corrections.
+const (
+	NoCorrection Correction = iota
+	AddTarget
+	DropTargetPath
+	DropAcceptances
+	DropFlagsWithoutEffect
+	RaiseStallLimit
+)
+
 // Advice is the next step that a code calls for.
 type Advice struct {
 	Step    Step

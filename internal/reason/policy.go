@@ -3,6 +3,14 @@ package reason
 // Policy is how the programs treat a code. An entry sets each field with the method of the same name.
 type Policy struct {
 	Advice Advice
+	// Correction is the change of the typed flags that removes the cause, if the code alone says what that is.
+	Correction Correction
+	// Fulfilled failures leave the user with what was asked for, so that nothing remains to be done.
+	Fulfilled bool
+	// Undone failures come from a move that has undone itself.
+	Undone bool
+	// OfAdoption failures of a Goal in PostgreSQL end only when adopt has run.
+	OfAdoption bool
 	// Summary describes a group of holds whose details differ. It is also recorded when one of them is accepted.
 	Summary string
 	// ByRecord holds must be accepted one by one, as CODE:RECORD. Each concerns commits that may be lost, or the
@@ -27,6 +35,14 @@ type Policy struct {
 	// PlanFlags are the flags of "loopx-fleet plan" that clear the hold.
 	PlanFlags []string
 }
+
+func (e Entry) correctedBy(c Correction) Entry { e.Correction = c; return e }
+
+func (e Entry) fulfilled() Entry { e.Fulfilled = true; return e }
+
+func (e Entry) undone() Entry { e.Undone = true; return e }
+
+func (e Entry) endedByAdoption() Entry { e.OfAdoption = true; return e }
 
 func (e Entry) summary(text string) Entry { e.Summary = text; return e }
 
