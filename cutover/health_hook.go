@@ -109,7 +109,7 @@ func (x examination) checkHookUsesThisServer() bool {
 	host, _ := x.f.Folder.LoadHost() // status reports an unreadable host record elsewhere
 	hooks := plain.CurrentUser().Server(host.Postgres)
 	address, err := pgurl.Parse(hooks)
-	if hooks == "" || err != nil || pgurl.SameDatabase(hooks, x.f.Server) {
+	if hooks == "" || err != nil || pgurl.SameAddress(hooks, pgurl.Effective(x.f.Server)) {
 		return true
 	}
 	h.Warnings = append(h.Warnings, Warning{
