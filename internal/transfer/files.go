@@ -62,13 +62,14 @@ type stagedFile struct {
 	emptyFolder bool
 }
 
-// eachFile visits the staged files of a folder, except one that would take the place of the state file.
+// eachFile visits the staged files of a folder, except one that would take the place of the state file, and the
+// locks that an import of Markdown files has left in the stage.
 func (f goalFolder) eachFile(ctx context.Context, stateFile string, visit func(stagedFile) error) error {
 	if !pathname.Exists(f.staged) {
 		return nil
 	}
 	return filepath.WalkDir(f.staged, func(staged string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
+		if err != nil || entry.IsDir() || backup.Transient(staged) {
 			return errors.Join(err, ctx.Err())
 		}
 		rest := staged[len(f.staged)+1:]
