@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
 )
 
 // A link stands in for the other case that macOS accepts: with both, $PWD is a second name of the folder.
@@ -29,9 +30,9 @@ func TestWorkingDirectoryHasTheSystemsSpellingAndNotTheShells(t *testing.T) {
 	ofAPI, err := goals.Environment()
 	require.NoError(t, err)
 	assert.Equal(t, folder, ofAPI.Folder)
-	registry, err := pathname.Abs("registry.json")
+	path, err := pathname.Abs("registry.json")
 	require.NoError(t, err)
-	assert.Equal(t, filepath.Join(folder, "registry.json"), registry)
+	assert.Equal(t, filepath.Join(folder, "registry.json"), path)
 }
 
 func TestPreviewInACopyOfTheProjectNamesTheOriginal(t *testing.T) {
@@ -46,4 +47,45 @@ func TestPreviewInACopyOfTheProjectNamesTheOriginal(t *testing.T) {
 		assert.NotContains(t, original.Sh("loopx-migrate "+command+flags), "not to this folder")
 	}
 	trial.Expect("loopx-migrate cutover --max-stall 5m --yes"+flags, 0, "not to this folder", "Migrated bakery")
+}
+
+func TestProjectIsFoundThroughALinkThatLeadsOutOfIt(t *testing.T) {
+	t.Parallel()
+	l := newManyGoals(t, 3)
+	inside := l.subfolder(1, "g01")
+	disk := clitest.TempDir(t)
+	require.NoError(t, os.Symlink(disk, filepath.Join(inside, "data")))
+
+	l.In(inside).Expect("cd data && loopx-migrate status", 0, "agents can work on g01")
+	l.In(disk).Expect("loopx-migrate status", 2, "goal_id_required")
+	stale := l.In(disk).With("PWD=" + inside) // as a program leaves it that changes the folder without a shell
+	stale.Run("loopx-migrate", "status").Want(t, 2, "goal_id_required")
+
+	require.NoError(t, os.Symlink(l.subfolder(2, "g02"), filepath.Join(inside, "other")))
+	l.In(inside).Expect("cd other && loopx-migrate status", 0, "agents can work on g02")
+}
+
+func TestProjectThatOnlyTheShellKnowsHasItsTrueSpelling(t *testing.T) {
+	l := newManyGoals(t, 1)
+	inside := l.subfolder(0, "g00")
+	disk := clitest.TempDir(t)
+	require.NoError(t, os.Symlink(disk, filepath.Join(inside, "data")))
+	project := filepath.Join(l.Home, "project0")
+	require.NoError(t, os.Symlink(project, filepath.Join(l.Home, "alias")))
+	t.Chdir(filepath.Join(l.Home, "alias", "src", "cart", "data"))
+
+	assert.Equal(t, filepath.Join(project, ".loopx", "registry.json"), registry.Enclosing(disk))
+	assert.Equal(t, inside, pathname.TrueCase(filepath.Join(l.Home, "PROJECT0", "Src", "cart")))
+}
+
+func TestBackupOfAllGoalsHasTheStateFileOfAProjectInMusic(t *testing.T) {
+	t.Parallel()
+	l := newEmptyHome(t)
+	bakery := fixture.NewBakery(t, fixture.BakeryState)
+	l.Sh("mkdir Music .loopx drive && cp -R " + bakery.Dir + "/project Music/album")
+	album := l.In(filepath.Join(l.Home, "Music", "album"))
+	album.Sh(`sed -i.old "s#` + bakery.Dir + `/project#$PWD#; s#` + bakery.Dir + `/runtime#$HOME/.loopx#" .loopx/registry.json`)
+	album.Sh("loopx-migrate cutover --to sqlite --writers-stopped --max-stall 5m --yes")
+
+	l.Expect("loopx-migrate export --all --to backup:drive --yes && tar tzf drive/*.tar.gz", 0, "ACTIVE_GOAL_STATE.md")
 }

@@ -7,8 +7,8 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -30,13 +30,17 @@ type Found struct {
 	Excluded string
 	// InOtherProject is set by SelectGoals if the command was typed in a project that does not register this Goal.
 	InOtherProject bool
+	// Original is the Goal's project, if SelectGoals has excluded the Goal in a copy of that project.
+	Original string
 
-	inTransfer bool // it was handed over, or is being restored
+	inTransfer   bool // it was handed over, or is being restored
+	isHandedOver bool
 }
 
 // goalSearch collects the Goals of a machine.
 type goalSearch struct {
 	surroundings goals.Looking
+	home         homeSearch
 	found        []Found
 	opened       map[string]bool    // paths of the registries already read
 	listed       map[[3]string]bool // by runtime root, id and project, and with "" for any project
@@ -65,11 +69,19 @@ func FindGoals(c goals.Choice, around fence.Surroundings) ([]Found, error) {
 		return nil, err
 	}
 	s.addMachine(root, c, around)
+	if err == nil && first.Choice.Registry != "" { // it is not in the root that it names if a home folder has moved
+		s.add(first)
+	}
 	return s.found, nil
 }
 
 func newSearch(around fence.Surroundings) *goalSearch {
-	return &goalSearch{surroundings: func() (fence.Surroundings, error) { return around, nil }, opened: map[string]bool{}, listed: map[[3]string]bool{}}
+	return &goalSearch{
+		surroundings: func() (fence.Surroundings, error) { return around, nil },
+		home:         newHomeSearch(around.Home, runtime.GOOS),
+		opened:       map[string]bool{},
+		listed:       map[[3]string]bool{},
+	}
 }
 
 // addMachine adds the Goals of a runtime root, and of the enclosing project unless c names a location.
@@ -85,7 +97,7 @@ func (s *goalSearch) addMachine(root string, c goals.Choice, around fence.Surrou
 			s.addRegistry(pathname.Resolve(own, entry.Text("repo")), root, "")
 		}
 	}
-	s.addStores(root, around)
+	s.addStores(root)
 }
 
 func (s *goalSearch) add(set *goals.Set) {
@@ -120,7 +132,7 @@ func (s *goalSearch) addRegistry(path, root, given string) {
 
 // addStores adds the Goals that have files in the runtime root, but were not found in any registry so far. One
 // whose project is not found either counts only if it has a store or a selector, as a Goal that was handed over does.
-func (s *goalSearch) addStores(root string, around fence.Surroundings) {
+func (s *goalSearch) addStores(root string) {
 	stores := map[string]bool{}
 	for _, pattern := range []string{"authority/sqlite-v0/authority-*.sqlite", "authority/file-v0/authority-store-*.json", "authority/provider-*.json"} {
 		names, _ := fs.Glob(os.DirFS(root), pattern) // Glob fails only on a malformed pattern
@@ -128,7 +140,6 @@ func (s *goalSearch) addStores(root string, around fence.Surroundings) {
 			stores[filepath.Join(root, filepath.FromSlash(name))] = true
 		}
 	}
-	var projects []string
 	for _, id := range append(s.idsUnder(root), goalIDsInRoot(root)...) {
 		place, err := authority.NewPlace(root, id)
 		if err != nil {
@@ -143,14 +154,16 @@ func (s *goalSearch) addStores(root string, around fence.Surroundings) {
 		}
 		transfer, _ := record.Open(manifest.Open(place)) // the Goal's command reports a damaged record
 		if transfer == nil {
-			if projects == nil {
-				projects = registriesInHome(around.Home)
-			}
-			s.addProjectOf(place, projects)
+			s.addProjectOf(place, s.home.open())
+		}
+		if transfer == nil && hasStore && !s.listed[[3]string{root, id}] {
+			s.addProjectOf(place, s.home.private())
 		}
 		if hasStore && !s.listed[[3]string{root, id}] {
 			s.add(&goals.Set{Choice: goals.Choice{RuntimeRoot: root}, Root: root, IDs: []string{id}})
-			s.found[len(s.found)-1].inTransfer = transfer != nil
+			added := &s.found[len(s.found)-1]
+			added.inTransfer = transfer != nil
+			added.isHandedOver = transfer != nil && transfer.State == record.HandedOver
 		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(stores)) {
@@ -188,34 +201,6 @@ func goalIDsInRoot(root string) (ids []string) {
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
-}
-
-// privateFolders are directly below the home folder. They hold no projects, and macOS asks the user before a program
-// may read in them.
-var privateFolders = []string{"Library", "Pictures", "Music", "Movies"}
-
-// registriesInHome lists the registries of the projects up to three levels below the home folder, the nearest first.
-func registriesInHome(home string) []string {
-	paths := []string{}
-	if home == "" {
-		return paths
-	}
-	addMatches := func(folder, pattern string) {
-		names, _ := fs.Glob(os.DirFS(folder), pattern+".loopx/registry.json") // Glob fails only on a malformed pattern
-		for _, name := range names {
-			paths = append(paths, filepath.Join(folder, filepath.FromSlash(name)))
-		}
-	}
-	addMatches(home, "")
-	children, _ := os.ReadDir(home) // an unreadable folder shows no projects
-	for depth := range 3 {
-		for _, child := range children {
-			if name := child.Name(); !strings.HasPrefix(name, ".") && !slices.Contains(privateFolders, name) {
-				addMatches(filepath.Join(home, name), strings.Repeat("[^.]*/", depth))
-			}
-		}
-	}
-	return paths
 }
 
 // addProjectOf adds a Goal if one of the registries has its entry. A copy of that registry in a clone of the

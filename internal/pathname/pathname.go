@@ -42,6 +42,37 @@ func WorkingDirectory() (string, error) {
 	return folder, os.NewSyscallError("getwd", err)
 }
 
+// InShell returns $PWD if that names the given folder, and otherwise "". It keeps the links that the user has followed.
+func InShell(folder string) string {
+	typed := filepath.Clean(os.Getenv("PWD"))
+	first, errFirst := os.Stat(typed)
+	second, errSecond := os.Stat(folder)
+	if !filepath.IsAbs(typed) || errFirst != nil || errSecond != nil || !os.SameFile(first, second) {
+		return ""
+	}
+	return typed
+}
+
+// TrueCase spells each name of an absolute path as its folder lists it. macOS also accepts other cases.
+func TrueCase(path string) string {
+	if path == filepath.Dir(path) {
+		return path
+	}
+	parent := TrueCase(filepath.Dir(path))
+	typed := filepath.Base(path)
+	listed := typed
+	entries, _ := os.ReadDir(parent) // in an unreadable folder, the name stays as it is
+	for _, entry := range entries {
+		if entry.Name() == typed {
+			return filepath.Join(parent, typed)
+		}
+		if strings.EqualFold(entry.Name(), typed) {
+			listed = entry.Name()
+		}
+	}
+	return filepath.Join(parent, listed)
+}
+
 // Abs is filepath.Abs against [WorkingDirectory], for a path that is passed to LoopX.
 func Abs(path string) (string, error) {
 	if windows || filepath.IsAbs(path) {

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -17,7 +18,21 @@ func Enclosing(folder string) string {
 }
 
 // Nearest is like Enclosing, but also returns a registry that belongs to another user.
+//
+// If folder is in no project, the user may have entered it through a link that leads out of one. Only the shell's
+// name for the folder shows that.
 func Nearest(folder string) (path string, isForeign bool) {
+	if path, isForeign = findAbove(folder); path != "" {
+		return path, isForeign
+	}
+	if path, isForeign = findAbove(pathname.InShell(folder)); path == "" {
+		return "", false
+	}
+	project := pathname.Resolve(filepath.Dir(filepath.Dir(path)), "")
+	return filepath.Join(pathname.TrueCase(project), ".loopx", "registry.json"), isForeign
+}
+
+func findAbove(folder string) (path string, isForeign bool) {
 	for below := ""; folder != below; below, folder = folder, filepath.Dir(folder) {
 		path := filepath.Join(folder, ".loopx", "registry.json")
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
