@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/reversal"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
@@ -56,6 +57,9 @@ func (g *Goal) ParseTarget(text string) (Target, error) {
 	if _, named := storename.Parse(text); named || text == "" {
 		return g.completeTarget(Target{Kind: authority.Kind(text)})
 	}
+	if storename.IsMarkdown(text) {
+		return Target{}, g.markdownTargetError()
+	}
 	at, err := store.Parse(text)
 	if err = cmp.Or(err, hold.Selectable(at.Kind)); err != nil {
 		return Target{}, asAPIError(err)
@@ -69,6 +73,17 @@ func (g *Goal) ParseTarget(text string) (Target, error) {
 		ref.Path = "" // the default location, however it was spelled
 	}
 	return Target{Kind: at.Kind, Path: ref.Path}, asAPIError(err)
+}
+
+// markdownTargetError refuses the Markdown files as a target, and says whether a rollback still leads to them.
+func (g *Goal) markdownTargetError() error {
+	refuse := func(cause string) *Error {
+		return hold.Refuse(hold.KindUsage, "store_url_invalid", "Markdown files cannot be a target: %s", cause)
+	}
+	if g.Flow.Folder != nil && reversal.IsMarkdownOutOfReach(g.Flow.Folder) {
+		return refuse(reversal.DescribeEnd(authority.KindLegacy) + ", since its latest migration has no rollback to them")
+	}
+	return refuse("only the `rollback` of a migration from them returns a Goal there")
 }
 
 func (g *Goal) completeTarget(t Target) (Target, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/reversal"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -46,7 +47,7 @@ func (a *adoption) planWhichCopyContinues(ctx context.Context) (err error) {
 		a.addDivergenceHold(a.copies[i])
 	}
 	if a.closesManifest = a.snap.Manifest != nil && !a.manifestStaysValid(); a.closesManifest {
-		a.addPlanEffect("close the manifest: that migration can no longer be rolled back; use cutover to move the Goal")
+		a.addPlanEffect(reversal.DescribeClosing(a.snap.Manifest) + "; use cutover to move the Goal")
 	}
 	if err := a.addHoldIfRecordedCommitsLost(ctx); err != nil {
 		return err

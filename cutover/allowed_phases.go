@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reversal"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -35,6 +36,21 @@ func allowedInPhase(command string, phase manifest.Phase) bool {
 func startsMigration(command string, phase manifest.Phase) bool {
 	begins := command == CommandFreeze || command == CommandImport || command == CommandCutover
 	return begins && (phase.Closed() || phase == manifest.PhasePromoted)
+}
+
+// refuseInPhase is wrongPhaseError for a Goal whose earlier migrations can be read. A second rollback is meant for
+// the migration before m, so its refusal says what became of that rollback.
+func (f *Flow) refuseInPhase(command string, m *manifest.Manifest) error {
+	if command != CommandRollback || m == nil || m.Phase != manifest.PhaseRolledBack {
+		return wrongPhaseError(command, m)
+	}
+	previous := reversal.Previous(f.Folder, m)
+	if previous == nil {
+		return wrongPhaseError(command, m)
+	}
+	return hold.Refuse(hold.KindRefused, "wrong_phase", "%s, and because of that move %s",
+		describePhase(command, m), reversal.DescribeEnd(previous.Source.Kind)).
+		WithRemedy("to move it to another store, use `cutover`")
 }
 
 // wrongPhaseError says why a command does not apply to migration m, which may be nil.

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/reversal"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // Note is one labelled row of a preview or a result.
@@ -27,9 +30,12 @@ type Summary struct {
 	Flushes time.Duration `json:"-"`
 	// Supersedes names an earlier migration that cannot be rolled back after this one.
 	Supersedes string `json:"supersedes,omitempty"`
+	// EndsRollbackTo is the store that the rollback of that migration leads to. It is empty if prune has already
+	// ended that rollback.
+	EndsRollbackTo authority.Kind `json:"ends_rollback_to,omitempty"`
 }
 
-// previewNotesOnOptions returns preview notes for options that the plan's other fields do not show.
+// previewNotesOnOptions returns preview notes for what the request does that the plan's other fields do not show.
 func (pl planner) previewNotesOnOptions() (notes []Note) {
 	if pl.r.UpgradeJournal {
 		notes = append(notes, Note{"Format", "the journal is rewritten in format v1"})
@@ -40,7 +46,7 @@ func (pl planner) previewNotesOnOptions() (notes []Note) {
 	if text := pl.describeRehearsedLoopX(); text != "" {
 		notes = append(notes, Note{"Rehearsal", text})
 	}
-	return notes
+	return append(notes, pl.previewNotesOnOpenTurns()...)
 }
 
 // describeRehearsedLoopX says if the given rehearsal shows nothing about the installed LoopX.
@@ -78,5 +84,17 @@ func (pl planner) summarizePlan(p Plan) Summary {
 	case CommandPromote:
 		s.Supersedes = pl.seen.Snapshot.Manifest.Previous
 	}
+	if s.Supersedes != "" {
+		s.EndsRollbackTo = pl.findEndedRollback()
+	}
 	return s
+}
+
+// findEndedRollback returns the store that the Goal can be rolled back to until another migration is promoted, or "".
+func (pl planner) findEndedRollback() authority.Kind {
+	m := pl.seen.Snapshot.Manifest
+	if m != nil && m.Phase != manifest.PhasePromoted {
+		m = reversal.Previous(pl.f.Folder, m)
+	}
+	return reversal.Destination(m)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
@@ -34,8 +35,8 @@ func Parse(text string) (Location, error) {
 		return parseServerURL(text)
 	}
 	scheme, path, found := strings.Cut(text, ":")
-	if name := strings.ToLower(text); !found && (name == "markdown" || name == "legacy" || strings.HasSuffix(name, ".md")) {
-		return Location{}, invalidURL("Markdown files cannot be named as a store: `rollback` returns a Goal to them, and `status` compares them with its store")
+	if storename.IsMarkdown(text) {
+		return Location{}, invalidURL("Markdown files cannot be named as a store: `status` compares them with its store")
 	}
 	if !found && !strings.EqualFold(text, "sqlite") && !strings.EqualFold(text, "file") {
 		return Location{}, invalidURL("unknown store; use sqlite, file, postgres, or a URL such as file:DIR")

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/advice"
@@ -184,8 +185,6 @@ func (b *batch) describePlan(r *goalRow) string {
 		text = "to " + wording.Store(p.Source.Kind)
 	case p.Mode != nil:
 		text = "migrate, as " + p.Mode.To
-	case p.Summary.Supersedes != "":
-		text = "migrate; the earlier migration becomes final"
 	}
 	switch r.shownStatus() {
 	case goalUnconfirmed:
@@ -280,6 +279,9 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 			notes = append(notes, cutover.Note{Label: "Turns", Text: explainWithheldTurn(report.Turn)})
 		}
 	}
+	if row.Status == goalMoved && row.store == authority.KindLegacy {
+		notes = append(notes, wording.BackupAdvice)
+	}
 	if row.Status == goalMoved { // the overview has shown the consequences
 		return slices.DeleteFunc(notes, func(n cutover.Note) bool { return isServerCaveat(n.Label, n.Text) })
 	}
@@ -291,8 +293,12 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 	if b.request.Command != cutover.CommandCutover {
 		return notes
 	}
-	return slices.Concat(notes, wording.Move{Place: home.Place, Registration: home.Registration, From: row.store, To: b.request.To.Kind,
+	notes = slices.Concat(notes, wording.Move{Place: home.Place, Registration: home.Registration, From: row.store, To: b.request.To.Kind,
 		Several: true, Shorten: b.shortenPath}.Consequences())
+	if text := wording.Rollback(planOf(row.answer)); text != "" {
+		notes = append(notes, cutover.Note{Label: "Rollback", Text: text})
+	}
+	return notes
 }
 
 // repairsTable says what gives agents their turns back, for each moved Goal that gives none.

@@ -28,7 +28,7 @@ func TestFreezeNamesTheRehearsalThatPromoteTakes_Slow(t *testing.T) {
 	m.Sh("loopx-migrate " + freeze + " --yes && loopx-migrate import --yes && loopx-migrate compare --yes")
 	m.Expect("loopx-migrate rehearse", 3, "a frozen Goal cannot be rehearsed", "abort")
 	m.Expect("loopx-migrate promote --rehearsal FILE --yes", 0, "Migrated harbour-crane to PostgreSQL")
-	m.Expect("loopx-migrate freeze --to sqlite", 0, "can never be rolled back again")
+	m.Expect("loopx-migrate freeze --to sqlite", 0, "the earlier migration from the journal can no longer be rolled back")
 }
 
 func TestFreezeOfALongHistoryNamesTheQualification(t *testing.T) {

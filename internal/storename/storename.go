@@ -36,3 +36,9 @@ func URL(text, server string) (string, bool) {
 	}
 	return string(kind) + ":", true
 }
+
+// IsMarkdown reports whether text is an attempt to name the Markdown files, which have no name as a store.
+func IsMarkdown(text string) bool {
+	name := strings.ToLower(text)
+	return name == "markdown" || name == "legacy" || strings.HasSuffix(name, ".md") && !strings.Contains(name, ":")
+}

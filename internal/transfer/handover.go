@@ -21,6 +21,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/reversal"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -49,7 +50,7 @@ func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cut
 			} else if len(hosts) > 0 {
 				p.Notes = append(p.Notes, newNote("Hosts", "these lose access, and need a new invitation from the machine that restores the file: "+strings.Join(hosts, ", ")))
 			}
-			p.Notes = slices.Concat(p.Notes, notesOnMarkdownOriginals(f), notesOnGivenUpServers(f))
+			p.Notes = slices.Concat(p.Notes, notesOnEndedRollback(f), notesOnMarkdownOriginals(f), notesOnGivenUpServers(f))
 			others, err := side.Left(ctx, f.Goal(), source.Store)
 			if others != "" {
 				p.Notes = append(p.Notes, newNote("Server", others))
@@ -73,6 +74,16 @@ func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cut
 		result.Notes = slices.Concat(result.Notes, notesOnMarkdownOriginals(f), notesOnGivenUpServers(f))
 	}
 	return result, err
+}
+
+// notesOnEndedRollback says that a migration's rollback does not travel in a backup.
+func notesOnEndedRollback(f *cutover.Flow) []cutover.Note {
+	snapshot, _ := f.Folder.Load() // an unreadable manifest allows no rollback
+	destination := reversal.Destination(snapshot.Manifest)
+	if destination == "" {
+		return nil
+	}
+	return []cutover.Note{newNote("Rollback", "once the file is restored, "+reversal.DescribeEnd(destination))}
 }
 
 // notesOnMarkdownOriginals names the copies of Markdown files that migrations have saved. They may have lines that no

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/reversal"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
@@ -117,7 +118,7 @@ func (x *restore) listEffects() (effects []string) {
 	add(x.keepsStore || len(x.differences) > 0 || len(x.here.status.Observation.Stores()) > 0 || x.here.state != nil,
 		"keep each version that loses in the Goal's quarantine folder")
 	if m := x.here.status.Manifest; m != nil && replaces {
-		add(true, fmt.Sprintf("close migration %s, which can then no longer be rolled back", m.MigrationID))
+		add(true, reversal.DescribeClosing(m))
 	}
 	add(gateway.Joined(x.f.Place), "remove this host's token for the service; the Goal is then this host's own")
 	add(replaces || x.changesNonStoreParts(), "write the Goal's files and its registry entry")

@@ -27,6 +27,12 @@ type Move struct {
 	Shorten func(path string) string
 }
 
+// BackupAdvice follows a move from Markdown files, which git or a backup of the project may have covered.
+var BackupAdvice = cutover.Note{
+	Label: "Backup",
+	Text:  "the store is outside git; back it up with loopx-migrate export --all --to backup:FOLDER",
+}
+
 // Consequences says what a move changes for the user, where the data is afterwards, and where the
 // original is kept. The notes have paths, and are for the terminal only.
 func (m Move) Consequences() (notes []cutover.Note) {
@@ -49,6 +55,9 @@ func (m Move) Consequences() (notes []cutover.Note) {
 		add("Location", m.Shorten(m.Place.FileDir())+outside)
 	case m.To == authority.KindLegacy && m.Registration.StateFile != "":
 		add("Location", m.Shorten(m.Registration.StateFile))
+	}
+	if m.Done && m.From == authority.KindLegacy {
+		notes = append(notes, BackupAdvice)
 	}
 	if m.Several {
 		original = filepath.Dir(folder.Dir())

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reversal"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
@@ -105,19 +106,20 @@ func Changes(p cutover.Plan) string {
 	return ""
 }
 
-// Rollback says how a plan can be reverted.
+// Rollback says how a plan can be reverted, and which earlier rollback it ends.
 func Rollback(p cutover.Plan) string {
+	ended := p.Summary.EndsRollbackTo
 	switch {
-	case p.Command == cutover.CommandFreeze && p.Summary.Supersedes != "":
-		return "abort unfreezes the Goal; after promote, migration " + p.Summary.Supersedes + " can never be rolled back again"
+	case p.Command == cutover.CommandFreeze && ended != "":
+		return "abort unfreezes the Goal; after promote, " + reversal.DescribeEnd(ended)
 	case p.Command == cutover.CommandFreeze && p.Source.Kind == authority.KindLegacy:
 		return "abort unfreezes the Goal; after promote and a rollback, agents need LoopX 1.4.2 or earlier"
 	case p.Command == cutover.CommandFreeze:
 		return "abort unfreezes the Goal"
 	case p.Command != cutover.CommandCutover && p.Command != cutover.CommandPromote:
 		return ""
-	case p.Summary.Supersedes != "":
-		return "to " + p.Source.Kind.Called() + " only: migration " + p.Summary.Supersedes + " can never be rolled back again"
+	case ended != "":
+		return "to " + p.Source.Kind.Called() + " only: " + reversal.DescribeEnd(ended)
 	case p.Source.Kind == authority.KindLegacy:
 		return "keeps later work, but agents then need LoopX 1.4.2 or earlier"
 	}

@@ -1,0 +1,57 @@
+// Package reversal says where the rollback of a migration leads, and words the end of that rollback for every
+// command that ends it.
+package reversal
+
+import (
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// Destination returns the store that a rollback of m leads to, or "" if m has no rollback. m may be nil.
+func Destination(m *manifest.Manifest) authority.Kind {
+	if m == nil || m.Phase != manifest.PhasePromoted || m.Final() {
+		return ""
+	}
+	return m.Source.Kind
+}
+
+// Previous returns the migration that was current when m began, or nil if there was none or it cannot be read.
+func Previous(folder *manifest.Folder, m *manifest.Manifest) *manifest.Manifest {
+	if m == nil || m.Previous == "" {
+		return nil
+	}
+	closed, _ := folder.LoadClosed(m.Previous) // manifest verify reports a damaged one
+	return closed.Manifest
+}
+
+// DescribeEnd says what it means that the rollback to a store ends. cutover reaches every other store, but only a
+// rollback leads to the Markdown files.
+func DescribeEnd(destination authority.Kind) string {
+	if destination == authority.KindLegacy {
+		return "the Goal can never return to the Markdown files"
+	}
+	return "the earlier migration from " + destination.Called() + " can no longer be rolled back"
+}
+
+// DescribeClosing is the step of a plan that closes the manifest m because another store takes over.
+func DescribeClosing(m *manifest.Manifest) string {
+	const step = "close the manifest"
+	if destination := Destination(m); destination != "" {
+		return step + ": " + DescribeEnd(destination)
+	}
+	return step
+}
+
+// IsMarkdownOutOfReach reports whether the manifest shows that no command leads the Goal to Markdown files.
+func IsMarkdownOutOfReach(folder *manifest.Folder) bool {
+	snapshot, _ := folder.Load() // an unreadable manifest shows nothing
+	m := snapshot.Manifest
+	if m == nil {
+		return false
+	}
+	if m.Source.Kind == authority.KindLegacy {
+		return m.Final()
+	}
+	isPublished := m.Promotion != nil
+	return isPublished || Destination(Previous(folder, m)) != authority.KindLegacy
+}
