@@ -33,6 +33,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/build"
+	"github.com/loopx-project/loopx-migrate/internal/hiddenstore"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
@@ -190,7 +191,8 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 	if err != nil {
 		return s, asAPIError(err)
 	}
-	if newest := s.Position.Newest(); newest.Cursor != 0 {
+	// A hidden store's commits do not belong in the records of the root that the registry names.
+	if newest := s.Position.Newest(); newest.Cursor != 0 && hiddenstore.Find(flow.Place, flow.Registration) == nil {
 		_ = side.Remember(ctx, flow.Goal(), newest) // status must work on a read-only disk
 	}
 	return s, nil

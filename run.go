@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/hiddenstore"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/servertarget"
@@ -69,6 +70,9 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	r, err := g.completeRequest(r)
 	if err != nil {
 		return Result{}, asAPIError(err)
+	}
+	if err := hiddenstore.Check(g.Flow.Place, g.Flow.Registration); err != nil {
+		return Result{}, err
 	}
 	flow, release := g.flowWithConnectionPool()
 	defer release()

@@ -193,7 +193,7 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, freshRep
 	if h.Joined && h.err != nil {
 		h.Cause = hold.AsRefusal(h.err).Sentence
 	}
-	if x.checkRegistryOfJoinedHost() {
+	if x.checkRegistryOfJoinedHost() || x.checkStoreIsHidden(ctx) {
 		return
 	}
 	h.Shared.Reach = x.findHowAgentsConnect(ctx)
@@ -218,6 +218,7 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, freshRep
 	}
 	x.checkLoopXCanUseGoal(ctx, head, freshReport)
 	x.checkTodosFitLoopXRequest(ctx, head)
+	x.checkRegistriesLeadHere()
 	x.checkGoalIsRegistered()
 	if h.Answer == yes && seen.Authority().Tenant != "" && !h.Shared.Reach.ByHook() {
 		h.needsExec = true

@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/hiddenstore"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/writable"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -101,7 +102,8 @@ func (x examination) reportMissingStore() {
 	for i := range migrations {
 		migrations[i].Need = "make sure that the store is gone for good, since this starts a new history"
 	}
-	const findStore = "mount the runtime root's disk, restore a backup, or name the right root with --runtime-root"
+	const findStore = "mount the runtime root's disk, restore a backup, " +
+		"or set the registry's common_runtime_root to the root that has the store"
 	restore := x.Position.Remedy(findStore, Request{Command: "status"})
 	restore.Ends = ""
 	const getInvitation = "get an invitation from the machine that has the store, if this is a clone"
@@ -117,12 +119,21 @@ func (x examination) reportMissingProject(ctx context.Context, inStore bool) {
 	const cause = "its project folder is gone"
 	remedy := "if the project was moved, correct its repo in the registry; if it was deleted, run `" +
 		screen.Shell([]string{"loopx", "retire-global-goal", "--goal-id", x.f.Place.GoalID(), "--execute"}) + "`"
+	moved := hiddenstore.MovedProject(x.f.Registration)
+	if moved != "" {
+		remedy = "in " + x.f.Registration.Path + ", set repo to " + moved
+	}
 	if !inStore {
 		x.markWritesBlocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: cause, Remedy: remedy})
 		return
 	}
 	if x.findLoopXRelease(ctx).NeedsStateFile() {
 		x.markAgentsGetNoTurn(legacy.CodeStateMissing, cause, remedy, Request{Command: "status"})
+		return
+	}
+	if moved != "" { // a warning may not contain a path
+		x.Health.warn(legacy.CodeStateMissing, "its project has moved, and the registry's repo names the old folder")
+		x.suggestNextStep(remedy, Request{Command: "status"})
 		return
 	}
 	x.Health.warn(legacy.CodeStateMissing, cause+", and the store stays in the runtime root: "+remedy)

@@ -71,6 +71,8 @@ func (e *env) showOtherProject(a *answer.Answer, flow *cutover.Flow, plan *cutov
 	}
 }
 
+const rehearseOnCopy = "To try a move on a copy, use loopx-migrate rehearse"
+
 // otherProjectNotes warns a user who works in a copy of the project that the original is what moves. The note has a
 // path, and is for the terminal only.
 func (e *env) otherProjectNotes(goal goals.Home) []cutover.Note {
@@ -79,7 +81,7 @@ func (e *env) otherProjectNotes(goal goals.Home) []cutover.Note {
 		return nil
 	}
 	text := "the Goal belongs to " + e.shortenPath(goal.Registration.Project) + ", not to this folder, and moves for the agents there. " +
-		"To try a move on a copy, use loopx-migrate rehearse"
+		rehearseOnCopy
 	return []cutover.Note{{Label: "Project", Text: text}}
 }
 

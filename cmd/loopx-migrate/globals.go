@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/hiddenstore"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -47,13 +48,14 @@ type globals struct {
 	timeout, lockTimeout               time.Duration
 }
 
-// Home opens the selected Goal and returns its location.
+// Home opens the selected Goal and returns its location. It refuses a Goal whose store the registry hides.
 func (g globals) Home() (goals.Home, error) {
 	goal, err := g.open()
 	if err != nil {
 		return goals.Home{}, err
 	}
-	return goals.Home{Place: goal.Flow.Place, Registration: goal.Flow.Registration}, nil
+	home := goals.Home{Place: goal.Flow.Place, Registration: goal.Flow.Registration}
+	return home, hiddenstore.Check(home.Place, home.Registration)
 }
 
 // readGlobals reads the global flags, and validates them as far as it can without reading a file. In

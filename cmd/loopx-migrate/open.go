@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/coprocess"
+	"github.com/loopx-project/loopx-migrate/internal/hiddenstore"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -96,13 +97,13 @@ func (e *env) printGoalLocation(g globals, found goals.Choice, project string) {
 	_, _ = fmt.Fprintln(e.stderr, screen.Prose(e.stderr, screen.Clean(said))) // a closed stderr must not stop the command
 }
 
-// openFlow returns the engine for the Goal that the flags select.
+// openFlow returns the engine for the Goal that the flags select. It refuses a Goal whose store the registry hides.
 func (e *env) openFlow(g globals) (*cutover.Flow, error) {
 	goal, err := e.openGoal(g)
 	if err != nil {
 		return nil, err
 	}
-	return goal.Flow, nil
+	return goal.Flow, hiddenstore.Check(goal.Flow.Place, goal.Flow.Registration)
 }
 
 // disposableFlow returns the engine for a disposable copy of a Goal. No agent works on it, so LoopX does not

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
 )
 
 // selectGoals returns the Goals that a command with --all acts on, and the others that were found.
@@ -44,6 +45,12 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 		other := otherGoal{Sentence: found.Excluded}
 		if found.Err != nil {
 			other.Sentence = hold.AsRefusal(found.Err).Sentence
+		}
+		if found.Original != "" {
+			other.Sentence += "; the Goal belongs to " + e.shortenPath(found.Original)
+		}
+		if found.Original != "" && wording.Moves(e.words[0]) {
+			other.Sentence += ". " + rehearseOnCopy
 		}
 		table.Add(found.ID + ": " + other.Sentence)
 		if found.Set != nil {

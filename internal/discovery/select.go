@@ -6,6 +6,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/hiddenstore"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 )
@@ -36,6 +37,7 @@ func SelectGoals(c goals.Choice, around fence.Surroundings) (selected, others []
 		case found.Err != nil:
 		case found.Set.Choice.Registry == project && project != "" && isCopyFromElsewhere(found, around.Home):
 			found.Excluded = "this project's registry has the paths of another machine or folder"
+			found.Original = findOriginalProject(found, around.Folder)
 		case found.Set == first, found.Set.Choice.Registry == project && project != "" && !isForeign:
 			selected = append(selected, found)
 			continue
@@ -51,6 +53,23 @@ func SelectGoals(c goals.Choice, around fence.Surroundings) (selected, others []
 		s.markOtherProjects(selected, project)
 	}
 	return selected, others, nil
+}
+
+// SelectGoalsToMonitor divides the Goals of FindGoals for a monitor, which changes nothing and must miss none. It
+// leaves out only those on which no agent is meant to work: a Goal that was handed over, or that no registry lists.
+func SelectGoalsToMonitor(c goals.Choice, around fence.Surroundings) (selected, others []Found, err error) {
+	all, err := FindGoals(c, around)
+	for _, found := range all {
+		switch {
+		case found.isHandedOver:
+		case found.Set != nil && found.Set.Choice.Registry == "" && !found.inTransfer:
+			found.Excluded = "no registry that was found lists it"
+			others = append(others, found)
+		default:
+			selected = append(selected, found)
+		}
+	}
+	return selected, others, err
 }
 
 // markOtherProjects marks the Goals that are not in a project's registry. If that cannot be read, none is in it.
@@ -85,8 +104,21 @@ func SplitOffTwins(selected []Found) (unique, twins []Found) {
 	return unique, twins
 }
 
-// isCopyFromElsewhere reports whether a Goal's registry was written for another folder, as in a git clone.
+// findOriginalProject returns the project on this machine of which folder is a copy, or "".
+func findOriginalProject(found Found, folder string) string {
+	goal, err := found.Set.Home(found.ID)
+	if err != nil || !pathname.Exists(goal.Registration.Project) || !IsInCopyOfProject(folder, goal) {
+		return ""
+	}
+	return goal.Registration.Project
+}
+
+// isCopyFromElsewhere reports whether a Goal's registry was written for another folder, as in a git clone. A project
+// that has moved together with its store is no copy.
 func isCopyFromElsewhere(found Found, home string) bool {
+	if goal, err := found.Set.Home(found.ID); err == nil && hiddenstore.Find(goal.Place, goal.Registration) != nil {
+		return false
+	}
 	path, root := found.Set.Choice.Registry, found.Set.Root
 	entries, _ := registry.Read(path) // the set was read from it
 	isRootLocal := pathname.Exists(root) || pathname.Within(root, home) || pathname.Within(root, projectOf(path))

@@ -1,0 +1,73 @@
+package cutover
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/hiddenstore"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
+)
+
+// checkStoreIsHidden reports whether the registry leads away from the Goal's store. All other findings would then be
+// about the wrong place, so the status describes the place where the store is.
+func (x examination) checkStoreIsHidden(ctx context.Context) (isHidden bool) {
+	hidden := hiddenstore.Find(x.f.Place, x.f.Registration)
+	if hidden == nil {
+		return false
+	}
+	there := *x.f
+	there.Place = hidden.Place
+	there.Folder = manifest.Open(hidden.Place)
+	// The store's other faults are reported once the registry leads to it.
+	if record, seen, err := there.observeGoalUntilStable(ctx); err == nil {
+		x.Manifest = record.Manifest
+		x.Observation = seen.Observation
+		x.Position = position.Locate(record, seen)
+		x.Verdict = x.Position.Authority
+		x.State = x.Position.State()
+	}
+	x.reportHiddenStore(hidden)
+	return true
+}
+
+// checkRegistriesLeadHere examines a Goal that was named by its runtime root alone. Agents use a registry instead,
+// which may lead elsewhere.
+func (x examination) checkRegistriesLeadHere() {
+	if x.f.Registration.Path != "" || x.Health.Answer == no {
+		return
+	}
+	folder, _ := pathname.WorkingDirectory() // without one, there is no enclosing project
+	for _, path := range []string{registry.Enclosing(folder), filepath.Join(x.f.Place.Root(), registry.Global)} {
+		entry, err := fence.ReadRegistry(path, x.f.Place.GoalID())
+		if err != nil || entry.RuntimeRoot == "" {
+			continue
+		}
+		named, err := authority.NewPlace(entry.RuntimeRoot, x.f.Place.GoalID())
+		if err != nil {
+			continue
+		}
+		hidden := hiddenstore.Find(named, entry)
+		if hidden != nil && pathname.Same(hidden.Place.Root(), x.f.Place.Root()) {
+			x.reportHiddenStore(hidden)
+			return
+		}
+	}
+}
+
+func (x examination) reportHiddenStore(hidden *hiddenstore.Store) {
+	code := "two_runtime_roots"
+	if hidden.InStateFile != "" {
+		code = showsOtherStore
+	}
+	x.Health = Health{Agents: position.AgentsNothing, goal: x.Health.goal}
+	x.Health.downgradeAnswer(no, code, hidden.Cause())
+	x.Health.err = hold.Refuse(hold.KindUnproved, code, "%s", hidden.Cause())
+	x.Next = []Way{x.Position.Remedy(hidden.Remedy(), Request{Command: "status"})}
+	x.Idle = false
+}
