@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/strict"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -78,6 +79,9 @@ func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 	if c.Command.Name == migrate.Export {
 		return e.exportAll(ctx, c, g)
 	}
+	if c.Bool("strict") {
+		return e.checkAllGoalsStrictly(ctx, g)
+	}
 	selected, others, err := e.selectGoals(g.Choice)
 	if err != nil {
 		return nil, err
@@ -120,7 +124,10 @@ func (e *env) newGoalRows(all []discovery.Found) []*goalRow {
 func (e *env) examineAllGoals(ctx context.Context, rows []*goalRow) (*answer.Answer, error) {
 	var failing, stopped []*goalRow
 	for _, row := range rows {
-		a := row.command.run(ctx)
+		a := row.answer
+		if row.command != nil {
+			a = row.command.run(ctx)
+		}
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
@@ -145,10 +152,10 @@ func (e *env) examineAllGoals(ctx context.Context, rows []*goalRow) (*answer.Ans
 	slices.SortStableFunc(failing, byExit)
 	slices.SortStableFunc(stopped, byExit)
 	switch {
-	case len(stopped) > 0 && stopped[0].answer.Refusal == nil:
+	case len(stopped) > 0 && !stopped[0].failsPlainStatus():
 		a.Sentence += " " + view.Sentence(healthOf(stopped[0].answer).Summary)
 		a.Next = e.commandForBlockedGoals(stopped, rows)
-	case len(failing) > 0:
+	case len(failing) > 0 && slices.Concat(stopped, failing)[0].command != nil:
 		first := slices.Concat(stopped, failing)[0]
 		a.Next = first.commandForGoal(first.command.words...)
 		if migrating := slices.DeleteFunc(slices.Clone(stopped), func(r *goalRow) bool { return !r.needsCutover() }); len(migrating) > 0 {
@@ -168,6 +175,9 @@ func showStatuses(a *answer.Answer, rows []*goalRow) {
 		health := healthOf(row.answer)
 		if health.Answer == "" {
 			health = cutover.Unexamined(row.Goal, row.answer.Refusal)
+		}
+		if row.Reason == strict.Code && health.Answer == "yes" && !strict.HasFailingWarning(health) {
+			health.Warnings = append(health.Warnings, cutover.Warning{Summary: row.Sentence}) // no other row would say why
 		}
 		found[i] = goals.State{Goal: row.Goal, Authority: string(row.store), State: row.Status, Health: &health}
 	}
@@ -193,9 +203,14 @@ func showInspections(a *answer.Answer, rows []*goalRow) {
 	a.Show(table, problems.table("Needs attention"))
 }
 
+// failsPlainStatus reports whether the Goal's status would fail even without --strict.
+func (r *goalRow) failsPlainStatus() bool {
+	return r.answer.Refusal != nil && r.Reason != strict.Code
+}
+
 // needsCutover reports whether agents cannot work on the Goal only because it has not been migrated.
 func (r *goalRow) needsCutover() bool {
-	return healthOf(r.answer).Answer == "no" && r.answer.Refusal == nil && len(r.answer.Next) > 0 && r.answer.Next[0] == cutover.CommandCutover
+	return healthOf(r.answer).Answer == "no" && !r.failsPlainStatus() && len(r.answer.Next) > 0 && r.answer.Next[0] == cutover.CommandCutover
 }
 
 // commandForBlockedGoals returns the next command for the first Goal on which agents cannot work. If several
@@ -203,7 +218,7 @@ func (r *goalRow) needsCutover() bool {
 func (e *env) commandForBlockedGoals(stopped, all []*goalRow) []string {
 	first := stopped[0]
 	shouldStay := func(r *goalRow) bool {
-		isBlocked := r.store == "" || r.store == authority.KindLegacy && r.answer.Refusal != nil
+		isBlocked := r.store == "" || r.store == authority.KindLegacy && r.failsPlainStatus()
 		isUnmigrated := slices.Index(r.answer.Next, cutover.CommandCutover) == 0 && r.store != authority.KindPostgreSQL
 		return !isUnmigrated && r.store != authority.KindSQLite && !isBlocked
 	}
@@ -216,7 +231,7 @@ func (e *env) commandForBlockedGoals(stopped, all []*goalRow) []string {
 	next := []string{cutover.CommandCutover, "--all", "--to", "sqlite"}
 	selected, _, err := e.selectGoals(e.globals.Choice)
 	isListed := func(found discovery.Found, r *goalRow) bool {
-		return found.Set.Choice.Registry == r.command.choice.Registry
+		return r.command != nil && found.Set.Choice.Registry == r.command.choice.Registry
 	}
 	if err != nil || !slices.EqualFunc(selected, all, isListed) {
 		return append([]string{"--registry=" + first.command.choice.Registry}, next...)

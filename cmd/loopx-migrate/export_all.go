@@ -77,15 +77,26 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 
 // findGoalsToBackUp returns a row for each Goal, and a blocked row for each registry or store whose Goals
 // cannot be listed.
-func (e *env) findGoalsToBackUp(g globals) (rows []*goalRow, err error) {
+func (e *env) findGoalsToBackUp(g globals) ([]*goalRow, error) {
 	around, err := e.readSurroundings()
 	if err != nil {
 		return nil, err
 	}
 	all, err := discovery.FindGoals(g.Choice, around)
 	if err == nil && len(all) == 0 {
-		err = hold.Refuse(hold.KindRefused, "goal_not_registered", "no Goal was found, so no backup was written; if this user's home folder is not the agents', give --runtime-root")
+		err = noGoalFoundError("no backup was written")
 	}
+	return e.newRowsWithFailures(all), err
+}
+
+func noGoalFoundError(consequence string) error {
+	return hold.Refuse(hold.KindRefused, "goal_not_registered",
+		"no Goal was found, so %s", consequence).
+		WithRemedy("if this user's home folder is not the agents', give --runtime-root")
+}
+
+// newRowsWithFailures is newGoalRows for a search that may have failures. Each gets a blocked row without a command.
+func (e *env) newRowsWithFailures(all []discovery.Found) (rows []*goalRow) {
 	for _, found := range all {
 		row := &goalRow{Goal: found.ID}
 		rows = append(rows, row)
@@ -97,7 +108,7 @@ func (e *env) findGoalsToBackUp(g globals) (rows []*goalRow, err error) {
 		failed.Refuse(found.Err)
 		row.recordResult(goalBlocked, failed)
 	}
-	return rows, err
+	return rows
 }
 
 // previewBackups previews the backup of each Goal. If the backups omit anything, it returns a table of the

@@ -10,12 +10,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/plain"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/internal/strict"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // showGoals lists Goals, followed by their problems. Problems that stop agents come first.
 func showGoals(a *answer.Answer, found []goals.State) {
-	var stopping, other findings
+	var stopping, other, tolerated findings
 	for _, one := range found {
 		h := one.Health
 		if h.Answer == "no" {
@@ -26,10 +27,14 @@ func showGoals(a *answer.Answer, found []goals.State) {
 			other.add(one.Goal, "step_unfinished", "a command was begun and did not finish")
 		}
 		for _, w := range h.Warnings {
-			other.add(one.Goal, w.Reason, w.Summary)
+			if strict.Tolerates(*h, w) && h.Err() == nil {
+				tolerated.add(one.Goal, w.Reason, w.Summary)
+			} else {
+				other.add(one.Goal, w.Reason, w.Summary)
+			}
 		}
 	}
-	a.Show(view.Goals(found), stopping.table("Agents are stopped"), other.table("Needs attention"))
+	a.Show(view.Goals(found), stopping.table("Agents are stopped"), other.table("Needs attention"), tolerated.table("Notes"))
 	if slices.ContainsFunc(found, func(one goals.State) bool { return one.Health.Shared.Reach.State == plain.Absent }) {
 		a.Show(screen.Pairs("", "No hook", sharedgoal.WithoutHook+hookRemedy))
 	}

@@ -8,9 +8,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/strict"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -18,8 +22,11 @@ func (e *env) statusCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "status",
 		Usage: "show whether agents can work, and what to do next",
+		Description: "This is the health check. verify reads a whole store or backup, and inspect\n" +
+			"looks for what would block a move.",
 		Flags: []cli.Flag{
 			allFlag(),
+			&cli.BoolFlag{Name: "strict", Usage: "for monitors: fail unless agents can work and nothing needs attention"},
 			&cli.BoolFlag{Name: "check-loopx", Usage: "also compare LoopX's listing with the store, and record the result"},
 			&cli.BoolFlag{Name: "details", Usage: "also show stores, fences, and what each step verified"},
 			&cli.BoolFlag{Name: "watch", Usage: "keep it up to date until Ctrl-C; in a pipe print what changes"},
@@ -34,10 +41,16 @@ func (e *env) status(ctx context.Context, c *cli.Context, g globals) (*answer.An
 		if c.IsSet("every") {
 			return nil, usageError("flag_without_effect", "--every goes with --watch only")
 		}
-		if g.set == nil { // skip LoopX's dry run when listing many Goals, to stay fast
+		if g.set == nil || c.Bool("strict") { // a plain list of Goals skips LoopX's dry run, to stay fast
 			g.installation = g.installation.With(loopx.DryRunEachGoal)
 		}
+		if c.Bool("strict") {
+			return e.showStrictStatus(ctx, g)
+		}
 		return e.showStatusOnce(ctx, g)
+	}
+	if c.Bool("strict") {
+		return nil, usageError("flags_exclude", "--strict checks once and --watch does not end; give one of them")
 	}
 	if g.output == outputJSON {
 		return nil, usageError("watch_needs_table", "--watch prints more than one answer and JSON is one object; run status again instead")
@@ -54,6 +67,36 @@ func (e *env) status(ctx context.Context, c *cli.Context, g globals) (*answer.An
 // showStatusOnce examines the Goal once. It returns the status screen, and the error of the Goal's health, if
 // any.
 func (e *env) showStatusOnce(ctx context.Context, g globals) (*answer.Answer, error) {
+	return e.showStatus(ctx, g, func(s cutover.Status) error { return s.Health.Err() })
+}
+
+// showStrictStatus is showStatusOnce for --strict. The screen ends with the verdict, since warnings may not decide it.
+func (e *env) showStrictStatus(ctx context.Context, g globals) (*answer.Answer, error) {
+	a, err := e.showStatus(ctx, g, strict.Check)
+	if a == nil || a.Night == nil {
+		return a, err
+	}
+	a.Night.Notes = append(a.Night.Notes, describeStrictVerdict(err))
+	if err == nil || hold.AsRefusal(err).Reason != strict.Code {
+		return a, err
+	}
+	// Plain status offers a rollback or a migration where no step is needed. Neither answers this failure.
+	offersMove := len(a.Ways) > 0 && a.Ways[0].Need == "" && wording.Moves(a.Ways[0].Argv[0])
+	if len(a.Ways) == 0 || offersMove && healthOf(a).Answer != "no" {
+		a.Follow(answer.Way{Argv: e.words, Need: "correct what status reports"})
+	}
+	return a, err
+}
+
+func describeStrictVerdict(err error) string {
+	if err != nil {
+		return "The strict check has failed."
+	}
+	return "The strict check has passed."
+}
+
+// showStatus builds the status screen. judge returns the error that the command ends with.
+func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Status) error) (*answer.Answer, error) {
 	goal, err := e.openGoal(g)
 	if err != nil {
 		return nil, err
@@ -93,7 +136,7 @@ func (e *env) showStatusOnce(ctx context.Context, g globals) (*answer.Answer, er
 	if e.details {
 		a.Show(seen.Details()...)
 	}
-	return a, s.Health.Err()
+	return a, judge(s)
 }
 
 // watchStatus keeps the status screen up to date until Ctrl-C, and returns the result of the last check. In a

@@ -22,6 +22,8 @@ type Report struct {
 	Obstacle error
 	// Warnings describe the fields above for users, and name the local changes that were undone recently.
 	Warnings []string
+	// Notices are those of the Warnings that ask nothing of this host's user.
+	Notices []string
 }
 
 // Compare reports what Install would change or leave out. It writes nothing.
@@ -33,6 +35,10 @@ func (h Host) Compare(ctx context.Context, u Update) (report Report, err error) 
 	r.syncParts(ctx)
 	report.Obstacle = r.findInstallError(r.failedBefore)
 	warn := func(text string) { report.Warnings = append(report.Warnings, text) }
+	notify := func(text string) {
+		warn(text)
+		report.Notices = append(report.Notices, text)
+	}
 
 	var waiting []string
 	for _, part := range []string{partPolicy, partGate, partCadence, partProse} {
@@ -47,18 +53,18 @@ func (h Host) Compare(ctx context.Context, u Update) (report Report, err error) 
 		}
 	}
 	if waiting != nil {
-		warn("This host differs from the serving host in: " + strings.Join(waiting, ", ") +
+		notify("This host differs from the serving host in: " + strings.Join(waiting, ", ") +
 			". The next command of LoopX installs the owner's version.")
 	}
 
 	if len(r.unregistered) > 0 {
-		warn("The serving host has not registered " + strings.Join(r.unregistered, ", ") + " yet, and refuses their leases and claims. " +
+		notify("The serving host has not registered " + strings.Join(r.unregistered, ", ") + " yet, and refuses their leases and claims. " +
 			"The next command of LoopX asks it to.")
 	}
 
 	report.OwnStop = r.ownStop
 	if r.ownStop {
-		warn("This host has stopped the Goal for itself, and the owner does not resume it. To work again, run `" +
+		notify("This host has stopped the Goal for itself, and the owner does not resume it. To work again, run `" +
 			screen.Shell([]string{"loopx", "goal-lifecycle", "--goal-id", h.Place.GoalID(), "--operation", "resume", "--actor-kind", "owner", "--execute"}) + "`.")
 	}
 
@@ -67,7 +73,7 @@ func (h Host) Compare(ctx context.Context, u Update) (report Report, err error) 
 		report.Withheld, byReason[w.Reason] = append(report.Withheld, w.Name), append(byReason[w.Reason], w.Name)
 	}
 	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
-		warn("Not taken from the serving host, because " + reason + ": " + strings.Join(byReason[reason], ", ") + ".")
+		notify("Not taken from the serving host, because " + reason + ": " + strings.Join(byReason[reason], ", ") + ".")
 	}
 
 	for _, part := range slices.Sorted(maps.Keys(r.Undone)) {
@@ -79,7 +85,7 @@ func (h Host) Compare(ctx context.Context, u Update) (report Report, err error) 
 		if u.Copy != "" {
 			text += " A copy is in " + u.Copy + " under the runtime root."
 		}
-		warn(text)
+		notify(text)
 	}
 	return report, nil
 }

@@ -135,6 +135,13 @@ func (r Report) Warnings() []string {
 	return warnings
 }
 
+// IsNotice reports whether one of the Warnings asks nothing of this host's user: it describes a decision, a part that
+// is withheld by design, or a difference that LoopX's next command ends.
+func (r Report) IsNotice(warning string) bool {
+	notices := slices.Concat(r.decisions.Notices, r.omissions.notices())
+	return slices.ContainsFunc(notices, func(notice string) bool { return screen.Clean(notice) == warning })
+}
+
 // Facts returns the report for JSON output, as alternating names and values.
 func (r Report) Facts() (facts []any) {
 	add := func(name string, value any, applies bool) {

@@ -60,11 +60,19 @@ func (o omissions) warnings() []string {
 	if o.Prose != "" {
 		warnings = append(warnings, "No change to the prose reaches joined hosts, because "+o.Prose+".")
 	}
-	byReason := map[string][]string{}
 	for _, w := range o.Settings {
 		if w.StopsTurns() {
 			warnings = append(warnings, "Agents of joined hosts get no turn. They need the "+w.Name+", and "+w.Reason+".")
-		} else {
+		}
+	}
+	return append(warnings, o.notices()...)
+}
+
+// notices describes the omissions that stop no agent.
+func (o omissions) notices() (notices []string) {
+	byReason := map[string][]string{}
+	for _, w := range o.Settings {
+		if !w.StopsTurns() {
 			byReason[w.Reason] = append(byReason[w.Reason], w.Name)
 		}
 	}
@@ -74,9 +82,9 @@ func (o omissions) warnings() []string {
 		}
 	}
 	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
-		warnings = append(warnings, formatOmission(byReason[reason], reason))
+		notices = append(notices, formatOmission(byReason[reason], reason))
 	}
-	return warnings
+	return notices
 }
 
 func formatOmission(names []string, reason string) string {

@@ -1,0 +1,93 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+)
+
+// installForUser puts the programs where go install and pipx do. cron's own PATH has neither folder.
+func installForUser(t *testing.T, home string) {
+	node, err := exec.LookPath("node")
+	require.NoError(t, err)
+	for link, target := range map[string]string{
+		"go/bin/loopx-migrate": program(t, built),
+		".local/bin/loopx":     installed.loopx,
+		".local/bin/node":      node,
+	} {
+		path := filepath.Join(home, link)
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		require.NoError(t, os.Symlink(target, path))
+	}
+}
+
+// cronHost has what crontab(5) gives a job, and the variables that keep LoopX private to the tests.
+func cronHost(t *testing.T, home string) clitest.Host {
+	cron := clitest.Host{T: t, Home: home, Dir: home, Bare: true, Timeout: patience}
+	cron = cron.With("SHELL=/bin/sh", "PATH=/usr/bin:/bin", "LOGNAME=ana").With(testHost(t).Env...)
+	for _, variable := range os.Environ() {
+		if strings.HasPrefix(variable, "LOOPX_") && !strings.HasPrefix(variable, "LOOPX_MIGRATE_") {
+			cron = cron.With(variable)
+		}
+	}
+	return cron
+}
+
+func TestInteropManualsCronRecipe(t *testing.T) {
+	t.Parallel()
+	owner := hostWithHome(t).With("PATH=" + filepath.Dir(program(t, built)) + ":" + os.Getenv("PATH"))
+	owner.Sh("mkdir -p shop drive/loopx bin")
+	project := owner.In(filepath.Join(owner.Home, shop))
+	project.Sh(earlier("1.2.0") + " bootstrap --project . --objective 'Open the shop'" + onShop)
+	project.Sh(earlier("1.2.0") + " " + addsTodo + "'Fix the oven'")
+	installForUser(t, owner.Home)
+	recipe := firstBlock(t, "docs/backup.md", "sh", "crontab")
+	owner.Stdin = []byte(strings.ReplaceAll(recipe, "/mnt/drive", filepath.Join(owner.Home, "drive")))
+	owner.Sh("cat > bin/loopx-nightly && chmod +x bin/loopx-nightly")
+	_, job, _ := strings.Cut(recipe, "* * * ")
+	job, _, _ = strings.Cut(job, "\n")
+	cron := cronHost(t, owner.Home)
+
+	cron.Expect(job, 1, "only reads a Goal in the Markdown files", "The strict check has failed")
+
+	project.Sh(migrates)
+	assert.Empty(t, cron.Sh(job), "cron would mail this")
+	backups, err := filepath.Glob(filepath.Join(owner.Home, "drive", "loopx", "*.tar.gz"))
+	require.NoError(t, err)
+	assert.Len(t, backups, 2)
+
+	project.Sh("git init -q && git add -f .loopx/registry.json")
+	cron.Expect("go/bin/loopx-migrate status --all", 0)
+	cron.Expect(job, 1, "git tracks its registry")
+
+	project.Sh("rm -rf .git && mv ~/drive ~/unmounted")
+	assert.NotContains(t, cron.Expect(job, 1, "folder_missing"), "strict check")
+}
+
+func TestInteropCase166BackupFromBeforeTheMove(t *testing.T) {
+	t.Parallel()
+	dir := fixture.Case(t, "166-backup-from-before-the-move")
+	owner := hostWithHome(t).In(filepath.Join(dir, "project"))
+	owner = owner.With("PATH=" + filepath.Dir(program(t, built)) + ":" + os.Getenv("PATH"))
+	owner.Sh("mkdir ../runtime && loopx-migrate export --to backup:../before.tar.gz --yes")
+	owner.Sh("loopx-migrate cutover --to sqlite --writers-stopped --handoff-mode auto --max-stall 5m --yes")
+	owner.Sh("loopx todo add --goal-id bakery --role agent --text 'Clean the mixer'")
+
+	const restore = "loopx-migrate restore ../before.tar.gz --take backup:history --handoff-mode soft_claim"
+	preview := owner.Expect(restore, 3, "commits_missing")
+	assert.NotContains(t, preview, ".lock")
+	assert.NotContains(t, preview, "To choose")
+
+	owner.Sh(restore + " --accept commits_missing:1 --reason regret --yes")
+	assert.NotContains(t, owner.Expect("loopx todo list --goal-id bakery", 0, "oven"), "Clean the mixer")
+}
