@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/git"
+	"github.com/loopx-project/loopx-migrate/internal/history"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -322,7 +323,7 @@ func (pl planner) acceptIfWritersStopped(p *Plan, h *hold.Hold) {
 		return
 	}
 	h.Accepted = true
-	h.Detail = "attested with --writers-stopped"
+	h.Detail = history.WritersStopped
 	p.Accepted = append(p.Accepted, manifest.Accepted{
 		Hold:   h.Code,
 		Record: h.Record,

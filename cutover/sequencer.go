@@ -74,7 +74,7 @@ func (f *Flow) newRun(snap manifest.Snapshot, r Request) *run {
 		m:        snap.Manifest,
 		request:  r,
 		facts:    map[string]string{},
-		evidence: map[string]string{},
+		evidence: r.Demand.Limits(map[string]string{}), // also if it continues an interrupted run
 	}
 }
 
@@ -184,7 +184,6 @@ func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
 			return err
 		}
 	}
-	r.request.Demand.Limits(r.evidence)
 	for _, a := range plan.Accepted {
 		a.OperationID = r.request.OperationID
 		r.m.Accepted = append(r.m.Accepted, a)

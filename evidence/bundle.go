@@ -83,6 +83,8 @@ type Checked struct {
 	Steps int
 	// Rehearsal is the result of the rehearsal in the bundle, empty without one.
 	Rehearsal Result
+	// Checklist has no items in a bundle of a release before 0.10.0.
+	Checklist Checklist
 }
 
 // Verify checks a bundle using only its own files. It checks each file's bytes, missing and extra files, the

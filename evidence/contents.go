@@ -29,6 +29,7 @@ type Contents struct {
 	Health      *Health // nil if Observed is nil
 	// Integrity is nil if Observed is nil, and in bundles of releases before 0.10.0.
 	Integrity *Integrity
+	Checklist *Checklist // nil in bundles of releases before 0.10.0
 }
 
 // Names of the files of a bundle.
@@ -42,6 +43,7 @@ const (
 	fileObserved    = "observed.json"
 	fileHealth      = "health.json"
 	fileIntegrity   = "integrity.json"
+	fileChecklist   = "checklist.json"
 	fileRehearsal   = "rehearsal.json"
 	fileEnvironment = "environment.json"
 	// FilePage is the name of the bundle's HTML report.
@@ -67,6 +69,9 @@ func (c Contents) Files() ([]File, error) {
 		integrity := *c.Integrity
 		integrity.SchemaVersion = integritySchema
 		documents[fileIntegrity] = integrity
+	}
+	if c.Checklist != nil {
+		documents[fileChecklist] = Checklist{SchemaVersion: checklistSchema, Items: c.Checklist.Items}
 	}
 	if c.Manifest != nil {
 		m := withSelectorTextHashed(c.Manifest)
@@ -97,7 +102,7 @@ func Read(dir string, index Index) (Contents, error) {
 		Outcomes *[]manifest.Outcome `json:"outcomes"`
 	}{&c.Outcomes}
 	documents := map[string]any{fileEnvironment: &c.Environment, fileRehearsal: &c.Rehearsal, fileObserved: &c.Observed, fileHealth: &c.Health,
-		fileManifest: &c.Manifest, fileOutcomes: &outcomes, fileIntegrity: &c.Integrity}
+		fileManifest: &c.Manifest, fileOutcomes: &outcomes, fileIntegrity: &c.Integrity, fileChecklist: &c.Checklist}
 	for _, entry := range index.Entries {
 		document := documents[entry.Name]
 		if strings.HasPrefix(entry.Name, earlierDir) {
@@ -196,6 +201,10 @@ func (c *Checked) verifyContents(files []File) error {
 			}
 		case f.Name == fileIntegrity:
 			if err := decodeDocument(f, integritySchema, new(Integrity)); err != nil {
+				return err
+			}
+		case f.Name == fileChecklist:
+			if err := decodeDocument(f, checklistSchema, &c.Checklist); err != nil {
 				return err
 			}
 		case f.Name == fileObserved:

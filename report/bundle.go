@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/checklist"
 	"github.com/loopx-project/loopx-migrate/internal/history"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -24,6 +25,8 @@ type Bundle struct {
 	Environment evidence.Environment
 	// Rehearsal is the path of a rehearsal's result to include; "" for none.
 	Rehearsal string
+	// Qualification is the path of a ledger that qualify wrote, and Soak the folder of a soak; "" for none.
+	Qualification, Soak string
 	// Page renders the bundle's page for people.
 	Page func(evidence.Contents) ([]byte, error)
 }
@@ -38,6 +41,10 @@ func (b Bundle) Write(ctx context.Context, dir string) (index evidence.Index, er
 	if err != nil {
 		return index, err
 	}
+	results, err := b.loadResults(ctx, contents.Rehearsal)
+	if err != nil {
+		return index, err
+	}
 	seen, err := b.Flow.Inspect(ctx)
 	if err != nil {
 		return index, err
@@ -49,20 +56,24 @@ func (b Bundle) Write(ctx context.Context, dir string) (index evidence.Index, er
 			return index, err
 		}
 	}
+	contents.Checklist = &evidence.Checklist{Items: checklist.ForReport(contents.Manifest, contents.Health, results)}
 	private, err := collectPrivateData(b.Flow, seen)
 	if err != nil {
 		return index, err
 	}
-	files, err := contents.Files()
+	files, err := b.renderFiles(contents, results)
 	if err != nil {
 		return index, err
 	}
-	text, err := b.Page(contents)
-	if err != nil {
-		return index, err
-	}
-	files = append(files, evidence.File{Name: evidence.FilePage, Content: text})
 	return evidence.Write(dir, contents.GoalID, contents.MadeAt, files, private)
+}
+
+func (b Bundle) renderFiles(contents evidence.Contents, results checklist.Results) ([]evidence.File, error) {
+	documents, errDocuments := contents.Files()
+	attached, errAttached := attachments(results)
+	text, errPage := b.Page(contents)
+	page := evidence.File{Name: evidence.FilePage, Content: text}
+	return append(slices.Concat(documents, attached), page), errors.Join(errDocuments, errAttached, errPage)
 }
 
 func unreachableError(reason, sentence string, err error) error {

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/history"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -141,6 +143,10 @@ func Consumers(m *manifest.Manifest) screen.Table {
 func Accepted(m *manifest.Manifest) screen.Table {
 	table := screen.Table{Title: "accepted holds"}
 	for _, h := range m.Accepted {
+		if h.Hold == hold.WritersRunning { // it is answered, not accepted
+			table.Add(screen.Coded(h.Owner+" "+history.WritersStopped, h.Hold))
+			continue
+		}
 		table.Add(fmt.Sprintf("%s (%s). Accepted by %s: %s", codeWithMeaning(h.Hold), h.Record, h.Owner, h.Reason))
 	}
 	return table

@@ -9,10 +9,12 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/evidence/page"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/build"
+	"github.com/loopx-project/loopx-migrate/internal/checklist"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/report"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
@@ -26,6 +28,8 @@ func (e *env) reportCommand() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "the `DIR` of the bundle"},
 			&cli.StringFlag{Name: "rehearsal", Usage: "the result `FILE` that a rehearsal wrote"},
+			&cli.StringFlag{Name: "qualification", Usage: "the ledger `FILE` that qualify wrote"},
+			&cli.StringFlag{Name: "soak", Usage: "the `DIR` of a soak, whose result is attached"},
 		},
 		Action: e.newAction(e.report),
 	}
@@ -51,8 +55,13 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err != nil {
 		return nil, err
 	}
-	bundle := report.Bundle{Flow: flow, Environment: buildEnvironment(), Rehearsal: c.String("rehearsal"), Page: page.Render}
+	bundle := report.Bundle{Flow: flow, Environment: buildEnvironment(), Page: page.Render,
+		Rehearsal: c.String("rehearsal"), Qualification: c.String("qualification"), Soak: c.String("soak")}
 	index, err := bundle.Write(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	written, err := evidence.Read(dir, index)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +69,26 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 		Sentence: "The bundle was written and verified. Keep its seal elsewhere: evidence verify --seal then detects any replacement."}
 	a.Fact("files", len(index.Entries)+1, "seal", index.Seal)
 	a.Show(screen.Pairs("EVIDENCE of "+index.GoalID, "files", fmt.Sprint(len(index.Entries)+1), "page", evidence.FilePage, "seal", index.Seal.String()))
+	showChecklist(a, written.Checklist.Items)
 	return a, nil
+}
+
+// showChecklist adds the table of a promotion's evidence to an answer, unless it has no items.
+func showChecklist(a *answer.Answer, items []evidence.ChecklistItem) {
+	if len(items) > 0 {
+		a.Fact("evidence", items)
+		a.Show(checklist.Table(items))
+	}
+}
+
+// showPreviewedEvidence adds that table to the JSON of a promotion's preview, and with --details to its screen.
+func (e *env) showPreviewedEvidence(a *answer.Answer, flow *cutover.Flow, r cutover.Request, result cutover.Result) {
+	items := checklist.ForPreview(flow, r, result)
+	if e.details {
+		showChecklist(a, items)
+	} else if len(items) > 0 {
+		a.Fact("evidence", items)
+	}
 }
 
 // buildEnvironment describes this build and the machine that it runs on, for evidence.
@@ -86,5 +114,6 @@ func (e *env) evidenceVerify(_ context.Context, c *cli.Context, _ globals) (*ans
 	a.Show(screen.Pairs("EVIDENCE of "+checked.Index.GoalID, "folder", filepath.Base(c.Args().First()), "made", checked.Index.MadeAt.Format(screen.TimeLayout),
 		"files", fmt.Sprintf("%d, %d bytes", len(checked.Index.Entries)+1, checked.Bytes), "steps verified", fmt.Sprint(checked.Steps),
 		"rehearsal", string(checked.Rehearsal), "seal", seal))
+	showChecklist(a, checked.Checklist.Items)
 	return a, nil
 }

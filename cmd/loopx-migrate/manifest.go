@@ -10,7 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/history"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) manifestCommand() *cli.Command {
@@ -18,9 +17,10 @@ func (e *env) manifestCommand() *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, Action: e.newReadOnlyAction(run)}
 	}
 	return &cli.Command{
-		Name: "manifest", Usage: "show, verify or export the manifest of a migration", ArgsUsage: "show|verify|export",
+		Name: "manifest", Usage: "show the history of a Goal; verify or export its manifest", ArgsUsage: "show|verify|export",
 		Subcommands: []*cli.Command{
-			sub("show", "print it for people", e.manifestShow),
+			{Name: "show", Usage: "print the Goal's history, and then the manifest",
+				Flags: []cli.Flag{allFlag()}, Action: e.newAction(e.manifestShow)},
 			sub("verify", "verify it against both stores and its other files", e.manifestVerify),
 			sub("export", "print it whole, as canonical JSON without any path of this host", e.manifestExport),
 		},
@@ -37,17 +37,6 @@ func loadManifest(flow *cutover.Flow) (*manifest.Manifest, error) {
 		return nil, history.ManifestMissing(flow.Folder)
 	}
 	return snap.Manifest, nil
-}
-
-func (e *env) manifestShow(_ context.Context, flow *cutover.Flow) (*answer.Answer, error) {
-	m, err := loadManifest(flow)
-	if err != nil {
-		return nil, err
-	}
-	a := &answer.Answer{Status: answer.Done}
-	a.Fact("manifest", m)
-	a.Show(view.Migration(cutover.Status{Manifest: m, State: string(m.Phase)}), view.Sides(m), view.Steps(m), view.Consumers(m), view.Accepted(m))
-	return a, nil
 }
 
 // manifestExport prints canonical JSON as the only thing on stdout, also without

@@ -8,6 +8,8 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/history"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -16,14 +18,7 @@ type migrationDetails struct {
 	*manifest.Manifest
 	From, To string
 	Retired  string // the result of the last check of the retired store
-	Earlier  []earlierMigration
 	Files    []evidence.Finding
-}
-
-// earlierMigration is one row in the table of earlier migrations.
-type earlierMigration struct {
-	ID, Way, Ended, At, Stall string
-	Problems                  int
 }
 
 // stall is a period in which nobody could write to the real Goal.
@@ -43,25 +38,17 @@ type migrationData struct {
 	at        time.Time // when the bundle was made
 	health    *evidence.Health
 	integrity *evidence.Integrity
+	history   []history.Attempt
 }
 
 func buildMigrationSection(c evidence.Contents) part {
-	r := migrationData{c.Manifest, currentOutcomes(c), c.Observed, c.MadeAt, c.Health, c.Integrity}
+	r := migrationData{c.Manifest, currentOutcomes(c), c.Observed, c.MadeAt, c.Health, c.Integrity, goalHistory(c)}
 	p := r.buildSection()
 	p.Title = "Migration of " + c.GoalID
 	p.Migration = &migrationDetails{Manifest: c.Manifest, From: storeName(r.Source.Kind), To: storeName(r.Target.Kind)}
 	p.Migration.Retired = r.retiredStoreNote()
 	p.Migration.Files = r.findings()
-	before := slices.Clone(c.Earlier)
-	slices.SortStableFunc(before, func(a, b *manifest.Manifest) int { return lastStepTime(b).Compare(lastStepTime(a)) })
-	for _, m := range before {
-		old := migrationData{Manifest: m, at: c.MadeAt}.buildSection()
-		line := earlierMigration{ID: m.MigrationID, Way: storeName(m.Source.Kind) + " to " + storeName(m.Target.Kind), Ended: old.Badge, Stall: old.Facts[0].Value, Problems: len(old.Problems)}
-		if last := lastStepTime(m); !last.IsZero() {
-			line.At = formatTime(last)
-		}
-		p.Migration.Earlier = append(p.Migration.Earlier, line)
-	}
+	p.History = r.history
 	return p
 }
 
@@ -104,11 +91,15 @@ func (r migrationData) buildSection() part {
 		p.Kind = bad
 	}
 	for _, a := range r.Manifest.Accepted {
-		p.addAcceptedHold(accepted{What: a.Hold, By: a.Owner, Why: a.Reason, Details: a.Detail}, a.Record)
+		shown := accepted{What: a.Hold, By: a.Owner, Why: a.Reason, Details: a.Detail}
+		if a.Hold == hold.WritersRunning { // its code alone says the opposite of what was answered
+			shown = accepted{What: "writers must be stopped", By: a.Owner, Why: history.WritersStopped, Details: a.Hold}
+		}
+		p.addAcceptedHold(shown, a.Record)
 	}
 	stalls := r.stalls()
 	p.Pictures = r.timelines(stalls)
-	p.setKeyFigures(r.longestStall(stalls))
+	p.setKeyFigures(r.longestStall(slices.Concat(stalls, r.laterStalls())))
 	return p
 }
 

@@ -50,7 +50,7 @@ func moved() evidence.Contents {
 	}, manifest.Step{Command: "cutover", StartedAt: after(3595), FinishedAt: after(3605), ResumedAt: after(3600), MaxStall: 5000})
 	c.Earlier = []*manifest.Manifest{ofRecord(manifest.PhaseAborted, func(c *evidence.Contents) {
 		c.Manifest.MigrationID, c.Manifest.Fence = "mig-0", &manifest.Fence{FrozenAt: after(-100)}
-	}, manifest.Step{Command: "abort", StartedAt: after(-90), FinishedAt: after(-80)}).Manifest}
+	}, manifest.Step{Command: "abort", Phase: manifest.PhaseAborted, StartedAt: after(-90), FinishedAt: after(-80)}).Manifest}
 	c.Rehearsal = sample().Rehearsal
 	return c
 }
@@ -63,7 +63,7 @@ func TestMovedPage(t *testing.T) {
 		"cutover was undone: stall exceeded", "nobody could write for 900 ms", "the stall grew past 900 ms",
 		"cutover stopped before its end and was resumed", "promote was refused: wrong phase",
 		"todo_a, todo_b, todo_c and 2 more", "no view shows them", "The last 2 transactions, field by field", "no rehearsal was given",
-		"Nobody had written to the retired store", "mig-0", "20 s", `<h2 id="rehearsal">Rehearsal for harbour-crane</h2>`)
+		"Nobody had written to the retired store", ">aborted by os:root</span>", "20 s", `<h2 id="rehearsal">Rehearsal for harbour-crane</h2>`)
 }
 
 // Each way a migration can end has its own words, and claims nothing that was not done.

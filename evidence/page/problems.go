@@ -11,7 +11,7 @@ import (
 // problems returns a migration's problems, the worst first: incidents, then commands that were interrupted or
 // undone, then refusals, which changed nothing.
 func (r migrationData) problems() []problem {
-	all := slices.Concat(r.incidents(), r.damagedFiles(), r.healthProblems())
+	all := slices.Concat(r.incidents(), r.damagedFiles(), r.healthProblems(), r.laterProblems())
 	if i := r.Intent; i != nil {
 		all = append(all, problem{i.Command + " has not finished", "begun " + formatTime(i.At) + " UTC", i.OperationID, bad})
 	}

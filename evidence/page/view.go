@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/history"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -31,6 +32,7 @@ type part struct {
 	Accepted  []accepted
 	Unchecked []unchecked
 	Pictures  []timeline
+	History   []history.Attempt // of the Goal; only a migration has it
 
 	// Exactly one of these is set.
 	Migration *migrationDetails
@@ -120,12 +122,26 @@ func buildView(c evidence.Contents) (view, error) {
 		if err != nil {
 			return v, err
 		}
+		p.Summary += noteOnUnusedRehearsal(c)
 		v.Parts = append(v.Parts, p)
 		if c.Manifest != nil && r.StartedAt.After(lastStepTime(c.Manifest)) {
 			slices.Reverse(v.Parts)
 		}
 	}
 	return v, nil
+}
+
+// noteOnUnusedRehearsal returns a sentence if a bundle has both a promotion and a rehearsal that it did not use.
+func noteOnUnusedRehearsal(c evidence.Contents) string {
+	if c.Checklist == nil || c.Manifest == nil || c.Manifest.Promotion == nil {
+		return ""
+	}
+	for _, item := range c.Checklist.Items {
+		if item.Evidence == "rehearsal" && item.Unused != "" {
+			return " This rehearsal is only attached: " + item.Unused + "."
+		}
+	}
+	return ""
 }
 
 // lastStepTime returns when a migration's last step finished.

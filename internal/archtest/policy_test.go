@@ -45,6 +45,7 @@ var layers = []layer{
 	{"internal/sharing", nouns + "manifest legacy internal/decisions internal/transfer/record internal/system internal/screen internal/registry internal/reconcile internal/lockfile internal/atomicfile internal/parts fence hold side cutover beside goals internal/gateway internal/loopx", "invite, revoke and join, by the flow's protocol"},
 	{"internal/sharedgoal", nouns + base + "internal/backup internal/validation internal/decisions internal/parts manifest fence side internal/gateway internal/screen internal/plain", "what a host lacks to work on a shared Goal"},
 	{"internal/lostserver", "authority manifest internal/versioned", "a list in the migration folder, without a notion of what is done about it"},
+	{"internal/checklist", "authority manifest hold cutover evidence qualify soak internal/failures internal/loopx internal/screen internal/system", "describes a promotion's evidence, and requires none"},
 	{"internal/history", "authority manifest hold internal/screen", "lists what the records of a migration folder say, and opens no store"},
 	{"internal/ownership", "authority manifest", "finds a database's record among the manifests, and opens no store"},
 	{"internal/reconcile", nouns + base + "internal/plain internal/ownership internal/transfer/record internal/damage manifest fence bootstrap export hold side legacy internal/diagnosis internal/lostserver internal/screen internal/storename", "decides which copy may take writes, for whichever command asks"},
@@ -86,7 +87,7 @@ var layers = []layer{
 	{"parity", nouns + base + sources + "manifest internal/jsondiff internal/commitdiff", stages},
 	{"export", nouns + base + sources + "manifest", stages},
 	{"evidence", nouns + base + "manifest parity witness", "what is checked offline, without a store: it reads records and opens nothing"},
-	{"evidence/...", nouns + base + "manifest parity evidence witness internal/failures", "what people read of the evidence"},
+	{"evidence/...", nouns + base + "manifest parity evidence witness hold internal/failures internal/history", "what people read of the evidence"},
 	{"witness", "authority", "a verifier that shared code with the import could not contradict it: it takes the nouns and nothing else"},
 	{"workload", nouns + "coordination", "chooses what agents ask for; what it means says package coordination, and where it is kept, nobody"},
 	{"canary", nouns + base + "coordination", "agents and their judge; they are handed a store and know nothing of migrations"},
@@ -104,7 +105,7 @@ var layers = []layer{
 	{"writer", nouns + base + sources + "manifest fence bootstrap parity export hold side", "writes to a Goal as LoopX does, and knows no migration that could let it through"},
 	{"demo", nouns + base + sources + ". internal/demogoal internal/pgserver internal/screen manifest fence bootstrap parity export hold side cutover writer store/pgstore testdata/fixtures", "tells the flow's story on a Goal of its own; of the stores it knows one, to prepare the server that it starts"},
 	{"qualify", nouns + base + "manifest coordination workload hold side evidence evidence/page", "measures stores that it is handed, on Goals that it makes up; it knows no migration"},
-	{"report", nouns + base + sources + "internal/history manifest fence hold side cutover evidence rehearsal", "reads what a migration left and hands it to the evidence; it changes no Goal"},
+	{"report", nouns + base + sources + "internal/checklist qualify soak internal/history manifest fence hold side cutover evidence rehearsal", "reads what a migration left and hands it to the evidence; it changes no Goal"},
 	{"ladder", nouns + "internal/system internal/faultio internal/atomicfile internal/loopx internal/pgserver manifest hold side evidence demo testdata/fixtures", "tries the program from outside: what it knows of a Goal is where LoopX's files are"},
 
 	{"store/storetest", nouns + "internal/fixture", "one suite for all stores, so it may know none of them"},
@@ -119,7 +120,7 @@ var layers = []layer{
 	{"bench", "", "holds benchmarks alone, and they drive the built program"},
 	{"testdata/fixtures", "", "embeds the Goals that demo copies: data, no code"},
 	{"goals", nouns + "internal/transfer/record manifest fence hold cutover", "finds the Goal that is meant: it reads LoopX's registry and asks the flow, and changes nothing"},
-	{"view", nouns + "internal/advice internal/commitdiff internal/storename internal/versioned internal/ending internal/wording internal/lockfile internal/screen " + sources + "manifest fence bootstrap parity hold position side cutover follow goals evidence canary ladder soak programs qualify store/pgstore internal/failures internal/plain", "puts results into words and tables: it is handed them, and opens nothing"},
+	{"view", nouns + "internal/history internal/advice internal/commitdiff internal/storename internal/versioned internal/ending internal/wording internal/lockfile internal/screen " + sources + "manifest fence bootstrap parity hold position side cutover follow goals evidence canary ladder soak programs qualify store/pgstore internal/failures internal/plain", "puts results into words and tables: it is handed them, and opens nothing"},
 	{"answer", nouns + "internal/advice internal/damage internal/lockfile internal/commitdiff internal/diagnosis internal/request internal/system internal/wording internal/screen manifest fence parity hold position cutover follow goals view store/pgstore", "how a command ends, for people and programs: it is handed what was found, and writes to no store"},
 	{"scripts/...", "", "packs what the build made: it knows no package of the program"},
 	{"fleet", "", "the nouns of a fleet, which knows a Goal by its name alone"},
@@ -136,7 +137,7 @@ var layers = []layer{
 	{"cmd/internal/words", "internal/cmdline", "describes the commands of both programs"},
 	{"cmd/loopx-fleet", "internal/build internal/storename fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
 
-	{"cmd/...", "internal/history internal/advice internal/discovery internal/servertarget internal/commitdiff internal/plain internal/transfer internal/backup internal/coprocess internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/loopx/... internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures internal/failures", "the top: it opens the stores and hands them down"},
+	{"cmd/...", "internal/checklist internal/history internal/advice internal/discovery internal/servertarget internal/commitdiff internal/plain internal/transfer internal/backup internal/coprocess internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/loopx/... internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures internal/failures", "the top: it opens the stores and hands them down"},
 }
 
 const (

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"encoding/json"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 
@@ -70,6 +71,7 @@ func takeOver(g *goal, commit, then, now string) {
 	if now == "" {
 		g.succeed("evidence", "evidence", "verify", "evidence")
 	}
+	g.succeed("verify", "manifest", "verify")
 	g.steps(now)
 	if now != "abort" {
 		g.succeed("status", "status")
@@ -78,6 +80,7 @@ func takeOver(g *goal, commit, then, now string) {
 		g.steps("rollback")
 		g.succeed("verify", "manifest", "verify")
 	}
+	g.requireAttempts(then + " " + now)
 	g.succeed("status", "status")
 	if g.source == "journal" && read(t, g.data) != original {
 		t.Error("the journal is not what it was before the migration")
@@ -86,6 +89,37 @@ func takeOver(g *goal, commit, then, now string) {
 		if strings.HasPrefix(line, "- [") && !strings.Contains(read(t, g.data), line) {
 			t.Errorf("the state file lost %q", line)
 		}
+	}
+}
+
+// requireAttempts compares the history in manifest show with the commands that both programs ran. Unless the last
+// of them is an abort, a rollback has followed.
+func (g *goal) requireAttempts(commands string) {
+	results := map[string]string{
+		"cutover": "migration done", "promote": "migration done", "abort": "migration aborted", "rollback": "rollback done",
+	}
+	if !strings.HasSuffix(commands, "abort") {
+		commands += " rollback"
+	}
+	var want, got []string
+	for command := range strings.FieldsSeq(commands) {
+		if result, endsAttempt := results[command]; endsAttempt {
+			want = append(want, result)
+		}
+	}
+	var shown struct {
+		Facts struct {
+			History []struct{ Action, Result, Principal string }
+		}
+	}
+	check(g.t, json.Unmarshal(g.succeed("history", "manifest", "show").text, &shown))
+	for _, attempt := range shown.Facts.History {
+		if attempt.Action != "adopt" && attempt.Principal != "" {
+			got = append(got, attempt.Action+" "+attempt.Result)
+		}
+	}
+	if !slices.Equal(got, want) {
+		g.t.Errorf("the history is %q, want %q", got, want)
 	}
 }
 

@@ -104,15 +104,10 @@ func attemptOfOutcome(o manifest.Outcome) (Attempt, bool) {
 		return a, a.Action == Migration || a.Action == Rollback
 	}
 	a.Result = Done
-	store := authority.Kind(o.Facts["authority"])
-	if a.Action == HandOver {
-		a.From = store
-	} else {
-		a.To = store
-	}
+	a.To = authority.Kind(o.Facts["authority"])
 	if millis, err := strconv.ParseInt(o.Facts["outage_ms"], 10, 64); err == nil {
 		a.DowntimeMillis = &millis
 	}
-	keptStore := o.Command == "restore" && store == ""
+	keptStore := o.Command == "restore" && a.To == ""
 	return a, a.Action != "" && o.Command != "freeze" && !keptStore
 }

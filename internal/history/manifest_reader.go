@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -56,7 +57,7 @@ func (r manifestReader) newAttempt(action string, operations ...string) Attempt 
 		a.To = r.m.Source.Kind
 	}
 	for _, accepted := range r.m.Accepted {
-		wasTyped := accepted.Hold != "writers_not_stopped" // the program supplies that reason
+		wasTyped := accepted.Hold != hold.WritersRunning // the program supplies that reason
 		isNew := !slices.Contains(a.Reasons, accepted.Reason)
 		if wasTyped && isNew && slices.Contains(operations, accepted.OperationID) {
 			a.Reasons = append(a.Reasons, accepted.Reason)

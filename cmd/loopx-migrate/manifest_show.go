@@ -1,0 +1,143 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/history"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/view"
+)
+
+// goalHistory is the history of one Goal.
+type goalHistory struct {
+	Goal     string            `json:"goal_id"`
+	Attempts []history.Attempt `json:"history"`
+	// Unread is the reason code of the first record that could not be read. Attempts may then be missing.
+	Unread string `json:"history_incomplete,omitempty"`
+
+	err error
+}
+
+// manifestShow prints the Goal's history, and then its current manifest.
+func (e *env) manifestShow(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	if c.Bool("all") {
+		return e.showAllHistories(ctx, g)
+	}
+	flow, err := e.openFlow(g)
+	if err != nil {
+		return nil, err
+	}
+	found := e.readHistory(flow.Place)
+	table := screen.Table{Title: "HISTORY of " + found.Goal, Head: history.Headings()}
+	for _, attempt := range found.Attempts {
+		table.Add(attempt.Cells()...)
+	}
+	a := &answer.Answer{Status: answer.Done}
+	a.Fact("history", found.Attempts, "history_incomplete", found.Unread)
+	a.Show(table)
+	m, err := loadManifest(flow)
+	if err != nil { // programs rely on a manifest with exit status 0
+		return a, err
+	}
+	a.Fact("manifest", m)
+	a.Show(incompleteHistories([]goalHistory{found}))
+	a.Show(view.Migration(cutover.Status{Manifest: m, State: string(m.Phase)}))
+	a.Show(view.Sides(m), view.Steps(m), view.Consumers(m), view.Accepted(m))
+	return a, nil
+}
+
+// readHistory reads the migration folder, and opens no store.
+func (e *env) readHistory(place authority.Place) goalHistory {
+	records, err := history.Read(manifest.Open(place))
+	records.SourceLost = isRetiredFileGone(place, records.Current)
+	found := goalHistory{Goal: place.GoalID(), Attempts: records.Attempts(e.now()), err: err}
+	if err != nil {
+		found.Unread = hold.AsRefusal(err).Reason
+	}
+	return found
+}
+
+// isRetiredFileGone reports whether the file that a rollback of m needs was deleted. m may be nil.
+func isRetiredFileGone(place authority.Place, m *manifest.Manifest) bool {
+	if m == nil || len(m.Tripwires) == 0 || m.Source.Kind == authority.KindPostgreSQL || m.Source.Elsewhere {
+		return false
+	}
+	return !pathname.Exists(filepath.Join(place.Root(), filepath.FromSlash(m.Tripwires[0].Where)))
+}
+
+func incompleteHistories(all []goalHistory) screen.Table {
+	table := screen.Table{Title: "Attempts may be missing"}
+	for _, h := range all {
+		if h.err != nil {
+			table.Add(h.Goal + ": " + screen.Coded(hold.AsRefusal(h.err).Sentence, h.Unread))
+		}
+	}
+	return table
+}
+
+// showAllHistories prints one history for all Goals.
+func (e *env) showAllHistories(ctx context.Context, g globals) (*answer.Answer, error) {
+	typed := slices.Concat(e.typedGlobals, e.words)
+	for _, name := range []string{"goal-id", "state-file"} {
+		if len(withoutFlags(typed, name)) < len(typed) {
+			return nil, usageError("flags_exclude", "--%s applies to one Goal and cannot be combined with --all", name)
+		}
+	}
+	g.GoalID = "" // a configured default Goal does not limit --all
+	g.StateFile = ""
+	selected, others, err := e.selectGoals(g.Choice)
+	if err != nil {
+		return nil, err
+	}
+	all := []goalHistory{}
+	for _, found := range selected {
+		all = append(all, e.readHistoryOfFound(found))
+	}
+	table := mergeHistories(all)
+	a := &answer.Answer{Status: answer.Done}
+	a.Sentence = screen.Count(len(table.Rows), "attempt") + " on " + screen.Count(len(all), "Goal") + "."
+	a.Fact("goals", all)
+	a.Show(table, incompleteHistories(all))
+	e.nameOtherGoals(a, others)
+	return a, ctx.Err()
+}
+
+func (e *env) readHistoryOfFound(found discovery.Found) goalHistory {
+	home, err := found.Set.Home(found.ID)
+	if err != nil {
+		return goalHistory{Goal: found.ID, Attempts: []history.Attempt{}, Unread: hold.AsRefusal(err).Reason, err: err}
+	}
+	return e.readHistory(home.Place)
+}
+
+// mergeHistories lists the attempts of all Goals, oldest first.
+func mergeHistories(all []goalHistory) screen.Table {
+	type row struct {
+		goal string
+		history.Attempt
+	}
+	var rows []row
+	for _, h := range all {
+		for _, attempt := range h.Attempts {
+			rows = append(rows, row{h.Goal, attempt})
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b row) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.goal, b.goal)) })
+	table := screen.Table{Title: "HISTORY", Head: slices.Insert(history.Headings(), 1, "goal")}
+	for _, r := range rows {
+		table.Add(slices.Insert(r.Cells(), 1, r.goal)...)
+	}
+	return table
+}

@@ -1,0 +1,75 @@
+package checklist
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/soak"
+)
+
+var promotedAt = time.Date(2026, 11, 3, 9, 30, 0, 0, time.UTC)
+
+func newPromotedManifest() *manifest.Manifest {
+	return &manifest.Manifest{
+		Phase:     manifest.PhasePromoted,
+		Promotion: &manifest.Promotion{PublishedAt: promotedAt},
+		Steps:     []manifest.Step{{Seq: 1, Command: "cutover", Phase: manifest.PhasePromoted}},
+	}
+}
+
+func TestLoopXCheckCountsOnlyForThePromotedStore(t *testing.T) {
+	later := promotedAt.Add(time.Second)
+	for name, test := range map[string]struct {
+		phase  manifest.Phase
+		health evidence.Health
+		want   string
+	}{
+		"passed afterwards": {manifest.PhasePromoted, evidence.Health{Check: "passed", CheckedAt: later}, "passed"},
+		"failed afterwards": {manifest.PhasePromoted, evidence.Health{Check: "failed", CheckedAt: later}, "failed"},
+		"never run":         {manifest.PhasePromoted, evidence.Health{}, "missing"},
+		"of the source":     {manifest.PhasePromoted, evidence.Health{Check: "passed", CheckedAt: promotedAt.Add(-1)}, "missing"},
+		"after a rollback":  {manifest.PhaseRolledBack, evidence.Health{Check: "passed", CheckedAt: later}, "missing"},
+	} {
+		m := newPromotedManifest()
+		m.Phase = test.phase
+		assert.Equal(t, test.want, findPromotion(m).describeLoopXCheck(&test.health).State, name)
+	}
+}
+
+func TestOnlyASoakOfTenRealDaysHasPassed(t *testing.T) {
+	for verdict, want := range map[soak.Verdict]string{
+		soak.SoakPassed: "passed", soak.SoakFailed: "failed",
+		soak.SoakUnfinished: "missing", soak.SoakIncomplete: "missing", soak.SoakAccelerated: "missing",
+	} {
+		assert.Equal(t, want, describeSoak(&soak.Report{Verdict: verdict}).State, verdict)
+	}
+}
+
+func TestLastComparisonDecides(t *testing.T) {
+	m := newPromotedManifest()
+	m.Verdicts = []manifest.Verdict{{Passed: true}, {Passed: false}}
+
+	assert.Equal(t, "failed", describeComparison(m).State)
+}
+
+func TestResumedPromotionIsNotSaidToHaveHadNoRehearsal(t *testing.T) {
+	m := newPromotedManifest()
+	m.Steps[0].ResumedAt = promotedAt
+
+	items := ForReport(m, nil, Results{Rehearsal: &evidence.Rehearsal{Result: evidence.Passed}})
+
+	assert.Contains(t, items[0].Detail, "did not record whether it had one")
+	assert.Equal(t, "the promotion is not known to have used it", items[1].Unused)
+}
+
+func TestRehearsalThatComparedNoReceiptSaysSo(t *testing.T) {
+	old := &evidence.Rehearsal{SchemaVersion: evidence.RehearsalSchema, Result: evidence.Passed}
+	assert.Contains(t, describeRehearsal(old).Detail, "no receipt was compared")
+
+	old.Verdicts = []evidence.CheckVerdict{{Check: "receipts", Compared: 3}}
+	assert.NotContains(t, describeRehearsal(old).Detail, "no receipt was compared")
+}
