@@ -15,7 +15,7 @@ const (
 )
 
 // everyone may import these: they change nothing, and know no command.
-const everyone = "internal/capability internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl internal/diagnosis internal/git internal/fenceid internal/notchecked"
+const everyone = "internal/capability internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl internal/diagnosis internal/git internal/fenceid internal/notchecked internal/hiddenstore internal/reversal"
 
 var layers = []layer{
 	{".", nouns + "rehearsal manifest fence hold position side cutover beside follow goals store store/... internal/backup internal/transfer internal/build internal/gateway internal/loopx internal/registry internal/sharedgoal internal/storename internal/reconcile internal/servertarget", "the API: it wires the engine and knows no screen"},
@@ -37,7 +37,7 @@ var layers = []layer{
 	{"internal/storename", "authority", "the spellings of the kinds of stores"},
 	{"internal/loopx", nouns + base + "internal/registry legacy fence", "what each LoopX release can use, and how to run one"},
 	{"internal/loopx/check", nouns + base + "internal/screen internal/plain internal/registry legacy manifest fence hold side internal/loopx internal/gateway internal/jsondiff", "compares LoopX's answers with a store, and knows no migration step"},
-	{"internal/loopx/storecheck", nouns + base + "fence internal/jsondiff internal/loopx parity", "compares LoopX's store code with the stores that it is handed"},
+	{"internal/loopx/storecheck", nouns + base + "fence internal/commitdiff internal/jsondiff internal/loopx parity", "compares LoopX's store code with the stores that it is handed"},
 	{"internal/jsondiff", "authority authority/canonical", "finds and words the first difference of two values"},
 	{"internal/commitdiff", "authority authority/canonical internal/jsondiff", "shows a difference that others have found"},
 	{"internal/failures", "authority evidence parity", "words a failed rehearsal, for the terminal and the page alike"},
@@ -73,6 +73,9 @@ var layers = []layer{
 	{"internal/writable", nouns + base + "manifest side internal/screen internal/damage internal/diagnosis", "tests whether a store would take a write, and makes none"},
 	{"internal/fixture/released", "internal/fixture", "builds earlier releases from their own source"},
 	{"internal/platformtest/...", "internal/pgserver", "provides a server to tests that run under Wine"},
+	{"internal/hiddenstore", "authority legacy manifest fence hold internal/registry internal/storename", "looks for a store where the registry does not lead, and opens none"},
+	{"internal/reversal", "authority manifest", "reads from the manifests where a rollback leads"},
+	{"internal/strict", "hold cutover", "judges a status that it is handed"},
 	{"internal/...", "internal/system internal/faultio internal/atomicfile", "internal packages serve all layers and so belong to none"},
 
 	{"authority/canonical", "", "a value's form depends on nothing"},
@@ -137,7 +140,7 @@ var layers = []layer{
 	{"cmd/internal/words", "internal/cmdline", "describes the commands of both programs"},
 	{"cmd/loopx-fleet", "internal/build internal/storename fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
 
-	{"cmd/...", "internal/checklist internal/history internal/advice internal/discovery internal/servertarget internal/commitdiff internal/plain internal/transfer internal/backup internal/coprocess internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/loopx/... internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures internal/failures", "the top: it opens the stores and hands them down"},
+	{"cmd/...", "internal/strict internal/checklist internal/history internal/advice internal/discovery internal/servertarget internal/commitdiff internal/plain internal/transfer internal/backup internal/coprocess internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/loopx/... internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures internal/failures", "the top: it opens the stores and hands them down"},
 }
 
 const (
