@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/reversal"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -75,7 +76,7 @@ func (r Records) Attempts(now time.Time) []Attempt {
 // markRollback marks the current migration if it can be rolled back, as far as the records show.
 func (r Records) markRollback(all []Attempt) {
 	m := r.Current
-	if m == nil || m.Phase != manifest.PhasePromoted || m.Intent != nil || m.Final() || r.SourceLost {
+	if reversal.Destination(m) == "" || m.Intent != nil || r.SourceLost {
 		return
 	}
 	done := slices.DeleteFunc(slices.Clone(all), func(a Attempt) bool { return a.Result != Done })
