@@ -2,7 +2,8 @@
 // command line.
 //
 // Each claim is a file scripts/ID.txtar for testscript (github.com/rogpeppe/go-internal). It begins with two
-// comments, the claim and the page that makes it, followed by the commands that test it.
+// comments, the claim and the section of the manual that makes it, followed by the commands that test it. A third
+// comment, "guarantee: STAGE; COMMAND; TEST...", gives the claim a row in docs/guarantees.md.
 //
 // Scripts can use testscript's own commands (cp, rm, cmp, grep, stdout, env ...) and those below. The first
 // three, and owner, can be negated with "!".
@@ -42,6 +43,7 @@
 //	loopx [ARGS...]         run LoopX. Without ARGS, make it the test writer that a freeze must refuse
 //	built COMMAND [FLAG]    end the claim as pending unless the program has that command and flag
 //	untried REASON          end the claim as unverified
+//	tested-by COMMAND...    the same, for a claim that only that command of the source tree can test
 //	[server], [loopx]       conditions: run the line only if PostgreSQL is installed, or LoopX was given
 //
 // $GOAL is the Goal's folder. $JOURNAL, $DATABASE, $SELECTOR, $FENCE, $RECORD (the manifest), $REGISTRY and

@@ -77,6 +77,12 @@ func (s *script) markUnverified(ts *testscript.TestScript, args []string) {
 	s.endScript(ts, Unverified, strings.Join(args, " "))
 }
 
+// markTestedElsewhere implements "tested-by COMMAND...": it ends the claim as unverified, on every machine.
+func (s *script) markTestedElsewhere(ts *testscript.TestScript, args []string) {
+	s.testedBy = strings.Join(args, " ")
+	s.endScript(ts, Unverified, "only "+s.testedBy+" can test it")
+}
+
 // checkNothingPrivate implements "nothing-private [FILE]": it fails if the file, or without one any output that a
 // script has received so far, contains a path, a credential or a Todo's text.
 func (s *script) checkNothingPrivate(ts *testscript.TestScript, args []string) {

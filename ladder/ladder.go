@@ -33,6 +33,8 @@ type Standing struct {
 	// Log is the script's transcript, up to any failure.
 	Log  string
 	Took time.Duration
+
+	testedBy string
 }
 
 // Program runs one loopx-migrate command with the given environment variables, and returns its exit status.
@@ -148,6 +150,7 @@ func (l *Ladder) runScript(c Claim, s *script) (standing Standing) {
 	switch {
 	case s.state != "":
 		standing.State, standing.Why = s.state, s.why
+		standing.testedBy = s.testedBy
 	case t.failed:
 		standing.State, standing.Why = Fail, strings.ReplaceAll(t.failureReason(), l.shared.dir, "(ladder)")
 	}

@@ -18,6 +18,8 @@ type Result struct {
 	Why    string `json:"why,omitempty"`
 	Script string `json:"script_sha256"`
 	Millis int64  `json:"milliseconds"`
+	// TestedBy is the command of the source tree that tests a claim which no ladder can. Its State is Unverified.
+	TestedBy string `json:"tested_by,omitempty"`
 }
 
 // Select returns the claims whose ids begin with one of the prefixes, or all claims if there are no prefixes. If a
@@ -50,6 +52,7 @@ func (l *Ladder) Climb(ctx context.Context, claims []Claim, tried func(done int)
 		c := claims[i]
 		s := l.Try(ctx, c)
 		all[i] = Result{ID: c.ID, Claim: c.Text, Source: c.Source, State: s.State, Why: s.Why, Script: c.Digest.String(), Millis: s.Took.Milliseconds()}
+		all[i].TestedBy = s.testedBy
 		tried(int(done.Add(1)))
 	}
 	var trying sync.WaitGroup

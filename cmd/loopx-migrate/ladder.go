@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -24,7 +25,8 @@ func (e *env) ladderCommand() *cli.Command {
 	return &cli.Command{
 		Name: "ladder", Usage: "test this program's guarantees on this machine",
 		Description: "Each claim is pass, fail, unverified (its environment is missing, or a simulated writer replaced\n" +
-			"LoopX) or pending (not built). Works on disposable copies; exits with 0 only if all pass.",
+			"LoopX) or pending (not built). Works on disposable copies; exits with 0 only if all pass, except\n" +
+			"the one that only make crash can test.",
 		Flags: []cli.Flag{
 			&cli.StringSliceFlag{Name: "only", Usage: "claims whose id begins with this `ID` (repeatable)"},
 			&cli.StringFlag{Name: "with-loopx", Usage: "LoopX's own program `PATH`, to be the writer behind the fence"},
@@ -110,5 +112,7 @@ func ladderAnswer(all []ladder.Result, with ladder.Circumstances, private eviden
 	a := &answer.Answer{Status: answer.Done, Sentence: sum.Sentence()}
 	a.Fact("claims", all, "counts", sum, "tried_with", with)
 	a.Show(view.Claims(all), view.TriedWith(with))
-	return a, sum.Verdict(allowUnverified, allowPending)
+	testableHere := func(r ladder.Result) bool { return r.State == ladder.Unverified && r.TestedBy == "" }
+	testedAllItCan := sum[ladder.Pass] > 0 && !slices.ContainsFunc(all, testableHere)
+	return a, sum.Verdict(allowUnverified || testedAllItCan, allowPending)
 }

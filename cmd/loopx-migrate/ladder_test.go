@@ -87,6 +87,7 @@ func TestLadderExits(t *testing.T) {
 		}
 		return all
 	}
+	crash := ladder.Result{State: ladder.Unverified, TestedBy: "make crash"}
 	for name, c := range map[string]struct {
 		all                 []ladder.Result
 		unverified, pending bool
@@ -96,6 +97,9 @@ func TestLadderExits(t *testing.T) {
 		"one fails":            {of(ladder.Pass, ladder.Fail), true, true, "claim_failed"},
 		"unverified":           {of(ladder.Pass, ladder.Unverified), false, true, "claims_unverified"},
 		"unverified, allowed":  {of(ladder.Pass, ladder.Unverified), true, false, ""},
+		"all but the crashes":  {append(of(ladder.Pass), crash), false, false, ""},
+		"only the crashes":     {append(of(), crash), false, false, "claims_unverified"},
+		"crashes and another":  {append(of(ladder.Pass, ladder.Unverified), crash), false, false, "claims_unverified"},
 		"pending":              {of(ladder.Pass, ladder.Pending), true, false, "claims_pending"},
 		"pending, allowed":     {of(ladder.Pass, ladder.Pending), false, true, ""},
 		"both, one is allowed": {of(ladder.Unverified, ladder.Pending), true, false, "claims_pending"},
@@ -106,6 +110,15 @@ func TestLadderExits(t *testing.T) {
 			t.Errorf("%s: %v, want %q", name, err, c.reason)
 		}
 	}
+}
+
+func TestClaimOfMakeCrashIsListedAndDoesNotFailTheLadder(t *testing.T) {
+	fixture.SkipIfShort(t)
+	run(t, "ladder", "--only", "crash.every_effect").Want(t, 3, "claims_unverified")
+
+	both := run(t, "ladder", "--only", "crash.every_effect", "--only", "usage.refused_first")
+
+	both.Want(t, 0).WantMatch(t, `crash.every_effect +unverified .* only make crash can test it`, "1 pass")
 }
 
 // No flag lets through what is private.
