@@ -21,7 +21,8 @@ type Place struct {
 	Todo        string // the id of the innermost enclosing record that has one
 }
 
-// First returns the first difference between two unequal canonical values, in document order.
+// First returns the first difference between two unequal canonical values, in document order. In a Goal's state it
+// prefers a Todo to the read model, which only has their digest.
 func First(left, right []byte) Place {
 	p := Place{Left: left, Right: right}
 	for p.descend() {
@@ -49,6 +50,10 @@ func (p *Place) descend() bool {
 func (p *Place) descendIntoObject() {
 	right := canonical.MapOf(p.Right)
 	for key, left := range canonical.Members(p.Left) {
+		if key == "todo_read_model" && !bytes.Equal(canonical.Member(p.Left, "todos"), right["todos"]) {
+			delete(right, key)
+			continue
+		}
 		if other, there := right[key]; !there || !bytes.Equal(left, other) {
 			p.moveTo("."+Segment(key), left, other)
 			return
@@ -74,10 +79,30 @@ func (p *Place) descendIntoArray() {
 		if id := TodoID(l); id != "" && id == TodoID(r) {
 			name = "[" + Segment(id) + "]"
 			p.Todo = id
+		} else if p.moveToUnpairedRecord(l, r) {
+			return
 		}
 		p.moveTo(name, l, r)
 		return
 	}
+}
+
+// moveToUnpairedRecord moves p to one of two Todos or leases if the other list lacks it, and reports whether it did.
+// The records that then share a position have nothing to do with each other.
+func (p *Place) moveToUnpairedRecord(l, r []byte) bool {
+	if list := p.Path[strings.LastIndex(p.Path, ".")+1:]; list != "todos" && list != "leases" {
+		return false
+	}
+	left, _ := IndexByTodoID(p.Left)
+	right, _ := IndexByTodoID(p.Right)
+	for _, id := range []string{TodoID(l), TodoID(r)} {
+		if left != nil && right != nil && id != "" && (left[id] == nil || right[id] == nil) {
+			p.Todo = id
+			p.moveTo("["+Segment(id)+"]", left[id], right[id])
+			return true
+		}
+	}
+	return false
 }
 
 func (p *Place) moveTo(name string, left, right []byte) {
