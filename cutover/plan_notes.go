@@ -23,7 +23,7 @@ var codesOfRowsLeftBehind = []string{legacy.CodeArchivedRole, legacy.CodeArchive
 
 // clonesNote is shown if git tracks the state file. If several clones of the repository each migrated the
 // Goal, each would get a separate Goal.
-var clonesNote = Note{"git", "clones stop sharing the Goal: migrate one; invite and join the rest"}
+var clonesNote = Note{"git", "if other clones use this Goal, migrate only this one and invite them"}
 
 // previewNotesOnMarkdown returns a preview's notes about Markdown files: findings that do not block
 // the migration.
