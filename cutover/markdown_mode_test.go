@@ -1,6 +1,7 @@
 package cutover_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -137,4 +138,21 @@ func TestHandoffModeCannotBeChosenForAJournal(t *testing.T) {
 	_, err := r.tryRun(request)
 
 	assert.Equal(t, "flag_without_effect", hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
+}
+
+func TestPreviewSaysIfTheRehearsalHadAnotherHandoffMode(t *testing.T) {
+	t.Parallel()
+	r := newLegacyModeRig(t)
+	for rehearsedMode, isNoted := range map[string]bool{"soft_claim": true, "hard_lease": false, "": false} {
+		request := freezeWithHandoffMode("hard_lease")
+		request.Command = cutover.CommandCutover
+		request.Demand.Rehearsed = &hold.Rehearsed{HandoffMode: rehearsedMode, LoopX: "2.1.1"}
+
+		preview, _ := r.flow.Run(t.Context(), request) // the rehearsal is outdated in other ways
+
+		require.NotNil(t, preview.Plan)
+		assert.Equal(t, isNoted, slices.ContainsFunc(preview.Plan.Notes, func(n cutover.Note) bool {
+			return strings.Contains(n.Text, "ran in handoff mode "+rehearsedMode)
+		}), "whether a rehearsal in mode %q is noted", rehearsedMode)
+	}
 }

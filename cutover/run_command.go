@@ -57,6 +57,7 @@ func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
 	affected, err := side.Bystanders(ctx, pl.f.Goal(), from, manifest.Binding{})
 	p.Effects = append(p.Effects, affected...)
 	p.Notes = append(p.Notes, pl.previewNotesOnOptions()...)
+	p.Notes = append(p.Notes, pl.previewNotesOnRehearsedMode(p)...)
 	for _, text := range append(hints, affected...) {
 		p.Notes = append(p.Notes, Note{"Server", text})
 	}
@@ -473,7 +474,7 @@ func (f *Flow) checkCommandMayBegin(r Request, seen Seen) error {
 	if unknown, _ := f.isUnknownGoal(seen.Observation); unknown && m == nil {
 		return goalNotFoundError()
 	}
-	return wrongPhaseError(r.Command, m)
+	return f.refuseInPhase(r.Command, m)
 }
 
 // recordCompletion appends the finished command to the manifest's chain of steps, clears its mark
