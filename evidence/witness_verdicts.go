@@ -1,6 +1,8 @@
 package evidence
 
 import (
+	"regexp"
+
 	"github.com/loopx-project/loopx-migrate/internal/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/witness"
@@ -33,6 +35,9 @@ func WitnessedFiles(c witness.Comparison) (verdicts []CheckVerdict, not []NotChe
 	return verdicts, not
 }
 
+// todoInPath matches the id of a Todo or a lease in a finding's field.
+var todoInPath = regexp.MustCompile(`\[(todo_[a-z0-9_-]+)\]`)
+
 // WitnessedCheck converts one check to a verdict. A check that compared nothing counts as failed.
 func WitnessedCheck(check witness.Check, arms ...string) CheckVerdict {
 	v := CheckVerdict{By: ByWitness, Check: check.Name, Arms: arms, Outcome: parity.Equal, Compared: check.Compared, Total: check.Total}
@@ -47,6 +52,13 @@ func WitnessedCheck(check witness.Check, arms ...string) CheckVerdict {
 		d := parity.Difference{Code: check.Name + "_differs", Cursor: f.Cursor, OperationID: f.OperationID, Field: f.Field}
 		if f.Left != "" && len(arms) == 2 {
 			d.Values = map[string]string{arms[0]: f.Left, arms[1]: f.Right}
+			d.Readable = map[string]string{arms[0]: f.LeftJSON, arms[1]: f.RightJSON}
+		} else if f.Left != "" {
+			d.Values = map[string]string{ByWitness: f.Left, "loopx-migrate": f.Right}
+			d.Readable = map[string]string{ByWitness: f.LeftJSON, "loopx-migrate": f.RightJSON}
+		}
+		if match := todoInPath.FindStringSubmatch(f.Field); match != nil {
+			d.TodoID = match[1]
 		}
 		v.Differences = append(v.Differences, d)
 	}

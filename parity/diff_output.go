@@ -40,6 +40,9 @@ func (c *comparison) keepMissingCommit(m rowSet) {
 // it keeps the state, which says most, or else the first.
 func (c *comparison) keepDifferingField(m rowSet, name string, values [][]byte) {
 	isState := name == "projection"
+	if !isState && m.cursor <= c.options.DiffAfter {
+		return
+	}
 	if first := c.firstDiffering; first != nil && (first.Cursor != m.cursor || !isState) {
 		return
 	}

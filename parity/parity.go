@@ -45,6 +45,9 @@ type Options struct {
 	PageSizes []int
 	// Since restricts the coverage to commits after this cursor. Earlier commits are still compared.
 	Since authority.Cursor
+	// DiffAfter keeps the events and receipts of commits up to this cursor out of Report.Readable, for a caller that
+	// expects them to differ. They are still compared and reported.
+	DiffAfter authority.Cursor
 	// MinimumOperations and RequireEventKinds are the coverage that the verdict Qualified requires.
 	MinimumOperations uint64
 	RequireEventKinds []string

@@ -18,9 +18,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/witness"
 )
 
 // role says how the rehearsal treats an arm.
@@ -46,8 +46,7 @@ type arm struct {
 	view     *side.Arm // open while the arms are compared, after the workload
 	facts    evidence.RehearsedArm
 	copyRate rateSampler
-	// previousFiles are the Markdown files as they were before the last operation that changed them.
-	previousFiles *witness.Files
+	files    *filesStore // what the workload wrote to Markdown files; nil for a store
 	// beforeWorkload and afterWorkload are copies of the arm for LoopX to run on; nil if LoopX cannot read
 	// the arm.
 	beforeWorkload, afterWorkload *trial
@@ -60,8 +59,16 @@ func (r *run) createArms(ctx context.Context) error {
 	if err := r.prepareMarkdownCopy(ctx); err != nil {
 		return err
 	}
-	if err := r.advanceClockPastLeases(); err != nil {
+	if err := r.checkWorkloadFitsSource(ctx); err != nil {
 		return err
+	}
+	leased, err := r.advanceClockPastLeases(r.base)
+	if err != nil {
+		return err
+	}
+	for _, todo := range leased {
+		r.noteUnchecked("lease of "+todo,
+			"it is active in the source, and moved as it is with the copies; the migration itself waits for its end")
 	}
 	added := r.chooseAddedArm(ctx)
 	kinds := []authority.Kind{r.kind}
@@ -186,15 +193,15 @@ func (r *run) healthyArms() (all []*arm) {
 	return all
 }
 
-// advanceClockPastLeases sets the clock for migrating copies of Markdown files to a time when all active
-// leases have expired. A promotion waits for them, and no agent would release a lease on a copy.
-func (r *run) advanceClockPastLeases() error {
+// advanceClockPastLeases sets the arms' clock to a time when all active leases in a copy of Markdown files have
+// expired, and returns their Todos. A promotion and a rollback wait for them, and no agent would release one on a copy.
+func (r *run) advanceClockPastLeases(files goalCopy) (leased []string, err error) {
 	if r.kind != authority.KindLegacy {
-		return nil
+		return nil, nil
 	}
-	projection, err := r.base.headFromFiles()
+	projection, err := files.headFromFiles()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, found := range coordination.OpenWork(projection, r.now()) {
 		if found.Code != hold.LeaseActive {
@@ -202,11 +209,10 @@ func (r *run) advanceClockPastLeases() error {
 		}
 		until, _ := coordination.Instant(head.Of(projection).Leases.Of(found.Record).Text("expires_at")).Time()
 		r.clockOffset = max(r.clockOffset, until.Sub(r.now())+time.Second)
-		r.leasedTodos = append(r.leasedTodos, found.Record)
-		r.noteUnchecked("lease of "+found.Record,
-			"it is active in the source, and moved as it is with the copies; the migration itself waits for its end")
+		leased = append(leased, found.Record)
 	}
-	return nil
+	r.leasedTodos = append(r.leasedTodos, leased...)
+	return leased, nil
 }
 
 // migrateArms moves each arm to its store before the workload: by a real cutover or, if LoopX cannot select
@@ -282,9 +288,7 @@ func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Req
 			request.Accept = append(request.Accept, acceptHoldOnCopy(h.Code, h.Record))
 			// The real migration's own check of LoopX clears this hold.
 			tried := h.Code == "contract_unknown" && r.LoopX != nil && !r.program.Release.Known()
-			existsOnlyOnCopy := strings.HasPrefix(h.Record, syntheticTodoPrefix) ||
-				slices.Contains(r.leasedTodos, h.Record)
-			if !tried && !existsOnlyOnCopy && !a.isAdded {
+			if !tried && !r.arisesOnlyOnCopy(h) && !a.isAdded {
 				r.noteIgnoredHold(h, request.Command)
 			}
 		}
@@ -296,6 +300,14 @@ func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Req
 	done, err := a.flow.Run(ctx, preview.Next[0].Do)
 	done.PlanDigest = preview.PlanDigest
 	return done, err
+}
+
+// arisesOnlyOnCopy reports whether a hold concerns a Todo that the workload has created, or a lease that the real
+// command would wait for.
+func (r *run) arisesOnlyOnCopy(h hold.Hold) bool {
+	todo, _, _ := strings.Cut(h.Record, ".")
+	isNew := strings.HasPrefix(todo, "todo_") && !r.sourceTodos[todo] && h.Code == legacy.CodeFieldNotHeld
+	return isNew || strings.HasPrefix(todo, syntheticTodoPrefix) || slices.Contains(r.leasedTodos, h.Record)
 }
 
 func (r *run) noteIgnoredHold(h hold.Hold, command string) {
@@ -313,8 +325,18 @@ func acceptHoldOnCopy(hold, record string) manifest.Accepted {
 // runWorkloads runs the workload on every healthy arm, and reports latencies and growth.
 func (r *run) runWorkloads(ctx context.Context) error {
 	for _, a := range r.healthyArms() {
-		if err := r.runPhase(ctx, a, "work", func() error { return r.runWorkload(ctx, a) }); err != nil {
+		var cause error
+		err := r.runPhase(ctx, a, "work", func() error {
+			cause = r.runWorkload(ctx, a)
+			return cause
+		})
+		if err != nil {
 			return err
+		}
+		// If a later arm lacks a commit that the control had, the store is at fault.
+		failed, is := errors.AsType[*operationError](cause)
+		if is && errors.Is(failed, errNoSuchCommit) && a.role == control {
+			return r.workload.refuseLine(failed.index, failed.err.Error())
 		}
 		if !a.failed && r.report.Workload.Outcomes == nil {
 			r.report.Workload.Outcomes = a.work.countOutcomes()
@@ -350,8 +372,9 @@ func (r *run) runWorkload(ctx context.Context, a *arm) (err error) {
 		if err != nil {
 			return err
 		}
-		a.work, err = (&workloadRunner{store: store, watch: watch, clock: r.Clock}).runAll(ctx, r.workload)
-		a.previousFiles = store.previousFiles
+		h := workloadRunner{store: store, watch: watch, clock: r.Clock, prepared: r.prepared}
+		a.work, err = h.runAll(ctx, r.workload)
+		a.files = store
 		return err
 	}
 	ref := r.storeRef(a.goalCopy, a.kind, side.AccessWrite)
@@ -366,10 +389,12 @@ func (r *run) runWorkload(ctx context.Context, a *arm) (err error) {
 	}
 	a.base = before.Cursor
 	h := workloadRunner{
-		store: sourceIdentityStore{store, r.report.Plan.SourceIdentity},
-		watch: watch,
-		clock: r.Clock,
-		size:  storeSizeFunc(ref),
+		store:      sourceIdentityStore{store, r.report.Plan.SourceIdentity},
+		watch:      watch,
+		clock:      r.Clock,
+		size:       storeSizeFunc(ref),
+		prepared:   r.prepared,
+		isImported: r.kind == authority.KindLegacy,
 	}
 	a.work, err = h.runAll(ctx, r.workload)
 	return err

@@ -32,7 +32,7 @@ const (
 func BuiltIn(projection authority.Canonical, operations int, begins time.Time) Workload {
 	b := workloadBuilder{w: Workload{
 		Name:      "turnover",
-		Origin:    "built_in",
+		Origin:    builtInOrigin,
 		Begins:    begins.UTC().Truncate(time.Second),
 		Delegates: []string{agentOwner},
 	}}

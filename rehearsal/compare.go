@@ -158,11 +158,13 @@ func (r *run) compareArms(ctx context.Context, arms []*arm, throughFiles bool) (
 		compared = append(compared, o.Arm)
 		names = append(names, a.name)
 	}
-	report, err := parity.Compare(ctx, compared, parity.Options{})
+	if r.kind == authority.KindLegacy {
+		r.importCursor = arms[0].base
+	}
+	report, err := parity.Compare(ctx, compared, parity.Options{DiffAfter: r.importCursor})
 	if err != nil && ctx.Err() != nil {
 		return err
 	}
-	r.importCursor = arms[0].base
 	if throughFiles {
 		r.addMarkdownReport(report, names)
 	} else {
@@ -175,7 +177,8 @@ func (r *run) compareArms(ctx context.Context, arms []*arm, throughFiles bool) (
 // addMarkdownReport adds a comparison whose last arm is Markdown files, which have only a head. The other checks
 // concern the stores alone, and are already in the report if there are several stores.
 func (r *run) addMarkdownReport(report parity.Report, names []string) {
-	var ofHeads, ofHistories parity.Report
+	ofHeads := parity.Report{Readable: report.Readable}
+	ofHistories := ofHeads
 	for _, c := range report.Checks {
 		if c.Name == parity.CheckHead || c.Name == parity.CheckConsumers {
 			ofHeads.Checks = append(ofHeads.Checks, c)
@@ -187,11 +190,14 @@ func (r *run) addMarkdownReport(report parity.Report, names []string) {
 	r.addParityReport(ofHistories, names[:len(names)-1], "")
 }
 
+// planDigestMember is the member of an import's event and receipt that has the digest of its plan.
+const planDigestMember = "import_plan_sha256"
+
 // addVerdict adds a check to the report and returns its outcome. It drops one expected difference: each
 // import of Markdown files stores the digest of its own plan, which depends on the target. Everything else
 // in that commit must still be equal, above all its state.
 func (r *run) addVerdict(v evidence.CheckVerdict) parity.Outcome {
-	own := []string{"events[0].import_plan_sha256", "receipts[0].import_plan_sha256"}
+	own := []string{"events[0]." + planDigestMember, "receipts[0]." + planDigestMember}
 	rest := slices.DeleteFunc(slices.Clone(v.Differences), func(d parity.Difference) bool {
 		whole := d.Code == "lineage_differs" && d.Field == "logical_sha256" // the logical digest covers that commit
 		isPlanDigest := d.Cursor == r.importCursor && slices.Contains(own, d.Field)
@@ -237,6 +243,9 @@ func (r *run) reportUnreadableArm(ctx context.Context, a *arm, err error) error 
 func (r *run) addParityReport(report parity.Report, names []string, prefix string) (equal bool) {
 	equal = true
 	for _, c := range report.Checks {
+		if c.Name == parity.CheckSourceUntouched && c.Outcome == parity.NotCompared {
+			continue // it concerns the arms; the real source has a check of its own
+		}
 		outcome := r.addVerdict(evidence.CheckVerdict{
 			By:          byParity,
 			Check:       prefix + string(c.Name),
@@ -246,6 +255,7 @@ func (r *run) addParityReport(report parity.Report, names []string, prefix strin
 			Total:       c.Total,
 			Differences: c.Differences,
 			Notes:       c.Notes,
+			Diff:        report.Readable,
 		})
 		equal = equal && (outcome == parity.Equal || outcome == parity.NotCompared)
 	}
@@ -347,9 +357,11 @@ func (r *run) runIndependentReaders(ctx context.Context) error {
 			continue
 		}
 		standing := Standing{
-			Name:    a.name,
-			Ref:     r.storeRef(a.goalCopy, a.kind, side.AccessUntouched),
-			Earlier: a.previousFiles,
+			Name: a.name,
+			Ref:  r.storeRef(a.goalCopy, a.kind, side.AccessUntouched),
+		}
+		if a.files != nil {
+			standing.Earlier = a.files.previousFiles
 		}
 		if a.view != nil {
 			standing.View = a.view.Proved

@@ -75,7 +75,7 @@ func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) 
 		return nil
 	}
 	workload := storecheck.Workload{
-		Cyclic: r.workload.Origin == "built_in",
+		Cyclic: r.workload.Origin == builtInOrigin,
 		Read: func(ctx context.Context, use func(storecheck.View) error) error {
 			return r.withView(ctx, r.storeRef(a.goalCopy, a.kind, side.AccessUntouched), use)
 		},
@@ -131,6 +131,7 @@ func (r *run) addStoreVerdict(name, by, arm string, result storecheck.Result) {
 	v := newVerdict(name, arm)
 	v.By = by
 	v.Compared = result.Compared
+	v.Diff = result.Diff
 	v.Notes = []string{"ran " + result.Code}
 	if by == byLoopX {
 		v.Notes[0] += " of LoopX " + r.report.Environment.LoopX

@@ -1,15 +1,20 @@
 package rehearsal
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -33,11 +38,34 @@ func (c goalCopy) headFromFiles() (authority.Canonical, error) {
 	return legacy.Inspect(files, farFuture).Projection()
 }
 
+// headAsWritten builds a head from Markdown files without the task classes that are only inferred. LoopX leaves those
+// unwritten when it changes a Todo.
+func headAsWritten(files legacy.Files) (authority.Canonical, error) {
+	goal := legacy.Inspect(files, farFuture)
+	projection, err := goal.Projection()
+	if err != nil {
+		return nil, err
+	}
+	state := head.Of(projection)
+	for _, row := range goal.Listing.Rows {
+		todo := state.Todos.Of(row.TodoID)
+		if row.Fields["task_class"] == nil && bytes.Equal(row.Record(), state.Todos.Text(row.TodoID)) {
+			delete(todo, "task_class")
+			state.Todos.Put(row.TodoID, todo.Spell())
+		}
+	}
+	return state.Spell(), nil
+}
+
 // writeHead rewrites the copy's Markdown files so that they represent the given head.
 func (c goalCopy) writeHead(projection authority.Canonical) error {
 	files, err := c.loadFiles()
 	if err != nil {
 		return err
+	}
+	mode := canonical.MapOf(projection).Text("handoff_mode")
+	if current, _ := legacy.Parse(files.State).HandoffMode(legacy.Later); current != mode {
+		files.State = legacy.InMode(files.State, mode) // Return would keep the files' own
 	}
 	returned, err := legacy.Return(files, projection, files.Declarations(), farFuture)
 	if err != nil {
@@ -52,11 +80,16 @@ type filesStore struct {
 	authority.Named
 	at            goalCopy
 	rows          []authority.Transaction
+	filesAfter    []legacy.Files // for each row
 	previousFiles *witness.Files // the files before the last commit
 }
 
 func openFilesStore(at goalCopy) (*filesStore, error) {
-	projection, err := at.headFromFiles()
+	files, err := at.loadFiles()
+	if err != nil {
+		return nil, err
+	}
+	projection, err := headAsWritten(files)
 	first := authority.Transaction{
 		Cursor:      1,
 		Revision:    "1",
@@ -66,9 +99,10 @@ func openFilesStore(at goalCopy) (*filesStore, error) {
 		Receipts:    []byte("[]"),
 	}
 	return &filesStore{
-		Named: authority.Name(authority.KindLegacy, at.place.GoalID()),
-		at:    at,
-		rows:  []authority.Transaction{first},
+		Named:      authority.Name(authority.KindLegacy, at.place.GoalID()),
+		at:         at,
+		rows:       []authority.Transaction{first},
+		filesAfter: []legacy.Files{files},
 	}, err
 }
 
@@ -80,9 +114,9 @@ func (s *filesStore) wrapError(verb string, err error) error {
 // Identity returns an empty identity, because Markdown files have none.
 func (s *filesStore) Identity(context.Context) (authority.Identity, error) { return "", nil }
 
-// Load builds the head from the files.
+// Load builds the head from the files, as they were read after the last commit.
 func (s *filesStore) Load(ctx context.Context) (authority.Head, error) {
-	projection, err := s.at.headFromFiles()
+	projection, err := headAsWritten(s.filesAfter[len(s.filesAfter)-1])
 	last := s.rows[len(s.rows)-1]
 	return authority.Head{
 		Cursor:     last.Cursor,
@@ -139,9 +173,14 @@ func (s *filesStore) Commit(ctx context.Context, r authority.CommitRequest) (aut
 	if err != nil {
 		return authority.Applied{}, err
 	}
-	if err := s.at.writeHead(r.Projection); err != nil {
+	if err := s.write(r.Projection); err != nil {
 		return authority.Applied{}, err
 	}
+	after, err := s.at.loadFiles()
+	if err != nil {
+		return authority.Applied{}, err
+	}
+	s.filesAfter = append(s.filesAfter, after)
 	s.previousFiles = &before
 	next := authority.Cursor(len(s.rows) + 1)
 	row := authority.Transaction{
@@ -154,6 +193,37 @@ func (s *filesStore) Commit(ctx context.Context, r authority.CommitRequest) (aut
 	}
 	s.rows = append(s.rows, row)
 	return authority.Applied{Cursor: next, Revision: row.Revision}, nil
+}
+
+// write makes the files represent a head. For the head of an earlier row it restores that row's files, because
+// writeHead never removes a Todo or takes a lease back.
+func (s *filesStore) write(projection authority.Canonical) error {
+	for i, row := range s.rows {
+		if bytes.Equal(row.Projection, projection) {
+			return s.restoreFiles(i)
+		}
+	}
+	return s.at.writeHead(projection)
+}
+
+// restoreFiles puts the files back as they were after the row at an index.
+func (s *filesStore) restoreFiles(index int) error {
+	wanted := s.filesAfter[index]
+	restored := legacy.Returned{State: wanted.State}
+	for _, lease := range wanted.Leases {
+		if lease.Regular && strings.HasSuffix(lease.Name, ".json") {
+			restored.Leases = append(restored.Leases, lease)
+		}
+	}
+	for _, lease := range s.filesAfter[len(s.filesAfter)-1].Leases {
+		if slices.ContainsFunc(wanted.Leases, func(e legacy.LeaseEntry) bool { return e.Name == lease.Name }) {
+			continue
+		}
+		if err := system.RemoveAll(filepath.Join(s.at.place.LeaseDir(), lease.Name)); err != nil {
+			return err
+		}
+	}
+	return s.at.writeFiles(restored)
 }
 
 // Close does nothing.

@@ -177,6 +177,10 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 			return err
 		}
 		for i, c := range found {
+			if asked.pairs[i].Across == check.FromMarkdown {
+				c.Differences = slices.Clone(c.Differences) // armAtFault reads the original
+				c.DropOrphanedConditions(q, r.orphanedWaiters)
+			}
 			v := verdicts[q.Reader][slices.Index(p.pairs, asked.pairs[i])]
 			r.addReaderComparison(v, strings.Join(q.Command, " "), c, func(d check.Difference) string {
 				return asked.armAtFault(found, i, d)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -117,6 +118,7 @@ type run struct {
 	copiedTo     authority.Bookmark
 	copiedHead   authority.Digest
 	copiedFiles  fileStates
+	sourceTodos  map[string]bool // by id
 	kind         authority.Kind
 	files        goalCopy      // the source's files, unchanged
 	base         goalCopy      // what the arms are copied from
@@ -125,11 +127,13 @@ type run struct {
 	private      evidence.Private // the source's texts, which must not appear in the result
 	arms         []*arm
 	workload     Workload
+	prepared     preparedEdits
 	ignoredHolds map[string]string // for each CODE:RECORD, the first command that raised it
 	// hasUnsoundSections says that LoopX may find the Goal healthier after the move.
 	hasUnsoundSections bool
+	orphanedWaiters    []string // see check.FindOrphanedWaiters
 	// leasedTodos are the Todos with active leases in Markdown files. clockOffset is how far the clock is
-	// advanced for the migrations of their copies, so that those leases have expired.
+	// advanced for the migrations and rollbacks of their copies, so that those leases have expired.
 	leasedTodos []string
 	clockOffset time.Duration
 	// importCursor is the cursor of the commit that imported the Markdown files.
@@ -151,6 +155,7 @@ type run struct {
 // report, because the rehearsal was refused or interrupted.
 func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err error) {
 	r := &run{Config: c, ignoredHolds: map[string]string{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
+	r.prepared = preparedEdits{}
 	r.report = &evidence.Rehearsal{
 		SchemaVersion: evidence.RehearsalSchemaV2,
 		RehearsalID:   c.ID,
@@ -175,27 +180,45 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 	defer r.closeViews()
 	defer func() { err = errors.Join(err, r.sessions.close()) }()
 	defer func() { r.readers.stop() }()
-	stages := []func(context.Context) error{
-		r.copySource,
-		r.inspectSource,
-		r.createArms,
-		r.migrateArms,
-		r.copyForLoopX,
-		r.runWorkloads,
-		r.startReadCommands,
-		r.compareAllArms,
-		r.runIndependentReaders,
-		r.checkLoopXStoreCode,
-		r.awaitReadCommands,
-		r.checkLoopXCommands,
-		r.rollBackArms,
-	}
-	for _, stage := range stages {
-		if err := stage(ctx); err != nil {
-			return nil, kept, err
+	steps := r.listSteps()
+	for i, stages := range steps {
+		r.Watch = numberProgress(c.Watch, i+1, len(steps))
+		for _, stage := range stages {
+			if err := stage(ctx); err != nil {
+				return nil, kept, err
+			}
 		}
 	}
 	return r.report, kept, r.finish(ctx)
+}
+
+type stage func(context.Context) error
+
+// listSteps returns the stages of a rehearsal, grouped into the steps that its progress counts.
+func (r *run) listSteps() [][]stage {
+	steps := [][]stage{
+		{r.copySource, r.inspectSource, r.createArms},
+		{r.migrateArms, r.copyForLoopX},
+		{r.runWorkloads},
+		{r.startReadCommands, r.compareAllArms},
+		{r.runIndependentReaders, r.locateMarkdownDifferences},
+	}
+	if r.LoopX != nil {
+		steps = append(steps, []stage{r.checkLoopXStoreCode}, []stage{r.awaitReadCommands, r.checkLoopXCommands})
+	}
+	return append(steps, []stage{r.rollBackArms})
+}
+
+// numberProgress returns a callback that adds the step's number to each report for watch. It is nil if watch is.
+func numberProgress(watch func(side.Progress), step, steps int) func(side.Progress) {
+	if watch == nil {
+		return nil
+	}
+	return func(p side.Progress) {
+		p.Step = step
+		p.Steps = steps
+		watch(p)
+	}
 }
 
 func (r *run) now() time.Time { return r.Clock().UTC().Truncate(time.Millisecond) }
@@ -312,7 +335,10 @@ func (r *run) inspectSource(ctx context.Context) error {
 		return err
 	}
 	r.kind = seen.Verdict.Kind
-	r.hasUnsoundSections = seen.Legacy != nil && check.HasUnsoundSections(seen.Legacy)
+	if seen.Legacy != nil {
+		r.hasUnsoundSections = check.HasUnsoundSections(seen.Legacy)
+		r.orphanedWaiters = check.FindOrphanedWaiters(seen.Legacy)
+	}
 	r.source = r.storeRef(r.base, r.kind, side.AccessUntouched)
 	store, err := r.Stores.Open(ctx, r.source)
 	if err != nil {
@@ -342,6 +368,10 @@ func (r *run) inspectSource(ctx context.Context) error {
 	}
 	r.copiedHead = authority.DigestOf(now.Projection)
 	r.report.Plan.HandoffMode = canonical.MapOf(now.Projection).Text("handoff_mode")
+	r.sourceTodos = map[string]bool{}
+	for _, todo := range head.Of(now.Projection).Todos {
+		r.sourceTodos[todo.TodoID] = true
+	}
 	r.private.Texts = evidence.TextsOf(now.Projection)
 	if canonical.Member(now.Projection, "store_binding") != nil {
 		r.noteUnchecked("binding of the head",
@@ -382,8 +412,7 @@ func (r *run) checkRehearsable(flow *cutover.Flow, seen cutover.Inspection) erro
 	isUnderWay := !phase.Closed() && phase != manifest.PhasePlanned && phase != manifest.PhasePromoted
 	switch {
 	case seen.Verdict.Reason == "migration_frozen":
-		return hold.Refuse(hold.KindRefused, seen.Verdict.Reason, "a frozen Goal cannot be rehearsed").
-			WithRemedy("finish the migration, or abort it and rehearse before the next freeze")
+		return refuse(seen.Verdict.Reason, "a frozen Goal cannot be rehearsed")
 	case seen.Verdict.Blocked:
 		return refuse(seen.Verdict.Reason, "no store is the authority of this goal: "+seen.Verdict.Detail)
 	case hasIntent || isUnderWay:
@@ -436,6 +465,7 @@ func (r *run) finish(ctx context.Context) error {
 		r.noteUnchecked(notchecked.Hold(h),
 			"it was ignored on the copies; if a real "+r.ignoredHolds[h]+" raises it, you must decide on it there")
 	}
+	r.describeOperations()
 	if r.report.First = failures.First(r.report.Verdicts); r.report.First != nil {
 		r.report.OddArm = r.report.First.Arm
 	}

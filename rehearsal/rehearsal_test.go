@@ -139,7 +139,7 @@ func TestArmThatAltersACommitFailsTheRehearsal(t *testing.T) {
 // active lease. The rehearsal goes ahead, and notes both.
 func TestMarkdownGoalWithAnActiveLeaseIsRehearsed(t *testing.T) {
 	s := newTestSetup(t, authority.KindFile, authority.KindSQLite)
-	s.onFiles()
+	s.onFiles("small")
 
 	report, err := s.run(t.Context())
 
@@ -156,7 +156,7 @@ func TestMarkdownGoalWithAnActiveLeaseIsRehearsed(t *testing.T) {
 
 func TestMarkdownGoalWithOneTargetGetsASecondHistory(t *testing.T) {
 	s := newTestSetup(t, authority.KindSQLite)
-	s.onFiles()
+	s.onFiles("small")
 
 	report, err := s.run(t.Context())
 

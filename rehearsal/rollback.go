@@ -19,6 +19,9 @@ import (
 // rollBackArms rolls back every migrated arm, and verifies that the restored store equals the control,
 // which ran the same workload without being migrated.
 func (r *run) rollBackArms(ctx context.Context) error {
+	if _, err := r.advanceClockPastLeases(r.arms[0].goalCopy); err != nil {
+		return err
+	}
 	var returned []*arm
 	for _, a := range r.migratedArms() {
 		if a.failed {
@@ -139,7 +142,11 @@ func (r *run) verifyMarkdownRollback(control, a *arm, names []string) (bool, err
 		if err != nil {
 			return false, err
 		}
-		heads[i] = legacy.Compatible(projection)
+		state := head.Of(projection)
+		if side == control { // a rollback leaves the files in their own mode, as its hold says
+			state.Members.SetText("handoff_mode", r.report.Plan.HandoffMode)
+		}
+		heads[i] = legacy.Compatible(state.Spell())
 	}
 	v.Compared = uint64(len(head.Of(heads[0]).Todos))
 	if !bytes.Equal(heads[0], heads[1]) {

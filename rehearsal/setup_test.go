@@ -137,18 +137,23 @@ func (s *testSetup) onServer() {
 	}
 }
 
-// onFiles replaces the source with a Goal in Markdown files, and sets the clock
-// to a time when one of its leases is active.
-func (s *testSetup) onFiles() {
+// onFiles replaces the source with a fixture in Markdown files, and sets the clock
+// to a time when one of the leases of "small" is active.
+func (s *testSetup) onFiles(name string) {
 	s.Helper()
-	s.root = fixture.Copy(s, "legacy/small")
+	s.root = fixture.Copy(s, "legacy/"+name)
 	registry := filepath.Join(s.root, "project", ".loopx", "registry.json")
-	registration, err := fence.ReadRegistry(registry, "demo-small")
+	registration, err := fence.ReadRegistry(registry, "demo-"+name)
 	require.NoError(s, err)
 	s.config.Registration = registration
-	s.config.Place, err = authority.NewPlace(registration.RuntimeRoot, "demo-small")
+	s.config.Place, err = authority.NewPlace(registration.RuntimeRoot, "demo-"+name)
 	require.NoError(s, err)
 	s.config.Clock = func() time.Time { return time.Date(2026, 11, 30, 16, 5, 0, 0, time.UTC) }
+}
+
+func (s *testSetup) writeStateFile(text string) {
+	s.Helper()
+	require.NoError(s, os.WriteFile(s.config.Registration.StateFile, []byte(text), 0o600))
 }
 
 // useWorkload replaces the built-in workload with a file that has a header and these lines.

@@ -140,7 +140,7 @@ func (s *testSetup) rehearseWhileEditing(path, from, to string) *evidence.Rehear
 
 func TestProseMayBeEditedDuringARehearsal_Slow(t *testing.T) {
 	s := newTestSetup(t, authority.KindSQLite)
-	s.onFiles()
+	s.onFiles("small")
 
 	report := s.rehearseWhileEditing(s.config.Registration.StateFile, "\n## ", "\nA remark.\n\n## ")
 
@@ -150,7 +150,7 @@ func TestProseMayBeEditedDuringARehearsal_Slow(t *testing.T) {
 
 func TestEditedMarkdownTodoMakesTheRehearsalIncomplete_Slow(t *testing.T) {
 	s := newTestSetup(t, authority.KindSQLite)
-	s.onFiles()
+	s.onFiles("small")
 
 	report := s.rehearseWhileEditing(s.config.Registration.StateFile, "- [ ] ", "- [ ] Now ")
 
@@ -161,7 +161,7 @@ func TestEditedMarkdownTodoMakesTheRehearsalIncomplete_Slow(t *testing.T) {
 
 func TestEditedLeaseFileMakesTheRehearsalIncomplete_Slow(t *testing.T) {
 	s := newTestSetup(t, authority.KindSQLite)
-	s.onFiles()
+	s.onFiles("small")
 	lease := filepath.Join(s.config.Place.LeaseDir(), "todo_fce99541009e.json")
 
 	report := s.rehearseWhileEditing(lease, `"active"`, `"released"`)

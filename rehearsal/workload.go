@@ -109,7 +109,11 @@ type Workload struct {
 	Begins     time.Time
 	Delegates  []string // agents that may transfer the claims of others
 	Operations []Operation
+
+	lines []int // of each operation in its file; nil without one
 }
+
+const builtInOrigin = "built_in"
 
 // timeOf returns the simulated time of operation i, which is the same on every arm.
 func (w Workload) timeOf(i int) time.Time { return w.Begins.Add(time.Duration(i) * time.Minute) }
@@ -184,6 +188,7 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 		}
 		known[o.ID] = true
 		w.Operations = append(w.Operations, o)
+		w.lines = append(w.lines, n)
 	}
 	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
 		return w, &WorkloadError{n, "it exceeds the limit of " + system.MiB(longest) + " a line"}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/evidence"
 )
@@ -27,6 +28,10 @@ type workloadRunner struct {
 	watch func(done int)
 	size  func() (int64, error) // the store's size in bytes; nil if it cannot be measured
 	clock func() time.Time      // the real clock, for measuring latencies
+	// prepared is shared with the runners of the other arms; nil if there are none.
+	prepared preparedEdits
+	// isImported says that the store's last commit before the workload imported Markdown files.
+	isImported bool
 
 	authority *coordination.Authority
 	now       time.Time                        // the simulated time of the current operation
@@ -53,6 +58,9 @@ func (h *workloadRunner) runAll(ctx context.Context, w Workload) (workloadResult
 		Clock:     func() time.Time { return h.now },
 		Delegates: w.Delegates,
 	}
+	if h.prepared == nil {
+		h.prepared = preparedEdits{}
+	}
 	h.requests = map[string]coordination.Envelope{}
 	h.receipts = map[string]authority.Canonical{}
 	h.leases = map[[2]string]coordination.Receipt{}
@@ -62,7 +70,7 @@ func (h *workloadRunner) runAll(ctx context.Context, w Workload) (workloadResult
 		h.now = w.timeOf(i)
 		answer, err := h.runOperation(ctx, o)
 		if err != nil {
-			return h.workloadResult, fmt.Errorf("operation %s: %w", o.ID, err)
+			return h.workloadResult, &operationError{i, o.ID, err}
 		}
 		h.answers = append(h.answers, answer)
 		// The time of a refusal is no commit's latency, except where the refusal is what the operation tests.
@@ -115,6 +123,9 @@ func (h *workloadRunner) runOperation(ctx context.Context, o Operation) (string,
 	}
 	todo, err := h.authority.Look(ctx, o.TodoID)
 	if refusal := new(coordination.Refusal); err != nil && !errors.As(err, &refusal) {
+		return "", err
+	}
+	if o.With, err = h.prepareArguments(ctx, o); err != nil {
 		return "", err
 	}
 	e, err := o.envelope(h.store.GoalID(), todo.Revision, h.leases[[2]string{o.Agent, o.TodoID}])
@@ -175,6 +186,9 @@ func (h *workloadRunner) commitDirectly(ctx context.Context, o Operation) (strin
 	if from == 0 {
 		return "nothing_to_repeat", nil
 	}
+	if from > head.Cursor {
+		return "", errNoSuchCommit
+	}
 	page, err := h.store.Scan(ctx, from-1, 1)
 	if err != nil {
 		return "", err
@@ -187,6 +201,10 @@ func (h *workloadRunner) commitDirectly(ctx context.Context, o Operation) (strin
 		Projection:  row.Projection,
 		Receipts:    row.Receipts,
 	}
+	if h.isImported && from == h.base {
+		request.Events = withoutPlanDigest(row.Events)
+		request.Receipts = withoutPlanDigest(row.Receipts)
+	}
 	if o.Verb == RevisionConflict {
 		request.Expected = row.Revision
 	}
@@ -194,6 +212,18 @@ func (h *workloadRunner) commitDirectly(ctx context.Context, o Operation) (strin
 		return storeErrorAnswer(err)
 	}
 	return string(coordination.Applied), nil
+}
+
+// withoutPlanDigest removes the one member in which the arms' imports differ from their events or receipts. A commit
+// that repeats an import is then equal on all arms.
+func withoutPlanDigest(list authority.Canonical) authority.Canonical {
+	var items [][]byte
+	for item := range canonical.Elements(list) {
+		members := canonical.MapOf(item)
+		delete(members, planDigestMember)
+		items = append(items, members.Spell())
+	}
+	return canonical.List(items...)
 }
 
 // storeErrorAnswer converts a store's error to an answer that can be compared between arms. It returns the

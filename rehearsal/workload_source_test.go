@@ -33,7 +33,7 @@ func TestFromHistoryRepeatsTheLastCommits(t *testing.T) {
 
 func TestFromHistoryRefusesMarkdownFiles(t *testing.T) {
 	s := newTestSetup(t, authority.KindSQLite)
-	s.onFiles()
+	s.onFiles("small")
 	s.config.Workload = rehearsal.FromHistory(5, time.Now)
 
 	_, err := s.run(t.Context())

@@ -115,6 +115,8 @@ type Progress struct {
 	Total uint64 // commits, or 0 if unknown
 	// Beside is set while the store is read for a comparison with other stores.
 	Beside bool
+	// Step of Steps is the rehearsal's step that is running, counted from 1. Both are 0 outside a rehearsal.
+	Step, Steps int
 }
 
 // Fencer is a store with a fence of its own, which refuses even a writer that ignores the selector

@@ -51,6 +51,14 @@ var rehearsalSteps = map[string]string{
 
 // Sign converts one progress event into the progress line to display.
 func (p *Progress) Sign(s side.Progress) screen.Sign {
+	sign := p.describeEvent(s)
+	if s.Steps > 0 {
+		sign.Step = fmt.Sprintf("[%d/%d]", s.Step, s.Steps)
+	}
+	return sign
+}
+
+func (p *Progress) describeEvent(s side.Progress) screen.Sign {
 	if s.Act == "loopx" {
 		return screen.Sign{Act: "checking with LoopX " + s.Arm}
 	}

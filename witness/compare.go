@@ -26,6 +26,20 @@ type Finding struct {
 	Field string
 	// Left and Right are the SHA-256 of each side's value, or "absent".
 	Left, Right string
+	// LeftJSON and RightJSON are the values themselves, if they were read and are present. They may contain Todo text.
+	LeftJSON, RightJSON string `json:"-"`
+}
+
+// setValues sets both sides' values, which are nil if absent.
+func (f *Finding) setValues(left, right *value) {
+	f.Left = digestOrAbsent(left)
+	f.Right = digestOrAbsent(right)
+	if left != nil {
+		f.LeftJSON = left.canonical()
+	}
+	if right != nil {
+		f.RightJSON = right.canonical()
+	}
 }
 
 // Check is what one check found.
@@ -170,7 +184,8 @@ func (p *historyComparer) locateDifference(f *Finding, l, r uint64, of func(*row
 		return err
 	}
 	path, x, y := firstDifference(of(a), of(b))
-	f.Field, f.Left, f.Right = f.Field+path, digestOrAbsent(x), digestOrAbsent(y)
+	f.Field += path
+	f.setValues(x, y)
 	return nil
 }
 

@@ -197,7 +197,9 @@ func (c *viewComparer) compareValues(at string, a, b *value) {
 		path, a, b = firstDifference(a, b)
 		at += path
 	}
-	check.addFinding(Finding{Cursor: c.cursor, Field: at, Left: digestOrAbsent(a), Right: digestOrAbsent(b)})
+	f := Finding{Cursor: c.cursor, Field: at}
+	f.setValues(a, b)
+	check.addFinding(f)
 }
 
 // compareRecords compares the records of both sides by id, and their number.

@@ -34,7 +34,7 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 		a.Next, a.Alone = e.suggestSimilarGoal(e.globals.GoalID)
 	}
 	if a.Command == "rehearse" && a.Refusal.Reason == "migration_frozen" {
-		a.Follow(answer.Way{Argv: []string{cutover.CommandAbort}}, e.retryAfterPreviousStep())
+		a.Follow(answer.Way{Argv: []string{cutover.CommandAbort}, Need: cancelToRehearse}, e.retryAfterPreviousStep())
 	}
 	e.commandFormatter().After(a)
 	return a

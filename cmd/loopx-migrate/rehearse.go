@@ -25,6 +25,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -105,29 +106,39 @@ func (e *env) rehearsalAnswer(c *cli.Context, report *evidence.Rehearsal, kept, 
 		a.Follow(rehearsedCutoverCommand(report, out, server)...)
 		return a, nil
 	}
-	alsoNeeded := ""
-	if out != "" {
-		alsoNeeded = ", and move the result file away"
-	}
-	remedy := "correct the cause above"
 	if report.Result == evidence.Incomplete {
-		remedy = cmp.Or(remedyForFailedPhase(report, c.String("server")), remedy)
+		return a, e.refuseIncompleteRehearsal(a, c, report)
 	}
-	a.Follow(answer.Way{Argv: e.words, Need: remedy + alsoNeeded})
-	if report.Result == evidence.Incomplete && len(report.Holds) > 0 {
-		a.Ways[0].Need = advice.ForHolds(report.Holds) + alsoNeeded
+	if diff := failures.Diff(report); diff != "" {
+		a.Show(wording.FirstDifference(diff))
+	}
+	a.Show(rehearsalHolds(report.Holds))
+	return a, hold.Refuse(hold.KindDiffers, "rehearsal_failed", "%s", failures.Summary(report)).
+		WithRemedy(failures.Remedy(report))
+}
+
+// refuseIncompleteRehearsal returns the refusal for an incomplete rehearsal. If a remedy is known, it adds the retry
+// to the answer.
+func (e *env) refuseIncompleteRehearsal(a *answer.Answer, c *cli.Context, report *evidence.Rehearsal) error {
+	cause, remedy := explainIncompleteRehearsal(report, c.String("server"))
+	refusal := hold.Refuse(hold.KindRefused, "rehearsal_incomplete", "nothing differs, but %s", cause)
+	if len(report.Holds) > 0 {
+		remedy = advice.ForHolds(report.Holds)
+		refusal.Holds = report.Holds
+		refusal.Sentence = "it was stopped by the hold " + report.Holds[0].Code
 		a.Tables[0].Title = a.Headline
 		a.Headline = ""
 		a.Tables = slices.Insert(a.Tables, 0, rehearsalHolds(report.Holds))
-		return a, &hold.Refusal{Kind: hold.KindRefused, Reason: "rehearsal_incomplete", Holds: report.Holds,
-			Sentence: "it was stopped by the hold " + report.Holds[0].Code}
 	}
-	a.Show(rehearsalHolds(report.Holds))
-	if report.Result == evidence.Incomplete {
-		return a, hold.Refuse(hold.KindRefused, "rehearsal_incomplete",
-			"nothing differs, but it is incomplete: %s", strings.Join(report.Reasons, "; "))
+	if remedy == "" {
+		return refusal.WithRemedy("report this screen to the maintainers of loopx-migrate; " +
+			"`--keep` leaves the copies for inspection")
 	}
-	return a, hold.Refuse(hold.KindDiffers, "rehearsal_failed", "%s", failures.Summary(report))
+	if c.String("out") != "" {
+		remedy += ", and move the result file away"
+	}
+	a.Follow(answer.Way{Argv: e.words, Need: remedy})
+	return refusal
 }
 
 // rehearsedCutoverCommand returns the cutover command that a passed rehearsal has tested. Of several targets it

@@ -60,7 +60,11 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 		t.Rows = append(t.Rows, parityTable(r).Rows...)
 	}
 	add("Checks", summarizePassedChecks(r))
-	for _, weakness := range failures.KnownWeaknesses(r) {
+	weaknesses, inAdapter := failures.KnownWeaknesses(r)
+	if details {
+		weaknesses = append(weaknesses, inAdapter...)
+	}
+	for _, weakness := range weaknesses {
 		add("Note", weakness)
 	}
 	add("Excused", joinFirstDistinct(noteworthyExceptions(r)))

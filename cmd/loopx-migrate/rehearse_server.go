@@ -10,7 +10,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/demo"
-	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
@@ -127,15 +126,4 @@ func remedyForRehearsalServer(url string, cause diagnosis.Cause) string {
 		return "give its password in PGPASSWORD or ~/.pgpass"
 	}
 	return cause.Remedy
-}
-
-// remedyForFailedPhase returns the remedy for the first phase that failed on the server in --server, or "". The
-// remedies of other errors would send the user to repair a disposable copy.
-func remedyForFailedPhase(report *evidence.Rehearsal, url string) string {
-	for _, phase := range report.Phases {
-		if cause := diagnosis.Of(phase.Err); url != "" && cause.Condition != "" {
-			return remedyForRehearsalServer(url, cause)
-		}
-	}
-	return ""
 }

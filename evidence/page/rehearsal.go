@@ -69,7 +69,6 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	p.About = fmt.Sprintf("%s, %s UTC, planned at cursor %s", r.RehearsalID, formatTime(r.StartedAt), r.Plan.Cursor)
 	d := &rehearsalDetails{Rehearsal: r, Checks: slices.Clone(r.Verdicts), Plantings: buildPlantedDifferencesTable(r)}
 	slices.SortStableFunc(d.Checks, func(a, b evidence.CheckVerdict) int { return cmp.Compare(verdictSortOrder(a), verdictSortOrder(b)) })
-	d.Checks = slices.DeleteFunc(d.Checks, isUnusedSourceCheck)
 	p.Rehearsal = d
 	p.Problems = rehearsalProblems(r)
 	for _, a := range r.Accepted {
@@ -87,12 +86,6 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	p.Pictures = rehearsalTimelines(r)
 	p.setKeyFigures(longestRehearsedStall(r))
 	return p, d.addPlots(r)
-}
-
-// isUnusedSourceCheck reports whether a verdict is the one that a comparison of arms leaves empty. Its name would
-// suggest that the real Goal was not checked.
-func isUnusedSourceCheck(c evidence.CheckVerdict) bool {
-	return strings.HasSuffix(c.Check, string(parity.CheckSourceUntouched)) && c.Outcome == parity.NotCompared
 }
 
 func verdictSortOrder(c evidence.CheckVerdict) int {

@@ -19,6 +19,9 @@ const StoreChecks = "loopx_store_"
 // KnownWeakness begins a check's note about a weakness that the LoopX under test is known to have.
 const KnownWeakness = "known weakness: "
 
+// OperationKey is the key in a difference's Readable under which a rehearsal says what the operation did.
+const OperationKey = "operation"
+
 // Cause describes one difference, together with the other differences that it probably caused.
 type Cause struct {
 	// Title names the arm at fault, or the arms that disagree, and the check.
@@ -43,8 +46,11 @@ func (f finding) rank() (points int) {
 			points++
 		}
 	}
-	if f.inStoreCode() {
-		points += 3
+	switch {
+	case f.inStoreCode():
+		points += 5
+	case f.OperationID != "":
+		points++
 	}
 	return points
 }
@@ -64,8 +70,22 @@ func rankFindings(verdicts []evidence.CheckVerdict) (all []finding) {
 			all = append(all, finding{d, v})
 		}
 	}
+	blameByThirdArm(all)
 	slices.SortStableFunc(all, func(a, b finding) int { return cmp.Compare(b.rank(), a.rank()) })
 	return all
+}
+
+// blameByThirdArm names the arm at fault for a difference between two arms, if a check with a third one has found the
+// same values and could tell.
+func blameByThirdArm(all []finding) {
+	for i, f := range all {
+		for _, other := range all {
+			isSame := len(f.Values) > 1 && maps.Equal(f.Values, other.Values) && f.TodoID == other.TodoID
+			if f.Arm == "" && isSame && len(other.check.Arms) > 2 && other.Arm != "" {
+				all[i].Arm = other.Arm
+			}
+		}
+	}
 }
 
 // First returns the most informative difference, or nil.
@@ -96,14 +116,12 @@ func Causes(r *evidence.Rehearsal) (causes []Cause) {
 // Summary says in one sentence why a rehearsal failed. It names the most informative difference instead of listing
 // every failed check.
 func Summary(r *evidence.Rehearsal) string {
-	rest := *r
-	rest.Verdicts = []evidence.CheckVerdict{{Outcome: parity.Equal}}
-	_, reasons := rest.Judge()
+	reasons := r.Reasons[:min(1, len(r.Reasons))]
 	if causes := Causes(r); len(causes) > 0 {
-		reasons = slices.Insert(reasons, 0, causes[0].Title)
+		reasons = []string{causes[0].Title}
 	}
 	if i := slices.IndexFunc(r.Phases, OfSource); i >= 0 {
-		reasons = append(reasons, OfPhase(r, r.Phases[i]))
+		reasons = append(slices.Clip(reasons), OfPhase(r, r.Phases[i]))
 	}
 	return strings.Join(reasons, "; ")
 }
@@ -141,16 +159,21 @@ func describeFindingGroup(r *evidence.Rehearsal, group []finding) Cause {
 	if f.Code != "loopx_differs" {
 		add("kind", strings.ReplaceAll(cmp.Or(f.Code, string(f.check.Outcome)), "_", " "))
 	}
-	commit := f.OperationID
-	if f.Cursor != 0 {
-		commit = strings.TrimSuffix(f.Cursor.String()+", operation "+f.OperationID, ", operation ")
+	operation := f.OperationID
+	if what := f.Readable[OperationKey]; what != "" {
+		operation += " (" + what + ")"
 	}
-	add("commit", commit)
+	if f.Cursor == 0 {
+		add("operation", operation)
+	} else {
+		add("commit", strings.TrimSuffix(f.Cursor.String()+", operation "+operation, ", operation "))
+	}
 	add("Todo", f.TodoID)
 	add("field", f.Field)
 	for _, key := range slices.SortedFunc(maps.Keys(f.Values), compareExpectedFirst) {
-		add(f.valueLabel(key), cmp.Or(f.Readable[key], shortDigest(f.Values[key]), "none"))
+		add(f.valueLabel(key), cmp.Or(shorten(f.Readable[key]), shortDigest(f.Values[key]), "none"))
 	}
+	add("at fault", f.blame().culprit)
 	add("also", summarizeOtherFindings(group))
 	return c
 }
@@ -173,6 +196,15 @@ func (f finding) valueLabel(key string) string {
 		return "gateway"
 	}
 	return "LoopX"
+}
+
+// shorten cuts a value that its check has left whole.
+func shorten(value string) string {
+	const most = 400
+	if text := []rune(value); len(text) > most {
+		return string(text[:most]) + "..."
+	}
+	return value
 }
 
 var digestPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
@@ -236,8 +268,9 @@ func OfPhase(r *evidence.Rehearsal, p evidence.Phase) string {
 // OfSource reports whether a phase found that the real Goal had changed. Its error names the file.
 func OfSource(p evidence.Phase) bool { return p.Failed && p.Arm == "source" }
 
-// KnownWeaknesses describes the known weaknesses that the checks have met, in one text for each arm.
-func KnownWeaknesses(r *evidence.Rehearsal) (all []string) {
+// KnownWeaknesses describes the known weaknesses that the checks have met, in one text for each arm. Those of LoopX's
+// PostgreSQL adapter are listed apart, because agents do not use it.
+func KnownWeaknesses(r *evidence.Rehearsal) (affectAgents, inAdapter []string) {
 	for _, v := range r.Verdicts {
 		var met []string
 		for _, note := range v.Notes {
@@ -245,11 +278,15 @@ func KnownWeaknesses(r *evidence.Rehearsal) (all []string) {
 				met = append(met, weakness)
 			}
 		}
-		if len(met) > 0 {
-			all = append(all, "known of LoopX's store code on arm "+strings.Join(v.Arms, " and ")+": "+strings.Join(met, "; "))
+		switch list := strings.Join(met, "; "); {
+		case list == "":
+		case slices.Contains(v.Arms, "postgresql"):
+			inAdapter = append(inAdapter, "agents do not use LoopX's own PostgreSQL adapter, which has known weaknesses: "+list)
+		default:
+			affectAgents = append(affectAgents, "this LoopX has a known weakness on arm "+v.Arms[0]+": "+list)
 		}
 	}
-	return all
+	return affectAgents, inAdapter
 }
 
 // FoundIn reports whether a check that belongs to a phase has found a difference. Such a phase ran to its end, so

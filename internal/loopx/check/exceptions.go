@@ -19,20 +19,21 @@ const (
 
 // The exceptions: the only reasons for which answers may differ. docs/rehearsal-reference.md lists them.
 const (
-	exceptClock            = "times: no two commands run at the same moment"
-	exceptStore            = "the store's name and revision"
-	exceptDigests          = "digests: they cover the copy's paths, its state file or its revision"
-	exceptDoneOrder        = "the order of completed Todos: LoopX lists those of a store by time"
-	exceptNoRole           = "archived Todos without a role: LoopX does not find them in Markdown files"
-	exceptArchivedIndex    = "the index of an archived Todo: in a store, LoopX counts the active Todos too"
-	exceptSectionName      = "the name of a Todo's section: for a store, LoopX gives its own heading"
-	exceptLeaseSchema      = "a lease's schema_version: an old lease file has none"
-	exceptSummaries        = "summaries: for Markdown files LoopX shortens or omits them"
-	exceptPartialView      = "decisions: LoopX says that it made them from only some Todos of the Markdown files"
-	exceptMissingStateFile = "health and prose: LoopX reports the missing state file"
-	exceptHealed           = "health and turns: with its sections, the Goal is healthy only after the move"
-	exceptStillRepeated    = "status and turns: LoopX gives neither until the repeated section is merged"
-	exceptPathSuffix       = ": it depends on the copy's path" // follows the member's name
+	exceptClock             = "times: no two commands run at the same moment"
+	exceptStore             = "the store's name and revision"
+	exceptDigests           = "digests: they cover the copy's paths, its state file or its revision"
+	exceptDoneOrder         = "the order of completed Todos: LoopX lists those of a store by time"
+	exceptNoRole            = "archived Todos without a role: LoopX does not find them in Markdown files"
+	exceptOrphanedCondition = "the resume condition of a completed Todo: the archived row that it names is not copied"
+	exceptArchivedIndex     = "the index of an archived Todo: in a store, LoopX counts the active Todos too"
+	exceptSectionName       = "the name of a Todo's section: for a store, LoopX gives its own heading"
+	exceptLeaseSchema       = "a lease's schema_version: an old lease file has none"
+	exceptSummaries         = "summaries: for Markdown files LoopX shortens or omits them"
+	exceptPartialView       = "decisions: LoopX says that it made them from only some Todos of the Markdown files"
+	exceptMissingStateFile  = "health and prose: LoopX reports the missing state file"
+	exceptHealed            = "health and turns: with its sections, the Goal is healthy only after the move"
+	exceptStillRepeated     = "status and turns: LoopX gives neither until the repeated section is merged"
+	exceptPathSuffix        = ": it depends on the copy's path" // follows the member's name
 )
 
 // ExceptionPrefix begins the stored note of a verdict that names an exception.

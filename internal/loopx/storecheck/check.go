@@ -17,6 +17,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
 	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -56,7 +57,9 @@ type Result struct {
 	Code       string
 	Compared   uint64
 	Difference *parity.Difference
-	Skipped    []Skipped
+	// Diff shows the difference among its neighbours, if it is inside a list or an object. It may contain Todo text.
+	Diff    string
+	Skipped []Skipped
 	// Retry is the status of the first commit that was repeated with the same content.
 	Retry string
 	// Weaknesses are the known weaknesses of the release that the check has met.
@@ -279,12 +282,33 @@ func (c *checker) expect(s subject, answer []byte, want ...member) {
 		by := cmp.Or(s.by, "loopx")
 		c.Difference.TodoID = at.Todo
 		c.Difference.Readable["expected"], c.Difference.Readable[by] = jsondiff.ReadablePair(at.Left, at.Right)
+		if at.Path != "" {
+			c.Diff = diffMember(s, m, got[m.name])
+		}
 		if m.name == "status" {
 			c.Difference.Readable["expected"], c.Difference.Readable[by] = "", describeStatus(got)
 			c.Difference.Values[by] = strings.TrimSpace(c.Difference.Values[by] + " " + refusalCode(got))
 		}
 		return
 	}
+}
+
+// diffMember returns the diff between an expected member and the answer's.
+func diffMember(s subject, want member, got []byte) string {
+	diff := commitdiff.Diff{
+		Left:        "expected",
+		Right:       cmp.Or(s.by, "LoopX"),
+		Cursor:      s.cursor,
+		OperationID: s.operation,
+		Changes:     []commitdiff.Change{{Path: want.name, Left: want.value, Right: got}},
+	}
+	if canonical.Member(want.value, "todos") != nil && canonical.Kind(got) == canonical.Object {
+		diff.Changes = commitdiff.BetweenStates(want.value, got)
+	}
+	if s.operation == "" {
+		diff.Cursor = 0 // the diff then calls it the current state
+	}
+	return diff.String()
 }
 
 // expectRefusal requires the status "failed" or "unavailable". The store must neither return data nor say "missing".

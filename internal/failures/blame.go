@@ -1,0 +1,56 @@
+package failures
+
+import (
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/evidence"
+)
+
+// blame says what is at fault for a difference, and what to do about it.
+type blame struct{ culprit, remedy string }
+
+const reportIt = "do not migrate, and report this screen to the maintainers of loopx-migrate"
+
+func (f finding) blame() blame {
+	const changeLoopX = "do not migrate with this LoopX: install another release, or correct this one"
+	hasMarkdown := slices.Contains(f.check.Arms, "legacy")
+	switch {
+	case f.check.Check == "loopx_hook":
+		return blame{"the hook of loopx-migrate, which does not fit this LoopX",
+			"upgrade loopx-migrate, or install a LoopX that this release supports"}
+	case f.check.By == "gateway":
+		return blame{"the gateway of loopx-migrate", reportIt}
+	case f.inStoreCode():
+		return blame{"LoopX: its store code breaks the store contract", changeLoopX}
+	case f.check.By == "loopx" && hasMarkdown && f.Arm == "":
+		return blame{"not known: LoopX answers differently after the move",
+			"do not migrate yet: check whether a hold that `cutover` previews explains the difference"}
+	case f.check.By == "loopx":
+		return blame{"LoopX: one of its commands gave a wrong answer", changeLoopX}
+	case f.Arm == "legacy":
+		return blame{"loopx-migrate: its Markdown files differ from all stores", reportIt}
+	case f.Arm != "":
+		return blame{"the store of arm " + f.Arm + ", as loopx-migrate writes and reads it", reportIt}
+	}
+	return blame{"one of these arms, as loopx-migrate writes and reads them; LoopX had no part", reportIt}
+}
+
+// Remedy returns what to do about a failed rehearsal.
+func Remedy(r *evidence.Rehearsal) string {
+	if all := rankFindings(r.Verdicts); len(all) > 0 {
+		return all[0].blame().remedy + "; `--keep` leaves the copies for inspection"
+	}
+	if slices.ContainsFunc(r.Phases, OfSource) {
+		return "find out what else writes to the Goal's files, and stop it before you rehearse again"
+	}
+	return reportIt
+}
+
+// Diff returns the short diff for the most informative difference, or "" if its check made none.
+func Diff(r *evidence.Rehearsal) string {
+	all := rankFindings(r.Verdicts)
+	if len(all) == 0 {
+		return ""
+	}
+	return all[0].check.Diff
+}

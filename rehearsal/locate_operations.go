@@ -1,0 +1,106 @@
+package rehearsal
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/failures"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/parity"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// locateMarkdownDifferences finds the operation behind each difference between Markdown files and a store. Those are
+// compared only at their end, so the difference itself has none.
+func (r *run) locateMarkdownDifferences(ctx context.Context) error {
+	files := r.arms[0].files
+	if files == nil {
+		return nil
+	}
+	for _, v := range r.report.Verdicts {
+		for i := range v.Differences {
+			if d := &v.Differences[i]; d.OperationID == "" && d.Values[r.arms[0].name] != "" {
+				r.locateDifference(ctx, files, d)
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// locateDifference sets the first commit after which the difference's Todo differs between the files and its store.
+// If there is none, only the way in which the files spell the Todo differs, and it sets the last commit that changed it.
+func (r *run) locateDifference(ctx context.Context, files *filesStore, d *parity.Difference) {
+	at := slices.IndexFunc(r.arms, func(a *arm) bool { return a.role == migrated && d.Values[a.name] != "" })
+	if at < 0 {
+		return
+	}
+	ref := r.storeRef(r.arms[at].goalCopy, r.arms[at].kind, side.AccessUntouched)
+	// If either side cannot be read, the difference only says less.
+	_ = (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) error {
+		var before []byte
+		for i, written := range files.filesAfter {
+			page, err := store.Scan(ctx, authority.Cursor(i), 1)
+			if err != nil || len(page.Transactions) == 0 {
+				return err
+			}
+			inFiles, err := headAsWritten(written)
+			if err != nil {
+				return err
+			}
+			commit := page.Transactions[0]
+			now := markdownPartOf(inFiles, d.TodoID)
+			differs := !bytes.Equal(now, markdownPartOf(commit.Projection, d.TodoID))
+			if differs || !bytes.Equal(now, before) {
+				d.Cursor = commit.Cursor
+				d.OperationID = commit.OperationID
+			}
+			if differs {
+				return nil
+			}
+			before = now
+		}
+		return nil
+	})
+}
+
+// markdownPartOf returns what Markdown can hold of one Todo and its lease, or of the whole head if todo is "".
+func markdownPartOf(projection authority.Canonical, todo string) []byte {
+	compatible := legacy.Compatible(projection)
+	if todo == "" {
+		return compatible
+	}
+	state := head.Of(compatible)
+	return slices.Concat(state.Todos.Text(todo), state.Leases.Text(todo))
+}
+
+// describeOperations adds to each difference what its operation of the workload did.
+func (r *run) describeOperations() {
+	for _, v := range r.report.Verdicts {
+		for i := range v.Differences {
+			r.workload.describeOperationOf(&v.Differences[i])
+		}
+	}
+}
+
+func (w Workload) describeOperationOf(d *parity.Difference) {
+	index := slices.IndexFunc(w.Operations, func(o Operation) bool { return o.ID == d.OperationID })
+	if index < 0 {
+		return
+	}
+	o := w.Operations[index]
+	if d.TodoID == "" {
+		d.TodoID = o.TodoID
+	}
+	text := string(o.Verb)
+	if index < len(w.lines) {
+		text += fmt.Sprintf(", line %d of the workload", w.lines[index])
+	}
+	if d.Readable == nil {
+		d.Readable = map[string]string{}
+	}
+	d.Readable[failures.OperationKey] = text
+}

@@ -1,0 +1,90 @@
+package rehearsal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
+	"github.com/loopx-project/loopx-migrate/legacy"
+)
+
+// operationError is the error with which the operation at an index ended a workload.
+type operationError struct {
+	index int
+	id    string
+	err   error
+}
+
+func (e *operationError) Error() string { return "operation " + e.id + ": " + e.err.Error() }
+func (e *operationError) Unwrap() error { return e.err }
+
+// errNoSuchCommit is the error of a commit_again whose cursor is beyond the head.
+var errNoSuchCommit = errors.New("commit_again names a commit that does not exist yet")
+
+// checkWorkloadFitsSource refuses a workload that an arm could not run, before any arm is made. For Markdown files it
+// runs the workload on the base copy, and then restores that.
+func (r *run) checkWorkloadFitsSource(ctx context.Context) error {
+	if r.workload.Origin == builtInOrigin {
+		return nil
+	}
+	for i, o := range r.workload.Operations {
+		if o.Verb == CommitAgain && o.Cursor > r.copiedTo.Cursor+authority.Cursor(i) {
+			return r.workload.refuseLine(i, errNoSuchCommit.Error())
+		}
+	}
+	if r.kind != authority.KindLegacy {
+		return nil
+	}
+	store, err := openFilesStore(r.base)
+	if err != nil {
+		return err
+	}
+	_, err = (&workloadRunner{store: store, clock: r.Clock}).runAll(ctx, r.workload)
+	if failed, is := errors.AsType[*operationError](err); is {
+		if why := whyNotExpressible(r.workload.Operations[failed.index], failed.err); why != "" {
+			return r.workload.refuseLine(failed.index, why)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return store.restoreFiles(0)
+}
+
+// whyNotExpressible says why Markdown files cannot take an operation, or returns "" if the error has another cause.
+func whyNotExpressible(o Operation, err error) string {
+	var field string
+	render, isRender := errors.AsType[*legacy.RenderError](err)
+	record, isRecord := errors.AsType[*head.RecordError](err)
+	_, isHeld := errors.AsType[*legacy.HoldError](err)
+	switch {
+	case errors.Is(err, errNoSuchCommit):
+		return err.Error()
+	case isRender:
+		field = render.Field
+	case isRecord:
+		field = record.Field
+	case !isHeld:
+		return ""
+	}
+	with, _ := canonical.Append(nil, o.With) // an operation without arguments has no value to show
+	if value := canonical.MapOf(canonical.MapOf(with)["set"])[field]; value != nil {
+		return fmt.Sprintf("Markdown files cannot hold %s as the %s of %s", jsondiff.Readable(value), field, o.TodoID)
+	}
+	return fmt.Sprintf("Markdown files cannot hold the result of %s: %s", o.Verb, err)
+}
+
+// refuseLine returns the refusal for the operation at an index.
+func (w Workload) refuseLine(index int, why string) error {
+	line := index + 2 // where Encode puts it
+	if index < len(w.lines) {
+		line = w.lines[index]
+	}
+	return hold.Refuse(hold.KindUsage, "workload_invalid", "%s", &WorkloadError{line, why}).
+		WithRemedy("correct that line of the workload")
+}
