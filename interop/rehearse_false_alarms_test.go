@@ -51,6 +51,23 @@ func TestRehearsalWithARepeatedSectionPassesWithANote_Slow(t *testing.T) {
 	}
 }
 
+func TestRehearsalOfAnArchivedTodoThatAwaitsAnUncopiedRowPasses_Slow(t *testing.T) {
+	t.Parallel()
+	owner := ownerOfCase(t, "152-short-heading-in-a-rehearsal")
+	const archive = `## Completed Work Archive
+
+- [x] Order rye flour
+  <!-- loopx:todo todo_id=todo_roleless status=done -->
+- [x] Bake rye bread
+  <!-- loopx:todo todo_id=todo_waiter status=done role=agent task_class=advancement_task resume_when=todo_done:todo_roleless -->
+
+`
+	stateFile := filepath.Join(owner.Dir, ".codex", "goals", "bakery", "ACTIVE_GOAL_STATE.md")
+	replaceIn(t, stateFile, "## Next Action", archive+"## Next Action")
+
+	owner.Expect(rehearsesCase+" --output json", 0, "the archived row that it names is not copied")
+}
+
 // changedMain replaces the entry point of a private LoopX. CHANGE edits its answer; place is a hash of the Goal's path.
 const changedMain = `
 sound_main = main

@@ -88,6 +88,9 @@ var uncheckedDescriptions = map[string]string{
 	"LoopX on the file copy of arm file":                         "LoopX's reading of the journal",
 	"handoff mode legacy":                                        "the old rules for claims, which the move replaces",
 	"filtered Todo lists of two stores without their state file": "Todo filters without the Markdown file",
+	"order of the Todos of arms legacy and file":                 "the order of the Todos",
+	"order of the Todos of arms legacy and sqlite":               "the order of the Todos",
+	"order of the Todos of arms legacy and postgresql":           "the order of the Todos",
 	"work of LoopX on arm legacy":                                "LoopX's writes to Markdown",
 }
 

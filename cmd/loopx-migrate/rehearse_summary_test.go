@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
@@ -62,6 +64,38 @@ func TestRehearsalOfARecurringTodoPasses(t *testing.T) {
 	got := run(t, "--registry", b.Registry, "rehearse", "--arms=sqlite", "--operations=1", "--details").Want(t, 0)
 
 	assert.Contains(t, got.Stdout, "todo_id_twice")
+}
+
+func TestRehearsalWithoutACommitSaysWhyAndOpensNoGate(t *testing.T) {
+	t.Parallel()
+	goal := goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
+	workload := filepath.Join(t.TempDir(), "work.jsonl")
+	out := filepath.Join(t.TempDir(), "result.json")
+	writeFile(t, workload, []byte(`{"schema_version":"loopx_migrate_workload_v2","name":"w","begins_at":"2026-11-03T09:00:00Z"}
+{"operation_id":"w-1","op":"archive_todo","agent":"alice","todo_id":"todo_nope"}`))
+
+	got := run(t, withArgs(goal, "rehearse", "--workload", workload, "--out", out)...).Want(t, 3)
+
+	assert.Contains(t, got.Stdout, "1 operation: 0 applied, 1 refused")
+	assert.Contains(t, got.Stderr, "1 todo_unknown (rehearsal_incomplete)")
+	assert.Contains(t, got.Stderr, "Correct the workload")
+	held := run(t, withArgs(goal, "cutover", "--to=sqlite", "--require-rehearsal", "--rehearsal", out)...).Want(t, 3)
+	assert.Contains(t, held.Text, "rehearsal_outdated")
+}
+
+func TestRemedyOfAnIncompleteRehearsalFitsItsCause(t *testing.T) {
+	t.Parallel()
+	failed := func(arm, reason string) evidence.Phase {
+		return evidence.Phase{Arm: arm, Failed: true, Err: hold.Refuse(hold.KindRefused, reason, "it failed")}
+	}
+	for want, phase := range map[string]evidence.Phase{
+		"stop the agents": failed("source", "source_busy"),
+		"`--work-dir`":    failed("sqlite", "no_space"),
+		"`--max-stall`":   failed("sqlite", "stall_too_long"),
+		"^$":              failed("sqlite", "history_defect"), // its usual remedy would repair a copy
+	} {
+		assert.Regexp(t, want, remedyForFailedPhase(phase, ""))
+	}
 }
 
 func TestPrivateServerIgnoresTheUsersSettings_Slow(t *testing.T) {

@@ -90,7 +90,7 @@ func TestAThreeArmRehearsalFitsOneScreen_Slow(t *testing.T) {
 		t.Errorf("an arm is missing:\n%s", text)
 	}
 	text = l.screen("rehearse --arms sqlite --operations 1 --details")
-	for _, whole := range []string{`not_compared`, `source_untouched`, `sqlite +│ model +│ [1-9]`} {
+	for _, whole := range []string{`files_leases`, `swapped_transactions`, `sqlite +│ model +│ [1-9]`} {
 		if !regexp.MustCompile(whole).MatchString(text) {
 			t.Errorf("no %q in\n%s", whole, text)
 		}
