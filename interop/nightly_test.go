@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,19 +17,27 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
-// installForUser puts the programs where go install and pipx do. cron's own PATH has neither folder.
-func installForUser(t *testing.T, home string) {
+// installRecipe saves the manual's script, and returns the command of its crontab entry. It puts the programs where go
+// install and pipx do; cron's own PATH has neither folder.
+func installRecipe(t *testing.T, home, loopx string) (job string) {
 	node, err := exec.LookPath("node")
 	require.NoError(t, err)
 	for link, target := range map[string]string{
 		"go/bin/loopx-migrate": program(t, built),
-		".local/bin/loopx":     installed.loopx,
+		".local/bin/loopx":     loopx,
 		".local/bin/node":      node,
 	} {
 		path := filepath.Join(home, link)
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		require.NoError(t, os.Symlink(target, path))
 	}
+	recipe := firstBlock(t, "docs/backup.md", "sh", "crontab")
+	owner := clitest.Host{T: t, Home: home, Dir: home}
+	owner.Stdin = []byte(strings.ReplaceAll(recipe, "/mnt/drive", filepath.Join(home, "drive")))
+	owner.Sh("mkdir -p drive/loopx bin && cat > bin/loopx-nightly && chmod +x bin/loopx-nightly")
+	_, job, _ = strings.Cut(recipe, "* * * ")
+	job, _, _ = strings.Cut(job, "\n")
+	return job
 }
 
 // cronHost has what crontab(5) gives a job, and the variables that keep LoopX private to the tests.
@@ -46,16 +55,11 @@ func cronHost(t *testing.T, home string) clitest.Host {
 func TestInteropManualsCronRecipe(t *testing.T) {
 	t.Parallel()
 	owner := hostWithHome(t).With("PATH=" + filepath.Dir(program(t, built)) + ":" + os.Getenv("PATH"))
-	owner.Sh("mkdir -p shop drive/loopx bin")
+	owner.Sh("mkdir " + shop)
 	project := owner.In(filepath.Join(owner.Home, shop))
 	project.Sh(earlier("1.2.0") + " bootstrap --project . --objective 'Open the shop'" + onShop)
 	project.Sh(earlier("1.2.0") + " " + addsTodo + "'Fix the oven'")
-	installForUser(t, owner.Home)
-	recipe := firstBlock(t, "docs/backup.md", "sh", "crontab")
-	owner.Stdin = []byte(strings.ReplaceAll(recipe, "/mnt/drive", filepath.Join(owner.Home, "drive")))
-	owner.Sh("cat > bin/loopx-nightly && chmod +x bin/loopx-nightly")
-	_, job, _ := strings.Cut(recipe, "* * * ")
-	job, _, _ = strings.Cut(job, "\n")
+	job := installRecipe(t, owner.Home, installed.loopx)
 	cron := cronHost(t, owner.Home)
 
 	cron.Expect(job, 1, "only reads a Goal in the Markdown files", "The strict check has failed")
@@ -90,4 +94,24 @@ func TestInteropCase166BackupFromBeforeTheMove(t *testing.T) {
 
 	owner.Sh(restore + " --accept commits_missing:1 --reason regret --yes")
 	assert.NotContains(t, owner.Expect("loopx todo list --goal-id bakery", 0, "oven"), "Clean the mixer")
+}
+
+func TestCronRecipeWithAGoalInPostgreSQL_Slow(t *testing.T) {
+	t.Parallel()
+	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
+	h.release, _ = privateLoopX(t)
+	cron := cronHost(t, h.home)
+	h.agent = slices.Concat([]string{"env", "-i"}, cron.Environ(), []string{"PATH=" + os.Getenv("PATH")})
+	passwords := filepath.Join(h.home, ".pgpass")
+	require.NoError(t, os.WriteFile(passwords, []byte("*:*:*:*:"+h.server.Password()+"\n"), 0o600))
+	h.start(h.connected(h.server.agents, "--output=json", "--loopx", h.release, "hook", "--yes")).WaitJSON().OK(t)
+	h.moveToServer()
+	h.asAgent(addTodo("later")...).OK(t)
+	job := installRecipe(t, h.home, h.release)
+	cron = cron.With("LOOPX_MIGRATE_REGISTRY=" + h.registry()) // this Goal is not below the home folder
+
+	assert.Empty(t, cron.Sh(job), "cron would mail this")
+
+	require.NoError(t, os.Remove(passwords))
+	cron.Expect(job, 1, "The strict check has failed")
 }

@@ -160,6 +160,9 @@ func (s *Store) listOtherRoots() (roots []string) {
 	if home, err := os.UserHomeDir(); err == nil {
 		for _, name := range defaults {
 			add(filepath.Join(home, name))
+			if s.entry.RuntimeRoot == filepath.Join(home, name) {
+				continue // a list of Goals would read this registry once for each
+			}
 			machine, _ := registry.Read(filepath.Join(home, name, registry.Global)) // an unreadable one names no root
 			if root := machine.Root(); root != "" {
 				add(pathname.Resolve(root, home))
