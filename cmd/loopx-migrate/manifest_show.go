@@ -87,7 +87,7 @@ func incompleteHistories(all []goalHistory) screen.Table {
 	return table
 }
 
-// showAllHistories prints one history for all Goals.
+// showAllHistories prints one history for all Goals of the machine, also those that were handed over.
 func (e *env) showAllHistories(ctx context.Context, g globals) (*answer.Answer, error) {
 	typed := slices.Concat(e.typedGlobals, e.words)
 	for _, name := range []string{"goal-id", "state-file"} {
@@ -97,13 +97,25 @@ func (e *env) showAllHistories(ctx context.Context, g globals) (*answer.Answer, 
 	}
 	g.GoalID = "" // a configured default Goal does not limit --all
 	g.StateFile = ""
-	selected, others, err := e.selectGoals(g.Choice)
+	around, err := e.readSurroundings()
+	if err != nil {
+		return nil, err
+	}
+	goals, err := discovery.FindGoals(g.Choice, around)
+	if isMissingRegistry(g.Choice, err) {
+		err = e.explainMissingRegistry(err)
+	}
 	if err != nil {
 		return nil, err
 	}
 	all := []goalHistory{}
-	for _, found := range selected {
-		all = append(all, e.readHistoryOfFound(found))
+	var others []discovery.Found
+	for _, found := range goals {
+		if found.Set == nil {
+			others = append(others, found)
+		} else {
+			all = append(all, e.readHistoryOfFound(found))
+		}
 	}
 	table := mergeHistories(all)
 	a := &answer.Answer{Status: answer.Done}

@@ -61,6 +61,7 @@ func TestHistoryOffersNoRollbackDuringAHandOver(t *testing.T) {
 	runOn(l.Host, "export", "--to", "backup:"+t.TempDir(), "--hand-over", "--yes").OK(t)
 
 	l.expectHistory(0, "", fromMarkdown+"done"+someDowntime, handOver)
+	l.expectHistory(0, " --all", "g00 +"+fromMarkdown+"done"+someDowntime, "g00 +"+handOver)
 }
 
 func TestHistorySurvivesADamagedRecord(t *testing.T) {

@@ -52,6 +52,13 @@ func moved() evidence.Contents {
 		c.Manifest.MigrationID, c.Manifest.Fence = "mig-0", &manifest.Fence{FrozenAt: after(-100)}
 	}, manifest.Step{Command: "abort", Phase: manifest.PhaseAborted, StartedAt: after(-90), FinishedAt: after(-80)}).Manifest}
 	c.Rehearsal = sample().Rehearsal
+	c.Checklist = &evidence.Checklist{Items: []evidence.ChecklistItem{
+		{Evidence: "rehearsal", State: "missing", Detail: "none was given"},
+		{Evidence: "rehearsal", State: "passed", Detail: "arms file, sqlite", Unused: "the promotion did not use it"},
+	}}
+	c.Integrity = &evidence.Integrity{Findings: []evidence.Finding{
+		{Part: "translation", What: "the list of the source's revisions", Where: "translation/mig-1.jsonl", State: "intact"},
+	}}
 	return c
 }
 
@@ -64,6 +71,14 @@ func TestMovedPage(t *testing.T) {
 		"cutover stopped before its end and was resumed", "promote was refused: wrong phase",
 		"todo_a, todo_b, todo_c and 2 more", "no view shows them", "The last 2 transactions, field by field", "no rehearsal was given",
 		"Nobody had written to the retired store", ">aborted by os:root</span>", "20 s", `<h2 id="rehearsal">Rehearsal for harbour-crane</h2>`)
+}
+
+func TestEvidenceHeadsThePage(t *testing.T) {
+	_, body, _ := strings.Cut(mustRender(t, "moved", moved()), `<main id="main">`)
+
+	first, _, _ := strings.Cut(body, "</section>")
+
+	assertContains(t, "the first section", first, ">Evidence</h2>", "rehearsal (attached)", "the promotion did not use it")
 }
 
 // Each way a migration can end has its own words, and claims nothing that was not done.
