@@ -358,13 +358,13 @@ var changing = []struct {
 	{regexp.MustCompile(`sqlite:[0-9a-f]{32}`), "sqlite:(identity)"},
 	{regexp.MustCompile(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?Z?`), "(time)"},
 	{regexp.MustCompile(`os:[a-z_][a-z0-9_-]*`), "os:(user)"},
-	{regexp.MustCompile(`(principal|  user|os:\(user\))  +`), "$1  "}, // the column is as wide as the user's name
+	{regexp.MustCompile(`(principal|os:\(user\))  +`), "$1  "}, // the column is as wide as the user's name
 	{regexp.MustCompile(` since (\d+ \w+ )?\d\d:\d\d \([^)]*\)`), " since (time)"},
 	{regexp.MustCompile(`(outage[_ ]ms"?:? *"?)\d+`), "${1}(n)"},
 	{regexp.MustCompile(`(?i)(downtime:? +(about )?)[0-9.]+ m?s`), "${1}(n) ms"},
 	{regexp.MustCompile(`outage(:? +)\d+ ms`), "outage$1(n) ms"},
 	{regexp.MustCompile(`\(\d+ ms\)|for \d+ ms|"milliseconds": \d+|"seconds": [0-9.]+|took [0-9.]+ s`), "(took)"},
-	{regexp.MustCompile(`(?m)^(\(time\) UTC .*  )[0-9.]+ m?s`), "${1}(n) ms"}, // a row of the history
+	{regexp.MustCompile(`(?m)^(HISTORY of .*\n)(.+\n)+`), "${1}(attempts)\n"}, // its columns vary in width
 	{regexp.MustCompile(`"stall_ms": \d+`), `"stall_ms": (n)`},
 }
 

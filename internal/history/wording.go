@@ -57,7 +57,7 @@ func (a Attempt) describeDowntime() string {
 }
 
 func (a Attempt) describeReason() string {
-	cause := a.ReasonCode
+	cause := strings.ReplaceAll(a.ReasonCode, "_", " ")
 	if a.Result == Done && cause == interrupted {
 		cause = "interrupted, and resumed"
 	}
