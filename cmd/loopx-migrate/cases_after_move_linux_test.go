@@ -192,6 +192,7 @@ func TestPreviewsAndRefusalsSayWhichRollbackEnds(t *testing.T) {
 	user.Expect("loopx-migrate cutover --to sqlite", 0, "the earlier migration from SQLite can no longer be rolled back")
 
 	user.Sh("loopx-migrate rollback --yes")
+	assert.NotContains(t, user.Expect("loopx-migrate rollback", 3, never), "Nothing has to be done")
 	user.Expect("loopx-migrate cutover --to markdown", 2, never)
 	assert.NotContains(t, user.Sh("loopx-migrate cutover --to file"), "only:", "no rollback is left to end")
 }
