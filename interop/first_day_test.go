@@ -113,7 +113,7 @@ func TestInteropFirstDay(t *testing.T) {
 	c := newClones(t)
 	c.desk.followsGitRecipe("owner")
 	c.laptop.followsGitRecipe("clone")
-	c.desk.Expect(migrates+" --no-loopx-check", 0, "invite and join")
+	c.desk.Expect(migrates+" --no-loopx-check", 0, "migrate only this one")
 	c.laptop.Sh(migrates + " --no-loopx-check")
 	c.serve()
 	c.invite(c.laptop)
@@ -148,8 +148,8 @@ func spendFirstDay(t *testing.T, private string) user {
 	// Upgrade, migrate, invite, join. An archived Todo makes a later LoopX shorten the state file.
 	desk.Sh(`printf '\n## Completed Work Archive\n\n- [x] Rent it\n  <!-- loopx:todo todo_id=todo_rent status=done role=agent no_followup=true -->\n' >> ` + oldStateFile)
 	desk.Expect(loopx+addsTodo+"Refused", 1, "Canonical authority is required")
-	desk.Expect(migrates, 0, "invite and join", "Agents cannot work on "+shop, "git tracks its registry", "git rm --cached")
-	laptop.Expect(migrates, 0, "invite and join")
+	desk.Expect(migrates, 0, "migrate only this one", "Agents cannot work on "+shop, "git tracks its registry", "git rm --cached")
+	laptop.Expect(migrates, 0, "migrate only this one")
 	c.serve()
 	for _, m := range []user{laptop, bench} {
 		c.invite(m)
