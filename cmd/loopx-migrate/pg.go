@@ -3,8 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -100,7 +98,7 @@ func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r cutove
 	}
 	return e.previewOrExecuteSQL(r, plan, answer.Installing(options), func() error {
 		_, err := pgstore.Install(ctx, server, options)
-		return err
+		return explainRefusedInstallation(ctx, server, err)
 	}, describeInstallation(options)...)
 }
 
@@ -164,39 +162,6 @@ func urlWithoutRole(server string) string {
 	return at.WithoutRole()
 }
 
-func (e *env) pgDoctor(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	if g.postgres == "" {
-		g.postgres = e.recordedServer(g)
-	}
-	server, err := pgServer(g)
-	if err != nil {
-		return nil, err
-	}
-	found, err := pgstore.Doctor(ctx, server, pgstore.DoctorOptions{Runtime: c.String("runtime-role"), Operator: c.String("operator-role"), Now: e.now})
-	if err != nil {
-		return nil, err
-	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "Every check passed. Nothing was changed."}
-	a.Fact("checks", found)
-	if !found.OK() {
-		a.Next = e.words
-	}
-	if slices.ContainsFunc(found, fixedByInstall) {
-		a.Next = answer.Installing(pgstore.InstallOptions{Runtime: []string{c.String("runtime-role")}, Operators: []string{c.String("operator-role")}})
-	}
-	failed := slices.DeleteFunc(slices.Clone(found), func(one pgstore.Check) bool { return one.OK })
-	a.Headline = fmt.Sprintf("The server passes %d of %s.", len(found)-len(failed), screen.Count(len(found), "check"))
-	if e.details {
-		failed = found
-	}
-	a.Show(view.Checkup(failed))
-	if !found.OK() {
-		return a, hold.Refuse(hold.KindRefused, "server_unsuitable",
-			"the server fails a check; see the first rows")
-	}
-	return a, nil
-}
-
 func (e *env) pgRotate(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	server, err := pgServer(g)
 	if err != nil {
@@ -223,6 +188,9 @@ func (e *env) pgRotate(ctx context.Context, c *cli.Context, g globals, r cutover
 	hosts, err := pgstore.Hosts(ctx, server)
 	if err != nil {
 		return nil, err
+	}
+	if err := pgstore.CheckRotateIdentity(ctx, server); err != nil {
+		return adviseAfterRefusedRotation(ctx, server, err)
 	}
 	a, err := e.previewOrExecuteSQL(r, plan, []string{"pg", "rotate-identity", "--identity", string(next)},
 		func() error { return pgstore.RotateIdentity(ctx, server, now, next) },

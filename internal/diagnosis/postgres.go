@@ -75,6 +75,8 @@ var causesBySQLState = map[string]Cause{
 	"3D000": noDatabase,
 	"42501": {"PostgreSQL denies this role a privilege", "as the owner of the database and its tables, run loopx-migrate pg install with " +
 		"--operator-role for a role that migrates, or --runtime-role for one of agents", Login},
+	"428C9": {"a generated column was added to LoopX's tables, and the installed functions cannot fill it",
+		"as the owner of the tables, run loopx-migrate pg install", ""},
 	"53100": {"PostgreSQL's disk is full", "free some space on the server, or raise the storage limit of the provider's plan", ReadOnly},
 	"53300": tooManyConnections,
 	"55000": {"PostgreSQL accepts no connections to this database", "set ALLOW_CONNECTIONS for the database", Closed},

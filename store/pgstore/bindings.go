@@ -67,7 +67,8 @@ const (
 func (d *doctor) checkBindings(ctx context.Context) error {
 	open, err := d.queryStrings(ctx, `SELECT c.relname::text FROM pg_catalog.pg_class AS c
 		JOIN pg_catalog.pg_attribute AS a ON a.attrelid = c.oid AND a.attname = 'tenant_id' AND NOT a.attisdropped
-		WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND c.relkind = 'r' AND c.relname <> 'loopx_migrate_bindings'
+		WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND c.relkind IN ('r', 'p') AND NOT c.relispartition
+			AND c.relname <> 'loopx_migrate_bindings'
 			AND NOT (c.relrowsecurity AND EXISTS (SELECT 1 FROM pg_catalog.pg_policies AS p WHERE p.schemaname = 'loopx_control_plane'
 				AND p.tablename = c.relname AND p.policyname = $1 AND p.permissive = 'RESTRICTIVE' AND p.cmd = 'ALL' AND p.roles = '{public}'
 				AND p.qual = $2 AND p.with_check = $2)) ORDER BY 1`, bindingPolicyName, bindingPolicyText)

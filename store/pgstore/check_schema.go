@@ -15,12 +15,25 @@ const (
 	findingExtraObject = "extra_object"
 )
 
+// defaultSequences is a subquery for the sequences that the defaults of LoopX's tables draw from, as a serial
+// column's does. Unlike an identity column, such a default needs a privilege of the inserting role.
+const defaultSequences = `(SELECT ad.adrelid AS relation, ad.adnum AS attribute, dep.refobjid AS sequence
+	FROM pg_catalog.pg_attrdef AS ad JOIN pg_catalog.pg_class AS tab ON tab.oid = ad.adrelid
+	JOIN pg_catalog.pg_depend AS dep ON dep.classid = 'pg_catalog.pg_attrdef'::regclass AND dep.objid = ad.oid
+		AND dep.refclassid = 'pg_catalog.pg_class'::regclass
+	JOIN pg_catalog.pg_sequence AS seq ON seq.seqrelid = dep.refobjid
+	WHERE tab.relnamespace = to_regnamespace('loopx_control_plane') AND starts_with(tab.relname::text, 'authority_') OFFSET 0)`
+
 // catalogQuery describes the schema's tables as one JSON object, which decodes into a catalog.
 const catalogQuery = `SELECT coalesce(json_object_agg(c.relname, json_build_object(
 	'unlogged', c.relpersistence <> 'p',
 	'rowSecurity', c.relrowsecurity AND EXISTS (SELECT 1 FROM pg_catalog.pg_policy WHERE polrelid = c.oid AND polpermissive),
 	'columns', (SELECT json_object_agg(attname, json_build_object(
-			'type', format_type(atttypid, atttypmod), 'notNull', attnotnull, 'hasDefault', atthasdef OR attidentity <> ''))
+			'type', format_type(atttypid, atttypmod), 'notNull', attnotnull, 'hasDefault', atthasdef OR attidentity <> '',
+			'missingGrant', (SELECT format('GRANT USAGE ON SEQUENCE %s TO %s', s.sequence::regclass, string_agg(DISTINCT r.oid::regrole::text, ', '))
+				FROM ` + defaultSequences + ` AS s, aclexplode(c.relacl) AS acl JOIN pg_catalog.pg_roles AS r ON r.oid = acl.grantee
+				WHERE atthasdef AND s.relation = c.oid AND s.attribute = attnum AND acl.privilege_type = 'INSERT'
+					AND NOT has_sequence_privilege(r.oid, s.sequence, 'USAGE, UPDATE') GROUP BY s.sequence LIMIT 1)))
 		FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped),
 	'uniqueIndexes', (SELECT json_object_agg(x.relname, json_build_object(
 			'complete', i.indisvalid AND i.indimmediate AND i.indpred IS NULL AND i.indexprs IS NULL,
@@ -46,6 +59,8 @@ type catalogColumn struct {
 	Type       string
 	NotNull    bool
 	HasDefault bool
+	// MissingGrant is the statement that lets every role that inserts rows use the default's sequence, or "".
+	MissingGrant string
 }
 
 type catalogIndex struct {
@@ -125,6 +140,8 @@ func (t catalogTable) findChangedColumns(table string, want loopxTable) (found a
 			add(name, "it refuses the NULL that LoopX writes; drop its NOT NULL")
 		case column.NotNull && expected.value == leftToDefault && !column.HasDefault:
 			add(name, "it needs a value that LoopX does not give; set a default, or drop its NOT NULL")
+		case column.MissingGrant != "":
+			add(name, "its default needs a sequence that not every writer may use; run "+column.MissingGrant)
 		}
 	}
 	return found

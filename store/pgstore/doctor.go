@@ -21,7 +21,8 @@ type Check struct {
 	Name   string `json:"name"`
 	OK     bool   `json:"ok"`
 	Detail string `json:"detail"`
-	Fix    string `json:"fix,omitempty"` // what to do when it is not OK
+	Fix    string `json:"fix,omitempty"`  // what to do when it is not OK; advice when it is
+	Role   string `json:"role,omitempty"` // the role that can apply Fix, if the connecting one cannot
 }
 
 // Checkup is the results of all of Doctor's checks, in a fixed order.
@@ -34,7 +35,7 @@ func (c Checkup) OK() bool { return !slices.ContainsFunc(c, func(one Check) bool
 type DoctorOptions struct {
 	// Runtime is the role LoopX connects as. If it is empty, only the rights of the connecting role are checked.
 	Runtime string
-	// Operator is the role this tool connects as. If it is empty, no operator role is checked.
+	// Operator is the role this tool connects as. If it is empty, the connecting role is checked if it is one.
 	Operator string
 	// Now is the clock that the server's is compared with; nil is time.Now.
 	Now func() time.Time
@@ -79,7 +80,8 @@ func (d *doctor) run(ctx context.Context, server Server) error {
 	}
 	for _, look := range []func(context.Context) error{
 		d.checkServerSettings, d.checkClock, d.checkSchema, d.checkRowSecurity, d.checkRuntimeRole,
-		d.checkFunctionsAndTriggers, d.checkRequiredPrivileges, d.checkBindings, d.checkTableDefinitions,
+		d.checkFunctionsAndTriggers, d.checkIsOriginal, d.checkRequiredPrivileges, d.checkBindings, d.checkTableDefinitions,
+		d.checkFunctionsOwnTables, d.notePublications, d.nameOwnerInFixes,
 	} {
 		if err := look(ctx); err != nil {
 			return err
@@ -202,13 +204,14 @@ func (d *doctor) checkClock(ctx context.Context) error {
 var tenantTables = []string{"authority_commits", "authority_events", "authority_heads", "authority_receipts"}
 
 func (d *doctor) checkSchema(ctx context.Context) error {
-	later, err := d.queryStrings(ctx, "SELECT 'authority_checkpoints' WHERE to_regclass('loopx_control_plane.authority_checkpoints') IS NOT NULL")
+	later, err := d.queryStrings(ctx, `SELECT relname::text FROM pg_catalog.pg_class
+		WHERE relnamespace = to_regnamespace('loopx_control_plane') AND relname = 'authority_checkpoints'`)
 	if err != nil {
 		return err
 	}
 	d.tables = append(later, tenantTables...)
 	found, err := d.queryStrings(ctx, `SELECT c.relname::text FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
-		WHERE n.nspname = 'loopx_control_plane' AND c.relkind = 'r' AND c.relname = ANY ($1) ORDER BY 1`, append(d.tables, "authority_store_metadata"))
+		WHERE n.nspname = 'loopx_control_plane' AND c.relkind IN ('r', 'p') AND c.relname = ANY ($1) ORDER BY 1`, append(d.tables, "authority_store_metadata"))
 	if err != nil {
 		return err
 	}
@@ -219,7 +222,7 @@ func (d *doctor) checkSchema(ctx context.Context) error {
 	// Test the privilege first, so that a role without it gets a failed check instead of an error.
 	readable, err := d.queryStrings(ctx, "SELECT 'yes' WHERE has_table_privilege('loopx_control_plane.authority_store_metadata', 'SELECT')")
 	if err != nil || len(readable) == 0 {
-		d.addCheck("metadata", false, "grant SELECT on authority_store_metadata", "the metadata cannot be read")
+		d.addCheck("metadata", false, capability.InstallFix+" with this role", "the metadata cannot be read")
 		return err
 	}
 	identities, err := d.queryStrings(ctx, "SELECT store_identity FROM loopx_control_plane.authority_store_metadata WHERE singleton AND schema_version = ANY ($1)", slices.Collect(maps.Keys(formats)))
@@ -255,7 +258,8 @@ func (d *doctor) checkTableDefinitions(ctx context.Context) error {
 	d.addCheck("table_definitions", len(changed) == 0, strings.Join(remedies, ". "),
 		"changes that can lose or refuse commits: %s", cmp.Or(strings.Join(changed, ", "), "none"))
 	if len(added) > 0 {
-		d.addCheck("foreign_objects", true, "", "a migration asks you to accept: %s", strings.Join(added, ", "))
+		d.addNote("foreign_objects", "drop them, or accept the hold foreign_object",
+			"a migration asks you to accept: "+strings.Join(added, ", "))
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -94,7 +95,7 @@ func (d *doctor) checkExcessPrivileges(ctx context.Context, role string) error {
 	}, `SELECT c.relname::text, p.privilege FROM pg_catalog.pg_class AS c
 		JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
 		CROSS JOIN unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE', 'TRUNCATE', 'REFERENCES', 'TRIGGER']) AS p (privilege)
-		WHERE n.nspname = 'loopx_control_plane' AND c.relkind = 'r' AND has_table_privilege($1, c.oid, p.privilege)`, role)
+		WHERE n.nspname = 'loopx_control_plane' AND c.relkind IN ('r', 'p') AND has_table_privilege($1, c.oid, p.privilege)`, role)
 	if err != nil {
 		return err
 	}
@@ -110,17 +111,31 @@ var functionPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?s)CREATE OR REPLACE FUNCTION loopx_control_plane\.(\w+)\(.*? AS \$\$(.*?)\$\$`)
 })
 
+// earlierBringBack is the hash of loopx_migrate_bring_back as releases up to 0.9.0 installed it. It fails only on
+// a table with a computed column, so other databases need no new installation.
+const earlierBringBack = "28f633a350816f3e26e4fd7d16dbcddfd2538f43674296f5d34f4d9f3e9c635a"
+
+const computedColumnsQuery = `SELECT a.attname::text FROM pg_catalog.pg_attribute AS a JOIN pg_catalog.pg_class AS c ON c.oid = a.attrelid
+	WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND starts_with(c.relname::text, 'authority_')
+		AND NOT a.attisdropped AND (a.attgenerated <> '' OR a.attidentity = 'a')`
+
 // checkFunctionsAndTriggers checks that this tool's functions and triggers are installed and unchanged.
 func (d *doctor) checkFunctionsAndTriggers(ctx context.Context) error {
 	want := map[string]string{}
 	for _, match := range functionPattern().FindAllStringSubmatch(bindSQL+trailSQL+migrateSQL+hostsSQL, -1) {
 		want[match[1]] = hashFunctionBody(match[2])
 	}
+	computed, err := d.queryStrings(ctx, computedColumnsQuery)
+	if err != nil {
+		return err
+	}
 	right, wrong := 0, []string{}
 	var name, text string
 	var guarded bool
-	err := d.forEachRow(ctx, []any{&name, &text, &guarded}, func() {
-		if guarded && want[name] == hashFunctionBody(text) {
+	err = d.forEachRow(ctx, []any{&name, &text, &guarded}, func() {
+		hash := hashFunctionBody(text)
+		stillServes := name == "loopx_migrate_bring_back" && hash == earlierBringBack && len(computed) == 0
+		if guarded && (hash == want[name] || stillServes) {
 			right++
 			return
 		}
@@ -163,7 +178,8 @@ func (d *doctor) checkRequiredPrivileges(ctx context.Context) error {
 			UNION ALL SELECT 'USAGE on the schema', has_schema_privilege(o.oid, to_regnamespace('loopx_control_plane')::oid, 'USAGE')
 			UNION ALL SELECT p.privilege || ' on ' || c.relname, has_any_column_privilege(o.oid, c.oid, p.privilege)
 				FROM pg_catalog.pg_class AS c CROSS JOIN unnest(ARRAY['SELECT', 'INSERT', 'UPDATE']) AS p (privilege)
-				WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND c.relkind = 'r' AND (c.relname LIKE 'authority%' OR $2 AND c.relname ~ 'quarantine|outcomes|lost')
+				WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND c.relkind IN ('r', 'p') AND NOT c.relispartition
+					AND (c.relname LIKE 'authority%' OR $2 AND c.relname ~ 'quarantine|outcomes|lost')
 					AND (p.privilege = 'SELECT' OR p.privilege = 'INSERT' AND c.relname LIKE 'authority%' AND c.relname <> 'authority_store_metadata'
 						OR p.privilege = 'UPDATE' AND c.relname = 'authority_heads')
 			UNION ALL SELECT 'EXECUTE on ' || f.proname, has_function_privilege(o.oid, f.oid, 'EXECUTE') FROM pg_catalog.pg_proc AS f
@@ -176,7 +192,18 @@ func (d *doctor) checkRequiredPrivileges(ctx context.Context) error {
 		if len(lacks) > 0 {
 			said = role + " lacks: " + strings.Join(lacks, ", ")
 		}
-		d.addCheck(name, len(lacks) == 0, capability.InstallFix+" with this role", "%s", said)
+		fix := capability.InstallFix + " with this role"
+		if len(lacks) > 0 && !slices.ContainsFunc(lacks, func(what string) bool { return !strings.HasSuffix(what, " on the database") }) {
+			// The owner of the tables need not own the database, and pg install then grants nothing on it.
+			grants, err := d.queryStrings(ctx, `SELECT format('as %s, run GRANT %s ON DATABASE %I TO %I', datdba::regrole, $1::text, datname, $2::text)
+				FROM pg_catalog.pg_database WHERE datname = current_database()`,
+				strings.ReplaceAll(strings.Join(lacks, ", "), " on the database", ""), role)
+			if err != nil {
+				return err
+			}
+			fix = strings.Join(grants, "")
+		}
+		d.addCheck(name, len(lacks) == 0, fix, "%s", said)
 	}
 	return nil
 }

@@ -128,8 +128,13 @@ func quoteIdentifier(name string) string { return pgx.Identifier{name}.Sanitize(
 // and seals. It revokes any other privilege that the role has on these tables.
 func runtimeGrants(role string) string {
 	return substituteRole(role, `DO $$ BEGIN EXECUTE format('GRANT CONNECT ON DATABASE %I TO %I', current_database(), '@name'); END $$;
-REVOKE ALL ON ALL TABLES IN SCHEMA loopx_control_plane FROM @role;
-REVOKE CREATE ON SCHEMA loopx_control_plane FROM @role;
+DO $$ BEGIN
+    -- The functions run as the owner of the tables, which must therefore keep its privileges.
+    IF (SELECT pg_get_userbyid(relowner) FROM pg_catalog.pg_class WHERE oid = 'loopx_control_plane.loopx_migrate_fences'::regclass) <> '@name' THEN
+        REVOKE ALL ON ALL TABLES IN SCHEMA loopx_control_plane FROM @role;
+        REVOKE CREATE ON SCHEMA loopx_control_plane FROM @role;
+    END IF;
+END $$;
 GRANT USAGE ON SCHEMA loopx_control_plane TO @role;
 GRANT SELECT ON loopx_control_plane.authority_store_metadata TO @role;
 GRANT SELECT, INSERT, UPDATE (provider_revision, cursor, head, updated_at) ON loopx_control_plane.authority_heads TO @role;
@@ -137,10 +142,17 @@ GRANT SELECT, INSERT ON loopx_control_plane.authority_commits, loopx_control_pla
     loopx_control_plane.authority_receipts TO @role;
 GRANT SELECT ON loopx_control_plane.loopx_migrate_fences, loopx_control_plane.loopx_migrate_seals,
     loopx_control_plane.loopx_migrate_bindings TO @role;
-DO $$ BEGIN
+DO $$
+DECLARE
+    needed regclass;
+BEGIN
     IF to_regclass('loopx_control_plane.authority_checkpoints') IS NOT NULL THEN
         GRANT SELECT, INSERT ON loopx_control_plane.authority_checkpoints TO @role;
     END IF;
+    FOR needed IN SELECT s.sequence FROM `+defaultSequences+` AS s
+            WHERE has_sequence_privilege(s.sequence, 'USAGE WITH GRANT OPTION') LOOP
+        EXECUTE format('GRANT USAGE ON SEQUENCE %s TO %I', needed, '@name');
+    END LOOP;
 END $$;
 `)
 }

@@ -33,7 +33,7 @@ const StateAside FenceState = "set aside"
 const sizesQuery = `SELECT string_agg(format('SELECT t.goal_id, %s AS bytes FROM loopx_control_plane.%I AS t WHERE t.tenant_id = $1', s.sum, s.relname), ' UNION ALL ')
 	FROM (SELECT c.relname, string_agg(format('coalesce(pg_column_size(t.%I), 0)', a.attname), ' + ' ORDER BY a.attnum) AS sum
 		FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_attribute AS a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
-		WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND c.relkind = 'r'
+		WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND c.relkind IN ('r', 'p') AND NOT c.relispartition
 			AND (starts_with(c.relname::text, 'authority_') OR starts_with(c.relname::text, 'loopx_migrate_'))
 		GROUP BY c.relname HAVING count(*) FILTER (WHERE a.attname IN ('tenant_id', 'goal_id')) = 2) AS s`
 

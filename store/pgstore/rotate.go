@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -84,26 +85,57 @@ func rotateIdentity(ctx context.Context, conn *pgx.Conn, expected, next authorit
 		}
 		return err
 	}
-	var installed bool
-	if err := conn.QueryRow(ctx, "SELECT to_regclass('loopx_control_plane.loopx_migrate_fences') IS NOT NULL").Scan(&installed); err != nil {
+	if err := checkNoGoalIsFenced(ctx, conn); err != nil {
 		return err
-	}
-	if installed {
-		var open int64
-		err := conn.QueryRow(ctx, `SELECT count(*) FROM loopx_control_plane.loopx_migrate_fences AS f WHERE f.state <> 'open'
-			AND NOT (f.state = 'fenced' AND EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_quarantine AS q
-				WHERE q.tenant_id = f.tenant_id AND q.goal_id = f.goal_id AND q.fence_id = f.fence_id AND q.restored_at IS NULL))`).Scan(&open)
-		if err != nil {
-			return err
-		}
-		if open > 0 {
-			return refuse(authority.ClassFailed, ReasonMigrationOpen,
-				fmt.Sprintf("%d goal(s) are fenced or under construction; finish their migrations first", open)).Field("loopx_migrate_fences")
-		}
 	}
 	if _, err := conn.Exec(ctx, recordOldIdentitySQL(expected)); err != nil {
 		return err
 	}
 	_, err := conn.Exec(ctx, "UPDATE loopx_control_plane.authority_store_metadata SET store_identity = $1 WHERE singleton = TRUE", string(next))
 	return err
+}
+
+// CheckRotateIdentity returns the refusal ReasonMigrationOpen if RotateIdentity would return it now. It locks and
+// changes nothing. Only the owner of the tables sees every fence.
+func CheckRotateIdentity(ctx context.Context, server Server) error {
+	err := runAdminTransaction(ctx, server, "check rotation", checkNoGoalIsFenced)
+	return wrapStoreError("rotate", "", err, defaultReadError)
+}
+
+const (
+	// fencedGoalsQuery counts the candidates, and the fenced Goals that are not in quarantine.
+	fencedGoalsQuery = `SELECT count(*) FROM loopx_control_plane.loopx_migrate_fences AS f WHERE f.state <> 'open'
+		AND NOT (f.state = 'fenced' AND EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_quarantine AS q
+			WHERE q.tenant_id = f.tenant_id AND q.goal_id = f.goal_id AND q.fence_id = f.fence_id AND q.restored_at IS NULL))`
+	// hasLeftCondition limits it to those whose move out of the database has finished.
+	hasLeftCondition = ` AND f.state = 'fenced' AND EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_outcomes AS o
+		WHERE o.tenant_id = f.tenant_id AND o.goal_id = f.goal_id AND o.migration_id = split_part(f.fence_id, ':', 2)
+			AND o.exit_status = 0 AND o.facts ->> 'authority' IN ('file', 'sqlite'))`
+)
+
+func checkNoGoalIsFenced(ctx context.Context, conn *pgx.Conn) error {
+	var installed, hasOutcomes bool
+	err := conn.QueryRow(ctx, `SELECT to_regclass('loopx_control_plane.loopx_migrate_fences') IS NOT NULL,
+		to_regclass('loopx_control_plane.loopx_migrate_outcomes') IS NOT NULL`).Scan(&installed, &hasOutcomes)
+	if err != nil || !installed {
+		return err
+	}
+	var fenced, left int64
+	if err := conn.QueryRow(ctx, fencedGoalsQuery).Scan(&fenced); err != nil || fenced == 0 {
+		return err
+	}
+	if hasOutcomes { // an early installation has none
+		if err := conn.QueryRow(ctx, fencedGoalsQuery+hasLeftCondition).Scan(&left); err != nil {
+			return err
+		}
+	}
+	var found []string
+	if left > 0 {
+		found = append(found, fmt.Sprintf("Goals that have left it (%d)", left))
+	}
+	if fenced > left {
+		found = append(found, fmt.Sprintf("Goals that are being moved or were handed over (%d)", fenced-left))
+	}
+	return refuse(authority.ClassFailed, ReasonMigrationOpen,
+		"the database must keep its identity for the fences of "+strings.Join(found, " and ")).Field("loopx_migrate_fences")
 }

@@ -52,9 +52,20 @@ func identifyDatabase(ctx context.Context, server Server) (at Whereabouts, err e
 		return at, err
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
-	err = conn.QueryRow(ctx, `SELECT c.system_identifier::text, d.oid::text || ':' || d.datname
-		FROM pg_catalog.pg_control_system() c, pg_catalog.pg_database d WHERE d.datname = pg_catalog.current_database()`).Scan(&at.System, &at.Database)
+	err = conn.QueryRow(ctx, locateQuery).Scan(&at.System, &at.Database)
 	return at, err
+}
+
+const locateQuery = `SELECT c.system_identifier::text, d.oid::text || ':' || d.datname
+	FROM pg_catalog.pg_control_system() c, pg_catalog.pg_database d WHERE d.datname = pg_catalog.current_database()`
+
+// Locate is the function [Locate] over the store's own connection. It returns the Whereabouts as one text.
+func (s *Store) Locate(ctx context.Context) (string, error) {
+	var at Whereabouts
+	err := s.runner.withRolledBackTx(ctx, glanceTx, func(in *session) error {
+		return in.queryRow(ctx, []any{&at.System, &at.Database}, locateQuery)
+	})
+	return at.System + "/" + at.Database, s.wrapError("locate", err, defaultReadError)
 }
 
 // SessionRole returns the role that the server authenticated the connection as. It ignores SET ROLE,

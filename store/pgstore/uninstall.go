@@ -71,7 +71,7 @@ func runAsOwner(ctx context.Context, server Server, label string, scripts []stri
 func requireTableOwner(ctx context.Context, conn *pgx.Conn) error {
 	var all bool
 	err := conn.QueryRow(ctx, `SELECT coalesce(bool_and(pg_has_role(c.relowner, 'USAGE')), TRUE) FROM pg_catalog.pg_class AS c
-		WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND c.relkind = 'r'`).Scan(&all)
+		WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND c.relkind IN ('r', 'p')`).Scan(&all)
 	if err == nil && !all {
 		return refuse(authority.ClassFailed, ReasonNotOwner,
 			"this needs access to all tenants, which only the owner of the tables or a superuser has; connect as that role").Field("role")

@@ -41,10 +41,12 @@ SELECT r.rolname::text, r.own, r.runtime, r.rolcanlogin, coalesce(CASE
 		AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_replication WHERE coalesce(sync_state, 'sync') IN ('sync', 'quorum'))
 		THEN 'commits wait for a synchronous standby, and none is connected'
 	WHEN NOT has_column_privilege(r.oid, heads, 'head', 'UPDATE') THEN 'the role lacks UPDATE on authority_heads'
-	ELSE (SELECT 'the role lacks ' || privilege || ' on ' || name
+	ELSE coalesce((SELECT 'the role lacks ' || privilege || ' on ' || name
 		FROM unnest(ARRAY['authority_heads', 'authority_commits', 'authority_events', 'authority_receipts', 'authority_checkpoints']) AS name,
 			unnest(ARRAY['SELECT', 'INSERT']) AS privilege
-		WHERE NOT has_table_privilege(r.oid, to_regclass('loopx_control_plane.' || name), privilege) LIMIT 1)
+		WHERE NOT has_table_privilege(r.oid, to_regclass('loopx_control_plane.' || name), privilege) LIMIT 1),
+		(SELECT 'the role lacks USAGE on the sequence ' || s.sequence::regclass FROM ` + defaultSequences + ` AS s
+		WHERE NOT has_sequence_privilege(r.oid, s.sequence, 'USAGE, UPDATE') LIMIT 1))
 	END, '')
 FROM roles AS r, here WHERE r.own OR r.runtime ORDER BY 1`
 

@@ -461,6 +461,9 @@ DECLARE
     kept record;
     name text;
     moved text;
+    columns text[];
+    one record;
+    was_added boolean;
     standing loopx_control_plane.loopx_migrate_fences := loopx_control_plane.loopx_migrate_lead(tenant, goal, root, known, doing);
 BEGIN
     SELECT q.fence_id, q.state, q.restored_at INTO kept FROM loopx_control_plane.loopx_migrate_quarantine AS q
@@ -482,8 +485,20 @@ BEGIN
     PERFORM loopx_control_plane.loopx_migrate_fit();
     FOR name IN SELECT t FROM loopx_control_plane.loopx_migrate_tables() AS t LOOP
         moved := 'loopx_migrate_quarantine_' || split_part(name, '_', -1);
-        EXECUTE format('INSERT INTO loopx_control_plane.%1$I (%2$s) SELECT %2$s FROM loopx_control_plane.%3$I WHERE quarantine_id = $1',
-            name, loopx_control_plane.loopx_migrate_columns(name), moved) USING id;
+        -- The server computes generated columns again, and fills a required one that was added meanwhile.
+        columns := '{}';
+        FOR one IN SELECT a.attname, a.attnotnull AND NOT k.attnotnull AS may_be_new FROM pg_attribute AS a
+                JOIN pg_attribute AS k ON k.attrelid = ('loopx_control_plane.' || moved)::regclass AND k.attname = a.attname
+                WHERE a.attrelid = ('loopx_control_plane.' || name)::regclass AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = '' LOOP
+            IF one.may_be_new THEN
+                EXECUTE format('SELECT bool_and(%I IS NULL) FROM loopx_control_plane.%I WHERE quarantine_id = $1', one.attname, moved)
+                    INTO was_added USING id;
+                CONTINUE WHEN was_added;
+            END IF;
+            columns := columns || quote_ident(one.attname);
+        END LOOP;
+        EXECUTE format('INSERT INTO loopx_control_plane.%1$I (%2$s) OVERRIDING SYSTEM VALUE
+            SELECT %2$s FROM loopx_control_plane.%3$I WHERE quarantine_id = $1', name, array_to_string(columns, ', '), moved) USING id;
         EXECUTE format('DELETE FROM loopx_control_plane.%I WHERE quarantine_id = $1', moved) USING id;
     END LOOP;
     PERFORM set_config('loopx_migrate.pass', '', TRUE);

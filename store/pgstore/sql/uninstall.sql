@@ -8,7 +8,7 @@ BEGIN
     FOR statement IN
         SELECT format('DROP TRIGGER %I ON %s', t.tgname, t.tgrelid::regclass)
             FROM pg_catalog.pg_trigger AS t JOIN pg_catalog.pg_class AS c ON c.oid = t.tgrelid
-            WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND NOT t.tgisinternal AND starts_with(t.tgname::text, 'loopx_migrate_')
+            WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND NOT t.tgisinternal AND t.tgparentid = 0 AND starts_with(t.tgname::text, 'loopx_migrate_')
             ORDER BY c.relname <> 'authority_heads', c.relname, t.tgname
     LOOP
         EXECUTE statement;

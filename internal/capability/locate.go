@@ -1,0 +1,15 @@
+package capability
+
+import "context"
+
+// Locator is a server that says which database of which cluster a connection reaches. A restored dump is elsewhere
+// than its original.
+type Locator interface {
+	Locate(context.Context) (string, error)
+}
+
+// The checks of pg doctor that have advice of their own.
+const (
+	OriginalCheck    = "original_database" // a copied database fails it
+	TableOwnersCheck = "table_owners"      // it fails if a table was given to another role
+)
