@@ -398,7 +398,7 @@ func (a *adoption) mayAdoptInSecondDatabase() bool {
 	if err != nil || copied || m == nil || a.observed.Verdict.Blocked && !a.mustCompareCopies || a.selectorNamesServer() {
 		return false
 	}
-	return hasLeftServer(m) && owner != "" && (a.req.TakeLead || owner == root.ID)
+	return reconcile.HasLeftServer(m) && owner != "" && (a.req.TakeLead || owner == root.ID)
 }
 
 // updateSelectorIdentity writes the database's new identity to the selector, if the selector still
@@ -505,17 +505,34 @@ func (a *adoption) ensureRootID() error {
 	return a.flow.Folder.Bind(&a.host, a.flow.Now())
 }
 
-func (a *adoption) saveHostSettings(context.Context) error {
+func (a *adoption) saveHostSettings(ctx context.Context) error {
 	if a.host.Place == nil {
 		return nil
 	}
 	a.host.RuntimeRoot = a.flow.Place.Root()
-	// A takeover connects as the role that owns the tables. Agents must not inherit that role, so a
-	// takeover keeps the saved URL if it names the same database.
-	if server := pgurl.Effective(a.flow.Server); !a.req.TakeLead || !pgurl.SameDatabase(server, a.host.Postgres) {
-		a.host.Postgres = cmp.Or(server, a.host.Postgres)
-	}
+	a.host.Postgres = a.chooseURLToRecord(ctx)
 	return a.flow.Folder.SaveHost(a.host)
+}
+
+// chooseURLToRecord keeps the saved role wherever it reaches the adopted database. An adoption may connect as the owner
+// of the tables, and agents must not inherit that role.
+func (a *adoption) chooseURLToRecord(ctx context.Context) string {
+	saved := a.host.Postgres
+	given := cmp.Or(pgurl.Effective(a.flow.Server), saved)
+	if saved == "" || a.req.To.Tenant != "" || a.serverRef.Tenant == "" {
+		return given
+	}
+	withSavedRole := pgurl.WithRoleOf(given, saved)
+	keepsURL := a.req.TakeLead && pgurl.SameAddress(given, saved)
+	if keepsURL {
+		withSavedRole = saved
+	}
+	isSame, err := reconcile.IsSameDatabase(ctx, a.flow.Goal(), a.serverRef.Tenant, withSavedRole, given)
+	// This process need not have the agents' password.
+	if isSame || keepsURL && err != nil && !diagnosis.Of(err).Condition.Gone() {
+		return withSavedRole
+	}
+	return given
 }
 
 // authorityAfterAdoption returns the store that agents use after the adoption.

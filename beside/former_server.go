@@ -88,12 +88,7 @@ func (a *adoption) mayRecoverWithoutServer() bool {
 	if !a.mustCompareCopies || a.req.TakeLead || a.selectorNamesServer() || a.observed.Observation.Selector.Frozen != nil {
 		return false
 	}
-	return (!m.Served() || hasLeftServer(m)) && reconcile.HasLeftACopy(a.flow.Goal(), m)
-}
-
-// hasLeftServer reports whether a migration has ended with the Goal in a local store.
-func hasLeftServer(m *manifest.Manifest) bool {
-	return m.Intent == nil && (m.Phase.Closed() && m.Source.Tenant == "" || m.Phase == manifest.PhasePromoted && m.Target.Tenant == "")
+	return (!m.Served() || reconcile.HasLeftServer(m)) && reconcile.HasLeftACopy(a.flow.Goal(), m)
 }
 
 func (a *adoption) findUnreadServers(read []reconcile.Copy) {

@@ -34,6 +34,8 @@ type Leftover struct {
 	// Hold is set if only a rollback needs the leftover. Accepting the hold with this code allows
 	// the removal.
 	Hold string `json:"hold,omitempty"`
+	// InServer is set for the rows that the Goal left in PostgreSQL. Pruning them only gives up the rollback.
+	InServer bool `json:"in_server,omitempty"`
 
 	folder, id string
 	dir        string
@@ -113,6 +115,7 @@ func (s *leftoverSurvey) listLeftovers(ctx context.Context, wanted func(name str
 			if l.Bytes == 0 && l.Name != s.rollbackSourceName() {
 				continue
 			}
+			l.InServer = l.Name == s.rollbackSourceName() && s.current.Source.Tenant != ""
 			if l.Needed, err = s.reasonToKeep(ctx, &l); err != nil {
 				return nil, err
 			}
@@ -158,10 +161,10 @@ func (s *leftoverSurvey) hasHealthProblem() bool {
 }
 
 // rollbackSourceName returns the name of the leftover that a rollback would start from. It is empty
-// if no rollback is possible or the source is in PostgreSQL.
+// if no rollback is possible.
 func (s *leftoverSurvey) rollbackSourceName() string {
 	switch {
-	case !s.canRollBack() || s.current.Source.Tenant != "":
+	case !s.canRollBack():
 		return ""
 	case s.current.Kept != nil:
 		return frozenDir + "/" + s.current.MigrationID
@@ -223,6 +226,8 @@ func (l *Leftover) description() string {
 	switch {
 	case l.folder == frozenDir:
 		return "original Markdown files"
+	case l.InServer:
+		return "original rows in PostgreSQL"
 	case l.folder == retiredDir:
 		return "original store"
 	case l.folder == stagingDir:

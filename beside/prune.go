@@ -28,8 +28,8 @@ type pruning struct {
 
 // Prune previews or executes the removal of the named leftovers. If any belongs to the current
 // migration, the removal is recorded in the manifest before the first file is deleted. After a
-// crash, a new preview lists what remains. Naming the original Markdown files gives up the rollback
-// to them, but does not delete them.
+// crash, a new preview lists what remains. Naming the original Markdown files or rows in PostgreSQL
+// gives up the rollback to them, but does not delete them.
 func Prune(ctx context.Context, f *cutover.Flow, r cutover.Request, names []string) (cutover.Result, error) {
 	r.Command, r.Free = CommandPrune, slices.Compact(slices.Sorted(slices.Values(names)))
 	p := &pruning{leftoverSurvey: &leftoverSurvey{flow: f}, req: r}
@@ -55,6 +55,9 @@ func (p *pruning) makePlan(ctx context.Context) (plan cutover.Plan, err error) {
 		effect := "remove " + l.Name + ", " + strconv.FormatInt(l.Bytes, 10) + " bytes, permanently"
 		if l.folder == frozenDir {
 			effect = "give up the rollback; the original Markdown files stay in " + l.Name
+		}
+		if l.InServer {
+			effect = "give up the rollback; any rows in PostgreSQL stay there"
 		}
 		plan.Effects = append(plan.Effects, effect)
 		if l.Hold != "" {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -115,10 +116,25 @@ func choicesForReturnedServer(s *Status, server reconcile.GivenUpServer, compare
 	return []Way{here, there}
 }
 
-// forgetLostServerAt removes a server from the list of lost servers when a new migration uses its address.
-// That is safe because planning has checked that the server has no writable copy of the Goal.
+// forgetLostServerAt removes a server from the list of lost servers when a new migration uses its database.
+// That is safe because planning has checked that the database has no writable copy of the Goal. A server that was
+// given up under another role of the same address may be another database, and stays listed unless it says otherwise.
 func (r *run) forgetLostServerAt(url string) error {
-	return lostserver.Remove(r.f.Folder, func(s lostserver.Server) bool { return s.IsAt(url, r.m.Target.Tenant) })
+	tenant := r.m.Target.Tenant
+	isTarget := func(known string) (isSame bool) {
+		if !pgurl.SameAddress(pgurl.Effective(known), url) {
+			return false
+		}
+		// A freeze has LoopX's locks by now, so agents may be waiting.
+		_ = reconcile.AskBriefly(context.Background(), known, func(ctx context.Context) (err error) {
+			isSame, err = reconcile.IsSameDatabase(ctx, r.g, tenant, known, url)
+			return err
+		})
+		return isSame
+	}
+	return lostserver.Remove(r.f.Folder, func(s lostserver.Server) bool {
+		return s.Tenant == tenant && slices.ContainsFunc(s.URLs, isTarget)
+	})
 }
 
 // skipLeaseEpochsOfLostStore applies to a Goal that returned to its Markdown files because its store was

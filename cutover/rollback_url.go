@@ -32,7 +32,7 @@ func (r *run) saveURLOfRollback(ctx context.Context) error {
 // chooseAgentsURL keeps the saved role, since the given one may be a superuser. The exception is a role that was saved
 // for another database, and cannot read this one.
 func (r *run) chooseAgentsURL(ctx context.Context, saved, given string) string {
-	if pgurl.SameDatabase(saved, given) {
+	if pgurl.Equivalent(saved, given) {
 		return saved
 	}
 	reaches, err := r.isSourceAt(ctx, saved)

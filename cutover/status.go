@@ -9,7 +9,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
@@ -40,6 +39,7 @@ type Status struct {
 // Status examines the Goal and changes nothing. If it returns an error, Health.Answer is "unknown".
 func (f *Flow) Status(ctx context.Context) (s Status, err error) {
 	defer f.askGivenUpServers(ctx)(&s)
+	defer f.checkRecordedAddress(ctx, &s)
 	return f.buildStatus(ctx, nil)
 }
 
@@ -47,6 +47,7 @@ func (f *Flow) Status(ctx context.Context) (s Status, err error) {
 // A failed check is reported in Health, not as an error.
 func (f *Flow) Check(ctx context.Context) (s Status, err error) {
 	defer f.askGivenUpServers(ctx)(&s)
+	defer f.checkRecordedAddress(ctx, &s)
 	asking := *f
 	asking.LoopX = f.LoopX.With(loopx.DryRunEachGoal)
 	checked, err := asking.CheckLoopX(ctx)
@@ -86,7 +87,7 @@ func (f *Flow) buildStatus(ctx context.Context, freshReport *loopx.Report) (Stat
 		return s, nil
 	}
 	if err == nil {
-		s.Tripped, err = f.findWritesToRetiredStore(ctx, &s)
+		s.Tripped, err = f.findWritesToRetiredStore(ctx, &s, seen.A.Err)
 	}
 	if err == nil {
 		current := Seen{
@@ -106,18 +107,6 @@ func (f *Flow) buildStatus(ctx context.Context, freshReport *loopx.Report) (Stat
 		s.Idle = false
 	}
 	return s, err
-}
-
-// findWritesToRetiredStore looks for commits that were added to the source after it was fenced or retired.
-// Agents do not use that store, so a failure to read it is only a warning.
-func (f *Flow) findWritesToRetiredStore(ctx context.Context, s *Status) ([]side.Trip, error) {
-	trips, err := f.Goal().Tripped(ctx, s.Manifest, false)
-	if ctx.Err() != nil || !damage.Unread(err) && !isOtherDatabase(err) {
-		return trips, err
-	}
-	s.Health.warn("retired_store_lost", "the store that the Goal was migrated from cannot be read, "+
-		"so a rollback is not possible now: "+hold.AsRefusal(err).Sentence)
-	return nil, nil
 }
 
 func goalNotFoundError() error {
@@ -200,13 +189,15 @@ func (f *Flow) observeGoalOnce(
 	if m == nil || m.Source.Kind != a.Kind || m.Target.Kind != b.Kind {
 		m = &manifest.Manifest{Source: a, Target: b} // the manifest is missing or describes other stores
 	}
+	observe := newStoreObserver(ctx, g, record.Manifest, seen)
 	if b.Kind != "" {
-		seen.B = toPositionObservation(g.Stands(ctx, m, side.Target), m.Target)
+		seen.B = observe(m, side.Target, m.Target)
 	}
 	// Read second, so that a copy in progress never looks longer than its source.
-	seen.A = toPositionObservation(g.Stands(ctx, m, side.Source), m.Source)
+	seen.A = observe(m, side.Source, m.Source)
 	if there := side.InServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
-		f.observeServerCopy(ctx, g, there, &seen)
+		seen.Server = observe(&manifest.Manifest{Source: there}, side.Source, there)
+		f.classifyServerCopy(g, there, &seen)
 	}
 	for _, store := range []*position.Glance{&seen.A, &seen.B, &seen.Server} {
 		f.discountGivenUpRows(store, o)
@@ -224,9 +215,8 @@ func (f *Flow) observeGoalOnce(
 	return record, seen, nil
 }
 
-// observeServerCopy records what the configured server has of a Goal whose manifest names no server.
-func (f *Flow) observeServerCopy(ctx context.Context, g *side.Goal, there manifest.Binding, seen *position.Sight) {
-	seen.Server = toPositionObservation(g.Stands(ctx, &manifest.Manifest{Source: there}, side.Source), there)
+// classifyServerCopy decides what the configured server's copy means for a Goal whose manifest names no server.
+func (f *Flow) classifyServerCopy(g *side.Goal, there manifest.Binding, seen *position.Sight) {
 	// Ignore a server that was given up and has come back under another address.
 	if lostserver.HasIdentity(f.Folder, seen.Server.Identity, there.Tenant) {
 		seen.Server = position.Glance{}

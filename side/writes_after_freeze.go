@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -51,6 +52,9 @@ func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, readAll bool) 
 	var trips []Trip
 	if !m.Final() || ref.Path == "" { // prune may have removed a retired file, but never rows in a server
 		trips, err = g.TripAt(ctx, m, ref, readAll)
+	}
+	if m.Final() { // no rollback needs the rows, so only new commits matter
+		trips = slices.DeleteFunc(trips, func(t Trip) bool { return t.OperationID == "" })
 	}
 	if err != nil || m.Phase != manifest.PhasePromoted || ref.Path == "" {
 		return trips, err

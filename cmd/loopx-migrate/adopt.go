@@ -20,7 +20,8 @@ func (e *env) adoptCommand() *cli.Command {
 		Description: "One runtime root owns a Goal in PostgreSQL, and only that root can migrate it.\n" +
 			"With --to, another host joins the Goal. Otherwise adopt takes over a Goal that\n" +
 			"has no owner or differs from the manifest; each difference is a hold to accept.\n" +
-			"If a server that was given up is back, adopt closes it, and --to continues in it.",
+			"If a server that was given up is back, adopt closes it, and --to continues in it.\n" +
+			"adopt --all --postgres URL records a database's new address on this host.",
 		Flags: append(append([]cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "the server in which this host is to use the Goal, a `STORE`"},
 			&cli.BoolFlag{Name: "detach", Usage: "make this copy of a runtime root independent of the original"},
@@ -56,6 +57,9 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 	goal, err := e.openGoal(g)
 	if err != nil {
 		return nil, err
+	}
+	if a, err := e.adoptNewAddress(ctx, g, r, []*cutover.Flow{goal.Flow}); a != nil || err != nil {
+		return a, err
 	}
 	result, err := goal.Run(ctx, r)
 	var host sharedgoal.Report

@@ -22,6 +22,11 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 		_, unopened := e.openGoalSet(g) // it has the reason code that this command has always reported
 		return nil, cmp.Or(unopened, err)
 	}
+	if g.postgres != "" {
+		if a, err := e.adoptNewAddress(ctx, g, r, e.openFlows(g, slices.Concat(selected, others))); a != nil || err != nil {
+			return a, err
+		}
+	}
 	selected, twins := discovery.SplitOffTwins(selected)
 	selected, leftOut := e.limitAdoptionsOfOtherProjects(ctx, g, r, selected)
 	others = slices.Concat(others, twins, leftOut)

@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/checksum"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
@@ -91,6 +92,9 @@ func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals)
 		if e.asSubcommand == nil && !c.Bool("execute") && !c.Bool("yes") && !c.Bool("confirm") {
 			ctx = checksum.Without(ctx)
 		}
+		if isDailyCommand(c) {
+			ctx = reconcile.WithBriefWaits(ctx)
+		}
 		if ctx, err = e.withStdio(ctx, c); err != nil {
 			return err
 		}
@@ -108,6 +112,11 @@ func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals)
 		e.answer = a
 		return err
 	}
+}
+
+// isDailyCommand reports whether a command can do without the servers that a Goal has left.
+func isDailyCommand(c *cli.Context) bool {
+	return slices.Contains([]string{"loopx-migrate", "status", "goals", "prune", migrate.Export}, commandPath(c)) && !c.Bool("hand-over")
 }
 
 // dispatchByFlags runs a command for all Goals (--all), as a dialog (--confirm or --yes), or directly by calling

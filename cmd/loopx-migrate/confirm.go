@@ -147,7 +147,7 @@ func (d *dialog) confirmAndExecute(ctx context.Context, s *subcommand, preview *
 			return nil, err
 		}
 		if !agreed || s.unattested != nil {
-			if err := d.confirmMove(ctx, wording.Imperative(preview.Command), leases, s); err != nil {
+			if err := d.confirmMove(ctx, chooseImperative(preview.Command, s.words), leases, s); err != nil {
 				return nil, err
 			}
 		}
@@ -156,6 +156,17 @@ func (d *dialog) confirmAndExecute(ctx context.Context, s *subcommand, preview *
 		}
 		preview = d.previewAfterLeasesEnd(ctx, s)
 	}
+}
+
+// chooseImperative returns the words that ask for a command to be executed. words are its flags.
+func chooseImperative(command string, words []string) string {
+	switch {
+	case command != "hook":
+		return wording.Imperative(command)
+	case slices.Contains(words, "--remove"):
+		return "Remove the hook"
+	}
+	return "Install the hook"
 }
 
 // resolveHolds asks about the handoff mode and each kind of hold, and returns a new preview that includes the

@@ -134,6 +134,8 @@ func (e *env) execGatewayCommand() *cli.Command {
 				return tryLoginAndReport(ctx, g.postgres)
 			case "serve":
 				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // ignore errors: another release's hook files use the same protocol
+				ctx, stop := plain.User{Home: e.getenv("HOME")}.WhileSettingsLast(ctx)
+				defer stop()
 				return done, gateway.ServeWhileOpen(ctx, os.Stdin, e.stdout, config)
 			}
 			parent, err := strconv.Atoi(c.Args().First())

@@ -2,13 +2,19 @@ package main
 
 import (
 	"context"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/plain"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/servertarget"
 )
 
 func (e *env) hookCommand() *cli.Command {
@@ -29,24 +35,35 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	if err != nil {
 		return nil, err
 	}
-	if len(plan.Write)+len(plan.Remove) == 0 {
-		a := &answer.Answer{Status: "nothing_to_do", Sentence: "The hook is not installed. Nothing was changed."}
+	var addresses servertarget.AddressChange
+	var notes []cutover.Note
+	if remove {
+		notes = e.notePasswordsThatStay(g)
+	} else if e.isGlobalFlagTyped("postgres") {
+		addresses, notes = e.planAddressesForHook(ctx, g)
+	}
+	a := &answer.Answer{Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
+	if r.Execute && e.asSubcommand != nil && len(notes) > 0 { // the preview above has shown them
+		a.Fact("notes", notes)
+	} else {
+		defer showNotes(a, "", notes)
+	}
+	if len(plan.Write)+len(plan.Remove) == 0 && addresses.IsEmpty() {
+		a.Status = "nothing_to_do"
+		a.Sentence = "The hook is not installed. Nothing was changed."
 		if remove {
 			return a, nil
 		}
-		if err := probeHook(ctx, g); err != nil {
-			return nil, err
-		}
 		a.Sentence = "The hook is installed already. Nothing was changed."
-		e.showHookLogin(ctx, g, a)
-		return a, nil
+		return e.checkInstalledHook(ctx, g, a)
 	}
-	digest := "sha256:" + plan.Digest().String()
-	a := &answer.Answer{Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
+	digest := digestOfHookPlan(plan, addresses)
 	a.Fact("operation_id", r.OperationID, "plan_digest", digest, "files", append(plan.Write, plan.Remove...))
 	switch {
 	case !r.Execute:
-		a.Show(e.hookTable(title, plan))
+		table := e.hookTable(title, plan)
+		addAddressRows(&table, addresses)
+		a.Show(table)
 		a.Next = []string{"hook"}
 		if remove {
 			a.Next = append(a.Next, "--remove")
@@ -56,24 +73,75 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	case r.PlanDigest != digest:
 		return nil, hold.Refuse(hold.KindConflict, "plan_changed", "the plan is now %s, not the one that was previewed", digest)
 	}
+	if err := addresses.Apply(ctx, plain.CurrentUser(), g.lockTimeout); err != nil {
+		return nil, err
+	}
 	if err := plan.Apply(); err != nil {
 		return nil, err
 	}
-	a.Status, a.Sentence = answer.Done, "The hook is removed. Shared Goals need loopx-migrate exec again. Restart a LoopX dashboard that is running: it keeps its access until then."
+	a.Status = answer.Done
 	if remove {
+		a.Sentence = "The hook is removed, and its gateway ends. Shared Goals need loopx-migrate exec again."
 		return a, nil
 	}
-	if err := probeHook(ctx, g); err != nil {
+	a.Sentence = "The hook is installed, and LoopX loads it. Restart a LoopX dashboard that is running."
+	if _, err := e.checkInstalledHook(ctx, g, a); err != nil {
 		return &answer.Answer{Effect: "The files were written; hook --remove removes them. exec works without them."}, err
 	}
-	a.Sentence = "The hook is installed, and LoopX loads it. Restart a LoopX dashboard that is running."
+	return a, nil
+}
+
+func digestOfHookPlan(plan plain.Plan, addresses servertarget.AddressChange) string {
+	if addresses.IsEmpty() {
+		return "sha256:" + plan.Digest().String()
+	}
+	return "sha256:" + authority.DigestOf([]byte(plan.Digest().String()+addresses.Digest().String())).String()
+}
+
+// checkInstalledHook fails unless LoopX loads the hook, and adds notes to the answer if the hook cannot connect.
+func (e *env) checkInstalledHook(ctx context.Context, g globals, a *answer.Answer) (*answer.Answer, error) {
+	if err := plain.Probe(ctx, g.installation); err != nil {
+		return nil, hold.Refuse(hold.KindUnproved, "loopx_hook_mismatch", "LoopX does not load the hook: %s; use exec", err)
+	}
 	e.showHookLogin(ctx, g, a)
 	return a, nil
 }
 
-func probeHook(ctx context.Context, g globals) error {
-	if err := plain.Probe(ctx, g.installation); err != nil {
-		return hold.Refuse(hold.KindUnproved, "loopx_hook_mismatch", "LoopX does not load the hook: %s; use exec", err)
+// planAddressesForHook lets this host's other commands follow the hook, if the database has left its recorded address.
+func (e *env) planAddressesForHook(ctx context.Context, g globals) (servertarget.AddressChange, []cutover.Note) {
+	flows := e.openFlowsOfHost(g)
+	change, _ := planAddressChange(ctx, flows, g.postgres) // the hook's login reports a server that cannot be read
+	change = dropAnsweringAddresses(change)
+	change.Hook = "" // it gets the URL as it was typed
+	if err := checkAddressChange(ctx, flows, change, g.postgres); err != nil {
+		refusal := hold.AsRefusal(err)
+		text := "backups and other commands keep the old address: " + refusal.Sentence + ". "
+		if refusal.Remedy != "" {
+			text += "First, " + refusal.Remedy + ". "
+		}
+		text += "As an operator, " + reconcile.AdviseRecordingAddress(pgurl.Conceal(g.postgres))
+		return servertarget.AddressChange{}, []cutover.Note{{Label: screen.WarningLabel, Text: text}}
 	}
-	return nil
+	return change, nil
+}
+
+// notePasswordsThatStay names the lines of ~/.pgpass that the hook has used. Other programs may use them too.
+func (e *env) notePasswordsThatStay(g globals) (notes []cutover.Note) {
+	user := plain.CurrentUser()
+	if !user.HasPassword("") {
+		return nil
+	}
+	urls := []string{user.Server("")}
+	for _, flow := range e.openFlowsOfHost(g) {
+		host, _ := flow.Folder.LoadHost() // status reports an unreadable record
+		urls = append(urls, host.Postgres)
+	}
+	for _, url := range urls {
+		prefix, _ := pgurl.PasswordLine(url)
+		note := cutover.Note{Label: "Password", Text: "~/.pgpass keeps the line " + prefix + "PASSWORD; delete it if nothing else uses that database"}
+		if prefix != "" && user.HasPassword(prefix) && !slices.Contains(notes, note) {
+			notes = append(notes, note)
+		}
+	}
+	return notes
 }

@@ -46,6 +46,9 @@ func (e *env) hookTable(title string, plan plain.Plan) screen.Table {
 	for _, path := range plan.Remove {
 		t.Add("Remove", e.shortenPath(path))
 	}
+	if len(plan.Remove) > 0 {
+		t.Add("Gateway", "the hook's own ends after the calls in progress; exec and a gateway service go on")
+	}
 	if len(plan.Write) == 0 {
 		return t
 	}

@@ -102,22 +102,22 @@ func (ls leftoverList) formatSize() string {
 }
 
 // leftoverGroups sorts leftovers into those that can be removed (free), those that only a rollback needs
-// (rollback, and originals for Markdown files), and those that must stay (kept). Giving up a rollback to
-// Markdown files frees no space, so it is never suggested.
+// (rollback, and originals for Markdown files and PostgreSQL), and those that must stay (kept). Giving up a rollback to
+// originals frees no space, so it is never suggested.
 type leftoverGroups struct{ free, rollback, originals, kept leftoverList }
 
-func isMarkdown(l beside.Leftover) bool { return strings.HasPrefix(l.Name, "frozen/") }
+func isAlwaysKept(l beside.Leftover) bool { return l.InServer || strings.HasPrefix(l.Name, "frozen/") }
 
 func groupLeftovers(all []beside.Leftover) (s leftoverGroups) {
 	for _, l := range all {
 		switch {
 		case l.Needed == "":
 			s.free = append(s.free, l)
-		case l.Hold != "" && isMarkdown(l):
+		case l.Hold != "" && isAlwaysKept(l):
 			s.originals = append(s.originals, l)
 		case l.Hold != "":
 			s.rollback = append(s.rollback, l)
-		case !isMarkdown(l):
+		case !isAlwaysKept(l):
 			s.kept = append(s.kept, l)
 		}
 	}
@@ -138,7 +138,7 @@ func (s leftoverGroups) describeFreeableSpace() string {
 func leftoverTables(all []beside.Leftover) []screen.Table {
 	var t screen.Table
 	for _, l := range all {
-		if isMarkdown(l) {
+		if isAlwaysKept(l) {
 			t.Add(l.Name, l.What+"; always kept")
 			continue
 		}

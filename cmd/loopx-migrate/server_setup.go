@@ -82,7 +82,7 @@ func (s *serverSetup) notes(configured string) (notes []cutover.Note) {
 			add("Warning", "the server fails the check "+c.Name+" of pg doctor ("+c.Detail+"): "+c.Fix)
 		}
 	}
-	if configured != "" && !pgurl.SameDatabase(configured, s.url) {
+	if configured != "" && !pgurl.SameAddress(pgurl.Effective(configured), pgurl.Effective(s.url)) {
 		add("Warning", "--postgres or LOOPX_MIGRATE_POSTGRES has another address than --to. Later commands use that one, so change or unset it after this command")
 	}
 	if names := pgurl.IgnoredVariables(); len(names) > 0 {

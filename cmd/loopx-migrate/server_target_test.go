@@ -74,7 +74,6 @@ func TestDirectMoveBetweenDatabasesIsRefusedAndLeadsThroughSQLite_Slow(t *testin
 		"prepared":             installed,
 		"configured":           "postgres --postgres " + installed,
 		"empty":                m.address(pgtest.New(t)),
-		"not created":          installed + "_missing",
 		"restored from a dump": m.address(m.copyDatabase(t)),
 		"declared the same":    declared,
 		"another tenant":       "postgres --tenant other",

@@ -29,9 +29,11 @@ type Server struct {
 	At       time.Time          `json:"at"`
 }
 
-// IsAt reports whether the entry has this tenant, and a URL that names the same database as url.
+// IsAt reports whether the entry has this tenant, and a URL that is equivalent to url.
 func (s Server) IsAt(url, tenant string) bool {
-	return s.Tenant == tenant && slices.ContainsFunc(s.URLs, func(known string) bool { return pgurl.SameDatabase(known, url) })
+	return s.Tenant == tenant && slices.ContainsFunc(s.URLs, func(known string) bool {
+		return pgurl.Equivalent(pgurl.Effective(known), pgurl.Effective(url))
+	})
 }
 
 type document struct {
@@ -76,10 +78,14 @@ func Add(folder *manifest.Folder, lost Server) error {
 // Remove takes the matching servers off the list.
 func Remove(folder *manifest.Folder, match func(Server) bool) error {
 	servers, err := List(folder)
-	if err != nil || !slices.ContainsFunc(servers, match) {
+	if err != nil {
 		return err
 	}
-	return save(folder, slices.DeleteFunc(servers, match))
+	kept := slices.DeleteFunc(slices.Clone(servers), match)
+	if len(kept) == len(servers) {
+		return nil
+	}
+	return save(folder, kept)
 }
 
 func save(folder *manifest.Folder, servers []Server) error {

@@ -78,9 +78,6 @@ func (a Address) Database() string { return a.settings["dbname"] }
 // WithoutRole is the URL without secrets and without the role before its host.
 func (a Address) WithoutRole() string { return strings.Replace(a.public, "://"+a.role, "://", 1) }
 
-// SameDatabase is [SameAddress].
-func SameDatabase(a, b string) bool { return SameAddress(a, b) }
-
 // SameAddress reports whether two connection strings have the same host, port and database name. They may still name
 // two databases: a provider's pooler selects the project by the role or by options.
 func SameAddress(a, b string) bool {

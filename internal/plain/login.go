@@ -34,6 +34,13 @@ func (u User) TryLogin(ctx context.Context, program, url string) (login Login, e
 	return login, err
 }
 
+// ReadIdentity returns the store identity that the installed hook finds at the URL in its settings, or "".
+func (u User) ReadIdentity(ctx context.Context) authority.Identity {
+	s, _ := u.readSettings()                           // without them the attempt fails
+	login, _ := u.TryLogin(ctx, s.Program, s.Postgres) // a failed attempt has no identity
+	return login.Identity
+}
+
 // recentLogins holds the time of the last successful login for each user and URL, so that a list of Goals
 // connects once.
 var recentLogins sync.Map

@@ -66,8 +66,8 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 		lost.URLs = append(lost.URLs, host.Postgres)
 		recorded, _ = whyGoalCannotBeRead(ctx, g, ref)
 	}
-	if recorded.Condition.RefusesClient() && given.Condition != diagnosis.NoAnswer && pgurl.SameDatabase(lost.URLs[0], ref.Server) {
-		recorded = given // that database has answered the role in --postgres
+	if pgurl.SameAddress(pgurl.Effective(lost.URLs[0]), ref.Server) && explainsRefusal(given, recorded) {
+		recorded = given
 	}
 	notLost := hold.Refuse(hold.KindUnreachable, "selected_store_unreadable", "%s; the server at which this host last used the Goal, %s, ",
 		lost.Cause, host.Postgres)
@@ -85,11 +85,31 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 	case given.Condition.RefusesClient():
 		lost.refusal = given
 	}
+	var silent []string
+	for i, found := range []diagnosis.Cause{given, recorded}[:len(lost.URLs)] {
+		if found.Condition == diagnosis.NoAnswer {
+			silent = append(silent, lost.URLs[i])
+		}
+	}
+	if url := FindAtKnownAddress(ctx, g, store, silent...); url != "" {
+		notLost.Sentence = lost.Cause + "; the Goal's database answers at " + url
+		return nil, notLost.WithRemedy(AdviseRecordingAddress(url))
+	}
 	lost.Cursor = max(store.Cursor, LastKnownCursor(g, m, store))
 	if seen, err := g.Folder.Seen(); err == nil && seen.Identity == store.Identity {
 		lost.seen = seen.Operations
 	}
 	return lost, nil
+}
+
+// explainsRefusal reports whether what another role found at the same address is why the recorded role was refused:
+// the database is gone, or was installed anew without that role. A refused password may be another project's.
+func explainsRefusal(found, recorded diagnosis.Cause) bool {
+	const noDatabase, noPrivilege = "3D000", "42501"
+	if !recorded.Condition.RefusesClient() || found.Condition == diagnosis.NoAnswer {
+		return false
+	}
+	return found == diagnosis.OfAnswer(noDatabase, "") || recorded == diagnosis.OfAnswer(noPrivilege, "")
 }
 
 // RefusedError says that the Goal's recorded server refuses the login or the certificate, so that only its owner can
@@ -191,7 +211,7 @@ func (s *LostServer) Hold(end authority.Cursor) hold.Hold {
 // Describe says for a preview what was found at the server's address, and what to try before giving it up.
 func (s *LostServer) Describe() string {
 	if s.refusal.What == "" {
-		return s.Cause
+		return s.Cause + ". If the database has only moved, " + AdviseRecordingAddress("URL")
 	}
 	return s.refusal.What + ", so the server may be live. Before you give it up, " + s.refusal.Remedy
 }

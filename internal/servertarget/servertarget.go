@@ -1,16 +1,15 @@
-// Package servertarget decides whether the PostgreSQL target of a move is the store that the Goal is already in. The
-// engine knows one server at a time, and would take another database for a damaged source.
+// Package servertarget decides whether the PostgreSQL target of a move is the store that the Goal is already in, and
+// records a new address of that store. The engine knows one server at a time, and would take another database for a
+// damaged source.
 package servertarget
 
 import (
 	"context"
-	"errors"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -51,32 +50,22 @@ func isDatabaseOfGoal(ctx context.Context, g *side.Goal, selected fence.Selectio
 	if err != nil {
 		return false, err
 	}
-	if pgurl.SameDatabase(pgurl.Effective(g.Server), host.Postgres) {
-		return true, nil
+	if host.Postgres != "" {
+		if isSame, err := reconcile.IsSameDatabase(ctx, g, selected.TenantID, g.Server, host.Postgres); err == nil {
+			return isSame, nil
+		}
 	}
-	target := pgstore.Server{DSN: g.Server}
-	identity, err := pgstore.InstalledIdentity(ctx, target)
-	if diagnosis.Of(err).Condition == diagnosis.NoDatabase {
-		return false, nil
-	}
+	identity, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: g.Server})
 	if err != nil || identity != selected.StoreIdentity {
 		return false, err
 	}
-	// A restored dump has the same store identity.
-	if host.Postgres != "" {
-		own, errOwn := pgstore.Locate(ctx, pgstore.Server{DSN: host.Postgres})
-		other, errOther := pgstore.Locate(ctx, target)
-		if errors.Join(errOwn, errOther) == nil {
-			return own == other, nil
-		}
-	}
-	return isOriginalDatabase(ctx, g, selected)
+	return isOriginalDatabase(ctx, g, selected.TenantID)
 }
 
 // isOriginalDatabase asks the database itself whether it was restored from a dump. The recorded address may be gone,
 // as after a failover.
-func isOriginalDatabase(ctx context.Context, g *side.Goal, selected fence.Selection) (bool, error) {
-	m := &manifest.Manifest{Source: manifest.Binding{Kind: selected.Provider, Tenant: selected.TenantID}}
+func isOriginalDatabase(ctx context.Context, g *side.Goal, tenant string) (bool, error) {
+	m := &manifest.Manifest{Source: manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: tenant}}
 	err := side.AwaitServer(ctx, g.Store(m, side.Source))
 	switch _, reason := authority.ReasonOf(err); reason {
 	case pgstore.ReasonCopy:

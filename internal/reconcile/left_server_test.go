@@ -1,4 +1,4 @@
-package beside
+package reconcile
 
 import (
 	"testing"
@@ -22,6 +22,6 @@ func TestAGoalHasLeftItsServerOnlyIfTheMigrationEndedInALocalStore(t *testing.T)
 		"moving in":             {manifest.Manifest{Target: server, Phase: manifest.PhasePlanned}, false},
 		"an unfinished command": {manifest.Manifest{Source: server, Phase: manifest.PhasePromoted, Intent: &manifest.Intent{}}, false},
 	} {
-		assert.Equal(t, c.left, hasLeftServer(&c.migration), name)
+		assert.Equal(t, c.left, HasLeftServer(&c.migration), name)
 	}
 }

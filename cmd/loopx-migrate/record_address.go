@@ -1,0 +1,130 @@
+package main
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/beside"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/plain"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/servertarget"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// openFlows opens each Goal once, and skips those that cannot be opened.
+func (e *env) openFlows(g globals, all []discovery.Found) (flows []*cutover.Flow) {
+	for _, found := range all {
+		if found.Set == nil {
+			continue
+		}
+		flow, err := e.flowOpener(g, found.Set)(found.ID)
+		if err == nil && !slices.ContainsFunc(flows, func(f *cutover.Flow) bool { return f.Folder.Dir() == flow.Folder.Dir() }) {
+			flows = append(flows, flow)
+		}
+	}
+	return flows
+}
+
+// openFlowsOfHost opens every Goal that can be found. The hook also works on a host without any.
+func (e *env) openFlowsOfHost(g globals) []*cutover.Flow {
+	selected, others, _ := e.selectGoals(g.Choice)
+	return e.openFlows(g, slices.Concat(selected, others))
+}
+
+func planAddressChange(ctx context.Context, flows []*cutover.Flow, url string) (servertarget.AddressChange, error) {
+	var goals []*side.Goal
+	for _, flow := range flows {
+		goals = append(goals, flow.Goal())
+	}
+	return servertarget.PlanAddressChange(ctx, goals, plain.CurrentUser(), url)
+}
+
+// dropAnsweringAddresses keeps only the changes without which a Goal's commands fail.
+func dropAnsweringAddresses(change servertarget.AddressChange) servertarget.AddressChange {
+	change.Goals = slices.DeleteFunc(change.Goals, func(one servertarget.GoalAddress) bool { return one.StillAnswers })
+	return change
+}
+
+// selectChangedFlows returns the flows of the Goals that get a new address.
+func selectChangedFlows(flows []*cutover.Flow, change servertarget.AddressChange) []*cutover.Flow {
+	return slices.DeleteFunc(slices.Clone(flows), func(flow *cutover.Flow) bool {
+		return !slices.ContainsFunc(change.Goals, func(one servertarget.GoalAddress) bool { return one.Goal.Folder.Dir() == flow.Folder.Dir() })
+	})
+}
+
+func checkAddressChange(ctx context.Context, flows []*cutover.Flow, change servertarget.AddressChange, url string) error {
+	for _, flow := range selectChangedFlows(flows, change) {
+		if err := flow.Permitted(ctx, cutover.Request{}); err != nil {
+			return err
+		}
+	}
+	return change.Check(ctx, url)
+}
+
+// adoptNewAddress previews or records the configured URL as the new address of the Goals' database. It returns nil, nil
+// if there is none to record, or if one of those Goals has more to adopt than an address.
+func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request, flows []*cutover.Flow) (*answer.Answer, error) {
+	if g.postgres == "" || r.To.Kind != "" || r.Detach || r.TakeLead || len(r.Accept) > 0 {
+		return nil, nil
+	}
+	change, err := planAddressChange(ctx, flows, g.postgres)
+	if !e.isGlobalFlagTyped("postgres") { // the environment may just name another route to the database
+		change = dropAnsweringAddresses(change)
+	}
+	if err != nil || change.IsEmpty() {
+		return nil, ctx.Err() // the adoption reports a server that cannot be read
+	}
+	for _, flow := range selectChangedFlows(flows, change) {
+		if preview, _ := beside.Adopt(ctx, flow, cutover.Request{Command: r.Command, OperationID: r.OperationID}); preview.Plan != nil {
+			return nil, nil
+		}
+	}
+	if err := checkAddressChange(ctx, flows, change, g.postgres); err != nil {
+		return nil, err
+	}
+	digest := "sha256:" + change.Digest().String()
+	a := &answer.Answer{Command: r.Command, Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
+	a.Fact("operation_id", r.OperationID, "plan_digest", digest, "new_address_of", listGoalIDs(change))
+	switch {
+	case !r.Execute:
+		table := screen.Pairs("Record the database's new address")
+		addAddressRows(&table, change)
+		a.Show(table)
+		a.Next = append(withoutFlags(e.words, "operation-id"), "--operation-id", r.OperationID, "--plan-digest", digest, "--execute")
+		return a, nil
+	case r.PlanDigest != digest:
+		return nil, hold.Refuse(hold.KindConflict, "plan_changed", "the Goals have changed since the preview")
+	}
+	if err := change.Apply(ctx, plain.CurrentUser(), g.lockTimeout); err != nil {
+		return &answer.Answer{Effect: "The new address may be recorded for some Goals."}, err
+	}
+	a.Status = answer.Done
+	a.Sentence = "The new address is recorded. Also change it wherever you give a URL yourself: in LOOPX_MIGRATE_POSTGRES, " +
+		"the configuration file and a gateway's --postgres."
+	if plain.CurrentUser().Consented() && len(change.Goals) > 0 { // a line of ~/.pgpass names the address
+		showNotes(a, "", e.tryHookLogin(ctx, change.Goals[0].To).notes())
+	}
+	return a, nil
+}
+
+func listGoalIDs(change servertarget.AddressChange) []string {
+	ids := []string{}
+	for _, one := range change.Goals {
+		ids = append(ids, one.Goal.Place.GoalID())
+	}
+	return ids
+}
+
+func addAddressRows(table *screen.Table, change servertarget.AddressChange) {
+	for _, one := range change.Goals {
+		table.Add("Address", one.Goal.Place.GoalID()+": "+pgurl.Conceal(one.To)+", in place of "+pgurl.Conceal(one.From))
+	}
+	if change.Hook != "" {
+		table.Add("Address", "the hook: "+change.Hook)
+	}
+}

@@ -1,0 +1,88 @@
+package cutover
+
+import (
+	"context"
+	"errors"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// checkRecordedAddress tells the operator to record a new address, if the Goal's database is not at the one that this
+// host has. It asks no server if the database has answered there.
+func (f *Flow) checkRecordedAddress(ctx context.Context, s *Status) {
+	selected := s.Observation.Selector.Selection
+	if selected == nil || selected.TenantID == "" || selected.TenantID == gateway.ServiceTenant || ctx.Err() != nil {
+		return
+	}
+	host, err := f.Folder.LoadHost()
+	if err != nil || host.Postgres == "" {
+		return
+	}
+	store := manifest.Binding{Identity: selected.StoreIdentity, Tenant: selected.TenantID}
+	askedRecorded := f.Server == "" || pgurl.SameAddress(pgurl.Effective(f.Server), host.Postgres)
+	found := diagnosis.Of(s.Observation.SelectedErr).Condition
+	switch {
+	case askedRecorded && found.Gone():
+		var silent []string
+		if found == diagnosis.NoAnswer {
+			silent = append(silent, host.Postgres)
+		}
+		adviseNewAddress(s, reconcile.FindAtKnownAddress(ctx, f.Goal(), store, silent...))
+	case askedRecorded && diagnosis.Of(s.Observation.SelectedErr) == diagnosis.WrongPassword && f.Server == "":
+		s.Health.warn("", "if the role was renamed or dropped, run `loopx-migrate adopt --all --postgres URL --confirm` with another")
+	case found.Gone():
+		if identity, _ := f.readIdentityBriefly(ctx, store, host.Postgres); identity == store.Identity {
+			need := "the database answers at " + host.Postgres + "; correct or remove the URL in LOOPX_MIGRATE_POSTGRES, " +
+				"the configuration file or --postgres"
+			replaceFirstStep(s, need)
+		}
+	case !askedRecorded && s.Observation.SelectedErr == nil && s.Observation.Selected == store.Identity:
+		f.warnOfOutdatedAddress(ctx, s, store, host.Postgres)
+	}
+}
+
+// adviseNewAddress advises for a database that is not at its recorded address. url is where it was found, or "".
+func adviseNewAddress(s *Status, url string) {
+	if url == "" {
+		s.Health.warn("", "if the database was renamed or moved, "+reconcile.AdviseRecordingAddress("URL"))
+		return
+	}
+	need := "the database answers at another address of this host; " + reconcile.AdviseRecordingAddress(url)
+	replaceFirstStep(s, need)
+}
+
+// replaceFirstStep leaves only the first next step, with a new prerequisite. The others assume that the server is lost.
+func replaceFirstStep(s *Status, need string) {
+	if len(s.Next) > 0 {
+		s.Next = s.Next[:1]
+		s.Next[0].Need = need
+	}
+}
+
+func (f *Flow) readIdentityBriefly(ctx context.Context, store manifest.Binding, url string) (identity authority.Identity, err error) {
+	err = reconcile.AskBriefly(ctx, url, func(ctx context.Context) (err error) {
+		identity, err = reconcile.ReadIdentityAt(ctx, f.Goal(), store.Tenant, url)
+		return err
+	})
+	return identity, err
+}
+
+// warnOfOutdatedAddress warns if commands without this one's URL would not find the store at the recorded one.
+func (f *Flow) warnOfOutdatedAddress(ctx context.Context, s *Status, store manifest.Binding, recorded string) {
+	identity, err := f.readIdentityBriefly(ctx, store, recorded)
+	finding := "is not at"
+	switch {
+	case errors.Is(err, reconcile.ErrLate):
+		finding = "did not answer within a second at"
+	case diagnosis.Of(err).Condition.Gone(), err == nil && identity != store.Identity:
+	default:
+		return
+	}
+	s.Health.warn("", "the database "+finding+" the address that this host uses when no URL is given. If it has moved, "+
+		reconcile.AdviseRecordingAddress(pgurl.Conceal(f.Server)))
+}

@@ -1,0 +1,225 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+)
+
+// administeredServer is a customer with the manual's three roles and the hook, whose commands get no URL.
+type administeredServer struct {
+	*customer
+	owner, operator, agents string
+	port                    int
+	spare                   *pgtest.Database // for statements that need another database than the Goal's
+}
+
+const migrateAlone = "loopx-migrate --loopx none "
+
+func newAdministeredServer(t *testing.T) *administeredServer {
+	s := &administeredServer{customer: newCustomer(t)}
+	s.port = s.db.Port()
+	s.spare = s.db.Cluster.Database(t)
+	s.owner = s.role
+	s.operator = s.addRole(t, "operator")
+	s.agents = s.addRole(t, "agents")
+	s.setPassword(rentedPassword)
+	s.Sh("loopx-migrate pg install --yes" + s.withRoles() + s.as(s.owner))
+	s.Sh("loopx-migrate hook --yes" + s.as(s.agents))
+	s.Sh(s.move() + s.as(s.operator))
+	return s
+}
+
+func (s *administeredServer) addRole(t *testing.T, label string) string {
+	role := s.db.Role(t, label)
+	s.db.Exec(t, "ALTER ROLE "+role+" PASSWORD '"+rentedPassword+"'")
+	return role
+}
+
+func (s *administeredServer) as(role string) string {
+	return fmt.Sprintf(" --postgres 'postgres://%s@127.0.0.1:%d/%s?sslmode=disable'", role, s.port, s.db.Name)
+}
+
+func (s *administeredServer) withRoles() string {
+	return " --runtime-role " + s.agents + " --operator-role " + s.operator
+}
+
+func (s *administeredServer) move() string {
+	return strings.Replace(scriptedCutover, "loopx-migrate ", migrateAlone, 1)
+}
+
+func (s *administeredServer) disconnectAll(t *testing.T) {
+	s.spare.Exec(t, "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE datname = '"+s.db.Name+"'")
+}
+
+// useDatabase makes the test follow a database that is now under another name, and cleans up neither.
+func (s *administeredServer) useDatabase(name string) {
+	s.db = &pgtest.Database{Cluster: s.db.Cluster, Name: name}
+}
+
+func (s *administeredServer) recordAddress() {
+	s.Expect("loopx-migrate status", 7, "adopt --all --postgres URL --confirm")
+	s.Sh("loopx-migrate adopt --all --yes" + s.as(s.operator))
+}
+
+// runDoctorsStatement runs the SQL that pg doctor prints for its first failed check.
+func (s *administeredServer) runDoctorsStatement(t *testing.T) {
+	report := s.RunJSON("loopx-migrate", "--output=json", "pg", "doctor").Want(t, 3)
+	for _, check := range report.At("facts", "checks").([]any) {
+		if found := check.(map[string]any); found["ok"] == false {
+			_, statement, _ := strings.Cut(found["fix"].(string), " run ")
+			s.db.Exec(t, statement)
+			return
+		}
+	}
+}
+
+// requireGoalWorks ends with the Goal in PostgreSQL again, and with the roles that it had.
+func (s *administeredServer) requireGoalWorks(t *testing.T) {
+	status := s.RunJSON("loopx-migrate", "--output=json", "status").OK(t)
+	assert.Equal(t, "yes", status.Str("facts", "health", "agents_can_work"), status.Text)
+	assert.Nil(t, status.At("facts", "health", "warnings"))
+	s.Sh(agentWrite())
+	assert.Contains(t, s.Sh("cat ~/.local/state/loopx-migrate/plain/gateway.json"), "://"+s.agents+"@")
+	s.Sh(migrateAlone + "pg doctor")
+	s.Sh(migrateAlone + "export --to backup:$HOME --yes")
+	s.Sh(migrateAlone + "rollback --max-stall 5m --yes")
+	s.Sh(s.move() + s.as(s.operator))
+}
+
+// administrations are what happens to a database in its first year, each with the advice that the product prints.
+var administrations = []struct {
+	name  string
+	apply func(*testing.T, *administeredServer)
+}{
+	{"tables are rewritten and reindexed", func(t *testing.T, s *administeredServer) {
+		s.db.Exec(t, "VACUUM FULL ANALYZE", "REINDEX DATABASE "+s.db.Name)
+	}},
+	{"a role for reports is added", func(t *testing.T, s *administeredServer) {
+		reports := s.addRole(t, "reports")
+		s.db.Exec(t, "GRANT USAGE ON SCHEMA loopx_control_plane TO "+reports, "GRANT SELECT ON ALL TABLES IN SCHEMA loopx_control_plane TO "+reports,
+			"CREATE VIEW public.activity AS SELECT goal_id, committed_at FROM loopx_control_plane.authority_commits")
+	}},
+	{"defaults and time-outs are tuned", func(t *testing.T, s *administeredServer) {
+		for _, setting := range []string{"timezone = 'Asia/Kolkata'", "datestyle = 'German'", "search_path = ''", "bytea_output = escape",
+			"default_transaction_isolation = 'repeatable read'", "statement_timeout = '30s'", "idle_session_timeout = '1min'"} {
+			s.db.Exec(t, "ALTER DATABASE "+s.db.Name+" SET "+setting)
+		}
+		s.disconnectAll(t)
+	}},
+	{"PUBLIC loses its privileges", func(t *testing.T, s *administeredServer) {
+		s.db.Exec(t, "REVOKE ALL ON DATABASE "+s.db.Name+" FROM PUBLIC, "+s.operator, "GRANT CONNECT ON DATABASE "+s.db.Name+" TO "+s.operator)
+		s.runDoctorsStatement(t)
+		s.db.Exec(t, "REVOKE EXECUTE ON FUNCTION loopx_control_plane.loopx_migrate_set_aside FROM "+s.operator)
+		s.Expect("loopx-migrate pg doctor", 3, "as "+s.owner+", the owner of the tables", "pg install --operator-role "+s.operator)
+		s.Sh("loopx-migrate pg install --yes --operator-role " + s.operator + s.as(s.owner))
+	}},
+	{"an audit column is added", func(t *testing.T, s *administeredServer) {
+		s.db.Exec(t, "ALTER TABLE loopx_control_plane.authority_commits ADD audit_id bigserial")
+		s.Expect("loopx-migrate status", 6, "USAGE on the sequence", "pg install")
+		s.Sh("loopx-migrate pg install --yes" + s.withRoles() + s.as(s.owner))
+	}},
+	{"a table is given to another role", func(t *testing.T, s *administeredServer) {
+		s.db.Exec(t, "ALTER TABLE loopx_control_plane.authority_events OWNER TO "+s.addRole(t, "newcomer"))
+		s.Sh("! " + migrateAlone + "rollback --max-stall 5m --yes")
+		s.Expect("loopx-migrate pg install --yes"+s.withRoles()+s.as(s.owner), 3, "ALTER TABLE loopx_control_plane.authority_events OWNER TO "+s.owner)
+		s.runDoctorsStatement(t)
+	}},
+	{"the owner leaves", func(t *testing.T, s *administeredServer) {
+		successor := s.addRole(t, "successor")
+		s.db.Exec(t, "REASSIGN OWNED BY "+s.owner+" TO "+successor, "DROP OWNED BY "+s.owner, "DROP ROLE "+s.owner)
+		s.owner = successor
+	}},
+	{"the operator's role is renamed", func(t *testing.T, s *administeredServer) {
+		s.db.Exec(t, "ALTER ROLE "+s.operator+" RENAME TO "+s.operator+"_2")
+		s.operator += "_2"
+		s.recordAddress()
+	}},
+	{"it is dumped, and restored without owners and privileges", func(t *testing.T, s *administeredServer) {
+		original := s.db
+		s.spare.Exec(t, "CREATE DATABASE restored OWNER "+s.owner)
+		s.disconnectAll(t)
+		s.useDatabase("restored")
+		s.Sh(fmt.Sprintf("%s --no-owner --no-privileges '%s' | %s -q -v ON_ERROR_STOP=1 %s", original.Program("pg_dump"),
+			original.DSN(pgtest.Admin), original.Program("psql"), strings.TrimPrefix(s.as(s.owner), " --postgres ")))
+		s.spare.Exec(t, "ALTER DATABASE "+original.Name+" RENAME TO retired", "CREATE DATABASE "+original.Name)
+		s.Expect("loopx-migrate pg doctor"+s.as(s.operator), 7, "pg install with --operator-role")
+		s.Sh("loopx-migrate pg install --yes" + s.withRoles() + s.as(s.owner))
+		s.Expect("loopx-migrate adopt --all --yes"+s.as(s.operator), 5, "pg install --same-database")
+		s.Sh("loopx-migrate pg install --same-database --yes" + s.as(s.owner))
+		s.recordAddress()
+	}},
+	{"the server gets another port", func(t *testing.T, s *administeredServer) {
+		before := pgtest.NewProxy(t, s.db.Cluster, nil)
+		s.port = before.Port()
+		s.Sh("loopx-migrate adopt --all --yes" + s.as(s.operator)) // announced: the old address still answers
+		s.Sh(agentWrite())
+		before.Close()
+		before.CutAll()
+		s.port = s.db.Port()
+		s.recordAddress()
+	}},
+	{"it is renamed, and only the hook is told", func(t *testing.T, s *administeredServer) {
+		s.disconnectAll(t)
+		s.spare.Exec(t, "ALTER DATABASE "+s.db.Name+" RENAME TO renamed")
+		s.useDatabase("renamed")
+		s.Sh("loopx-migrate hook --yes" + s.as(s.agents))
+	}},
+	{"it is renamed, and an earlier release has told the hook", func(t *testing.T, s *administeredServer) {
+		s.disconnectAll(t)
+		s.spare.Exec(t, "ALTER DATABASE "+s.db.Name+" RENAME TO renamed_again")
+		s.useDatabase("renamed_again")
+		s.Sh("sed -i s,/renamed,/renamed_again, ~/.local/state/loopx-migrate/plain/gateway.json && " + agentWrite())
+		s.Expect("loopx-migrate rollback --accept server_lost:shop --owner ana --reason gone --yes", 7, "adopt --all"+s.as(s.agents))
+		s.Expect("loopx-migrate status", 7, "adopt --all"+s.as(s.agents))
+		s.Sh("loopx-migrate adopt --all --yes" + s.as(s.agents))
+	}},
+}
+
+// The trials share one Goal, and each begins where the last one ended.
+func TestGoalOutlivesTheAdministrationOfItsDatabase_Slow(t *testing.T) {
+	t.Parallel()
+	s := newAdministeredServer(t)
+	for _, trial := range administrations {
+		t.Log(trial.name)
+		trial.apply(t, s)
+		s.requireGoalWorks(t)
+	}
+}
+
+func TestManualRemovesATrialWithTheHook_Slow(t *testing.T) {
+	t.Parallel()
+	c := newCustomer(t)
+	line := fmt.Sprintf("127.0.0.1:%d:%s:%s:", c.db.Port(), c.db.Name, c.role)
+	clitest.Must(t, os.WriteFile(filepath.Join(c.Home, ".pgpass"), []byte(line+`s3\:c\\ret`+"\n"), 0o600))
+	trial := c.With("LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), ""))
+	trial.Sh("loopx-migrate pg install --yes && loopx-migrate hook --yes && " + scriptedCutover)
+	c.Sh(agentWrite())
+	hooked := plainUser{user: user{c.Host}, program: c.program}
+	require.True(t, hooked.hasGateway(), "the hook has started no gateway")
+
+	script := firstBlock(t, "docs/postgresql.md", "console", "DROP DATABASE")
+	script = strings.NewReplacer("--confirm", "--yes", "psql", c.db.Program("psql"), "DATABASE loopx", "DATABASE "+c.db.Name,
+		"'postgres://team@db.example/postgres'", "'"+strings.Replace(c.url(c.db.Port(), ""), fmt.Sprint(c.db.Port(), "/", c.db.Name), fmt.Sprint(c.db.Port(), "/postgres"), 1)+"'").Replace(script)
+	printed := trial.Shell("set -e\n" + regexp.MustCompile(`(?m)^\$ `).ReplaceAllString(script, "")).OK(t).Unwrapped()
+	c.db.Cluster.Database(t).Exec(t, "CREATE DATABASE "+c.db.Name) // for the clean-up, which drops it again
+
+	assert.Contains(t, printed, "~/.pgpass keeps the line "+line)
+	assert.NotContains(t, printed, `c\\ret`)
+	clitest.Await(t, "the gateway ends", func() bool { return !hooked.hasGateway() })
+
+	t.Log("what the manual says can be deleted")
+	c.Sh("rm ~/.pgpass && loopx-migrate prune --all --yes && " + agentWrite() + " && loopx-migrate status")
+	c.Sh("rm -r ~/.local/state/loopx-migrate ~/.loopx/authority-transition/loopx-migrate && " + agentWrite())
+}
