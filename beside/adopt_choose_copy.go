@@ -55,7 +55,11 @@ func (a *adoption) planWhichCopyContinues(ctx context.Context) (err error) {
 	a.reportClosedServerCopies()
 	a.reportReturnToFormerServer()
 	if len(a.plan.Holds) == 0 {
-		a.addHold(hold.Outdated, string(a.chosen.Ref.Kind), "the selected store was restored or lost; "+undetectableLossDetail, "record the store's newest commit")
+		cause := "the selected store was restored or lost"
+		if a.observed.Verdict.Reason == "selector_missing" {
+			cause = "no selector names the Goal's store, and " + a.describeCopy(a.chosen) + " has every commit that was found"
+		}
+		a.addHold(hold.Outdated, string(a.chosen.Ref.Kind), cause+"; "+undetectableLossDetail, "record the store's newest commit")
 		a.plan.Holds[0].Remedy = "if a backup is newer than " + a.describeCopy(a.chosen) + ", restore it instead"
 	}
 	return nil

@@ -116,7 +116,9 @@ func (m *model) meetPrerequisite(s modelState, text string) modelState {
 	if strings.Contains(text, "migration folder") {
 		s.manifestFault = faultNone
 	}
-	if strings.HasPrefix(text, "repair what LoopX needs") { // printed for a Goal that was never migrated
+	repairsFiles := strings.Contains(text, "the runtime root's folder authority") ||
+		strings.Contains(text, "the store that the selector names")
+	if repairsFiles { // printed for a Goal that was never migrated
 		s.selector = storeA
 		s.a.fault = faultNone
 		s.b.fault = faultNone

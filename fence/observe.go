@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,8 @@ type Observation struct {
 	// could not be read.
 	Selected    authority.Identity
 	SelectedErr error
+
+	databasePath string // relative to the runtime root; set if there is a database and no selector
 }
 
 // Identities returns the identity of the store that a selection names. For a missing store it returns
@@ -40,6 +43,9 @@ func Observe(ctx context.Context, place authority.Place, identities Identities) 
 	}
 	o.WriterFence = ReadWriterFence(place)
 	o.Selector = ReadSelector(place)
+	if o.Database && o.Selector.State == SelectorAbsent {
+		o.databasePath = place.Rel(place.Database())
+	}
 	if o.Selector.State == SelectorSelection {
 		o.Selected, o.SelectedErr = identities(ctx, *o.Selector.Selection)
 	}
@@ -88,7 +94,8 @@ func (o Observation) Authority() Verdict {
 		return o.selectedStoreVerdict()
 	case o.Database:
 		return blockedVerdict("fence engaged, no selector, a database", "selector_missing",
-			"there is a SQLite database at LoopX's place, and no selector says whether it counts")
+			"there is a SQLite database at "+cmp.Or(o.databasePath, "the default location")+
+				", and no selector says whether it is the Goal's store")
 	case o.Journal:
 		return Verdict{Row: "fence engaged, no selector, a journal", Kind: authority.KindFile}
 	}

@@ -132,6 +132,7 @@ func Locate(record Record, seen Sight) Position {
 	}
 	p.leftServer, p.missingCommits = seen.Left, p.countLostCommits(seen.Seen)
 	p.seenCursor, p.seenDamaged = seen.Seen.Cursor, seen.SeenDamaged
+	p.hasJournal = seen.Journal
 	p.transfer = seen.Transfer
 	p.adoptedServer = seen.AdoptedServer
 	p.formerServer = seen.FormerServer

@@ -1,8 +1,10 @@
 package position
 
 import (
+	"cmp"
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
@@ -106,9 +108,11 @@ func nextStepsWithoutManifest(p Position) []Way {
 func statesOfLostAuthority() []Row {
 	rows := []Row{
 		{ID: "stray_target", Name: "A live by record, something at B's place",
-			Means:   "LoopX finds a store at the target's location, and no selector says whether to use it",
-			Ways:    "move it away, then `status`",
-			applies: func(p Position) bool { return p.Leg != LegForward && p.Leads == EndNone && p.B.Where == WhereTwo },
+			Means: "LoopX finds a store at the target's location, and no selector says whether to use it",
+			Ways:  "move it away, then `status`",
+			applies: func(p Position) bool {
+				return p.Leg != LegForward && p.Leads == EndNone && p.B.Where == WhereTwo && !p.A.isUnusable()
+			},
 			nextSteps: func(p Position) []Way {
 				return []Way{newNextStep(commandStatus, p.A.Kind).withPrerequisite("move away the file at " + p.B.location)}
 			}},
@@ -201,7 +205,7 @@ func (p Position) addAdoptIfServerHasCopy(steps ...Way) []Way {
 func statesOfOtherwiseBlockedGoal() []Row {
 	return []Row{{ID: "loopx_blocked", Name: "blocked, and not by a migration",
 		Means:   "LoopX finds no authority: its selector, writer fence or store is missing or damaged",
-		Ways:    "repair the reported problem, then `status`",
+		Ways:    "repair the reported problem, then `status`; `adopt` selects a store if no selector does",
 		applies: func(Position) bool { return true },
 		nextSteps: func(p Position) []Way {
 			s := p.selectedStore()
@@ -212,9 +216,30 @@ func statesOfOtherwiseBlockedGoal() []Row {
 			if s.Kind != "" && s.isUnusable() {
 				return p.addAdoptIfServerHasCopy(status.withPrerequisite(s.recoveryAdviceWithRestore()))
 			}
-			if p.Authority.Reason == "authority_missing" {
-				return []Way{status.withPrerequisite("repair what LoopX needs: put the runtime root's folder authority back from a backup")}
+			if p.lacksSelector() {
+				return p.adviseChoosingStore()
 			}
-			return []Way{status.withPrerequisite("repair what LoopX needs: " + p.Authority.Detail)}
+			return []Way{status.withPrerequisite(cmp.Or(repairs[p.Authority.Reason], "put back the store that the selector names"))}
 		}}}
+}
+
+// repairs has the remedy for each file that only a backup can bring back.
+var repairs = map[string]string{
+	"authority_missing":   "put the runtime root's folder authority back from a backup",
+	"selector_unreadable": "put the selector, provider-*.json in the runtime root's folder authority, back from a backup",
+	"fence_unreadable":    "put the writer fence, in the runtime root's folder authority-transition, back from a backup",
+}
+
+// lacksSelector reports whether LoopX finds a SQLite database, and no selector that says whether to use it.
+func (p Position) lacksSelector() bool { return p.Authority.Reason == "selector_missing" }
+
+// adviseChoosingStore returns the steps for a database without a selector. adopt verifies every copy, selects the one
+// that has all commits, and holds anything else. The database may be moved away only if a journal would remain.
+func (p Position) adviseChoosingStore() []Way {
+	steps := []Way{newNextStep(CommandAdopt, "")}
+	if !p.hasJournal {
+		return steps
+	}
+	const need = "if that database is only a trial copy that agents never used, move it away"
+	return append(steps, newNextStep(commandStatus, authority.KindFile).withPrerequisite(need))
 }

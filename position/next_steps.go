@@ -88,6 +88,9 @@ func (p Position) fillStateDescription(template string) string {
 // Means describes the state, with the names of the stores and of the interrupted command.
 func (p Position) Means() string {
 	means := p.fillStateDescription(p.Row().template)
+	if p.Row().ID == "loopx_blocked" && p.lacksSelector() {
+		means = p.Authority.Detail
+	}
 	if gone := hold.Gone(p.movedTo); gone != "" {
 		means += "; " + gone + ", " + p.root.Name
 	}

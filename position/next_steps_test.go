@@ -126,7 +126,7 @@ func TestWaysOfASettledGoal(t *testing.T) {
 		{"record torn", scene{record: errors.New("torn"), phase: "x", selector: "foreign", a: nowhere},
 			"[restore the whole migration folder from a backup] status"},
 		{"LoopX's selector torn", scene{selector: "unreadable", a: a5},
-			"[repair what LoopX needs: the selector: it is torn] status"},
+			"[put the selector, provider-*.json in the runtime root's folder authority, back from a backup] status"},
 	} {
 		c.check(t)
 	}

@@ -39,6 +39,7 @@ type Position struct {
 	lossAccepted   bool             // the interrupted command accepted the hold commits_lost
 	freezeRecorded bool             // the manifest records the freeze, and so the original selector
 	rollbackPruned bool             // prune has given up the rollback
+	hasJournal     bool             // a journal is at its default location
 	hadNoSelector  bool             // the source was the authority without a selector
 	missingCommits authority.Cursor // at least this many commits that this host saw are gone from the authority
 	root           manifest.Place   // this runtime root; Name is the owner's if another root owns the Goal

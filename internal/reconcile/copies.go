@@ -134,12 +134,22 @@ func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Obse
 			return nil, err
 		case err != nil && ref.Path == g.Ref(ref.Kind, ref.Access).Path:
 			return nil, &hold.Refusal{Kind: hold.KindUnproved, Reason: "store_not_as_bound", Err: err,
-				Sentence: g.Where(ref) + " does not verify and may have the newest commits; restore it, or move it away to continue without it"}
+				Sentence: g.Where(ref) + " does not verify and may have the newest commits",
+				Remedy:   adviseOnUnverifiedStore(ref, refs)}
 		case err == nil && (c.Damaged && !Traits(g, ref.Kind).Files || !c.Damaged && c.End() > 0):
 			copies = append(copies, c)
 		}
 	}
 	return copies, nil
+}
+
+// adviseOnUnverifiedStore offers to do without a store only if another copy exists.
+func adviseOnUnverifiedStore(store side.Ref, all []side.Ref) string {
+	isOtherCopy := func(ref side.Ref) bool { return ref.Path != store.Path && pathname.Exists(ref.Path) }
+	if slices.ContainsFunc(all, isOtherCopy) {
+		return "restore it, or move it away to continue without it"
+	}
+	return "restore it from a backup"
 }
 
 // Traits returns the properties of a kind of store.
