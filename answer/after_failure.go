@@ -4,10 +4,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/advice"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/position"
 )
 
 // Final lists the reason codes of the failures for which no next command is advised, unless the
@@ -29,13 +31,18 @@ func (l Lines) After(a *Answer) {
 		first.Need = chosen.BeforeRetry()
 	}
 	// status has more to say only if the Goal is blocked or its state is unknown.
-	isStateKnown := a.Refusal.Kind != hold.KindUnproved && a.Refusal.Kind != hold.KindOther
+	isStateKnown := a.Refusal.Kind != hold.KindUnproved && a.Refusal.Kind != hold.KindOther && !a.isGoalBlocked()
 	if slices.Equal(first.Argv, []string{"status"}) && first.Need == "" && isStateKnown && !a.Alone && a.Command != "status" {
 		first.hidden = true
 	}
-	if first.hidden { // JSON has no other place for it
+	if first.hidden && a.Refusal.Remedy != reason.NothingToDo { // scripts for earlier releases look for it there
 		first.Need = a.Refusal.Remedy
 	}
+}
+
+func (a *Answer) isGoalBlocked() bool {
+	health, examined := a.Facts["health"].(cutover.Health)
+	return examined && health.Agents == position.AgentsNothing
 }
 
 // replaceFlag returns words with another word in place of a flag and its attached value.

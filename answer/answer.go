@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/advice"
 	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
@@ -43,6 +44,8 @@ type Answer struct {
 	Night    *view.Night    // the status screen, which replaces Sentence, Next and Refusal in text output
 	Shown    bool           // the answer was already displayed, and must not be printed again
 	Refusal  *hold.Refusal
+	// Warnings were printed before the answer. JSON output lists them together with those in Tables.
+	Warnings []string
 	// Effect says what a failed command changed. If it is empty, the default text for the exit
 	// status is printed.
 	Effect string
@@ -64,6 +67,7 @@ type Way struct {
 
 	hidden     bool // an optional step that only JSON output lists
 	isVerbatim bool // the screen shows Argv as it is
+	isCure     bool // the step removes or prepares a hold that the first step accepts
 }
 
 // Fact adds facts for JSON output, given as alternating names and values. It skips nil, "" and an
@@ -165,11 +169,23 @@ func (a *Answer) encodeJSON(out io.Writer, lines Lines) error {
 		Status        string         `json:"status"`
 		ReasonCode    string         `json:"reason_code"`
 		Sentence      string         `json:"sentence"`
+		Remedy        string         `json:"remedy,omitempty"`
+		Warnings      []string       `json:"warnings,omitempty"`
 		Exit          int            `json:"exit"`
 		Facts         map[string]any `json:"facts"`
 		Next          *next          `json:"next"`
 		Ways          []next         `json:"ways,omitempty"` // all next steps; the first one is Next
-	}{Schema, a.Command, a.Status, Done, a.Sentence, a.Exit(), a.Facts, nil, nil}
+	}{
+		SchemaVersion: Schema,
+		Command:       a.Command,
+		Status:        a.Status,
+		ReasonCode:    Done,
+		Sentence:      a.Sentence,
+		Remedy:        lines.findRemedy(a),
+		Warnings:      screen.AppendWarnings(slices.Clone(a.Warnings), a.Tables...),
+		Exit:          a.Exit(),
+		Facts:         advice.WithRemedies(a.Facts),
+	}
 	if a.Status == Preview {
 		object.ReasonCode = Preview
 	}
@@ -180,7 +196,7 @@ func (a *Answer) encodeJSON(out io.Writer, lines Lines) error {
 		argv := lines.nextCommand(a, a.Next)
 		object.Next = &next{Argv: argv, Shell: screen.Shell(argv)}
 	}
-	for i, w := range a.Ways {
+	for i, w := range lines.completeSteps(a) {
 		argv := lines.nextCommand(a, w.Argv)
 		object.Ways = append(object.Ways, next{argv, screen.Shell(argv), w.Need, w.Ends})
 		if i == 0 {

@@ -1,6 +1,9 @@
 package answer
 
 import (
+	"errors"
+	"io/fs"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -40,6 +43,12 @@ func (f failure) knownTenant() string {
 	return tenant
 }
 
+// typedOtherPathAsRegistry reports whether a typed --registry names no JSON file, so that repeating it cannot help.
+func (f failure) typedOtherPathAsRegistry() bool {
+	paths := flagValues(f.Globals, "--registry")
+	return len(paths) > 0 && (filepath.Ext(paths[0]) != ".json" || errors.Is(f.answer.Refusal, fs.ErrNotExist))
+}
+
 // rulesThatCorrectTheCommand returns the rules for failures after which the right command is known.
 func rulesThatCorrectTheCommand() []failureRule {
 	return []failureRule{
@@ -57,7 +66,15 @@ func rulesThatCorrectTheCommand() []failureRule {
 		{name: "there is no terminal for questions",
 			applies: func(f failure) bool { return f.hasReason("terminal_required") && f.wasTyped("--confirm") },
 			step: func(f failure) Way {
-				return Way{Argv: replaceFlag(f.Words, "--confirm", "--yes"), isVerbatim: true}
+				const need = "read the preview, which the command prints without --confirm"
+				return Way{Argv: replaceFlag(f.Words, "--confirm", "--yes"), Need: need, isVerbatim: true}
+			}},
+		{name: "--registry names something else", alone: true,
+			applies: func(f failure) bool { return f.hasReason("registry_unreadable") && f.typedOtherPathAsRegistry() },
+			step: func(f failure) Way {
+				const need = "change to the project's folder, or give --registry its .loopx/registry.json"
+				globals := slices.DeleteFunc(slices.Clone(f.Globals), func(word string) bool { return strings.HasPrefix(word, "--registry=") })
+				return Way{Argv: append(globals, withoutFlag(f.Words, "--yes")...), Need: need, isVerbatim: true}
 			}},
 		{name: "the soak is running already", alone: true,
 			applies: func(f failure) bool { return f.hasReason("soak_running") },

@@ -17,25 +17,19 @@ import (
 
 // describeRemedyAndSteps returns the end of a failure screen: one remedy, and each next command below its label.
 func (p Printer) describeRemedyAndSteps(a *Answer) string {
-	steps := a.Ways
-	if len(steps) == 0 && len(a.Next) > 0 {
-		steps = []Way{{Argv: a.Next}}
-	}
-	steps = slices.DeleteFunc(slices.Clone(steps), func(w Way) bool { return w.hidden })
+	steps := p.Lines.listStepsForPeople(a)
 	var text strings.Builder
 	say := func(sentences string) { text.WriteString(screen.Prose(p.Stderr, screen.Clean(sentences)) + "\n") }
-	if remedy := a.remedyBesideSteps(steps); remedy != "" {
+	if remedy := p.Lines.remedyBesideSteps(a, steps); remedy != "" {
 		say(view.Sentence(remedy))
 	}
 	previous := ""
 	for i, step := range steps {
-		if !step.isVerbatim {
-			step.Argv = p.Lines.adaptCommandForPeople(step.Argv)
+		if i > 0 && strings.HasPrefix(steps[i-1].Need, step.Need) || i > 1 && step.Need == steps[0].Need {
+			step.Need = "" // the remedy is said once
 		}
-		if i > 0 && step.Need == steps[0].Need { // the remedy is said once
-			step.Need = ""
-		}
-		if label := p.Lines.labelStep(a, step, i > 0); label != previous {
+		isAlternative := i > 0 && !steps[i-1].isPreparation()
+		if label := p.Lines.labelStep(a, step, isAlternative); label != previous {
 			say(label)
 			previous = label
 		}
@@ -44,24 +38,88 @@ func (p Printer) describeRemedyAndSteps(a *Answer) string {
 	return text.String()
 }
 
+// isPreparation reports whether the step is a command that the next one builds on.
+func (w Way) isPreparation() bool { return w.isCure && w.Need == "" }
+
+// listStepsForPeople returns the steps of a failure as its screen shows them. People paste the first command, so a
+// hold's cure comes before the command that accepts it.
+func (l Lines) listStepsForPeople(a *Answer) []Way {
+	steps := l.completeSteps(a)
+	if len(steps) == 0 && len(a.Next) > 0 {
+		steps = []Way{{Argv: a.Next}}
+	}
+	var cures, others []Way
+	for _, step := range steps {
+		if !step.isVerbatim {
+			step.Argv = l.adaptCommandForPeople(step.Argv)
+		}
+		needsReading := reason.Of(a.Refusal.Reason).NeedsNewPreview || len(l.listAcceptedHolds(a, step.Argv)) > 0
+		if needsReading {
+			step.Argv = withoutFlag(step.Argv, "--yes")
+		}
+		if step.isCure {
+			cures = append(cures, step)
+		} else if !step.hidden {
+			others = append(others, step)
+		}
+	}
+	if len(others) == 0 || len(l.listAcceptedHolds(a, others[0].Argv)) == 0 { // --confirm asks about each hold instead
+		return others
+	}
+	return append(cures, others...)
+}
+
+// findRemedy returns the remedy that a failure's screen gives, or "".
+func (l Lines) findRemedy(a *Answer) string {
+	if !a.hasFailureScreen() {
+		return ""
+	}
+	steps := l.listStepsForPeople(a)
+	if len(steps) > 0 && steps[0].Need != "" {
+		return steps[0].Need
+	}
+	return l.remedyBesideSteps(a, steps)
+}
+
 // remedyBesideSteps returns the failure's remedy, unless the first step has it as its prerequisite or is itself the remedy.
-func (a *Answer) remedyBesideSteps(steps []Way) string {
+func (l Lines) remedyBesideSteps(a *Answer, steps []Way) string {
 	if len(steps) > 0 && steps[0].Need != "" {
 		return ""
 	}
-	if group, isCause := a.soleHold(); isCause {
+	accepts := slices.ContainsFunc(steps, func(w Way) bool { return len(l.listAcceptedHolds(a, w.Argv)) > 0 })
+	group, isCause := a.soleHold()
+	switch {
+	case isCause && accepts && steps[0].isCure:
+		return ""
+	case isCause && accepts:
+		return advice.BesideAcceptance(group.Holds[0])
+	case isCause:
 		return advice.ForHold(group.Holds[0])
-	}
-	if len(steps) == 0 || slices.Contains([]string{"status", "inspect", "grants"}, commandOf(steps[0].Argv)) {
+	case len(steps) == 0 || slices.Contains([]string{"status", "inspect", "grants"}, commandOf(steps[0].Argv)):
 		return advice.For(a.Refusal).Remedy()
 	}
 	return a.Refusal.Remedy
+}
+
+// labelAcceptance returns the text above a command that accepts holds, which names the condition for doing so.
+func labelAcceptance(step Way, condition string) string {
+	label := "If " + condition + ", you can accept this and " + wording.Purpose(commandOf(step.Argv), authority.Kind(step.Ends))
+	if step.Need != "" {
+		label = view.Sentence(step.Need) + " " + label
+	}
+	if slices.Contains(flagValues(step.Argv, "--reason"), ReasonToFill) {
+		return label + ". Fill in and run:"
+	}
+	return label + ":"
 }
 
 // labelStep returns the text above a command: what must be done first, and what the command is for.
 func (l Lines) labelStep(a *Answer, step Way, isAlternative bool) string {
 	if (a.Refusal.Kind == hold.KindUsage || a.Alone) && step.Need == "" {
 		return "Try:"
+	}
+	if condition := advice.ForAcceptance(l.listAcceptedHolds(a, step.Argv), nil).Condition; condition != "" {
+		return labelAcceptance(step, condition)
 	}
 	need := step.Need
 	purpose := l.describePurpose(a, step)
@@ -85,7 +143,8 @@ func (l Lines) describePurpose(a *Answer, step Way) string {
 	command := commandOf(step.Argv)
 	purpose := wording.Purpose(command, authority.Kind(step.Ends))
 	adds := func(flag string) bool { return hasWord(step.Argv, flag) && !l.wasTyped(flag) }
-	acceptsMore := countAcceptances(step.Argv) > countAcceptances(l.Words)
+	acceptsMore := len(l.listAcceptedHolds(a, step.Argv)) > 0
+	isPreviewAdvised := reason.Of(a.Refusal.Reason).NeedsNewPreview
 	switch {
 	case hasWord(step.Argv, "--without-record"):
 		return "unfreeze the Goal without its manifest"
@@ -99,31 +158,26 @@ func (l Lines) describePurpose(a *Answer, step Way) string {
 		return purpose + ", which loses nothing"
 	case command != a.Command, step.AfterPrevious:
 		return purpose
+	case isPreviewAdvised && !hasWord(step.Argv, "--confirm") && !hasWord(step.Argv, "--execute"):
+		return "preview it again"
 	case adds("--confirm"):
 		return "give your answers at the terminal and " + purpose
 	case adds("--wait"):
 		return "wait for the leases to end, and then " + purpose
 	case adds("--handoff-mode") && step.Need == "":
 		return purpose + " with the suggested mode"
+	case adds("--goal-id") && step.Need != "":
+		return "try again with that Goal"
 	case adds("--goal-id") && a.Refusal.Reason == "goals_blocked":
 		return purpose + " that Goal once it is no longer blocked"
 	case adds("--goal-id"):
 		return "continue with this Goal"
 	case adds("--tenant") && step.Need == "":
 		return "use the Goal's tenant"
-	case step.Need != "" && !l.changesKindOfTarget(step.Argv):
+	case step.Need != "" && !l.changesKindOfTarget(step.Argv), hasWord(step.Argv, "--confirm") && isPreviewAdvised:
 		return "try again"
 	}
 	return cmp.Or(reason.Of(a.Refusal.Reason).Advice.Purpose, purpose)
-}
-
-func countAcceptances(argv []string) (n int) {
-	for _, word := range argv {
-		if flag, _, _ := strings.Cut(word, "="); flag == "--accept" {
-			n++
-		}
-	}
-	return n
 }
 
 // commandOf returns the name of the command in a step's arguments, such as "cutover" or "pg install".

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
@@ -34,6 +36,8 @@ func listErrorFacts(err error) (facts []string) {
 	switch e := err.(type) { //nolint:errorlint // each link of the chain is examined in turn
 	case nil, *lockfile.BusyError:
 		return nil
+	case *coordination.Refusal:
+		return slices.DeleteFunc([]string{e.Detail}, func(detail string) bool { return detail == "" })
 	case *hold.Refusal:
 		return append([]string{e.Sentence}, listErrorFacts(e.Err)...)
 	case *authority.Error:

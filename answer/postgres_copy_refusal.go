@@ -16,7 +16,7 @@ import (
 func NotIntoServer(from, to string, v fence.Verdict, journal string) (*Answer, error) {
 	a := &Answer{}
 	export := Way{Argv: []string{"export", "--from", from, "--to", "file:goal.json"}}
-	move := Way{Argv: []string{cutover.CommandCutover, "--to", to}}
+	move := Way{Argv: []string{cutover.CommandCutover, "--to", to}, Need: "make sure that the Goal itself is to move into PostgreSQL"}
 	switch {
 	case v.Reason == "authority_missing" && journal != "":
 		export.Argv[4], move.Need = "file:"+journal, "wait until the export has written the journal"

@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
@@ -179,13 +180,15 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 // not checked.
 func (a *adoption) nothingToAdoptError(ctx context.Context) error {
 	if shown, err := a.flow.Display(ctx); err == nil && shown != nil && len(shown.Remarks) > 0 && shown.Remarks[0].Code == hold.CommitsMissing {
-		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "%s. This host knows no such copy; to go on without one, run `loopx-migrate project --confirm`", shown.Remarks[0].Detail)
+		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "%s. This host knows no such copy", shown.Remarks[0].Detail).
+			WithRemedy("to go on without one, run `loopx-migrate project --confirm`")
 	}
 	if a.serverState.Identity == "" && !a.req.Detach {
-		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "this runtime root shows no sign of a restore. PostgreSQL was not checked: "+
-			"if the Goal was ever there, give --postgres and --tenant")
+		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "this runtime root shows no sign of a restore. PostgreSQL was not checked").
+			WithRemedy("if the Goal was ever there, give --postgres and --tenant")
 	}
-	return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "there is nothing to adopt for this Goal")
+	return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "there is nothing to adopt for this Goal").
+		WithRemedy(reason.NothingToDo)
 }
 
 // compareStoresWithRecords adds a hold for each difference between the Goal's stores and what this

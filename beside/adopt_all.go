@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -58,7 +59,8 @@ func AdoptAll(ctx context.Context, ids []string, flows func(id string) (*cutover
 		executions = append(executions, func() error { _, err := Adopt(ctx, flow, request); return err })
 	}
 	if len(executions) == 0 {
-		return nil, hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no Goal in the registry has anything to adopt")
+		return nil, hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no Goal in the registry has anything to adopt").
+			WithRemedy(reason.NothingToDo)
 	}
 	sum, err := manifest.DigestOf(digests)
 	if err != nil {

@@ -50,7 +50,8 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 			"agents can work on it, but it cannot be verified or migrated until it is restored", name, r.End()), "keep the damaged store, with all its commits")
 		return nil
 	case r.End() == 0:
-		return hold.Refuse(hold.KindUnproved, "store_not_as_bound", "%s is damaged, and no other copy has its commits; restore it from a backup", name)
+		return hold.Refuse(hold.KindUnproved, "store_not_as_bound", "%s is damaged, and no other copy has its commits", name).
+			WithRemedy("restore it from a backup")
 	case r.Rebuilds:
 		a.chosen = r.Copy
 		a.chosen.Ref = r.Home(a.snap.Manifest)

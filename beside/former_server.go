@@ -111,7 +111,8 @@ func (a *adoption) reportUnreadServers() {
 // noCopyLeftError refuses an adoption that has nothing to continue with, and names a copy that the owner could still get.
 func (a *adoption) noCopyLeftError() error {
 	if len(a.unread.Servers) == 0 {
-		return hold.Refuse(hold.KindUnproved, "store_missing", "no readable copy of the Goal is left; restore its store from a backup")
+		return hold.Refuse(hold.KindUnproved, "store_missing", "no readable copy of the Goal is left").
+			WithRemedy("restore its store from a backup")
 	}
 	refusal := hold.Refusal{Kind: hold.KindUnproved, Reason: "store_missing"}
 	if a.unread.Err != nil { // scripts wait for an outage to end

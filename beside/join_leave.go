@@ -70,7 +70,8 @@ func (a *adoption) findGoalToJoin(ctx context.Context) error {
 		if others != "" {
 			others = ", and there is one under " + others
 		}
-		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "tenant %s has no writable Goal %s in that server%s", to.Tenant, a.plan.GoalID, others)
+		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "tenant %s has no writable Goal %s in that server%s", to.Tenant, a.plan.GoalID, others).
+			WithRemedy("correct --tenant, the Goal id or the server's URL")
 	}
 	a.serverState, a.action, a.host.Left = state, actionJoin, nil
 	a.plan.Target.Identity = state.Identity
@@ -80,7 +81,8 @@ func (a *adoption) findGoalToJoin(ctx context.Context) error {
 const joinQuarantine = "before-join"
 
 func refuseJoin(why string) error {
-	return hold.Refuse(hold.KindRefused, "goal_is_here", "%s; adopt --to is for a host that has not worked on it", why)
+	return hold.Refuse(hold.KindRefused, "goal_is_here", "%s", why).
+		WithRemedy("use adopt --to on a host that has not worked on it; to move this host's Goal into the server, use cutover --to postgres")
 }
 
 // requireLocalStoresUnused returns the local stores, and refuses the join if any of them has Todos or

@@ -75,7 +75,8 @@ func (a *adoption) planReturnToServer(ctx context.Context, server reconcile.Give
 	case a.chosen.Damaged:
 		return hold.Refuse(hold.KindUnproved, "store_not_as_bound", "the Goal in that server does not verify after cursor %s", a.chosen.End())
 	case a.chosen.End() == 0:
-		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "that server has no commits of the Goal")
+		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "that server has no commits of the Goal").
+			WithRemedy("correct the URL in --to")
 	}
 	a.resetSeen, a.closesManifest = true, true
 	a.findUnreadServers(nil)

@@ -176,7 +176,8 @@ func (a *adoption) requireNoNewCommits(ctx context.Context) error {
 			return err
 		}
 		if state.End.Cursor != c.End() {
-			return hold.Refuse(hold.KindConflict, "plan_changed", "%s took a commit after it was compared; stop the agents of this host", a.describeCopy(c))
+			return hold.Refuse(hold.KindConflict, "plan_changed", "%s took a commit after it was compared", a.describeCopy(c)).
+				WithRemedy("stop this host's agents")
 		}
 	}
 	return nil

@@ -1,9 +1,12 @@
 package cutover
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/history"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/reversal"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -41,7 +44,10 @@ func startsMigration(command string, phase manifest.Phase) bool {
 // refuseInPhase is wrongPhaseError for a Goal whose earlier migrations can be read. A second rollback is meant for
 // the migration before m, so its refusal says what became of that rollback.
 func (f *Flow) refuseInPhase(command string, m *manifest.Manifest) error {
-	if command != CommandRollback || m == nil || m.Phase != manifest.PhaseRolledBack {
+	if command == CommandRollback && m == nil {
+		return cmp.Or(history.ManifestDeleted(f.Folder), wrongPhaseError(command, m))
+	}
+	if command != CommandRollback || m.Phase != manifest.PhaseRolledBack {
 		return wrongPhaseError(command, m)
 	}
 	previous := reversal.Previous(f.Folder, m)
@@ -65,6 +71,10 @@ func wrongPhaseError(command string, m *manifest.Manifest) error {
 		refusal.Remedy = "there is nothing to undo; only `cutover` can move it to another store"
 	case isClosed && (command == CommandCompare || command == CommandPromote):
 		refusal.Remedy = "to migrate stage by stage, begin with `freeze --to STORE`"
+	case isClosed, isPromoted && command != CommandAbort:
+		refusal.Remedy = reason.NothingToDo
+	case isPromoted:
+		refusal.Remedy = "only `cutover` can move the Goal now, since prune has ended its rollback"
 	}
 	return refusal
 }

@@ -374,7 +374,7 @@ func retiredStoreHold(t side.Trip, m *manifest.Manifest) hold.Hold {
 	h.Detail = describeTrip(t) + "; if you accept this, " +
 		"the rollback rebuilds it from " + m.Target.Kind.Called() + ", and deletes nothing"
 	if t.OperationID == "" { // no writer is known
-		h.Remedy = "accept it, unless that store had work of its own"
+		h.Remedy = "find out whether that store had work of its own"
 	}
 	return h
 }

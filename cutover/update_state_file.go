@@ -158,9 +158,14 @@ func renderStateFileFrom(
 	seen Seen,
 	loadHead func(context.Context, side.Ref) (authority.Head, error),
 ) (d rendering, err error) {
+	if seen.Verdict.Blocked {
+		return d, hold.Refuse(hold.KindRefused, "no_store_is_authority", "%s", seen.Verdict.Detail).
+			WithRemedy("follow `status` until the Goal takes writes again")
+	}
 	if !f.InStore(seen) {
 		return d, hold.Refuse(hold.KindRefused, "no_store_is_authority",
-			"project needs a Goal in a journal or a database: %s", seen.Verdict.Row)
+			"the Goal is in its Markdown files, so there is no store to take the Todos from").
+			WithRemedy("use the state file as it is; project is needed only after a migration")
 	}
 	if f.Registration.Outside() {
 		return d, hold.Refuse(hold.KindRefused, hold.StateOutside, "the state file is outside the project's folder")

@@ -1,6 +1,7 @@
 package cutover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,7 +90,8 @@ func planHeadChange(ctx context.Context, f *Flow, r Request) (headChange, error)
 		return headChange{}, preferReadError(seen.Observation, refusal)
 	case !f.InStore(seen):
 		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority",
-			"the Goal is in Markdown files; this command needs a journal or a database")
+			"the Goal is in Markdown files; this command needs a journal or a database").
+			WithRemedy("migrate the Goal with cutover first")
 	}
 	ref := f.Goal().Live(seen.Authority(), side.AccessUntouched)
 	found, err := f.Goal().Prove(ctx, ref, nil, authority.Bookmark{})
@@ -159,7 +161,8 @@ func planRebindHeadToStore(f *Flow, c headChange, head authority.Head, seen Seen
 		m.Phase == manifest.PhaseRolledBack && m.Source.Identity == identity:
 	default:
 		return c, hold.Refuse(hold.KindRefused, "wrong_phase",
-			"the phase is %s, and migration %s has not made %s the authority", m.Phase, m.MigrationID, identity)
+			"the phase is %s, and migration %s has not made %s the authority", m.Phase, m.MigrationID, identity).
+			WithRemedy("finish that migration first")
 	}
 	request := coordination.RebindRequest{
 		Actor:          headChangeActor,
@@ -270,6 +273,7 @@ func classifyHeadChangeError(err error) error {
 	switch refusal.Outcome {
 	case coordination.Rejected:
 		result.Kind = hold.KindRefused
+		result.Sentence = cmp.Or(refusal.Detail, result.Sentence)
 	case coordination.Conflict:
 		result.Kind = hold.KindConflict
 	default:

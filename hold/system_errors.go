@@ -48,7 +48,8 @@ func classifyOtherFileError(err error) *Refusal {
 		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Err: err,
 			Sentence: "a lock file is a link or a folder, or has a second name", Remedy: "remove it while no agent works"}
 	case errors.Is(err, fence.ErrForeignFence):
-		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Err: err, Sentence: "the Goal has a writer fence that this migration did not engage"}
+		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Err: err, Sentence: "the Goal has a writer fence that this migration did not engage",
+			Remedy: "let the LoopX command that engaged the fence finish, and do not remove the fence"}
 	case errors.Is(err, legacy.ErrKept):
 		return &Refusal{Kind: KindUnproved, Reason: "kept_files_damaged", Err: err, Sentence: "a copy of the Markdown and lease files is damaged"}
 	case errors.Is(err, legacy.ErrMoving):

@@ -235,7 +235,7 @@ func TestJoinAfterAMigrationWithOwnWork_Slow(t *testing.T) {
 			rollback += " --accept receipts_not_replayable"
 		}
 		m.Sh(rollback)
-		m.Expect(joins, 3, "1 Todo that the service lacks", "move the file away")
+		m.Expect(joins, 3, "1 Todo that the service lacks", "Move the file away")
 		m.Sh("mv " + oldStateFile + " ~ && " + joins)
 		m.Expect(underExec+"todo list"+onShop, 0, "Fix the oven")
 	}

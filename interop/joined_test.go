@@ -81,7 +81,7 @@ func TestJoinInClones_Slow(t *testing.T) {
 	m.Expect("test -e ~/.loopx", 1)
 	m.Sh("git checkout -q . && echo 'My note' >> " + stateFile + " && " + joins)
 	m.Expect("grep -rh 'My note' ~/.loopx/authority-transition/loopx-migrate/*/quarantine", 0, "My note")
-	m.Expect("git clone -q . ../second && cd ../second && loopx-migrate join < ~/invitation", 3, "run join in that project")
+	m.Expect("git clone -q . ../second && cd ../second && loopx-migrate join < ~/invitation", 3, "Run join in that project")
 
 	// The clone is deleted and made again: with the used invitation, and with a new one.
 	m.Sh("rm -rf ~/" + shop + " && " + clone + " && " + joins)

@@ -23,6 +23,7 @@ func (p Position) fitStepsToRequest(steps []Way, result commandResult) []Way {
 	steps = continueBeforeAborting(steps)
 	steps = p.retryInPlaceOfContinuing(steps, result)
 	steps = omitFreezeAsAlternative(steps)
+	steps = beginWithTypedTarget(steps, result.request)
 	return p.addRollbackAfterFinishing(steps, result)
 }
 
@@ -62,6 +63,17 @@ func omitFreezeAsAlternative(steps []Way) []Way {
 		return steps
 	}
 	return slices.Delete(steps, 1, 2)
+}
+
+// beginWithTypedTarget puts first the step that ends in the store which a cutover has named, such as abort during a
+// rollback from that store.
+func beginWithTypedTarget(steps []Way, typed Request) []Way {
+	leadsElsewhere := steps[0].Ends != "" && steps[0].Ends != typed.To.Kind
+	i := slices.IndexFunc(steps, func(w Way) bool { return w.Ends == typed.To.Kind && len(w.Do.Accept) == 0 })
+	if typed.Command != CommandCutover || typed.To.Kind == "" || !leadsElsewhere || i < 0 {
+		return steps
+	}
+	return moveToFront(steps, i)
 }
 
 // addRollbackAfterFinishing leads on to a typed rollback if the only step ends in the migration's target.

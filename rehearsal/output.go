@@ -24,6 +24,7 @@ func Vacant(out string) error {
 			Reason:   "folder_missing",
 			Err:      err,
 			Sentence: "--out names a file in a folder that does not exist",
+			Remedy:   "create that folder, or correct --out",
 		}
 	} else if err != nil {
 		return err

@@ -28,7 +28,8 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 	}
 	if r.Server == nil {
 		return hold.Refuse(hold.KindRefused, "source_not_copied",
-			"a Goal in PostgreSQL needs a disposable server for its copies")
+			"a Goal in PostgreSQL needs a disposable server for its copies").
+			WithRemedy("install PostgreSQL's server programs, or give --server a disposable database")
 	}
 	source := side.Goal{Place: r.Place, Folder: manifest.Open(r.Place), Stores: r.Stores, Server: r.SourceServer}
 	selected := manifest.Binding{
@@ -43,7 +44,8 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 	}
 	if !seen.Open || seen.End.Cursor == 0 {
 		return hold.Refuse(hold.KindRefused, "source_not_copied",
-			"the Goal is frozen in PostgreSQL, or is no longer there")
+			"the Goal is frozen in PostgreSQL, or is no longer there").
+			WithRemedy("follow `status` until the Goal takes writes again")
 	}
 	if r.base, err = r.base.duplicate(ctx, filepath.Join(r.dir, "source")); err != nil {
 		return err

@@ -86,7 +86,8 @@ func (g *Goal) SuitsCopy(to Ref) error {
 	case authority.KindSQLite, authority.KindFile:
 		return g.Stores.Suits(Nearest(filepath.Dir(to.Path)))
 	}
-	return hold.Refuse(hold.KindRefused, "pair_not_supported", "this build copies into sqlite, file and nokv stores, not %s", to.Kind)
+	return hold.Refuse(hold.KindRefused, "pair_not_supported", "this build copies into sqlite, file and nokv stores, not %s", to.Kind).
+		WithRemedy("give --to sqlite:FILE, file:FILE.json or nokv:WORKBENCH")
 }
 
 // CopyIdentity returns the identity of a standalone copy. A NoKV workbench already has one; a file

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
@@ -35,7 +36,8 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 	if hasNothingToAdopt(err) && len(leftOut) > 0 {
 		a := &answer.Answer{Command: r.Command}
 		e.nameOtherGoals(a, others, serverFlags...)
-		return a, hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no Goal of this project has anything to adopt")
+		return a, hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no Goal of this project has anything to adopt").
+			WithRemedy(reason.NothingToDo)
 	}
 	if all == nil {
 		return nil, err

@@ -13,10 +13,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/advice"
 	"github.com/loopx-project/loopx-migrate/internal/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/strict"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -35,6 +37,7 @@ type goalRow struct {
 	Status     string         `json:"status"`
 	Reason     string         `json:"reason_code,omitempty"`
 	Sentence   string         `json:"sentence,omitempty"`
+	Remedy     string         `json:"remedy,omitempty"`
 	MigratedAt time.Time      `json:"migrated_at,omitzero"`
 	Facts      map[string]any `json:"facts,omitempty"` // the JSON facts of the command for this Goal alone
 
@@ -44,11 +47,42 @@ type goalRow struct {
 }
 
 func (r *goalRow) recordResult(status string, a *answer.Answer) {
-	r.Status, r.answer, r.Facts, r.Reason, r.Sentence = status, a, a.Facts, "", a.Sentence
+	r.Status = status
+	r.answer = a
+	r.Facts = advice.WithRemedies(a.Facts)
+	r.Reason = ""
+	r.Sentence = a.Sentence
+	r.Remedy = ""
 	if a.Refusal != nil {
-		r.Reason, r.Sentence = a.Refusal.Reason, a.Refusal.Sentence
+		r.Reason = a.Refusal.Reason
+		r.Sentence = a.Refusal.Sentence
+		r.Remedy = remedyOf(a)
 	}
 }
+
+// remedyOf returns what must be done about the failure of one Goal's command, or "".
+func remedyOf(a *answer.Answer) string {
+	if len(a.Ways) > 0 && a.Ways[0].Need != "" {
+		return a.Ways[0].Need
+	}
+	return advice.For(a.Refusal).Remedy()
+}
+
+// adviseRetry returns the step for a Goal whose command has failed: words after the remedy, unless the Goal needs
+// another command first.
+func (r *goalRow) adviseRetry(words []string) answer.Way {
+	if len(r.answer.Ways) > 0 && !r.answer.Alone {
+		first := r.answer.Ways[0]
+		if first.Need == "" && first.Argv[0] != words[0] && slices.Contains(recoveryCommands, first.Argv[0]) {
+			return answer.Way{Argv: r.commandForGoal(first.Argv...), Ends: first.Ends}
+		}
+	}
+	return answer.Way{Argv: r.commandForGoal(words...), Need: r.Remedy}
+}
+
+// recoveryCommands continue, undo or repair what an earlier command has left.
+var recoveryCommands = []string{cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote,
+	cutover.CommandResume, cutover.CommandAbort, position.CommandAdopt}
 
 // commandForGoal prefixes a command with the flags that select this Goal, so that it works in any directory.
 func (r *goalRow) commandForGoal(words ...string) []string {

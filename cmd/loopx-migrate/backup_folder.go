@@ -67,10 +67,12 @@ func findNewestBackup(ctx context.Context, folder, id string) (string, error) {
 	case id == "":
 		return "", usageError(goals.GoalOpen, "the folder has backups of %d Goals; give --all, or choose one with --goal-id: %.2000s", len(ids), strings.Join(ids, ", "))
 	case i < 0:
-		return "", hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the folder has no backup of a Goal %q, only of %.2000s", id, strings.Join(ids, ", "))
+		return "", hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the folder has no backup of a Goal %q, only of %.2000s", id, strings.Join(ids, ", ")).
+			WithRemedy("give one of these ids as --goal-id, or use another folder")
 	}
 	if why := describeLaterHandOver(choices[i]); why != "" {
-		return "", hold.Refuse(hold.KindRefused, "backup_form", "the folder has Goal %s, but %s", ids[i], why)
+		return "", hold.Refuse(hold.KindRefused, "backup_form", "the folder has Goal %s, but %s", ids[i], why).
+			WithRemedy("find out first whether the Goal is live on another machine")
 	}
 	if choices[i].Misdated != "" && choices[i].Err == nil {
 		return "", hold.Refuse(hold.KindRefused, "backup_form", "%s", describeMisdatedBackup(choices[i])).

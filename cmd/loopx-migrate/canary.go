@@ -121,7 +121,8 @@ func (e *env) runCanaryOnStore(ctx context.Context, begin canarySetup, todos int
 	}
 	report, err = arm.Fly(ctx, "canary-"+strings.TrimPrefix(operation, "op-"), todos)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		err = hold.Refuse(hold.KindUnreachable, "timeout", "the agents did not finish within the canary's own time limit")
+		err = hold.Refuse(hold.KindUnreachable, "timeout", "the agents did not finish within the canary's own time limit").
+			WithRemedy("wait until the machine is less busy")
 	}
 	if keep && err == nil {
 		_, err = fmt.Fprintln(e.stderr, "kept: "+arm.Dir) // on the terminal only: facts carry no path

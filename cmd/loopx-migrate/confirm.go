@@ -34,6 +34,7 @@ type dialog struct {
 	wait                time.Duration   // --wait
 	effect              string          // what the dialog's extra commands, such as pg install, have changed
 	shownRows           map[string]bool // table rows already printed, which a repeated preview omits
+	warnings            []string        // those among the rows, for JSON output
 	// movesUnasked is set for a move with --yes, whose result follows its preview on the same screen.
 	movesUnasked bool
 
@@ -99,8 +100,11 @@ func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals
 	}
 	e.globals.Choice = s.choice
 	if err != nil {
-		return &answer.Answer{Goal: s.choice.GoalID, Effect: d.describeChangesMade()}, err
+		ended := &answer.Answer{Goal: s.choice.GoalID, Effect: d.describeChangesMade()}
+		e.addStateIfBlocked(ctx, ended)
+		return ended, err
 	}
+	preview.Warnings = d.warnings
 	g.Choice = s.choice
 	if d.prompt != nil && preview.Refusal == nil {
 		d.offerHookAfterCommand(ctx, c, g, s, preview)
@@ -109,6 +113,23 @@ func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals
 		preview.Effect = d.effect + " " + cmp.Or(preview.Effect, "No Goal was changed.")
 	}
 	return preview, nil
+}
+
+// addStateIfBlocked says that agents are still stopped after a dialog has ended early, and how to end their downtime.
+func (e *env) addStateIfBlocked(ctx context.Context, a *answer.Answer) {
+	const limit = 4 * time.Second // also after Ctrl-C
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	defer cancel()
+	flow, err := e.openFlow(e.globals)
+	if err != nil {
+		return // the command has no Goal
+	}
+	status, err := flow.Status(ctx)
+	if err != nil || status.Nothing || !status.Verdict.Blocked {
+		return
+	}
+	a.Fact("health", status.Health)
+	e.commandFormatter().Lead(a, status.Next, false)
 }
 
 func (d *dialog) recordChangeMade(sentence string) {
@@ -243,6 +264,7 @@ func notConfirmedError() error {
 
 // printNewRows prints tables without the rows that an earlier preview has shown, or that the result will repeat.
 func (d *dialog) printNewRows(tables ...screen.Table) {
+	d.warnings = screen.AppendWarnings(d.warnings, tables...)
 	earlier := maps.Clone(d.shownRows)
 	var fresh []screen.Table
 	for _, t := range tables {

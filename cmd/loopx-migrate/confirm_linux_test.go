@@ -237,3 +237,14 @@ func TestConfirmAllAsksOnceForTenantAndInstall_Slow(t *testing.T) {
 		t.Errorf("the Goals' tenants: %s", got)
 	}
 }
+
+func TestDecliningPromoteSaysThatTheGoalStaysFrozen(t *testing.T) {
+	t.Parallel()
+	l, _, registry := inProject(t, "promoted-1.2.4")
+	for _, stage := range []string{"freeze --to sqlite", "import", "compare"} {
+		l.expectOutputIn(l.Home, 0, stage+" --yes"+registry)
+	}
+
+	l.atTerminal("promote --confirm"+registry).typeAfter("[y/N]", "n\n").
+		typeAfter("not_confirmed", "").typeAfter("nor write", "").expectExit(3, "abort --confirm")
+}

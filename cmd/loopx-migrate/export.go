@@ -73,7 +73,7 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 	flow := e.flowWithoutMigration()
 	path, err := archivePath(ctx, flow, from, to)
 	if err != nil {
-		return nil, err
+		return e.adviseBackupFile(to, err), err
 	}
 	if err := e.checkGrant(ctx, g, r); err != nil {
 		return nil, err
@@ -91,6 +91,14 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 		a.Sentence = "The archive is written, durable, and was read back to its last line."
 	}
 	return a, err
+}
+
+// adviseBackupFile advises a backup to the file that --to names without a prefix. It returns nil for any other error.
+func (e *env) adviseBackupFile(to string, err error) *answer.Answer {
+	if filepath.Ext(to) == "" || hold.AsRefusal(err).Reason != "folder_missing" {
+		return nil
+	}
+	return &answer.Answer{Next: append(withoutFlags(e.words, "to", "from"), "--to="+backupScheme+to)}
 }
 
 func isStoreURL(to string) bool {
@@ -115,9 +123,15 @@ func (e *env) resolveExportSource(ctx context.Context, g globals, url string) (s
 	if err != nil {
 		return side.Ref{}, err
 	}
-	if status.Verdict.Blocked || status.Verdict.Kind == authority.KindLegacy {
+	if status.Verdict.Blocked {
 		return side.Ref{}, hold.Refuse(hold.KindRefused, "no_store_is_authority",
-			"no store is the authority now: %s; name one with --from", status.Verdict.Row)
+			"no store is the authority now: %s", status.Verdict.Detail).
+			WithRemedy("name a store with --from, or follow `status` until the Goal takes writes again")
+	}
+	if status.Verdict.Kind == authority.KindLegacy {
+		return side.Ref{}, hold.Refuse(hold.KindRefused, "no_store_is_authority",
+			"the Goal is in Markdown files, which have no history to copy").
+			WithRemedy("to back up the files, give --to backup:FILE")
 	}
 	if status.Verdict.Kind == authority.KindPostgreSQL {
 		return flow.Goal().Live(side.InServer(flow.Goal(), status.Manifest), side.AccessUntouched), nil
@@ -134,14 +148,24 @@ func archivePath(ctx context.Context, flow *cutover.Flow, from side.Ref, to stri
 		return path, err
 	}
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
-		return "", hold.Refuse(hold.KindRefused, "folder_missing",
-			"--to names no folder that is there; for a backup of the whole Goal give --to backup:%s, for its history alone archive:FILE", to)
+		return "", missingArchiveFolderError(to)
 	}
 	head, err := side.Ask(ctx, flow.Stores, from, side.History.Load)
 	if err != nil {
 		return "", err
 	}
 	return filepath.Join(path, from.Goal+"-"+head.Cursor.String()+".archive.jsonl"), nil
+}
+
+// missingArchiveFolderError refuses a --to that has no prefix and is no folder. A name with an extension was probably
+// meant as the backup's file.
+func missingArchiveFolderError(to string) error {
+	if filepath.Ext(to) == "" {
+		return hold.Refuse(hold.KindRefused, "folder_missing", "the folder %s does not exist", to).
+			WithRemedy(backup.MissingFolderRemedy)
+	}
+	return hold.Refuse(hold.KindRefused, "folder_missing", "--to %s is no folder, and does not say what kind of file to write", to).
+		WithRemedy("give backup:FILE for the whole Goal, or archive:FILE for its history alone")
 }
 
 // verifyArchive verifies an archive. No Goal need be selected, because the archive names its own.

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
@@ -26,7 +27,8 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 		return nil, usageError("flags_exclude", "export --all needs --to backup:FOLDER, and takes neither --hand-over nor --from")
 	}
 	if info, err := os.Stat(pathname.Expand(folder)); err != nil || !info.IsDir() {
-		return nil, hold.Refuse(hold.KindRefused, "folder_missing", "export --all writes one file for each Goal, and %s is not an existing folder", folder)
+		return nil, hold.Refuse(hold.KindRefused, "folder_missing", "export --all writes one file for each Goal, and %s is not an existing folder", folder).
+			WithRemedy(backup.MissingFolderRemedy)
 	}
 	d, err := e.newDialog(c, g)
 	if err != nil {
@@ -170,7 +172,8 @@ func firstBackupError(a *answer.Answer, rows []*goalRow) error {
 	}
 	first := failed[0]
 	if first.command != nil {
-		a.Next = first.commandForGoal(first.command.words...)
+		a.Follow(first.adviseRetry(first.command.words))
 	}
-	return hold.Refuse(first.answer.Refusal.Kind, first.Reason, "%d of %s cannot be backed up in full, such as %s", len(failed), screen.Count(len(rows), "Goal"), first.Goal)
+	return hold.Refuse(first.answer.Refusal.Kind, first.Reason, "%d of %s cannot be backed up in full, such as %s", len(failed), screen.Count(len(rows), "Goal"), first.Goal).
+		WithRemedy(first.Remedy)
 }

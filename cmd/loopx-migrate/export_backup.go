@@ -27,7 +27,8 @@ func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cut
 	// Do not create the folder: if a drive is not mounted, the backup would go to the disk below its mount
 	// point.
 	if file != "" && os.IsPathSeparator(file[len(file)-1]) && !pathname.Exists(r.Backup) {
-		return nil, hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the backup, %s, does not exist", file)
+		return nil, hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the backup, %s, does not exist", file).
+			WithRemedy(backup.MissingFolderRemedy)
 	}
 	a, err := e.runRequest(ctx, g, r)
 	switch {

@@ -3,8 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
-	"slices"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -25,11 +23,6 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 	if a.Refusal.Reason == "registry_unreadable" && e.registryFrom != "" {
 		a.Refusal.Err = errors.Join(a.Refusal.Err, fmt.Errorf("--registry was set by %s", e.registryFrom))
 	}
-	if a.Refusal.Reason == "registry_unreadable" && e.typedOtherPathAsRegistry() {
-		a.Refusal.Remedy = "give --registry a project's .loopx/registry.json, or omit it in the project's folder"
-		a.Next = slices.Concat(withoutFlags(e.typedGlobals, "registry"), withoutFlags(e.words, "yes"))
-		a.Alone = true
-	}
 	if reason := a.Refusal.Reason; len(a.Next) == 0 && (reason == "goal_not_found" || reason == "goal_not_registered") {
 		a.Next, a.Alone = e.suggestSimilarGoal(e.globals.GoalID)
 	}
@@ -38,12 +31,6 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 	}
 	e.commandFormatter().After(a)
 	return a
-}
-
-// typedOtherPathAsRegistry reports whether a typed --registry names no JSON file, so that repeating it cannot help.
-func (e *env) typedOtherPathAsRegistry() bool {
-	path := parseLocationFlags(e.typedGlobals).Registry
-	return path != "" && (filepath.Ext(path) != ".json" || isMissingFile(path))
 }
 
 // findCommandName returns the first argument that names a command, for a command line that could not be run.

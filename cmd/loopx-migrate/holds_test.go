@@ -86,7 +86,7 @@ func TestAllSaysBlockedOnlyIfAYesDoesNotHelp(t *testing.T) {
 	l.write(1, "legacy", unknownKey)
 	l.expectOutput(3, migrateAll+" --yes --output json", `"blocked": 1`, `"status": "blocked"`)
 	l.expectOutput(3, migrateAll+" --yes", "an answer is needed for 1 Goal", "1 unconfirmed, 2 skipped",
-		`cutover .*--all.* --accept.metadata_key_unknown .*--reason.'?THE REASON.* --yes`)
+		`cutover .*--all.* --accept.metadata_key_unknown .*--reason.'?THE REASON'\n`)
 	l.editState(1, "handoff_mode: legacy", "handoff_mode: loose")
 	l.expectOutput(3, migrateAll+" --yes", `g01 .* blocked\n`, `g01: the state file has a handoff_mode that LoopX does not know .*g01.md.*\(invalid_handoff_mode\)`, "first g01: the state file has a handoff_mode", "1 blocked")
 }

@@ -24,9 +24,11 @@ func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.
 	case remove: // works even if LoopX was uninstalled
 		return plain.User{Home: home}.PlanRemoval(p), "Remove the hook", ctx.Err()
 	case err != nil:
-		return plan, "", hold.Refuse(hold.KindRefused, "loopx_command_failed", "--loopx: %s", loopx.Explain(err))
+		return plan, "", hold.Refuse(hold.KindRefused, "loopx_command_failed", "--loopx: %s", loopx.Explain(err)).
+			WithRemedy("give --loopx the path of the agents' LoopX")
 	case p.Release == "":
-		return plan, "", hold.Refuse(hold.KindRefused, "loopx_command_failed", "%s; name the agents' LoopX with --loopx", p.Missing)
+		return plan, "", hold.Refuse(hold.KindRefused, "loopx_command_failed", "%s", p.Missing).
+			WithRemedy("install LoopX, or give --loopx the path of the agents' LoopX")
 	}
 	postgres := ""
 	if e.isGlobalFlagTyped("postgres") { // a URL from the environment or a file may contain a password

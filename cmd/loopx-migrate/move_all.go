@@ -317,14 +317,15 @@ func (b *batch) blockedGoalsError(a *answer.Answer) error {
 	if blocked := b.rowsShownAs(goalBlocked); len(blocked) > 0 {
 		first := blocked[0]
 		cause := first.Sentence
-		if holds := slices.DeleteFunc(holdsOf(first.answer), func(h hold.Hold) bool { return canResolveInteractively([]hold.Hold{h}) }); len(holds) > 0 {
+		if holds := slices.DeleteFunc(holdsOf(first.answer), func(h hold.Hold) bool { return canResolveInteractively([]hold.Hold{h}) }); len(holds) > 0 && !first.failsBehindHolds() {
 			cause = hold.ByKind(holds)[0].Means()
 		}
 		if a.Next == nil {
-			a.Next = first.commandForGoal(withoutFlags(first.command.words, "accept", "owner", "reason")...)
+			words := withoutFlags(first.command.words, "accept", "owner", "reason")
 			if b.request.HandoffMode == "auto" && first.store == authority.KindLegacy { // unlike a named mode, it changes no chosen one
-				a.Next = append(withoutFlags(a.Next, "handoff-mode"), "--handoff-mode=auto")
+				words = append(withoutFlags(words, "handoff-mode"), "--handoff-mode=auto")
 			}
+			a.Follow(first.adviseRetry(words))
 		}
 		return hold.Refuse(hold.KindRefused, "goals_blocked", "%s cannot move, first %s: %s", screen.Count(len(blocked), "Goal"), first.Goal, cause)
 	}
@@ -340,6 +341,12 @@ func (b *batch) blockedGoalsError(a *answer.Answer) error {
 		need = "leases are still running in"
 	}
 	return hold.Refuse(hold.KindRefused, "goals_blocked", "%s %s", need, screen.Count(len(rest), "Goal"))
+}
+
+// failsBehindHolds reports whether the Goal's command has an error besides its holds, such as the outage of a server
+// that a hold offers to give up. That error is the cause.
+func (r *goalRow) failsBehindHolds() bool {
+	return r.answer.Refusal != nil && reason.Of(r.Reason).Class == reason.Error
 }
 
 // commandResolvingHolds returns the typed command plus the flags that resolve the holds of rows. With

@@ -214,17 +214,17 @@ func (b *batch) holdsTable() screen.Table {
 	remedies := map[string]string{} // of the first hold with each code, whose sentence is shown
 	for _, row := range slices.Concat(b.rowsShownAs(goalBlocked), b.rowsWithStatus(goalBlocked)) {
 		holds := holdsOf(row.answer)
-		if len(holds) == 0 {
+		if len(holds) == 0 || row.failsBehindHolds() {
 			found.add(row.Goal, row.Reason, row.Sentence)
-		}
-		if len(holds) == 0 && row.answer.Refusal != nil {
-			remedies[row.Reason] = cmp.Or(remedies[row.Reason], advice.For(row.answer.Refusal).Remedy())
+			remedies[row.Reason] = cmp.Or(remedies[row.Reason], row.Remedy)
+			continue
 		}
 		for _, group := range hold.ByKind(holds) {
 			switch {
 			case b.prompt != nil && (canResolveInteractively(holds) || canResolveInteractively(group.Holds)):
 			case group.Code == hold.LeaseActive: // the hold's own text makes no sense without the Todo's id
 				found.add(row.Goal, group.Code, reason.Of(group.Code).Summary)
+				remedies[group.Code] = reason.Of(group.Code).Remedy
 			default:
 				found.add(row.Goal, group.Code, wording.Hold(group))
 				remedies[group.Code] = cmp.Or(remedies[group.Code], advice.ForHold(group.Holds[0]))
@@ -233,12 +233,8 @@ func (b *batch) holdsTable() screen.Table {
 	}
 	t := found.table("Holds")
 	for i, one := range found {
-		remedy := reason.Of(one.code).Remedy
-		if own := remedies[one.code]; own != "" {
-			remedy = view.Sentence(own)
-		}
-		if one.code != hold.RehearsalMissing { // rehearsalCommandsTable has its remedy
-			t.Rows[i].Cells[0] += " " + remedy
+		if remedy := remedies[one.code]; remedy != "" && one.code != hold.RehearsalMissing { // see rehearsalCommandsTable
+			t.Rows[i].Cells[0] += " " + view.Sentence(remedy)
 		}
 	}
 	return t

@@ -249,7 +249,8 @@ func (r *restoreBatch) summarize(a *answer.Answer) error {
 		reason := map[string]string{goalFailed: troubled[0].Reason, goalBlocked: "goals_blocked"}[troubled[0].Status]
 		return hold.Refuse(kind, reason, "%s cannot be restored, first %s: %s", screen.Count(len(troubled), "Goal"), troubled[0].Goal, troubled[0].Sentence)
 	case len(r.withoutProject) == len(r.rows):
-		return hold.Refuse(hold.KindRefused, "folder_missing", "none of the projects is where it was under the old home folder; check them out first")
+		return hold.Refuse(hold.KindRefused, "folder_missing", "none of the projects is where it was under the old home folder").
+			WithRemedy("check the projects out at their old places in this home folder")
 	}
 	return r.blockedGoalsError(a)
 }

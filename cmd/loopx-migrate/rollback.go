@@ -14,22 +14,12 @@ import (
 )
 
 func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	if !c.IsSet("since") {
-		return e.runMigrationCommand(ctx, c, g, r)
-	}
-	if err := e.checkMigratedSince(g, c.String("since")); err != nil {
-		return &answer.Answer{}, err
-	}
-	a, err := e.runMigrationCommand(ctx, c, g, r)
-	if a != nil && err != nil && len(a.Ways) > 0 { // a retry is not bound to a plan, so it needs the limit too
-		for i, step := range a.Ways {
-			if step.Argv[0] == cutover.CommandRollback {
-				a.Ways[i].Argv = append(step.Argv, "--since="+c.String("since"))
-			}
+	if c.IsSet("since") {
+		if err := e.checkMigratedSince(g, c.String("since")); err != nil {
+			return &answer.Answer{}, err
 		}
-		a.Follow(a.Ways...)
 	}
-	return a, err
+	return e.runMigrationCommand(ctx, c, g, r)
 }
 
 // checkMigratedSince refuses to undo a migration from before --since. A script that rolls back after a refused

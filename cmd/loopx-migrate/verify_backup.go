@@ -13,6 +13,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/advice"
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -29,6 +30,11 @@ func isBackupPath(arg string) bool {
 	}
 	if arg == backup.Stdio || strings.HasPrefix(arg, backupScheme) || slices.Contains([]string{".gz", ".tgz", ".tar"}, filepath.Ext(arg)) {
 		return true
+	}
+	// A connection string is never taken for a path, since the error would print its password.
+	isPlainPath := strings.ContainsRune(arg, os.PathSeparator) && !strings.ContainsAny(arg, ":=@")
+	if isPlainPath && filepath.Ext(arg) == "" && !pathname.Exists(pathname.Expand(arg)) {
+		return true // a folder of backups whose drive is not mounted
 	}
 	isStore := func(name string) bool {
 		return filepath.Ext(name) == ".sqlite" || strings.HasPrefix(filepath.Base(name), "authority-store-")
@@ -97,9 +103,11 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 	a.Show(backupTables(rows)...)
 	switch {
 	case len(failed) > 0:
-		return a, hold.Refuse(hold.KindRefused, failed[0].Reason, "%d of the backup's %s cannot be restored", len(failed), screen.Count(len(rows), "Goal"))
+		return a, hold.Refuse(hold.KindRefused, failed[0].Reason, "%d of the backup's %s cannot be restored", len(failed), screen.Count(len(rows), "Goal")).
+			WithRemedy(advice.For(failed[0]).Remedy())
 	case len(damaged) > 0:
-		return a, hold.Refuse(hold.KindRefused, "backup_invalid", "the Goals above can be restored, but the backup has %s: %s", screen.Count(len(damaged), "damaged member"), damaged[0])
+		return a, hold.Refuse(hold.KindRefused, "backup_invalid", "the Goals above can be restored, but the backup has %s: %s", screen.Count(len(damaged), "damaged member"), damaged[0]).
+			WithRemedy("make a new backup, and keep this one until then")
 	}
 	return a, nil
 }
@@ -110,7 +118,7 @@ func backupFolderTable(rows []backupRow, warnings []string) screen.Table {
 		t.Add(row.GoalID, row.File)
 	}
 	for _, warning := range warnings {
-		t.Add("Warning", warning)
+		t.Add(screen.WarningLabel, warning)
 	}
 	return t
 }

@@ -29,7 +29,7 @@ type Advice struct {
 func For(r *hold.Refusal) Advice {
 	entry := reason.Of(r.Reason)
 	a := Advice{Advice: entry.Advice, General: toClause(entry.Remedy)}
-	if r.Kind == hold.KindUsage { // its sentence says what to correct
+	if entry.ExplainOnly || r.Kind == hold.KindUsage { // the sentence of a usage error says what to correct
 		a.General = ""
 	}
 	if len(r.Holds) > 0 {

@@ -27,6 +27,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
+// MissingFolderRemedy is the remedy for a backup's folder that does not exist. It does not advise creating the folder:
+// below an empty mount point, the backups would go to the disk that they are meant to protect.
+const MissingFolderRemedy = "mount the drive that has that folder, or correct the path; " +
+	"create the folder only if the backups belong on this disk"
+
 // File is a backup that passed the checks of Open.
 type File struct {
 	Path string

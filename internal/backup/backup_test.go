@@ -178,7 +178,7 @@ func TestBadFilesAreRefused(t *testing.T) {
 		_, files, err := extract(t, bad.content, "shop")
 		if err == nil {
 			t.Errorf("%s: it was accepted", name)
-		} else if refusal := hold.AsRefusal(err); refusal.Reason != bad.reason || !strings.Contains(refusal.Sentence, bad.says) || len(files) > 0 {
+		} else if refusal := hold.AsRefusal(err); refusal.Reason != bad.reason || !strings.Contains(refusal.Sentence+"; "+refusal.Remedy, bad.says) || len(files) > 0 {
 			t.Errorf("%s: got %v after %q, want %s with %q", name, err, files, bad.reason, bad.says)
 		}
 	}

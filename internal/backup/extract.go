@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -224,7 +225,9 @@ func (s *selection) createStagedFile(file stagedMember) (*faultio.File, error) {
 		return nil, err
 	}
 	if file.exact {
-		return nil, wrongFormatError("this file system cannot hold the name of the member %q, or takes it for another; restore the backup on a system like the one that wrote it", truncateName(file.name))
+		return nil, wrongFormatError(
+			fmt.Sprintf("this file system cannot hold the name of the member %q, or takes it for another", truncateName(file.name)),
+			"restore the backup on a system like the one that wrote it")
 	}
 	const longest = 100
 	base := unportable.ReplaceAllString(path.Base(file.rest), "_")

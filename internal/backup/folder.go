@@ -66,9 +66,11 @@ func findUnpackedBackup(dir string) (string, error) {
 		return filepath.Join(dir, unpacked[0]), nil
 	}
 	if found := append(unpacked, packed...); len(found) > 0 {
-		return "", wrongFormatError("the folder is not itself a backup; give one of those in it, such as %s", filepath.Join(dir, found[len(found)-1]))
+		return "", wrongFormatError("the folder is not itself a backup",
+			"give one of those in it, such as "+filepath.Join(dir, found[len(found)-1]))
 	}
-	return "", hold.Refuse(hold.KindRefused, "backup_invalid", "the folder is not an unpacked backup: it has no %s", manifestName)
+	return "", hold.Refuse(hold.KindRefused, "backup_invalid", "the folder is not an unpacked backup: it has no %s", manifestName).
+		WithRemedy("give a backup file, or a folder that has backups")
 }
 
 // eachInFolder visits the files of an unpacked backup as if they were tar members. It follows no link.

@@ -37,21 +37,37 @@ func isTar(head []byte) bool { return bytes.HasPrefix(head[min(len(head), 257):]
 var otherFormats = []struct {
 	begins *regexp.Regexp
 	is     string
+	remedy string
 }{
-	{regexp.MustCompile(`^PK\x03\x04`), "a zip archive; unzip it, and give the folder or the tar.gz that comes out"},
-	{regexp.MustCompile(`^7z\xbc\xaf`), "a 7z archive; unpack it, and give the folder or the tar.gz that comes out"},
-	{regexp.MustCompile(`^\xfd7zXZ`), "compressed with xz; decompress it with xz -dk FILE"},
-	{regexp.MustCompile(`^BZh[1-9]`), "compressed with bzip2; decompress it with bzip2 -dk FILE"},
-	{regexp.MustCompile(`^\x28\xb5\x2f\xfd`), "compressed with zstd; decompress it with zstd -d FILE"},
-	{regexp.MustCompile(`^(-----BEGIN PGP MESSAGE|[\x8c\xc3].[\x04-\x06]|[\x84\xc1].[\x03\x06]|[\x85\xc1]..[\x03\x06])`), "encrypted with OpenPGP; decrypt it with gpg -d FILE"},
-	{regexp.MustCompile(`^(age-encryption\.org/|-----BEGIN AGE )`), "encrypted with age; decrypt it with age -d FILE"},
-	{regexp.MustCompile(`^Salted__`), "encrypted with OpenSSL; decrypt it with openssl enc -d"},
-	{regexp.MustCompile(`^H4sI`), "encoded in base64; decode it with base64 -d"},
-	{regexp.MustCompile(`^version https://git-lfs`), "a Git LFS pointer; fetch the backup with git lfs pull"},
-	{regexp.MustCompile(`(?i)^\s*<(!doctype )?html`), "a web page; download the backup itself"},
-	{regexp.MustCompile(`(?s)^\{.*"(archive_path|backup_id|` + manifestSchema + `)"`), "only the manifest of a backup; give the tar.gz, or the folder that it was unpacked into"},
-	{regexp.MustCompile(`^SQLite format 3\x00`), "a SQLite database and no backup; decompress it if need be. verify takes it as sqlite:FILE, and export --from sqlite:FILE --to archive:ARCHIVE converts it for restore"},
+	{regexp.MustCompile(`^PK\x03\x04`), "a zip archive",
+		"unzip it, and give the folder or the tar.gz that comes out"},
+	{regexp.MustCompile(`^7z\xbc\xaf`), "a 7z archive",
+		"unpack it, and give the folder or the tar.gz that comes out"},
+	{regexp.MustCompile(`^\xfd7zXZ`), "compressed with xz",
+		"decompress it with xz -dk FILE, and give the result"},
+	{regexp.MustCompile(`^BZh[1-9]`), "compressed with bzip2",
+		"decompress it with bzip2 -dk FILE, and give the result"},
+	{regexp.MustCompile(`^\x28\xb5\x2f\xfd`), "compressed with zstd",
+		"decompress it with zstd -d FILE, and give the result"},
+	{regexp.MustCompile(`^(-----BEGIN PGP MESSAGE|[\x8c\xc3].[\x04-\x06]|[\x84\xc1].[\x03\x06]|[\x85\xc1]..[\x03\x06])`), "encrypted with OpenPGP",
+		"decrypt it with gpg -d FILE, and give the result"},
+	{regexp.MustCompile(`^(age-encryption\.org/|-----BEGIN AGE )`), "encrypted with age",
+		"decrypt it with age -d FILE, and give the result"},
+	{regexp.MustCompile(`^Salted__`), "encrypted with OpenSSL",
+		"decrypt it with openssl enc -d, and give the result"},
+	{regexp.MustCompile(`^H4sI`), "encoded in base64",
+		"decode it with base64 -d, and give the result"},
+	{regexp.MustCompile(`^version https://git-lfs`), "a Git LFS pointer",
+		"fetch the backup with git lfs pull"},
+	{regexp.MustCompile(`(?i)^\s*<(!doctype )?html`), "a web page",
+		"download the backup itself"},
+	{regexp.MustCompile(`(?s)^\{.*"(archive_path|backup_id|` + manifestSchema + `)"`), "only the manifest of a backup",
+		"give the tar.gz, or the folder that it was unpacked into"},
+	{regexp.MustCompile(`^SQLite format 3\x00`), "a SQLite database and no backup",
+		"decompress it if need be. Then give it to verify as sqlite:FILE, or convert it for restore with export --from sqlite:FILE --to archive:ARCHIVE"},
 }
+
+const giveBackupFile = "give a file that export --to backup:FILE or loopx backup-state has written"
 
 // unknownFormatError returns the refusal of a file that begins with head, and names its format if it is
 // recognized.
@@ -62,17 +78,19 @@ func unknownFormatError(head []byte) *hold.Refusal {
 	}
 	for _, form := range otherFormats {
 		if form.begins.MatchString(string(text)) {
-			return wrongFormatError("the file is %s", form.is)
+			return wrongFormatError("the file is "+form.is, form.remedy)
 		}
 	}
 	if len(head) == 0 {
-		return hold.Refuse(hold.KindRefused, "backup_invalid", "the file is empty, so it is neither a LoopX backup nor a portable archive")
+		return hold.Refuse(hold.KindRefused, "backup_invalid", "the file is empty, so it is neither a LoopX backup nor a portable archive").
+			WithRemedy("copy the file again from where it was written, or use another backup")
 	}
-	return hold.Refuse(hold.KindRefused, "backup_invalid", "the file is neither a LoopX backup (tar.gz) nor a portable archive")
+	return hold.Refuse(hold.KindRefused, "backup_invalid", "the file is neither a LoopX backup (tar.gz) nor a portable archive").
+		WithRemedy(giveBackupFile)
 }
 
-func wrongFormatError(format string, args ...any) *hold.Refusal {
-	return hold.Refuse(hold.KindRefused, "backup_form", format, args...)
+func wrongFormatError(cause, remedy string) *hold.Refusal {
+	return hold.Refuse(hold.KindRefused, "backup_form", "%s", cause).WithRemedy(remedy)
 }
 
 // memberVisitor is called for each member of a backup. It need not read the content.
@@ -90,7 +108,8 @@ func (f *File) eachInTar(ctx context.Context, in *bufio.Reader, visit memberVisi
 		if err != nil && !errors.Is(err, io.EOF) {
 			return wrapReadError(ctx, err)
 		} else if bytes.HasPrefix(head, []byte("{")) {
-			return wrongFormatError("the file is compressed JSON; if it is a portable archive, decompress it with gzip -dk FILE")
+			return wrongFormatError("the file is compressed JSON",
+				"if it is a portable archive, decompress it with gzip -dk FILE, and give the result")
 		}
 		return unknownFormatError(head)
 	}

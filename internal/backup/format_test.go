@@ -134,7 +134,7 @@ func TestOtherFormsAreNamedWithTheirRemedy(t *testing.T) {
 		nightly: "shop-2.tar.gz",
 	} {
 		_, err := backup.Open(t.Context(), path)
-		if refusal := hold.AsRefusal(err); refusal.Reason != "backup_form" || !strings.Contains(refusal.Sentence, says) {
+		if refusal := hold.AsRefusal(err); refusal.Reason != "backup_form" || !strings.Contains(refusal.Sentence+"; "+refusal.Remedy, says) {
 			t.Errorf("want %q, got %v", says, err)
 		}
 	}

@@ -59,7 +59,8 @@ func (f *File) findGoals() error {
 	}
 	slices.Sort(f.IDs)
 	if f.IDs = slices.Compact(f.IDs); len(f.IDs) == 0 {
-		return cmp.Or(defect, error(hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no registry with a Goal")))
+		return cmp.Or(defect, error(hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no registry with a Goal").
+			WithRemedy("use another backup")))
 	}
 	return nil
 }
@@ -68,7 +69,8 @@ func (f *File) findGoals() error {
 func (f *File) Goal(id string) (g Goal, err error) {
 	g.ID = id
 	if !slices.Contains(f.IDs, id) {
-		return g, hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no Goal %q", id)
+		return g, hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no Goal %q", id).
+			WithRemedy("check --goal-id; verify lists the Goals of a backup")
 	}
 	if err := checkID(id); err != nil || f.Portable {
 		return g, err
@@ -117,7 +119,8 @@ func (f *File) registryOf(id string) (registry.Registry, error) {
 		}
 		return r, nil
 	}
-	return registry.Registry{}, hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no Goal %q", id)
+	return registry.Registry{}, hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no Goal %q", id).
+		WithRemedy("check --goal-id; verify lists the Goals of a backup")
 }
 
 func (f *File) runtimeRoot(id string) string {

@@ -95,7 +95,8 @@ func TakeInventory(s Source) (*Inventory, error) {
 		inv.omitted.add("a restore will not install these keys of the registry entry: %s", strings.Join(external, ", "))
 	}
 	if most := maxMembers - 3; len(inv.files) > most { // the entry, the history and the manifest are members too
-		return nil, hold.Refuse(hold.KindRefused, "file_too_large", "the Goal has %d files, and a backup takes %d", len(inv.files), most)
+		return nil, hold.Refuse(hold.KindRefused, "file_too_large", "the Goal has %d files, and a backup takes %d", len(inv.files), most).
+			WithRemedy("move older files of the run history out of the Goal's folder")
 	}
 	inv.noteOmittedHostFiles()
 	inv.noteUnknownFiles()

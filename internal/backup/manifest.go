@@ -115,7 +115,8 @@ func parseManifest(text []byte) (m tarManifest, err error) {
 		}
 	}
 	if m.SchemaVersion != manifestSchema {
-		return m, hold.Refuse(hold.KindRefused, "backup_invalid", "the backup has the format %q, which this release does not know", truncateName(m.SchemaVersion))
+		return m, hold.Refuse(hold.KindRefused, "backup_invalid", "the backup has the format %q, which this release does not know", truncateName(m.SchemaVersion)).
+			WithRemedy("upgrade loopx-migrate, or use another backup")
 	}
 	if slices.ContainsFunc([]string{m.Project, m.RuntimeRoot, m.CodexHome, m.own.Home}, isNameTooLong) ||
 		slices.ContainsFunc(m.Included, func(t includedPath) bool { return isNameTooLong(t.Source) || isNameTooLong(t.Member) }) {

@@ -87,7 +87,8 @@ func Newest(ctx context.Context, dir string) (choices []Choice, ignored []string
 		choices = append(choices, chooseNewest(ctx, byGoal[id]))
 	}
 	if ctx.Err() == nil && len(choices) == 0 {
-		return nil, nil, hold.Refuse(hold.KindRefused, "backup_invalid", "the folder has no backup that can be read: %s", strings.Join(ignored[:min(len(ignored), 3)], "; "))
+		return nil, nil, hold.Refuse(hold.KindRefused, "backup_invalid", "the folder has no backup that can be read: %s", strings.Join(ignored[:min(len(ignored), 3)], "; ")).
+			WithRemedy("give another folder, or one of its files to see what is wrong with that")
 	}
 	return choices, ignored, ctx.Err()
 }

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
+	"fmt"
 	"io"
 	"maps"
 	"path"
@@ -85,7 +86,9 @@ func (f *File) scanMembers(each func(memberVisitor) error) error {
 	case s.manifestAt == "":
 		return s.noManifestError()
 	case s.otherManifest != "":
-		return wrongFormatError("the file has several backups, such as %q and %q; unpack it, and give one of these folders", truncateName(path.Dir(s.manifestAt)), truncateName(path.Dir(s.otherManifest)))
+		return wrongFormatError(fmt.Sprintf("the file has several backups, such as %q and %q",
+			truncateName(path.Dir(s.manifestAt)), truncateName(path.Dir(s.otherManifest))),
+			"unpack it, and give one of these folders")
 	case s.members[s.manifestAt].defect != "":
 		return s.members[s.manifestAt].refusal(manifestName)
 	}
@@ -108,10 +111,12 @@ func (f *File) scanMembers(each func(memberVisitor) error) error {
 func (s *scanner) noManifestError() error {
 	for _, name := range slices.Sorted(maps.Keys(s.members)) {
 		if strings.HasSuffix(name, ".tar.gz") && !isDesktopMetadata(name) {
-			return wrongFormatError("the file has no %s, but it contains %q; unpack it, and give that file", manifestName, truncateName(name))
+			return wrongFormatError(fmt.Sprintf("the file has no %s, but it contains %q", manifestName, truncateName(name)),
+				"unpack it, and give that file")
 		}
 	}
-	return hold.Refuse(hold.KindRefused, "backup_invalid", "the file is not a LoopX backup: it has no %s", manifestName)
+	return hold.Refuse(hold.KindRefused, "backup_invalid", "the file is not a LoopX backup: it has no %s", manifestName).
+		WithRemedy(giveBackupFile)
 }
 
 func (s *scanner) addMember(h *tar.Header, content io.Reader) error {

@@ -134,8 +134,8 @@ func (s *selection) selectHistory() error {
 		s.Kind = authority.KindLegacy
 		return nil
 	case selected == authority.KindPostgreSQL:
-		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "Goal %s was in PostgreSQL, which LoopX does not back up; "+
-			"restore a file from export --to backup:FILE, or continue in the server with adopt", s.goal.ID)
+		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "Goal %s was in PostgreSQL, which LoopX does not back up", s.goal.ID).
+			WithRemedy("restore a file from export --to backup:FILE, or continue in the server with adopt")
 	}
 	s.add(fenced, place.WriterFence())
 	return s.selectStoreFiles(selected, frozen.MigrationID)
@@ -183,7 +183,8 @@ func (s *selection) selectStoreFiles(selected authority.Kind, migration string) 
 		}
 	}
 	if name == "" {
-		return cmp.Or(err, error(hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup has no store of Goal %s; use an earlier backup", s.goal.ID)))
+		return cmp.Or(err, error(hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup has no store of Goal %s", s.goal.ID).
+			WithRemedy("use an earlier backup")))
 	}
 	s.add(name, store)
 	if name, err = s.f.requireIntactFile(s.memberNamesForStagedFile(beside)...); name != "" {
@@ -240,7 +241,8 @@ func (s *selection) selectStateFile() error {
 	case err != nil:
 		return err
 	case name == "" && s.Kind == authority.KindLegacy:
-		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup has neither a store nor the state file of Goal %s; LoopX follows no link when it makes one", s.goal.ID)
+		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup has neither a store nor the state file of Goal %s; LoopX follows no link when it makes one", s.goal.ID).
+			WithRemedy("use another backup, such as one from export --to backup:FILE")
 	case link != "":
 		s.omitted.add("the state file was a link, and the backup has only the link; the Goal's prose is missing from it")
 	case name != "" && s.f.members[name].size > system.MaxState:

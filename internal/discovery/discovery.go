@@ -168,7 +168,8 @@ func (s *goalSearch) addStores(root string) {
 	}
 	for _, path := range slices.Sorted(maps.Keys(stores)) {
 		s.found = append(s.found, Found{ID: filepath.Base(path), Err: hold.Refuse(hold.KindRefused, "goal_not_registered",
-			"nothing says which Goal %s belongs to; run this command in its project, or move the file away", path)})
+			"nothing says which Goal %s belongs to", path).
+			WithRemedy("run this command in its project, or move the file away")})
 	}
 }
 

@@ -102,7 +102,8 @@ func Trail(place authority.Place) (events []Event, err error) {
 			err := json.Unmarshal(line, &l)
 			if err != nil || l.Schema != trailSchema {
 				if newer := versioned.CheckVersion(name, line, trailSchema); newer != nil {
-					return nil, hold.Refuse(hold.KindRefused, "service_file_unusable", "%s", newer)
+					return nil, hold.Refuse(hold.KindRefused, "service_file_unusable", "%s", newer).
+						WithRemedy("upgrade loopx-migrate")
 				}
 			}
 			l.Versioned = l.Schema != ""

@@ -36,7 +36,8 @@ func publicKeyDigest(c *x509.Certificate) authority.Digest {
 }
 
 func certificateError(err error) error {
-	return hold.Refuse(hold.KindRefused, "service_file_unusable", "cannot use the service's certificate or key: %s", err)
+	return hold.Refuse(hold.KindRefused, "service_file_unusable", "cannot use the service's certificate or key: %s", err).
+		WithRemedy("check that file's path and permissions; --tls-cert and --tls-key name your own")
 }
 
 // Certificate loads a certificate and its key from PEM files. If certFile is empty, it returns the runtime root's
@@ -59,7 +60,8 @@ func Certificate(root, certFile, keyFile string) (tls.Certificate, error) {
 	}
 	if bytes.Contains(key, []byte("BEGIN ENCRYPTED")) || bytes.Contains(key, []byte("4,ENCRYPTED")) {
 		return tls.Certificate{}, hold.Refuse(hold.KindRefused, "service_file_unusable",
-			"the key in %s is encrypted, and the service cannot ask for a passphrase; decrypt it with openssl pkey -in FILE -out NEW", keyFile)
+			"the key in %s is encrypted, and the service cannot ask for a passphrase", keyFile).
+			WithRemedy("decrypt it with openssl pkey -in FILE -out NEW")
 	}
 	pair, err := tls.X509KeyPair(chain, key)
 	switch {
@@ -68,7 +70,8 @@ func Certificate(root, certFile, keyFile string) (tls.Certificate, error) {
 	case certFile == certificatePath(root, selfSignedName):
 		return pair, certificateError(err)
 	}
-	return pair, hold.Refuse(hold.KindRefused, "service_file_unusable", "--tls-cert and --tls-key are not a certificate and its key (%s)", err)
+	return pair, hold.Refuse(hold.KindRefused, "service_file_unusable", "--tls-cert and --tls-key are not a certificate and its key (%s)", err).
+		WithRemedy("give the certificate's PEM file as --tls-cert, and its key as --tls-key")
 }
 
 // readPEM reads a file in PEM form, with or without a byte order mark. A file in DER form becomes a block of the

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/hold"
 )
 
 func TestCertificatesAsPeopleHaveThem(t *testing.T) {
@@ -36,7 +38,7 @@ func TestCertificatesAsPeopleHaveThem(t *testing.T) {
 			}
 		}
 		got, err := Certificate(dir, filepath.Join(dir, "crt"), filepath.Join(dir, "key"))
-		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) || err == nil && publicKeyDigest(got.Leaf) != publicKeyDigest(own.Leaf) {
+		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error()+hold.AsRefusal(err).Remedy, c.refusal) || err == nil && publicKeyDigest(got.Leaf) != publicKeyDigest(own.Leaf) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

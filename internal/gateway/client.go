@@ -180,7 +180,8 @@ func (c *client) ClockSkew(ctx context.Context) (time.Duration, error) {
 }
 
 func ownerOnlyError() error {
-	return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "this host reaches the Goal through a gateway; run this command on the host that owns the Goal")
+	return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "this host reaches the Goal through a gateway").
+		WithRemedy("run this command on the host that owns the Goal")
 }
 
 func (c *client) Commit(context.Context, authority.CommitRequest) (authority.Applied, error) {

@@ -147,7 +147,8 @@ func (h *Hosts) Named(name string) *Host {
 // Free returns an error if a joined host already has the name.
 func (h *Hosts) Free(name string) error {
 	if old := h.Named(name); old != nil && old.State(time.Now()) == StateJoined {
-		return hold.Refuse(hold.KindRefused, "already_granted", "the host %s has already joined; revoke it first, or choose another name", name)
+		return hold.Refuse(hold.KindRefused, "already_granted", "the host %s has already joined", name).
+			WithRemedy("revoke it first, or choose another name")
 	}
 	return nil
 }

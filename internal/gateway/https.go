@@ -34,9 +34,11 @@ const (
 func ListenTCP(address string) (net.Listener, error) {
 	listener, err := net.Listen("tcp", address)
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
-		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "cannot listen at %q: this host does not have that address now", address)
+		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "cannot listen at %q: this host does not have that address now", address).
+			WithRemedy("bring that address up, or give --listen another one")
 	} else if err != nil {
-		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "cannot listen at %q: %s", address, errors.Unwrap(err))
+		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "cannot listen at %q: %s", address, errors.Unwrap(err)).
+			WithRemedy("stop the program that uses that port, or give --listen another one")
 	}
 	return listener, nil
 }

@@ -63,7 +63,8 @@ func (l Launch) connect() (variables []string, stop func(), err error) {
 			return nil, nil, err
 		}
 		if err := ping(l.Socket); err != nil {
-			return nil, nil, hold.Refuse(hold.KindUnreachable, "gateway_unreachable", "no gateway answers: %s", err)
+			return nil, nil, hold.Refuse(hold.KindUnreachable, "gateway_unreachable", "no gateway answers: %s", err).
+				WithRemedy("start the gateway at that socket, or omit --socket so that exec starts its own")
 		}
 		variables, err = serviceVariables(l.Env, execCommandsDir(), l.Socket)
 		return variables, nil, err

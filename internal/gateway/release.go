@@ -44,7 +44,8 @@ func CheckLoopX(program string) error {
 		}
 	}
 	return hold.Refuse(hold.KindRefused, "loopx_hook_mismatch",
-		"the LoopX release of %q cannot work on Goals in PostgreSQL: the hook needs the interface of LoopX 2.0 and 2.1", program)
+		"the LoopX release of %q cannot work on Goals in PostgreSQL: the hook needs the interface of LoopX 2.0 and 2.1", program).
+		WithRemedy("install a release that docs/loopx-releases.md lists for PostgreSQL")
 }
 
 // findLoopXPackages finds LoopX's Python package where pip, pipx and uv put it.

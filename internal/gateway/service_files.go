@@ -45,12 +45,14 @@ func readRecord(place authority.Place, name, schema string, record any) error {
 		err = versioned.Format{Schema: schema}.Decode(name, text, record)
 	}
 	if _, newer := errors.AsType[*versioned.NewerError](err); newer {
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: "service_file_unusable", Sentence: err.Error()}
+		return &hold.Refusal{Kind: hold.KindRefused, Reason: "service_file_unusable", Sentence: err.Error(),
+			Remedy: "upgrade loopx-migrate"}
 	}
 	var found header
 	if err != nil || json.Unmarshal(text, &found) != nil || found.GoalID != place.GoalID() {
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: "service_file_unusable", Err: err,
-			Sentence: place.Rel(path) + " is unreadable or damaged"}
+			Sentence: place.Rel(path) + " is unreadable or damaged",
+			Remedy:   "restore that file from a backup; a host that has lost its token must join again"}
 	}
 	return nil
 }

@@ -23,7 +23,8 @@ const maxSocketPath = 103
 // anyway, through a loopback port.
 func Supported() error {
 	if runtime.GOOS == "windows" {
-		return hold.Refuse(hold.KindRefused, "gateway_unsupported", "the gateway service does not run on Windows; use exec without --socket, or WSL")
+		return hold.Refuse(hold.KindRefused, "gateway_unsupported", "the gateway service does not run on Windows").
+			WithRemedy("use exec without --socket, or WSL")
 	}
 	return nil
 }
@@ -31,7 +32,8 @@ func Supported() error {
 // CheckSocketPath refuses a path that no socket can have.
 func CheckSocketPath(path string) error {
 	if len(path) > maxSocketPath {
-		return hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "the socket path %q is longer than %d bytes; choose another with --socket", path, maxSocketPath)
+		return hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "the socket path %q is longer than %d bytes", path, maxSocketPath).
+			WithRemedy("give --socket a shorter path")
 	}
 	return nil
 }
@@ -45,10 +47,12 @@ func Listen(path string) (*net.UnixListener, error) {
 	removeStaleSocket(path)
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: path})
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "%q is in use by a running gateway or another file", path)
+		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "%q is in use by a running gateway or another file", path).
+			WithRemedy("give --socket another path, unless the gateway that you want already runs there")
 	}
 	if err != nil {
-		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "cannot create the socket: %s", err)
+		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "cannot create the socket: %s", err).
+			WithRemedy("give --socket a path in a folder that you can write to")
 	}
 	if err := os.Chmod(path, 0o666); err != nil {
 		return nil, errors.Join(err, listener.Close())

@@ -16,6 +16,15 @@ func ManifestMissing(folder *manifest.Folder) *hold.Refusal {
 	return records.explainMissingManifest()
 }
 
+// ManifestDeleted is like ManifestMissing, but returns nil unless the manifest was lost. Only then has the refusal a
+// remedy of its own.
+func ManifestDeleted(folder *manifest.Folder) error {
+	if refusal := ManifestMissing(folder); refusal.Remedy != "" {
+		return refusal
+	}
+	return nil
+}
+
 func (r Records) explainMissingManifest() *hold.Refusal {
 	refuse := func(format string, args ...any) *hold.Refusal {
 		return hold.Refuse(hold.KindRefused, "manifest_missing", format, args...)
@@ -33,7 +42,7 @@ func (r Records) explainMissingManifest() *hold.Refusal {
 	}
 	switch {
 	case migration == "" && closer == nil:
-		return refuse("loopx-migrate has never migrated this Goal: there is no manifest")
+		return refuse("there is no manifest, since loopx-migrate has never migrated this Goal")
 	case migration == "":
 		return refuse("the Goal came here by %s, and has not been migrated since: there is no manifest", closer.named())
 	case closer != nil:

@@ -38,7 +38,8 @@ func sitePackages(p loopx.Program) (dirs []string) {
 // findSitePackagesForHook returns the site-packages of a LoopX, and refuses one that cannot have the hook.
 func findSitePackagesForHook(p loopx.Program) ([]string, error) {
 	if runtime.GOOS == "windows" {
-		return nil, hold.Refuse(hold.KindRefused, "gateway_unsupported", "the hook cannot be installed on Windows; use exec")
+		return nil, hold.Refuse(hold.KindRefused, "gateway_unsupported", "the hook cannot be installed on Windows").
+			WithRemedy("run LoopX under loopx-migrate exec")
 	}
 	sites := sitePackages(p)
 	if len(sites) == 0 {

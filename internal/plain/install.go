@@ -50,7 +50,8 @@ func (u User) PlanInstall(p loopx.Program, program, postgres string) (Plan, erro
 	for _, site := range sites {
 		if !fileHasContent(filepath.Join(site, pthName), pthFileContent()) && !gateway.CanWrite(site) {
 			if u.userSite(site) == site {
-				return Plan{}, hold.Refuse(hold.KindRefused, "no_permission", "you cannot write to %s; have its owner run this command first, or use exec", site)
+				return Plan{}, hold.Refuse(hold.KindRefused, "no_permission", "you cannot write to %s", site).
+					WithRemedy("have its owner run this command first, or use exec")
 			}
 			site = u.userSite(site)
 		}

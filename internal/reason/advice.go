@@ -1,5 +1,8 @@
 package reason
 
+// NothingToDo is the remedy if the user already has what was asked for. It is no prerequisite of a step.
+const NothingToDo = "nothing has to be done"
+
 // Step is a kind of next step after a failure.
 type Step int
 

@@ -19,7 +19,8 @@ func init() {
 			"Make production reachable."),
 		acceptableHold("loopx_unreachable",
 			"No LoopX was found, or the named one cannot be run. A hold in a fleet's plan only.",
-			"Put the agents' LoopX and Node.js on PATH, or give its path.").alsoExits(7).adviseHelp(),
+			"Put the agents' LoopX and Node.js on PATH, or give its path.").alsoExits(7).adviseHelp().
+			acceptIf("the Goal need not be checked with LoopX"),
 		failure("loopx_not_usable", 3,
 			"The installed LoopX cannot be run on this Goal.",
 			"Give `--loopx` the path of a LoopX that runs, or repair that installation.").alsoExits(7).adviseHelp(),

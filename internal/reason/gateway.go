@@ -2,11 +2,13 @@ package reason
 
 func init() {
 	register("Gateway",
-		acceptableHold("gateway_unsupported", "The gateway service, hook and exec --socket do not run on Windows. Earlier releases also raised this as a hold.", "Use exec without --socket, or WSL.").alsoExits(3),
+		acceptableHold("gateway_unsupported", "The gateway service, hook and exec --socket do not run on Windows. Earlier releases also raised this as a hold.", "Use exec without --socket, or WSL.").alsoExits(3).
+			acceptIf("agents run under `exec`"),
 		failure("command_not_executable", 2, "The command given to exec was not found or cannot be run.", "Check its name, its permissions and PATH."),
 		acceptableHold("loopx_hook_mismatch", "The hook cannot be installed into this LoopX, or is not loaded, or the release lacks the interface that the hook uses.",
-			"Run LoopX under `loopx-migrate exec`. If exec refuses it too, install a release that docs/loopx-releases.md lists for PostgreSQL.").alsoExits(6).dependsOnHostOrRelease().causedByInstalledLoopX(),
-		failure("gateway_socket_unusable", 3, "The socket path or the port is in use, or cannot be opened.", "Stop the program that uses it, bring the address up, or choose another --socket or --listen."),
+			"Run LoopX under `loopx-migrate exec`. If exec refuses it too, install a release that docs/loopx-releases.md lists for PostgreSQL.").alsoExits(6).dependsOnHostOrRelease().causedByInstalledLoopX().
+			acceptIf("agents use another installation of LoopX"),
+		failure("gateway_socket_unusable", 3, "The socket path or the port is in use, or cannot be opened.", "Stop the program that uses it, bring the address up, or choose another --socket or --listen.").explainOnly(),
 		failure("gateway_directory_unusable", 3, "The directory for the hook cannot be created, or other users can change it.", "Correct its owner and mode, or set another TMPDIR."),
 		failure("gateway_unreachable", 7, "The local gateway, or the service on another host, does not answer. Nothing was written.", "Start it and check the network, or run the agent with loopx-migrate exec."),
 		note("gateway_user_not_admitted", "The gateway refused the operating-system user that runs LoopX.", "Restart the gateway with --allow-user for that user."),

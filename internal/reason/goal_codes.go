@@ -42,6 +42,8 @@ func init() {
 			"Correct the registry."),
 		acceptableHold("second_state_file",
 			"The Goal has a state file that the registry does not name.",
-			"Accept if the registry names the current one; the other stays as it is."),
+			"Accept if the registry names the current one; the other stays as it is.").
+			acceptIf("the registry names the current state file").
+			curedBy("move the other state file away, or name it in the registry"),
 	)
 }

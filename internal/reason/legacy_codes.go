@@ -11,16 +11,21 @@ func init() {
 			onScreen("choose `--handoff-mode soft_claim`, where agents only claim Todos, or `hard_lease`, where they must lease them"),
 		acceptableHold("claim_owner_not_registered",
 			"A claim's owner is not an agent of the Goal.",
-			"Register that agent again, now or after the move."),
+			"Register that agent again, now or after the move.").
+			acceptIf("you will register that agent after the move").
+			curedBy("register that agent again"),
 		hold("lease_in_soft_claim",
 			"`soft_claim` has no leases, and a Todo that still has one cannot be updated.",
 			"Release the lease with the command in the preview, or choose `hard_lease`.").endsWithLease(),
 		acceptableHold("loopx_0_5_1_seen",
 			"LoopX 1.1.0 or earlier last locked the files; the oldest releases ignore fences.",
-			"Stop or upgrade those installations.").dependsOnHostOrRelease().ofWholeGoal(),
+			"Stop or upgrade those installations.").dependsOnHostOrRelease().ofWholeGoal().
+			acceptIf("every installation of LoopX 1.1.0 or earlier is stopped or upgraded"),
 		acceptableHold("loopx_request_limit",
 			"In a store, LoopX 2.1.1 refuses `quota should-run` and `ready-score` from about 1,300 open Todos.",
-			"Complete and archive some.").ofWholeGoal(),
+			"Complete and archive some.").ofWholeGoal().
+			acceptIf("agents can do without those two commands").
+			curedBy("complete and archive some Todos"),
 		hold("state_file_outside",
 			"The state file is outside the project.",
 			"Move it into the project."),
@@ -37,20 +42,29 @@ func init() {
 			onScreen("repair the file at that place"),
 		acceptableHold("state_writer_died",
 			"The last writer is still running or may have truncated the file.",
-			"Stop it and check the file's end."),
+			"Stop it and check the file's end.").
+			acceptIf("that writer has ended and the state file is complete"),
 		acceptableHold("agent_section_missing",
 			"A Todo section is missing. Not acceptable if every Todo would stay behind.",
 			"Rename the heading above the Todos to `## Agent Todo`, add that heading, or restore a truncated file.").ofWholeGoal().
-			onScreen("put the heading `## Agent Todo` above the agents' Todos, and repeat the command"),
+			onScreen("put the heading `## Agent Todo` above the agents' Todos, and repeat the command").
+			acceptIf("those rows are to stay behind").
+			curedBy("put the heading `## Agent Todo` above the agents' Todos"),
 		acceptableHold("section_repeated",
 			"A role has two sections.",
-			"Merge them. The move does that for rows under an altered heading; with two of LoopX's own headings, agents get no turn until you do."),
+			"Merge them. The move does that for rows under an altered heading; with two of LoopX's own headings, agents get no turn until you do.").
+			acceptIf("both sections can stay as they are").
+			curedBy("merge the two sections in the state file"),
 		acceptableHold("byte_order_mark",
 			"A byte order mark hides the first line from LoopX.",
-			"Save as UTF-8 without it."),
+			"Save as UTF-8 without it.").
+			acceptIf("the first line does not matter to you").
+			curedBy("save the state file as UTF-8 without a byte order mark"),
 		acceptableHold("handoff_mode_ambiguous",
 			"LoopX 0.5 reads another handoff mode than later releases.",
-			"Correct the front matter, or accept the mode that later releases read."),
+			"Correct the front matter, or accept the mode that later releases read.").
+			acceptIf("the mode that later releases read is the right one").
+			curedBy("correct `handoff_mode` in the front matter"),
 		hold("invalid_handoff_mode",
 			"The handoff mode is invalid.",
 			"Set `handoff_mode` in the front matter to `soft_claim`, `hard_lease` or `legacy`.").ofWholeGoal(),
@@ -68,14 +82,20 @@ func init() {
 			"Correct the named field."),
 		acceptableHold("priority_label_not_ascii",
 			"The priority label may be misread.",
-			"Use ASCII."),
+			"Use ASCII.").
+			acceptIf("the priority does not matter to you").
+			curedBy("write the priority label in ASCII"),
 		acceptableHold("archived_without_identity archived_without_role archived_decision_without_role",
 			"An archived Todo will not move. LoopX will erase its row if that is directly under `## Completed Work Archive`. What such a decision revoked would count again.",
-			"Give its metadata a `todo_id` and `role=agent` or `role=user`. To keep only its text, move the row under a heading of your own."),
+			"Give its metadata a `todo_id` and `role=agent` or `role=user`. To keep only its text, move the row under a heading of your own.").
+			acceptIf("you can do without that archived Todo").
+			curedBy("give its metadata a `todo_id`, and `role=agent` or `role=user`"),
 		acceptableHold("metadata_key_unknown metadata_value_invalid metadata_value_dropped metadata_unindented",
 			"LoopX ignores part of the metadata, and will erase it from the state file.",
 			"Correct it. A rollback keeps unknown and invalid parts.").
-			onScreen("if you need it, correct it in the state file and repeat the command"),
+			onScreen("if you need it, correct it in the state file and repeat the command").
+			acceptIf("you can do without that metadata").
+			curedBy("correct the metadata in the state file"),
 		hold("lease_active",
 			"An agent holds a lease.",
 			"Release it with the command in the preview, or wait for it: `--confirm` offers that, and `--wait` does it once no other hold is left.").endsWithLease().recheckedByFleet().summary("an agent holds a lease").
@@ -85,35 +105,44 @@ func init() {
 			"Correct `expires_at` in its file, or move the file away. LoopX cannot release it."),
 		hold("lease_malformed lease_number_unsafe lease_schema_unknown lease_status_unknown lease_name_foreign lease_not_regular lease_todo_differs lease_goal_differs",
 			"A lease file is not as LoopX writes it. Acceptable if no active Todo has its name.",
-			"Repair that file, or move it away if its agent has ended."),
+			"Repair that file, or move it away if its agent has ended.").
+			acceptIf("no agent works under that lease").
+			curedBy("repair the lease file, or move it away if its agent has ended"),
 		hold("lifecycle_fence_held lifecycle_fence_unreadable",
 			"Releases up to 0.6.0 raise this for a receipt that a refused LoopX command has left.",
 			"Upgrade loopx-migrate.").recheckedByFleet(),
 		acceptableHold("legacy_read_only_in_loopx_2_1",
 			"LoopX 2.0 and later cannot write Markdown files.",
-			"With LoopX 2, stay in the store. Accept only if agents use 1.4.2 or earlier.").dependsOnHostOrRelease().causedByInstalledLoopX().ofWholeGoal(),
+			"With LoopX 2, stay in the store. Accept only if agents use 1.4.2 or earlier.").dependsOnHostOrRelease().causedByInstalledLoopX().ofWholeGoal().
+			acceptIf("agents use LoopX 1.4.2 or earlier"),
 		acceptableHold("receipts_not_replayable",
 			"Receipts go to an archive that LoopX cannot replay until the next migration.",
-			"Accept if no agent will retry an operation.").dependsOnHostOrRelease().ofWholeGoal(),
+			"Accept if no agent will retry an operation.").dependsOnHostOrRelease().ofWholeGoal().
+			acceptIf("no agent will retry an earlier operation"),
 		acceptableHold("handoff_mode_differs",
 			"The mode changed in the store; the files get their former one.",
-			"Accept it, and then set `handoff_mode` in the front matter."),
+			"Accept it, and then set `handoff_mode` in the front matter.").
+			acceptIf("you will set `handoff_mode` in the front matter afterwards"),
 		acceptableHold("state_file_edited",
 			"The state file was edited after the freeze.",
-			"Repeat the edit with LoopX. Accepting keeps only a copy."),
+			"Repeat the edit with LoopX. Accepting keeps only a copy.").
+			acceptIf("a copy of the edit is enough for you"),
 		acceptableHold("lease_files_written",
 			"Lease files changed after the freeze.",
-			"Stop that writer. Accepting replaces them and keeps a copy."),
+			"Stop that writer. Accepting replaces them and keeps a copy.").
+			acceptIf("that writer has stopped"),
 		acceptableHold("field_not_in_markdown",
 			"Markdown cannot hold a field. A Todo's is lost; the Goal's returns with the next migration.",
-			"Accept if you can do without it."),
+			"Accept if you can do without it.").
+			acceptIf("you can do without that field"),
 		hold("field_not_expressible text_not_expressible role_unknown",
 			"Markdown cannot hold this value.",
 			"Change the Todo with LoopX. If the field is `priority` or `title`, set the text again with `loopx todo update --text`, in LoopX 1.2 or later.").
 			summary("Markdown cannot hold the value of a field"),
 		hold("validation_missing",
 			"A Todo's validation command is not on this host.",
-			"Accept it with `project` if a service offers it; otherwise review and copy it from the host that added it. A `restore` can accept this hold; then set the command again."),
+			"Accept it with `project` if a service offers it; otherwise review and copy it from the host that added it. A `restore` can accept this hold; then set the command again.").
+			acceptIf("you will set the Todo's validation command again"),
 		hold("todo_vanished lease_vanished lease_went_backwards",
 			"The store lacks an imported record, or has an older one.",
 			"Stay in the store and find the cause."),

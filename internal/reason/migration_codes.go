@@ -22,7 +22,9 @@ func init() {
 			"Find out whose it is, then move it; in PostgreSQL see `pg doctor`."),
 		acceptableHold("foreign_object",
 			"Somebody has added a trigger, rule or constraint to LoopX's tables.",
-			"Drop it, or accept it if it only observes.").dependsOnHostOrRelease(),
+			"Drop it, or accept it if it only observes.").dependsOnHostOrRelease().
+			acceptIf("the added object only observes, and can refuse no write").
+			curedBy("have the owner of the tables drop the added object"),
 		failure("target_identity_changed source_identity_changed", 5,
 			"A store was replaced during the migration.",
 			"`abort` and start again.").adviseAbort(),
@@ -55,25 +57,27 @@ func init() {
 		failure("plan_changed authority_changed manifest_changed grants_changed", 5,
 			"Something changed since the preview.",
 			"Preview again.").
-			adviseRetryTo("preview it again"),
+			adviseRetryTo("preview it again").needsNewPreview(),
 		failure("operation_identity_mismatch", 5,
 			"The operation id was used for another request, or for a store that was replaced.",
 			"Preview again for a new id.").
-			adviseRetryTo("preview it again"),
+			adviseRetryTo("preview it again").needsNewPreview(),
 		failure("wrong_phase", 3,
 			"The command does not apply in this phase.",
-			"Run `status`.").
-			onScreen("nothing has to be done"),
-		failure("nothing_to_resume nothing_to_adopt", 3,
-			"Nothing needs recovery.",
-			"Nothing to do."),
+			"Run `status`.").explainOnly(),
+		failure("nothing_to_resume", 3,
+			"No command is unfinished.",
+			"Nothing to do.").fulfilled(),
+		failure("nothing_to_adopt", 3,
+			"`adopt` found no difference, or not the Goal that it was to join.",
+			"If you expected one, check the server's URL and the tenant.").explainOnly(),
 		failure("already_given_up already_published already_restored", 3,
 			"The interrupted command has passed the point where it can be reversed.",
 			"`resume` finishes it."),
 		failure("manifest_missing", 3,
-			"This Goal has no migration.",
+			"This Goal has no current manifest.",
 			"Check the Goal id.").adviseCommand("status").
-			onScreen("nothing has to be done"),
+			onScreen("check the Goal id, if you expected a migration"),
 		failure("stall_too_long", 3,
 			"The predicted downtime exceeds the limit. Nothing was frozen.",
 			"Raise `--max-stall`.").transient().undone().correctedBy(RaiseStallLimit).
@@ -99,13 +103,18 @@ func init() {
 			"Stop that process.").transient().recheckedByFleet(),
 		acceptableHold("consumer_behind",
 			"The state file does not show the newest commits.",
-			"Run `project` before or after the migration.").recheckedByFleet().ofWholeGoal(),
+			"Run `project` before or after the migration.").recheckedByFleet().ofWholeGoal().
+			acceptIf("the state file can be brought up to date after the move").
+			curedBy("run `loopx-migrate project --confirm`"),
 		acceptableHold("qualification_missing qualification_unsuitable",
 			"A Goal of 10,000 commits or more lacks a valid qualification.",
-			"Run `qualify` and add `--qualification FILE`.").raisedOnlyByPromotion().ofWholeGoal(),
+			"Run `qualify` and add `--qualification FILE`.").raisedOnlyByPromotion().ofWholeGoal().
+			acceptIf("you can do without measuring this machine"),
 		acceptableHold("rehearsal_missing",
 			"No rehearsal was given. Not acceptable with `--require-rehearsal`.",
-			"Before the freeze, run `rehearse --arms TARGET --out FILE` for that Goal. Add `--rehearsal FILE` to `cutover` or `promote`.").adviseCommand("rehearse").raisedOnlyByPromotion().clearedByPlanFlags("--rehearse").ofWholeGoal(),
+			"Before the freeze, run `rehearse --arms TARGET --out FILE` for that Goal. Add `--rehearsal FILE` to `cutover` or `promote`.").adviseCommand("rehearse").raisedOnlyByPromotion().clearedByPlanFlags("--rehearse").ofWholeGoal().
+			acceptIf("you can do without a rehearsal").
+			curedBy("run `rehearse --arms TARGET --out FILE`", "--rehearsal", "FILE"),
 		hold("rehearsal_outdated",
 			"The rehearsal is too old, or of another migration.",
 			"Before the freeze, run `rehearse --arms TARGET --out FILE` for that Goal. Add `--rehearsal FILE` to `cutover` or `promote`.").adviseCommand("rehearse").raisedOnlyByPromotion().ofWholeGoal(),
@@ -123,9 +132,11 @@ func init() {
 			"Run `loopx coordination-shadow recover-import`."),
 		acceptableHold("node_cannot_open_sqlite",
 			"The installed Node.js has a SQLite that LoopX refuses.",
-			"Upgrade the agents' Node.js.").dependsOnHostOrRelease().causedByInstalledLoopX(),
+			"Upgrade the agents' Node.js.").dependsOnHostOrRelease().causedByInstalledLoopX().
+			acceptIf("agents use another Node.js").
+			curedBy("upgrade the agents' Node.js"),
 		failure("leftover_unknown leftover_needed", 3,
 			"The named copy does not exist or is still needed.",
-			"`prune` lists what can be removed."),
+			"Run `prune` without `--free` to list what can be removed."),
 	)
 }

@@ -11,6 +11,13 @@ type Policy struct {
 	Undone bool
 	// OfAdoption failures of a Goal in PostgreSQL end only when adopt has run.
 	OfAdoption bool
+	// ExplainOnly says that the entry's remedy does not fit every place that raises the code. Screens then omit it,
+	// and each place gives its own.
+	ExplainOnly bool
+	// NeedsNewPreview failures mean that the Goal may have changed since the user decided, so a retry loses its --yes.
+	NeedsNewPreview bool
+	// Acceptance is the advice for a hold that can be accepted.
+	Acceptance Acceptance
 	// Summary describes a group of holds whose details differ. It is also recorded when one of them is accepted.
 	Summary string
 	// ByRecord holds must be accepted one by one, as CODE:RECORD. Each concerns commits that may be lost, or the
@@ -35,6 +42,10 @@ type Policy struct {
 	// PlanFlags are the flags of "loopx-fleet plan" that clear the hold.
 	PlanFlags []string
 }
+
+func (e Entry) explainOnly() Entry { e.ExplainOnly = true; return e }
+
+func (e Entry) needsNewPreview() Entry { e.NeedsNewPreview = true; return e }
 
 func (e Entry) correctedBy(c Correction) Entry { e.Correction = c; return e }
 

@@ -20,10 +20,11 @@ func init() {
 		failure("loopx_migrate_not_installed", 3,
 			"This tool's database objects are missing or outdated.",
 			"Run `pg install`.").
-			adviseRetryAfter("run pg install again, with the role of this tool as --operator-role"),
+			adviseRetryAfter("run pg install as the owner of the database; if this is another role, name it with --operator-role"),
 		acceptableHold("needs_service_runtime",
 			"Plain LoopX cannot open PostgreSQL.",
-			"Accept it once agents have the hook (`loopx-migrate hook --confirm`), or run under `exec`.").ofWholeGoal(),
+			"Accept it once agents have the hook (`loopx-migrate hook --confirm`), or run under `exec`.").ofWholeGoal().
+			acceptIf("agents have the hook or run under `exec`").preparedBy("hook", "--confirm"),
 		failure("tenant_not_bound", 3,
 			"The role is bound to other tenants.",
 			"Use another role, or `pg install --bind`."),

@@ -50,8 +50,8 @@ func init() {
 			"The manifest cannot be read.",
 			"Restore the file, then run `status`."),
 		failure("manifest_not_proved", 3,
-			"A store does not match the manifest.",
-			"Put that store back from a backup.").
+			"A store or file does not match the manifest.",
+			"Put it back from a backup.").
 			adviseRetryAfter("put that store back from a backup"),
 		failure("both_places_taken", 6,
 			"A store exists at both its old and new location.",
@@ -82,38 +82,47 @@ func init() {
 			"Restore them from a backup."),
 		acceptableHold("retired_store_written",
 			"The old store changed after the migration.",
-			"Stop that writer and repeat its work in the authority.").alsoExits(6).adviseAbort().acceptedPerRecord(),
+			"Stop that writer and repeat its work in the authority.").alsoExits(6).adviseAbort().acceptedPerRecord().
+			acceptIf("the old store has no work that you need"),
 		acceptableHold("target_rewound",
 			"The target lacks commits that it once had.",
 			"Restore a newer copy. Accepting loses commits.").acceptedPerRecord().ofWholeGoal().
-			onScreen("if you have a backup of that store, restore it instead"),
+			onScreen("if you have a backup of that store, restore it instead").
+			acceptIf("no copy has the later commits"),
 		acceptableHold(ServerLost,
 			"The Goal's PostgreSQL server is unreachable, empty or refuses this host, or was given up.",
 			"Accept only if it is gone for good. If a backup has more commits, `restore` that instead. If it is back, run `status`.").alsoExits(6).acceptedPerRecord().ofWholeGoal(),
 		acceptableHold("commits_lost",
 			"The store being abandoned has commits that no other has.",
-			"Look for a backup first. Accepting loses commits.").acceptedPerRecord().ofWholeGoal(),
+			"Look for a backup first. Accepting loses commits.").acceptedPerRecord().ofWholeGoal().
+			acceptIf("you can do without those commits"),
 		acceptableHold("commits_missing other_commits",
 			"The store lacks commits that this host has seen, or has different ones, such as work that was given up.",
-			"Restore a newer copy, or accept the loss in `adopt` or `restore`.").alsoExits(6).acceptedPerRecord().dependsOnHostOrRelease().ofWholeGoal(),
+			"Restore a newer copy, or accept the loss in `adopt` or `restore`.").alsoExits(6).acceptedPerRecord().dependsOnHostOrRelease().ofWholeGoal().
+			acceptIf("no copy has those commits, or you can do without them"),
 		acceptableHold("record_outdated",
 			"The runtime root or the server was restored to an earlier state.",
-			"Run `status`, which prints the recovery command.").alsoExits(6).acceptedPerRecord().endedByAdoption(),
+			"Run `status`, which prints the recovery command.").alsoExits(6).acceptedPerRecord().endedByAdoption().
+			acceptIf("no backup is newer"),
 		acceptableHold("not_led",
 			"No runtime root owns this PostgreSQL Goal.",
-			"Run `adopt` on the host that should.").acceptedPerRecord().endedByAdoption(),
+			"Run `adopt` on the host that should.").acceptedPerRecord().endedByAdoption().
+			acceptIf("this host is to own the Goal"),
 		acceptableHold("led_elsewhere",
 			"Another runtime root owns the migration.",
-			"Only that root can move the Goal. Accept this hold of `adopt` only as docs/recovery.md describes.").acceptedPerRecord(),
+			"Run the command on the host that owns the Goal. If that runtime root is gone, take the Goal over as docs/recovery.md describes.").acceptedPerRecord().
+			acceptIf("the owning runtime root is gone, or is to stay apart from this one"),
 		acceptableHold("identity_rotated",
 			"The database has a new identity.",
-			"Every host must accept this hold once, with `adopt`.").acceptedPerRecord(),
+			"Every host must accept this hold once, with `adopt`.").acceptedPerRecord().
+			acceptIf("the database's owner has rotated its identity on purpose"),
 		acceptableHold("unsealed",
 			"Rows have no checksum.",
-			"`adopt` audits them and adds checksums.").acceptedPerRecord().endedByAdoption(),
+			"`adopt` audits them and adds checksums.").acceptedPerRecord().endedByAdoption().
+			acceptIf("you trust these commits as they are"),
 		failure("goal_is_here", 3,
 			"This host has its own store for the Goal.",
-			"Join from a runtime root that has not used it."),
+			"Join from a runtime root that has not used it.").explainOnly(),
 		note("candidate_left_behind source_left_behind",
 			"An undo could not reach its copy, which takes no writes.",
 			"None; the next attempt sets it aside or continues it."),

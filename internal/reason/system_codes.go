@@ -15,7 +15,7 @@ func init() {
 		failure("lock_timeout provider_lock_timeout store_identity_lock_timeout", 7,
 			"Another process holds a lock.",
 			"Wait for that process, or raise `--lock-timeout`; `status` names a stuck lock.").
-			adviseRetryAfter("wait until that process has finished"),
+			adviseRetryAfter("wait until that process has finished").needsNewPreview(),
 		hold("no_space",
 			"The disk is full, or has less space free than the message says is needed.",
 			"Free space on that disk. In the runtime root, `prune` removes old stores.").alsoExits(7).adviseRetryAfter("free some disk space").recheckedByFleet().ofWholeGoal(),
@@ -33,7 +33,7 @@ func init() {
 		failure("folder_missing", 3,
 			"A required directory is missing.",
 			"Check the path.").
-			adviseRetryAfter("create that folder"),
+			adviseRetryAfter("create that folder").explainOnly(),
 		failure("system_limit", 7,
 			"A limit on open files, file size, memory or path length was reached.",
 			"Raise it (`ulimit -a`), or use a shorter path."),

@@ -76,7 +76,8 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 		return hold.Refuse(hold.KindUnproved, "read_back_differs", "the rebuilt store does not hold the commits that were planned")
 	}
 	if now, err := r.g.Stores.Glance(ctx, r.Store.Ref); err == nil && now.End.Cursor > max(c.End(), r.Store.Claimed) {
-		return hold.Refuse(hold.KindConflict, "plan_changed", "the damaged store took a commit after it was read; stop the agents")
+		return hold.Refuse(hold.KindConflict, "plan_changed", "the damaged store took a commit after it was read").
+			WithRemedy("stop this host's agents")
 	}
 	transfer := atomicfile.Copy
 	if logged, err := side.Exists(home.Path + "-wal"); err != nil {
@@ -107,7 +108,8 @@ func (r Repair) requireIntactStoreUnchanged(ctx context.Context) error {
 	}
 	now, err := r.g.Stores.Glance(ctx, r.Ref)
 	if err == nil && now.End.Cursor > r.baseEnd {
-		return hold.Refuse(hold.KindConflict, "plan_changed", "%s took a commit after it was compared; stop the agents", r.Ref.Kind.Called())
+		return hold.Refuse(hold.KindConflict, "plan_changed", "%s took a commit after it was compared", r.Ref.Kind.Called()).
+			WithRemedy("stop this host's agents")
 	}
 	return err
 }

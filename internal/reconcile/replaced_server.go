@@ -51,8 +51,8 @@ func CheckServerReplaced(ctx context.Context, g *side.Goal, old side.Ref) (warni
 			return "", err
 		}
 	}
-	return "", hold.Refuse(hold.KindRefused, "goal_is_here", "this host already uses the Goal in PostgreSQL, under tenant %s, and it is still open there; "+
-		"if its owner has given that server up, adopt on the owning host closes it", old.Tenant)
+	return "", hold.Refuse(hold.KindRefused, "goal_is_here", "this host already uses the Goal in PostgreSQL, under tenant %s, and it is still open there", old.Tenant).
+		WithRemedy("if its owner has given that server up, have adopt close it on the owning host")
 }
 
 // HadIdentity reports whether the database at ref had an identity before it was rotated.

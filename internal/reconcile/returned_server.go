@@ -129,7 +129,8 @@ func (s GivenUpServer) IsSelected(o fence.Observation) bool {
 // host cannot fence. state is the Goal's state in one word, as status gives it. m may be nil.
 func (s GivenUpServer) CheckCanContinue(m *manifest.Manifest, o fence.Observation, state string) error {
 	refuse := func(code, why string) error {
-		return hold.Refuse(hold.KindRefused, code, "the Goal cannot continue in the server that was given up: %s", why)
+		return hold.Refuse(hold.KindRefused, code, "the Goal cannot continue in the server that was given up: %s", why).
+			WithRemedy("follow `status`, which says where the Goal is and what can be done about that server")
 	}
 	selected := o.Selector.Selection
 	switch {

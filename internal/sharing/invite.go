@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -40,6 +41,11 @@ func (i Invite) Run(ctx context.Context, f *cutover.Flow, l LoopX) (word string,
 	}
 	if f.Registration.Path == "" {
 		return "", expires, hold.Refuse(hold.KindUsage, "usage", "the Goal's agents are listed in LoopX's registry; run invite in the project, or give --registry")
+	}
+	if fence.ReadWriterFence(f.Place).State == fence.WriterFenceAbsent {
+		return "", time.Time{}, hold.Refuse(hold.KindRefused, "gateway_goal_not_served",
+			"the Goal is in Markdown files, and only a Goal in a store can be shared").
+			WithRemedy("migrate it with `loopx-migrate cutover --to sqlite --confirm`, and then invite the host")
 	}
 	if _, err := gateway.Servable(f.Place, f.Server); err != nil {
 		return "", expires, toRefusal(err)

@@ -170,8 +170,8 @@ func (j *joinRun) collectLocalWork(ctx context.Context) (work gateway.Work, err 
 		}
 	}
 	if other := p.otherProject(p.Place.Root(), p.Place.GoalID()); other != "" {
-		return work, goalIsHereError("the project %s has a Goal %s in this user's runtime root; run join in that project, or give another --runtime-root",
-			other, p.Place.GoalID())
+		return work, goalIsHereError("run join in that project, or give another --runtime-root",
+			"the project %s has a Goal %s in this user's runtime root", other, p.Place.GoalID())
 	}
 	if j.localHeads, err = readLocalHeads(ctx, j.f); err != nil {
 		return work, err
@@ -331,7 +331,8 @@ func (j *joinRun) checkNoNewLocalWork(ctx context.Context, renews bool) error {
 	}
 	sameCommit := func(a, b localHead) bool { return a.Mark == b.Mark }
 	if !slices.EqualFunc(stored, j.localHeads, sameCommit) || !renews && !bytes.Equal(state, j.project.state) {
-		return hold.Refuse(hold.KindConflict, "plan_changed", "the Goal on this host changed during the join; stop its agents")
+		return hold.Refuse(hold.KindConflict, "plan_changed", "the Goal on this host changed during the join").
+			WithRemedy("stop this host's agents")
 	}
 	return nil
 }

@@ -61,10 +61,12 @@ func planLeave(f *cutover.Flow, r cutover.Request) (cutover.Plan, error) {
 	plan := cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 		Source: cutover.PlanSide{Place: cutover.Target{Path: f.Place.Root()}.Place()}}
 	if !gateway.Joined(f.Place) {
-		return plan, hold.Refuse(hold.KindRefused, "wrong_phase", "this host has not joined %s with an invitation, and leave removes no other Goal", f.Place.GoalID())
+		return plan, hold.Refuse(hold.KindRefused, "wrong_phase", "this host has not joined %s with an invitation, and leave removes no other Goal", f.Place.GoalID()).
+			WithRemedy("check the Goal id, and run leave on the host that has joined")
 	}
 	if localStores(f) != nil { // without the selector, LoopX would use that store as the authority
-		return plan, hold.Refuse(hold.KindRefused, "place_taken", "a local store of %s is here, as after an interrupted join; run join again first", f.Place.GoalID())
+		return plan, hold.Refuse(hold.KindRefused, "place_taken", "a local store of %s is here, as after an interrupted join", f.Place.GoalID()).
+			WithRemedy("run join again first")
 	}
 	link, _ := gateway.LoadLink(f.Place) // a host that has lost its token can leave too
 	plan.Grants = link.Invitation        // so that the plan does not match a later join

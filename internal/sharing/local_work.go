@@ -23,8 +23,10 @@ import (
 
 const joinElsewhere = "to keep both Goals, join in another folder with another --runtime-root"
 
-func goalIsHereError(format string, args ...any) error {
-	return hold.Refuse(hold.KindRefused, "goal_is_here", format, args...)
+const seeStatus = "follow loopx-migrate status, and then run join again"
+
+func goalIsHereError(remedy, format string, args ...any) error {
+	return hold.Refuse(hold.KindRefused, "goal_is_here", format, args...).WithRemedy(remedy)
 }
 
 // checkLocalGoalReplaceable refuses a Goal that this host serves, is moving, or owns in PostgreSQL.
@@ -35,7 +37,7 @@ func checkLocalGoalReplaceable(f *cutover.Flow, alias authority.Identity) error 
 		return err
 	}
 	if hosts.Alias == alias {
-		return goalIsHereError("this host serves %s itself; run join on the invited host", goal)
+		return goalIsHereError("run join on the invited host", "this host serves %s itself", goal)
 	}
 	open, err := record.Open(f.Folder)
 	switch {
@@ -54,18 +56,18 @@ func checkLocalGoalReplaceable(f *cutover.Flow, alias authority.Identity) error 
 	case err != nil || gateway.Joined(f.Place):
 		return err
 	case guests != nil:
-		return goalIsHereError("this host serves a Goal %s to %s; %s", goal, strings.Join(guests, ", "), joinElsewhere)
+		return goalIsHereError(joinElsewhere, "this host serves a Goal %s to %s", goal, strings.Join(guests, ", "))
 	case s == nil && selector.State != fence.SelectorAbsent:
-		return goalIsHereError("this host's selector of %s is %s; see loopx-migrate status", goal, selector.State)
+		return goalIsHereError(seeStatus, "this host's selector of %s is %s", goal, selector.State)
 	case m != nil && (m.Intent != nil || !m.Phase.Closed() && m.Phase != manifest.PhasePromoted):
-		return goalIsHereError("a migration of %s is open on this host; see loopx-migrate status", goal)
+		return goalIsHereError(seeStatus, "a migration of %s is open on this host", goal)
 	case s != nil && s.TenantID != "":
 		if _, shares := reconcile.ServerOfOtherOwner(f.Goal(), m); shares {
 			return nil // checkOldServer decides
 		}
-		return goalIsHereError("this host already uses a Goal %s in PostgreSQL, under tenant %s; %s", goal, s.TenantID, joinElsewhere)
+		return goalIsHereError(joinElsewhere, "this host already uses a Goal %s in PostgreSQL, under tenant %s", goal, s.TenantID)
 	case s != nil && !pathname.Exists(f.Goal().Ref(s.Provider, side.AccessUntouched).Path):
-		return goalIsHereError("this host's selector of %s names a store that is missing; see loopx-migrate status", goal)
+		return goalIsHereError(seeStatus, "this host's selector of %s names a store that is missing", goal)
 	}
 	return nil
 }
@@ -133,7 +135,8 @@ func newLocalHead(last authority.Transaction, state authority.Canonical) localHe
 func unarchivedTodoIDs(state []byte, name string) (ids []string, err error) {
 	listing, err := legacy.Parse(state).Read(legacy.Release051)
 	if err != nil {
-		return nil, goalIsHereError("the Todos in %s cannot be read (%s); repair the file or move it away, and run join again", name, hold.FirstLine(err))
+		return nil, goalIsHereError("repair the file or move it away, and run join again",
+			"the Todos in %s cannot be read (%s)", name, hold.FirstLine(err))
 	}
 	for _, row := range listing.Rows {
 		if !row.Archived {
@@ -153,21 +156,22 @@ func (j *joinRun) refuseUnsharedWork(ctx context.Context, lacked gateway.Work) e
 		switch {
 		case !slices.Contains(lacked.Commits, head.Mark), head.imported && todos == nil:
 		case head.imported:
-			return goalIsHereError("this host's store of %s has %s; %s", goal, describeMissingTodos(todos), j.adviceForLocalStore("move "+stateFile+" away, "+redo))
+			return goalIsHereError(j.adviceForLocalStore("move "+stateFile+" away, "+redo),
+				"this host's store of %s has %s", goal, describeMissingTodos(todos))
 		default:
-			return goalIsHereError("this host's store of %s has commits that the service lacks, and histories cannot be merged; %s", goal,
-				j.adviceForLocalStore("and run join again, which then names the Todos that the service lacks"))
+			return goalIsHereError(j.adviceForLocalStore("and run join again, which then names the Todos that the service lacks"),
+				"this host's store of %s has commits that the service lacks, and histories cannot be merged", goal)
 		}
 	}
 	if j.changesService() && (j.seen.Mark == "" || lacked.Commits != nil) && j.oldServiceMayHaveGoal(ctx) {
-		return goalIsHereError("this project works on another Goal %s, at %s; run loopx-migrate leave first", goal, j.oldLink.Address)
+		return goalIsHereError("run loopx-migrate leave first", "this project works on another Goal %s, at %s", goal, j.oldLink.Address)
 	}
 	switch todos := intersect(j.stateFileTodos, lacked.Todos); {
 	case todos == nil:
 	case j.leavesServer:
 		j.warnings = append(j.warnings, "The saved state file has "+describeMissingTodos(todos)+"; add those that you still need.")
 	default:
-		return goalIsHereError("%s has %s; move the file away, %s", stateFile, describeMissingTodos(todos), redo)
+		return goalIsHereError("move the file away, "+redo, "%s has %s", stateFile, describeMissingTodos(todos))
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 )
 
@@ -55,7 +56,7 @@ func TestAProjectOfAnotherServiceMustLeaveFirst(t *testing.T) {
 	j := &joinRun{f: emptyFlow(t)}
 	j.oldLink.Alias, j.oldLink.Address, j.oldLink.Pin = alias, old.Listener.Addr().String(), authority.DigestOf([]byte("old"))
 	j.description.Glance.Identity = "postgresql:ffffffffffffffffffffffffffffffff"
-	if err := j.refuseUnsharedWork(t.Context(), gateway.Work{}); reasonOf(err) != "goal_is_here" || !strings.Contains(err.Error(), "leave first") {
+	if err := j.refuseUnsharedWork(t.Context(), gateway.Work{}); reasonOf(err) != "goal_is_here" || !strings.Contains(hold.AsRefusal(err).Remedy, "leave first") {
 		t.Errorf("got %v", err)
 	}
 	j.seen.Mark = "a commit that the new service has"

@@ -39,7 +39,8 @@ func (l LoopX) run(ctx context.Context, project, registry, root string, words ..
 	default:
 		return nil
 	}
-	return hold.Refuse(hold.KindRefused, "loopx_command_failed", "loopx %s failed: %s", words[0], why)
+	return hold.Refuse(hold.KindRefused, "loopx_command_failed", "loopx %s failed: %s", words[0], why).
+		WithRemedy("put a working LoopX on PATH, or give --loopx; `loopx doctor` checks an installation")
 }
 
 // CheckAgents refuses ids that LoopX would refuse or normalize.

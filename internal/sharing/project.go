@@ -65,8 +65,8 @@ func findProject(goal string, c goals.Choice, around fence.Surroundings) (p proj
 		return p, err
 	}
 	if other := p.goalStrandedByNewRoot(goal, c.RuntimeRoot != ""); other != "" {
-		return p, hold.Refuse(hold.KindRefused, "two_runtime_roots", "this project's Goal %s uses the runtime root %s, and join would point the registry at %s; "+
-			"make that root available and use it, or join from another folder", other, p.registry.Root(), root)
+		return p, hold.Refuse(hold.KindRefused, "two_runtime_roots", "this project's Goal %s uses the runtime root %s, and join would point the registry at %s", other, p.registry.Root(), root).
+			WithRemedy("make that root available and use it, or join from another folder")
 	}
 	return p, p.readStateFile(p.entry)
 }

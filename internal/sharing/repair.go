@@ -130,8 +130,9 @@ func (j *Join) UseToken(found []Membership) error {
 // entry or replaced it with another host's.
 func (p *project) recoverEntry(m *Membership) error {
 	if !pathname.Same(p.Place.Root(), m.place.Root()) {
-		return hold.Refuse(hold.KindRefused, "two_runtime_roots", "this host joined %s in the runtime root %s, and the project uses %s; give --runtime-root",
-			m.place.GoalID(), m.place.Root(), p.Place.Root())
+		return hold.Refuse(hold.KindRefused, "two_runtime_roots", "this host joined %s in the runtime root %s, and the project uses %s",
+			m.place.GoalID(), m.place.Root(), p.Place.Root()).
+			WithRemedy("give --runtime-root")
 	}
 	if p.ownsEntry(p.entry) && !p.changesRoot() || !p.ownsEntry(m.entry) {
 		return nil

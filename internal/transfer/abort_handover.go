@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -51,7 +52,8 @@ func Abort(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 func planAbort(ctx context.Context, f *cutover.Flow, r cutover.Request, open *record.Record) (p cutover.Plan, err error) {
 	switch {
 	case open == nil:
-		return p, hold.Refuse(hold.KindRefused, "wrong_phase", "no hand-over of this Goal is open")
+		return p, hold.Refuse(hold.KindRefused, "wrong_phase", "no hand-over of this Goal is open").
+			WithRemedy(reason.NothingToDo)
 	case open.State == record.Restoring:
 		return planAbandon(f, r, open)
 	case open.State == record.TakingBack:

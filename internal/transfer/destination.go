@@ -209,7 +209,8 @@ func (x *restore) checkNotInServer(ctx context.Context) error {
 		served = err == nil && now.Open && now.End.Cursor > 0
 	}
 	if served {
-		return hold.Refuse(hold.KindRefused, "goal_in_server", "the authority of Goal %s is a server or a service, and a restore would make a second one", x.goal.ID)
+		return hold.Refuse(hold.KindRefused, "goal_in_server", "the authority of Goal %s is a server or a service, and a restore would make a second one", x.goal.ID).
+			WithRemedy("go on using the Goal there; restore only if that server is gone for good, as docs/lost-server.md describes")
 	}
 	return nil
 }
@@ -220,7 +221,8 @@ func (x *restore) confirmHandOverWithService(ctx context.Context) error {
 	service := x.f.Goal().Live(side.InServer(x.f.Goal(), nil), side.AccessUntouched)
 	_, err := side.Ask(ctx, x.f.Stores, service, side.History.Load)
 	if err == nil {
-		return hold.Refuse(hold.KindRefused, "goal_in_server", "the service that this host has joined still serves Goal %s, so this hand-over was taken back or is an old one", x.goal.ID)
+		return hold.Refuse(hold.KindRefused, "goal_in_server", "the service that this host has joined still serves Goal %s, so this hand-over was taken back or is an old one", x.goal.ID).
+			WithRemedy("go on using the service, or restore a newer hand-over")
 	}
 	if _, reason := authority.ReasonOf(err); reason != "handed_over" {
 		x.addHold("handed_over", "service", "the service that this host has joined does not confirm the hand-over, and may still serve the Goal")
@@ -254,8 +256,8 @@ func (x *restore) checkIDNotTaken() error {
 			return nil // that project no longer has the Goal
 		}
 	}
-	return hold.Refuse(hold.KindRefused, "goal_exists", "the project %s has a Goal %s under this runtime root; restore it there, give another --runtime-root, "+
-		"or remove the Goal from that project's .loopx/registry.json if it does not belong there", other.Project, x.goal.ID)
+	return hold.Refuse(hold.KindRefused, "goal_exists", "the project %s has a Goal %s under this runtime root", other.Project, x.goal.ID).
+		WithRemedy("restore it there, give another --runtime-root, or remove the Goal from that project's .loopx/registry.json if it does not belong there")
 }
 
 // checkNotFrozen refuses a frozen Goal that resume or abort can unfreeze.
@@ -265,7 +267,8 @@ func (x *restore) checkNotFrozen() error {
 	case frozen == nil, d.handedOver != nil, d.lostServer != nil:
 	case frozen.From == authority.KindLegacy && d.entry != nil && d.state != nil,
 		d.status.Position.Record == position.RecordGood && !d.damaged && len(d.copies) > 0:
-		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is frozen by a migration, and its store is intact", x.goal.ID)
+		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is frozen by a migration, and its store is intact", x.goal.ID).
+			WithRemedy("finish or abort that migration; a restore is not needed to end the freeze")
 	}
 	return nil
 }
@@ -276,8 +279,8 @@ func (x *restore) checkNotFrozen() error {
 func (x *restore) keepsAuthority(ctx context.Context) (bool, error) {
 	d, ofMarkdown := &x.here, x.contents.Kind == authority.KindLegacy
 	if d.server != nil && x.choices.history {
-		return false, hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, whose history a restore never replaces; "+
-			"move it out with rollback or cutover first", x.goal.ID)
+		return false, hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, whose history a restore never replaces", x.goal.ID).
+			WithRemedy("move it out with rollback or cutover first")
 	}
 	if d.liveStore() != nil {
 		return ofMarkdown && !d.isStoreUnused() && !x.choices.history, nil
@@ -294,8 +297,8 @@ func (x *restore) keepsAuthority(ctx context.Context) (bool, error) {
 	case ofMarkdown:
 		return !x.isOldCheckout(ctx), nil
 	case d.entry != nil:
-		return false, hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is here, in Markdown files; if its state file is only a leftover, move that away; "+
-			"to replace them by the backup's store, add --take %s", x.goal.ID, TakeHistory)
+		return false, hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is here, in Markdown files", x.goal.ID).
+			WithRemedy("if its state file is only a leftover, move that away; to replace the files by the backup's store, add --take " + TakeHistory)
 	}
 	return false, nil
 }

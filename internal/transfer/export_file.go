@@ -40,12 +40,14 @@ func chooseBackupPath(f *cutover.Flow, r cutover.Request, handOver bool) (string
 	}
 	dir := filepath.Dir(file)
 	if !isFolder(dir) {
-		return "", hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the backup, %s, does not exist", dir)
+		return "", hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the backup, %s, does not exist", dir).
+			WithRemedy(backup.MissingFolderRemedy)
 	}
 	if there, err := side.Exists(file); err != nil {
 		return "", wrapDestinationError(file, err)
 	} else if there && (r.Execute || file == r.Backup) { // an existing dated name comes from the same operation, whose execution is replayed
-		return "", hold.Refuse(hold.KindConflict, "archive_exists", "%s exists already, and is never overwritten; --to backup:FOLDER picks a new name each time", filepath.Base(file))
+		return "", hold.Refuse(hold.KindConflict, "archive_exists", "%s exists already, and is never overwritten", filepath.Base(file)).
+			WithRemedy("choose another name, or give --to backup:FOLDER, which picks a new one each time")
 	}
 	if err := system.Writable(dir, os.Geteuid()); err != nil {
 		return "", unwritableError(file, err)
@@ -308,7 +310,8 @@ func publishBackup(ctx context.Context, r *record.Record) error {
 	if backup.IsPipe(r.File) && r.State == "" {
 		err := backup.Send(ctx, unpublishedPath(r), r.File)
 		if err != nil && ctx.Err() == nil {
-			return hold.Refuse(hold.KindUnreachable, "backup_unwritable", "the pipe did not take the whole backup: %s", hold.FirstLine(err))
+			return hold.Refuse(hold.KindUnreachable, "backup_unwritable", "the pipe did not take the whole backup: %s", hold.FirstLine(err)).
+				WithRemedy("check the program that reads the pipe, and repeat the whole pipeline")
 		}
 		return err
 	}

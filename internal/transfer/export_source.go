@@ -82,7 +82,8 @@ func (s *exportSource) findStore(ctx context.Context, f *cutover.Flow) error {
 	case unfenced:
 		return nil
 	}
-	return hold.Refuse(hold.KindRefused, "no_store_is_authority", "no store is the authority now: %s", cause)
+	return hold.Refuse(hold.KindRefused, "no_store_is_authority", "no store is the authority now: %s", cause).
+		WithRemedy("follow `status` until the Goal takes writes again")
 }
 
 // mostCompleteStore returns the local store that contains the commits of all others. It returns nil if the newest

@@ -133,11 +133,14 @@ func checkHandOverAllowed(ctx context.Context, f *cutover.Flow) error {
 	case f.Registration.Remote:
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "the registry says that another host has the Goal's authority")
 	case !s.Verdict.Blocked && s.Verdict.Kind == authority.KindLegacy:
-		return hold.Refuse(hold.KindRefused, "no_store_is_authority", "Markdown files cannot be fenced for a hand-over; run cutover --to sqlite first")
+		return hold.Refuse(hold.KindRefused, "no_store_is_authority", "Markdown files cannot be fenced for a hand-over").
+			WithRemedy("migrate the Goal with `cutover --to sqlite` first")
 	case m != nil && !m.Phase.Closed() && m.Phase != manifest.PhasePromoted:
-		return hold.Refuse(hold.KindRefused, "wrong_phase", "a migration of the Goal is open; finish or abort it first")
+		return hold.Refuse(hold.KindRefused, "wrong_phase", "a migration of the Goal is open").
+			WithRemedy("finish or abort it first")
 	case !s.Position.Live():
-		return hold.Refuse(hold.KindRefused, "no_store_is_authority", "the Goal is not live: %s", s.Position.Means())
+		return hold.Refuse(hold.KindRefused, "no_store_is_authority", "the Goal is not live: %s", s.Position.Means()).
+			WithRemedy("follow `status` until the Goal takes writes again")
 	}
 	return nil
 }
@@ -273,7 +276,8 @@ func checkStillFenced(ctx context.Context, f *cutover.Flow, away *record.Record)
 	case copied || now.Lead != root.ID:
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "the Goal in PostgreSQL is owned by %s, and this runtime root is another one or a copy", now.LeadName)
 	case now.Fence != away.FenceID() && away.State != record.Freezing:
-		return hold.Refuse(hold.KindRefused, "goal_in_server", "the Goal in PostgreSQL is no longer fenced by the hand-over; abort returns to it")
+		return hold.Refuse(hold.KindRefused, "goal_in_server", "the Goal in PostgreSQL is no longer fenced by the hand-over").
+			WithRemedy("run abort to return to it")
 	}
 	return nil
 }

@@ -99,7 +99,8 @@ func (x *restore) readHistory(ctx context.Context) (read bool, err error) {
 	case err != nil || unwritten != nil:
 		return false, cmp.Or(err, unwritten)
 	case h.End.Cursor == 0:
-		return false, hold.Refuse(hold.KindRefused, "backup_lacks_history", "the store in the backup has no commit")
+		return false, hold.Refuse(hold.KindRefused, "backup_lacks_history", "the store in the backup has no commit").
+			WithRemedy("use another backup")
 	case canonical.Text(canonical.Member(h.head, "goal_id")) != x.goal.ID:
 		return false, hold.Refuse(hold.KindRefused, "backup_invalid", "the history in the backup is that of another Goal")
 	}

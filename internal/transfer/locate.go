@@ -29,7 +29,8 @@ func Locate(file *backup.File, c goals.Choice, around fence.Surroundings) (h goa
 	}
 	h.Registration = fence.Registration{Path: pathname.Resolve(path, ""), Project: pathname.Resolve(projectOf(path), "")}
 	if !pathname.Exists(h.Registration.Project) {
-		return h, hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the project that --registry names does not exist")
+		return h, hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the project that --registry names does not exist").
+			WithRemedy("check the project out there, or correct --registry")
 	}
 	id, err := chooseGoal(file, c.GoalID, h.Registration.Project)
 	if err != nil {
@@ -74,7 +75,8 @@ func chooseGoal(file *backup.File, id, project string) (string, error) {
 	case len(candidates) != 1:
 		return "", hold.Refuse(hold.KindUsage, goals.GoalOpen, "the backup has %d Goals; choose one with --goal-id: %.2000s", len(file.IDs), names)
 	case !slices.Contains(file.IDs, candidates[0]):
-		return "", hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no Goal %q, only %.2000s", id, names)
+		return "", hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no Goal %q, only %.2000s", id, names).
+			WithRemedy("give one of these ids as --goal-id, or use another backup")
 	}
 	_, err := file.Goal(candidates[0])
 	return candidates[0], err
@@ -146,8 +148,8 @@ func checkRuntimeRoot(at fence.Registration, place authority.Place) (lost bool, 
 		return false, err
 	}
 	if !pathname.Same(named, place.Root()) && isUsedByOtherGoals(r, place.GoalID(), at.Project) {
-		return false, hold.Refuse(hold.KindRefused, "two_runtime_roots", "the project's other Goals use the runtime root %s; "+
-			"make it available, or correct common_runtime_root in the registry", named)
+		return false, hold.Refuse(hold.KindRefused, "two_runtime_roots", "the project's other Goals use the runtime root %s", named).
+			WithRemedy("make it available, or correct common_runtime_root in the registry")
 	}
 	home, _ := os.UserHomeDir() // without a home folder, no root is the default
 	isDefault := homeOfDefaultRoot(named) != "" && !inAnotherHome(named, home)

@@ -56,6 +56,9 @@ func (x *restore) refuseIfNothingToRestore(context.Context) error {
 		state += "; it has " + screen.Count(later, "later commit")
 	}
 	refusal := hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s %s", x.goal.ID, state)
+	if x.unrestorable == "" && len(others) == 0 {
+		refusal.Remedy = "to look at the backup, restore it in another folder with another --runtime-root"
+	}
 	if finding != "" {
 		refusal.Err = &NothingMissingError{State: state, finding: finding}
 	}

@@ -199,7 +199,8 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 		return err
 	}
 	if registry.IsRemote(x.goal.Entry) {
-		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup's registry says that another host had the authority of Goal %s", x.goal.ID)
+		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup's registry says that another host had the authority of Goal %s", x.goal.ID).
+			WithRemedy("restore a backup that was made on that host")
 	}
 	x.plan, x.earlierRestore = newPlan(x.f, x.r), x.findEarlierRestore()
 	x.plan.Source = cutover.PlanSide{Kind: kindBackup, Place: x.file.SHA256.String()}
@@ -400,7 +401,8 @@ func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Re
 		if now, err := destinationFingerprint(ctx, x.f, x.stateFile); err != nil {
 			return err
 		} else if now != x.plan.Limits["replaces"] {
-			return hold.Refuse(hold.KindConflict, "plan_changed", "the Goal's store or state file changed while the backup was read; stop its agents")
+			return hold.Refuse(hold.KindConflict, "plan_changed", "the Goal's store or state file changed while the backup was read").
+				WithRemedy("stop this host's agents")
 		}
 		if lost := x.here.lostServer; lost != nil {
 			if err := lost.GiveUp(x.f.Goal(), x.plan.Accepted); err != nil {

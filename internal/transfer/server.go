@@ -75,8 +75,8 @@ func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record
 		case now.Fence != "":
 			return nil
 		case now.Open:
-			return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "the Goal is open in PostgreSQL, where %s owns it; "+
-				"if that machine has given the server up, run adopt there to close it, and restore again", now.LeadName)
+			return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "the Goal is open in PostgreSQL, where %s owns it", now.LeadName).
+				WithRemedy("if that machine has given the server up, run adopt there to close it, and restore again")
 		}
 	}
 	lost, err := reconcile.AskWhetherLost(ctx, x.f.Goal(), x.here.status.Manifest, away.Store, x.r.Accept)
@@ -97,8 +97,8 @@ func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record
 func (x *restore) compareWithServer() error {
 	shared, end := x.here.server.Shared(x.history.digests), x.history.End.Cursor
 	if shared == 0 || shared < end && x.file.HandOver {
-		return hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, with other commits than the backup has; "+
-			"to replace it, hand it over or roll it back first", x.goal.ID)
+		return hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, with other commits than the backup has", x.goal.ID).
+			WithRemedy("to replace it, hand it over or roll it back first")
 	}
 	x.keepsStore = true
 	if shared < x.history.workEnd {
@@ -139,7 +139,8 @@ func (x *restore) addHoldIfFromUnknownServer(ctx context.Context) error {
 		case now.Open && now.End.Cursor > 0:
 			x.serverToAdopt = &store
 			return hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, and this host has a Goal of that id, "+
-				"such as one that loopx bootstrap made; adopt the server's first, and then restore again", x.goal.ID)
+				"such as one that loopx bootstrap made", x.goal.ID).
+				WithRemedy("adopt the server's first, and then restore again")
 		default:
 			advice = "the given server does not have it open in tenant " + store.Tenant + ", so check --postgres and --tenant"
 		}

@@ -65,7 +65,8 @@ func (x *restore) locateStateFile() error {
 		}
 	}
 	if x.stateFile = filepath.Join(at.Project, filepath.FromSlash(rest)); hasLinkBelow(at.Project, x.stateFile) {
-		return hold.Refuse(hold.KindRefused, hold.StateOutside, "a link is in the way of the state file %s", rest)
+		return hold.Refuse(hold.KindRefused, hold.StateOutside, "a link is in the way of the state file %s", rest).
+			WithRemedy("replace that link with a real folder or file")
 	}
 	return nil
 }

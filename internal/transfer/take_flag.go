@@ -125,7 +125,8 @@ func (x *restore) findQuarantinedVersions() error {
 			return nil
 		})
 		if errors.Is(err, fs.ErrNotExist) {
-			return hold.Refuse(hold.KindRefused, "file_missing", "this host's quarantine has no %s; prune may have removed it", source)
+			return hold.Refuse(hold.KindRefused, "file_missing", "this host's quarantine has no %s; prune may have removed it", source).
+				WithRemedy("give --take backup or --take host instead")
 		} else if err != nil {
 			return err
 		}

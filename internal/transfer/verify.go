@@ -97,7 +97,8 @@ func (v *VerifiedGoal) audit(ctx context.Context, history authority.Auditor) err
 	case err != nil:
 		return err
 	case v.Cursor == 0:
-		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the store in the backup has no commit")
+		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the store in the backup has no commit").
+			WithRemedy("use another backup")
 	case canonical.Text(canonical.Member(newest, "goal_id")) != v.GoalID:
 		return hold.Refuse(hold.KindRefused, "backup_invalid", "the history in the backup is that of another Goal")
 	}

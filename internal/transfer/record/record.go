@@ -174,7 +174,8 @@ func (r *Record) Called() string {
 // Refusal returns the error for a new command that is started while the record is open.
 func (r *Record) Refusal() error {
 	if r.State == HandedOver {
-		return hold.Refuse(hold.KindRefused, "handed_over", "Goal %s was handed over on %s", r.GoalID, r.At.Format(time.DateOnly))
+		return hold.Refuse(hold.KindRefused, "handed_over", "Goal %s was handed over on %s", r.GoalID, r.At.Format(time.DateOnly)).
+			WithRemedy("work on the Goal on the machine that restored it, or hand it back from there; if the file was never restored, abort takes the Goal back")
 	}
 	return hold.Refuse(hold.KindUnproved, "step_unfinished", "%s that operation %s began did not finish", r.Called(), r.OperationID)
 }

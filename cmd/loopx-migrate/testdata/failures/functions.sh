@@ -61,3 +61,8 @@ right_url() { LOOPX_MIGRATE_POSTGRES=$URL; }
 # The tests share a server, so a case stops it by removing its own link to the socket.
 start_server() { ln -s "$SOCKETS" "$LINK" && LOOPX_MIGRATE_POSTGRES="postgres://$ROLE@/$DATABASE?host=$LINK&port=$PORT"; }
 stop_server() { rm "$LINK"; }
+
+backed_up() { run export --to backup:"$HOME/shop.tar.gz"; }
+SELECTOR="$HOME/runtime/authority/provider-*.json"
+# without_manifest leaves the Goal as LoopX's own migration does.
+without_manifest() { rm -r $MIGRATION; }
