@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/advicetest"
 )
 
 // answerLogVariable names a file to which every answer of the program under test is appended, as one line of JSON.
@@ -16,40 +18,7 @@ const answerLogVariable = "TEST_ANSWER_LOG"
 // exitBadAdvice is the exit status of the program under test if its answer does not pass the check.
 const exitBadAdvice = 99
 
-// answerRecord is one answer in both of its forms, whichever of them the command has printed.
-type answerRecord struct {
-	Typed   []string // the global flags and the command, as parsed
-	Output  string   // the screen on standard output
-	Failure string   // the screen on standard error
-	JSON    json.RawMessage
-}
-
-// scriptedAnswer is what a script reads of an answer.
-type scriptedAnswer struct {
-	Command  string
-	Exit     int
-	Reason   string `json:"reason_code"`
-	Sentence string
-	Next     *scriptedStep
-	Ways     []scriptedStep
-}
-
-type scriptedStep struct {
-	Argv  []string
-	Shell string
-	Need  string
-	Ends  string `json:"ends_on"`
-}
-
-// steps returns the next steps. Some answers have a next command and no list.
-func (a scriptedAnswer) steps() []scriptedStep {
-	if len(a.Ways) == 0 && a.Next != nil {
-		return []scriptedStep{*a.Next}
-	}
-	return a.Ways
-}
-
-// runAndCheckAnswer runs a command as the program does, and then examines its answer.
+// runAndCheckAnswer runs a command as the program does, and then checks its answer against the rules for advice.
 func (e *env) runAndCheckAnswer(ctx context.Context, args []string) int {
 	exit := e.runWithHardTimeout(ctx, args)
 	if e.finishedBy.Load() != finishedByCommand || e.answer.Shown || e.answer.Raw != nil {
@@ -57,7 +26,7 @@ func (e *env) runAndCheckAnswer(ctx context.Context, args []string) int {
 	}
 	record, err := e.recordAnswer()
 	if err == nil {
-		err = record.appendTo(os.Getenv(answerLogVariable))
+		err = errors.Join(appendToLog(os.Getenv(answerLogVariable), record), advicetest.Check(record))
 	}
 	if err != nil {
 		_, _ = fmt.Fprintf(e.stderr, "\nTEST HARNESS: %v\n", err) // the exit status fails the test
@@ -66,7 +35,7 @@ func (e *env) runAndCheckAnswer(ctx context.Context, args []string) int {
 	return exit
 }
 
-func (e *env) recordAnswer() (answerRecord, error) {
+func (e *env) recordAnswer() (advicetest.Record, error) {
 	var output, failure, object strings.Builder
 	printer := e.printer()
 	printer.Stdout = &output
@@ -74,7 +43,7 @@ func (e *env) recordAnswer() (answerRecord, error) {
 	textErr := printer.Text(e.answer)
 	printer.Stdout = &object
 	jsonErr := printer.JSON(e.answer)
-	record := answerRecord{
+	record := advicetest.Record{
 		Typed:   slices.Concat(e.typedGlobals, e.words),
 		Output:  output.String(),
 		Failure: failure.String(),
@@ -83,7 +52,7 @@ func (e *env) recordAnswer() (answerRecord, error) {
 	return record, errors.Join(textErr, jsonErr)
 }
 
-func (r answerRecord) appendTo(path string) error {
+func appendToLog(path string, r advicetest.Record) error {
 	if path == "" {
 		return nil
 	}

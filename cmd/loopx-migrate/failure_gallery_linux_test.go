@@ -18,6 +18,7 @@ import (
 	"golang.org/x/tools/txtar"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/advicetest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
@@ -142,6 +143,10 @@ func (h *galleryHost) failAndFollow(c galleryCase) string {
 
 	h.Sh(inGalleryShell("set -e\n" + c.fields["remedy"]))
 	next := firstPrintedCommand(failed.Text)
+	if c.fields["accepts"] != "" {
+		commands := advisedCommand.FindAllStringSubmatch(failed.Text, -1)
+		next = commands[len(commands)-1][1]
+	}
 	if corrected := c.fields["corrected"]; corrected != "" || c.fields["ends"] == "" {
 		assert.Empty(h.T, next, "no command can help")
 		next = corrected
@@ -157,14 +162,14 @@ func (h *galleryHost) describeAnswerForScripts(log string, exit int) string {
 	text, err := os.ReadFile(log)
 	require.NoError(h.T, err)
 	lines := slices.Collect(strings.Lines(string(text)))
-	var record answerRecord
+	var record advicetest.Record
 	require.NoError(h.T, json.Unmarshal([]byte(lines[len(lines)-1]), &record))
-	var a scriptedAnswer
+	var a advicetest.Answer
 	require.NoError(h.T, json.Unmarshal(record.JSON, &a))
 	assert.Equal(h.T, exit, a.Exit)
 
 	described := fmt.Sprintf("[exit status %d: %s]\n", exit, a.Reason)
-	for _, step := range a.steps() {
+	for _, step := range a.Steps() {
 		described += "[step: " + strings.TrimPrefix(step.Shell, "loopx-migrate ") + "]\n"
 		if step.Need != "" {
 			described += "[  need: " + step.Need + "]\n"
@@ -173,8 +178,8 @@ func (h *galleryHost) describeAnswerForScripts(log string, exit int) string {
 	return described
 }
 
-// followCommands runs a command, and then the first that each screen prints, until one prints the text ends. All
-// must succeed. It returns their names.
+// followCommands runs a command, and then the first that each screen prints, until one prints the text ends. None
+// may fail. It returns their names.
 func (h *galleryHost) followCommands(command, ends string) (names []string) {
 	const mostCommands = 8 // a preview and an execution of each stage
 	for range mostCommands {
@@ -183,7 +188,10 @@ func (h *galleryHost) followCommands(command, ends string) (names []string) {
 		}
 		names = slices.Compact(append(names, commandIn(strings.Fields(command))))
 		r := h.runPrintedCommand(filledIn(command))
-		if !assert.Zero(h.T, r.Exit, "%s\n%s", command, r.Text) || strings.Contains(r.Unwrapped(), ends) {
+		isHeldAdoption := strings.Contains(r.Text, "loopx-migrate adopt --accept") // adopt changes nothing unasked
+		reportsBlockedGoal := command == "loopx-migrate status" && r.Exit == 6
+		succeeded := isHeldAdoption || reportsBlockedGoal || assert.Zero(h.T, r.Exit, "%s\n%s", command, r.Text)
+		if !succeeded || strings.Contains(r.Unwrapped(), ends) {
 			return names
 		}
 		command = firstPrintedCommand(r.Text)
@@ -217,6 +225,7 @@ var varyingTexts = [][2]string{
 	{`\.tmp-[0-9a-f-]+`, ".tmp"},
 	{`\d{4}-\d\d-\d\d[ T]\d\d:\d\d(:[\d.]+Z?)?`, "2026-03-01 14:30"},
 	{`, \d{4}-\d\d-\d\d;`, ", 2026-03-01;"},
+	{`over on \d{4}-\d\d-\d\d`, "over on 2026-03-01"},
 	{`for another [\dhms]+`, "for another 5m0s"},
 	{`since (\d+ \w+ )?\d\d:\d\d \([^)]*\)`, "since 14:30 (2 s)"},
 	{`(process |PID |\[)\d+`, "${1}4242"},
