@@ -36,6 +36,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/hiddenstore"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -187,7 +188,7 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 	flow, release := g.flowWithConnectionPool()
 	defer release()
 	flow.Stores = store.Memoized(flow.Stores)
-	s, err := examine(flow, ctx)
+	s, err := examine(flow, reconcile.WithBriefWaits(ctx))
 	if err != nil {
 		return s, asAPIError(err)
 	}

@@ -76,6 +76,9 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	}
 	flow, release := g.flowWithConnectionPool()
 	defer release()
+	if r.Command == Prune || r.Command == Export && !r.HandOver {
+		ctx = reconcile.WithBriefWaits(ctx)
+	}
 	previewsTarget := !r.Execute && r.Command != cutover.CommandAdopt // adopt --to names where the Goal already is
 	if previewsTarget {
 		if err := servertarget.Check(ctx, *flow.Goal(), r.To.Server, r.To.Tenant); err != nil {
