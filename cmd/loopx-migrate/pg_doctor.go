@@ -129,6 +129,10 @@ func explainRefusedInstallation(ctx context.Context, server pgstore.Server, err 
 	}
 	checks, _ := pgstore.Doctor(ctx, server, pgstore.DoctorOptions{}) // without them, the server's own refusal stands
 	at := slices.IndexFunc(checks, isFailed(capability.TableOwnersCheck))
+	if at < 0 && checks != nil { // the role can log in. The usual remedy for a missing privilege is this very command
+		return hold.AsRefusal(err).WithRemedy("connect as the owner of the database and its tables; " +
+			"a role that the command names must exist, unless that owner may create roles")
+	}
 	if at < 0 {
 		return err
 	}
