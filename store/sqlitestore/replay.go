@@ -28,19 +28,6 @@ func (p *replayer) reset(cursor uint64, digest string, state []byte) (err error)
 	return err
 }
 
-// startAtCheckpoint positions the replayer at a checkpoint, after checking it against the row's state digest and
-// commit digest. As in LoopX, the row's own delta and parent are not checked.
-func (p *replayer) startAtCheckpoint(r record, checkpoint []byte, digest string) error {
-	sum := authority.DigestOf(checkpoint)
-	if !digestEquals(sum, digest) || digest != r.state {
-		return violation(checkpointDigest).Field("checkpoints.projection_digest").At(r.cursor)
-	}
-	if err := p.verifyCommitDigest(r, checkpoint); err != nil {
-		return err
-	}
-	return p.reset(r.cursor, digest, checkpoint)
-}
-
 // verifyNext applies the next row and verifies its cursor, parent, state digest and commit digest.
 func (p *replayer) verifyNext(r record) error {
 	next, err := p.nextState(r)
@@ -146,32 +133,6 @@ func objectColumn(name string, from any) ([]byte, bool, error) {
 		return nil, false, violation("SQLite " + columnInWords(name) + " must be an object").Field(name)
 	}
 	return text, respelled, nil
-}
-
-// verifyRange passes the rows from first to last to visit, verifying every row from the preceding checkpoint on.
-// visit's arguments are valid only until it returns.
-func (s *session) verifyRange(ctx context.Context, first, last uint64, visit func(record, []byte) error) (err error) {
-	start := checkpointFor(first)
-	projection, digest, _, err := s.readCheckpoint(start)
-	if err != nil {
-		return err
-	}
-	p := replayer{identity: s.identity, cursor: start - 1}
-	err = s.eachRecord(ctx, start, last, func(r record) error {
-		if r.cursor == start {
-			err = p.startAtCheckpoint(r, projection, digest)
-		} else {
-			err = p.verifyNext(r)
-		}
-		if err == nil && r.cursor >= first {
-			err = visit(r, p.state)
-		}
-		return err
-	})
-	if err == nil && p.cursor != last {
-		err = violation(notContiguous).Field("commits.cursor").At(p.cursor + 1)
-	}
-	return err
 }
 
 // eachRecord decodes and visits the existing rows from first to last.
