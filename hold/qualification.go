@@ -52,6 +52,6 @@ func (d Demand) qualificationHolds(p Promotion) []Hold {
 var unsuitableQualificationDetails = map[string]string{
 	"another_store":    "the qualification measured another kind of store; run qualify for this kind",
 	"another_machine":  "the qualification was made on another machine or file system; run qualify here",
-	"budget_exceeded":  "the qualification exceeded a budget: this machine is too slow",
+	"budget_exceeded":  "the qualification exceeded a budget; its ledger.html names the likely cause",
 	"nothing_measured": "the qualification measured no budget; run qualify without --history",
 }

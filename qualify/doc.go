@@ -4,5 +4,5 @@
 //
 // [Run] measures the parts of the qualification in order and saves the [Ledger] after each, so that an interrupted
 // run continues with the next part. [Ledger.Judge] compares the measurements with the budgets, and marks each
-// budget as passed, failed or missing.
+// budget as passed, failed or missing. [Ledger.LikelyCause] infers from the latencies why a budget failed.
 package qualify

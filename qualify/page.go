@@ -53,7 +53,7 @@ func (b Budget) Found() string {
 func (l *Ledger) renderPage() ([]byte, error) {
 	p := l.Profile
 	s := page.Sheet{Title: "Qualification of " + p.Store, Badge: string(l.Result), Good: l.Result == Passed, Bad: l.Result == Failed,
-		Summary: l.Sentence(),
+		Summary: l.Sentence() + " They measure " + Scope + ".",
 		About:   fmt.Sprintf("%s on %s, %d CPUs (%s), file system %s", p.Program, p.Platform, p.CPUs, p.Machine, p.FileSystem),
 		Tones:   map[string]string{string(Passed): "yes", string(Failed): "no", string(Missing): "so"},
 		Footer:  "Measured up to " + l.UpdatedAt.Format(time.DateTime) + " UTC. The numbers are in " + ledgerName + " beside this page."}
@@ -72,7 +72,11 @@ func (l *Ledger) renderPage() ([]byte, error) {
 func (l *Ledger) budgetTable() page.SheetTable {
 	t := page.SheetTable{Title: "Budgets", Caption: "For projections of 64 KiB. Each is judged alone.", Head: []string{"budget", "outcome", "limit", "measured"}}
 	for _, b := range l.Budgets {
-		t.Rows = append(t.Rows, []string{b.About, string(b.Outcome), b.Figure(b.Limit), b.Found()})
+		found := b.Found()
+		if likely := l.LikelyCause(b); likely != "" {
+			found += " (likely cause: " + likely + ")"
+		}
+		t.Rows = append(t.Rows, []string{b.About, string(b.Outcome), b.Figure(b.Limit), found})
 	}
 	return t
 }

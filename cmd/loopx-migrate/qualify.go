@@ -9,7 +9,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/qualify"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -45,8 +44,8 @@ func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.A
 	}
 	a := &answer.Answer{Status: answer.Done, Sentence: ledger.Sentence(), Tables: view.Qualification(ledger)}
 	a.Fact("qualification", ledger)
-	if err == nil && ledger.Result == qualify.Failed {
-		err = hold.Refuse(hold.KindDiffers, "budget_exceeded", "%s", ledger.Sentence())
+	if err == nil {
+		err = ledger.Err()
 	}
 	return a, err
 }
