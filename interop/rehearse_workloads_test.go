@@ -51,6 +51,17 @@ func TestMarkdownArmHasTheTodosThatLoopXWrites(t *testing.T) {
 	}
 }
 
+// LoopX 1.2.0 cannot open a new journal, and knows fewer fields of a Todo than later releases.
+func TestRehearsalAddsAJournalThatLoopXCannotOpen(t *testing.T) {
+	t.Parallel()
+	d := newInstalledGoal(t, "1.2.0")
+
+	a := d.migrate("rehearse", "--operations=1", "--no-loopx-check").OK(t)
+
+	assert.Equal(t, []any{"sqlite"}, a.At("facts", "rehearsal", "plan", "target_kinds"))
+	assert.Contains(t, a.Text, `"added": true`)
+}
+
 // markdownTwin is a Goal on which LoopX's commands repeat the operations of a workload.
 type markdownTwin struct {
 	*installedGoal

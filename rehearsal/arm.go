@@ -17,7 +17,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -149,9 +148,6 @@ func (r *run) createArm(ctx context.Context, a *arm) (err error) {
 		return err
 	}
 	a.flow.LoopX = cmp.Or(a.flow.LoopX, r.installed)
-	if a.isAdded { // agents will never use this store, so what LoopX needs for it is no hold
-		a.flow.LoopX = &loopx.Installation{Program: loopx.None}
-	}
 	a.flow.Tenant = cmp.Or(a.goalCopy.tenant, a.flow.Tenant)
 	if a.kind != authority.KindPostgreSQL && a.goalCopy.tenant == "" {
 		// Otherwise it would mistake the PostgreSQL arm for another runtime root's copy of its Goal.
@@ -283,7 +279,7 @@ func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Req
 	request.OperationID = r.ID + "-" + request.Command // the same in every arm, because an import stores it in its row
 	preview, err := a.flow.Run(ctx, request)
 	refusal, is := errors.AsType[*hold.Refusal](err)
-	if is && len(refusal.Holds) > 0 && !slices.ContainsFunc(refusal.Holds, endsArm) {
+	if is && len(refusal.Holds) > 0 && !slices.ContainsFunc(refusal.Holds, a.isEndedBy) {
 		for _, h := range refusal.Holds {
 			request.Accept = append(request.Accept, acceptHoldOnCopy(h.Code, h.Record))
 			// The real migration's own check of LoopX clears this hold.

@@ -11,9 +11,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// endsArm reports whether a hold cannot be ignored on a copy.
-func endsArm(h hold.Hold) bool {
-	return !h.Acceptable || h.Code == loopx.TooOld || h.Code == loopx.HookMismatch
+// isEndedBy reports whether a hold cannot be ignored on this arm. Agents will never use the store of an added one.
+func (a *arm) isEndedBy(h hold.Hold) bool {
+	isUnusableByLoopX := h.Code == loopx.TooOld || h.Code == loopx.HookMismatch
+	return !h.Acceptable || isUnusableByLoopX && !a.isAdded
 }
 
 // checkMarkdownHasHead refuses Markdown files from which no head can be built, with the holds that say why.
@@ -34,7 +35,7 @@ func checkMarkdownHasHead(goal *legacy.Goal) error {
 // owner has to act.
 func (r *run) reportHolds(a *arm, holds []hold.Hold) {
 	for _, h := range holds {
-		if !endsArm(h) {
+		if !a.isEndedBy(h) {
 			continue
 		}
 		h.Local = strings.ReplaceAll(h.Local, a.goalCopy.place.Root(), r.Place.Root())

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -36,6 +37,9 @@ func (r *run) checkWorkloadFitsSource(ctx context.Context) error {
 		if o.Verb == CommitAgain && o.Cursor > r.copiedTo.Cursor+authority.Cursor(i) {
 			return r.workload.refuseLine(i, errNoSuchCommit.Error())
 		}
+		if r.kind == authority.KindLegacy && o.setsLegacyMode() {
+			return r.workload.refuseLine(i, "a Goal cannot move from Markdown files to a store in the handoff mode legacy")
+		}
 	}
 	if r.kind != authority.KindLegacy {
 		return nil
@@ -56,6 +60,19 @@ func (r *run) checkWorkloadFitsSource(ctx context.Context) error {
 	return store.restoreFiles(0)
 }
 
+func (o Operation) setsLegacyMode() bool {
+	return o.Verb == coordination.SetHandoffMode && o.arguments().Text("handoff_mode") == string(coordination.LegacyMode)
+}
+
+// arguments returns the members of With, or none if it is missing or invalid.
+func (o Operation) arguments() canonical.Map {
+	with, err := canonical.Append(nil, o.With)
+	if err != nil {
+		return nil
+	}
+	return canonical.MapOf(with)
+}
+
 // whyNotExpressible says why Markdown files cannot take an operation, or returns "" if the error has another cause.
 func whyNotExpressible(o Operation, err error) string {
 	var field string
@@ -72,8 +89,7 @@ func whyNotExpressible(o Operation, err error) string {
 	case !isHeld:
 		return ""
 	}
-	with, _ := canonical.Append(nil, o.With) // an operation without arguments has no value to show
-	if value := canonical.MapOf(canonical.MapOf(with)["set"])[field]; value != nil {
+	if value := canonical.MapOf(o.arguments()["set"])[field]; value != nil {
 		return fmt.Sprintf("Markdown files cannot hold %s as the %s of %s", jsondiff.Readable(value), field, o.TodoID)
 	}
 	return fmt.Sprintf("Markdown files cannot hold the result of %s: %s", o.Verb, err)

@@ -64,7 +64,9 @@ func TestWhatMarkdownCannotHoldIsRefusedBeforeAnyArmIsMade(t *testing.T) {
 		`"soon" as the priority`: createLine("todo_w_1", `"text":"Paint","priority":"soon"`),
 		`"Other" as the title`:   createLine("todo_w_1", `"text":"[P1] Paint","title":"Other"`),
 		`T1 field todo_id`:       createLine("T1", `"text":"Paint"`),
-		"does not exist yet":     `{"operation_id":"w-1","op":"commit_again","cursor":2}`,
+		"the handoff mode legacy": `{"operation_id":"w-1","op":"set_handoff_mode","agent":"bob",` +
+			`"with":{"handoff_mode":"legacy"}}`,
+		"does not exist yet": `{"operation_id":"w-1","op":"commit_again","cursor":2}`,
 	} {
 		t.Run(want, func(t *testing.T) {
 			s := newTestSetup(t, authority.KindSQLite)
