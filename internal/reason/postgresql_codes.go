@@ -48,7 +48,7 @@ func init() {
 			"The rotation may or may not have happened.",
 			"Repeat the same command."),
 		failure("migration_open", 3,
-			"A migration is open.",
+			"A migration is open, or the database has the fence of a Goal that has left.",
 			"Finish or abort it; see `status`, or `pg goals` for a database."),
 		failure("loopx_migrate_in_use", 3,
 			"Fenced, candidate or quarantined Goals remain.",
