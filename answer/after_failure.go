@@ -35,6 +35,9 @@ func (l Lines) After(a *Answer) {
 	if slices.Equal(first.Argv, []string{"status"}) && first.Need == "" && isStateKnown && !a.Alone && a.Command != "status" {
 		first.hidden = true
 	}
+	if slices.Equal(first.Argv, []string{"grants"}) && a.Refusal.Reason == "principal_unknown" { // it lists no such user
+		first.hidden = true
+	}
 	if first.hidden && a.Refusal.Remedy != reason.NothingToDo { // scripts for earlier releases look for it there
 		first.Need = a.Refusal.Remedy
 	}

@@ -32,7 +32,7 @@ func Read(ctx context.Context, flow *cutover.Flow, id string) (Todo, error) {
 	m := now.Snapshot.Manifest
 	if m == nil || m.Copied == nil || m.Promotion != nil {
 		return Todo{}, hold.Refuse(hold.KindRefused, "candidate_missing", "there is no copy to read from").
-			WithRemedy("run import --follow, which makes one and keeps it up to date")
+			WithRemedy("run `import --follow --to sqlite`, which makes one and keeps it up to date")
 	}
 	copied, err := readHead(ctx, flow, flow.Goal().Store(m, side.Target), side.Staged)
 	if err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -27,8 +28,7 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 		return nil, usageError("flags_exclude", "export --all needs --to backup:FOLDER, and takes neither --hand-over nor --from")
 	}
 	if info, err := os.Stat(pathname.Expand(folder)); err != nil || !info.IsDir() {
-		return nil, hold.Refuse(hold.KindRefused, "folder_missing", "export --all writes one file for each Goal, and %s is not an existing folder", folder).
-			WithRemedy(backup.MissingFolderRemedy)
+		return e.refuseMissingBackupFolder(folder)
 	}
 	d, err := e.newDialog(c, g)
 	if err != nil {
@@ -75,6 +75,18 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 	a.Effect = a.Sentence
 	a.Show(backupsTable(rows))
 	return a, firstBackupError(a, rows)
+}
+
+// refuseMissingBackupFolder refuses a destination that is no folder. For the name of a backup's file, it advises the
+// folder of that file.
+func (e *env) refuseMissingBackupFolder(folder string) (*answer.Answer, error) {
+	refusal := hold.Refuse(hold.KindRefused, "folder_missing",
+		"export --all writes one file for each Goal, and %s is not an existing folder", folder)
+	if !hasBackupExtension(folder) {
+		return nil, refusal.WithRemedy(backup.MissingFolderRemedy)
+	}
+	toParent := append(withoutFlags(e.words, "to", "yes"), "--to="+backupScheme+filepath.Dir(folder))
+	return &answer.Answer{Next: toParent}, refusal.WithRemedy("name a folder in place of the file")
 }
 
 // findGoalsToBackUp returns a row for each Goal, and a blocked row for each registry or store whose Goals

@@ -130,8 +130,8 @@ func explainRefusedInstallation(ctx context.Context, server pgstore.Server, err 
 	checks, _ := pgstore.Doctor(ctx, server, pgstore.DoctorOptions{}) // without them, the server's own refusal stands
 	at := slices.IndexFunc(checks, isFailed(capability.TableOwnersCheck))
 	if at < 0 && checks != nil { // the role can log in. The usual remedy for a missing privilege is this very command
-		return hold.AsRefusal(err).WithRemedy("connect as the owner of the database and its tables; " +
-			"a role that the command names must exist, unless that owner may create roles")
+		return hold.AsRefusal(err).WithRemedy("have an administrator make this role the owner of the database, " +
+			"and create any role that the command names; or put the owner's role into the URL")
 	}
 	if at < 0 {
 		return err

@@ -28,7 +28,7 @@ func isBackupPath(arg string) bool {
 	if _, store := storename.Parse(scheme); store {
 		return false
 	}
-	if arg == backup.Stdio || strings.HasPrefix(arg, backupScheme) || slices.Contains([]string{".gz", ".tgz", ".tar"}, filepath.Ext(arg)) {
+	if arg == backup.Stdio || strings.HasPrefix(arg, backupScheme) || hasBackupExtension(arg) {
 		return true
 	}
 	// A connection string is never taken for a path, since the error would print its password.
@@ -41,6 +41,10 @@ func isBackupPath(arg string) bool {
 	}
 	entries, _ := os.ReadDir(pathname.Expand(arg))
 	return pathname.Exists(pathname.Expand(arg)) && !isStore(arg) && !slices.ContainsFunc(entries, func(entry os.DirEntry) bool { return isStore(entry.Name()) })
+}
+
+func hasBackupExtension(path string) bool {
+	return slices.Contains([]string{".gz", ".tgz", ".tar"}, filepath.Ext(path))
 }
 
 // backupRow is one Goal of a backup, and the reason why it cannot be restored, if there is one.

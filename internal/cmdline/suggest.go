@@ -229,6 +229,9 @@ func (r *parser) strayArgumentError(command *Command, value string, at int) *Err
 	} else if command.findFlag("left") != nil && r.endOfArguments(at) == at+2 {
 		e.Sentence += "; the stores are named by --left and --right"
 		e.Meant = slices.Concat(r.typed[:at], []string{"--left", value, "--right"}, r.typed[at+1:])
+	} else if len(strings.Fields(command.Arguments)) == 1 { // as after a pattern that matches several files
+		e.Sentence = fmt.Sprintf("%s takes one %s, and got %d arguments; choose one",
+			command.Name, strings.Trim(command.Arguments, "[]"), len(r.arguments))
 	}
 	return e
 }

@@ -10,7 +10,7 @@ func init() {
 			acceptIf("agents use another installation of LoopX"),
 		failure("gateway_socket_unusable", 3, "The socket path or the port is in use, or cannot be opened.", "Stop the program that uses it, bring the address up, or choose another --socket or --listen.").explainOnly(),
 		failure("gateway_directory_unusable", 3, "The directory for the hook cannot be created, or other users can change it.", "Correct its owner and mode, or set another TMPDIR."),
-		failure("gateway_unreachable", 7, "The local gateway, or the service on another host, does not answer. Nothing was written.", "Start it and check the network, or run the agent with loopx-migrate exec."),
+		failure("gateway_unreachable", 7, "The local gateway, or the service on another host, does not answer. Nothing was written.", "Start `loopx-migrate gateway` on the host that serves the Goal, with `--listen` if that is another host, and check the network."),
 		note("gateway_user_not_admitted", "The gateway refused the operating-system user that runs LoopX.", "Restart the gateway with --allow-user for that user."),
 		failure("gateway_goal_not_served", 3, "The gateway's runtime root does not have this Goal in a store, or its selector names another tenant or store identity.", "Run `loopx-migrate status` for that root. A gateway of another user needs a current copy of the selector."),
 		note("gateway_busy", "The call waited too long for other calls or writers. Nothing was written.", "Run the LoopX command again, and check the server's load."),

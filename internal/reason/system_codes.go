@@ -61,8 +61,11 @@ func init() {
 		failure("owner_grant", 3,
 			"The grant of the runtime root's owner cannot be changed.",
 			"Change the directory's owner instead.").adviseCommand("grants"),
-		failure("already_granted no_such_grant", 3,
-			"The grants are already as requested.",
-			"See `grants`.").adviseCommand("grants"),
+		failure("already_granted", 3,
+			"The user or host has access already.",
+			"Nothing to do.").adviseCommand("grants").fulfilled(),
+		failure("no_such_grant", 3,
+			"The user or host has no access.",
+			"Check the name.").adviseCommand("grants"),
 	)
 }

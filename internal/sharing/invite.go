@@ -80,7 +80,7 @@ func Revoke(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 		if host := hosts.Named(r.Principal); host != nil && host.RevokedAt.IsZero() {
 			return host, nil
 		}
-		return nil, hold.Refuse(hold.KindRefused, "no_such_grant", "no host named %s has access; grants lists them", r.Principal)
+		return nil, hold.Refuse(hold.KindRefused, "no_such_grant", "no host named %s has access", r.Principal)
 	}
 	return f.Once(ctx, r, cutover.Deed{
 		Plan: func(context.Context) (cutover.Plan, error) {
