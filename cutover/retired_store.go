@@ -61,7 +61,8 @@ func (f *Flow) findWritesToRetiredStore(ctx context.Context, s *Status, sourceEr
 	}
 	remedy := ""
 	if m.Source.Tenant != "" && m.Phase == manifest.PhasePromoted {
-		remedy = ". If that database is gone for good, run `loopx-migrate prune --accept rollback_given_up --reason WHY --confirm`"
+		remedy = ". If that database has moved, " + reconcile.AdviseRecordingAddress("URL") +
+			"; if it is gone for good, run `loopx-migrate prune --accept rollback_given_up --reason WHY --confirm`"
 	}
 	switch {
 	case m.Final():

@@ -220,6 +220,27 @@ func TestServerThatTheGoalHasLeftIsAskedBrieflyAndCanBeGivenUp_Slow(t *testing.T
 	clitest.Await(t, "status reports the write", func() bool { return m.Shell("loopx-migrate status").Exit != 0 })
 }
 
+func TestRowsThatAGoalHasLeftAreFollowedUntilItsRollbackIsGivenUp_Slow(t *testing.T) {
+	t.Parallel()
+	m := newServerUserInPostgreSQL(t).withoutURL()
+	m.Sh("loopx-migrate cutover --to sqlite --max-stall 5m --yes")
+	renamed := m.renameDatabase(t)
+	m.Expect("loopx-migrate status", 0, "adopt --all --postgres URL")
+	m.Sh("loopx-migrate adopt --all --yes --postgres " + m.address(renamed) + " && loopx-migrate rollback")
+
+	renamed.Exec(t, `SELECT set_config('loopx_migrate.pass', fence_id, FALSE) FROM loopx_control_plane.loopx_migrate_fences;
+		DELETE FROM loopx_control_plane.authority_heads; DELETE FROM loopx_control_plane.loopx_migrate_seals`)
+	clitest.Await(t, "status reports the deleted rows", func() bool { return m.Shell("loopx-migrate status").Exit != 0 })
+	m.Sh("loopx-migrate prune --accept rollback_given_up --reason deleted --yes")
+
+	m.Sh("loopx-migrate status")
+}
+
+func TestQuestionOfTheHookSaysWhatItDoes(t *testing.T) {
+	assert.Equal(t, "Install the hook", chooseImperative("hook", []string{"hook"}))
+	assert.Equal(t, "Remove the hook", chooseImperative("hook", []string{"hook", "--remove"}))
+}
+
 func TestCopiedDatabaseWithAGoalThatHasLeft_Slow(t *testing.T) {
 	t.Parallel()
 	m := newServerUserInPostgreSQL(t)
