@@ -163,3 +163,26 @@ func TestConcurrentReadStopsEarly(t *testing.T) {
 	})
 	require.ErrorIs(t, err, context.Canceled)
 }
+
+// These states shrink, so each would fit into the buffer of the checkpoint, whose unchanged member they still need.
+func TestConcurrentReadKeepsTheCheckpointIntact(t *testing.T) {
+	const commits = 2 * maxPendingRows
+	s := openStore(t, emptyDatabase(t, fixture.HistoryGoal, identitySmall))
+	unchanged := strings.Repeat("0123456789", minConcurrentBytes/10+1)
+	var states []string
+	var revision authority.Revision
+	for i := range commits {
+		state := fmt.Sprintf(`{"a":%q,"b":%q}`, strings.Repeat("x", commits-i), unchanged)
+		applied, err := s.Commit(t.Context(), authority.CommitRequest{Expected: revision, OperationID: fmt.Sprint("op-", i),
+			Events: []byte("[]"), Projection: []byte(state), Receipts: []byte("[]")})
+		require.NoError(t, err)
+		revision = applied.Revision
+		states = append(states, state)
+	}
+	page, err := s.Scan(t.Context(), 0, commits)
+	require.NoError(t, err)
+	require.Len(t, page.Transactions, commits)
+	for i, got := range page.Transactions {
+		require.Equal(t, states[i], string(got.Projection))
+	}
+}
