@@ -66,7 +66,8 @@ func (l Lines) listAcceptedHolds(a *Answer, argv []string) (codes []string) {
 		code, _, _ := strings.Cut(value, ":")
 		isStanding := slices.ContainsFunc(standing, func(h hold.Hold) bool { return h.Code == code })
 		isTyped := l.wasTyped("--accept="+code) || l.wasTyped("--accept="+value)
-		isOffered := isStanding || slices.Contains(flagValues(argv, "--reason"), ReasonToFill)
+		// Any other acceptance was given in a dialog. The holds of --all belong to its Goals, and not to its refusal.
+		isOffered := isStanding || l.wasTyped("--all") || slices.Contains(flagValues(argv, "--reason"), ReasonToFill)
 		if isOffered && !isTyped && !slices.Contains(codes, code) {
 			codes = append(codes, code)
 		}

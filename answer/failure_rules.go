@@ -57,6 +57,9 @@ func rulesThatCorrectTheCommand() []failureRule {
 				return f.hasReason(string(pgstore.ReasonTenant)) && f.Tenant == "" && f.knownTenant() != ""
 			},
 			step: func(f failure) Way { return Way{Argv: append([]string{"--tenant=" + f.knownTenant()}, f.Words...)} }},
+		{name: "an acceptance was not filled in",
+			applies: func(f failure) bool { return f.hasReason(Unowned) && slices.Equal(ToFill(f.Words), f.Words) },
+			step:    func(f failure) Way { return Way{Argv: f.Words, Need: "fill in --owner and --reason"} }},
 		{name: "an acceptance lacks its owner or reason",
 			applies: func(f failure) bool { return f.hasReason(Unowned) },
 			step:    func(f failure) Way { return Way{Argv: ToFill(f.Words)} }},

@@ -5,6 +5,7 @@ package report
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -140,7 +141,8 @@ func loadRehearsal(c *evidence.Contents, path string) error {
 		return unreachableError("rehearsal_unreachable", "--rehearsal cannot be read", err)
 	}
 	if c.Rehearsal, err = evidence.DecodeRehearsal(text); err != nil {
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: "rehearsal_invalid", Sentence: err.Error(), Err: err}
+		return &hold.Refusal{Kind: hold.KindRefused, Reason: "rehearsal_invalid", Err: err,
+			Sentence: filepath.Base(path) + " is no result of a rehearsal, or was edited"}
 	}
 	if c.Rehearsal.GoalID != c.GoalID {
 		return hold.Refuse(hold.KindRefused, "rehearsal_of_another_goal",

@@ -78,7 +78,8 @@ func planPath(dir string) string { return filepath.Join(dir, "plan.json") }
 func ReadPlan(dir string) (p Plan, err error) {
 	text, err := system.ReadFile(planPath(dir))
 	if errors.Is(err, fs.ErrNotExist) {
-		return p, hold.Refuse(hold.KindRefused, "soak_missing", "there is no soak in the folder of --dir; soak start begins one")
+		return p, hold.Refuse(hold.KindRefused, "soak_missing", "there is no soak in the folder %s", dir).
+			WithRemedy("give --dir the folder that `soak start` used")
 	}
 	if err := manifest.CheckFormat("plan.json", text, PlanSchema); err != nil {
 		return p, err

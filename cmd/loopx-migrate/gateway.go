@@ -223,7 +223,7 @@ func lookUpUserIDs(names []string) (ids []int, err error) {
 			}
 		}
 		if err != nil || id < 0 {
-			return nil, usageError("flag_value", "--allow-user %q is not a local user; give the numeric user id", name)
+			return nil, usageError("flag_value", "--allow-user %q is not a local user; correct the name, or for a directory account give its numeric id", name)
 		}
 		ids = append(ids, id)
 	}

@@ -46,9 +46,13 @@ func Listen(path string) (*net.UnixListener, error) {
 	}
 	removeStaleSocket(path)
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: path})
+	if errors.Is(err, syscall.EADDRINUSE) && ping(path) == nil {
+		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "%q is in use by a running gateway", path).
+			WithRemedy("let agents use that gateway, or stop it first; a second one needs another --socket")
+	}
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "%q is in use by a running gateway or another file", path).
-			WithRemedy("give --socket another path, unless the gateway that you want already runs there")
+		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "%q is in use by another program or file", path).
+			WithRemedy("give --socket another path")
 	}
 	if err != nil {
 		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "cannot create the socket: %s", err).
