@@ -32,7 +32,7 @@ func (r *run) locateMarkdownDifferences(ctx context.Context) error {
 }
 
 // locateDifference sets the first commit after which the difference's Todo differs between the files and its store.
-// If there is none, only the way in which the files spell the Todo differs, and it sets the last commit that changed it.
+// If there is none, only the Todo's spelling in the files differs, and it sets the last commit that changed it.
 func (r *run) locateDifference(ctx context.Context, files *filesStore, d *parity.Difference) {
 	at := slices.IndexFunc(r.arms, func(a *arm) bool { return a.role == migrated && d.Values[a.name] != "" })
 	if at < 0 {

@@ -50,7 +50,11 @@ type todoEdit struct {
 // prepareEdit normalizes the values that an operation sets, and adds the fields that follow from them. What LoopX would
 // refuse stays as it is, for the arms to refuse or store.
 func prepareEdit(o Operation, with canonical.Map, state head.Head) []byte {
-	e := todoEdit{todo: state.Todos.Of(o.TodoID), set: canonical.MapOf(with["set"]), clear: canonical.Texts(with["clear"])}
+	e := todoEdit{
+		todo:  state.Todos.Of(o.TodoID),
+		set:   canonical.MapOf(with["set"]),
+		clear: canonical.Texts(with["clear"]),
+	}
 	for key, value := range e.set {
 		if normal := legacy.NormalizeField(key, value); normal != nil {
 			e.set[key] = normal

@@ -38,7 +38,7 @@ func (r *run) checkWorkloadFitsSource(ctx context.Context) error {
 			return r.workload.refuseLine(i, errNoSuchCommit.Error())
 		}
 		if r.kind == authority.KindLegacy && o.setsLegacyMode() {
-			return r.workload.refuseLine(i, "a Goal cannot move from Markdown files to a store in the handoff mode legacy")
+			return r.workload.refuseLine(i, "no store that comes from Markdown files takes the handoff mode legacy")
 		}
 	}
 	if r.kind != authority.KindLegacy {
@@ -61,7 +61,8 @@ func (r *run) checkWorkloadFitsSource(ctx context.Context) error {
 }
 
 func (o Operation) setsLegacyMode() bool {
-	return o.Verb == coordination.SetHandoffMode && o.arguments().Text("handoff_mode") == string(coordination.LegacyMode)
+	mode := coordination.Mode(o.arguments().Text("handoff_mode"))
+	return o.Verb == coordination.SetHandoffMode && mode == coordination.LegacyMode
 }
 
 // arguments returns the members of With, or none if it is missing or invalid.
