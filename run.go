@@ -116,7 +116,7 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 // refuseTargetServer ends the preview of a move from PostgreSQL to a target that is not known to be the same store. It
 // reports the Goal's health in its own database, unless that does not let this command in.
 func refuseTargetServer(ctx context.Context, flow *cutover.Flow, r Request, err error) (Result, error) {
-	toSQLite := cutover.Way{Do: Request{Command: Cutover, To: Target{Kind: SQLite}}, Ends: SQLite}
+	toSQLite := cutover.Way{Do: Request{Command: Cutover, To: Target{Kind: SQLite}, MaxStall: r.MaxStall}, Ends: SQLite}
 	toSQLite.Need = "make sure that this database and tenant are the intended ones; " +
 		"if they are, repeat this command once the Goal is in SQLite"
 	if servertarget.Check(ctx, *flow.Goal(), flow.Server, "") != nil {

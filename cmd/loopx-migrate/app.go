@@ -92,7 +92,9 @@ func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals)
 		if e.asSubcommand == nil && !c.Bool("execute") && !c.Bool("yes") && !c.Bool("confirm") {
 			ctx = checksum.Without(ctx)
 		}
-		if isDailyCommand(c) {
+		if c.Bool("strict") { // it would otherwise fail a healthy Goal whose former server is only slow to wake
+			ctx = reconcile.WithFullWaits(ctx)
+		} else if isDailyCommand(c) {
 			ctx = reconcile.WithBriefWaits(ctx)
 		}
 		if ctx, err = e.withStdio(ctx, c); err != nil {

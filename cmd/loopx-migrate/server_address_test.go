@@ -76,6 +76,23 @@ func TestCopyIsRecordedOnlyOnceItReplacesTheOriginal_Slow(t *testing.T) {
 	m.Sh("loopx-migrate status && loopx-migrate rollback --yes")
 }
 
+func TestPromotedCopyIsNotRecordedWhileTheOriginalTakesWrites_Slow(t *testing.T) {
+	t.Parallel()
+	original := pgtest.Own(t)
+	m := newServerUserOf(t, original.Database(t))
+	m.Sh("loopx-migrate pg install --yes && loopx-migrate cutover --to postgres --tenant acme" + waiveAndMove)
+	m = m.withoutURL()
+	clone := original.Standby(t)
+	original.WaitForNobody(t)
+	clone.Promote(t)
+	const record = "loopx-migrate adopt --all --yes --postgres "
+
+	m.Expect(record+m.address(m.db.On(clone)), 3, "the original database still answers")
+
+	t.Log("another name of the original is no copy")
+	m.Expect(record+strings.Replace(m.address(m.db), "127.0.0.1", "localhost", 1), 0, "The new address is recorded")
+}
+
 func TestAddressOfAnotherDatabaseIsNotRecorded_Slow(t *testing.T) {
 	t.Parallel()
 	m := newServerUserInPostgreSQL(t).withoutURL()
@@ -203,6 +220,7 @@ func TestServerThatTheGoalHasLeftIsAskedBrieflyAndCanBeGivenUp_Slow(t *testing.T
 	late := m.Expect("loopx-migrate status", 0, "It is unknown whether a rollback is possible", "prune --accept rollback_given_up")
 	assert.NotContains(t, late, "cannot be read")
 	m.Expect("loopx-migrate rollback", 0, "This was a preview") // it waits
+	assert.NotContains(t, m.Shell("loopx-migrate status --strict").Text, "whether a rollback is possible")
 	for _, command := range []string{"status --all", "export --to backup:../night.tar.gz --yes", "prune --all --yes",
 		"prune --accept rollback_given_up --reason deleted --yes"} {
 		calls.Store(0)

@@ -28,8 +28,13 @@ const waiveAndMove = " --accept needs_service_runtime --accept rehearsal_missing
 func newServerUser(t *testing.T) serverUser {
 	t.Helper()
 	fixture.SkipIfShort(t)
+	return newServerUserOf(t, pgtest.New(t))
+}
+
+func newServerUserOf(t *testing.T, db *pgtest.Database) serverUser {
+	t.Helper()
 	dir := fixture.ShortCopy(t, "goal-file-v1")
-	m := serverUser{db: pgtest.New(t), root: filepath.Join(dir, "runtime")}
+	m := serverUser{db: db, root: filepath.Join(dir, "runtime")}
 	m.role = m.db.Role(t, "team")
 	m.db.Exec(t, "ALTER DATABASE "+m.db.Name+" OWNER TO "+m.role)
 	m.Host = newEmptyHome(t).In(filepath.Join(dir, "project")).With("LOOPX_MIGRATE_POSTGRES=" + m.db.URL(m.role, 0))

@@ -3,9 +3,9 @@ package capability
 import "context"
 
 // Locator is a server that says which database of which cluster a connection reaches. A restored dump is elsewhere
-// than its original.
+// than its original. A physical copy is not, but differs in primary, which is empty on a standby.
 type Locator interface {
-	Locate(context.Context) (string, error)
+	Locate(context.Context) (place, primary string, err error)
 }
 
 // The checks of pg doctor that have advice of their own.

@@ -79,6 +79,9 @@ func (s *Store) Remedy() string {
 	if filepath.Base(s.entry.Path) == registry.Global { // LoopX derives it from the projects' registries
 		remedy += ". Correct the project's own registry too, and run `loopx sync-global --replace-state` there"
 	}
+	if s.InStateFile == "" && pathname.Exists(s.named.Root()) && !s.isUnderOtherID() { // it looks the same
+		remedy += ". If this is a new Goal in the folder of a deleted project, give it another id instead"
+	}
 	return remedy
 }
 

@@ -38,18 +38,29 @@ type lateServersKey struct{}
 // WithBriefWaits marks a command that need not wait for servers that a Goal has left. All Goals and steps under the
 // returned context wait for a silent server only once.
 func WithBriefWaits(ctx context.Context) context.Context {
-	if HasBriefWaits(ctx) {
+	if ctx.Value(lateServersKey{}) != nil {
 		return ctx
 	}
 	return context.WithValue(ctx, lateServersKey{}, &sync.Map{})
 }
 
+// WithFullWaits returns a context on which [WithBriefWaits] has no effect.
+func WithFullWaits(ctx context.Context) context.Context {
+	return context.WithValue(ctx, lateServersKey{}, false)
+}
+
 // HasBriefWaits reports whether ctx is from [WithBriefWaits].
-func HasBriefWaits(ctx context.Context) bool { return ctx.Value(lateServersKey{}) != nil }
+func HasBriefWaits(ctx context.Context) bool {
+	_, isBrief := ctx.Value(lateServersKey{}).(*sync.Map)
+	return isBrief
+}
 
 // AskBriefly runs a query of the server at url, and returns ErrLate if it did not end in time.
 func AskBriefly(ctx context.Context, url string, ask func(context.Context) error) error {
-	late, _ := WithBriefWaits(ctx).Value(lateServersKey{}).(*sync.Map)
+	late, isBrief := WithBriefWaits(ctx).Value(lateServersKey{}).(*sync.Map)
+	if !isBrief {
+		return ask(ctx)
+	}
 	wait := briefWait + deadline.ExtraPatience
 	stored, _ := late.Load(url)
 	if since, _ := stored.(time.Time); time.Since(since) < lateFor {

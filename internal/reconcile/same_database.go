@@ -18,6 +18,7 @@ import (
 // IsSameDatabase reports whether two URLs name one database. Unless they are equivalent, it asks both servers, in
 // this order, and returns an error if one does not answer. A restored dump has its original's identity, but is
 // elsewhere. A provider's projects that were cloned from one image are in the same place, but have other identities.
+// A promoted physical copy has both in common with its original, but is another running server.
 func IsSameDatabase(ctx context.Context, g *side.Goal, tenant, first, second string) (bool, error) {
 	if pgurl.Equivalent(pgurl.Effective(first), pgurl.Effective(second)) {
 		return true, nil
@@ -27,12 +28,19 @@ func IsSameDatabase(ctx context.Context, g *side.Goal, tenant, first, second str
 		return false, err
 	}
 	other, err := identifyDatabase(ctx, g, tenant, second)
-	return err == nil && one == other, err
+	return err == nil && one.isSameAs(other), err
 }
 
 type database struct {
 	identity authority.Identity
 	place    string
+	primary  string // empty on a standby
+}
+
+// isSameAs takes a standby for its primary, but two primaries for two databases.
+func (d database) isSameAs(other database) bool {
+	hasOnePrimary := d.primary == other.primary || d.primary == "" || other.primary == ""
+	return d.identity == other.identity && d.place == other.place && hasOnePrimary
 }
 
 func identifyDatabase(ctx context.Context, g *side.Goal, tenant, url string) (found database, err error) {
@@ -41,7 +49,7 @@ func identifyDatabase(ctx context.Context, g *side.Goal, tenant, url string) (fo
 	}
 	err = g.With(ctx, refAt(g, tenant, url), func(store side.History) (err error) {
 		if server, able := store.(capability.Locator); able {
-			found.place, err = server.Locate(ctx)
+			found.place, found.primary, err = server.Locate(ctx)
 		}
 		return err
 	})

@@ -60,12 +60,15 @@ const locateQuery = `SELECT c.system_identifier::text, d.oid::text || ':' || d.d
 	FROM pg_catalog.pg_control_system() c, pg_catalog.pg_database d WHERE d.datname = pg_catalog.current_database()`
 
 // Locate is the function [Locate] over the store's own connection. It returns the Whereabouts as one text.
-func (s *Store) Locate(ctx context.Context) (string, error) {
+// primary tells a running primary from a promoted physical copy of it, and is empty on a standby.
+func (s *Store) Locate(ctx context.Context) (place, primary string, err error) {
+	const query = `SELECT *, CASE WHEN pg_catalog.pg_is_in_recovery() THEN ''
+		ELSE extract(epoch FROM pg_catalog.pg_postmaster_start_time())::text END FROM (` + locateQuery + `) located`
 	var at Whereabouts
-	err := s.runner.withRolledBackTx(ctx, glanceTx, func(in *session) error {
-		return in.queryRow(ctx, []any{&at.System, &at.Database}, locateQuery)
+	err = s.runner.withRolledBackTx(ctx, glanceTx, func(in *session) error {
+		return in.queryRow(ctx, []any{&at.System, &at.Database, &primary}, query)
 	})
-	return at.System + "/" + at.Database, s.wrapError("locate", err, defaultReadError)
+	return at.System + "/" + at.Database, primary, s.wrapError("locate", err, defaultReadError)
 }
 
 // SessionRole returns the role that the server authenticated the connection as. It ignores SET ROLE,
