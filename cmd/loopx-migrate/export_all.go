@@ -81,9 +81,10 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 // folder of that file.
 func (e *env) refuseMissingBackupFolder(folder string) (*answer.Answer, error) {
 	refusal := hold.Refuse(hold.KindRefused, "folder_missing",
-		"export --all writes one file for each Goal, and %s is not an existing folder", folder)
+		"export --all writes one file for each Goal, and %s is not an existing folder", folder).
+		WithRemedy(backup.MissingFolderRemedy)
 	if !hasBackupExtension(folder) {
-		return nil, refusal.WithRemedy(backup.MissingFolderRemedy)
+		return nil, refusal
 	}
 	toParent := append(withoutFlags(e.words, "to", "yes"), "--to="+backupScheme+filepath.Dir(folder))
 	return &answer.Answer{Next: toParent}, refusal.WithRemedy("name a folder in place of the file")
