@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 )
 
@@ -25,9 +24,6 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 	}
 	if reason := a.Refusal.Reason; len(a.Next) == 0 && (reason == "goal_not_found" || reason == "goal_not_registered") {
 		a.Next, a.Alone = e.suggestSimilarGoal(e.globals.GoalID)
-	}
-	if a.Command == "rehearse" && a.Refusal.Reason == "migration_frozen" {
-		a.Follow(answer.Way{Argv: []string{cutover.CommandAbort}, Need: cancelToRehearse}, e.retryAfterPreviousStep())
 	}
 	e.commandFormatter().After(a)
 	return a

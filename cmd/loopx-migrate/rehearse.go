@@ -53,7 +53,7 @@ func (e *env) rehearseCommand() *cli.Command {
 			&cli.BoolFlag{Name: "details", Usage: "show every check and time"},
 			&cli.BoolFlag{Name: "release-leases", Usage: "deprecated: active leases no longer block a rehearsal"},
 		},
-		Action: e.newAction(e.rehearse),
+		Action: e.newAction(e.rehearseUnlessFrozen),
 	}
 }
 

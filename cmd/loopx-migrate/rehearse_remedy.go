@@ -1,8 +1,14 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"slices"
 
+	"github.com/urfave/cli/v2"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/advice"
@@ -48,5 +54,15 @@ func remedyForFailedPhase(phase evidence.Phase, server string) string {
 	return ""
 }
 
-// cancelToRehearse is the prerequisite of abort, which nobody asked for, as a step towards a rehearsal.
-const cancelToRehearse = "decide to rehearse first rather than finish the move"
+// rehearseUnlessFrozen runs rehearse, and leads from a frozen Goal to a rehearsal. Nobody has asked for abort, so that
+// step has a prerequisite.
+func (e *env) rehearseUnlessFrozen(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	a, err := e.rehearse(ctx, c, g)
+	if err == nil || hold.AsRefusal(err).Reason != "migration_frozen" {
+		return a, err
+	}
+	const need = "decide to rehearse first rather than finish the move"
+	a = cmp.Or(a, &answer.Answer{})
+	a.Follow(answer.Way{Argv: []string{cutover.CommandAbort}, Need: need}, e.retryAfterPreviousStep())
+	return a, err
+}
