@@ -1,0 +1,52 @@
+package answer_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+)
+
+// printFailure prints a failure that happened inside --yes, where the step was chosen without the typed command.
+func printFailure(t *testing.T, typed string, refusal *hold.Refusal, step answer.Way) (screen string, object clitest.Result) {
+	t.Helper()
+	a := &answer.Answer{Command: step.Argv[0]}
+	a.Refuse(refusal)
+	a.Follow(step)
+	var stdout, stderr strings.Builder
+	lines := answer.Lines{Program: []string{"loopx-migrate"}, Words: strings.Fields(typed)}
+	printer := answer.Printer{Stdout: &stdout, Stderr: &stderr, Lines: lines}
+	require.NoError(t, printer.Text(a))
+	require.NoError(t, printer.JSON(a))
+	return stderr.String(), clitest.NewResult(nil, a.Exit(), stdout.String(), "")
+}
+
+func TestRetryAfterAFailedExecutionKeepsSince(t *testing.T) {
+	busy := hold.Refuse(hold.KindUnreachable, "lock_timeout", "process 7 holds a lock on the Goal")
+
+	screen, object := printFailure(t, "rollback --since=1h --yes", busy, answer.Way{Argv: []string{"rollback"}, Need: "wait"})
+
+	assert.Contains(t, screen, "\n  loopx-migrate rollback --since=1h\n")
+	assert.Equal(t, []string{"loopx-migrate", "rollback", "--since=1h"}, object.Next(t))
+}
+
+func TestCureComesFirstForPeopleAndAcceptanceForScripts(t *testing.T) {
+	held := hold.Refuse(hold.KindRefused, "loopx_too_old", "LoopX 0.5.2 cannot use the Goal")
+	held.Holds = []hold.Hold{{Code: "loopx_too_old", Record: "0.5.2", Detail: "it is too old", Acceptable: true}}
+	accept := []string{"cutover", "--accept", "loopx_too_old:0.5.2", "--owner", answer.OwnerToFill, "--reason", answer.ReasonToFill}
+
+	screen, object := printFailure(t, "cutover --yes", held, answer.Way{Argv: accept, Ends: "sqlite"})
+
+	_, advice, _ := strings.Cut(screen, "\n\n")
+	assert.Equal(t, `Upgrade LoopX to the release that is named above. Then, to try again:
+  loopx-migrate cutover --yes
+If agents use another installation of LoopX, you can accept this and migrate to SQLite. Fill in and run:
+  loopx-migrate cutover --accept loopx_too_old:0.5.2 --owner 'YOUR NAME' --reason 'THE REASON'
+`, advice)
+	assert.Equal(t, accept, object.Next(t)[1:])
+}
