@@ -117,8 +117,7 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 // reports the Goal's health in its own database, unless that does not let this command in.
 func refuseTargetServer(ctx context.Context, flow *cutover.Flow, r Request, err error) (Result, error) {
 	toSQLite := cutover.Way{Do: Request{Command: Cutover, To: Target{Kind: SQLite}, MaxStall: r.MaxStall}, Ends: SQLite}
-	toSQLite.Need = "make sure that this database and tenant are the intended ones; " +
-		"if they are, repeat this command once the Goal is in SQLite"
+	toSQLite.Need = hold.AsRefusal(err).Remedy
 	if servertarget.Check(ctx, *flow.Goal(), flow.Server, "") != nil {
 		flow.Server = ""
 		toSQLite.Need += "; put the URL of the Goal's present database back into LOOPX_MIGRATE_POSTGRES or --postgres"

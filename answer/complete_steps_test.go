@@ -50,3 +50,12 @@ If agents use another installation of LoopX, you can accept this and migrate to 
 `, advice)
 	assert.Equal(t, accept, object.Next(t)[1:])
 }
+
+func TestOwnRemedyIsShownBesideThePrerequisiteOfAnotherCommand(t *testing.T) {
+	open := hold.Refuse(hold.KindRefused, "led_elsewhere", "the Goal is open in PostgreSQL").WithRemedy("run adopt there")
+
+	screen, object := printFailure(t, "restore", open, answer.Way{Argv: []string{"abort"}, Need: "check the other machine"})
+
+	assert.Contains(t, screen, "\nRun adopt there.\n")
+	assert.Equal(t, "run adopt there", object.Str("remedy"))
+}

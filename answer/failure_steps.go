@@ -75,16 +75,21 @@ func (l Lines) findRemedy(a *Answer) string {
 		return ""
 	}
 	steps := l.listStepsForPeople(a)
-	if len(steps) > 0 && steps[0].Need != "" {
+	remedy := l.remedyBesideSteps(a, steps)
+	if remedy == "" && len(steps) > 0 {
 		return steps[0].Need
 	}
-	return l.remedyBesideSteps(a, steps)
+	return remedy
 }
 
 // remedyBesideSteps returns the failure's remedy, unless the first step has it as its prerequisite or is itself the remedy.
 func (l Lines) remedyBesideSteps(a *Answer, steps []Way) string {
 	if len(steps) > 0 && steps[0].Need != "" {
-		return ""
+		// The prerequisite may come from the Goal's state, and say nothing about this cause.
+		if slices.ContainsFunc(steps, func(w Way) bool { return strings.Contains(w.Need, a.Refusal.Remedy) }) {
+			return ""
+		}
+		return a.Refusal.Remedy
 	}
 	accepts := slices.ContainsFunc(steps, func(w Way) bool { return len(l.listAcceptedHolds(a, w.Argv)) > 0 })
 	group, isCause := a.soleHold()

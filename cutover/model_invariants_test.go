@@ -139,7 +139,7 @@ func (f modelFault) isRepairedBy(text string, kind authority.Kind) bool {
 	case faultUnreachable:
 		return text == "make "+kind.Called()+" reachable"
 	case faultObstructed:
-		return strings.Contains(text, "move away the file at")
+		return strings.Contains(text, "move away the file at") || strings.HasSuffix(text, "move it away")
 	}
 	return false
 }

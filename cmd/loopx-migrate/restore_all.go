@@ -247,7 +247,8 @@ func (r *restoreBatch) summarize(a *answer.Answer) error {
 			kind = first.answer.Refusal.Kind
 		}
 		reason := map[string]string{goalFailed: troubled[0].Reason, goalBlocked: "goals_blocked"}[troubled[0].Status]
-		return hold.Refuse(kind, reason, "%s cannot be restored, first %s: %s", screen.Count(len(troubled), "Goal"), troubled[0].Goal, troubled[0].Sentence)
+		return hold.Refuse(kind, reason, "%s cannot be restored, first %s: %s", screen.Count(len(troubled), "Goal"), troubled[0].Goal, troubled[0].Sentence).
+			WithRemedy(troubled[0].Remedy)
 	case len(r.withoutProject) == len(r.rows):
 		return hold.Refuse(hold.KindRefused, "folder_missing", "none of the projects was found at the path that is listed for it").
 			WithRemedy("check the projects out at those paths; only a project that is elsewhere needs its own command, in its folder")

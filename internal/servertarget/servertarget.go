@@ -41,7 +41,8 @@ func Check(ctx context.Context, g side.Goal, url, tenant string) error {
 
 func refuseDirectMove(where string) error {
 	return hold.Refuse(hold.KindRefused, ReasonOtherStore, "the Goal is live %s, and can reach this one only through SQLite", where).
-		WithRemedy("move the Goal to SQLite first, and then repeat this command")
+		WithRemedy("make sure that this database and tenant are the intended ones; " +
+			"if they are, repeat this command once the Goal is in SQLite")
 }
 
 // isDatabaseOfGoal reports whether g.Server names the database that the Goal's selector means.
