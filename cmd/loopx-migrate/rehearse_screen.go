@@ -73,7 +73,7 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 		if code, is := notchecked.HoldCode(n.What); is {
 			holds = append(holds, describeIgnoredHold(code))
 		} else if !notchecked.IsPlantedDifference(n.What) {
-			unchecked = append(unchecked, cmp.Or(uncheckedDescriptions[n.What], n.What))
+			unchecked = append(unchecked, describeUnchecked(n.What))
 		}
 	}
 	add(acceptLaterLabel, joinFirstDistinct(holds))
@@ -92,6 +92,13 @@ var uncheckedDescriptions = map[string]string{
 	"order of the Todos of arms legacy and sqlite":               "the order of the Todos",
 	"order of the Todos of arms legacy and postgresql":           "the order of the Todos",
 	"work of LoopX on arm legacy":                                "LoopX's writes to Markdown",
+}
+
+func describeUnchecked(name string) string {
+	if strings.HasPrefix(name, "task_class of ") { // a count follows
+		return "inferred task classes"
+	}
+	return cmp.Or(uncheckedDescriptions[name], name)
 }
 
 // usualHoldDescriptions says when the holds that most rehearsals ignore apply, which the catalogue leaves to the context.
