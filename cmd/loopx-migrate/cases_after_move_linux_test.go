@@ -137,6 +137,23 @@ func TestStoreIsFoundAfterOtherChangesToItsSurroundings(t *testing.T) {
 	}
 }
 
+// A new project at the path of a deleted one looks like an edited registry, until its state file shows the store.
+func TestHiddenStoreMayBelongToADeletedProject(t *testing.T) {
+	t.Parallel()
+	const (
+		nameNewRoot = `mkdir ~/new && sed -i 's#/ana/.loopx#/ana/new#' .loopx/registry.json`
+		advice      = "give it another id"
+	)
+	unmarked := openMigratedHome(t)
+	unmarked.Sh(nameNewRoot)
+	unmarked.Expect(migrateBakery, 3, advice)
+
+	rendered := openMigratedHome(t)
+	rendered.Sh("loopx-migrate project --yes && " + nameNewRoot)
+	refusal := rendered.Shell(migrateBakery).Want(t, 3, "set common_runtime_root")
+	assert.NotContains(t, refusal.Unwrapped(), advice)
+}
+
 func TestStatusOfARenamedProjectGivesTheNewRepo(t *testing.T) {
 	t.Parallel()
 	user := openMigratedHome(t)
