@@ -34,6 +34,8 @@ type GoalAddress struct {
 	From, To string
 	// StillAnswers is set unless the database is known to have left From.
 	StillAnswers bool
+
+	record record
 }
 
 // IsEmpty reports whether there is nothing to record.
@@ -100,7 +102,9 @@ func PlanAddressChange(ctx context.Context, goals []*side.Goal, hook plain.User,
 			one = r.planChange(ctx, url)
 			planned[r.url] = one
 		}
-		if one.Goal = r.goal; one.To != one.From {
+		one.Goal = r.goal
+		one.record = r
+		if one.To != one.From {
 			change.Goals = append(change.Goals, one)
 		}
 	}
@@ -166,8 +170,7 @@ func isHookOutdated(ctx context.Context, hooks string, records []record, identit
 // Check refuses the change if the database at url is a standby or a copy, or if the original still takes writes.
 func (c AddressChange) Check(ctx context.Context, url string) error {
 	for _, one := range c.Goals {
-		r, _ := readRecord(one.Goal) // the plan has found it
-		if err := r.checkReplacement(ctx, url, one); err != nil {
+		if err := one.record.checkReplacement(ctx, url, one); err != nil {
 			return err
 		}
 	}
