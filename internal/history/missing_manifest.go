@@ -12,20 +12,20 @@ import (
 
 // ManifestMissing returns the refusal for a Goal without a current manifest, which says why it has none.
 func ManifestMissing(folder *manifest.Folder) *hold.Refusal {
-	records, _ := Read(folder) // the records that can be read explain enough
-	return records.explainMissingManifest()
+	refusal, _ := explainMissingManifest(folder)
+	return refusal
 }
 
-// ManifestDeleted is like ManifestMissing, but returns nil unless the manifest was lost. Only then has the refusal a
-// remedy of its own.
+// ManifestDeleted is like ManifestMissing, but returns nil unless the manifest was lost.
 func ManifestDeleted(folder *manifest.Folder) error {
-	if refusal := ManifestMissing(folder); refusal.Remedy != "" {
+	if refusal, wasDeleted := explainMissingManifest(folder); wasDeleted {
 		return refusal
 	}
 	return nil
 }
 
-func (r Records) explainMissingManifest() *hold.Refusal {
+func explainMissingManifest(folder *manifest.Folder) (refusal *hold.Refusal, wasDeleted bool) {
+	r, _ := Read(folder) // the records that can be read explain enough
 	refuse := func(format string, args ...any) *hold.Refusal {
 		return hold.Refuse(hold.KindRefused, "manifest_missing", format, args...)
 	}
@@ -42,16 +42,16 @@ func (r Records) explainMissingManifest() *hold.Refusal {
 	}
 	switch {
 	case migration == "" && closer == nil:
-		return refuse("there is no manifest, since loopx-migrate has never migrated this Goal")
+		return refuse("there is no manifest, since loopx-migrate has never migrated this Goal"), false
 	case migration == "":
-		return refuse("the Goal came here by %s, and has not been migrated since: there is no manifest", closer.named())
+		return refuse("the Goal came here by %s, and has not been migrated since: there is no manifest", closer.named()), false
 	case closer != nil:
-		return refuse("the Goal has no current manifest: %s closed that of migration %s", closer.named(), migration)
+		return refuse("the Goal has no current manifest: %s closed that of migration %s", closer.named(), migration), false
 	case r.hasManifest(migration):
-		return refuse("the Goal has no current manifest: that of its last migration, %s, is closed", migration)
+		return refuse("the Goal has no current manifest: that of its last migration, %s, is closed", migration), false
 	}
 	return refuse("the manifest of migration %s was deleted", migration).
-		WithRemedy("to verify or roll back that migration, put manifest.json back from a copy of the runtime root")
+		WithRemedy("to verify or roll back that migration, put manifest.json back from a copy of the runtime root"), true
 }
 
 func (a Attempt) named() string {
