@@ -1,6 +1,6 @@
 //go:build compat
 
-package migrate_test
+package compat
 
 import (
 	"bytes"
@@ -18,14 +18,13 @@ import (
 // The example must work where no internal package can be imported.
 func TestExampleInAnotherModule(t *testing.T) {
 	t.Parallel()
-	const module = "github.com/loopx-project/loopx-migrate"
 	dir := t.TempDir()
 	for _, name := range []string{"go.mod", "go.sum", "example_test.go"} {
-		text, err := os.ReadFile(name)
+		text, err := os.ReadFile(filepath.Join(fixture.Root(t), name))
 		require.NoError(t, err)
 		if name == "go.mod" {
-			text = bytes.Replace(text, []byte(module), []byte("example.org/outside"), 1)
-			text = fmt.Appendf(text, "\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, fixture.Root(t))
+			text = bytes.Replace(text, []byte(modulePath), []byte("example.org/outside"), 1)
+			text = fmt.Appendf(text, "\nrequire %s v0.0.0\nreplace %[1]s => %q\n", modulePath, fixture.Root(t))
 		}
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), text, 0o600))
 	}
