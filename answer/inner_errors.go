@@ -12,7 +12,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -75,7 +74,7 @@ func listStoreErrorFacts(e *authority.Error) []string {
 		return []string{cause.What}
 	}
 	var facts []string
-	isLocatedDamage := damage.Is(e) && (e.Cursor != 0 || e.Err != nil)
+	isLocatedDamage := diagnosis.IsDamaged(e) && (e.Cursor != 0 || e.Err != nil)
 	if cause.What == "" && !isLocatedDamage {
 		facts = append(facts, e.Detail)
 	}

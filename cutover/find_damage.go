@@ -7,7 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -55,7 +55,7 @@ func (f *Flow) findDamageAfterCommand(
 	switch {
 	case failure == nil && !reconcile.Suspect(ctx, f.Goal()):
 		return
-	case failure != nil && (damage.Is(failure) || slices.Contains(mismatchReasons, hold.AsRefusal(failure).Reason)):
+	case failure != nil && (diagnosis.IsDamaged(failure) || slices.Contains(mismatchReasons, hold.AsRefusal(failure).Reason)):
 		ctx = reconcile.Thoroughly(ctx)
 	}
 	if f.findDamage(ctx, record, seen) && executedCommand != "" {
@@ -70,9 +70,9 @@ func (f *Flow) shouldVerifyInFull(ctx context.Context, record position.Record, s
 	m := record.Manifest
 	isMigrating := m != nil && p.Leg != position.LegNone && p.Reached < position.ReachedSettled
 	switch running := lockfile.Running(f.Folder.OperatorLock()).PID; {
-	case p.A.How == position.HowAway && !damage.Is(seen.A.Err), p.B.How == position.HowAway && !damage.Is(seen.B.Err):
+	case p.A.How == position.HowAway && !diagnosis.IsDamaged(seen.A.Err), p.B.How == position.HowAway && !diagnosis.IsDamaged(seen.B.Err):
 		return false
-	case damage.Is(seen.A.Err), damage.Is(seen.B.Err), p.Incident, reconcile.Suspect(ctx, f.Goal()):
+	case diagnosis.IsDamaged(seen.A.Err), diagnosis.IsDamaged(seen.B.Err), p.Incident, reconcile.Suspect(ctx, f.Goal()):
 		return true
 	case running != 0 && running != os.Getpid(), max(seen.A.End.Cursor, seen.B.End.Cursor) > autoVerifyMaxCommits:
 		return false // another command is verifying the stores, or they are too large
@@ -90,7 +90,7 @@ func (f *Flow) isSmallDamagedJournal(ctx context.Context) bool {
 		return false
 	}
 	_, err := side.Ask(ctx, f.Stores, journal, side.History.Load)
-	return damage.Is(err)
+	return diagnosis.IsDamaged(err)
 }
 
 // findDamage verifies the stores if shouldVerifyInFull says so, and reports whether it did. It updates *seen

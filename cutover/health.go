@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
@@ -205,7 +205,7 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, freshRep
 		head = x.checkStoreTakesWrites(ctx)
 	} else if h.Agents == position.AgentsUnknown && f.InStore(seen) {
 		// LoopX cannot read a damaged store either.
-		if _, err := f.loadHead(ctx, side.Beside(f.Goal(), seen.Authority())); damage.Is(err) {
+		if _, err := f.loadHead(ctx, side.Beside(f.Goal(), seen.Authority())); diagnosis.IsDamaged(err) {
 			h.downgradeAnswer(no, h.Reason, "its store is damaged")
 			h.Agents = position.AgentsNothing
 		}
@@ -328,7 +328,7 @@ func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.
 	if x.f.InStore(x.seen) {
 		head, err = x.f.loadHead(ctx, side.Beside(g, live))
 	}
-	if damage.Is(err) {
+	if diagnosis.IsDamaged(err) {
 		x.markWritesBlocked(*writable.Damaged())
 		h.Agents = position.AgentsNothing
 		return head

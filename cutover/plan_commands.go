@@ -12,7 +12,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
@@ -322,7 +321,7 @@ func (pl planner) addRollbackEffects(p *Plan, m *manifest.Manifest, onto manifes
 }
 
 func (pl planner) targetNotAuthorityError() error {
-	if unusable := pl.seen.Observation.SelectedErr; damage.Is(unusable) {
+	if unusable := pl.seen.Observation.SelectedErr; diagnosis.IsDamaged(unusable) {
 		return hold.Refuse(hold.KindUnproved, "target_not_authority", "%s", diagnosis.Describe(unusable))
 	}
 	return preferReadError(pl.seen.Observation, hold.Refuse(hold.KindUnproved, "target_not_authority",

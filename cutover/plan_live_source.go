@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/git"
 	"github.com/loopx-project/loopx-migrate/internal/history"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
@@ -378,7 +378,7 @@ func (pl planner) verifyArchiveOfLastRollback(ctx context.Context, m *manifest.M
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	if damage.Unread(err) {
+	if diagnosis.IsUnread(err) {
 		return nil, err
 	}
 	if err != nil || seal.SHA256 != archive.SHA256 {

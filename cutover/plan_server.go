@@ -6,7 +6,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -87,7 +86,7 @@ func (pl planner) checkServerCanFence(ctx context.Context, server manifest.Bindi
 	}
 	refusal := hold.AsRefusal(err)
 	isNotInstalled := refusal.Kind == hold.KindRefused && refusal.Reason == "loopx_migrate_not_installed"
-	if isNotInstalled || damage.Unread(err) && diagnosis.Of(err).Condition == diagnosis.ReadOnly {
+	if isNotInstalled || diagnosis.IsUnread(err) && diagnosis.Of(err).Condition == diagnosis.ReadOnly {
 		return err
 	}
 	return nil
@@ -107,7 +106,7 @@ func (pl planner) checkServerOfSource(ctx context.Context, source manifest.Bindi
 			"run rollback with that one's URL in --postgres, " +
 			"or adopt if its identity was rotated"
 		return &refusal
-	case damage.Unread(err):
+	case diagnosis.IsUnread(err):
 		return err
 	}
 	return nil // missing or damaged rows have their own hold

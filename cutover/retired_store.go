@@ -6,7 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -56,7 +56,7 @@ func (f *Flow) findWritesToRetiredStore(ctx context.Context, s *Status, sourceEr
 	} else if m.Served() && m.Source.Tenant != "" {
 		err = sourceErr
 	}
-	if ctx.Err() != nil || !damage.Unread(err) && !isOtherDatabase(err) {
+	if ctx.Err() != nil || !diagnosis.IsUnread(err) && !isOtherDatabase(err) {
 		return trips, err
 	}
 	remedy := ""

@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -388,7 +388,7 @@ func (d direction) retireOldStore(ctx context.Context) error {
 	d.run.g.Tell(side.Progress{Act: "verify", Arm: string(inPlace.Kind)})
 	err = d.run.g.EndsAsBound(ctx, inPlace, verified)
 	isOtherServer := inPlace.Tenant != "" && isOtherDatabase(err)
-	if err == nil || damage.Unread(err) || isOtherServer {
+	if err == nil || diagnosis.IsUnread(err) || isOtherServer {
 		return err
 	}
 	return hold.Refuse(hold.KindUnproved, "read_back_differs",

@@ -6,7 +6,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -52,7 +52,7 @@ func checkSchemaOfLocalCopy(ctx context.Context, g *side.Goal, m *manifest.Manif
 	changes, err := side.Patiently(ctx, ref, func(ref side.Ref) (authority.Findings, error) {
 		return side.Ask(ctx, g.Stores, ref, findSchemaChanges)
 	})
-	if damage.Unread(err) {
+	if diagnosis.IsUnread(err) {
 		return err
 	}
 	if len(changes) == 0 {

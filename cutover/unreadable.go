@@ -7,7 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 )
 
 // A check of a store can find that it matches, that it differs, or that it could not be read. The functions
@@ -34,7 +34,7 @@ func preferReadError(o fence.Observation, refusalErr error) error {
 	switch v := o.Authority(); {
 	case errors.Is(o.SelectedErr, context.Canceled):
 		return o.SelectedErr
-	case v.Reason == "selected_store_unreadable" && damage.Unread(o.SelectedErr):
+	case v.Reason == "selected_store_unreadable" && diagnosis.IsUnread(o.SelectedErr):
 		return hold.Unreachable("selected_store_unreadable", v.Detail, o.SelectedErr)
 	case v.Reason == "selector_unreadable", v.Reason == "fence_unreadable":
 		return hold.Refuse(hold.KindUnproved, v.Reason, "the authority is unknown: %s", v.Detail)

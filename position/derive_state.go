@@ -9,7 +9,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/promotion"
@@ -103,7 +102,7 @@ func Locate(record Record, seen Sight) Position {
 	case EndB:
 		p.Fence = seen.B.classifyFence()
 	}
-	p.unreachable = (errors.Is(seen.SelectedErr, authority.ErrUnavailable) || damage.Unread(seen.SelectedErr)) && !p.selectedStore().Damaged || p.authorityStore().How == HowAway
+	p.unreachable = (errors.Is(seen.SelectedErr, authority.ErrUnavailable) || diagnosis.IsUnread(seen.SelectedErr)) && !p.selectedStore().Damaged || p.authorityStore().How == HowAway
 	p.cause = cmp.Or(diagnosis.Of(seen.SelectedErr), p.authorityStore().cause)
 	if m != nil {
 		p.Phase, p.freezeRecorded, p.hadNoSelector, p.rollbackPruned = m.Phase, m.Fence != nil, !m.Selector.Present, m.Final()
@@ -293,7 +292,7 @@ func newStoreStatus(b manifest.Binding, g Glance) Spot {
 // compareWithManifest compares the store with its expected identity and last commit.
 func (g Glance) compareWithManifest(expected manifest.Binding) How {
 	switch {
-	case (errors.Is(g.Err, authority.ErrUnavailable) || damage.Unread(g.Err)) && !g.Damaged:
+	case (errors.Is(g.Err, authority.ErrUnavailable) || diagnosis.IsUnread(g.Err)) && !g.Damaged:
 		return HowAway
 	case errors.Is(g.Err, authority.ErrMissing):
 		return HowShorter

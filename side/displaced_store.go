@@ -6,7 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -90,7 +90,7 @@ func (s baseStore) restoreDisplacedStore() error {
 // equal to it. An empty history is a prefix of every history.
 func Begins(ctx context.Context, g *Goal, prefix, full Ref) (bool, error) {
 	beginning, err := g.Prove(ctx, prefix, nil, authority.Bookmark{})
-	if class, _ := authority.ReasonOf(err); !damage.Unread(err) && (class == authority.ClassFailed || class == authority.ClassUnavailable) {
+	if class, _ := authority.ReasonOf(err); !diagnosis.IsUnread(err) && (class == authority.ClassFailed || class == authority.ClassUnavailable) {
 		return false, nil // a damaged store does not count as a prefix
 	}
 	if err != nil {

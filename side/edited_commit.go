@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
@@ -19,7 +19,7 @@ import (
 func addEditToError(ctx context.Context, err error, damaged, intact *Arm) error {
 	defect, _ := errors.AsType[*authority.Error](err)
 	reader, canRead := damaged.store.(capability.UnverifiedReader)
-	if !damage.Is(err) || defect.Cursor == 0 || !canRead {
+	if !diagnosis.IsDamaged(err) || defect.Cursor == 0 || !canRead {
 		return err
 	}
 	edited, unread := reader.ReadUnverified(ctx, defect.Cursor)

@@ -14,7 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -38,7 +38,7 @@ type rollbackFiles struct {
 // rendered at all, the result has no files.
 func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollbackFiles, err error) {
 	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
-	if damage.Unread(err) {
+	if diagnosis.IsUnread(err) {
 		return r, err
 	}
 	if err != nil {

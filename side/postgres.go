@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -215,7 +215,7 @@ func (s postgresStore) Leave(ctx context.Context, to Place) error {
 			return err
 		}
 		_, err = store.Load(ctx)
-		there := err == nil || damage.Is(err)
+		there := err == nil || diagnosis.IsDamaged(err)
 		if !there && !errors.Is(err, authority.ErrMissing) {
 			return err
 		}

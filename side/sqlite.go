@@ -8,7 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 )
 
 // sqliteStore is a SQLite database: a file that has a fence of its own and may have a write-ahead
@@ -81,7 +81,7 @@ func (s sqliteStore) Leave(ctx context.Context, to Place) error {
 	if there, err := Exists(inPlace.Path); err != nil {
 		return err
 	} else if mine && there {
-		if err := s.g.Stores.Settle(ctx, inPlace); err != nil && (to == Retired || !damage.Is(err)) { // a damaged database moves with its log
+		if err := s.g.Stores.Settle(ctx, inPlace); err != nil && (to == Retired || !diagnosis.IsDamaged(err)) { // a damaged database moves with its log
 			return explainOpenDatabase(inPlace.Path, err)
 		}
 	}

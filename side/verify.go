@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -201,7 +201,7 @@ func (g *Goal) Holds(ctx context.Context, ref Ref, pinned manifest.Binding) erro
 	if err == nil && through == pinned.LogicalDigest && lineage.Identity == pinned.Identity {
 		return nil
 	}
-	if damage.Unread(err) || err != nil && ctx.Err() != nil {
+	if diagnosis.IsUnread(err) || err != nil && ctx.Err() != nil {
 		return err
 	}
 	refusal := hold.Refuse(hold.KindUnproved, "store_not_as_bound",

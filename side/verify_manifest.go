@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/history"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -199,7 +199,7 @@ func verifyQuarantineInServer(ctx context.Context, g *Goal, ref Ref, q manifest.
 		found.Gone = true
 		found.Problem = problemGone + "; it was removed by hand"
 		return found, nil
-	case class == authority.ClassFailed && !damage.Unread(err):
+	case class == authority.ClassFailed && !diagnosis.IsUnread(err):
 		found.Problem = err.Error()
 		return found, nil
 	case err != nil:
@@ -237,7 +237,7 @@ func verifyAgainstManifest(ctx context.Context, g *Goal, pinned manifest.Binding
 		}
 		return nil
 	})
-	if class, _ := authority.ReasonOf(err); class == authority.ClassFailed && !damage.Unread(err) || class == authority.ClassMissing {
+	if class, _ := authority.ReasonOf(err); class == authority.ClassFailed && !diagnosis.IsUnread(err) || class == authority.ClassMissing {
 		found.Problem = err.Error()
 		return found, nil
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/export"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -82,7 +82,7 @@ func (g *Goal) verifyFile(name, where string, want authority.Digest, readDigest 
 	case errors.Is(err, fs.ErrNotExist):
 		found.Gone = true
 		found.Problem = problemGone
-	case damage.Unread(err):
+	case diagnosis.IsUnread(err):
 		found.Unread = err
 	case err != nil || digest != want:
 		found.Problem = "its content is not the one that was recorded"

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -93,7 +93,7 @@ func (s markdownStore) findChangesSinceFreeze() (*markdownChange, error) {
 		return nil, nil
 	}
 	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
-	if damage.Unread(err) {
+	if diagnosis.IsUnread(err) {
 		return nil, err
 	}
 	if err != nil {
@@ -162,7 +162,7 @@ func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, readAl
 		return nil, ctx.Err()
 	case errors.Is(err, authority.ErrMissing) || err == nil && lineage.End.Cursor == 0:
 		return []Trip{{Where: where, Detail: "the original store is gone"}}, nil
-	case damage.Unread(err), isAnotherDatabase(err) && ref.Tenant != "":
+	case diagnosis.IsUnread(err), isAnotherDatabase(err) && ref.Tenant != "":
 		return nil, err
 	case class == authority.ClassFailed || class == authority.ClassUnavailable:
 		return []Trip{{Where: where, Detail: fmt.Sprintf("the retired store no longer verifies (%s)", reason)}}, nil

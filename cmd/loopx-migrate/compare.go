@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -83,7 +83,7 @@ func (e *env) nameFailedStore(g globals, err error, stores map[string]side.Ref) 
 	refusal := *hold.AsRefusal(err)
 	refusal.Err = err
 	defect, ofStore := errors.AsType[*authority.Error](failed)
-	if !ofStore || !damage.Is(failed) {
+	if !ofStore || !diagnosis.IsDamaged(failed) {
 		refusal.Sentence = "--" + failed.Arm + ": " + refusal.Sentence
 		return &refusal
 	}

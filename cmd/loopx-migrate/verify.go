@@ -10,7 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -51,7 +51,7 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	}
 	goal := &side.Goal{Stores: e.stores, Watch: e.progressCallback()}
 	lineage, err := goal.Reread(ctx, ref, nil, func(row authority.Row) error { held.Add(row); return nil })
-	if damage.Is(err) {
+	if diagnosis.IsDamaged(err) {
 		if home, failed := g.Home(); failed == nil && (ref.Tenant != "" || ref.Path == home.Place.Journal() || ref.Path == home.Place.Database()) {
 			markPossiblyDamaged(&side.Goal{Folder: manifest.Open(home.Place)})
 		}

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
@@ -42,7 +41,7 @@ func For(r *hold.Refusal) Advice {
 		diagnosed = ""
 	}
 	a.Need = cmp.Or(r.Remedy, diagnosed, a.Need)
-	isExternal := diagnosed != "" || damage.Is(r.Err) || slices.Contains([]hold.Kind{hold.KindConflict, hold.KindUnreachable, hold.KindInterrupted}, r.Kind)
+	isExternal := diagnosed != "" || diagnosis.IsDamaged(r.Err) || slices.Contains([]hold.Kind{hold.KindConflict, hold.KindUnreachable, hold.KindInterrupted}, r.Kind)
 	a.MayPass = a.Step == reason.Retry || a.Step == reason.ByState && isExternal
 	return a
 }

@@ -11,7 +11,6 @@ import (
 	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
 )
 
 // Cause explains an error. What is a clause that says what is wrong, and Remedy, which may be empty, says what to
@@ -98,7 +97,7 @@ func Describe(err error) string {
 		return err.Error()
 	}
 	name := cmp.Or(store.Kind.Called(), "a store")
-	if Of(err).What == "" && damage.Is(err) {
+	if Of(err).What == "" && IsDamaged(err) {
 		return describeDamage(store)
 	}
 	fallback := name + " refused the request"

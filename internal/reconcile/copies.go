@@ -14,7 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -61,8 +61,8 @@ func isEmptyFile(ref side.Ref) bool {
 // Examine is like Read, but reports damage in the returned Copy instead of as an error.
 func Examine(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
 	c, err := Read(ctx, g, ref)
-	frozen := damage.Frozen(err) && fence.ReadSelector(g.Place).State == fence.SelectorFrozen
-	if c.Damaged = damage.Is(err) || frozen || err != nil && isEmptyFile(ref); !c.Damaged {
+	frozen := diagnosis.IsDamagedWhileFrozen(err) && fence.ReadSelector(g.Place).State == fence.SelectorFrozen
+	if c.Damaged = diagnosis.IsDamaged(err) || frozen || err != nil && isEmptyFile(ref); !c.Damaged {
 		return c, err
 	}
 	now, err := g.Stores.Glance(ctx, ref)

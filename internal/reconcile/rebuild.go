@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -169,7 +169,7 @@ func moveOrCopyStore(ctx context.Context, g *side.Goal, from side.Ref, to string
 	from.Access = side.AccessWrite
 	unsettled := g.Stores.Settle(ctx, from)
 	// A database whose metadata is damaged is not recognised as LoopX's.
-	if _, reason := authority.ReasonOf(unsettled); unsettled != nil && !damage.Frozen(unsettled) && reason != authority.ReasonForeignStore && !isEmptyFile(from) {
+	if _, reason := authority.ReasonOf(unsettled); unsettled != nil && !diagnosis.IsDamagedWhileFrozen(unsettled) && reason != authority.ReasonForeignStore && !isEmptyFile(from) {
 		return unsettled
 	}
 	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {

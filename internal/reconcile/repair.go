@@ -7,7 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -214,7 +214,7 @@ func (t *tail) appendToTrail(ctx context.Context, before Repair, trail *authorit
 	if !t.fixed {
 		t.through, t.fixed = trail.Last.Cursor, true
 	}
-	if visitors == nil && (damage.Frozen(err) || errors.Is(err, errOtherState)) {
+	if visitors == nil && (diagnosis.IsDamagedWhileFrozen(err) || errors.Is(err, errOtherState)) {
 		return nil // the rows that verify end here
 	}
 	return err

@@ -17,7 +17,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
-	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -215,7 +214,7 @@ func verifyRecentRows(ctx context.Context, g *side.Goal, live manifest.Binding, 
 			return store.Scan(ctx, head.Cursor-1, 1)
 		})
 	})
-	if damage.Is(err) {
+	if diagnosis.IsDamaged(err) {
 		return Damaged(), nil
 	}
 	return nil, err

@@ -1,6 +1,4 @@
-// Package damage classifies a store's errors: it distinguishes a damaged store from one that is unreachable, has a
-// newer format or is set up incorrectly.
-package damage
+package diagnosis
 
 import (
 	"context"
@@ -16,8 +14,8 @@ import (
 // them do not mean that the history is damaged.
 var nonHistoryFields = []string{"schema_version", "metadata.schema_version", "user_version", "sqlite_master", "store-identity"}
 
-// Is reports whether a store's error means that the store is damaged.
-func Is(err error) bool {
+// IsDamaged reports whether a store's error means that the store is damaged.
+func IsDamaged(err error) bool {
 	storeErr, is := errors.AsType[*authority.Error](err)
 	if !is {
 		return false
@@ -32,20 +30,20 @@ func Is(err error) bool {
 		(storeErr.Reason == authority.ReasonProtocolViolation || storeErr.Reason == authority.ReasonDefect)
 }
 
-// Frozen is like Is, for a local store behind a frozen selector. That store was read successfully before, and
+// IsDamagedWhileFrozen is like IsDamaged, for a local store behind a frozen selector. That store was read successfully before, and
 // LoopX cannot have changed it since, so an unknown format or a malformed fence counts as damage too.
-func Frozen(err error) bool {
+func IsDamagedWhileFrozen(err error) bool {
 	storeErr, is := errors.AsType[*authority.Error](err)
-	return Is(err) || is && storeErr.Kind != authority.KindPostgreSQL && storeErr.Class == authority.ClassFailed && storeErr.Field != "store-identity" &&
+	return IsDamaged(err) || is && storeErr.Kind != authority.KindPostgreSQL && storeErr.Class == authority.ClassFailed && storeErr.Field != "store-identity" &&
 		(storeErr.Reason == authority.ReasonProtocolViolation || storeErr.Reason == authority.ReasonDefect)
 }
 
-// Unread reports whether an error only prevented a store or a file from being read, so that its content is
+// IsUnread reports whether an error only prevented a store or a file from being read, so that its content is
 // unknown. It is false if the store or file is missing or damaged.
-func Unread(err error) bool {
+func IsUnread(err error) bool {
 	storeErr, ofStore := errors.AsType[*authority.Error](err)
 	ofServer := ofStore && storeErr.Kind == authority.KindPostgreSQL // a stopped server's socket gives ErrNotExist too
-	if err == nil || Is(err) || errors.Is(err, fs.ErrNotExist) && !ofServer {
+	if err == nil || IsDamaged(err) || errors.Is(err, fs.ErrNotExist) && !ofServer {
 		return false
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
@@ -59,8 +57,3 @@ func Unread(err error) bool {
 }
 
 var unreadReasons = []authority.Reason{authority.ReasonReadUnavailable, authority.ReasonConnectionUnavailable, authority.ReasonLockTimeout}
-
-type sqliteError interface {
-	error
-	Code() int
-}
