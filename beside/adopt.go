@@ -14,11 +14,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -132,7 +131,7 @@ type adoption struct {
 	lost           *reconcile.LostServer // the server that is given up, if any
 	savedStateFile string                // where a copy of the state file was saved
 
-	returned        lostserver.Server    // the server that was given up and has come back, if any
+	returned        records.LostServer   // the server that was given up and has come back, if any
 	leftInServer    reconcile.Comparison // what that server had when it was closed
 	authorityIsLive bool                 // this host's store takes writes while that server is closed
 }
@@ -261,7 +260,7 @@ func (a *adoption) recordedLead(server authority.Glance) *manifest.Lead {
 	if a.newIdentity != "" {
 		server.Identity = a.knownIdentity
 	}
-	return ownership.LastLead(a.flow.Folder, a.snap.Manifest, a.serverRef.Tenant, server)
+	return records.LastLead(a.flow.Folder, a.snap.Manifest, a.serverRef.Tenant, server)
 }
 
 // planServerAdoption plans the adoption of a Goal that is or was in PostgreSQL. It decides ownership

@@ -15,8 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
-	"github.com/loopx-project/loopx-migrate/internal/promotion"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -282,7 +282,7 @@ func (s *leftoverSurvey) mayBecomeCurrentMigration(closed *manifest.Manifest) bo
 		return false
 	}
 	for _, later := range s.manifests {
-		if later.Previous == closed.MigrationID && promotion.IsFinished(later) {
+		if later.Previous == closed.MigrationID && records.IsPromotionFinished(later) {
 			return false
 		}
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -100,7 +100,7 @@ func (a *adoption) planReturnToServer(ctx context.Context, server reconcile.Give
 }
 
 func (a *adoption) useReturnedServer(action adoptAction, server reconcile.GivenUpServer) {
-	a.action, a.returned = action, server.Server
+	a.action, a.returned = action, server.LostServer
 	a.serverRef, a.serverState = server.Ref, server.Now
 	a.mustClaim = true
 }
@@ -163,7 +163,7 @@ func (a *adoption) returnToServer(ctx context.Context, op cutover.Operation) err
 func (a *adoption) recordReturnedServer(context.Context) error {
 	a.host.Postgres = pgurl.Effective(a.serverRef.Server)
 	a.returned.URLs = []string{a.host.Postgres}
-	if err := lostserver.Add(a.flow.Folder, a.returned); err != nil {
+	if err := records.AddLostServer(a.flow.Folder, a.returned); err != nil {
 		return err
 	}
 	return a.flow.Folder.SaveHost(a.host)
@@ -257,7 +257,7 @@ func (a *adoption) skipEpochsOfClosedServer(ctx context.Context) error {
 }
 
 func (a *adoption) forgetReturnedServer(context.Context) error {
-	return lostserver.Remove(a.flow.Folder, func(s lostserver.Server) bool {
+	return records.RemoveLostServers(a.flow.Folder, func(s records.LostServer) bool {
 		return s.Identity == a.returned.Identity && s.Tenant == a.returned.Tenant
 	})
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -22,7 +22,7 @@ func (f *Flow) findAbandonedCopy(
 	target manifest.Binding,
 ) *manifest.Manifest {
 	// If its manifest is unreadable, the copy keeps blocking the migration.
-	for _, m := range ownership.Manifests(f.Folder, currentManifest) {
+	for _, m := range records.Manifests(f.Folder, currentManifest) {
 		if !mayHaveAbandonedCopy(m) {
 			continue
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/promotion"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -55,7 +55,7 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 	if d.rollback {
 		return d.finishRollback(ctx)
 	}
-	if promotion.IsFinished(d.run.m) {
+	if records.IsPromotionFinished(d.run.m) {
 		return nil
 	}
 	if err := d.verifyPublishedTarget(ctx); err != nil {
@@ -177,7 +177,7 @@ func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
 // verification. It reads the selector rather than the manifest's incidents, because a crash can occur after
 // the selector is frozen and before the incident is saved.
 func (f *Flow) isRefrozenAfterPromotion(m *manifest.Manifest) bool {
-	isUnverified := promotion.AwaitsVerification(m) && m.Rollback == nil
+	isUnverified := records.PromotionAwaitsVerification(m) && m.Rollback == nil
 	return isUnverified && isFrozenByMigration(fence.ReadSelector(f.Place), m)
 }
 

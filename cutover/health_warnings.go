@@ -9,9 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -83,13 +82,13 @@ func isWrittenByOtherStore(ctx context.Context, g *side.Goal, seen Seen, state [
 	revision := marks[0].Revision
 	cursor := reconcile.ShownCursor(state)
 	stores := []manifest.Binding{seen.Authority()}
-	for _, m := range ownership.Manifests(g.Folder, seen.Snapshot.Manifest) {
+	for _, m := range records.Manifests(g.Folder, seen.Snapshot.Manifest) {
 		stores = append(stores, m.Source, m.Target)
 	}
 	for _, transfer := range record.History(g.Folder) {
 		stores = append(stores, transfer.Store)
 	}
-	givenUp, _ := lostserver.List(manifest.Open(g.Place)) // status reports a list that cannot be read
+	givenUp, _ := records.ListLostServers(manifest.Open(g.Place)) // status reports a list that cannot be read
 	for _, server := range givenUp {
 		stores = append(stores, manifest.Binding{Kind: authority.KindPostgreSQL, Identity: server.Identity})
 	}

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -23,7 +23,7 @@ const givenUpServerWait = 500 * time.Millisecond
 // the returned function when the rest of the status is ready, to add the answers to it. That function waits
 // only until givenUpServerWait has passed since the start, so a silent server adds little or no delay.
 func (f *Flow) askGivenUpServers(ctx context.Context) (report func(*Status)) {
-	if listed, err := lostserver.List(f.Folder); err == nil && len(listed) == 0 {
+	if listed, err := records.ListLostServers(f.Folder); err == nil && len(listed) == 0 {
 		return func(*Status) {}
 	}
 	asking, cancel := context.WithCancel(ctx)
@@ -46,7 +46,7 @@ func (f *Flow) askGivenUpServers(ctx context.Context) (report func(*Status)) {
 		if err != nil {
 			cause := hold.AsRefusal(err)
 			s.Health.warn(cause.Reason,
-				"the list of lost servers, "+lostserver.FileName+", cannot be read: "+cause.Sentence)
+				"the list of lost servers, "+records.LostServersFile+", cannot be read: "+cause.Sentence)
 		}
 		for _, server := range servers {
 			f.reportGivenUpServer(ctx, s, server)
@@ -132,7 +132,7 @@ func (r *run) forgetLostServerAt(url string) error {
 		})
 		return isSame
 	}
-	return lostserver.Remove(r.f.Folder, func(s lostserver.Server) bool {
+	return records.RemoveLostServers(r.f.Folder, func(s records.LostServer) bool {
 		return s.Tenant == tenant && slices.ContainsFunc(s.URLs, isTarget)
 	})
 }

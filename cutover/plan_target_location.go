@@ -5,8 +5,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -27,7 +26,7 @@ func (pl planner) targetLocationHolds(ctx context.Context, p Plan, m *manifest.M
 	}
 	found := hold.Hold{Code: "target_in_the_way", Record: taken}
 	switch {
-	case server.Lead != "" && !ownership.IsOwner(pl.f.Folder, server):
+	case server.Lead != "" && !records.IsOwner(pl.f.Folder, server):
 		if taken == "" {
 			found = hold.Hold{Code: hold.LedElsewhere, Record: m.Target.Tenant}
 		}
@@ -35,7 +34,7 @@ func (pl planner) targetLocationHolds(ctx context.Context, p Plan, m *manifest.M
 		found.Local = "owner: " + server.LeadName
 	case taken == "":
 		return nil, nil
-	case lostserver.HasIdentity(pl.f.Folder, server.Identity, m.Target.Tenant):
+	case records.IsLostIdentity(pl.f.Folder, server.Identity, m.Target.Tenant):
 		found.Detail = "this server was given up, and still has its copy of the Goal"
 		found.Remedy = "run status to compare the two, and adopt to close that copy"
 	default:

@@ -7,7 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -32,7 +32,7 @@ func (rows retiredRows) areUnchanged(server authority.Glance) bool {
 
 // listRetiredRows returns what this root's finished migrations and returned hand-overs have left in a tenant.
 func (f *Flow) listRetiredRows(current *manifest.Manifest, tenant string) (all []retiredRows) {
-	for _, m := range ownership.Manifests(f.Folder, current) {
+	for _, m := range records.Manifests(f.Folder, current) {
 		if m.Promotion != nil && m.Source.Tenant == tenant {
 			all = append(all, retiredRows{m.MigrationID, m.Source})
 		}
@@ -59,7 +59,7 @@ func (f *Flow) findRetiredRows(
 		return nil, nil
 	}
 	server, err := f.Stores.Glance(ctx, f.Goal().Live(target, side.AccessUntouched))
-	if err != nil || !ownership.IsOwner(f.Folder, server) {
+	if err != nil || !records.IsOwner(f.Folder, server) {
 		return nil, err
 	}
 	i := slices.IndexFunc(recorded, func(rows retiredRows) bool { return rows.areUnchanged(server) })

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -61,7 +61,7 @@ func (r *run) isSourceAt(ctx context.Context, url string) (bool, error) {
 
 // hasTriedAnotherDatabase reports whether an aborted migration has replaced the source's saved URL with its target's.
 func (r *run) hasTriedAnotherDatabase() bool {
-	return slices.ContainsFunc(ownership.Manifests(r.f.Folder, nil), func(m *manifest.Manifest) bool {
+	return slices.ContainsFunc(records.Manifests(r.f.Folder, nil), func(m *manifest.Manifest) bool {
 		return m.Previous == r.m.MigrationID && m.Served() && m.Target.Identity != r.m.Source.Identity
 	})
 }

@@ -69,7 +69,7 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 		FrozenAt:       r.f.Now(),
 		RolledBackFrom: r.m.Source,
 	}
-	// Reopen the promotion (see promotion.IsFinished), so that the steps undone below are the migration's.
+	// Reopen the promotion (see records.IsPromotionFinished), so that the steps undone below are the migration's.
 	r.m.Promotion.FullReread = false
 	if err := r.direction().freezeSelector(ctx); err != nil {
 		return err

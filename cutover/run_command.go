@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/trial"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -374,15 +374,15 @@ func newManifest(plan Plan, before manifest.Snapshot) *manifest.Manifest {
 // continueOwnership gives a new manifest the last record of the Goal in its own database, if the previous manifest,
 // which may be nil, did not use that database.
 func (r *run) continueOwnership(ctx context.Context, previous *manifest.Manifest) error {
-	server := ownership.ServerOf(r.m)
-	if server.Tenant == "" || ownership.Uses(previous, server.Identity, server.Tenant) {
+	server := records.ServerOf(r.m)
+	if server.Tenant == "" || records.UsesDatabase(previous, server.Identity, server.Tenant) {
 		return nil
 	}
 	now, err := r.g.Stores.Glance(ctx, r.g.Live(server, side.AccessUntouched))
 	if err != nil {
 		return err
 	}
-	r.m.Lead = ownership.LastLead(r.f.Folder, previous, server.Tenant, now)
+	r.m.Lead = records.LastLead(r.f.Folder, previous, server.Tenant, now)
 	return nil
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/promotion"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -95,7 +95,7 @@ type direction struct {
 // step 11, and the rollback's direction after that.
 func (r *run) direction() direction {
 	source, target := r.g.Store(r.m, side.Source), r.g.Store(r.m, side.Target)
-	if promotion.IsFinished(r.m) {
+	if records.IsPromotionFinished(r.m) {
 		return direction{
 			run:      r,
 			from:     target,

@@ -11,8 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -218,7 +218,7 @@ func (f *Flow) observeGoalOnce(
 // classifyServerCopy decides what the configured server's copy means for a Goal whose manifest names no server.
 func (f *Flow) classifyServerCopy(g *side.Goal, there manifest.Binding, seen *position.Sight) {
 	// Ignore a server that was given up and has come back under another address.
-	if lostserver.HasIdentity(f.Folder, seen.Server.Identity, there.Tenant) {
+	if records.IsLostIdentity(f.Folder, seen.Server.Identity, there.Tenant) {
 		seen.Server = position.Glance{}
 	} else if seen.Server.Fence == "" {
 		seen.Join = Target{

@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
-	"github.com/loopx-project/loopx-migrate/internal/promotion"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -32,7 +32,7 @@ func FrozenBy(m *manifest.Manifest) (Frozen, error) {
 		Original:      m.Selector,
 		From:          m.Source.Kind,
 	}
-	if !promotion.IsFinished(m) {
+	if !records.IsPromotionFinished(m) {
 		return f, nil
 	}
 	text, err := SelectionText(Selection{

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
-	"github.com/loopx-project/loopx-migrate/internal/promotion"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -348,7 +348,7 @@ func (p *Position) setProgressFromManifest(m *manifest.Manifest) {
 			p.Walk = WalkTurning
 		}
 	}
-	verified := promotion.IsFinished(m)
+	verified := records.IsPromotionFinished(m)
 	switch {
 	case m.Phase == manifest.PhaseAborted:
 		p.Leg = LegNone
@@ -387,7 +387,7 @@ func isPublishedButUnverified(m *manifest.Manifest) bool {
 	if rollback := m.Rollback; rollback != nil {
 		return !rollback.RestoredAt.IsZero() && m.Phase != manifest.PhaseRolledBack
 	}
-	return promotion.AwaitsVerification(m)
+	return records.PromotionAwaitsVerification(m)
 }
 
 // manifestOutdated reports whether the selector or a fence shows more progress than the manifest.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -131,9 +131,9 @@ func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *ma
 	root, _, err := g.Folder.Root()
 	own := err == nil && root.ID != "" && root.ID == glance.Lead
 	recorded := m.Lead
-	if own && (m.MigrationID == "" || !ownership.Uses(m, glance.Identity, ref.Tenant)) { // m is no migration of this database
+	if own && (m.MigrationID == "" || !records.UsesDatabase(m, glance.Identity, ref.Tenant)) { // m is no migration of this database
 		current, _ := g.Folder.Load() // an unreadable manifest is reported separately
-		recorded = ownership.LastLead(g.Folder, current.Manifest, ref.Tenant, glance)
+		recorded = records.LastLead(g.Folder, current.Manifest, ref.Tenant, glance)
 	}
 	older := own && recorded != nil && glance.LeadEpoch < recorded.Epoch
 	result.Ahead = older || own && !recorded.Knows(glance.LeadEpoch, glance.LeadStep)

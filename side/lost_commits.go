@@ -8,7 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -104,7 +104,7 @@ func InServer(g *Goal, m *manifest.Manifest) manifest.Binding {
 			there.Tenant = cmp.Or(there.Tenant, closed.Manifest.Target.Tenant, closed.Manifest.Source.Tenant)
 		}
 	}
-	if lostserver.IsListed(g.Folder, url, there.Tenant) {
+	if records.IsLostAddress(g.Folder, url, there.Tenant) {
 		return manifest.Binding{}
 	}
 	return there

@@ -8,7 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/deadline"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -58,7 +58,7 @@ func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.
 		return nil, nil //nolint:nilerr // the command reports an unreadable manifest when it reads it
 	}
 	tenant := g.tenantOf(snap.Manifest)
-	if url, _ := g.serverURL(); tenant == "" && !lostserver.IsListed(g.Folder, url, g.Tenant) {
+	if url, _ := g.serverURL(); tenant == "" && !records.IsLostAddress(g.Folder, url, g.Tenant) {
 		tenant = g.Tenant
 	}
 	e := g.findInServerCommandLog(ctx, tenant, c)

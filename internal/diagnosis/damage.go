@@ -30,8 +30,8 @@ func IsDamaged(err error) bool {
 		(storeErr.Reason == authority.ReasonProtocolViolation || storeErr.Reason == authority.ReasonDefect)
 }
 
-// IsDamagedWhileFrozen is like IsDamaged, for a local store behind a frozen selector. That store was read successfully before, and
-// LoopX cannot have changed it since, so an unknown format or a malformed fence counts as damage too.
+// IsDamagedWhileFrozen is like IsDamaged, for a local store behind a frozen selector. That store was read successfully
+// before, and LoopX cannot have changed it since, so an unknown format or a malformed fence counts as damage too.
 func IsDamagedWhileFrozen(err error) bool {
 	storeErr, is := errors.AsType[*authority.Error](err)
 	return IsDamaged(err) || is && storeErr.Kind != authority.KindPostgreSQL && storeErr.Class == authority.ClassFailed && storeErr.Field != "store-identity" &&

@@ -1,6 +1,8 @@
 // Package diagnosis explains why a store could not be used, and suggests a remedy. Stores report errors with
 // LoopX's few fixed messages, so a wrong password and a stopped server differ only in the wrapped error. No text
 // from this package contains a path, a host name or a record's content.
+//
+// It also distinguishes a damaged store from one that is unreachable, has a newer format or is set up incorrectly.
 package diagnosis
 
 import (

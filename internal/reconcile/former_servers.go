@@ -10,8 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -43,7 +42,7 @@ func listFormerServersWithGivenUp(g *side.Goal, m *manifest.Manifest) (left []Fo
 	moves := listServerMoves(g, m)
 	for i, s := range moves {
 		superseded := slices.ContainsFunc(moves[:i], func(later FormerServer) bool { return later.Identity == s.Identity && later.Tenant == s.Tenant })
-		if superseded || s.Fence == "" || lostserver.HasIdentity(g.Folder, s.Identity, s.Tenant) {
+		if superseded || s.Fence == "" || records.IsLostIdentity(g.Folder, s.Identity, s.Tenant) {
 			continue
 		}
 		left = append(left, s)
@@ -66,16 +65,16 @@ func listServerMoves(g *side.Goal, current *manifest.Manifest) (moves []FormerSe
 			add(r.Store, r.FenceID(), r.Store, r.At)
 		}
 	}
-	for _, m := range ownership.Manifests(g.Folder, current) {
+	for _, m := range records.Manifests(g.Folder, current) {
 		rolledBack := m.Rollback != nil && !m.Rollback.RestoredAt.IsZero() // closing a manifest overwrites its phase
-		switch at := ownership.LastUsed(m); {
+		switch at := records.LastUsed(m); {
 		case !m.Served() || m.Promotion == nil:
 		case m.Source.Tenant != "" && !rolledBack:
 			add(m.Source, fenceid.Of(m.MigrationID), m.Source, at)
 		case m.Target.Tenant != "" && rolledBack:
 			add(m.Target, fenceid.OfRollback(m.MigrationID), m.Rollback.RolledBackFrom, at)
 		default:
-			add(ownership.ServerOf(m), "", manifest.Binding{}, at)
+			add(records.ServerOf(m), "", manifest.Binding{}, at)
 		}
 	}
 	slices.SortStableFunc(moves, func(a, b FormerServer) int { return b.at.Compare(a.at) })

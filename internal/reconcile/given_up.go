@@ -12,8 +12,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -92,9 +92,9 @@ func hasRestoredWithLossSince(g *side.Goal, at time.Time) bool {
 // findFencedHead returns the head at which a closed migration or hand-over of this runtime root fenced a server, and
 // when. The head is zero if the fence is another's.
 func findFencedHead(g *side.Goal, fenceID string) (manifest.Binding, time.Time) {
-	for _, m := range ownership.Manifests(g.Folder, nil) {
+	for _, m := range records.Manifests(g.Folder, nil) {
 		if fenceid.BelongsTo(fenceID, m.MigrationID) {
-			return ownership.ServerOf(m), ownership.LastUsed(m)
+			return records.ServerOf(m), records.LastUsed(m)
 		}
 	}
 	for _, r := range record.History(g.Folder) {
@@ -125,8 +125,8 @@ func GivenUpStores(ctx context.Context, g *side.Goal) (copies []Copy, err error)
 			copies = append(copies, c)
 		}
 	}
-	for _, m := range ownership.Manifests(g.Folder, nil) {
-		if m.Rollback == nil || m.Rollback.Archive == nil || !hasRestoredWithLossSince(g, ownership.LastUsed(m)) {
+	for _, m := range records.Manifests(g.Folder, nil) {
+		if m.Rollback == nil || m.Rollback.Archive == nil || !hasRestoredWithLossSince(g, records.LastUsed(m)) {
 			continue
 		}
 		if c, err := ReadArchive(ctx, g, *m.Rollback.Archive); err == nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -24,7 +24,7 @@ const FactOwnsGoal = "owner"
 // LostServer is a PostgreSQL server that the Goal depends on, and that is unreachable, refuses this host or no
 // longer has the Goal.
 type LostServer struct {
-	lostserver.Server
+	records.LostServer
 	Cause string // what was found at its address instead
 	Err   error  // the connection error; nil if an empty database answered
 
@@ -58,7 +58,7 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 		return nil, ctx.Err()
 	}
 	lost := &LostServer{Cause: given.What, Err: err}
-	lost.Server = lostserver.Server{Identity: store.Identity, Tenant: store.Tenant, URLs: []string{ref.Server}}
+	lost.LostServer = records.LostServer{Identity: store.Identity, Tenant: store.Tenant, URLs: []string{ref.Server}}
 	// A wrong address, role or TLS setting in --postgres must not make a live server look lost.
 	recorded := given
 	if host.Postgres != "" && host.Postgres != pgurl.Effective(ref.Server) {
@@ -130,7 +130,7 @@ func Accepts(accepted []manifest.Accepted, code string) bool {
 // isSwitchingListedServer reports whether an interrupted adoption was giving the server up, or returning to it.
 func isSwitchingListedServer(g *side.Goal, store manifest.Binding) bool {
 	known, err := g.Folder.Known()
-	return err == nil && known.Adopting && lostserver.HasIdentity(g.Folder, store.Identity, store.Tenant)
+	return err == nil && known.Adopting && records.IsLostIdentity(g.Folder, store.Identity, store.Tenant)
 }
 
 // dependsOnServer reports whether the Goal's newest commits are in the server: it is selected, or was when a
@@ -226,10 +226,10 @@ func DescribeLoss(known, end authority.Cursor) string {
 
 // GiveUp puts the server on the list of lost servers, with the owner and reason of its accepted hold.
 func (s *LostServer) GiveUp(g *side.Goal, accepted []manifest.Accepted) error {
-	entry := s.Server
+	entry := s.LostServer
 	entry.At = g.Clock().UTC()
 	if i := slices.IndexFunc(accepted, func(a manifest.Accepted) bool { return a.Hold == reason.ServerLost }); i >= 0 {
 		entry.Owner, entry.Reason = accepted[i].Owner, accepted[i].Reason
 	}
-	return lostserver.Add(g.Folder, entry)
+	return records.AddLostServer(g.Folder, entry)
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -20,7 +19,7 @@ import (
 
 // GivenUpServer is a server on the list of lost servers, with its current state.
 type GivenUpServer struct {
-	lostserver.Server
+	records.LostServer
 	// Ref and Now are zero unless the same database has answered.
 	Ref side.Ref
 	Now authority.Glance
@@ -43,7 +42,7 @@ func MayCloseServer(ctx context.Context, g *side.Goal) bool {
 // AskGivenUpServers asks each server that was given up whether it has come back, until ctx ends. It leaves out
 // one that the Goal is using, unless an interrupted adoption was returning to it. m may be nil.
 func AskGivenUpServers(ctx context.Context, g *side.Goal, m *manifest.Manifest) (found []GivenUpServer, err error) {
-	listed, err := lostserver.List(g.Folder)
+	listed, err := records.ListLostServers(g.Folder)
 	if len(listed) == 0 {
 		return nil, err
 	}
@@ -65,14 +64,14 @@ func AskGivenUpServers(ctx context.Context, g *side.Goal, m *manifest.Manifest) 
 	return found, nil
 }
 
-func askGivenUpServer(ctx context.Context, g *side.Goal, server lostserver.Server, urls []string) GivenUpServer {
-	s := GivenUpServer{Server: server}
+func askGivenUpServer(ctx context.Context, g *side.Goal, server records.LostServer, urls []string) GivenUpServer {
+	s := GivenUpServer{LostServer: server}
 	for _, url := range urls {
 		ref := side.Ref{Kind: authority.KindPostgreSQL, Goal: g.Place.GoalID(), Server: url, Tenant: server.Tenant, Identity: server.Identity}
 		now, err := g.Stores.Glance(ctx, ref)
 		switch {
 		case err == nil && now.Identity == server.Identity && !now.Standby:
-			return GivenUpServer{Server: server, Ref: ref, Now: now, Owned: ownership.IsOwner(g.Folder, now)}
+			return GivenUpServer{LostServer: server, Ref: ref, Now: now, Owned: records.IsOwner(g.Folder, now)}
 		case ctx.Err() != nil:
 			s.Unknown = "it did not answer in time"
 		case err != nil && !diagnosis.Of(err).Condition.Gone():
@@ -89,7 +88,7 @@ func FindReturnedServer(ctx context.Context, g *side.Goal, ref side.Ref) (*Given
 	if root.ID == "" {
 		return nil, err
 	}
-	listed, err := lostserver.List(g.Folder)
+	listed, err := records.ListLostServers(g.Folder)
 	if err != nil {
 		return nil, err
 	}
@@ -100,14 +99,14 @@ func FindReturnedServer(ctx context.Context, g *side.Goal, ref side.Ref) (*Given
 	case err != nil:
 		return nil, err
 	}
-	s := &GivenUpServer{Ref: ref, Now: now, Owned: ownership.IsOwner(g.Folder, now)}
+	s := &GivenUpServer{Ref: ref, Now: now, Owned: records.IsOwner(g.Folder, now)}
 	s.Ref.Identity = now.Identity
-	i := slices.IndexFunc(listed, func(l lostserver.Server) bool { return l.Identity == now.Identity && l.Tenant == ref.Tenant })
+	i := slices.IndexFunc(listed, func(l records.LostServer) bool { return l.Identity == now.Identity && l.Tenant == ref.Tenant })
 	switch {
 	case i >= 0:
-		s.Server = listed[i]
+		s.LostServer = listed[i]
 	case s.Owned && (s.IsClosedByAdoption() || IsServerCopyGivenUp(g, now)):
-		s.Server = lostserver.Server{Identity: now.Identity, Tenant: ref.Tenant, URLs: []string{ref.Server}, Owner: root.Name, At: now.LeadAt.UTC()}
+		s.LostServer = records.LostServer{Identity: now.Identity, Tenant: ref.Tenant, URLs: []string{ref.Server}, Owner: root.Name, At: now.LeadAt.UTC()}
 	default:
 		return nil, nil
 	}

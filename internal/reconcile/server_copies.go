@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -23,7 +23,7 @@ func ReadServerCopies(ctx context.Context, g *side.Goal, m *manifest.Manifest, r
 	if err != nil {
 		return nil, err
 	}
-	manifests := ownership.Manifests(g.Folder, m)
+	manifests := records.Manifests(g.Folder, m)
 	for _, at := range found {
 		fenceID := cmp.Or(at.Fence, now.Candidate)
 		made := findMigration(manifests, fenceID)

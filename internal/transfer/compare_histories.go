@@ -8,8 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -63,7 +63,7 @@ func (x *restore) recognizeEarlierImport() {
 			return
 		}
 	}
-	for _, m := range ownership.Manifests(x.f.Folder, x.here.status.Manifest) {
+	for _, m := range records.Manifests(x.f.Folder, x.here.status.Manifest) {
 		if m.Kept == nil || m.Promotion == nil {
 			continue
 		}

@@ -7,9 +7,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -55,7 +54,7 @@ func (x *restore) readFormerServer(ctx context.Context) (formerServer, error) {
 	ref := g.Live(d.lastServer, side.AccessUntouched)
 	ref.Identity = "" // it may have been rotated
 	now, err := g.Stores.Glance(ctx, ref)
-	if err != nil || lostserver.HasIdentity(g.Folder, now.Identity, ref.Tenant) {
+	if err != nil || records.IsLostIdentity(g.Folder, now.Identity, ref.Tenant) {
 		return formerServer{}, err
 	}
 	copies, err := reconcile.ReadServerCopies(ctx, g, d.status.Manifest, ref, now)
@@ -65,7 +64,7 @@ func (x *restore) readFormerServer(ctx context.Context) (formerServer, error) {
 	return formerServer{
 		binding: manifest.Binding{Identity: now.Identity, Tenant: ref.Tenant},
 		copies:  copies,
-		owned:   ownership.IsOwner(g.Folder, now),
+		owned:   records.IsOwner(g.Folder, now),
 	}, nil
 }
 

@@ -18,8 +18,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/reversal"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
@@ -99,7 +99,7 @@ func notesOnMarkdownOriginals(f *cutover.Flow) (notes []cutover.Note) {
 // notesOnGivenUpServers names the servers that were given up and not closed. The machine that restores the file will
 // not know of them.
 func notesOnGivenUpServers(f *cutover.Flow) (notes []cutover.Note) {
-	servers, err := lostserver.List(f.Folder)
+	servers, err := records.ListLostServers(f.Folder)
 	if err != nil {
 		return []cutover.Note{newNote("Warning", "a server that was given up may still have the Goal open; their list cannot be read: "+hold.FirstLine(err))}
 	}

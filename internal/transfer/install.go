@@ -17,9 +17,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
@@ -240,7 +240,7 @@ func (in installation) quarantineServerRows(ctx context.Context) error {
 		return nil
 	}
 	away, err := record.Closed(in.f.Folder, in.open.Ends)
-	if err != nil || away == nil || away.Store.Tenant == "" || lostserver.HasIdentity(in.f.Folder, away.Store.Identity, away.Store.Tenant) {
+	if err != nil || away == nil || away.Store.Tenant == "" || records.IsLostIdentity(in.f.Folder, away.Store.Identity, away.Store.Tenant) {
 		return err
 	}
 	if err := checkStillFenced(ctx, in.f, away); err != nil && hold.AsRefusal(err).Reason == hold.LedElsewhere {

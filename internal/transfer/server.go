@@ -13,9 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/lostserver"
-	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
@@ -153,9 +152,9 @@ func (x *restore) addHoldIfFromUnknownServer(ctx context.Context) error {
 // the Goal in another store since.
 func (x *restore) hasLeftServerOfBackup() bool {
 	d, database, tenant := &x.here, x.history.Identity, x.file.Tenant
-	if lostserver.HasIdentity(x.f.Folder, database, tenant) || d.liveStore() != nil && x.givesUpAfter == x.history.End.Cursor {
+	if records.IsLostIdentity(x.f.Folder, database, tenant) || d.liveStore() != nil && x.givesUpAfter == x.history.End.Cursor {
 		return true
 	}
-	usedIt := slices.ContainsFunc(ownership.Manifests(x.f.Folder, nil), func(m *manifest.Manifest) bool { return ownership.Uses(m, database, tenant) })
+	usedIt := slices.ContainsFunc(records.Manifests(x.f.Folder, nil), func(m *manifest.Manifest) bool { return records.UsesDatabase(m, database, tenant) })
 	return usedIt && d.seen.Identity != "" && d.seen.Identity != database
 }

@@ -1,6 +1,4 @@
-// Package ownership finds what a runtime root's manifests record about the Goal in a PostgreSQL database. The root
-// stays the Goal's owner there after the migration has been closed, and after the Goal has used other databases.
-package ownership
+package records
 
 import (
 	"cmp"
@@ -66,8 +64,8 @@ func ServerOf(m *manifest.Manifest) manifest.Binding {
 	return m.Source
 }
 
-// Uses reports whether a migration's source or target is in that database and tenant. m may be nil.
-func Uses(m *manifest.Manifest, database authority.Identity, tenant string) bool {
+// UsesDatabase reports whether a migration's source or target is in that database and tenant. m may be nil.
+func UsesDatabase(m *manifest.Manifest, database authority.Identity, tenant string) bool {
 	server := ServerOf(m)
 	return m.Served() && server.Identity == database && server.Tenant == tenant
 }
@@ -76,7 +74,7 @@ func Uses(m *manifest.Manifest, database authority.Identity, tenant string) bool
 // That is the newest record for the database and tenant. It need not have the highest epoch, since a restored server
 // counts on from an earlier one. current may be nil.
 func LastLead(folder *manifest.Folder, current *manifest.Manifest, tenant string, server authority.Glance) *manifest.Lead {
-	if Uses(current, server.Identity, tenant) {
+	if UsesDatabase(current, server.Identity, tenant) {
 		return current.Lead
 	}
 	if server.Lead != "" && server.LeadStep == "" { // a claim of ownership has superseded the closed manifests
@@ -84,7 +82,7 @@ func LastLead(folder *manifest.Folder, current *manifest.Manifest, tenant string
 	}
 	var ofOtherDatabase *manifest.Lead // the same database may have had another identity
 	for _, m := range Manifests(folder, current) {
-		if Uses(m, server.Identity, tenant) {
+		if UsesDatabase(m, server.Identity, tenant) {
 			return m.Lead
 		}
 		ofOtherDatabase = cmp.Or(ofOtherDatabase, m.Lead)

@@ -1,4 +1,4 @@
-package lostserver
+package records
 
 import (
 	"os"
@@ -26,17 +26,17 @@ func TestVersion1IsReadAndWrittenUnchanged(t *testing.T) {
 	place, err := authority.NewPlace(t.TempDir(), "shop")
 	must(err)
 	folder := manifest.Open(place)
-	path := filepath.Join(folder.Dir(), FileName)
+	path := filepath.Join(folder.Dir(), LostServersFile)
 	must(os.MkdirAll(folder.Dir(), 0o700))
 	must(os.WriteFile(path, []byte(storedV1), 0o600))
 
-	want := Server{Identity: "postgresql:0123456789abcdef0123456789abcdef", Tenant: "acme", URLs: []string{"postgres://team@db.example/loopx"},
+	want := LostServer{Identity: "postgresql:0123456789abcdef0123456789abcdef", Tenant: "acme", URLs: []string{"postgres://team@db.example/loopx"},
 		Cursor: 4, Owner: "ana", Reason: "deleted", At: time.Date(2026, 3, 1, 2, 0, 0, 0, time.UTC)}
-	if got, err := List(folder); err != nil || !reflect.DeepEqual(got, []Server{want}) {
+	if got, err := ListLostServers(folder); err != nil || !reflect.DeepEqual(got, []LostServer{want}) {
 		t.Fatalf("read %+v: %v", got, err)
 	}
 	must(os.Remove(path))
-	must(Add(folder, want))
+	must(AddLostServer(folder, want))
 	if text, err := os.ReadFile(path); err != nil || string(text) != storedV1 {
 		t.Errorf("wrote %s: %v", text, err)
 	}
