@@ -1,5 +1,5 @@
 # The linters, each with the reason why it is on. What is not named is off: the
-# layering, the comments and the format are tests in internal/archtest.
+# layering, the comments and the format are tests in internal/test/archtest.
 version: "2"
 
 run:
@@ -30,7 +30,7 @@ linters:
   settings:
     errcheck:
       exclude-functions:
-        # Outside internal/faultio an os.File is open for reading only (internal/archtest
+        # Outside internal/system/faultio an os.File is open for reading only (internal/test/archtest
         # sees to it), and closing such a file loses nothing.
         - (*os.File).Close
         # A hash never fails, and a bufio.Writer keeps its first error until Flush.
@@ -43,7 +43,7 @@ linters:
       checks:
         - all
         - -QF*    # suggestions of taste, not findings
-        - -ST1000 # package comments: internal/archtest, which also knows main
+        - -ST1000 # package comments: internal/test/archtest, which also knows main
         - -ST1020 # comments begin with the name, but "Name: what" is this code's way as well
         - -ST1021 # the same for types
         - -ST1022 # the same for variables

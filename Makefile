@@ -33,7 +33,7 @@ GO ?= go
 FUZZTIME ?= 5m
 BENCH ?= .
 TIMEOUT ?= 40m
-# Every build tag but brokenimport and race, which replace files. internal/archtest checks the list.
+# Every build tag but brokenimport and race, which replace files. internal/test/archtest checks the list.
 TAGS := compat,cost,faultinject,installed,interop,leftovers,live,torture,scale
 
 # The program is pure Go. The tests keep Go's default settings, so that they share their build with go run and go test.
@@ -73,8 +73,8 @@ tests_in = $(shell grep -hoE '^func Test[A-Za-z0-9_]+' $(1) /dev/null | sed 's/^
 tests_with_tag = $(call tests_in,$(call files_with_tag,$(1)))
 
 # The packages whose tests run under the race detector.
-CONCURRENT := ./cmd/... ./cutover ./fleet/agent ./fleet/control ./fleet/ledger ./internal/gateway ./internal/loopx/check \
-	./authority/canonical ./bootstrap ./fence ./internal/lockfile ./internal/faultio ./parity ./rehearsal ./store/filestore ./store/sqlitestore ./store/pgstore ./store/storetest
+CONCURRENT := ./cmd/... ./cutover ./fleet/agent ./fleet/control ./fleet/ledger ./internal/sharing/gateway ./internal/loopx/check \
+	./authority/canonical ./bootstrap ./fence ./internal/system/lockfile ./internal/system/faultio ./parity ./rehearsal ./store/filestore ./store/sqlitestore ./store/pgstore ./store/storetest
 
 # The archive for this machine is unpacked in an empty folder and has to run the demo there.
 SYSTEMS ?=
@@ -102,7 +102,7 @@ platforms:
 		export GOOS="$${platform%/*}" GOARCH="$${platform#*/}"; \
 		$(GO) build ./... && $(GO) vet $$(find . -name "*_$$GOOS.go" -not -path './.*' -printf '%h\n' | sort -u) || exit 1; \
 	done
-	GOOS=windows GOARCH=amd64 $(GO) vet -tags faultinject ./internal/lockfile
+	GOOS=windows GOARCH=amd64 $(GO) vet -tags faultinject ./internal/system/lockfile
 	GOOS=darwin GOARCH=arm64 $(GO) vet -gcflags='all=-N -l -dwarf=false' -tags $(TAGS) ./...
 
 vet:

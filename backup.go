@@ -6,9 +6,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/backup"
-	"github.com/loopx-project/loopx-migrate/internal/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
 )
 
 // Values of Request.Command that need Request.Backup. Export writes the Goal to that file; with

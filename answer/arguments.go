@@ -6,7 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/request"
+	"github.com/loopx-project/loopx-migrate/internal/cli/request"
 )
 
 // Spell converts a request to the command-line arguments that express it.

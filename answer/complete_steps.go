@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/advice"
-	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
 
 // completeSteps returns the steps of an answer as JSON output lists them. After a failure it adds what depends on the

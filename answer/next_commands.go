@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 // Lines formats next commands so that they can be pasted into the shell from which the program was

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
 )
 
 // BenchmarkOldArchive migrates and rolls back 2,000 Todos that LoopX 0.5 has archived one by one, whose roles only

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
-	earlier "github.com/loopx-project/loopx-migrate/internal/fixture/released"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
+	earlier "github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
 )
 
 // previewAndExecuteCost runs a command's preview and its execution, and returns their cost together.

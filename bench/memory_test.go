@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
 )
 
 // BenchmarkMemory walks Goals with projections of 1 MiB, and one with many operation

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
 )
 
 // BenchmarkRestore compares a restore with a cutover of the same history to SQLite, each with its

@@ -16,8 +16,8 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	earlier "github.com/loopx-project/loopx-migrate/internal/fixture/released"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	earlier "github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
 )
 
 var empty = sync.OnceValues(func() (string, error) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/coordination"
-	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 )
 
 var errLogin = &authority.Error{Kind: authority.KindPostgreSQL, Class: authority.ClassUnavailable,

@@ -6,7 +6,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // The naive model is a second statement of the commands, for tests alone. It holds plain

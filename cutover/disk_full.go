@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/diskspace"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/diskspace"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 

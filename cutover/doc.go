@@ -84,15 +84,15 @@
 //
 // # Other code that switches stores
 //
-// There are two sequencers. This package runs migrations and rollbacks. Package internal/transfer
+// There are two sequencers. This package runs migrations and rollbacks. Package internal/recovery/transfer
 // runs restores and hand-overs through [Flow.Once], with its own states, freeze, undo and resume.
 //
 // Four packages write the selector of a live Goal, all through package fence, and each has its own
 // mark of an unfinished command:
 //
-//	package             commands                    mark
-//	cutover             those above, resume, abort  the intent in the manifest
-//	internal/transfer   restore, hand-over          transfer.json
-//	beside              adopt                       the file "adopting"
-//	internal/sharing    join, leave                 joining.json (join only)
+//	package                     commands                    mark
+//	cutover                     those above, resume, abort  the intent in the manifest
+//	internal/recovery/transfer  restore, hand-over          transfer.json
+//	beside                      adopt                       the file "adopting"
+//	internal/sharing            join, leave                 joining.json (join only)
 package cutover

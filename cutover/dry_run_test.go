@@ -11,8 +11,8 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // readListedHealth returns the health that a list of Goals shows, for which LoopX is not run.

@@ -3,8 +3,8 @@ package cutover
 import (
 	"path/filepath"
 
-	"github.com/loopx-project/loopx-migrate/internal/pathname"
-	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // checkGoalIsRegistered examines a Goal that was named by its runtime root alone. LoopX finds a Goal only through a

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/history"
+	"github.com/loopx-project/loopx-migrate/internal/records/history"
 )
 
 // assertHistory compares the Goal's history with lines such as "migration file>sqlite done downtime".

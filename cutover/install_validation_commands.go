@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
-	"github.com/loopx-project/loopx-migrate/internal/validation"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/validation"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 

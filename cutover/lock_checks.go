@@ -7,7 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
 // checkNoOtherWriter is the last check before the new store is published: this run still holds

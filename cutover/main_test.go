@@ -5,8 +5,8 @@ import (
 	"os"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // TestMain also serves as the process of startWriterProcess.

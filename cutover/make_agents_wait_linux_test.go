@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 func TestReaderDuringAMoveWaitsForTheFinalSelector_Slow(t *testing.T) {

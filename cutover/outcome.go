@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/request"
+	"github.com/loopx-project/loopx-migrate/internal/cli/request"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )

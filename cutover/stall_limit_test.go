@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/deadline"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 )
 
 func TestRollbackWithoutALimitEndsAfter30SecondsWithoutProgress(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 

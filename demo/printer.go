@@ -7,7 +7,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 // Teller prints the chapters of a Story, unless Quiet is set, and collects their facts in Steps.

@@ -3,7 +3,7 @@ package evidence
 import (
 	"regexp"
 
-	"github.com/loopx-project/loopx-migrate/internal/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/witness"
 )

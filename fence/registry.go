@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/loopx-project/loopx-migrate/internal/pathname"
-	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 

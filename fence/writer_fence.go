@@ -9,8 +9,8 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
 
 // WriterFenceState is the state of the writer fence, LoopX's file that stops writes to the Markdown files.

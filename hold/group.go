@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
 
 // Group is a set of holds with the same code and state: all unacceptable, all acceptable or all

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
 
 // Codes of the holds about rehearsals. A missing rehearsal can be accepted unless one is required;

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 var moves = flag.Int("moves", 200, "completed moves of BenchmarkInteropFailedCommands")

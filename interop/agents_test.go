@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // TestInteropAgentsAtWork_Slow: two agents have a Todo each and renew their leases all the time, while the

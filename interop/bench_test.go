@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // longGoal is a Goal with a v0 journal of 200 transactions of 64 KiB, 13 MB: LoopX

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // LoopX 1.1.0 keeps a Todo's priority and title when it replaces the text, and then cannot render the state file.

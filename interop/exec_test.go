@@ -18,7 +18,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 func TestInteropExecPassesThrough(t *testing.T) {
@@ -75,7 +75,7 @@ func awaitGateways(t *testing.T, home string, n int) {
 // hookCall prints what a method of the hook's store answers.
 func hookCall(t *testing.T, address string, selector []byte, method string) []string {
 	t.Helper()
-	hook, err := filepath.Abs("../internal/gateway/hook.cjs")
+	hook, err := filepath.Abs("../internal/sharing/gateway/hook.cjs")
 	clitest.Must(t, err)
 	return []string{"env", "LOOPX_MIGRATE_GATEWAY=" + address, "node", "-e", fmt.Sprintf(
 		`const store = require(%q).openStore("/", %s);

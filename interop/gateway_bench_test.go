@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // BenchmarkGateway compares LoopX's commands on a local server, with TLS and a password, with the

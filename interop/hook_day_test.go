@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // hookedLives is lives for a host whose agents type plain LoopX. It calls a function before the evening and before the night.

@@ -5,7 +5,7 @@ package interop
 import (
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // waysOut are the commands that lead out of a rollback that died, and the store that

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // filesGoal is a Goal in the legacy files: LoopX 0.5.1's small one under the Goal id and

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // lostServer is a Goal that moved to PostgreSQL and worked there, until the server was killed.

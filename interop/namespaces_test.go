@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // asInit runs a command as process 1 of a new PID namespace, as a container's entry point runs.

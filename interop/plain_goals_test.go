@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // plainGoal is a Goal as an earlier LoopX leaves it after a day of ordinary use: in its default handoff mode,

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // preparedGoals has a *preparedGoal for each name that prepareOnce was given.

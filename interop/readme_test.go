@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // terminal is a shell in tmux, 80 columns wide.

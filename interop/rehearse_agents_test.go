@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 func TestRehearsalWhileAgentsWork_Slow(t *testing.T) {

@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )

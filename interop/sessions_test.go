@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // sessions has one session for each LoopX, which all Goals share as those of a machine do.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // withAgents is a new Goal on which only these agents are registered.
@@ -117,7 +117,7 @@ func TestInteropExecKeepsTMPDIRShort(t *testing.T) {
 // TestInteropHookRefusesAChangedLoopX: without any one of the functions that it wraps, no shared store opens.
 func TestInteropHookRefusesAChangedLoopX(t *testing.T) {
 	t.Parallel()
-	hook, err := filepath.Abs("../internal/gateway/hook.cjs")
+	hook, err := filepath.Abs("../internal/sharing/gateway/hook.cjs")
 	clitest.Must(t, err)
 	files := map[string]string{
 		"coordination/local_authority_write.ts":   "withCanonicalWriter",

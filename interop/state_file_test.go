@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
 )
 
 func markdownScene(t *testing.T) *movedGoal {

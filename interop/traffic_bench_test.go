@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // BenchmarkServiceTraffic counts the bytes of a joined host's commands, with TLS. It then compares

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 var usedAgents = []string{"ana", "ben", "cy"}

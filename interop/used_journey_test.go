@@ -18,9 +18,9 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // TestUsedGoals takes the Goal of each seed through its journey. USED_SEEDS is a list such as "1-40,57".

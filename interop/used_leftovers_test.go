@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
 )
 
 // pauseScript runs LoopX, and waits before it replaces the state file until the file that it creates is removed.

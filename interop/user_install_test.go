@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // This Python keeps the user's packages below ~/Library, as those of python.org and Homebrew do on macOS.

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // testHost runs commands outside any project. They share one background process of LoopX, as on a real machine.

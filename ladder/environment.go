@@ -9,7 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/internal/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 

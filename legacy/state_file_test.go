@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 func findingOf(state, code string) (*Goal, Finding) {

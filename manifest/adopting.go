@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
 
 // adoptInProgressPath returns the path of an empty file that exists while adopt switches stores. The manifest

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/records/versioned"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
 // TamperedError reports that a document in the migration folder is damaged or was edited.

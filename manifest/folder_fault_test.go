@@ -5,7 +5,7 @@ package manifest
 import (
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
 
 // A command must not go on to change a store if its step was not recorded.

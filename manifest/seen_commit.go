@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
 
 // Seen is the newest commit that this host has seen in a database. It is kept to detect lost commits: after

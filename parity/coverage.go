@@ -5,7 +5,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
 )
 
 // eventKindLimit is the maximum number of event kinds in a report.

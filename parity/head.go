@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
-	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/verify/commitdiff"
+	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
 )
 
 // compareHeads compares the newest states. If they differ, it lists the differing fields of each Todo and

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/capability"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 )
 
 // checkReusedOperationIDs checks that each store reports a conflict when its first, middle and last operation ids

@@ -6,8 +6,8 @@ import (
 	"errors"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/capability"
-	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
 )
 
 // compareReceipts looks up an operation's receipt on every arm, and compares it with the arm's scanned row

@@ -5,7 +5,7 @@ import "github.com/loopx-project/loopx-migrate/authority"
 const commandRestore = "restore"
 
 // statesOfRestoreOrHandOver returns the states of a Goal that was handed over, or whose restore or
-// hand-over is unfinished. The values of Position.transfer are defined in internal/transfer/record.
+// hand-over is unfinished. The values of Position.transfer are defined in internal/recovery/transfer/record.
 func statesOfRestoreOrHandOver() []Row {
 	return []Row{
 		{ID: "restore_interrupted", Name: "restore interrupted",

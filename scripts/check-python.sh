@@ -11,5 +11,5 @@ if [ "$(cat "$tools/installed" 2>/dev/null)" != "${packages[*]}" ]; then
     echo "${packages[*]}" >"$tools/installed"
 fi
 
-"$tools/bin/python" -m mypy --strict --python-version 3.11 --cache-dir "$tools/mypy-cache" internal/plain/loader.py internal/loopx/fork_server.py
-"$tools/bin/ruff" check --no-cache --select E4,E7,E9,F internal/plain/loader.py internal/loopx/fork_server.py
+"$tools/bin/python" -m mypy --strict --python-version 3.11 --cache-dir "$tools/mypy-cache" internal/sharing/plain/loader.py internal/loopx/fork_server.py
+"$tools/bin/ruff" check --no-cache --select E4,E7,E9,F internal/sharing/plain/loader.py internal/loopx/fork_server.py

@@ -12,10 +12,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/capability"
-	"github.com/loopx-project/loopx-migrate/internal/checksum"
-	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/verify/checksum"
+	"github.com/loopx-project/loopx-migrate/internal/verify/commitdiff"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/parity"
 )

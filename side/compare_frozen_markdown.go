@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
-	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/verify/commitdiff"
+	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 )

@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/capability"
-	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
-	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/internal/verify/commitdiff"
+	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
 )
 
 // addEditToError adds the edited receipts or events to the error with which a damaged arm failed to open. The

@@ -8,8 +8,8 @@ import (
 	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
 
 // Irreplaceable returns a hold if the state file cannot be replaced by a rename, which is how both

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/evidence/page"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
 
 // WritePage writes the report as an HTML page. It does nothing if path is empty.

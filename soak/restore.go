@@ -17,7 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/canary"
 	"github.com/loopx-project/loopx-migrate/canary/arms"
 	"github.com/loopx-project/loopx-migrate/export"
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/internal/systemd"
+	"github.com/loopx-project/loopx-migrate/internal/system/systemd"
 )
 
 // Unit returns a systemd user unit that runs a command in the current directory.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/ending"
-	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/failure/ending"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
 // ShowLocks returns the error lock_stuck if a lock blocks writers, and nil otherwise.

@@ -3,7 +3,7 @@ package view
 import (
 	"strconv"
 
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 

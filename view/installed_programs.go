@@ -1,7 +1,7 @@
 package view
 
 import (
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/programs"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/soak"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
 // The id of a Goal, a lock file and the rows of a store reach the screen of a status as plain text.

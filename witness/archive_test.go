@@ -3,7 +3,7 @@ package witness
 import (
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 func TestReadsAnArchiveOfLoopX(t *testing.T) {

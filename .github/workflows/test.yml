@@ -40,8 +40,8 @@ jobs:
       - run: python -m pip install loopx==2.1.1
       - run: go build ./...
       - name: Compile the tests of the packages that differ by system
-        run: go vet -tags faultinject,installed ./internal/lockfile ./internal/pathname ./internal/platformtest ./internal/system
-      - run: go test -v -tags faultinject,installed -skip PostgreSQL ./internal/platformtest
+        run: go vet -tags faultinject,installed ./internal/system/lockfile ./internal/system/pathname ./internal/test/platformtest ./internal/system
+      - run: go test -v -tags faultinject,installed -skip PostgreSQL ./internal/test/platformtest
       - run: make test
         if: runner.os == 'macOS'
 

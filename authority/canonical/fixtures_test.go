@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // example is one line of LoopX's answers, read by the naive parser, since

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // An agent says what it was not told, before it looks at anything.

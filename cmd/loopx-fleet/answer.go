@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 // answer is the output of a command, both as text and as JSON.

@@ -20,7 +20,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // TestFleetCost moves LOOPX_FLEET_GOALS Markdown Goals on three hosts to SQLite in LOOPX_FLEET_WAVES, with real LoopX,

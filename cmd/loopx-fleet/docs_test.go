@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/cmd/internal/words"
-	"github.com/loopx-project/loopx-migrate/internal/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // The program understands every line that the README and the page about fleets show.

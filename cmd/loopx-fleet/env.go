@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cmd/internal/words"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 )
 
 // env holds the streams and the output of one run of the program.

@@ -13,7 +13,7 @@ import (
 	migration "github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // A legacy Goal is rehearsed, moves to PostgreSQL under an approval, and comes back by the commands that are printed.

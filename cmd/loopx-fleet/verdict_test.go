@@ -23,8 +23,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/child"
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
 	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // victim is a Goal whose plan is done.

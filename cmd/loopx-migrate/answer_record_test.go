@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/advicetest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/advicetest"
 )
 
 // answerLogVariable names a file to which every answer of the program under test is appended, as one line of JSON.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 )
 
 // findBackups returns the backup of each Goal in a file, or in a folder that export --all has written.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/backuptest"
 )
 
 func TestABackupDatedInTheFutureDoesNotHideALaterOne(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/canary"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // canaryReport runs a canary that must end well and returns what the judge found.

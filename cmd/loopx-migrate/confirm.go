@@ -15,12 +15,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/notchecked"
-	"github.com/loopx-project/loopx-migrate/internal/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
-	"github.com/loopx-project/loopx-migrate/internal/storename"
-	"github.com/loopx-project/loopx-migrate/internal/wording"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 

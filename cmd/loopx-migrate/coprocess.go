@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/coprocess"
+	"github.com/loopx-project/loopx-migrate/internal/cli/coprocess"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 )
 

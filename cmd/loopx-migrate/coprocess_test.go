@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/coprocess"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/cli/coprocess"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // A coprocess remembers nothing of a Goal: it answers as a new process does, whatever has changed meanwhile.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/canary"
 	"github.com/loopx-project/loopx-migrate/demo"
-	"github.com/loopx-project/loopx-migrate/internal/demogoal"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/demogoal"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 // keepDemoGoals prepares the Goals of a finished demo for the user's own experiments, and prints commands to try.

@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence/page"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/build"
-	"github.com/loopx-project/loopx-migrate/internal/checklist"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/verify/checklist"
 	"github.com/loopx-project/loopx-migrate/report"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )

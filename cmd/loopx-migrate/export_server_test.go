@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/export"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 func TestExportOfAPostgreSQLGoalWithoutFrom_Slow(t *testing.T) {

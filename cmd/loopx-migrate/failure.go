@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/internal/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 )
 
 // failureAnswer adds an error and a next command to the answer a, which may be nil. It keeps the output that

@@ -3,8 +3,8 @@ package main
 import (
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/internal/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/config"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/config"
 )
 
 // Help topics that are not commands. Each can also be typed without "help".

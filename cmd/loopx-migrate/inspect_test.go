@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // agrees demands of an inspection that the line it prints to be run next does what the inspection

@@ -8,8 +8,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 )
 
 const (

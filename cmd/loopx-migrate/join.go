@@ -13,9 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
-	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/sharing"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
 )
 
 func (g globals) localLoopX() sharing.LoopX {

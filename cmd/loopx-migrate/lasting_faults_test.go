@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
 
 // effect is a durable effect, by its kind and the paths that it changes. A COMMIT has none.

@@ -10,8 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/sharing"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 )
 
 func (e *env) leaveCommand() *cli.Command {

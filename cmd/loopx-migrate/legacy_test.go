@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // legacyGoal is LoopX 0.5.1's small Goal in a state that can be promoted, and the flags

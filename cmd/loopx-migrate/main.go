@@ -8,10 +8,10 @@ import (
 	"os"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/internal/coprocess"
-	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/cli/coprocess"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/trial"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/trial"
 )
 
 // main is the only place that exits, so that every deferred unlock runs.

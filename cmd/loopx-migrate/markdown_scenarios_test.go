@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // prepareMarkdownScenario lays out the legacy files of a Goal: LoopX's small fixture, in a state

@@ -10,10 +10,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/coprocess"
-	"github.com/loopx-project/loopx-migrate/internal/hiddenstore"
-	"github.com/loopx-project/loopx-migrate/internal/registry"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/coprocess"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // expectOutputIn is expectOutput in a working directory, with both streams in the order of a terminal. It returns the output.

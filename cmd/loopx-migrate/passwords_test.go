@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // queries is a name server's connection that records what it is asked and never answers.

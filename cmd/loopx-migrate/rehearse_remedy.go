@@ -11,10 +11,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/advice"
-	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/failures"
+	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 )
 
 // explainIncompleteRehearsal returns the first reason why a rehearsal is incomplete, and what lets the same command

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // A bundle says what a look at the Goal shows, too: the record does not know of a write on a retired store.

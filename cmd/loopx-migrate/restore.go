@@ -10,9 +10,9 @@ import (
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/backup"
-	"github.com/loopx-project/loopx-migrate/internal/pathname"
-	"github.com/loopx-project/loopx-migrate/internal/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // backupScheme is the prefix that names a backup in place of a store's URL.

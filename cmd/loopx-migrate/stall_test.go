@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // TestMain raises the default stall limit, so this test runs the program as it is built for users.

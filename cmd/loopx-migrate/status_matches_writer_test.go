@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // notYetTrue are the leftovers and positions where status answers 0 although nobody can write. One

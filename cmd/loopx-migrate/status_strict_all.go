@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/internal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 )
 
 // checkAllGoalsStrictly runs status --all --strict. It fails if it finds no Goal, since it has then checked nothing.

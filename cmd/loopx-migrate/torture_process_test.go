@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // everyReal is how seldom a schedule is made of real processes: each of them takes as long as a whole schedule without.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
 
 // process is a command or a writer that runs as a goroutine of this test. One runs at a time: they change places at

@@ -18,12 +18,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/config"
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/cli/config"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 

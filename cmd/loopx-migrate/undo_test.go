@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
 
 // A cutover from the legacy files fails when the new journal is in LoopX's place, the disk does not let it out again, and

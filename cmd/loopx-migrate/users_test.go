@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // osUser is an operating-system user without a name, as whom the program is really run.

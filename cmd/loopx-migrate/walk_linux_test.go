@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // A walk is a sequence of operator actions on one Goal, written as words. The first word is the store in which the

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/canary"
-	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 )
 
 func TestCanaryUsesTheConfiguredPasswordAndTheGoalsTenant_Slow(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/browsertest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/browsertest"
 )
 
 // measure serves the page and nothing else, and counts what it asks for beside itself.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/internal/history"
+	"github.com/loopx-project/loopx-migrate/internal/records/history"
 )
 
 // goalHistory returns the list that manifest show prints. c must have a manifest.

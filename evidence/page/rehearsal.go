@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/internal/failures"
-	"github.com/loopx-project/loopx-migrate/internal/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fleet/child"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
 
 // rehearsalPath returns the path of the file with the result of a Goal's latest rehearsal.

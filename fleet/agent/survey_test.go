@@ -14,7 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/child"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // Goals without a store and stores without an entry are named. What a person froze is left to them for a

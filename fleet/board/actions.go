@@ -13,7 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/control"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
 
 // actionPreview is the preview of an action on a plan, with the form that executes it.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 // Gate says in a few words whether a wave has been released, or what it waits for.

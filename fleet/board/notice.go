@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/internal/jobs"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 // frozenAlarmAfter is how long a Goal may be frozen before that raises an alarm. A move normally takes less than a

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/coprocess"
+	"github.com/loopx-project/loopx-migrate/internal/cli/coprocess"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // checks are the pending health checks, as the agents read them.

@@ -17,8 +17,8 @@ import (
 	migration "github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
-	"github.com/loopx-project/loopx-migrate/internal/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
 
 // Operator is the role of the person who moves the Goals.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 )
 
 // Ledger is a connection pool for a fleet's database.

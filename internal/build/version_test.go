@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
 )
 
 // The module versions are those that Go 1.26 records. scripts/test-install.sh builds in these ways.

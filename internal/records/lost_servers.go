@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/versioned"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/records/versioned"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 

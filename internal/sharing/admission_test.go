@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 func TestInvitationsThatAreRefusedBeforeAnythingIsWritten(t *testing.T) {

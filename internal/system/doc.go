@@ -2,7 +2,7 @@
 // opening files without following links, and inspecting other processes. Each system has its own files;
 // docs/install.md describes the consequences for an operator.
 //
-// No faults are injected here. Changes to files go through internal/faultio, which calls this package.
+// No faults are injected here. Changes to files go through internal/system/faultio, which calls this package.
 package system
 
 // File is the identity and ownership of a file. The zero value means that the system provides neither.

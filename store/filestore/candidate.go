@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
 
 // CandidateOptions says where a candidate is built. Its folder must not contain a journal with another identity,

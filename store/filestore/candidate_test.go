@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 const candidateIdentity = authority.Identity("file:1a1710e50cdf4a95a03f277164661ccc")

@@ -9,7 +9,7 @@ import (
 	"os"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
 
 // Extend is a faster Append for a journal that was verified up to the bookmark end. It overwrites the file in

@@ -7,8 +7,8 @@ import (
 	"os"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
 // identityLength is `file:` and 32 digits, without a newline.

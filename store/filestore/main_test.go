@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // child, where it is set, is what this binary does in place of testing: a process

@@ -8,7 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/checksum"
+	"github.com/loopx-project/loopx-migrate/internal/verify/checksum"
 )
 
 // Proofs caches which journals were verified, by a checksum of all their bytes, so that a file with the same bytes

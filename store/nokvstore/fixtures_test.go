@@ -12,8 +12,8 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/nokvtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/nokvtest"
 	"github.com/loopx-project/loopx-migrate/store/nokvstore"
 	"github.com/loopx-project/loopx-migrate/store/storetest"
 )

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture/nokvtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/nokvtest"
 	"github.com/loopx-project/loopx-migrate/store/nokvstore"
 )
 

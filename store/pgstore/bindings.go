@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/capability"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 )
 
 //go:embed sql/bind.sql

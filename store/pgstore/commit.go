@@ -10,8 +10,8 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/deadline"
-	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
 var revisionPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^postgresql:[0-9a-f]{32}:[1-9][0-9]*$`) })

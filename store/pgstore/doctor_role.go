@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/loopx-project/loopx-migrate/internal/capability"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 )
 
 // allowedRuntimePrivileges lists, by table, all privileges that the runtime role may have.

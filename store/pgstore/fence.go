@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
 // FenceState is the state of a Goal's fence row.

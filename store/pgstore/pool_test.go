@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 )
 
 func TestPoolSurvivesTheEndOfAllItsConnections(t *testing.T) {

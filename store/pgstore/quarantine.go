@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/capability"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 )
 
 // SetAside moves the Goal from LoopX's tables to the quarantine in one transaction, and returns its

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // Seals that one call makes for many rows are those that a call for each row makes, and an

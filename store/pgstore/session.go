@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/deadline"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 )
 
 // session is a transaction with its tenant set. Statements are queued, beginning with BEGIN, and flush sends

@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/loopx-project/loopx-migrate/internal/deadline"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 )
 
 // wait is one wait for the server. It ends with the caller's context, at the limit from package deadline,

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/capability"
-	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
 // writersQuery lists this session's role and the runtime roles, each with the reason why its

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 const identitySmall = authority.Identity("sqlite:1a1710e50cdf4a95a03f277164661ccc")

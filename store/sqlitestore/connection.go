@@ -15,8 +15,8 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
 
 // access is the query part of a SQLite URI, which says how the file is opened.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
 
 // CheckFolder fails with ReasonFileSystem if the folder is on a network file system. If it does not exist, its

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // glanced is what a glance says of a database and how many bytes it read. It makes no file and

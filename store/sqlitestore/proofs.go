@@ -6,9 +6,9 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/checksum"
-	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/verify/checksum"
 )
 
 // Proofs caches the last audit of an idle database by a checksum of its file, so that the same bytes are not

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 func TestViewReusesOnlyAnAuditOfTheSameBytes(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/faultio"
-	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
 // session is one connection with its prepared statements and cached checks. It is not safe for concurrent use.

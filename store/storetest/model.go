@@ -8,7 +8,7 @@ import (
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // reporter is the part of testing.TB that *rapid.T also implements.

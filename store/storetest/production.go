@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // The production-size Goal has a state of about 800 kB. Its history passes the second checkpoint of the delta

@@ -8,7 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/internal/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 )
 
 // Describe converts an app's commands and flags for package cmdline. examples maps the full name of a

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
 )
 
 // answer is what LoopX printed, decoded.

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/pathname"
-	"github.com/loopx-project/loopx-migrate/internal/versioned"
+	"github.com/loopx-project/loopx-migrate/internal/records/versioned"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 const recordFile = "loopx-check.json"

@@ -17,9 +17,9 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
-	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/verify/commitdiff"
+	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 

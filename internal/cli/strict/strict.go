@@ -1,0 +1,61 @@
+// Package strict decides whether a Goal passes status --strict, which is meant for monitors.
+package strict
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+)
+
+// Code is the reason code of a Goal that fails only the strict check.
+const Code = "needs_attention"
+
+// Check returns nil only if agents can work on the Goal and nothing needs attention. An error that plain status ends
+// with is returned unchanged.
+func Check(s cutover.Status) error {
+	h := s.Health
+	if err := h.Err(); err != nil {
+		return err
+	}
+	if h.Answer != "yes" {
+		return needsAttention(h.Summary)
+	}
+	if i := findFailingWarning(h); i >= 0 {
+		return needsAttention(h.Warnings[i].Summary)
+	}
+	if h.Running.PID != 0 { // the command that is at work takes the next step
+		return nil
+	}
+	if row := s.Position.Row(); !row.Idle && row.ID != "not_migrated" {
+		return needsAttention(s.Position.Means())
+	}
+	if !s.Idle && slices.ContainsFunc(h.Warnings, isAboutGivenUpServer) && slices.ContainsFunc(s.Next, isAdoption) {
+		return needsAttention("a server that was given up answers again")
+	}
+	return nil
+}
+
+// HasFailingWarning reports whether a warning fails the check.
+func HasFailingWarning(h cutover.Health) bool { return findFailingWarning(h) >= 0 }
+
+func findFailingWarning(h cutover.Health) int {
+	return slices.IndexFunc(h.Warnings, func(w cutover.Warning) bool { return !Tolerates(h, w) })
+}
+
+// Tolerates reports whether the owner has accepted a warning, or cannot end it.
+func Tolerates(h cutover.Health, w cutover.Warning) bool {
+	// The state file falls behind with each commit in PostgreSQL, and for a moment in any store.
+	isBehind := w.Reason == hold.ConsumerBehind
+	return isBehind || isAboutGivenUpServer(w) || h.Shared.IsNotice(w.Summary)
+}
+
+func isAboutGivenUpServer(w cutover.Warning) bool { return w.Reason == reason.ServerLost }
+
+func isAdoption(step cutover.Way) bool { return step.Do.Command == cutover.CommandAdopt }
+
+func needsAttention(cause string) error {
+	return hold.Refuse(hold.KindUnproved, Code, "%s", strings.TrimSuffix(cause, "."))
+}

@@ -1,0 +1,135 @@
+package wording
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
+)
+
+// Direction returns the stores that a plan moves a Goal from and to.
+func Direction(p cutover.Plan) (from, to authority.Kind) {
+	if p.Command == cutover.CommandRollback {
+		return p.Target.Kind, p.Source.Kind
+	}
+	return p.Source.Kind, p.Target.Kind
+}
+
+// Data summarizes how much data a plan moves. It returns "" if the plan does not say.
+func Data(p cutover.Plan) string {
+	s := p.Summary
+	if s.Commits == 0 {
+		if p.Source.Cursor == 0 || !Stepwise(p) {
+			return ""
+		}
+		return screen.Count(p.Source.Cursor, "commit")
+	}
+	parts := []string{screen.Count(s.Todos, "Todo")}
+	if s.Leases > 0 {
+		parts = append(parts, screen.Count(s.Leases, "lease"))
+	}
+	if s.Commits > 1 {
+		parts = append(parts, screen.Count(s.Commits, "commit"))
+	}
+	return strings.Join(append(parts, screen.Size(cmp.Or(s.Bytes, s.HeadBytes))), ", ")
+}
+
+// Parameters of the downtime estimate, measured on a local SSD. The preview adds the cost of flushes on the
+// Goal's disk. The execution measures the real downtime, and enforces --max-stall.
+const (
+	switchTime      = 60 * time.Millisecond // the locks, the test write and the flushes of a fast disk
+	perHeadByte     = 100 * time.Nanosecond
+	perMarkdownByte = 500 * time.Nanosecond // per byte of the head: the files are parsed during the freeze
+	perHistoryByte  = 100 * time.Nanosecond // if a rollback reads the history during the freeze
+)
+
+func estimateDowntime(p cutover.Plan) time.Duration {
+	perByte := perHeadByte
+	if p.Source.Kind == authority.KindLegacy {
+		perByte = perMarkdownByte
+	}
+	total := max(switchTime, switchTime/2+p.Summary.Flushes) + time.Duration(p.Summary.HeadBytes)*perByte
+	if p.Command == cutover.CommandRollback && !supportsPreCopy(p.Source.Kind) {
+		total += time.Duration(p.Summary.Bytes) * perHistoryByte
+	}
+	return total.Round(10 * time.Millisecond)
+}
+
+// supportsPreCopy reports whether a rollback can fill this kind of store while agents work.
+func supportsPreCopy(kind authority.Kind) bool {
+	return kind == authority.KindFile || kind == authority.KindSQLite
+}
+
+// Downtime says for how long a plan keeps agents from working.
+func Downtime(p cutover.Plan) string {
+	switch {
+	case !Stepwise(p):
+		return ""
+	case p.Command == cutover.CommandFreeze:
+		return "agents can neither read nor write until promote or abort"
+	case p.Command == cutover.CommandPromote:
+		return "ends with this command"
+	case p.Command == cutover.CommandImport && p.Manifest.IsZero():
+		return "none; the source stays the authority"
+	case p.Command == cutover.CommandImport:
+		return "the Goal stays frozen"
+	}
+	text := "about " + screen.Duration(estimateDowntime(p))
+	if p.Source.Tenant != "" || p.Target.Tenant != "" {
+		text += " plus network latency"
+	}
+	if limit := p.Summary.MaxStall; limit > 0 {
+		text += "; undone automatically after " + screen.Duration(limit)
+	}
+	return text
+}
+
+// Handoff says how a plan changes the handoff mode.
+func Handoff(p cutover.Plan) string {
+	if p.Mode == nil {
+		return ""
+	}
+	return p.Mode.From + " -> " + p.Mode.To + ": " + Mode(p.Mode.To)
+}
+
+// Changes says what agents will notice afterwards.
+func Changes(p cutover.Plan) string {
+	if p.Command == cutover.CommandRollback && p.Source.Kind == authority.KindLegacy && Stepwise(p) {
+		return "the history goes to an archive; the files keep their handoff mode"
+	}
+	return ""
+}
+
+// Rollback says how a plan can be reverted, and which earlier rollback it ends.
+func Rollback(p cutover.Plan) string {
+	ended := p.Summary.EndsRollbackTo
+	switch {
+	case p.Command == cutover.CommandFreeze && ended != "":
+		return "abort unfreezes the Goal; after promote, " + reversal.DescribeEnd(ended)
+	case p.Command == cutover.CommandFreeze && p.Source.Kind == authority.KindLegacy:
+		return "abort unfreezes the Goal; after promote and a rollback, agents need LoopX 1.4.2 or earlier"
+	case p.Command == cutover.CommandFreeze:
+		return "abort unfreezes the Goal"
+	case p.Command != cutover.CommandCutover && p.Command != cutover.CommandPromote:
+		return ""
+	case ended != "":
+		return "to " + p.Source.Kind.Called() + " only: " + reversal.DescribeEnd(ended)
+	case p.Source.Kind == authority.KindLegacy:
+		return "keeps later work, but agents then need LoopX 1.4.2 or earlier"
+	}
+	return "available, and keeps later commits"
+}
+
+// Stepwise reports whether a plan is a move between its two stores, or one step of such a move.
+func Stepwise(p cutover.Plan) bool {
+	if p.MigrationID == "" || slices.ContainsFunc(p.Holds, func(h hold.Hold) bool { return h.Code == hold.TargetRewound }) {
+		return false
+	}
+	return Moves(p.Command) || p.Command == cutover.CommandFreeze || p.Command == cutover.CommandImport
+}

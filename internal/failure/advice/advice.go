@@ -1,0 +1,103 @@
+// Package advice chooses the one remedy for a failure, and the kind of step that follows it. Package position turns
+// that into commands for a Goal's state, and package answer does so for a command that did not reach a Goal.
+package advice
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+)
+
+// AfterPreviousStep is the prerequisite of a step that follows the one before it, and is no alternative to that.
+const AfterPreviousStep = "let the previous command finish"
+
+// Advice is what to do about a failure. Its Need is the remedy for this very cause, if one is known.
+type Advice struct {
+	reason.Advice
+	// General is the catalogue's remedy, which covers every use of the reason code.
+	General string
+	// MayPass says that the cause lies outside the command, which can therefore succeed unchanged.
+	MayPass bool
+}
+
+// For returns the advice for a refusal. Its own remedy comes first, then that of its diagnosis, and then its code's.
+func For(r *hold.Refusal) Advice {
+	entry := reason.Of(r.Reason)
+	a := Advice{Advice: entry.Advice, General: toClause(entry.Remedy)}
+	if entry.ExplainOnly || r.Kind == hold.KindUsage { // the sentence of a usage error says what to correct
+		a.General = ""
+	}
+	if len(r.Holds) > 0 {
+		a.Need = r.Remedy
+		a.General = ""
+		return a
+	}
+	diagnosed := diagnoseRemedy(r.Err)
+	if r.Kind == hold.KindInterrupted || r.Reason == "timeout" || a.Step == reason.Abort { // the store's error is only a symptom
+		diagnosed = ""
+	}
+	a.Need = cmp.Or(r.Remedy, diagnosed, a.Need)
+	isExternal := diagnosed != "" || diagnosis.IsDamaged(r.Err) || slices.Contains([]hold.Kind{hold.KindConflict, hold.KindUnreachable, hold.KindInterrupted}, r.Kind)
+	a.MayPass = a.Step == reason.Retry || a.Step == reason.ByState && isExternal
+	return a
+}
+
+func diagnoseRemedy(err error) string {
+	cause := diagnosis.Of(err)
+	if cause.Remedy == "" && cause.Condition != "" {
+		return diagnosis.ReachServer
+	}
+	return cause.Remedy
+}
+
+// Remedy returns the most specific remedy that is known, as a clause.
+func (a Advice) Remedy() string { return cmp.Or(a.Need, a.General) }
+
+// BeforeRetry returns what must be done before the command is repeated. It is empty if repeating it is the remedy.
+func (a Advice) BeforeRetry() string {
+	if a.Step == reason.Retry || a.Step == reason.Repeat {
+		return a.Need
+	}
+	return a.Remedy()
+}
+
+// ForHold returns the remedy for a hold as a clause, or "" if it is accepted.
+func ForHold(h hold.Hold) string {
+	if h.Accepted {
+		return ""
+	}
+	entry := reason.Of(h.Code)
+	return cmp.Or(h.Remedy, entry.Advice.Need, toClause(entry.Remedy))
+}
+
+// ForHolds returns what must be done about holds before their command is repeated. Holds of several kinds are listed
+// with their remedies, so it only names those that cannot be accepted or answered.
+func ForHolds(holds []hold.Hold) string {
+	groups := hold.ByKind(hold.Standing(holds))
+	if len(groups) == 1 {
+		return cmp.Or(ForHold(groups[0].Holds[0]), "resolve the hold "+groups[0].Code)
+	}
+	var codes []string
+	for _, group := range groups {
+		if !group.Holds[0].Acceptable && !reason.Of(group.Code).Question {
+			codes = append(codes, group.Code)
+		}
+	}
+	if len(codes) == 1 {
+		return "resolve the hold " + codes[0]
+	}
+	return "resolve the holds that are listed"
+}
+
+// toClause removes a sentence's full stop and its capital letter, unless it begins with a name such as LoopX.
+func toClause(sentence string) string {
+	first, _, _ := strings.Cut(sentence, " ")
+	if first != "" && first[1:] == strings.ToLower(first[1:]) {
+		sentence = strings.ToLower(sentence[:1]) + sentence[1:]
+	}
+	return strings.TrimSuffix(sentence, ".")
+}

@@ -1,0 +1,197 @@
+package diagnosis
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
+)
+
+// Condition is the state of a PostgreSQL server that an error indicates. It is empty for other errors.
+type Condition string
+
+// The conditions of a server.
+const (
+	NoAnswer   Condition = "no_answer"   // no connection, or no answer within the connection timeout
+	NoDatabase Condition = "no_database" // the server, or the provider's pooler, has no such database
+	NoSchema   Condition = "no_schema"   // the database lacks LoopX's tables
+	Suspended  Condition = "suspended"   // the provider has switched the database off
+	Closed     Condition = "closed"      // the server is starting, stopping or waking, or accepts no connections for now
+	Slow       Condition = "slow"        // the caller's own limit ended the wait, so the server's state is unknown
+	Busy       Condition = "busy"        // too many connections, or a lock
+	Login      Condition = "login"       // the role, its password or its privileges are refused
+	TLS        Condition = "tls"         // client and server disagree on encryption or certificates
+	ReadOnly   Condition = "read_only"   // a standby, a full disk or a setting refuses writes
+	Cancelled  Condition = "cancelled"   // one of the server's own timeouts ended the statement or session
+)
+
+// Gone reports whether the Goal's database may be permanently lost. It is false if the server responds in a way
+// that waiting or a corrected setting could resolve.
+func (c Condition) Gone() bool {
+	return c == NoAnswer || c == NoDatabase || c == NoSchema || c == Suspended
+}
+
+// RefusesClient reports whether the login or the TLS handshake failed. A client cannot tell a wrong setting from a
+// database that was deleted with its role, or whose address now belongs to another server.
+func (c Condition) RefusesClient() bool { return c == Login || c == TLS }
+
+// ReachServer is the remedy for a server that does not answer, if its cause has no other.
+const ReachServer = "make PostgreSQL reachable: check the server, and the host and port in its URL"
+
+// The causes that other packages name or look for.
+var (
+	Standby       = Cause{"the URL names a standby of PostgreSQL, which takes no writes and may lag behind", "give the URL of the primary", ReadOnly}
+	WrongPassword = Cause{"PostgreSQL's password is missing or wrong, or the role has expired or does not exist",
+		"correct the password in LOOPX_MIGRATE_POSTGRES, PGPASSWORD or ~/.pgpass", Login}
+	Starting = Cause{"PostgreSQL is starting, stopping or recovering", "wait until PostgreSQL accepts connections", Closed}
+	Empty    = Cause{"this PostgreSQL database has no LoopX tables",
+		"check the database's name in the URL; loopx-migrate pg install prepares a new one", NoSchema}
+	BadCertificate = Cause{"PostgreSQL's certificate could not be verified",
+		"check the host name in the URL, and name the provider's CA file with sslrootcert", TLS}
+	NoTLS       = Cause{"PostgreSQL does not offer TLS, which the connection requires", "turn ssl on in the server, or check the host, port and sslmode in the URL", TLS}
+	Unprotected = Cause{"PostgreSQL does not meet channel_binding, require_auth or sslcertmode",
+		"check the host and port in the URL; a pooler may not support what the server does", TLS}
+	TLSFailed = Cause{"the TLS handshake with PostgreSQL failed", "check sslcert, sslkey and sslnegotiation", TLS}
+	NoRoute   = Cause{"PostgreSQL is unreachable: this host has no route to it",
+		"check the network; if the server has only an IPv6 address, use the URL of the provider's pooler", NoAnswer}
+)
+
+var (
+	noDatabase         = Cause{"PostgreSQL has no such database", "check the database's name in the server's URL", NoDatabase}
+	tooManyConnections = Cause{"PostgreSQL has too many connections", "close some, raise the limit of the server or the role, or use the URL of a pooler", Busy}
+)
+
+// causesBySQLState maps the SQLSTATE codes that operators commonly meet to their causes.
+var causesBySQLState = map[string]Cause{
+	"25006": {"PostgreSQL is read-only", "use the primary server's URL. If its default_transaction_read_only is on, as providers set it when storage is full, " +
+		"add the parameter options=-c%20default_transaction_read_only%3Doff to the URL", ReadOnly},
+	"25P03": {"PostgreSQL ended an idle transaction", "retry; if it recurs, raise idle_in_transaction_session_timeout for this role", Cancelled},
+	"25P04": {"PostgreSQL ended the transaction at its transaction_timeout", "raise transaction_timeout for this role", Cancelled},
+	"28000": {"PostgreSQL does not let this role log in", "check that the role exists, has LOGIN, and is allowed by pg_hba.conf", Login},
+	"28P01": WrongPassword,
+	"3D000": noDatabase,
+	"42501": {"PostgreSQL denies this role a privilege", "as the owner of the database and its tables, run loopx-migrate pg install with " +
+		"--operator-role for a role that migrates, or --runtime-role for one of agents", Login},
+	"428C9": {"a generated column was added to LoopX's tables, and the installed functions cannot fill it",
+		"as the owner of the tables, run loopx-migrate pg install", ""},
+	"53100": {"PostgreSQL's disk is full", "free some space on the server, or raise the storage limit of the provider's plan", ReadOnly},
+	"53300": tooManyConnections,
+	"55000": {"PostgreSQL accepts no connections to this database", "set ALLOW_CONNECTIONS for the database", Closed},
+	"55P03": {"another session of PostgreSQL holds a lock", "end the open transaction that pg_stat_activity lists", Busy},
+	"57014": {"PostgreSQL cancelled the statement", "end any transaction that blocks it, or raise statement_timeout for this role", Cancelled},
+	"57P01": {"PostgreSQL ended the session", "make PostgreSQL reachable", Closed},
+	"57P02": Starting,
+	"57P03": Starting,
+	"P0001": {"a trigger or rule that is neither LoopX's nor this program's raised an error", "find it in the server's log, and disable it until the command has ended", ""},
+	"57P05": {"PostgreSQL ended the session at its idle_session_timeout", "retry, or raise idle_session_timeout for this role", Cancelled},
+}
+
+// causesByMessage recognizes errors by their text, because poolers and hosting providers report nearly everything
+// as 08P01 or XX000. The first match wins, because a pooler may quote the server's message.
+var causesByMessage = []struct {
+	phrases []string
+	cause   Cause
+}{
+	{[]string{"authentication failed", "wrong password"}, WrongPassword},
+	{[]string{"no such database", `" does not exist`}, noDatabase},
+	{[]string{"tenant or user not found", "tenant/user"}, Cause{"the provider's pooler knows no such project or role",
+		"resume the project if it is paused, and compare host and role with the provider's connection string", NoDatabase}},
+	{[]string{"quota", "endpoint has been disabled", "endpoint is disabled"}, Cause{"the provider has suspended the database",
+		"enable it or raise the plan's quota in the provider's console", Suspended}},
+	{[]string{"max client connections", "max clients reached", "no more connections allowed", "too many", "query_wait_timeout"}, tooManyConnections},
+	{[]string{"connect to compute node", "starting up"}, Starting},
+	{[]string{"ssl required", "ssl connection is required", "connection is insecure"}, tlsRequired},
+	{[]string{"login has been failing", "cannot connect to server", "server down"}, Cause{"PostgreSQL is unreachable behind its pooler", "", NoAnswer}},
+}
+
+var tlsRequired = Cause{"PostgreSQL does not admit this role from this host without TLS",
+	"set sslmode=verify-full or require in the URL; if that is set, check pg_hba.conf", TLS}
+
+// OfAnswer returns the cause of a server's error, or the zero value. The result never quotes the server's message.
+func OfAnswer(sqlState, message string) Cause {
+	message = strings.ToLower(message)
+	switch {
+	case sqlState == "28000" && strings.Contains(message, "no encryption"): // the server does not say whether TLS would have helped
+		return Cause{"PostgreSQL's pg_hba.conf does not admit this role from this host, at least not without TLS",
+			"add an entry to pg_hba.conf and reload it or, if the server has TLS, set sslmode=require in the URL", TLS}
+	case sqlState == "28000" && strings.Contains(message, "connection is insecure"):
+		return tlsRequired
+	case sqlState == "40001" && strings.Contains(message, "conflict with recovery"):
+		return Standby
+	case sqlState != "XX000" && !strings.HasPrefix(sqlState, "08"):
+		return causesBySQLState[sqlState]
+	}
+	for _, known := range causesByMessage {
+		for _, phrase := range known.phrases {
+			if strings.Contains(message, phrase) {
+				return known.cause
+			}
+		}
+	}
+	return Cause{}
+}
+
+// diagnosedError is an error whose cause was determined before its details were redacted.
+type diagnosedError interface {
+	error
+	Diagnosis() Cause
+}
+
+// Error returns the cause followed by its remedy. Cause implements error for cases in which a successful query
+// reveals a problem, such as a standby.
+func (c Cause) Error() string {
+	if c.Remedy == "" {
+		return c.What
+	}
+	return c.What + "; " + c.Remedy
+}
+
+// Diagnosis returns c itself, so that Of finds a Cause that is wrapped in a store's error.
+func (c Cause) Diagnosis() Cause { return c }
+
+// ErrStandby is returned instead of any conclusion drawn from a standby's data, because a standby may only be
+// lagging.
+var ErrStandby error = &authority.Error{Kind: authority.KindPostgreSQL, Verb: "glance", Class: authority.ClassUnavailable,
+	Reason: authority.ReasonReadUnavailable, Detail: Standby.What, Err: Standby}
+
+func diagnosePostgres(store *authority.Error) Cause {
+	if found, is := errors.AsType[diagnosedError](store); is && found.Diagnosis().What != "" {
+		return found.Diagnosis()
+	}
+	if said, is := errors.AsType[serverError](store); is {
+		return causesBySQLState[said.SQLState()]
+	}
+	unreadable := store.Reason == authority.ReasonReadUnavailable || store.Reason == authority.ReasonIdentityUnavailable
+	failure, ofNetwork := errors.AsType[networkError](store)
+	unanswered := ofNetwork && failure.Unanswered()
+	broken := unanswered && store.Reason == authority.ReasonTransactionFailed
+	if (store.Class != authority.ClassUnavailable || !unreadable) && store.Reason != authority.ReasonConnectionUnavailable && !broken {
+		return Cause{}
+	}
+	const silent, raise = "PostgreSQL did not answer in time", "make PostgreSQL reachable; if it wakes slowly, raise connect_timeout in the URL"
+	waited, is := errors.AsType[*deadline.Error](store)
+	switch {
+	case is && waited.Blockers != "":
+		return Cause{waited.Error(), causesBySQLState["55P03"].Remedy, Busy}
+	case is && waited.Silent:
+		return Cause{silent, raise, NoAnswer}
+	case is, errors.Is(store, context.DeadlineExceeded):
+		return Cause{What: silent, Condition: Slow}
+	}
+	cause := Cause{What: "PostgreSQL is unreachable: " + firstError(store.Err).Error()} // the store has redacted it
+	if errors.Is(store, fs.ErrNotExist) && unanswered {
+		cause.What = "PostgreSQL is unreachable: no server listens on its socket"
+	}
+	if unanswered {
+		cause.Condition = NoAnswer
+	}
+	return cause
+}
+
+type networkError interface {
+	error
+	Unanswered() bool
+}

@@ -1,0 +1,241 @@
+package servertarget
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+)
+
+// AddressChange is a plan to record a database's new address on this host.
+type AddressChange struct {
+	Goals []GoalAddress
+	// Hook is the new URL in the hook's settings. It is empty if they stay as they are.
+	Hook string
+}
+
+// GoalAddress is the change of one Goal's recorded URL.
+type GoalAddress struct {
+	Goal *side.Goal
+	// From and To are URLs without a password.
+	From, To string
+	// StillAnswers is set unless the database is known to have left From.
+	StillAnswers bool
+
+	record record
+}
+
+// IsEmpty reports whether there is nothing to record.
+func (c AddressChange) IsEmpty() bool { return len(c.Goals) == 0 && c.Hook == "" }
+
+// Digest identifies the plan.
+func (c AddressChange) Digest() authority.Digest {
+	text := c.Hook
+	for _, one := range c.Goals {
+		text += "\n" + one.Goal.Folder.Dir() + "\n" + one.From + "\n" + one.To
+	}
+	return authority.DigestOf([]byte(text))
+}
+
+// record is what a host knows of a Goal's database.
+type record struct {
+	goal   *side.Goal
+	url    string
+	store  manifest.Binding
+	isLive bool // the Goal is in the database, and has not just left rows there
+}
+
+func readRecord(g *side.Goal) (r record, found bool) {
+	host, errHost := g.Folder.LoadHost()
+	snap, _ := g.Folder.Load() // the selector may still name the database
+	if errHost != nil || host.Postgres == "" {
+		return r, false
+	}
+	r = record{goal: g, url: host.Postgres, store: side.InServer(g, snap.Manifest)}
+	if left := reconcile.ListFormerServers(g, snap.Manifest); r.store.Identity == "" && len(left) > 0 {
+		r.store = manifest.Binding{Identity: left[0].Identity, Tenant: left[0].Tenant}
+	}
+	selected := fence.ReadSelector(g.Place).Selection
+	r.isLive = selected != nil && selected.TenantID != ""
+	return r, r.store.Identity != "" && r.store.Tenant != storename.ServiceTenant
+}
+
+// PlanAddressChange plans to record url for those of the Goals whose database has the identity that answers there.
+// Each keeps its role, and so does the hook. It asks no server if every record has that URL already.
+func PlanAddressChange(ctx context.Context, goals []*side.Goal, hook plain.User, url string) (change AddressChange, err error) {
+	url = pgurl.Effective(url)
+	var records []record
+	for _, g := range goals {
+		if r, found := readRecord(g); found {
+			records = append(records, r)
+		}
+	}
+	hooks := hook.Server("")
+	differs := slices.ContainsFunc(records, func(r record) bool { return !pgurl.Equivalent(r.url, url) })
+	if len(records) == 0 || !differs && (hooks == "" || pgurl.SameAddress(hooks, url)) {
+		return change, nil
+	}
+	identity, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url})
+	if err != nil {
+		return change, err
+	}
+	planned := map[string]GoalAddress{} // by recorded URL, so that a silent one is waited for once
+	for _, r := range records {
+		if r.store.Identity != identity {
+			continue
+		}
+		one, known := planned[r.url]
+		if !known {
+			one = r.planChange(ctx, url)
+			planned[r.url] = one
+		}
+		one.Goal = r.goal
+		one.record = r
+		if one.To != one.From {
+			change.Goals = append(change.Goals, one)
+		}
+	}
+	if hooks != "" && !pgurl.SameAddress(hooks, url) && isHookOutdated(ctx, hooks, records, identity) {
+		change.Hook = pgurl.WithRoleOf(url, hooks)
+	}
+	return change, nil
+}
+
+func (r record) planChange(ctx context.Context, url string) GoalAddress {
+	change := GoalAddress{From: r.url, To: r.chooseURL(ctx, url), StillAnswers: true}
+	if change.To == change.From {
+		return change
+	}
+	identity, err := reconcile.ReadIdentityAt(ctx, r.goal, r.store.Tenant, r.url)
+	found := diagnosis.Of(err).Condition
+	change.StillAnswers = !found.Gone() && (err != nil || identity == r.store.Identity)
+	return change
+}
+
+// chooseURL returns url with the recorded role, unless the database does not have that role.
+func (r record) chooseURL(ctx context.Context, url string) string {
+	kept := pgurl.WithRoleOf(url, r.url)
+	if pgurl.SameAddress(url, r.url) {
+		kept = r.url
+	}
+	isSame, err := reconcile.IsSameDatabase(ctx, r.goal, r.store.Tenant, kept, url)
+	switch found := diagnosis.Of(err).Condition; {
+	case err == nil && !isSame, found.Gone(): // the role selects another database
+		return url
+	case found.RefusesClient() && isRoleGone(ctx, url, kept): // otherwise this process only lacks its password
+		return url
+	}
+	return kept
+}
+
+// isRoleGone reports whether the server at url is known to have no role that can log in under the name in login.
+func isRoleGone(ctx context.Context, url, login string) (gone bool) {
+	address, errURL := pgurl.Parse(login)
+	db, errOpen := pgstore.Server{DSN: url}.Database()
+	if errOpen != nil {
+		return false
+	}
+	defer func() { _ = db.Close() }() // nothing was written
+	const query = "SELECT NOT EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname = $1 AND rolcanlogin)"
+	return errURL == nil && address.Role() != "" && db.QueryRowContext(ctx, query, address.Role()).Scan(&gone) == nil && gone
+}
+
+// isHookOutdated reports whether the hook's URL, which applies to all Goals, was meant for the database with this identity.
+func isHookOutdated(ctx context.Context, hooks string, records []record, identity authority.Identity) bool {
+	live := slices.DeleteFunc(slices.Clone(records), func(r record) bool { return !r.isLive })
+	isOther := func(r record) bool { return r.store.Identity != identity }
+	if i := slices.IndexFunc(live, func(r record) bool { return pgurl.SameAddress(r.url, hooks) }); i >= 0 {
+		return !isOther(live[i])
+	}
+	if len(live) == 0 || slices.ContainsFunc(live, isOther) {
+		return false
+	}
+	_, err := reconcile.ReadIdentityAt(ctx, live[0].goal, live[0].store.Tenant, hooks)
+	return diagnosis.Of(err).Condition.Gone()
+}
+
+// Check refuses the change if the database at url is a standby or a copy, or if the original still takes writes.
+func (c AddressChange) Check(ctx context.Context, url string) error {
+	for _, one := range c.Goals {
+		if err := one.record.checkReplacement(ctx, url, one); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r record) checkReplacement(ctx context.Context, url string, change GoalAddress) error {
+	g := *r.goal
+	g.Server = url
+	there := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: r.store.Tenant}
+	now, err := g.Stores.Glance(ctx, g.Live(there, side.AccessUntouched))
+	if err != nil {
+		return err
+	}
+	if now.Standby {
+		return diagnosis.ErrStandby
+	}
+	isOriginal, err := isOriginalDatabase(ctx, &g, there.Tenant)
+	if err != nil { // the agents' role cannot ask
+		g.Server = change.To
+		isOriginal, err = isOriginalDatabase(ctx, &g, there.Tenant)
+	}
+	switch {
+	case err != nil:
+		return err
+	case !isOriginal:
+		return hold.Refuse(hold.KindConflict, string(pgstore.ReasonCopy), "the database at the new address is a copy").
+			WithRemedy("if it replaces the original, have the owner of the tables run pg install --same-database there")
+	case !change.StillAnswers || !r.isLive:
+		return nil
+	}
+	if isSame, err := reconcile.IsSameDatabase(ctx, &g, there.Tenant, change.From, url); err != nil || isSame {
+		return nil //nolint:nilerr // an old address that refuses this host shows nothing
+	}
+	return hold.Refuse(hold.KindRefused, "goal_is_here", "the original database still answers at the recorded address, and may have later commits").
+		WithRemedy("stop or drop the original, once the copy has all its commits")
+}
+
+// Apply records the new URLs. After an interruption, a new plan has what is left to do.
+func (c AddressChange) Apply(ctx context.Context, hook plain.User, lockWait time.Duration) error {
+	if c.Hook != "" { // first, because the Goals' old records show that the hook's URL is outdated
+		if err := hook.SetServer(c.Hook); err != nil {
+			return err
+		}
+	}
+	for _, one := range c.Goals {
+		lock, err := lockfile.AcquireKernel(ctx, one.Goal.Folder.OperatorLock(), lockWait, "loopx-migrate adopt")
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(one.save(), lock.Release()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a GoalAddress) save() error {
+	host, err := a.Goal.Folder.LoadHost()
+	if err != nil {
+		return err
+	}
+	if host.Postgres != a.From {
+		return hold.Refuse(hold.KindConflict, "plan_changed", "another command has recorded an address meanwhile")
+	}
+	host.Postgres = a.To
+	return a.Goal.Folder.SaveHost(host)
+}

@@ -1,0 +1,122 @@
+package backup
+
+import (
+	"archive/tar"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+)
+
+// openFolder reads a backup that was unpacked into dir, or into the only folder in it that has a manifest.
+func openFolder(ctx context.Context, dir string) (f *File, err error) {
+	f = &File{Path: dir}
+	if f.folder, err = findUnpackedBackup(dir); err != nil {
+		return nil, err
+	}
+	text, err := system.ReadAtMost(filepath.Join(f.folder, manifestName), maxManifest)
+	if err != nil {
+		return nil, unreadableError(err)
+	}
+	m, err := parseManifest(text)
+	if err != nil {
+		return nil, err
+	}
+	f.topEntries = m.topFolders() // the folder may contain unrelated files, as Downloads does
+	if err := f.scanMembers(func(visit memberVisitor) error { return f.eachInFolder(ctx, visit) }); err != nil {
+		return nil, err
+	}
+	sum := sha256.New()
+	for _, name := range f.names {
+		fmt.Fprintf(sum, "%s %q\n", f.members[name].sha256, name)
+	}
+	sum.Sum(f.SHA256[:0])
+	return f, nil
+}
+
+func findUnpackedBackup(dir string) (string, error) {
+	if pathname.Exists(filepath.Join(dir, manifestName)) {
+		return dir, nil
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return "", unreadableError(err)
+	}
+	var unpacked, packed []string
+	for _, entry := range entries {
+		switch name := entry.Name(); {
+		case strings.HasPrefix(name, "."):
+		case entry.IsDir() && pathname.Exists(filepath.Join(dir, name, manifestName)):
+			unpacked = append(unpacked, name)
+		case strings.HasSuffix(name, ".tar.gz"):
+			packed = append(packed, name)
+		}
+	}
+	if len(unpacked) == 1 && len(packed) == 0 {
+		return filepath.Join(dir, unpacked[0]), nil
+	}
+	if found := append(unpacked, packed...); len(found) > 0 {
+		return "", wrongFormatError("the folder is not itself a backup",
+			"give one of those in it, such as "+filepath.Join(dir, found[len(found)-1]))
+	}
+	return "", hold.Refuse(hold.KindRefused, "backup_invalid", "the folder is not an unpacked backup: it has no %s", manifestName).
+		WithRemedy("give a backup file, or a folder that has backups")
+}
+
+// eachInFolder visits the files of an unpacked backup as if they were tar members. It follows no link.
+func (f *File) eachInFolder(ctx context.Context, visit memberVisitor) error {
+	entries, err := os.ReadDir(f.folder)
+	if err != nil {
+		return unreadableError(err)
+	}
+	for _, top := range entries {
+		if !slices.Contains(f.topEntries, top.Name()) {
+			continue
+		}
+		err := filepath.WalkDir(filepath.Join(f.folder, top.Name()), func(path string, entry fs.DirEntry, err error) error {
+			if err != nil {
+				return unreadableError(err)
+			}
+			return f.visitFile(ctx, path, entry, visit)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *File) visitFile(ctx context.Context, path string, entry fs.DirEntry, visit memberVisitor) error {
+	name, errName := filepath.Rel(f.folder, path)
+	info, errInfo := entry.Info()
+	if err := errors.Join(errName, errInfo); err != nil {
+		return unreadableError(err)
+	}
+	h := &tar.Header{Name: filepath.ToSlash(name), Typeflag: tar.TypeSymlink, ModTime: info.ModTime(), Mode: int64(info.Mode().Perm())}
+	if info.IsDir() {
+		h.Typeflag = tar.TypeDir
+	}
+	if !info.Mode().IsRegular() {
+		return visit(h, memberReader{ctx, strings.NewReader("")})
+	}
+	file, err := system.Open(path)
+	if err != nil {
+		return unreadableError(err)
+	}
+	defer file.Close()
+	if opened, err := file.Stat(); err != nil || !os.SameFile(info, opened) {
+		return errChanged
+	}
+	h.Typeflag, h.Size = tar.TypeReg, info.Size()
+	return visit(h, memberReader{ctx, io.LimitReader(file, h.Size)})
+}

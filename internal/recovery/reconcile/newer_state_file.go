@@ -1,0 +1,95 @@
+package reconcile
+
+import (
+	"bytes"
+	"path/filepath"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// When a store is lost, the state file that LoopX rendered from it may be all that is left of its newest Todos.
+
+// LastKnownCursor returns the newest commit that a store is known to have had, according to the manifest (which
+// may be nil), this host's record of the commits it has seen, and the state file.
+func LastKnownCursor(g *side.Goal, m *manifest.Manifest, store manifest.Binding) authority.Cursor {
+	_, last := readStateFile(g)
+	if seen, err := g.Folder.Seen(); err == nil && seen.Identity == store.Identity {
+		last = max(last, seen.Cursor)
+	}
+	if m != nil {
+		last = max(last, m.Source.Cursor, m.Target.Cursor)
+	}
+	if m != nil && m.Rollback != nil {
+		last = max(last, m.Rollback.RolledBackFrom.Cursor)
+	}
+	return last
+}
+
+// readStateFile returns the state file and the commit from which it was last rendered, or zero.
+func readStateFile(g *side.Goal) (state []byte, rendered authority.Cursor) {
+	state, _ = legacy.ReadState(g.Registration.StateFile) // status reports a file that is missing or unreadable
+	return state, ShownCursor(state)
+}
+
+// ShownCursor returns the cursor that a state file displays, or 0.
+func ShownCursor(state []byte) (cursor authority.Cursor) {
+	marks, _ := legacy.Watermarks(state) // an unreadable file shows no cursor
+	for _, mark := range marks {
+		fields := strings.Split(string(mark.Revision), ":")
+		at := fields[len(fields)-1]
+		if len(fields) > 1 && fields[0] == string(authority.KindFile) {
+			at = fields[1]
+		}
+		if shown, err := authority.ParseCursor(at); err == nil {
+			cursor = max(cursor, shown)
+		}
+	}
+	return cursor
+}
+
+// DescribeStateFileKept says what [KeepStateFile] will do, or returns "" if the state file shows nothing newer
+// than cursor end.
+func DescribeStateFileKept(g *side.Goal, continues authority.Kind, end authority.Cursor) string {
+	switch _, rendered := readStateFile(g); {
+	case rendered <= end:
+		return ""
+	case Traits(g, continues).Files:
+		return "keep the Todos that the state file shows, also the newer ones"
+	}
+	return "save the state file in the quarantine, since it shows Todos of lost commits, and update it"
+}
+
+// KeepStateFile saves a state file that shows commits after cursor end in the quarantine folder id, and returns
+// the copy's path relative to the runtime root. If the Goal continues in Markdown files, it removes the marks of
+// rendering, so that the displayed Todos become the Goal's Todos.
+func KeepStateFile(g *side.Goal, id string, continues authority.Kind, end authority.Cursor) (saved string, err error) {
+	state, rendered := readStateFile(g)
+	if rendered > end {
+		if saved, err = SaveStateFile(g, id); err != nil {
+			return "", err
+		}
+	}
+	if own := legacy.Unmarked(state); Traits(g, continues).Files && !bytes.Equal(own, state) {
+		return saved, side.PutFile(g.Registration.StateFile, own)
+	}
+	return saved, nil
+}
+
+// SaveStateFile copies the state file to the quarantine folder id, and returns the copy's path relative to the runtime
+// root. It returns "" if there is no readable state file.
+func SaveStateFile(g *side.Goal, id string) (saved string, err error) {
+	state, _ := readStateFile(g)
+	if state == nil {
+		return "", nil
+	}
+	path := filepath.Join(g.Folder.Quarantine(id), filepath.Base(g.Registration.StateFile))
+	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return "", err
+	}
+	return g.Place.Rel(path), side.PutFile(path, state)
+}

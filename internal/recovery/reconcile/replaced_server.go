@@ -1,0 +1,68 @@
+package reconcile
+
+import (
+	"context"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// A host that connects directly to another host's Goal has no store of its own. When the owner replaces the server, such
+// a host follows by changing its selector, with adopt --to or join.
+
+// ServerOfOtherOwner returns the server that this host has joined with adopt --to, at the URL that it recorded then.
+// It returns false if the selector names no server, or if this runtime root owns the Goal. m may be nil.
+func ServerOfOtherOwner(g *side.Goal, m *manifest.Manifest) (side.Ref, bool) {
+	host, err := g.Folder.LoadHost()
+	if err != nil || host.Postgres == "" || m != nil {
+		return side.Ref{}, false
+	}
+	store := side.InServer(g, nil)
+	if store.Identity == "" || store.Tenant == storename.ServiceTenant || OwnsGoalIn(g, nil, store) {
+		return side.Ref{}, false
+	}
+	ref := g.Live(store, side.AccessUntouched)
+	ref.Server = host.Postgres
+	return ref, true
+}
+
+// CheckServerReplaced refuses to leave a server that still has the Goal open, or that is only starting, busy or a
+// standby. If the server refuses the login or the certificate, it returns a warning instead.
+func CheckServerReplaced(ctx context.Context, g *side.Goal, old side.Ref) (warning string, err error) {
+	now, err := g.Stores.Glance(ctx, old)
+	switch cause := diagnosis.Of(err); {
+	case cause.Condition.Gone():
+		return "", ctx.Err()
+	case cause.Condition.RefusesClient():
+		return "the server that this host used before may be live, since it only refuses this host: " + cause.What, nil
+	case err != nil:
+		return "", err
+	case now.Standby:
+		return "", diagnosis.ErrStandby
+	case !now.Open || now.End.Cursor == 0:
+		return "", nil
+	}
+	if now.Identity != old.Identity {
+		if rotated, err := HadIdentity(ctx, g, old, old.Identity); !rotated {
+			return "", err
+		}
+	}
+	return "", hold.Refuse(hold.KindRefused, "goal_is_here", "this host already uses the Goal in PostgreSQL, under tenant %s, and it is still open there", old.Tenant).
+		WithRemedy("if its owner has given that server up, have adopt close it on the owning host")
+}
+
+// HadIdentity reports whether the database at ref had an identity before it was rotated.
+func HadIdentity(ctx context.Context, g *side.Goal, ref side.Ref, former authority.Identity) (had bool, err error) {
+	ref.Identity = ""
+	err = g.With(ctx, ref, func(store side.History) (err error) {
+		if owned, able := store.(side.Led); able {
+			had, err = owned.Had(ctx, former)
+		}
+		return err
+	})
+	return had, err
+}

@@ -1,0 +1,118 @@
+package reconcile
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// IsSameDatabase reports whether two URLs name one database. Unless they are equivalent, it asks both servers, in
+// this order, and returns an error if one does not answer. A restored dump has its original's identity, but is
+// elsewhere. A provider's projects that were cloned from one image are in the same place, but have other identities.
+// A promoted physical copy has both in common with its original, but is another running server.
+func IsSameDatabase(ctx context.Context, g *side.Goal, tenant, first, second string) (bool, error) {
+	if pgurl.Equivalent(pgurl.Effective(first), pgurl.Effective(second)) {
+		return true, nil
+	}
+	one, err := identifyDatabase(ctx, g, tenant, first)
+	if err != nil {
+		return false, err
+	}
+	other, err := identifyDatabase(ctx, g, tenant, second)
+	return err == nil && one.isSameAs(other), err
+}
+
+type database struct {
+	identity authority.Identity
+	place    string
+	primary  string // empty on a standby
+}
+
+// isSameAs takes a standby for its primary, but two primaries for two databases.
+func (d database) isSameAs(other database) bool {
+	hasOnePrimary := d.primary == other.primary || d.primary == "" || other.primary == ""
+	return d.identity == other.identity && d.place == other.place && hasOnePrimary
+}
+
+func identifyDatabase(ctx context.Context, g *side.Goal, tenant, url string) (found database, err error) {
+	if found.identity, err = ReadIdentityAt(ctx, g, tenant, url); err != nil {
+		return found, err
+	}
+	err = g.With(ctx, refAt(g, tenant, url), func(store side.History) (err error) {
+		if server, able := store.(capability.Locator); able {
+			found.place, found.primary, err = server.Locate(ctx)
+		}
+		return err
+	})
+	return found, err
+}
+
+func refAt(g *side.Goal, tenant, url string) side.Ref {
+	ref := g.Ref(authority.KindPostgreSQL, side.AccessUntouched)
+	ref.Server = url
+	ref.Tenant = tenant
+	return ref
+}
+
+// ReadIdentityAt returns the store identity of the database at url.
+func ReadIdentityAt(ctx context.Context, g *side.Goal, tenant, url string) (authority.Identity, error) {
+	now, err := g.Stores.Glance(ctx, refAt(g, tenant, url))
+	return now.Identity, err
+}
+
+// FindAtKnownAddress returns another URL of this host at which a store answers, or "". It tries the hook's, and those
+// of the runtime root's other Goals in that database. silent has the URLs that have not answered, and is not tried again.
+func FindAtKnownAddress(ctx context.Context, g *side.Goal, store manifest.Binding, silent ...string) string {
+	for _, url := range listKnownURLs(g, store.Identity) {
+		if slices.ContainsFunc(silent, func(tried string) bool { return pgurl.SameAddress(pgurl.Effective(tried), url) }) {
+			continue
+		}
+		identity, err := ReadIdentityAt(ctx, g, store.Tenant, url)
+		if hook := plain.CurrentUser(); diagnosis.Of(err).Condition.RefusesClient() && url == hook.Server("") {
+			identity = hook.ReadIdentity(ctx) // this process's environment may hide the hook's password
+		}
+		if identity == store.Identity {
+			return url
+		}
+		if diagnosis.Of(err).Condition == diagnosis.NoAnswer {
+			silent = append(silent, url)
+		}
+	}
+	return ""
+}
+
+func listKnownURLs(g *side.Goal, database authority.Identity) (urls []string) {
+	own, _ := g.Folder.LoadHost() // the caller has read it
+	add := func(url string) {
+		if url != "" && url != own.Postgres && !slices.Contains(urls, url) {
+			urls = append(urls, url)
+		}
+	}
+	add(plain.CurrentUser().Server(""))
+	ids, _ := fence.GoalsUnder(g.Place.Root()) // what cannot be read is no known address
+	for _, id := range ids {
+		place, err := authority.NewPlace(g.Place.Root(), id)
+		if err != nil {
+			continue
+		}
+		if selected := fence.ReadSelector(place).Selection; selected != nil && selected.StoreIdentity == database {
+			host, _ := manifest.Open(place).LoadHost()
+			add(host.Postgres)
+		}
+	}
+	return urls
+}
+
+// AdviseRecordingAddress returns the clause that tells an operator to record url as the database's new address.
+func AdviseRecordingAddress(url string) string {
+	return "record its new address with `" + screen.Shell([]string{"loopx-migrate", "adopt", "--all", "--postgres", url, "--confirm"}) + "`"
+}

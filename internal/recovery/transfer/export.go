@@ -1,0 +1,237 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// LeftOut labels the notes of a preview that name what a backup lacks.
+const LeftOut = "Left out"
+
+// Export previews or executes a backup of the Flow's Goal, or with r.HandOver its hand-over.
+func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+	if r.HandOver {
+		return beginHandOver(ctx, f, r)
+	}
+	// As with an archive, no outcome is stored: the file itself is the result, and the runtime root may be
+	// read-only.
+	if err := f.Permitted(ctx, r); err != nil {
+		return cutover.Result{}, err
+	}
+	done := cutover.Result{Command: r.Command, Status: "done", OperationID: r.OperationID}
+	if file := findEarlierExport(ctx, f, r); file != nil {
+		removeAbandonedWork(f, filepath.Dir(file.Path))
+		done.Status, done.Facts = "replayed", map[string]string{"backup_sha256": file.SHA256.String(), "file": filepath.Base(file.Path)}
+		return done, nil
+	}
+	if Pending(f) {
+		return rewriteLostHandOverFile(ctx, f, r)
+	}
+	source, plan, err := planBackup(ctx, f, r)
+	if err != nil {
+		return cutover.Result{}, err
+	}
+	if !r.Execute {
+		return f.PreviewCopy(r, plan)
+	}
+	if err := errors.Join(cutover.Held(plan), cutover.SamePlan(plan, r)); err != nil {
+		return cutover.Result{}, err
+	}
+	written, err := writeAndPublish(ctx, f, r, source)
+	if err != nil {
+		return written, err
+	}
+	done.Facts, done.Notes = written.Facts, written.Notes
+	return done, nil
+}
+
+// findEarlierExport returns the file that an earlier execution with the same operation id wrote, or nil.
+func findEarlierExport(ctx context.Context, f *cutover.Flow, r cutover.Request) *backup.File {
+	if !r.Execute || backup.IsPipe(r.Backup) {
+		return nil
+	}
+	candidates := []string{r.Backup}
+	if isFolder(r.Backup) {
+		candidates = nil
+		names, _ := fs.Glob(os.DirFS(r.Backup), "*"+datedSuffix(f, r)) // Glob fails only on a malformed pattern
+		for _, name := range names {
+			candidates = append(candidates, filepath.Join(r.Backup, name))
+		}
+	}
+	for _, path := range candidates {
+		if file, err := backup.Open(ctx, path); err == nil && file.OperationID == r.OperationID && file.Check(f.Place.GoalID()) == nil {
+			return file
+		}
+	}
+	return nil
+}
+
+// writeAndPublish writes a backup and gives it its final name, without recording an intent. A backup that lacks a
+// file or a commit is still better than none, so it is published and then reported as a failure.
+func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s exportSource) (cutover.Result, error) {
+	s.ID, s.OperationID = exportID(f, r), r.OperationID
+	work := workFolder(s.File, s.ID)
+	removeAbandonedWork(f, filepath.Dir(work))
+	var incomplete error
+	release, err := makeLockedWorkFolder(work, f.LockWait)
+	if err == nil {
+		if incomplete, err = writeBackup(ctx, f, &s.Record, s.omissions); err == nil {
+			err = publishBackup(ctx, &s.Record)
+		}
+		release()
+	}
+	left := removeWorkFolder(work)
+	if err != nil {
+		return cutover.Result{}, wrapDestinationError(s.File, err)
+	}
+	result := exportResult(&s.Record)
+	for _, sentence := range s.omissions { // --yes --output json prints no preview
+		result.Notes = append(result.Notes, newNote("Warning", sentence))
+	}
+	if left != nil {
+		result.Notes = append(result.Notes, newNote("Warning", "the folder "+work+" could not be removed; the next export removes it"))
+	}
+	if incomplete == nil {
+		incomplete = checkProseWasNotLost(ctx, s)
+	}
+	if incomplete != nil {
+		cause := hold.AsRefusal(incomplete)
+		refusal := hold.Refuse(cause.Kind, cause.Reason, "the backup was written, but is incomplete: %s", cause.Sentence)
+		if errors.Is(incomplete, diagnosis.ErrStandby) {
+			refusal.Err = diagnosis.ErrStandby // so that the advice for a standby is shown
+		}
+		return cutover.Result{Effect: "the backup is " + cmp.Or(result.Facts["file"], "in the pipe")}, refusal
+	}
+	return result, nil
+}
+
+func exportResult(r *record.Record) cutover.Result {
+	result := cutover.Result{Facts: recordFacts(r)}
+	if !backup.IsPipe(r.File) {
+		result.Facts["file"] = filepath.Base(r.File)
+	}
+	return result
+}
+
+// rewriteLostHandOverFile writes a new file for a hand-over whose file was lost. It records the file, so that an
+// abort removes it too.
+func rewriteLostHandOverFile(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+	var source exportSource
+	result, err := f.Once(ctx, r, cutover.Deed{
+		Plan: func(ctx context.Context) (p cutover.Plan, err error) {
+			source, p, err = planBackup(ctx, f, r)
+			return p, err
+		},
+		Do: func(ctx context.Context, _ cutover.Operation) (result cutover.Result, err error) {
+			away, err := record.Open(f.Folder)
+			if err == nil && away != nil { // otherwise the hand-over was aborted meanwhile, and this is a plain backup
+				away.Again = append(away.Again, record.Export{ID: exportID(f, r), OperationID: r.OperationID, File: source.File})
+				err = away.Save(f.Folder, record.HandedOver)
+			}
+			if err == nil {
+				result, err = writeAndPublish(ctx, f, r, source)
+			}
+			return result, err
+		},
+	})
+	if r.Execute && err == nil {
+		result.Next = nil
+	}
+	return result, err
+}
+
+// planBackup verifies the authority, and returns the export's source and plan. The backup includes commits made
+// after the preview, so the plan is tied to the store but not to a cursor.
+func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source exportSource, p cutover.Plan, err error) {
+	if source, err = findSource(ctx, f, r); err != nil {
+		return source, p, err
+	}
+	source.Command = r.Command
+	if source.File, err = chooseBackupPath(f, r, r.HandOver || source.State != ""); err != nil {
+		return source, p, err
+	}
+	p = newPlan(f, r)
+	p.Target = cutover.PlanSide{Kind: kindBackup, Elsewhere: true, Place: cutover.Target{Path: r.Backup}.Place()}
+	p.Source = cutover.PlanSide{Kind: source.Store.Kind, Tenant: source.Store.Tenant}
+	commits, to := "history", "to the file, and read it back"
+	if source.Store.Kind == authority.KindLegacy {
+		commits = "leases"
+	}
+	if backup.IsPipe(r.Backup) {
+		to = "to a temporary file, read it back, and send it through the pipe"
+	}
+	p.Effects = []string{"write the Goal's " + commits + ", files and settings " + to}
+	if source.Store.Kind == authority.KindLegacy {
+		p.Notes, err = previewFileNotes(ctx, f, r, &source)
+		return source, p, err
+	}
+	g := f.Goal()
+	var newest authority.Canonical
+	lineage, err := side.Patiently(ctx, g.Live(source.Store, side.AccessUntouched), func(ref side.Ref) (authority.Lineage, error) {
+		p.Holds = nil
+		return g.Reread(ctx, ref, nil, func(row authority.Row) error {
+			p.Holds, newest = append(p.Holds, hold.UnholdableInSQLite(row)...), append(newest[:0], row.Projection...)
+			return nil
+		})
+	})
+	if err != nil {
+		return source, p, err
+	}
+	state := head.Of(newest)
+	source.Store.Identity, p.Source.Identity = lineage.Identity, lineage.Identity
+	p.Summary = cutover.Summary{Todos: len(state.Todos), Leases: len(state.Leases), Commits: lineage.Transactions, Bytes: lineage.Bytes, HeadBytes: int64(len(newest))}
+	source.noteMissingCommands(f, newest)
+	p.Notes, err = previewFileNotes(ctx, f, r, &source)
+	return source, p, err
+}
+
+// previewFileNotes returns the preview's notes on where the backup is written and what it leaves out.
+func previewFileNotes(ctx context.Context, f *cutover.Flow, r cutover.Request, source *exportSource) ([]cutover.Note, error) {
+	files, err := newBackupSource(ctx, f, &source.Record, source.omissions)
+	if err != nil {
+		return nil, err
+	}
+	if source.Store.Kind == authority.KindLegacy && !pathname.Exists(source.StateFile) {
+		return nil, hold.Refuse(hold.KindRefused, "state_file_missing", "the Goal is in Markdown files, and its state file %q does not exist", source.StateFile)
+	}
+	inventory, err := backup.TakeInventory(files)
+	if err != nil {
+		return nil, err
+	}
+	// An unreadable file is an error for a hand-over, which must be complete, and for a Goal in Markdown files,
+	// which has nothing but files.
+	if err := inventory.Unread(); err != nil && (r.HandOver || source.State != "" || source.Store.Kind == authority.KindLegacy) {
+		return nil, err
+	}
+	notes := []cutover.Note{newNote("File", source.File)}
+	switch {
+	case r.Backup == backup.Stdio:
+		notes = []cutover.Note{newNote("File", "standard output")}
+	case inventory.Covers(source.File):
+		return nil, hold.Refuse(hold.KindUsage, "flag_value", "the backup cannot be written into one of the Goal's own folders")
+	case source.File != r.Backup:
+		notes = []cutover.Note{newNote("Folder", r.Backup), newNote("File", "is named after the Goal and the time")}
+	}
+	if files.Retained != nil {
+		notes = append(notes, newNote("Receipts", "includes "+screen.Count(int(files.Retained.Cursor), "commit")+" from before the rollback"))
+	}
+	for _, sentence := range inventory.Omitted() {
+		notes = append(notes, newNote(LeftOut, sentence))
+	}
+	return notes, nil
+}

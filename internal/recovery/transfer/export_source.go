@@ -1,0 +1,213 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/export"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/validation"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// exportSource describes the Goal that an export reads, in the form of a hand-over's record.
+type exportSource struct {
+	record.Record
+	// omissions has a sentence for each thing that the Goal has lost, and that its backup therefore lacks.
+	omissions []string
+}
+
+// findSource finds the authority and the project's registry entry. For a Goal that was handed over, it takes both
+// from the hand-over's record, so that a lost file can be written again.
+func findSource(ctx context.Context, f *cutover.Flow, r cutover.Request) (s exportSource, err error) {
+	switch open, err := record.Open(f.Folder); {
+	case err != nil:
+		return s, err
+	// A nightly export into a folder must not keep writing hand-over files of a Goal that is now elsewhere.
+	case open != nil && open.State == record.HandedOver && !r.HandOver && !isFolder(r.Backup):
+		return exportSource{Record: *open}, checkStillFenced(ctx, f, open)
+	case open != nil:
+		return s, open.Refusal()
+	}
+	at := f.Registration
+	s.Record = record.Record{GoalID: f.Place.GoalID(), Registry: at.Path, Project: at.Project, StateFile: at.StateFile}
+	if err := s.findStore(ctx, f); err != nil {
+		return s, err
+	}
+	return s, s.findEntry(f, r)
+}
+
+// findStore sets s.Store to the authority. If the selector or the writer fence no longer identifies one, it uses
+// the store on this host that contains the commits of all others.
+func (s *exportSource) findStore(ctx context.Context, f *cutover.Flow) error {
+	now, err := f.Look(ctx)
+	if err != nil {
+		return err
+	}
+	o := now.Observation
+	if errors.Is(o.SelectedErr, authority.ErrUnavailable) {
+		return o.SelectedErr
+	}
+	state, _ := legacy.ReadState(s.StateFile) // the inventory reports an unreadable state file
+	unfenced := now.Verdict.Kind == authority.KindLegacy && o.Selector.Selection != nil && (state == nil || reconcile.ShownCursor(state) > 0)
+	s.Store = now.Authority()
+	if !now.Verdict.Blocked && !unfenced {
+		return nil
+	}
+	cause := cmp.Or(now.Verdict.Detail, "the writer fence is missing")
+	switch best, err := mostCompleteStore(ctx, f, now); {
+	case err != nil:
+		return err
+	case best != nil:
+		s.Store = manifest.Binding{Kind: best.Ref.Kind, Identity: best.Ref.Identity}
+		s.omissions = append(s.omissions, "no store is the authority now ("+cause+"), so the backup has the commits of "+best.Ref.Kind.Called()+"; run status")
+		return nil
+	case unfenced:
+		return nil
+	}
+	return hold.Refuse(hold.KindRefused, "no_store_is_authority", "no store is the authority now: %s", cause).
+		WithRemedy("follow `status` until the Goal takes writes again")
+}
+
+// mostCompleteStore returns the local store that contains the commits of all others. It returns nil if the newest
+// commits may be elsewhere: in a server, in Markdown files, or in a store that is damaged or was moved aside.
+func mostCompleteStore(ctx context.Context, f *cutover.Flow, now cutover.Seen) (*reconcile.Copy, error) {
+	o, m := now.Observation, now.Snapshot.Manifest
+	if selected := o.Selector.Selection; selected != nil && (selected.TenantID != "" || !slices.Contains(o.Stores(), selected.Provider)) {
+		return nil, nil
+	}
+	if frozen := o.Selector.Frozen; frozen != nil && frozen.From != authority.KindSQLite && frozen.From != authority.KindFile || frozen == nil && mayBeInServer(m) {
+		return nil, nil
+	}
+	copies, err := reconcile.Local(ctx, f.Goal(), m, o)
+	copies = slices.DeleteFunc(copies, func(c reconcile.Copy) bool { return c.Unfenced })
+	for _, c := range copies {
+		behind := slices.ContainsFunc(copies, func(other reconcile.Copy) bool { return c.Shared(other.History) < max(other.End(), other.Claimed) })
+		if !c.Damaged && !behind && reconcile.InPlace(f.Goal(), c.Ref) {
+			return &c, err
+		}
+	}
+	return nil, err
+}
+
+// findEntry reads the Goal's entry from the project's registry. A plain backup falls back to the machine's
+// registry, or to no entry at all.
+func (s *exportSource) findEntry(f *cutover.Flow, r cutover.Request) error {
+	id, machinePath := s.GoalID, filepath.Join(f.Place.Root(), registry.Global)
+	given, err := registry.Read(s.Registry)
+	machine := given
+	if s.Registry != machinePath {
+		machine, _ = registry.Read(machinePath) // ignore a damaged registry, which LoopX cannot use either
+	}
+	s.Global = machine.Entry(id) != nil
+	if own := given.Entry(id).Text("source_registry"); err == nil && own != "" && filepath.Base(s.Registry) == registry.Global {
+		s.Registry = pathname.Resolve(own, s.Project)
+		given, err = registry.Read(s.Registry)
+	}
+	switch entry := given.Entry(id); {
+	case entry != nil:
+		s.Entry = string(entry.JSON())
+	case s.Registry == "" && (r.HandOver || s.Global || s.Store.Kind == authority.KindLegacy):
+		return hold.Refuse(hold.KindUsage, "registry_required", "a backup includes the Goal's registry entry: run export in the project's folder, or give --registry")
+	case r.HandOver:
+		return cmp.Or(err, error(hold.Refuse(hold.KindRefused, "goal_not_registered", "the project's registry has no Goal %q", id)))
+	case s.Global:
+		s.omissions = append(s.omissions, s.Registry+" is missing, unreadable or without the Goal, so the settings are those of the machine's registry")
+		s.Registry, s.Entry = machinePath, string(machine.Entry(id).JSON())
+	default:
+		s.omissions = append(s.omissions, "no registry has the Goal, so the backup lacks its settings, prose and notes; if its project exists, run loopx sync-global there")
+		s.Entry = `{"id": ` + string(registry.Quote(id)) + `}`
+	}
+	return nil
+}
+
+// noteMissingCommands adds to the omissions each validation command that neither this host nor its service has.
+func (s *exportSource) noteMissingCommands(f *cutover.Flow, head authority.Canonical) {
+	needs := validation.Needs(head)
+	if len(needs) == 0 {
+		return
+	}
+	installed, _ := validation.Installed(f.Place, s.StateFile) // the inventory reports what cannot be read
+	offered, _ := gateway.OfferedValidations(f.Place, validation.Digests(needs))
+	for _, need := range validation.Missing(validation.Missing(needs, installed), offered) {
+		s.omissions = append(s.omissions, "this host does not have the validation command of "+strings.Join(need.Todos, ", "))
+	}
+}
+
+// newBackupSource describes the Goal's files for package backup. It leaves out a rollback's archive that is
+// missing or damaged, so that the rest can still be backed up.
+func newBackupSource(ctx context.Context, f *cutover.Flow, r *record.Record, lost []string) (backup.Source, error) {
+	s := backup.Source{Place: f.Place, Project: r.Project, StateFile: r.StateFile, Entry: []byte(r.Entry), Store: r.Store,
+		OperationID: r.OperationID, At: f.Now(), CodexHome: os.Getenv("CODEX_HOME"), Omitted: slices.Clone(lost)}
+	s.Registry, _ = registry.Read(r.Registry) // findEntry has already handled any error
+	if r.State != "" {
+		s.HandOverID = r.HandOverID()
+	}
+	if home, err := os.UserHomeDir(); err == nil {
+		s.Home, s.CodexHome = pathname.Resolve(home, ""), cmp.Or(s.CodexHome, filepath.Join(home, ".codex"))
+	}
+	if r.Store.Kind != authority.KindLegacy {
+		if state, err := legacy.ReadState(r.StateFile); err == nil && r.StateFile != "" && isStateFileWithoutProse(state) {
+			s.Omitted = append(s.Omitted, "the backup has no prose, since the state file is empty or a stub; an earlier backup may have it")
+		}
+		return s, nil
+	}
+	snap, err := f.Folder.Load()
+	archive := snap.Manifest.BroughtBack()
+	if err != nil || archive == nil {
+		return s, err
+	}
+	path := filepath.Join(f.Place.Root(), filepath.FromSlash(archive.Where))
+	if seal, err := export.ProveArchive(ctx, path); err == nil && seal.SHA256 == archive.SHA256 {
+		s.Retained = archive
+	} else {
+		s.Omitted = append(s.Omitted, path+" is missing or damaged, so the receipts from before the Goal's rollback are left out")
+	}
+	return s, ctx.Err()
+}
+
+// checkExportHasSeenCommits returns an error if the exported history lacks commits that this host had seen before the
+// export.
+func checkExportHasSeenCommits(ctx context.Context, f *cutover.Flow, store manifest.Binding, seen manifest.Seen) error {
+	if store.Kind == authority.KindLegacy || seen.Cursor == 0 {
+		return nil
+	}
+	ref := f.Goal().Live(store, side.AccessUntouched)
+	ref.Marked = seen.Cursor
+	now, err := f.Stores.Glance(ctx, ref)
+	var n authority.Cursor
+	if err == nil {
+		n, _, err = side.Missing(ctx, f.Goal(), ref, now, seen)
+	}
+	if err != nil {
+		return err
+	}
+	if seen.Identity == now.Identity { // a standby may have caught up since
+		n = max(n, seen.Cursor-min(seen.Cursor, store.Cursor))
+	}
+	if n == 0 {
+		return nil
+	}
+	lacking := hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "the store lacks at least %s that this host has seen", screen.Count(n, "commit"))
+	if now.Standby {
+		lacking.Sentence, lacking.Err = lacking.Sentence+"; "+diagnosis.Standby.What, diagnosis.ErrStandby
+	}
+	return lacking
+}

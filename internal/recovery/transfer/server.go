@@ -1,0 +1,160 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// If the Goal is open in PostgreSQL, its history stays there, and a restore writes only the other parts.
+
+// serverGoal is the Goal in a reachable PostgreSQL server.
+type serverGoal struct {
+	reconcile.Copy
+	binding manifest.Binding
+	// unselected says that this is a new machine, which has not selected the server yet. The restore fences its
+	// Markdown files, and adopt then selects the server.
+	unselected bool
+}
+
+// findServer looks for the Goal in the server that this host uses, or that a new machine is configured for.
+func (x *restore) findServer(ctx context.Context) (err error) {
+	d, g := &x.here, x.f.Goal()
+	s := serverGoal{binding: d.currentAuthority()}
+	switch o := d.status.Observation; {
+	case d.handedOver != nil, gateway.Joined(x.f.Place), registry.IsRemote(d.projectOrGlobalEntry()):
+		return nil
+	case s.binding.Tenant != "" && d.status.Position.Live():
+	case o.Selector.State == fence.SelectorAbsent && len(o.Stores()) == 0 && d.status.Manifest == nil && x.f.Server != "" &&
+		(o.WriterFence.State == fence.WriterFenceEngaged || !wasUsedOnThisHost(x.f)):
+		s.binding, s.unselected = manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: cmp.Or(x.f.Tenant, x.file.Tenant)}, true
+	default:
+		return nil
+	}
+	ref := g.Live(s.binding, side.AccessUntouched)
+	now, err := x.f.Stores.Glance(ctx, ref)
+	if s.binding.Tenant == "" || err != nil || !now.Open || now.End.Cursor == 0 {
+		return ctx.Err() // checkNotInServer handles this case
+	}
+	if s.Copy, err = reconcile.Read(ctx, g, ref); err != nil {
+		return err
+	}
+	s.Selected, s.binding.Identity = true, now.Identity
+	d.server = &s
+	return nil
+}
+
+// checkServerOfHandOver requires that the server which a hand-over fenced is still fenced, or is lost. If the Goal is
+// handed back, the other machine may have taken ownership there and set its own fence.
+func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record) error {
+	unconfirmed := checkStillFenced(ctx, x.f, away)
+	if _, copied, err := x.f.Folder.Root(); unconfirmed == nil || copied || err != nil {
+		return unconfirmed
+	}
+	if x.handsGoalBack() && hold.AsRefusal(unconfirmed).Reason == hold.LedElsewhere {
+		now, err := x.f.Stores.Glance(ctx, x.f.Goal().Live(away.Store, side.AccessUntouched))
+		switch {
+		case err != nil, now.Identity != away.Store.Identity, now.Standby:
+		case now.Fence != "":
+			return nil
+		case now.Open:
+			return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "the Goal is open in PostgreSQL, where %s owns it", now.LeadName).
+				WithRemedy("if that machine has given the server up, run adopt there to close it, and restore again")
+		}
+	}
+	lost, err := reconcile.AskWhetherLost(ctx, x.f.Goal(), x.here.status.Manifest, away.Store, x.r.Accept)
+	x.here.lostServer = lost
+	if lost != nil {
+		return nil
+	}
+	if cause := diagnosis.Of(unconfirmed); err == nil && cause.Condition.RefusesClient() { // the Goal's state would offer only abort
+		refusal := *hold.AsRefusal(unconfirmed)
+		refusal.Err = &reconcile.RefusedError{Tenant: away.Store.Tenant, Cause: cause}
+		return &refusal
+	}
+	return cmp.Or(err, unconfirmed)
+}
+
+// compareWithServer keeps the server's history. It refuses a backup of another Goal, and a hand-over with commits
+// that the server lacks.
+func (x *restore) compareWithServer() error {
+	shared, end := x.here.server.Shared(x.history.digests), x.history.End.Cursor
+	if shared == 0 || shared < end && x.file.HandOver {
+		return hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, with other commits than the backup has", x.goal.ID).
+			WithRemedy("to replace it, hand it over or roll it back first")
+	}
+	x.keepsStore = true
+	if shared < x.history.workEnd {
+		x.unrestorable = fmt.Sprintf("the backup has %s after cursor %s that the server lacks", screen.Count(end-shared, "commit"), shared)
+	}
+	return nil
+}
+
+// needsToSelectServer reports whether this host will have the Goal's parts, and has yet to select its server.
+func (x *restore) needsToSelectServer() bool { return x.here.server != nil && x.here.server.unselected }
+
+// adoptServerCommand returns the adopt command that selects the server, as the next step to suggest.
+func adoptServerCommand(f *cutover.Flow, store manifest.Binding) []cutover.Way {
+	to := cutover.Target{Kind: store.Kind, Server: f.Server, Tenant: store.Tenant}
+	return []cutover.Way{{Do: cutover.Request{Command: cutover.CommandAdopt, To: to}, Ends: store.Kind}}
+}
+
+// addHoldIfFromUnknownServer raises a hold if the backup was taken from a server that this host has no record of, so that
+// the restore does not create a second live Goal by accident.
+func (x *restore) addHoldIfFromUnknownServer(ctx context.Context) error {
+	d := &x.here
+	selected := d.status.Observation.Selector.Selection
+	if x.file.Tenant == "" || x.file.HandOver || d.handedOver != nil || d.status.Manifest.Served() || selected != nil && selected.TenantID != "" {
+		return nil
+	}
+	if x.hasLeftServerOfBackup() && !reconcile.Accepts(x.r.Accept, "goal_in_server") { // scripts for earlier releases accept the hold anyway
+		return nil
+	}
+	advice := `to continue in the server, add --postgres URL and then adopt it ("A Goal in PostgreSQL" in docs/backup.md)`
+	if x.f.Server != "" {
+		store := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: cmp.Or(x.f.Tenant, x.file.Tenant)}
+		now, err := x.f.Stores.Glance(ctx, x.f.Goal().Live(store, side.AccessUntouched))
+		switch cause := diagnosis.Of(err); {
+		case cause.Condition.Gone():
+			advice = cause.What + ", so check --postgres"
+		case err != nil && !errors.Is(err, authority.ErrMissing):
+			return err
+		case now.Open && now.End.Cursor > 0:
+			x.serverToAdopt = &store
+			return hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, and this host has a Goal of that id, "+
+				"such as one that loopx bootstrap made", x.goal.ID).
+				WithRemedy("adopt the server's first, and then restore again")
+		default:
+			advice = "the given server does not have it open in tenant " + store.Tenant + ", so check --postgres and --tenant"
+		}
+	}
+	x.addHold("goal_in_server", x.file.Tenant, "the Goal was in PostgreSQL and may still be live there; "+advice+"; accepting makes a second Goal in SQLite")
+	return nil
+}
+
+// hasLeftServerOfBackup reports whether this host has given up the server from which the backup was taken, or has had
+// the Goal in another store since.
+func (x *restore) hasLeftServerOfBackup() bool {
+	d, database, tenant := &x.here, x.history.Identity, x.file.Tenant
+	if records.IsLostIdentity(x.f.Folder, database, tenant) || d.liveStore() != nil && x.givesUpAfter == x.history.End.Cursor {
+		return true
+	}
+	usedIt := slices.ContainsFunc(records.Manifests(x.f.Folder, nil), func(m *manifest.Manifest) bool { return records.UsesDatabase(m, database, tenant) })
+	return usedIt && d.seen.Identity != "" && d.seen.Identity != database
+}

@@ -1,0 +1,205 @@
+// Package transfer implements the commands that back up, restore and hand over a Goal.
+//
+// A Goal consists of its history and of other parts: files, settings and instructions (see package parts). A
+// restore unpacks the backup into a private folder, the stage, and compares each part with this host's version
+// (restore.go; the rules are in compare.go). If the store is to be restored, it builds and verifies a new one,
+// records its intent, and installs everything while the selector is frozen (build.go, install.go). Otherwise it
+// writes only the other parts (partial.go). A hand-over freezes and fences the Goal, writes the file, records it,
+// and only then gives the file its final name (handover.go). Both run through [cutover.Flow.Once]. Every change
+// after the intent can be repeated, so resume runs the same code again.
+package transfer
+
+import (
+	"context"
+	"errors"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// The names of this package's commands.
+const (
+	CommandRestore = "restore"
+	CommandExport  = "export"
+)
+
+// FactStore and FactParts are the result facts by which a restore reports that the store, or all other parts, are
+// unchanged.
+const (
+	FactStore = "store"
+	FactParts = "parts"
+)
+
+// kindBackup represents the backup file as the source or target of a plan.
+const kindBackup authority.Kind = "backup"
+
+// Pending reports whether resume and abort concern a restore or a hand-over, and not a migration.
+func Pending(f *cutover.Flow) bool {
+	open, err := record.Open(f.Folder)
+	return open != nil || err != nil
+}
+
+// Resume previews or finishes an interrupted restore, hand-over or abort of a hand-over.
+func Resume(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+	var open *record.Record
+	result, err := f.Once(ctx, r, cutover.Deed{
+		Plan: func(context.Context) (p cutover.Plan, err error) {
+			if open, err = record.Open(f.Folder); err != nil {
+				return p, err
+			}
+			if open == nil || open.State == record.HandedOver {
+				return p, hold.Refuse(hold.KindRefused, "nothing_to_resume", "no command on this Goal is unfinished")
+			}
+			return planToFinish(f, r, open), nil
+		},
+		Do: func(ctx context.Context, _ cutover.Operation) (cutover.Result, error) {
+			return finishRecordedOperation(ctx, f, open)
+		},
+	})
+	if open != nil && open.State == record.Restored {
+		return checkRestoreWithLoopX(ctx, f, open, result, err)
+	}
+	if err != nil && ctx.Err() == nil && open != nil && open.State == record.Restoring && Pending(f) && !canResumeRestore(ctx, f, open) {
+		result.Next = []cutover.Way{{Do: cutover.Request{Command: cutover.CommandAbort}}}
+	}
+	return result, err
+}
+
+func newPlan(f *cutover.Flow, r cutover.Request) cutover.Plan {
+	return cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
+		Limits: map[string]string{"runtime_root": cutover.Target{Path: f.Place.Root()}.Place()}}
+}
+
+func planToFinish(f *cutover.Flow, r cutover.Request, open *record.Record) cutover.Plan {
+	p := newPlan(f, r)
+	p.Effects = []string{"finish " + open.Called() + " that operation " + open.OperationID + " began"}
+	return p
+}
+
+// finishRecordedOperation runs the restore, hand-over or abort of an open record to its end.
+func finishRecordedOperation(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
+	switch open.State {
+	case record.Restoring:
+		return runInstallation(ctx, f, open)
+	case record.TakingBack:
+		return abortHandOver(ctx, f, open)
+	}
+	return runHandOver(ctx, f, open)
+}
+
+// recordID derives the id of an operation's record from the user and the operation id.
+func recordID(prefix, principal, operationID string) string {
+	return prefix + "-" + authority.DigestOf([]byte(principal + "\n" + operationID)).String()[:16]
+}
+
+// finishIfRecorded finishes an operation that has a record but no stored outcome. It returns nil for a new
+// operation.
+func finishIfRecorded(ctx context.Context, f *cutover.Flow, op cutover.Operation, id string) (*record.Record, *cutover.Result, error) {
+	known, err := record.Open(f.Folder)
+	open := known != nil && known.ID == id
+	if err == nil && !open {
+		known, err = record.Closed(f.Folder, id)
+	}
+	switch {
+	case err != nil || known == nil:
+		return nil, nil, err
+	case known.Fingerprint != op.Fingerprint:
+		return nil, nil, hold.Refuse(hold.KindConflict, "operation_identity_mismatch", "the operation id %s was already used for a different %s", op.OperationID, known.Command)
+	case known.State == record.TakenBack, known.State == record.TakingBack:
+		return nil, nil, hold.Refuse(hold.KindRefused, "hand_over_undone", "the hand-over of operation %s was undone", op.OperationID)
+	case known.State == record.Abandoned:
+		return nil, nil, nil
+	case !open || known.State == record.HandedOver:
+		return known, &cutover.Result{Facts: recordFacts(known)}, nil
+	}
+	result, err := finishRecordedOperation(ctx, f, known)
+	return known, &result, err
+}
+
+// newIntentRecord returns the record of an operation, with the fields that restores and hand-overs share.
+func newIntentRecord(f *cutover.Flow, op cutover.Operation, id string, accepted []manifest.Accepted) record.Record {
+	return record.Record{ID: id, GoalID: op.GoalID, Command: op.Kind, OperationID: op.OperationID, Principal: op.Principal, Actor: f.Actor,
+		Fingerprint: op.Fingerprint, Accepted: accepted, At: f.Now(), Selector: fence.ReadSelector(f.Place).Original(), Global: true}
+}
+
+func recordFacts(r *record.Record) map[string]string {
+	facts := map[string]string{"cursor": r.Store.Cursor.String(), "backup_sha256": r.SHA256.String()}
+	if r.Command == CommandRestore && r.Replaces == "" {
+		delete(facts, "cursor")
+		facts[FactStore] = "unchanged"
+	}
+	if r.Command == CommandRestore {
+		facts["authority"], facts["store_identity"] = string(r.Store.Kind), string(r.Store.Identity)
+	}
+	return facts
+}
+
+// unfinishedError wraps an error that occurred after the intent was recorded, so that it is not stored as the
+// outcome and resume can continue.
+func unfinishedError(open *record.Record, err error) error {
+	if err == nil {
+		return nil
+	}
+	refusal := hold.AsRefusal(err)
+	if refusal.Kind == hold.KindInterrupted {
+		return refusal
+	}
+	return &hold.Refusal{Kind: hold.KindUnproved, Reason: "step_unfinished", Err: err,
+		Sentence: open.Called() + " did not finish: " + refusal.Sentence}
+}
+
+// withLoopXLocks runs do while holding LoopX's locks, which keep its writers out.
+func withLoopXLocks(ctx context.Context, f *cutover.Flow, stateFile, command string, do func() error) error {
+	held, err := fence.Lock(ctx, f.Place, fence.LockRequest{StateFile: stateFile, Wait: f.LockWait, Operation: "loopx-migrate " + command})
+	if err != nil {
+		return err
+	}
+	return errors.Join(do(), held.Release())
+}
+
+func freezeSelector(f *cutover.Flow, open *record.Record) error {
+	return fence.Freeze(f.Place, fence.Frozen{MigrationID: open.ID, FenceID: open.FenceID(), Original: open.Selector, From: open.Store.Kind})
+}
+
+// changeFenceAsOwner runs change, which sets or lifts the fence of a record's store. In a server no manifest
+// records that step, so this runtime root claims ownership of the Goal again afterwards, as adopt does.
+func changeFenceAsOwner(ctx context.Context, f *cutover.Flow, r *record.Record, change func(side.Store) error) error {
+	g := f.Goal()
+	m := &manifest.Manifest{MigrationID: r.ID, Source: r.Store}
+	store := g.Store(m, side.Source)
+	if r.Store.Tenant == "" {
+		return change(store)
+	}
+	now, err := f.Stores.Glance(ctx, g.Live(r.Store, side.AccessUntouched))
+	if err != nil {
+		return err
+	}
+	m.Lead = manifest.NewLead()
+	m.Lead.Epoch = now.LeadEpoch
+	if err := change(store); err != nil {
+		return err
+	}
+	return changeServerStore(ctx, g, store, func(led side.Led) error { return led.Claim(ctx, false) })
+}
+
+// changeServerStore opens a store for one change that only a server can make.
+func changeServerStore[T any](ctx context.Context, g *side.Goal, store side.Store, change func(T) error) error {
+	ref, err := store.Ref(side.OwnPlace, side.AccessWrite)
+	if err != nil {
+		return err
+	}
+	return g.With(ctx, ref, func(opened side.History) error {
+		server, able := opened.(T)
+		if !able {
+			return hold.Refuse(hold.KindRefused, "store_cannot_be_led", "the %s store cannot have an owner", ref.Kind)
+		}
+		return change(server)
+	})
+}
+
+func newNote(label, text string) cutover.Note { return cutover.Note{Label: label, Text: text} }

@@ -1,0 +1,126 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/google/uuid"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/export"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// VerifiedGoal is what a backup has of one Goal.
+type VerifiedGoal struct {
+	GoalID  string `json:"goal_id"`
+	Project string `json:"project,omitempty"`
+	// Tenant is set if the Goal was in PostgreSQL.
+	Tenant string `json:"tenant_id,omitempty"`
+	// Markdown marks a Goal in Markdown files. Its commits are those from before a rollback, if any.
+	Markdown bool `json:"markdown"`
+	// Cursor and OperationID are those of the newest commit.
+	Cursor      authority.Cursor `json:"cursor"`
+	OperationID string           `json:"operation_id,omitempty"`
+	Todos       int              `json:"todos"`
+	Omitted     []string         `json:"omitted,omitempty"`
+}
+
+// Verify unpacks one Goal of a backup in the temporary folder, and verifies every commit. It reads no runtime
+// root, so it cannot tell which holds a restore would raise.
+func Verify(ctx context.Context, stores side.Stores, file *backup.File, id string) (found VerifiedGoal, err error) {
+	goal, err := file.Goal(id)
+	found = (VerifiedGoal{GoalID: id, Project: goal.Project, Tenant: file.Tenant})
+	if err != nil {
+		return found, err
+	}
+	dir, err := filepath.Abs(filepath.Join(os.TempDir(), "loopx-migrate-verify-"+uuid.NewString()))
+	if err != nil {
+		return found, err
+	}
+	stage, err := backup.NewStage(dir, id)
+	if err == nil {
+		err = faultio.Mkdir(dir, 0o700)
+	}
+	if err != nil {
+		return found, err
+	}
+	defer func() { err = errors.Join(err, faultio.RemoveAll(dir)) }()
+	contents, err := file.Extract(ctx, goal, stage)
+	if err != nil {
+		return found, err
+	}
+	found.Omitted = contents.Omitted
+	state, _ := legacy.ReadState(stage.StateFile()) // the backup may have none
+	for _, other := range findBackupsWithParts(ctx, file, goal, lackingParts(goal, state)) {
+		found.Omitted = append(found.Omitted, other.describe())
+	}
+	switch {
+	case contents.Archive != "":
+		err = found.auditArchive(ctx, contents.Archive)
+	case contents.Kind == authority.KindLegacy:
+		err = found.readMarkdown(ctx, stage, contents)
+	default:
+		g := &side.Goal{Place: stage.Place, Stores: stores}
+		err = g.With(ctx, g.Ref(contents.Kind, side.AccessUntouched), func(store side.History) error { return found.audit(ctx, store) })
+	}
+	if _, ofStore := errors.AsType[*authority.Error](err); ofStore && ctx.Err() == nil {
+		err = hold.Refuse(hold.KindRefused, "backup_invalid", "the Goal's history in the backup is damaged: %s", hold.AsRefusal(err).Sentence)
+	}
+	return found, err
+}
+
+func (v *VerifiedGoal) auditArchive(ctx context.Context, path string) (err error) {
+	archive, err := export.OpenArchive(path)
+	if err != nil {
+		return err
+	}
+	defer side.Closing(archive, &err)
+	return v.audit(ctx, archive)
+}
+
+func (v *VerifiedGoal) audit(ctx context.Context, history authority.Auditor) error {
+	var newest authority.Canonical
+	_, err := history.Audit(ctx, nil, func(row authority.Row) error {
+		v.Cursor, v.OperationID, newest = row.Cursor, row.OperationID, append(newest[:0], row.Projection...)
+		return nil
+	})
+	switch {
+	case err != nil:
+		return err
+	case v.Cursor == 0:
+		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the store in the backup has no commit").
+			WithRemedy("use another backup")
+	case canonical.Text(canonical.Member(newest, "goal_id")) != v.GoalID:
+		return hold.Refuse(hold.KindRefused, "backup_invalid", "the history in the backup is that of another Goal")
+	}
+	v.Todos = len(head.Of(newest).Todos)
+	return nil
+}
+
+func (v *VerifiedGoal) readMarkdown(ctx context.Context, stage backup.Stage, contents backup.Contents) error {
+	v.Markdown = true
+	if contents.Retained != nil {
+		if err := v.auditArchive(ctx, filepath.Join(stage.Place.Root(), filepath.FromSlash(contents.Retained.Where))); err != nil {
+			return err
+		}
+	}
+	files, err := legacy.Load(stage.Place, stage.StateFile(), nil)
+	if err != nil {
+		return err
+	}
+	listing, err := legacy.Parse(files.State).Read(legacy.Later)
+	if err != nil {
+		return hold.Refuse(hold.KindRefused, "backup_invalid", "the Goal's state file in the backup cannot be read: %s", hold.FirstLine(err))
+	}
+	v.Todos = len(listing.Rows)
+	return nil
+}

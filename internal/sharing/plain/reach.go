@@ -1,0 +1,65 @@
+package plain
+
+import (
+	"context"
+	"errors"
+	"os"
+	"runtime"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+)
+
+// The states of the hook, as JSON output names them.
+const (
+	Absent    = "absent"
+	Installed = "installed"
+	Broken    = "broken"
+)
+
+// Reach says how this user's agents reach shared Goals: through the installed hook, through exec, or not at all.
+type Reach struct {
+	// State is the state of the hook. It is empty if there is no LoopX to install it into.
+	State string
+	// Fault says why the hook is Broken. NeedsExec is set if the hook cannot work in this installation of LoopX,
+	// so that agents have to run under "loopx-migrate exec".
+	Fault     string
+	NeedsExec bool
+	// UnderExec is set if this process runs under "loopx-migrate exec", whose hook and gateway LoopX then uses.
+	UnderExec bool
+	// Seen is set once LoopX has opened the Goal without exec.
+	Seen bool
+}
+
+// ByHook reports whether agents depend on the installed hook.
+func (r Reach) ByHook() bool { return !r.UnderExec && (r.State == Installed || r.State == Broken) }
+
+// LacksHook reports whether agents have neither the hook nor an enclosing exec.
+func (r Reach) LacksHook() bool { return !r.UnderExec && r.State == Absent }
+
+// CurrentUser is the user of this process. Its Home is empty if there is none.
+func CurrentUser() User {
+	home, _ := os.UserHomeDir()
+	return User{home}
+}
+
+// FindReach determines the Reach from the environment and the installed files. It does not start LoopX.
+func FindReach(ctx context.Context, i *loopx.Installation) (r Reach) {
+	u, env := CurrentUser(), os.Environ()
+	consented := u.Home != "" && u.Consented()
+	r.UnderExec = gateway.UnderExec(env) && (!consented || gateway.Serves(env))
+	p, err := i.Find(ctx)
+	switch {
+	case err != nil || p.Release == "" || u.Home == "" || runtime.GOOS == "windows":
+	case !consented:
+		r.State = Absent
+	default:
+		r.State = Installed
+		if err := u.Check(p); err != nil {
+			_, r.NeedsExec = errors.AsType[*hold.Refusal](err)
+			r.State, r.Fault = Broken, gateway.Explain(err)
+		}
+	}
+	return r
+}

@@ -1,0 +1,96 @@
+package plain
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+)
+
+// Server returns the URL that the hook connects to: the one in its settings, or else the Goal's recorded URL.
+func (u User) Server(recorded string) string {
+	if u.Home == "" {
+		return recorded
+	}
+	s, _ := u.readSettings() // Check reports settings that cannot be read
+	return cmp.Or(s.Postgres, recorded)
+}
+
+// SetServer replaces the URL in the settings of an installed hook.
+func (u User) SetServer(url string) error {
+	s, err := u.readSettings()
+	if err != nil {
+		return err
+	}
+	s.Postgres = url
+	return settingsFormat.Write(u.path(settingsName), s)
+}
+
+// WhileSettingsLast returns a context for the hook's gateway. It ends when the hook is removed, so that no connection
+// stays open, or gets another URL, for which the hook starts a new gateway.
+func (u User) WhileSettingsLast(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, stop := context.WithCancel(ctx)
+	first, err := u.readSettings()
+	if err != nil {
+		return ctx, stop
+	}
+	go func() {
+		defer stop()
+		for lockfile.Pause(ctx, 100*time.Millisecond) == nil {
+			now, err := u.readSettings()
+			if errors.Is(err, fs.ErrNotExist) || err == nil && now.Postgres != first.Postgres {
+				return
+			}
+		}
+	}()
+	return ctx, stop
+}
+
+// HasPassword reports whether ~/.pgpass has a line that begins with prefix.
+func (u User) HasPassword(prefix string) bool {
+	text, _ := system.ReadFile(filepath.Join(u.Home, ".pgpass")) // an unreadable file serves no login
+	for line := range strings.Lines(string(text)) {
+		if strings.HasPrefix(line, prefix) {
+			return true
+		}
+	}
+	return false
+}
+
+// StorePassword adds a password at the top of ~/.pgpass, since the first match counts. It replaces an earlier line
+// with the same prefix, and keeps all others.
+func (u User) StorePassword(prefix, secret string) error {
+	path := pathname.Resolve(filepath.Join(u.Home, ".pgpass"), "")
+	earlier, err := system.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	text := []byte(prefix + secret + "\n")
+	for line := range strings.Lines(string(earlier)) {
+		if !strings.HasPrefix(line, prefix) {
+			text = append(text, line...)
+		}
+	}
+	return writeWithMode(path, 0o600, text)
+}
+
+// WeakerConnection returns a warning if the hook, or a service without --postgres, would reach a Goal with less
+// protection than this process does. Up to release 0.5.0 a URL was recorded without libpq's variables.
+func WeakerConnection(recorded, given string) string {
+	home, _ := os.UserHomeDir() // without one there is no hook
+	lacks, stronger := pgurl.Strengthen(User{home}.Server(recorded), given)
+	if len(lacks) == 0 {
+		return ""
+	}
+	return "the URL that is recorded for the hook and the service is weaker than this environment's in " + strings.Join(lacks, ", ") +
+		"; give them --postgres '" + strings.ReplaceAll(stronger, "'", "%27") + "' (hook --confirm, gateway)"
+}

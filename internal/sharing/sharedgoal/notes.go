@@ -1,0 +1,26 @@
+// Package sharedgoal checks what a host needs to work on a shared Goal, in PostgreSQL or at a service, and produces
+// the warnings about what it lacks.
+package sharedgoal
+
+import "github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+
+// Note is a labelled row of a preview or a result.
+type Note = struct{ Label, Text string }
+
+// WithoutHook is the warning for a machine that has a shared Goal but no hook.
+const WithoutHook = "Plain loopx cannot open shared Goals, and outside a project its status, quota plan and dashboard fail for all your Goals."
+
+// Consequences returns the notes that a preview shows before a Goal is moved to PostgreSQL.
+func Consequences() (notes []Note) {
+	if u := plain.CurrentUser(); u.Home == "" || !u.Consented() {
+		notes = []Note{
+			{"Agents", "need a hook that LoopX does not support: install it with loopx-migrate hook --confirm, or use loopx-migrate exec -- COMMAND"},
+			{"Listings", "without the hook, LoopX's status, quota plan and dashboard fail for all your Goals"},
+		}
+	}
+	return append(notes, []Note{
+		{"Server", "stores all Todo text, receipts and history"},
+		{"Hosts", "that connect to the database share Todos and leases, but not stops, settings, gates or prose"},
+		{"Limits", "LoopX's shared-goal-alignment and checkpoint-context do not work; backup-state omits the server's rows"},
+	}...)
+}

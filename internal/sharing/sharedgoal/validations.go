@@ -1,0 +1,116 @@
+package sharedgoal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/validation"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Offer is a validation command from another host, whose digest matches the one in the Todos that need it.
+type Offer struct {
+	validation.Need
+	Command validation.Command
+}
+
+// Validations are the validation commands that this host lacks.
+type Validations struct {
+	Offered     []Offer
+	Unavailable []validation.Need
+	// serviceCanDeliver is set if a service can pass on the unavailable commands later.
+	serviceCanDeliver bool
+}
+
+// validationSource is a joined host's store, which can fetch validation commands from the service.
+type validationSource interface {
+	Validations(ctx context.Context, wanted []string) (map[string]validation.Command, error)
+}
+
+// FindValidations compares a head with this host's commands, and asks the service for the missing ones.
+func FindValidations(ctx context.Context, g *side.Goal, projection authority.Canonical) (v Validations, err error) {
+	needs := validation.Needs(projection)
+	if len(needs) == 0 {
+		return v, nil
+	}
+	installed, err := validation.Installed(g.Place, g.Registration.StateFile)
+	if needs = validation.Missing(needs, installed); err != nil || len(needs) == 0 {
+		return v, err
+	}
+	var offered map[string]validation.Command
+	if gateway.Joined(g.Place) {
+		err = g.With(ctx, livePostgresRef(g, gateway.ServiceTenant), func(store side.History) (err error) {
+			if service, is := store.(validationSource); is {
+				offered, err = service.Validations(ctx, validation.Digests(needs))
+			}
+			return err
+		})
+		if v.serviceCanDeliver = !errors.Is(err, gateway.ErrServiceOutdated); !v.serviceCanDeliver {
+			err = nil
+		}
+	} else { // a restored host can have offers before it serves any other host
+		v.serviceCanDeliver = hasInvitedHosts(g.Place)
+		offered, err = gateway.OfferedValidations(g.Place, validation.Digests(needs))
+	}
+	for _, need := range needs {
+		if command, is := offered[need.Digest]; is {
+			v.Offered = append(v.Offered, Offer{need, command})
+		} else {
+			v.Unavailable = append(v.Unavailable, need)
+		}
+	}
+	return v, err
+}
+
+func livePostgresRef(g *side.Goal, tenant string) side.Ref {
+	return g.Live(manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: tenant}, side.AccessUntouched)
+}
+
+// hasInvitedHosts reports whether other hosts were ever invited to the Goal.
+func hasInvitedHosts(place authority.Place) bool {
+	hosts, _ := gateway.LoadHosts(place) // status reports an unusable file in its list of hosts
+	return len(hosts.Hosts) > 0
+}
+
+// todos lists the Todos whose command is missing, offered or not.
+func (v Validations) todos() (todos []string) {
+	for _, offer := range v.Offered {
+		todos = append(todos, offer.Todos...)
+	}
+	for _, need := range v.Unavailable {
+		todos = append(todos, need.Todos...)
+	}
+	return todos
+}
+
+// warnings describes the missing commands. directory is the folder of the commands, relative to the runtime root.
+func (v Validations) warnings(directory string) (warnings []string) {
+	if len(v.Offered) > 0 {
+		// Do not print the commands: they may hold passwords, and the output of status ends up in logs.
+		warnings = append(warnings, "Other hosts offer the validation command of "+abbreviateList(Validations{Offered: v.Offered}.todos())+
+			". Review and accept it with `loopx-migrate project --confirm`. Until then LoopX can neither complete such a Todo here nor update the state file.")
+	}
+	if len(v.Unavailable) > 0 {
+		remedy := "Review the commands in " + directory + " under the other host's runtime root, then copy them here."
+		if v.serviceCanDeliver {
+			remedy = "The host that has it offers it when it next runs loopx-migrate exec, in release 0.5 or later."
+		}
+		warnings = append(warnings, "This host lacks the validation command of "+abbreviateList(Validations{Unavailable: v.Unavailable}.todos())+
+			", so LoopX can neither complete such a Todo here nor update the state file. "+remedy)
+	}
+	return warnings
+}
+
+func abbreviateList(names []string) string {
+	const shown = 5
+	text := strings.Join(names[:min(shown, len(names))], ", ")
+	if len(names) > shown {
+		text += fmt.Sprintf(" and %d more", len(names)-shown)
+	}
+	return text
+}

@@ -1,0 +1,65 @@
+package lockfile_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
+)
+
+func TestOurDeadMarkerIsClearedWhoeverHasItsProcessID(t *testing.T) {
+	target := filepath.Join(t.TempDir(), "t")
+	writeAgedFile(t, target+marker, fmt.Sprintf(`{"pid":%d,"token":"loopx-migrate:%[1]d:x"}`, os.Getpid()), 0)
+	if stuck := lockfile.FindStuck(target); len(stuck) != 1 || stuck[0].Cause != lockfile.Abandoned {
+		t.Errorf("stuck locks: %v", stuck)
+	}
+	lock, err := acquire(lockfile.Marker, target, 0)
+	require.NoError(t, err)
+	if stuck := lockfile.FindStuck(target); len(stuck) != 0 {
+		t.Errorf("a live lock is called stuck: %v", stuck)
+	}
+	require.NoError(t, lock.Release())
+}
+
+func TestMarkerAndClaimAreRenewed(t *testing.T) {
+	t.Parallel()
+	target := filepath.Join(t.TempDir(), "t")
+	lock, err := acquire(lockfile.Marker, target, 0)
+	require.NoError(t, err)
+	files, err := filepath.Glob(target + "*")
+	if err != nil || len(files) != 2 {
+		t.Fatalf("files %v: %v", files, err)
+	}
+	for _, file := range files {
+		require.NoError(t, os.Chtimes(file, time.Time{}, time.Unix(1, 0)))
+		for deadline := time.Now().Add(time.Minute); ; <-time.After(10 * time.Millisecond) {
+			if info, err := os.Stat(file); err == nil && time.Since(info.ModTime()) < 10*time.Second {
+				break
+			}
+			if time.Now().After(deadline) {
+				t.Fatalf("LoopX would take %s for abandoned", file)
+			}
+		}
+	}
+	require.NoError(t, lock.Release())
+}
+
+func TestCheckNoticesARemovedLock(t *testing.T) {
+	for family, suffix := range map[lockfile.Family]string{lockfile.Marker: marker, lockfile.Kernel: ".lock"} {
+		target := filepath.Join(t.TempDir(), "t")
+		lock, err := acquire(family, target, 0)
+		require.NoError(t, err)
+		require.NoError(t, lock.Check())
+		require.NoError(t, os.Remove(target+suffix))
+		if err := lock.Check(); !errors.Is(err, lockfile.ErrLost) {
+			t.Errorf("%s: %v", family, err)
+		}
+		_ = lock.Release() // it is lost
+	}
+}

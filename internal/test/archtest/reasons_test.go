@@ -1,0 +1,119 @@
+package archtest
+
+import (
+	"go/ast"
+	"go/constant"
+	"go/types"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+)
+
+var (
+	codeSyntax = regexp.MustCompile(`^[a-z][a-z0-9]*(_[a-z0-9]+)+$|^(timeout|interrupted|unsealed|incident|usage)$`)
+	codeHolder = regexp.MustCompile(`^(reason|code|Reason|Code|ReasonCode)$`)
+	codeConst  = regexp.MustCompile(`^(Reason|Code)[A-Z]`)
+)
+
+// codeUse is a place where the source names a reason code. exit is 0 where that place
+// does not fix the exit status.
+type codeUse struct {
+	code, at string
+	exit     int
+}
+
+// codeUses finds the constants that flow into a parameter, field or variable named
+// for a reason or a code.
+func (p *pkg) codeUses() (uses []codeUse) {
+	add := func(e ast.Expr, beside []ast.Expr) {
+		if v := p.info.Types[e].Value; v != nil && v.Kind() == constant.String && codeSyntax.MatchString(constant.StringVal(v)) {
+			uses = append(uses, codeUse{constant.StringVal(v), p.at(e.Pos()), p.exitAmong(beside)})
+		}
+	}
+	named := func(values []ast.Expr, name func(int) string) {
+		for i, value := range values {
+			if codeHolder.MatchString(name(i)) {
+				add(value, values)
+			}
+		}
+	}
+	for _, file := range p.files {
+		ast.Inspect(file, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.CallExpr:
+				if lastName(n.Fun) == "append" && lastName(n.Args[0]) == "Findings" {
+					add(n.Args[1], nil)
+				} else if f, ok := p.info.Types[n.Fun].Type.(*types.Signature); ok {
+					named(n.Args, func(i int) string { return f.Params().At(min(i, f.Params().Len()-1)).Name() })
+				}
+			case *ast.AssignStmt:
+				named(n.Rhs, func(i int) string { return lastName(n.Lhs[i]) })
+			case *ast.CompositeLit:
+				names, values := p.fields(n)
+				named(values, func(i int) string { return names[i] })
+			case *ast.ValueSpec:
+				for i, value := range n.Values {
+					if codeConst.MatchString(n.Names[i].Name) || p.name == "hold" && n.Names[i].IsExported() {
+						add(value, nil)
+					}
+				}
+			}
+			return true
+		})
+	}
+	return uses
+}
+
+// fields lists the fields that a struct literal sets, keyed or not.
+func (p *pkg) fields(literal *ast.CompositeLit) (names []string, values []ast.Expr) {
+	for i, element := range literal.Elts {
+		if pair, ok := element.(*ast.KeyValueExpr); ok {
+			names, values = append(names, lastName(pair.Key)), append(values, pair.Value)
+		} else if s, ok := p.info.Types[literal].Type.Underlying().(*types.Struct); ok {
+			names, values = append(names, s.Field(i).Name()), append(values, element)
+		}
+	}
+	return names, values
+}
+
+func (p *pkg) exitAmong(values []ast.Expr) int {
+	for _, e := range values {
+		if v := p.info.Types[e]; v.Value != nil && v.Type.String() == module+"/hold.Kind" {
+			exit, _ := constant.Int64Val(v.Value)
+			return int(exit)
+		}
+	}
+	return 0
+}
+
+func lastName(e ast.Expr) string {
+	name := types.ExprString(e)
+	return name[strings.LastIndex(name, ".")+1:]
+}
+
+func TestEveryReasonIsInTheCatalogue(t *testing.T) {
+	seen := map[string]bool{}
+	for _, p := range packages(t) {
+		if matches(p.name, "internal/failure/reason internal/test/fixture internal/test/fixture/nokvtest store/storetest") {
+			continue
+		}
+		for _, use := range p.codeUses() {
+			seen[use.code] = true
+			entry, ok := reason.Lookup(use.code)
+			if !ok {
+				t.Errorf("%s: %s (exit %d) is not in internal/failure/reason", use.at, use.code, use.exit)
+			} else if use.exit != 0 && !slices.Contains(entry.Exits, use.exit) {
+				t.Errorf("%s: %s exits with %d; the catalogue says %v", use.at, use.code, use.exit, entry.Exits)
+			}
+		}
+	}
+	// One code for each way in which the source names them.
+	for _, code := range []string{"plan_changed", "lock_timeout", "evidence_altered", "text_over_500", "writers_not_stopped"} {
+		if !seen[code] {
+			t.Errorf("the search for codes missed %s", code)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+//go:build compat
+
+package compat
+
+import (
+	"go/types"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/packages"
+	"golang.org/x/tools/go/types/typeutil"
+
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
+)
+
+const modulePath = "github.com/loopx-project/loopx-migrate"
+
+// publicAPI loads the packages of a source tree that other modules can import.
+func publicAPI(t *testing.T, tree string) *apidiff.Module {
+	t.Helper()
+	loaded, err := packages.Load(&packages.Config{Dir: tree, Mode: packages.NeedName | packages.NeedTypes}, "./...")
+	if err != nil || len(loaded) == 0 || packages.PrintErrors(loaded) > 0 {
+		t.Fatalf("%s does not load: %v", tree, err)
+	}
+	module := &apidiff.Module{Path: modulePath}
+	for _, p := range loaded {
+		if p.Name != "main" && !strings.Contains(p.PkgPath, "/internal/") {
+			module.Packages = append(module.Packages, p.Types)
+		}
+	}
+	return module
+}
+
+// incompatibleChanges lists the incompatible changes. It adds JSON names, which apidiff ignores.
+func incompatibleChanges(then, now *apidiff.Module) (found []string) {
+	for _, change := range apidiff.ModuleChanges(then, now).Changes {
+		if !change.Compatible {
+			found = append(found, strings.ReplaceAll(strings.TrimPrefix(change.Message, "./"), modulePath+"/", ""))
+		}
+	}
+	names := jsonNames(now)
+	for field, name := range jsonNames(then) {
+		if current, kept := names[field]; kept && current != name && name != "" && name != "-" {
+			found = append(found, field+": JSON name changed from "+name)
+		}
+	}
+	slices.Sort(found)
+	return found
+}
+
+func jsonNames(module *apidiff.Module) map[string]string {
+	names := map[string]string{}
+	for _, p := range module.Packages {
+		for _, name := range p.Scope().Names() {
+			s, ok := p.Scope().Lookup(name).Type().Underlying().(*types.Struct)
+			for i := 0; ok && i < s.NumFields(); i++ {
+				field := strings.TrimPrefix(p.Path(), modulePath+"/") + "." + name + "." + s.Field(i).Name()
+				names[field], _, _ = strings.Cut(reflect.StructTag(s.Tag(i)).Get("json"), ",")
+			}
+		}
+	}
+	return names
+}
+
+func TestGoAPIRemains(t *testing.T) {
+	t.Parallel()
+	now := publicAPI(t, fixture.Root(t))
+	for _, commit := range released.Commits[1:] {
+		for _, change := range incompatibleChanges(publicAPI(t, released.Source(t, commit)), now) {
+			t.Errorf("since %s: %s", commit, change)
+		}
+	}
+	// Every name of the first release exists, or the manual gives its replacement. apidiff
+	// cannot check that: it takes an alias to another package for a changed type.
+	first, page := released.Commits[0], read(t, fixture.Root(t)+"/docs/upgrade.md")
+	current := exportedNames(now)
+	for _, name := range exportedNames(publicAPI(t, released.Source(t, first))) {
+		if !slices.Contains(current, name) && !strings.Contains(page, "`"+name+"`") {
+			t.Errorf("%s has %s, which is gone and not in docs/upgrade.md", first, name)
+		}
+	}
+}
+
+// exportedNames lists top-level names, fields and methods.
+func exportedNames(module *apidiff.Module) (names []string) {
+	for _, p := range module.Packages {
+		for _, name := range p.Scope().Names() {
+			object := p.Scope().Lookup(name)
+			if !object.Exported() {
+				continue
+			}
+			names = append(names, p.Name()+"."+name)
+			if _, isType := object.(*types.TypeName); !isType {
+				continue
+			}
+			for _, member := range members(object.Type()) {
+				if member.Exported() {
+					names = append(names, p.Name()+"."+name+"."+member.Name())
+				}
+			}
+		}
+	}
+	return names
+}
+
+func members(of types.Type) (all []types.Object) {
+	for _, method := range typeutil.IntuitiveMethodSet(of, nil) {
+		all = append(all, method.Obj())
+	}
+	if s, ok := of.Underlying().(*types.Struct); ok {
+		for field := range s.Fields() {
+			if all = append(all, field); field.Embedded() {
+				all = append(all, members(field.Type())...)
+			}
+		}
+	}
+	return all
+}
