@@ -15,13 +15,13 @@ import (
 
 func TestImportsFollowTheLayers(t *testing.T) {
 	for _, p := range packages(t) {
-		i := slices.IndexFunc(layers, func(l layer) bool { return matches(p.name, l.pkg) })
+		i := slices.IndexFunc(layers, func(l layer) bool { return matches(p.name, l.packages) })
 		if i < 0 {
-			t.Errorf("%s has no layer: say in policy_test.go what it may import, and why", p.name)
+			t.Errorf("%s has no layer: say in layers_test.go what it may import, and why", p.name)
 			continue
 		}
 		for _, path := range p.imports {
-			if strings.HasPrefix(path, module) && !matches(relative(path), layers[i].mayImport+" "+everyone) {
+			if strings.HasPrefix(path, module) && !matches(relative(path), layers[i].mayImport) {
 				t.Errorf("%s imports %s: %s", p.name, relative(path), layers[i].reason)
 			}
 		}
@@ -196,7 +196,7 @@ func TestPolicyHasOneRuleForEachWithItsReason(t *testing.T) {
 		seen[name] = true
 	}
 	for _, l := range layers {
-		row(l.pkg, l.reason)
+		row(l.packages, l.reason)
 	}
 	for _, l := range libraries {
 		row(l.module, l.reason)
