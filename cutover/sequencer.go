@@ -323,22 +323,7 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 	}
 	watched := ctx
 	if r.completedStage(ctx) == position.ReachedLive && !isFrozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
-		if err := r.setAbandonedCopyAside(ctx); err != nil {
-			return r.undoAndExplain(ctx, err)
-		}
-		if err := r.preCopy(ctx); err != nil {
-			return r.undoAndExplain(ctx, err)
-		}
-		if err := r.direction().recheckTargetSchema(ctx); err != nil {
-			return r.undoAndExplain(ctx, err)
-		}
-		if err := r.direction().testRenamesBetweenFolders(); err != nil {
-			return r.undoAndExplain(ctx, err)
-		}
-		if err := r.direction().writeJournalIdentity(); err != nil {
-			return r.undoAndExplain(ctx, err)
-		}
-		if err := r.direction().prepareMarkdownCutover(ctx); err != nil {
+		if err := r.prepareForFreeze(ctx); err != nil {
 			return r.undoAndExplain(ctx, err)
 		}
 		r.timer, watched = startStallTimer(ctx, r.request.MaxStall, r.roundTrip)
@@ -362,6 +347,26 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 		return err // already undone, or published and therefore too late to undo
 	}
 	return r.undoAndExplain(ctx, err)
+}
+
+// prepareForFreeze does the part of a cutover or rollback that needs no downtime.
+func (r *run) prepareForFreeze(ctx context.Context) error {
+	if err := r.setAbandonedCopyAside(ctx); err != nil {
+		return err
+	}
+	if err := r.preCopy(ctx); err != nil {
+		return err
+	}
+	if err := r.direction().recheckTargetSchema(ctx); err != nil {
+		return err
+	}
+	if err := r.direction().testRenamesBetweenFolders(); err != nil {
+		return err
+	}
+	if err := r.direction().writeJournalIdentity(); err != nil {
+		return err
+	}
+	return r.direction().prepareMarkdownCutover(ctx)
 }
 
 // refreezeForResume prepares to resume a run that was interrupted while the Goal was frozen. It
