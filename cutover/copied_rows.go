@@ -30,8 +30,8 @@ func previewNotesOnCopies(goal *legacy.Goal) []Note {
 	}
 	return []Note{{stateFileLabel, "LoopX would not update " + describeCopies(copies) +
 		", below prose or an altered heading. The migration moves such rows into LoopX's sections. " +
-		"Headings and sentences stay where they are, " +
-		"without those rows. Indented lines below a row are part of its text, and lose their layout"}}
+		"Headings and sentences stay where they are, without those rows. " +
+		"Indented lines below a row are part of its text, and lose their layout"}}
 }
 
 func describeCopies(copies []legacy.Copy) string {
@@ -47,8 +47,8 @@ func (f *Flow) renderStateFileAfterImport(ctx context.Context, r Request, result
 	saved, err := f.removeImportedCopies(ctx, r, result)
 	switch {
 	case err != nil:
-		text := "the state file may show Todos twice (" + hold.AsRefusal(err).Sentence + "); " +
-			"`loopx-migrate project --confirm` updates it"
+		text := "the state file may show Todos twice (" + hold.AsRefusal(err).Sentence +
+			"); `loopx-migrate project --confirm` updates it"
 		return []Note{{screen.WarningLabel, text}}
 	case saved != "":
 		const text = "its rows are now in LoopX's sections; the old file is saved beside the original"
@@ -92,8 +92,8 @@ func (f *Flow) removeImportedCopies(ctx context.Context, r Request, result Resul
 // planRemovalOfCopies adds the copies to a plan of project. Their values are in notes, because a plan must not contain
 // Todo text.
 func planRemovalOfCopies(p *Plan, copies []legacy.Copy) {
-	p.Effects = append(p.Effects, "remove "+describeCopies(copies)+", which LoopX does not update; "+
-		"the sections show these Todos, each on one line")
+	p.Effects = append(p.Effects, "remove "+describeCopies(copies)+
+		", which LoopX does not update; the sections show these Todos, each on one line")
 	for _, c := range copies {
 		if len(c.Differences) > 0 {
 			text := c.TodoID + " in line " + strconv.Itoa(c.Line) + ": " + strings.Join(c.Differences, "; ")

@@ -50,11 +50,10 @@ func (r *run) abortWithoutSavingManifest(ctx context.Context, plan Plan, saveErr
 		return errors.Join(saveErr, err)
 	}
 	return &hold.Refusal{
-		Kind:   hold.KindUnproved,
-		Reason: cause.Reason,
-		Err:    saveErr,
-		Sentence: "the Goal is back in " + kind.Called() + ", " +
-			"but the abort could not be recorded (" + cause.Sentence + ")",
+		Kind:     hold.KindUnproved,
+		Reason:   cause.Reason,
+		Err:      saveErr,
+		Sentence: "the Goal is back in " + kind.Called() + ", but the abort could not be recorded (" + cause.Sentence + ")",
 	}
 }
 

@@ -31,8 +31,7 @@ func (r *run) explainFullDisk(err error) error {
 		sentence += ": " + space.String()
 	default:
 		sentence = "a disk was full, or a quota or the inodes ran out"
-		remedy = "check the quota, the inodes and the disk for temporary files, " +
-			"since the runtime root's disk has room now"
+		remedy = "check the quota, the inodes and the disk for temporary files, since the runtime root's disk has room now"
 	}
 	return &hold.Refusal{
 		Kind:     hold.KindUnreachable,

@@ -55,7 +55,8 @@ func (f *Flow) findDamageAfterCommand(
 	switch {
 	case failure == nil && !reconcile.Suspect(ctx, f.Goal()):
 		return
-	case failure != nil && (diagnosis.IsDamaged(failure) || slices.Contains(mismatchReasons, hold.AsRefusal(failure).Reason)):
+	case diagnosis.IsDamaged(failure),
+		failure != nil && slices.Contains(mismatchReasons, hold.AsRefusal(failure).Reason):
 		ctx = reconcile.Thoroughly(ctx)
 	}
 	if f.findDamage(ctx, record, seen) && executedCommand != "" {
@@ -70,7 +71,8 @@ func (f *Flow) shouldVerifyInFull(ctx context.Context, record position.Record, s
 	m := record.Manifest
 	isMigrating := m != nil && p.Leg != position.LegNone && p.Reached < position.ReachedSettled
 	switch running := lockfile.Running(f.Folder.OperatorLock()).PID; {
-	case p.A.How == position.HowAway && !diagnosis.IsDamaged(seen.A.Err), p.B.How == position.HowAway && !diagnosis.IsDamaged(seen.B.Err):
+	case p.A.How == position.HowAway && !diagnosis.IsDamaged(seen.A.Err),
+		p.B.How == position.HowAway && !diagnosis.IsDamaged(seen.B.Err):
 		return false
 	case diagnosis.IsDamaged(seen.A.Err), diagnosis.IsDamaged(seen.B.Err), p.Incident, reconcile.Suspect(ctx, f.Goal()):
 		return true

@@ -114,12 +114,11 @@ func planGrantOrRevoke(f *Flow, r Request) (Plan, error) {
 	case r.Command == CommandRevoke && standing == nil:
 		return p, hold.Refuse(hold.KindRefused, "no_such_grant", "%s holds no grant", r.Principal)
 	}
-	p.Effects = []string{"from then on " + r.Principal + " may run every command that changes this Goal, " +
-		"including grant and revoke"}
+	p.Effects = []string{"from then on " + r.Principal +
+		" may run every command that changes this Goal, including grant and revoke"}
 	if r.Command == CommandRevoke {
 		p.Effects = []string{
-			"from then on " + r.Principal + " may run no command that changes this Goal, " +
-				"not even to repeat an earlier one",
+			"from then on " + r.Principal + " may run no command that changes this Goal, not even to repeat an earlier one",
 			"any user with a grant can resume or abort a command that this user left unfinished",
 		}
 	}

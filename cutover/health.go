@@ -34,7 +34,8 @@ type Health struct {
 	Evidence []string `json:"evidence,omitempty"`
 	// Warnings need attention, but do not decide the answer.
 	Warnings []Warning `json:"warnings,omitempty"`
-	// Joined is set if a service on another host holds the Goal. The selector then names PostgreSQL, whatever the store is.
+	// Joined is set if a service on another host holds the Goal. The selector then names PostgreSQL, whatever the
+	// store is.
 	Joined bool `json:"joined,omitempty"`
 
 	// Live reports whether the store accepts writes, regardless of whether the installed LoopX can
@@ -376,8 +377,7 @@ func (x examination) checkRollbackJournalSize(ctx context.Context) {
 	if h.Rollback.Full < nearlyFull {
 		return
 	}
-	text := fmt.Sprintf("a rollback is possible for about %d more commits, and the journal would be %d%% full: "+
-		"roll back before that, or give up the rollback",
+	text := fmt.Sprintf("a rollback is possible for about %d more commits, and the journal would be %d%% full: roll back before that, or give up the rollback",
 		h.Rollback.Commits, h.Rollback.Full)
 	if x.Manifest.Source.Format == authority.FormatFileV0 {
 		text += " (rollback --upgrade-journal needs much less)"

@@ -62,8 +62,7 @@ func (x examination) checkHook(freshReport *loopx.Report) (broken bool) {
 		h.err = hold.Refuse(hold.KindUnproved, loopx.HookMismatch, "%s", cause)
 	}
 	if reach.NeedsExec {
-		const remedy = "run all of LoopX under `loopx-migrate exec`, " +
-			"and remove the hook with `loopx-migrate hook --remove --confirm`"
+		const remedy = "run all of LoopX under `loopx-migrate exec`, and remove the hook with `loopx-migrate hook --remove --confirm`"
 		x.suggestNextStep(remedy, Request{Command: "status"})
 	} else {
 		x.suggestNextStep("", Request{Command: "hook"})

@@ -30,7 +30,6 @@ func (x examination) checkGoalIsRegistered() {
 	}
 	x.Health.downgradeAnswer(unknown, "goal_not_registered",
 		"no registry that was found lists it, and LoopX gives no turn without an entry")
-	x.suggestNextStep("if the project was uninstalled, copy the Goal's entry back "+
-		"from .loopx/registry.json.project-uninstall-backup-*, and its state file "+
-		"from .loopx/archived-project-state. Then run `loopx sync-global` in the project", Request{Command: "status"})
+	x.suggestNextStep("if the project was uninstalled, copy the Goal's entry back from .loopx/registry.json.project-uninstall-backup-*, and its state file from .loopx/archived-project-state. "+
+		"Then run `loopx sync-global` in the project", Request{Command: "status"})
 }

@@ -24,8 +24,8 @@ func (x examination) checkSharedGoal() {
 	}
 	if x.seen.Observation.SelectedErr == nil {
 		if x.State == hold.CommitsMissing {
-			h.Summary = "the service has lost commits of " + h.goal + " that this host has seen; " +
-				"agents may hold receipts or leases from them"
+			h.Summary = "the service has lost commits of " + h.goal +
+				" that this host has seen; agents may hold receipts or leases from them"
 			x.suggestNextStep("restore the newer store on the serving host", Request{Command: "status"})
 			x.Next = append(x.Next, x.Position.Remedy("", Request{Command: CommandAdopt}))
 		}
@@ -52,9 +52,8 @@ func (x examination) checkSharedGoal() {
 		"goal_frozen":           "wait for the migration on the serving host",
 		"token_refused":         again,
 		"service_file_unusable": again,
-		"handed_over": "get an invitation from the machine that restored the Goal, " +
-			"and run loopx-migrate join",
-		"certificate_mismatch": "find out why the service's key has changed; then " + again,
+		"handed_over":           "get an invitation from the machine that restored the Goal, and run loopx-migrate join",
+		"certificate_mismatch":  "find out why the service's key has changed; then " + again,
 	}
 	h.Answer = no
 	h.Reason = refusal.Reason

@@ -65,8 +65,7 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 				const remedy = "copy the state file, if you want to repeat that work"
 				x.suggestNextStep(remedy, Request{Command: CommandProject})
 			} else if remark.Code == hold.CommitsMissing {
-				const remedy = "put back a newer copy of the database if there is one, and run status; " +
-					"otherwise give those commits up"
+				const remedy = "put back a newer copy of the database if there is one, and run status; otherwise give those commits up"
 				x.suggestNextStep(remedy, Request{Command: CommandProject})
 			}
 		}
@@ -102,8 +101,7 @@ func (x examination) reportMissingStore() {
 	for i := range migrations {
 		migrations[i].Need = "make sure that the store is gone for good, since this starts a new history"
 	}
-	const findStore = "mount the runtime root's disk, restore a backup, " +
-		"or set the registry's common_runtime_root to the root that has the store"
+	const findStore = "mount the runtime root's disk, restore a backup, or set the registry's common_runtime_root to the root that has the store"
 	restore := x.Position.Remedy(findStore, Request{Command: "status"})
 	restore.Ends = ""
 	const getInvitation = "get an invitation from the machine that has the store, if this is a clone"

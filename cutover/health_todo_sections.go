@@ -67,8 +67,8 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 	}
 	switch {
 	case len(copies) > 0:
-		summary := "LoopX does not update " + describeCopies(copies) + " of the state file, " +
-			"so agents may read a Todo twice, once with an old status"
+		summary := "LoopX does not update " + describeCopies(copies) +
+			" of the state file, so agents may read a Todo twice, once with an old status"
 		x.warnOfStateFile(legacy.CodeTodoIDTwice, summary, "")
 	case len(rendered.recovered) > 0:
 		summary := cannotUpdate + "a validation command is only in the Markdown files that the migration saved"

@@ -131,8 +131,7 @@ func (x examination) checkRegistryOfJoinedHost() (replaced bool) {
 	if pathname.Same(root, x.f.Place.Root()) && (!namesOtherProject || pathname.Exists(at.StateFile)) {
 		return false // a registry may be kept outside its project
 	}
-	const cause = "this host has joined it, but the project's registry now has another host's paths, " +
-		"as after a git checkout"
+	const cause = "this host has joined it, but the project's registry now has another host's paths, as after a git checkout"
 	x.Health = Health{Joined: true, Agents: position.AgentsNothing, goal: x.Health.goal}
 	x.markAgentsGetNoTurn("two_runtime_roots", cause, "", Request{Command: commandJoin})
 	x.Next = x.Next[len(x.Next)-1:]

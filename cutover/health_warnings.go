@@ -36,16 +36,14 @@ func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head autho
 		switch stray := &found[i]; {
 		case foreign:
 			stray.Local = other.Err.Error()
-			stray.Detail = "the store of this Goal id was made from another project's state file, " +
-				"and LoopX's next write here replaces this project's Todos. " +
+			stray.Detail = "the store of this Goal id was made from another project's state file, and LoopX's next write here replaces this project's Todos. " +
 				"To keep them, give this Goal another id in its registry"
 		case isWrittenByOtherStore(ctx, g, seen, state, head):
 			stray.Detail += ". The next write here erases it from the state file"
 			origin = []hold.Hold{{
 				Code:   showsOtherStore,
 				Record: "state_file",
-				Detail: "another store wrote the state file, as happens when two machines " +
-					"migrate one synced or cloned project. " +
+				Detail: "another store wrote the state file, as happens when two machines migrate one synced or cloned project. " +
 					"Each now has a separate Goal: serve one, and have the other machine join it",
 			}}
 		case isStateFileMalformed(state): // neither a tested LoopX nor the project command overwrites such a file
@@ -55,8 +53,7 @@ func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head autho
 				"To keep it, run rollback: the store is as it was imported, so the newer files stay"
 		case origin == nil && reconcile.ShownCursor(state) > head.Cursor && !gateway.Joined(g.Place):
 			stray.Detail += ". LoopX's next write discards it. " +
-				"Either this store has lost commits, or another machine's store wrote the file, " +
-				"which this machine should `join`. " +
+				"Either this store has lost commits, or another machine's store wrote the file, which this machine should `join`. " +
 				"To keep the work, copy the state file now and repeat it. " +
 				"Then, or to discard it, run `loopx-migrate project --confirm`"
 		default:
@@ -139,8 +136,7 @@ func findCommitsThatOnlyStateFileShows(state []byte, head authority.Head) []hold
 				Record: "state_file",
 				Detail: "the store has lost commits: the state file shows it at cursor " + shown.String() +
 					", and it ends at " + head.Cursor.String() + ". " +
-					"Before agents write again, put back a newer copy if there is one, " +
-					"such as a sync tool's conflict copy beside the database",
+					"Before agents write again, put back a newer copy if there is one, such as a sync tool's conflict copy beside the database",
 			}}
 		}
 	}

@@ -129,7 +129,7 @@ func (f *Flow) planInstallValidationCommands(
 	if len(plan.Accepted) > 0 {
 		plan.Holds = slices.DeleteFunc(plan.Holds, func(h hold.Hold) bool { return !h.Accepted })
 	}
-	plan.Effects = append(plan.Effects, "render the Todo sections of the state file and keep a copy of it, "+
-		"unless a Todo would vanish from it")
+	plan.Effects = append(plan.Effects,
+		"render the Todo sections of the state file and keep a copy of it, unless a Todo would vanish from it")
 	return plan, chosen, nil
 }

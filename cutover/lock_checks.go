@@ -70,8 +70,7 @@ func describeStuckLock(lock lockfile.Stuck) Warning {
 			"End that process if it hangs; do not delete the lock's file", lock.PID)
 	default:
 		w.Summary = fmt.Sprintf("process %d has held a lock for over 30 s. "+
-			"If no LoopX or loopx-migrate process has that id, "+
-			"here or in a container, delete the lock's file", lock.PID)
+			"If no LoopX or loopx-migrate process has that id, here or in a container, delete the lock's file", lock.PID)
 	}
 	return w
 }

@@ -199,8 +199,8 @@ func lastPromotedMigrationID(before manifest.Snapshot) string {
 // describeRollbackGivenUp is the plan's warning that an earlier migration can no longer be rolled
 // back, because only the newest one can.
 func describeRollbackGivenUp(previous string, source authority.Kind) string {
-	return "from then on a rollback leads to " + source.Called() + " and no further: " +
-		"migration " + previous + " can never be rolled back again"
+	return "from then on a rollback leads to " + source.Called() +
+		" and no further: migration " + previous + " can never be rolled back again"
 }
 
 // planner makes the plan for a request, from the Goal's state when the request arrived.

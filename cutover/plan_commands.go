@@ -232,8 +232,8 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 	// The selector can name the target even if the target is missing.
 	named := m.Fence != nil && selectorNamesTarget(pl.seen.Observation.Selector, m) ||
 		!v.Blocked && v.Identity == m.Target.Identity
-	return p, refuseIfPublished(named, "already_published", "it has already moved to "+m.Target.Kind.Called()+", "+
-		"and only a rollback can undo that once the move is finished")
+	return p, refuseIfPublished(named, "already_published", "it has already moved to "+m.Target.Kind.Called()+
+		", and only a rollback can undo that once the move is finished")
 }
 
 // refuseIfPublished refuses an abort once the new store is published, because LoopX may be writing
@@ -370,8 +370,8 @@ func (pl planner) rollbackHolds(
 // retiredStoreHold returns the hold for a retired source that was written to, changed or removed.
 func retiredStoreHold(t side.Trip, m *manifest.Manifest) hold.Hold {
 	h := hold.Hold{Code: hold.RetiredWritten, Record: t.Where, Cursor: t.Cursor, Acceptable: true}
-	h.Detail = describeTrip(t) + "; if you accept this, " +
-		"the rollback rebuilds it from " + m.Target.Kind.Called() + ", and deletes nothing"
+	h.Detail = describeTrip(t) + "; if you accept this, the rollback rebuilds it from " +
+		m.Target.Kind.Called() + ", and deletes nothing"
 	if t.OperationID == "" { // no writer is known
 		h.Remedy = "find out whether that store had work of its own"
 	}

@@ -56,8 +56,8 @@ func (pl planner) describeRunningLeases(p *Plan, holds []hold.Hold, leases map[s
 		p.Notes = append(p.Notes, Note{screen.ReleaseLabel, screen.Shell(release)})
 	}
 	if pl.r.Wait > 0 && p.leasesEnd.After(pl.f.Now().Add(pl.r.Wait)) {
-		text := "a lease runs until " + p.leasesEnd.UTC().Format(time.RFC3339) + ", longer than --wait; " +
-			"the wait succeeds only if it is released first"
+		text := "a lease runs until " + p.leasesEnd.UTC().Format(time.RFC3339) +
+			", longer than --wait; the wait succeeds only if it is released first"
 		p.Notes = append(p.Notes, Note{screen.WarningLabel, text})
 	}
 }

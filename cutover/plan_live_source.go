@@ -98,8 +98,7 @@ func checkSupportedMove(seen Seen, p Plan) error {
 		return preferReadError(seen.Observation, refusal)
 	case !canonical.ValidID(p.GoalID):
 		return hold.Refuse(hold.KindUsage, "goal_id_not_one_segment",
-			"the Goal id %q begins or ends with white space, which no store accepts; "+
-				"correct it in the registry", p.GoalID)
+			"the Goal id %q begins or ends with white space, which no store accepts; correct it in the registry", p.GoalID)
 	case p.Target.Kind == "":
 		return hold.Refuse(hold.KindUsage, "target_required",
 			"%s needs --to with the new store: sqlite, file or postgres", p.Command)
@@ -232,8 +231,8 @@ func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) (
 func adviseRehearsal(p Plan) string {
 	rehearse := "`rehearse --arms " + string(p.Target.Kind) + " --out FILE`"
 	if p.Command == CommandPromote {
-		return "give `--rehearsal FILE` a result from before the freeze; " +
-			"without one, run `abort` and " + rehearse + ", and freeze again"
+		return "give `--rehearsal FILE` a result from before the freeze; without one, run `abort` and " +
+			rehearse + ", and freeze again"
 	}
 	return "run " + rehearse + " with a new FILE, and give that as `--rehearsal FILE`"
 }
@@ -292,8 +291,7 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 	attested := hold.Hold{
 		Code:   hold.WritersRunning,
 		Record: "operator",
-		Detail: "you have not confirmed that old LoopX releases, editors and scripts are stopped; " +
-			"the move cannot lock them out",
+		Detail: "you have not confirmed that old LoopX releases, editors and scripts are stopped; the move cannot lock them out",
 	}
 	pl.acceptIfWritersStopped(&p, &attested)
 	p.Holds = append(hold.OncePerRecord(append(holds, others...)), attested)
@@ -358,8 +356,7 @@ func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 				Code:       hold.OldRelease,
 				Record:     id,
 				Acceptable: true,
-				Detail: "LoopX 1.1.0 or earlier held the lock before an earlier migration, " +
-					"and releases before 1.0.4 can write to a frozen Goal",
+				Detail:     "LoopX 1.1.0 or earlier held the lock before an earlier migration, and releases before 1.0.4 can write to a frozen Goal",
 			})
 		}
 	}
@@ -386,8 +383,8 @@ func (pl planner) verifyArchiveOfLastRollback(ctx context.Context, m *manifest.M
 			Kind:   hold.KindUnproved,
 			Reason: "retained_history_damaged",
 			Err:    err,
-			Sentence: "the archive " + archive.Where + " from the last rollback is missing or damaged; " +
-				"a migration would lose its receipts",
+			Sentence: "the archive " + archive.Where +
+				" from the last rollback is missing or damaged; a migration would lose its receipts",
 		}
 	}
 	return archive, nil

@@ -38,8 +38,7 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 		}
 		// A screen shows only one hold of each kind.
 		if slices.Contains(codesOfRowsLeftBehind, f.Code) && f.Value != "" {
-			text := f.TodoID + " in line " + strconv.Itoa(f.Line) + ": " +
-				"this row does not move, and is awaited by " + f.Value
+			text := f.TodoID + " in line " + strconv.Itoa(f.Line) + ": this row does not move, and is awaited by " + f.Value
 			notes = append(notes, Note{screen.AwaitedLabel, text})
 		}
 		if note, worth := findingNotes[f.Code]; worth && !slices.Contains(notes, note) {
@@ -54,7 +53,8 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 	return slices.Concat(notes, previewNotesOnOldLeases(goal), previewNotesOnCopies(goal))
 }
 
-// previewNotesOnOldLeases names the unfinished Todos that have had a lease, if the store will be in the mode soft_claim.
+// previewNotesOnOldLeases names the unfinished Todos that have had a lease, if the store will be in the mode
+// soft_claim.
 // LoopX demands a lease for most changes to such a Todo, and grants none in that mode.
 func previewNotesOnOldLeases(goal *legacy.Goal) (notes []Note) {
 	current, _ := goal.Document.HandoffMode(legacy.Later)
@@ -67,8 +67,7 @@ func previewNotesOnOldLeases(goal *legacy.Goal) (notes []Note) {
 	}
 	for _, row := range goal.Listing.Rows {
 		if hadLease[row.TodoID] && !row.Archived && row.Status != "done" {
-			text := row.TodoID + ": it has had a lease, " +
-				"so in soft_claim LoopX refuses to set it to blocked or to reassign it. " +
+			text := row.TodoID + ": it has had a lease, so in soft_claim LoopX refuses to set it to blocked or to reassign it. " +
 				"It can still be completed; hard_lease lets its agent block it"
 			notes = append(notes, Note{screen.OldLeaseLabel, text})
 		}

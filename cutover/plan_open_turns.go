@@ -16,8 +16,7 @@ func (pl planner) previewNotesOnOpenTurns() []Note {
 	if !moves || !hasVisibleFile(folder) {
 		return nil
 	}
-	const text = "agents may have open turns, which a move probably invalidates; " +
-		"let them finish first (docs/downtime.md)"
+	const text = "agents may have open turns, which a move probably invalidates; let them finish first (docs/downtime.md)"
 	return []Note{{"Open turns", text}}
 }
 

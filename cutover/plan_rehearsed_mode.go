@@ -10,6 +10,6 @@ func (pl planner) previewNotesOnRehearsedMode(p Plan) []Note {
 	if rehearsed == nil || rehearsed.HandoffMode == "" || mode == nil || mode.To == rehearsed.HandoffMode {
 		return nil
 	}
-	return []Note{{"Rehearsal", "ran in handoff mode " + rehearsed.HandoffMode + ", so it does not show how agents work in " +
-		mode.To}}
+	text := "ran in handoff mode " + rehearsed.HandoffMode + ", so it does not show how agents work in " + mode.To
+	return []Note{{"Rehearsal", text}}
 }

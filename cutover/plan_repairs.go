@@ -90,8 +90,7 @@ func (pl planner) locateMarkdownHolds(holds []hold.Hold, goal *legacy.Goal) {
 		}
 		project := pl.f.Registration.Project
 		if h.Code == legacy.CodeStateMissing && project != "" && !pathname.Exists(project) {
-			holds[i].Remedy = "correct `repo` in the registry if the project was moved or renamed; " +
-				"if it was deleted, `loopx retire-global-goal` removes the Goal"
+			holds[i].Remedy = "correct `repo` in the registry if the project was moved or renamed; if it was deleted, `loopx retire-global-goal` removes the Goal"
 		}
 	}
 }

@@ -13,8 +13,7 @@ import (
 
 const foreignObject = "foreign_object"
 
-const cascadeWarning = "a return, abort or rollback moves the Goal's rows to quarantine, " +
-	"and an ON DELETE CASCADE then deletes your own rows for good"
+const cascadeWarning = "a return, abort or rollback moves the Goal's rows to quarantine, and an ON DELETE CASCADE then deletes your own rows for good"
 
 // serverHolds checks the PostgreSQL server that the Goal leaves or enters, if there is one. It returns an
 // error if the Goal could not be fenced there. It returns holds for database objects, such as triggers, that
@@ -102,9 +101,7 @@ func (pl planner) checkServerOfSource(ctx context.Context, source manifest.Bindi
 	switch {
 	case isOtherDatabase(err):
 		refusal := *hold.AsRefusal(err)
-		refusal.Sentence = "this database is not the one that the Goal was migrated from; " +
-			"run rollback with that one's URL in --postgres, " +
-			"or adopt if its identity was rotated"
+		refusal.Sentence = "this database is not the one that the Goal was migrated from; run rollback with that one's URL in --postgres, or adopt if its identity was rotated"
 		return &refusal
 	case diagnosis.IsUnread(err):
 		return err

@@ -59,8 +59,8 @@ func (pl planner) describeRehearsedLoopX() string {
 	case rehearsed.LoopX == "":
 		return "ran without LoopX, so it does not show that LoopX can use the new store"
 	case installed != "" && installed != rehearsed.LoopX:
-		return "ran with LoopX " + rehearsed.LoopX + ", but " + installed + " is installed; " +
-			"rehearse again to check that release"
+		return "ran with LoopX " + rehearsed.LoopX + ", but " + installed +
+			" is installed; rehearse again to check that release"
 	}
 	return ""
 }

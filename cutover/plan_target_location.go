@@ -58,7 +58,6 @@ func describeOtherOwner(server authority.Glance) (cause, remedy string) {
 		return cause, remedy
 	}
 	cause = "another runtime root owns the Goal in this server"
-	remedy = "only if that root has handed the Goal over or is gone for good, " +
-		"run adopt --take-the-lead with --tenant, and with the role that owns the tables in --postgres"
+	remedy = "only if that root has handed the Goal over or is gone for good, run adopt --take-the-lead with --tenant, and with the role that owns the tables in --postgres"
 	return cause, remedy
 }

@@ -34,11 +34,12 @@ func (f *Flow) checkRecordedAddress(ctx context.Context, s *Status) {
 		}
 		adviseNewAddress(s, reconcile.FindAtKnownAddress(ctx, f.Goal(), store, silent...))
 	case askedRecorded && diagnosis.Of(s.Observation.SelectedErr) == diagnosis.WrongPassword && f.Server == "":
-		s.Health.warn("", "if the role was renamed or dropped, run `loopx-migrate adopt --all --postgres URL --confirm` with another")
+		s.Health.warn("",
+			"if the role was renamed or dropped, run `loopx-migrate adopt --all --postgres URL --confirm` with another")
 	case found.Gone():
 		if identity, _ := f.readIdentityBriefly(ctx, store, host.Postgres); identity == store.Identity {
-			need := "the database answers at " + host.Postgres + "; correct or remove the URL in LOOPX_MIGRATE_POSTGRES, " +
-				"the configuration file or --postgres"
+			need := "the database answers at " + host.Postgres +
+				"; correct or remove the URL in LOOPX_MIGRATE_POSTGRES, the configuration file or --postgres"
 			replaceFirstStep(s, need)
 		}
 	case !askedRecorded && s.Observation.SelectedErr == nil && s.Observation.Selected == store.Identity:
@@ -64,7 +65,11 @@ func replaceFirstStep(s *Status, need string) {
 	}
 }
 
-func (f *Flow) readIdentityBriefly(ctx context.Context, store manifest.Binding, url string) (identity authority.Identity, err error) {
+func (f *Flow) readIdentityBriefly(
+	ctx context.Context,
+	store manifest.Binding,
+	url string,
+) (identity authority.Identity, err error) {
 	err = reconcile.AskBriefly(ctx, url, func(ctx context.Context) (err error) {
 		identity, err = reconcile.ReadIdentityAt(ctx, f.Goal(), store.Tenant, url)
 		return err

@@ -92,15 +92,16 @@ func withStatusSteps(r Request, result Result, s Status) Result {
 	return result
 }
 
-// summarizeAfterFailure words the Goal's health so that it neither repeats the failure's cause nor reads as a second one.
+// summarizeAfterFailure words the Goal's health so that it neither repeats the failure's cause nor reads as a
+// second one.
 func summarizeAfterFailure(s Status, h Health, failure *hold.Refusal) string {
 	onlyLacksLoopX := h.LoopX != nil && h.LoopX.Version == "" && h.Cause == h.LoopX.Doubt
 	switch {
 	case s.Nothing:
 		return "the Goal's state is unknown"
 	case h.Answer == unknown && h.Live && onlyLacksLoopX:
-		return "the Goal is in " + s.Position.Leading().Kind.Called() + " and is not frozen " +
-			"(not checked with LoopX: " + h.Cause + ")"
+		return "the Goal is in " + s.Position.Leading().Kind.Called() +
+			" and is not frozen (not checked with LoopX: " + h.Cause + ")"
 	case h.Reason == "fence_lost" && h.Agents == position.AgentsWork:
 		return "agents can write to " + h.goal + ", but its migration is not closed"
 	case h.Answer == no && h.Reason == failure.Reason && len(failure.Holds) > 0:

@@ -216,8 +216,8 @@ func (f *Flow) verifyFrozenSource(ctx context.Context) (*fence.Frozen, manifest.
 		return nil, manifest.Binding{}, err
 	}
 	source, _ := position.Record{}.Stores(o)
-	refusal := hold.Refuse(hold.KindRefused, "record_missing", "--without-record returns a frozen Goal to its store "+
-		"from before the freeze, and that store is not at its default location, or is in PostgreSQL").
+	refusal := hold.Refuse(hold.KindRefused, "record_missing",
+		"--without-record returns a frozen Goal to its store from before the freeze, and that store is not at its default location, or is in PostgreSQL").
 		WithRemedy("restore the migration folder from a backup")
 	if o.Selector.State != fence.SelectorFrozen || source.Kind == "" || source.Tenant != "" {
 		return nil, source, refusal

@@ -18,7 +18,12 @@ type storeObserver func(m *manifest.Manifest, end side.End, b manifest.Binding) 
 
 // newStoreObserver returns an observer that waits only briefly for a server that the Goal has left, if the command
 // allows that. current may be nil.
-func newStoreObserver(ctx context.Context, g *side.Goal, current *manifest.Manifest, seen position.Sight) storeObserver {
+func newStoreObserver(
+	ctx context.Context,
+	g *side.Goal,
+	current *manifest.Manifest,
+	seen position.Sight,
+) storeObserver {
 	return func(m *manifest.Manifest, end side.End, b manifest.Binding) position.Glance {
 		if b.Tenant == "" || !reconcile.HasBriefWaits(ctx) || !isIndependentOfServers(g, current, seen) {
 			return toPositionObservation(g.Stands(ctx, m, end), b)
@@ -49,7 +54,11 @@ func isIndependentOfServers(g *side.Goal, m *manifest.Manifest, seen position.Si
 
 // findWritesToRetiredStore looks for commits that were added to the source after it was fenced or retired.
 // Agents do not use that store, so a failure to read it is only a warning. sourceErr is from the source's last query.
-func (f *Flow) findWritesToRetiredStore(ctx context.Context, s *Status, sourceErr error) (trips []side.Trip, err error) {
+func (f *Flow) findWritesToRetiredStore(
+	ctx context.Context,
+	s *Status,
+	sourceErr error,
+) (trips []side.Trip, err error) {
 	m := s.Manifest
 	if !errors.Is(sourceErr, reconcile.ErrLate) {
 		trips, err = f.Goal().Tripped(ctx, m, false)
@@ -67,11 +76,12 @@ func (f *Flow) findWritesToRetiredStore(ctx context.Context, s *Status, sourceEr
 	switch {
 	case m.Final():
 	case errors.Is(err, reconcile.ErrLate):
-		s.Health.warn(string(authority.ReasonReadUnavailable), "it is unknown whether a rollback is possible: "+
-			"the server that the Goal was migrated from did not answer within a second"+remedy)
+		s.Health.warn(string(authority.ReasonReadUnavailable),
+			"it is unknown whether a rollback is possible: the server that the Goal was migrated from did not answer within a second"+remedy)
 	default:
-		s.Health.warn("retired_store_lost", "the store that the Goal was migrated from cannot be read, "+
-			"so a rollback is not possible now: "+hold.AsRefusal(err).Sentence+remedy)
+		s.Health.warn("retired_store_lost",
+			"the store that the Goal was migrated from cannot be read, so a rollback is not possible now: "+
+				hold.AsRefusal(err).Sentence+remedy)
 	}
 	return nil, nil
 }

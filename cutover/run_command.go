@@ -282,8 +282,8 @@ func (op Operation) storeOrExplainFailure(ctx context.Context, err error, run *r
 		Err:      err,
 	}
 	if run.oldStoreWritable && refusal.Kind != hold.KindUnproved {
-		left.Sentence = refusal.Sentence + "; the Goal is back in " + run.direction().fromKind.Called() + ", " +
-			"and only the clean-up is left"
+		left.Sentence = refusal.Sentence + "; the Goal is back in " + run.direction().fromKind.Called() +
+			", and only the clean-up is left"
 	}
 	return left
 }

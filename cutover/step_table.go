@@ -58,17 +58,15 @@ func Line() []Step {
 			do:      direction.fenceOldStore,
 			Name:    StepFenced,
 			Reaches: position.ReachedLive,
-			Does: "fence the old store itself: " +
-				"a database by triggers, Markdown files by LoopX's writer fence; a journal has none",
-			Undo: "its own fence is removed, after the selector names it",
+			Does:    "fence the old store itself: a database by triggers, Markdown files by LoopX's writer fence; a journal has none",
+			Undo:    "its own fence is removed, after the selector names it",
 		},
 		{
 			do:      direction.recordLastCommit,
 			Name:    StepBound,
 			Reaches: position.ReachedClosed,
-			Does: "read the old store again behind the fence, record its last commit, " +
-				"and check that a write is refused",
-			Undo: "nothing has to be undone",
+			Does:    "read the old store again behind the fence, record its last commit, and check that a write is refused",
+			Undo:    "nothing has to be undone",
 		},
 		{
 			do:      direction.copyRemainder,

@@ -93,8 +93,7 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 	}
 	if left := hold.Unaccepted(holds, d.run.m.Accepted, false); len(left) > 0 {
 		refusal := hold.Refuse(hold.KindRefused, left[0].Code,
-			"%d new hold(s) appeared while the plan was made; "+
-				"the fence was removed, and nothing else was changed", len(left))
+			"%d new hold(s) appeared while the plan was made; the fence was removed, and nothing else was changed", len(left))
 		refusal.Holds = left
 		return refusal
 	}

@@ -389,8 +389,8 @@ func classifyRenderError(err error) error {
 			"the state file has two sections of %s Todos", render.Field)
 	case errors.As(err, &render) && render.Reason == "field_not_expressible":
 		return hold.Refuse(hold.KindRefused, render.Reason,
-			"no state file can hold the %s of %s: change it with LoopX's todo update, "+
-				"which also brings the file up to date", render.Field, render.TodoID)
+			"no state file can hold the %s of %s: change it with LoopX's todo update, which also brings the file up to date",
+			render.Field, render.TodoID)
 	case errors.As(err, &render) && render.Reason == validationMissing:
 		return hold.Refuse(hold.KindRefused, render.Reason,
 			"this host lacks the validation command of %s", render.TodoID)
@@ -441,15 +441,14 @@ func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
 			lostContentKey: d.digestContentToBeLost(),
 		},
 	}
-	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; " +
-		"the sections are " + classifyStateFile(d)}
+	p.Effects = []string{"render the Todo sections of the state file at cursor " +
+		d.head.Cursor.String() + "; the sections are " + classifyStateFile(d)}
 	if d.formatted {
-		p.Effects = append(p.Effects, "undo a formatter's changes to the sections; "+
-			"exclude the file from that formatter")
+		p.Effects = append(p.Effects, "undo a formatter's changes to the sections; exclude the file from that formatter")
 	}
 	if d.rebuilt && len(d.copies) == 0 {
-		p.Effects = append(p.Effects, "add the Todo sections, which the file lacks; "+
-			"the store has no prose, so restore lost prose from version control")
+		p.Effects = append(p.Effects,
+			"add the Todo sections, which the file lacks; the store has no prose, so restore lost prose from version control")
 	}
 	for _, row := range d.after.Vanished {
 		p.Effects = append(p.Effects, describeTodoDroppedFromStateFile(row))

@@ -182,8 +182,8 @@ func planRebindHeadToStore(f *Flow, c headChange, head authority.Head, seen Seen
 	c.plan.MigrationID = m.MigrationID
 	c.plan.Manifest = seen.Snapshot.Digest
 	c.plan.Effects = []string{
-		"commit the head bound to " + string(identity) + " as one transaction, " +
-			"with a receipt that names migration " + m.MigrationID + " and its manifest",
+		"commit the head bound to " + string(identity) +
+			" as one transaction, with a receipt that names migration " + m.MigrationID + " and its manifest",
 		"from then on agents may work on this Goal in this store",
 	}
 	return c, nil
@@ -298,8 +298,7 @@ func classifyHeadCommitFailure(result *hold.Refusal, refusal *coordination.Refus
 		result.Kind = hold.KindRefused
 	default:
 		result.Kind = hold.KindUnproved
-		result.Sentence = "it is not known whether the transaction was committed; " +
-			"run the same command again to find out"
+		result.Sentence = "it is not known whether the transaction was committed; run the same command again to find out"
 	}
 	return result
 }

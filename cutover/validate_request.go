@@ -70,8 +70,7 @@ func (f *Flow) checkLabelsHaveNoPrivateText(accepted []manifest.Accepted) error 
 	err = evidence.Private{}.Scan("acceptance.json", text)
 	if private, is := errors.AsType[*evidence.PrivateError](err); is {
 		return hold.Refuse(hold.KindUsage, "label_private",
-			"--reason, --owner or --actor contains %s, "+
-				"which must not be stored in the manifest and in evidence", private.What).
+			"--reason, --owner or --actor contains %s, which must not be stored in the manifest and in evidence", private.What).
 			WithRemedy("reword it without that, for example with only the number of a ticket")
 	}
 	return err

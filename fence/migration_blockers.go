@@ -85,10 +85,8 @@ func checkSharedGoalID(place authority.Place, registered Registration) []Remark 
 				Code:       "goal_id_shared",
 				Record:     place.GoalID(),
 				Acceptable: true,
-				Detail: "the machine's registry gives this id to another project, " +
-					"whose Todos LoopX would replace with these: " +
-					"give this Goal another id in its registry first",
-				Local: fmt.Sprintf("this project: %s; the other: %s", registered.StateFile, other.StateFile),
+				Detail:     "the machine's registry gives this id to another project, whose Todos LoopX would replace with these: give this Goal another id in its registry first",
+				Local:      fmt.Sprintf("this project: %s; the other: %s", registered.StateFile, other.StateFile),
 			}}
 		}
 	}
@@ -114,8 +112,7 @@ func checkStateFileWatermarks(registered Registration) []Remark {
 		Code:       "state_file_shows_store",
 		Record:     string(marks[0].Revision),
 		Acceptable: true,
-		Detail: "the state file was rendered from a store that this runtime root does not have: " +
-			"importing it starts a second authority without that history. " +
+		Detail: "the state file was rendered from a store that this runtime root does not have: importing it starts a second authority without that history. " +
 			"If another machine has that store, run join instead; accept only if it is gone",
 	}}
 }

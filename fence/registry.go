@@ -193,8 +193,7 @@ func (r *Registry) resolveEntryPathsWith(
 	case pathname.Same(here.StateFile, inProject.StateFile) || !pathname.Exists(here.StateFile):
 		return inProject, nil
 	case pathname.Exists(inProject.StateFile):
-		const why = "has a relative repo that names one state file from here and another from its project: " +
-			"make repo absolute"
+		const why = "has a relative repo that names one state file from here and another from its project: make repo absolute"
 		return Registration{}, ambiguousEntryError(entry.id, why, here.StateFile, inProject.StateFile)
 	default:
 		return here, nil

@@ -76,8 +76,8 @@ func (r *Registry) malformedError(text []byte) error {
 		refusal.Detail += fmt.Sprintf(": line %d: %v", line, syntax)
 	case json.Unmarshal(text, &envelope) == nil && envelope[0].Schema != "":
 		refusal.Reason = "registry_schema_unknown"
-		refusal.Detail = fmt.Sprintf("the registry has schema %q, which this release does not know; "+
-			"use --runtime-root and --state-file instead", envelope[0].Schema)
+		refusal.Detail = fmt.Sprintf("the registry has schema %q, which this release does not know; use --runtime-root and --state-file instead",
+			envelope[0].Schema)
 	}
 	return refusal
 }

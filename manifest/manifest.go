@@ -29,11 +29,10 @@ const (
 
 // phaseDescriptions explains each phase for people.
 var phaseDescriptions = map[Phase]string{
-	PhaseNone:    "no migration of this goal is open",
-	PhasePlanned: "nothing is frozen yet",
-	PhaseFrozen:  "the source is frozen, and its copy is not complete",
-	PhaseImported: "the copy is complete, but no comparison is recorded; " +
-		"compare records one with --confirm or --yes",
+	PhaseNone:         "no migration of this goal is open",
+	PhasePlanned:      "nothing is frozen yet",
+	PhaseFrozen:       "the source is frozen, and its copy is not complete",
+	PhaseImported:     "the copy is complete, but no comparison is recorded; compare records one with --confirm or --yes",
 	PhaseVerified:     "the copy is compared, and not promoted yet",
 	PhasePromoted:     "the goal was promoted",
 	PhaseTargetFenced: "a rollback has begun",

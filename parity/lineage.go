@@ -24,8 +24,8 @@ func (c *comparison) compareLineages(ctx context.Context) {
 		return
 	}
 	if !c.comparedWholeHistories() {
-		c.addNote(CheckLineage, "a store has more rows than were compared: "+
-			"counts and logical digests of whole histories are not compared")
+		c.addNote(CheckLineage,
+			"a store has more rows than were compared: counts and logical digests of whole histories are not compared")
 		return
 	}
 	for _, fact := range lineageFacts {

@@ -25,7 +25,12 @@ type goalCopy struct {
 
 // copyGoal copies a Goal's files into a new folder. It copies only content and permissions. Links are
 // refused, because they could lead back to the source.
-func copyGoal(ctx context.Context, place authority.Place, registration fence.Registration, dir string) (goalCopy, error) {
+func copyGoal(
+	ctx context.Context,
+	place authority.Place,
+	registration fence.Registration,
+	dir string,
+) (goalCopy, error) {
 	return copyGoalWith(ctx, copyFile, place, registration, dir)
 }
 

@@ -45,8 +45,8 @@ func (r *run) checkLoopXStoreCode(ctx context.Context) error {
 	return err
 }
 
-// checkLoopXStoreCodeOnArm has LoopX's store code read a copy of the arm from after the workload, and write the workload
-// to a copy from before it.
+// checkLoopXStoreCodeOnArm has LoopX's store code read a copy of the arm from after the workload, and write the
+// workload to a copy from before it.
 func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) {
 	if reads, err := r.loopxCanRead(ctx, a.goalCopy, a.kind, a.name); !reads {
 		return err

@@ -385,7 +385,11 @@ func (r *run) inspectSource(ctx context.Context) error {
 
 // sourceLineage returns the source's lineage from the inspection. Markdown files have none there, so they
 // are audited here.
-func (r *run) sourceLineage(ctx context.Context, store side.History, seen cutover.Inspection) (authority.Lineage, error) {
+func (r *run) sourceLineage(
+	ctx context.Context,
+	store side.History,
+	seen cutover.Inspection,
+) (authority.Lineage, error) {
 	if r.remote != nil {
 		return r.remote.lineage, nil // the copy has another identity and revision than the source
 	}

@@ -24,11 +24,10 @@ func (s Servers) Forbid(ctx context.Context, guard *Guard, servers []string) err
 		at, err := s.Locate(ctx, server)
 		if err != nil {
 			return &hold.Refusal{
-				Kind:   hold.KindUnreachable,
-				Reason: "production_unreachable",
-				Err:    err,
-				Sentence: "the production server's identity cannot be read, " +
-					"so --server cannot be verified to be a different server",
+				Kind:     hold.KindUnreachable,
+				Reason:   "production_unreachable",
+				Err:      err,
+				Sentence: "the production server's identity cannot be read, so --server cannot be verified to be a different server",
 			}
 		}
 		guard.Servers = append(guard.Servers, at)

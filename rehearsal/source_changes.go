@@ -43,7 +43,8 @@ func manifestInCopy(place authority.Place) string {
 	return pathInCopy(place, place.Migration()) + "/manifest.json"
 }
 
-// nameSourceFiles names the first of some files, relative to the runtime root or as the state file, and counts the rest.
+// nameSourceFiles names the first of some files, relative to the runtime root or as the state file, and counts
+// the rest.
 func nameSourceFiles(registration fence.Registration, rels []string) string {
 	name := strings.TrimPrefix(rels[0], runtimeRel+"/")
 	if name == stateRel {

@@ -166,7 +166,11 @@ func (t Testimony) Refusal() error {
 }
 
 // compareAndMergeReadings compares each store with the first one, and merges the results for all arms.
-func compareAndMergeReadings(ctx context.Context, readings []*witness.Reading, said []Testimony) (t Testimony, err error) {
+func compareAndMergeReadings(
+	ctx context.Context,
+	readings []*witness.Reading,
+	said []Testimony,
+) (t Testimony, err error) {
 	for i, own := range said {
 		if i > 0 && i < len(readings) {
 			comparison, err := witness.Compare(ctx, readings[0], readings[i], 0)
