@@ -26,6 +26,7 @@ linters:
     - bidichk         # source that does not read the way it runs
     - misspell        # operators read our messages
     - dupword         # and the same for words written twice
+    - lll             # the engine and the stages keep to 120 columns
 
   settings:
     errcheck:
@@ -52,6 +53,16 @@ linters:
 
   exclusions:
     rules:
+      # Add a package here once it has been reworked.
+      - linters: [lll]
+        path-except: ^(cutover|bootstrap|export|fence|manifest|parity|rehearsal)/
+      # A message stays in one piece, so that a search finds it. This matches a line with a long string.
+      - linters: [lll]
+        source: '^[^"]*("[^"]*"[^"]*)*"[^"]{80,}"'
+      # A workload has one operation on each line.
+      - linters: [lll]
+        path: rehearsal/workload_v1_test.go
+        source: '\{"'
       # It comes straight from our own readers, in loops over every byte of a history.
       - linters: [errorlint]
         source: 'err(or)? [!=]= io\.EOF'

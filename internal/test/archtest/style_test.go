@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -71,6 +72,21 @@ func TestSourceIsFormatted(t *testing.T) {
 		}
 		if !bytes.Equal(want, s.text) {
 			t.Errorf("%s is not as gofmt would have it", s.path)
+		}
+	}
+}
+
+// cutSentence matches a string that continues on the next line, except after a full stop.
+var cutSentence = regexp.MustCompile(`.*[^.] " ?\+\n\s*"`)
+
+// People search the source for the sentence that they have read.
+func TestEngineMessagesStayInOnePiece(t *testing.T) {
+	for _, s := range tree(t) {
+		if s.isTest() || !matches(filepath.Dir(s.path), "cutover manifest rehearsal"+stages) {
+			continue
+		}
+		for _, cut := range cutSentence.FindAll(s.text, -1) {
+			t.Errorf("%s cuts a sentence in two; its line may be long instead:\n%s", s.path, cut)
 		}
 	}
 }
