@@ -42,8 +42,9 @@ func withTwoGoals(t *testing.T) backupHome {
 	t.Helper()
 	h := newBackupHome(t)
 	h.put("src/imp/.git/HEAD", "")
-	h.expectOutput(backuptest.State, "restore - --goal-id shop"+acceptingCommands, 0)
-	h.expectOutput(backuptest.State, "--registry ../src/imp/.loopx/registry.json restore - --goal-id imp --yes", 0)
+	h.withInput(backuptest.State).RunCLI("restore - --goal-id shop" + acceptingCommands).OK(t)
+	h.withInput(backuptest.State).
+		RunCLI("--registry ../src/imp/.loopx/registry.json restore - --goal-id imp --yes").OK(t)
 	return h
 }
 
@@ -51,26 +52,26 @@ func TestExportAllMissesNoGoal_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	const all = "export --all --to backup:../nightly --yes"
-	newBackupHome(t).expectOutput(nil, all, 2, "!preview")
+	newBackupHome(t).RunCLI(all).Want(t, 2).WantAbsent(t, "preview")
 	empty := newBackupHome(t)
 	empty.put(".loopx/registry.global.json", `{"goals": []}`)
-	empty.expectOutput(nil, all, 3, "no Goal was found")
+	empty.RunCLI(all).Want(t, 3, "no Goal was found")
 
 	h := withTwoGoals(t)
-	h.expectOutput(nil, all, 0, "Wrote 2 backups", "!LEFT OUT")
+	h.RunCLI(all).Want(t, 0, "Wrote 2 backups").WantAbsent(t, "LEFT OUT")
 	h.put(".loopx/registry.global.json", "{")
-	h.expectOutput(nil, all, 3, "Wrote 2 backups", "registry.global.json")
+	h.RunCLI(all).Want(t, 3, "Wrote 2 backups", "registry.global.json")
 	h.put(".loopx/registry.global.json", `{"goals": []}`)
 	h.put("src/imp/.loopx/registry.json", "{}")
-	h.expectOutput(nil, all, 0, "Wrote 2 backups", "imp no registry has the Goal")
+	h.RunCLI(all).Want(t, 0, "Wrote 2 backups", "imp no registry has the Goal")
 	nameless := ".loopx/authority/sqlite-v0/authority-" + strings.Repeat("0", 64) + ".sqlite"
 	h.put(nameless, "")
-	h.expectOutput(nil, all, 3, "Wrote 2 backups", "nothing says which Goal")
+	h.RunCLI(all).Want(t, 3, "Wrote 2 backups", "nothing says which Goal")
 
 	away := newBackupHome(t)
-	away.expectOutput(backuptest.State, "restore - --goal-id shop"+acceptingCommands, 0)
-	away.expectOutput(nil, "export --to backup:../away.tar.gz --hand-over --yes", 0)
-	away.expectOutput(nil, all, 0, "Wrote no backup", "handed over", "!preview")
+	away.withInput(backuptest.State).RunCLI("restore - --goal-id shop" + acceptingCommands).OK(t)
+	away.RunCLI("export --to backup:../away.tar.gz --hand-over --yes").OK(t)
+	away.RunCLI(all).Want(t, 0, "Wrote no backup", "handed over").WantAbsent(t, "preview")
 }
 
 func TestAFolderGivesEachGoalsNewestBackup_Slow(t *testing.T) {
@@ -81,37 +82,41 @@ func TestAFolderGivesEachGoalsNewestBackup_Slow(t *testing.T) {
 	folder := filepath.Join(desk.Home, "nightly")
 	for _, day := range []string{"Monday", "Tuesday", "Wednesday"} {
 		desk.put(notes, day)
-		desk.expectOutput(nil, "export --all --to backup:../nightly --yes", 0)
+		desk.RunCLI("export --all --to backup:../nightly --yes").OK(t)
 	}
 	desk.put("nightly/photos.tar.gz", "not a backup")
-	desk.expectOutput(nil, "--registry ../src/imp/.loopx/registry.json export --to backup:../nightly --hand-over --yes", 0)
-	desk.expectOutput(nil, "verify ../nightly", 0, "newest backup", "photos.tar.gz is passed over", "is a hand-over of imp")
+	desk.RunCLI("--registry ../src/imp/.loopx/registry.json export --to backup:../nightly --hand-over --yes").OK(t)
+	desk.RunCLI("verify ../nightly").
+		Want(t, 0, "newest backup", "photos.tar.gz is passed over", "is a hand-over of imp")
 
 	laptop.put("src/imp/.git/HEAD", "")
-	laptop.expectOutput(nil, "restore "+folder, 2, "--all", "imp, shop")
-	laptop.expectOutput(nil, "restore "+folder+" --goal-id imp", 3, "hand-over")
-	laptop.expectOutput(nil, "restore "+folder+" --all --take backup:prose", 2, "with --all")
-	laptop.expectOutput(nil, "restore "+folder+" --all"+acceptingCommands, 0, "1 done, 1 skipped", "may be live on another machine")
+	laptop.RunCLI("restore "+folder).Want(t, 2, "--all", "imp, shop")
+	laptop.RunCLI("restore "+folder+" --goal-id imp").Want(t, 3, "hand-over")
+	laptop.RunCLI("restore "+folder+" --all --take backup:prose").Want(t, 2, "with --all")
+	laptop.RunCLI("restore "+folder+" --all"+acceptingCommands).
+		Want(t, 0, "1 done, 1 skipped", "may be live on another machine")
 	laptop.has(notes, "Wednesday")
 	laptop.has("src/imp/.loopx/registry.json", "")
 
 	laptop.put(notes, "Thursday")
-	laptop.expectOutput(nil, "restore "+folder+" --all --yes", 0, "differs from the backup", "--take backup:"+notes, "!lacks nothing")
-	printed := string(laptop.expectOutput(nil, "restore "+folder+" --goal-id shop --take backup --yes", 0, "To take the other versions"))
+	laptop.RunCLI("restore "+folder+" --all --yes").Want(t, 0, "differs from the backup", "--take backup:"+notes).
+		WantAbsent(t, "lacks nothing")
+	printed := laptop.RunCLI("restore "+folder+" --goal-id shop --take backup --yes").
+		Want(t, 0, "To take the other versions")
 	laptop.has(notes, "Wednesday")
-	_, command, _ := strings.Cut(printed, "versions:\n  loopx-migrate --loopx=none")
-	laptop.expectOutput(nil, strings.Replace(command, "--confirm", "--yes", 1), 0)
+	_, command, _ := strings.Cut(printed.Stdout, "versions:\n  loopx-migrate --loopx=none")
+	laptop.RunCLI(strings.Replace(command, "--confirm", "--yes", 1)).OK(t)
 	laptop.has(notes, "Thursday")
 
 	desk.put("nightly/shop-2999-01-01T000000Z-abcdef.tar.gz", "")
-	desk.expectOutput(nil, "verify ../nightly", 3, "shop-2999", "the one before it is")
-	laptop.expectOutput(nil, "restore "+folder+" --all --yes", 3, "shop-2999", "the one before it is")
+	desk.RunCLI("verify ../nightly").Want(t, 3, "shop-2999", "the one before it is")
+	laptop.RunCLI("restore "+folder+" --all --yes").Want(t, 3, "shop-2999", "the one before it is")
 }
 
-// lastPrintedCommand returns the last command on a screen, in the form that backupHome.run takes.
-func lastPrintedCommand(t *testing.T, screen []byte) string {
+// lastPrintedCommand returns the last command on a screen, in the form that backupHome.RunCLI takes.
+func lastPrintedCommand(t *testing.T, screen string) string {
 	t.Helper()
-	commands := commandOnScreen.FindAllStringSubmatch(string(screen), -1)
+	commands := commandOnScreen.FindAllStringSubmatch(screen, -1)
 	if len(commands) == 0 {
 		t.Fatalf("no command is printed: %s", screen)
 	}
@@ -123,26 +128,27 @@ func TestAnIncompleteBackupNamesTheCompleteOne_Slow(t *testing.T) {
 	t.Parallel()
 	const all, notes = "export --all --to backup:../nightly --yes", "project/.loopx/goals/shop/notes.md"
 	h := newBackupHome(t)
-	h.expectOutput(backuptest.State, "restore - --goal-id shop"+acceptingCommands, 0)
-	h.expectOutput(nil, all, 0)
+	h.withInput(backuptest.State).RunCLI("restore - --goal-id shop" + acceptingCommands).OK(t)
+	h.RunCLI(all).OK(t)
 	h.put(notes, "Buy flour.")
-	h.expectOutput(nil, "export --to backup:../nightly/complete.tar.gz --yes", 0)
+	h.RunCLI("export --to backup:../nightly/complete.tar.gz --yes").OK(t)
 	project, err := filepath.EvalSymlinks(filepath.Join(h.Home, "project"))
 	clitest.Must(t, err)
 	h.put(".loopx/registry.global.json", fmt.Sprintf(`{"goals": [{"id": "shop", "repo": %q, "source_registry": %q, `+
 		`"state_file": ".loopx/goals/shop/ACTIVE_GOAL_STATE.md"}]}`, project, filepath.Join(project, ".loopx", "registry.json")))
 	clitest.Must(t, os.RemoveAll(filepath.Join(project, ".loopx")))
 	for range 2 {
-		h.expectOutput(nil, all, 3, "lost its prose", "complete.tar.gz")
+		h.RunCLI(all).Want(t, 3, "lost its prose", "complete.tar.gz")
 	}
-	h.expectOutput(nil, "verify ../nightly", 0, "lacks the prose and the settings", "complete.tar.gz")
-	h.expectOutput(nil, "restore ../nightly --all", 0, "complete.tar.gz")
-	printed := h.expectOutput(nil, "restore ../nightly"+acceptingCommands, 0, "a blank state file", "only some of what shop lacked", "!entry, prose")
-	h.expectOutput(nil, "restore ../nightly --yes", 3, "complete.tar.gz", "!lacks nothing")
-	h.expectOutput(nil, lastPrintedCommand(t, printed)+acceptingCommands, 0)
+	h.RunCLI("verify ../nightly").Want(t, 0, "lacks the prose and the settings", "complete.tar.gz")
+	h.RunCLI("restore ../nightly --all").Want(t, 0, "complete.tar.gz")
+	printed := h.RunCLI("restore ../nightly"+acceptingCommands).
+		Want(t, 0, "a blank state file", "only some of what shop lacked").WantAbsent(t, "entry, prose")
+	h.RunCLI("restore ../nightly --yes").Want(t, 3, "complete.tar.gz").WantAbsent(t, "lacks nothing")
+	h.RunCLI(lastPrintedCommand(t, printed.Stdout) + acceptingCommands).OK(t)
 	h.has(notes, "Buy flour.")
-	h.expectOutput(nil, "restore ../nightly/complete.tar.gz", 3, "lacks nothing")
-	h.expectOutput(nil, all, 0)
+	h.RunCLI("restore ../nightly/complete.tar.gz").Want(t, 3, "lacks nothing")
+	h.RunCLI(all).OK(t)
 }
 
 // The manual's commands go back to a backup, and from there to the store that was replaced.
@@ -151,30 +157,30 @@ func TestGoingBackToABackupCanBeUndone_Slow(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"sqlite", "file"} {
 		h := newBackupHome(t)
-		h.expectOutput(backuptest.State, "restore - --goal-id shop"+acceptingCommands, 0)
+		h.withInput(backuptest.State).RunCLI("restore - --goal-id shop" + acceptingCommands).OK(t)
 		if kind == "file" {
-			h.expectOutput(nil, "cutover --to file --max-stall 1m --yes", 0)
+			h.RunCLI("cutover --to file --max-stall 1m --yes").OK(t)
 		}
-		h.expectOutput(nil, "export --to backup:../nightly --yes", 0)
+		h.RunCLI("export --to backup:../nightly --yes").OK(t)
 		place, err := authority.NewPlace(filepath.Join(h.Home, ".loopx"), "shop")
 		clitest.Must(t, err)
 		agent := writer.Writer{Place: place, Stores: store.Opener{}}
 		_, err = agent.Write(t.Context(), "today")
 		clitest.Must(t, err)
-		h.expectOutput(nil, "restore ../nightly --all --yes", 0, "skip", "!backup:history")
-		h.expectOutput(nil, "restore ../nightly --all --yes --take backup:history", 2)
-		h.expectOutput(nil, "restore ../nightly --yes", 3, "1 later commit", "--take backup:history")
-		h.expectOutput(nil, "restore ../nightly --take backup:history --accept commits_missing:4 --reason wrecked --yes", 0)
+		h.RunCLI("restore ../nightly --all --yes").Want(t, 0, "skip").WantAbsent(t, "backup:history")
+		h.RunCLI("restore ../nightly --all --yes --take backup:history").Want(t, 2)
+		h.RunCLI("restore ../nightly --yes").Want(t, 3, "1 later commit", "--take backup:history")
+		h.RunCLI("restore ../nightly --take backup:history --accept commits_missing:4 --reason wrecked --yes").OK(t)
 		_, err = agent.Write(t.Context(), "second-try")
 		clitest.Must(t, err)
 		kept, _ := filepath.Glob(filepath.Join(place.Migration(), "quarantine", "restore-*", "authority-*"))
 		if kind == "file" {
 			clitest.Must(t, os.Link(place.StoreIdentity(), filepath.Join(filepath.Dir(kept[0]), "store-identity")))
 		}
-		h.expectOutput(nil, "export --from "+kind+":"+kept[0]+" --to archive:../today.jsonl --yes", 0)
-		h.expectOutput(nil, "restore ../today.jsonl --take backup:history --accept commits_missing:5 --reason undo --yes", 0)
-		h.expectOutput(nil, "export --to backup:../now.tar.gz --yes", 0)
-		h.expectOutput(nil, "verify ../now.tar.gz", 0, "5 (today)")
+		h.RunCLI("export --from " + kind + ":" + kept[0] + " --to archive:../today.jsonl --yes").OK(t)
+		h.RunCLI("restore ../today.jsonl --take backup:history --accept commits_missing:5 --reason undo --yes").OK(t)
+		h.RunCLI("export --to backup:../now.tar.gz --yes").OK(t)
+		h.RunCLI("verify ../now.tar.gz").Want(t, 0, "5 (today)")
 	}
 }
 
@@ -183,12 +189,15 @@ func TestRestoreAllPrintsAWorkingCommandForAGoalInAServer_Slow(t *testing.T) {
 	db, desk, laptop := pgtest.New(t), newBackupHome(t), newBackupHome(t)
 	t.Setenv("PGPASSWORD", db.Password())
 	url := (&serverCase{Database: db}).urlForRole(pgtest.Admin)
-	desk.expectOutput(backuptest.State, "restore - --goal-id shop"+acceptingCommands, 0)
-	desk.expectOutput(nil, "pg install --yes --postgres "+url, 0)
-	desk.expectOutput(nil, "cutover --to "+url+" --tenant acme --max-stall 1m --accept needs_service_runtime --accept rehearsal_missing --reason test --yes", 0)
-	desk.expectOutput(nil, "export --all --to backup:../nightly --yes", 0)
-	printed := lastPrintedCommand(t, laptop.expectOutput(nil, "restore --all --yes "+filepath.Join(desk.Home, "nightly"), 3, "--postgres URL"))
-	laptop.expectOutput(nil, strings.NewReplacer(" URL", " "+url, " restore", " restore"+acceptingCommands).Replace(printed), 0, "adopt --to")
+	desk.withInput(backuptest.State).RunCLI("restore - --goal-id shop" + acceptingCommands).OK(t)
+	desk.RunCLI("pg install --yes --postgres " + url).OK(t)
+	desk.RunCLI("cutover --to " + url + " --tenant acme --max-stall 1m" +
+		" --accept needs_service_runtime --accept rehearsal_missing --reason test --yes").OK(t)
+	desk.RunCLI("export --all --to backup:../nightly --yes").OK(t)
+	refused := laptop.RunCLI("restore --all --yes "+filepath.Join(desk.Home, "nightly")).Want(t, 3, "--postgres URL")
+	printed := lastPrintedCommand(t, refused.Stdout)
+	laptop.RunCLI(strings.NewReplacer(" URL", " "+url, " restore", " restore"+acceptingCommands).Replace(printed)).
+		Want(t, 0, "adopt --to")
 }
 
 func TestExportAllSkipsAJoinedGoal(t *testing.T) {
@@ -199,5 +208,5 @@ func TestExportAllSkipsAJoinedGoal(t *testing.T) {
 	clitest.Must(t, err)
 	clitest.Must(t, fence.Select(place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop",
 		TenantID: gateway.ServiceTenant, StoreIdentity: pgstore.NewIdentity()}))
-	h.expectOutput(nil, "export --all --to backup:../nightly --yes", 0, "Wrote 1 backup", "another host serves it")
+	h.RunCLI("export --all --to backup:../nightly --yes").Want(t, 0, "Wrote 1 backup", "another host serves it")
 }

@@ -19,16 +19,16 @@ func TestABackupDatedInTheFutureDoesNotHideALaterOne(t *testing.T) {
 	t.Parallel()
 	h := newBackupHome(t)
 	h.put("drive/.keep", "")
-	h.expectOutput(backuptest.State, "restore - --goal-id shop"+acceptingCommands, 0)
-	h.expectOutput(nil, "export --to backup:../drive/later.tar.gz --yes", 0)
+	h.withInput(backuptest.State).RunCLI("restore - --goal-id shop" + acceptingCommands).OK(t)
+	h.RunCLI("export --to backup:../drive/later.tar.gz --yes").OK(t)
 	later := filepath.Join(h.Home, "drive", "later.tar.gz")
 
 	h.put("drive/first.tar.gz", redateBackup(t, later, time.Now().Add(time.Minute)))
-	h.expectOutput(nil, "verify ../drive", 0, "!future")
+	h.RunCLI("verify ../drive").OK(t).WantAbsent(t, "future")
 
 	h.put("drive/first.tar.gz", redateBackup(t, later, time.Now().AddDate(1, 0, 0)))
-	h.expectOutput(nil, "verify ../drive", 0, "first.tar.gz is dated in the future", "later.tar.gz")
-	h.expectOutput(nil, "restore ../drive", 3, "first.tar.gz is dated in the future", "later.tar.gz")
+	h.RunCLI("verify ../drive").Want(t, 0, "first.tar.gz is dated in the future", "later.tar.gz")
+	h.RunCLI("restore ../drive").Want(t, 3, "first.tar.gz is dated in the future", "later.tar.gz")
 }
 
 // redateBackup returns a backup whose members have another time.
