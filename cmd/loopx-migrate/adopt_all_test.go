@@ -34,7 +34,7 @@ func newHostedProjects(t *testing.T) (own, other hostedProject) {
 
 func (p hostedProject) run(args ...string) clitest.Result {
 	p.T.Helper()
-	return runOn(p.Host, append([]string{"--output=json"}, args...)...)
+	return p.RunCLI("--output=json", args...)
 }
 
 func (p hostedProject) rotateIdentity() {

@@ -48,12 +48,6 @@ func (l manyGoals) write(i int, mode string, todos ...string) {
 	writeFile(l.T, l.stateFile(i), []byte(text))
 }
 
-// expectOutput runs a command, and demands its exit status and that its output matches each pattern.
-func (l manyGoals) expectOutput(exit int, command string, patterns ...string) {
-	l.T.Helper()
-	runOn(l.Host, strings.Fields(command)...).Want(l.T, exit).WantMatch(l.T, patterns...)
-}
-
 const (
 	migrateAll = "cutover --all --to sqlite --max-stall 5m --writers-stopped --handoff-mode soft_claim"
 	revertAll  = "rollback --all --accept legacy_read_only_in_loopx_2_1 --reason test"
@@ -72,8 +66,10 @@ func TestAllContinuesAfterAKill_Slow(t *testing.T) {
 	l.write(3, "legacy", unknownKey)
 	l.write(4, "hard_lease", "Keep the mode")
 	before := fixture.TreeHash(t, l.Home)
-	l.expectOutput(3, migrateAll, `g03 .* as soft_claim, if confirmed`, `g03: .* a key that LoopX ignores.*metadata_key_unknown`, `g04 .* migrate\n`, `g05 .* migrate, as soft_claim`, `14 ready, 1 unconfirmed`)
-	l.expectOutput(3, "cutover --all --to sqlite --yes", `15 unconfirmed`)
+	l.RunCLI(migrateAll).Want(t, 3).
+		WantMatch(t, `g03 .* as soft_claim, if confirmed`, `g03: .* a key that LoopX ignores.*metadata_key_unknown`,
+			`g04 .* migrate\n`, `g05 .* migrate, as soft_claim`, `14 ready, 1 unconfirmed`)
+	l.RunCLI("cutover --all --to sqlite --yes").Want(t, 3).WantMatch(t, `15 unconfirmed`)
 	fixture.Unchanged(t, l.Home, before)
 
 	// Two smaller machines tell how many effects the first move has, and how many each later one.
@@ -87,15 +83,18 @@ func TestAllContinuesAfterAKill_Slow(t *testing.T) {
 		if got := startWithFaults(l.With(fmt.Sprint("LM_FAULT=kill:", first+5*len(later)+freeze+3)), args...).Wait(); got.Exit != -1 {
 			t.Fatalf("it was not killed: %+v", got)
 		}
-		l.expectOutput(6, "status --all", `g07: .* \(step_unfinished\)`)
+		l.RunCLI("status --all").Want(t, 6).WantMatch(t, `g07: .* \(step_unfinished\)`)
 		if command == migrateAll {
-			l.expectOutput(3, command+" --yes", `g07 .* finish the interrupted move`, `8 done, 1 unconfirmed, 6 skipped`)
-			l.expectOutput(0, "status --all", `(?s)(SQLite +yes.*){14}`, `g03 +Markdown files +yes`)
-			l.expectOutput(0, "rollback --all --since 2999-01-01 --yes", `g00 +SQLite +\d{4}-\d\d-\d\d \d\d:\d\d +skip: migrated earlier`, `15 skipped`)
+			l.RunCLI(command+" --yes").Want(t, 3).
+				WantMatch(t, `g07 .* finish the interrupted move`, `8 done, 1 unconfirmed, 6 skipped`)
+			l.RunCLI("status --all").OK(t).WantMatch(t, `(?s)(SQLite +yes.*){14}`, `g03 +Markdown files +yes`)
+			l.RunCLI("rollback --all --since 2999-01-01 --yes").OK(t).
+				WantMatch(t, `g00 +SQLite +\d{4}-\d\d-\d\d \d\d:\d\d +skip: migrated earlier`, `15 skipped`)
 		}
 	}
-	l.expectOutput(0, revertAll+" --since 1d --yes", `8 done, 7 skipped`)
-	l.expectOutput(3, "inspect --all", `(?s)(Markdown files +no holds.*){14}`, `g03: .* \(metadata_key_unknown\)`)
+	l.RunCLI(revertAll+" --since 1d --yes").OK(t).WantMatch(t, `8 done, 7 skipped`)
+	l.RunCLI("inspect --all").Want(t, 3).
+		WantMatch(t, `(?s)(Markdown files +no holds.*){14}`, `g03: .* \(metadata_key_unknown\)`)
 	if text, err := os.ReadFile(l.stateFile(4)); err != nil || !bytes.Contains(text, []byte("hard_lease")) || !bytes.Contains(text, []byte("Keep the mode")) {
 		t.Errorf("%v\n%s", err, text)
 	}
@@ -105,9 +104,10 @@ func TestAllStopsAtAFailureAndSharesTheJournalIdentity(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 3)
-	l.expectOutput(3, strings.Replace(migrateAll, "5m", "1ns", 1)+" --yes", `Cannot migrate g00: .*stall_too_long`, `1 failed, 2 ready`)
-	l.expectOutput(0, migrateAll+" --yes --output json", `"done": 3`)
-	l.expectOutput(0, "cutover --all --to file --yes", `3 done`)
+	l.RunCLI(strings.Replace(migrateAll, "5m", "1ns", 1)+" --yes").Want(t, 3).
+		WantMatch(t, `Cannot migrate g00: .*stall_too_long`, `1 failed, 2 ready`)
+	l.RunCLI(migrateAll+" --yes --output json").OK(t).WantMatch(t, `"done": 3`)
+	l.RunCLI("cutover --all --to file --yes").OK(t).WantMatch(t, `3 done`)
 }
 
 func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
@@ -128,10 +128,10 @@ func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
 		"explain help":                                        "argument_invalid",
 		"status --yes":                                        "unknown_flag",
 	} {
-		l.expectOutput(2, command, code)
+		l.RunCLI(command).Want(t, 2).WantMatch(t, code)
 	}
-	l.expectOutput(3, "cutover --to sqlite --yes", "handoff_mode_unsaid", "writers_not_stopped")
-	runOn(l.With("LOOPX_MIGRATE_YES=true"), strings.Fields(migrateAll)...)
+	l.RunCLI("cutover --to sqlite --yes").Want(t, 3, "handoff_mode_unsaid", "writers_not_stopped")
+	l.With("LOOPX_MIGRATE_YES=true").RunCLI(migrateAll)
 	fixture.Unchanged(t, l.Home, before)
 }
 

@@ -272,7 +272,7 @@ func TestStrictStatusFailsWithoutLoopXAndAdvisesNoMove(t *testing.T) {
 	user.Sh(`mkdir ~/bin && ln -s "$(command -v loopx-migrate)" ~/bin`)
 	user = user.With("LOOPX_MIGRATE_LOOPX=", "PATH="+filepath.Join(user.Home, "bin"))
 
-	user.Run("loopx-migrate", "status").Want(t, 0, "no loopx was found")
+	user.RunCLI("status").Want(t, 0, "no loopx was found")
 	failed := user.RunJSON("loopx-migrate", "status", "--strict", "--output=json")
 	failed.WantRefusal(t, 6, "needs_attention")
 	assert.Equal(t, []string{"loopx-migrate", "--output=json", "status", "--strict"}, failed.Next(t))

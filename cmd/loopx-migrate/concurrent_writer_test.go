@@ -42,7 +42,7 @@ func TestCommandsAnswerBesideAWriter_Slow(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	for _, command := range []string{moveToSQLite, moveToJournal, "cutover --to sqlite --yes"} {
-		l.expectOutput(0, command)
+		l.RunCLI(command).OK(t)
 	}
 	l.keepCommitting("g00")
 	out := t.TempDir()
@@ -51,27 +51,27 @@ func TestCommandsAnswerBesideAWriter_Slow(t *testing.T) {
 		"export --from sqlite --to archive:OUT/a.jsonl --yes", "export --to backup:OUT/b.tar.gz --yes", "import --from sqlite --to file:OUT/copy --yes",
 		"report --to OUT/report", "import --to file --yes", "compare --yes", "abort --yes", "rollback --yes",
 	} {
-		l.expectOutput(0, strings.ReplaceAll(command, "OUT", out))
+		l.RunCLI(strings.ReplaceAll(command, "OUT", out)).OK(t)
 	}
 }
 
 func TestArchiveEndsWhereItsPreviewDid(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, moveToSQLite)
+	l.RunCLI(moveToSQLite).OK(t)
 	out := t.TempDir()
-	preview := runOn(l.Host, "export", "--to", out)
+	preview := l.RunCLI("export --to", out)
 	execute := regexp.MustCompile(`export --to .* --execute`).FindString(preview.Stdout)
 	l.keepCommitting("g00")
-	l.expectOutput(0, execute, `cursor +1\n`)
-	l.expectOutput(0, execute, "was already executed")
+	l.RunCLI(execute).OK(t).WantMatch(t, `cursor +1\n`)
+	l.RunCLI(execute).OK(t).WantMatch(t, "was already executed")
 }
 
 // The first move gives the journals their identity, which changes the plans of the others.
 func TestAllMovesToJournalsBesideAWriter_Slow(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 3)
-	l.expectOutput(0, migrateAll+" --yes")
+	l.RunCLI(migrateAll + " --yes").OK(t)
 	l.keepCommitting("g02")
-	l.expectOutput(0, "cutover --all --to file --yes", "3 done")
+	l.RunCLI("cutover --all --to file --yes").OK(t).WantMatch(t, "3 done")
 }

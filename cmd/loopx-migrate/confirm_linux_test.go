@@ -120,7 +120,8 @@ func TestConfirmThereAndBack(t *testing.T) {
 	l.atTerminal(confirmOne).typeAfter("Migrate g00: Markdown files -> SQLite", "").typeAfter("3 Todos", "").
 		typeAfter("Handoff mode?", "7\n").typeAfter("type a number", "2\n").typeAfter("legacy -> hard_lease", "").
 		typeAfter("metadata_key_unknown", "y\n").typeAfter("Confirm that they are stopped, and migrate?", "Yes\n").expectExit(0, "Migrated g00 to SQLite.")
-	l.expectOutput(0, "manifest export", `"hold": ?"metadata_key_unknown"[^}]*"owner": ?"`+regexp.QuoteMeta(manifest.Principal()))
+	l.RunCLI("manifest export").OK(t).
+		WantMatch(t, `"hold": ?"metadata_key_unknown"[^}]*"owner": ?"`+regexp.QuoteMeta(manifest.Principal()))
 	l.atTerminal("rollback --confirm").typeAfter("legacy_read_only_in_loopx_2_1", "y\n").
 		typeAfter("Roll back now?", "y\n").expectExit(0, "Rolled g00 back")
 }
@@ -135,7 +136,8 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 	t.Parallel()
 	l, dir, registry := inProject(t, "legacy/small") // an old LoopX wrote it last
 	place := filepath.Join(dir, "runtime", "authority", "sqlite-v0")
-	l.expectOutput(3, "cutover --to sqlite"+registry, "edits there are erased", "Location +"+regexp.QuoteMeta(place), `cutover --to sqlite --confirm\n$`)
+	l.RunCLI("cutover --to sqlite"+registry).Want(t, 3).
+		WantMatch(t, "edits there are erased", "Location +"+regexp.QuoteMeta(place), `cutover --to sqlite --confirm\n$`)
 
 	l = newManyGoals(t, 1)
 	lock := `{"schema_version": "file_lock_holder_v0", "pid": 4242, "released_at": "2026-12-01T16:00:00Z"}`
@@ -149,7 +151,7 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 	if originals, _ := filepath.Glob(filepath.Join(kept, "*", "files.json")); len(originals) != 1 {
 		t.Errorf("no original in %s", kept)
 	}
-	l.expectOutput(0, "manifest export", "loopx_0_5_1_seen", "writers_not_stopped")
+	l.RunCLI("manifest export").Want(t, 0, "loopx_0_5_1_seen", "writers_not_stopped")
 }
 
 func TestConfirmAsksAndThenWaitsForLeases_Slow(t *testing.T) {
@@ -187,14 +189,14 @@ func TestConfirmRefusesAPlanThatChanged(t *testing.T) {
 	c := l.atTerminal(confirmOne+noQuestions).typeAfter("Migrate now?", "")
 	l.write(0, "hard_lease", "Ship it")
 	c.typeAfter("", "y\n").expectExit(5, "plan_changed")
-	l.expectOutput(0, "status --all", "Markdown files +yes")
+	l.RunCLI("status --all").OK(t).WantMatch(t, "Markdown files +yes")
 }
 
 func TestConfirmNeverAsksAboutLostCommits(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, migrateAll+" --yes")
+	l.RunCLI(migrateAll + " --yes").OK(t)
 	if err := os.RemoveAll(filepath.Join(l.Home, ".loopx", "authority", "sqlite-v0")); err != nil {
 		t.Fatal(err)
 	}
@@ -221,8 +223,8 @@ func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
 	})
 	c.expectExit(0, "Migrated g00 to PostgreSQL.")
 	again := "cutover --all --to postgres --postgres " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin)
-	l.expectOutput(0, again+" --tenant shop", "1 skipped")
-	l.expectOutput(3, again+" --tenant other", "1 blocked")
+	l.RunCLI(again+" --tenant shop").OK(t).WantMatch(t, "1 skipped")
+	l.RunCLI(again+" --tenant other").Want(t, 3).WantMatch(t, "1 blocked")
 }
 
 func TestConfirmAllAsksOnceForTenantAndInstall_Slow(t *testing.T) {
@@ -242,7 +244,7 @@ func TestDecliningPromoteSaysThatTheGoalStaysFrozen(t *testing.T) {
 	t.Parallel()
 	l, _, registry := inProject(t, "promoted-1.2.4")
 	for _, stage := range []string{"freeze --to sqlite", "import", "compare"} {
-		l.expectOutputIn(l.Home, 0, stage+" --yes"+registry)
+		l.combinedIn(l.Home).RunCLI(stage + " --yes" + registry).OK(t)
 	}
 
 	l.atTerminal("promote --confirm"+registry).typeAfter("[y/N]", "n\n").

@@ -28,9 +28,9 @@ func TestACoprocessAnswersAsANewProcess(t *testing.T) {
 	}
 	compare("manifest verify", 3)
 	compare("no-such-command", 2)
-	l.expectOutput(0, moveToJournal+" --writers-stopped --handoff-mode soft_claim")
+	l.RunCLI(moveToJournal + " --writers-stopped --handoff-mode soft_claim").OK(t)
 	compare("manifest verify", 0)
-	l.expectOutput(0, "cutover --to sqlite --yes")
+	l.RunCLI("cutover --to sqlite --yes").OK(t)
 	compare("manifest verify", 0)
 	retired := l.leaves(1, "retired/*/authority-store-*.json")[0]
 	writeFile(t, retired, bytes.Replace(contentOf(t, retired), []byte("Ship it"), []byte("Sink it"), 1))

@@ -20,7 +20,7 @@ func (l manyGoals) assertEvidence(command, want string) {
 	var said struct {
 		Facts struct{ Evidence []evidence.ChecklistItem }
 	}
-	runOn(l.Host, strings.Fields(command+" --output json")...).Decode(l.T, &said)
+	l.RunCLI(command+" --output json").Decode(l.T, &said)
 	var got []string
 	for _, item := range said.Facts.Evidence {
 		entry := item.Evidence + ":" + item.State
@@ -43,22 +43,23 @@ func TestEvidenceSaysWhichRehearsalThePromotionUsed(t *testing.T) {
 	l.write(0, "soft_claim", "Ship it")
 	used, other := filepath.Join(l.Home, "used.json"), filepath.Join(l.Home, "other.json")
 	for _, result := range []string{used, other} {
-		l.expectOutput(0, "rehearse --arms sqlite --operations 1 --out "+result)
+		l.RunCLI("rehearse --arms sqlite --operations 1 --out " + result).OK(t)
 	}
 	const rest = " loopx_check:missing qualification:missing soak:missing"
 	l.assertEvidence(l.newReportCommand()+" --rehearsal "+used, "rehearsal:passed+ comparison:missing"+rest)
 	l.assertEvidence(previewOfMove, "rehearsal:missing comparison:scheduled"+rest)
 	l.assertEvidence(previewOfMove+" --rehearsal "+used, "rehearsal:passed comparison:scheduled"+rest)
 	l.assertEvidence(previewOfMove+" --rehearsal-max-age 1ns --rehearsal "+used, "rehearsal:missing comparison:scheduled"+rest)
-	l.expectOutput(0, previewOfMove+" --details --rehearsal "+used,
-		`rehearsal +passed +arms .*sqlite.*; workload .* \d+ applied.*; without LoopX`, "comparison +runs during the move")
+	l.RunCLI(previewOfMove+" --details --rehearsal "+used).OK(t).
+		WantMatch(t, `rehearsal +passed +arms .*sqlite.*; workload .* \d+ applied.*; without LoopX`,
+			"comparison +runs during the move")
 
-	l.expectOutput(0, previewOfMove+" --yes --rehearsal "+used)
+	l.RunCLI(previewOfMove + " --yes --rehearsal " + used).OK(t)
 
 	l.assertEvidence(l.newReportCommand(), "rehearsal:not_included comparison:passed"+rest)
 	l.assertEvidence(l.newReportCommand()+" --rehearsal "+used, "rehearsal:passed comparison:passed"+rest)
 	bundle := t.TempDir()
-	l.expectOutput(0, "report --to "+bundle+" --rehearsal "+other)
+	l.RunCLI("report --to " + bundle + " --rehearsal " + other).OK(t)
 	l.assertEvidence("evidence verify "+bundle, "rehearsal:not_included rehearsal:passed+ comparison:passed"+rest)
 	const mark = "This rehearsal is only attached: the promotion did not use it."
 	assert.Contains(t, l.reportPage("--rehearsal", other), mark)
@@ -79,12 +80,13 @@ func TestEvidenceOfAQualificationAndASoak(t *testing.T) {
 	fast, slow, soak := filepath.Join(l.Home, "fast.json"), filepath.Join(l.Home, "slow.json"), filepath.Join(l.Home, "soak")
 	writeFile(t, fast, []byte(strings.ReplaceAll(ledgerOfAnotherMachine, "MICROS", "1000")))
 	writeFile(t, slow, []byte(strings.ReplaceAll(ledgerOfAnotherMachine, "MICROS", "51000")))
-	l.expectOutput(0, "soak start --days 1 --pace 8h --accelerate 1000000 --dir "+soak)
+	l.RunCLI("soak start --days 1 --pace 8h --accelerate 1000000 --dir " + soak).OK(t)
 	const previewed = "rehearsal:missing comparison:scheduled loopx_check:missing "
 	l.assertEvidence(previewOfMove+" --qualification "+fast, previewed+"qualification:missing soak:missing")
 	l.assertEvidence(previewOfMove+" --qualification "+slow, previewed+"qualification:failed soak:missing")
 
-	l.expectOutput(0, previewOfMove+" --yes --accept qualification_unsuitable --owner me --reason test --qualification "+slow)
+	l.RunCLI(previewOfMove+" --yes --accept qualification_unsuitable --owner me --reason test",
+		"--qualification", slow).OK(t)
 
 	const reported = "rehearsal:missing comparison:passed loopx_check:missing "
 	l.assertEvidence(l.newReportCommand(), reported+"qualification:not_included soak:missing")
@@ -96,8 +98,8 @@ func TestEvidenceOfAQualificationAndASoak(t *testing.T) {
 	assert.Contains(t, string(contentOf(t, filepath.Join(bundle, "soak.json"))), `"verdict":"accelerated"`)
 
 	refused := t.TempDir()
-	l.expectOutput(3, "report --to "+refused+" --soak "+l.Home, "no soak in the folder of --soak")
-	l.expectOutput(3, "report --to "+refused+" --qualification "+l.stateFile(0), "qualification_invalid")
+	l.RunCLI("report --to "+refused+" --soak "+l.Home).Want(t, 3).WantMatch(t, "no soak in the folder of --soak")
+	l.RunCLI("report --to "+refused+" --qualification "+l.stateFile(0)).Want(t, 3, "qualification_invalid")
 	written, err := os.ReadDir(refused)
 	clitest.Must(t, err)
 	assert.Empty(t, written, "a refused report wrote files")

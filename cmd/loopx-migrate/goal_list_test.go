@@ -18,7 +18,7 @@ func (l manyGoals) withLoopX2(command string, environment ...string) (screen str
 	if err := os.Chmod(program, 0o700); err != nil {
 		l.T.Fatal(err)
 	}
-	got := runOn(l.With("LOOPX_MIGRATE_LOOPX="+program).With(environment...), strings.Fields(command)...)
+	got := l.With("LOOPX_MIGRATE_LOOPX=" + program).With(environment...).RunCLI(command)
 	log, _ := os.ReadFile(program + ".log") // it is missing if LoopX was not run
 	return got.Stdout + got.Stderr, got.Exit, string(log)
 }
@@ -28,7 +28,7 @@ const cutoverToJournal = "cutover --to file --writers-stopped --handoff-mode sof
 func TestListLeadsToTheGoalsWhoseAgentsAreStopped(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 3)
-	l.expectOutput(0, "--goal-id g00 "+cutoverToJournal)
+	l.RunCLI("--goal-id g00 " + cutoverToJournal).OK(t)
 	l.write(0, "soft_claim", "Ship it", "Typed later")
 	screen, exit, _ := l.withLoopX2("")
 	for _, want := range []string{"Agents can work on 1 of 3 Goals.", "g01, g02: LoopX 2.1.1 only reads", "g00: the Markdown files hold work", " cutover --to sqlite --confirm\n"} {
@@ -41,8 +41,8 @@ func TestListLeadsToTheGoalsWhoseAgentsAreStopped(t *testing.T) {
 func TestListSaysThatAStoreIsMissing(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, cutoverToJournal)
-	l.expectOutput(0, "project --yes")
+	l.RunCLI(cutoverToJournal).OK(t)
+	l.RunCLI("project --yes").OK(t)
 	for _, dir := range []string{"authority", "authority-transition"} {
 		if err := os.RemoveAll(filepath.Join(l.Home, ".loopx", dir)); err != nil {
 			t.Fatal(err)
@@ -51,14 +51,15 @@ func TestListSaysThatAStoreIsMissing(t *testing.T) {
 	if screen, exit, _ := l.withLoopX2(""); exit != 6 || !strings.Contains(screen, "g00: its store is missing") || strings.Contains(screen, "cutover") {
 		t.Errorf("exit %d:\n%s", exit, screen)
 	}
-	l.expectOutput(6, "status", `(?s)IN DOUBT: .*its store is\s+missing.*first: mount.*gone for good.*cutover`)
+	l.RunCLI("status").Want(t, 6).
+		WantMatch(t, `(?s)IN DOUBT: .*its store is\s+missing.*first: mount.*gone for good.*cutover`)
 }
 
 func TestOnlyTheStatusOfOneGoalAsksLoopX_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, cutoverToJournal)
+	l.RunCLI(cutoverToJournal).OK(t)
 	for command, want := range map[string]bool{"status": true, "status --no-loopx-check": false, "status --all": false, "goals": false, "": false,
 		"status --watch --timeout 1s": false} {
 		if screen, _, asked := l.withLoopX2(command); strings.Contains(asked, "--dry-run") != want || !want && asked != "" {

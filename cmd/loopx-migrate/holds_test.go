@@ -29,14 +29,16 @@ func TestWhatLosesNothingIsOnlyNoted(t *testing.T) {
 	l.write(0, "legacy", overlong, "Mine\n  <!-- loopx:todo role=user -->", "Odd\n  <!-- loopx:todo colour=red -->")
 	l.editState(0, "## Agent Todo\n\n", "## Agent Todo\n\n- [ ] Typed\n")
 	before := string(contentOf(t, l.stateFile(0)))
-	l.expectOutput(0, "inspect", "text_over_500", "todo_id_missing", "role_contradicts_section", "metadata_comment_is_text")
-	l.expectOutput(0, script, "long texts move in full", "rows without an id keep", "legacy -> soft_claim")
-	l.expectOutput(0, andBack)
+	l.RunCLI("inspect").
+		Want(t, 0, "text_over_500", "todo_id_missing", "role_contradicts_section", "metadata_comment_is_text")
+	l.RunCLI(script).OK(t).WantMatch(t, "long texts move in full", "rows without an id keep", "legacy -> soft_claim")
+	l.RunCLI(andBack).OK(t)
 	if after := string(contentOf(t, l.stateFile(0))); after != before {
 		t.Errorf("the state file was\n%s\nand is\n%s", before, after)
 	}
 	for _, code := range []string{"text_over_500", "todo_id_missing", "role_contradicts_section", "lease_expired_still_active:todo_1", "metadata_comment_is_text", "loopx_0_5_1_seen"} {
-		l.expectOutput(0, strings.Replace(script, "--yes", "--owner me --reason old --accept "+code, 1), "is not needed here")
+		l.RunCLI(strings.Replace(script, "--yes", "--owner me --reason old --accept "+code, 1)).OK(t).
+			WantMatch(t, "is not needed here")
 	}
 }
 
@@ -44,7 +46,7 @@ func TestAutoKeepsAChosenHandoffMode(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	l.write(0, "hard_lease", "Ship it")
-	if got := runOn(l.Host, strings.Fields(script)...); got.Exit != 0 || strings.Contains(got.Stdout, "soft_claim") {
+	if got := l.RunCLI(script); got.Exit != 0 || strings.Contains(got.Stdout, "soft_claim") {
 		t.Errorf("exit %d\n%s%s", got.Exit, got.Stdout, got.Stderr)
 	}
 }
@@ -56,27 +58,28 @@ func TestAnAcceptanceLastsWhileItsRecordIsUnchanged_Slow(t *testing.T) {
 	l.write(0, "legacy", unknownKey, "Ship it")
 	writeFile(t, l.stateFile(0), append(contentOf(t, l.stateFile(0)), archived...))
 	writeFile(t, l.stateFile(0)+".lock", []byte(`{"pid": 4242, "host": "desk"}`))
-	l.expectOutput(0, script+" --accept metadata_key_unknown --accept archived_without_identity --accept state_writer_died --owner ada --reason known")
-	l.expectOutput(0, andBack)
+	l.RunCLI(script + " --accept metadata_key_unknown --accept archived_without_identity" +
+		" --accept state_writer_died --owner ada --reason known").OK(t)
+	l.RunCLI(andBack).OK(t)
 
 	l.editState(0, "## User Todo", "A new line moves the rows.\n\n## User Todo")
 	l.editState(0, "Ship it", "Ship it soon")
-	l.expectOutput(0, "inspect")
-	l.expectOutput(3, strings.Replace(script, " --writers-stopped", "", 1), ` \(writers_not_stopped\)`)
-	l.expectOutput(0, script, `Accepted +archived_without_identity: .* \(line \d+\); metadata_key_unknown`)
-	l.expectOutput(0, "manifest export", `"hold":"metadata_key_unknown"[^}]*"owner":"ada"`)
-	l.expectOutput(0, andBack)
+	l.RunCLI("inspect").OK(t)
+	l.RunCLI(strings.Replace(script, " --writers-stopped", "", 1)).Want(t, 3).WantMatch(t, ` \(writers_not_stopped\)`)
+	l.RunCLI(script).OK(t).WantMatch(t, `Accepted +archived_without_identity: .* \(line \d+\); metadata_key_unknown`)
+	l.RunCLI("manifest export").OK(t).WantMatch(t, `"hold":"metadata_key_unknown"[^}]*"owner":"ada"`)
+	l.RunCLI(andBack).OK(t)
 
 	for code, edit := range map[string][2]string{"metadata_key_unknown": {"colour=red", "colour=blue"}, "archived_without_identity": {"Typed into", "Added to"}} {
 		l.editState(0, edit[0], edit[1])
-		l.expectOutput(3, script, ` \(`+code)
+		l.RunCLI(script).Want(t, 3).WantMatch(t, ` \(`+code)
 		l.editState(0, edit[1], edit[0])
 	}
 	l.editState(0, "into the archive\n", "into the archive\n  with a note\n")
-	l.expectOutput(3, script, ` \(archived_without_identity`)
+	l.RunCLI(script).Want(t, 3).WantMatch(t, ` \(archived_without_identity`)
 	l.editState(0, "  with a note\n", "")
 	writeFile(t, l.stateFile(0)+".lock", []byte(`{"pid": 4242, "host": "desk"}`))
-	l.expectOutput(3, script, ` \(state_writer_died`)
+	l.RunCLI(script).Want(t, 3).WantMatch(t, ` \(state_writer_died`)
 }
 
 func TestAllSaysBlockedOnlyIfAYesDoesNotHelp(t *testing.T) {
@@ -84,9 +87,13 @@ func TestAllSaysBlockedOnlyIfAYesDoesNotHelp(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 3)
 	l.write(1, "legacy", unknownKey)
-	l.expectOutput(3, migrateAll+" --yes --output json", `"blocked": 1`, `"status": "blocked"`)
-	l.expectOutput(3, migrateAll+" --yes", "an answer is needed for 1 Goal", "1 unconfirmed, 2 skipped",
-		`cutover .*--all.* --accept.metadata_key_unknown .*--reason.'?THE REASON'\n`)
+	l.RunCLI(migrateAll+" --yes --output json").Want(t, 3).WantMatch(t, `"blocked": 1`, `"status": "blocked"`)
+	l.RunCLI(migrateAll+" --yes").Want(t, 3).
+		WantMatch(t, "an answer is needed for 1 Goal", "1 unconfirmed, 2 skipped",
+			`cutover .*--all.* --accept.metadata_key_unknown .*--reason.'?THE REASON'\n`)
 	l.editState(1, "handoff_mode: legacy", "handoff_mode: loose")
-	l.expectOutput(3, migrateAll+" --yes", `g01 .* blocked\n`, `g01: the state file has a handoff_mode that LoopX does not know .*g01.md.*\(invalid_handoff_mode\)`, "first g01: the state file has a handoff_mode", "1 blocked")
+	l.RunCLI(migrateAll+" --yes").Want(t, 3).
+		WantMatch(t, `g01 .* blocked\n`,
+			`g01: the state file has a handoff_mode that LoopX does not know .*g01.md.*\(invalid_handoff_mode\)`,
+			"first g01: the state file has a handoff_mode", "1 blocked")
 }

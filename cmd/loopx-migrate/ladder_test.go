@@ -161,7 +161,8 @@ func TestLadderKnowsNoOtherGoal(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFile(t, filepath.Join(home, "loopx-migrate", "config"), []byte("registry = /no/such/file\n"))
-	r := runOn(clitest.Local(t).With("XDG_CONFIG_HOME="+home, "LOOPX_MIGRATE_GOAL_ID=another"), "ladder", "--only", "freeze.binds", "--output", "json")
+	user := clitest.Local(t).With("XDG_CONFIG_HOME="+home, "LOOPX_MIGRATE_GOAL_ID=another")
+	r := user.RunCLI("ladder --only freeze.binds --output json")
 	var said struct {
 		Facts struct {
 			Claims []ladder.Result

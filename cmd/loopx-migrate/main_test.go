@@ -398,10 +398,10 @@ func run(t *testing.T, args ...string) clitest.Result {
 	return runOn(clitest.Local(t), args...)
 }
 
-// runOn is run on another host.
+// runOn is RunCLI for a list of arguments, such as a printed command, whose blanks it fills in.
 func runOn(h clitest.Host, args ...string) clitest.Result {
 	h.T.Helper()
-	return startOn(h, args...).Wait()
+	return h.RunCLI("", allFilledIn(args)...)
 }
 
 func startOn(h clitest.Host, args ...string) *clitest.Process {

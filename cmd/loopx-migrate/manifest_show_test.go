@@ -9,7 +9,8 @@ import (
 func (l manyGoals) expectHistory(exit int, flags string, rows ...string) {
 	l.T.Helper()
 	const row = `20\d\d-\S+ \S+ UTC +`
-	l.expectOutput(exit, "manifest show"+flags, `HISTORY.*\ntime .*\n`+row+strings.Join(rows, ` *\n`+row)+` *\n(\D|$)`)
+	l.RunCLI("manifest show"+flags).Want(l.T, exit).
+		WantMatch(l.T, `HISTORY.*\ntime .*\n`+row+strings.Join(rows, ` *\n`+row)+` *\n(\D|$)`)
 }
 
 const (
@@ -20,16 +21,17 @@ const (
 func TestHistoryAfterARollbackAPruneAndARestore(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(3, "manifest show --output json", `"history": \[\]`, "manifest_missing")
-	l.expectOutput(0, moveToSQLite)
-	l.expectOutput(0, rollBackToMarkdown)
-	l.expectOutput(0, moveToSQLite)
+	l.RunCLI("manifest show --output json").Want(t, 3).WantMatch(t, `"history": \[\]`, "manifest_missing")
+	l.RunCLI(moveToSQLite).OK(t)
+	l.RunCLI(rollBackToMarkdown).OK(t)
+	l.RunCLI(moveToSQLite).OK(t)
 	done := fromMarkdown + "done" + someDowntime
 	rollback := `os:\S+ +rollback from SQLite to Markdown files +done` + someDowntime + " +trial"
 	l.expectHistory(0, "", done, rollback, fromMarkdown+"done; can be rolled back"+someDowntime)
-	l.expectOutput(0, "manifest show --output json", `(?s)"can_roll_back": false.*"action": "rollback".*"can_roll_back": true`)
+	l.RunCLI("manifest show --output json").OK(t).
+		WantMatch(t, `(?s)"can_roll_back": false.*"action": "rollback".*"can_roll_back": true`)
 
-	l.expectOutput(0, "prune"+givingUp)
+	l.RunCLI("prune" + givingUp).OK(t)
 	l.expectHistory(0, "", done, rollback, done)
 
 	l.loseStoreAndRestore()
@@ -39,7 +41,7 @@ func TestHistoryAfterARollbackAPruneAndARestore(t *testing.T) {
 func TestHistoryOffersNoRollbackWithoutItsSource(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, moveToSQLite)
+	l.RunCLI(moveToSQLite).OK(t)
 	if page := l.reportPage(); !strings.Contains(page, "can be rolled back") {
 		t.Error("the page offers no rollback")
 	}
@@ -55,10 +57,10 @@ func TestHistoryOffersNoRollbackWithoutItsSource(t *testing.T) {
 func TestHistoryOffersNoRollbackDuringAHandOver(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, moveToSQLite)
+	l.RunCLI(moveToSQLite).OK(t)
 	handOver := `os:\S+ +hand-over +done`
 
-	runOn(l.Host, "export", "--to", "backup:"+t.TempDir(), "--hand-over", "--yes").OK(t)
+	l.RunCLI("export --to", "backup:"+t.TempDir(), "--hand-over", "--yes").OK(t)
 
 	l.expectHistory(0, "", fromMarkdown+"done"+someDowntime, handOver)
 	l.expectHistory(0, " --all", "g00 +"+fromMarkdown+"done"+someDowntime, "g00 +"+handOver)
@@ -67,35 +69,35 @@ func TestHistoryOffersNoRollbackDuringAHandOver(t *testing.T) {
 func TestHistorySurvivesADamagedRecord(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, moveToSQLite)
+	l.RunCLI(moveToSQLite).OK(t)
 
 	writeFile(t, l.leaves(1, "outcomes/*.json")[0], []byte("{}"))
 
-	l.expectOutput(0, "manifest show", fromMarkdown+"done", "Attempts may be missing\n.*record_tampered")
+	l.RunCLI("manifest show").OK(t).WantMatch(t, fromMarkdown+"done", "Attempts may be missing\n.*record_tampered")
 }
 
 func TestHistoryOfAllGoalsIsInOrderOfTime(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 3)
-	l.expectOutput(0, "--goal-id g01 "+moveToSQLite)
-	l.expectOutput(0, "--goal-id g00 "+moveToSQLite)
-	l.expectOutput(0, "--goal-id g01 "+moveToJournal)
+	l.RunCLI("--goal-id g01 " + moveToSQLite).OK(t)
+	l.RunCLI("--goal-id g00 " + moveToSQLite).OK(t)
+	l.RunCLI("--goal-id g01 " + moveToJournal).OK(t)
 
 	l.expectHistory(0, " --all",
 		"g01 +"+fromMarkdown+"done"+someDowntime,
 		"g00 +"+fromMarkdown+"done; can be rolled back"+someDowntime,
 		`g01 +os:\S+ +migration from SQLite to journal +done; can be rolled back`+someDowntime)
-	l.expectOutput(0, "manifest show --all --output json", `"goal_id": "g02",\s+"history": \[\]`)
-	l.expectOutput(2, "manifest show --all --goal-id g00", "flags_exclude")
+	l.RunCLI("manifest show --all --output json").OK(t).WantMatch(t, `"goal_id": "g02",\s+"history": \[\]`)
+	l.RunCLI("manifest show --all --goal-id g00").Want(t, 2, "flags_exclude")
 }
 
 func TestReportCountsALaterAbortedMove(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, moveToSQLite)
+	l.RunCLI(moveToSQLite).OK(t)
 	const problem = "A later migration from SQLite to journal was aborted"
-	l.expectOutput(0, "freeze --to file --yes")
-	l.expectOutput(0, "abort --yes")
+	l.RunCLI("freeze --to file --yes").OK(t)
+	l.RunCLI("abort --yes").OK(t)
 
 	page := l.reportPage()
 

@@ -45,8 +45,8 @@ func TestManifestVerifyChecksEachKindOfFile(t *testing.T) {
 	l := newManyGoals(t, 1)
 	tried := map[string]bool{}
 	for _, command := range []string{moveToSQLite, rollBackToMarkdown, moveToSQLite, moveToJournal} {
-		l.expectOutput(0, command)
-		l.expectOutput(0, "manifest verify")
+		l.RunCLI(command).OK(t)
+		l.RunCLI("manifest verify").OK(t)
 		manifest := string(contentOf(t, l.leaves(1, "manifest.json")[0]))
 		for _, kind := range fileKinds {
 			for _, path := range l.left(kind.pattern) {
@@ -89,7 +89,7 @@ func (l manyGoals) damageAndVerify(kind fileKind, path string) {
 		{"deleted", func() { removeAll(t, path) }, kind.deleted},
 	} {
 		damage.apply()
-		if got := runOn(l.Host, "manifest", "verify"); got.Exit != damage.exit {
+		if got := l.RunCLI("manifest verify"); got.Exit != damage.exit {
 			t.Errorf("%s was %s: want exit status %d\n%s", kind.pattern, damage.name, damage.exit, got)
 		}
 		writeFile(t, path, original)
@@ -127,8 +127,8 @@ func requireKnownFileKinds(t *testing.T, folder string) {
 func TestReportShowsThatTheOldReceiptsAreGone(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, moveToSQLite)
-	l.expectOutput(0, rollBackToMarkdown)
+	l.RunCLI(moveToSQLite).OK(t)
+	l.RunCLI(rollBackToMarkdown).OK(t)
 	const problem = "Does not match the manifest: the archive of the receipts"
 	if page := l.reportPage(); strings.Contains(page, problem) {
 		t.Error("the page has a problem while the archive is intact")
@@ -136,8 +136,9 @@ func TestReportShowsThatTheOldReceiptsAreGone(t *testing.T) {
 
 	removeAll(t, l.leaves(1, "retained")...)
 
-	l.expectOutput(3, "manifest verify", "the archive of the receipts .* it is gone", "(?i)put that file back")
-	l.expectOutput(3, "manifest verify --output json", `"file": "archive",\s+"problem": "it is gone"`)
+	l.RunCLI("manifest verify").Want(t, 3).
+		WantMatch(t, "the archive of the receipts .* it is gone", "(?i)put that file back")
+	l.RunCLI("manifest verify --output json").Want(t, 3).WantMatch(t, `"file": "archive",\s+"problem": "it is gone"`)
 	if page := l.reportPage(); !strings.Contains(page, problem) {
 		t.Error("the page does not say that the archive is gone")
 	}
@@ -148,7 +149,7 @@ func (l manyGoals) reportPage(flags ...string) string {
 	l.T.Helper()
 	bundle := filepath.Join(l.T.TempDir(), "bundle")
 	runOn(l.Host, append([]string{"report", "--to", bundle}, flags...)...).OK(l.T)
-	runOn(l.Host, "evidence", "verify", bundle).OK(l.T)
+	l.RunCLI("evidence verify", bundle).OK(l.T)
 	return string(contentOf(l.T, filepath.Join(bundle, "report.html")))
 }
 
@@ -156,26 +157,27 @@ func (l manyGoals) reportPage(flags ...string) string {
 func (l manyGoals) loseStoreAndRestore() {
 	l.T.Helper()
 	backup := filepath.Join(l.Home, "backup.tar.gz")
-	runOn(l.Host, "export", "--to", "backup:"+backup, "--yes").OK(l.T)
+	l.RunCLI("export --to", "backup:"+backup, "--yes").OK(l.T)
 	removeAll(l.T.(*testing.T), filepath.Join(l.Home, ".loopx", "authority", "sqlite-v0"))
-	runOn(l.In(filepath.Dir(l.stateFile(0))), "restore", backup, "--yes").OK(l.T)
+	l.In(filepath.Dir(l.stateFile(0))).RunCLI("restore", backup, "--yes").OK(l.T)
 }
 
 func TestMissingManifestIsExplained(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(3, "manifest verify", "never migrated")
-	l.expectOutput(0, moveToSQLite)
+	l.RunCLI("manifest verify").Want(t, 3).WantMatch(t, "never migrated")
+	l.RunCLI(moveToSQLite).OK(t)
 	path := l.leaves(1, "manifest.json")[0]
 	manifest := contentOf(t, path)
 
 	removeAll(t, path)
-	l.expectOutput(3, "manifest verify", "the manifest of migration mig-[0-9a-f]+ was deleted")
+	l.RunCLI("manifest verify").Want(t, 3).WantMatch(t, "the manifest of migration mig-[0-9a-f]+ was deleted")
 
 	writeFile(t, path, manifest)
 	l.loseStoreAndRestore()
 	for _, command := range []string{"manifest verify", "manifest export", "report --to " + t.TempDir()} {
-		l.expectOutput(3, command, "the restore of 2.* closed that of migration mig-", "manifest_missing")
+		l.RunCLI(command).Want(t, 3).
+			WantMatch(t, "the restore of 2.* closed that of migration mig-", "manifest_missing")
 	}
 }
 
@@ -187,21 +189,21 @@ func TestManifestVerifyAfterATrialDatabaseWasDropped(t *testing.T) {
 	l.Host = l.With("LOOPX_MIGRATE_POSTGRES="+url, "LOOPX_MIGRATE_TENANT=trial")
 	dropped := l
 	dropped.Host = l.With("LOOPX_MIGRATE_POSTGRES=" + db.Cluster.URL("dropped", pgtest.Admin))
-	l.expectOutput(0, "pg install --yes")
-	l.expectOutput(0, "cutover --to postgres --writers-stopped --handoff-mode soft_claim --max-stall 5m --yes"+
-		" --accept rehearsal_missing --accept needs_service_runtime --owner me --reason trial")
+	l.RunCLI("pg install --yes").OK(t)
+	l.RunCLI("cutover --to postgres --writers-stopped --handoff-mode soft_claim --max-stall 5m --yes" +
+		" --accept rehearsal_missing --accept needs_service_runtime --owner me --reason trial").OK(t)
 	const hint = "ignore this if you have dropped it"
-	if got := runOn(dropped.Host, "manifest", "verify"); got.Exit == 0 || strings.Contains(got.Unwrapped(), hint) {
+	if got := dropped.RunCLI("manifest verify"); got.Exit == 0 || strings.Contains(got.Unwrapped(), hint) {
 		t.Errorf("the Goal is still in that database:\n%s", got)
 	}
-	l.expectOutput(0, rollBackToMarkdown)
-	l.expectOutput(0, "manifest verify")
+	l.RunCLI(rollBackToMarkdown).OK(t)
+	l.RunCLI("manifest verify").OK(t)
 
-	dropped.expectOutput(7, "manifest verify", hint, "target +unknown", "archive +yes")
+	dropped.RunCLI("manifest verify").Want(t, 7).WantMatch(t, hint, "target +unknown", "archive +yes")
 	if page := dropped.reportPage(); !strings.Contains(page, "Whether the target (PostgreSQL) matches the manifest") {
 		t.Error("the page does not list the target as not checked")
 	}
 
 	removeAll(t, l.leaves(1, "retained")...)
-	dropped.expectOutput(3, "manifest verify", "the archive of the receipts .* it is gone")
+	dropped.RunCLI("manifest verify").Want(t, 3).WantMatch(t, "the archive of the receipts .* it is gone")
 }

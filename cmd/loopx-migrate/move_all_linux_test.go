@@ -29,7 +29,7 @@ func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected_Slow(t *testing.T) {
 	p.AwaitText("next safe point")
 	writeFile(t, gate, nil)
 	p.Wait().Errors().Want(t, 130, "has moved to SQLite", "1 done, 1 ready")
-	l.expectOutput(0, migrateAll+" --yes", "finish the interrupted move", "2 done")
+	l.RunCLI(migrateAll+" --yes").OK(t).WantMatch(t, "finish the interrupted move", "2 done")
 }
 
 func TestAllFitsATerminal_Slow(t *testing.T) {

@@ -28,17 +28,20 @@ func TestAllMovesTheEnclosingProjectAndNamesTheRest_Slow(t *testing.T) {
 	l.unlistedProject(2)
 	l.unlistedProject(0) // it is listed as well
 	for _, named := range []string{"--registry=" + filepath.Join(l.Home, ".loopx", "registry.global.json"), "--runtime-root=" + filepath.Join(l.Home, ".loopx")} {
-		if out := l.expectOutputIn(inside, 0, named+" status --all", "g00"); strings.Contains(out, "Not included") {
+		out := l.combinedIn(inside).RunCLI(named+" status --all").Want(t, 0, "g00").Text
+		if strings.Contains(out, "Not included") {
 			t.Errorf("%s does not limit the search:\n%s", named, out)
 		}
 	}
 	const other = `Not included\n +g02: the machine's registry does not list it\n +loopx-migrate (.*)\n`
-	out := l.expectOutputIn(inside, 0, migrateAll+" --yes", "Migrated g00", "Migrated g01", "2 Goals: 2 done", other)
+	out := l.combinedIn(inside).RunCLI(migrateAll+" --yes").OK(t).
+		WantMatch(t, "Migrated g00", "Migrated g01", "2 Goals: 2 done", other).Text
 	for _, command := range []string{"status --all", "inspect --all", "prune --all", revertAll} {
-		l.expectOutputIn(inside, 0, command, other)
+		l.combinedIn(inside).RunCLI(command).OK(t).WantMatch(t, other)
 	}
-	l.expectOutputIn(inside, 0, "export --all --yes --to backup:"+t.TempDir(), "Wrote 3 backups")
-	l.expectOutputIn(l.Home, 3, regexp.MustCompile(other).FindStringSubmatch(out)[1], "Migrate g02", "needs your answer")
+	l.combinedIn(inside).RunCLI("export --all --yes --to backup:"+t.TempDir()).OK(t).WantMatch(t, "Wrote 3 backups")
+	l.combinedIn(l.Home).RunCLI(regexp.MustCompile(other).FindStringSubmatch(out)[1]).Want(t, 3).
+		WantMatch(t, "Migrate g02", "needs your answer")
 }
 
 func TestAllLeavesTheRegistryOfAnotherMachineOrUser(t *testing.T) {
@@ -51,13 +54,15 @@ func TestAllLeavesTheRegistryOfAnotherMachineOrUser(t *testing.T) {
 	}
 	clone := filepath.Join(l.Home, "clone")
 	writeFile(t, filepath.Join(clone, ".loopx", "registry.json"), text)
-	l.expectOutputIn(clone, 0, migrateAll, "1 Goal: 1 ready", "g01: this project's registry has the paths of another machine")
+	l.combinedIn(clone).RunCLI(migrateAll).OK(t).
+		WantMatch(t, "1 Goal: 1 ready", "g01: this project's registry has the paths of another machine")
 
 	if os.Geteuid() == 0 { // only root can give a file away
 		if err := os.Chown(registry, 4242, 4242); err != nil {
 			t.Fatal(err)
 		}
-		l.expectOutputIn(filepath.Dir(registry), 0, migrateAll, "1 Goal: 1 ready", "it belongs to another user")
+		l.combinedIn(filepath.Dir(registry)).RunCLI(migrateAll).OK(t).
+			WantMatch(t, "1 Goal: 1 ready", "it belongs to another user")
 	}
 }
 
@@ -71,5 +76,6 @@ func TestADeletedProjectDoesNotHideTheCutover(t *testing.T) {
 	if screen, exit, _ := l.withLoopX2(""); exit != 6 || !strings.Contains(screen, "loopx-migrate cutover --all --to sqlite") {
 		t.Errorf("want exit 6 and cutover --all, got %d:\n%s", exit, screen)
 	}
-	l.expectOutput(3, migrateAll+" --yes", "2 done, 1 blocked", `\n +loopx retire-global-goal --goal-id=g00 --execute\n`)
+	l.RunCLI(migrateAll+" --yes").Want(t, 3).
+		WantMatch(t, "2 done, 1 blocked", `\n +loopx retire-global-goal --goal-id=g00 --execute\n`)
 }

@@ -7,14 +7,15 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
-// expectOutputIn is expectOutput in a working directory, with both streams in the order of a terminal. It returns the output.
-func (l manyGoals) expectOutputIn(folder string, exit int, command string, patterns ...string) string {
-	l.T.Helper()
-	return l.In(folder).Shell("loopx-migrate "+screen.Shell(strings.Fields(command))).Want(l.T, exit).WantMatch(l.T, patterns...).Text
+// combinedIn is In with both streams in the order of a terminal, for patterns about a screen's first or last line.
+func (l manyGoals) combinedIn(folder string) clitest.Host {
+	host := l.In(folder)
+	host.CombineOutput = true
+	return host
 }
 
 // subfolder gives Goal i a project registry, and returns a folder deep in that project.
@@ -30,14 +31,16 @@ func (l manyGoals) subfolder(i int, id string) string {
 func TestBareCommandListsGoals(t *testing.T) {
 	t.Parallel()
 	empty := newEmptyHome(t)
-	empty.expectOutputIn(empty.Home, 0, "", "No LoopX Goal was found", `next:\n  loopx-migrate demo\n$`)
-	empty.expectOutputIn(empty.Home, 2, "--output json", "command_required")
+	empty.combinedIn(empty.Home).RunCLI("").OK(t).
+		WantMatch(t, "No LoopX Goal was found", `next:\n  loopx-migrate demo\n$`)
+	empty.combinedIn(empty.Home).RunCLI("--output json").Want(t, 2, "command_required")
 
 	l := newManyGoals(t, 3)
 	inside := l.subfolder(1, "g01")
 	before := fixture.TreeHash(t, l.Home)
-	l.expectOutputIn(l.Home, 0, "", `g00 +Markdown files +yes`, "3 Goals")
-	if out := l.expectOutputIn(inside, 0, "", "Goals of ~/project1/.loopx/registry.json", "1 Goal"); strings.Contains(out, "g00") {
+	l.combinedIn(l.Home).RunCLI("").OK(t).WantMatch(t, `g00 +Markdown files +yes`, "3 Goals")
+	out := l.combinedIn(inside).RunCLI("").OK(t).WantMatch(t, "Goals of ~/project1/.loopx/registry.json", "1 Goal").Text
+	if strings.Contains(out, "g00") {
 		t.Errorf("a project lists another one's Goal:\n%s", out)
 	}
 	fixture.Unchanged(t, l.Home, before)
@@ -47,29 +50,30 @@ func TestProjectIsFoundFromASubfolder(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 3)
 	inside := l.subfolder(1, "g01")
-	l.expectOutputIn(inside, 0, "status", "^LIVE", "agents can work on g01")
-	l.expectOutputIn(inside, 0, "status --goal-id g02", "agents can work on g02")
-	l.expectOutputIn(inside, 0, "status --all", "3 Goals")
-	l.expectOutputIn(l.Home, 2, "status", "there are 3 Goals")
+	l.combinedIn(inside).RunCLI("status").OK(t).WantMatch(t, "^LIVE", "agents can work on g01")
+	l.combinedIn(inside).RunCLI("status --goal-id g02").OK(t).WantMatch(t, "agents can work on g02")
+	l.combinedIn(inside).RunCLI("status --all").OK(t).WantMatch(t, "3 Goals")
+	l.combinedIn(l.Home).RunCLI("status").Want(t, 2).WantMatch(t, "there are 3 Goals")
 
 	if os.Geteuid() == 0 { // only root can give a file away
 		if err := os.Chown(filepath.Join(inside, "..", "..", ".loopx", "registry.json"), 4242, 4242); err != nil {
 			t.Fatal(err)
 		}
-		l.expectOutputIn(inside, 2, "status", "there are 3 Goals")
+		l.combinedIn(inside).RunCLI("status").Want(t, 2).WantMatch(t, "there are 3 Goals")
 	}
 
 	// Where LoopX's rules name one Goal, they stand.
 	one := newManyGoals(t, 1)
 	one.write(1, "legacy", "Unregistered on this machine")
 	inside = one.subfolder(1, "g01")
-	one.expectOutputIn(inside, 0, "status", "^Using the Goal g00 of ~/.loopx/registry.global.json", "agents can work on g00")
-	one.expectOutputIn(inside, 0, "status --goal-id g01", "agents can work on g01")
+	one.combinedIn(inside).RunCLI("status").OK(t).
+		WantMatch(t, "^Using the Goal g00 of ~/.loopx/registry.global.json", "agents can work on g00")
+	one.combinedIn(inside).RunCLI("status --goal-id g01").OK(t).WantMatch(t, "agents can work on g01")
 
 	if err := os.Remove(filepath.Join(one.Home, ".loopx", "registry.global.json")); err != nil {
 		t.Fatal(err)
 	}
-	one.expectOutputIn(inside, 0, "goals", "g01")
+	one.combinedIn(inside).RunCLI("goals").Want(t, 0, "g01")
 }
 
 func TestAdviceNeverAttests(t *testing.T) {
@@ -82,11 +86,13 @@ func TestAdviceNeverAttests(t *testing.T) {
 		"cutover --to sqlite --writers-stopped --details":            "cutover --to sqlite --writers-stopped --handoff-mode soft_claim",
 		"cutover --to sqlite --writers-stopped --max-stall 5m --yes": "cutover --to sqlite --writers-stopped --handoff-mode soft_claim --max-stall 5m --yes",
 	} {
-		l.expectOutputIn(l.Home, 3, command, "\n  loopx-migrate "+want+"\n$")
+		l.combinedIn(l.Home).RunCLI(command).Want(t, 3).WantMatch(t, "\n  loopx-migrate "+want+"\n$")
 	}
-	if out := l.expectOutputIn(l.Home, 0, "status", "agents can work"); strings.Contains(out, "--writers-stopped") {
+	out := l.combinedIn(l.Home).RunCLI("status").OK(t).WantMatch(t, "agents can work").Text
+	if strings.Contains(out, "--writers-stopped") {
 		t.Errorf("status attests for the user:\n%s", out)
 	}
 	// A program is told every flag, beside what a person must do first.
-	l.expectOutputIn(l.Home, 3, "cutover --to sqlite --output json", answer.Schema, `"--writers-stopped"`, `"need": "stop every writer`)
+	l.combinedIn(l.Home).RunCLI("cutover --to sqlite --output json").Want(t, 3).
+		WantMatch(t, answer.Schema, `"--writers-stopped"`, `"need": "stop every writer`)
 }

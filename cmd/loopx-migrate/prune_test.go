@@ -60,53 +60,55 @@ func TestPruneAllGivesUpRollbacksOnlyThroughTheHold_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 2)
-	l.expectOutput(0, migrateAll+" --yes")
-	l.expectOutput(0, "prune --all", "Nothing can be freed")
-	l.expectOutput(0, "prune --all --yes", "Nothing can be freed")
-	l.expectOutput(2, "prune --all --yes --accept commits_lost --reason x", "acceptance_without_hold")
-	l.expectOutput(2, "prune --all --free frozen/x", "flags_exclude")
-	l.expectOutput(0, "--goal-id g00 rollback --accept legacy_read_only_in_loopx_2_1 --owner me --reason x")
+	l.RunCLI(migrateAll + " --yes").OK(t)
+	l.RunCLI("prune --all").OK(t).WantMatch(t, "Nothing can be freed")
+	l.RunCLI("prune --all --yes").OK(t).WantMatch(t, "Nothing can be freed")
+	l.RunCLI("prune --all --yes --accept commits_lost --reason x").Want(t, 2, "acceptance_without_hold")
+	l.RunCLI("prune --all --free frozen/x").Want(t, 2, "flags_exclude")
+	l.RunCLI("--goal-id g00 rollback --accept legacy_read_only_in_loopx_2_1 --owner me --reason x").OK(t)
 
-	l.expectOutput(0, "prune --all"+givingUp, "2 migrations can no longer be rolled back")
+	l.RunCLI("prune --all"+givingUp).OK(t).WantMatch(t, "2 migrations can no longer be rolled back")
 	originals := l.leaves(2, "frozen/*/files.json")
-	l.expectOutput(0, "--goal-id g00 manifest verify", `source +1\.\.1 +0 +yes`)
+	l.RunCLI("--goal-id g00 manifest verify").OK(t).WantMatch(t, `source +1\.\.1 +0 +yes`)
 	removeAll(t, originals...) // as release 0.4.0 did
-	l.expectOutput(0, "--goal-id g00 manifest verify", "source +pruned")
-	l.expectOutput(0, "--goal-id g00 manifest export", `"hold":"rollback_given_up"[^}]*"reason":"finished"`, `"command":"prune"`)
-	l.expectOutput(0, "--goal-id g00 status --output json", `"position_id": "migrated"`, `"agents_can_work": "yes"`, `"shell": "[^"]* status"`)
-	l.expectOutput(3, "--goal-id g00 rollback", "a rollback of this migration impossible")
-	l.expectOutput(0, revertAll+" --yes", "2 skipped")
-	l.expectOutput(0, "--goal-id g00 "+moveToJournal, "Migrated")
+	l.RunCLI("--goal-id g00 manifest verify").OK(t).WantMatch(t, "source +pruned")
+	l.RunCLI("--goal-id g00 manifest export").OK(t).
+		WantMatch(t, `"hold":"rollback_given_up"[^}]*"reason":"finished"`, `"command":"prune"`)
+	l.RunCLI("--goal-id g00 status --output json").OK(t).
+		WantMatch(t, `"position_id": "migrated"`, `"agents_can_work": "yes"`, `"shell": "[^"]* status"`)
+	l.RunCLI("--goal-id g00 rollback").Want(t, 3).WantMatch(t, "a rollback of this migration impossible")
+	l.RunCLI(revertAll+" --yes").OK(t).WantMatch(t, "2 skipped")
+	l.RunCLI("--goal-id g00 "+moveToJournal).Want(t, 0, "Migrated")
 }
 
 func TestPruneKeepsWhatItCannotVerify(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, moveToSQLite)
+	l.RunCLI(moveToSQLite).OK(t)
 	state := contentOf(t, l.stateFile(0))
 	l.write(0, "legacy", "Ship it", "Typed after the migration")
-	l.expectOutput(0, "prune --output json"+givingUp, "Nothing can be freed", "a rollback may solve")
+	l.RunCLI("prune --output json"+givingUp).OK(t).WantMatch(t, "Nothing can be freed", "a rollback may solve")
 	writeFile(t, l.stateFile(0), state)
 
-	l.expectOutput(0, moveToJournal)
+	l.RunCLI(moveToJournal).OK(t)
 	retired := l.leaves(1, "retired/*/*.sqlite")[0]
 	name := "retired/" + filepath.Base(filepath.Dir(retired))
-	l.expectOutput(3, "prune --yes --free "+name, "rollback_given_up", "prune --free "+name+" --accept")
+	l.RunCLI("prune --yes --free "+name).Want(t, 3).WantMatch(t, "rollback_given_up", "prune --free "+name+" --accept")
 	journals, _ := filepath.Glob(filepath.Join(l.Home, ".loopx", "authority", "file-v0", "authority-store-*.json"))
 	journal := contentOf(t, journals[0])
 	writeFile(t, journals[0], []byte(strings.Replace(string(journal), "Ship it", "Sink it", 1)))
-	if got := runOn(l.Host, strings.Fields("prune --free "+name+givingUp)...); got.Exit == 0 {
+	if got := l.RunCLI("prune --free " + name + givingUp); got.Exit == 0 {
 		t.Fatalf("a damaged authority lets its source go:\n%s", got.Stdout)
 	}
 	l.leaves(1, "retired/*/*.sqlite")
 	writeFile(t, journals[0], journal)
 
 	removeAll(t, retired) // by hand: the migration can still be finished
-	l.expectOutput(3, "manifest verify", "it is gone")
-	l.expectOutput(0, "prune"+givingUp, "1 migration can no longer be rolled back")
-	l.expectOutput(0, "manifest verify")
-	l.expectOutput(0, "status", "Nothing has to be done")
+	l.RunCLI("manifest verify").Want(t, 3).WantMatch(t, "it is gone")
+	l.RunCLI("prune"+givingUp).OK(t).WantMatch(t, "1 migration can no longer be rolled back")
+	l.RunCLI("manifest verify").OK(t)
+	l.RunCLI("status").OK(t).WantMatch(t, "Nothing has to be done")
 }
 
 // A kill after the record leaves the files and no outcome.
@@ -114,20 +116,21 @@ func TestPruneContinuesAfterAKill_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, moveToSQLite)
-	l.expectOutput(0, moveToJournal)
+	l.RunCLI(moveToSQLite).OK(t)
+	l.RunCLI(moveToJournal).OK(t)
 	original, outcomes := l.leaves(1, "retired/*/*.sqlite")[0], l.left("outcomes")[0]
 	text := contentOf(t, original)
-	preview := runOn(l.Host, strings.Fields("prune --accept rollback_given_up --owner me --reason done --free retired/"+filepath.Base(filepath.Dir(original)))...)
+	preview := l.RunCLI("prune --accept rollback_given_up --owner me --reason done",
+		"--free", "retired/"+filepath.Base(filepath.Dir(original)))
 	command := regexp.MustCompile(`prune --free .* --execute`).FindString(preview.Stdout)
-	l.expectOutput(0, command, "Freed .* The migration is final")
+	l.RunCLI(command).OK(t).WantMatch(t, "Freed .* The migration is final")
 	for steps, again := range []string{command, "prune --all --yes"} {
 		removeAll(t, outcomes)
 		writeFile(t, original, text)
-		l.expectOutput(3, "rollback", "a rollback of this migration impossible")
-		l.expectOutput(0, again, "Freed [1-9]")
+		l.RunCLI("rollback").Want(t, 3).WantMatch(t, "a rollback of this migration impossible")
+		l.RunCLI(again).OK(t).WantMatch(t, "Freed [1-9]")
 		l.leaves(0, "retired/*")
-		l.expectOutput(0, "manifest verify --output json", fmt.Sprintf(`"steps_proved": %d`, 2+steps))
+		l.RunCLI("manifest verify --output json").OK(t).WantMatch(t, fmt.Sprintf(`"steps_proved": %d`, 2+steps))
 	}
 }
 
@@ -136,40 +139,40 @@ func TestPruneCallsNothingDangerousThatIsNot_Slow(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	for _, command := range []string{"freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes", "import --yes"} {
-		l.expectOutput(0, command)
+		l.RunCLI(command).OK(t)
 	}
-	l.expectOutput(0, "prune --yes", "Nothing can be freed", "its migration is open")
-	l.expectOutput(0, "abort --yes")
+	l.RunCLI("prune --yes").OK(t).WantMatch(t, "Nothing can be freed", "its migration is open")
+	l.RunCLI("abort --yes").OK(t)
 	before := fixture.TreeHash(t, l.Home)
-	l.expectOutput(0, "prune --yes", "can be freed") // as in the releases
+	l.RunCLI("prune --yes").OK(t).WantMatch(t, "can be freed") // as in the releases
 	fixture.Unchanged(t, l.Home, before)
-	l.expectOutput(0, "prune --all --yes", "Freed [1-9]")
-	l.expectOutput(0, "manifest verify", "target +pruned")
+	l.RunCLI("prune --all --yes").OK(t).WantMatch(t, "Freed [1-9]")
+	l.RunCLI("manifest verify").OK(t).WantMatch(t, "target +pruned")
 
 	for _, command := range []string{moveToSQLite, revertAll + " --yes", moveToSQLite, "import --to file --yes", "abort --yes", "prune --all --yes"} {
-		l.expectOutput(0, command)
+		l.RunCLI(command).OK(t)
 	}
 	l.leaves(1, "staging/*/return/files.json")
 	l.leaves(0, "quarantine/*/*")
 	l.leaves(1, "retained/*/*")
 	l.leaves(1, "frozen/*/before-rollback-*")
-	if got := runOn(l.Host, "prune"); strings.Count(got.Stdout, "kept") != 1 {
+	if got := l.RunCLI("prune"); strings.Count(got.Stdout, "kept") != 1 {
 		t.Errorf("more is kept than the rollback needs:\n%s", got.Stdout)
 	}
-	l.expectOutput(0, revertAll+" --accept receipts_not_replayable --yes", "1 done")
+	l.RunCLI(revertAll+" --accept receipts_not_replayable --yes").OK(t).WantMatch(t, "1 done")
 }
 
 func TestADeletedProjectGetsARemedy(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 2)
-	l.expectOutput(0, "--goal-id g00 "+moveToSQLite)
+	l.RunCLI("--goal-id g00 " + moveToSQLite).OK(t)
 	removeAll(t, filepath.Dir(l.stateFile(0)), filepath.Dir(l.stateFile(1)))
 	const remedy = `loopx\s+retire-global-goal\s+--goal-id\s+`
-	l.expectOutput(0, "--goal-id g00 status", "project folder is gone", remedy+"g00")
-	l.expectOutput(6, "--goal-id g01 status", `project\s+folder\s+is\s+gone`, remedy+"g01")
-	l.expectOutput(3, "--goal-id g01 inspect", "retire-global-goal")
-	l.expectOutput(0, "prune --all"+givingUp, "Freed 0 B")
+	l.RunCLI("--goal-id g00 status").OK(t).WantMatch(t, "project folder is gone", remedy+"g00")
+	l.RunCLI("--goal-id g01 status").Want(t, 6).WantMatch(t, `project\s+folder\s+is\s+gone`, remedy+"g01")
+	l.RunCLI("--goal-id g01 inspect").Want(t, 3, "retire-global-goal")
+	l.RunCLI("prune --all"+givingUp).OK(t).WantMatch(t, "Freed 0 B")
 	l.leaves(1, "frozen/*/files.json")
 }
 
@@ -180,7 +183,8 @@ func TestPruneAfterAHandOverAndARestore_Slow(t *testing.T) {
 	writeFile(t, filepath.Join(home, "project", "loopx.tar.gz"), backuptest.State)
 	run := func(command string) (leftovers []struct{ Name, Needed string }) {
 		t.Helper()
-		r := runOn(clitest.Host{T: t, Home: home, Dir: filepath.Join(home, "project")}, strings.Fields("--output json --loopx none "+command)...)
+		user := clitest.Host{T: t, Home: home, Dir: filepath.Join(home, "project")}
+		r := user.RunCLI("--output json --loopx none " + command)
 		var answer struct {
 			Facts struct {
 				Leftovers []struct{ Name, Needed string }
@@ -214,11 +218,11 @@ func TestManifestVerifyDoesNotTakeAMissingStoreForDamage(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, moveToSQLite)
-	l.expectOutput(0, moveToJournal)
+	l.RunCLI(moveToSQLite).OK(t)
+	l.RunCLI(moveToJournal).OK(t)
 	removeAll(t, l.leaves(1, "retired/*/*.sqlite")[0])
 
-	l.expectOutput(3, "manifest verify", "it is gone")
+	l.RunCLI("manifest verify").Want(t, 3).WantMatch(t, "it is gone")
 
 	l.leaves(0, "damaged")
 }

@@ -106,5 +106,5 @@ func TestPrivateServerIgnoresTheUsersSettings_Slow(t *testing.T) {
 		"PGSSLCERTMODE=require", "PGSSLNEGOTIATION=direct", "PGMINPROTOCOLVERSION=3.2", "PGTZ=Nowhere", "PGCLIENTENCODING=auto")
 	b := fixture.NewBakery(t, fixture.BakeryState)
 
-	runOn(user, "--registry", b.Registry, "rehearse", "--arms=sqlite,postgresql", "--operations=1").Want(t, 0)
+	user.RunCLI("--registry", b.Registry, "rehearse", "--arms=sqlite,postgresql", "--operations=1").Want(t, 0)
 }

@@ -8,33 +8,34 @@ import (
 func TestRollbackOfAnUnfinishedMoveAbortsOnlyAfterAsking(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, "freeze --to sqlite --yes"+noQuestions)
-	l.expectOutput(3, "rollback --yes", "has not moved", `loses nothing:\n  loopx-migrate abort\n$`)
+	l.RunCLI("freeze --to sqlite --yes" + noQuestions).OK(t)
+	l.RunCLI("rollback --yes").Want(t, 3).WantMatch(t, "has not moved", `loses nothing:\n  loopx-migrate abort\n$`)
 	l.atTerminal("rollback --confirm").typeAfter("Abort the move of g00", "").typeAfter("[y/N]", "n\n").expectExit(3, "not_confirmed")
-	l.expectOutput(6, "status", "FROZEN")
+	l.RunCLI("status").Want(t, 6, "FROZEN")
 	l.atTerminal("rollback --confirm").typeAfter("[y/N]", "y\n").expectExit(0, "Aborted the migration")
 }
 
 func TestRollbackUndoesOnlyAMigrationSinceTheGivenTime(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, "cutover --to sqlite --yes"+noQuestions)
-	l.expectOutput(0, "cutover --to file --yes")
+	l.RunCLI("cutover --to sqlite --yes" + noQuestions).OK(t)
+	l.RunCLI("cutover --to file --yes").OK(t)
 	afterwards := time.Now().Add(time.Minute).Format(time.RFC3339)
-	l.expectOutput(3, "rollback --yes --since "+afterwards, "before --since", "wrong_phase")
-	l.expectOutput(0, "rollback --yes --since 1h", `Undoes +the migration of \d{4}-`, "Rolled g00 back to SQLite")
+	l.RunCLI("rollback --yes --since "+afterwards).Want(t, 3).WantMatch(t, "before --since", "wrong_phase")
+	l.RunCLI("rollback --yes --since 1h").OK(t).
+		WantMatch(t, `Undoes +the migration of \d{4}-`, "Rolled g00 back to SQLite")
 }
 
 func TestARepeatedRollbackKeepsSince(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	l.expectOutput(0, "cutover --to sqlite --yes"+noQuestions)
-	l.expectOutput(3, "rollback --yes --since 1h", `loopx-migrate rollback --accept .* --since=1h`)
+	l.RunCLI("cutover --to sqlite --yes" + noQuestions).OK(t)
+	l.RunCLI("rollback --yes --since 1h").Want(t, 3).WantMatch(t, `loopx-migrate rollback --accept .* --since=1h`)
 }
 
 func TestAGuessedGoalIsOnlyPreviewed(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 2)
-	l.expectOutput(3, "rollback --yes --goal-id g000", `--goal-id=g00 rollback\n$`)
-	l.expectOutput(2, "rollback --yes", `--goal-id=g01 rollback\n$`)
+	l.RunCLI("rollback --yes --goal-id g000").Want(t, 3).WantMatch(t, `--goal-id=g00 rollback\n$`)
+	l.RunCLI("rollback --yes").Want(t, 2).WantMatch(t, `--goal-id=g01 rollback\n$`)
 }

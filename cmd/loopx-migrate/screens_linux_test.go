@@ -124,7 +124,7 @@ func TestScreensAreShortAndPlain_Slow(t *testing.T) {
 		l.screen(command)
 	}
 	l.atTerminal("prune --confirm").typeAfter("Give up the rollback?", "\n").expectExit(3, "not_confirmed")
-	l.expectOutput(0, "prune", "a rollback needs it")
+	l.RunCLI("prune").OK(t).WantMatch(t, "a rollback needs it")
 	l.atTerminal("prune --confirm").typeAfter("Give up the rollback?", "y\n").typeAfter("now?", "y\n").expectExit(0, "can no longer be rolled back")
 }
 
@@ -135,5 +135,5 @@ func TestPgInstallShowsSQLOnlyWithDetails(t *testing.T) {
 	if text := l.screen(command); strings.Count(text, "\n") > 20 || !regexp.MustCompile(`Runtime roles +agents`).MatchString(text) {
 		t.Errorf("the preview:\n%s", text)
 	}
-	l.expectOutput(0, command+" --details", "CREATE TABLE")
+	l.RunCLI(command+" --details").OK(t).WantMatch(t, "CREATE TABLE")
 }

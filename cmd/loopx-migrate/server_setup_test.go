@@ -23,7 +23,7 @@ func TestAMoveSaysWhatTheServerAndTheHookLack_Slow(t *testing.T) {
 	db.Restart(t, "full_page_writes = off")
 	says := func(exit int, command string, has, lacks []string, more ...string) {
 		t.Helper()
-		got := runOn(l.With(append(more, "LOOPX_MIGRATE_POSTGRES="+db.URL(role, 0))...), strings.Fields(command)...)
+		got := l.With(append(more, "LOOPX_MIGRATE_POSTGRES="+db.URL(role, 0))...).RunCLI(command)
 		text := got.Stdout + got.Stderr
 		for _, want := range has {
 			if got.Exit != exit || !strings.Contains(text, want) {
@@ -56,8 +56,8 @@ func TestAMoveSaysWhatTheServerAndTheHookLack_Slow(t *testing.T) {
 func TestThePrintedUnitHasTheEffectiveURL(t *testing.T) {
 	t.Parallel()
 	l := newManyGoals(t, 1)
-	got := runOn(l.With("LOOPX_MIGRATE_POSTGRES=postgres://ann:hunter2@/shop", "PGHOST=127.0.0.1", "PGSSLMODE=verify-full"),
-		"gateway", "--print-unit", "--socket=/run/gateway.sock")
+	user := l.With("LOOPX_MIGRATE_POSTGRES=postgres://ann:hunter2@/shop", "PGHOST=127.0.0.1", "PGSSLMODE=verify-full")
+	got := user.RunCLI("gateway --print-unit --socket=/run/gateway.sock")
 	if !strings.Contains(got.Stdout, "postgres://ann@/shop?host=127.0.0.1&sslmode=verify-full") || strings.Contains(got.Stdout, "hunter2") {
 		t.Errorf("%s%s", got.Stdout, got.Stderr)
 	}
@@ -76,7 +76,7 @@ func TestAListWaitsOnceForItsServer_Slow(t *testing.T) {
 	}}
 	url := db.URL(pgtest.Admin, network.Start(t, db.Cluster))
 	run := func(url, command string) clitest.Result {
-		return runOn(l.With("LOOPX_MIGRATE_POSTGRES="+url), strings.Fields(command)...)
+		return l.With("LOOPX_MIGRATE_POSTGRES=" + url).RunCLI(command)
 	}
 	for _, command := range []string{"pg install --yes", "cutover --all --to postgres --tenant shop --max-stall 5m --writers-stopped " +
 		"--handoff-mode soft_claim --accept needs_service_runtime --accept rehearsal_missing --reason test --yes"} {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -54,7 +55,10 @@ func (m serverUser) address(db *pgtest.Database) string {
 }
 
 func (m serverUser) ask(command string) clitest.Result {
-	return m.RunJSON("sh", "-c", "loopx-migrate --output json "+command)
+	m.T.Helper()
+	r := m.RunCLI("--output json " + command)
+	require.NotNil(m.T, r.Fields, "want a JSON object\n%s", r)
+	return r
 }
 
 func (m serverUser) own(t *testing.T, db *pgtest.Database) *pgtest.Database {

@@ -59,7 +59,7 @@ func TestProjectIsFoundThroughALinkThatLeadsOutOfIt(t *testing.T) {
 	l.In(inside).Expect("cd data && loopx-migrate status", 0, "agents can work on g01")
 	l.In(disk).Expect("loopx-migrate status", 2, "goal_id_required")
 	stale := l.In(disk).With("PWD=" + inside) // as a program leaves it that changes the folder without a shell
-	stale.Run("loopx-migrate", "status").Want(t, 2, "goal_id_required")
+	stale.RunCLI("status").Want(t, 2, "goal_id_required")
 
 	require.NoError(t, os.Symlink(l.subfolder(2, "g02"), filepath.Join(inside, "other")))
 	l.In(inside).Expect("cd other && loopx-migrate status", 0, "agents can work on g02")
