@@ -52,11 +52,11 @@ func (d direction) recordPromotion() error {
 // verifyAndFinish is step 11. It reads both histories in full, because only the newest commits were
 // verified during the downtime, and marks the migration or rollback as finished.
 func (d direction) verifyAndFinish(ctx context.Context) error {
+	if records.IsPromotionFinished(d.run.m) && d.run.m.Rollback == nil {
+		return nil // step 10 has finished a superseded promotion
+	}
 	if d.rollback {
 		return d.finishRollback(ctx)
-	}
-	if records.IsPromotionFinished(d.run.m) {
-		return nil
 	}
 	if err := d.verifyPublishedTarget(ctx); err != nil {
 		return d.freezeAfterMismatch(ctx, err)

@@ -320,6 +320,9 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 		if err := run.checkNotUnfrozenByAbort(ctx); err != nil {
 			return run, err
 		}
+		if err := run.checkNoThirdStoreIsLive(seen); err != nil {
+			return run, err
+		}
 		run.resumedAt = op.f.Now()
 		return run, run.prepareAndLock(ctx, c)
 	}

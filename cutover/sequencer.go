@@ -277,7 +277,7 @@ func (r *run) runStepsThrough(ctx context.Context, lastStep string) error {
 // completedStage returns how far the steps have come, from the manifest's phase and the selector.
 // Steps after that stage may be partly done; each one detects that itself.
 func (r *run) completedStage(ctx context.Context) position.Reached {
-	if r.direction().selectorNamesNewStore(ctx) {
+	if r.direction().wasPublished(ctx) {
 		return position.ReachedExchanged
 	}
 	stages := map[manifest.Phase]position.Reached{
@@ -288,6 +288,13 @@ func (r *run) completedStage(ctx context.Context) position.Reached {
 		manifest.PhaseExported:     position.ReachedProved,
 	}
 	return stages[r.m.Phase]
+}
+
+// wasPublished reports whether the new store was published, and so may have taken commits. A promotion counts
+// even if the selector has since been lost or replaced.
+func (d direction) wasPublished(ctx context.Context) bool {
+	return records.PromotionAwaitsVerification(d.run.m) || d.selectorNamesNewStore(ctx) ||
+		d.run.f.hasUnrecordedPromotion(ctx, d.run.m)
 }
 
 // selectorNamesNewStore reports whether the selector leads LoopX to the new store. In a rollback, a missing
@@ -343,7 +350,7 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 		}
 		return r.direction().verifyAndFinish(ctx)
 	}
-	if r.m.Intent == nil || r.direction().selectorNamesNewStore(context.WithoutCancel(ctx)) {
+	if r.m.Intent == nil || r.direction().wasPublished(context.WithoutCancel(ctx)) {
 		return err // already undone, or published and therefore too late to undo
 	}
 	return r.undoAndExplain(ctx, err)

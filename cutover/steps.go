@@ -397,6 +397,9 @@ func (d direction) retireOldStore(ctx context.Context) error {
 // publishSelector is step 9. It publishes the selector that leads LoopX to the new store, after
 // which a failure no longer undoes the steps automatically.
 func (d direction) publishSelector(ctx context.Context) error {
+	if isSuperseded, err := d.isPromotionSuperseded(ctx); err != nil || isSuperseded {
+		return err // step 10 reports what has taken the target's place
+	}
 	if err := d.checkNoOtherWriter(ctx); err != nil {
 		return err
 	}

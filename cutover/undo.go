@@ -40,7 +40,7 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err erro
 	// Never overwrite a selector that another program wrote. A missing or unreadable selector names no
 	// third store, so it may be replaced once the old store is verified.
 	isOwn := isFrozenByMigration(v, r.m) || d.selectorNamesOldStore(v) || sourcePublished
-	if !isOwn && (v.State == fence.SelectorSelection || v.State == fence.SelectorFrozen) {
+	if !isOwn && !isSelectorLost(v) {
 		return selectorChangedError(v)
 	}
 	bounded := r.timer.contextForUndo(ctx)
@@ -268,7 +268,7 @@ func (r *run) undoWasInterrupted(ctx context.Context) bool {
 	}
 	v := fence.ReadSelector(r.f.Place)
 	d := r.direction()
-	return frozenPhases[r.m.Phase] && !d.selectorNamesNewStore(ctx) && d.selectorNamesOldStore(v)
+	return frozenPhases[r.m.Phase] && !d.wasPublished(ctx) && d.selectorNamesOldStore(v)
 }
 
 // selectorNamesOldStore reports whether the selector leads LoopX to the old store.
@@ -311,9 +311,7 @@ func (r *run) performAbort(ctx context.Context) error {
 		r.addMissingFreezeToManifest(v) // the manifest may predate the freeze
 	}
 	d := r.direction()
-	namesThirdStore := v.State == fence.SelectorSelection &&
-		!selectorNamesTarget(v, r.m) && !isOriginalSelector(v, r.m) && !d.selectorNamesOldStore(v)
-	if r.m.Fence != nil && namesThirdStore {
+	if d.selectorNamesThirdStore(v) {
 		// A third store is the authority: close the manifest and touch no store.
 		r.m.Phase = manifest.PhaseAborted
 		r.m.Previous = ""
@@ -379,12 +377,13 @@ func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) 
 	bound := m.Target.Cursor
 	lost := false
 	switch back := m.Rollback; {
-	case f.isRefrozenAfterPromotion(m):
+	case f.isRefrozenAfterPromotion(m), f.hasUnrecordedPromotion(ctx, m):
 	case back != nil && f.newRun(manifest.Snapshot{Manifest: m}, Request{}).direction().selectorNamesNewStore(ctx):
 		end, bound = side.Source, back.RolledBackFrom.Cursor
 		// An interrupted abort may have set the store aside itself.
 		lost = m.Intent == nil || m.Intent.Command != CommandAbort
-	case back != nil && !back.RestoredAt.IsZero() && m.Phase == manifest.PhaseExported:
+	case back != nil && !back.RestoredAt.IsZero() && m.Phase == manifest.PhaseExported,
+		back != nil && f.hasUnrecordedRollback(ctx, m):
 		end, bound = side.Source, back.RolledBackFrom.Cursor
 	default:
 		return "", nil
