@@ -278,3 +278,30 @@ func TestRollbackIntoPostgreSQLIsFrozenWhenTheFullComparisonDiffers(t *testing.T
 	r.requireSelectorState(fence.SelectorFrozen)
 	assert.Equal(t, "export_differs", r.requireSoleIncident().Code, "wrong incident")
 }
+
+func TestCutoverDoesNotFreezeWhenTheJournalsFolderGetsAnotherIdentity(t *testing.T) {
+	t.Parallel()
+	r := newTinyRigAfterCutover(t)
+	commits := r.listCommits(authority.KindSQLite)
+	identityFile := r.flow.Place.StoreIdentity()
+	r.asSoonAs(r.hasBegun(cutover.CommandCutover), func() { writeFile(t, identityFile, []byte(anotherFileIdentity)) })
+
+	_, err := r.tryRun(cutoverTo(authority.KindFile))
+
+	require.Error(t, err, "the cutover succeeded")
+	r.assertUndoneCommands("cutover " + string(authority.ReasonForeignStore))
+	r.requireFileText(identityFile, anotherFileIdentity)
+	r.requireWritableWith(authority.KindSQLite, commits)
+}
+
+func TestImportRefusesAFrozenSourceThatIsWrittenAfterThePlan(t *testing.T) {
+	t.Parallel()
+	r := newTinyRig(t)
+	r.run(freezeToSQLite())
+	r.asSoonAs(r.hasBegun(cutover.CommandImport), func() { r.commitIgnoringFence(r.flow.Place.Journal()) })
+
+	r.requireRefusal(cutover.Request{Command: cutover.CommandImport}, hold.KindUnproved, "source_moved_while_frozen")
+
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireReceipt(authority.KindFile, "rogue-1")
+}

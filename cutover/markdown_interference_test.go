@@ -162,3 +162,28 @@ func TestResumedRollbackIsUndoneWhenTheTargetTookACommit(t *testing.T) {
 
 	r.requireWritableWith(authority.KindSQLite, commits)
 }
+
+func TestCutoverDoesNotFreezeWhenALeaseIsTakenAfterThePlan(t *testing.T) {
+	t.Parallel()
+	r := newMarkdownRig(t)
+	r.asSoonAs(r.hasBegun(cutover.CommandCutover), r.takeLease)
+
+	r.requireRefusal(cutoverMarkdown(), hold.KindRefused, "lease_active")
+
+	r.assertUndoneCommands("cutover lease_active")
+	r.requireMarkdownAuthority()
+}
+
+func TestRollbackIsUndoneWhenATodoIsTypedAfterTheMarkdownWasRendered(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newMigratedMarkdownRig(t)
+	commits := r.listCommits(authority.KindSQLite)
+	isFrozenMarkdown := func(ref side.Ref) bool { return ref.Kind == authority.KindLegacy && r.isFrozen() }
+	r.beforeFirstOpen(isFrozenMarkdown, r.typeTodo)
+
+	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "state_file_edited")
+
+	assert.Contains(t, r.readStateFile(), typedTodo, "the new Todo was lost")
+	r.requireWritableWith(authority.KindSQLite, commits)
+}

@@ -107,3 +107,16 @@ func TestResumedFreezeNoticesARewrittenDatabaseRow(t *testing.T) {
 
 	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "history_rewritten")
 }
+
+func TestLostOutcomeIsNotRebuiltForAReplacedDatabase(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRig(t)
+	firstCutover := r.previewRequest(cutoverTo(authority.KindSQLite), "first")
+	r.requireOutcome(firstCutover, hold.KindDone, "done")
+	r.run(rollbackRequest())
+	r.run(cutoverTo(authority.KindSQLite))
+	r.loseOutcome("first")
+
+	r.requireOutcome(firstCutover, hold.KindConflict, "operation_identity_mismatch")
+}

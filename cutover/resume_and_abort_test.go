@@ -3,6 +3,8 @@ package cutover_test
 import (
 	"context"
 	"os"
+	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -266,4 +268,35 @@ func TestAbortWithoutRecordNeedsTheSourceDatabase_Slow(t *testing.T) {
 	require.NoError(t, os.Rename(database+".away", database))
 	r.run(abortWithoutRecordRequest())
 	r.requireWritableWith(authority.KindSQLite, commits)
+}
+
+func TestAbortDoesNotTakeAStoreForGoneThatItCannotLookFor(t *testing.T) {
+	t.Parallel()
+	r := newTinyRig(t)
+	r.rewriteAfterPublication(authority.KindSQLite)
+	r.requireRefusal(cutoverTo(authority.KindSQLite), hold.KindUnproved, "incident")
+	quarantine := r.flow.Folder.Quarantine(r.readManifest().MigrationID)
+	require.NoError(t, os.MkdirAll(filepath.Dir(quarantine), 0o700))
+	require.NoError(t, os.Symlink(quarantine, quarantine)) // unlike permissions, a loop also stops root
+
+	_, err := r.tryDispatch(cutover.Request{Command: cutover.CommandAbort, OperationID: "abort"})
+
+	assert.ErrorIs(t, err, syscall.ELOOP, "the preview did not report the failed search")
+}
+
+func TestResumeGivesAnOlderManifestItsRecordOfOwnership(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRig(t)
+	r.addServer()
+	r.killBehindFence(requestToServer(r, cutover.CommandFreeze))
+	snapshot, err := r.flow.Folder.Load()
+	require.NoError(t, err)
+	snapshot.Manifest.Lead = nil
+	_, err = r.flow.Folder.Save(snapshot, snapshot.Manifest)
+	require.NoError(t, err)
+
+	r.run(cutover.Request{Command: cutover.CommandResume})
+
+	assert.NotNil(t, r.readManifest().Lead, "the manifest has no record of ownership")
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 )
 
@@ -43,4 +44,13 @@ func (r *rig) requireUnattendedStep(status cutover.Status) cutover.Request {
 	require.NotEqual(r.T, -1, i, "every step needs a person: %s: %s",
 		status.Position.Means(), formatNextSteps(status.Next))
 	return status.Next[i].Do
+}
+
+// newTinyRigThatLeftServer is a Goal that moved from PostgreSQL to SQLite, and took two commits there.
+func newTinyRigThatLeftServer(t *testing.T) *rig {
+	t.Helper()
+	r := newTinyRigOnServer(t)
+	r.cutoverAndRequireSQLite()
+	r.appendCommits(authority.KindSQLite, "later", 2)
+	return r
 }

@@ -105,3 +105,16 @@ func TestCutoverIsUndoneUnlessItMeetsTheStallLimit_Slow(t *testing.T) {
 	assert.Equal(t, time.Minute.Milliseconds(), m.Steps[0].MaxStall, "the wrong limit is recorded")
 	assert.Zero(t, m.Steps[0].ResumedAt, "the last cutover is recorded as resumed")
 }
+
+// The reason stall_exceeded would say that the move was undone.
+func TestFailedUndoAfterTheStallLimitReportsItsOwnCause_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRig(t)
+	request := cutoverTo(authority.KindSQLite)
+	request.MaxStall = 5 * time.Second
+	r.flow.Probes = func(authority.Kind) fence.Prober { return hangingProber{} }
+	r.asSoonAs(r.isFrozen, func() { r.selectAnotherStore() })
+
+	r.requireRefusal(request, hold.KindUnproved, "selector_changed")
+}
