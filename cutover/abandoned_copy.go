@@ -70,7 +70,10 @@ func (r *run) setAbandonedCopyAside(ctx context.Context) error {
 	if err := r.quarantineRetiredRows(ctx); err != nil {
 		return err
 	}
-	if mayHaveAbandonedCopy(r.m) {
+	old := r.f.findAbandonedCopy(ctx, nil, r.m.Target)
+	// An attempt that could not clear an earlier migration's copy has made none of its own.
+	isStillInTheWay := old != nil && r.m.Copied == nil
+	if mayHaveAbandonedCopy(r.m) && !isStillInTheWay {
 		d := r.direction()
 		to := side.Staged
 		if d.from.Traits().Files { // a later attempt cannot reuse a copy of Markdown files
@@ -79,7 +82,6 @@ func (r *run) setAbandonedCopyAside(ctx context.Context) error {
 		}
 		return d.to.Leave(ctx, to)
 	}
-	old := r.f.findAbandonedCopy(ctx, nil, r.m.Target)
 	if old == nil {
 		return nil
 	}

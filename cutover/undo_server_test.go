@@ -135,3 +135,23 @@ func TestUndoneRollbackLeavesAServerAloneThatAnotherMigrationHasFenced(t *testin
 	assert.Equal(t, "postgresql: fence_held", incident.Detail, "the incident names the wrong store")
 	r.requireWritableWith(authority.KindSQLite, commits)
 }
+
+func TestCutoverDoesNotFreezeUntilAnAbandonedCopyIsSetAside(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRig(t)
+	r.addServer()
+	r.runThroughCompareOnServer()
+	restoreServer := r.failServerWritesFrom(r.hasBegun(cutover.CommandAbort), errServerUnreachable)
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	restoreServer()
+	restoreServer = r.failServerWritesFrom(r.hasBegun(cutover.CommandCutover), errServerUnreachable)
+
+	r.requireRefusal(requestToServer(r, cutover.CommandCutover), hold.KindUnreachable, "server_unreachable")
+	restoreServer()
+
+	r.assertUndoneCommands("cutover server_unreachable")
+	r.appendCommits(authority.KindFile, "later", 1)
+	r.cutoverToServer()
+	r.requireReceipt(authority.KindPostgreSQL, "later-0")
+}
