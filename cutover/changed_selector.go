@@ -20,35 +20,51 @@ func isSelectorLost(v fence.SelectorView) bool {
 	return v.State != fence.SelectorSelection && v.State != fence.SelectorFrozen
 }
 
+// isSelectorLostOrReverted also counts the selector from before the migration, which a backup may bring back.
+func isSelectorLostOrReverted(v fence.SelectorView, m *manifest.Manifest) bool {
+	return isSelectorLost(v) || isOriginalSelector(v, m)
+}
+
 // isPromotionSuperseded reports whether another program's selector, or another store, has taken the place of a target
-// that an interrupted run published.
+// that an interrupted run published. A source without new commits does not supersede a target that is still there.
 func (d direction) isPromotionSuperseded(ctx context.Context) (bool, error) {
 	m := d.run.m
+	g := d.run.g
 	if !records.PromotionAwaitsVerification(m) {
 		return false, nil
 	}
-	if selector := fence.ReadSelector(d.run.f.Place); !isSelectorLost(selector) {
+	if selector := fence.ReadSelector(g.Place); !isSelectorLostOrReverted(selector, m) {
 		return !selectorNamesTarget(selector, m), nil
 	}
-	now, err := d.run.g.Observe(ctx)
-	if err != nil {
+	now, err := g.Observe(ctx)
+	if v := now.Authority(); err != nil || v.Blocked || v.Kind == m.Target.Kind {
 		return false, err
 	}
-	v := now.Authority()
-	return !v.Blocked && v.Kind != m.Target.Kind, nil
+	target := g.Stands(ctx, m, side.Target)
+	if isTransient(target.Err) {
+		return false, target.Err
+	}
+	if d.from.Traits().Files || !hasCommitsAfter(target, 0) {
+		return true, nil
+	}
+	source, err := g.Stores.Glance(ctx, g.Live(m.Source, side.AccessUntouched))
+	return source.End.Cursor > m.Source.Cursor, err
 }
 
 // hasUnrecordedPromotion reports whether the target has taken commits although neither the manifest nor the selector
-// shows its publication. That happens if a run is killed within step 10, and the selector is then lost.
+// shows its publication. That happens if a run is killed within step 10, and the selector is then lost or reverted.
 func (f *Flow) hasUnrecordedPromotion(ctx context.Context, m *manifest.Manifest) bool {
-	if m.Phase != manifest.PhaseVerified || !isSelectorLost(fence.ReadSelector(f.Place)) {
+	if m.Phase != manifest.PhaseVerified || !isSelectorLostOrReverted(fence.ReadSelector(f.Place), m) {
 		return false
 	}
-	now, err := f.Goal().Observe(ctx)
-	if v := now.Authority(); err == nil && !v.Blocked && v.Kind == m.Source.Kind {
-		return false // an undo has removed the selector
+	g := f.Goal()
+	if !g.Store(m, side.Source).Traits().Fixed { // a source in a server stays in place when it is retired
+		now, err := g.Observe(ctx)
+		if v := now.Authority(); err == nil && !v.Blocked && v.Kind == m.Source.Kind {
+			return false // an undo has put the source back
+		}
 	}
-	return hasCommitsAfter(f.Goal().Stands(ctx, m, side.Target), m.Target.Cursor)
+	return hasCommitsAfter(g.Stands(ctx, m, side.Target), m.Target.Cursor)
 }
 
 // hasUnrecordedRollback is hasUnrecordedPromotion for the source that a rollback has published.
@@ -59,6 +75,7 @@ func (f *Flow) hasUnrecordedRollback(ctx context.Context, m *manifest.Manifest) 
 	return hasCommitsAfter(f.Goal().Stands(ctx, m, side.Source), m.Rollback.RolledBackFrom.Cursor)
 }
 
+// hasCommitsAfter reports whether a store is at its default location and is known to end after the cursor.
 func hasCommitsAfter(store side.Stand, cursor authority.Cursor) bool {
 	return slices.Contains(store.At, side.OwnPlace) && store.End.Cursor > cursor
 }

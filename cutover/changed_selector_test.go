@@ -47,6 +47,11 @@ func (r *rig) interruptFinalVerification(move cutover.Request) {
 	stop()
 }
 
+var interruptsAfterPublication = map[string]func(*rig, cutover.Request){
+	"unrecorded": (*rig).killBeforePromotionIsRecorded,
+	"recorded":   (*rig).interruptFinalVerification,
+}
+
 // interruptPublishedRollback interrupts a rollback to a journal in its final verification.
 func (r *rig) interruptPublishedRollback() {
 	r.Helper()
@@ -91,10 +96,7 @@ func TestResumeKeepsTheTargetsCommitsWhenTheSelectorIsLost(t *testing.T) {
 			return r, requestToServer(r, cutover.CommandCutover)
 		},
 	} {
-		for when, interrupt := range map[string]func(*rig, cutover.Request){
-			"unrecorded": (*rig).killBeforePromotionIsRecorded,
-			"recorded":   (*rig).interruptFinalVerification,
-		} {
+		for when, interrupt := range interruptsAfterPublication {
 			t.Run(name+", "+when, func(t *testing.T) {
 				r, move := prepare(t)
 				interrupt(r, move)
@@ -110,6 +112,46 @@ func TestResumeKeepsTheTargetsCommitsWhenTheSelectorIsLost(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestResumeKeepsTheTargetsCommitsWhenTheOldSelectorIsPutBack(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	for target, newSource := range map[authority.Kind]func(*testing.T) *rig{
+		authority.KindFile:   newTinyRigAfterCutover,
+		authority.KindSQLite: newTinyRigOnServer,
+	} {
+		for when, interrupt := range interruptsAfterPublication {
+			t.Run(string(target)+", "+when, func(t *testing.T) {
+				r := newSource(t)
+				restoreSelector := r.backUpFile(r.flow.Place.Selector())
+				interrupt(r, cutoverTo(target))
+				r.appendCommits(target, "later", 1)
+				commits := r.listCommits(target)
+				restoreSelector()
+
+				r.run(cutover.Request{Command: cutover.CommandResume})
+
+				r.requireWritableWith(target, commits)
+			})
+		}
+	}
+}
+
+func TestResumeDoesNotLeaveARestoredSourceThatHasNewCommits(t *testing.T) {
+	t.Parallel()
+	r := newTinyRigAfterCutover(t)
+	restoreSelector := r.backUpFile(r.flow.Place.Selector())
+	restoreSource := r.backUpFile(r.flow.Place.Database())
+	r.interruptFinalVerification(cutoverTo(authority.KindFile))
+	restoreSelector()
+	restoreSource()
+	r.appendCommits(authority.KindSQLite, "later", 1)
+	selector := r.readText(r.flow.Place.Selector())
+
+	r.run(cutover.Request{Command: cutover.CommandResume})
+
+	r.requireFileText(r.flow.Place.Selector(), selector)
 }
 
 func TestFailedResumeDoesNotUndoAPromotionWhoseSelectorIsLost(t *testing.T) {
