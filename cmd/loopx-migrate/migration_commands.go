@@ -89,7 +89,7 @@ func (e *env) cutoverCommand() *cli.Command {
 			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, file, postgres or a PostgreSQL URL"},
 			writersStoppedFlag(),
 			handoffModeFlag(),
-			&cli.DurationFlag{Name: "max-stall", Value: time.Second, Usage: "undo the move if the downtime exceeds this `TIME`"},
+			&cli.DurationFlag{Name: "max-stall", Value: time.Second, Usage: "undo the move if the downtime exceeds this `TIME`; a slow disk raises the default"},
 			waitFlag(), allFlag(),
 		}, append(append(rehearsalFlags(), throughAndHoldFlags()...), executeFlags()...)...),
 		Action: e.newMutatingAction(e.runMigrationCommand),

@@ -29,7 +29,7 @@ func (e *env) pgCommand() *cli.Command {
 					&cli.GenericFlag{Name: "bind", Value: &bindings{}, Usage: "`ROLE=TENANT`: restrict a role to the tenants it is bound to (repeatable)"},
 					&cli.GenericFlag{Name: "unbind", Value: &bindings{}, Usage: "`ROLE=TENANT`: remove a binding; a role without any binding may name every tenant (repeatable)"},
 					&cli.StringFlag{Name: "identity", Usage: "with --execute: the store `IDENTITY` of the preview"},
-					&cli.BoolFlag{Name: "same-database", Usage: "this is the database that it was, on another server: after pg_upgrade, and not for a copy"},
+					&cli.BoolFlag{Name: "same-database", Usage: "this database replaces the original, as after pg_upgrade; never while the original is in use"},
 					sqlFlag(),
 				}, executeFlags()...)},
 			{Name: "doctor", Usage: "what is missing or wrong on that server", Action: e.newAction(e.pgDoctor),
