@@ -6,7 +6,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -90,7 +89,7 @@ func (d direction) selectorNamesThirdStore(v fence.SelectorView) bool {
 // checkNoThirdStoreIsLive refuses to resume steps that would replace the selector of a third store in which agents
 // work. An abort then closes the manifest. Commands that cannot be aborted are exempt.
 func (r *run) checkNoThirdStoreIsLive(seen Seen) error {
-	cannotBeAborted := records.PromotionAwaitsVerification(r.m) || intentAcceptsHold(r.m, hold.TargetRewound)
+	cannotBeAborted := records.PromotionAwaitsVerification(r.m) || intentGivesUpTarget(r.m)
 	if r.request.Command == CommandAbort || cannotBeAborted {
 		return nil
 	}

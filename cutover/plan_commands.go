@@ -185,7 +185,7 @@ func (pl planner) planCutover(ctx context.Context) (Plan, error) {
 func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 	p := pl.newPlan()
 	m := pl.seen.Snapshot.Manifest
-	if intentAcceptsHold(m, hold.TargetRewound) {
+	if intentGivesUpTarget(m) {
 		return p, hold.Refuse(hold.KindRefused, "already_given_up", "the migration is already being aborted")
 	}
 	ends, err := pl.f.lastCursorLostByAbort(ctx, m)

@@ -324,7 +324,7 @@ func (r *run) chooseStoreFileFormats() {
 	release := r.f.loopXOfProject().Found()
 	intent := r.m.Intent
 	switch {
-	case release == "" || intentAcceptsHold(r.m, hold.TargetRewound):
+	case release == "" || intentGivesUpTarget(r.m):
 	case intent.Command == CommandRollback:
 		if onto, err := sourceAfterRollback(r.m, r.request, release); err == nil && onto.Format != r.m.Source.Format {
 			intent.UpgradeJournal = onto.Format == authority.FormatFileV1

@@ -8,7 +8,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
@@ -322,7 +321,7 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 	if r.undoWasInterrupted(ctx) {
 		return r.finishUndo(ctx)
 	}
-	if intentAcceptsHold(r.m, hold.TargetRewound) {
+	if intentGivesUpTarget(r.m) {
 		return r.rollBackWithoutCopying(ctx)
 	}
 	if r.direction().isFrozenAfterMismatch() { // do not undo: that would drop the commits that the new store took

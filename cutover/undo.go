@@ -404,10 +404,9 @@ func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) 
 	return store.End.Cursor.String(), nil
 }
 
-// intentAcceptsHold reports whether the unfinished command in the manifest accepted a hold with
-// this code.
-func intentAcceptsHold(m *manifest.Manifest, code string) bool {
+// intentGivesUpTarget reports whether the unfinished command in the manifest accepted the loss of the target.
+func intentGivesUpTarget(m *manifest.Manifest) bool {
 	return m.Intent != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
-		return a.OperationID == m.Intent.OperationID && a.Hold == code
+		return a.OperationID == m.Intent.OperationID && a.Hold == hold.TargetRewound
 	})
 }
