@@ -102,6 +102,22 @@ func TestAbortUnfreezesTheGoalWhenAnUnpublishedServerCannotBeSetAside(t *testing
 	assert.Error(t, r.tryCommit(authority.KindPostgreSQL), "the server takes writes too")
 }
 
+func TestAbortOfARollbackUnfreezesTheGoalWhenTheUnpublishedServerRefuses(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRigThatLeftServer(t)
+	commits := r.listCommits(authority.KindSQLite)
+	r.killAsSoonAs(r.isInPhase(manifest.PhaseTargetFenced), rollbackRequest())
+	restoreServer := r.failServerWritesFrom(r.hasBegun(cutover.CommandAbort), errServerRefuses)
+
+	_, err := r.tryRun(cutover.Request{Command: cutover.CommandAbort})
+	restoreServer()
+
+	require.ErrorIs(t, err, errServerRefuses)
+	r.requireWritableWith(authority.KindSQLite, commits)
+	assert.Error(t, r.tryCommit(authority.KindPostgreSQL), "the server takes writes too")
+}
+
 func TestUndoneRollbackSaysThatAgentsCanWriteWhenItsCleanUpTimesOut(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
