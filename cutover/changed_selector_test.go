@@ -140,16 +140,49 @@ func TestResumeKeepsTheTargetsCommitsWhenTheOldSelectorIsPutBack(t *testing.T) {
 
 func TestResumeDoesNotLeaveARestoredSourceThatHasNewCommits(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	restoreSelector := r.backUpFile(r.flow.Place.Selector())
-	restoreSource := r.backUpFile(r.flow.Place.Database())
-	r.interruptFinalVerification(cutoverTo(authority.KindFile))
-	restoreSelector()
-	restoreSource()
-	r.appendCommits(authority.KindSQLite, "later", 1)
-	selector := r.readText(r.flow.Place.Selector())
+	for when, interrupt := range interruptsAfterPublication {
+		t.Run(when, func(t *testing.T) {
+			r := newTinyRigAfterCutover(t)
+			restoreSelector := r.backUpFile(r.flow.Place.Selector())
+			restoreSource := r.backUpFile(r.flow.Place.Database())
+			interrupt(r, cutoverTo(authority.KindFile))
+			r.appendCommits(authority.KindFile, "earlier", 1)
+			restoreSelector()
+			restoreSource()
+			r.appendCommits(authority.KindSQLite, "later", 1)
+			selector := r.readText(r.flow.Place.Selector())
 
-	r.run(cutover.Request{Command: cutover.CommandResume})
+			_, _ = r.tryRun(cutover.Request{Command: cutover.CommandResume}) // it may refuse
+
+			r.requireFileText(r.flow.Place.Selector(), selector)
+		})
+	}
+}
+
+func TestResumeDoesNotGiveUpAnUnreachableTargetForARestoredSource(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newTinyRig(t)
+	r.addServer()
+	restoreSource := r.backUpFile(r.flow.Place.Journal())
+	r.interruptFinalVerification(requestToServer(r, cutover.CommandCutover))
+	restoreSource()
+	require.NoError(t, os.Remove(r.flow.Place.Selector()))
+	r.flow.Server = "postgres:///loopx?host=" + t.TempDir()
+
+	_, err := r.tryRun(cutover.Request{Command: cutover.CommandResume})
+
+	require.ErrorIs(t, err, authority.ErrUnavailable)
+	assert.False(t, r.readManifest().Promotion.FullReread, "the promotion was finished")
+}
+
+func TestResumedPromotionLeavesASelectorAloneWhoseStoreIsMissing(t *testing.T) {
+	t.Parallel()
+	r, move := prepareCutover(t)
+	r.interruptFinalVerification(move)
+	selector := r.selectAnotherStore()
+
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "authority_not_published")
 
 	r.requireFileText(r.flow.Place.Selector(), selector)
 }
@@ -269,6 +302,9 @@ func TestResumedRollbackLeavesTheSelectorOfAThirdStoreAlone(t *testing.T) {
 	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "selector_changed")
 
 	r.requireFileText(r.flow.Place.Selector(), selector)
-	r.run(cutover.Request{Command: cutover.CommandAbort})
+
+	// An abort changes no store, so it can be resumed.
+	r.killAsSoonAs(r.hasBegun(cutover.CommandAbort), cutover.Request{Command: cutover.CommandAbort})
+	r.run(cutover.Request{Command: cutover.CommandResume})
 	r.requireReceipt(authority.KindSQLite, "third-0")
 }

@@ -296,7 +296,7 @@ func TestResumeGivesAnOlderManifestItsRecordOfOwnership(t *testing.T) {
 	_, err = r.flow.Folder.Save(snapshot, snapshot.Manifest)
 	require.NoError(t, err)
 
-	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.killBehindFence(cutover.Request{Command: cutover.CommandResume})
 
-	assert.NotNil(t, r.readManifest().Lead, "the manifest has no record of ownership")
+	assert.NotNil(t, r.readManifest().Lead, "the record was not saved before the steps ran")
 }
