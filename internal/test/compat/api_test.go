@@ -37,8 +37,8 @@ func publicAPI(t *testing.T, tree string) *apidiff.Module {
 
 // incompatibleChanges lists the incompatible changes. It adds JSON names, which apidiff ignores.
 func incompatibleChanges(then, now *apidiff.Module) (found []string) {
-	for _, change := range apidiff.ModuleChanges(then, now).Changes {
-		if !change.Compatible {
+	for _, change := range slices.Concat(apidiff.ModuleChanges(then, now).Changes, internalTypeChanges(then, now)) {
+		if !change.Compatible && !isInternalMove(change.Message) {
 			found = append(found, strings.ReplaceAll(strings.TrimPrefix(change.Message, "./"), modulePath+"/", ""))
 		}
 	}
@@ -66,12 +66,20 @@ func jsonNames(module *apidiff.Module) map[string]string {
 	return names
 }
 
+// releasedBreaks cannot be undone, because later releases have the new signatures. docs/upgrade.md lists them.
+var releasedBreaks = map[string]string{
+	"cdcd3163": "loopx.(*Session).StartRuntime: changed from func(context.Context) to func(context.Context, Program)",
+	"d93e460b": "loopx.(*Session).ShareImports: changed from func() to func(...string)",
+}
+
 func TestGoAPIRemains(t *testing.T) {
 	t.Parallel()
 	now := publicAPI(t, fixture.Root(t))
 	for _, commit := range released.Commits[1:] {
 		for _, change := range incompatibleChanges(publicAPI(t, released.Source(t, commit)), now) {
-			t.Errorf("since %s: %s", commit, change)
+			if change != releasedBreaks[commit] {
+				t.Errorf("since %s: %s", commit, change)
+			}
 		}
 	}
 	// Every name of the first release exists, or the manual gives its replacement. apidiff
