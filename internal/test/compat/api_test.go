@@ -54,14 +54,20 @@ func incompatibleChanges(then, now *apidiff.Module) (found []string) {
 
 func jsonNames(module *apidiff.Module) map[string]string {
 	names := map[string]string{}
+	addFields := func(owner string, object types.Object) {
+		s, ok := object.Type().Underlying().(*types.Struct)
+		for i := 0; ok && i < s.NumFields(); i++ {
+			field := owner + "." + s.Field(i).Name()
+			names[field], _, _ = strings.Cut(reflect.StructTag(s.Tag(i)).Get("json"), ",")
+		}
+	}
 	for _, p := range module.Packages {
 		for _, name := range p.Scope().Names() {
-			s, ok := p.Scope().Lookup(name).Type().Underlying().(*types.Struct)
-			for i := 0; ok && i < s.NumFields(); i++ {
-				field := strings.TrimPrefix(p.Path(), modulePath+"/") + "." + name + "." + s.Field(i).Name()
-				names[field], _, _ = strings.Cut(reflect.StructTag(s.Tag(i)).Get("json"), ",")
-			}
+			addFields(strings.TrimPrefix(p.Path(), modulePath+"/")+"."+name, p.Scope().Lookup(name))
 		}
+	}
+	for name, object := range exposedInternalTypes(module) {
+		addFields("internal/"+name, object)
 	}
 	return names
 }

@@ -107,7 +107,7 @@ func TestAPICheckFollowsMovedInternalTypes(t *testing.T) {
 		"internal/screen/screen.go": `package screen
 			type Table struct{ Title string; Rows map[int]*Row }
 			func (*Table) Add() {}
-			type Row struct{ Cells []string }
+			type Row struct{ Cells []string "json:\"cells\"" }
 			type Unexposed struct{ Width int }`,
 	}
 	load := func(t *testing.T, edit *strings.Replacer) *apidiff.Module {
@@ -128,6 +128,7 @@ func TestAPICheckFollowsMovedInternalTypes(t *testing.T) {
 		"removed field":        {"Title string;", "", "screen.Table.Title: removed"},
 		"removed method":       {"Add()", "add()", "screen.(*Table).Add: removed"},
 		"retyped nested field": {"Cells []string", "Cells []int", "screen.Row.Cells: changed"},
+		"renamed JSON field":   {"cells", "columns", "screen.Row.Cells: JSON name changed from cells"},
 		"retyped parameter":    {"width int", "width uint", "view.Tables: changed"},
 		"another result":       {"[]screen.Table", "[]screen.Row", "view.Tables: changed"},
 	} {
