@@ -3,6 +3,7 @@ package legacy
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
 
 // Returned is the result of Return: the Markdown files for a head.
@@ -35,8 +37,9 @@ const (
 )
 
 // Return builds the Markdown files for a rollback, from a head and the files saved at the freeze. An
-// unchanged Todo keeps its bytes, a changed one gets new Todo and metadata lines, and a new one goes to
-// the end of its section. Rows that were never imported, prose, code fences and comments keep their
+// unchanged Todo keeps its bytes, a changed one gets new Todo and metadata lines, and new ones go to
+// the end of their section, in the order of LoopX's listing.
+// Rows that were never imported, prose, code fences and comments keep their
 // bytes, except that only the newest of several archived rows with one id stays.
 // Metadata tokens that LoopX does not know stay on their line. Display markers are removed, since
 // the file no longer displays a store. known lists this host's validation commands, in addition to those
@@ -46,14 +49,45 @@ const (
 // is that of kept. If something cannot be expressed, it returns only an error: a *HoldError,
 // *RenderError, *head.RecordError or *SyntaxError.
 func Return(kept Files, projection authority.Canonical, known []Validation, now time.Time) (Returned, error) {
-	if err := head.Check(projection); err != nil {
-		return Returned{}, err
-	}
-	e, err := newEditor(kept, projection, known)
+	e, err := newEditor(kept, projection, known, now)
 	if err != nil {
 		return Returned{}, err
 	}
-	e.now = now
+	return e.render()
+}
+
+// RollBack is Return for a Goal that agents have worked on, and differs from it in three ways. It writes the result of
+// [Fit] instead of refusing a value; the files must not be written while one of those findings is blocking. It moves
+// rows that are not in the store's order. It mends or reports the lines for which LoopX would give no turn.
+func RollBack(kept Files, projection authority.Canonical, known []Validation, now time.Time) (Returned, error) {
+	r, err := returnForAgents(kept, projection, known, now)
+	if unfit, is := errors.AsType[*RenderError](err); !is || !reason.Of(unfit.Reason).OfValue {
+		return r, err
+	}
+	f := newFitter(kept.State, known)
+	fitted := f.fitHead(projection)
+	if r, err = returnForAgents(kept, fitted, slices.Concat(known, f.relabelled), now); err != nil {
+		return Returned{}, err
+	}
+	r.Findings = append(r.Findings, f.findings...)
+	return r, nil
+}
+
+func returnForAgents(kept Files, projection authority.Canonical, known []Validation, now time.Time) (Returned, error) {
+	e, err := newEditor(kept, projection, known, now)
+	if err != nil {
+		return Returned{}, err
+	}
+	e.misplaced = e.findRowsOutOfOrder()
+	r, err := e.render()
+	if err != nil {
+		return Returned{}, err
+	}
+	return e.keepTurns(r, projection, known), nil
+}
+
+// render edits the files, and verifies the result.
+func (e *editor) render() (_ Returned, err error) {
 	findings := e.checkHead()
 	blocking := slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return !f.preventsHead() })
 	if len(blocking) > 0 {
@@ -80,13 +114,16 @@ type editor struct {
 	listing *Listing
 	rows    map[string]*Row // the importable rows, by id
 	head    canonical.Map
-	records []canonical.Map // in display order
+	records []canonical.Map // in the order of LoopX's listing
 	known   map[string]Validation
 	now     time.Time
+	// By id, the rows that go to the end of their section, and those that are rewritten for LoopX's health check.
+	misplaced, unsound map[string]bool
 
 	edits    []edit
 	newLines map[Role][]string // lines of new Todos by section role
 	out      Returned
+	result   *Goal // the new files, once they are verified
 }
 
 // edit replaces a range of the file's bytes. Edits at the same offset apply in the order in which they were made.
@@ -95,9 +132,13 @@ type edit struct {
 	text       string
 }
 
-func newEditor(kept Files, head authority.Canonical, known []Validation) (*editor, error) {
+func newEditor(kept Files, projection authority.Canonical, known []Validation, now time.Time) (*editor, error) {
+	if err := head.Check(projection); err != nil {
+		return nil, err
+	}
 	kept.State = Unmarked(kept.State)
-	e := &editor{kept: kept, doc: Parse(kept.State), head: canonical.MapOf(head), rows: map[string]*Row{}, newLines: map[Role][]string{}}
+	e := &editor{kept: kept, doc: Parse(kept.State), head: canonical.MapOf(projection), now: now,
+		rows: map[string]*Row{}, newLines: map[Role][]string{}}
 	var err error
 	if e.listing, err = e.doc.Read(Later); err != nil {
 		return nil, err
@@ -110,7 +151,7 @@ func newEditor(kept Files, head authority.Canonical, known []Validation) (*edito
 		e.rows[row.TodoID] = row
 	}
 	e.known = indexByDigest(append(validationsOf(e.listing.Rows), known...))
-	e.records = inDisplayOrder(todosOf(head))
+	e.records = inListingOrder(todosOf(projection))
 	return e, nil
 }
 

@@ -14,7 +14,7 @@ func (e *editor) planEdits() error {
 	// A derived id depends on the row's position, so it must be written out once any row leaves its section.
 	shifts := slices.ContainsFunc(e.records, func(m canonical.Map) bool {
 		row := e.rows[m.Text("todo_id")]
-		return row != nil && e.listing.sections[row.section].role != sectionRole(m)
+		return row != nil && e.leavesItsPlace(row, m)
 	})
 	oldIDs := sync.OnceValue(e.doc.idsOfRelease051ByLine)
 	for _, m := range e.records {
@@ -22,7 +22,8 @@ func (e *editor) planEdits() error {
 		row := e.rows[id]
 		// LoopX 0.5.1 reads past comments, so prose that was typed since the move can make it derive another id.
 		needsWrittenID := row != nil && row.Derived && (shifts || cmp.Or(oldIDs()[row.Line], id) != id)
-		if row != nil && !needsWrittenID && differingField(markdownFields(row.record()), markdownFields(m)) == "" {
+		mayStay := row != nil && !needsWrittenID && !e.misplaced[id] && !e.unsound[id]
+		if mayStay && differingField(markdownFields(row.record()), markdownFields(m)) == "" {
 			continue
 		}
 		private, err := findDeclaration(m, e.known)
@@ -38,7 +39,7 @@ func (e *editor) planEdits() error {
 		case row == nil:
 			e.newLines[target] = append(e.newLines[target], rendered...)
 			e.out.Added = append(e.out.Added, id)
-		case e.listing.sections[row.section].role != target:
+		case e.leavesItsPlace(row, m):
 			e.deleteRow(row)
 			e.newLines[target] = append(e.newLines[target], rendered...)
 			e.out.Moved = append(e.out.Moved, id)
@@ -54,6 +55,10 @@ func (e *editor) planEdits() error {
 		}
 	}
 	return nil
+}
+
+func (e *editor) leavesItsPlace(row *Row, record canonical.Map) bool {
+	return e.listing.sections[row.section].role != sectionRole(record) || e.misplaced[row.TodoID]
 }
 
 func (d *Document) idsOfRelease051ByLine() map[int]string {
@@ -97,7 +102,10 @@ func (e *editor) ignoredTokens(row *Row) []Token {
 	if row == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(row.Tokens), func(t Token) bool { return t.Fate != "unknown" && t.Fate != "invalid" })
+	return slices.DeleteFunc(slices.Clone(row.Tokens), func(t Token) bool {
+		isIgnored := t.Fate == "unknown" || t.Fate == "invalid"
+		return !isIgnored || e.unsound[row.TodoID] && failsHealthCheck(t.Key+"="+t.Raw)
+	})
 }
 
 // replaceLine replaces the content of line i, and keeps its line ending.

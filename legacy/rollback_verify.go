@@ -7,7 +7,17 @@ import "slices"
 func (e *editor) verifyResult(r Returned) error {
 	after := e.kept
 	after.State, after.Leases = r.State, overlayFiles(e.kept.Leases, r.Leases)
-	g := Inspect(after, e.now)
+	e.result = Inspect(after, e.now)
+	if err := e.verifyTodos(e.result); err != nil {
+		return err
+	}
+	if !sameProse(e.doc, e.result.Document) {
+		return &RenderError{Reason: "prose_changed"}
+	}
+	return nil
+}
+
+func (e *editor) verifyTodos(g *Goal) error {
 	if g.Listing == nil {
 		return &RenderError{Reason: "parity_mismatch", Field: "state"}
 	}
@@ -16,9 +26,6 @@ func (e *editor) verifyResult(r Returned) error {
 	}
 	if f := e.findNewBlocker(g); f != nil {
 		return &RenderError{Reason: "parity_mismatch", TodoID: f.TodoID, Field: f.Code}
-	}
-	if !sameProse(e.doc, g.Document) {
-		return &RenderError{Reason: "prose_changed"}
 	}
 	return nil
 }

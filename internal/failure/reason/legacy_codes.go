@@ -137,12 +137,13 @@ func init() {
 			acceptIf("you can do without that field"),
 		hold("field_not_expressible text_not_expressible role_unknown",
 			"Markdown cannot hold this value.",
-			"Change the Todo with LoopX. If the field is `priority` or `title`, set the text again with `loopx todo update --text`, in LoopX 1.2 or later.").
-			summary("Markdown cannot hold the value of a field"),
+			"A rollback can accept this for prose, and for any value of a finished Todo. Otherwise run the commands of LoopX that its preview prints.").
+			summary("Markdown cannot hold the value of a field").ofValue().
+			acceptIf("you can do without the exact values"),
 		hold("validation_missing",
 			"A Todo's validation command is not on this host.",
-			"Accept it with `project` if a service offers it; otherwise review and copy it from the host that added it. A `restore` can accept this hold; then set the command again.").
-			acceptIf("you will set the Todo's validation command again"),
+			"Accept it with `project` if a service offers it; otherwise review and copy it from the host that added it. A `restore` can accept this hold, and a `rollback` can if the Todo is finished.").
+			ofValue().acceptIf("the Todo is finished, or you will set its validation command again"),
 		hold("todo_vanished lease_vanished lease_went_backwards",
 			"The store lacks an imported record, or has an older one.",
 			"Stay in the store and find the cause."),
@@ -196,3 +197,15 @@ func init() {
 			"None."),
 	)
 }
+
+// Codes that a rollback to Markdown files shares with other commands.
+const (
+	FieldNotExpressible = "field_not_expressible"
+	TextNotExpressible  = "text_not_expressible"
+	ValidationMissing   = "validation_missing"
+	NoTurn              = "loopx_no_turn"
+)
+
+// NoRollbackRemedy is the remedy of a hold against a rollback that the owner can neither cure nor accept.
+const NoRollbackRemedy = "no command cures this, so this release cannot return the Goal to Markdown. " +
+	"Stay in the store, or move to another one"

@@ -39,6 +39,8 @@ type Policy struct {
 	Question bool
 	// OfWholeGoal holds concern no Todo, file or process. Their record is only a key for --accept, and is not shown.
 	OfWholeGoal bool
+	// OfValue holds each concern one value that Markdown cannot hold. A screen lists them all.
+	OfValue bool
 	// PlanFlags are the flags of "loopx-fleet plan" that clear the hold.
 	PlanFlags []string
 }
@@ -76,3 +78,5 @@ func (e Entry) clearedByPlanFlags(flags ...string) Entry { e.PlanFlags = flags; 
 func (e Entry) question() Entry { e.Question = true; return e }
 
 func (e Entry) ofWholeGoal() Entry { e.OfWholeGoal = true; return e }
+
+func (e Entry) ofValue() Entry { e.OfValue = true; return e }

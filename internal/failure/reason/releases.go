@@ -10,7 +10,7 @@ func init() {
 			"Repair what LoopX's message names, or use a newer loopx-migrate.").dependsOnHostOrRelease().causedByInstalledLoopX().
 			acceptIf("agents use another installation of LoopX").
 			curedBy("repair what LoopX reports, or install a release that docs/loopx-releases.md lists"),
-		acceptableHold("loopx_no_turn", "LoopX gives agents turns in the Markdown files, but none on a copy of the migrated Goal.",
+		acceptableHold("loopx_no_turn", "LoopX would give agents no turn after a move from Markdown files, or after the rollback to them.",
 			"Correct the named row now, while the file can still be edited.").dependsOnHostOrRelease().
 			acceptIf("agents need no turn on this Goal for now").
 			curedBy("correct the named row in the state file"),
