@@ -48,7 +48,7 @@ func (f *Flow) renderStateFileAfterImport(ctx context.Context, r Request, result
 	switch {
 	case err != nil:
 		text := "the state file may show Todos twice (" + hold.AsRefusal(err).Sentence +
-			"); `loopx-migrate project --confirm` updates it"
+			"); " + screen.GoalCommand(ctx, f.Place.GoalID(), "project --confirm") + " updates it"
 		return []Note{{screen.WarningLabel, text}}
 	case saved != "":
 		const text = "its rows are now in LoopX's sections; the old file is saved beside the original"

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
@@ -31,6 +32,7 @@ func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head autho
 	if found != nil || isShortenedFromLaterCommit(ctx, g, seen, state, head) {
 		origin = findCommitsThatOnlyStateFileShows(state, head)
 	}
+	project := screen.GoalCommand(ctx, g.Place.GoalID(), "project --confirm")
 	for i := range found {
 		other, foreign := errors.AsType[*hold.Refusal](side.OtherProject(g, m))
 		switch stray := &found[i]; {
@@ -55,11 +57,11 @@ func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head autho
 			stray.Detail += ". LoopX's next write discards it. " +
 				"Either this store has lost commits, or another machine's store wrote the file, which this machine should `join`. " +
 				"To keep the work, copy the state file now and repeat it. " +
-				"Then, or to discard it, run `loopx-migrate project --confirm`"
+				"Then, or to discard it, run " + project
 		default:
 			stray.Detail += ". LoopX's next write may discard it. " +
 				"To keep it, copy the state file now and repeat the work with a current LoopX. " +
-				"Then, or to discard it, run `loopx-migrate project --confirm` and delete added rows that remain"
+				"Then, or to discard it, run " + project + " and delete added rows that remain"
 		}
 	}
 	return slices.Concat(origin, found, findRollbackObstacles(g, m))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -71,7 +72,8 @@ func (f *Flow) findWritesToRetiredStore(
 	remedy := ""
 	if m.Source.Tenant != "" && m.Phase == manifest.PhasePromoted {
 		remedy = ". If that database has moved, " + reconcile.AdviseRecordingAddress("URL") +
-			"; if it is gone for good, run `loopx-migrate prune --accept rollback_given_up --reason WHY --confirm`"
+			"; if it is gone for good, run " +
+			screen.GoalCommand(ctx, f.Place.GoalID(), "prune --accept rollback_given_up --reason WHY --confirm")
 	}
 	switch {
 	case m.Final():

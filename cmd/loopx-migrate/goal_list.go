@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,6 +39,23 @@ func showGoals(a *answer.Answer, found []goals.State) {
 	if slices.ContainsFunc(found, func(one goals.State) bool { return one.Health.Shared.Reach.State == plain.Absent }) {
 		a.Show(screen.Pairs("", "No hook", sharedgoal.WithoutHook+hookRemedy))
 	}
+}
+
+// withGoalLocation makes the commands in a Goal's warnings name where it was found, since two projects can use one id.
+// The health in JSON has no paths.
+func (e *env) withGoalLocation(ctx context.Context, at goals.Choice) context.Context {
+	if e.asSubcommand != nil {
+		return e.asSubcommand.parent.withGoalLocation(ctx, at)
+	}
+	switch {
+	case e.outputMode == outputJSON:
+		return ctx
+	case at.Registry != "":
+		return screen.WithLocation(ctx, []string{"--registry=" + at.Registry})
+	case at.RuntimeRoot != "":
+		return screen.WithLocation(ctx, []string{"--runtime-root=" + at.RuntimeRoot})
+	}
+	return ctx
 }
 
 // summarizeGoalHealth says on how many of the Goals agents can work.

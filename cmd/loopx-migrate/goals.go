@@ -49,7 +49,7 @@ func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Ans
 
 // examineGoals returns the state of each Goal in ids, which belong to set.
 func (e *env) examineGoals(ctx context.Context, g globals, set *goals.Set, ids []string) ([]goals.State, error) {
-	return goals.Look(ctx, ids, func(id string) (*cutover.Flow, error) {
+	return goals.Look(e.withGoalLocation(ctx, set.Choice), ids, func(id string) (*cutover.Flow, error) {
 		flow, err := e.flowOpener(g, set)(id)
 		if err == nil {
 			flow.Stores = store.Memoized(flow.Stores)

@@ -44,7 +44,7 @@ func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 		return nil, err
 	}
 	found := groupLeftovers(all)
-	a := &answer.Answer{Status: answer.Done, Headline: found.describeFreeableSpace()}
+	a := &answer.Answer{Status: answer.Done, Headline: found.describeFreeableSpaceOf(flow.Place.GoalID())}
 	a.Sentence = a.Headline + " Nothing was changed."
 	if s := e.asSubcommand; s != nil && s.set == nil && len(found.free)+len(found.rollback) > 0 && slices.Contains(s.parent.words, "--yes") {
 		a.Headline = "Nothing was freed, because --yes needs --free NAME or --all. " + a.Headline
@@ -69,7 +69,7 @@ func (e *env) pruneNamedLeftovers(ctx context.Context, g globals, r cutover.Requ
 	freed, _ := strconv.ParseInt(facts["freed_bytes"], 10, 64)
 	a.Headline = "Freed " + screen.Size(freed) + "."
 	if facts["rollback"] != "" {
-		a.Headline += " The migration is final and cannot be rolled back."
+		a.Headline += " The migration is final, and " + e.goal.Flow.Place.GoalID() + " cannot be rolled back."
 	}
 	if !e.details {
 		a.Tables = nil
@@ -133,6 +133,10 @@ func (s leftoverGroups) describeFreeableSpace() string {
 		return s.rollback.formatSize() + " can be freed by giving up the rollback."
 	}
 	return text + ", and " + s.rollback.formatSize() + " more by giving up the rollback."
+}
+
+func (s leftoverGroups) describeFreeableSpaceOf(goal string) string {
+	return goal + ": " + s.describeFreeableSpace()
 }
 
 func leftoverTables(all []beside.Leftover) []screen.Table {

@@ -46,6 +46,10 @@ func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, rows []*g
 			return rows[0].answer, nil
 		}
 		a.Goal, a.Tables = rows[0].Goal, rows[0].answer.Tables
+		a.Headline = s.total.describeFreeableSpaceOf(a.Goal)
+	}
+	if names := s.nameGoals(s.endsRollback); names != "" {
+		a.Headline += " This ends the rollback of " + names + "."
 	}
 	a.Sentence = a.Headline + " Nothing was changed."
 	a.Fact("goals", rows)
@@ -127,19 +131,30 @@ func (s *pruneBatch) table() screen.Table {
 	return t
 }
 
+// nameGoals lists the Goals whose leftovers match.
+func (s *pruneBatch) nameGoals(matches func(leftoverGroups) bool) string {
+	var names []string
+	for _, row := range s.rows {
+		if matches(s.found[row]) {
+			names = append(names, row.Goal)
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+func (s *pruneBatch) endsRollback(found leftoverGroups) bool {
+	return len(s.leftoversToRemove(found)) > len(found.free)
+}
+
 // confirm asks once whether to give up the rollbacks, and then for the final confirmation. If the operator
 // keeps the rollbacks, the other leftovers are still removed.
 func (s *pruneBatch) confirm(ctx context.Context) (err error) {
 	if s.prompt == nil {
 		return nil
 	}
-	ids := slices.DeleteFunc(slices.Clone(s.rows), func(row *goalRow) bool { return len(s.found[row].rollback) == 0 })
-	if len(ids) > 0 && !s.accepted {
-		var names []string
-		for _, row := range ids {
-			names = append(names, row.Goal)
-		}
-		s.printLine("The authority has every commit of the original store. Without that store, " + strings.Join(names, ", ") + " can never be rolled back.")
+	names := s.nameGoals(func(found leftoverGroups) bool { return len(found.rollback) > 0 })
+	if names != "" && !s.accepted {
+		s.printLine("The authority has every commit of the original store. Without that store, " + names + " can never be rolled back.")
 		if s.agreed, err = s.prompt.confirm(ctx, "Give up the rollback?"); err != nil {
 			return err
 		}
@@ -157,14 +172,14 @@ func (s *pruneBatch) confirm(ctx context.Context) (err error) {
 // execute previews and prunes the Goals one by one, and returns a sentence that says what was freed.
 func (s *pruneBatch) execute(ctx context.Context) string {
 	var freed leftoverList
-	final := 0
+	var final []string
 	for _, row := range s.rows {
 		chosen := s.leftoversToRemove(s.found[row])
 		if len(chosen) == 0 || ctx.Err() != nil {
 			continue
 		}
 		command := row.command.withWords(append([]string{beside.CommandPrune}, chosen.flagsToFreeAll()...)...)
-		finishes := len(chosen) > len(s.found[row].free)
+		finishes := s.endsRollback(s.found[row])
 		if finishes {
 			command.addFlags(append([]string{"--accept=" + rollbackGivenUp}, s.ownerAndReasonFlags...)...)
 		}
@@ -176,13 +191,14 @@ func (s *pruneBatch) execute(ctx context.Context) string {
 		if a.Refusal == nil {
 			row.Status, freed = goalMoved, append(freed, chosen...)
 			if finishes {
-				final++
+				final = append(final, row.Goal)
 			}
 		}
 	}
 	text := "Freed " + screen.Size(freed.totalBytes()) + "."
-	if final > 0 {
-		text += " " + screen.Count(final, "migration") + " can no longer be rolled back."
+	if len(final) > 0 {
+		text += " " + screen.Count(len(final), "migration") + " can no longer be rolled back: " +
+			strings.Join(final, ", ") + "."
 	}
 	return text
 }

@@ -144,7 +144,7 @@ func TestPruneCallsNothingDangerousThatIsNot_Slow(t *testing.T) {
 	l.RunCLI("prune --yes").OK(t).WantMatch(t, "Nothing can be freed", "its migration is open")
 	l.RunCLI("abort --yes").OK(t)
 	before := fixture.TreeHash(t, l.Home)
-	l.RunCLI("prune --yes").OK(t).WantMatch(t, "can be freed") // as in the releases
+	l.RunCLI("prune --yes").OK(t).WantMatch(t, `g00: .* can be\sfreed`) // as in the releases
 	fixture.Unchanged(t, l.Home, before)
 	l.RunCLI("prune --all --yes").OK(t).WantMatch(t, "Freed [1-9]")
 	l.RunCLI("manifest verify").OK(t).WantMatch(t, "target +pruned")

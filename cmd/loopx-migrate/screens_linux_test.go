@@ -112,7 +112,7 @@ func TestScreensAreShortAndPlain_Slow(t *testing.T) {
 		{"promote --writers-stopped --yes", "Promote g00", "Migrated g00 to SQLite."},
 		{"inspect", "Nothing blocks a migration.", "SQLite (the authority)"},
 		{"goals", "Agents can work on 1 of 1 Goal.", "SQLite"},
-		{"prune", "Nothing can be freed.", "original Markdown files; always kept"},
+		{"prune", "g00: Nothing can be freed.", "original Markdown files; always kept"},
 		{moveToJournal, "Migrate g00", "Migrated g00"},
 		{"prune", "", "kB can be freed by giving up the rollback."},
 	} {

@@ -138,7 +138,7 @@ func (r Report) Warnings() []string {
 // IsNotice reports whether one of the Warnings asks nothing of this host's user: it describes a decision, a part that
 // is withheld by design, or a difference that LoopX's next command ends.
 func (r Report) IsNotice(warning string) bool {
-	notices := slices.Concat(r.decisions.Notices, r.omissions.notices())
+	notices := slices.Concat(r.decisions.Notices, r.omissions.notices(), r.validations.notices(r.directory))
 	return slices.ContainsFunc(notices, func(notice string) bool { return screen.Clean(notice) == warning })
 }
 

@@ -76,3 +76,13 @@ func TestMissingValidationCommands(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestMissingCommandOfAFinishedTodoIsOnlyANotice(t *testing.T) {
+	for _, status := range []string{"done", "deferred"} {
+		todo := `{"completion_validation_required":true,"completion_validation_sha256":"00","status":"` + status + `","todo_id":"a"}`
+		r := check(t, t.TempDir(), server{state: `{"todos":[` + todo + `]}`})
+		if got := r.IsNotice(r.Warnings()[0]); got != (status == "done") {
+			t.Errorf("for a Todo that is %s, IsNotice is %t", status, got)
+		}
+	}
+}

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/validation"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -25,6 +28,10 @@ type Validations struct {
 	Unavailable []validation.Need
 	// serviceCanDeliver is set if a service can pass on the unavailable commands later.
 	serviceCanDeliver bool
+	// blocksNoTodo is set if all Todos of the unavailable commands are finished.
+	blocksNoTodo bool
+	// acceptCommand installs the offered commands.
+	acceptCommand string
 }
 
 // validationSource is a joined host's store, which can fetch validation commands from the service.
@@ -64,7 +71,21 @@ func FindValidations(ctx context.Context, g *side.Goal, projection authority.Can
 			v.Unavailable = append(v.Unavailable, need)
 		}
 	}
+	todos := head.Of(projection).Todos
+	v.blocksNoTodo = !slices.ContainsFunc(Validations{Unavailable: v.Unavailable}.todos(), func(id string) bool {
+		return todos.Of(id).Text("status") != "done"
+	})
+	v.acceptCommand = screen.GoalCommand(ctx, g.Place.GoalID(), "project --confirm")
 	return v, err
+}
+
+// notices returns the warning that the owner may be unable to end: LoopX sets no command of a finished Todo again.
+func (v Validations) notices(directory string) []string {
+	if !v.blocksNoTodo {
+		return nil
+	}
+	v.Offered = nil
+	return v.warnings(directory)
 }
 
 func livePostgresRef(g *side.Goal, tenant string) side.Ref {
@@ -93,7 +114,7 @@ func (v Validations) warnings(directory string) (warnings []string) {
 	if len(v.Offered) > 0 {
 		// Do not print the commands: they may hold passwords, and the output of status ends up in logs.
 		warnings = append(warnings, "Other hosts offer the validation command of "+abbreviateList(Validations{Offered: v.Offered}.todos())+
-			". Review and accept it with `loopx-migrate project --confirm`. Until then LoopX can neither complete such a Todo here nor update the state file.")
+			". Review and accept it with "+v.acceptCommand+". Until then LoopX can neither complete such a Todo here nor update the state file.")
 	}
 	if len(v.Unavailable) > 0 {
 		remedy := "Review the commands in " + directory + " under the other host's runtime root, then copy them here."

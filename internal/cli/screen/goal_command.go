@@ -1,0 +1,23 @@
+package screen
+
+import (
+	"context"
+	"slices"
+	"strings"
+)
+
+type locationKey struct{}
+
+// WithLocation returns a context in which GoalCommand adds flags such as --registry. They have paths, so it is only
+// for text that goes to a terminal.
+func WithLocation(ctx context.Context, flags []string) context.Context {
+	return context.WithValue(ctx, locationKey{}, flags)
+}
+
+// GoalCommand quotes a command for a sentence about one Goal. The sentence may be read in another project, where a
+// command without --goal-id would change that project's Goal.
+func GoalCommand(ctx context.Context, goal, command string) string {
+	location, _ := ctx.Value(locationKey{}).([]string)
+	words := slices.Concat([]string{"loopx-migrate"}, strings.Fields(command), []string{"--goal-id=" + goal}, location)
+	return "`" + Shell(words) + "`"
+}
