@@ -60,6 +60,8 @@ type Warning struct {
 	Reason  string `json:"reason_code,omitempty"`
 	Summary string `json:"summary"`
 	Path    string `json:"-"` // the file that the warning concerns, if the reader needs it
+	// NoRemedy is set if the owner cannot end the warning.
+	NoRemedy bool `json:"-"`
 }
 
 const (

@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -61,8 +62,13 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 	rendered, err := renderStateFileFrom(ctx, x.f, x.seen, func(context.Context, side.Ref) (authority.Head, error) {
 		return head, nil
 	})
+	if rendered.unfit != nil {
+		x.reportUnfitValues(rendered.unfit)
+	}
 	if err != nil {
-		x.reportRenderError(err)
+		if rendered.unfit == nil || hold.AsRefusal(err).Reason != rendered.unfit.code {
+			x.reportRenderError(err)
+		}
 		return
 	}
 	switch {
@@ -80,10 +86,10 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 		x.warnOfStateFile("state_file_edited", summary, repeatTheEdit)
 	case found.Edited != 0 && !hasStrayWork:
 		x.warnOfStateFile("state_file_edited", "a formatter has changed the Todo sections of the state file", "")
-	case d.Pending():
+	case d.Pending() && rendered.unfit == nil:
 		h.warn(hold.ConsumerBehind,
 			"committed, and not yet in the state file: the commits after cursor "+d.Shown.String()+
-				". `loopx-migrate project --confirm` updates the file")
+				". "+screen.GoalCommand(ctx, x.f.Place.GoalID(), "project --confirm")+" updates the file")
 	}
 }
 

@@ -8,13 +8,14 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/validation"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 const (
-	validationMissing = "validation_missing"
+	validationMissing = reason.ValidationMissing
 	validationOffered = "validation_offered"
 )
 

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 )
@@ -59,7 +60,7 @@ func (pl planner) forecastTurn(
 		quote := strconv.Quote(fault.Message)
 		if forecast.LostByMove {
 			p.Holds = append(p.Holds, hold.Hold{
-				Code:       "loopx_no_turn",
+				Code:       reason.NoTurn,
 				Record:     cmp.Or(fault.TodoID, p.GoalID),
 				Acceptable: true,
 				Local:      path,

@@ -128,8 +128,8 @@ func TestProjectNamesAFieldThatMarkdownCannotExpress_Slow(t *testing.T) {
 
 	refusal := hold.AsRefusal(err)
 	assert.Equal(t, "field_not_expressible", refusal.Reason, "wrong reason for: %v", err)
-	assert.Regexp(t, `^no state file can hold the note of todo_\w+: change it with LoopX's todo update, `,
-		refusal.Sentence, "the field or the remedy is not named")
+	assert.Regexp(t, `^no state file can hold the note of todo_\w+$`, refusal.Sentence, "the field is not named")
+	assert.Contains(t, refusal.Remedy, "replace such a value", "the remedy is not named")
 }
 
 func TestProjectIsRefusedAfterTheProjectFolderWasRenamed(t *testing.T) {

@@ -255,6 +255,11 @@ func (d direction) compareStores(ctx context.Context) error {
 	return d.run.saveManifest()
 }
 
+// stagedComparer is a store that cannot hold every value, and knows which of them a rollback has given up.
+type stagedComparer interface {
+	CompareStaged(ctx context.Context, options parity.Options, names []string, refs ...side.Ref) (parity.Report, error)
+}
+
 func (d direction) compareStoresForRollback(ctx context.Context) error {
 	staged, err := d.to.Ref(side.Staged, side.AccessUntouched)
 	if err != nil {
@@ -278,7 +283,11 @@ func (d direction) compareStoresForRollback(ctx context.Context) error {
 			return err
 		}
 		names := []string{string(staged.Kind), string(target.Kind)}
-		report, err := d.run.g.Compare(ctx, d.run.request.Parity, names, staged, target)
+		compare := d.run.g.Compare
+		if files, is := d.to.(stagedComparer); is {
+			compare = files.CompareStaged
+		}
+		report, err := compare(ctx, d.run.request.Parity, names, staged, target)
 		if err != nil {
 			return err
 		}

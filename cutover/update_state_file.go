@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/validation"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
@@ -47,6 +48,8 @@ type rendering struct {
 	copies []legacy.Copy
 	// recovered are validation commands from the saved originals, which are installed first.
 	recovered []validation.Command
+	// unfit is set if no state file can show the newest commit. head may then be an earlier one.
+	unfit *unfitValues
 }
 
 // Project previews or executes an update of the state file's Todo sections from the store. Like LoopX, it
@@ -203,6 +206,12 @@ func renderStateFileFrom(
 		d.after.State = d.before.State
 		d.after.Changed = false
 		return d, nil
+	}
+	if reason.Of(hold.AsRefusal(err).Reason).OfValue {
+		d.unfit = d.findUnfitValues(f)
+	}
+	if d.unfit != nil {
+		return d.renderEarlierCommit(ctx, f, seen)
 	}
 	return d, err
 }
@@ -387,10 +396,6 @@ func classifyRenderError(err error) error {
 	case errors.As(err, &render) && render.Reason == legacy.CodeSectionRepeated:
 		return hold.Refuse(hold.KindRefused, legacy.CodeSectionRepeated,
 			"the state file has two sections of %s Todos", render.Field)
-	case errors.As(err, &render) && render.Reason == "field_not_expressible":
-		return hold.Refuse(hold.KindRefused, render.Reason,
-			"no state file can hold the %s of %s: change it with LoopX's todo update, which also brings the file up to date",
-			render.Field, render.TodoID)
 	case errors.As(err, &render) && render.Reason == validationMissing:
 		return hold.Refuse(hold.KindRefused, render.Reason,
 			"this host lacks the validation command of %s", render.TodoID)
@@ -443,6 +448,9 @@ func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
 	}
 	p.Effects = []string{"render the Todo sections of the state file at cursor " +
 		d.head.Cursor.String() + "; the sections are " + classifyStateFile(d)}
+	if d.unfit != nil {
+		p.Effects = append(p.Effects, "leave out the later commits: "+d.unfit.cause)
+	}
 	if d.formatted {
 		p.Effects = append(p.Effects, "undo a formatter's changes to the sections; exclude the file from that formatter")
 	}
@@ -557,6 +565,9 @@ func executeStateFileUpdate(ctx context.Context, f *Flow, r Request, planned ren
 			"the state file does not read back as it was rendered")
 	}
 	facts := stateFileUpdateFacts(again)
+	if d.unfit != nil {
+		facts["display"] = "stale"
+	}
 	facts["kept"] = f.Place.Rel(d.backupPath)
 	return Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: facts}, nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
@@ -133,10 +134,23 @@ func (p Position) nextStepsAfterHolds(result commandResult) []Way {
 		return []Way{p.adviseUndo()} // the holds appeared after the preview, and would block resume as well
 	case p.inProgress():
 		return []Way{retry, p.adviseAbort()}
+	case slices.ContainsFunc(result.holds, func(h hold.Hold) bool { return h.Remedy == reason.NoRollbackRemedy }):
+		return []Way{p.adviseOtherStore()}
 	case result.hasHold(hold.ConsumerBehind):
 		return []Way{retry, newNextStep(commandProject, p.authorityStore().Kind)}
 	}
 	return []Way{retry}
+}
+
+// adviseOtherStore returns the step that leaves the present store without a rollback.
+func (p Position) adviseOtherStore() Way {
+	other := authority.KindSQLite
+	if p.authorityStore().Kind == other {
+		other = authority.KindFile
+	}
+	move := newNextStep(CommandCutover, other)
+	move.Do.To = Target{Kind: other}
+	return move.withPrerequisite("decide that the Goal is to leave its store; that ends the rollback to Markdown")
 }
 
 // withEndOfDowntime returns a step, followed by abort if agents are stopped and that loses nothing.

@@ -23,12 +23,19 @@ import (
 // Compare reads the stores in parallel and runs the same parity checks on each. It also hashes
 // their files, to show that the comparison did not change them.
 func (g *Goal) Compare(ctx context.Context, options parity.Options, names []string, refs ...Ref) (parity.Report, error) {
-	return g.compareStores(ctx, options, names, refs, nil)
+	return g.compareStores(ctx, options, names, refs, nil, legacy.Compatible)
 }
 
 // compareStores implements Compare. It also stores the verification result of the final store of refs
-// in *last, unless that pointer is nil.
-func (g *Goal) compareStores(ctx context.Context, options parity.Options, names []string, refs []Ref, last *Proof) (_ parity.Report, err error) {
+// in *last, unless that pointer is nil. toMarkdown reduces a head for a comparison with Markdown files.
+func (g *Goal) compareStores(
+	ctx context.Context,
+	options parity.Options,
+	names []string,
+	refs []Ref,
+	last *Proof,
+	toMarkdown func(head []byte) []byte,
+) (_ parity.Report, err error) {
 	arms, errs := make([]Arm, len(refs)), make([]error, 2*len(refs))
 	var views sync.WaitGroup
 	for i, ref := range refs {
@@ -48,7 +55,7 @@ func (g *Goal) compareStores(ctx context.Context, options parity.Options, names 
 		defer Closing(&arms[i], &err)
 		compared[i] = arms[i].Arm
 	}
-	limitArmsToMarkdownFields(compared)
+	limitArmsToMarkdownFields(compared, toMarkdown)
 	if errors.Join(errs...) != nil {
 		for i := range arms {
 			if other := (i + 1) % len(arms); errs[2*other] == nil {
@@ -159,13 +166,13 @@ func headLoader(view authority.View) func(context.Context) (authority.Canonical,
 
 // limitArmsToMarkdownFields limits the comparison of all arms to what Markdown files can express,
 // if one arm is Markdown files.
-func limitArmsToMarkdownFields(arms []parity.Arm) {
+func limitArmsToMarkdownFields(arms []parity.Arm, toMarkdown func(head []byte) []byte) {
 	if !slices.ContainsFunc(arms, func(a parity.Arm) bool { return a.Head != nil }) {
 		return
 	}
 	for i := range arms {
 		arms[i].Projection = legacy.CompatibleName
-		arms[i].Compatible = func(head authority.Canonical) authority.Canonical { return legacy.Compatible(head) }
+		arms[i].Compatible = func(head authority.Canonical) authority.Canonical { return toMarkdown(head) }
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
@@ -178,7 +179,7 @@ func compareSourceAndTarget(ctx context.Context, g *Goal, m *manifest.Manifest, 
 	names := []string{string(source.Kind), string(target.Kind)}
 	report, err := Patiently(ctx, source, func(source Ref) (parity.Report, error) {
 		return Patiently(ctx, target, func(target Ref) (parity.Report, error) { // the follow command may be writing the candidate
-			return g.compareStores(ctx, options, names, []Ref{source, target}, candidate)
+			return g.compareStores(ctx, options, names, []Ref{source, target}, candidate, legacy.Compatible)
 		})
 	})
 	return report, explainDamagedCandidate(target.Kind, err)

@@ -55,26 +55,21 @@ func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollb
 		return r, nil
 	}
 	r.live.FirstRules = s.importedByFirstRelease()
-	known := append(r.live.Declarations(), kept.Files.Declarations()...)
-	if imported, err := legacy.Parse(kept.Files.State).Read(legacy.Later); err == nil {
-		for _, row := range imported.Rows { // the live file may no longer have these rows
-			known = append(known, row.Validation())
-		}
-	}
 	base := r.live
 	base.Mode = kept.Files.Mode
-	base.State, base.StateMissing, r.holds = s.chooseStateFileToRenderInto(kept.Files, r.live, head, known)
 	if !sameLeases(kept.Files, r.live) {
 		names, written := revertLeasesInMemory(&base, kept.Files)
 		r.restoredLeases, r.holds = names, append(r.holds, written)
 	}
-	r.rendered, err = legacy.Return(base, head, known, s.g.now())
+	var edited []hold.Hold
+	r.rendered, edited, err = s.renderIntoBestStateFile(kept.Files, base, head)
 	if err != nil {
-		r.holds = append(r.holds, hold.Inexpressible(err, s.g.Place.GoalID())...)
+		r.holds = append(r.holds, holdsOfFailedRendering(err, s.g.Place.GoalID())...)
 		return r, nil
 	}
+	r.holds = append(r.holds, edited...)
 	for _, finding := range r.rendered.Findings {
-		r.holds = append(r.holds, hold.OfFinding(finding, s.g.Place.GoalID()))
+		r.holds = append(r.holds, holdOfRollbackFinding(finding, s.g.Place.GoalID()))
 	}
 	r.result = base.With(r.rendered)
 	if !bytes.Equal(r.result.State, r.live.State) {
@@ -103,31 +98,39 @@ func holdCoversEditedStateFile(h hold.Hold) bool {
 	return h.Code == stateFileEdited || h.Code == NewerFilesKept
 }
 
-// chooseStateFileToRenderInto chooses the state file into which a rollback renders the head. It
+// renderIntoBestStateFile renders the head of a rollback into a state file. It
 // prefers the live file, whose prose may have been edited, and strips the Todo sections that were
 // rendered into it since the promotion.
 //
 // It falls back to the saved copy in two cases: the live file has lost Todo lines that were never
 // imported, or the head cannot be rendered into it. If the prose of the two files differs, the
 // fallback also returns a hold.
-func (s markdownStore) chooseStateFileToRenderInto(kept, live legacy.Files, head authority.Canonical, known []legacy.Validation) (state []byte, missing bool, holds []hold.Hold) {
-	kept.State = legacy.WithLineEndsOf(live.State, kept.State)
-	if string(live.State) == string(kept.State) {
-		return live.State, live.StateMissing, nil
+func (s markdownStore) renderIntoBestStateFile(
+	kept, live legacy.Files,
+	head authority.Canonical,
+) (rendered legacy.Returned, holds []hold.Hold, err error) {
+	known := knownValidations(kept, live)
+	renderInto := func(state []byte) (legacy.Returned, error) {
+		base := live
+		base.State, base.StateMissing = state, false
+		return legacy.RollBack(base, head, known, s.g.now())
+	}
+	saved := legacy.WithLineEndsOf(live.State, kept.State)
+	if bytes.Equal(live.State, saved) {
+		rendered, err = renderInto(saved)
+		return rendered, nil, err
 	}
 	shown := legacy.UndoFormatting(live.State, head)
-	live.State = legacy.Undisplayed(kept.State, shown)
-	live.Mode = kept.Mode
-	if legacy.KeepsOutside(kept.State, live.State) {
-		if _, err := legacy.Return(live, head, known, s.g.now()); err == nil {
-			return live.State, false, nil
+	if state := legacy.Undisplayed(saved, shown); legacy.KeepsOutside(saved, state) {
+		if rendered, err = renderInto(state); err == nil {
+			return rendered, nil, nil
 		}
 	}
-	if legacy.SameNarrative(kept.State, shown) {
-		return kept.State, false, nil
+	if rendered, err = renderInto(saved); err != nil || legacy.SameNarrative(saved, shown) {
+		return rendered, nil, err
 	}
-	return kept.State, false, []hold.Hold{{Code: stateFileEdited, Record: "state_file", Acceptable: true,
-		Detail: "the state file was edited since the freeze in a way that cannot be kept; if accepted, the copy from the freeze is used, and the edited file is saved in the migration folder"}}
+	return rendered, []hold.Hold{{Code: stateFileEdited, Record: "state_file", Acceptable: true,
+		Detail: "the state file was edited since the freeze in a way that cannot be kept; if accepted, the copy from the freeze is used, and the edited file is saved in the migration folder"}}, nil
 }
 
 func sameLeases(kept, live legacy.Files) bool {
@@ -182,7 +185,7 @@ func (s markdownStore) Load(ctx context.Context, rows Rows) (authority.Lineage, 
 	if err != nil {
 		return authority.Lineage{}, err
 	}
-	if left := hold.Unaccepted(rollback.holds, s.m.Accepted, true); len(left) > 0 {
+	if left := hold.Unaccepted(rollback.holds, s.m.Accepted, false); len(left) > 0 {
 		return authority.Lineage{}, hold.Refuse(hold.KindUnproved, left[0].Code,
 			"there is a new hold since the preview, %s: %s; abort undoes the rollback", left[0].Record, left[0].Detail)
 	}

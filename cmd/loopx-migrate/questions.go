@@ -107,6 +107,11 @@ func (d *dialog) askToAcceptHolds(ctx context.Context, s *subcommand, group hold
 	}
 	defer d.printLine("")
 	d.printLine(screen.Coded(view.Sentence(wording.Hold(group)), group.Code+": "+group.Examples()))
+	if reason.Of(group.Code).OfValue && len(group.Holds) > 1 {
+		for _, line := range wording.HoldSubjects(group) {
+			d.printLine(line)
+		}
+	}
 	return d.prompt.confirm(ctx, "Accept this hold?")
 }
 

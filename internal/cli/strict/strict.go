@@ -49,7 +49,7 @@ func findFailingWarning(h cutover.Health) int {
 func Tolerates(h cutover.Health, w cutover.Warning) bool {
 	// The state file falls behind with each commit in PostgreSQL, and for a moment in any store.
 	isBehind := w.Reason == hold.ConsumerBehind
-	return isBehind || isAboutGivenUpServer(w) || h.Shared.IsNotice(w.Summary)
+	return isBehind || w.NoRemedy || isAboutGivenUpServer(w) || h.Shared.IsNotice(w.Summary)
 }
 
 func isAboutGivenUpServer(w cutover.Warning) bool { return w.Reason == reason.ServerLost }

@@ -5,6 +5,8 @@ package wording
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -89,6 +91,9 @@ func HoldKeys(holds []hold.Hold) (keys []string) {
 // HoldSubjects returns the lines that say what a group of holds concerns: its Todos, processes or other records, and
 // the first one's path.
 func HoldSubjects(group hold.Group) (lines []string) {
+	if reason.Of(group.Code).OfValue {
+		return listValues(group)
+	}
 	first := group.Holds[0]
 	isOnlyAKey := first.Record == "state_file" || reason.Of(group.Code).OfWholeGoal
 	// A path names its file and line better than the record does.
@@ -101,6 +106,21 @@ func HoldSubjects(group hold.Group) (lines []string) {
 	}
 	if first.Local != "" {
 		lines = append(lines, first.Local)
+	}
+	return lines
+}
+
+// listValues names every value of a group, under what happens to it.
+func listValues(group hold.Group) (lines []string) {
+	records := map[string][]string{}
+	for _, h := range group.Holds {
+		records[h.Detail] = append(records[h.Detail], h.Record)
+	}
+	for _, detail := range slices.Sorted(maps.Keys(records)) {
+		if len(records) > 1 {
+			lines = append(lines, detail)
+		}
+		lines = append(lines, "affected: "+strings.Join(records[detail], ", "))
 	}
 	return lines
 }

@@ -96,7 +96,11 @@ func (c Checker) newRepairAdvisor(projection authority.Canonical) repairAdvisor 
 }
 
 func (a repairAdvisor) spell(command string, flags ...string) string {
-	return "`" + screen.Shell(slices.Concat(strings.Fields("loopx "+command), []string{"--goal-id=" + a.goal}, flags)) + "`"
+	return "`" + a.spellBare(command, flags...) + "`"
+}
+
+func (a repairAdvisor) spellBare(command string, flags ...string) string {
+	return screen.Shell(slices.Concat(strings.Fields("loopx "+command), []string{"--goal-id=" + a.goal}, flags))
 }
 
 func (a repairAdvisor) repairTodo(id string, fault noTurnError, cursor authority.Cursor) string {

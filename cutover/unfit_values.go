@@ -1,0 +1,163 @@
+package cutover
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sort"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/legacy"
+)
+
+// A store takes values that Markdown cannot hold, such as a note of two lines. One such value stops all updates of the
+// state file, and holds a rollback to Markdown. This file has the advice for both.
+
+// addValueRepairs adds to the plan of a rollback how to replace the values that block it.
+func (pl planner) addValueRepairs(p *Plan, at authority.Head) {
+	var blocking []*hold.Hold
+	fields := map[string][]string{}
+	for i, h := range p.Holds {
+		if reason.Of(h.Code).OfValue && !h.Acceptable && h.Remedy == "" {
+			todo, field, _ := strings.Cut(h.Record, ".")
+			fields[todo] = append(fields[todo], field)
+			blocking = append(blocking, &p.Holds[i])
+		}
+	}
+	if blocking == nil {
+		return
+	}
+	byTodo := check.Checker{Goal: pl.f.Goal()}.AdviseOnValues(at, fields, pl.f.Now())
+	var commands []string
+	for _, todo := range slices.Sorted(maps.Keys(byTodo)) {
+		commands = append(commands, byTodo[todo]...)
+	}
+	for _, command := range commands {
+		p.Notes = append(p.Notes, Note{screen.RepairLabel, command})
+	}
+	remedy := "complete or supersede the Todo, after which the hold can be accepted"
+	if commands != nil {
+		remedy = "run the listed commands with LoopX 2.1, or " + remedy + ". " + check.DescribePlaceholders(commands)
+	} else if !p.leasesEnd.IsZero() {
+		remedy = "preview again once the leases have ended, or " + remedy
+	}
+	for _, h := range blocking {
+		h.Remedy = remedy
+		if h.Code == validationMissing {
+			h.Remedy = "copy the command from the host that added it, or " + remedy
+		}
+	}
+}
+
+// unfitValues says why no state file can show a head.
+type unfitValues struct {
+	code, cause string
+	// repair is a clause with the commands that end the cause. It is empty if LoopX would refuse them.
+	repair           string
+	isOfFinishedTodo bool
+}
+
+// findUnfitValues returns nil if the head has no such value, or if the owner should first install a missing validation
+// command, without which LoopX cannot complete its Todo.
+func (d rendering) findUnfitValues(f *Flow) *unfitValues {
+	state := legacy.UndoFormatting(d.before.State, d.head.Projection)
+	_, findings := legacy.Fit(state, d.head.Projection, d.before.Declarations())
+	todos := head.Of(d.head.Projection).Todos
+	isFinished := func(found legacy.Finding) bool { return todos.Of(found.TodoID).Text("status") == "done" }
+	fields := map[string][]string{}
+	for _, found := range findings {
+		if found.Code == validationMissing && !isFinished(found) {
+			return nil
+		}
+		fields[found.TodoID] = append(fields[found.TodoID], found.Key)
+	}
+	if len(findings) == 0 {
+		return nil
+	}
+	named := findings[max(0, slices.IndexFunc(findings, isFinished))]
+	u := &unfitValues{code: named.Code, cause: "no state file can hold the " + named.Key + " of " + named.TodoID}
+	if named.Code == validationMissing {
+		u.cause = "this host lacks the validation command of " + named.TodoID
+	}
+	byTodo := check.Checker{Goal: f.Goal()}.AdviseOnValues(d.head, fields, f.Now())
+	switch commands := byTodo[named.TodoID]; {
+	case isFinished(named):
+		u.isOfFinishedTodo = true
+		u.cause += ", and LoopX cannot change a finished Todo"
+	case len(byTodo) == len(fields): // the next status names the next Todo
+		u.repair = "run `" + strings.Join(commands, "`, `") + "`. " + check.DescribePlaceholders(commands)
+	}
+	return u
+}
+
+// describeWorkaround is the advice if there is no repair.
+func (u *unfitValues) describeWorkaround() string {
+	const readStore = "read the current Todos with LoopX's todo list"
+	if u.code == validationMissing {
+		return "copy the command from the host that added it, if that still has it, or " + readStore
+	}
+	if !u.isOfFinishedTodo {
+		return "have its agent replace such a value before it finishes the Todo; until then, " + readStore
+	}
+	return readStore
+}
+
+// refuse returns the refusal of the project command.
+func (u *unfitValues) refuse() error {
+	refusal := hold.Refuse(hold.KindRefused, u.code, "%s", u.cause)
+	if u.repair == "" {
+		return refusal.WithRemedy(u.describeWorkaround())
+	}
+	return refusal.WithRemedy(u.repair)
+}
+
+// reportUnfitValues warns that the state file is behind. A warning without a repair fails no monitor.
+func (x examination) reportUnfitValues(u *unfitValues) {
+	switch {
+	case u.code == validationMissing && x.Health.Shared.HasOffers():
+		x.warnOfStateFile(u.code, cannotUpdate+u.cause, "")
+	case u.repair != "":
+		x.warnOfStateFile(u.code, cannotUpdate+u.cause, u.repair)
+	default:
+		summary := cannotUpdate + u.cause + ". The store has all work: " + u.describeWorkaround()
+		x.Health.Warnings = append(x.Health.Warnings, Warning{Reason: u.code, Summary: summary, NoRemedy: true})
+	}
+}
+
+// renderEarlierCommit repairs a state file that cannot show the head, since LoopX gives no turn without a readable one.
+// It renders the commit that the file shows, or else a late one that it can show. It refuses if the file is sound.
+func (d rendering) renderEarlierCommit(ctx context.Context, f *Flow, seen Seen) (rendering, error) {
+	var unread error
+	render := func(cursor authority.Cursor) (earlier rendering, err error) {
+		earlier = d
+		if earlier.head, err = loadCommit(ctx, f.Goal(), seen, d.head, cursor); err != nil {
+			unread = err
+			return d, err
+		}
+		err = earlier.renderTodoSections(f.Goal())
+		return earlier, err
+	}
+	cursor := reconcile.ShownCursor(d.before.State)
+	if d.rebuilt {
+		cursor = authority.Cursor(sort.Search(int(d.head.Cursor), func(i int) bool {
+			_, err := render(authority.Cursor(i + 1))
+			return err != nil
+		}))
+	}
+	if cursor == 0 || cursor >= d.head.Cursor || unread != nil {
+		return d, cmp.Or(unread, d.unfit.refuse())
+	}
+	earlier, err := render(cursor)
+	if err == nil && !earlier.after.Changed || reason.Of(hold.AsRefusal(err).Reason).OfValue {
+		return d, d.unfit.refuse()
+	}
+	return earlier, err
+}

@@ -1,0 +1,214 @@
+package check
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+)
+
+// The rules are those of todo_update_admission.ts and completion_validation_revision.ts in LoopX 2.1.1.
+
+// valueRepair is a command that replaces one value of an unfinished Todo.
+type valueRepair struct {
+	command, flags string
+	// In the mode hard_lease, a Todo's owner may change its prose and its requirements without a lease.
+	isProse, isRequirement bool
+	needsOpenTodo          bool
+}
+
+const updateCommand = "todo update"
+
+// findValueRepairs returns the commands that replace a field, or nil if LoopX has none.
+func findValueRepairs(field string) []valueRepair {
+	flag := "--" + strings.ReplaceAll(field, "_", "-")
+	switch field {
+	case "note", "evidence", "reason":
+		return []valueRepair{{command: updateCommand, flags: flag + "=TEXT", isProse: true}}
+	case "text", "title", "priority":
+		return []valueRepair{{command: updateCommand, flags: "--text=TEXT", isProse: true}}
+	case "required_write_scopes":
+		return []valueRepair{{command: updateCommand, flags: "--required-write-scope=SCOPE", isRequirement: true}}
+	case "target_key", "cadence", "next_due_at", "expires_at":
+		return []valueRepair{{command: updateCommand, flags: flag + "=VALUE"}}
+	case "validation_command", "validation_command_argv", "validation_label", "completion_validation_sha256":
+		const flags = "--validation-command=COMMAND --update-expected-provider-revision=REVISION"
+		return []valueRepair{{command: updateCommand, flags: flags, needsOpenTodo: true}}
+	case "result_hash": // LoopX polls only a monitor that is due
+		return []valueRepair{
+			{command: updateCommand, flags: "--next-due-at=2000-01-01T00:00:00Z"},
+			{command: "quota monitor-poll", flags: "--result-hash=HASH --execute", needsOpenTodo: true},
+		}
+	}
+	return nil
+}
+
+// DescribePlaceholders says how to fill in the commands of AdviseOnValues.
+func DescribePlaceholders(commands []string) string {
+	text := "Replace each word in capitals by a value on one line, without double spaces"
+	all := strings.Join(commands, " ")
+	if strings.Contains(all, "=SCOPE") {
+		text += "; repeat the flag for each scope, and use no comma, semicolon or bar"
+	}
+	if strings.Contains(all, "=REVISION") {
+		text += "; REVISION is the provider_revision that LoopX's todo list then prints in JSON"
+	}
+	return text
+}
+
+// AdviseOnValues returns, for each Todo, the commands of LoopX that replace some of its fields. A Todo is absent if it
+// is finished, if its lease is running, or if LoopX cannot change one of the fields.
+func (c Checker) AdviseOnValues(head authority.Head, fields map[string][]string, now time.Time) map[string][]string {
+	a := c.newRepairAdvisor(head.Projection)
+	leases := map[string]canonical.Map{}
+	for _, lease := range a.leases {
+		leases[lease.Text("todo_id")] = lease
+	}
+	commands := map[string][]string{}
+	for _, todo := range a.todos {
+		id := todo.Text("todo_id")
+		if fields[id] == nil {
+			continue
+		}
+		e := todoEdit{repairAdvisor: a, todo: todo, lease: leases[id], key: "repair-" + id + "-" + head.Cursor.String()}
+		e.agent = e.chooseAgent()
+		if found := e.replaceFields(fields[id]); found != nil && e.isPossible(now) {
+			commands[id] = found
+		}
+	}
+	return commands
+}
+
+// todoEdit spells the commands that change one Todo.
+type todoEdit struct {
+	repairAdvisor
+	todo, lease canonical.Map // lease is nil if the Todo has never had one
+	agent       string
+	key         string // for a new lease or operation
+}
+
+// chooseAgent returns an agent that may change the Todo, or "".
+func (e todoEdit) chooseAgent() string {
+	candidates := append([]string{e.lease.Text("owner")}, e.registered...)
+	if owner := cmp.Or(e.todo.Text("claimed_by"), e.todo.Text("bound_agent"), e.todo.Text("blocks_agent")); owner != "" {
+		candidates = []string{owner}
+	}
+	for _, agent := range candidates {
+		if slices.Contains(e.registered, agent) && !slices.Contains(canonical.Texts(e.todo["excluded_agents"]), agent) {
+			return agent
+		}
+	}
+	return ""
+}
+
+func (e todoEdit) isPossible(now time.Time) bool {
+	expiry, unreadable := time.Parse(time.RFC3339, e.lease.Text("expires_at"))
+	isLeased := e.lease.Text("status") == "active" && (unreadable != nil || expiry.After(now))
+	isClosed := e.todo.Text("status") == "done" || e.todo.Text("archive_state") == "archive"
+	isOpenToEdits := e.mode == "soft_claim" || e.mode == "hard_lease" && e.todo.Text("role") == "agent"
+	needsNoAgent := len(e.registered) == 0 && e.mode == "soft_claim" && e.todo.Text("claimed_by") == "" &&
+		e.todo.Text("completion_validation_sha256") == ""
+	return (e.agent != "" || needsNoAgent) && !isLeased && !isClosed && isOpenToEdits
+}
+
+func (e todoEdit) replaceFields(fields []string) []string {
+	var repairs []valueRepair
+	for _, field := range fields {
+		found := findValueRepairs(field)
+		if found == nil {
+			return nil
+		}
+		if !slices.Contains(repairs, found[0]) {
+			repairs = append(repairs, found...)
+		}
+	}
+	if e.mode == "soft_claim" && e.lease != nil { // an update would need a lease, which this mode forbids
+		if !slices.ContainsFunc(repairs, func(r valueRepair) bool { return !r.isProse }) {
+			return nil
+		}
+		return []string{e.spellOnTodo("todo supersede", "--reason=replaced", "--next-agent-todo=TEXT")}
+	}
+	if slices.ContainsFunc(repairs, e.needsLease) {
+		return e.whileOpen(e.repairUnderLease(repairs))
+	}
+	var commands []string
+	for _, r := range repairs {
+		commands = append(commands, e.spellRepair(r))
+	}
+	if slices.ContainsFunc(repairs, func(r valueRepair) bool { return r.needsOpenTodo }) {
+		return e.whileOpen(commands)
+	}
+	return commands
+}
+
+func (e todoEdit) needsLease(r valueRepair) bool {
+	wasLastHolder := e.lease.Text("owner") == e.agent
+	switch {
+	case e.mode != "hard_lease":
+		return false
+	case r.isProse:
+		return e.lease != nil && !wasLastHolder
+	case r.isRequirement:
+		return e.lease != nil && (!wasLastHolder || e.todo.Text("claimed_by") == "")
+	}
+	return true
+}
+
+// repairUnderLease changes the requirements last, because that would end the lease.
+func (e todoEdit) repairUnderLease(repairs []valueRepair) []string {
+	last, _ := canonical.Integer(e.lease["version"])
+	version := strconv.FormatInt(last+1, 10)
+	holder := []string{"--todo-id=" + e.todo.Text("todo_id"), "--owner=" + e.agent, "--idempotency-key=" + e.key}
+	commands := []string{e.spellBare("task-lease acquire", holder...)}
+	if e.todo.Text("claimed_by") == "" {
+		commands = append(commands, e.spellOnTodo("todo claim", "--claimed-by="+e.agent))
+	}
+	final := []string{e.spellBare("task-lease release", append(holder, "--expected-version="+version)...)}
+	for _, r := range repairs {
+		if r.isRequirement {
+			final = append(final, e.spellRepair(r))
+			continue
+		}
+		proof := []string{"--task-lease-idempotency-key=" + e.key, "--task-lease-expected-version=" + version}
+		commands = append(commands, e.spellRepair(r, proof...))
+	}
+	return append(commands, final...)
+}
+
+// whileOpen opens a blocked or deferred Todo before the commands, and gives it its status again after them.
+func (e todoEdit) whileOpen(commands []string) []string {
+	status := e.todo.Text("status")
+	if status == "open" {
+		return commands
+	}
+	const why = "--reason=TEXT" // the stored one is private, and advice ends up in logs
+	condition := "--clear-resume-when"
+	if when := e.todo.Text("resume_when"); when != "" && status == "deferred" {
+		condition = "--resume-when=" + when
+	}
+	return slices.Concat(
+		[]string{e.spellOnTodo(updateCommand, "--status=open", "--clear-resume-when", why)},
+		commands,
+		[]string{e.spellOnTodo(updateCommand, "--status="+status, condition, why)},
+	)
+}
+
+func (e todoEdit) spellRepair(r valueRepair, proof ...string) string {
+	flags := strings.Fields(r.flags)
+	if strings.Contains(r.flags, "=REVISION") {
+		flags = append(flags, "--update-operation-id="+e.key)
+	}
+	return e.spellOnTodo(r.command, append(flags, proof...)...)
+}
+
+func (e todoEdit) spellOnTodo(command string, flags ...string) string {
+	subject := []string{"--todo-id=" + e.todo.Text("todo_id")}
+	if e.agent != "" {
+		subject = append(subject, "--agent-id="+e.agent)
+	}
+	return e.spellBare(command, append(subject, flags...)...)
+}

@@ -1,0 +1,75 @@
+package side
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/parity"
+)
+
+// knownValidations returns the validation commands that a rollback may write into rows.
+func knownValidations(kept, live legacy.Files) []legacy.Validation {
+	known := append(live.Declarations(), kept.Declarations()...)
+	if imported, err := legacy.Parse(kept.State).Read(legacy.Later); err == nil {
+		for _, row := range imported.Rows { // the live file may no longer have these rows
+			known = append(known, row.Validation())
+		}
+	}
+	return known
+}
+
+// holdOfRollbackFinding replaces the remedies that apply only while the files are the authority.
+func holdOfRollbackFinding(finding legacy.Finding, goal string) hold.Hold {
+	h := hold.OfFinding(finding, goal)
+	switch {
+	case h.Code == legacy.CodeLeaseExpiry:
+		h.Remedy = reason.NoRollbackRemedy
+	case h.Code == reason.NoTurn:
+		h.Remedy = "correct that row or its heading in the state file, now or after the rollback, when it has that line"
+	case h.Acceptable && reason.Of(h.Code).OfValue:
+		h.Remedy = "review the affected values"
+	}
+	return h
+}
+
+// holdsOfFailedRendering returns the holds of a head that even the saved copy of the files cannot take.
+func holdsOfFailedRendering(err error, goal string) []hold.Hold {
+	holds := hold.Inexpressible(err, goal)
+	for i, h := range holds {
+		if h.Code != legacy.CodeHeadForeign { // a backup cures that
+			holds[i].Remedy = reason.NoRollbackRemedy
+		}
+	}
+	return holds
+}
+
+// CompareStaged compares the files that a rollback has staged with the target, which refs name in that order. A value
+// of the target may differ only as an accepted hold has said.
+func (s markdownStore) CompareStaged(
+	ctx context.Context,
+	options parity.Options,
+	names []string,
+	refs ...Ref,
+) (parity.Report, error) {
+	if !slices.ContainsFunc(s.m.Accepted, func(a manifest.Accepted) bool { return reason.Of(a.Hold).OfValue }) {
+		return s.g.Compare(ctx, options, names, refs...)
+	}
+	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
+	if err != nil {
+		return parity.Report{}, err
+	}
+	staged, err := readSavedCopy(s.rollbackCopyPath(), authority.Digest{})
+	if err != nil {
+		return parity.Report{}, err
+	}
+	known := knownValidations(kept.Files, staged.Files)
+	return s.g.compareStores(ctx, options, names, refs, nil, func(head []byte) []byte {
+		fitted, _ := legacy.Fit(staged.Files.State, head, known) // Load has checked that each finding is accepted
+		return legacy.Compatible(fitted)
+	})
+}
