@@ -30,7 +30,11 @@ func (r *run) rollBackArms(ctx context.Context) error {
 		r.reportActivity("roll_back", a)
 		way := evidence.WayBack{Arm: a.name}
 		start := r.elapsedMillis()
-		err := r.runPhase(ctx, a, "rollback", func() error {
+		var before authority.Canonical
+		err := r.runPhase(ctx, a, "rollback", func() (err error) {
+			if before, err = r.loadHeadBeforeRollback(ctx, a); err != nil {
+				return err
+			}
 			result, err := r.previewAndExecute(ctx, a, cutover.Request{Command: cutover.CommandRollback})
 			// Absent if the rollback failed.
 			way.Exported, _ = strconv.ParseUint(result.Facts["exported_transactions"], 10, 64)
@@ -42,7 +46,7 @@ func (r *run) rollBackArms(ctx context.Context) error {
 		way.DurationMillis = r.elapsedMillis() - start
 		way.NotCompared = !a.failed && r.arms[0].failed
 		if !a.failed && !way.NotCompared {
-			if way.Proved, err = r.verifyRollback(ctx, a); err != nil {
+			if way.Proved, err = r.verifyRollback(ctx, a, before); err != nil {
 				return err
 			}
 		}
@@ -101,11 +105,11 @@ func (r *run) reportMigration(a *arm) error {
 }
 
 // verifyRollback compares the store that a rollback restored with the control.
-func (r *run) verifyRollback(ctx context.Context, a *arm) (bool, error) {
+func (r *run) verifyRollback(ctx context.Context, a *arm, before authority.Canonical) (bool, error) {
 	control := r.arms[0]
 	names := []string{control.name, a.name}
 	if r.kind == authority.KindLegacy {
-		return r.verifyMarkdownRollback(control, a, names)
+		return r.verifyMarkdownRollback(control, a, names, before)
 	}
 	var compared []parity.Arm
 	sides := []*arm{control, a}
@@ -127,8 +131,8 @@ func (r *run) verifyRollback(ctx context.Context, a *arm) (bool, error) {
 }
 
 // verifyMarkdownRollback compares the head of the restored Markdown files with that of the control, in the
-// fields that Markdown can store.
-func (r *run) verifyMarkdownRollback(control, a *arm, names []string) (bool, error) {
+// fields that Markdown can store. It compares their order with before, the arm's head in its store.
+func (r *run) verifyMarkdownRollback(control, a *arm, names []string, before authority.Canonical) (bool, error) {
 	v := evidence.CheckVerdict{
 		By:      byRehearsal,
 		Check:   checkRollback,
@@ -145,14 +149,17 @@ func (r *run) verifyMarkdownRollback(control, a *arm, names []string) (bool, err
 		state := head.Of(projection)
 		if side == control { // a rollback leaves the files in their own mode, as its hold says
 			state.Members.SetText("handoff_mode", r.report.Plan.HandoffMode)
+		} else {
+			v.Differences = compareOrder(a.name, before, projection)
 		}
 		heads[i] = legacy.Compatible(state.Spell())
 	}
 	v.Compared = uint64(len(head.Of(heads[0]).Todos))
 	if !bytes.Equal(heads[0], heads[1]) {
-		v.Outcome = parity.Differs
-		v.Total = 1
 		v.Differences = []parity.Difference{firstDifference(names, heads[0], heads[1])}
+	}
+	if v.Total = uint64(len(v.Differences)); v.Total > 0 {
+		v.Outcome = parity.Differs
 	}
 	r.report.Verdicts = append(r.report.Verdicts, v)
 	return v.Outcome == parity.Equal, nil
