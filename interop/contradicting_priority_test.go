@@ -27,7 +27,7 @@ func TestProjectLeadsToTheRepairOfAPriorityThatContradictsItsText_Slow(t *testin
 	setText := []string{"todo", "update", "--todo-id", id, "--agent-id", "ana", "--text", "Write the summary"}
 
 	o.loopx(old, "shop", setText...)
-	migrate("project", "--yes").Want(t, 3, "field_not_expressible", id, "loopx todo update --text")
+	migrate("project", "--yes").Want(t, 3, "field_not_expressible", id, "loopx todo update", "--text=TEXT")
 
 	o.loopx(later, "shop", setText...)
 	migrate("project", "--yes").OK(t)

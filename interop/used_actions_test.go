@@ -31,23 +31,29 @@ func (u *usedGoal) act() {
 	if u.takesLeases() {
 		leasing = 2
 	}
-	var actions []func()
-	for _, action := range []struct {
-		weight int
-		do     func()
-	}{
+	u.doOneOf([]weightedAction{
 		{7, u.addTask}, {1, u.addMonitor}, {2, u.addUserTodo}, {2, u.answerUserTodo},
 		{2, u.claim}, {3, u.update}, {6, u.complete}, {1, u.supersede}, {3, u.archive},
 		{leasing, u.takeLease}, {leasing, u.letLeaseExpire}, {leasing, u.maintainLease}, {leasing, u.forgetKey},
 		{1, u.takeTurn}, {2, u.joinOrLeave}, {2, u.dieInCommand},
-	} {
+	})
+}
+
+type weightedAction struct {
+	weight int
+	do     func()
+}
+
+func (u *usedGoal) doOneOf(choices []weightedAction) {
+	var actions []func()
+	for _, action := range choices {
 		actions = append(actions, slices.Repeat([]func(){action.do}, action.weight)...)
 	}
 	actions[u.random.IntN(len(actions))]()
 }
 
 func (u *usedGoal) todoText() string {
-	return u.pick("", "", "[P0] ", "[P1] ", "[P2] ") + u.unique("Step ") + ": " + u.pick("fix the oven", "order rye flour", "review the recipes",
+	return u.pick("", "", "[P0] ", "[P1] ", "[P2] ") + u.unique("Step ") + ": " + u.pick(u.say("fix the oven"), "order rye flour", "review the recipes",
 		"检查烤箱温度", "price the `crème brûlée` at 5 € & 10% off", `say "it's <b>fresh</b>" | print`, strings.Repeat("knead and fold, ", 35)+"then rest")
 }
 
@@ -81,7 +87,11 @@ func (u *usedGoal) addMonitor() {
 }
 
 func (u *usedGoal) addUserTodo() {
-	a := u.ask(append([]string{"todo", "add", "--role", "user", "--text", u.todoText()}, u.pickFlags(
+	add := []string{"todo", "add", "--role", "user", "--text", u.todoText()}
+	if u.isMoved {
+		add = append(add, "--note", u.say("Please decide"))
+	}
+	a := u.ask(append(add, u.pickFlags(
 		[]string{"--task-class", "user_action"},
 		[]string{"--task-class", "user_action", "--goal-bound"},
 		[]string{"--task-class", "user_action", "--agent-id", u.pick(u.agents...)},
@@ -98,7 +108,7 @@ func (u *usedGoal) answerUserTodo() {
 		u.addUserTodo()
 	}
 	todo := u.pick(u.userTodos...)
-	words := []string{"todo", "complete", "--todo-id", todo, "--agent-id", u.pick(u.agents...), "--evidence", "The owner has answered.", "--no-follow-up"}
+	words := []string{"todo", "complete", "--todo-id", todo, "--agent-id", u.pick(u.agents...), "--evidence", u.say("The owner has answered."), "--no-follow-up"}
 	if u.ask(append(words, "--decision-outcome", u.pick("approve", "reject", "cancel"))...).Exit == 0 || u.ask(words...).Exit == 0 {
 		u.userTodos = slices.DeleteFunc(u.userTodos, func(id string) bool { return id == todo })
 	}
@@ -121,9 +131,9 @@ func (u *usedGoal) claim() {
 
 func (u *usedGoal) update() {
 	u.ask(u.asHolder("update", u.pick(u.agentTodos...), u.pickFlags(
-		[]string{"--note", "Half done; see notes/a=b.md"},
+		[]string{"--note", u.say("Half done; see notes/a=b.md")},
 		[]string{"--text", u.todoText()},
-		[]string{"--status", "blocked", "--reason", "The flour is late."},
+		[]string{"--status", "blocked", "--reason", u.say("The flour is late.")},
 		[]string{"--status", "open"},
 		[]string{"--priority", "P1"},
 		[]string{"--clear-claim"},
@@ -131,15 +141,15 @@ func (u *usedGoal) update() {
 }
 
 func (u *usedGoal) complete() {
-	u.finish("complete", u.pick(u.agentTodos...), append([]string{"--evidence", "12 of 12 loaves rose"}, u.pickFlags(nil,
-		[]string{"--no-follow-up", "--note", "Nothing follows."},
+	u.finish("complete", u.pick(u.agentTodos...), append([]string{"--evidence", u.say("12 of 12 loaves rose")}, u.pickFlags(nil,
+		[]string{"--no-follow-up", "--note", u.say("Nothing follows.")},
 		[]string{"--next-agent-todo", u.todoText()},
 		[]string{"--successor-todo-id", u.pick(u.agentTodos...)},
 	)...)...)
 }
 
 func (u *usedGoal) supersede() {
-	u.finish("supersede", u.pick(u.agentTodos...), "--reason", "The plan has changed.", "--next-agent-todo", u.todoText())
+	u.finish("supersede", u.pick(u.agentTodos...), "--reason", u.say("The plan has changed."), "--next-agent-todo", u.todoText())
 }
 
 // finish ends a Todo. Like an agent, it takes the lease only when LoopX asks for one.
@@ -214,7 +224,7 @@ func (u *usedGoal) letLeaseExpire() {
 	time.Sleep(1100 * time.Millisecond)
 	if u.chance(50) {
 		delete(u.leases, todo)
-		u.finish("complete", todo, "--evidence", "Late, but done", "--no-follow-up")
+		u.finish("complete", todo, "--evidence", u.say("Late, but done"), "--no-follow-up")
 	}
 }
 

@@ -35,6 +35,8 @@ type usedGoal struct {
 	agentTodos, userTodos []string // open, as far as the agents know
 	leases                map[string]heldLease
 	prose                 []string // lines that a person wrote
+	heldTodos             []string // typed with metadata that needs an accepted hold
+	isMoved               bool     // the agents work in the store that this program made
 	serial                int      // makes texts and keys unique
 }
 
@@ -46,21 +48,28 @@ func (u *usedGoal) isEdited() bool         { return u.seed%3 == 1 }
 func (u *usedGoal) isPromoted() bool       { return u.seed%3 == 2 }
 func (u *usedGoal) goesToPostgreSQL() bool { return u.seed%5 == 0 }
 func (u *usedGoal) isDueToReplan() bool    { return u.seed%2 == 1 }
+func (u *usedGoal) hasHeldRows() bool      { return !u.isPromoted() && u.seed%4 < 2 }
 func (u *usedGoal) repeatsATodo() bool     { return u.seed%4 >= 2 }
 
 // actionsPerGoal is how often an agent or a person acts. An action is one to three commands.
 const actionsPerGoal = 40
 
-// newUsedGoal creates the project id in the owner's home, and uses its Goal through several upgrades of LoopX.
-func newUsedGoal(owner user, id string, seed int) *usedGoal {
+// newGoalOfSeed returns the Goal of the project id, without creating or using it.
+func newGoalOfSeed(owner user, id string, seed int) *usedGoal {
 	owner.Dir = filepath.Join(owner.Home, id)
 	u := &usedGoal{user: owner, id: id, seed: seed, random: rand.New(rand.NewPCG(uint64(seed), 0)), leases: map[string]heldLease{}}
-	clitest.Must(u.T, os.Mkdir(u.Dir, 0o700))
 	u.T.Cleanup(func() {
 		if u.T.Failed() {
 			u.T.Logf("seed %d (make used-goals SEEDS=%[1]d):\n%s", seed, strings.Join(u.history, "\n"))
 		}
 	})
+	return u
+}
+
+// newUsedGoal creates the project id in the owner's home, and uses its Goal through several upgrades of LoopX.
+func newUsedGoal(owner user, id string, seed int) *usedGoal {
+	u := newGoalOfSeed(owner, id, seed)
+	clitest.Must(u.T, os.Mkdir(u.Dir, 0o700))
 	releases, inJournal, hasRepeated := u.chooseReleases(), false, false
 	for i, release := range releases {
 		u.install(release, earlier(release))

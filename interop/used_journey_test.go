@@ -58,6 +58,7 @@ type journey struct {
 	judgeRelease, judge string // the LoopX that the user has upgraded to
 	server              *sharedServer
 	announced           string // everything that previews have printed
+	lastHeld            clitest.Result
 	operations          []string
 	rehearsalLostTurns  bool // the first move must then really cost agents their turns
 }
@@ -76,14 +77,22 @@ func (j *journey) travel() {
 	}
 	j.install(j.judgeRelease, j.judge)
 	j.rehearse()
+	if j.hasHeldRows() {
+		j.typeHeldRows()
+	}
 	j.cutOver()
 	j.work()
 	j.checkStateFile()
 	worked := j.observe()
 	j.checkStatus(worked)
 	j.editAfterTheMove(worked)
-	j.backUpAndRestore(worked)
-	j.rollBack(worked)
+	if !worked.isHealthy { // mostly an agent has left, and without turns the rollback could take none away
+		j.setAgents(usedAgents)
+	}
+	j.workAtRandom()
+	j.checkStrictStatus()
+	j.backUpAndRestore(j.observe())
+	j.rollBack()
 	j.cutOver()
 	j.addAgentTodo().OK(j.T)
 	j.checkStateFile()
@@ -110,23 +119,19 @@ func (j *journey) migrate(words ...string) clitest.Result {
 	return j.RunJSON(append([]string{"loopx-migrate", "--output=json", lockWait, "--loopx-timeout=3m"}, words...)...)
 }
 
-var releaseCommand = regexp.MustCompile(`loopx task-lease release [^"]*`)
-
 // followPreview does only what a preview prints, until it prints the command to execute.
 func (j *journey) followPreview(words ...string) (execute []string) {
 	j.T.Helper()
+	j.lastHeld = clitest.Result{}
 	a := j.migrate(words...)
 	for range 6 {
 		j.announced += a.Text
 		if a.Exit == 0 {
 			return a.NextAccepted(j.T)
 		}
-		repairs := releaseCommand.FindAllString(a.Text, -1)
-		for _, repair := range slices.Compact(slices.Sorted(slices.Values(repairs))) {
-			j.ask(strings.Fields(repair)[1:]...).OK(j.T)
-		}
+		j.lastHeld = a
 		next := a.Argv
-		if len(repairs) == 0 {
+		if j.runRepairs(a.Text) == 0 {
 			next = a.NextAccepted(j.T)
 		}
 		if !slices.Contains(next, words[0]) {
@@ -193,13 +198,14 @@ func (j *journey) cutOver() {
 		}
 	})
 	j.install(j.judgeRelease, j.judge)
-	mayHeal := !j.isPromoted() && hasExclusionUnderOtherHeading(j.readStateFile())
+	mayHeal := !j.isPromoted() && hasExclusionUnderOtherHeading(j.readStateFile()) || isFirst && j.hasHeldRows()
 	result := j.RunJSON(execute...).OK(j.T)
 	if j.server != nil {
 		j.underExec = j.startExec()
 	}
 	after := j.observe()
-	if lostTurns := before.isHealthy && !after.isHealthy; isFirst && j.rehearsalLostTurns && !lostTurns {
+	hadTurnsWhenRehearsed := before.isHealthy || j.hasHeldRows()
+	if lostTurns := hadTurnsWhenRehearsed && !after.isHealthy; isFirst && j.rehearsalLostTurns && !lostTurns {
 		j.T.Errorf("the rehearsal failed, but LoopX decides %v before the move and %v after it", before.turns, after.turns)
 	}
 	if strings.Contains(strings.Join(execute, " "), "loopx_no_turn") {
@@ -407,14 +413,4 @@ func (j *journey) backUpAndRestore(want observation) {
 	j.RunJSON(j.followPreview("restore", file, "--loopx", j.judge)...).OK(j.T)
 	j.compare("the restore", want, j.observe())
 	j.user, j.underExec = desk, underExec
-}
-
-func (j *journey) rollBack(want observation) {
-	j.RunJSON(j.followPreview("rollback")...).OK(j.T)
-	j.underExec = nil
-	if !j.isPromoted() {
-		j.install("1.4.2", earlier("1.4.2")) // the last release that writes Markdown
-	}
-	j.compareValues("the rollback", "todos", want.todos, todosOf(j.T, j.ask("todo", "list")))
-	j.addAgentTodo().OK(j.T)
 }

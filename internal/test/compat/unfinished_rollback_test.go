@@ -1,0 +1,42 @@
+//go:build compat
+
+package compat
+
+import (
+	"fmt"
+	"os/exec"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
+)
+
+// Release 0.10.0 renders Markdown files by other rules, and may have staged them before it was killed.
+func TestRollbackToMarkdownThatAReleaseLeftUnfinished(t *testing.T) {
+	t.Parallel()
+	earlier := released.Program(t, "5a0f1264", "loopx-migrate", "faultinject")
+	for _, written := range []string{"archive.jsonl", "return/files.json", "before-rollback"} {
+		for command, store := range map[string]string{"resume": "legacy", "abort": "sqlite"} {
+			t.Run(fmt.Sprint(command, " after ", written), func(t *testing.T) {
+				t.Parallel()
+				g := newGoal(t, earlier, route{"legacy", "sqlite"})
+				g.steps("cutover")
+				g.succeed("write", "probe-writer")
+				killed := exec.Command(earlier, g.previewOnly("rollback", "--max-stall", "5m")...)
+				killed.Env = slices.Concat(g.env,
+					[]string{"LM_FAULT=kill-after:1", "LM_FAULT_OP=rename,link", "LM_FAULT_MATCH=" + written})
+				require.ErrorContains(t, killed.Run(), "killed")
+
+				g.program = fixture.Program(t, "loopx-migrate")
+				g.execute(command)
+
+				require.Contains(t, string(g.succeed("list", "goals").text), `"authority": "`+store+`"`)
+				g.succeed("status", "status")
+				g.succeed("verify", "manifest", "verify")
+			})
+		}
+	}
+}

@@ -1,0 +1,172 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+)
+
+// newMigratedShop returns a Goal that a script has prepared in Markdown, and that is now in SQLite.
+func newMigratedShop(t *testing.T, mode, script string) *journey {
+	owner, _ := turnCondition{inMarkdown: true, script: script}.prepare(t)
+	j := &journey{usedGoal: newGoalOfSeed(owner, shop, 3), judgeRelease: newest, judge: installed.loopx}
+	j.agents = []string{"ana"}
+	j.install(newest, installed.loopx)
+	move := cutoverTo("sqlite", "--writers-stopped", "--handoff-mode="+mode, "--no-loopx-check")
+	j.RunJSON(j.followPreview(move...)...).OK(t)
+	return j
+}
+
+func (j *journey) addStep(flags ...string) string {
+	j.T.Helper()
+	return j.addAgentTodo(append([]string{"--task-class", "advancement_task"}, flags...)...).OK(j.T).Str("todo_id")
+}
+
+func TestRollbackKeepsThePlanAndEveryWordOfANote(t *testing.T) {
+	t.Parallel()
+	j := newMigratedShop(t, "soft_claim", "")
+	var plan []string
+	for _, step := range []string{"Weigh", "Mix", "Knead", "Prove", "Shape", "Bake"} {
+		plan = append(plan, j.addStep("--text", "[P0] "+step))
+		time.Sleep(time.Second) // LoopX records whole seconds
+	}
+	noted := j.addStep("--note", "Door first.\nThen the fan.", "--required-write-scope", "src/*.{ts,tsx}")
+	j.finish("complete", noted, "--evidence", "Checked", "--no-follow-up")
+
+	j.rollBack()
+
+	after := j.readAgenda()
+	assert.Equal(t, plan, after.order["agent"].([]string)[:len(plan)], "the plan has another order")
+	assert.Equal(t, plan[0], clitest.Result{Fields: after.turns}.Str("ana", "todo"), "the turn skips the first step")
+	assert.Equal(t, "Door first. Then the fan.", clitest.Result{Fields: after.todos}.Str(noted, "note"))
+}
+
+func TestPrintedCommandsReplaceTheValuesOfUnfinishedTodos(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"soft_claim", "hard_lease"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			j := newMigratedShop(t, mode, "")
+			untidy := slices.Concat(untidyCommands[0], []string{"--required-write-scope", "a.py,b.py", "--note", "a\nb"})
+			open := j.addStep(append(untidy, "--target-key", "oven  door")...)
+			statuses := map[string]string{open: "open"}
+			statuses[j.addStep(append(untidy, "--status", "blocked")...)] = "blocked"
+			statuses[j.addStep(append(untidy, "--status", "deferred", "--resume-when", "todo_done:"+open)...)] = "deferred"
+			leased := j.addStep("--required-write-scope", "c.py,d.py")
+			j.acquire(leased, "ana", "3600")
+			monitor := j.addAgentTodo("--task-class", "continuous_monitor", "--target-key", "oven", "--cadence", "1d",
+				"--next-due-at", "2026-01-01T00:00:00Z", "--watch-only").OK(t).Str("todo_id")
+			poll := []string{"quota", "monitor-poll", "--execute", "--result-hash", "9f86  menu.txt"}
+			j.ask(append(poll, j.takeOver(monitor)...)...).OK(t)
+			if fixture.Long() {
+				j.checkStrictStatus()
+			}
+
+			j.rollBack()
+
+			listed := clitest.Result{Fields: todosOf(t, j.ask("todo", "list"))}
+			for id, status := range statuses {
+				assert.Equal(t, status, listed.Str(id, "status"), "the commands have changed a status")
+				assert.Equal(t, true, listed.At(id, "completion_validation_required"), "a command is lost")
+			}
+		})
+	}
+}
+
+func TestPrintedCommandReplacesAValueInAGoalWithoutAgents_Slow(t *testing.T) {
+	t.Parallel()
+	j := newMigratedShop(t, "soft_claim", "$old configure-goal --clear-registered-agents --execute"+onShop)
+	j.agents = nil
+	todo := j.addStep("--required-write-scope", "a.py,b.py")
+
+	j.rollBack()
+
+	assert.Equal(t, []any{"src/**"}, clitest.Result{Fields: j.readAgenda().todos}.At(todo, "required_write_scopes"))
+}
+
+// In the mode soft_claim, LoopX updates no Todo that has had a lease.
+func TestPrintedCommandReplacesATodoThatCannotBeUpdated_Slow(t *testing.T) {
+	t.Parallel()
+	j := newMigratedShop(t, "hard_lease", "")
+	todo := j.addStep("--required-write-scope", "a.py,b.py")
+	j.acquire(todo, "ana", "3600").OK(t)
+	j.changeLease("release", todo)
+	j.ask("handoff-mode", "set", "--mode", "soft_claim").OK(t)
+
+	j.rollBack()
+
+	assert.Contains(t, j.announced, "loopx todo supersede")
+}
+
+func TestValueOfAFinishedTodoDoesNotSpoilDailyWork(t *testing.T) {
+	t.Parallel()
+	j := newMigratedShop(t, "soft_claim", "")
+	shown := j.addStep()
+	j.addStep("--note", "Two\nlines")
+	j.migrate("status", "--strict", "--no-loopx-check").WantRefusal(t, 6, "needs_attention")
+	j.checkStrictStatus()
+	j.finish("complete", j.agentTodos[1], "--evidence", "Checked", "--no-follow-up")
+
+	status := j.migrate("status", "--strict").OK(t)
+	assert.Contains(t, status.Text, "LoopX cannot change a finished Todo")
+	assert.NotContains(t, status.Text, "todo update")
+
+	for _, damaged := range []string{likePrettier.Replace(j.readStateFile()), ""} {
+		require.NoError(t, os.WriteFile(j.stateFile(), []byte(damaged), 0o600))
+		require.Contains(t, j.migrate("status", "--no-loopx-check").Next(t), "project")
+		j.migrate("project", "--yes").OK(t)
+		j.askForTurn("ana").OK(t)
+		assert.Contains(t, j.readStateFile(), shown, "the file does not show the last commit that it can")
+	}
+}
+
+func TestRollbackTakesNoTurnAway(t *testing.T) {
+	t.Parallel()
+	j := newMigratedShop(t, "soft_claim", "$old"+registersBen+
+		`sed -i 's/^## Agent Todo/## Codex Todo\n\n- [ ] Call the mill/; s/status=open/status=in_review/' $state`)
+	j.agents = []string{"ana", "ben"}
+	j.ask("todo", "complete", "--todo-id", j.addStep(), "--agent-id", "ana", "--evidence", "Done",
+		"--next-agent-todo", "Review", "--next-excluded-agent", "ana").OK(t)
+
+	j.rollBack()
+
+	j.askForTurn("ben").OK(t)
+	assert.NotContains(t, j.lastHeld.Text, "loopx_no_turn")
+}
+
+func TestRollbackIsHeldExactlyWhereItTakesTurnsAway_Slow(t *testing.T) {
+	t.Parallel()
+	const excluding = "- [ ] Review\n  <!-- loopx:todo todo_id=todo_review status=open excluded_agents=ana -->\n"
+	for name, text := range map[string]string{
+		"open box for the owner":   "## Owner review notes\n\n- [ ] Ask about rye\n",
+		"ticked box for the owner": "## Owner review notes\n\n- [x] Ask about rye\n",
+		"box in other prose":       "## Shopping\n\n- [ ] Rye\n",
+		"example with a status":    "## Format\n\n```\n- [ ] Text\n  <!-- loopx:todo status=STATUS -->\n```\n",
+		"heading with own words":   "## Codex Todo for May\n\n" + excluding,
+		"second section":           "## Agent Todo for May\n\n" + excluding,
+		"repeated section":         "## Agent Todo\n\n" + excluding,
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := newMigratedShop(t, "soft_claim", "cat >>$state <<'END'\n\n"+text+"END")
+			j.addStep()
+			j.install("1.4.2", earlier("1.4.2"))
+			hadTurn := j.askForTurn("ana").Exit == 0
+
+			j.RunJSON(j.followPreview("rollback", "--no-loopx-check")...).OK(t)
+
+			lostTurn := hadTurn && j.askForTurn("ana").Exit != 0
+			t.Log("had a turn:", hadTurn, "lost it:", lostTurn)
+			assert.Equal(t, lostTurn, strings.Contains(j.lastHeld.Text, "loopx_no_turn"), "LoopX disagrees")
+		})
+	}
+}
