@@ -156,7 +156,8 @@ func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority
 	}
 	if errors.Is(readErr, fs.ErrNotExist) {
 		h.warn(legacy.CodeStateMissing, "the state file is missing. "+
-			"Restore it, or LoopX's next write creates one without its prose"+x.nameSavedStateFile())
+			"Restore it, or "+screen.GoalCommand(ctx, x.f.Place.GoalID(), "project --confirm")+
+			" creates one without its prose"+x.nameSavedStateFile())
 		x.Idle = false
 		return
 	}

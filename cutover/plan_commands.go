@@ -297,7 +297,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	pl.describeRunningLeases(&p, p.Holds, leasesOfHead(found.Head))
-	pl.addValueRepairs(&p, authority.Head{Cursor: found.End.Cursor, Projection: found.Head})
+	pl.addValueRepairs(ctx, &p, authority.Head{Cursor: found.End.Cursor, Projection: found.Head})
 	if err := pl.addRollbackLoopXHolds(ctx, installed, &p, onto, found.Head); err != nil {
 		return p, err
 	}

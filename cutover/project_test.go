@@ -121,15 +121,18 @@ func TestProjectNamesAFieldThatMarkdownCannotExpress_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newPromotedMarkdownRig(t)
-	r.run(cutoverTo(authority.KindFile))
-	r.commitEditedHead("noted", `"status":"open"`, `"note":"two\nlines","status":"open"`)
+	r.flow.Registration.Agents = []string{"ana"}
+	r.commitToSQLite("noted", func(h decodedHead) {
+		todo := h.records("todos")[untidyTodoID]
+		todo["note"], todo["claimed_by"], todo["status"], todo["done"] = "two\nlines", "ana", "open", false
+	})
 
 	_, err := r.previewProject()
 
 	refusal := hold.AsRefusal(err)
 	assert.Equal(t, "field_not_expressible", refusal.Reason, "wrong reason for: %v", err)
 	assert.Regexp(t, `^no state file can hold the note of todo_\w+$`, refusal.Sentence, "the field is not named")
-	assert.Contains(t, refusal.Remedy, "replace such a value", "the remedy is not named")
+	assert.Contains(t, refusal.Remedy, "--note=TEXT", "the remedy is not named")
 }
 
 func TestProjectIsRefusedAfterTheProjectFolderWasRenamed(t *testing.T) {

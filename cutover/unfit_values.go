@@ -16,13 +16,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // A store takes values that Markdown cannot hold, such as a note of two lines. One such value stops all updates of the
 // state file, and holds a rollback to Markdown. This file has the advice for both.
 
 // addValueRepairs adds to the plan of a rollback how to replace the values that block it.
-func (pl planner) addValueRepairs(p *Plan, at authority.Head) {
+func (pl planner) addValueRepairs(ctx context.Context, p *Plan, at authority.Head) {
 	var blocking []*hold.Hold
 	fields := map[string][]string{}
 	for i, h := range p.Holds {
@@ -35,19 +36,26 @@ func (pl planner) addValueRepairs(p *Plan, at authority.Head) {
 	if blocking == nil {
 		return
 	}
-	byTodo := check.Checker{Goal: pl.f.Goal()}.AdviseOnValues(at, fields, pl.f.Now())
+	byTodo := check.Checker{Goal: pl.f.Goal()}.AdviseOnValues(ctx, at, fields, pl.f.Now())
 	var commands []string
 	for _, todo := range slices.Sorted(maps.Keys(byTodo)) {
-		commands = append(commands, byTodo[todo]...)
+		commands = append(commands, byTodo[todo].Commands...)
 	}
 	for _, command := range commands {
 		p.Notes = append(p.Notes, Note{screen.RepairLabel, command})
 	}
-	remedy := "complete or supersede the Todo, after which the hold can be accepted"
+	remedy := "have the Todo finished, after which the hold can be accepted"
 	if commands != nil {
 		remedy = "run the listed commands with LoopX 2.1, or " + remedy + ". " + check.DescribePlaceholders(commands)
-	} else if !p.leasesEnd.IsZero() {
+	} else if len(byTodo) > 0 {
 		remedy = "preview again once the leases have ended, or " + remedy
+	}
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(fields)), func(todo string) bool {
+		_, isAdvised := byTodo[todo]
+		return isAdvised
+	})
+	if len(others) > 0 {
+		remedy += ". No command of LoopX is known to change " + strings.Join(others, ", ")
 	}
 	for _, h := range blocking {
 		h.Remedy = remedy
@@ -60,14 +68,13 @@ func (pl planner) addValueRepairs(p *Plan, at authority.Head) {
 // unfitValues says why no state file can show a head.
 type unfitValues struct {
 	code, cause string
-	// repair is a clause with the commands that end the cause. It is empty if LoopX would refuse them.
-	repair           string
-	isOfFinishedTodo bool
+	// repair is a clause that says how to end the cause. It is empty if LoopX cannot.
+	repair string
 }
 
 // findUnfitValues returns nil if the head has no such value, or if the owner should first install a missing validation
 // command, without which LoopX cannot complete its Todo.
-func (d rendering) findUnfitValues(f *Flow) *unfitValues {
+func (d rendering) findUnfitValues(ctx context.Context, f *Flow) *unfitValues {
 	state := legacy.UndoFormatting(d.before.State, d.head.Projection)
 	_, findings := legacy.Fit(state, d.head.Projection, d.before.Declarations())
 	todos := head.Of(d.head.Projection).Todos
@@ -87,15 +94,32 @@ func (d rendering) findUnfitValues(f *Flow) *unfitValues {
 	if named.Code == validationMissing {
 		u.cause = "this host lacks the validation command of " + named.TodoID
 	}
-	byTodo := check.Checker{Goal: f.Goal()}.AdviseOnValues(d.head, fields, f.Now())
-	switch commands := byTodo[named.TodoID]; {
-	case isFinished(named):
-		u.isOfFinishedTodo = true
+	if isFinished(named) {
 		u.cause += ", and LoopX cannot change a finished Todo"
-	case len(byTodo) == len(fields): // the next status names the next Todo
-		u.repair = "run `" + strings.Join(commands, "`, `") + "`. " + check.DescribePlaceholders(commands)
+		return u
 	}
+	u.adviseRepair(fields, check.Checker{Goal: f.Goal()}.AdviseOnValues(ctx, d.head, fields, f.Now()))
 	return u
+}
+
+// adviseRepair gives the commands for one Todo; the next status has those for the next. It gives none unless all Todos
+// can be repaired, since the file would stay behind anyway.
+func (u *unfitValues) adviseRepair(fields map[string][]string, byTodo map[string]check.ValueAdvice) {
+	var commands []string
+	for _, todo := range slices.Sorted(maps.Keys(fields)) {
+		advice, isAdvised := byTodo[todo]
+		if !isAdvised || advice.Supersedes {
+			u.cause += ", and no command of LoopX is known to change " + todo
+			return
+		}
+		if commands == nil {
+			commands = advice.Commands
+		}
+	}
+	u.repair = "have the agent that holds its lease replace the value before it finishes the Todo"
+	if commands != nil {
+		u.repair = "with LoopX 2.1, run `" + strings.Join(commands, "`, `") + "`. " + check.DescribePlaceholders(commands)
+	}
 }
 
 // describeWorkaround is the advice if there is no repair.
@@ -103,9 +127,6 @@ func (u *unfitValues) describeWorkaround() string {
 	const readStore = "read the current Todos with LoopX's todo list"
 	if u.code == validationMissing {
 		return "copy the command from the host that added it, if that still has it, or " + readStore
-	}
-	if !u.isOfFinishedTodo {
-		return "have its agent replace such a value before it finishes the Todo; until then, " + readStore
 	}
 	return readStore
 }
@@ -146,7 +167,8 @@ func (d rendering) renderEarlierCommit(ctx context.Context, f *Flow, seen Seen) 
 		return earlier, err
 	}
 	cursor := reconcile.ShownCursor(d.before.State)
-	if d.rebuilt {
+	_, isAsImported := side.Displayed(f.Goal(), seen.Snapshot.Manifest, d.head)
+	if d.rebuilt || cursor == 0 && !isAsImported {
 		cursor = authority.Cursor(sort.Search(int(d.head.Cursor), func(i int) bool {
 			_, err := render(authority.Cursor(i + 1))
 			return err != nil

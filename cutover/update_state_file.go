@@ -208,7 +208,7 @@ func renderStateFileFrom(
 		return d, nil
 	}
 	if reason.Of(hold.AsRefusal(err).Reason).OfValue {
-		d.unfit = d.findUnfitValues(f)
+		d.unfit = d.findUnfitValues(ctx, f)
 	}
 	if d.unfit != nil {
 		return d.renderEarlierCommit(ctx, f, seen)

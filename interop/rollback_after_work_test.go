@@ -130,6 +130,24 @@ func TestValueOfAFinishedTodoDoesNotSpoilDailyWork(t *testing.T) {
 	}
 }
 
+func TestStrictStatusFailsWhileAValueCanBeReplaced(t *testing.T) {
+	t.Parallel()
+	j := newMigratedShop(t, "hard_lease", "")
+	j.ask("todo", "add", "--role", "user", "--task-class", "user_action", "--text", "Call", "--bound-agent", "ana",
+		"--note", "a\nb").OK(t)
+	j.acquire(j.addStep("--note", "c\nd"), "ana", "3600").OK(t)
+	strict := []string{"status", "--strict", "--no-loopx-check"}
+
+	assert.Equal(t, 1, j.runRepairs(j.migrate(strict...).Want(t, 6).Text), "only the user's Todo has no lease")
+	j.migrate(strict...).Want(t, 6, "holds its lease")
+	j.Expect("loopx-migrate rollback --all", 3, j.agentTodos[0]+".note")
+
+	// LoopX has never rendered this file.
+	j.Sh("sed -i 's/Fix the oven/Fix the door/' $state")
+	j.Expect("loopx-migrate project --yes", 0, "it cannot show later commits")
+	assert.NotContains(t, j.readStateFile(), "Fix the door")
+}
+
 func TestRollbackTakesNoTurnAway(t *testing.T) {
 	t.Parallel()
 	j := newMigratedShop(t, "soft_claim", "$old"+registersBen+

@@ -230,9 +230,7 @@ func (u *usedGoal) setAgents(agents []string) clitest.Result {
 // promoteToJournal has LoopX move the Goal to a journal, which it does only if all owners of claims are registered.
 func (u *usedGoal) promoteToJournal() {
 	u.setAgents(usedAgents).OK(u.T)
-	for _, todo := range u.leasedTodos() {
-		u.changeLease("release", todo)
-	}
+	u.releaseAllLeases()
 	u.ask("configure-goal", "--coordination-runtime-shadow-file", "--execute").OK(u.T)
 	u.ask("coordination-shadow", "bootstrap", "--execute").OK(u.T)
 	u.addAgentTodo("--task-class", "advancement_task").OK(u.T)

@@ -94,8 +94,9 @@ func (j *journey) travel() {
 	j.backUpAndRestore(j.observe())
 	j.rollBack()
 	j.cutOver()
-	j.addAgentTodo().OK(j.T)
-	j.checkStateFile()
+	if isInStateFile(j.addAgentTodo().OK(j.T)) || !j.isPromoted() { // only a journal keeps untidy values
+		j.checkStateFile()
+	}
 }
 
 // keepHome copies the home to where go test -artifacts keeps it.

@@ -53,7 +53,9 @@ func (j *journey) checkStrictStatus() {
 			if a.Exit == 0 || a.Str("facts", "health", "agents_can_work") != "yes" {
 				return
 			}
-			if j.runRepairs(a.Text) == 0 {
+			if strings.Contains(a.Text, "the agent that holds its lease") {
+				j.releaseAllLeases()
+			} else if j.runRepairs(a.Text) == 0 {
 				j.T.Fatalf("status --strict fails, and prints no command of LoopX\n%s", a)
 			}
 		}
@@ -64,6 +66,12 @@ func (j *journey) checkStrictStatus() {
 		return
 	}
 	j.undoAfter(follow)
+}
+
+func (u *usedGoal) releaseAllLeases() {
+	for _, todo := range u.leasedTodos() {
+		u.changeLease("release", todo)
+	}
 }
 
 // agenda is what decides the agents' next steps.
@@ -110,12 +118,15 @@ func (j *journey) rollBack() {
 	if !j.isPromoted() {
 		j.install("1.4.2", earlier("1.4.2"))
 	}
-	j.addAgentTodo().OK(j.T)
+	isShown := isInStateFile(j.addAgentTodo().OK(j.T))
 	j.migrate("manifest", "verify").OK(j.T)
-	if status := j.migrate("status", "--no-loopx-check"); status.At("facts", "health", "warnings") != nil {
+	if status := j.migrate("status", "--no-loopx-check"); isShown && status.At("facts", "health", "warnings") != nil {
 		j.T.Errorf("status warns after the rollback\n%s", status)
 	}
 }
+
+// isInStateFile reports whether LoopX could show a write. It cannot while a store has a value that no row can hold.
+func isInStateFile(write clitest.Result) bool { return write.Str("projection_delivery") != "pending" }
 
 // compareAcrossRollback allows only the differences that the holds of the preview have named.
 func (j *journey) compareAcrossRollback(before, after agenda) {

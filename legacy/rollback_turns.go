@@ -14,7 +14,7 @@ import (
 // healthFault is a line with a check box that fails only in Markdown.
 type healthFault struct {
 	line, heading int // counted from 0
-	cause         string
+	text, cause   string
 }
 
 const (
@@ -45,12 +45,12 @@ func findHealthFaults(g *Goal) (faults []healthFault) {
 		isOpen := task.status() == "open" && !has("status=done") && !has("status=deferred")
 		switch {
 		case slices.ContainsFunc(words, failsHealthCheck):
-			faults = append(faults, healthFault{i, heading, invalidMetadata})
+			faults = append(faults, healthFault{i, heading, task.text, invalidMetadata})
 		case isForUser && isOpen && !imported[i] && !has("task_class=user_"):
-			faults = append(faults, healthFault{i, heading, strayUserRow})
+			faults = append(faults, healthFault{i, heading, task.text, strayUserRow})
 		}
 		if !isKnown && has("excluded_agents=") {
-			faults = append(faults, healthFault{i, heading, unknownHeading})
+			faults = append(faults, healthFault{i, heading, task.text, unknownHeading})
 		}
 	}
 	return faults
@@ -93,6 +93,7 @@ func (e *editor) keepTurns(r Returned, projection authority.Canonical, known []V
 	}
 	for _, fault := range faults {
 		r.Findings = append(r.Findings, Finding{Code: reason.NoTurn, Weight: Acceptable, Line: fault.line + 1,
+			Value:  fault.text,
 			Detail: "after the rollback, LoopX would give agents no turn: " + fault.cause})
 	}
 	return r

@@ -3,6 +3,7 @@ package side
 import (
 	"context"
 	"slices"
+	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -30,7 +31,8 @@ func holdOfRollbackFinding(finding legacy.Finding, goal string) hold.Hold {
 	case h.Code == legacy.CodeLeaseExpiry:
 		h.Remedy = reason.NoRollbackRemedy
 	case h.Code == reason.NoTurn:
-		h.Remedy = "correct that row or its heading in the state file, now or after the rollback, when it has that line"
+		h.Remedy = "correct that row or its heading in the state file, now or after the rollback"
+		h.Local = "the row " + strconv.Quote(finding.Value) // its line in the present file is another one
 	case h.Acceptable && reason.Of(h.Code).OfValue:
 		h.Remedy = "review the affected values"
 	}

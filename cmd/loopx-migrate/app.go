@@ -97,6 +97,9 @@ func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals)
 		} else if isDailyCommand(c) {
 			ctx = reconcile.WithBriefWaits(ctx)
 		}
+		if c.Command.Name != "report" { // a report is shared, and has no paths
+			ctx = e.withGoalLocation(ctx, g.Choice)
+		}
 		if ctx, err = e.withStdio(ctx, c); err != nil {
 			return err
 		}

@@ -77,6 +77,8 @@ func (e *env) runProjectCommand(ctx context.Context, _ *cli.Context, g globals, 
 				a.Sentence = "The state file is not updated yet; loopx-migrate project says why."
 			}
 			a.Sentence = "The accepted commands are installed. " + a.Sentence
+		} else if facts["display"] == "stale" {
+			a.Sentence = "The state file is repaired, and shows cursor " + facts["cursor"] + "; it cannot show later commits."
 		}
 	case "nothing_to_do", "replayed":
 		a.Sentence = "The state file is already up to date. Nothing was changed."

@@ -225,6 +225,10 @@ func (b *batch) holdsTable() screen.Table {
 			case group.Code == hold.LeaseActive: // the hold's own text makes no sense without the Todo's id
 				found.add(row.Goal, group.Code, reason.Of(group.Code).Summary)
 				remedies[group.Code] = reason.Of(group.Code).Remedy
+			case reason.Of(group.Code).OfValue: // each Goal has other values, so their rows are not merged
+				lines := append([]string{group.Means()}, wording.HoldSubjects(group)...)
+				text := screen.Coded(strings.Join(lines, "; "), group.Code)
+				found.add(row.Goal, "", text+" "+view.Sentence(advice.ForHold(group.Holds[0])))
 			default:
 				found.add(row.Goal, group.Code, wording.Hold(group))
 				remedies[group.Code] = cmp.Or(remedies[group.Code], advice.ForHold(group.Holds[0]))

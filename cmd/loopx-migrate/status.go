@@ -105,7 +105,7 @@ func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Stat
 	if g.checkLoopX {
 		examine = goal.Check
 	}
-	s, err := examine(e.withGoalLocation(ctx, g.Choice))
+	s, err := examine(ctx)
 	if s.Health.Joined && g.installation.DryRuns == loopx.DryRunEachGoal { // the dry run has applied the owner's decisions
 		for _, line := range gateway.TakeNotices(ctx, goal.Flow.Place) {
 			e.warnAlways(line)

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -45,7 +46,8 @@ func (i Invite) Run(ctx context.Context, f *cutover.Flow, l LoopX) (word string,
 	if fence.ReadWriterFence(f.Place).State == fence.WriterFenceAbsent {
 		return "", time.Time{}, hold.Refuse(hold.KindRefused, "gateway_goal_not_served",
 			"the Goal is in Markdown files, and only a Goal in a store can be shared").
-			WithRemedy("migrate it with `loopx-migrate cutover --to sqlite --confirm`, and then invite the host")
+			WithRemedy("migrate it with " + screen.GoalCommand(ctx, f.Place.GoalID(), "cutover --to sqlite --confirm") +
+				", and then invite the host")
 	}
 	if _, err := gateway.Servable(f.Place, f.Server); err != nil {
 		return "", expires, toRefusal(err)

@@ -2,7 +2,6 @@ package screen
 
 import (
 	"context"
-	"slices"
 	"strings"
 )
 
@@ -17,7 +16,12 @@ func WithLocation(ctx context.Context, flags []string) context.Context {
 // GoalCommand quotes a command for a sentence about one Goal. The sentence may be read in another project, where a
 // command without --goal-id would change that project's Goal.
 func GoalCommand(ctx context.Context, goal, command string) string {
-	location, _ := ctx.Value(locationKey{}).([]string)
-	words := slices.Concat([]string{"loopx-migrate"}, strings.Fields(command), []string{"--goal-id=" + goal}, location)
-	return "`" + Shell(words) + "`"
+	words := append(strings.Fields("loopx-migrate "+command), "--goal-id="+goal)
+	return "`" + Shell(append(words, Location(ctx)...)) + "`"
+}
+
+// Location returns the flags of WithLocation, which LoopX also takes.
+func Location(ctx context.Context) []string {
+	flags, _ := ctx.Value(locationKey{}).([]string)
+	return flags
 }

@@ -80,6 +80,7 @@ const digestHint = ". DIGEST is the plan_sha256 that plan-migration prints"
 type repairAdvisor struct {
 	goal, mode    string
 	registered    []string
+	location      []string // global flags that say where the Goal is
 	todos, leases []canonical.Map
 }
 
@@ -100,7 +101,8 @@ func (a repairAdvisor) spell(command string, flags ...string) string {
 }
 
 func (a repairAdvisor) spellBare(command string, flags ...string) string {
-	return screen.Shell(slices.Concat(strings.Fields("loopx "+command), []string{"--goal-id=" + a.goal}, flags))
+	words := slices.Concat([]string{"loopx"}, a.location, strings.Fields(command), []string{"--goal-id=" + a.goal})
+	return screen.Shell(append(words, flags...))
 }
 
 func (a repairAdvisor) repairTodo(id string, fault noTurnError, cursor authority.Cursor) string {

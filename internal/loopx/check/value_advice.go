@@ -2,6 +2,7 @@ package check
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 // The rules are those of todo_update_admission.ts and completion_validation_revision.ts in LoopX 2.1.1.
@@ -47,28 +49,45 @@ func findValueRepairs(field string) []valueRepair {
 	return nil
 }
 
-// DescribePlaceholders says how to fill in the commands of AdviseOnValues.
+// ValueAdvice says how to replace values of one Todo.
+type ValueAdvice struct {
+	Commands []string // nil while the Todo's lease is running, since they would disturb its agent
+	// Supersedes is set if LoopX cannot update the Todo, so that the commands finish it and add another.
+	Supersedes bool
+}
+
+// DescribePlaceholders says how to fill in the commands of a ValueAdvice.
 func DescribePlaceholders(commands []string) string {
 	text := "Replace each word in capitals by a value on one line, without double spaces"
 	all := strings.Join(commands, " ")
-	if strings.Contains(all, "=SCOPE") {
-		text += "; repeat the flag for each scope, and use no comma, semicolon or bar"
-	}
-	if strings.Contains(all, "=REVISION") {
-		text += "; REVISION is the provider_revision that LoopX's todo list then prints in JSON"
+	for _, hint := range [][2]string{
+		{"=SCOPE", "Repeat the flag for every scope that is to stay, without a comma, semicolon or bar"},
+		{"=COMMAND", "Add a validation's label and timeout again, if it has them"},
+		{"=REVISION", "REVISION is the provider_revision that LoopX's todo list then prints in JSON"},
+		{"--next-agent-todo", "The successor of a superseded Todo lacks its note, scopes and validation; set them again"},
+	} {
+		if strings.Contains(all, hint[0]) {
+			text += ". " + hint[1]
+		}
 	}
 	return text
 }
 
-// AdviseOnValues returns, for each Todo, the commands of LoopX that replace some of its fields. A Todo is absent if it
-// is finished, if its lease is running, or if LoopX cannot change one of the fields.
-func (c Checker) AdviseOnValues(head authority.Head, fields map[string][]string, now time.Time) map[string][]string {
+// AdviseOnValues says, by id, how LoopX replaces some fields of each Todo. A Todo is absent if it is finished, or if
+// LoopX has no command for one of its fields.
+func (c Checker) AdviseOnValues(
+	ctx context.Context,
+	head authority.Head,
+	fields map[string][]string,
+	now time.Time,
+) map[string]ValueAdvice {
 	a := c.newRepairAdvisor(head.Projection)
+	a.location = screen.Location(ctx)
 	leases := map[string]canonical.Map{}
 	for _, lease := range a.leases {
 		leases[lease.Text("todo_id")] = lease
 	}
-	commands := map[string][]string{}
+	advice := map[string]ValueAdvice{}
 	for _, todo := range a.todos {
 		id := todo.Text("todo_id")
 		if fields[id] == nil {
@@ -76,11 +95,16 @@ func (c Checker) AdviseOnValues(head authority.Head, fields map[string][]string,
 		}
 		e := todoEdit{repairAdvisor: a, todo: todo, lease: leases[id], key: "repair-" + id + "-" + head.Cursor.String()}
 		e.agent = e.chooseAgent()
-		if found := e.replaceFields(fields[id]); found != nil && e.isPossible(now) {
-			commands[id] = found
+		commands := e.replaceFields(fields[id])
+		if commands == nil || !e.isPossible(fields[id]) {
+			continue
 		}
+		if e.isLeased(now) {
+			commands = nil
+		}
+		advice[id] = ValueAdvice{Commands: commands, Supersedes: e.mustSupersede()}
 	}
-	return commands
+	return advice
 }
 
 // todoEdit spells the commands that change one Todo.
@@ -105,14 +129,27 @@ func (e todoEdit) chooseAgent() string {
 	return ""
 }
 
-func (e todoEdit) isPossible(now time.Time) bool {
+func (e todoEdit) isLeased(now time.Time) bool {
 	expiry, unreadable := time.Parse(time.RFC3339, e.lease.Text("expires_at"))
-	isLeased := e.lease.Text("status") == "active" && (unreadable != nil || expiry.After(now))
-	isClosed := e.todo.Text("status") == "done" || e.todo.Text("archive_state") == "archive"
-	isOpenToEdits := e.mode == "soft_claim" || e.mode == "hard_lease" && e.todo.Text("role") == "agent"
-	needsNoAgent := len(e.registered) == 0 && e.mode == "soft_claim" && e.todo.Text("claimed_by") == "" &&
-		e.todo.Text("completion_validation_sha256") == ""
-	return (e.agent != "" || needsNoAgent) && !isLeased && !isClosed && isOpenToEdits
+	return e.lease.Text("status") == "active" && (unreadable != nil || expiry.After(now))
+}
+
+// mustSupersede reports whether an update would need a lease that the mode forbids.
+func (e todoEdit) mustSupersede() bool { return e.mode == "soft_claim" && e.lease != nil }
+
+func (e todoEdit) isPossible(fields []string) bool {
+	text := e.todo.Text
+	switch {
+	case text("status") == "done" || text("archive_state") == "archive":
+		return false
+	case e.agent == "":
+		needsAgent := len(e.registered) > 0 || text("claimed_by") != "" || text("completion_validation_sha256") != ""
+		return e.mode == "soft_claim" && !needsAgent
+	case e.mode == "hard_lease" && text("role") == "user": // no agent can lease it
+		isOwnReminder := text("task_class") == "user_action" && text("bound_agent") == e.agent
+		return isOwnReminder && text("status") == "open" && slices.Equal(fields, []string{"note"})
+	}
+	return e.mode == "soft_claim" || e.mode == "hard_lease"
 }
 
 func (e todoEdit) replaceFields(fields []string) []string {
@@ -126,10 +163,7 @@ func (e todoEdit) replaceFields(fields []string) []string {
 			repairs = append(repairs, found...)
 		}
 	}
-	if e.mode == "soft_claim" && e.lease != nil { // an update would need a lease, which this mode forbids
-		if !slices.ContainsFunc(repairs, func(r valueRepair) bool { return !r.isProse }) {
-			return nil
-		}
+	if e.mustSupersede() {
 		return []string{e.spellOnTodo("todo supersede", "--reason=replaced", "--next-agent-todo=TEXT")}
 	}
 	if slices.ContainsFunc(repairs, e.needsLease) {
