@@ -72,7 +72,7 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 	}
 	if !files && projection != nil && !hold.TakesMode(canonical.Text(canonical.Member(projection, "handoff_mode"))) {
 		text := "the mode stays legacy, in which LoopX 2 refuses claims. " +
-			"To change it, " + c.AdviseOnRetiredMode(projection)
+			"To change it after the move, " + c.AdviseOnRetiredMode(projection)
 		p.Notes = append(p.Notes, Note{"Handoff", text})
 	}
 	problem, err := findLoopXProblem(ctx, c, &p, layout, projection, files)

@@ -120,6 +120,9 @@ func (j *journey) migrate(words ...string) clitest.Result {
 	return j.RunJSON(append([]string{"loopx-migrate", "--output=json", lockWait, "--loopx-timeout=3m"}, words...)...)
 }
 
+// retiredModeNote has commands for after the move.
+var retiredModeNote = regexp.MustCompile(`the mode stays legacy.*`)
+
 // followPreview does only what a preview prints, until it prints the command to execute.
 func (j *journey) followPreview(words ...string) (execute []string) {
 	j.T.Helper()
@@ -132,7 +135,7 @@ func (j *journey) followPreview(words ...string) (execute []string) {
 		}
 		j.lastHeld = a
 		next := a.Argv
-		if j.runRepairs(a.Text) == 0 {
+		if j.runRepairs(retiredModeNote.ReplaceAllString(a.Text, "")) == 0 {
 			next = a.NextAccepted(j.T)
 		}
 		if !slices.Contains(next, words[0]) {
@@ -350,7 +353,7 @@ func (j *journey) work() {
 // leaveRetiredMode runs the commands that a preview prints for a journal in the handoff mode legacy. LoopX 2 refuses
 // claims in that mode in any store, and a move between stores does not change the Goal's state.
 func (j *journey) leaveRetiredMode() {
-	digest, note := "", regexp.MustCompile(`the mode stays legacy.*`).FindString(j.announced)
+	digest, note := "", retiredModeNote.FindString(j.announced)
 	for _, printed := range regexp.MustCompile("`loopx ([^`]*)`").FindAllStringSubmatch(note, -1) {
 		digest = j.ask(strings.Fields(strings.Replace(printed[1], "DIGEST", digest, 1))...).OK(j.T).Str("plan_sha256")
 	}

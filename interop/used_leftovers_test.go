@@ -128,4 +128,7 @@ func TestPreviewNamesARetiredHandoffMode(t *testing.T) {
 	m.Expect("loopx-migrate cutover --to sqlite", 0, "LoopX 2 refuses claims", "handoff-mode plan-migration")
 	m.Sh("$old" + registersBen + "$old " + addsTodo + "Review --claimed-by ben && $old" + registers)
 	m.Expect("loopx-migrate cutover --to sqlite", 0, "register-agent --goal-id=shop --agent-id=ben")
+	m.Sh("id=$($old " + addsTodo + "Bake --required-write-scope 'src/**'" + printsTodoID + "); " +
+		"$old task-lease acquire --todo-id $id --owner ana --idempotency-key unscoped" + onShop)
+	m.Expect("loopx-migrate cutover --to sqlite", 0, "task-lease release", "--idempotency-key=unscoped")
 }

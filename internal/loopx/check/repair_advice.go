@@ -71,7 +71,22 @@ func (c Checker) adviseOnLostEntry() string {
 // AdviseOnRetiredMode returns the commands that take a store out of the handoff mode legacy.
 func (c Checker) AdviseOnRetiredMode(projection authority.Canonical) string {
 	a := c.newRepairAdvisor(projection)
-	return "run " + strings.Join(append(a.registerClaimants(), a.changeMode("hard_lease", "mode.json")...), ", ") + digestHint
+	a.leases = slices.DeleteFunc(a.leases, a.coversRequiredScopes)
+	advice, commands := "run ", a.registerClaimants()
+	if releases := a.releaseLeases(); releases != nil && !c.Installation.InFleet { // a key must not leave its host
+		advice = "stop the agents whose leases lack a scope of their Todo, and run "
+		commands = append(commands, releases...)
+	}
+	return advice + strings.Join(append(commands, a.changeMode("hard_lease", "mode.json")...), ", ") + digestHint
+}
+
+// coversRequiredScopes reports whether a lease has each write scope of its Todo, as the mode hard_lease requires.
+func (a repairAdvisor) coversRequiredScopes(lease canonical.Map) bool {
+	isLacking := func(scope string) bool { return !slices.Contains(canonical.Texts(lease["write_scopes"]), scope) }
+	return lease.Text("status") != "active" || !slices.ContainsFunc(a.todos, func(todo canonical.Map) bool {
+		return todo.Text("todo_id") == lease.Text("todo_id") &&
+			slices.ContainsFunc(canonical.Texts(todo["required_write_scopes"]), isLacking)
+	})
 }
 
 const digestHint = ". DIGEST is the plan_sha256 that plan-migration prints"
