@@ -63,12 +63,9 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 		return head, nil
 	})
 	if rendered.unfit != nil {
-		x.reportUnfitValues(rendered.unfit)
-	}
-	if err != nil {
-		if rendered.unfit == nil || hold.AsRefusal(err).Reason != rendered.unfit.code {
-			x.reportRenderError(err)
-		}
+		x.reportUnfitValues(rendered.unfit) // project still repairs what is reported below
+	} else if err != nil {
+		x.reportRenderError(err)
 		return
 	}
 	switch {

@@ -168,7 +168,8 @@ func (d rendering) renderEarlierCommit(ctx context.Context, f *Flow, seen Seen) 
 	}
 	cursor := reconcile.ShownCursor(d.before.State)
 	_, isAsImported := side.Displayed(f.Goal(), seen.Snapshot.Manifest, d.head)
-	if d.rebuilt || cursor == 0 && !isAsImported {
+	wasEditedSinceImport := cursor == 0 && !isAsImported && hasActiveRows(d.before.State)
+	if d.rebuilt || wasEditedSinceImport {
 		cursor = authority.Cursor(sort.Search(int(d.head.Cursor), func(i int) bool {
 			_, err := render(authority.Cursor(i + 1))
 			return err != nil

@@ -150,7 +150,16 @@ func renderStateFile(ctx context.Context, f *Flow) (d rendering, err error) {
 	if err != nil {
 		return d, err
 	}
-	return renderStateFileFrom(ctx, f, seen, f.loadHead)
+	return renderOrRepairStateFile(ctx, f, seen)
+}
+
+// renderOrRepairStateFile renders an earlier commit if no state file can show the head.
+func renderOrRepairStateFile(ctx context.Context, f *Flow, seen Seen) (rendering, error) {
+	d, err := renderStateFileFrom(ctx, f, seen, f.loadHead)
+	if d.unfit != nil {
+		return d.renderEarlierCommit(ctx, f, seen)
+	}
+	return d, err
 }
 
 // renderStateFileFrom is renderStateFile for a caller that has already read the Goal's state. load
@@ -211,7 +220,7 @@ func renderStateFileFrom(
 		d.unfit = d.findUnfitValues(ctx, f)
 	}
 	if d.unfit != nil {
-		return d.renderEarlierCommit(ctx, f, seen)
+		return d, d.unfit.refuse()
 	}
 	return d, err
 }
@@ -534,7 +543,7 @@ func executeStateFileUpdate(ctx context.Context, f *Flow, r Request, planned ren
 	if err != nil {
 		return Result{}, err
 	}
-	d, err := renderStateFileFrom(ctx, f, seen, f.loadHead)
+	d, err := renderOrRepairStateFile(ctx, f, seen)
 	switch {
 	case err != nil:
 		return Result{}, err
