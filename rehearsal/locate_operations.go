@@ -39,11 +39,12 @@ func (r *run) locateDifference(ctx context.Context, files *filesStore, d *parity
 		return
 	}
 	ref := r.storeRef(r.arms[at].goalCopy, r.arms[at].kind, side.AccessUntouched)
+	retained := r.arms[at].base - 1
 	// If either side cannot be read, the difference only says less.
 	_ = (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) error {
 		var before []byte
 		for i, written := range files.filesAfter {
-			page, err := store.Scan(ctx, authority.Cursor(i), 1)
+			page, err := store.Scan(ctx, retained+authority.Cursor(i), 1)
 			if err != nil || len(page.Transactions) == 0 {
 				return err
 			}

@@ -31,7 +31,8 @@ type workloadRunner struct {
 	// prepared is shared with the runners of the other arms; nil if there are none.
 	prepared preparedEdits
 	// isImported says that the store's last commit before the workload imported Markdown files.
-	isImported bool
+	isImported        bool
+	importedRevisions map[string]int64 // by Todo id
 
 	authority *coordination.Authority
 	now       time.Time                        // the simulated time of the current operation
@@ -57,6 +58,9 @@ func (h *workloadRunner) runAll(ctx context.Context, w Workload) (workloadResult
 		Store:     h.store,
 		Clock:     func() time.Time { return h.now },
 		Delegates: w.Delegates,
+	}
+	if err := h.readImportedRevisions(ctx, w); err != nil {
+		return h.workloadResult, err
 	}
 	if h.prepared == nil {
 		h.prepared = preparedEdits{}
@@ -121,14 +125,15 @@ func (h *workloadRunner) runOperation(ctx context.Context, o Operation) (string,
 	case Lag:
 		return h.scanRecentRows(ctx, o)
 	}
-	todo, err := h.authority.Look(ctx, o.TodoID)
-	if refusal := new(coordination.Refusal); err != nil && !errors.As(err, &refusal) {
+	revision, err := h.lookUpRevision(ctx, o.TodoID)
+	if err != nil {
 		return "", err
 	}
 	if o.With, err = h.prepareArguments(ctx, o); err != nil {
 		return "", err
 	}
-	e, err := o.envelope(h.store.GoalID(), todo.Revision, h.leases[[2]string{o.Agent, o.TodoID}])
+	o.With = h.addImportedRevision(o)
+	e, err := o.envelope(h.store.GoalID(), revision, h.leases[[2]string{o.Agent, o.TodoID}])
 	if refusal := new(coordination.Refusal); errors.As(err, &refusal) {
 		return refusalAnswer(refusal), nil
 	}
@@ -137,6 +142,15 @@ func (h *workloadRunner) runOperation(ctx context.Context, o Operation) (string,
 	}
 	h.requests[o.ID] = e
 	return h.apply(ctx, e)
+}
+
+// lookUpRevision returns a Todo's revision, or 0 if there is no such Todo.
+func (h *workloadRunner) lookUpRevision(ctx context.Context, id string) (int64, error) {
+	todo, err := h.authority.Look(ctx, id)
+	if _, isUnknown := errors.AsType[*coordination.Refusal](err); isUnknown {
+		return 0, nil
+	}
+	return todo.Revision, err
 }
 
 func refusalAnswer(r *coordination.Refusal) string { return string(r.Outcome) + " " + string(r.Reason) }
@@ -179,11 +193,11 @@ func (h *workloadRunner) commitDirectly(ctx context.Context, o Operation) (strin
 	if err != nil {
 		return "", err
 	}
-	from := o.Cursor
+	from := h.countRetainedCommits() + o.Cursor
 	if o.Verb == RevisionConflict {
 		from = head.Cursor - 1
 	}
-	if from == 0 {
+	if from == h.countRetainedCommits() {
 		return "nothing_to_repeat", nil
 	}
 	if from > head.Cursor {
