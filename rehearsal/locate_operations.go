@@ -43,12 +43,12 @@ func (r *run) locateDifference(ctx context.Context, files *filesStore, d *parity
 	// If either side cannot be read, the difference only says less.
 	_ = (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) error {
 		var before []byte
-		for i, written := range files.filesAfter {
+		for i := range files.rows {
 			page, err := store.Scan(ctx, retained+authority.Cursor(i), 1)
 			if err != nil || len(page.Transactions) == 0 {
 				return err
 			}
-			inFiles, err := headAsWritten(written)
+			inFiles, err := headAsWritten(files.filesAfter(i))
 			if err != nil {
 				return err
 			}

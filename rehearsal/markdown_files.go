@@ -43,8 +43,8 @@ func headAsWritten(files legacy.Files) (authority.Canonical, error) {
 	}
 	state := head.Of(projection)
 	for _, row := range goal.Listing.Rows {
-		todo := state.Todos.Of(row.TodoID)
 		if row.Fields["task_class"] == nil && bytes.Equal(row.Record(), state.Todos.Text(row.TodoID)) {
+			todo := state.Todos.Of(row.TodoID)
 			delete(todo, "task_class")
 			state.Todos.Put(row.TodoID, todo.Spell())
 		}
@@ -52,12 +52,8 @@ func headAsWritten(files legacy.Files) (authority.Canonical, error) {
 	return state.Spell(), nil
 }
 
-// writeHead rewrites the copy's Markdown files so that they represent the given head.
-func (c goalCopy) writeHead(projection authority.Canonical) error {
-	files, err := c.loadFiles()
-	if err != nil {
-		return err
-	}
+// writeHead rewrites the copy's Markdown files, which are now as in files, so that they represent the given head.
+func (c goalCopy) writeHead(files legacy.Files, projection authority.Canonical) error {
 	mode := canonical.MapOf(projection).Text("handoff_mode")
 	if current, _ := legacy.Parse(files.State).HandoffMode(legacy.Later); current != mode {
 		files.State = legacy.InMode(files.State, mode) // Return would keep the files' own
@@ -103,7 +99,11 @@ func (r *run) continueLeaseEpochs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.base.writeHead(first.Projection)
+	files, err := r.base.loadFiles()
+	if err != nil {
+		return err
+	}
+	return r.base.writeHead(files, first.Projection)
 }
 
 // writeFiles writes the lease files and the state file. In a disposable copy, their order need not be

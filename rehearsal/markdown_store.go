@@ -1,9 +1,7 @@
 package rehearsal
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,31 +17,34 @@ import (
 type filesStore struct {
 	authority.Named
 	at            goalCopy
-	rows          []authority.Transaction
-	filesAfter    []legacy.Files // for each row
-	previousFiles *witness.Files // the files before the last commit
+	rows          []filesCommit
+	files         legacy.Files        // as they were read after the last commit
+	head          authority.Canonical // built from files
+	previousFiles *witness.Files      // the files before the last commit
 }
 
 func openFilesStore(at goalCopy) (*filesStore, error) {
-	files, err := at.loadFiles()
-	if err != nil {
+	s := &filesStore{Named: authority.Name(authority.KindLegacy, at.place.GoalID()), at: at}
+	if err := s.readFiles(); err != nil {
 		return nil, err
 	}
-	projection, err := headAsWritten(files)
 	first := authority.Transaction{
 		Cursor:      1,
 		Revision:    "1",
 		OperationID: "files",
 		Events:      []byte("[]"),
-		Projection:  projection,
 		Receipts:    []byte("[]"),
 	}
-	return &filesStore{
-		Named:      authority.Name(authority.KindLegacy, at.place.GoalID()),
-		at:         at,
-		rows:       []authority.Transaction{first},
-		filesAfter: []legacy.Files{files},
-	}, err
+	s.rows = []filesCommit{newFilesCommit(first, internHead(s.head), s.files)}
+	return s, nil
+}
+
+func (s *filesStore) readFiles() (err error) {
+	if s.files, err = s.at.loadFiles(); err != nil {
+		return err
+	}
+	s.head, err = headAsWritten(s.files)
+	return err
 }
 
 func (s *filesStore) wrapError(verb string, err error) error {
@@ -54,23 +55,18 @@ func (s *filesStore) wrapError(verb string, err error) error {
 // Identity returns an empty identity, because Markdown files have none.
 func (s *filesStore) Identity(context.Context) (authority.Identity, error) { return "", nil }
 
-// Load builds the head from the files, as they were read after the last commit.
+// Load returns the head of the files, as they were read after the last commit.
 func (s *filesStore) Load(ctx context.Context) (authority.Head, error) {
-	projection, err := headAsWritten(s.filesAfter[len(s.filesAfter)-1])
 	last := s.rows[len(s.rows)-1]
-	return authority.Head{
-		Cursor:     last.Cursor,
-		Revision:   last.Revision,
-		Projection: projection,
-	}, errors.Join(err, ctx.Err())
+	return authority.Head{Cursor: last.Cursor, Revision: last.Revision, Projection: s.head}, ctx.Err()
 }
 
 func (s *filesStore) findOperation(operation string) (authority.Transaction, bool) {
-	i := slices.IndexFunc(s.rows, func(row authority.Transaction) bool { return row.OperationID == operation })
+	i := slices.IndexFunc(s.rows, func(row filesCommit) bool { return row.OperationID == operation })
 	if i < 0 {
 		return authority.Transaction{}, false
 	}
-	return s.rows[i], true
+	return s.rows[i].Transaction, true
 }
 
 // Receipt returns the stored result of an operation.
@@ -89,7 +85,12 @@ func (s *filesStore) Scan(_ context.Context, after authority.Cursor, limit int) 
 	if err != nil {
 		return authority.Page{}, s.wrapError("scan", err)
 	}
-	return b.Page(s.rows[b.First-1 : b.Last]), nil
+	var page []authority.Transaction
+	for _, row := range s.rows[b.First-1 : b.Last] {
+		row.Projection = row.head.join()
+		page = append(page, row.Transaction)
+	}
+	return b.Page(page), nil
 }
 
 // CheckCommit returns the error that Commit would return, without writing.
@@ -113,14 +114,19 @@ func (s *filesStore) Commit(ctx context.Context, r authority.CommitRequest) (aut
 	if err != nil {
 		return authority.Applied{}, err
 	}
-	if err := s.write(r.Projection); err != nil {
-		return authority.Applied{}, err
+	committed := internHead(r.Projection)
+	// writeHead never removes a Todo or takes a lease back, so the head of an earlier row needs that row's files.
+	if i := s.findHead(committed); i >= 0 {
+		err = s.restoreFiles(i)
+	} else {
+		err = s.at.writeHead(s.files, r.Projection)
 	}
-	after, err := s.at.loadFiles()
 	if err != nil {
 		return authority.Applied{}, err
 	}
-	s.filesAfter = append(s.filesAfter, after)
+	if err := s.readFiles(); err != nil {
+		return authority.Applied{}, err
+	}
 	s.previousFiles = &before
 	next := authority.Cursor(len(s.rows) + 1)
 	row := authority.Transaction{
@@ -128,34 +134,35 @@ func (s *filesStore) Commit(ctx context.Context, r authority.CommitRequest) (aut
 		Revision:    authority.Revision(next.String()),
 		OperationID: r.OperationID,
 		Events:      r.Events,
-		Projection:  r.Projection,
 		Receipts:    r.Receipts,
 	}
-	s.rows = append(s.rows, row)
+	s.rows = append(s.rows, newFilesCommit(row, committed, s.files))
 	return authority.Applied{Cursor: next, Revision: row.Revision}, nil
 }
 
-// write makes the files represent a head. For the head of an earlier row it restores that row's files, because
-// writeHead never removes a Todo or takes a lease back.
-func (s *filesStore) write(projection authority.Canonical) error {
-	for i, row := range s.rows {
-		if bytes.Equal(row.Projection, projection) {
-			return s.restoreFiles(i)
-		}
-	}
-	return s.at.writeHead(projection)
+// findHead returns the index of the first row that committed a head, or -1.
+func (s *filesStore) findHead(committed internedText) int {
+	return slices.IndexFunc(s.rows, func(row filesCommit) bool { return slices.Equal(row.head, committed) })
+}
+
+// filesAfter returns the files as they were after the row at an index.
+func (s *filesStore) filesAfter(index int) legacy.Files {
+	files := s.files // a commit changes only the state file and the leases
+	files.State = s.rows[index].state.join()
+	files.Leases = s.rows[index].leaseEntries()
+	return files
 }
 
 // restoreFiles puts the files back as they were after the row at an index.
 func (s *filesStore) restoreFiles(index int) error {
-	wanted := s.filesAfter[index]
+	wanted := s.filesAfter(index)
 	restored := legacy.Returned{State: wanted.State}
 	for _, lease := range wanted.Leases {
 		if lease.Regular && strings.HasSuffix(lease.Name, ".json") {
 			restored.Leases = append(restored.Leases, lease)
 		}
 	}
-	for _, lease := range s.filesAfter[len(s.filesAfter)-1].Leases {
+	for _, lease := range s.files.Leases {
 		if slices.ContainsFunc(wanted.Leases, func(e legacy.LeaseEntry) bool { return e.Name == lease.Name }) {
 			continue
 		}
