@@ -1,6 +1,7 @@
 package coordination
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -192,6 +193,9 @@ func (p *projection) gatesOf(id string, o object) []gate {
 	var gates []gate
 	approved := map[string]bool{}
 	for _, r := range p.Todos {
+		if !bytes.Contains(r.Text, []byte(userGate)) && !bytes.Contains(r.Text, []byte("approve")) {
+			continue // most Todos need not be parsed
+		}
 		other := canonical.MapOf(r.Text)
 		for _, scope := range approvedScopes(other) {
 			approved[scope] = true

@@ -67,7 +67,17 @@ func metadataBody(text string) (string, bool) {
 // rawToken is one key=value of a metadata line, before decoding.
 type rawToken struct{ key, raw string }
 
-var keyPattern = lazyRegexp(`^[a-z_][a-z0-9_]*=`)
+// isKey reports whether a text matches [a-z_][a-z0-9_]*. A regular expression is too slow for every token.
+func isKey(text string) bool {
+	for i, c := range []byte(text) {
+		isLetter := 'a' <= c && c <= 'z' || c == '_'
+		isLaterDigit := i > 0 && '0' <= c && c <= '9'
+		if !isLetter && !isLaterDigit {
+			return false
+		}
+	}
+	return text != ""
+}
 
 // splitTokens splits a metadata body into tokens. A key starts at the beginning or after white space, and
 // a value ends before white space, "<" or ">".
@@ -83,13 +93,12 @@ func splitTokens(body string) []rawToken {
 			word = word[:end]
 		}
 		i += len(word)
-		key := keyPattern().FindString(word)
-		value := word[len(key):]
+		key, value, _ := strings.Cut(word, "=")
 		if end := strings.IndexAny(value, "<>"); end >= 0 {
 			value = value[:end]
 		}
-		if key != "" && value != "" {
-			found = append(found, rawToken{strings.TrimSuffix(key, "="), value})
+		if isKey(key) && value != "" {
+			found = append(found, rawToken{key, value})
 		}
 	}
 	return found
