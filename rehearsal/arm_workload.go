@@ -3,6 +3,7 @@ package rehearsal
 import (
 	"context"
 	"errors"
+	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
@@ -11,17 +12,14 @@ import (
 
 // runWorkloads runs the workload on every healthy arm, and reports latencies and growth.
 func (r *run) runWorkloads(ctx context.Context) error {
-	for _, a := range r.healthyArms() {
-		var cause error
-		err := r.runPhase(ctx, a, "work", func() error {
-			cause = r.runWorkload(ctx, a)
-			return cause
-		})
-		if err != nil {
+	arms := r.healthyArms()
+	for i, phase := range r.runWorkloadConcurrently(ctx, arms) {
+		a := arms[i]
+		if err := r.reportPhase(ctx, a, phase); err != nil {
 			return err
 		}
 		// If a later arm lacks a commit that the control had, the store is at fault.
-		failed, is := errors.AsType[*operationError](cause)
+		failed, is := errors.AsType[*operationError](phase.Err)
 		if is && errors.Is(failed, errNoSuchCommit) && a.role == control {
 			return r.workload.refuseLine(failed.index, failed.err.Error())
 		}
@@ -42,24 +40,54 @@ func (r *run) runWorkloads(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) runWorkload(ctx context.Context, a *arm) (err error) {
-	watch := func(done int) {
-		if r.Watch != nil {
-			r.Watch(side.Progress{
-				Act:   "work",
-				Arm:   a.name,
-				Done:  uint64(done),
-				Total: uint64(len(r.workload.Operations)),
-			})
-		}
+// runWorkloadConcurrently runs the workload on the arms, and returns a phase for each. The first arm is the control.
+// It prepares the requests of the others, so they never overtake it.
+func (r *run) runWorkloadConcurrently(ctx context.Context, arms []*arm) []evidence.Phase {
+	phases := make([]evidence.Phase, len(arms))
+	prepared := &preparedEdits{}
+	work := func(i int, h workloadRunner) {
+		h.clock = r.Clock
+		h.prepared = prepared
+		phases[i] = r.timePhase(arms[i], "work", func() error { return r.runWorkload(ctx, arms[i], h) })
 	}
+	var group sync.WaitGroup
+	var followers []chan struct{}
+	for i := 1; i < len(arms); i++ {
+		controlDone := make(chan struct{}, len(r.workload.Operations))
+		followers = append(followers, controlDone)
+		h := workloadRunner{controlDone: controlDone}
+		if i == len(arms)-1 { // one counter is shown, and the last arm is usually the slowest
+			h.watch = func(done int) { r.reportWorkProgress(arms[i], done) }
+		}
+		group.Go(func() { work(i, h) })
+	}
+	work(0, workloadRunner{watch: func(int) {
+		for _, controlDone := range followers {
+			controlDone <- struct{}{}
+		}
+	}})
+	for _, controlDone := range followers {
+		close(controlDone)
+	}
+	group.Wait()
+	return phases
+}
+
+func (r *run) reportWorkProgress(a *arm, done int) {
+	if r.Watch != nil {
+		r.Watch(side.Progress{Act: "work", Arm: a.name, Done: uint64(done), Total: uint64(len(r.workload.Operations))})
+	}
+}
+
+// runWorkload opens an arm's store, and has h run the workload on it.
+func (r *run) runWorkload(ctx context.Context, a *arm, h workloadRunner) (err error) {
 	a.facts = evidence.RehearsedArm{Name: a.name, Kind: a.kind, Added: a.isAdded, Driver: "model"}
 	if a.kind == authority.KindLegacy {
 		store, err := openFilesStore(a.goalCopy)
 		if err != nil {
 			return err
 		}
-		h := workloadRunner{store: store, watch: watch, clock: r.Clock, prepared: r.prepared}
+		h.store = store
 		a.work, err = h.runAll(ctx, r.workload)
 		a.files = store
 		return err
@@ -75,14 +103,9 @@ func (r *run) runWorkload(ctx context.Context, a *arm) (err error) {
 		return err
 	}
 	a.base = before.Cursor
-	h := workloadRunner{
-		store:      sourceIdentityStore{store, r.report.Plan.SourceIdentity},
-		watch:      watch,
-		clock:      r.Clock,
-		size:       storeSizeFunc(ref),
-		prepared:   r.prepared,
-		isImported: r.kind == authority.KindLegacy,
-	}
+	h.store = sourceIdentityStore{store, r.report.Plan.SourceIdentity}
+	h.size = storeSizeFunc(ref)
+	h.isImported = r.kind == authority.KindLegacy
 	a.work, err = h.runAll(ctx, r.workload)
 	return err
 }

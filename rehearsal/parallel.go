@@ -13,8 +13,7 @@ import (
 )
 
 // runInParallel calls do for several arms concurrently. Each call gets a run with its own report, and the
-// reports are merged in the order of the arms. Steps whose durations are reported as measurements must not
-// use it.
+// reports are merged in the order of the arms. Steps that measure a downtime must not use it.
 func (r *run) runInParallel(activity string, arms []*arm, do func(*run, *arm) error) error {
 	branches := make([]*run, len(arms))
 	errs := make([]error, len(arms))

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
@@ -14,7 +15,7 @@ import (
 
 // preparedEdits has the prepared arguments of each operation, by its id. The arms share it, because they must all get
 // the same request, and only the control knows what its Markdown files leave unwritten.
-type preparedEdits map[string]json.RawMessage
+type preparedEdits = sync.Map
 
 // prepareArguments returns an operation's arguments as LoopX's commands would pass them to a store. Package
 // coordination stores what it is given, and must go on doing so for requests that were stored earlier.
@@ -22,8 +23,8 @@ func (h *workloadRunner) prepareArguments(ctx context.Context, o Operation) (jso
 	if o.Verb != coordination.CreateTodo && o.Verb != coordination.UpdateTodo || len(o.With) == 0 {
 		return o.With, nil
 	}
-	if with, isPrepared := h.prepared[o.ID]; isPrepared {
-		return with, nil
+	if with, isPrepared := h.prepared.Load(o.ID); isPrepared {
+		return with.([]byte), nil
 	}
 	now, err := h.store.Load(ctx)
 	if err != nil {
@@ -36,8 +37,8 @@ func (h *workloadRunner) prepareArguments(ctx context.Context, o Operation) (jso
 	if state := head.Of(now.Projection); state.Members.Text("schema_version") == head.Schema {
 		with = prepareEdit(o, canonical.MapOf(with), state)
 	}
-	h.prepared[o.ID] = with
-	return with, nil
+	first, _ := h.prepared.LoadOrStore(o.ID, with) // after the control has failed, any arm can be the first
+	return first.([]byte), nil
 }
 
 // todoEdit is what one operation sets and clears in a Todo.

@@ -127,7 +127,6 @@ type run struct {
 	private      evidence.Private // the source's texts, which must not appear in the result
 	arms         []*arm
 	workload     Workload
-	prepared     preparedEdits
 	ignoredHolds map[string]string // for each CODE:RECORD, the first command that raised it
 	// hasUnsoundSections says that LoopX may find the Goal healthier after the move.
 	hasUnsoundSections bool
@@ -155,7 +154,6 @@ type run struct {
 // report, because the rehearsal was refused or interrupted.
 func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err error) {
 	r := &run{Config: c, ignoredHolds: map[string]string{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
-	r.prepared = preparedEdits{}
 	r.report = &evidence.Rehearsal{
 		SchemaVersion: evidence.RehearsalSchemaV2,
 		RehearsalID:   c.ID,
@@ -248,9 +246,20 @@ func (r *run) checkNotProduction() error {
 // runPhase runs one step of an arm and adds it to the report's timeline. A failure marks the arm as failed,
 // and is returned as an error only if the rehearsal was interrupted.
 func (r *run) runPhase(ctx context.Context, a *arm, name string, do func() error) error {
+	return r.reportPhase(ctx, a, r.timePhase(a, name, do))
+}
+
+// timePhase runs a step and returns its times and its error. It is safe for concurrent use.
+func (r *run) timePhase(a *arm, name string, do func() error) evidence.Phase {
 	p := evidence.Phase{Arm: a.name, Name: name, StartMillis: r.elapsedMillis()}
-	err := do()
+	p.Err = do()
 	p.DurationMillis = r.elapsedMillis() - p.StartMillis
+	return p
+}
+
+// reportPhase adds the result of timePhase to the report, as runPhase describes.
+func (r *run) reportPhase(ctx context.Context, a *arm, p evidence.Phase) error {
+	err := p.Err
 	p.Failed = err != nil
 	refusal := hold.AsRefusal(err)
 	p.Differs = err != nil && refusal.Kind == hold.KindDiffers
@@ -265,14 +274,13 @@ func (r *run) runPhase(ctx context.Context, a *arm, name string, do func() error
 		cause = ": " + refusal.Err.Error()
 	}
 	p.Error = why + cause
-	p.Err = err
 	why = r.shareableMessage(p.Error, r.shareableMessage(why, refusal.Reason))
 	for _, h := range refusal.Holds {
 		why += "; " + h.Code + " " + h.Record
 	}
 	r.reportHolds(a, refusal.Holds)
 	r.report.Phases = append(r.report.Phases, p)
-	r.noteUnchecked(failures.After(a.name, name), why)
+	r.noteUnchecked(failures.After(a.name, p.Name), why)
 	return nil
 }
 

@@ -29,7 +29,10 @@ type workloadRunner struct {
 	size  func() (int64, error) // the store's size in bytes; nil if it cannot be measured
 	clock func() time.Time      // the real clock, for measuring latencies
 	// prepared is shared with the runners of the other arms; nil if there are none.
-	prepared preparedEdits
+	prepared *preparedEdits
+	// controlDone has a value for each operation that the control has finished, and is closed when the control has
+	// ended. It is nil for the control.
+	controlDone <-chan struct{}
 	// isImported says that the store's last commit before the workload imported Markdown files.
 	isImported        bool
 	importedRevisions map[string]int64 // by Todo id
@@ -63,13 +66,16 @@ func (h *workloadRunner) runAll(ctx context.Context, w Workload) (workloadResult
 		return h.workloadResult, err
 	}
 	if h.prepared == nil {
-		h.prepared = preparedEdits{}
+		h.prepared = &preparedEdits{}
 	}
 	h.requests = map[string]coordination.Envelope{}
 	h.receipts = map[string]authority.Canonical{}
 	h.leases = map[[2]string]coordination.Receipt{}
 	h.durations = map[coordination.Verb][]time.Duration{}
 	for i, o := range w.Operations {
+		if h.controlDone != nil {
+			<-h.controlDone
+		}
 		began := h.clock()
 		h.now = w.timeOf(i)
 		answer, err := h.runOperation(ctx, o)
