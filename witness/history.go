@@ -84,9 +84,10 @@ func (t rowDigests) newFinding(field, left, right string) Finding {
 
 // Reading is a history that was read to its end and verified against its own chain of digests.
 type Reading struct {
-	history *History
-	header  header
-	rows    []rowDigests
+	history  *History
+	header   header
+	rows     []rowDigests
+	inMemory []*row // the first rows, while Prove compares its copies with them
 	// Logical is the logical digest that package authority defines, computed independently.
 	Logical string
 }
@@ -187,6 +188,9 @@ func (r *Reading) rereadUntil(ctx context.Context, enough func(*row) bool) error
 }
 
 func (r *Reading) rowAt(ctx context.Context, cursor uint64) (found *row, err error) {
+	if 0 < cursor && cursor <= uint64(len(r.inMemory)) {
+		return r.inMemory[cursor-1], nil
+	}
 	err = r.rereadUntil(ctx, func(t *row) bool {
 		if t.cursor == cursor {
 			found = t

@@ -76,6 +76,8 @@ func Prove(ctx context.Context, r *Reading) (Proof, error) {
 	if err != nil {
 		return proof, err
 	}
+	r = new(*r) // the caller's reading must not keep the rows
+	r.inMemory = rows
 	proof.Through = authority.Cursor(len(rows))
 	found, err := r.checkCopy(ctx, rows, rows, 0)
 	if err != nil {

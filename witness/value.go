@@ -173,8 +173,14 @@ func printNumber(f float64) string {
 }
 
 func digest(s string) string {
-	sum := sha256.Sum256([]byte(s))
-	return hex.EncodeToString(sum[:])
+	sum := sha256.New()
+	var piece [4096]byte // converting a whole state to bytes would allocate as much again
+	for s != "" {
+		n := copy(piece[:], s)
+		sum.Write(piece[:n])
+		s = s[n:]
+	}
+	return hex.EncodeToString(sum.Sum(nil))
 }
 
 func (v *value) member(name string) *value {

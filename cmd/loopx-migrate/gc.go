@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync/atomic"
 )
 
 // tuneGC configures the garbage collector, except where GOMEMLIMIT or GOGC is set.
@@ -17,11 +18,15 @@ func tuneGC() {
 	}
 }
 
+// gcHeadroom raises the amount in adjustGCPercent, for a command that needs more memory at its peak anyway.
+var gcHeadroom atomic.Uint64
+
 // adjustGCPercent lets a small heap grow by a fixed amount between collections. Histories are streamed, so
 // little memory stays live, and the default setting would collect after every few megabytes. A large heap
 // doubles as usual.
 func adjustGCPercent(struct{}) {
-	const headroom, smallestHeap = 24 << 20, 4 << 20
+	const smallestHeap = 4 << 20
+	headroom := max(24<<20, gcHeadroom.Load())
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
 	debug.SetGCPercent(int(max(100, 100*headroom/max(live[0].Value.Uint64(), smallestHeap))))

@@ -62,6 +62,7 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 	if err != nil {
 		return nil, errors.Join(err, stop())
 	}
+	gcHeadroom.Store(96 << 20) // each operation leaves several whole states as garbage
 	config.Watch = e.progressCallback()
 	report, kept, err := rehearsal.Run(ctx, config)
 	if err := errors.Join(err, stop()); errors.Is(err, context.Canceled) {
