@@ -20,6 +20,11 @@ var (
 	fixedMembers  = strings.Fields("text role status") // may not be cleared
 )
 
+// SettableFields returns the fields of a Todo in a projection head that create_todo and update_todo may set.
+func SettableFields() []string {
+	return slices.Concat(textMembers, listMembers, flagMembers, objectMembers)
+}
+
 // allowedValues lists the values of the members that are enumerations.
 var allowedValues = map[string][]string{
 	"role":   {"agent", "user"},
@@ -41,7 +46,7 @@ func (p *projection) update(o object, change patch) *Refusal {
 		return newRejection(ReasonInvalid, "set/text", "a new Todo has a text and a role")
 	}
 	for _, key := range change.clear {
-		settable := slices.Concat(textMembers, listMembers, flagMembers, objectMembers)
+		settable := SettableFields()
 		if _, both := change.set[key]; both || !slices.Contains(settable, key) || slices.Contains(fixedMembers, key) {
 			return newRejection(ReasonInvalid, "clear/"+key, "no member that may be absent, or it is set at the same time")
 		}

@@ -49,6 +49,8 @@ type Rehearsal struct {
 	First  *parity.Difference `json:"first_difference,omitempty"`
 	// Holds are those that ended an arm. They are for the terminal; NotChecked has their codes.
 	Holds []manifest.Hold `json:"-"`
+	// Refused are the refused operations of a workload file. They are for its author; Workload has their counts.
+	Refused []RefusedOperation `json:"-"`
 
 	Plan        RehearsedPlan   `json:"plan"`
 	Source      RehearsedSource `json:"source"`
@@ -124,6 +126,16 @@ type WorkloadOutcomes struct {
 	Refused uint64 `json:"refused"`
 	// Refusals counts the refused operations by reason code.
 	Refusals map[string]uint64 `json:"refusals,omitempty"`
+}
+
+// RefusedOperation is a line of a workload file whose operation was refused.
+type RefusedOperation struct {
+	Line   int    `json:"line"`
+	Verb   string `json:"op"`
+	Reason string `json:"reason_code"`
+	Detail string `json:"detail,omitempty"`
+	// UnknownFields are those in its set and clear that no operation can change.
+	UnknownFields []string `json:"unknown_fields,omitempty"`
 }
 
 // RehearsedArm is one store of the rehearsal in its final state.

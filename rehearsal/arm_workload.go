@@ -25,6 +25,7 @@ func (r *run) runWorkloads(ctx context.Context) error {
 		}
 		if !a.failed && r.report.Workload.Outcomes == nil {
 			r.report.Workload.Outcomes = a.work.countOutcomes()
+			r.report.Refused = r.listRefusedOperations(a.work)
 		}
 		r.report.Latencies = append(r.report.Latencies, a.work.latencies(a.name)...)
 		if len(a.work.growth) > 0 {

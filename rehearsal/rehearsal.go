@@ -115,19 +115,20 @@ type run struct {
 	report *evidence.Rehearsal
 	source side.Ref // the store of the base copy
 	// copiedTo is the source's last commit when it was copied.
-	copiedTo     authority.Bookmark
-	copiedHead   authority.Digest
-	copiedFiles  fileStates
-	sourceTodos  map[string]bool // by id
-	kind         authority.Kind
-	files        goalCopy      // the source's files, unchanged
-	base         goalCopy      // what the arms are copied from
-	remote       *remoteSource // nil unless the source is in PostgreSQL
-	sessions     *sessions
-	private      evidence.Private // the source's texts, which must not appear in the result
-	arms         []*arm
-	workload     Workload
-	ignoredHolds map[string]string // for each CODE:RECORD, the first command that raised it
+	copiedTo          authority.Bookmark
+	copiedHead        authority.Digest
+	hasProjectionHead bool
+	copiedFiles       fileStates
+	sourceTodos       map[string]bool // by id
+	kind              authority.Kind
+	files             goalCopy      // the source's files, unchanged
+	base              goalCopy      // what the arms are copied from
+	remote            *remoteSource // nil unless the source is in PostgreSQL
+	sessions          *sessions
+	private           evidence.Private // the source's texts, which must not appear in the result
+	arms              []*arm
+	workload          Workload
+	ignoredHolds      map[string]string // for each CODE:RECORD, the first command that raised it
 	// hasUnsoundSections says that LoopX may find the Goal healthier after the move.
 	hasUnsoundSections bool
 	orphanedWaiters    []string // see check.FindOrphanedWaiters
@@ -376,6 +377,7 @@ func (r *run) inspectSource(ctx context.Context) error {
 	}
 	r.copiedHead = authority.DigestOf(now.Projection)
 	r.report.Plan.HandoffMode = canonical.MapOf(now.Projection).Text("handoff_mode")
+	r.hasProjectionHead = canonical.MapOf(now.Projection).Text("schema_version") == head.Schema
 	r.sourceTodos = map[string]bool{}
 	for _, todo := range head.Of(now.Projection).Todos {
 		r.sourceTodos[todo.TodoID] = true

@@ -118,13 +118,6 @@ const builtInOrigin = "built_in"
 // timeOf returns the simulated time of operation i, which is the same on every arm.
 func (w Workload) timeOf(i int) time.Time { return w.Begins.Add(time.Duration(i) * time.Minute) }
 
-type workloadHeader struct {
-	Schema    string    `json:"schema_version"`
-	Name      string    `json:"name"`
-	Begins    time.Time `json:"begins_at"`
-	Delegates []string  `json:"delegates,omitempty"`
-}
-
 // WorkloadError reports an invalid line of a workload file. Line is counted from 1.
 type WorkloadError struct {
 	Line   int
@@ -167,12 +160,9 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 			if err := manifest.CheckFormat("the workload", lines.Bytes(), WorkloadSchema); err != nil {
 				return w, err
 			}
-			var h workloadHeader
-			err := canonical.DecodeStrict(lines.Bytes(), &h)
-			isKnownSchema := h.Schema == WorkloadSchema || h.Schema == workloadSchemaV1
-			if err != nil || !isKnownSchema || h.Name == "" || h.Begins.IsZero() {
-				const header = `{"schema_version":"` + WorkloadSchema + `","name":...,"begins_at":...}`
-				return w, &WorkloadError{n, "the first line must be the header " + header}
+			h, reason := parseWorkloadHeader(lines.Bytes())
+			if reason != "" {
+				return w, &WorkloadError{n, reason}
 			}
 			w.Name = h.Name
 			w.Begins = h.Begins.UTC()
@@ -270,6 +260,6 @@ func describeInvalidCommand(verb coordination.Verb, err error) string {
 	case invalid.Field == "command/type":
 		return fmt.Sprintf("there is no op %q; the manual lists them under Workloads", verb)
 	}
-	field := strings.TrimPrefix(strings.TrimPrefix(invalid.Field, "command/"), "actor/")
+	field := strings.NewReplacer("command/", "", "actor/agent_id", "agent").Replace(invalid.Field)
 	return fmt.Sprintf("%s of %s: %s", field, verb, invalid.Detail)
 }

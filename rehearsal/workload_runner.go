@@ -17,7 +17,8 @@ import (
 
 // workloadResult holds the answers and measurements of a workload on one arm.
 type workloadResult struct {
-	answers   []string // one for each operation
+	answers   []string                      // one for each operation
+	refusals  map[int]*coordination.Refusal // of commands, by the index of their answer
 	durations map[coordination.Verb][]time.Duration
 	growth    [][2]float64 // pairs of cursor and store size in bytes
 }
@@ -71,6 +72,7 @@ func (h *workloadRunner) runAll(ctx context.Context, w Workload) (workloadResult
 	h.requests = map[string]coordination.Envelope{}
 	h.receipts = map[string]authority.Canonical{}
 	h.leases = map[[2]string]coordination.Receipt{}
+	h.refusals = map[int]*coordination.Refusal{}
 	h.durations = map[coordination.Verb][]time.Duration{}
 	for i, o := range w.Operations {
 		if h.controlDone != nil {
@@ -141,7 +143,7 @@ func (h *workloadRunner) runOperation(ctx context.Context, o Operation) (string,
 	o.With = h.addImportedRevision(o)
 	e, err := o.envelope(h.store.GoalID(), revision, h.leases[[2]string{o.Agent, o.TodoID}])
 	if refusal := new(coordination.Refusal); errors.As(err, &refusal) {
-		return refusalAnswer(refusal), nil
+		return h.recordRefusal(refusal), nil
 	}
 	if err != nil {
 		return "", err
@@ -159,7 +161,11 @@ func (h *workloadRunner) lookUpRevision(ctx context.Context, id string) (int64, 
 	return todo.Revision, err
 }
 
-func refusalAnswer(r *coordination.Refusal) string { return string(r.Outcome) + " " + string(r.Reason) }
+// recordRefusal keeps the refusal of the current operation, and returns its answer.
+func (h *workloadRunner) recordRefusal(r *coordination.Refusal) string {
+	h.refusals[len(h.answers)] = r
+	return string(r.Outcome) + " " + string(r.Reason)
+}
 
 // refusalReason returns the reason code in an answer, or "" if the operation was not refused.
 func refusalReason(answer string) string {
@@ -180,7 +186,7 @@ func (h *workloadRunner) apply(ctx context.Context, e coordination.Envelope) (st
 				return "", err
 			}
 		}
-		return refusalAnswer(result.Refusal), nil
+		return h.recordRefusal(result.Refusal), nil
 	}
 	if before, again := h.receipts[e.OperationID]; again && string(before) != string(result.ReceiptText) {
 		return string(result.Outcome) + ", RECEIPT CHANGED", nil

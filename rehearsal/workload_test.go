@@ -2,6 +2,10 @@ package rehearsal
 
 import (
 	"bytes"
+	"cmp"
+	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -9,6 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/coordination"
 )
 
 const headerLine = `{"schema_version":"loopx_migrate_workload_v2","name":"w",` +
@@ -84,4 +90,62 @@ func TestReadWorkloadSkipsBlankLinesButCountsThem(t *testing.T) {
 
 	_, err = ReadWorkload(strings.NewReader(fiveLines + "{}"))
 	assert.ErrorContains(t, err, "line 6")
+}
+
+func TestBadHeaderNamesItsField(t *testing.T) {
+	for want, edit := range map[string][2]string{
+		"begins_at in the header":      {"T09:00:00Z", ""},
+		`unknown field "begin_at"`:     {"begins_at", "begin_at"},
+		"schema_version in the header": {"_v2", ""},
+		"delegates in the header":      {"}", `,"delegates":"owner"}`},
+		"name in the header":           {"}", `,"name":""}`},
+	} {
+		_, err := ReadWorkload(strings.NewReader(strings.Replace(headerLine, edit[0], edit[1], 1) + archiveLine))
+		assert.ErrorContains(t, err, want)
+	}
+}
+
+// Package coordination compares the rest of the table with its rules.
+func TestManualListsTheRequiredArgumentsOfEachOperation(t *testing.T) {
+	manual, err := os.ReadFile("../docs/rehearsal-reference.md")
+	require.NoError(t, err)
+	_, table, _ := strings.Cut(string(manual), "| Required |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	var verbs []coordination.Verb
+	for _, row := range regexp.MustCompile("(?m)^. `(\\w+)` .([^|]*)").FindAllStringSubmatch(table, -1) {
+		verb := coordination.Verb(row[1])
+		verbs = append(verbs, verb)
+		required := regexp.MustCompile(`\w+`).FindAllString(row[2], -1)
+		assert.NoError(t, readOperation(verb, required), verb)
+		if verb == coordination.CreateTodo {
+			continue // without set it is read, and then refused
+		}
+		for i, name := range required {
+			assert.Error(t, readOperation(verb, slices.Concat(required[:i], required[i+1:])), "%s without %s", verb, name)
+		}
+	}
+	assert.Subset(t, verbs, []coordination.Verb{Replay, ContentConflict, RevisionConflict, Lag, CommitAgain})
+}
+
+// readOperation reads a workload whose second operation has valid values for the given arguments.
+func readOperation(verb coordination.Verb, arguments []string) error {
+	texts := map[string]string{
+		"set": "{}", "superseded_by": `"u"`, "reason_code": `"gone"`, "handoff_mode": `"legacy"`, "of": `"a"`,
+	}
+	line := canonical.MapOf([]byte(`{"agent":"south","operation_id":"b"}`))
+	line.SetText("op", string(verb))
+	if verb != coordination.SetHandoffMode {
+		line.SetText("todo_id", "t")
+	}
+	with := canonical.Map{}
+	for _, name := range arguments {
+		object := line
+		if verb.Takes(name) {
+			object = with
+		}
+		object[name] = []byte(cmp.Or(texts[name], "1"))
+	}
+	line["with"] = with.Spell()
+	_, err := ReadWorkload(strings.NewReader(headerLine + archiveLine + "\n" + string(line.Spell())))
+	return err
 }

@@ -90,6 +90,9 @@ func (e *env) rehearsalAnswer(c *cli.Context, report *evidence.Rehearsal, kept, 
 	out := c.String("out")
 	a := &answer.Answer{Status: answer.Done, Sentence: "The rehearsal passed: every arm did the same, and the rollback is verified. The source was not changed."}
 	a.Fact("rehearsal", report)
+	if len(report.Refused) > 0 {
+		a.Fact("refused_operations", report.Refused)
+	}
 	a.Headline = map[evidence.Result]string{evidence.Passed: "The rehearsal passed. " + report.GoalID + " was not changed.",
 		evidence.Failed: "The rehearsal failed.", evidence.Incomplete: "The rehearsal is incomplete."}[report.Result]
 	a.Tables = []screen.Table{rehearsalSummary(report, e.details)}

@@ -56,6 +56,7 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 		add(wording.Store(arm.Kind), armSummary(r, arm))
 	}
 	add("Workload", failures.WorkloadOutcomes(r.Workload))
+	t.Rows = append(t.Rows, refusedOperations(r.Refused, details).Rows...)
 	if r.Result == evidence.Passed {
 		t.Rows = append(t.Rows, parityTable(r).Rows...)
 	}
@@ -78,6 +79,30 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	}
 	add(acceptLaterLabel, joinFirstDistinct(holds))
 	add(notCheckedLabel, joinFirstDistinct(unchecked))
+	return t
+}
+
+// refusedOperations lists the refused lines of a workload file, and warns once of each unknown field.
+func refusedOperations(all []evidence.RefusedOperation, details bool) (t screen.Table) {
+	const most = 10
+	for i, o := range all {
+		if i == most && !details {
+			t.Add("Refused", fmt.Sprintf("%d more (--details)", len(all)-i))
+			break
+		}
+		why := screen.Coded(cmp.Or(o.Detail, "the store refused it"), o.Reason)
+		t.Add("Refused", fmt.Sprintf("line %d, %s: %s", o.Line, o.Verb, why))
+	}
+	const warning = "line %d names the field %q, which no operation can set; the manual lists the fields under Workloads"
+	isNamed := map[string]bool{}
+	for _, o := range all {
+		for _, field := range o.UnknownFields {
+			if !isNamed[field] {
+				t.Add(screen.WarningLabel, fmt.Sprintf(warning, o.Line, field))
+			}
+			isNamed[field] = true
+		}
+	}
 	return t
 }
 

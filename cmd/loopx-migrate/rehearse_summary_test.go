@@ -108,3 +108,22 @@ func TestPrivateServerIgnoresTheUsersSettings_Slow(t *testing.T) {
 
 	user.RunCLI("--registry", b.Registry, "rehearse", "--arms=sqlite,postgresql", "--operations=1").Want(t, 0)
 }
+
+func TestRehearsalListsRefusedLinesAndWarnsOfAnUnknownField(t *testing.T) {
+	t.Parallel()
+	b := fixture.NewBakery(t, fixture.BakeryState)
+	workload := filepath.Join(t.TempDir(), "work.jsonl")
+	writeFile(t, workload, []byte(`
+{"schema_version":"loopx_migrate_workload_v2","name":"w","begins_at":"2026-11-03T09:00:00Z"}
+{"operation_id":"a","op":"update_todo","agent":"ana","todo_id":"todo_oven","with":{"set":{"note":"hot"}}}
+{"operation_id":"b","op":"update_todo","agent":"ana","todo_id":"todo_nope","with":{"set":{"notes":"hot"}}}
+{"operation_id":"c","op":"update_todo","agent":"ana","todo_id":"todo_oven","with":{"set":{"status":"done"}}}`))
+
+	got := run(t, "--registry", b.Registry, "rehearse", "--workload", workload).Want(t, 0).Stdout
+
+	assert.NotContains(t, got, "line 3")
+	assert.Regexp(t, `Refused +line 4, update_todo: .*\(todo_unknown\)`, got)
+	assert.Regexp(t, `Refused +line 5, update_todo: set/status: .*\(command_invalid\)`, got)
+	assert.Regexp(t, `Warning +line 4 names the field "notes"`, got)
+	assert.Equal(t, 1, strings.Count(got, "Warning"), "warnings in\n%s", got)
+}
