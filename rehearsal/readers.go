@@ -95,10 +95,10 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 	pair := func(want, got int, across check.Across) {
 		if want >= 0 {
 			p.pairs = append(p.pairs, check.Pair{
-				Want:               want,
-				Got:                got,
-				Across:             across,
-				HasUnsoundSections: r.hasUnsoundSections,
+				Want:              want,
+				Got:               got,
+				Across:            across,
+				MayBeHealedByMove: r.mayBeHealedByMove,
 			})
 		}
 	}

@@ -129,9 +129,9 @@ type run struct {
 	arms              []*arm
 	workload          Workload
 	ignoredHolds      map[string]string // for each CODE:RECORD, the first command that raised it
-	// hasUnsoundSections says that LoopX may find the Goal healthier after the move.
-	hasUnsoundSections bool
-	orphanedWaiters    []string // see check.FindOrphanedWaiters
+	// mayBeHealedByMove says that LoopX may find the Goal healthier after the move.
+	mayBeHealedByMove bool
+	orphanedWaiters   []string // see check.FindOrphanedWaiters
 	// leasedTodos are the Todos with active leases in Markdown files. clockOffset is how far the clock is
 	// advanced for the migrations and rollbacks of their copies, so that those leases have expired.
 	leasedTodos []string
@@ -345,7 +345,7 @@ func (r *run) inspectSource(ctx context.Context) error {
 	}
 	r.kind = seen.Verdict.Kind
 	if seen.Legacy != nil {
-		r.hasUnsoundSections = check.HasUnsoundSections(seen.Legacy)
+		r.mayBeHealedByMove = check.MayBeHealedByMove(seen.Legacy)
 		r.orphanedWaiters = check.FindOrphanedWaiters(seen.Legacy)
 	}
 	r.source = r.storeRef(r.base, r.kind, side.AccessUntouched)

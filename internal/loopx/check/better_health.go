@@ -7,9 +7,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// HasUnsoundSections reports whether LoopX may call Markdown files unhealthy for their sections alone: one is
+// MayBeHealedByMove reports whether LoopX may call Markdown files unhealthy for their sections alone: one is
 // repeated, or has a Todo with exclusions under a heading that LoopX lists but its health check does not know.
-func HasUnsoundSections(goal *legacy.Goal) bool {
+func MayBeHealedByMove(goal *legacy.Goal) bool {
 	if slices.ContainsFunc(goal.Findings, func(f legacy.Finding) bool { return f.Code == legacy.CodeSectionRepeated }) {
 		return true
 	}

@@ -17,7 +17,7 @@ func TestWhichSectionsAreUnsound(t *testing.T) {
 		"## Agent Todo\n\n## Completed Work" + row:         true,
 		"## Agent Todo\n\n## Agent Todo\n":                 true,
 	} {
-		if got := HasUnsoundSections(legacy.Inspect(legacy.Files{Goal: "shop", State: []byte(state)}, time.Time{})); got != want {
+		if got := MayBeHealedByMove(legacy.Inspect(legacy.Files{Goal: "shop", State: []byte(state)}, time.Time{})); got != want {
 			t.Errorf("got %t for\n%s", got, state)
 		}
 	}
@@ -47,7 +47,7 @@ func TestRepeatedSectionExcusesOnlyBetterHealth(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			answers := []answer{mustDecodeAnswer(t, c.want), mustDecodeAnswer(t, c.got)}
-			found := comparePairs(c.reader, answers, []Pair{{Got: 1, Across: c.across, HasUnsoundSections: c.isRepeated}})
+			found := comparePairs(c.reader, answers, []Pair{{Got: 1, Across: c.across, MayBeHealedByMove: c.isRepeated}})
 			if got := differingFields(found[0]); got != c.remaining {
 				t.Errorf("differs in %q, want %q", got, c.remaining)
 			}

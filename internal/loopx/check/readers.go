@@ -107,8 +107,8 @@ func Questions(projection authority.Canonical, agents []string) (all []Question,
 type Pair struct {
 	Want, Got int
 	Across    Across
-	// HasUnsoundSections is the result of that function for a source in Markdown.
-	HasUnsoundSections bool
+	// MayBeHealedByMove is the result of that function for a source in Markdown.
+	MayBeHealedByMove bool
 }
 
 // Ask runs a question on the copies that the pairs name, and returns one Comparison for each pair.
@@ -167,7 +167,7 @@ func comparePairs(reader Reader, answers []answer, pairs []Pair) []Comparison {
 	found := make([]Comparison, len(pairs))
 	for i, p := range pairs {
 		found[i] = compareAnswers(reader, p.Across, answers[p.Want], answers[p.Got])
-		if p.HasUnsoundSections {
+		if p.MayBeHealedByMove {
 			found[i].dropBetterHealth(reader, p.Across, answers[p.Want], answers[p.Got])
 		}
 	}
