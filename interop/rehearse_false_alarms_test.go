@@ -156,3 +156,13 @@ func TestRehearsalWithTheLauncherOfACheckout_Slow(t *testing.T) {
 
 	owner.Expect(rehearsesCase+" --loopx "+c.program, 0, "by LoopX's commands")
 }
+
+func TestRehearsalWithAnInvalidStatusPassesWithANote_Slow(t *testing.T) {
+	t.Parallel()
+	owner := ownerOfCase(t, "152-short-heading-in-a-rehearsal")
+	const row = "- [ ] Paint the door\n  <!-- loopx:todo todo_id=todo_door status=in_review -->\n\n"
+	stateFile := filepath.Join(owner.Dir, ".codex", "goals", "bakery", "ACTIVE_GOAL_STATE.md")
+	replaceIn(t, stateFile, "## Next Action", row+"## Next Action")
+	replaceIn(t, stateFile, "user_action", "user_action goal_bound=true") // the copies have a second agent
+	owner.Expect(rehearsesCase, 0, "healthy only after the move", "ignores part of the metadata")
+}

@@ -7,10 +7,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// MayBeHealedByMove reports whether LoopX may call Markdown files unhealthy for their sections alone: one is
-// repeated, or has a Todo with exclusions under a heading that LoopX lists but its health check does not know.
+// MayBeHealedByMove reports whether LoopX may call Markdown files unhealthy only for what a move leaves behind: a
+// repeated section, a malformed status or exclusion, or exclusions under a heading that LoopX lists but its health
+// check does not know.
 func MayBeHealedByMove(goal *legacy.Goal) bool {
-	if slices.ContainsFunc(goal.Findings, func(f legacy.Finding) bool { return f.Code == legacy.CodeSectionRepeated }) {
+	if slices.ContainsFunc(goal.Findings, failsHealthCheck) {
 		return true
 	}
 	return slices.ContainsFunc(goal.Listing.Rows, func(row *legacy.Row) bool {
@@ -19,7 +20,17 @@ func MayBeHealedByMove(goal *legacy.Goal) bool {
 	})
 }
 
-// dropBetterHealth drops the differences that arise when the reference is unhealthy with unsound sections, and
+func failsHealthCheck(f legacy.Finding) bool {
+	switch f.Code {
+	case legacy.CodeSectionRepeated:
+		return true
+	case legacy.CodeValueInvalid, legacy.CodeValueDropped, legacy.CodeKeyUnknown:
+		return slices.Contains([]string{"status", "excluded_agents", "excluded_agent"}, f.Key)
+	}
+	return false
+}
+
+// dropBetterHealth drops the differences that arise when the reference is unhealthy for one of those causes, and
 // the other copy is rid of them. Counts are still compared if LoopX gives any. Todos, claims, leases and readiness
 // are in the answers of other readers, which have no such exception.
 func (c *Comparison) dropBetterHealth(reader Reader, across Across, want, got answer) {

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
@@ -52,5 +54,16 @@ func TestRepeatedSectionExcusesOnlyBetterHealth(t *testing.T) {
 				t.Errorf("differs in %q, want %q", got, c.remaining)
 			}
 		})
+	}
+}
+
+func TestOnlyMetadataThatLoopXChecksMayBeHealed(t *testing.T) {
+	for token, want := range map[string]bool{
+		"status=in_review": true, "excluded_agents=!": true, "excluded_agents=ben,!": true,
+		"status=open": false, "task_class=chore": false, "colour=red": false,
+	} {
+		state := "## Agent Todo\n\n- [ ] Bake\n  <!-- loopx:todo todo_id=todo_bake " + token + " -->\n"
+		goal := legacy.Inspect(legacy.Files{Goal: "shop", State: []byte(state)}, time.Time{})
+		assert.Equal(t, want, MayBeHealedByMove(goal), token)
 	}
 }

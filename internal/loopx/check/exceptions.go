@@ -31,7 +31,7 @@ const (
 	exceptSummaries         = "summaries: for Markdown files LoopX shortens or omits them"
 	exceptPartialView       = "decisions: LoopX says that it made them from only some Todos of the Markdown files"
 	exceptMissingStateFile  = "health and prose: LoopX reports the missing state file"
-	exceptHealed            = "health and turns: with its sections, the Goal is healthy only after the move"
+	exceptHealed            = "health and turns: with its sections and metadata, the Goal is healthy only after the move"
 	exceptStillRepeated     = "status and turns: LoopX gives neither until the repeated section is merged"
 	exceptPathSuffix        = ": it depends on the copy's path" // follows the member's name
 )
@@ -55,7 +55,7 @@ func (c Comparison) WhyTurnsWereNotCompared() string {
 }
 
 var turnExceptions = map[string]string{
-	exceptHealed:        "LoopX gives no turn with the Goal's sections as they are before the move",
+	exceptHealed:        "LoopX gives no turn with the Goal's sections and metadata as they are before the move",
 	exceptStillRepeated: "LoopX gives no turn until the repeated section is merged",
 	exceptPartialView:   "LoopX decides from only some Todos of the Markdown files",
 }
