@@ -3,6 +3,7 @@ package demo
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/demogoal"
@@ -33,7 +34,7 @@ func Server(ctx context.Context) (*pgserver.Cluster, error) {
 	}
 	cluster, err := pgserver.New(programs)
 	if err != nil {
-		return nil, err
+		return nil, explainFailedStart(err)
 	}
 	_, err = pgstore.Install(ctx, pgstore.Server{DSN: cluster.IsolatedURL("postgres", pgserver.Admin)},
 		pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
@@ -41,4 +42,17 @@ func Server(ctx context.Context) (*pgserver.Cluster, error) {
 		return nil, errors.Join(err, cluster.Remove())
 	}
 	return cluster, nil
+}
+
+// explainFailedStart gives the output of initdb or postgres as the cause, unless the error has a code of its own.
+func explainFailedStart(err error) error {
+	if hold.AsRefusal(err).Kind != hold.KindOther {
+		return err
+	}
+	refusal := hold.Refuse(hold.KindUnreachable, "private_server_failed", "a private PostgreSQL server cannot start")
+	if strings.Contains(err.Error(), "could not look up effective user ID") {
+		refusal.Sentence += ", because this user has no name in /etc/passwd"
+	}
+	refusal.Err = err
+	return refusal
 }

@@ -39,6 +39,9 @@ func (r *run) reportHolds(a *arm, holds []hold.Hold) {
 			continue
 		}
 		h.Local = strings.ReplaceAll(h.Local, a.goalCopy.place.Root(), r.Place.Root())
+		if h.Code == loopx.TooOld {
+			h.Remedy = "upgrade LoopX, or name the one that agents use with `--loopx`"
+		}
 		h.Acceptable = false // rehearse takes no --accept
 		if !slices.Contains(r.report.Holds, h) {
 			r.report.Holds = append(r.report.Holds, h)

@@ -32,7 +32,7 @@ func (d *dialog) offerRehearsal(ctx context.Context, s *subcommand, plan cutover
 		if report, is := a.Facts["rehearsal"].(*evidence.Rehearsal); is && !limitGiven {
 			s.addFlags(rehearsedStallFlags(report, plan.Target.Kind)...)
 		}
-	case a.Refusal.Reason == "server_programs_missing":
+	case a.Refusal.Reason == "server_programs_missing", a.Refusal.Reason == privateServerFailed:
 		d.printLine(view.Sentence(a.Refusal.Sentence))
 		a = nil
 	}

@@ -60,7 +60,7 @@ func (e *env) rehearseCommand() *cli.Command {
 func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	config, stop, err := e.rehearsalConfig(ctx, c, g)
 	if err != nil {
-		return nil, errors.Join(err, stop())
+		return e.offerOtherRehearsal(err), errors.Join(err, stop())
 	}
 	gcHeadroom.Store(96 << 20) // each operation leaves several whole states as garbage
 	config.Watch = e.progressCallback()
@@ -205,10 +205,10 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	if config.LoopX, err = rehearsalLoopX(ctx, installed, h.Registration.Path); err != nil {
 		return config, stop, err
 	}
-	if !c.IsSet("arms") {
-		// The arms' migrations consult the release even with --no-loopx-check, and report a LoopX that cannot be run.
-		found, _ := installed.Find(ctx)
-		config.Arms = withoutUnusableJournal(config.Arms, found.Release, h.Place)
+	// The arms' migrations consult the release even with --no-loopx-check, and report a LoopX that cannot be run.
+	found, _ := installed.Find(ctx)
+	if config.Arms, err = fitArmsToRelease(c, config.Arms, findSourceKind(ctx, h.Place), found.Release); err != nil {
+		return config, stop, err
 	}
 	if config.Workload, err = chooseWorkload(c, e.now); err != nil {
 		return config, stop, err
@@ -242,16 +242,6 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 		return flow, nil
 	}
 	return config, stop, err
-}
-
-// withoutUnusableJournal removes the journal from the default stores if the given LoopX release could not
-// open a new journal. It keeps the journal if no other store would be left to migrate to.
-func withoutUnusableJournal(arms []authority.Kind, release loopx.Release, place authority.Place) []authority.Kind {
-	journal := loopx.Layout{Kind: authority.KindFile, Format: authority.FormatFileV1, Selected: true}
-	if s := fence.ReadSelector(place).Selection; release == "" || release.Problem(journal) == nil || s != nil && s.Provider == authority.KindSQLite {
-		return arms
-	}
-	return slices.DeleteFunc(arms, func(kind authority.Kind) bool { return kind == authority.KindFile })
 }
 
 // rehearsalLoopX returns the LoopX to run on the copies, or nil for none. If --loopx names one, it is

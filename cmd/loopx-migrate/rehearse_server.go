@@ -20,6 +20,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
+const privateServerFailed = "private_server_failed"
+
 // postgresServers lets a rehearsal identify a PostgreSQL server, and start a private one.
 var postgresServers = rehearsal.Servers{
 	Locate: func(ctx context.Context, url string) (rehearsal.Whereabouts, error) {

@@ -17,6 +17,10 @@ func init() {
 		failure("server_programs_missing", 7,
 			"No PostgreSQL server programs are installed.",
 			"Install PostgreSQL 15 or later.").adviseHelp(),
+		failure("private_server_failed", 7,
+			"The private PostgreSQL server for a test cannot start.",
+			"Remove the cause that PostgreSQL names. `rehearse` and `qualify` can use another server with `--server`.").
+			adviseHelp(),
 		failure("loopx_migrate_not_installed", 3,
 			"This tool's database objects are missing or outdated.",
 			"Run `pg install`.").
