@@ -19,6 +19,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/config"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -238,19 +239,29 @@ func nextCommands(screen string) []string {
 	return commandOnItsOwnLine.FindAllString(screen[strings.LastIndex(screen, "\n\n")+1:], -1)
 }
 
-// nextRuns demands of a refusal that the lines it prints to run next make sense.
+// nextRuns runs each command that a refusal printed. Its prerequisite is not met, so it may be refused too. But the
+// program must answer, and neither reject the command line nor fail unexpectedly.
 func nextRuns(ts *testscript.TestScript, said string) {
-	next := filledIn(strings.Join(nextCommands(said), "\n"))
-	next = strings.ReplaceAll(next, " --yes", "")     // the script's Goal must stay as it is
-	next = strings.ReplaceAll(next, " --confirm", "") // there is no terminal, so only its preview can run
-	shell := exec.Command("sh", "-c", strings.TrimSpace(next))
-	shell.Dir = ts.MkAbs(".")
-	for _, name := range []string{"PATH", "HOME", "TMPDIR", "LOOPX_MIGRATE_RUNTIME_ROOT", "LOOPX_MIGRATE_GOAL_ID"} {
-		shell.Env = append(shell.Env, name+"="+ts.Getenv(name))
-	}
-	out, err := shell.CombinedOutput()
-	if code := shell.ProcessState.ExitCode(); code == 2 || code < 0 {
-		ts.Fatalf("%s ends with %d, %v\n%s", strings.TrimSpace(next), code, err, out)
+	// The script's Goal must stay as it is, and there is no terminal, so only previews run.
+	asPreview := strings.NewReplacer(" --yes", "", " --confirm", "")
+	for _, printed := range nextCommands(said) {
+		next := asPreview.Replace(filledIn(printed))
+		shell := exec.Command("sh", "-c", next)
+		shell.Dir = ts.MkAbs(".")
+		for _, name := range []string{"PATH", "HOME", "TMPDIR"} {
+			shell.Env = append(shell.Env, name+"="+ts.Getenv(name))
+		}
+		for _, flag := range globalFlags() {
+			if name := config.Variable(flag.Names()[0]); ts.Getenv(name) != "" {
+				shell.Env = append(shell.Env, name+"="+ts.Getenv(name))
+			}
+		}
+		out, err := shell.CombinedOutput()
+		kind := hold.Kind(shell.ProcessState.ExitCode())
+		isRefusal := hold.KindRefused <= kind && kind <= hold.KindUnreachable
+		if err != nil && !isRefusal {
+			ts.Fatalf("%s ends with %v\n%s", next, err, out)
+		}
 	}
 }
 
