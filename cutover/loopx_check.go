@@ -2,6 +2,7 @@ package cutover
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
@@ -93,6 +95,41 @@ func (f *Flow) lookUpLoopXCompatibility(ctx context.Context, seen Seen, head aut
 // CheckLoopX has the installed LoopX read the Goal, compares its answer with the head, and records the result
 // for this host. A failed check returns its report and the refusal loopx_check_failed.
 func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
+	report, err := f.runLoopXCheck(ctx)
+	if report.Unusable() {
+		if now, _ := f.Folder.Load(); now.Phase() == manifest.PhasePromoted { // the check has read it
+			f.keepFailedCheck(now.Manifest.MigrationID, "", report)
+		}
+	}
+	return report, err
+}
+
+// keepFailedCheck adds a failed check to the Goal's history, where no later check replaces it. move is as in
+// history.FailedCheck.
+func (f *Flow) keepFailedCheck(migration, move string, report *loopx.Report) {
+	failed := history.FailedCheck{
+		MigrationID: migration,
+		Move:        move,
+		Release:     string(report.Version),
+		Principal:   f.Principal,
+		At:          cmp.Or(report.CheckedAt, f.Now()),
+	}
+	_ = failed.Store(f.Folder, f.Place.GoalID()) // runLoopXCheck reports a folder that takes no record
+}
+
+// nameCheckedMove returns the history's name of the move that a result ends, or "" if it is only replayed.
+func nameCheckedMove(result Result) string {
+	switch {
+	case result.Status == "replayed":
+		return ""
+	case result.Phase == manifest.PhaseRolledBack:
+		return history.Rollback
+	}
+	return history.Migration
+}
+
+// runLoopXCheck is CheckLoopX without the entry in the history.
+func (f *Flow) runLoopXCheck(ctx context.Context) (*loopx.Report, error) {
 	if f.LoopX == nil {
 		return nil, nil
 	}
@@ -232,7 +269,7 @@ func (f *Flow) addLoopXCompatibility(ctx context.Context, r Request, result Resu
 
 // checkLoopXAfterMove adds LoopX's check to the result of a finished move. Each error says that the Goal has moved.
 func (f *Flow) checkLoopXAfterMove(ctx context.Context, result Result) (_ Result, err error) {
-	result.LoopX, err = f.CheckLoopX(ctx)
+	result.LoopX, err = f.runLoopXCheck(ctx)
 	switch {
 	case result.LoopX != nil:
 	case errors.Is(ctx.Err(), context.Canceled):
@@ -269,6 +306,7 @@ func (f *Flow) checkLoopXAfterMove(ctx context.Context, result Result) (_ Result
 		}
 	}
 	if why := f.explainFailedCheck(result.LoopX); why != "" {
+		f.keepFailedCheck(result.MigrationID, nameCheckedMove(result), result.LoopX)
 		err = hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "the Goal was moved with all its data, but %s", why)
 		if len(result.Next) == 0 || result.Status == "replayed" {
 			if current, failed := f.readGoalState(context.WithoutCancel(ctx)); failed == nil {

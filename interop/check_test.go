@@ -13,6 +13,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
@@ -57,6 +60,14 @@ func TestFailedCheckIsNotDone(t *testing.T) {
 	if got := len(d.journalRows().transactions); got != commits+2 {
 		t.Errorf("%d commits, want %d and the agent's two", got, commits)
 	}
+
+	// Neither the later pass nor the rollback erases the failure.
+	d.migrate("manifest", "show").Want(t, 0, `"reason_code": "loopx_check_failed"`)
+	bundle := t.TempDir()
+	d.migrate("report", "--to", bundle).OK(t).WantMatch(t, `"loopx_check",\s+"state": "failed"`)
+	page, err := os.ReadFile(filepath.Join(bundle, "report.html"))
+	require.NoError(t, err)
+	assert.Contains(t, string(page), "check of the move to SQLite failed")
 }
 
 // Run as root, the Goal belongs to another user, as whom LoopX has to run.

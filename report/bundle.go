@@ -57,7 +57,7 @@ func (b Bundle) Write(ctx context.Context, dir string) (index evidence.Index, er
 			return index, err
 		}
 	}
-	contents.Checklist = &evidence.Checklist{Items: checklist.ForReport(contents.Manifest, contents.Health, results)}
+	contents.Checklist = &evidence.Checklist{Items: checklist.ForReport(contents, results)}
 	private, err := collectPrivateData(b.Flow, seen)
 	if err != nil {
 		return index, err

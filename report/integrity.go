@@ -6,12 +6,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/verify/lostcommits"
 )
 
 // verifyManifest records what manifest verify finds. A store that cannot be read is a finding and no error, because
 // its server may be gone for good.
 func verifyManifest(ctx context.Context, flow *cutover.Flow) (*evidence.Integrity, error) {
 	proof, err := flow.Goal().ProveRecord(ctx)
+	lostcommits.Mark(ctx, flow, proof)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}

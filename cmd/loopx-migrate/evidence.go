@@ -82,8 +82,14 @@ func showChecklist(a *answer.Answer, items []evidence.ChecklistItem) {
 }
 
 // showPreviewedEvidence adds that table to the JSON of a promotion's preview, and with --details to its screen.
-func (e *env) showPreviewedEvidence(a *answer.Answer, flow *cutover.Flow, r cutover.Request, result cutover.Result) {
-	items := checklist.ForPreview(flow, r, result)
+func (e *env) showPreviewedEvidence(
+	ctx context.Context,
+	a *answer.Answer,
+	flow *cutover.Flow,
+	r cutover.Request,
+	result cutover.Result,
+) {
+	items := checklist.ForPreview(ctx, flow, r, result)
 	if e.details {
 		showChecklist(a, items)
 	} else if len(items) > 0 {

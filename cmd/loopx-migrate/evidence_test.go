@@ -91,7 +91,7 @@ func TestEvidenceOfAQualificationAndASoak(t *testing.T) {
 	const reported = "rehearsal:missing comparison:passed loopx_check:missing "
 	l.assertEvidence(l.newReportCommand(), reported+"qualification:not_included soak:missing")
 	l.assertEvidence(l.newReportCommand()+" --qualification "+fast,
-		reported+"qualification:not_included qualification:passed+ soak:missing")
+		reported+"qualification:not_included qualification:missing+ soak:missing")
 	bundle := t.TempDir()
 	l.assertEvidence("report --to "+bundle+" --qualification "+slow+" --soak "+soak, reported+"qualification:failed soak:missing+")
 	assert.Equal(t, contentOf(t, slow), contentOf(t, filepath.Join(bundle, "qualification.json")))

@@ -140,6 +140,7 @@ func (h *galleryHost) failAndFollow(c galleryCase) string {
 	assert.Empty(h.T, contradiction(failed.Text))
 	_, err := parsePrintedCommands(failed.Text)
 	assert.NoError(h.T, err)
+	h.checkReportAgreesWithStatus()
 
 	h.Sh(inGalleryShell("set -e\n" + c.fields["remedy"]))
 	next := firstPrintedCommand(failed.Text)
@@ -155,6 +156,35 @@ func (h *galleryHost) failAndFollow(c galleryCase) string {
 		transcript += "[followed: " + strings.Join(h.followCommands(next, ends), ", ") + "]\n"
 	}
 	return h.stabilize(transcript) + "\n"
+}
+
+// checkReportAgreesWithStatus writes the report of each Goal that has a manifest. It must not be green if status fails,
+// and must be green for a migrated Goal that lacks only LoopX.
+func (h *galleryHost) checkReportAgreesWithStatus() {
+	manifests, err := filepath.Glob(filepath.Join(h.Home, "runtime/authority-transition/loopx-migrate/*/manifest.json"))
+	require.NoError(h.T, err)
+	for _, path := range manifests {
+		program := "loopx-migrate --output json"
+		if id := regexp.MustCompile(`"goal_id": ?"([^"]+)"`).FindSubmatch(contentOf(h.T, path)); id != nil {
+			program += " --goal-id " + string(id[1])
+		}
+		bundle := h.T.TempDir()
+		report := h.Shell(inGalleryShell(program + " report --to " + bundle))
+		status := h.Shell(inGalleryShell(program + " status"))
+		if report.Exit != 0 {
+			assert.Contains(h.T, []string{"record_tampered", "privacy_scan_incomplete"}, report.Reason(), report.Text)
+			continue
+		}
+		page := string(contentOf(h.T, filepath.Join(bundle, "report.html")))
+		isGreen := strings.Contains(page, greenBadge)
+		isHealthy := status.Str("facts", "state") == "promoted" && !strings.Contains(status.Text, `"warnings"`) &&
+			status.Str("facts", "health", "reason_code") == "loopx_unreachable"
+		if status.Exit != 0 {
+			assert.False(h.T, isGreen, "the report is green, but status says:\n%s", status.Text)
+		} else if isHealthy && h.Shell(inGalleryShell(program+" manifest verify")).Exit == 0 {
+			assert.True(h.T, isGreen, "the report of a healthy Goal is not green")
+		}
+	}
 }
 
 // describeAnswerForScripts returns what JSON output says of the last answer in a log.

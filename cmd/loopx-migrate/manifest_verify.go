@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
+	"github.com/loopx-project/loopx-migrate/internal/verify/lostcommits"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -21,17 +22,22 @@ func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.A
 	if err != nil && (ctx.Err() != nil || len(proof.Sides)+len(proof.Files) == 0) {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done}
-	sides, table, problem := view.RecordSides(proof)
-	a.Fact("migration_id", proof.Manifest.MigrationID, "steps_proved", proof.Steps)
-	a.Fact("sides", sides, "files", recordedFileFacts(proof.Files))
-	a.Show(table)
 	if slices.ContainsFunc(proof.Sides, func(s side.SideProof) bool {
 		return s.Side != "quarantine" && s.Problem != "" && !s.Gone
 	}) {
 		markPossiblyDamaged(flow.Goal())
 	}
+	loss := lostcommits.Mark(ctx, flow, proof)
+	a := &answer.Answer{Status: answer.Done}
+	sides, table, problem := view.RecordSides(proof)
+	a.Fact("migration_id", proof.Manifest.MigrationID, "steps_proved", proof.Steps)
+	a.Fact("sides", sides, "files", recordedFileFacts(proof.Files))
+	a.Show(table)
 	switch {
+	case loss != "":
+		const need = "put back a newer copy of the store, if there is one"
+		a.Follow(answer.Way{Argv: []string{"status"}, Need: need})
+		return a, hold.Refuse(hold.KindRefused, "manifest_not_proved", "the Goal's store is not intact: %s", loss)
 	case problem != "":
 		return a, refuseMismatch(proof, problem)
 	case err != nil && isOnlyFormerServerAffected(proof, func(s side.SideProof) bool { return s.Unread != nil }):

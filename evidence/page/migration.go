@@ -124,8 +124,17 @@ func (r migrationData) result() (badge string, kind severity, summary string) {
 		badge, kind = "frozen", bad
 		summary = fmt.Sprintf("The move between %s and %s is not finished.", from, to)
 	}
+	check := "The check"
+	if history.FindFailedCheck(r.outcomes, r.MigrationID, history.Migration) != nil {
+		summary += " LoopX's check of the move to " + to + " failed."
+		check = "The latest check"
+		kind = withDoubt(kind)
+	}
 	if h := r.health; h != nil {
-		summary += " " + healthSummary(*h)
+		summary += " " + healthSummary(*h, check)
+		if isDoubt(h.Reason) || slices.ContainsFunc(h.Warnings, isDoubt) {
+			kind = withDoubt(kind)
+		}
 		if h.Answer == "no" {
 			kind = bad
 		}
@@ -137,6 +146,14 @@ func (r migrationData) result() (badge string, kind severity, summary string) {
 		summary += now
 	}
 	return badge, kind, summary
+}
+
+// withDoubt returns a badge's severity if there is something for the reader to judge.
+func withDoubt(kind severity) severity {
+	if kind == good {
+		return needsReview
+	}
+	return kind
 }
 
 // stalls returns all periods in which nobody could write, according to the manifest.

@@ -5,13 +5,14 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // problems returns a migration's problems, the worst first: incidents, then commands that were interrupted or
 // undone, then refusals, which changed nothing.
 func (r migrationData) problems() []problem {
-	all := slices.Concat(r.incidents(), r.damagedFiles(), r.healthProblems(), r.laterProblems())
+	all := slices.Concat(r.incidents(), r.damagedFiles(), r.healthProblems(), r.failedChecks(), r.laterProblems())
 	if i := r.Intent; i != nil {
 		all = append(all, problem{i.Command + " has not finished", "begun " + formatTime(i.At) + " UTC", i.OperationID, bad})
 	}
@@ -33,7 +34,7 @@ func (r migrationData) problems() []problem {
 	}
 	for _, o := range r.outcomes {
 		undone := slices.ContainsFunc(r.Undone, func(u manifest.Undone) bool { return u.OperationID == o.OperationID })
-		if o.Exit != 0 && !undone {
+		if _, isCheck := history.AsFailedCheck(o); o.Exit != 0 && !undone && !isCheck {
 			all = append(all, problem{o.Command + " was refused: " + codeToWords(o.ReasonCode), formatTime(o.At) + " UTC, " + o.Principal, o.Sentence, neutral})
 		}
 	}

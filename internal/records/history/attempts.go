@@ -23,6 +23,7 @@ const (
 	Refused    = "refused"    // it changed nothing
 	Undone     = "undone"     // it failed, and the command undid it
 	Aborted    = "aborted"    // a later command gave it up
+	Failed     = "failed"     // only of a check
 	Unfinished = "unfinished" // it is running, was killed, or waits for its next stage
 )
 
@@ -44,7 +45,8 @@ type Attempt struct {
 	// DowntimeMillis is nil if no downtime is on record. While Frozen is set, it still grows.
 	DowntimeMillis *int64 `json:"downtime_ms,omitempty"`
 	Frozen         bool   `json:"frozen,omitempty"`
-	// ReasonCode says what went wrong. An attempt that is done has one if it was interrupted and resumed.
+	// ReasonCode says what went wrong. An attempt that is done has one if it was interrupted and resumed, or if
+	// LoopX's check of it failed.
 	ReasonCode string `json:"reason_code,omitempty"`
 	// Reasons are those that its users gave for accepting holds.
 	Reasons     []string `json:"accepted_reasons,omitempty"`
@@ -68,6 +70,7 @@ func (r Records) Attempts(now time.Time) []Attempt {
 			all = append(all, a)
 		}
 	}
+	all = r.addFailedChecks(all)
 	slices.SortStableFunc(all, func(a, b Attempt) int { return a.At.Compare(b.At) })
 	r.markRollback(all)
 	return all

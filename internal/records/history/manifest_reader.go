@@ -183,6 +183,12 @@ func (r manifestReader) addAbort(a *Attempt, abort manifest.Step) {
 			a.ReasonCode = interrupted
 		}
 	}
+	for _, o := range r.outcomes {
+		foundDifference := o.Exit == int(hold.KindDiffers) || o.ReasonCode == "candidate_diverged"
+		if foundDifference && !o.At.Before(a.At) && !o.At.After(abort.FinishedAt) {
+			a.ReasonCode = o.ReasonCode
+		}
+	}
 	if len(r.m.Incidents) > 0 {
 		a.ReasonCode = r.m.Incidents[0].Code
 	}

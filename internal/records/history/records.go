@@ -1,5 +1,5 @@
 // Package history lists what was done to a Goal's authority on this host: migrations, rollbacks, restores and the
-// attempts that failed. It derives the list from manifests and outcomes, and stores nothing.
+// attempts that failed. It derives the list from manifests and outcomes.
 package history
 
 import (

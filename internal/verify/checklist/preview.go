@@ -1,16 +1,27 @@
 package checklist
 
 import (
+	"context"
+	"slices"
+
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // ForPreview lists the evidence that a previewed cutover or promote would have. It returns nil for any other result.
 // Planning has validated the files that the request names.
-func ForPreview(flow *cutover.Flow, r cutover.Request, preview cutover.Result) []evidence.ChecklistItem {
+func ForPreview(
+	ctx context.Context,
+	flow *cutover.Flow,
+	r cutover.Request,
+	preview cutover.Result,
+) []evidence.ChecklistItem {
 	plan := preview.Plan
 	if plan == nil || r.Execute || plan.Command != cutover.CommandCutover && plan.Command != cutover.CommandPromote {
 		return nil
@@ -31,8 +42,8 @@ func ForPreview(flow *cutover.Flow, r cutover.Request, preview cutover.Result) [
 	}
 	return []item{
 		rehearsal,
-		previewComparison(flow, *plan),
-		previewLoopXCheck(flow.LoopX, preview.LoopX),
+		previewComparison(ctx, flow, *plan),
+		previewLoopXCheck(flow, preview.LoopX),
 		qualification,
 		{Evidence: kindSoak, State: missing, Detail: "no promotion uses one; report --soak attaches it"},
 	}
@@ -50,22 +61,52 @@ func previewRehearsal(path string) item {
 	return describeRehearsal(result)
 }
 
-func previewComparison(flow *cutover.Flow, plan cutover.Plan) item {
+func previewComparison(ctx context.Context, flow *cutover.Flow, plan cutover.Plan) item {
 	current, _ := flow.Folder.Load() // planning has read it
 	if plan.Command == cutover.CommandPromote {
-		return describeComparison(current.Manifest)
+		return previewRecordedComparison(ctx, flow.Goal(), current.Manifest, plan)
 	}
 	compared := describeCompared(plan.Source.Kind, current.Manifest.BroughtBack() != nil)
 	return item{Evidence: kindComparison, State: scheduled, Detail: compared}
 }
 
-func previewLoopXCheck(installed *loopx.Installation, predicted *loopx.Report) item {
+// previewRecordedComparison describes the comparison on which promote would rely.
+func previewRecordedComparison(ctx context.Context, g *side.Goal, m *manifest.Manifest, plan cutover.Plan) item {
+	i := describeComparison(m)
+	switch {
+	case slices.ContainsFunc(plan.Holds, func(h hold.Hold) bool { return h.Code == "source_written" }):
+		return markChangedSince(i, "source")
+	case isCopyChanged(ctx, g, m):
+		return markChangedSince(i, "copy")
+	}
+	return i
+}
+
+// isCopyChanged verifies the copy against the manifest. Agents are waiting, so it reads a large or remote copy only
+// after a command has found damage. The execution verifies every copy.
+func isCopyChanged(ctx context.Context, g *side.Goal, m *manifest.Manifest) bool {
+	const fewCommits, fewBytes = 1000, 4 << 20
+	isQuick := m.Target.Tenant == "" && m.Target.Cursor <= fewCommits && m.Target.Bytes <= fewBytes
+	if !isQuick && !reconcile.Suspect(ctx, g) {
+		return false
+	}
+	g.Watch = nil
+	ref, err := g.Store(m, side.Target).Now(side.AccessUntouched)
+	if err == nil {
+		err = g.Holds(ctx, ref, m.Target)
+	}
+	return err != nil && hold.AsRefusal(err).Reason == "store_not_as_bound"
+}
+
+func previewLoopXCheck(flow *cutover.Flow, predicted *loopx.Report) item {
 	i := item{Evidence: kindLoopXCheck, State: missing}
 	switch {
-	case installed == nil || predicted == nil || predicted.Version == "":
+	case flow.LoopX == nil || predicted == nil || predicted.Version == "":
 		i.Detail = "LoopX is ignored, or was not found"
-	case installed.SkipCheck:
+	case flow.LoopX.SkipCheck:
 		i.Detail = "--no-loopx-check was given"
+	case flow.Registration.Path == "":
+		i.Detail = "LoopX finds a Goal through its registry; give --registry"
 	case predicted.Status == loopx.Incompatible:
 		i.Detail = "LoopX " + string(predicted.Version) + " cannot use the new store"
 	default:

@@ -2,11 +2,13 @@ package checklist
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/soak"
 )
@@ -20,10 +22,9 @@ type Results struct {
 	Soak            *soak.Report
 }
 
-// ForReport lists the evidence that the promotion of m had, and marks the given results that it did not use. m and
-// health may be nil.
-func ForReport(m *manifest.Manifest, health *evidence.Health, given Results) []evidence.ChecklistItem {
-	p := findPromotion(m)
+// ForReport lists the evidence that a bundle's promotion had, and marks the given results that it did not use.
+func ForReport(c evidence.Contents, given Results) []evidence.ChecklistItem {
+	p := findPromotion(c.Manifest)
 	var rehearsal, qualification *item
 	if given.Rehearsal != nil {
 		rehearsal = new(describeRehearsal(given.Rehearsal))
@@ -42,7 +43,7 @@ func ForReport(m *manifest.Manifest, health *evidence.Health, given Results) []e
 	}
 	return slices.Concat(
 		p.matchResult(kindRehearsal, rehearsal, given.RehearsalDigest),
-		[]item{describeComparison(m), p.describeLoopXCheck(health)},
+		[]item{p.reportComparison(c), p.describeLoopXCheck(c.Health, c.Outcomes)},
 		qualifications,
 		[]item{soakItem},
 	)
@@ -110,18 +111,55 @@ func (p promotion) whyQualificationWasUnsuitable() string {
 	return ""
 }
 
-// describeLoopXCheck describes this host's latest check, which is the only one that is kept. It concerns the
-// promotion only while the target is the authority.
-func (p promotion) describeLoopXCheck(h *evidence.Health) item {
-	i := item{Evidence: kindLoopXCheck, State: missing, Detail: "none is on record for the installed LoopX"}
-	switch {
-	case !p.happened:
-		i.Detail = "it runs after a promotion"
-	case p.m.Phase != manifest.PhasePromoted:
-		i.Detail = "only the latest check is kept, and a rollback has followed"
-	case h != nil && h.Check != "" && !h.CheckedAt.Before(p.m.Promotion.PublishedAt):
-		i.State = h.Check
-		i.Detail = "LoopX " + h.LoopX + ", last at " + h.CheckedAt.UTC().Format(screen.TimeLayout)
+// reportComparison describes the last comparison. Until a promotion has verified both stores again, it counts only
+// while they are as they were compared.
+func (p promotion) reportComparison(c evidence.Contents) item {
+	i := describeComparison(p.m)
+	if p.happened || c.Integrity == nil {
+		return i
+	}
+	isChangedCopy := func(f evidence.Finding) bool { return f.Part == "target" && f.State == "changed" }
+	isChangedSource := func(f evidence.Finding) bool { return f.Part == "source" && f.State == "changed" }
+	switch findings := c.Integrity.Findings; {
+	case slices.ContainsFunc(findings, isChangedCopy):
+		return markChangedSince(i, "copy")
+	case p.m.Phase.Closed(): // the source is in use again
+	case slices.ContainsFunc(findings, isChangedSource), len(c.Observed.Trips) > 0:
+		return markChangedSince(i, "source")
 	}
 	return i
+}
+
+// describeLoopXCheck describes the promotion's own check if that failed, and otherwise this host's latest check of
+// the target. Only failures outlast a rollback.
+func (p promotion) describeLoopXCheck(h *evidence.Health, outcomes []manifest.Outcome) item {
+	i := item{Evidence: kindLoopXCheck, State: missing, Detail: "none is on record for the installed LoopX"}
+	if !p.happened {
+		i.Detail = "it runs after a promotion"
+		return i
+	}
+	own := history.FindFailedCheck(outcomes, p.m.MigrationID, history.Migration)
+	later := history.FindFailedCheck(outcomes, p.m.MigrationID, "")
+	isPromoted := p.m.Phase == manifest.PhasePromoted
+	hasLatest := isPromoted && h != nil && h.Check != "" && !h.CheckedAt.Before(p.m.Promotion.PublishedAt)
+	switch {
+	case own != nil:
+		i = describeFailedCheck(*own)
+		if hasLatest && h.Check == passed && h.CheckedAt.After(own.At) {
+			i.Detail += "; a later check passed"
+		}
+	case hasLatest:
+		i.State = h.Check
+		i.Detail = "LoopX " + h.LoopX + ", last at " + h.CheckedAt.UTC().Format(screen.TimeLayout)
+	case later != nil:
+		i = describeFailedCheck(*later)
+	case !isPromoted:
+		i.Detail = "no failure is on record, and a pass is not kept after a rollback"
+	}
+	return i
+}
+
+func describeFailedCheck(c history.FailedCheck) item {
+	detail := strings.TrimSpace("LoopX "+c.Release) + ", at " + c.At.UTC().Format(screen.TimeLayout)
+	return item{Evidence: kindLoopXCheck, State: failed, Detail: detail}
 }

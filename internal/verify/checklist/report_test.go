@@ -36,7 +36,7 @@ func TestLoopXCheckCountsOnlyForThePromotedStore(t *testing.T) {
 	} {
 		m := newPromotedManifest()
 		m.Phase = test.phase
-		assert.Equal(t, test.want, findPromotion(m).describeLoopXCheck(&test.health).State, name)
+		assert.Equal(t, test.want, findPromotion(m).describeLoopXCheck(&test.health, nil).State, name)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestResumedPromotionIsNotSaidToHaveHadNoRehearsal(t *testing.T) {
 	m := newPromotedManifest()
 	m.Steps[0].ResumedAt = promotedAt
 
-	items := ForReport(m, nil, Results{Rehearsal: &evidence.Rehearsal{Result: evidence.Passed}})
+	items := ForReport(evidence.Contents{Manifest: m}, Results{Rehearsal: &evidence.Rehearsal{Result: evidence.Passed}})
 
 	assert.Contains(t, items[0].Detail, "did not record whether it had one")
 	assert.Equal(t, "the promotion is not known to have used it", items[1].Unused)

@@ -73,7 +73,7 @@ func describeRehearsal(r *evidence.Rehearsal) item {
 	return i
 }
 
-// describeQualification judges a ledger's budgets again, as a promotion does. qualify.Named has validated the text.
+// describeQualification judges a ledger's budgets again, as qualify does. qualify.Named has validated the text.
 func describeQualification(text []byte) item {
 	i := item{Evidence: kindQualification, State: missing, Detail: "its file cannot be read"}
 	var ledger qualify.Ledger
@@ -85,12 +85,7 @@ func describeQualification(text []byte) item {
 	exceeded := ledger.Count(qualify.Failed)
 	i.Detail = fmt.Sprintf("%s; %d of %d budgets measured, %d exceeded",
 		ledger.Profile.Store, measured, len(ledger.Budgets), exceeded)
-	switch {
-	case exceeded > 0:
-		i.State = failed
-	case measured > 0:
-		i.State = passed
-	}
+	i.State = string(ledger.Result)
 	return i
 }
 
@@ -101,6 +96,15 @@ func markUnsuitable(i item, why string) item {
 	}
 	i.Detail = why + "; " + i.Detail
 	return i
+}
+
+// markChangedSince fails a comparison that passed before one of its stores, "source" or "copy", was changed.
+func markChangedSince(comparison item, store string) item {
+	if comparison.State == passed {
+		comparison.State = failed
+		comparison.Detail = "the " + store + " has changed since; " + comparison.Detail
+	}
+	return comparison
 }
 
 func describeSoak(r *soak.Report) item {
