@@ -98,7 +98,7 @@ func (s *script) checkNothingPrivate(ts *testscript.TestScript, args []string) {
 	printed := []byte(s.l.shared.printed.String())
 	s.l.shared.Unlock()
 	if len(printed) == 0 {
-		ts.Fatalf("no other claim was tried, so there is nothing to look at")
+		ts.Fatalf("no command has run, so there is nothing to look at")
 	}
 	for line := range bytes.Lines(printed) {
 		if err := private.Scan("answer.json", line); err != nil {

@@ -79,8 +79,10 @@ func formatGuarantee(t *testing.T, g guarantee, packages map[string][]string) st
 	if _, command, found := strings.Cut(g.script, "\ntested-by "); found {
 		claim += ", only by `" + strings.TrimSpace(command) + "`"
 	}
-	return fmt.Sprintf("| %s | [%s](%s) | `%s` | %s | %s |\n",
-		g.stage, g.Text, strings.TrimPrefix(g.Source, "docs/"), g.command, claim, strings.Join(tests, "; "))
+	_, onlyTests, _ := strings.Cut(g.script, "\n# only tests: ")
+	onlyTests, _, _ = strings.Cut(onlyTests, "\n")
+	return fmt.Sprintf("| %s | [%s](%s) | `%s` | %s | %s | %s |\n",
+		g.stage, g.Text, strings.TrimPrefix(g.Source, "docs/"), g.command, claim, onlyTests, strings.Join(tests, "; "))
 }
 
 // go test ./cmd/loopx-migrate -run TestGuaranteesPage -update rewrites the table.
@@ -88,7 +90,7 @@ func TestGuaranteesPageListsTheClaims(t *testing.T) {
 	t.Parallel()
 	guarantees := readGuarantees(t)
 	packages := findTests(t)
-	table := "| Stage | Guarantee | Command | Claim | Tests |\n|---|---|---|---|---|\n"
+	table := "| Stage | Guarantee | Command | Claim | Only the tests guard | Tests |\n|---|---|---|---|---|---|\n"
 	for _, stage := range guaranteeStages {
 		ofStage := slices.DeleteFunc(slices.Clone(guarantees), func(g guarantee) bool { return g.stage != stage })
 		assert.NotEmpty(t, ofStage, "no claim belongs to the stage %s", stage)
@@ -114,8 +116,8 @@ func TestEachGuaranteeNamesACommandThatItsClaimRuns(t *testing.T) {
 	for _, g := range readGuarantees(t) {
 		name := strings.Fields(g.command)[0]
 		assert.NotNil(t, app.Command(name), "%s: there is no command %s", g.ID, name)
-		// These run their commands inside a script command, or check those of other claims.
-		if !regexp.MustCompile(`(?m)^(tested-by|survives|nothing-private$)`).MatchString(g.script) {
+		// These run their commands inside a script command.
+		if !regexp.MustCompile(`(?m)^(tested-by|survives)`).MatchString(g.script) {
 			assert.Contains(t, g.script, "loopx-migrate "+name, "%s does not run its command", g.ID)
 		}
 	}

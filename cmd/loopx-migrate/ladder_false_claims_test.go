@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/ladder"
@@ -252,7 +254,7 @@ func TestAClaimIsNotAlwaysTrue_Slow(t *testing.T) {
 	}
 }
 
-// The claim about privacy looks at what the program said to others.
+// The claim about privacy passes alone, and also looks at what the program said to others.
 func TestWhatIsPrivateIsFound(t *testing.T) {
 	fixture.SkipIfShort(t)
 	claims, _, err := ladder.Select([]string{"authority.file", "privacy"})
@@ -260,10 +262,13 @@ func TestWhatIsPrivateIsFound(t *testing.T) {
 		t.Fatalf("%d claims, %v", len(claims), err)
 	}
 	l := newTestLadder(t)
-	for _, why := range []string{"no other claim was tried", "holds an absolute path"} {
-		if s := l.Try(t.Context(), claims[1]); s.State != ladder.Fail || !strings.Contains(s.Why, why) {
-			t.Errorf("%s: %s", s.State, s.Why)
-		}
-		l.With(lying(l.Program, liar{" inspect ", alters(`"facts": {`, `"facts": {"path": "/home/ops",`)})).Try(t.Context(), claims[0])
-	}
+	alone := l.Try(t.Context(), claims[1])
+	assert.Equal(t, ladder.Pass, alone.State, alone.Why)
+
+	leaksPath := liar{" inspect ", alters(`"facts": {`, `"facts": {"path": "/home/ops",`)}
+	l.With(lying(l.Program, leaksPath)).Try(t.Context(), claims[0])
+
+	afterLeak := l.Try(t.Context(), claims[1])
+	assert.Equal(t, ladder.Fail, afterLeak.State)
+	assert.Contains(t, afterLeak.Why, "holds an absolute path")
 }
