@@ -61,7 +61,7 @@ func TestBuiltInWorkloadProvokesEachRefusalAndReleasesItsLeases(t *testing.T) {
 			goal := markdownGoal(t, "small", mode)
 			store, err := openFilesStore(goal)
 			require.NoError(t, err)
-			before := store.rows[0].Projection
+			before := store.head
 			runner := &workloadRunner{store: store, clock: time.Now}
 
 			result, err := runner.runAll(t.Context(), BuiltIn(before, 1, workloadStart))

@@ -85,7 +85,7 @@ func TestElapsedTime(t *testing.T) {
 }
 
 // A soak passes after ten days in which everything passed, and not before.
-func TestVerdict(t *testing.T) {
+func TestVerdictOfEachLedger(t *testing.T) {
 	for name, c := range map[string]struct {
 		days, accelerate int
 		hours            int

@@ -37,7 +37,8 @@ func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.A
 	case loss != "":
 		const need = "put back a newer copy of the store, if there is one"
 		a.Follow(answer.Way{Argv: []string{"status"}, Need: need})
-		return a, hold.Refuse(hold.KindRefused, "manifest_not_proved", "the Goal's store is not intact: %s", loss)
+		return a, hold.Refuse(hold.KindRefused, "manifest_not_proved", "the Goal's store is not intact: %s", loss).
+			WithRemedy(need)
 	case problem != "":
 		return a, refuseMismatch(proof, problem)
 	case err != nil && isOnlyFormerServerAffected(proof, func(s side.SideProof) bool { return s.Unread != nil }):

@@ -46,8 +46,13 @@ func fitArmsToRelease(
 	if len(instead) == 0 && !isNoTarget(authority.KindSQLite) {
 		instead = []authority.Kind{authority.KindSQLite}
 	}
+	remedy := "leave that arm out"
+	if len(instead) == 0 {
+		remedy = upgradeLoopX
+	}
 	problem := findNewStoreProblem(release, arms[first])
-	refusal := hold.Refuse(hold.KindRefused, "rehearsal_incomplete", "the arm %s cannot pass", arms[first])
+	refusal := hold.Refuse(hold.KindRefused, "rehearsal_incomplete", "the arm %s cannot pass", arms[first]).
+		WithRemedy(remedy)
 	refusal.Holds = []hold.Hold{
 		{Code: problem.Code, Record: string(release), Detail: problem.Detail, Remedy: upgradeLoopX},
 	}
@@ -89,9 +94,9 @@ func (e *env) offerOtherRehearsal(err error) *answer.Answer {
 			names = append(names, string(kind))
 		}
 		argv := append(withoutFlags(e.words, "arms"), "--arms="+strings.Join(names, ","))
-		a.Follow(answer.Way{Argv: argv, Need: "leave that arm out"})
+		a.Follow(answer.Way{Argv: argv, Need: unusable.Remedy})
 	case isUnusable:
-		a.Follow(answer.Way{Argv: e.words, Need: upgradeLoopX})
+		a.Follow(answer.Way{Argv: e.words, Need: unusable.Remedy})
 	case hold.AsRefusal(err).Reason == privateServerFailed:
 		const need = "prepare a disposable database with `pg install`, and put its URL in place of the example"
 		a.Follow(answer.Way{Argv: append(slices.Clone(e.words), "--server=postgres://HOST/DATABASE"), Need: need})
