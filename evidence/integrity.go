@@ -15,7 +15,8 @@ type Finding struct {
 	Part  string `json:"part,omitempty"`
 	What  string `json:"what"`
 	Where string `json:"where,omitempty"` // relative to the runtime root
-	// State is "intact", "changed", "missing", "pruned", or "unread" with the cause in Reason.
+	// State is "intact", "changed", "missing", "pruned", or "unread" with the cause in Reason. A store that has
+	// only lost later commits is "changed", with the reason "commits_missing".
 	State  string `json:"state"`
 	Reason string `json:"reason_code,omitempty"`
 }

@@ -13,7 +13,7 @@ import (
 // its server may be gone for good.
 func verifyManifest(ctx context.Context, flow *cutover.Flow) (*evidence.Integrity, error) {
 	proof, err := flow.Goal().ProveRecord(ctx)
-	lostcommits.Mark(ctx, flow, proof)
+	loss := lostcommits.Mark(ctx, flow, proof)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -27,6 +27,9 @@ func verifyManifest(ctx context.Context, flow *cutover.Flow) (*evidence.Integrit
 	}
 	for _, s := range proof.Sides {
 		store := evidence.Finding{Part: s.Side, What: "the " + s.Side + " (" + s.Kind.Called() + ")", Where: s.Where}
+		if loss != "" && s.Problem == loss {
+			store.Reason = hold.CommitsMissing
+		}
 		add(store, verification{s.Problem, s.Gone, s.Pruned, s.Unread})
 	}
 	for _, f := range proof.Files {

@@ -44,6 +44,7 @@ func (l manyGoals) assertEvidenceShowsLoss() {
 	page := l.reportPage()
 	assert.Contains(l.T, page, redBadge)
 	assert.Contains(l.T, page, "The store lacks commits")
+	assert.NotContains(l.T, page, "Does not match", "the loss is listed twice")
 }
 
 func TestLostCommitsShowInTheEvidenceUntilTheyAreGivenUp(t *testing.T) {

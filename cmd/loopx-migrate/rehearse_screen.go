@@ -90,8 +90,8 @@ func refusedOperations(all []evidence.RefusedOperation, details bool) (t screen.
 			t.Add("Refused", fmt.Sprintf("%d more (--details)", len(all)-i))
 			break
 		}
-		why := screen.Coded(cmp.Or(o.Detail, "the store refused it"), o.Reason)
-		t.Add("Refused", fmt.Sprintf("line %d, %s: %s", o.Line, o.Verb, why))
+		why := cmp.Or(o.Detail, "the store refused it")
+		t.Add("Refused", fmt.Sprintf("line %d, %s: %s (%s)", o.Line, o.Verb, why, o.Reason))
 	}
 	const warning = "line %d names the field %q, which no operation can set; the manual lists the fields under Workloads"
 	isNamed := map[string]bool{}

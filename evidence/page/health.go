@@ -78,3 +78,9 @@ func (r migrationData) healthProblems() (all []problem) {
 	}
 	return all
 }
+
+// hasHealthCode reports whether status gave a reason code, as its answer's or a warning's.
+func (r migrationData) hasHealthCode(code string) bool {
+	h := r.health
+	return code != "" && h != nil && (h.Reason == code || slices.Contains(h.Warnings, code))
+}

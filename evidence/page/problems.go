@@ -99,11 +99,12 @@ func (r migrationData) findings() []evidence.Finding {
 	return r.integrity.Findings
 }
 
-// damagedFiles returns the stores and files that do not match the manifest, unless an incident names them already.
+// damagedFiles returns the stores and files that do not match the manifest, unless another problem names them.
 func (r migrationData) damagedFiles() (all []problem) {
 	for _, f := range r.findings() {
 		namesFile := func(t evidence.Trip) bool { return t.Where == f.Where }
 		isListed := r.observed != nil && slices.ContainsFunc(r.observed.Trips, namesFile)
+		isListed = isListed || r.hasHealthCode(f.Reason)
 		if (f.State == "missing" || f.State == "changed") && !isListed {
 			what := "Does not match the manifest: " + f.What
 			all = append(all, problem{what, f.Where, f.State + ", seen " + formatTime(r.at) + " UTC", bad})
