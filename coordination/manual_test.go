@@ -41,7 +41,8 @@ func TestManualListsEachCommandWithItsArguments(t *testing.T) {
 	isFilledIn := func(name string) bool { return strings.HasPrefix(name, "expected_") || name == "lease_id" }
 	for verb, rule := range parameterRules {
 		assert.Contains(t, listed, verb)
-		assert.ElementsMatch(t, slices.DeleteFunc(strings.Fields(rule.must+" "+rule.may), isFilledIn), listed[verb], verb)
+		written := slices.DeleteFunc(strings.Fields(rule.must+" "+rule.may), isFilledIn)
+		assert.ElementsMatch(t, written, listed[verb], verb)
 	}
 }
 

@@ -121,7 +121,8 @@ func TestManualListsTheRequiredArgumentsOfEachOperation(t *testing.T) {
 			continue // without set it is read, and then refused
 		}
 		for i, name := range required {
-			assert.Error(t, readOperation(verb, slices.Concat(required[:i], required[i+1:])), "%s without %s", verb, name)
+			others := slices.Concat(required[:i], required[i+1:])
+			assert.Error(t, readOperation(verb, others), "%s without %s", verb, name)
 		}
 	}
 	assert.Subset(t, verbs, []coordination.Verb{Replay, ContentConflict, RevisionConflict, Lag, CommitAgain})

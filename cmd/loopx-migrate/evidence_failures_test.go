@@ -69,8 +69,8 @@ func TestCommitsThatOnlyTheStateFileShowsAreALoss(t *testing.T) {
 	l := newMigratedGoal(t)
 	l.RunCLI("project --yes").OK(t)
 
-	const added = "- [ ] Lost\n  <!-- loopx:todo todo_id=todo_lost status=open updated_at=2099-01-01T00:00:00Z -->\n- [ ]"
-	shown := bytes.Replace(contentOf(t, l.stateFile(0)), []byte("- [ ]"), []byte(added), 1)
+	const added = "- [ ] Lost\n  <!-- loopx:todo todo_id=todo_lost status=open updated_at=2099-01-01T00:00:00Z -->\n"
+	shown := bytes.Replace(contentOf(t, l.stateFile(0)), []byte("- [ ]"), []byte(added+"- [ ]"), 1)
 	writeFile(t, l.stateFile(0), bytes.ReplaceAll(shown, []byte(":1 records_sha256"), []byte(":2 records_sha256")))
 
 	l.assertEvidenceShowsLoss()
@@ -79,7 +79,8 @@ func TestCommitsThatOnlyTheStateFileShowsAreALoss(t *testing.T) {
 func newComparedGoal(t *testing.T) manyGoals {
 	t.Helper()
 	l := newManyGoals(t, 1)
-	for _, stage := range []string{"freeze --to sqlite --writers-stopped --handoff-mode soft_claim", "import", "compare"} {
+	const freeze = "freeze --to sqlite --writers-stopped --handoff-mode soft_claim"
+	for _, stage := range []string{freeze, "import", "compare"} {
 		l.RunCLI(stage + " --yes").OK(t)
 	}
 	return l

@@ -19,7 +19,8 @@ func TestWhichSectionsAreUnsound(t *testing.T) {
 		"## Agent Todo\n\n## Completed Work" + row:         true,
 		"## Agent Todo\n\n## Agent Todo\n":                 true,
 	} {
-		if got := MayBeHealedByMove(legacy.Inspect(legacy.Files{Goal: "shop", State: []byte(state)}, time.Time{})); got != want {
+		goal := legacy.Inspect(legacy.Files{Goal: "shop", State: []byte(state)}, time.Time{})
+		if got := MayBeHealedByMove(goal); got != want {
 			t.Errorf("got %t for\n%s", got, state)
 		}
 	}
