@@ -1,7 +1,6 @@
 package side
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"slices"
@@ -32,7 +31,8 @@ func Missing(ctx context.Context, g *Goal, ref Ref, glance authority.Glance, see
 	case short > 0, seen.Mark == "":
 		return short, nil, nil
 	case ref.Kind == authority.KindFile:
-		if found, err := journalHasRevision(ref.Path, []byte(seen.Mark)); found || err != nil {
+		// A revision is a digest of the whole history before it, so only a journal with that history contains it.
+		if found, err := system.FileContains(ref.Path, []byte(seen.Mark)); found || err != nil {
 			return 0, nil, err
 		}
 	}
@@ -55,28 +55,6 @@ func missingOperations(ctx context.Context, g *Goal, ref Ref, operations []strin
 		return err
 	})
 	return lost, err
-}
-
-// journalHasRevision searches a journal for a revision, from its end. A revision is a digest of the
-// whole history before it, so only a journal with that history contains it.
-func journalHasRevision(path string, revision []byte) (found bool, err error) {
-	file, err := system.Open(path)
-	if err != nil {
-		return false, err
-	}
-	defer Closing(file, &err)
-	info, err := file.Stat()
-	if err != nil {
-		return false, err
-	}
-	const step = 256 << 10
-	buffer := make([]byte, step+len(revision)) // windows overlap
-	for end := info.Size(); end > 0 && !found && err == nil; end -= step {
-		window := buffer[:min(end, int64(len(buffer)))]
-		_, err = file.ReadAt(window, end-int64(len(window)))
-		found = bytes.Contains(window, revision)
-	}
-	return found, err
 }
 
 // InServer returns the Goal's location in PostgreSQL. It consults the selector first, and then the

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"io/fs"
@@ -102,4 +103,25 @@ func ReadAll(file *os.File, limit int) ([]byte, error) {
 			text = append(text, 0)[:len(text)]
 		}
 	}
+}
+
+// FileContains searches a file for a text, from its end.
+func FileContains(path string, text []byte) (found bool, err error) {
+	file, err := Open(path)
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	info, err := file.Stat()
+	if err != nil {
+		return false, err
+	}
+	const step = 256 << 10
+	buffer := make([]byte, step+len(text)) // windows overlap
+	for end := info.Size(); end > 0 && !found && err == nil; end -= step {
+		window := buffer[:min(end, int64(len(buffer)))]
+		_, err = file.ReadAt(window, end-int64(len(window)))
+		found = bytes.Contains(window, text)
+	}
+	return found, err
 }
