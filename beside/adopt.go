@@ -103,8 +103,9 @@ type adoption struct {
 	// is refused until adopt has run, because this runtime root and the server disagree or an
 	// adoption is unfinished.
 	mustCompareCopies, hasConflict bool
-	damaged                        bool // the migration's source or target is damaged
-	resuming                       bool // an earlier adoption was interrupted
+	damaged                        bool   // the migration's source or target is damaged
+	resuming                       bool   // an earlier adoption was interrupted
+	outdatedBecause                string // why status calls the store outdated, if it does
 	// knownIdentity is the database's identity according to the selector or the manifest.
 	// newIdentity is its present identity if that was rotated, and otherwise empty.
 	knownIdentity, newIdentity authority.Identity
@@ -206,7 +207,10 @@ func (a *adoption) compareStoresWithRecords(ctx context.Context) error {
 		return err
 	}
 	p := status.Position
-	a.hasConflict = p.Refusal(a.req) != nil
+	if p.Row().ID == "store_outdated" {
+		a.outdatedBecause = p.Means()
+	}
+	a.hasConflict = p.Refusal(a.req) != nil && a.outdatedBecause == ""
 	a.mustCompareCopies = p.Refusal(cutover.Request{Command: cutover.CommandCutover}) != nil ||
 		slices.ContainsFunc(slices.Concat(status.Next, p.Ways()), func(w cutover.Way) bool { return w.Do.Command == a.req.Command && !w.Do.Detach && w.Ends == "" })
 	a.resuming = p.Row().ID == "adopt_interrupted"
@@ -221,7 +225,7 @@ func (a *adoption) compareStoresWithRecords(ctx context.Context) error {
 		return err
 	}
 	if a.resetSeen { // a damaged seen.json alone is no reason to compare the copies
-		a.mustCompareCopies = a.hasConflict || a.mustCompareCopies && a.damaged
+		a.mustCompareCopies = a.hasConflict || a.outdatedBecause != "" || a.mustCompareCopies && a.damaged
 	}
 	if a.serverRef.Tenant != "" && (a.knownIdentity != "" || a.hasConflict && !a.resuming || a.req.TakeLead || a.host.Place != nil && a.mustCompareCopies) {
 		return a.planServerAdoption(ctx, here)

@@ -8,9 +8,11 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -21,7 +23,7 @@ func (a *adoption) planWhichCopyContinues(ctx context.Context) (err error) {
 	if a.resuming {
 		a.noteLostOperationsAndEpochs(nil, a.lastSeen.Epochs)
 	}
-	if a.isSimpleFailover() && !a.damaged {
+	if a.isSimpleFailover() && !a.damaged && a.outdatedBecause == "" {
 		return a.addHoldIfSeenCommitsLost(ctx, a.serverRef)
 	}
 	copies, err := a.readCopies(ctx)
@@ -52,10 +54,13 @@ func (a *adoption) planWhichCopyContinues(ctx context.Context) (err error) {
 	if err := a.addHoldIfRecordedCommitsLost(ctx); err != nil {
 		return err
 	}
+	if err := a.addHoldIfMarkdownHasLaterWork(ctx); err != nil {
+		return err
+	}
 	a.reportClosedServerCopies()
 	a.reportReturnToFormerServer()
 	if len(a.plan.Holds) == 0 {
-		cause := "the selected store was restored or lost"
+		cause := cmp.Or(a.outdatedBecause, "the selected store was restored or lost")
 		if a.observed.Verdict.Reason == "selector_missing" {
 			cause = "no selector names the Goal's store, and " + a.describeCopy(a.chosen) + " has every commit that was found"
 		}
@@ -171,6 +176,32 @@ func (a *adoption) addDivergenceHold(c reconcile.Copy) {
 		a.describeCopy(c), len(work), shared, a.describeCopy(a.chosen)), "leave those commits in the unused copy; nothing is merged")
 }
 
+// addHoldIfMarkdownHasLaterWork applies if the Goal had returned to its Markdown files, and a backup has brought their
+// writer fence back. Fenced files are not among the copies, because they normally only show a store.
+func (a *adoption) addHoldIfMarkdownHasLaterWork(ctx context.Context) error {
+	g := a.flow.Goal()
+	isFenced := a.observed.Observation.WriterFence.State == fence.WriterFenceEngaged
+	if !isFenced || a.repair.Rebuilds || a.chosen.End() == 0 || !reconcile.WasRolledBackToMarkdown(g, a.snap.Manifest) {
+		return nil
+	}
+	head, err := side.Ask(ctx, g.Stores, a.chosen.Ref, side.History.Load)
+	if err != nil {
+		return err
+	}
+	files, err := g.LoadFiles()
+	if err != nil {
+		return err
+	}
+	if legacy.StrayWork(files, a.flow.Now(), head.Projection).None() {
+		return nil
+	}
+	a.noteLostOperationsAndEpochs(nil, reconcile.EpochsInLeaseFiles(a.flow.Place, a.flow.Registration.StateFile))
+	a.addHold(hold.OtherCommits, string(authority.KindLegacy),
+		"the Markdown files have work from after the rollback, which is missing from "+a.describeCopy(a.chosen),
+		"leave the Markdown files fenced; copy out any new Todos first")
+	return nil
+}
+
 // noteLostOperationsAndEpochs collects operations that must not run again, and lease epochs that
 // must not be issued again.
 func (a *adoption) noteLostOperationsAndEpochs(operations []string, epochs map[string]int64) {
@@ -199,6 +230,8 @@ func (a *adoption) manifestStaysValid() bool {
 	m, last := a.snap.Manifest, a.lastHeadInManifest()
 	switch {
 	case m.Intent != nil, !a.chosen.Selected, !a.chosen.Unfenced && !a.chosen.Has(last.Cursor, last.LogicalDigest):
+		return false
+	case reconcile.PredatesFinishedRollback(a.flow.Goal(), m):
 		return false
 	case m.Phase == manifest.PhasePromoted: // a rollback needs the source exactly as it was retired
 		return a.chosen.Ref.Kind == m.Target.Kind && (m.Source.Tenant == "" || !a.mustClaim)

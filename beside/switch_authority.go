@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -130,7 +131,7 @@ func (a *adoption) adoptionID() string {
 
 // pointSelectorAtChosenCopy points LoopX at the chosen copy, and quarantines the other local stores
 // that are at their default locations. Those stores stay in place if the chosen copy was already
-// selected and the manifest stays valid.
+// selected and has all their commits, and the manifest stays valid.
 func (a *adoption) pointSelectorAtChosenCopy(ctx context.Context, op cutover.Operation) error {
 	to, m := a.chosen.Ref, a.snap.Manifest
 	if err := a.requireNoNewCommits(ctx); err != nil {
@@ -143,7 +144,7 @@ func (a *adoption) pointSelectorAtChosenCopy(ctx context.Context, op cutover.Ope
 	}
 	for _, kind := range []authority.Kind{authority.KindFile, authority.KindSQLite} {
 		other := a.flow.Goal().Ref(kind, side.AccessWrite)
-		if other.Path == to.Path || a.chosen.Selected && !a.closesManifest {
+		if other.Path == to.Path || a.chosen.Selected && !a.closesManifest && !a.hasOtherCommits(other) {
 			continue
 		}
 		if err := reconcile.Move(ctx, a.flow.Goal(), other, filepath.Join(a.flow.Folder.Quarantine(a.adoptionID()), filepath.Base(other.Path))); err != nil {
@@ -162,6 +163,13 @@ func (a *adoption) pointSelectorAtChosenCopy(ctx context.Context, op cutover.Ope
 		return err
 	}
 	return a.flow.Goal().Store(m, side.Source).Open(ctx, "")
+}
+
+// hasOtherCommits reports whether a local store has commits that the chosen copy lacks.
+func (a *adoption) hasOtherCommits(store side.Ref) bool {
+	return slices.ContainsFunc(a.copies, func(c reconcile.Copy) bool {
+		return c.Ref.Path == store.Path && c.Shared(a.chosen.History) < c.End()
+	})
 }
 
 // requireNoNewCommits refuses to take the selected local store out of use if it took a commit after

@@ -1,13 +1,15 @@
 package cutover
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -43,41 +45,38 @@ func (d direction) isPromotionSuperseded(ctx context.Context) (bool, error) {
 	if isTransient(target.Err) {
 		return false, target.Err
 	}
-	if d.from.Traits().Files || !hasCommitsAfter(target, 0) {
+	if d.from.Traits().Files || !slices.Contains(target.At, side.OwnPlace) || target.End.Cursor == 0 {
 		return true, nil
 	}
 	source, err := g.Stores.Glance(ctx, g.Live(m.Source, side.AccessUntouched))
 	return source.End.Cursor > m.Source.Cursor, err
 }
 
-// hasUnrecordedPromotion reports whether the target has taken commits although neither the manifest nor the selector
-// shows its publication. That happens if a run is killed within step 10, and the selector is then lost or reverted.
-func (f *Flow) hasUnrecordedPromotion(ctx context.Context, m *manifest.Manifest) bool {
-	if m.Phase != manifest.PhaseVerified || !isSelectorLostOrReverted(fence.ReadSelector(f.Place), m) {
-		return false
+// findUnrecordedPublication reports whether an interrupted move has published its new store, although neither the
+// manifest nor the selector says so. If that store cannot be asked, and may have been published, the error is an
+// unknownPublicationError.
+func (f *Flow) findUnrecordedPublication(ctx context.Context, m *manifest.Manifest) (bool, error) {
+	if m.Phase != manifest.PhaseVerified && m.Phase != manifest.PhaseExported {
+		return false, nil
 	}
-	g := f.Goal()
-	if !g.Store(m, side.Source).Traits().Fixed { // a source in a server stays in place when it is retired
-		now, err := g.Observe(ctx)
-		if v := now.Authority(); err == nil && !v.Blocked && v.Kind == m.Source.Kind {
-			return false // an undo has put the source back
-		}
+	if m.Intent == nil || isFrozenByMigration(fence.ReadSelector(f.Place), m) {
+		return false, nil
 	}
-	return hasCommitsAfter(g.Stands(ctx, m, side.Target), m.Target.Cursor)
+	record, seen, err := f.observeGoalUntilStable(ctx)
+	if err != nil {
+		return false, err
+	}
+	isPublished, isKnown := position.Locate(record, seen).HasUnrecordedPublication()
+	if isKnown {
+		return isPublished, nil
+	}
+	return false, unknownPublicationError{cmp.Or(seen.B.Err, seen.A.Err)}
 }
 
-// hasUnrecordedRollback is hasUnrecordedPromotion for the source that a rollback has published.
-func (f *Flow) hasUnrecordedRollback(ctx context.Context, m *manifest.Manifest) bool {
-	if m.Phase != manifest.PhaseExported || !isSelectorLost(fence.ReadSelector(f.Place)) {
-		return false
-	}
-	return hasCommitsAfter(f.Goal().Stands(ctx, m, side.Source), m.Rollback.RolledBackFrom.Cursor)
-}
+// unknownPublicationError wraps the reason why a store that may have been published cannot be asked.
+type unknownPublicationError struct{ error }
 
-// hasCommitsAfter reports whether a store is at its default location and is known to end after the cursor.
-func hasCommitsAfter(store side.Stand, cursor authority.Cursor) bool {
-	return slices.Contains(store.At, side.OwnPlace) && store.End.Cursor > cursor
-}
+func (e unknownPublicationError) Unwrap() error { return e.error }
 
 // selectorNamesThirdStore reports whether another program has selected a store since the freeze.
 func (d direction) selectorNamesThirdStore(v fence.SelectorView) bool {
@@ -98,4 +97,13 @@ func (r *run) checkNoThirdStoreIsLive(seen Seen) error {
 		return selectorChangedError(selector)
 	}
 	return nil
+}
+
+// isFrozenByFinishedMove reports whether the frozen selector of a migration or rollback was put back after its end.
+func isFrozenByFinishedMove(v fence.SelectorView, m *manifest.Manifest) bool {
+	if m == nil || m.Intent != nil || !isFrozenByMigration(v, m) {
+		return false
+	}
+	isPromoted := records.IsPromotionFinished(m) && m.Rollback == nil
+	return m.Phase == manifest.PhaseRolledBack || isPromoted && !fenceid.IsRollback(v.Frozen.FenceID)
 }

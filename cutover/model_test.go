@@ -44,6 +44,8 @@ func TestModelKeepsItsInvariantsInEveryReachableState_Slow(t *testing.T) {
 		"handed over, and writable again",
 		"hand-over interrupted",
 		"a store does not verify",
+		"another store has later work",  // the model compares no histories
+		"selector lost, new store away", // it needs two faults at once
 	}
 
 	rowsReached := map[string]bool{}

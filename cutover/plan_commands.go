@@ -203,6 +203,9 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 			Detail:     "only the abandoned store has the commits made after its publication; it is kept in quarantine",
 		}}
 	}
+	if ends == unknownCursor {
+		p.Holds[0].Local = "that store cannot be read, so it is unknown whether it has any"
+	}
 	source := pl.f.Goal().Store(m, side.Source).Traits()
 	v := pl.seen.Verdict
 	if m.Promotion != nil && !pl.f.isRefrozenAfterPromotion(m) {

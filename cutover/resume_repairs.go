@@ -2,7 +2,6 @@ package cutover
 
 import (
 	"context"
-	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -55,6 +54,13 @@ func (r *run) repairInconsistency(ctx context.Context) error {
 	}
 	current, err := r.f.readGoalState(ctx)
 	if err != nil {
+		return err
+	}
+	if err := current.Refusal(r.request); err != nil {
+		return err
+	}
+	if current.Mends() == position.MendFence && current.Leads == position.EndOther {
+		_, err := r.f.liftFenceFromAuthority(ctx, r.request) // the manifest describes other stores
 		return err
 	}
 	do := repairs[current.Mends()]
@@ -167,7 +173,11 @@ func (r *run) republishSelector(ctx context.Context) error {
 	if end == side.Target {
 		return fence.Select(r.f.Place, selectorForTarget(r.m))
 	}
-	return fence.Restore(r.f.Place, r.m.Selector)
+	source := r.g.Store(r.m, side.Source)
+	if err := fence.Restore(r.f.Place, r.m.Selector); err != nil || !source.Traits().Files {
+		return err
+	}
+	return source.Open(ctx, "") // the migration's writer fence may have been put back too
 }
 
 // verifyAgainstManifest verifies that the source or target, at its default location, contains the
@@ -180,31 +190,24 @@ func (r *run) verifyAgainstManifest(ctx context.Context, end side.End, bound man
 	return r.g.Holds(ctx, inPlace, bound)
 }
 
-// liftLeftoverFence lifts a loopx-migrate fence that remains in a store although no open migration
-// or rollback needs it.
+// liftLeftoverFence lifts a loopx-migrate fence that remains in the selected store although no open migration or
+// rollback needs it. Any other store keeps its fence.
 func (r *run) liftLeftoverFence(ctx context.Context) error {
-	for _, end := range []side.End{side.Source, side.Target} {
-		if end == side.Target && r.m.Target.Kind == "" {
-			continue // without a manifest, the caller passes the authority as the source
-		}
-		found := r.g.Stands(ctx, r.m, end)
-		store := r.g.Store(r.m, end)
-		if found.Err != nil && r.m.Target.Kind == "" {
-			return found.Err // there is no other store that could have the fence
-		}
-		if !fenceid.IsOurs(found.Fence) || !slices.Contains(found.At, side.OwnPlace) {
-			continue
-		}
-		if found.End.Cursor == 0 { // restore the rows that were set aside first: an empty store must not take writes
-			if err := store.Return(ctx); err != nil {
-				return err
-			}
-		}
-		if err := store.Open(ctx, found.Fence); err != nil {
+	end := side.Source
+	if selectorNamesTarget(fence.ReadSelector(r.f.Place), r.m) {
+		end = side.Target
+	}
+	store := r.g.Store(r.m, end)
+	found := r.g.Stands(ctx, r.m, end)
+	if found.Err != nil || !fenceid.IsOurs(found.Fence) {
+		return found.Err
+	}
+	if found.End.Cursor == 0 { // restore the rows that were set aside first: an empty store must not take writes
+		if err := store.Return(ctx); err != nil {
 			return err
 		}
 	}
-	return nil
+	return store.Open(ctx, found.Fence)
 }
 
 // verifyFrozenSource finds the store that was the authority before the freeze, using only the frozen selector

@@ -317,6 +317,9 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 		if err != nil {
 			return nil, err
 		}
+		if run.foundPublished, err = op.f.findUnrecordedPublication(ctx, m); err != nil {
+			return run, err
+		}
 		if err := run.checkNotUnfrozenByAbort(ctx); err != nil {
 			return run, err
 		}
@@ -468,7 +471,11 @@ func (f *Flow) checkCommandMayBegin(r Request, seen Seen) error {
 		}
 		return Unfinished(m)
 	}
-	// In any phase, abort may undo this migration's freeze or an unfinished rollback.
+	if r.Command == CommandAbort && isFrozenByFinishedMove(seen.Observation.Selector, m) {
+		return hold.Refuse(hold.KindRefused, "wrong_phase", "%s, and the frozen selector is from before that",
+			describePhase(r.Command, m)).WithRemedy("`resume` writes the right selector")
+	}
+	// In any other phase, abort may undo this migration's freeze or an unfinished rollback.
 	rollsBack := m != nil && m.Intent != nil && m.Intent.Command == CommandRollback
 	undoable := m != nil && isFrozenByMigration(seen.Observation.Selector, m) || rollsBack
 	if allowedInPhase(r.Command, seen.Snapshot.Phase()) || r.Command == CommandAbort && undoable {

@@ -34,6 +34,7 @@ func ignoreStoresBeingMoved(record position.Record, seen *position.Sight) {
 	if record.Manifest == nil || record.Manifest.Intent == nil {
 		return
 	}
+	seen.Outdated = position.Outdated{}
 	p := position.Locate(record, *seen)
 	suspect := func(s position.Spot) bool {
 		return s.Where == position.WhereNowhere || s.Where == position.WhereTwo || s.How != position.HowBound

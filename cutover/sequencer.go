@@ -44,6 +44,8 @@ type run struct {
 	lastCommitUnsaved bool
 	// resumedAt is when this run resumed an interrupted command; zero in a command's first run.
 	resumedAt time.Time
+	// foundPublished says that the new store had taken commits when this run resumed the command.
+	foundPublished bool
 	// prober is the test writer that the freeze must refuse; nil until step 1 has prepared it.
 	prober fence.Prober
 	// locks are LoopX's locks; nil while this run does not hold them.
@@ -292,8 +294,7 @@ func (r *run) completedStage(ctx context.Context) position.Reached {
 // wasPublished reports whether the new store was published, and so may have taken commits. A promotion counts
 // even if the selector has since been lost or replaced.
 func (d direction) wasPublished(ctx context.Context) bool {
-	return records.PromotionAwaitsVerification(d.run.m) || d.selectorNamesNewStore(ctx) ||
-		d.run.f.hasUnrecordedPromotion(ctx, d.run.m)
+	return d.run.foundPublished || records.PromotionAwaitsVerification(d.run.m) || d.selectorNamesNewStore(ctx)
 }
 
 // selectorNamesNewStore reports whether the selector leads LoopX to the new store. In a rollback, a missing

@@ -212,7 +212,9 @@ func (f *Flow) observeGoalOnce(
 		}
 	}
 	seen.Begin = f.suggestedMigration(a)
-	return record, seen, nil
+	stores := storeComparison{g: g, m: record.Manifest, ends: m, seen: seen, state: position.Locate(record, seen)}
+	seen.Outdated, err = stores.findOutdatedStore(ctx)
+	return record, seen, err
 }
 
 // classifyServerCopy decides what the configured server's copy means for a Goal whose manifest names no server.

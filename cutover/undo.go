@@ -359,6 +359,9 @@ func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 	}
 	acceptsLoss := func(a manifest.Accepted) bool { return a.Hold == hold.CommitsLost && a.Record == lastCursor }
 	if slices.ContainsFunc(d.run.m.Accepted, acceptsLoss) {
+		if err := d.fenceAbandonedServer(ctx); err != nil {
+			return err
+		}
 		reserved, err := side.ReserveRest(ctx, d.run.g, d.run.m)
 		if reserved > 0 {
 			d.run.facts["reserved_operations"] = strconv.Itoa(reserved)
@@ -369,21 +372,40 @@ func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 		"the store to be abandoned took commits and ends at cursor %s", lastCursor)
 }
 
+// fenceAbandonedServer closes a target in PostgreSQL whose publication was never recorded. The undo would otherwise
+// take it for another migration's, and leave it open.
+func (d direction) fenceAbandonedServer(ctx context.Context) error {
+	if !d.to.Traits().Fixed || d.run.m.Promotion != nil {
+		return nil
+	}
+	side.TakeUp(ctx, d.run.g, d.run.m)
+	return d.to.Close(ctx, d.fenceID, nil)
+}
+
+// unknownCursor is the record of the hold commits_lost for a store that cannot be asked.
+const unknownCursor = "0"
+
 // lastCursorLostByAbort returns the last cursor of a published new store if an abort would lose commits with
 // it, and "" otherwise. Commits are lost if the store took some and then failed verification. They also count
-// as lost if the store is missing or truncated, because its commits are then unknown.
+// as lost if the store is missing, truncated or unreachable, because its commits are then unknown.
 func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) (string, error) {
+	isPublished, err := f.findUnrecordedPublication(ctx, m)
+	if _, isUnknown := errors.AsType[unknownPublicationError](err); isUnknown {
+		return unknownCursor, nil
+	}
+	if err != nil {
+		return "", err
+	}
 	end := side.Target
 	bound := m.Target.Cursor
 	lost := false
 	switch back := m.Rollback; {
-	case f.isRefrozenAfterPromotion(m), f.hasUnrecordedPromotion(ctx, m):
+	case f.isRefrozenAfterPromotion(m), back == nil && isPublished:
 	case back != nil && f.newRun(manifest.Snapshot{Manifest: m}, Request{}).direction().selectorNamesNewStore(ctx):
 		end, bound = side.Source, back.RolledBackFrom.Cursor
 		// An interrupted abort may have set the store aside itself.
 		lost = m.Intent == nil || m.Intent.Command != CommandAbort
-	case back != nil && !back.RestoredAt.IsZero() && m.Phase == manifest.PhaseExported,
-		back != nil && f.hasUnrecordedRollback(ctx, m):
+	case back != nil && !back.RestoredAt.IsZero() && m.Phase == manifest.PhaseExported, isPublished:
 		end, bound = side.Source, back.RolledBackFrom.Cursor
 	default:
 		return "", nil

@@ -13,7 +13,7 @@ import (
 // is not healthy, and no command lifts a fence or moves a store until adopt has compared the
 // histories.
 
-// conflict says how a runtime root disagrees with the PostgreSQL server that has, or had, its Goal.
+// conflict says how a runtime root's records disagree with the Goal's stores.
 type conflict int
 
 const (
@@ -21,6 +21,7 @@ const (
 	rootOrServerRestored          // the root or the server was restored to an earlier time
 	ownedByOtherRoot              // another root put the Goal in the server, and this root has a store for it too
 	adoptInterrupted              // adopt began to resolve a conflict and did not finish
+	storeOutdated                 // see Sight.Outdated
 )
 
 // serverStore returns the Goal's store in PostgreSQL, whether or not the current migration involves
@@ -136,6 +137,8 @@ func (p Position) Refusal(r Request) error {
 			WithRemedy("`cutover` can still move the Goal to another store, with every commit")
 	case p.conflict == rootOrServerRestored, p.conflict == adoptInterrupted:
 		return hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.Means())
+	case p.conflict == storeOutdated:
+		return p.refuseOutdatedStore(r)
 	case p.conflict == ownedByOtherRoot && r.To.Tenant == "": // a plan whose target is PostgreSQL reports this as a hold
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "%s", p.Means())
 	case r.Command != CommandFreeze && r.Command != CommandCutover && r.Command != CommandRollback, p.hasNoAuthority():

@@ -53,6 +53,8 @@ type Sight struct {
 	// FormerServer is the last cursor of a copy that the Goal has left in PostgreSQL, and that was not given up. It is
 	// zero if there is none, and matters only if the authority is lost or damaged.
 	FormerServer authority.Cursor
+	// Outdated is the result of comparing the store that [Position.Continues] names with the others.
+	Outdated Outdated
 }
 
 // Glance is the result of a quick query of one store, which does not verify its history.
@@ -135,6 +137,8 @@ func Locate(record Record, seen Sight) Position {
 	p.transfer = seen.Transfer
 	p.adoptedServer = seen.AdoptedServer
 	p.formerServer = seen.FormerServer
+	p.outdated = seen.Outdated
+	p.conflict = cmp.Or(p.conflict, storeOutdated.onlyIf(p.outdated.Cause != ""))
 	return p
 }
 

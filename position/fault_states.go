@@ -95,7 +95,7 @@ func statesOfUnexplainedFence() []Row {
 // manifest, which records its ownership.
 func nextStepsWithoutManifest(p Position) []Way {
 	steps := []Way{newNextStep(commandStatus, "").withPrerequisite("restore the whole migration folder from a backup")}
-	if p.A.Kind != "" && p.A.Where == WhereHome && p.A.seemsIntact() && !p.A.inServer {
+	if p.A.Kind != "" && p.A.Where == WhereHome && p.A.seemsIntact() && !p.A.inServer && !p.hasConflict() {
 		abort := newNextStep(CommandAbort, p.A.Kind)
 		abort.Do.WithoutRecord = true
 		steps = append(steps, abort)
@@ -138,7 +138,7 @@ func statesOfLostAuthority() []Row {
 				return s.nextStepsIfReplaced()
 			}},
 		{ID: "selector_lost", Name: "live by record, selector gone or unreadable",
-			Means: "the migration has ended, but the selector is missing or unreadable",
+			Means: "the migration has ended, but the selector is missing, unreadable or outdated",
 			Ways:  "`resume` verifies the store and rewrites the selector",
 			applies: func(p Position) bool {
 				return p.Selector != SelectsThird && p.freezeRecorded && p.authorityInManifest().seemsIntact()
@@ -178,6 +178,8 @@ func nextStepsIfStoreTruncated(p Position) []Way {
 	switch {
 	case s.Where == WhereAside:
 		backup = newNextStep(CommandResume, s.Kind)
+	case p.selectsFormerStore(): // a rollback needs the target's selector
+		return []Way{backup, newNextStep(CommandAdopt, "")}
 	case p.Leg == LegBack && s.isMissing() && p.B.Where == WhereAside: // the quarantined target has the commits up to the rollback
 		return []Way{backup, newNextStep(CommandAdopt, "").withPrerequisite("make sure that no backup is newer than the rollback")}
 	case p.Leg != LegForward:

@@ -53,10 +53,10 @@ type Row struct {
 func PositionsTable() []Row { return slices.Clone(stateTable()) }
 
 var stateTable = sync.OnceValue(func() []Row {
-	rows := slices.Concat(statesOfRestoreOrHandOver(), statesOfOwnershipProblems(), statesOfMissingCommitsOrUnowned(),
-		statesOfManifestProblems(), statesOfUnexplainedFence(), statesOfDamagedStore(), statesOfLiveGoal(),
-		statesOfLostAuthority(), statesBeforePromotion(), statesOfUnfinishedPromotion(), statesOfUnfinishedRollback(),
-		statesOfOtherwiseBlockedGoal())
+	rows := slices.Concat(statesOfRestoreOrHandOver(), statesOfOwnershipProblems(), statesOfOutdatedStore(),
+		statesOfMissingCommitsOrUnowned(), statesOfManifestProblems(), statesOfUnexplainedFence(), statesOfDamagedStore(),
+		statesOfLiveGoal(), statesOfLostAuthority(), statesBeforePromotion(), statesOfUnfinishedPromotion(),
+		statesOfUnfinishedRollback(), statesOfOtherwiseBlockedGoal())
 	for i, row := range rows {
 		rows[i].template, rows[i].Means = row.Means, Position{}.fillStateDescription(row.Means)
 	}
@@ -80,6 +80,7 @@ func (p Position) fillStateDescription(template string) string {
 	damaged := cmp.Or(p.damagedStore().Kind.Called(), "a store")
 	return strings.NewReplacer("{damaged}", damaged, "{source}", source, "{target}", target, "{command}", command,
 		"{undone}", cmp.Or(undone, "aborted or rolled back"),
+		"{later work}", cmp.Or(p.outdated.Cause, "older files were put back, and another store has later work"),
 		"{unreachable}", cmp.Or(p.cause.What, "the selected store is unreachable"),
 		"{target unreachable}", cmp.Or(p.B.cause.What, target+" is unreachable"),
 		"{source lost}", cmp.Or(p.A.cause.What, source+" is unreachable or has lost data since the migration began")).Replace(template)

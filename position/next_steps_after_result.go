@@ -119,7 +119,7 @@ func (p Position) commitsAreAtRisk(result commandResult) bool {
 	// A copy that ran out of space cannot be read, but the source has every commit, and resume completes the copy.
 	copyLacksSpace := result.reason == "no_space" && p.Leg == LegForward && p.Reached < ReachedLoaded
 	moveHasDamage := p.inProgress() && (p.A.Damaged || p.B.Damaged && !copyLacksSpace)
-	return result.reason == hold.CommitsLost || p.damagedStore().Damaged || moveHasDamage
+	return result.reason == hold.CommitsLost || p.damagedStore().Damaged || moveHasDamage || p.conflict == storeOutdated
 }
 
 // copyIsNotInDatabase reports whether an open migration's target has no tables any more, as after it was recreated.

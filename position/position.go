@@ -53,6 +53,7 @@ type Position struct {
 	repair      Repair
 	transfer    string // see Sight.Transfer
 	conflict    conflict
+	outdated    Outdated
 	joinTarget  Target           // the server that adopt can join to resolve the conflict
 	seenCursor  authority.Cursor // the newest commit that this host saw in the authority
 	seenDamaged bool             // seen.json, which records that commit, is damaged
@@ -300,7 +301,7 @@ func (p Position) State() string {
 		return "unfinished"
 	case p.Record == RecordMissing, p.Record == RecordUnreadable:
 		return "record_" + string(p.Record)
-	case p.Walk != WalkStanding:
+	case p.Walk != WalkStanding && p.conflict != storeOutdated:
 		return "unfinished"
 	case p.Record == RecordBehind, p.hasConflict():
 		return "record_outdated"

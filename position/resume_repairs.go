@@ -19,9 +19,10 @@ const (
 
 // Mends returns the repair that resume would make, or MendNothing.
 func (p Position) Mends() Mend {
-	outdated, lost := p.Record == RecordBehind, p.Leads == EndNone || p.Selector == SelectorGone
+	outdated := p.Record == RecordBehind
+	lost := p.Leads == EndNone || p.Selector == SelectorGone || p.selectsFormerStore()
 	switch {
-	case p.Fence == FenceOurs && !p.inProgress():
+	case p.Fence == FenceOurs && !p.inProgress() && !p.selectsFormerStore():
 		return MendFence
 	case outdated && p.Leads == EndA:
 		return MendRecord

@@ -126,6 +126,11 @@ var screens = []struct {
 	{scene{selector: "foreign", a: a5}, func(_ *position.Record, s *position.Sight) { s.Transfer = "handing_over" }},
 	{scene{selector: "foreign", a: a5}, func(_ *position.Record, s *position.Sight) { s.Transfer = "handed_over" }},
 	{onB, func(_ *position.Record, s *position.Sight) { s.Transfer = "handed_over" }},
+	{onB, func(_ *position.Record, s *position.Sight) {
+		s.Outdated.Cause = "the journal has work that is not in SQLite: 3 commits after cursor 7"
+	}},
+	{halfway.with(func(s *scene) { s.selector, s.a, s.b = "absent", aside(a5), noAnswer }),
+		served(func(_ *position.Record, s *position.Sight) { s.B.Where, s.Database = position.WhereHome, false })},
 	{onB, served(elsewhere)},
 	{onB, served(func(_ *position.Record, s *position.Sight) { s.B.Lead = "" })},
 

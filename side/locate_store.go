@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -84,7 +85,15 @@ func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand 
 		result.Asked, result.Err = true, authority.ErrMissing // SQLite would take it for a database of an unknown format
 		return result
 	}
+	if len(found) > 1 && isSelected(g, inPlace) { // a backup has put it back, and LoopX opens that file
+		return queryStoreStatus(ctx, g, inPlace, result, m)
+	}
 	return queryStoreStatus(ctx, g, found[0], result, m)
+}
+
+func isSelected(g *Goal, ref Ref) bool {
+	selected := fence.ReadSelector(g.Place).Selection
+	return selected != nil && selected.StoreIdentity == ref.Identity
 }
 
 func isEmptyFile(path string) bool {

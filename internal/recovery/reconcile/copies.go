@@ -181,7 +181,7 @@ func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 		counts bool
 	}{
 		{side.Source, side.Retired, true},
-		{side.Target, side.Quarantine, m.Rollback != nil}, // an aborted target may have failed verification
+		{side.Target, side.Quarantine, m.Rollback != nil || mayPredateRollback(m)}, // an aborted target may have failed verification
 		{side.Target, side.Staged, !m.Target.Elsewhere},
 		{side.Source, side.Staged, !Traits(g, m.Source.Kind).Files},
 	} {
@@ -212,7 +212,7 @@ func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 // markdownCopy returns the Copy for writable Markdown files. Its history comes from the archive that their last
 // rollback left.
 func markdownCopy(ctx context.Context, g *side.Goal, m *manifest.Manifest) (c Copy, err error) {
-	kept := m.BroughtBack()
+	kept := cmp.Or(findUnrecordedArchive(g, m), m.BroughtBack())
 	if m != nil && m.Rollback != nil && m.Rollback.Archive != nil {
 		kept = m.Rollback.Archive
 	}

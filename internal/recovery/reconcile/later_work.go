@@ -1,0 +1,170 @@
+package reconcile
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"slices"
+	"strconv"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// The selector and the manifest can be put back from a backup, so neither shows that a store is the newest. This file
+// finds that out from the stores themselves.
+
+// LaterWork is a store with commits that another one lacks.
+type LaterWork struct {
+	Ref     side.Ref
+	Commits int
+	After   authority.Cursor // the last commit that both have
+}
+
+// ListLocalStores returns the stores at the default locations, and a target that a rollback may have quarantined after
+// manifest m was written. m may be nil.
+func ListLocalStores(g *side.Goal, m *manifest.Manifest) []side.Ref {
+	refs := []side.Ref{
+		side.Beside(g, manifest.Binding{Kind: authority.KindFile}),
+		side.Beside(g, manifest.Binding{Kind: authority.KindSQLite}),
+	}
+	if mayPredateRollback(m) {
+		refs = append(refs, locateQuarantinedTarget(g, m))
+	}
+	return slices.DeleteFunc(refs, func(ref side.Ref) bool { return !pathname.Exists(ref.Path) })
+}
+
+// FindLaterWork returns the first of the other stores that has work which base lacks, or nil. It passes over a store
+// that is unreadable, that shares no commit with base, or whose work the owner has given up. An error means that such
+// work is possible, but base could not be read.
+func FindLaterWork(ctx context.Context, g *side.Goal, base side.Ref, others []side.Ref) (*LaterWork, error) {
+	for _, ref := range others {
+		if ref.Kind == base.Kind && ref.Path == base.Path {
+			continue
+		}
+		if hasLastCommitOf(ctx, g, base, ref) || wasLeftByAdoption(g, ref, base.Kind) {
+			continue
+		}
+		other, err := examinePatiently(ctx, g, ref)
+		if err != nil || other.End() == 0 {
+			continue
+		}
+		continuing, err := examinePatiently(ctx, g, base)
+		if err != nil {
+			return nil, err
+		}
+		if n := other.countWorkMissingFrom(continuing); n > 0 {
+			return &LaterWork{Ref: ref, Commits: n, After: other.Shared(continuing.History)}, nil
+		}
+	}
+	return nil, ctx.Err()
+}
+
+// FindWorkAfter is FindLaterWork for a base without a history to compare, such as Markdown files, which has the work up
+// to a cursor. If an identity is given, only the store with that identity counts.
+func FindWorkAfter(
+	ctx context.Context,
+	g *side.Goal,
+	cursor authority.Cursor,
+	identity authority.Identity,
+	others []side.Ref,
+) *LaterWork {
+	for _, ref := range others {
+		now, err := g.Stores.Glance(ctx, ref)
+		if err == nil && now.End.Cursor > cursor && (identity == "" || now.Identity == identity) {
+			return &LaterWork{Ref: ref, Commits: int(now.End.Cursor - cursor), After: cursor}
+		}
+	}
+	return nil
+}
+
+func examinePatiently(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
+	return side.Patiently(ctx, ref, func(ref side.Ref) (Copy, error) { return Examine(ctx, g, ref) })
+}
+
+// countWorkMissingFrom compares operation ids, because a commit with other content under the same id is damage, which
+// has its own repair. Past a damaged row, only the cursors can be compared.
+func (c Copy) countWorkMissingFrom(base Copy) int {
+	shared := c.Shared(base.History)
+	switch {
+	case shared == 0, base.Endless:
+		return 0
+	case c.Damaged, base.Damaged:
+		return int(c.Claimed - min(c.Claimed, base.Claimed))
+	}
+	inBase := map[string]bool{}
+	for _, id := range base.WorkAfter(shared) {
+		inBase[id] = true
+	}
+	return len(slices.DeleteFunc(c.WorkAfter(shared), func(id string) bool { return inBase[id] }))
+}
+
+// hasLastCommitOf reports whether base has the last operation and the head of another store, at the same cursor.
+// LoopX's own migration leaves such a store behind, and status must not read all of it each time.
+func hasLastCommitOf(ctx context.Context, g *side.Goal, base, other side.Ref) (has bool) {
+	now, err := g.Stores.Glance(ctx, other)
+	if err != nil || now.End.Cursor == 0 {
+		return false
+	}
+	other.Proved = now.End.Cursor
+	if base.Kind == authority.KindFile && other.Kind != base.Kind { // reading one row would verify the whole journal
+		last, found := readCommit(ctx, g, other, now.End.Cursor)
+		return found && journalHasOperation(base, last.OperationID)
+	}
+	inBase, found := readCommit(ctx, g, base, now.End.Cursor)
+	if !found {
+		return false
+	}
+	if other.Kind == authority.KindFile {
+		return bytes.Equal(peekAtHead(ctx, g, other), inBase.Projection) && journalHasOperation(other, inBase.OperationID)
+	}
+	last, found := readCommit(ctx, g, other, now.End.Cursor)
+	return found && last.OperationID == inBase.OperationID && bytes.Equal(last.Projection, inBase.Projection)
+}
+
+func readCommit(ctx context.Context, g *side.Goal, ref side.Ref, at authority.Cursor) (authority.Transaction, bool) {
+	page, err := side.Ask(ctx, g.Stores, ref, func(store side.History, ctx context.Context) (authority.Page, error) {
+		return store.Scan(ctx, at-1, 1)
+	})
+	if err != nil || len(page.Transactions) == 0 {
+		return authority.Transaction{}, false
+	}
+	return page.Transactions[0], true
+}
+
+func peekAtHead(ctx context.Context, g *side.Goal, journal side.Ref) (head authority.Canonical) {
+	_ = g.With(ctx, journal, func(store side.History) (err error) { // the caller then compares in full
+		if peeker, able := store.(capability.Peeker); able {
+			_, head, err = peeker.Peek(ctx)
+		}
+		return err
+	})
+	return head
+}
+
+// journalHasOperation may miss an id with unusual escapes, which only costs a full comparison.
+func journalHasOperation(journal side.Ref, id string) bool {
+	found, _ := system.FileContains(journal.Path, []byte(strconv.Quote(id)))
+	return found
+}
+
+// wasLeftByAdoption reports whether an adoption has preferred another kind of store since a file was last written. Up
+// to release 0.10.0, a store that was given up could stay at its default location.
+func wasLeftByAdoption(g *side.Goal, ref side.Ref, preferred authority.Kind) bool {
+	file, err := os.Stat(ref.Path)
+	if err != nil || ref.Access == side.AccessLive || !InPlace(g, ref) { // AccessLive means commits in SQLite's log
+		return false
+	}
+	outcomes, _ := g.Folder.Outcomes() // an unreadable outcome is no evidence
+	var last manifest.Outcome
+	for _, o := range outcomes {
+		if o.Exit == 0 && o.Command == "adopt" && o.Facts["authority"] != "" && o.At.After(last.At) {
+			last = o
+		}
+	}
+	return last.Facts["authority"] == string(preferred) && last.At.After(file.ModTime())
+}

@@ -1,0 +1,104 @@
+package position
+
+import (
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// Outdated says why the store that [Position.Continues] names must not be used. It is zero if nothing speaks against it.
+type Outdated struct {
+	Cause string
+	// Kind and Where name the store with later work, if that is a file at its default location.
+	Kind  authority.Kind
+	Where string
+}
+
+// Continues returns the store that must have all work: the one that agents use, or else the one that resume or abort
+// would give them. It returns EndNone in a state whose own commands decide what is kept.
+func (p Position) Continues() End {
+	oldEnd, newEnd := EndA, EndB
+	if p.Leg == LegBack {
+		oldEnd, newEnd = EndB, EndA
+	}
+	hasOtherOwner := p.Lead == LeadAnother || p.Lead == LeadCopy || p.A.viaService
+	givesUpWork := p.lossAccepted || p.interrupted == CommandRollback && p.Walk == WalkTurning
+	switch isPublished, _ := p.HasUnrecordedPublication(); {
+	case p.hasConflict(), p.transfer != "", p.Incident, hasOtherOwner, givesUpWork:
+		return EndNone
+	case p.Leads == EndOther, p.B.Kind == "":
+		return EndA
+	case !p.hasNoAuthority(), p.Mends() == MendFence:
+		return p.Leads
+	case isPublished, p.Leg != LegNone && p.Reached >= ReachedOpened:
+		return newEnd
+	}
+	return oldEnd
+}
+
+// HasUnrecordedPublication reports whether the new store of an interrupted move has taken commits, although the
+// manifest does not record its publication. isKnown is false if that store is unreachable, and the selector that would
+// have named it is lost.
+func (p Position) HasUnrecordedPublication() (isPublished, isKnown bool) {
+	oldStore, newStore := p.oldAndNewStore()
+	isDue := p.interrupted != "" && (p.Phase == manifest.PhaseVerified || p.Phase == manifest.PhaseExported)
+	isUndone := !p.hasNoAuthority() && p.Authority.Kind == oldStore.Kind
+	if !isDue || isUndone || p.Selector == SelectorFrozen || p.Selector == SelectsThird {
+		return false, true
+	}
+	wasRetired := oldStore.Where == WhereAside || p.Writers == GateOurs // Markdown files never move
+	if newStore.inServer && newStore.How == HowAway {
+		return false, !wasRetired || p.Reached != ReachedExchanged || p.Walk == WalkTurning
+	}
+	return newStore.Where == WhereHome && newStore.How == HowLonger, true
+}
+
+// selectsFormerStore reports whether the selector names the fenced store that a finished move has left.
+func (p Position) selectsFormerStore() bool {
+	former := EndB
+	if p.Leg == LegForward {
+		former = EndA
+	}
+	return p.Record == RecordGood && !p.inProgress() && p.Fence == FenceOurs && p.Leads == former
+}
+
+// refuseOutdatedStore keeps the hold target_in_the_way for a move to the location of the store with later work.
+func (p Position) refuseOutdatedStore(r Request) error {
+	refusal := hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.outdated.Cause)
+	if r.To.Kind != "" && r.To.Kind == p.outdated.Kind && !r.To.Elsewhere() && p.seemsWritable() {
+		refusal.Reason = "target_in_the_way"
+		refusal.Holds = []hold.Hold{{
+			Code:   refusal.Reason,
+			Record: p.outdated.Where,
+			Detail: p.outdated.Cause,
+			Remedy: "run adopt, which compares the two stores",
+		}}
+	}
+	return refusal
+}
+
+// statesOfOutdatedStore returns the states in which a store other than the expected one has, or may have, later work.
+func statesOfOutdatedStore() []Row {
+	return []Row{
+		{ID: "store_outdated", Name: "another store has later work",
+			Means:     "{later work}",
+			Ways:      "`adopt` continues with the store that has every commit, or names what would be lost",
+			applies:   func(p Position) bool { return p.conflict == storeOutdated && p.Record != RecordUnreadable },
+			nextSteps: func(Position) []Way { return []Way{newNextStep(CommandAdopt, "")} }},
+		{ID: "publication_unknown", Name: "selector lost, new store away",
+			Means: "{command} was interrupted, its selector is lost, and the unreachable server may have later commits",
+			Ways:  "make it reachable, then `resume`; or `abort`, accepting the loss",
+			applies: func(p Position) bool {
+				_, isKnown := p.HasUnrecordedPublication()
+				return !isKnown
+			},
+			nextSteps: func(p Position) []Way {
+				_, server := p.oldAndNewStore()
+				abort := p.adviseAbort().withAcceptedHold(hold.CommitsLost, server.lastCursorText())
+				return []Way{
+					p.adviseResume().withPrerequisite(server.recoveryAdvice()),
+					abort.withPrerequisite("make sure that the server is gone for good"),
+				}
+			}},
+	}
+}
