@@ -3,9 +3,9 @@ package reconcile
 import (
 	"bytes"
 	"path/filepath"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -40,14 +40,7 @@ func readStateFile(g *side.Goal) (state []byte, rendered authority.Cursor) {
 func ShownCursor(state []byte) (cursor authority.Cursor) {
 	marks, _ := legacy.Watermarks(state) // an unreadable file shows no cursor
 	for _, mark := range marks {
-		fields := strings.Split(string(mark.Revision), ":")
-		at := fields[len(fields)-1]
-		if len(fields) > 1 && fields[0] == string(authority.KindFile) {
-			at = fields[1]
-		}
-		if shown, err := authority.ParseCursor(at); err == nil {
-			cursor = max(cursor, shown)
-		}
+		cursor = max(cursor, storename.CursorOf(mark.Revision))
 	}
 	return cursor
 }
