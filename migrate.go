@@ -193,7 +193,7 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 		return s, asAPIError(err)
 	}
 	// A hidden store's commits do not belong in the records of the root that the registry names.
-	if newest := s.Position.Newest(); newest.Cursor != 0 && hiddenstore.Find(flow.Place, flow.Registration) == nil {
+	if newest := s.Position.Newest(); newest.Cursor != 0 && !hiddenstore.Exists(flow.Place, flow.Registration) {
 		_ = side.Remember(ctx, flow.Goal(), newest) // status must work on a read-only disk
 	}
 	return s, nil

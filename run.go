@@ -71,7 +71,7 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	if err != nil {
 		return Result{}, asAPIError(err)
 	}
-	if err := hiddenstore.Check(g.Flow.Place, g.Flow.Registration); err != nil {
+	if err := checkForHiddenStore(g.Flow, r); err != nil {
 		return Result{}, err
 	}
 	flow, release := g.flowWithConnectionPool()
@@ -111,6 +111,19 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 		}
 	}
 	return result, asAPIError(err)
+}
+
+// checkForHiddenStore refuses a request if the registry leads away from the Goal's store. Markdown files that may be
+// live still get their backup, and an outdated copy does not prevent a restore.
+func checkForHiddenStore(flow *cutover.Flow, r Request) error {
+	hidden := hiddenstore.Find(flow.Stores, flow.Place, flow.Registration)
+	switch {
+	case hidden == nil,
+		r.Command == Export && !r.HandOver && hidden.MayBeUnused(),
+		r.Command == Restore && hidden.Outdated != "":
+		return nil
+	}
+	return hidden.Refusal()
 }
 
 // refuseTargetServer ends the preview of a move from PostgreSQL to a target that is not known to be the same store. It

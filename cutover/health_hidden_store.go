@@ -17,9 +17,14 @@ import (
 // checkStoreIsHidden reports whether the registry leads away from the Goal's store. All other findings would then be
 // about the wrong place, so the status describes the place where the store is.
 func (x examination) checkStoreIsHidden(ctx context.Context) (isHidden bool) {
-	hidden := hiddenstore.Find(x.f.Place, x.f.Registration)
+	hidden := hiddenstore.Find(x.f.Stores, x.f.Place, x.f.Registration)
 	if hidden == nil {
 		return false
+	}
+	if hidden.Outdated != "" { // the status must not describe that copy
+		x.reportHiddenStore(hidden)
+		x.Health.Display.Elsewhere = hidden.InStateFile
+		return true
 	}
 	there := *x.f
 	there.Place = hidden.Place
@@ -52,7 +57,7 @@ func (x examination) checkRegistriesLeadHere() {
 		if err != nil {
 			continue
 		}
-		hidden := hiddenstore.Find(named, entry)
+		hidden := hiddenstore.Find(x.f.Stores, named, entry)
 		if hidden != nil && pathname.Same(hidden.Place.Root(), x.f.Place.Root()) {
 			x.reportHiddenStore(hidden)
 			return

@@ -55,7 +55,7 @@ func (g globals) Home() (goals.Home, error) {
 		return goals.Home{}, err
 	}
 	home := goals.Home{Place: goal.Flow.Place, Registration: goal.Flow.Registration}
-	return home, hiddenstore.Check(home.Place, home.Registration)
+	return home, hiddenstore.Check(goal.Flow.Goal())
 }
 
 // readGlobals reads the global flags, and validates them as far as it can without reading a file. In

@@ -103,7 +103,7 @@ func (e *env) openFlow(g globals) (*cutover.Flow, error) {
 	if err != nil {
 		return nil, err
 	}
-	return goal.Flow, hiddenstore.Check(goal.Flow.Place, goal.Flow.Registration)
+	return goal.Flow, hiddenstore.Check(goal.Flow.Goal())
 }
 
 // disposableFlow returns the engine for a disposable copy of a Goal. No agent works on it, so LoopX does not

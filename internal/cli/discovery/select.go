@@ -116,7 +116,7 @@ func findOriginalProject(found Found, folder string) string {
 // isCopyFromElsewhere reports whether a Goal's registry was written for another folder, as in a git clone. A project
 // that has moved together with its store is no copy.
 func isCopyFromElsewhere(found Found, home string) bool {
-	if goal, err := found.Set.Home(found.ID); err == nil && hiddenstore.Find(goal.Place, goal.Registration) != nil {
+	if goal, err := found.Set.Home(found.ID); err == nil && hiddenstore.Exists(goal.Place, goal.Registration) {
 		return false
 	}
 	path, root := found.Set.Choice.Registry, found.Set.Root

@@ -21,6 +21,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -50,6 +51,10 @@ func findSource(ctx context.Context, f *cutover.Flow, r cutover.Request) (s expo
 	s.Record = record.Record{GoalID: f.Place.GoalID(), Registry: at.Path, Project: at.Project, StateFile: at.StateFile}
 	if err := s.findStore(ctx, f); err != nil {
 		return s, err
+	}
+	if hidden := hiddenstore.Find(f.Stores, f.Place, at); hidden != nil {
+		s.omissions = append(s.omissions, "the backup has the Markdown files, and not the store of "+
+			hidden.Place.GoalID()+" in "+hidden.Place.Root()+", which may have other work; run status")
 	}
 	return s, s.findEntry(f, r)
 }

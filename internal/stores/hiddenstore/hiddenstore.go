@@ -4,6 +4,7 @@
 package hiddenstore
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Store is a store that a registry hides.
@@ -25,35 +27,60 @@ type Store struct {
 	Place authority.Place
 	// InStateFile is the revision from which the state file was rendered, if it has one.
 	InStateFile authority.Revision
+	// Outdated says why the store is only an old copy, as the end of a sentence. It is empty if nothing shows that.
+	Outdated string
 
 	named authority.Place // where the registry leads
 	entry fence.Registration
 }
 
-// Find returns the hidden store of the Goal that a registry entry places at named, or nil.
-func Find(named authority.Place, entry fence.Registration) *Store {
+// Exists reports whether the Goal that a registry entry places at named has a hidden store.
+func Exists(named authority.Place, entry fence.Registration) bool {
+	return len(listStores(named, entry)) > 0
+}
+
+// Find returns that store, or nil. It returns an outdated one only if there is no other.
+func Find(stores side.Stores, named authority.Place, entry fence.Registration) (found *Store) {
+	for _, s := range listStores(named, entry) {
+		if s.Outdated = s.explainWhyOutdated(stores); s.Outdated == "" {
+			return &s
+		}
+		found = cmp.Or(found, &s)
+	}
+	return found
+}
+
+func listStores(named authority.Place, entry fence.Registration) (all []Store) {
 	if entry.Path == "" || hasLeftMarkdown(named) || wasMigratedHere(named) {
 		return nil
 	}
-	s := &Store{named: named, entry: entry}
+	s := Store{named: named, entry: entry}
 	s.InStateFile = readShownRevision(s.findStateFile())
-	for _, place := range s.listCandidates() {
-		if hasLeftMarkdown(place) && s.belongsToGoal(place) {
-			s.Place = place
-			return s
+	for _, s.Place = range s.listCandidates() {
+		if hasLeftMarkdown(s.Place) && s.belongsToGoal(s.Place) {
+			all = append(all, s)
 		}
+	}
+	return all
+}
+
+// Check returns the refusal of a command on a Goal whose store is hidden, or nil.
+func Check(g *side.Goal) error {
+	if s := Find(g.Stores, g.Place, g.Registration); s != nil {
+		return s.Refusal()
 	}
 	return nil
 }
 
-// Check returns the refusal of a command on a Goal whose store is hidden, or nil.
-func Check(named authority.Place, entry fence.Registration) error {
-	s := Find(named, entry)
-	if s == nil {
-		return nil
-	}
+// MayBeUnused reports whether the registry leads to Markdown files that show no sign of a store.
+func (s *Store) MayBeUnused() bool {
+	return s.InStateFile == "" && pathname.Exists(s.named.Root()) && pathname.Exists(s.entry.StateFile)
+}
+
+// Refusal returns the error of a command on the Goal.
+func (s *Store) Refusal() error {
 	code := "two_runtime_roots"
-	if !pathname.Exists(named.Root()) {
+	if !pathname.Exists(s.named.Root()) {
 		code = "runtime_root_missing"
 	}
 	return hold.Refuse(hold.KindRefused, code, "%s", s.Cause()).WithRemedy(s.Remedy())
@@ -61,14 +88,41 @@ func Check(named authority.Place, entry fence.Registration) error {
 
 // Cause names the key that hides the store. It contains no path.
 func (s *Store) Cause() string {
-	if s.isUnderOtherID() {
+	switch {
+	case s.Outdated != "":
+		return "its store is missing, and the copy that this host has elsewhere " + s.Outdated
+	case s.isUnderOtherID():
 		return "its store is here, but under the id " + s.Place.GoalID() + ", which the registry no longer has"
+	case s.MayBeUnused():
+		return "it has a store here, unless that is an unused copy, but the registry's common_runtime_root does not lead to it"
 	}
 	return "its store is here, but the registry's common_runtime_root does not lead to it"
 }
 
-// Remedy gives the values with which the registry leads to the store.
+// Remedy says how to get to the Goal's store. A missing disk comes first, since it may have later commits.
 func (s *Store) Remedy() string {
+	remedy := s.adviseRegistryValues()
+	if s.Outdated != "" {
+		remedy = "set common_runtime_root to the root that has the newest store, or restore a backup; " +
+			"do not use the copy in " + s.Place.Root()
+	}
+	if !pathname.Exists(s.named.Root()) {
+		return "mount or restore " + s.named.Root() + ". If it has moved: " + remedy
+	}
+	if !s.MayBeUnused() {
+		return remedy
+	}
+	if !s.isUnderOtherID() { // it looks the same
+		remedy += ". If this is a new Goal in the folder of a deleted project, give it another id instead"
+	}
+	marks := []string{s.Place.Selector(), s.Place.WriterFence()}
+	marks = slices.DeleteFunc(marks, func(path string) bool { return !pathname.Exists(path) })
+	return remedy + ". If agents work in the Markdown files and that store is unused, move away " +
+		strings.Join(marks, " and ")
+}
+
+// adviseRegistryValues gives the values with which the registry leads to the store.
+func (s *Store) adviseRegistryValues() string {
 	remedy := "in " + s.entry.Path + ", set common_runtime_root to " + s.Place.Root()
 	if s.isUnderOtherID() {
 		remedy = "in " + s.entry.Path + ", set id back to " + s.Place.GoalID()
@@ -78,9 +132,6 @@ func (s *Store) Remedy() string {
 	}
 	if filepath.Base(s.entry.Path) == registry.Global { // LoopX derives it from the projects' registries
 		remedy += ". Correct the project's own registry too, and run `loopx sync-global --replace-state` there"
-	}
-	if s.InStateFile == "" && pathname.Exists(s.named.Root()) && !s.isUnderOtherID() { // it looks the same
-		remedy += ". If this is a new Goal in the folder of a deleted project, give it another id instead"
 	}
 	return remedy
 }
