@@ -21,6 +21,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -172,8 +173,30 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 	if len(a.plan.Holds) == 0 && !slices.Contains([]adoptAction{actionJoin, actionFollow, actionCloseServer, actionReturn}, a.action) {
 		return a, a.nothingToAdoptError(ctx)
 	}
+	if err := a.checkOriginalIsGone(ctx); err != nil {
+		return a, err
+	}
 	a.plan.Accepted, err = hold.Accept(a.plan.Holds, r.Accept)
 	return a, err
+}
+
+// checkOriginalIsGone refuses to adopt a copy of the Goal's database while agents can still use the original. The other
+// actions have their own checks, and a detached test copy is meant to run beside the original.
+func (a *adoption) checkOriginalIsGone(ctx context.Context) error {
+	g := a.flow.Goal()
+	store := manifest.Binding{Identity: a.knownIdentity, Tenant: a.serverRef.Tenant}
+	adoptsServer := a.serverState.Identity != "" && (a.action == actionKeep || a.action == actionReconcile)
+	if !adoptsServer || !a.selectorNamesServer() || reconcile.IsDetachedCopy(g, store, a.serverState) {
+		return nil
+	}
+	err := reconcile.CheckOriginalIsGone(ctx, g, store, a.host.Postgres, a.flow.Server)
+	if err != nil {
+		a.next = []cutover.Way{position.Position{}.Remedy(hold.AsRefusal(err).Remedy, cutover.Request{
+			Command:  a.req.Command,
+			TakeLead: a.req.TakeLead,
+		})}
+	}
+	return err
 }
 
 // nothingToAdoptError refuses an adoption that found no difference, and says so if PostgreSQL was

@@ -231,6 +231,7 @@ func TestRotatedIdentityDoesNotHideMissingCommits_Slow(t *testing.T) {
 	r.appendCommits(authority.KindPostgreSQL, "lost", 2)
 	r.runStatus()
 
+	r.loseOriginal(db)
 	r.flow.Server = dump.DSN(pgtest.Admin)
 	server := pgstore.Server{DSN: r.flow.Server}
 	err := pgstore.RotateIdentity(t.Context(), server, r.readManifest().Target.Identity, pgstore.NewIdentity())
@@ -277,6 +278,7 @@ func TestAdoptRecoversFromAFailoverToALaggingStandby_Slow(t *testing.T) {
 		r.appendCommits(authority.KindPostgreSQL, "lost", 3)
 		r.runStatus()
 
+		r.loseOriginal(databases[busy])
 		db := databases[busy].On(standby)
 		r.flow.Server = db.DSN(pgtest.Admin)
 		r.appendCommits(authority.KindPostgreSQL, "since", 5)

@@ -38,6 +38,7 @@ func (r *rig) forkWithRestoredManifest(t *testing.T, db *pgtest.Database, root, 
 	}
 
 	fixture.SamePlace(t, forkedRoot)
+	fork.loseOriginal(db)
 	fork.execSQL("UPDATE loopx_control_plane.loopx_migrate_home SET place = loopx_control_plane.loopx_migrate_place()")
 	return fork
 }

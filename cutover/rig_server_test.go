@@ -2,6 +2,7 @@ package cutover_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -31,6 +32,15 @@ func (r *rig) installSchema(db *pgtest.Database) {
 	_, err := pgstore.Install(r.Context(), server, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
 	require.NoError(r.T, err)
 	r.flow.Server = server.DSN
+}
+
+// loseOriginal makes the recorded address of a database lead nowhere, so that a copy may replace it.
+func (r *rig) loseOriginal(db *pgtest.Database) {
+	r.Helper()
+	host, err := r.flow.Folder.LoadHost()
+	require.NoError(r.T, err)
+	host.Postgres = strings.Replace(host.Postgres, db.Name, db.Name+"_gone", 1)
+	require.NoError(r.T, r.flow.Folder.SaveHost(host))
 }
 
 // execSQL runs statements on the rig's server, in one session.

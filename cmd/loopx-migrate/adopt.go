@@ -78,6 +78,9 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 	}
 	a := e.resultAnswer(r, result)
 	a.Fact(host.Facts()...)
+	if err == nil && r.To.Kind == "" && !r.Detach {
+		e.followAdoptedDatabase(ctx, g, a, []*cutover.Flow{goal.Flow})
+	}
 	if a.Status == answer.Done && result.Facts["closed_tenant"] == "" {
 		a.Sentence = "The Goal continues from its current state. Run status before you start agents."
 		if r.To.Kind != "" {

@@ -23,8 +23,10 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 		_, unopened := e.openGoalSet(g) // it has the reason code that this command has always reported
 		return nil, cmp.Or(unopened, err)
 	}
+	var flows []*cutover.Flow
 	if g.postgres != "" {
-		if a, err := e.adoptNewAddress(ctx, g, r, e.openFlows(g, slices.Concat(selected, others))); a != nil || err != nil {
+		flows = e.openFlows(g, slices.Concat(selected, others))
+		if a, err := e.adoptNewAddress(ctx, g, r, flows); a != nil || err != nil {
 			return a, err
 		}
 	}
@@ -60,6 +62,9 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 		a.Next = append(e.commandFormatter().Spell(*all.Next), "--all")
 	} else if err == nil {
 		a.Status, a.Sentence, a.Next = answer.Done, fmt.Sprintf("%d goal(s) were adopted.", all.Adopted), []string{"goals"}
+	}
+	if err == nil {
+		e.followAdoptedDatabase(ctx, g, a, flows)
 	}
 	return a, err
 }

@@ -131,7 +131,7 @@ func (e *env) execGatewayCommand() *cli.Command {
 				e.applyOwnerDecisions(ctx, g.RuntimeRoot, g.GoalID)
 				return done, nil
 			case plain.ConnectWord:
-				return tryLoginAndReport(ctx, g.postgres)
+				return tryLoginAndReport(ctx, g.postgres, g.tenant)
 			case "serve":
 				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // ignore errors: another release's hook files use the same protocol
 				ctx, stop := plain.User{Home: e.getenv("HOME")}.WhileSettingsLast(ctx)

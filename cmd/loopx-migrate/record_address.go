@@ -3,15 +3,18 @@ package main
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -36,12 +39,28 @@ func (e *env) openFlowsOfHost(g globals) []*cutover.Flow {
 	return e.openFlows(g, slices.Concat(selected, others))
 }
 
-func planAddressChange(ctx context.Context, flows []*cutover.Flow, url string) (servertarget.AddressChange, error) {
-	var goals []*side.Goal
+func listGoals(flows []*cutover.Flow) (all []*side.Goal) {
 	for _, flow := range flows {
-		goals = append(goals, flow.Goal())
+		all = append(all, flow.Goal())
 	}
-	return servertarget.PlanAddressChange(ctx, goals, plain.CurrentUser(), url)
+	return all
+}
+
+func planAddressChange(ctx context.Context, flows []*cutover.Flow, url string) (servertarget.AddressChange, error) {
+	return servertarget.PlanAddressChange(ctx, listGoals(flows), plain.CurrentUser(), url)
+}
+
+// keepHookForOtherGoals also considers the Goals that the command's flags leave out.
+func (e *env) keepHookForOtherGoals(g globals, change servertarget.AddressChange) servertarget.AddressChange {
+	if change.Hook == "" {
+		return change
+	}
+	var all []discovery.Found
+	for _, choice := range []goals.Choice{{Registry: g.Registry, RuntimeRoot: g.RuntimeRoot}, {}} {
+		selected, others, _ := e.selectGoals(choice) // the hook serves no Goal that cannot be found
+		all = slices.Concat(all, selected, others)
+	}
+	return change.KeepHookForOthers(listGoals(e.openFlows(g, all)), plain.CurrentUser())
 }
 
 // dropAnsweringAddresses keeps only the changes without which a Goal's commands fail.
@@ -54,6 +73,14 @@ func dropAnsweringAddresses(change servertarget.AddressChange) servertarget.Addr
 func selectChangedFlows(flows []*cutover.Flow, change servertarget.AddressChange) []*cutover.Flow {
 	return slices.DeleteFunc(slices.Clone(flows), func(flow *cutover.Flow) bool {
 		return !slices.ContainsFunc(change.Goals, func(one servertarget.GoalAddress) bool { return one.Goal.Folder.Dir() == flow.Folder.Dir() })
+	})
+}
+
+// selectFlowsWithMoreToAdopt returns the Goals for which a new address is not enough.
+func selectFlowsWithMoreToAdopt(ctx context.Context, flows []*cutover.Flow) []*cutover.Flow {
+	return slices.DeleteFunc(slices.Clone(flows), func(flow *cutover.Flow) bool {
+		preview, _ := beside.Adopt(ctx, flow, cutover.Request{Command: cutover.CommandAdopt, OperationID: "preview"})
+		return preview.Plan == nil
 	})
 }
 
@@ -76,13 +103,12 @@ func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request,
 	if !e.isGlobalFlagTyped("postgres") { // the environment may just name another route to the database
 		change = dropAnsweringAddresses(change)
 	}
+	change = e.keepHookForOtherGoals(g, change)
 	if err != nil || change.IsEmpty() {
 		return nil, ctx.Err() // the adoption reports a server that cannot be read
 	}
-	for _, flow := range selectChangedFlows(flows, change) {
-		if preview, _ := beside.Adopt(ctx, flow, cutover.Request{Command: r.Command, OperationID: r.OperationID}); preview.Plan != nil {
-			return nil, nil
-		}
+	if len(selectFlowsWithMoreToAdopt(ctx, selectChangedFlows(flows, change))) > 0 {
+		return nil, nil
 	}
 	if err := checkAddressChange(ctx, flows, change, g.postgres); err != nil {
 		return nil, err
@@ -90,6 +116,7 @@ func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request,
 	digest := "sha256:" + change.Digest().String()
 	a := &answer.Answer{Command: r.Command, Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
 	a.Fact("operation_id", r.OperationID, "plan_digest", digest, "new_address_of", listGoalIDs(change))
+	defer showNotes(a, "", noteKeptHook(change, g.postgres))
 	switch {
 	case !r.Execute:
 		table := screen.Pairs("Record the database's new address")
@@ -110,6 +137,53 @@ func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request,
 		showNotes(a, "", e.tryHookLogin(ctx, change.Goals[0].To).notes())
 	}
 	return a, nil
+}
+
+// followAdoptedDatabase completes an adoption at a new address, whose answer is a. If the database has left the old
+// one, the other Goals of flows and the hook get the new address too.
+func (e *env) followAdoptedDatabase(ctx context.Context, g globals, a *answer.Answer, flows []*cutover.Flow) {
+	hook := plain.CurrentUser()
+	isHookElsewhere := hook.Server("") != "" && !pgurl.SameAddress(hook.Server(""), pgurl.Effective(g.postgres))
+	if g.postgres == "" || !isHookElsewhere {
+		return
+	}
+	if a.Status != answer.Done {
+		const text = "it gets this address too, if the database has left the old one with all of the hook's Goals"
+		showNotes(a, "", []cutover.Note{{Label: "Hook", Text: text}})
+		return
+	}
+	undecided := selectFlowsWithMoreToAdopt(ctx, flows)
+	flows = slices.DeleteFunc(slices.Clone(flows), func(flow *cutover.Flow) bool { return slices.Contains(undecided, flow) })
+	change, err := planAddressChange(ctx, flows, g.postgres)
+	change = e.keepHookForOtherGoals(g, dropAnsweringAddresses(change))
+	if err == nil {
+		err = checkAddressChange(ctx, flows, change, g.postgres)
+	}
+	if err == nil {
+		err = change.Apply(ctx, hook, g.lockTimeout)
+	}
+	notes := noteKeptHook(change, g.postgres)
+	switch {
+	case err != nil:
+		text := "the address is not recorded everywhere: " + hold.AsRefusal(err).Sentence + ". To finish, " +
+			reconcile.AdviseRecordingAddress(pgurl.Conceal(g.postgres))
+		notes = []cutover.Note{{Label: screen.WarningLabel, Text: text}}
+	case change.Hook != "":
+		notes = append(e.tryHookLogin(ctx, change.Hook).notes(), cutover.Note{Label: "Hook", Text: "now at " + change.Hook})
+	case notes == nil:
+		notes = []cutover.Note{{Label: "Hook", Text: "it stays at " + hook.Server("")}}
+	}
+	showNotes(a, "", notes)
+}
+
+func noteKeptHook(change servertarget.AddressChange, url string) []cutover.Note {
+	if len(change.KeepHook) == 0 {
+		return nil
+	}
+	text := "the hook keeps the old address for " + strings.Join(change.KeepHook, ", ") +
+		", and all agents connect there. If the whole database has moved, " +
+		reconcile.AdviseRecordingAddress(pgurl.Conceal(url))
+	return []cutover.Note{{Label: screen.WarningLabel, Text: text}}
 }
 
 func listGoalIDs(change servertarget.AddressChange) []string {

@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
@@ -109,15 +110,26 @@ type hookLogin struct {
 }
 
 // tryLoginAndReport connects to a server and prints the result as JSON. It runs in the child process that
-// tryHookLogin starts.
-func tryLoginAndReport(ctx context.Context, url string) (*answer.Answer, error) {
+// tryHookLogin starts. With a tenant, it also locates the database.
+func tryLoginAndReport(ctx context.Context, url, tenant string) (*answer.Answer, error) {
 	var report plain.Login
 	var err error
 	if report.Identity, err = pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url}); err != nil {
 		report.Fault, report.PasswordRefused = diagnosis.Describe(err), diagnosis.Of(err) == diagnosis.WrongPassword
+	} else if tenant != "" {
+		report.Place, report.Primary, _ = locateDatabase(ctx, url, tenant) // both stay empty after an error
 	}
 	text, err := json.Marshal(report)
 	return &answer.Answer{Status: answer.Done, Raw: text}, err
+}
+
+func locateDatabase(ctx context.Context, url, tenant string) (place, primary string, err error) {
+	store, err := pgstore.Open(pgstore.Options{Server: pgstore.Server{DSN: url}, Tenant: tenant, GoalID: "any"})
+	if err != nil {
+		return "", "", err
+	}
+	defer side.Closing(store, &err)
+	return store.Locate(ctx)
 }
 
 // tryHookLogin connects to the server as the hook will, even if the hook is not installed yet. recorded is

@@ -25,6 +25,8 @@ type AddressChange struct {
 	Goals []GoalAddress
 	// Hook is the new URL in the hook's settings. It is empty if they stay as they are.
 	Hook string
+	// KeepHook names the Goals for whose sake the hook stays at the old address.
+	KeepHook []string
 }
 
 // GoalAddress is the change of one Goal's recorded URL.
@@ -108,10 +110,40 @@ func PlanAddressChange(ctx context.Context, goals []*side.Goal, hook plain.User,
 			change.Goals = append(change.Goals, one)
 		}
 	}
-	if hooks != "" && !pgurl.SameAddress(hooks, url) && isHookOutdated(ctx, hooks, records, identity) {
+	if hooks == "" || pgurl.SameAddress(hooks, url) {
+		return change, nil
+	}
+	records = slices.DeleteFunc(records, func(r record) bool { return r.isDetachedCopy(ctx, url) })
+	if isHookOutdated(ctx, hook, records, identity) {
 		change.Hook = pgurl.WithRoleOf(url, hooks)
 	}
 	return change, nil
+}
+
+// KeepHookForOthers leaves the hook as it is if one of the host's live Goals stays at its address, because the hook has
+// one URL for all of them.
+func (c AddressChange) KeepHookForOthers(goalsOfHost []*side.Goal, hook plain.User) AddressChange {
+	if c.Hook == "" {
+		return c
+	}
+	for _, g := range goalsOfHost {
+		r, found := readRecord(g)
+		moves := slices.ContainsFunc(c.Goals, func(one GoalAddress) bool { return one.Goal.Folder.Dir() == g.Folder.Dir() })
+		if found && r.isLive && !moves && pgurl.SameAddress(r.url, hook.Server("")) {
+			c.KeepHook = append(c.KeepHook, g.Place.GoalID())
+		}
+	}
+	if len(c.KeepHook) > 0 {
+		c.Hook = ""
+	}
+	return c
+}
+
+func (r record) isDetachedCopy(ctx context.Context, url string) bool {
+	ref := r.goal.Live(manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: r.store.Tenant}, side.AccessUntouched)
+	ref.Server = url
+	now, err := r.goal.Stores.Glance(ctx, ref)
+	return err == nil && reconcile.IsDetachedCopy(r.goal, r.store, now)
 }
 
 func (r record) planChange(ctx context.Context, url string) GoalAddress {
@@ -154,7 +186,8 @@ func isRoleGone(ctx context.Context, url, login string) (gone bool) {
 }
 
 // isHookOutdated reports whether the hook's URL, which applies to all Goals, was meant for the database with this identity.
-func isHookOutdated(ctx context.Context, hooks string, records []record, identity authority.Identity) bool {
+func isHookOutdated(ctx context.Context, hook plain.User, records []record, identity authority.Identity) bool {
+	hooks := hook.Server("")
 	live := slices.DeleteFunc(slices.Clone(records), func(r record) bool { return !r.isLive })
 	isOther := func(r record) bool { return r.store.Identity != identity }
 	if i := slices.IndexFunc(live, func(r record) bool { return pgurl.SameAddress(r.url, hooks) }); i >= 0 {
@@ -164,7 +197,12 @@ func isHookOutdated(ctx context.Context, hooks string, records []record, identit
 		return false
 	}
 	_, err := reconcile.ReadIdentityAt(ctx, live[0].goal, live[0].store.Tenant, hooks)
-	return diagnosis.Of(err).Condition.Gone()
+	found := diagnosis.Of(err).Condition
+	if found.RefusesClient() { // this process's environment may hide the hook's password
+		login := hook.FindLoginFault(ctx, "")
+		return login.Fault != "" && !login.PasswordRefused
+	}
+	return found.Gone()
 }
 
 // Check refuses the change if the database at url is a standby or a copy, or if the original still takes writes.
@@ -199,14 +237,10 @@ func (r record) checkReplacement(ctx context.Context, url string, change GoalAdd
 	case !isOriginal:
 		return hold.Refuse(hold.KindConflict, string(pgstore.ReasonCopy), "the database at the new address is a copy").
 			WithRemedy("if it replaces the original, have the owner of the tables run pg install --same-database there")
-	case !change.StillAnswers || !r.isLive:
+	case !change.StillAnswers || !r.isLive || reconcile.IsDetachedCopy(&g, r.store, now):
 		return nil
 	}
-	if isSame, err := reconcile.IsSameDatabase(ctx, &g, there.Tenant, change.From, url); err != nil || isSame {
-		return nil //nolint:nilerr // an old address that refuses this host shows nothing
-	}
-	return hold.Refuse(hold.KindRefused, "goal_is_here", "the original database still answers at the recorded address, and may have later commits").
-		WithRemedy("stop or drop the original, once the copy has all its commits")
+	return reconcile.CheckOriginalIsGone(ctx, &g, r.store, change.From, url)
 }
 
 // Apply records the new URLs. After an interruption, a new plan has what is left to do.

@@ -19,12 +19,27 @@ type Login struct {
 	// Fault is empty if the connection succeeded.
 	Fault           string `json:"fault"`
 	PasswordRefused bool   `json:"password_refused"`
+	// Place and Primary are those of capability.Locator. Only [User.Locate] asks for them.
+	Place   string `json:"place,omitempty"`
+	Primary string `json:"primary,omitempty"`
 }
 
 // TryLogin starts program as the hook does, without this process's environment, secrets and directory, and has
 // it connect to url. It returns an error if the program gave no result, as release 0.5.0 does.
-func (u User) TryLogin(ctx context.Context, program, url string) (login Login, err error) {
-	child := exec.CommandContext(ctx, program, "--postgres="+url, "exec-gateway", ConnectWord)
+func (u User) TryLogin(ctx context.Context, program, url string) (Login, error) {
+	return u.runLogin(ctx, program, "--postgres="+url)
+}
+
+// Locate says which database the installed hook reaches for a Goal with the recorded URL. Place is empty if it
+// reaches none.
+func (u User) Locate(ctx context.Context, recorded, tenant string) Login {
+	s, _ := u.readSettings() // without them the attempt fails
+	login, _ := u.runLogin(ctx, s.Program, "--postgres="+u.Server(recorded), "--tenant="+tenant)
+	return login
+}
+
+func (u User) runLogin(ctx context.Context, program string, flags ...string) (login Login, err error) {
+	child := exec.CommandContext(ctx, program, append(flags, "exec-gateway", ConnectWord)...)
 	child.Env, child.Dir = []string{"HOME=" + u.Home, "LOOPX_MIGRATE_CONFIG=off"}, "/" // as in plain.cjs
 	out, err := child.Output()
 	if err != nil {

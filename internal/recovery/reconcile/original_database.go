@@ -1,0 +1,44 @@
+package reconcile
+
+import (
+	"context"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// CheckOriginalIsGone refuses to replace a store's database by a copy at url while the original answers at the recorded
+// URL. An original that cannot be reached, or that refuses both this process and the hook, shows nothing.
+func CheckOriginalIsGone(ctx context.Context, g *side.Goal, store manifest.Binding, recorded, url string) error {
+	if recorded == "" || url == "" || pgurl.Equivalent(pgurl.Effective(recorded), pgurl.Effective(url)) {
+		return nil
+	}
+	original, err := identifyDatabase(ctx, g, store.Tenant, recorded)
+	if diagnosis.Of(err).Condition.RefusesClient() { // the environment's password applies only to the new address
+		login := plain.CurrentUser().Locate(ctx, recorded, store.Tenant)
+		original = database{identity: login.Identity, place: login.Place, primary: login.Primary}
+	}
+	if original.place == "" || original.identity != store.Identity {
+		return ctx.Err()
+	}
+	replacement, err := identifyDatabase(ctx, g, store.Tenant, url)
+	if err != nil || replacement.isSameAs(original) {
+		return err
+	}
+	return hold.Refuse(hold.KindRefused, "goal_is_here",
+		"the original database still answers at the recorded address, and may have later commits").
+		WithRemedy("stop or drop the original, once the copy has all its commits")
+}
+
+// IsDetachedCopy reports whether this runtime root has the records of a store's owner, under another id than the one
+// that the server knows. now is the server's state.
+func IsDetachedCopy(g *side.Goal, store manifest.Binding, now authority.Glance) bool {
+	root, _, _ := g.Folder.Root() // OwnsGoalIn is false after an error
+	snap, _ := g.Folder.Load()    // the outcomes may still show the ownership
+	return now.Lead != "" && now.Lead != root.ID && OwnsGoalIn(g, snap.Manifest, store)
+}
