@@ -180,9 +180,13 @@ func (a *adoption) addDivergenceHold(c reconcile.Copy) {
 // writer fence back. Fenced files are not among the copies, because they normally only show a store.
 func (a *adoption) addHoldIfMarkdownHasLaterWork(ctx context.Context) error {
 	g := a.flow.Goal()
-	isFenced := a.observed.Observation.WriterFence.State == fence.WriterFenceEngaged
-	if !isFenced || a.repair.Rebuilds || a.chosen.End() == 0 || !reconcile.WasRolledBackToMarkdown(g, a.snap.Manifest) {
+	m := a.snap.Manifest
+	if !reconcile.PredatesRollback(g, m) || !a.storeTraits(m.Source.Kind).Files {
 		return nil
+	}
+	isFenced := a.observed.Observation.WriterFence.State == fence.WriterFenceEngaged
+	if !isFenced || a.damaged {
+		return nil // the files are among the copies, or the damage has its own hold
 	}
 	head, err := side.Ask(ctx, g.Stores, a.chosen.Ref, side.History.Load)
 	if err != nil {
@@ -231,7 +235,7 @@ func (a *adoption) manifestStaysValid() bool {
 	switch {
 	case m.Intent != nil, !a.chosen.Selected, !a.chosen.Unfenced && !a.chosen.Has(last.Cursor, last.LogicalDigest):
 		return false
-	case reconcile.PredatesFinishedRollback(a.flow.Goal(), m):
+	case reconcile.PredatesRollback(a.flow.Goal(), m):
 		return false
 	case m.Phase == manifest.PhasePromoted: // a rollback needs the source exactly as it was retired
 		return a.chosen.Ref.Kind == m.Target.Kind && (m.Source.Tenant == "" || !a.mustClaim)

@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -85,6 +86,8 @@ func describePhase(command string, m *manifest.Manifest) string {
 	}
 	move := "its move to " + m.Target.Kind.Called()
 	switch {
+	case records.PromotionAwaitsVerification(m):
+		return move + " is published, and only its final verification is unfinished"
 	case m.Phase == manifest.PhasePromoted && m.Promotion != nil:
 		return "no move is open; " + move + " was completed on " + formatMigrationDate(m)
 	case m.Phase == manifest.PhaseRolledBack:

@@ -75,6 +75,9 @@
 // If step 11 finds that the new store has the wrong content, the Goal is frozen again, and abort
 // returns it to the old store.
 //
+// The manifest and the selector may have been put back from a backup. No command therefore begins while
+// another store has later work than the one that it would continue with (outdated_store.go).
+//
 // # The command protocol
 //
 // [Flow.Run] executes the commands of the table in this order (run_command.go): check the grant;

@@ -8,7 +8,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -38,14 +37,10 @@ func (c storeComparison) findOutdatedStore(ctx context.Context) (position.Outdat
 		end = position.EndB
 		later, err = c.findWorkMissingFrom(ctx, end)
 	}
-	switch {
-	case later != nil:
+	if later != nil {
 		return c.describeLaterWork(*later, end), nil
-	case c.wouldUndoFinishedRollback():
-		cause := "the rollback to " + c.m.Source.Kind.Called() + " was finished, and older files were put back"
-		return position.Outdated{Cause: cause}, nil
 	}
-	return position.Outdated{}, err
+	return position.Outdated{Cause: c.describeMoveThatManifestLacks()}, err
 }
 
 // resumeSelectsTarget reports whether the source is back only because an interrupted promotion has lost its selector.
@@ -56,13 +51,29 @@ func (c storeComparison) resumeSelectsTarget() bool {
 	return isSelectorLostOrReverted(c.seen.Selector, c.m) && !reconcile.Traits(c.g, c.m.Source.Kind).Files
 }
 
-// wouldUndoFinishedRollback is false if agents use the source, and resume has only the manifest to bring up to date.
-func (c storeComparison) wouldUndoFinishedRollback() bool {
-	if !reconcile.PredatesFinishedRollback(c.g, c.m) {
-		return false
+// describeMoveThatManifestLacks names a move that resume or abort would repeat or undo. It returns "" if agents
+// use that move's new store, and resume has only the manifest to bring up to date.
+func (c storeComparison) describeMoveThatManifestLacks() string {
+	if c.m == nil {
+		return ""
 	}
-	repeatsSteps := c.m.Intent != nil && c.m.Phase != manifest.PhaseExported
-	return c.state.Leads != position.EndA || repeatsSteps
+	// These signs cost nothing, so a healthy Goal's outcomes are not read.
+	isRollingBack := c.m.Intent != nil && c.m.Intent.Command == CommandRollback
+	hasTargetAside := c.seen.B.Where == position.WhereAside || c.seen.B.Where == position.WhereTwo
+	hasSourceTwice := c.seen.A.Where == position.WhereTwo
+
+	source, target := c.m.Source.Kind.Called(), c.m.Target.Kind.Called()
+	isBackInSource := c.state.Leads == position.EndA && (!isRollingBack || c.m.Phase == manifest.PhaseExported)
+	switch {
+	case (isRollingBack || hasTargetAside) && !isBackInSource && reconcile.PredatesRollback(c.g, c.m):
+		return "the rollback to " + source + " was finished, and older files were put back"
+	case hasSourceTwice && c.state.Leads != position.EndB && reconcile.PredatesPromotion(c.g, c.m):
+		return "the move to " + target + " was finished, and older files were put back"
+	case hasSourceTwice && c.state.Leads == position.EndA && c.m.Phase == manifest.PhaseVerified:
+		return "the unfinished move to " + target + " had retired " + source +
+			", and the Goal is there again: LoopX moved it, or older files were put back"
+	}
+	return ""
 }
 
 func (c storeComparison) selectEnd(end position.End) (side.Store, position.Glance) {
@@ -98,8 +109,7 @@ func (c storeComparison) locate(store side.Store, now position.Glance) (side.Ref
 	if err != nil {
 		return ref, err
 	}
-	isInUse := c.state.Authority.Kind == ref.Kind && pathname.Exists(ref.Path)
-	if now.Where != position.WhereHome && !isInUse {
+	if now.Where != position.WhereHome && c.state.Authority.Kind != ref.Kind {
 		return store.Now(side.AccessUntouched)
 	}
 	ref = side.Beside(c.g, manifest.Binding{Kind: ref.Kind, Tenant: ref.Tenant})
@@ -116,7 +126,7 @@ func (c storeComparison) findWorkMissingFromMarkdown(ctx context.Context, others
 		return reconcile.FindWorkAfter(ctx, c.g, imported, "", others)
 	case c.m != c.ends || c.m.Phase.Closed() || c.m.Fence == nil:
 		return nil
-	case c.state.Leads == position.EndA && reconcile.WasRolledBackToMarkdown(c.g, c.m):
+	case c.state.Leads == position.EndA && reconcile.PredatesRollback(c.g, c.m):
 		return nil // that rollback wrote the target's work into the files
 	}
 	return reconcile.FindWorkAfter(ctx, c.g, max(imported, c.seen.A.End.Cursor), c.m.Target.Identity, others)

@@ -330,7 +330,7 @@ func (pl planner) targetNotAuthorityError() error {
 	}
 	return preferReadError(pl.seen.Observation, hold.Refuse(hold.KindUnproved, "target_not_authority",
 		"LoopX does not use the store that the Goal was migrated to: %s",
-		cmp.Or(pl.seen.Verdict.Detail, pl.seen.Verdict.Row)))
+		cmp.Or(pl.seen.Verdict.Detail, "the Goal is in "+pl.seen.Verdict.Kind.Called()+" now")))
 }
 
 // rollbackHolds collects the holds against a rollback, such as open work, writes to the retired

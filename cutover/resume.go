@@ -90,7 +90,7 @@ func (f *Flow) executeResume(ctx context.Context, r Request) (Result, error) {
 		if current.Mends() != position.MendFence {
 			return Result{}, nothingToResumeError()
 		}
-		return f.liftFenceFromAuthority(ctx, r)
+		return f.liftFenceFromAuthority(ctx)
 	}
 	if snap.Manifest.Intent == nil {
 		run := f.newRun(snap, r)

@@ -31,19 +31,30 @@ var repairEffects = map[position.Mend]string{
 	position.MendSelector:  "publish the selector again, if its store has the commits that the manifest records",
 }
 
-// liftFenceFromAuthority lifts a leftover fence from the live store, and needs no manifest.
-func (f *Flow) liftFenceFromAuthority(ctx context.Context, r Request) (Result, error) {
+// liftFenceFromAuthority lifts a loopx-migrate fence that remains in the selected store although no open migration or
+// rollback needs it. Any other store keeps its fence. It needs no manifest.
+func (f *Flow) liftFenceFromAuthority(ctx context.Context) (Result, error) {
 	seen, err := f.Look(ctx)
 	if err != nil {
 		return Result{}, err
 	}
-	live := seen.Authority()
-	only := &manifest.Manifest{Source: live}
-	if m := seen.Snapshot.Manifest; m != nil {
-		only.Lead = m.Lead // PostgreSQL changes a fence only for the Goal's owner
+	m, end := seen.Snapshot.Manifest, side.Target
+	if m == nil || !selectorNamesTarget(seen.Observation.Selector, m) {
+		// PostgreSQL changes a fence only for the Goal's owner.
+		m, end = &manifest.Manifest{Source: seen.Authority(), Lead: seen.Snapshot.Lead()}, side.Source
 	}
-	run := f.newRun(manifest.Snapshot{Manifest: only}, r)
-	return Result{Facts: map[string]string{"authority": string(live.Kind)}}, run.liftLeftoverFence(ctx)
+	result := Result{Facts: map[string]string{"authority": string(seen.Verdict.Kind)}}
+	store := f.Goal().Store(m, end)
+	found := f.Goal().Stands(ctx, m, end)
+	if found.Err != nil || !fenceid.IsOurs(found.Fence) {
+		return result, found.Err
+	}
+	if found.End.Cursor == 0 { // restore the rows that were set aside first: an empty store must not take writes
+		if err := store.Return(ctx); err != nil {
+			return result, err
+		}
+	}
+	return result, store.Open(ctx, found.Fence)
 }
 
 // repairInconsistency takes LoopX's locks, examines the Goal again under them, and runs the repair that
@@ -57,10 +68,6 @@ func (r *run) repairInconsistency(ctx context.Context) error {
 		return err
 	}
 	if err := current.Refusal(r.request); err != nil {
-		return err
-	}
-	if current.Mends() == position.MendFence && current.Leads == position.EndOther {
-		_, err := r.f.liftFenceFromAuthority(ctx, r.request) // the manifest describes other stores
 		return err
 	}
 	do := repairs[current.Mends()]
@@ -190,24 +197,9 @@ func (r *run) verifyAgainstManifest(ctx context.Context, end side.End, bound man
 	return r.g.Holds(ctx, inPlace, bound)
 }
 
-// liftLeftoverFence lifts a loopx-migrate fence that remains in the selected store although no open migration or
-// rollback needs it. Any other store keeps its fence.
 func (r *run) liftLeftoverFence(ctx context.Context) error {
-	end := side.Source
-	if selectorNamesTarget(fence.ReadSelector(r.f.Place), r.m) {
-		end = side.Target
-	}
-	store := r.g.Store(r.m, end)
-	found := r.g.Stands(ctx, r.m, end)
-	if found.Err != nil || !fenceid.IsOurs(found.Fence) {
-		return found.Err
-	}
-	if found.End.Cursor == 0 { // restore the rows that were set aside first: an empty store must not take writes
-		if err := store.Return(ctx); err != nil {
-			return err
-		}
-	}
-	return store.Open(ctx, found.Fence)
+	_, err := r.f.liftFenceFromAuthority(ctx)
+	return err
 }
 
 // verifyFrozenSource finds the store that was the authority before the freeze, using only the frozen selector
@@ -293,7 +285,7 @@ func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Deed, 
 		}
 	case p.Mends() == position.MendFence:
 		plan.Effects = []string{"lift the fence that was left in the " + string(p.Leading().Kind) + " store"}
-		d.Do = func(ctx context.Context, _ Operation) (Result, error) { return f.liftFenceFromAuthority(ctx, r) }
+		d.Do = func(ctx context.Context, _ Operation) (Result, error) { return f.liftFenceFromAuthority(ctx) }
 	default:
 		return nil, nil
 	}

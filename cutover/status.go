@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -88,6 +89,8 @@ func (f *Flow) buildStatus(ctx context.Context, freshReport *loopx.Report) (Stat
 	}
 	if err == nil {
 		s.Tripped, err = f.findWritesToRetiredStore(ctx, &s, seen.A.Err)
+		// The store with later work is no stray file.
+		s.Tripped = slices.DeleteFunc(s.Tripped, func(t side.Trip) bool { return t.Where == seen.Outdated.Where })
 	}
 	if err == nil {
 		current := Seen{

@@ -130,6 +130,7 @@ func TestOlderDatabaseAtTheTargetsLocationIsPreserved_Slow(t *testing.T) {
 	r := newRigAfterCutover(t, "goal-file-v1")
 	r.appendCommits(authority.KindSQLite, "lite", 2)
 	r.moveToJournalAsLoopXDoes()
+	r.requireJournalSelected()
 	database := r.flow.Place.Database()
 	older := r.readText(database)
 	r.appendCommits(authority.KindFile, "file", 3)
@@ -168,7 +169,6 @@ func (r *rig) moveToJournalAsLoopXDoes() {
 	require.NoError(r.T, err)
 	selection := fence.Selection{Provider: authority.KindFile, GoalID: goal, StoreIdentity: journal.Identity}
 	require.NoError(r.T, fence.Select(r.flow.Place, selection))
-	r.requireJournalSelected()
 }
 
 func TestJournalOutsideTheRuntimeRootServesOnlyAsACopy_Slow(t *testing.T) {

@@ -141,6 +141,9 @@ func (p Position) Refusal(r Request) error {
 		return p.refuseOutdatedStore(r)
 	case p.conflict == ownedByOtherRoot && r.To.Tenant == "": // a plan whose target is PostgreSQL reports this as a hold
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "%s", p.Means())
+	case p.beginsBehindOldFence(r):
+		return hold.Refuse(hold.KindUnproved, "authority_closed", "%s", p.Means()).
+			WithRemedy("run `resume` before the move")
 	case r.Command != CommandFreeze && r.Command != CommandCutover && r.Command != CommandRollback, p.hasNoAuthority():
 		return nil
 	case p.seenDamaged:

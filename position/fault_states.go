@@ -49,7 +49,7 @@ func statesOfManifestProblems() []Row {
 			applies:   func(p Position) bool { return p.Leads == EndOther && p.inProgress() },
 			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandAbort, p.A.Kind)} }},
 		{ID: "manifest_before_rollback", Name: "record from before a rollback, A live again",
-			Means:     "an older manifest was restored: it names {target}, but the Goal is back in {source}",
+			Means:     "the manifest names {target}, but the Goal is back in {source}: LoopX moved it, or older files were put back",
 			Ways:      "`resume` closes the manifest",
 			applies:   func(p Position) bool { return p.Record == RecordBehind && p.Leads == EndA },
 			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandResume, p.A.Kind)} }},

@@ -62,16 +62,26 @@ func (p Position) selectsFormerStore() bool {
 	return p.Record == RecordGood && !p.inProgress() && p.Fence == FenceOurs && p.Leads == former
 }
 
+// beginsBehindOldFence reports whether a request would freeze a store that an earlier move has fenced. It could then
+// neither fence that store nor open it again.
+func (p Position) beginsBehindOldFence(r Request) bool {
+	rollsBack := r.Command == CommandRollback && p.Leg == LegForward && p.Leads == EndB
+	freezes := rollsBack || r.Command == CommandFreeze || r.Command == CommandCutover
+	isFenced := p.Fence == FenceOurs && p.authorityStore().lastCursor > 0 && !p.fencedByOwner()
+	return freezes && isFenced && !p.inProgress() && p.transfer == ""
+}
+
 // refuseOutdatedStore keeps the hold target_in_the_way for a move to the location of the store with later work.
 func (p Position) refuseOutdatedStore(r Request) error {
-	refusal := hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.outdated.Cause)
+	refusal := hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.outdated.Cause).
+		WithRemedy("stop the agents, and let `adopt` compare the stores")
 	if r.To.Kind != "" && r.To.Kind == p.outdated.Kind && !r.To.Elsewhere() && p.seemsWritable() {
 		refusal.Reason = "target_in_the_way"
 		refusal.Holds = []hold.Hold{{
 			Code:   refusal.Reason,
 			Record: p.outdated.Where,
 			Detail: p.outdated.Cause,
-			Remedy: "run adopt, which compares the two stores",
+			Remedy: refusal.Remedy,
 		}}
 	}
 	return refusal

@@ -33,7 +33,8 @@ func ListLocalStores(g *side.Goal, m *manifest.Manifest) []side.Ref {
 		side.Beside(g, manifest.Binding{Kind: authority.KindSQLite}),
 	}
 	if mayPredateRollback(m) {
-		refs = append(refs, locateQuarantinedTarget(g, m))
+		target, _ := g.Store(m, side.Target).Ref(side.Quarantine, side.AccessUntouched) // it has no path in a server
+		refs = append(refs, target)
 	}
 	return slices.DeleteFunc(refs, func(ref side.Ref) bool { return !pathname.Exists(ref.Path) })
 }
@@ -103,7 +104,7 @@ func (c Copy) countWorkMissingFrom(base Copy) int {
 	return len(slices.DeleteFunc(c.WorkAfter(shared), func(id string) bool { return inBase[id] }))
 }
 
-// hasLastCommitOf reports whether base has the last operation and the head of another store, at the same cursor.
+// hasLastCommitOf reports whether base has the last commit of another store, and so its work.
 // LoopX's own migration leaves such a store behind, and status must not read all of it each time.
 func hasLastCommitOf(ctx context.Context, g *side.Goal, base, other side.Ref) (has bool) {
 	now, err := g.Stores.Glance(ctx, other)

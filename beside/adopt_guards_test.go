@@ -1,0 +1,153 @@
+package beside_test
+
+import (
+	"database/sql"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/beside"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+)
+
+func TestAdoptAllStopsAtAGoalThatCannotBePreviewed(t *testing.T) {
+	t.Parallel()
+	goals := map[string]goal{"restored": restoredJournal(t), "lost": journalGoal(t)}
+	goals["lost"].interruptAdoption()
+	require.NoError(t, os.Remove(goals["lost"].Flow.Place.Journal()))
+	open := func(id string) (*cutover.Flow, error) { return goals[id].Flow, nil }
+
+	_, err := beside.AdoptAll(t.Context(), []string{"restored", "lost"}, open, adopt)
+
+	assert.ErrorContains(t, err, "Goal lost")
+}
+
+func TestAdoptUnfreezesMarkdownFilesWithoutAManifest(t *testing.T) {
+	t.Parallel()
+	g := markdownGoal(t)
+	freeze := fromMarkdown
+	freeze.Command = cutover.CommandFreeze
+	freeze.MaxStall = 0
+	g.run(freeze)
+	require.NoError(t, os.RemoveAll(g.Flow.Folder.Dir()))
+	require.NoError(t, os.Remove(g.Flow.Place.WriterFence()))
+	g.interruptAdoption()
+
+	g.runAccepted(adopt)
+
+	assert.Equal(t, authority.KindLegacy, g.status().Verdict.Kind)
+}
+
+func TestDatabaseThatIsInUseIsNotMoved_Slow(t *testing.T) {
+	t.Parallel()
+	g := journalGoal(t)
+	g.run(moveTo(migrate.SQLite))
+	reader, err := sql.Open("sqlite", g.Flow.Place.Database())
+	require.NoError(t, err)
+	defer reader.Close()
+	require.NoError(t, reader.QueryRowContext(t.Context(), "SELECT count(*) FROM commits").Scan(new(int)))
+
+	err = reconcile.Move(t.Context(), g.Flow.Goal(), g.local(migrate.SQLite), filepath.Join(t.TempDir(), "aside"))
+
+	require.Error(t, err)
+	assert.FileExists(t, g.Flow.Place.Database())
+}
+
+func TestRebuildKeepsTheDamagedDatabaseThatHasALog(t *testing.T) {
+	t.Parallel()
+	g := journalGoal(t)
+	g.run(moveTo(migrate.SQLite))
+	g.damage(g.local(migrate.SQLite), 2)
+	repair := g.planRepair(g.local(migrate.SQLite))
+	g.write(g.Flow.Place.Database()+"-wal", nil)
+	kept := g.Flow.Folder.Quarantine("adopt-1")
+
+	require.NoError(t, repair.Rebuild(t.Context(), repair.Home(g.manifest()), kept))
+
+	assert.NoFileExists(t, g.Flow.Place.Database()+"-wal", "the old log would be applied to the new database")
+	assert.FileExists(t, filepath.Join(kept, filepath.Base(g.Flow.Place.Database())))
+	revived, err := reconcile.LastKeptByAdoption(t.Context(), g.Flow.Goal())
+	require.NoError(t, err)
+	assert.Empty(t, revived, "a damaged store was offered as the last copy")
+}
+
+func TestRepairCountsTheCommitsOfACopyThatDivergedBeforeItsDamage(t *testing.T) {
+	t.Parallel()
+	g, other := journalGoal(t), journalGoal(t)
+	g.commit("fifth", "sixth", "seventh")
+	g.run(moveTo(migrate.SQLite))
+	other.commit("other-5", "other-6", "other-7")
+	other.damage(other.local(migrate.File), 7)
+
+	assert.EqualValues(t, 3, g.planRepair(other.local(migrate.File)).Missing)
+}
+
+func TestMarkdownFilesKeepTheTodosOfALostStore(t *testing.T) {
+	t.Parallel()
+	g := markdownGoal(t)
+	g.run(fromMarkdown, migrate.Request{Command: cutover.CommandProject})
+	shown := g.read(g.Flow.Registration.StateFile)
+
+	saved, err := reconcile.KeepStateFile(g.Flow.Goal(), "lost", authority.KindLegacy, 0)
+
+	require.NoError(t, err)
+	assert.Equal(t, shown, g.read(filepath.Join(g.Flow.Place.Root(), saved)))
+	assert.Zero(t, reconcile.ShownCursor(g.read(g.Flow.Registration.StateFile)), "the file still shows the store")
+}
+
+func TestHostLeavesAServerOnlyAfterTheGoalHas_Slow(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	owner := s.owner()
+	other := s.joined()
+	other.requirePreviewRefused(adopt, "led_elsewhere", "owned by")
+	owner.run(moveTo(migrate.SQLite))
+
+	_, err := reconcile.CheckServerReplaced(t.Context(), other.Flow.Goal(), s.ref())
+	require.NoError(t, err, "a closed server may be left")
+	other.runAccepted(adopt)
+
+	assert.NoFileExists(t, other.Flow.Place.Selector())
+	assert.FileExists(t, other.Flow.Place.WriterFence(), "the Markdown files take writes")
+}
+
+func TestOwnerIsNotDetachedFromItsOwnGoal_Slow(t *testing.T) {
+	t.Parallel()
+	detach := adopt
+	detach.Detach = true
+
+	newServer(t).owner().requirePreviewRefused(detach, "nothing_to_adopt", "")
+}
+
+func TestStandbyIsNeitherAdoptedNorLeft_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	primary := pgtest.Own(t)
+	db := primary.Database(t)
+	install := pgstore.InstallOptions{Identity: pgstore.NewIdentity()}
+	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: db.DSN(pgtest.Admin)}, install)
+	require.NoError(t, err)
+	s := server{t, primary.URL(db.Name, pgtest.Admin), db}
+	registry := s.owner().Found.Registry
+	s.url = primary.Standby(t).URL(db.Name, pgtest.Admin)
+	primary.WaitForNobody(t)
+	g := openGoal(t, migrate.Options{Registry: registry, Postgres: s.url, Tenant: "shop"})
+	returned := reconcile.GivenUpServer{Owned: true, Now: authority.Glance{Standby: true}}
+
+	_, adopting := g.Preview(t.Context(), adopt)
+	_, leaving := reconcile.CheckServerReplaced(t.Context(), g.Flow.Goal(), s.ref())
+
+	assert.ErrorIs(t, adopting, diagnosis.ErrStandby)
+	assert.ErrorIs(t, leaving, diagnosis.ErrStandby)
+	assert.ErrorIs(t, returned.CheckCanContinue(nil, g.status().Observation, ""), diagnosis.ErrStandby)
+}
