@@ -32,32 +32,46 @@ func (r *rig) adoptWithHolds(want string) {
 	require.NoError(r.T, err)
 }
 
-// newRigWithLeftoverJournal is a Goal in SQLite as LoopX's own migration leaves it: beside its source, without records.
-func newRigWithLeftoverJournal(t *testing.T) *rig {
-	t.Helper()
-	r := newTinyRig(t)
+// moveToSQLiteAsLoopXDoes leaves the journal behind, and no migration folder.
+func (r *rig) moveToSQLiteAsLoopXDoes() {
+	r.Helper()
 	restoreJournal := r.backUpFile(r.flow.Place.Journal())
 	r.cutoverAndRequireSQLite()
 	restoreJournal()
-	require.NoError(t, os.RemoveAll(r.flow.Folder.Dir()))
+	require.NoError(r.T, os.RemoveAll(r.flow.Folder.Dir()))
+}
+
+func newRigWithLeftoverJournal(t *testing.T) *rig {
+	t.Helper()
+	r := newTinyRig(t)
+	r.moveToSQLiteAsLoopXDoes()
 	return r
 }
 
 func TestLeftoverPrefixRaisesNoAlarmAndIsNotReadInFull(t *testing.T) {
 	t.Parallel()
-	r := newRigWithLeftoverJournal(t)
-	r.appendCommits(authority.KindSQLite, "later", 2)
-	opened := 0
-	r.beforeEachOpen(func(ref side.Ref) error {
-		if ref.Kind == authority.KindFile {
-			opened++
-		}
-		return nil
-	})
+	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
+		r := newRig(t, name)
+		r.moveToSQLiteAsLoopXDoes()
+		r.appendCommits(authority.KindSQLite, "later", 2)
+		r.beforeEachOpen(func(ref side.Ref) error {
+			assert.NotEqual(t, authority.KindFile, ref.Kind, "%s was opened", name)
+			return nil
+		})
 
-	require.NoError(t, r.readHealth().Err())
+		require.NoError(t, r.readHealth().Err())
+	}
+}
 
-	assert.Equal(t, 1, opened, "the journal was opened for more than its head")
+func TestRetryOfTheLastOperationDoesNotHideEarlierOnes(t *testing.T) {
+	t.Parallel()
+	r := newTinyRigAfterCutover(t)
+	r.moveToJournalAsLoopXDoes()
+	r.appendCommits(authority.KindSQLite, "earlier", 1)
+	r.appendCommits(authority.KindSQLite, "retried", 1)
+	r.appendCommits(authority.KindFile, "retried", 1)
+
+	r.requireState("store_outdated")
 }
 
 func TestUnrelatedStoreRaisesNoAlarm(t *testing.T) {

@@ -54,9 +54,9 @@ func PositionsTable() []Row { return slices.Clone(stateTable()) }
 
 var stateTable = sync.OnceValue(func() []Row {
 	rows := slices.Concat(statesOfRestoreOrHandOver(), statesOfOwnershipProblems(), statesOfOutdatedStore(),
-		statesOfMissingCommitsOrUnowned(), statesOfManifestProblems(), statesOfUnexplainedFence(), statesOfDamagedStore(),
-		statesOfLiveGoal(), statesOfLostAuthority(), statesBeforePromotion(), statesOfUnfinishedPromotion(),
-		statesOfUnfinishedRollback(), statesOfOtherwiseBlockedGoal())
+		statesOfMissingCommitsOrUnowned(), statesOfManifestProblems(), statesOfUnexplainedFence(),
+		statesOfDamagedStore(), statesOfLiveGoal(), statesOfLostAuthority(), statesBeforePromotion(),
+		statesOfUnfinishedPromotion(), statesOfUnfinishedRollback(), statesOfOtherwiseBlockedGoal())
 	for i, row := range rows {
 		rows[i].template, rows[i].Means = row.Means, Position{}.fillStateDescription(row.Means)
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Outdated says why the store that [Position.Continues] names must not be used. It is zero if nothing speaks against it.
+// Outdated says why the store that [Position.Continues] names must not be used. It is zero if it may be.
 type Outdated struct {
 	Cause string
 	// Kind and Where name the store with later work, if that is a file at its default location.

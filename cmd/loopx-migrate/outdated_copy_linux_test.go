@@ -47,7 +47,8 @@ func TestOldCopyOfARootIsNotAdvisedOnceItIsBehind(t *testing.T) {
 	status := user.Shell("loopx-migrate status").Want(t, 6, mount, "ends at cursor 1, while the state file shows 2")
 	assert.NotContains(t, status.Unwrapped(), useCopy)
 	user.Expect("loopx-migrate export --to backup:../next.tar.gz --yes", 3, mount)
-	user.Expect("mkdir ~/disk && loopx-migrate restore ../night.tar.gz --yes && loopx-migrate status", 0, "LIVE on SQLite")
+	user.Sh("mkdir ~/disk && loopx-migrate restore ../night.tar.gz --yes")
+	user.Expect("loopx-migrate status", 0, "LIVE on SQLite")
 }
 
 func TestStoreThatWasHandedOverIsNotAdvised(t *testing.T) {

@@ -153,7 +153,7 @@ func (e *env) followAdoptedDatabase(ctx context.Context, g globals, a *answer.An
 		return
 	}
 	undecided := selectFlowsWithMoreToAdopt(ctx, flows)
-	flows = slices.DeleteFunc(slices.Clone(flows), func(flow *cutover.Flow) bool { return slices.Contains(undecided, flow) })
+	flows = slices.DeleteFunc(slices.Clone(flows), func(f *cutover.Flow) bool { return slices.Contains(undecided, f) })
 	change, err := planAddressChange(ctx, flows, g.postgres)
 	change = e.keepHookForOtherGoals(g, dropAnsweringAddresses(change))
 	if err == nil {
@@ -169,7 +169,8 @@ func (e *env) followAdoptedDatabase(ctx context.Context, g globals, a *answer.An
 			reconcile.AdviseRecordingAddress(pgurl.Conceal(g.postgres))
 		notes = []cutover.Note{{Label: screen.WarningLabel, Text: text}}
 	case change.Hook != "":
-		notes = append(e.tryHookLogin(ctx, change.Hook).notes(), cutover.Note{Label: "Hook", Text: "now at " + change.Hook})
+		notes = e.tryHookLogin(ctx, change.Hook).notes()
+		notes = append(notes, cutover.Note{Label: "Hook", Text: "now at " + change.Hook})
 	case notes == nil:
 		notes = []cutover.Note{{Label: "Hook", Text: "it stays at " + hook.Server("")}}
 	}

@@ -244,6 +244,8 @@ func TestOneLineAfterARotatedIdentity_Slow(t *testing.T) {
 // unmet are the rows of the table that no walk with printed lines alone has begun at, and where they
 // are tested instead.
 var unmet = map[string]string{
+	"another store has later work":                "TestOldFilesPutBackLoseNoCommit_Slow",
+	"selector lost, new store away":               "TestUnreachableServerThatMayHaveBeenSelectedNeedsAHold_Slow",
 	"proved, not rehearsed":                       "promote says it and not status: TestPositionsOfAServer_Slow",
 	"B published, a step died while being undone": "an abort that is killed leads there: TestMendsBrokenAtEveryEffect",
 	"way back: a step died while being undone":    "an abort that is killed leads there: TestMendsBrokenAtEveryEffect",

@@ -128,7 +128,7 @@ func (c AddressChange) KeepHookForOthers(goalsOfHost []*side.Goal, hook plain.Us
 	}
 	for _, g := range goalsOfHost {
 		r, found := readRecord(g)
-		moves := slices.ContainsFunc(c.Goals, func(one GoalAddress) bool { return one.Goal.Folder.Dir() == g.Folder.Dir() })
+		moves := slices.ContainsFunc(c.Goals, func(a GoalAddress) bool { return a.Goal.Folder.Dir() == g.Folder.Dir() })
 		if found && r.isLive && !moves && pgurl.SameAddress(r.url, hook.Server("")) {
 			c.KeepHook = append(c.KeepHook, g.Place.GoalID())
 		}

@@ -181,7 +181,8 @@ func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 		counts bool
 	}{
 		{side.Source, side.Retired, true},
-		{side.Target, side.Quarantine, m.Rollback != nil || mayPredateRollback(m)}, // an aborted target may have failed verification
+		// An aborted target may have failed verification.
+		{side.Target, side.Quarantine, m.Rollback != nil || mayPredateRollback(m)},
 		{side.Target, side.Staged, !m.Target.Elsewhere},
 		{side.Source, side.Staged, !Traits(g, m.Source.Kind).Files},
 	} {

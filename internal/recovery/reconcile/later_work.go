@@ -3,9 +3,10 @@ package reconcile
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"slices"
-	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
@@ -104,53 +105,46 @@ func (c Copy) countWorkMissingFrom(base Copy) int {
 	return len(slices.DeleteFunc(c.WorkAfter(shared), func(id string) bool { return inBase[id] }))
 }
 
-// hasLastCommitOf reports whether base has the last commit of another store, and so its work.
-// LoopX's own migration leaves such a store behind, and status must not read all of it each time.
-func hasLastCommitOf(ctx context.Context, g *side.Goal, base, other side.Ref) (has bool) {
+// hasLastCommitOf reports whether base has another store's last operation, at the same cursor and with the same events.
+// LoopX's own migration leaves such a store behind, and status must not read all of it each time. A wrong "no" only
+// costs a full comparison.
+func hasLastCommitOf(ctx context.Context, g *side.Goal, base, other side.Ref) bool {
 	now, err := g.Stores.Glance(ctx, other)
 	if err != nil || now.End.Cursor == 0 {
 		return false
 	}
-	other.Proved = now.End.Cursor
-	if base.Kind == authority.KindFile && other.Kind != base.Kind { // reading one row would verify the whole journal
-		last, found := readCommit(ctx, g, other, now.End.Cursor)
-		return found && journalHasOperation(base, last.OperationID)
+	first, second := base, other
+	if first.Kind == authority.KindFile { // reading one row would verify the whole journal
+		first, second = second, first
 	}
-	inBase, found := readCommit(ctx, g, base, now.End.Cursor)
-	if !found {
+	row, err := readStartOfRow(ctx, g, first, now.End.Cursor)
+	if err != nil {
 		return false
 	}
-	if other.Kind == authority.KindFile {
-		return bytes.Equal(peekAtHead(ctx, g, other), inBase.Projection) && journalHasOperation(other, inBase.OperationID)
+	if second.Kind == authority.KindFile {
+		found, err := system.FileContains(second.Path, row)
+		return err == nil && found
 	}
-	last, found := readCommit(ctx, g, other, now.End.Cursor)
-	return found && last.OperationID == inBase.OperationID && bytes.Equal(last.Projection, inBase.Projection)
+	counterpart, err := readStartOfRow(ctx, g, second, now.End.Cursor)
+	return err == nil && bytes.Equal(row, counterpart)
 }
 
-func readCommit(ctx context.Context, g *side.Goal, ref side.Ref, at authority.Cursor) (authority.Transaction, bool) {
-	page, err := side.Ask(ctx, g.Stores, ref, func(store side.History, ctx context.Context) (authority.Page, error) {
-		return store.Scan(ctx, at-1, 1)
-	})
-	if err != nil || len(page.Transactions) == 0 {
-		return authority.Transaction{}, false
-	}
-	return page.Transactions[0], true
-}
-
-func peekAtHead(ctx context.Context, g *side.Goal, journal side.Ref) (head authority.Canonical) {
-	_ = g.With(ctx, journal, func(store side.History) (err error) { // the caller then compares in full
-		if peeker, able := store.(capability.Peeker); able {
-			_, head, err = peeker.Peek(ctx)
+// readStartOfRow returns a commit's cursor, events and operation id, as both formats of a journal spell them.
+func readStartOfRow(ctx context.Context, g *side.Goal, ref side.Ref, at authority.Cursor) ([]byte, error) {
+	var t authority.Transaction
+	err := g.With(ctx, ref, func(store side.History) (err error) {
+		if reader, able := store.(capability.UnverifiedReader); able { // it need not rebuild the state
+			t, err = reader.ReadUnverified(ctx, at)
+			return err
 		}
+		page, err := store.Scan(ctx, at-1, 1)
+		if len(page.Transactions) == 0 {
+			return errors.Join(err, authority.ErrMissing)
+		}
+		t = page.Transactions[0]
 		return err
 	})
-	return head
-}
-
-// journalHasOperation may miss an id with unusual escapes, which only costs a full comparison.
-func journalHasOperation(journal side.Ref, id string) bool {
-	found, _ := system.FileContains(journal.Path, []byte(strconv.Quote(id)))
-	return found
+	return fmt.Appendf(nil, `{"cursor":"%s","events":%s,"operation_id":%q`, at, t.Events, t.OperationID), err
 }
 
 // wasLeftByAdoption reports whether an adoption has preferred another kind of store since a file was last written. Up

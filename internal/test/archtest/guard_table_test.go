@@ -33,8 +33,10 @@ var guards = []struct{ guard, reason, functions string }{
 		"transfer.freezeSelector transfer.installStore transfer.publishSelector transfer.quarantineServerRows"},
 	{"transfer.canUndo", "the restored store has taken no commit", "transfer.undo transfer.undoStore"},
 	{"transfer.planAbort", "a finished hand-over is taken back only under a hold", "transfer.unfreezeGoal"},
-	{"sharing.checkLocalGoalReplaceable", "the host has no unshared work", "sharing.selectService sharing.switchToService"},
+	{"sharing.checkLocalGoalReplaceable", "the host has no unshared work",
+		"sharing.selectService sharing.switchToService"},
 	{"sharing.planLeave", "the commits stay with the serving host", "sharing.leave"},
 
-	{"", "they work on scratch copies", "check.copyHead rehearsal.copyRows rehearsal.openCandidate soak.verifyAndUnfence"},
+	{"", "they work on scratch copies",
+		"check.copyHead rehearsal.copyRows rehearsal.openCandidate soak.verifyAndUnfence"},
 }
