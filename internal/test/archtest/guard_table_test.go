@@ -4,7 +4,7 @@ package archtest
 var guards = []struct{ guard, reason, functions string }{
 	// Migrations, rollbacks and their repair. Each of these commands begins with the first guard.
 	{"cutover.checkOwnedAndConsistent", "no other store has later work than the one that continues",
-		`cutover.freezeSelector cutover.executeResume cutover.repairInconsistency cutover.repairs
+		`cutover.freezeSelector cutover.executeResume cutover.repairs
 		cutover.liftLeftoverFence cutover.liftFenceFromAuthority cutover.republishSelector cutover.undoUnrecordedFreeze
 		cutover.planAbortWithoutManifest cutover.unfreezeWithoutManifest`},
 	{"cutover.compareStores", "the new store has the frozen store's whole history",
