@@ -47,7 +47,7 @@ func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 	a := &answer.Answer{Status: answer.Done, Headline: found.describeFreeableSpaceOf(flow.Place.GoalID())}
 	a.Sentence = a.Headline + " Nothing was changed."
 	if s := e.asSubcommand; s != nil && s.set == nil && len(found.free)+len(found.rollback) > 0 && slices.Contains(s.parent.words, "--yes") {
-		a.Headline = "Nothing was freed, because --yes needs --free NAME or --all. " + a.Headline
+		a.Headline = "Nothing was freed: --yes needs --free NAME or --all. " + a.Headline
 		a.Sentence = a.Headline
 	}
 	a.Fact("leftovers", append([]beside.Leftover{}, all...))
