@@ -2,6 +2,7 @@ package beside_test
 
 import (
 	"database/sql"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
@@ -13,10 +14,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
@@ -150,4 +154,155 @@ func TestStandbyIsNeitherAdoptedNorLeft_Slow(t *testing.T) {
 	assert.ErrorIs(t, adopting, diagnosis.ErrStandby)
 	assert.ErrorIs(t, leaving, diagnosis.ErrStandby)
 	assert.ErrorIs(t, returned.CheckCanContinue(nil, g.status().Observation, ""), diagnosis.ErrStandby)
+}
+
+func (s server) glance(g goal) authority.Glance {
+	g.Helper()
+	now, err := g.Flow.Stores.Glance(g.Context(), s.ref())
+	require.NoError(g, err)
+	return now
+}
+
+func TestNonOwnerRecoversItsLocalStoreAndLeavesTheServerAlone_Slow(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	owner := s.owner()
+	owner.run(moveTo(migrate.SQLite))
+	g := s.copyRuntimeRoot(owner)
+	g.runAccepted(migrate.Request{Command: cutover.CommandAdopt, Detach: true})
+	g.interruptAdoption()
+	before := s.glance(g)
+
+	g.runAccepted(adopt)
+
+	after := s.glance(g)
+	assert.Equal(t, before.Lead, after.Lead, "the owner has changed")
+	assert.Equal(t, before.Fence, after.Fence, "the fence has changed")
+	assert.Equal(t, before.End, after.End, "the rows were moved")
+	assert.Equal(t, migrate.SQLite, g.status().Verdict.Kind)
+}
+
+func (g goal) recordAdoption(facts map[string]string) {
+	g.Helper()
+	outcomes, err := g.Flow.Folder.Outcomes()
+	require.NoError(g, err)
+	require.NotEmpty(g, outcomes)
+	outcome := outcomes[0]
+	outcome.Command = cutover.CommandAdopt
+	outcome.Facts = facts
+	require.NoError(g, g.Flow.Folder.StoreOutcome(manifest.Command{OperationID: g.TempDir()}, outcome))
+}
+
+// Release 0.8.0 recorded the fence of a copy that was given up, but not its head.
+func TestFenceWithoutAHeadGivesUpOnlyItsQuarantinedRows(t *testing.T) {
+	t.Parallel()
+	g := journalGoal(t)
+	g.run(moveTo(migrate.SQLite))
+	g.recordAdoption(map[string]string{reconcile.FactGivenUpFence: "old"})
+	g.recordAdoption(map[string]string{reconcile.FactGivenUpFence: "new", reconcile.FactGivenUpCopies: "[]"})
+	isGivenUp := func(fenceID string, cursor authority.Cursor) bool {
+		now := authority.Glance{Fence: fenceID, End: authority.Applied{Cursor: cursor}}
+		return reconcile.IsServerCopyGivenUp(g.Flow.Goal(), now)
+	}
+
+	assert.True(t, isGivenUp("old", 0))
+	assert.False(t, isGivenUp("old", 4), "rows that have left the quarantine")
+	assert.False(t, isGivenUp("other", 0), "rows under another fence")
+	assert.False(t, isGivenUp("new", 0), "rows that the list of copies leaves out")
+}
+
+func TestDamagedServerWithoutALocalCopyIsRebuiltInSQLite_Slow(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	g := s.owner()
+	g.commitTo(s.ref(), "kept", "", "")
+	g.commitTo(s.ref(), "damaged", "", "")
+	s.db.Exec(t, "UPDATE loopx_control_plane.authority_commits SET operation_id = 'edited' WHERE cursor = 3")
+	damaged, err := reconcile.Examine(t.Context(), g.Flow.Goal(), s.ref())
+	require.NoError(t, err)
+	repair, err := reconcile.Plan(t.Context(), g.Flow.Goal(), reconcile.Copy{}, []reconcile.Copy{damaged})
+	require.NoError(t, err)
+
+	require.NoError(t, repair.Rebuild(t.Context(), repair.Home(g.manifest()), g.Flow.Folder.Quarantine("adopt-1")))
+
+	rebuilt, err := reconcile.Read(t.Context(), g.Flow.Goal(), g.local(migrate.SQLite))
+	require.NoError(t, err)
+	assert.Equal(t, []string{"kept"}, rebuilt.WorkAfter(1))
+}
+
+func TestRebuildStopsIfTheSoundCopyIsDamagedAfterThePlan(t *testing.T) {
+	t.Parallel()
+	g := journalGoal(t)
+	g.run(moveTo(migrate.SQLite))
+	g.damage(g.local(migrate.SQLite), 2)
+	repair := g.planRepair(g.local(migrate.SQLite))
+	g.damage(g.retired(), 2)
+	home := g.Flow.Goal().Ref(migrate.File, side.AccessWrite)
+	home.Identity = g.manifest().Source.Identity
+	home.Format = authority.FormatFileV0
+
+	err := repair.Rebuild(t.Context(), home, g.Flow.Folder.Quarantine("adopt-1"))
+
+	require.ErrorContains(t, err, "provider_protocol_violation at cursor 2")
+	assert.NoFileExists(t, home.Path)
+}
+
+// Only the previous manifest leads to the store that its migration retired.
+func TestCopiesAreNotComparedWithoutThePreviousManifest(t *testing.T) {
+	t.Parallel()
+	g := journalGoal(t)
+	freeze := migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.File}}
+	g.run(moveTo(migrate.SQLite), freeze)
+	observed := g.status().Observation
+	previous := g.file("closed/*.json")
+	g.write(previous, []byte("{"))
+
+	_, err := reconcile.Local(t.Context(), g.Flow.Goal(), g.manifest(), observed)
+
+	assert.ErrorContains(t, err, filepath.Base(previous))
+}
+
+func TestMarkdownFilesAreNotComparedWithoutTheirArchive(t *testing.T) {
+	t.Parallel()
+	g := markdownGoal(t)
+	g.run(fromMarkdown, toMarkdown)
+	observed := g.status().Observation
+	require.NoError(t, os.Remove(filepath.Join(g.Flow.Place.Root(), g.manifest().Rollback.Archive.Where)))
+
+	_, err := reconcile.Local(t.Context(), g.Flow.Goal(), g.manifest(), observed)
+
+	assert.ErrorIs(t, err, fs.ErrNotExist)
+}
+
+func TestUnreadServerIsNotGivenUpWithoutAHoldForALoss(t *testing.T) {
+	t.Parallel()
+	former := reconcile.FormerServer{Tenant: "shop"}
+	former.Cursor = 3
+	unread := reconcile.UnreadServers{Servers: []reconcile.FormerServer{former}}
+
+	givenUp, notes := unread.NameInHolds([]hold.Hold{{Code: hold.Outdated}}, nil)
+
+	assert.Empty(t, givenUp)
+	require.Len(t, notes, 1)
+	assert.Contains(t, notes[0], "to compare it, give that server's URL")
+}
+
+func TestNonOwnerMustAcceptTheLossOfCommitsThatItSaw_Slow(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	before := s.glance(s.owner())
+	g := s.joined()
+	require.NoError(t, g.Flow.Folder.Forget(manifest.Seen{Identity: before.Identity, Cursor: 3}))
+
+	g.requirePreviewRefused(adopt, hold.CommitsMissing, "2 commit(s) up to cursor 3")
+	g.runAccepted(adopt)
+
+	assert.Equal(t, before.Lead, s.glance(g).Lead, "the owner has changed")
+}
+
+func TestCommitsThatARollbackCopiedAreKnownToHaveExisted(t *testing.T) {
+	t.Parallel()
+	m := &manifest.Manifest{Rollback: &manifest.Rollback{RolledBackFrom: manifest.Binding{Cursor: 9}}}
+
+	assert.EqualValues(t, 9, reconcile.LastKnownCursor(markdownGoal(t).Flow.Goal(), m, m.Target))
 }
