@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
@@ -204,7 +205,8 @@ func (a *adoption) checkOriginalIsGone(ctx context.Context) error {
 func (a *adoption) nothingToAdoptError(ctx context.Context) error {
 	if shown, err := a.flow.Display(ctx); err == nil && shown != nil && len(shown.Remarks) > 0 && shown.Remarks[0].Code == hold.CommitsMissing {
 		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "%s. This host knows no such copy", shown.Remarks[0].Detail).
-			WithRemedy("to go on without one, run `loopx-migrate project --confirm`")
+			WithRemedy("to go on without one, run " +
+				screen.GoalCommand(ctx, a.flow.Place.GoalID(), "project --confirm"))
 	}
 	if a.serverState.Identity == "" && !a.req.Detach {
 		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "this runtime root shows no sign of a restore. PostgreSQL was not checked").
