@@ -38,7 +38,7 @@ func importAndAdd(t *testing.T, files Files, todos ...record) authority.Canonica
 	require.NoError(t, err)
 	h := head.Of(imported)
 	for _, todo := range todos {
-		h.Todos.Put(todo["todo_id"].(string), fixture.Canonical(map[string]any(todo)))
+		h.Todos.Put(todo["todo_id"].(string), fixture.Canonical(todo))
 	}
 	return h.Spell()
 }
