@@ -18,7 +18,7 @@
 #   make test-windows  the Windows build under Wine (CI: test-windows-short)
 #   make test-arm64    the linux/arm64 demo under qemu-user
 #   make test-install  install from an archive and with go install, and run the demos
-#   make pg-matrix     the PostgreSQL tests against servers 15 to 18 from conda-forge
+#   make pg-matrix     the PostgreSQL tests against servers 14 to 18 from conda-forge
 #   make fuzz          every fuzz target for FUZZTIME each (default 5m)
 #   make bench         the benchmarks that match BENCH; see docs/performance.md
 #   make dist          release archives for SYSTEMS (default all) in dist/
@@ -220,7 +220,7 @@ walks:
 
 # Version 15 is also what Debian 12 has and what all other targets use. conda-forge has the
 # programs of each; scripts/pg-install.sh puts them into PG_FOLDER, .pg when unset.
-PG_VERSIONS ?= 15 16 17 18
+PG_VERSIONS ?= 14 15 16 17 18
 pg-matrix:
 	@for version in $(PG_VERSIONS); do \
 		programs=$$(scripts/pg-install.sh $$version) || exit $$?; \

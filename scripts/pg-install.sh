@@ -7,12 +7,13 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 case "${1:-}" in
+14) release=14.23 ;;
 15) release=15.18 ;;
 16) release=16.14 ;;
 17) release=17.10 ;;
 18) release=18.6 ;;
 *)
-    echo 'usage: scripts/pg-install.sh 15|16|17|18' >&2
+    echo 'usage: scripts/pg-install.sh 14|15|16|17|18' >&2
     exit 2
     ;;
 esac

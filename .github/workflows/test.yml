@@ -45,6 +45,18 @@ jobs:
       - run: make test
         if: runner.os == 'macOS'
 
+  # It downloads the vulnerability database, so .ci/run, which needs no network, leaves it out.
+  vulnerabilities:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
+
   # The whole suite, which is written for Linux.
   suite:
     runs-on: ubuntu-24.04
