@@ -129,6 +129,11 @@ func explainRefusedInstallation(ctx context.Context, server pgstore.Server, err 
 	}
 	checks, _ := pgstore.Doctor(ctx, server, pgstore.DoctorOptions{}) // without them, the server's own refusal stands
 	at := slices.IndexFunc(checks, isFailed(capability.TableOwnersCheck))
+	isFunctionsNote := func(c pgstore.Check) bool { return c.Name == capability.FunctionOwnersCheck }
+	if i := slices.IndexFunc(checks, isFunctionsNote); at < 0 && i >= 0 {
+		refusal := hold.AsRefusal(err)
+		return hold.Refuse(refusal.Kind, refusal.Reason, "%s", checks[i].Detail).WithRemedy(checks[i].Fix)
+	}
 	if at < 0 && checks != nil { // the role can log in. The usual remedy for a missing privilege is this very command
 		return hold.AsRefusal(err).WithRemedy("have an administrator make this role the owner of the database, " +
 			"and create any role that the command names; or put the owner's role into the URL")

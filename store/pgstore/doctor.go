@@ -81,7 +81,7 @@ func (d *doctor) run(ctx context.Context, server Server) error {
 	for _, look := range []func(context.Context) error{
 		d.checkServerSettings, d.checkClock, d.checkSchema, d.checkRowSecurity, d.checkRuntimeRole,
 		d.checkFunctionsAndTriggers, d.checkIsOriginal, d.checkRequiredPrivileges, d.checkBindings, d.checkTableDefinitions,
-		d.checkFunctionsOwnTables, d.notePublications, d.nameOwnerInFixes,
+		d.checkFunctionsOwnTables, d.noteFunctionsOfOtherOwner, d.notePublications, d.nameOwnerInFixes,
 	} {
 		if err := look(ctx); err != nil {
 			return err

@@ -77,6 +77,22 @@ func (d *doctor) checkFunctionsOwnTables(ctx context.Context) error {
 	return err
 }
 
+// noteFunctionsOfOtherOwner names functions that the tables' owner cannot replace, as after a superuser has handed over
+// only the tables. They work, but the owner cannot run pg install.
+func (d *doctor) noteFunctionsOfOtherOwner(ctx context.Context) error {
+	owners, err := d.queryStrings(ctx, `SELECT DISTINCT p.proowner::regrole::text
+		FROM pg_catalog.pg_proc AS p JOIN pg_catalog.pg_class AS c ON c.relnamespace = p.pronamespace
+		WHERE p.pronamespace = to_regnamespace('loopx_control_plane') AND starts_with(p.proname::text, 'loopx_migrate_')
+			AND c.relname = 'loopx_migrate_fences' AND NOT pg_has_role(c.relowner, p.proowner, 'USAGE') ORDER BY 1`)
+	if len(owners) > 0 {
+		d.addNote(capability.FunctionOwnersCheck,
+			"run pg install as "+owners[0]+", or have that role hand the functions over as in docs/postgresql.md",
+			"the functions in loopx_control_plane belong to the role "+strings.Join(owners, ", ")+
+				", so the owner of the tables cannot replace them")
+	}
+	return err
+}
+
 // notePublications warns of logical replication: the installed triggers also fire on a subscriber, and stop it.
 func (d *doctor) notePublications(ctx context.Context) error {
 	names, err := d.queryStrings(ctx, `SELECT DISTINCT pubname::text FROM pg_catalog.pg_publication_tables

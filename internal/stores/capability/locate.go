@@ -10,6 +10,7 @@ type Locator interface {
 
 // The checks of pg doctor that have advice of their own.
 const (
-	OriginalCheck    = "original_database" // a copied database fails it
-	TableOwnersCheck = "table_owners"      // it fails if a table was given to another role
+	OriginalCheck       = "original_database" // a copied database fails it
+	FunctionOwnersCheck = "function_owners"   // a note that the functions were not handed over with the tables
+	TableOwnersCheck    = "table_owners"      // it fails if a table was given to another role
 )
