@@ -94,6 +94,7 @@ func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals
 	}
 	d.postponeLeaseWait(s)
 	preview, err := d.prepareServer(ctx, s, s.run(ctx))
+	canMoveInstead := err == nil && leavesServerForReadOnlyFiles(preview)
 	if err == nil {
 		s, preview = d.offerAbortForRollback(ctx, s, preview)
 		preview, err = d.confirmAndExecute(ctx, s, preview)
@@ -101,6 +102,9 @@ func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals
 	e.globals.Choice = s.choice
 	if err != nil {
 		ended := &answer.Answer{Goal: s.choice.GoalID, Effect: d.describeChangesMade()}
+		if refusal := hold.AsRefusal(err); canMoveInstead && refusal.Reason == "not_confirmed" {
+			ended.Follow(answer.Way{Argv: moveToSQLiteWords(), Need: "decide whether the Goal should continue in SQLite"})
+		}
 		e.addStateIfBlocked(ctx, ended)
 		return ended, err
 	}

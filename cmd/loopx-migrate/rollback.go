@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -19,7 +20,24 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover
 			return &answer.Answer{}, err
 		}
 	}
-	return e.runMigrationCommand(ctx, c, g, r)
+	a, err := e.runMigrationCommand(ctx, c, g, r)
+	if a != nil && len(a.Tables) > 0 && leavesServerForReadOnlyFiles(a) {
+		move := screen.Shell(slices.Concat(e.program, e.typedGlobals, moveToSQLiteWords()))
+		a.Tables[0].Add("Instead", "to leave PostgreSQL and keep agents working, run "+move)
+	}
+	return a, err
+}
+
+// leavesServerForReadOnlyFiles reports whether a preview is of a rollback from PostgreSQL to Markdown files, which the
+// agents' LoopX cannot write.
+func leavesServerForReadOnlyFiles(preview *answer.Answer) bool {
+	plan := planOf(preview)
+	isReadOnly := func(h hold.Hold) bool { return h.Code == loopx.LegacyReadOnly && !h.Accepted }
+	return plan.Target.Tenant != "" && slices.ContainsFunc(plan.Holds, isReadOnly)
+}
+
+func moveToSQLiteWords() []string {
+	return []string{cutover.CommandCutover, "--to", "sqlite", "--confirm"}
 }
 
 // checkMigratedSince refuses to undo a migration from before --since. A script that rolls back after a refused
