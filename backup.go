@@ -76,6 +76,9 @@ func (g *Goal) exportOrRestore(ctx context.Context, flow *cutover.Flow, r Reques
 		return Result{}, err
 	}
 	if r.Command == Export {
+		if !r.HandOver {
+			g.allowHookLogin(flow)
+		}
 		return transfer.Export(ctx, flow, r)
 	}
 	file := g.backup

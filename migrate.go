@@ -34,9 +34,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -187,6 +189,7 @@ func (g *Goal) Check(ctx context.Context) (Status, error) {
 func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.Context) (Status, error)) (Status, error) {
 	flow, release := g.flowWithConnectionPool()
 	defer release()
+	g.allowHookLogin(flow)
 	flow.Stores = store.Memoized(flow.Stores)
 	s, err := examine(flow, reconcile.WithBriefWaits(ctx))
 	if err != nil {
@@ -197,6 +200,14 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 		_ = side.Remember(ctx, flow.Goal(), newest) // status must work on a read-only disk
 	}
 	return s, nil
+}
+
+// allowHookLogin lets the flow of a reading command fall back to the hook's login, unless the caller has given a URL
+// or its own stores.
+func (g *Goal) allowHookLogin(flow *cutover.Flow) {
+	if _, isDefault := g.Flow.Stores.(store.Opener); isDefault && flow.Server == "" {
+		flow.Stores = plain.CurrentUser().WithFallback(flow.Stores, login.Read)
+	}
 }
 
 // asAPIError converts an error so that it matches *Error, keeping its cause.

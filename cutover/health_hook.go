@@ -14,18 +14,22 @@ import (
 )
 
 // findHowAgentsConnect finds out how agents connect to a Goal in PostgreSQL or on a service: through the
-// installed hook, or under "loopx-migrate exec". It returns the zero value for a local Goal. It also does so
-// if agents run as another user, because this process cannot see that user's hook.
+// installed hook, or under "loopx-migrate exec". It returns the zero value for a local Goal.
 func (x examination) findHowAgentsConnect(ctx context.Context) plain.Reach {
 	if x.f.LoopX == nil || x.seen.Authority().Tenant == "" {
 		return plain.Reach{}
 	}
-	if info, err := os.Stat(x.f.Place.Root()); err == nil {
+	return x.f.findAgentsReach(ctx)
+}
+
+// findAgentsReach returns the zero value if agents run as another user, because this process cannot see their hook.
+func (f *Flow) findAgentsReach(ctx context.Context) plain.Reach {
+	if info, err := os.Stat(f.Place.Root()); err == nil {
 		if root, known := system.Of(info); known && root.UID != os.Geteuid() {
 			return plain.Reach{}
 		}
 	}
-	return plain.FindReach(ctx, x.f.LoopX)
+	return plain.FindReach(ctx, f.LoopX)
 }
 
 // checkHook reports whether agents depend on a hook that does not work, and updates the health accordingly.
@@ -70,31 +74,40 @@ func (x examination) checkHook(freshReport *loopx.Report) (broken bool) {
 	return true
 }
 
-// checkHookCanLogIn tests the login to PostgreSQL the way the installed hook logs in. This process's own
-// connection does not show that, because the hook gets none of its passwords. The test is skipped if LoopX
-// has just been run through the hook.
-func (x examination) checkHookCanLogIn(ctx context.Context, freshReport *loopx.Report) {
+// checkHookCanLogIn tests the login to PostgreSQL the way the installed hook logs in, and reports whether that fails.
+// This process's own connection does not show that, because the hook gets none of its passwords. If LoopX has just
+// been run through the hook, its report stands, unless a refused password explains its failure.
+func (x examination) checkHookCanLogIn(ctx context.Context, freshReport *loopx.Report) (fails bool) {
 	h := &x.Health
 	ranThroughHook := freshReport != nil && freshReport.Plain
-	if !h.Shared.Reach.ByHook() || h.Joined || h.Answer != yes || ranThroughHook {
-		return
+	if !h.Shared.Reach.ByHook() || h.Joined || h.Answer != yes || ranThroughHook && freshReport.Status != loopx.Failed {
+		return false
 	}
 	host, _ := x.f.Folder.LoadHost() // status reports an unreadable host record elsewhere
 	user := plain.CurrentUser()
 	login := user.FindLoginFault(ctx, host.Postgres)
-	if login.Fault == "" {
-		return
+	if login.Fault == "" || ranThroughHook && !login.PasswordRefused {
+		return false
 	}
 	cause := "the hook cannot connect: " + login.Fault
 	need := "correct that; the hook gets none of your environment"
-	if prefix, _ := pgurl.PasswordLine(user.Server(host.Postgres)); login.PasswordRefused {
+	if url := user.Server(host.Postgres); login.PasswordRefused {
+		prefix, _ := pgurl.PasswordLine(url)
 		cause = "the hook's password is missing or wrong"
+		if role := pgurl.RoleOf(url); role != "" {
+			cause += " for the role " + role
+		}
 		need = "put the line " + prefix + "PASSWORD into ~/.pgpass (mode 0600)"
 	}
-	if h.downgradeAnswer(no, string(authority.ReasonReadUnavailable), cause) && h.err == nil {
+	code := string(authority.ReasonReadUnavailable)
+	if ranThroughHook {
+		code = loopx.CheckFailed
+	}
+	if h.downgradeAnswer(no, code, cause) && h.err == nil {
 		h.err = hold.Refuse(hold.KindUnproved, h.Reason, "%s", cause)
 	}
 	x.suggestNextStep(need, Request{Command: "status"})
+	return true
 }
 
 // checkHookUsesThisServer reports false, and adds a warning, if the hook connects to another PostgreSQL

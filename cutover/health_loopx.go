@@ -37,10 +37,9 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 			known = freshReport
 		}
 	}
-	if x.checkHook(freshReport) {
+	if x.checkHook(freshReport) || x.checkHookCanLogIn(ctx, freshReport) {
 		return
 	}
-	x.checkHookCanLogIn(ctx, freshReport)
 	if known != nil && x.Position.Live() {
 		x.applyLoopXReport(known)
 	}

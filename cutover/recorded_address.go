@@ -33,7 +33,7 @@ func (f *Flow) checkRecordedAddress(ctx context.Context, s *Status) {
 			silent = append(silent, host.Postgres)
 		}
 		adviseNewAddress(s, reconcile.FindAtKnownAddress(ctx, f.Goal(), store, silent...))
-	case askedRecorded && diagnosis.Of(s.Observation.SelectedErr) == diagnosis.WrongPassword && f.Server == "":
+	case askedRecorded && diagnosis.Of(s.Observation.SelectedErr).IsWrongPassword() && f.Server == "":
 		s.Health.warn("",
 			"if the role was renamed or dropped, run `loopx-migrate adopt --all --postgres URL --confirm` with another")
 	case found.Gone():

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -16,7 +17,7 @@ func (c Choice) Served(url, tenant string) (string, string) {
 	}
 	folder := manifest.Open(h.Place)
 	if host, err := folder.LoadHost(); err == nil {
-		url = cmp.Or(url, host.Postgres)
+		url = login.Known{Given: url, Recorded: host.Postgres}.Choose(login.Write).URL
 	}
 	if s := fence.ReadSelector(h.Place).Selection; s != nil {
 		tenant = cmp.Or(tenant, s.TenantID)

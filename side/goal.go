@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -56,12 +57,12 @@ func (g *Goal) Ref(kind authority.Kind, access Access) Ref {
 
 // serverURL returns the PostgreSQL URL without a password: the one given for this command, or else
 // the one that a migration saved for this host.
-func (g *Goal) serverURL() (string, error) {
-	if g.Server != "" {
-		return g.Server, nil
+func (g *Goal) serverURL() (url string, err error) {
+	var host manifest.Host
+	if g.Server == "" {
+		host, err = g.Folder.LoadHost()
 	}
-	host, err := g.Folder.LoadHost()
-	return host.Postgres, err
+	return login.Known{Given: g.Server, Recorded: host.Postgres}.Choose(login.Write).URL, err
 }
 
 // Observe reads the writer fence, the selector and the store locations afresh, to determine which
@@ -71,6 +72,7 @@ func (g *Goal) Observe(ctx context.Context) (fence.Observation, error) {
 		ref := g.Ref(s.Provider, AccessUntouched)
 		if s.Provider == authority.KindPostgreSQL {
 			ref.Tenant = s.TenantID
+			ref.Identity = s.StoreIdentity // a fallback to another login must find this store
 			var err error
 			if ref.Server, err = g.serverURL(); err != nil {
 				return "", err

@@ -103,11 +103,12 @@ func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals)
 		if ctx, err = e.withStdio(ctx, c); err != nil {
 			return err
 		}
+		log, began := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: g.logLevel})), e.now()
+		e.stores = store.Logged(e.stores, log)
+		e.prepareLogins(c, g)
 		if g.principalName, err = e.resolvePrincipal(ctx, g); err != nil {
 			return err
 		}
-		log, began := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: g.logLevel})), e.now()
-		e.stores = store.Logged(e.stores, log)
 		log.Info("begins", "command", commandPath(c), "goal", g.GoalID)
 		a, err := e.dispatchByFlags(ctx, c, g, func(g globals) (*answer.Answer, error) { return run(ctx, c, g) })
 		log.Info("ends", "command", commandPath(c), "milliseconds", e.now().Sub(began).Milliseconds(), "error", err)

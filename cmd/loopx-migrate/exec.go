@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -131,8 +132,10 @@ func (e *env) execGatewayCommand() *cli.Command {
 				e.applyOwnerDecisions(ctx, g.RuntimeRoot, g.GoalID)
 				return done, nil
 			case plain.ConnectWord:
+				login.ActAsHook()
 				return tryLoginAndReport(ctx, g.postgres, g.tenant)
 			case "serve":
+				login.ActAsHook()
 				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // ignore errors: another release's hook files use the same protocol
 				ctx, stop := plain.User{Home: e.getenv("HOME")}.WhileSettingsLast(ctx)
 				defer stop()

@@ -115,7 +115,7 @@ func tryLoginAndReport(ctx context.Context, url, tenant string) (*answer.Answer,
 	var report plain.Login
 	var err error
 	if report.Identity, err = pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url}); err != nil {
-		report.Fault, report.PasswordRefused = diagnosis.Describe(err), diagnosis.Of(err) == diagnosis.WrongPassword
+		report.Fault, report.PasswordRefused = diagnosis.Describe(err), diagnosis.Of(err).IsWrongPassword()
 	} else if tenant != "" {
 		report.Place, report.Primary, _ = locateDatabase(ctx, url, tenant) // both stay empty after an error
 	}

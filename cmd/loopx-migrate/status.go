@@ -135,6 +135,7 @@ func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Stat
 	}
 	if e.details {
 		a.Show(seen.Details()...)
+		a.Show(e.loginsTable(g, s.Health))
 	}
 	return a, judge(s)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
@@ -61,12 +62,14 @@ func (p *Pool) endpoint(server Server) (*endpoint, error) {
 	if p.endpoints == nil {
 		p.endpoints = map[endpointKey]*endpoint{}
 	}
-	p.endpoints[key] = &endpoint{config: config, connectWait: max(server.ConnectWait, config.ConnConfig.ConnectTimeout)}
+	connectWait := max(server.ConnectWait, config.ConnConfig.ConnectTimeout)
+	p.endpoints[key] = &endpoint{dsn: server.DSN, config: config, connectWait: connectWait}
 	return p.endpoints[key], nil
 }
 
 // endpoint holds the connections to one database, and what earlier transactions observed about it.
 type endpoint struct {
+	dsn         string
 	config      *pgxpool.Config
 	connectWait time.Duration // applies separately to connecting and to the first answer
 
@@ -124,9 +127,19 @@ func awaitConnection[C any](ctx context.Context, e *endpoint, connect func(conte
 		}
 	}
 	if err = w.end(err); err != nil {
-		return conn, &connectError{err}
+		return conn, &connectError{e.explainRefusedLogin(err)}
 	}
 	return conn, nil
+}
+
+// explainRefusedLogin says which of the host's logins the server has refused.
+func (e *endpoint) explainRefusedLogin(err error) error {
+	said, is := errors.AsType[*pgconn.PgError](err)
+	if !is {
+		return err
+	}
+	cause := diagnosis.OfAnswer(said.Code, said.Message)
+	return &diagnosedError{err, login.ExplainRefusal(cause, e.dsn, e.config.ConnConfig.User)}
 }
 
 func isServerStarting(err error) bool {

@@ -79,7 +79,7 @@ func (e *connectError) Error() string { return e.err.Error() }
 func (e *connectError) Unwrap() error { return e.err }
 
 // redactError returns an error whose text contains nothing from a connection string, a password or a row.
-// This tool's own errors are returned unchanged.
+// The exception is the role of a refused login. This tool's own errors are returned unchanged.
 func redactError(err error) error {
 	if err == nil {
 		return nil

@@ -44,7 +44,7 @@ const ReachServer = "make PostgreSQL reachable: check the server, and the host a
 // The causes that other packages name or look for.
 var (
 	Standby       = Cause{"the URL names a standby of PostgreSQL, which takes no writes and may lag behind", "give the URL of the primary", ReadOnly}
-	WrongPassword = Cause{"PostgreSQL's password is missing or wrong, or the role has expired or does not exist",
+	WrongPassword = Cause{"PostgreSQL's " + passwordFault,
 		"correct the password in LOOPX_MIGRATE_POSTGRES, PGPASSWORD or ~/.pgpass", Login}
 	Starting = Cause{"PostgreSQL is starting, stopping or recovering", "wait until PostgreSQL accepts connections", Closed}
 	Empty    = Cause{"this PostgreSQL database has no LoopX tables",
@@ -59,6 +59,25 @@ var (
 		"check the network; if the server has only an IPv6 address, use the URL of the provider's pooler", NoAnswer}
 )
 
+const (
+	passwordFault   = "password is missing or wrong, or the role has expired or does not exist"
+	roleNotAdmitted = "PostgreSQL does not let this role log in"
+)
+
+// IsWrongPassword reports whether c is WrongPassword, for whichever login.
+func (c Cause) IsWrongPassword() bool { return strings.HasSuffix(c.What, passwordFault) }
+
+// ForLogin names a refused login in its cause. login is a noun phrase. Other causes are returned unchanged.
+func (c Cause) ForLogin(login string) Cause {
+	switch {
+	case c.IsWrongPassword():
+		c.What = "PostgreSQL refuses " + login + ": its " + passwordFault
+	case c.What == roleNotAdmitted, c.Condition == TLS:
+		c.What = strings.Replace(c.What, "this role", login, 1)
+	}
+	return c
+}
+
 var (
 	noDatabase         = Cause{"PostgreSQL has no such database", "check the database's name in the server's URL", NoDatabase}
 	tooManyConnections = Cause{"PostgreSQL has too many connections", "close some, raise the limit of the server or the role, or use the URL of a pooler", Busy}
@@ -70,7 +89,7 @@ var causesBySQLState = map[string]Cause{
 		"add the parameter options=-c%20default_transaction_read_only%3Doff to the URL", ReadOnly},
 	"25P03": {"PostgreSQL ended an idle transaction", "retry; if it recurs, raise idle_in_transaction_session_timeout for this role", Cancelled},
 	"25P04": {"PostgreSQL ended the transaction at its transaction_timeout", "raise transaction_timeout for this role", Cancelled},
-	"28000": {"PostgreSQL does not let this role log in", "check that the role exists, has LOGIN, and is allowed by pg_hba.conf", Login},
+	"28000": {roleNotAdmitted, "check that the role exists, has LOGIN, and is allowed by pg_hba.conf", Login},
 	"28P01": WrongPassword,
 	"3D000": noDatabase,
 	"42501": {"PostgreSQL denies this role a privilege", "as the owner of the database and its tables, run loopx-migrate pg install with " +
@@ -99,6 +118,8 @@ var causesByMessage = []struct {
 	{[]string{"no such database", `" does not exist`}, noDatabase},
 	{[]string{"tenant or user not found", "tenant/user"}, Cause{"the provider's pooler knows no such project or role",
 		"resume the project if it is paused, and compare host and role with the provider's connection string", NoDatabase}},
+	{[]string{"enoidentifier", "no tenant identifier"}, Cause{"the provider's pooler needs the project's name",
+		"give the role as ROLE.PROJECT, as in the provider's connection string", NoDatabase}},
 	{[]string{"quota", "endpoint has been disabled", "endpoint is disabled"}, Cause{"the provider has suspended the database",
 		"enable it or raise the plan's quota in the provider's console", Suspended}},
 	{[]string{"max client connections", "max clients reached", "no more connections allowed", "too many", "query_wait_timeout"}, tooManyConnections},

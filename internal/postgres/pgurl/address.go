@@ -15,6 +15,8 @@ type Address struct {
 	role     string            // the part of public that names the role, with its @
 	settings map[string]string // decoded; for a repeated name, the last value
 	secrets  map[string]string
+	// hasEmptyPassword is set if the string gives a password, but an empty one.
+	hasEmptyPassword bool
 }
 
 var (

@@ -3,6 +3,7 @@ package pgurl
 import (
 	"cmp"
 	"os"
+	"path/filepath"
 	"strings"
 )
 
@@ -30,4 +31,36 @@ func PasswordLine(text string) (prefix, secret string) {
 		secret = ""
 	}
 	return prefix, secret
+}
+
+// emptyPassword makes the driver skip PGPASSWORD and read the password file, as it does libpq.
+const emptyPassword = "&password="
+
+func (a Address) usesOnlyPasswordFile() bool {
+	return a.hasEmptyPassword && !a.HasPassword() && a.settings["passfile"] != ""
+}
+
+// WithSavedPassword returns a URL that logs in as text does in a process whose only variable is HOME: with the password
+// in its service or password file, and with none of this process's. It returns "" if text is invalid, or if this
+// process's variables would lead that password to another server or role.
+func WithSavedPassword(text, home string) string {
+	a, err := Parse(text)
+	if err != nil {
+		return ""
+	}
+	fromEnvironment := a.parametersFromEnvironment()
+	service := a.parametersFromService(fromEnvironment)
+	file := cmp.Or(a.settings["passfile"], service["passfile"], filepath.Join(home, ".pgpass"))
+	added := map[string]string{"passfile": file}
+	if fromEnvironment["port"] != "" {
+		added["port"] = "5432"
+	}
+	url := a.withParameters(added)
+	switch {
+	case !Equivalent(text, Effective(url)):
+		return ""
+	case service[password] != "": // it takes precedence over PGPASSWORD
+		return url
+	}
+	return url + emptyPassword
 }

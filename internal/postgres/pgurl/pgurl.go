@@ -45,6 +45,9 @@ func (a Address) Conceal() string {
 // Secrets in the address itself take precedence.
 func (a Address) Reveal() string {
 	text := a.public
+	if a.usesOnlyPasswordFile() {
+		return text + emptyPassword
+	}
 	for _, parameter := range []string{password, keyPassword} {
 		secret := a.secrets[parameter]
 		if stored, known := secrets.Load(a.secretKey(parameter)); known && secret == "" {
@@ -64,6 +67,13 @@ func (a Address) Reveal() string {
 
 // HasPassword reports whether the string itself holds the password of its role.
 func (a Address) HasPassword() bool { return a.secrets[password] != "" }
+
+// HasConcealedPassword reports whether a connection to text gets a password that was removed from a URL.
+func HasConcealedPassword(text string) bool {
+	a, err := Parse(text)
+	_, isKnown := secrets.Load(a.secretKey(password))
+	return err == nil && isKnown
+}
 
 // Conceal parses a connection string and calls Address.Conceal. A string that Parse refuses is returned
 // unchanged, so that a later check refuses it.

@@ -1,6 +1,7 @@
 package pgurl
 
 import (
+	"path"
 	"slices"
 	"strings"
 )
@@ -26,6 +27,30 @@ func WithRoleOf(text, other string) string {
 	}
 	base = strings.Replace(base, "://", "://"+login.role, 1)
 	return strings.TrimSuffix(base+"?"+strings.Join(pairs, "&"), "?")
+}
+
+// RoleOf returns the role that a connection string names, or "".
+func RoleOf(text string) string {
+	a, _ := Parse(text) // an invalid string names none
+	return a.Role()
+}
+
+// WithRole returns the URL text with another role's name. A string that Parse refuses is returned unchanged.
+func WithRole(text, role string) string {
+	a, err := Parse(text)
+	if err != nil || a.Role() == role {
+		return text
+	}
+	if renamed := strings.Replace(a.WithoutRole(), "://", "://"+escape(role)+"@", 1); RoleOf(renamed) == role {
+		return renamed
+	}
+	return a.withParameters(map[string]string{"user": role})
+}
+
+// SameProject is like SameAddress, but also compares what follows the last dot of the roles. A provider's pooler
+// selects the project by that.
+func SameProject(a, b string) bool {
+	return SameAddress(a, b) && path.Ext(RoleOf(a)) == path.Ext(RoleOf(b))
 }
 
 func isLoginParameter(pair string) bool {

@@ -18,3 +18,22 @@ func TestWithRoleOfReplacesTheWholeLogin(t *testing.T) {
 		assert.Equal(t, c.want, pgurl.WithRoleOf(c.text, c.other))
 	}
 }
+
+func TestWithRoleRenamesTheRoleWhereverItIsGiven(t *testing.T) {
+	for _, text := range []string{"postgres://a@db/x", "postgres://db/x?user=a", "postgres://a@db/x?user=c"} {
+		assert.Equal(t, "b.project", pgurl.RoleOf(pgurl.WithRole(text, "b.project")), text)
+	}
+}
+
+func TestSavedPasswordIsNotRedirectedOrReplacedByThisProcess(t *testing.T) {
+	t.Setenv("PGHOST", "elsewhere")
+	t.Setenv("PGPORT", "6543")
+	pgurl.Conceal("postgres://saved:configured@db:5432/x")
+
+	saved, err := pgurl.Parse(pgurl.WithSavedPassword("postgres://saved@db/x", t.TempDir()))
+
+	assert.NoError(t, err)
+	assert.Equal(t, "5432", saved.Port())
+	assert.NotContains(t, saved.Reveal(), "configured")
+	assert.Empty(t, pgurl.WithSavedPassword("postgres://saved@/x", t.TempDir()), "PGHOST would get the password")
+}

@@ -130,6 +130,7 @@ func (a *Address) readQuery(query string) error {
 			return err
 		}
 		afterSecret = afterSecret || secret
+		a.hasEmptyPassword = a.hasEmptyPassword || name == password && value == ""
 		if !secret {
 			a.public, separator = a.public+separator+pair, "&"
 		}

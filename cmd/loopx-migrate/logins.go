@@ -1,0 +1,72 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/cli/config"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+)
+
+// readingCommands change nothing in a Goal's database, and so may read it with the hook's login.
+var readingCommands = []string{
+	"loopx-migrate", "status", "goals", "inspect", "read", "report", "rehearse", "project", migrate.Export,
+	"manifest show", "manifest verify", "manifest export",
+}
+
+// prepareLogins notes where the command's URLs came from, and lets a reading command fall back to the hook's login.
+func (e *env) prepareLogins(c *cli.Context, g globals) {
+	// A subcommand gets its parent's URLs as flags. A service has its password in a file of its own.
+	if e.asSubcommand == nil && commandPath(c) != "gateway" {
+		for _, word := range append(c.Args().Slice(), c.String("to"), c.String("from")) {
+			if pgurl.Is(word) {
+				login.SetSource(word, login.Typed)
+			}
+		}
+		login.SetSource(g.postgres, e.findSourceOfGivenURL())
+	}
+	if g.postgres == "" && slices.Contains(readingCommands, commandPath(c)) && !c.Bool("hand-over") {
+		e.stores = plain.CurrentUser().WithFallback(e.stores, login.Read)
+	}
+}
+
+func (e *env) findSourceOfGivenURL() login.Source {
+	switch {
+	case e.isGlobalFlagTyped("postgres"):
+		return login.Typed
+	case e.getenv(config.Variable("postgres")) != "":
+		return login.Variable
+	}
+	return login.Configured
+}
+
+// loginsTable shows the URLs with which agents and commands reach a Goal. It is empty unless that is in PostgreSQL.
+func (e *env) loginsTable(g globals, health cutover.Health) screen.Table {
+	t := screen.Pairs("LOGINS")
+	recorded := e.recordedServer(g)
+	if recorded == "" {
+		return t
+	}
+	own := login.Known{Given: g.postgres, Recorded: recorded}.Choose(login.Write).URL
+	commands := own + " (" + string(login.SourceOf(own)) + ")"
+	user := plain.CurrentUser()
+	hooks := user.Server(recorded) + " (" + string(login.Hook) + ")"
+	if user.Consented() && !health.Shared.Reach.UnderExec {
+		t.Add("agents", hooks)
+	} else {
+		t.Add("agents", "the URL that exec or their gateway was given, or else "+recorded)
+	}
+	if plain.HasFallenBack(e.stores, own) {
+		t.Add("status, backups", hooks)
+		t.Add("moves", commands+", which the server has refused in this environment")
+	} else {
+		t.Add("commands", commands)
+	}
+	return t
+}

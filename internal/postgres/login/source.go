@@ -1,0 +1,78 @@
+package login
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+)
+
+// Source says where a URL came from, as a noun phrase. It is empty if that is unknown.
+type Source string
+
+// The sources of a URL.
+const (
+	Typed      Source = "the URL on the command line"
+	Variable   Source = "the URL in LOOPX_MIGRATE_POSTGRES"
+	Configured Source = "the URL in the configuration file"
+	Recorded   Source = "the Goal's recorded URL"
+	Hook       Source = "the hook's URL"
+)
+
+var (
+	// sources maps URLs to their Source. A URL travels to the driver as a string, as it does without its password.
+	sources sync.Map
+	isHook  atomic.Bool
+)
+
+// SetSource notes where a URL came from.
+func SetSource(url string, source Source) {
+	if url != "" {
+		sources.Store(url, source)
+	}
+}
+
+// ActAsHook declares that this process connects for the hook, whichever URL it uses.
+func ActAsHook() { isHook.Store(true) }
+
+// SourceOf returns where a URL came from.
+func SourceOf(url string) Source {
+	if isHook.Load() {
+		return Hook
+	}
+	stored, _ := sources.Load(url)
+	source, _ := stored.(Source)
+	return source
+}
+
+// ExplainRefusal adds the role and the URL's source to the cause of a failed connection, if the server has refused the
+// login. It returns any other cause unchanged.
+func ExplainRefusal(cause diagnosis.Cause, url, role string) diagnosis.Cause {
+	source := SourceOf(url)
+	if source == "" {
+		return cause
+	}
+	if cause.IsWrongPassword() {
+		cause.Remedy = advisePassword(url, source)
+	}
+	return cause.ForLogin("the role " + role + " of " + string(source))
+}
+
+// advisePassword names ~/.pgpass only for the hook, since agents can read that file.
+func advisePassword(url string, source Source) string {
+	hasPassword := pgurl.HasConcealedPassword(url) // it would take precedence over PGPASSWORD
+	switch {
+	case source == Hook:
+		return "put that role's password into ~/.pgpass (mode 0600)"
+	case source == Recorded:
+		return "put an operator's URL, with its password, into LOOPX_MIGRATE_POSTGRES"
+	case !hasPassword:
+		return "give that role's password in PGPASSWORD"
+	case source == Variable:
+		return "correct the password in LOOPX_MIGRATE_POSTGRES"
+	case source == Configured:
+		return "correct the password in the configuration file"
+	}
+	return "correct the password of the configured URL, which also applies to this one"
+}

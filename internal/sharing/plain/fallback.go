@@ -1,0 +1,123 @@
+package plain
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// refusalLifetime is how long a refused login is not tried again. Servers log each attempt, and some ban the client.
+const refusalLifetime = time.Minute
+
+// WithFallback returns stores that read PostgreSQL with the hook's login if the server refuses their own, as far as
+// the purpose allows. Without a hook it returns stores itself.
+func (u User) WithFallback(stores side.Stores, purpose login.Purpose) side.Stores {
+	if earlier, is := stores.(*fallbackStores); is && earlier.purpose == purpose || u.Home == "" || !u.Consented() {
+		return stores
+	}
+	return &fallbackStores{Stores: stores, user: u, purpose: purpose}
+}
+
+// HasFallenBack reports whether stores have read with the hook's login in place of url.
+func HasFallenBack(stores side.Stores, url string) bool {
+	f, is := stores.(*fallbackStores)
+	if !is {
+		return false
+	}
+	_, isReplaced := f.replaced.Load(url)
+	return isReplaced
+}
+
+type fallbackStores struct {
+	side.Stores
+	user    User
+	purpose login.Purpose
+
+	admitted sync.Map // the URLs whose own login has worked
+	refusals sync.Map // a refusal for each URL whose login has not
+	replaced sync.Map // for each URL, the identity of the store that the hook's login has read in its place
+}
+
+type refusal struct {
+	err error
+	at  time.Time
+}
+
+// expectedIdentity returns ref's identity, or else the one that an earlier read of its URL has required, or "".
+func (f *fallbackStores) expectedIdentity(ref side.Ref) authority.Identity {
+	stored, _ := f.replaced.Load(ref.Server)
+	earlier, _ := stored.(authority.Identity)
+	return cmp.Or(ref.Identity, earlier)
+}
+
+// chooseFallback returns the URL to try after ref's own, or "".
+func (f *fallbackStores) chooseFallback(ref side.Ref) string {
+	isRead := ref.Access == side.AccessUntouched || ref.Access == side.AccessLive
+	if ref.Kind != authority.KindPostgreSQL || f.expectedIdentity(ref) == "" || !isRead {
+		return ""
+	}
+	known := login.Known{Given: ref.Server, Hook: f.user.Server(""), Home: f.user.Home}
+	if login.SourceOf(ref.Server) == login.Recorded {
+		known = login.Known{Recorded: ref.Server, Hook: f.user.Server(ref.Server), Home: f.user.Home}
+	}
+	return known.Choose(f.purpose).Fallback
+}
+
+// Glance queries the store with the first login that the server admits.
+func (f *fallbackStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+	if f.chooseFallback(ref) == "" {
+		return f.Stores.Glance(ctx, ref)
+	}
+	_, found, err := f.findLogin(ctx, ref)
+	return found, err
+}
+
+// Open opens the store with the first login that the server admits.
+func (f *fallbackStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	if _, isAdmitted := f.admitted.Load(ref.Server); !isAdmitted && f.chooseFallback(ref) != "" {
+		ref.Server, _, _ = f.findLogin(ctx, ref) // the store's first read reports a failure
+	}
+	return f.Stores.Open(ctx, ref)
+}
+
+// findLogin returns the URL to read ref with, and the result of a query with that URL.
+func (f *fallbackStores) findLogin(ctx context.Context, ref side.Ref) (string, authority.Glance, error) {
+	own, err := f.glanceUnlessRefused(ctx, ref)
+	if !diagnosis.Of(err).Condition.RefusesClient() {
+		return ref.Server, own, err
+	}
+	hooks := ref
+	hooks.Server = f.chooseFallback(ref)
+	found, errHook := f.Stores.Glance(ctx, hooks)
+	switch {
+	case errHook == nil && found.Identity == f.expectedIdentity(ref):
+		f.replaced.Store(ref.Server, found.Identity)
+		return hooks.Server, found, nil
+	case diagnosis.Of(errHook).IsWrongPassword() && pgurl.SameAddress(hooks.Server, ref.Server):
+		return hooks.Server, found, errHook // this is the password to correct, since agents need it too
+	}
+	return ref.Server, own, err
+}
+
+func (f *fallbackStores) glanceUnlessRefused(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+	stored, _ := f.refusals.Load(ref.Server)
+	if last, _ := stored.(refusal); time.Since(last.at) < refusalLifetime {
+		return authority.Glance{}, last.err
+	}
+	found, err := f.Stores.Glance(ctx, ref)
+	switch cause := diagnosis.Of(err); {
+	case err == nil:
+		f.admitted.Store(ref.Server, true)
+	case cause.IsWrongPassword():
+		f.admitted.Delete(ref.Server)
+		f.refusals.Store(ref.Server, refusal{err, time.Now()})
+	}
+	return found, err
+}
