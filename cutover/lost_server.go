@@ -7,9 +7,11 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -21,7 +23,8 @@ const givenUpServerWait = 500 * time.Millisecond
 
 // askGivenUpServers checks in the background whether the servers that were given up are reachable again. Call
 // the returned function when the rest of the status is ready, to add the answers to it. That function waits
-// only until givenUpServerWait has passed since the start, so a silent server adds little or no delay.
+// only until givenUpServerWait has passed since the start, so a silent server adds little or no delay. Under
+// [reconcile.WithFullWaits] it waits for every answer.
 func (f *Flow) askGivenUpServers(ctx context.Context) (report func(*Status)) {
 	if listed, err := records.ListLostServers(f.Folder); err == nil && len(listed) == 0 {
 		return func(*Status) {}
@@ -30,11 +33,16 @@ func (f *Flow) askGivenUpServers(ctx context.Context) (report func(*Status)) {
 	var servers []reconcile.GivenUpServer
 	var err error
 	answered := make(chan struct{})
-	patience := time.After(givenUpServerWait)
+	var patience <-chan time.Time
+	if !reconcile.HasFullWaits(ctx) {
+		patience = time.After(givenUpServerWait)
+	}
+	guard := *f
+	guard.Stores = plain.CurrentUser().WithFallback(f.Stores, login.Guard)
 	go func() {
 		defer close(answered)
 		snap, _ := f.Folder.Load() // the status reports an unreadable manifest
-		servers, err = reconcile.AskGivenUpServers(asking, f.Goal(), snap.Manifest)
+		servers, err = reconcile.AskGivenUpServers(asking, guard.Goal(), snap.Manifest)
 	}()
 	return func(s *Status) {
 		select {
@@ -49,7 +57,7 @@ func (f *Flow) askGivenUpServers(ctx context.Context) (report func(*Status)) {
 				"the list of lost servers, "+records.LostServersFile+", cannot be read: "+cause.Sentence)
 		}
 		for _, server := range servers {
-			f.reportGivenUpServer(ctx, s, server)
+			guard.reportGivenUpServer(ctx, s, server)
 		}
 	}
 }
@@ -60,7 +68,7 @@ func (f *Flow) reportGivenUpServer(ctx context.Context, s *Status, server reconc
 	switch {
 	case server.IsSelected(s.Observation): // the Goal's state reports the interrupted adoption
 	case server.Unknown != "":
-		h.warn(reason.ServerLost, "it is unknown whether "+name+" is back: "+server.Unknown)
+		h.warn(reason.ServerLost, name+" was not checked, so it is unknown whether it is back: "+server.Unknown)
 	case server.Now.Identity == "":
 		h.warn(reason.ServerLost, name+" has not come back")
 	case !server.Owned:
@@ -79,6 +87,11 @@ func (f *Flow) reportReturnedServer(ctx context.Context, s *Status, server recon
 	}
 	compared := server.Compare(ctx, f.Goal(), seen.Authority())
 	choices := choicesForReturnedServer(s, server, compared)
+	if plain.CurrentUser().Server("") != "" && f.Server == "" { // the hook's login may have found it, and cannot adopt
+		for i := range choices {
+			choices[i].Need = "put an operator's URL for that server, with its password, into LOOPX_MIGRATE_POSTGRES"
+		}
+	}
 	closed := !server.Now.Open || server.Now.End.Cursor == 0
 	s.Idle = false
 	switch switching := s.Position.Row().ID == "adopt_interrupted"; {

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -50,7 +51,7 @@ func isIndependentOfServers(g *side.Goal, m *manifest.Manifest, seen position.Si
 	if m.Served() {
 		return reconcile.HasLeftServer(m)
 	}
-	return reconcile.HasLeftACopy(g, m)
+	return reconcile.HasLeftACopy(g, m) || records.MayBeLostAddress(g.Folder, g.Server)
 }
 
 // findWritesToRetiredStore looks for commits that were added to the source after it was fenced or retired.

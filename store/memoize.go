@@ -13,13 +13,13 @@ import (
 // Memoized wraps stores so that each status query and each head is fetched from PostgreSQL only once. Use it for a
 // single report whose parts repeat the same queries. The cached results go stale, so never base a change on them.
 func Memoized(stores side.Stores) side.Stores {
-	return &memoizedStores{Stores: stores, glances: map[memoKey]glanceResult{}, heads: map[memoKey]authority.Head{}}
+	return &memoizedStores{Stores: stores, glances: map[memoKey]*glanceResult{}, heads: map[memoKey]authority.Head{}}
 }
 
 type memoizedStores struct {
 	side.Stores
 	mu      sync.Mutex
-	glances map[memoKey]glanceResult
+	glances map[memoKey]*glanceResult
 	heads   map[memoKey]authority.Head
 }
 
@@ -31,22 +31,40 @@ type memoKey struct {
 type glanceResult struct {
 	glance authority.Glance
 	err    error
+	done   chan struct{} // closed once the others are set
 }
 
-// Glance caches failures too, so that an unresponsive server is waited for only once.
+// Glance caches failures too, so that an unresponsive server is waited for only once. Such a server delays neither
+// the queries of another server nor a caller with less time.
 func (m *memoizedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	if ref.Kind != authority.KindPostgreSQL {
 		return m.Stores.Glance(ctx, ref)
 	}
+	answer, isNew := m.findOrAddGlance(memoKey{ref.Server, ref.Tenant, ref.Goal, ref.Quarantine, ref.Marked})
+	if isNew {
+		answer.glance, answer.err = m.Stores.Glance(ctx, ref)
+		close(answer.done)
+	}
+	select {
+	case <-answer.done:
+	case <-ctx.Done():
+	}
+	select {
+	case <-answer.done:
+		return answer.glance, answer.err
+	default:
+		return m.Stores.Glance(ctx, ref) // it fails at once, with the store's own error
+	}
+}
+
+func (m *memoizedStores) findOrAddGlance(asked memoKey) (answer *glanceResult, isNew bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	asked := memoKey{ref.Server, ref.Tenant, ref.Goal, ref.Quarantine, ref.Marked}
-	answer, known := m.glances[asked]
-	if !known {
-		answer.glance, answer.err = m.Stores.Glance(ctx, ref)
-		m.glances[asked] = answer
+	if m.glances[asked] != nil {
+		return m.glances[asked], false
 	}
-	return answer.glance, answer.err
+	m.glances[asked] = &glanceResult{done: make(chan struct{})}
+	return m.glances[asked], true
 }
 
 // Open opens the store, and adds the cache of heads if it is a read-only PostgreSQL store.

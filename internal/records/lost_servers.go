@@ -58,6 +58,14 @@ func IsLostAddress(folder *manifest.Folder, url, tenant string) bool {
 	return slices.ContainsFunc(servers, func(s LostServer) bool { return s.IsAt(url, tenant) })
 }
 
+// MayBeLostAddress reports whether a server at url's address was given up under any role. Behind a provider's pooler,
+// another role may name another database.
+func MayBeLostAddress(folder *manifest.Folder, url string) bool {
+	servers, _ := ListLostServers(folder)
+	isAtAddress := func(known string) bool { return pgurl.SameAddress(pgurl.Effective(known), pgurl.Effective(url)) }
+	return slices.ContainsFunc(servers, func(s LostServer) bool { return slices.ContainsFunc(s.URLs, isAtAddress) })
+}
+
 // IsLostIdentity is like IsLostAddress, but identifies the server by its store identity instead of its URL.
 func IsLostIdentity(folder *manifest.Folder, identity authority.Identity, tenant string) bool {
 	servers, _ := ListLostServers(folder)

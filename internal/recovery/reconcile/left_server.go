@@ -49,6 +49,12 @@ func WithFullWaits(ctx context.Context) context.Context {
 	return context.WithValue(ctx, lateServersKey{}, false)
 }
 
+// HasFullWaits reports whether ctx is from [WithFullWaits].
+func HasFullWaits(ctx context.Context) bool {
+	_, isFull := ctx.Value(lateServersKey{}).(bool)
+	return isFull
+}
+
 // HasBriefWaits reports whether ctx is from [WithBriefWaits].
 func HasBriefWaits(ctx context.Context) bool {
 	_, isBrief := ctx.Value(lateServersKey{}).(*sync.Map)
