@@ -154,6 +154,9 @@ func (h *Health) downgradeAnswer(answer, reason, cause string) (decides bool) {
 
 // describeGoal names the Goal, and how agents reach it if plain LoopX does not.
 func (h *Health) describeGoal() string {
+	if h.needsExec && h.Shared.Reach.LacksHook() {
+		return h.goal + " only through loopx-migrate exec"
+	}
 	if h.needsExec {
 		return h.goal + " through loopx-migrate exec"
 	}

@@ -161,6 +161,7 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 	if err != nil {
 		return nil, err
 	}
+	room = pl.dropHoldIfHookConnects(ctx, room, target)
 	inPlace := g.Live(source, side.AccessUntouched)
 	if len(found.Head) > 0 {
 		target.Identity = p.Target.Identity

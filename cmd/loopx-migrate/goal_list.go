@@ -61,10 +61,17 @@ func (e *env) withGoalLocation(ctx context.Context, at goals.Choice) context.Con
 // summarizeGoalHealth says on how many of the Goals agents can work.
 func summarizeGoalHealth(found []goals.State) string {
 	count := map[string]int{}
+	withoutHook := 0
 	for _, one := range found {
 		count[one.Health.Answer]++
+		if one.Health.Answer == "yes" && one.Health.Shared.Reach.LacksHook() {
+			withoutHook++
+		}
 	}
 	verdict := fmt.Sprintf("Agents can work on %d of %s", count["yes"], screen.Count(len(found), "Goal"))
+	if withoutHook > 0 {
+		verdict += fmt.Sprintf(", but on %d only through loopx-migrate exec", withoutHook)
+	}
 	if count["unknown"] > 0 {
 		verdict += fmt.Sprintf("; for %d it is unknown", count["unknown"])
 	}

@@ -3,12 +3,14 @@ package main
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
@@ -38,7 +40,7 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	var addresses servertarget.AddressChange
 	var notes []cutover.Note
 	if remove {
-		notes = e.notePasswordsThatStay(g)
+		notes = append(e.noteGoalsThatNeedHook(g), e.notePasswordsThatStay(g)...)
 	} else if e.isGlobalFlagTyped("postgres") {
 		addresses, notes = e.planAddressesForHook(ctx, g)
 	}
@@ -123,6 +125,24 @@ func (e *env) planAddressesForHook(ctx context.Context, g globals) (servertarget
 		return servertarget.AddressChange{}, []cutover.Note{{Label: screen.WarningLabel, Text: text}}
 	}
 	return change, nil
+}
+
+// noteGoalsThatNeedHook names the Goals that plain LoopX cannot open once the hook is removed.
+func (e *env) noteGoalsThatNeedHook(g globals) []cutover.Note {
+	if !plain.CurrentUser().Consented() {
+		return nil
+	}
+	var ids []string
+	for _, flow := range e.openFlowsOfHost(g) {
+		if selected := fence.ReadSelector(flow.Place).Selection; selected != nil && selected.TenantID != "" {
+			ids = append(ids, flow.Place.GoalID())
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	text := "this stops the agents of " + strings.Join(ids, ", ") + ", unless they run under loopx-migrate exec"
+	return []cutover.Note{{Label: screen.WarningLabel, Text: text}}
 }
 
 // notePasswordsThatStay names the lines of ~/.pgpass that the hook has used. Other programs may use them too.
