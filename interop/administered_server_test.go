@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -22,6 +21,7 @@ type administeredServer struct {
 	*customer
 	owner, operator, agents string
 	port                    int
+	cron                    clitest.Host     // it has only the agents' password
 	spare                   *pgtest.Database // for statements that need another database than the Goal's
 }
 
@@ -34,7 +34,9 @@ func newAdministeredServer(t *testing.T) *administeredServer {
 	s.owner = s.role
 	s.operator = s.addRole(t, "operator")
 	s.agents = s.addRole(t, "agents")
-	s.setPassword(rentedPassword)
+	s.setPasswordOf(s.agents, rentedPassword)
+	s.cron = s.Host
+	s.Host = s.With("PGPASSWORD=" + rentedPassword) // the operator's shell; the hook does not get it
 	s.Sh("loopx-migrate pg install --yes" + s.withRoles() + s.as(s.owner))
 	s.Sh("loopx-migrate hook --yes" + s.as(s.agents))
 	s.Sh(s.move() + s.as(s.operator))
@@ -93,7 +95,7 @@ func (s *administeredServer) requireGoalWorks(t *testing.T) {
 	s.Sh(agentWrite())
 	assert.Contains(t, s.Sh("cat ~/.local/state/loopx-migrate/plain/gateway.json"), "://"+s.agents+"@")
 	s.Sh(migrateAlone + "pg doctor")
-	s.Sh(migrateAlone + "export --to backup:$HOME --yes")
+	s.cron.Sh(migrateAlone + "export --to backup:$HOME --yes")
 	s.Sh(migrateAlone + "rollback --max-stall 5m --yes")
 	s.Sh(s.move() + s.as(s.operator))
 }
@@ -144,7 +146,8 @@ var administrations = []struct {
 	{"the operator's role is renamed", func(t *testing.T, s *administeredServer) {
 		s.db.Exec(t, "ALTER ROLE "+s.operator+" RENAME TO "+s.operator+"_2")
 		s.operator += "_2"
-		s.recordAddress()
+		s.Expect(migrateAlone+"rollback", 7, "of the Goal's recorded URL") // status reads with the hook's login
+		s.Sh("loopx-migrate adopt --all --yes" + s.as(s.operator))
 	}},
 	{"it is dumped, and restored without owners and privileges", func(t *testing.T, s *administeredServer) {
 		original := s.db
@@ -209,10 +212,11 @@ func TestManualRemovesATrialWithTheHook_Slow(t *testing.T) {
 	hooked := plainUser{user: user{c.Host}, program: c.program}
 	require.True(t, hooked.hasGateway(), "the hook has started no gateway")
 
-	script := firstBlock(t, "docs/postgresql.md", "console", "DROP DATABASE")
-	script = strings.NewReplacer("--confirm", "--yes", "psql", c.db.Program("psql"), "DATABASE loopx", "DATABASE "+c.db.Name,
-		"'postgres://team@db.example/postgres'", "'"+strings.Replace(c.url(c.db.Port(), ""), fmt.Sprint(c.db.Port(), "/", c.db.Name), fmt.Sprint(c.db.Port(), "/postgres"), 1)+"'").Replace(script)
-	printed := trial.Shell("set -e\n" + regexp.MustCompile(`(?m)^\$ `).ReplaceAllString(script, "")).OK(t).Unwrapped()
+	trial.Sh("loopx-migrate rollback --yes")
+	names := strings.NewReplacer("owner@", c.role+"@", "/loopx?", "/"+c.db.Name+"?",
+		"DATABASE loopx", "DATABASE "+c.db.Name)
+	script := names.Replace(c.quoteManual("console", "DROP DATABASE"))
+	printed := trial.With("PGPASSWORD=" + rentedPassword).Shell(script).OK(t).Unwrapped()
 	c.db.Cluster.Database(t).Exec(t, "CREATE DATABASE "+c.db.Name) // for the clean-up, which drops it again
 
 	assert.Contains(t, printed, "~/.pgpass keeps the line "+line)

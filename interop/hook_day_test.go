@@ -80,7 +80,7 @@ func TestDayWithTheHook_Slow(t *testing.T) {
 	t.Run("PostgreSQL", func(t *testing.T) {
 		h := nextMorning(t)
 		h.server = newSharedServer(t, "v0")
-		clitest.Must(t, os.WriteFile(filepath.Join(h.home, ".pgpass"), []byte("*:*:*:*:"+h.server.Password()+"\n"), 0o600))
+		h.saveAgentsPassword(t)
 		h.start(h.connected(h.server.agents, "--output=json", "--loopx", h.release, "hook", "--yes")).WaitJSON().OK(t)
 		h.moveToServer()
 		got := h.hookedLives(w, func() { h.keepsSecret(h.server.Password()) }, func() { h.execute("rollback") })

@@ -67,7 +67,13 @@ func (c *customer) wantFailure(env []string, script string, words ...string) {
 
 func (c *customer) setPassword(password string) {
 	c.T.Helper()
-	clitest.Must(c.T, os.WriteFile(filepath.Join(c.Home, ".pgpass"), []byte("*:*:*:*:"+strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(password)+"\n"), 0o600))
+	c.setPasswordOf(c.role, password)
+}
+
+func (c *customer) setPasswordOf(role, password string) {
+	c.T.Helper()
+	line := "*:*:*:" + role + ":" + strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(password) + "\n"
+	clitest.Must(c.T, os.WriteFile(filepath.Join(c.Home, ".pgpass"), []byte(line), 0o600))
 }
 
 func (c *customer) cutConnections() {

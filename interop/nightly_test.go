@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
@@ -32,6 +33,8 @@ func installRecipe(t *testing.T, home, loopx string) (job string) {
 		require.NoError(t, os.Symlink(target, path))
 	}
 	recipe := firstBlock(t, "docs/backup.md", "sh", "crontab")
+	removal := firstBlock(t, "docs/backup.md", "sh", "-delete")
+	recipe = strings.Replace(recipe, "exit $failed", removal+"\nexit $failed", 1)
 	owner := clitest.Host{T: t, Home: home, Dir: home}
 	owner.Stdin = []byte(strings.ReplaceAll(recipe, "/mnt/drive", filepath.Join(home, "drive")))
 	owner.Sh("mkdir -p drive/loopx bin && cat > bin/loopx-nightly && chmod +x bin/loopx-nightly")
@@ -70,11 +73,19 @@ func TestInteropManualsCronRecipe(t *testing.T) {
 	require.NoError(t, err)
 	assert.Len(t, backups, 2)
 
+	ofRetiredGoal := strings.Replace(backups[0], "/"+shop+"-", "/"+shop+"-2-", 1)
+	owner.Sh("cp " + backups[0] + " " + ofRetiredGoal + " && touch -d '40 days ago' drive/loopx/*")
 	project.Sh("git init -q && git add -f .loopx/registry.json")
 	cron.Expect("go/bin/loopx-migrate status --all", 0)
 	cron.Expect(job, 1, "git tracks its registry")
+	assert.FileExists(t, backups[0], "a failed night has removed a backup")
 
-	project.Sh("rm -rf .git && mv ~/drive ~/unmounted")
+	project.Sh("rm -rf .git")
+	assert.Empty(t, cron.Sh(job), "cron would mail this")
+	assert.NoFileExists(t, backups[0])
+	assert.FileExists(t, ofRetiredGoal)
+
+	project.Sh("mv ~/drive ~/unmounted")
 	assert.NotContains(t, cron.Expect(job, 1, "folder_missing"), "strict check")
 }
 
@@ -96,14 +107,21 @@ func TestInteropCase166BackupFromBeforeTheMove(t *testing.T) {
 	assert.NotContains(t, owner.Expect("loopx todo list --goal-id bakery", 0, "oven"), "Clean the mixer")
 }
 
+// saveAgentsPassword writes a ~/.pgpass that serves no other role, and returns its path.
+func (h *host) saveAgentsPassword(t testing.TB) string {
+	path := filepath.Join(h.home, ".pgpass")
+	line, _ := pgurl.PasswordLine(h.server.agents)
+	require.NoError(t, os.WriteFile(path, []byte(line+h.server.Password()+"\n"), 0o600))
+	return path
+}
+
 func TestCronRecipeWithAGoalInPostgreSQL_Slow(t *testing.T) {
 	t.Parallel()
 	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
 	h.release, _ = privateLoopX(t)
 	cron := cronHost(t, h.home)
 	h.agent = slices.Concat([]string{"env", "-i"}, cron.Environ(), []string{"PATH=" + os.Getenv("PATH")})
-	passwords := filepath.Join(h.home, ".pgpass")
-	require.NoError(t, os.WriteFile(passwords, []byte("*:*:*:*:"+h.server.Password()+"\n"), 0o600))
+	passwords := h.saveAgentsPassword(t)
 	h.start(h.connected(h.server.agents, "--output=json", "--loopx", h.release, "hook", "--yes")).WaitJSON().OK(t)
 	h.moveToServer()
 	h.asAgent(addTodo("later")...).OK(t)

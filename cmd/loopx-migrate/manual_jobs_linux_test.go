@@ -126,7 +126,7 @@ func TestGoalWorksAndMovesAfterItsTrialDatabaseIsDropped_Slow(t *testing.T) {
 	user.Expect("loopx-migrate promote", 3, "from before the freeze", "rehearse --arms postgresql")
 	user.Sh("loopx-migrate promote --accept rehearsal_missing --reason trial --yes && loopx-migrate rollback --yes")
 	user.Expect("loopx-migrate pg uninstall", 3, "Goals that have left", "trial database")
-	user.Expect(shownCommands(t, "postgresql.md#Drop a trial database")[1], 0, "set aside")
+	user.Expect("loopx-migrate pg goals", 0, "set aside")
 
 	drop()
 	user.Host = user.With("LOOPX_MIGRATE_POSTGRES=")

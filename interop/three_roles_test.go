@@ -1,0 +1,118 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+)
+
+const postgresPage = "docs/postgresql.md"
+
+// quoteManual returns a block of the page on PostgreSQL as a script, with the customer's server in place of db.example.
+func (c *customer) quoteManual(language, containing string) string {
+	block := regexp.MustCompile(`(?m)^\$ `).ReplaceAllString(firstBlock(c.T, postgresPage, language, containing), "")
+	return "set -e\n" + strings.NewReplacer("--confirm", "--yes", "psql", c.db.Program("psql"),
+		"cutover", "cutover --max-stall 5m", "db.example", fmt.Sprint("127.0.0.1:", c.db.Port()),
+		"=verify-full", "=verify-full&sslrootcert="+c.ca).Replace(block)
+}
+
+// addManualsPasswordLine adds the line that the page gives for a database to ~/.pgpass.
+func (c *customer) addManualsPasswordLine(database, password string) {
+	page, err := os.ReadFile(filepath.Join("..", postgresPage))
+	require.NoError(c.T, err)
+	line := regexp.MustCompile("`db.example(:[^:]+:" + database + ":[^:]+:)PASSWORD`").FindSubmatch(page)
+	require.NotNil(c.T, line, "the page gives no line for the database %s", database)
+	c.Sh(fmt.Sprintf("umask 077 && echo '127.0.0.1%s%s' >> ~/.pgpass", line[1], password))
+}
+
+// Each role has its own password, and each process has only the variables that the pages give it.
+func TestManualWithThreeRolesFromSetUpToDrop_Slow(t *testing.T) {
+	t.Parallel()
+	c := newCustomer(t)
+	c.db.Exec(t, "CREATE ROLE owner LOGIN PASSWORD 'of-owner'", "CREATE ROLE operator LOGIN PASSWORD 'of-operator'",
+		"CREATE ROLE loopx LOGIN PASSWORD 'of-agents'", "CREATE DATABASE loopx OWNER owner")
+	operatorOf := func(database string) clitest.Host {
+		const url = "postgres://operator:of-operator@127.0.0.1:%d/%s?sslmode=verify-full&sslrootcert=%s"
+		return c.With("LOOPX_MIGRATE_POSTGRES=" + fmt.Sprintf(url, c.db.Port(), database, c.ca))
+	}
+	operator := operatorOf("loopx")
+	const ownersPassword = "PGPASSWORD=of-owner"
+
+	t.Log("set up, rehearse, migrate by script, and write")
+	c.addManualsPasswordLine("loopx", "of-agents")
+	setUp, _, _ := strings.Cut(c.quoteManual("console", "--runtime-role"), "loopx-migrate cutover")
+	operator.With(ownersPassword).Sh(setUp)
+	operator.Sh(c.quoteManual("sh", "rehearse"))
+	c.Sh("loopx todo add --goal-id shop --role agent --text 'Written to the server'")
+
+	t.Log("back up, and restore elsewhere")
+	job := installRecipe(t, c.Home, filepath.Join(filepath.Dir(c.program), "loopx"))
+	cron := cronHost(t, c.Home)
+	assert.Empty(t, cron.Sh(job), "cron would mail this")
+	laptop := c.Host
+	laptop.Home = publicDir(t)
+	laptop.Sh("git init -q ~/shop && cd ~/shop && loopx-migrate restore " + c.Home + "/drive/loopx/*.tar.gz " +
+		"--accept goal_in_server:acme --reason drill --yes")
+	laptop.Expect("cd ~/shop && loopx todo list --goal-id shop", 0, "Written to the server")
+
+	t.Log("change the address")
+	c.db.Exec(t, "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE datname = 'loopx'",
+		"ALTER DATABASE loopx RENAME TO agents")
+	cron.Expect(job, 1, "The strict check has failed")
+	c.addManualsPasswordLine("agents", "of-agents")
+	operator.Sh(c.quoteManual("console", "adopt --all"))
+	operator = operatorOf("agents")
+	c.Sh(agentWrite())
+	assert.Empty(t, cron.Sh(job), "cron would mail this")
+
+	t.Log("leave, and drop the database")
+	operator.Sh(c.quoteManual("console", "prune"))
+	assert.Empty(t, cron.Sh(job), "cron would mail this")
+	renamed := strings.NewReplacer("/loopx?", "/agents?", "DATABASE loopx", "DATABASE agents")
+	dropped := operator.With(ownersPassword).Sh(renamed.Replace(c.quoteManual("console", "DROP DATABASE")))
+	assert.NotContains(t, dropped, "stops the agents")
+	c.Sh("rm ~/.pgpass && " + agentWrite())
+	assert.Empty(t, cron.Sh(job), "cron would mail this")
+	c.Expect("loopx todo list --goal-id shop", 0, "Written to the server")
+}
+
+func TestInteropHookAnswersItsHoldAndNamesTheGoalsThatNeedIt(t *testing.T) {
+	t.Parallel()
+	c := newCustomer(t)
+	operator := c.With("LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), ""))
+	move := strings.Replace(scriptedCutover, "--accept needs_service_runtime", "", 1)
+	pointHookAt := func(db *pgtest.Database) {
+		c.Sh(fmt.Sprintf("loopx-migrate hook --yes --postgres postgres://%s@127.0.0.1:%d/%s", c.role, db.Port(), db.Name))
+	}
+	operator.Sh("loopx-migrate pg install --yes && loopx-migrate hook --yes")
+	t.Log(operator.Expect(move, 3, "the installed hook cannot log in", ".pgpass"))
+	c.setPassword(rentedPassword)
+	copied, drop := c.db.Copy(t)
+	t.Cleanup(drop)
+	pointHookAt(copied)
+	operator.Expect(move, 3, "the installed hook cannot log in")
+
+	pointHookAt(c.db)
+	operator.Sh(strings.Replace(scriptedCutover, "--yes", "--owner ana", 1)) // an older script accepts the hold
+	assert.NotContains(t, operator.Sh(move), "needs_service_runtime")
+
+	c.setPassword("stale")
+	c.cutConnections()
+	stale := operator.Expect("loopx-migrate status", 6, "hook's password is missing or wrong for the role "+c.role)
+	assert.NotContains(t, stale, "LOOPX_MIGRATE_POSTGRES")
+
+	c.Expect("loopx-migrate hook --remove --yes", 0, "stops the agents of shop")
+	operator.Expect("loopx-migrate status", 0, "shop only through loopx-migrate exec")
+	operator.Expect("loopx-migrate status --all --strict", 0, "but on 1 only through loopx-migrate exec")
+}
