@@ -19,22 +19,35 @@ func (pl planner) dropHoldIfHookConnects(ctx context.Context, holds []hold.Hold,
 	if i < 0 || pl.f.LoopX == nil || pl.f.LoopX.SkipCheck || pl.f.findAgentsReach(ctx).State != plain.Installed {
 		return holds
 	}
-	if !pl.isReachedByHook(ctx, target) {
-		holds[i].Detail = "the installed hook cannot log in to this database, so agents would stop after the move"
-		return holds
+	remedy := pl.tryHookOnTarget(ctx, target)
+	if remedy == "" {
+		return slices.Delete(holds, i, i+1)
 	}
-	return slices.Delete(holds, i, i+1)
+	holds[i].Detail = "the installed hook cannot log in to this database, so agents would stop after the move"
+	holds[i].Remedy = remedy
+	return holds
 }
 
-func (pl planner) isReachedByHook(ctx context.Context, target manifest.Binding) bool {
+// tryHookOnTarget returns what must be done before the hook reaches the target, or "".
+func (pl planner) tryHookOnTarget(ctx context.Context, target manifest.Binding) (remedy string) {
+	const correctURL = "give the hook a working URL of this database with `loopx-migrate hook --postgres URL --confirm`"
 	g := pl.f.Goal()
 	user := plain.CurrentUser()
 	url := g.Live(target, side.AccessUntouched).Server
-	hooks := user.Server(pgurl.Effective(url))
-	if !user.CanLogIn(ctx, hooks) {
-		return false
+	recorded := pgurl.Effective(url)
+	switch login := user.FindLoginFault(ctx, recorded); {
+	case login.PasswordRefused:
+		return "put the hook's password into ~/.pgpass"
+	case login.Fault != "":
+		return correctURL
 	}
-	// A copy of the database has the same identity.
-	isSame, err := reconcile.IsSameDatabase(ctx, g, target.Tenant, pgurl.WithSavedPassword(hooks, user.Home), url)
-	return err == nil && isSame
+	// The role may be bound to another tenant, and a copy of the database has the same identity.
+	hooks := pgurl.WithSavedPassword(user.Server(recorded), user.Home)
+	if _, err := reconcile.ReadIdentityAt(ctx, g, target.Tenant, hooks); err != nil {
+		return "give the hook a role that can use the tenant " + target.Tenant
+	}
+	if isSame, _ := reconcile.IsSameDatabase(ctx, g, target.Tenant, hooks, url); !isSame {
+		return correctURL
+	}
+	return ""
 }

@@ -92,18 +92,24 @@ func TestInteropHookAnswersItsHoldAndNamesTheGoalsThatNeedIt(t *testing.T) {
 	c := newCustomer(t)
 	operator := c.With("LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), ""))
 	move := strings.Replace(scriptedCutover, "--accept needs_service_runtime", "", 1)
-	pointHookAt := func(db *pgtest.Database) {
-		c.Sh(fmt.Sprintf("loopx-migrate hook --yes --postgres postgres://%s@127.0.0.1:%d/%s", c.role, db.Port(), db.Name))
+	pointHookAt := func(role string, db *pgtest.Database) {
+		c.Sh(fmt.Sprintf("loopx-migrate hook --yes --postgres postgres://%s@127.0.0.1:%d/%s", role, db.Port(), db.Name))
 	}
 	operator.Sh("loopx-migrate pg install --yes && loopx-migrate hook --yes")
-	t.Log(operator.Expect(move, 3, "the installed hook cannot log in", ".pgpass"))
+	held := operator.Expect(move, 3, "the installed hook cannot log in", "the hook's password into ~/.pgpass")
+	assert.NotContains(t, held, "install the hook")
 	c.setPassword(rentedPassword)
 	copied, drop := c.db.Copy(t)
 	t.Cleanup(drop)
-	pointHookAt(copied)
-	operator.Expect(move, 3, "the installed hook cannot log in")
+	pointHookAt(c.role, copied)
+	operator.Expect(move, 3, "the installed hook cannot log in", "hook --postgres URL")
+	bound := c.db.Role(t, "bound")
+	c.Sh("echo '*:*:*:" + bound + ":" + c.db.Password() + "' >> ~/.pgpass")
+	operator.Sh("loopx-migrate pg install --yes --runtime-role " + bound + " --bind " + bound + "=other")
+	pointHookAt(bound, c.db)
+	operator.Expect(move, 3, "a role that can use the tenant shop")
 
-	pointHookAt(c.db)
+	pointHookAt(c.role, c.db)
 	operator.Sh(strings.Replace(scriptedCutover, "--yes", "--owner ana", 1)) // an older script accepts the hold
 	assert.NotContains(t, operator.Sh(move), "needs_service_runtime")
 

@@ -18,6 +18,9 @@ func ForAcceptance(codes []string, raised []hold.Hold) reason.Acceptance {
 	for _, code := range codes {
 		one := reason.Of(code).Acceptance
 		conditions = appendNew(conditions, one.Condition)
+		if own := findOwnRemedy(code, raised); own != "" && one.Preparation != nil { // it has been prepared already
+			one.Cure, one.Preparation = own, nil
+		}
 		if one.Cure != "" {
 			cures = appendNew(cures, cmp.Or(findOwnRemedy(code, raised), one.Cure))
 		}

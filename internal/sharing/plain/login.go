@@ -56,13 +56,6 @@ func (u User) ReadIdentity(ctx context.Context) authority.Identity {
 	return login.Identity
 }
 
-// CanLogIn reports whether the installed hook would find LoopX's tables at url.
-func (u User) CanLogIn(ctx context.Context, url string) bool {
-	s, _ := u.readSettings()                    // without them the attempt fails
-	login, _ := u.TryLogin(ctx, s.Program, url) // a failed attempt has no identity
-	return login.Identity != ""
-}
-
 // recentLogins holds the time of the last successful login for each user and URL, so that a list of Goals
 // connects once.
 var recentLogins sync.Map
