@@ -14,9 +14,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 )
 
-// readingCommands change nothing in a Goal's database, and so may read it with the hook's login.
+// readingCommands change nothing in a Goal's database, and so may read it with the hook's login. inspect is not
+// among them, because it needs an operator's privileges.
 var readingCommands = []string{
-	"loopx-migrate", "status", "goals", "inspect", "read", "report", "rehearse", "project", migrate.Export,
+	"loopx-migrate", "status", "goals", "read", "report", "rehearse", "project", migrate.Export,
 	"manifest show", "manifest verify", "manifest export",
 }
 

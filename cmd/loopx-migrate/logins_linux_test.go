@@ -14,8 +14,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 const (
@@ -75,7 +79,7 @@ func TestReadsFallBackToTheHooksLogin_Slow(t *testing.T) {
 		assert.Zero(t, got.Exit, "%s", got)
 		assert.NotContains(t, got.Unwrapped(), "password", command)
 	}
-	for _, command := range []string{"inspect", "project", "read --todo-id todo_0001"} {
+	for _, command := range []string{"project", "read --todo-id todo_0001"} {
 		assert.Equal(t, m.RunCLI(command).Exit, cron.RunCLI(command).Exit, command)
 	}
 	cron.Sh(backUp + " && loopx-migrate verify $HOME")
@@ -84,6 +88,28 @@ func TestReadsFallBackToTheHooksLogin_Slow(t *testing.T) {
 	cron.Expect("loopx-migrate status --details", 0, "agents postgres://"+agents, "backups postgres://"+agents,
 		"moves postgres://"+m.role)
 	m.Expect("loopx-migrate status --details", 0, "commands postgres://"+m.role, "LOOPX_MIGRATE_POSTGRES")
+}
+
+func TestGoAPIReadsWithTheHooksLogin_Slow(t *testing.T) {
+	m := newServerUserInPostgreSQL(t)
+	m.connectAgents(t, m.db.Port())
+	t.Setenv("HOME", m.Home)
+	goal, err := migrate.Open(migrate.Options{Registry: filepath.Join(m.Dir, ".loopx", "registry.json"), LoopX: "none"})
+	require.NoError(t, err)
+
+	status, err := goal.Status(t.Context())
+	require.NoError(t, err)
+	assert.Equal(t, "yes", status.Health.Answer, status.Health.Summary)
+	_, err = goal.Preview(t.Context(), migrate.Request{Command: migrate.Export, Backup: m.Home})
+	assert.NoError(t, err)
+	_, err = goal.Preview(t.Context(), migrate.Request{Command: migrate.Export, Backup: m.Home, HandOver: true})
+	assert.ErrorContains(t, err, "the role "+m.role)
+
+	flow := goal.Flow.Goal()
+	stores := plain.User{Home: m.Home}.WithFallback(flow.Stores, login.Read)
+	forWriting := flow.Live(side.InServer(flow, nil), side.AccessWrite)
+	_, err = side.Ask(t.Context(), stores, forWriting, side.History.Load)
+	assert.ErrorContains(t, err, "the role "+m.role, "a store was opened for writing with the hook's login")
 }
 
 func TestRefusedLoginNamesItsRoleSourceAndRemedy_Slow(t *testing.T) {

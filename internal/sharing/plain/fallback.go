@@ -60,7 +60,8 @@ func (f *fallbackStores) expectedIdentity(ref side.Ref) authority.Identity {
 // chooseFallback returns the URL to try after ref's own, or "".
 func (f *fallbackStores) chooseFallback(ref side.Ref) string {
 	isRead := ref.Access == side.AccessUntouched || ref.Access == side.AccessLive
-	if ref.Kind != authority.KindPostgreSQL || f.expectedIdentity(ref) == "" || !isRead {
+	isOpenToAgents := ref.Kind == authority.KindPostgreSQL && ref.Quarantine == ""
+	if !isRead || !isOpenToAgents || f.expectedIdentity(ref) == "" {
 		return ""
 	}
 	known := login.Known{Given: ref.Server, Hook: f.user.Server(""), Home: f.user.Home}
