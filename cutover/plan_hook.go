@@ -2,12 +2,15 @@ package cutover
 
 import (
 	"context"
+	"errors"
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -23,7 +26,7 @@ func (pl planner) dropHoldIfHookConnects(ctx context.Context, holds []hold.Hold,
 	if remedy == "" {
 		return slices.Delete(holds, i, i+1)
 	}
-	holds[i].Detail = "the installed hook cannot log in to this database, so agents would stop after the move"
+	holds[i].Detail = "the installed hook cannot use this database, so agents would stop after the move"
 	holds[i].Remedy = remedy
 	return holds
 }
@@ -41,12 +44,14 @@ func (pl planner) tryHookOnTarget(ctx context.Context, target manifest.Binding) 
 	case login.Fault != "":
 		return correctURL
 	}
-	// The role may be bound to another tenant, and a copy of the database has the same identity.
-	hooks := pgurl.WithSavedPassword(user.Server(recorded), user.Home)
-	if _, err := reconcile.ReadIdentityAt(ctx, g, target.Tenant, hooks); err != nil {
-		return "give the hook a role that can use the tenant " + target.Tenant
+	g.Server = pgurl.WithSavedPassword(user.Server(recorded), user.Home)
+	if isSame, _ := reconcile.IsSameDatabase(ctx, g, target.Tenant, g.Server, url); !isSame { // it may be a copy
+		return correctURL
 	}
-	if isSame, _ := reconcile.IsSameDatabase(ctx, g, target.Tenant, hooks, url); !isSame {
+	switch report, err := writable.Server(ctx, g, target); {
+	case report.Obstacle != nil:
+		return "let the hook's role write to this tenant, since " + report.Obstacle.Cause
+	case err != nil && !errors.Is(err, authority.ErrMissing): // a trial commit needs the Goal
 		return correctURL
 	}
 	return ""

@@ -96,18 +96,18 @@ func TestInteropHookAnswersItsHoldAndNamesTheGoalsThatNeedIt(t *testing.T) {
 		c.Sh(fmt.Sprintf("loopx-migrate hook --yes --postgres postgres://%s@127.0.0.1:%d/%s", role, db.Port(), db.Name))
 	}
 	operator.Sh("loopx-migrate pg install --yes && loopx-migrate hook --yes")
-	held := operator.Expect(move, 3, "the installed hook cannot log in", "the hook's password into ~/.pgpass")
+	held := operator.Expect(move, 3, "the installed hook cannot use", "the hook's password into ~/.pgpass")
 	assert.NotContains(t, held, "install the hook")
 	c.setPassword(rentedPassword)
 	copied, drop := c.db.Copy(t)
 	t.Cleanup(drop)
 	pointHookAt(c.role, copied)
-	operator.Expect(move, 3, "the installed hook cannot log in", "hook --postgres URL")
+	operator.Expect(move, 3, "the installed hook cannot use", "hook --postgres URL")
 	bound := c.db.Role(t, "bound")
 	c.Sh("echo '*:*:*:" + bound + ":" + c.db.Password() + "' >> ~/.pgpass")
 	operator.Sh("loopx-migrate pg install --yes --runtime-role " + bound + " --bind " + bound + "=other")
 	pointHookAt(bound, c.db)
-	operator.Expect(move, 3, "a role that can use the tenant shop")
+	operator.Expect(move, 3, "bound to other tenants")
 
 	pointHookAt(c.role, c.db)
 	operator.Sh(strings.Replace(scriptedCutover, "--yes", "--owner ana", 1)) // an older script accepts the hold

@@ -163,6 +163,14 @@ func TestFallbackDoesNotReadAnotherDatabase_Slow(t *testing.T) {
 	m.underCron().Expect(backUp, 7, "the role "+m.role+" of the Goal's recorded URL")
 }
 
+func TestFallbackToARoleOfAnotherTenantReportsNoLoss_Slow(t *testing.T) {
+	t.Parallel()
+	m := newServerUserInPostgreSQL(t)
+	m.Sh("loopx-migrate pg install --yes --bind " + m.connectAgents(t, m.db.Port()) + "=other")
+
+	m.underCron().Expect("loopx-migrate status", 7, "the role "+m.role+" of the Goal's recorded URL")
+}
+
 // startPasswordCollector imitates a server that asks for passwords in clear text, and then hangs up.
 func startPasswordCollector(t *testing.T) (port int, passwords chan string) {
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})

@@ -135,6 +135,10 @@ func (s *Store) readRolesAndBlockers(ctx context.Context) (roles []writerRole, h
 	if code := sqlStateOf(err); err != nil && (!read || code != codeUndefinedTable && code != codeNoPrivilege) {
 		return nil, held, nil, err
 	}
+	if i := slices.IndexFunc(roles, func(r writerRole) bool { return r.own && slices.Contains(foreign, r.name) }); i >= 0 {
+		roles[i].obstacle = "the role is bound to other tenants"
+		return roles[i : i+1], held, guards, nil
+	}
 	agents := slices.DeleteFunc(slices.Clone(roles), func(r writerRole) bool { return !r.runtime || slices.Contains(foreign, r.name) })
 	if len(agents) == 0 || slices.ContainsFunc(agents, func(r writerRole) bool { return r.own }) {
 		agents = slices.DeleteFunc(roles, func(r writerRole) bool { return !r.own })

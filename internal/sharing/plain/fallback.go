@@ -97,8 +97,9 @@ func (f *fallbackStores) findLogin(ctx context.Context, ref side.Ref) (string, a
 	hooks := ref
 	hooks.Server = f.chooseFallback(ref)
 	found, errHook := f.Stores.Glance(ctx, hooks)
+	seesGoal := found.End.Cursor > 0 || !found.Open // to a role that is bound to other tenants, its commits seem lost
 	switch {
-	case errHook == nil && found.Identity == f.expectedIdentity(ref):
+	case errHook == nil && seesGoal && found.Identity == f.expectedIdentity(ref):
 		f.replaced.Store(ref.Server, found.Identity)
 		return hooks.Server, found, nil
 	case diagnosis.Of(errHook).IsWrongPassword() && pgurl.SameAddress(hooks.Server, ref.Server):
