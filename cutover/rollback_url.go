@@ -40,7 +40,8 @@ func (r *run) chooseAgentsURL(ctx context.Context, saved, given string) string {
 		return saved
 	}
 	moved := pgurl.WithRoleOf(given, saved)
-	if reaches, _ := r.isSourceAt(ctx, moved); reaches {
+	reaches, errMoved := r.isSourceAt(ctx, moved)
+	if reaches {
 		return moved
 	}
 	switch {
@@ -48,6 +49,8 @@ func (r *run) chooseAgentsURL(ctx context.Context, saved, given string) string {
 		return given
 	case diagnosis.Of(err).Condition.RefusesClient(): // this process need not have the agents' password
 		return saved
+	case errMoved == nil || diagnosis.Of(errMoved).Condition.Gone(): // behind a pooler, the role selects the project
+		return given
 	}
 	return moved
 }

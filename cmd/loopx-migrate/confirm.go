@@ -103,7 +103,8 @@ func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals
 	if err != nil {
 		ended := &answer.Answer{Goal: s.choice.GoalID, Effect: d.describeChangesMade()}
 		if refusal := hold.AsRefusal(err); canMoveInstead && refusal.Reason == "not_confirmed" {
-			ended.Follow(answer.Way{Argv: moveToSQLiteWords(), Need: "decide whether the Goal should continue in SQLite"})
+			const need = "decide whether the Goal should continue in SQLite"
+			ended.Follow(answer.Way{Argv: moveToSQLiteWords(), Need: need})
 		}
 		e.addStateIfBlocked(ctx, ended)
 		return ended, err

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"net"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -18,13 +17,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
-	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 const (
 	agentsPassword = "only-for-agents"
-	hookSettings   = ".local/state/loopx-migrate/plain/gateway.json"
 	backUp         = "loopx-migrate export --to backup:$HOME --yes"
 )
 
@@ -46,15 +43,6 @@ func (m serverUser) addPasswordLine(port int, role, password string) {
 	m.Sh(fmt.Sprintf("umask 077 && echo '127.0.0.1:%d:*:%s:%s' >> ~/.pgpass", port, role, password))
 }
 
-// setHookURL writes the settings that the hook command would. That command needs LoopX, and is tested in interop.
-func (m serverUser) setHookURL(t *testing.T, url string) {
-	program, err := exec.LookPath("loopx-migrate")
-	require.NoError(t, err)
-	writeFile(t, filepath.Join(m.Home, hookSettings), fixture.Canonical(map[string]any{
-		"schema_version": "loopx_migrate_plain_settings_v1", "program": program, "home": m.Home, "postgres": url,
-	}))
-}
-
 func loopbackURL(role string, port int, database string) string {
 	return fmt.Sprintf("postgres://%s@127.0.0.1:%d/%s?sslmode=disable", role, port, database)
 }
@@ -63,7 +51,7 @@ func loopbackURL(role string, port int, database string) string {
 func (m serverUser) connectAgents(t *testing.T, port int) string {
 	role := m.addAgentsRole(t)
 	m.addPasswordLine(port, role, agentsPassword)
-	m.setHookURL(t, loopbackURL(role, port, m.db.Name))
+	pointHookAt(t, m.Host, loopbackURL(role, port, m.db.Name))
 	return role
 }
 
@@ -158,7 +146,7 @@ func TestFallbackDoesNotReadAnotherDatabase_Slow(t *testing.T) {
 	m := newServerUserInPostgreSQL(t)
 	other := newServerUserInPostgreSQL(t) // it has a Goal of the same name and tenant
 	m.addPasswordLine(m.db.Port(), other.role, other.db.Password())
-	m.setHookURL(t, other.address(other.db))
+	pointHookAt(t, m.Host, other.address(other.db))
 
 	m.underCron().Expect(backUp, 7, "the role "+m.role+" of the Goal's recorded URL")
 }
@@ -198,7 +186,7 @@ func TestFallbackSendsNoPasswordToAnotherAddress_Slow(t *testing.T) {
 	m := newServerUserInPostgreSQL(t)
 	agents := m.connectAgents(t, m.db.Port())
 	port, passwords := startPasswordCollector(t)
-	m.setHookURL(t, loopbackURL(agents, port, m.db.Name))
+	pointHookAt(t, m.Host, loopbackURL(agents, port, m.db.Name))
 	cron := m.underCron().With("PGPASSWORD=meant-for-the-recorded-address")
 
 	cron.Expect(backUp, 7, "the role "+m.role)

@@ -93,7 +93,8 @@ func isOnlyFormerServerAffected(proof side.RecordProof, isAffected func(side.Sid
 // so: without its password, it only refuses the login.
 func explainFormerServer(cause *hold.Refusal) error {
 	refusal := *cause
-	refusal.Remedy = "the Goal has left that database, so ignore this if you have dropped it"
+	refusal.Sentence = "the database that the Goal has left may have been dropped: " + cause.Sentence
+	refusal.Remedy = "you can ignore this if you have dropped it"
 	if remedy := advice.For(cause).Remedy(); remedy != "" {
 		refusal.Remedy += "; otherwise " + remedy
 	}

@@ -133,8 +133,12 @@ func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request,
 	a.Status = answer.Done
 	a.Sentence = "The new address is recorded. Also change it wherever you give a URL yourself: in LOOPX_MIGRATE_POSTGRES, " +
 		"the configuration file and a gateway's --postgres."
-	if plain.CurrentUser().Consented() && len(change.Goals) > 0 { // a line of ~/.pgpass names the address
-		showNotes(a, "", e.tryHookLogin(ctx, change.Goals[0].To).notes())
+	if plain.CurrentUser().Consented() { // a line of ~/.pgpass names the address
+		url := change.Hook
+		if len(change.Goals) > 0 {
+			url = change.Goals[0].To
+		}
+		showNotes(a, "", e.tryHookLogin(ctx, url).notes())
 	}
 	return a, nil
 }
@@ -143,7 +147,7 @@ func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request,
 // one, the other Goals of flows and the hook get the new address too.
 func (e *env) followAdoptedDatabase(ctx context.Context, g globals, a *answer.Answer, flows []*cutover.Flow) {
 	hook := plain.CurrentUser()
-	isHookElsewhere := hook.Server("") != "" && !pgurl.SameAddress(hook.Server(""), pgurl.Effective(g.postgres))
+	isHookElsewhere := hook.Server("") != "" && !pgurl.SameProject(hook.Server(""), pgurl.Effective(g.postgres))
 	if g.postgres == "" || !isHookElsewhere {
 		return
 	}
@@ -201,5 +205,9 @@ func addAddressRows(table *screen.Table, change servertarget.AddressChange) {
 	}
 	if change.Hook != "" {
 		table.Add("Address", "the hook: "+change.Hook)
+	}
+	if slices.ContainsFunc(change.Goals, servertarget.GoalAddress.LeavesAnsweringAddress) {
+		table.Add(screen.WarningLabel,
+			"the old address still answers. Agents and backups will depend on the new one, so it must not be temporary")
 	}
 }

@@ -124,7 +124,7 @@ func remedyForRehearsalServer(url string, cause diagnosis.Cause) string {
 	switch {
 	case cause.Condition == diagnosis.NoSchema:
 		return "prepare that database with `" + installCommand(url, "") + "`"
-	case cause == diagnosis.WrongPassword:
+	case cause.IsWrongPassword():
 		return "give its password in PGPASSWORD or ~/.pgpass"
 	}
 	return cause.Remedy

@@ -143,8 +143,13 @@ func (p *projectPooler) forward(client net.Conn, port int) {
 	}
 	p.logins.Add(1)
 	database, running := p.databases.Load(login.Parameters["user"])
+	role, _, hasProject := strings.Cut(login.Parameters["user"], ".")
 	if !running {
-		backend.Send(&pgproto3.ErrorResponse{Severity: "FATAL", Code: "XX000", Message: "Tenant or user not found"})
+		message := "Tenant or user not found"
+		if !hasProject {
+			message = "(ENOIDENTIFIER) no tenant identifier provided (external_id or sni_hostname required)"
+		}
+		backend.Send(&pgproto3.ErrorResponse{Severity: "FATAL", Code: "XX000", Message: message})
 		_ = backend.Flush()
 		return
 	}
@@ -153,6 +158,7 @@ func (p *projectPooler) forward(client net.Conn, port int) {
 		return
 	}
 	defer server.Close()
+	login.Parameters["user"] = role
 	login.Parameters["database"] = database.(string)
 	message, _ := login.Encode(nil) // it was decoded from as many bytes
 	_, _ = server.Write(message)

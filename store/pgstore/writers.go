@@ -135,7 +135,8 @@ func (s *Store) readRolesAndBlockers(ctx context.Context) (roles []writerRole, h
 	if code := sqlStateOf(err); err != nil && (!read || code != codeUndefinedTable && code != codeNoPrivilege) {
 		return nil, held, nil, err
 	}
-	if i := slices.IndexFunc(roles, func(r writerRole) bool { return r.own && slices.Contains(foreign, r.name) }); i >= 0 {
+	isOwnAndBound := func(r writerRole) bool { return r.own && slices.Contains(foreign, r.name) }
+	if i := slices.IndexFunc(roles, isOwnAndBound); i >= 0 {
 		roles[i].obstacle = "the role is bound to other tenants"
 		return roles[i : i+1], held, guards, nil
 	}

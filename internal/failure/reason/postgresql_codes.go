@@ -27,7 +27,8 @@ func init() {
 			adviseRetryAfter("run pg install as the owner of the database; if this is another role, name it with --operator-role"),
 		acceptableHold("needs_service_runtime",
 			"Plain LoopX cannot open PostgreSQL.",
-			"Accept it once agents have the hook (`loopx-migrate hook --confirm`), or run under `exec`.").ofWholeGoal().
+			"Install the hook (`loopx-migrate hook --confirm`) and its password, or accept it if agents run under `exec`.").
+			ofWholeGoal().dependsOnHostOrRelease().
 			acceptIf("agents have the hook or run under `exec`").preparedBy("hook", "--confirm"),
 		failure("tenant_not_bound", 3,
 			"The role is bound to other tenants.",

@@ -27,6 +27,8 @@ type AddressChange struct {
 	Hook string
 	// KeepHook names the Goals for whose sake the hook stays at the old address.
 	KeepHook []string
+
+	hookChange GoalAddress // the hook's change, with one of the Goals that depend on it
 }
 
 // GoalAddress is the change of one Goal's recorded URL.
@@ -87,7 +89,7 @@ func PlanAddressChange(ctx context.Context, goals []*side.Goal, hook plain.User,
 	}
 	hooks := hook.Server("")
 	differs := slices.ContainsFunc(records, func(r record) bool { return !pgurl.Equivalent(r.url, url) })
-	if len(records) == 0 || !differs && (hooks == "" || pgurl.SameAddress(hooks, url)) {
+	if len(records) == 0 || !differs && (hooks == "" || pgurl.SameProject(hooks, url)) {
 		return change, nil
 	}
 	identity, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url})
@@ -110,12 +112,17 @@ func PlanAddressChange(ctx context.Context, goals []*side.Goal, hook plain.User,
 			change.Goals = append(change.Goals, one)
 		}
 	}
-	if hooks == "" || pgurl.SameAddress(hooks, url) {
+	if hooks == "" || pgurl.SameProject(hooks, url) {
 		return change, nil
 	}
 	records = slices.DeleteFunc(records, func(r record) bool { return r.isDetachedCopy(ctx, url) })
-	if isHookOutdated(ctx, hook, records, identity) {
-		change.Hook = pgurl.WithRoleOf(url, hooks)
+	i := slices.IndexFunc(records, func(r record) bool { return r.isLive && r.store.Identity == identity })
+	if i < 0 || !isHookOutdated(ctx, hook, records, identity) {
+		return change, nil
+	}
+	if moved, _ := moveLogin(ctx, hooks, url); moved != hooks {
+		change.Hook = moved
+		change.hookChange = GoalAddress{From: hooks, To: moved, StillAnswers: true, record: records[i]}
 	}
 	return change, nil
 }
@@ -129,7 +136,8 @@ func (c AddressChange) KeepHookForOthers(goalsOfHost []*side.Goal, hook plain.Us
 	for _, g := range goalsOfHost {
 		r, found := readRecord(g)
 		moves := slices.ContainsFunc(c.Goals, func(a GoalAddress) bool { return a.Goal.Folder.Dir() == g.Folder.Dir() })
-		if found && r.isLive && !moves && pgurl.SameAddress(r.url, hook.Server("")) {
+		isLeftBehind := pgurl.SameAddress(r.url, hook.Server("")) && !pgurl.SameProject(r.url, c.Hook)
+		if found && r.isLive && !moves && isLeftBehind {
 			c.KeepHook = append(c.KeepHook, g.Place.GoalID())
 		}
 	}
@@ -159,30 +167,15 @@ func (r record) planChange(ctx context.Context, url string) GoalAddress {
 
 // chooseURL returns url with the recorded role, unless the database does not have that role.
 func (r record) chooseURL(ctx context.Context, url string) string {
-	kept := pgurl.WithRoleOf(url, r.url)
-	if pgurl.SameAddress(url, r.url) {
-		kept = r.url
-	}
+	kept, isRoleGone := moveLogin(ctx, r.url, url)
 	isSame, err := reconcile.IsSameDatabase(ctx, r.goal, r.store.Tenant, kept, url)
 	switch found := diagnosis.Of(err).Condition; {
 	case err == nil && !isSame, found.Gone(): // the role selects another database
 		return url
-	case found.RefusesClient() && isRoleGone(ctx, url, kept): // otherwise this process only lacks its password
+	case found.RefusesClient() && isRoleGone: // otherwise this process only lacks its password
 		return url
 	}
 	return kept
-}
-
-// isRoleGone reports whether the server at url is known to have no role that can log in under the name in login.
-func isRoleGone(ctx context.Context, url, login string) (gone bool) {
-	address, errURL := pgurl.Parse(login)
-	db, errOpen := pgstore.Server{DSN: url}.Database()
-	if errOpen != nil {
-		return false
-	}
-	defer func() { _ = db.Close() }() // nothing was written
-	const query = "SELECT NOT EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname = $1 AND rolcanlogin)"
-	return errURL == nil && address.Role() != "" && db.QueryRowContext(ctx, query, address.Role()).Scan(&gone) == nil && gone
 }
 
 // isHookOutdated reports whether the hook's URL, which applies to all Goals, was meant for the database with this identity.
@@ -190,29 +183,27 @@ func isHookOutdated(ctx context.Context, hook plain.User, records []record, iden
 	hooks := hook.Server("")
 	live := slices.DeleteFunc(slices.Clone(records), func(r record) bool { return !r.isLive })
 	isOther := func(r record) bool { return r.store.Identity != identity }
-	if i := slices.IndexFunc(live, func(r record) bool { return pgurl.SameAddress(r.url, hooks) }); i >= 0 {
-		return !isOther(live[i])
+	for _, isSame := range []func(a, b string) bool{pgurl.SameProject, pgurl.SameAddress} {
+		if i := slices.IndexFunc(live, func(r record) bool { return isSame(r.url, hooks) }); i >= 0 {
+			return !isOther(live[i])
+		}
 	}
 	if len(live) == 0 || slices.ContainsFunc(live, isOther) {
 		return false
 	}
-	_, err := reconcile.ReadIdentityAt(ctx, live[0].goal, live[0].store.Tenant, hooks)
-	found := diagnosis.Of(err).Condition
-	if found.RefusesClient() { // this process's environment may hide the hook's password
-		login := hook.FindLoginFault(ctx, "")
-		return login.Fault != "" && !login.PasswordRefused
-	}
-	return found.Gone()
+	_, err := reconcile.ReadIdentityAsHook(ctx, live[0].goal, live[0].store.Tenant)
+	return diagnosis.Of(err).Condition.Gone()
 }
 
-// Check refuses the change if the database at url is a standby or a copy, or if the original still takes writes.
+// Check refuses the change if the database at url is a standby or a copy, if the original still takes writes, or
+// if a new URL would stop agents.
 func (c AddressChange) Check(ctx context.Context, url string) error {
 	for _, one := range c.Goals {
 		if err := one.record.checkReplacement(ctx, url, one); err != nil {
 			return err
 		}
 	}
-	return nil
+	return c.checkLogins(ctx, url)
 }
 
 func (r record) checkReplacement(ctx context.Context, url string, change GoalAddress) error {

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
@@ -76,10 +77,7 @@ func FindAtKnownAddress(ctx context.Context, g *side.Goal, store manifest.Bindin
 		if slices.ContainsFunc(silent, func(tried string) bool { return pgurl.SameAddress(pgurl.Effective(tried), url) }) {
 			continue
 		}
-		identity, err := ReadIdentityAt(ctx, g, store.Tenant, url)
-		if hook := plain.CurrentUser(); diagnosis.Of(err).Condition.RefusesClient() && url == hook.Server("") {
-			identity = hook.ReadIdentity(ctx) // this process's environment may hide the hook's password
-		}
+		identity, err := readIdentityAtKnownURL(ctx, g, store.Tenant, url)
 		if identity == store.Identity {
 			return url
 		}
@@ -88,6 +86,23 @@ func FindAtKnownAddress(ctx context.Context, g *side.Goal, store manifest.Bindin
 		}
 	}
 	return ""
+}
+
+func readIdentityAtKnownURL(ctx context.Context, g *side.Goal, tenant, url string) (authority.Identity, error) {
+	if url == plain.CurrentUser().Server("") {
+		return ReadIdentityAsHook(ctx, g, tenant)
+	}
+	return ReadIdentityAt(ctx, g, tenant, url)
+}
+
+// ReadIdentityAsHook returns the store identity at the hook's own URL. It sends none of this process's passwords.
+func ReadIdentityAsHook(ctx context.Context, g *side.Goal, tenant string) (authority.Identity, error) {
+	hook := plain.CurrentUser()
+	url := login.Known{Hook: hook.Server(""), Home: hook.Home}.Choose(login.Guard).Fallback
+	if url == "" { // this process's variables would lead elsewhere
+		return hook.ReadIdentity(ctx), nil
+	}
+	return ReadIdentityAt(ctx, g, tenant, url)
 }
 
 func listKnownURLs(g *side.Goal, database authority.Identity) (urls []string) {
