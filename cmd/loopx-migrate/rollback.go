@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -21,7 +22,14 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover
 		}
 	}
 	a, err := e.runMigrationCommand(ctx, c, g, r)
-	if a != nil && len(a.Tables) > 0 && leavesServerForReadOnlyFiles(a) {
+	if a == nil || len(a.Tables) == 0 {
+		return a, err
+	}
+	isUndecidedLoss := func(h hold.Hold) bool { return h.Code == reason.ServerLost && !h.Accepted }
+	if slices.ContainsFunc(planOf(a).Holds, isUndecidedLoss) { // its steps would read like a loss in progress
+		a.Tables[0].Title += " (not started; only if you give up the server)"
+	}
+	if leavesServerForReadOnlyFiles(a) {
 		move := screen.Shell(slices.Concat(e.program, e.typedGlobals, moveToSQLiteWords()))
 		a.Tables[0].Add("Instead", "to leave PostgreSQL and keep agents working, run "+move)
 	}
