@@ -62,6 +62,9 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 			if a.action == actionReconcile || a.action == actionReturn {
 				result.Facts["authority"] = string(a.chosen.Ref.Kind)
 			}
+			if r.Detach {
+				result.Facts[reconcile.FactDetached] = "this runtime root"
+			}
 			if a.takesOver {
 				result.Facts[manifest.FactPreviousOwner] = a.serverState.Lead
 			}

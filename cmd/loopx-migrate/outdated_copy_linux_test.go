@@ -168,3 +168,31 @@ func TestDetachedCopyAdoptsADumpBesideTheOriginalAndLeavesTheHook_Slow(t *testin
 
 	assert.Equal(t, settings, m.Sh("cat ~/"+hookSettings), "a test copy has changed the hook")
 }
+
+// copyRoot copies the runtime root, and returns the copy's user and adopt command.
+func (m serverUser) copyRoot() (serverUser, string) {
+	m.Sh("cp -a " + m.root + " ~/trial")
+	m.Host = m.In(m.Home)
+	return m, "adopt --goal-id harbour-crane --runtime-root " + filepath.Join(m.Home, "trial")
+}
+
+func (m serverUser) runAcceptingHolds(t *testing.T, command string) {
+	t.Helper()
+	m.Run(append(m.ask(command).NextAccepted(t), "--yes")...).OK(t)
+}
+
+func TestFormerOwnerIsNoTestCopy_Slow(t *testing.T) {
+	t.Parallel()
+	m := newServerUserInPostgreSQL(t).withoutURL()
+	pointHookAt(t, m.Host, m.address(m.db))
+	successor, adopt := m.copyRoot()
+	successor.runAcceptingHolds(t, adopt+" --take-the-lead")
+	dump := " --postgres " + m.address(m.copyDatabase(t))
+	m.Sh("loopx-migrate pg install --same-database --yes" + dump)
+
+	m.Expect("loopx-migrate adopt --all --yes"+dump, 3, "the original database still answers")
+
+	renamed := m.address(m.renameDatabase(t))
+	m.Sh("loopx-migrate adopt --all --yes --postgres " + renamed)
+	assert.Contains(t, m.Sh("cat ~/"+hookSettings), renamed, "the hook has the old address")
+}

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -35,10 +36,36 @@ func CheckOriginalIsGone(ctx context.Context, g *side.Goal, store manifest.Bindi
 		WithRemedy("stop or drop the original, once the copy has all its commits")
 }
 
-// IsDetachedCopy reports whether this runtime root has the records of a store's owner, under another id than the one
-// that the server knows. now is the server's state.
+// FactDetached is set in the outcome of adopt --detach.
+const FactDetached = "detached"
+
+// WasDetached reports whether this runtime root got its present id from adopt --detach.
+func WasDetached(g *side.Goal) bool {
+	root, copied, err := g.Folder.Root()
+	if err != nil || copied || root.ID == "" {
+		return false
+	}
+	snap, _ := g.Folder.Load() // what cannot be read is no evidence
+	outcomes, _ := g.Folder.Outcomes()
+	return slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool {
+		return o.Facts["leads"] == root.Name && (o.Facts[FactDetached] != "" || isOlderDetachment(o, snap.Manifest))
+	})
+}
+
+// isOlderDetachment recognizes adopt --detach of releases up to 0.10.0, which set no fact. No other command accepts
+// another owner without telling the server.
+func isOlderDetachment(o manifest.Outcome, m *manifest.Manifest) bool {
+	acceptsOwner := func(a manifest.Accepted) bool {
+		return a.OperationID == o.OperationID && a.Hold == hold.LedElsewhere
+	}
+	isLocal := o.Tenant == "" && o.Facts[manifest.FactPreviousOwner] == ""
+	return isLocal && m != nil && slices.ContainsFunc(m.Accepted, acceptsOwner)
+}
+
+// IsDetachedCopy reports whether this runtime root is a detached copy of a store's owner, and the server names another
+// owner. now is the server's state.
 func IsDetachedCopy(g *side.Goal, store manifest.Binding, now authority.Glance) bool {
 	root, _, _ := g.Folder.Root() // OwnsGoalIn is false after an error
 	snap, _ := g.Folder.Load()    // the outcomes may still show the ownership
-	return now.Lead != "" && now.Lead != root.ID && OwnsGoalIn(g, snap.Manifest, store)
+	return now.Lead != "" && now.Lead != root.ID && WasDetached(g) && OwnsGoalIn(g, snap.Manifest, store)
 }
