@@ -196,3 +196,20 @@ func TestFormerOwnerIsNoTestCopy_Slow(t *testing.T) {
 	m.Sh("loopx-migrate adopt --all --yes --postgres " + renamed)
 	assert.Contains(t, m.Sh("cat ~/"+hookSettings), renamed, "the hook has the old address")
 }
+
+func TestDetachedCopyThatOwnsItsDumpLeavesTheHook_Slow(t *testing.T) {
+	t.Parallel()
+	m, adopt := newServerUserInPostgreSQL(t).withoutURL().copyRoot()
+	m.addPasswordLine(m.db.Port(), m.role, m.db.Password()) // only then does the hook see that its database is gone
+	pointHookAt(t, m.Host, m.address(m.db))
+	settings := m.Sh("cat ~/" + hookSettings)
+	m.runAcceptingHolds(t, adopt+" --detach")
+	dump := " --postgres " + m.address(m.copyDatabase(t))
+	m.Sh("loopx-migrate pg install --same-database --yes" + dump)
+	m.renameDatabase(t)
+
+	m.runAcceptingHolds(t, adopt+" --take-the-lead"+dump)
+	m.Expect("loopx-migrate "+adopt+" --yes"+dump, 3, "nothing_to_adopt")
+
+	assert.Equal(t, settings, m.Sh("cat ~/"+hookSettings), "a test copy has changed the hook")
+}

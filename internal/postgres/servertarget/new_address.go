@@ -115,7 +115,7 @@ func PlanAddressChange(ctx context.Context, goals []*side.Goal, hook plain.User,
 	if hooks == "" || pgurl.SameProject(hooks, url) {
 		return change, nil
 	}
-	records = slices.DeleteFunc(records, func(r record) bool { return r.isDetachedCopy(ctx, url) })
+	records = slices.DeleteFunc(records, func(r record) bool { return r.isDetachedCopy(ctx, url, hooks) })
 	i := slices.IndexFunc(records, func(r record) bool { return r.isLive && r.store.Identity == identity })
 	if i < 0 || !isHookOutdated(ctx, hook, records, identity) {
 		return change, nil
@@ -147,7 +147,12 @@ func (c AddressChange) KeepHookForOthers(goalsOfHost []*side.Goal, hook plain.Us
 	return c
 }
 
-func (r record) isDetachedCopy(ctx context.Context, url string) bool {
+// isDetachedCopy reports whether the record is a test copy's. Such a copy may own the Goal in its own database, so a
+// detached root counts as the real one only if it also uses the hook's address.
+func (r record) isDetachedCopy(ctx context.Context, url, hooks string) bool {
+	if !pgurl.SameProject(r.url, hooks) {
+		return reconcile.WasDetached(r.goal)
+	}
 	ref := r.goal.Live(manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: r.store.Tenant}, side.AccessUntouched)
 	ref.Server = url
 	now, err := r.goal.Stores.Glance(ctx, ref)
