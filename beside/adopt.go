@@ -193,7 +193,8 @@ func (a *adoption) checkOriginalIsGone(ctx context.Context) error {
 	if !adoptsServer || !a.selectorNamesServer() || reconcile.IsDetachedCopy(g, store, a.serverState) {
 		return nil
 	}
-	err := reconcile.CheckOriginalIsGone(ctx, g, store, a.host.Postgres, a.flow.Server)
+	original := reconcile.LoginAtOldAddress(a.host.Postgres, a.flow.Server)
+	err := reconcile.CheckOriginalIsGone(ctx, g, store, original, a.flow.Server)
 	if err != nil {
 		a.next = []cutover.Way{position.Position{}.Remedy(hold.AsRefusal(err).Remedy, cutover.Request{
 			Command:  a.req.Command,

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/writer"
@@ -212,4 +213,29 @@ func TestDetachedCopyThatOwnsItsDumpLeavesTheHook_Slow(t *testing.T) {
 	m.Expect("loopx-migrate "+adopt+" --yes"+dump, 3, "nothing_to_adopt")
 
 	assert.Equal(t, settings, m.Sh("cat ~/"+hookSettings), "a test copy has changed the hook")
+}
+
+func TestAdoptionSendsTheCopysPasswordToNoOtherServer_Slow(t *testing.T) {
+	t.Parallel()
+	m := newServerUserInPostgreSQL(t).withoutURL()
+	dump := " --postgres " + m.address(m.copyDatabase(t))
+	m.Sh("loopx-migrate pg rotate-identity --yes" + dump)
+	port, passwords := startPasswordCollector(t)
+	old := loopbackURL(m.role, port, m.db.Name)
+	place, err := authority.NewPlace(m.root, "harbour-crane")
+	require.NoError(t, err)
+	host, err := manifest.Open(place).LoadHost()
+	require.NoError(t, err)
+	host.Postgres = old
+	require.NoError(t, manifest.Open(place).SaveHost(host))
+	pointHookAt(t, m.Host, old)
+	m.addPasswordLine(port, m.role, "for-the-old-address")
+	m.Host = m.With("PGPASSFILE=")
+
+	m.runAcceptingHolds(t, "adopt"+dump)
+
+	require.NotEmpty(t, passwords, "the original was not looked for")
+	for len(passwords) > 0 {
+		assert.Equal(t, "for-the-old-address", <-passwords)
+	}
 }

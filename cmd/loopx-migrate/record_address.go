@@ -158,7 +158,7 @@ func (e *env) followAdoptedDatabase(ctx context.Context, g globals, a *answer.An
 	}
 	undecided := selectFlowsWithMoreToAdopt(ctx, flows)
 	flows = slices.DeleteFunc(slices.Clone(flows), func(f *cutover.Flow) bool { return slices.Contains(undecided, f) })
-	change, err := planAddressChange(ctx, flows, g.postgres)
+	change, err := servertarget.PlanAfterAdoption(ctx, listGoals(flows), hook, g.postgres)
 	change = e.keepHookForOtherGoals(g, dropAnsweringAddresses(change))
 	if err == nil {
 		err = checkAddressChange(ctx, flows, change, g.postgres)

@@ -64,3 +64,21 @@ func WithSavedPassword(text, home string) string {
 	}
 	return url + emptyPassword
 }
+
+// WithoutPasswordOf returns a URL that logs in as text does, but without PGPASSWORD if that was meant for the URL given
+// at another server. Passwords in URLs, password files and service files name their servers, and still apply.
+func WithoutPasswordOf(text, given, home string) string {
+	a, err := Parse(text)
+	if err != nil || os.Getenv("PGPASSWORD") == "" || HasConcealedPassword(text) {
+		return text
+	}
+	other, _ := Parse(given) // an invalid string names no server
+	own := a.resolveParameters(a.parametersFromEnvironment())
+	named := other.resolveParameters(other.parametersFromEnvironment())
+	isSameServer := own["host"] == named["host"] && cmp.Or(own["port"], "5432") == cmp.Or(named["port"], "5432")
+	if isSameServer || own[password] != "" {
+		return text
+	}
+	file := cmp.Or(own["passfile"], os.Getenv("PGPASSFILE"), filepath.Join(home, ".pgpass"))
+	return a.withParameters(map[string]string{"passfile": file}) + emptyPassword
+}

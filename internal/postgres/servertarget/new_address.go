@@ -79,7 +79,23 @@ func readRecord(g *side.Goal) (r record, found bool) {
 
 // PlanAddressChange plans to record url for those of the Goals whose database has the identity that answers there.
 // Each keeps its role, and so does the hook. It asks no server if every record has that URL already.
-func PlanAddressChange(ctx context.Context, goals []*side.Goal, hook plain.User, url string) (change AddressChange, err error) {
+func PlanAddressChange(ctx context.Context, goals []*side.Goal, hook plain.User, url string) (AddressChange, error) {
+	// PGPASSWORD may be the only way to see that the original still answers, and no hold would warn of that.
+	return planAddresses(ctx, goals, hook, url, func(recorded, _ string) string { return recorded })
+}
+
+// PlanAfterAdoption is like PlanAddressChange, but sends PGPASSWORD to no other server than url's.
+func PlanAfterAdoption(ctx context.Context, goals []*side.Goal, hook plain.User, url string) (AddressChange, error) {
+	return planAddresses(ctx, goals, hook, url, reconcile.LoginAtOldAddress)
+}
+
+func planAddresses(
+	ctx context.Context,
+	goals []*side.Goal,
+	hook plain.User,
+	url string,
+	oldLogin func(recorded, url string) string,
+) (change AddressChange, err error) {
 	url = pgurl.Effective(url)
 	var records []record
 	for _, g := range goals {
@@ -103,7 +119,7 @@ func PlanAddressChange(ctx context.Context, goals []*side.Goal, hook plain.User,
 		}
 		one, known := planned[r.url]
 		if !known {
-			one = r.planChange(ctx, url)
+			one = r.planChange(ctx, url, oldLogin(r.url, url))
 			planned[r.url] = one
 		}
 		one.Goal = r.goal
@@ -159,12 +175,12 @@ func (r record) isDetachedCopy(ctx context.Context, url, hooks string) bool {
 	return err == nil && reconcile.IsDetachedCopy(r.goal, r.store, now)
 }
 
-func (r record) planChange(ctx context.Context, url string) GoalAddress {
+func (r record) planChange(ctx context.Context, url, oldLogin string) GoalAddress {
 	change := GoalAddress{From: r.url, To: r.chooseURL(ctx, url), StillAnswers: true}
 	if change.To == change.From {
 		return change
 	}
-	identity, err := reconcile.ReadIdentityAt(ctx, r.goal, r.store.Tenant, r.url)
+	identity, err := reconcile.ReadIdentityAt(ctx, r.goal, r.store.Tenant, oldLogin)
 	found := diagnosis.Of(err).Condition
 	change.StillAnswers = !found.Gone() && (err != nil || identity == r.store.Identity)
 	return change

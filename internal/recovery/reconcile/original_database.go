@@ -13,6 +13,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
+// LoginAtOldAddress returns the URL with which an adoption of the database at url asks the recorded address.
+func LoginAtOldAddress(recorded, url string) string {
+	return pgurl.WithoutPasswordOf(recorded, url, plain.CurrentUser().Home)
+}
+
 // CheckOriginalIsGone refuses to replace a store's database by a copy at url while the original answers at the recorded
 // URL. An original that cannot be reached, or that refuses both this process and the hook, shows nothing.
 func CheckOriginalIsGone(ctx context.Context, g *side.Goal, store manifest.Binding, recorded, url string) error {
@@ -21,7 +26,8 @@ func CheckOriginalIsGone(ctx context.Context, g *side.Goal, store manifest.Bindi
 	}
 	original, err := identifyDatabase(ctx, g, store.Tenant, recorded)
 	if diagnosis.Of(err).Condition.RefusesClient() { // the environment's password applies only to the new address
-		login := plain.CurrentUser().Locate(ctx, recorded, store.Tenant)
+		host, _ := g.Folder.LoadHost() // the caller has read it; recorded may name this process's password file
+		login := plain.CurrentUser().Locate(ctx, host.Postgres, store.Tenant)
 		original = database{identity: login.Identity, place: login.Place, primary: login.Primary}
 	}
 	if original.place == "" || original.identity != store.Identity {
