@@ -239,3 +239,28 @@ func TestAdoptionSendsTheCopysPasswordToNoOtherServer_Slow(t *testing.T) {
 		assert.Equal(t, "for-the-old-address", <-passwords)
 	}
 }
+
+func TestCopyReplacesAnOriginalThatHasLostTheGoal_Slow(t *testing.T) {
+	t.Parallel()
+	m := newServerUserInPostgreSQL(t).withoutURL()
+	dump := " --postgres " + m.address(m.copyDatabase(t))
+	m.Sh("loopx-migrate pg rotate-identity --yes" + dump)
+	const heads = "loopx_control_plane.authority_heads"
+	const bindings = "loopx_control_plane.loopx_migrate_bindings"
+	const scope = " POLICY authority_heads_tenant_scope ON " + heads
+	for _, rows := range []struct{ hide, show string }{
+		{"INSERT INTO " + bindings + " (role, tenant_id) VALUES ('" + m.role + "', 'other')", "TRUNCATE " + bindings},
+		{"CREATE POLICY hide ON " + heads + " AS RESTRICTIVE USING (FALSE)", "DROP POLICY hide ON " + heads},
+		{"DROP" + scope, "CREATE" + scope + " USING (tenant_id = current_setting('loopx.tenant_id', TRUE))"},
+	} {
+		t.Log(rows.hide)
+		m.db.Exec(t, rows.hide)
+		m.Expect("loopx-migrate adopt"+dump, 3, "the original database still answers")
+		m.db.Exec(t, rows.show)
+	}
+
+	m.db.Exec(t, "TRUNCATE "+heads+" CASCADE")
+
+	m.ask("adopt"+dump).WantRefusal(t, 3, "identity_rotated")
+	m.runAcceptingHolds(t, "adopt"+dump)
+}

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -9,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -27,19 +29,55 @@ func CheckOriginalIsGone(ctx context.Context, g *side.Goal, store manifest.Bindi
 	original, err := identifyDatabase(ctx, g, store.Tenant, recorded)
 	if diagnosis.Of(err).Condition.RefusesClient() { // the environment's password applies only to the new address
 		host, _ := g.Folder.LoadHost() // the caller has read it; recorded may name this process's password file
-		login := plain.CurrentUser().Locate(ctx, host.Postgres, store.Tenant)
+		hook := plain.CurrentUser()
+		login := hook.Locate(ctx, host.Postgres, store.Tenant)
 		original = database{identity: login.Identity, place: login.Place, primary: login.Primary}
+		recorded = pgurl.WithSavedPassword(hook.Server(host.Postgres), hook.Home)
 	}
 	if original.place == "" || original.identity != store.Identity {
 		return ctx.Err()
 	}
 	replacement, err := identifyDatabase(ctx, g, store.Tenant, url)
-	if err != nil || replacement.isSameAs(original) {
+	if err != nil || replacement.isSameAs(original) || hasLostGoal(ctx, g, store.Tenant, recorded) {
 		return err
 	}
 	return hold.Refuse(hold.KindRefused, "goal_is_here",
 		"the original database still answers at the recorded address, and may have later commits").
 		WithRemedy("stop or drop the original, once the copy has all its commits")
+}
+
+// hasLostGoal reports whether the database at url is known to have no commits of the Goal. Row-level security hides
+// rows without an error, so the role must see the Goal's owner there, and no policy may be missing or added.
+func hasLostGoal(ctx context.Context, g *side.Goal, tenant, url string) bool {
+	if url == "" {
+		return false
+	}
+	ref := refAt(g, tenant, url)
+	now, err := g.Stores.Glance(ctx, ref)
+	if err != nil || now.Standby || now.End.Cursor > 0 || now.Lead == "" {
+		return false
+	}
+	hidesNothing := false
+	err = g.With(ctx, ref, func(store side.History) error {
+		server, able := store.(interface {
+			capability.SchemaChecker
+			capability.ForeignObjectLister
+			capability.RoleLister
+		})
+		if !able {
+			return nil
+		}
+		changes, errSchema := server.CheckSchema(ctx)
+		added, _, errObjects := server.ForeignObjects(ctx)
+		if err := errors.Join(errSchema, errObjects); err != nil || len(changes) > 0 || len(added) > 0 {
+			return err
+		}
+		// The tables' owner sees the Goal's owner even if it is bound to other tenants, but then finds no writers.
+		writers, _, err := server.Writers(ctx, 0)
+		hidesNothing = len(writers) > 0
+		return err
+	})
+	return err == nil && hidesNothing
 }
 
 // FactDetached is set in the outcome of adopt --detach.
