@@ -45,10 +45,12 @@ func (a Address) Conceal() string {
 // Secrets in the address itself take precedence.
 func (a Address) Reveal() string {
 	text := a.public
+	parameters := []string{password, keyPassword}
 	if a.usesOnlyPasswordFile() {
-		return text + emptyPassword
+		text += emptyPassword
+		parameters = []string{keyPassword} // it only opens a local file, and is sent to no server
 	}
-	for _, parameter := range []string{password, keyPassword} {
+	for _, parameter := range parameters {
 		secret := a.secrets[parameter]
 		if stored, known := secrets.Load(a.secretKey(parameter)); known && secret == "" {
 			secret, _ = stored.(string)

@@ -37,3 +37,14 @@ func TestSavedPasswordIsNotRedirectedOrReplacedByThisProcess(t *testing.T) {
 	assert.NotContains(t, saved.Reveal(), "configured")
 	assert.Empty(t, pgurl.WithSavedPassword("postgres://saved@/x", t.TempDir()), "PGHOST would get the password")
 }
+
+func TestSavedLoginKeepsThePassphraseOfItsKey(t *testing.T) {
+	url := pgurl.Conceal("postgres://keyed:typed@db.example/loopx?sslpassword=phrase")
+
+	saved, err := pgurl.Parse(pgurl.WithSavedPassword(url, "/home/ana"))
+
+	if assert.NoError(t, err) {
+		assert.Contains(t, saved.Reveal(), "&password=&sslpassword=phrase")
+		assert.NotContains(t, saved.Reveal(), "typed")
+	}
+}
