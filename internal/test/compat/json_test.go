@@ -104,6 +104,12 @@ func TestAnswersKeepTheirFields(t *testing.T) {
 						ofHolds := commit == released.Commits[0] && (strings.Contains(path, ".holds") || strings.Contains(path, ".accepted"))
 						// Earlier releases proposed to delete the Markdown originals.
 						freesOriginals := r.source == "legacy" && label == "prune when rolled back"
+						// A corrected result: earlier releases advised changing a Todo that LoopX refuses to change.
+						neededImpossibleEdit := advice && strings.HasSuffix(path, ".need") && current[path] == "" &&
+							strings.Contains(string(was.text), "explain field_not_expressible")
+						if neededImpossibleEdit {
+							kinds[label+path] = kind // older releases gave that advice in other words
+						}
 						if ofHolds || kinds[label+path] != "" || advice && (was.Exit != 0 || freesOriginals) && current[path] == "" {
 							continue
 						}
