@@ -6,7 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
@@ -19,112 +19,85 @@ var confirmableCommands = []string{cutover.CommandCutover, cutover.CommandFreeze
 // the command needs, and the calling program must satisfy Way.Need. A person gets --confirm
 // instead, which asks questions, because only the operator can attest that the writers are stopped.
 func (l Lines) adaptCommandForPeople(argv []string) []string {
-	command := commandOf(argv)
+	next, typed := cmdline.Split(argv), l.typed()
+	command := commandOf(next)
 	mistyped := len(l.Words) == 0 // a command that could not be parsed is only corrected
-	if command == "" || mistyped || slices.Contains(argv, "--execute") || slices.Contains(argv, "--help") {
+	if command == "" || mistyped || next.Has("execute", "help") {
 		return argv
 	}
-	repeats := command == commandOf(l.Words)
+	repeats := l.isRepeatedBy(next)
 	if repeats {
-		argv = l.withServerAsTyped(argv)
+		next = l.withServerAsTyped(next)
 	}
-	attests := slices.Contains(argv, "--writers-stopped") && !l.wasTyped("--writers-stopped")
+	attests := next.Has("writers-stopped") && !typed.Has("writers-stopped")
 	startsCutover := command == cutover.CommandCutover && !repeats
-	confirming := l.wasTyped("--confirm") && (repeats || slices.Contains(confirmableCommands, command))
-	if command == cutover.CommandCompare && l.wasTyped(cutover.CommandPromote) && !confirming {
-		return append(slices.Clone(argv), "--yes") // promote needs a recorded comparison, and a preview records none
+	confirming := typed.Has("confirm") && (repeats || slices.Contains(confirmableCommands, command))
+	switch {
+	case command == cutover.CommandCompare && typed.Name() == cutover.CommandPromote && !confirming:
+		return next.With(cmdline.On("yes")).Argv() // promote needs a recorded comparison, and a preview records none
+	case attests || startsCutover || confirming:
+		return l.convertToDialog(next).Argv()
 	}
-	if !attests && !startsCutover && !confirming {
-		return l.matchStyleOfTypedCommand(command, argv)
+	return l.matchStyleOfTypedCommand(next).Argv()
+}
+
+// convertToDialog returns a command with --confirm, and without the answers that the operator has not given.
+func (l Lines) convertToDialog(next cmdline.Line) cmdline.Line {
+	if kind, path, hasColon := strings.Cut(next.Value("to"), ":"); hasColon && path == "" {
+		next = next.Replace("to", cmdline.Separate("to", kind))
 	}
-	var kept, ownerAndReason []string
-	accepts := false
-	for i := 0; i < len(argv); i++ {
-		words := argv[i : i+1]
-		flag, value, _ := strings.Cut(argv[i], "=")
-		if slices.Contains([]string{"--to", "--handoff-mode", "--accept", "--owner", "--reason"}, argv[i]) && i+1 < len(argv) {
-			words, value = argv[i:i+2], argv[i+1]
-			i++
+	dialog := next.Without("yes", "confirm", "owner", "reason").WithoutFunc(func(o cmdline.Option) bool {
+		if o.Name == "accept" {
+			return !acceptsLoss(o) && !l.wasAccepted(o)
 		}
-		code, _, _ := strings.Cut(value, ":")
-		switch {
-		case flag == "--yes", flag == "--confirm":
-		case flag == "--to" && value == code+":":
-			kept = append(kept, flag, code)
-		case flag == "--owner", flag == "--reason":
-			ownerAndReason = append(ownerAndReason, words...)
-		case flag == "--accept" && (hold.ByRecord(code) || l.wasTyped("--accept="+code) || l.wasTyped("--accept="+value)):
-			kept, accepts = append(kept, words...), true
-		case flag == "--accept", (flag == "--writers-stopped" || flag == "--handoff-mode") && !l.wasTyped(flag):
-		default:
-			kept = append(kept, words...)
-		}
+		return (o.Name == "writers-stopped" || o.Name == "handoff-mode") && !l.typed().Has(o.Name)
+	})
+	if dialog.Has("accept") {
+		dialog = dialog.With(next.Select("owner", "reason")...)
 	}
-	if accepts {
-		kept = append(kept, ownerAndReason...)
-	}
-	return slices.Insert(kept, slices.Index(append(slices.Clone(kept), "--"), "--"), "--confirm")
+	return dialog.With(cmdline.On("confirm"))
 }
 
 // matchStyleOfTypedCommand makes a next command resemble the one that the operator typed. A repeated command
 // keeps its --yes, unless it guesses a Goal or a target, or accepts a loss: the operator must read those in a
 // preview. "--to sqlite:" and "--to file:" lose the colon, as people type them.
-func (l Lines) matchStyleOfTypedCommand(command string, argv []string) []string {
-	argv = slices.Clone(argv)
-	guessesTarget := l.changesKindOfTarget(argv)
-	guessesGoal := hasWord(argv, "--goal-id") && !l.wasTyped("--all")
-	yes := l.wasTyped("--yes") && command == commandOf(l.Words) && !guessesTarget && !guessesGoal &&
-		!slices.ContainsFunc(argv, func(word string) bool {
-			return word == "--yes" || word == "--confirm" || word == "--" || word == "--without-record"
-		})
-	for i := 1; i < len(argv); i++ {
-		flag, value, attached := strings.Cut(argv[i], "=")
-		if !attached {
-			flag, value = argv[i-1], argv[i]
+func (l Lines) matchStyleOfTypedCommand(next cmdline.Line) cmdline.Line {
+	guessesGoal := next.Has("goal-id") && !l.typed().Has("all")
+	needsReading := guessesGoal || l.changesKindOfTarget(next) || next.Has("without-record") ||
+		len(next.Arguments) > 0 || slices.ContainsFunc(next.Select("accept"), acceptsLoss)
+	for _, to := range next.Select("to") {
+		if (to.Value == "sqlite:" || to.Value == "file:") && next.Name() != "export" {
+			to.Value = strings.TrimSuffix(to.Value, ":")
+			next = next.Replace("to", to)
 		}
-		prefix, _, _ := strings.Cut(value, ":")
-		if flag == "--to" && (value == "sqlite:" || value == "file:") && command != "export" {
-			argv[i] = strings.TrimSuffix(argv[i], ":")
-		}
-		yes = yes && (flag != "--accept" || !hold.ByRecord(prefix))
 	}
-	if yes {
-		return append(argv, "--yes")
+	if l.typed().Has("yes") && l.isRepeatedBy(next) && !needsReading && !next.Has("yes", "confirm") {
+		return next.With(cmdline.On("yes"))
 	}
-	return argv
+	return next
 }
 
-// wasTyped reports whether the operator's command contains word, alone or as word=VALUE.
-func (l Lines) wasTyped(word string) bool { return hasWord(l.Words, word) }
+// typed returns the operator's command, without the global flags.
+func (l Lines) typed() cmdline.Line { return cmdline.Split(l.Words) }
 
-func hasWord(words []string, word string) bool {
-	return slices.ContainsFunc(words, func(w string) bool { return w == word || strings.HasPrefix(w, word+"=") })
-}
+func (l Lines) isRepeatedBy(next cmdline.Line) bool { return commandOf(next) == commandOf(l.typed()) }
 
 // withServerAsTyped puts "postgres" back in place of the configured URL that it stood for, so that the command sees a
 // correction of that URL.
-func (l Lines) withServerAsTyped(argv []string) []string {
-	to := slices.Index(argv, "--to") + 1
-	if to == 0 || to == len(argv) || !strings.HasPrefix(argv[to], "postgres") {
-		return argv
+func (l Lines) withServerAsTyped(next cmdline.Line) cmdline.Line {
+	to, typed := next.Value("to"), l.typed().Value("to")
+	name := strings.TrimSuffix(typed, ":")
+	if to == typed || !strings.HasPrefix(to, "postgres") || name != "postgres" && name != "postgresql" {
+		return next
 	}
-	for _, name := range []string{"postgres", "postgresql"} {
-		if l.wasTyped("--to="+name) || l.wasTyped("--to="+name+":") {
-			return slices.Replace(slices.Clone(argv), to, to+1, name)
-		}
-	}
-	return argv
+	return next.Replace("to", cmdline.Separate("to", name))
 }
 
 // changesKindOfTarget reports whether a next command moves to a local store that the operator did not name.
-func (l Lines) changesKindOfTarget(argv []string) bool {
-	to := slices.Index(argv, "--to") + 1
-	if to == 0 || to == len(argv) {
-		return false
-	}
-	kind, _, _ := strings.Cut(argv[to], ":")
+func (l Lines) changesKindOfTarget(next cmdline.Line) bool {
+	kind, _, _ := strings.Cut(next.Value("to"), ":")
 	if kind != string(authority.KindSQLite) && kind != string(authority.KindFile) {
-		kind = ""
+		return next.Has("to") && !l.typed().Has("to")
 	}
-	return !slices.ContainsFunc(l.Words, func(word string) bool { return strings.HasPrefix(word, "--to="+kind) })
+	return !strings.HasPrefix(l.typed().Value("to"), kind)
 }

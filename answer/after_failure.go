@@ -2,7 +2,6 @@ package answer
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
@@ -24,7 +23,7 @@ func (l Lines) After(a *Answer) {
 	if len(a.Next) == 0 {
 		a.Follow(failure{l, a, chosen}.chooseStep())
 	} else if len(a.Ways) == 0 || !slices.Equal(a.Next, a.Ways[0].Argv) {
-		a.Follow(Way{Argv: a.Next, isVerbatim: a.Alone && !l.wasTyped("--confirm")}) // other global flags may select another Goal
+		a.Follow(Way{Argv: a.Next, isVerbatim: a.Alone && !l.typed().Has("confirm")}) // other global flags may select another Goal
 	}
 	first := &a.Ways[0]
 	if first.Need == "" && slices.Equal(Previewed(first.Argv), Previewed(l.Words)) && !a.Alone {
@@ -46,17 +45,6 @@ func (l Lines) After(a *Answer) {
 func (a *Answer) isGoalBlocked() bool {
 	health, examined := a.Facts["health"].(cutover.Health)
 	return examined && health.Agents == position.AgentsNothing
-}
-
-// replaceFlag returns words with another word in place of a flag and its attached value.
-func replaceFlag(words []string, flag, replacement string) []string {
-	words = slices.Clone(words)
-	for i, word := range words {
-		if name, _, _ := strings.Cut(word, "="); name == flag {
-			words[i] = replacement
-		}
-	}
-	return words
 }
 
 // trimAdviceAfterUsageError keeps only the next steps that complete or correct the typed command: an operator who

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
@@ -69,6 +70,8 @@ type Way struct {
 	isVerbatim bool // the screen shows Argv as it is
 	isCure     bool // the step removes or prepares a hold that the first step accepts
 }
+
+func (w Way) line() cmdline.Line { return cmdline.Split(w.Argv) }
 
 // Fact adds facts for JSON output, given as alternating names and values. It skips nil, "" and an
 // empty map[string]any.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
@@ -17,30 +18,25 @@ func (l Lines) completeSteps(a *Answer) []Way {
 		return steps
 	}
 	for i, step := range steps {
-		if a.Alone || commandOf(step.Argv) != commandOf(l.Words) {
+		retry := step.line()
+		if a.Alone || !l.isRepeatedBy(retry) {
 			continue
 		}
-		steps[i].Argv = l.withTypedSince(step.Argv)
-		if reason.Of(a.Refusal.Reason).NeedsNewPreview {
-			steps[i].Argv = withoutFlag(steps[i].Argv, "--yes")
+		if !retry.Has("since") { // the one flag that limits a command and is no part of its request
+			retry = retry.With(l.typed().Select("since")...)
 		}
+		if reason.Of(a.Refusal.Reason).NeedsNewPreview {
+			retry = retry.Without("yes")
+		}
+		steps[i].Argv = retry.Argv()
 	}
 	return append(steps, l.listCures(a, steps[0])...)
 }
 
-// withTypedSince keeps --since, the one flag that limits a command and is no part of its request.
-func (l Lines) withTypedSince(argv []string) []string {
-	i := slices.IndexFunc(l.Words, func(word string) bool { return strings.HasPrefix(word, "--since=") })
-	if i < 0 || hasWord(argv, "--since") {
-		return argv
-	}
-	return append(slices.Clone(argv), l.Words[i])
-}
-
 // listCures returns the steps that spare the operator the risk which the first step accepts.
 func (l Lines) listCures(a *Answer, first Way) (cures []Way) {
-	codes := l.listAcceptedHolds(a, first.Argv)
-	if len(codes) == 0 || commandOf(first.Argv) != commandOf(l.Words) {
+	codes := l.listAcceptedHolds(a, first)
+	if len(codes) == 0 || !l.isRepeatedBy(first.line()) {
 		return nil
 	}
 	chosen := advice.ForAcceptance(codes, a.Refusal.Holds)
@@ -48,11 +44,11 @@ func (l Lines) listCures(a *Answer, first Way) (cures []Way) {
 		cures = append(cures, Way{Argv: chosen.Preparation, isVerbatim: true, isCure: true})
 	}
 	isForOneGoal := chosen.CureFlags != nil // such as the file of a rehearsal
-	if chosen.Cure == "" || isForOneGoal && l.wasTyped("--all") {
+	if chosen.Cure == "" || isForOneGoal && l.typed().Has("all") {
 		return cures
 	}
-	retry := Way{Argv: slices.Concat(withoutAcceptances(first.Argv, codes), chosen.CureFlags), Ends: first.Ends, isCure: true}
-	retry.Need = chosen.Cure
+	cured := withoutAcceptances(first.line(), codes).With(cmdline.SplitOptions(chosen.CureFlags)...)
+	retry := Way{Argv: cured.Argv(), Need: chosen.Cure, Ends: first.Ends, isCure: true}
 	if first.Need != "" {
 		retry.Need = first.Need + "; " + chosen.Cure
 	}
@@ -60,15 +56,14 @@ func (l Lines) listCures(a *Answer, first Way) (cures []Way) {
 }
 
 // listAcceptedHolds returns the codes of the holds that a step accepts, and the operator has not.
-func (l Lines) listAcceptedHolds(a *Answer, argv []string) (codes []string) {
+func (l Lines) listAcceptedHolds(a *Answer, step Way) (codes []string) {
 	standing := hold.Standing(a.Refusal.Holds)
-	for _, value := range flagValues(argv, "--accept") {
-		code, _, _ := strings.Cut(value, ":")
+	for _, accept := range step.line().Select("accept") {
+		code := holdCodeOf(accept)
 		isStanding := slices.ContainsFunc(standing, func(h hold.Hold) bool { return h.Code == code })
-		isTyped := l.wasTyped("--accept="+code) || l.wasTyped("--accept="+value)
 		// Any other acceptance was given in a dialog. The holds of --all belong to its Goals, and not to its refusal.
-		isOffered := isStanding || l.wasTyped("--all") || slices.Contains(flagValues(argv, "--reason"), ReasonToFill)
-		if isOffered && !isTyped && !slices.Contains(codes, code) {
+		isOffered := isStanding || l.typed().Has("all") || step.line().HasValue("reason", ReasonToFill)
+		if isOffered && !l.wasAccepted(accept) && !slices.Contains(codes, code) {
 			codes = append(codes, code)
 		}
 	}
@@ -76,47 +71,22 @@ func (l Lines) listAcceptedHolds(a *Answer, argv []string) (codes []string) {
 }
 
 // withoutAcceptances returns a command that accepts no hold with these codes.
-func withoutAcceptances(argv, codes []string) []string {
-	argv = deleteFlags(argv, func(flag, value string) bool {
-		code, _, _ := strings.Cut(value, ":")
-		return flag == "--accept" && slices.Contains(codes, code)
-	})
-	if hasWord(argv, "--accept") {
-		return argv
+func withoutAcceptances(line cmdline.Line, codes []string) cmdline.Line {
+	line = line.WithoutFunc(func(o cmdline.Option) bool { return o.Name == "accept" && slices.Contains(codes, holdCodeOf(o)) })
+	if line.Has("accept") {
+		return line
 	}
-	return deleteFlags(argv, func(flag, _ string) bool { return flag == "--owner" || flag == "--reason" })
+	return line.Without("owner", "reason")
 }
 
-// deleteFlags returns a command without some of the flags that accept holds. Their values may be attached or not.
-func deleteFlags(argv []string, matches func(flag, value string) bool) (kept []string) {
-	for len(argv) > 0 {
-		flag, value, isAttached := strings.Cut(argv[0], "=")
-		length := 1
-		if !isAttached && len(argv) > 1 && slices.Contains([]string{"--accept", "--owner", "--reason"}, flag) {
-			value = argv[1]
-			length = 2
-		}
-		if !matches(flag, value) {
-			kept = append(kept, argv[:length]...)
-		}
-		argv = argv[length:]
-	}
-	return kept
+func holdCodeOf(accept cmdline.Option) string {
+	code, _, _ := strings.Cut(accept.Value, ":")
+	return code
 }
 
-// flagValues returns the values of a flag that takes one.
-func flagValues(argv []string, flag string) (values []string) {
-	for i, word := range argv {
-		if value, is := strings.CutPrefix(word, flag+"="); is {
-			values = append(values, value)
-		} else if word == flag && i+1 < len(argv) {
-			values = append(values, argv[i+1])
-		}
-	}
-	return values
-}
+func acceptsLoss(accept cmdline.Option) bool { return hold.ByRecord(holdCodeOf(accept)) }
 
-// withoutFlag returns a command without a flag that takes no value.
-func withoutFlag(argv []string, flag string) []string {
-	return slices.DeleteFunc(slices.Clone(argv), func(word string) bool { return word == flag })
+// wasAccepted reports whether the operator has typed an acceptance, or one for all holds of its kind.
+func (l Lines) wasAccepted(accept cmdline.Option) bool {
+	return l.typed().HasValue("accept", accept.Value) || l.typed().HasValue("accept", holdCodeOf(accept))
 }

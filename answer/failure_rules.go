@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -45,8 +46,8 @@ func (f failure) knownTenant() string {
 
 // typedOtherPathAsRegistry reports whether a typed --registry names no JSON file, so that repeating it cannot help.
 func (f failure) typedOtherPathAsRegistry() bool {
-	paths := flagValues(f.Globals, "--registry")
-	return len(paths) > 0 && (filepath.Ext(paths[0]) != ".json" || errors.Is(f.answer.Refusal, fs.ErrNotExist))
+	globals := cmdline.Split(f.Globals)
+	return globals.Has("registry") && (filepath.Ext(globals.Value("registry")) != ".json" || errors.Is(f.answer.Refusal, fs.ErrNotExist))
 }
 
 // rulesThatCorrectTheCommand returns the rules for failures after which the right command is known.
@@ -56,7 +57,7 @@ func rulesThatCorrectTheCommand() []failureRule {
 			applies: func(f failure) bool {
 				return f.hasReason(string(pgstore.ReasonTenant)) && f.Tenant == "" && f.knownTenant() != ""
 			},
-			step: func(f failure) Way { return Way{Argv: append([]string{"--tenant=" + f.knownTenant()}, f.Words...)} }},
+			step: func(f failure) Way { return Way{Argv: f.typed().WithGlobal("tenant", f.knownTenant()).Argv()} }},
 		{name: "an acceptance was not filled in",
 			applies: func(f failure) bool { return f.hasReason(Unowned) && slices.Equal(ToFill(f.Words), f.Words) },
 			step:    func(f failure) Way { return Way{Argv: f.Words, Need: "fill in --owner and --reason"} }},
@@ -67,23 +68,22 @@ func rulesThatCorrectTheCommand() []failureRule {
 			applies: func(f failure) bool { return f.hasReason("plan_required") },
 			step:    previewAgain},
 		{name: "there is no terminal for questions",
-			applies: func(f failure) bool { return f.hasReason("terminal_required") && f.wasTyped("--confirm") },
+			applies: func(f failure) bool { return f.hasReason("terminal_required") && f.typed().Has("confirm") },
 			step: func(f failure) Way {
 				const need = "read the preview, which the command prints without --confirm"
-				return Way{Argv: replaceFlag(f.Words, "--confirm", "--yes"), Need: need, isVerbatim: true}
+				return Way{Argv: f.typed().Replace("confirm", cmdline.On("yes")).Argv(), Need: need, isVerbatim: true}
 			}},
 		{name: "--registry names something else", alone: true,
 			applies: func(f failure) bool { return f.hasReason("registry_unreadable") && f.typedOtherPathAsRegistry() },
 			step: func(f failure) Way {
 				const need = "change to the project's folder, or give --registry its .loopx/registry.json"
-				globals := slices.DeleteFunc(slices.Clone(f.Globals), func(word string) bool { return strings.HasPrefix(word, "--registry=") })
-				return Way{Argv: append(globals, withoutFlag(f.Words, "--yes")...), Need: need, isVerbatim: true}
+				retry := f.typed().WithGlobalsOf(cmdline.Split(f.Globals)).Without("registry", "yes")
+				return Way{Argv: retry.Argv(), Need: need, isVerbatim: true}
 			}},
 		{name: "the soak is running already", alone: true,
 			applies: func(f failure) bool { return f.hasReason("soak_running") },
 			step: func(f failure) Way {
-				isOtherWord := func(word string) bool { return !strings.HasPrefix(word, "--dir=") }
-				return Way{Argv: append([]string{"soak", "status"}, slices.DeleteFunc(slices.Clone(f.Words), isOtherWord)...)}
+				return Way{Argv: cmdline.New("soak status", f.typed().Select("dir")...).Argv()}
 			}},
 	}
 }
@@ -93,7 +93,7 @@ func rulesOfTheCatalogue() []failureRule {
 	return []failureRule{
 		{name: "the command needs more flags",
 			applies: func(f failure) bool { return f.advice.Step == reason.Repeat },
-			step:    func(f failure) Way { return Way{Argv: slices.Concat(f.Words, f.advice.Flags)} }},
+			step:    func(f failure) Way { return Way{Argv: f.typed().With(cmdline.SplitOptions(f.advice.Flags)...).Argv()} }},
 		{name: "only the user knows the right command", alone: true,
 			applies: func(f failure) bool {
 				return f.answer.Refusal.Kind == hold.KindUsage || f.advice.Step == reason.Help || f.advice.Step == reason.None
@@ -115,7 +115,7 @@ func rulesOfTheCatalogue() []failureRule {
 			applies: func(f failure) bool { return f.Placed && f.answer.Command == "status" },
 			step:    func(failure) Way { return Way{Argv: []string{"inspect"}} }},
 		{name: "the Goal is known",
-			applies: func(f failure) bool { return f.Placed && !f.wasTyped("--left") },
+			applies: func(f failure) bool { return f.Placed && !f.typed().Has("left") },
 			step:    func(failure) Way { return Way{Argv: []string{"status"}} }},
 		{name: "no command helps", alone: true,
 			applies: func(failure) bool { return true },

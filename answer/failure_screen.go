@@ -30,7 +30,7 @@ func (p Printer) printFailure(a *Answer) error {
 			Action:  a.describeFailedAction(),
 			Cause:   r.Sentence,
 			Code:    r.Reason,
-			Details: slices.Concat(p.Lines.nameFailedServer(a), describeInnerErrors(r, p.Lines.wasTyped("--details")), a.describeHolds()),
+			Details: slices.Concat(p.Lines.nameFailedServer(a), describeInnerErrors(r, p.Lines.typed().Has("details")), a.describeHolds()),
 			State:   a.describeState(),
 			Wrap:    screen.Terminal(p.Stderr),
 		}

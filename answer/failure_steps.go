@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
@@ -53,9 +54,9 @@ func (l Lines) listStepsForPeople(a *Answer) []Way {
 		if !step.isVerbatim {
 			step.Argv = l.adaptCommandForPeople(step.Argv)
 		}
-		needsReading := reason.Of(a.Refusal.Reason).NeedsNewPreview || len(l.listAcceptedHolds(a, step.Argv)) > 0
+		needsReading := reason.Of(a.Refusal.Reason).NeedsNewPreview || len(l.listAcceptedHolds(a, step)) > 0
 		if needsReading {
-			step.Argv = withoutFlag(step.Argv, "--yes")
+			step.Argv = step.line().Without("yes").Argv()
 		}
 		if step.isCure {
 			cures = append(cures, step)
@@ -63,7 +64,7 @@ func (l Lines) listStepsForPeople(a *Answer) []Way {
 			others = append(others, step)
 		}
 	}
-	if len(others) == 0 || len(l.listAcceptedHolds(a, others[0].Argv)) == 0 { // --confirm asks about each hold instead
+	if len(others) == 0 || len(l.listAcceptedHolds(a, others[0])) == 0 { // --confirm asks about each hold instead
 		return others
 	}
 	return append(cures, others...)
@@ -91,7 +92,7 @@ func (l Lines) remedyBesideSteps(a *Answer, steps []Way) string {
 		}
 		return a.Refusal.Remedy
 	}
-	accepts := slices.ContainsFunc(steps, func(w Way) bool { return len(l.listAcceptedHolds(a, w.Argv)) > 0 })
+	accepts := slices.ContainsFunc(steps, func(w Way) bool { return len(l.listAcceptedHolds(a, w)) > 0 })
 	group, isCause := a.soleHold()
 	switch {
 	case isCause && accepts && steps[0].isCure:
@@ -100,7 +101,7 @@ func (l Lines) remedyBesideSteps(a *Answer, steps []Way) string {
 		return advice.BesideAcceptance(group.Holds[0])
 	case isCause:
 		return advice.ForHold(group.Holds[0])
-	case len(steps) == 0 || slices.Contains([]string{"status", "inspect", "grants"}, commandOf(steps[0].Argv)):
+	case len(steps) == 0 || slices.Contains([]string{"status", "inspect", "grants"}, commandOf(steps[0].line())):
 		return advice.For(a.Refusal).Remedy()
 	}
 	return a.Refusal.Remedy
@@ -108,11 +109,11 @@ func (l Lines) remedyBesideSteps(a *Answer, steps []Way) string {
 
 // labelAcceptance returns the text above a command that accepts holds, which names the condition for doing so.
 func labelAcceptance(step Way, condition string) string {
-	label := "If " + condition + ", you can accept this and " + wording.Purpose(commandOf(step.Argv), authority.Kind(step.Ends))
+	label := "If " + condition + ", you can accept this and " + wording.Purpose(commandOf(step.line()), authority.Kind(step.Ends))
 	if step.Need != "" {
 		label = view.Sentence(step.Need) + " " + label
 	}
-	if slices.Contains(flagValues(step.Argv, "--reason"), ReasonToFill) {
+	if step.line().HasValue("reason", ReasonToFill) {
 		return label + ". Fill in and run:"
 	}
 	return label + ":"
@@ -123,7 +124,7 @@ func (l Lines) labelStep(a *Answer, step Way, isAlternative bool) string {
 	if (a.Refusal.Kind == hold.KindUsage || a.Alone) && step.Need == "" {
 		return "Try:"
 	}
-	if condition := advice.ForAcceptance(l.listAcceptedHolds(a, step.Argv), nil).Condition; condition != "" {
+	if condition := advice.ForAcceptance(l.listAcceptedHolds(a, step), nil).Condition; condition != "" {
 		return labelAcceptance(step, condition)
 	}
 	need := step.Need
@@ -133,7 +134,7 @@ func (l Lines) labelStep(a *Answer, step Way, isAlternative bool) string {
 		return "Afterwards, to " + purpose + ":"
 	case isAlternative && need != "":
 		return "Or " + need + ". Then, to " + purpose + ":"
-	case isAlternative && commandOf(step.Argv) == "status":
+	case isAlternative && commandOf(step.line()) == "status":
 		return "If that is not possible, see the other choices:"
 	case isAlternative:
 		return "Or, to " + purpose + ":"
@@ -145,17 +146,18 @@ func (l Lines) labelStep(a *Answer, step Way, isAlternative bool) string {
 
 // describePurpose says what a step does. Of the typed command, it says what the added flags do.
 func (l Lines) describePurpose(a *Answer, step Way) string {
-	command := commandOf(step.Argv)
+	next := step.line()
+	command := commandOf(next)
 	purpose := wording.Purpose(command, authority.Kind(step.Ends))
-	adds := func(flag string) bool { return hasWord(step.Argv, flag) && !l.wasTyped(flag) }
-	acceptsMore := len(l.listAcceptedHolds(a, step.Argv)) > 0
+	adds := func(flag string) bool { return next.Has(flag) && !l.typed().Has(flag) }
+	acceptsMore := len(l.listAcceptedHolds(a, step)) > 0
 	isPreviewAdvised := reason.Of(a.Refusal.Reason).NeedsNewPreview
 	switch {
-	case hasWord(step.Argv, "--without-record"):
+	case next.Has("without-record"):
 		return "unfreeze the Goal without its manifest"
-	case adds("--follow"):
+	case adds("follow"):
 		return "copy new commits while agents work, until you press Ctrl-C"
-	case acceptsMore && strings.Contains(strings.Join(step.Argv, " "), ReasonToFill):
+	case acceptsMore && next.HasValue("reason", ReasonToFill):
 		return "accept this as it is and " + purpose + ", fill in and run"
 	case acceptsMore:
 		return "accept this as it is and " + purpose
@@ -163,36 +165,32 @@ func (l Lines) describePurpose(a *Answer, step Way) string {
 		return purpose + ", which loses nothing"
 	case command != a.Command, step.AfterPrevious:
 		return purpose
-	case isPreviewAdvised && !hasWord(step.Argv, "--confirm") && !hasWord(step.Argv, "--execute"):
+	case isPreviewAdvised && !next.Has("confirm", "execute"):
 		return "preview it again"
-	case adds("--confirm"):
+	case adds("confirm"):
 		return "give your answers at the terminal and " + purpose
-	case adds("--wait"):
+	case adds("wait"):
 		return "wait for the leases to end, and then " + purpose
-	case adds("--handoff-mode") && step.Need == "":
+	case adds("handoff-mode") && step.Need == "":
 		return purpose + " with the suggested mode"
-	case adds("--goal-id") && step.Need != "":
+	case adds("goal-id") && step.Need != "":
 		return "try again with that Goal"
-	case adds("--goal-id") && a.Refusal.Reason == "goals_blocked":
+	case adds("goal-id") && a.Refusal.Reason == "goals_blocked":
 		return purpose + " that Goal once it is no longer blocked"
-	case adds("--goal-id"):
+	case adds("goal-id"):
 		return "continue with this Goal"
-	case adds("--tenant") && step.Need == "":
+	case adds("tenant") && step.Need == "":
 		return "use the Goal's tenant"
-	case step.Need != "" && !l.changesKindOfTarget(step.Argv), hasWord(step.Argv, "--confirm") && isPreviewAdvised:
+	case step.Need != "" && !l.changesKindOfTarget(next), next.Has("confirm") && isPreviewAdvised:
 		return "try again"
 	}
 	return cmp.Or(reason.Of(a.Refusal.Reason).Advice.Purpose, purpose)
 }
 
-// commandOf returns the name of the command in a step's arguments, such as "cutover" or "pg install".
-func commandOf(argv []string) string {
-	words := slices.DeleteFunc(slices.Clone(argv), func(word string) bool { return strings.HasPrefix(word, "-") })
-	switch {
-	case len(words) == 0:
-		return ""
-	case len(words) > 1 && slices.Contains([]string{"pg", "manifest", "evidence", "soak"}, words[0]):
-		return words[0] + " " + words[1]
+// commandOf returns the full name of a command, such as "cutover" or "pg install".
+func commandOf(line cmdline.Line) string {
+	if len(line.Words) > 1 && slices.Contains([]string{"pg", "manifest", "evidence", "soak"}, line.Name()) {
+		return strings.Join(line.Words[:2], " ")
 	}
-	return words[0]
+	return line.Name()
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
@@ -59,20 +60,15 @@ func (l Lines) nextCommand(a *Answer, arguments []string) []string {
 		return slices.Concat(l.Program, arguments)
 	}
 	if a.Refusal != nil && a.Refusal.Reason == "timeout" {
-		l.Globals = withLongerTimeout(l.Globals)
+		l.Globals = withLongerTimeout(cmdline.Split(l.Globals)).Argv()
 	}
 	return l.Line(arguments)
 }
 
 // withLongerTimeout returns the global flags with a --timeout that has room for the command that exceeded it.
-func withLongerTimeout(globals []string) []string {
-	for _, word := range globals {
-		value, is := strings.CutPrefix(word, "--timeout=")
-		if limit, err := time.ParseDuration(value); is && err == nil {
-			return replaceFlag(globals, "--timeout", fmt.Sprintf("--timeout=%.0fm", max(10, 10*limit.Minutes())))
-		}
-	}
-	return globals
+func withLongerTimeout(globals cmdline.Line) cmdline.Line {
+	limit, _ := time.ParseDuration(globals.Value("timeout")) // without the flag, nothing is replaced
+	return globals.Replace("timeout", cmdline.Attached("timeout", fmt.Sprintf("%.0fm", max(10, 10*limit.Minutes()))))
 }
 
 // nextStepsText formats the next steps after a success, each command preceded by what the operator must

@@ -1,17 +1,14 @@
 package answer
 
-import "github.com/loopx-project/loopx-migrate/store/pgstore"
+import (
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+)
 
 // Installing returns the arguments of the pg install command that has the given options.
 func Installing(o pgstore.InstallOptions) []string {
-	argv := []string{"pg", "install"}
-	add := func(flag string, values ...string) {
-		for _, value := range values {
-			if value != "" {
-				argv = append(argv, "--"+flag, value)
-			}
-		}
-	}
+	line := cmdline.New("pg install")
+	add := func(flag string, values ...string) { line = line.With(cmdline.Each(flag, values...)...) }
 	add("identity", string(o.Identity))
 	add("runtime-role", o.Runtime...)
 	add("operator-role", o.Operators...)
@@ -22,7 +19,7 @@ func Installing(o pgstore.InstallOptions) []string {
 		add("unbind", binding.String())
 	}
 	if o.SameDatabase {
-		argv = append(argv, "--same-database")
+		line = line.With(cmdline.On("same-database"))
 	}
-	return argv
+	return line.Argv()
 }

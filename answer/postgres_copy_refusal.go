@@ -5,6 +5,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 )
 
 // NotIntoServer refuses a standalone copy into PostgreSQL, and advises the commands that move the
@@ -15,16 +16,17 @@ import (
 // default path of the Goal's journal, or empty if a journal cannot be created there.
 func NotIntoServer(from, to string, v fence.Verdict, journal string) (*Answer, error) {
 	a := &Answer{}
-	export := Way{Argv: []string{"export", "--from", from, "--to", "file:goal.json"}}
-	move := Way{Argv: []string{cutover.CommandCutover, "--to", to}, Need: "make sure that the Goal itself is to move into PostgreSQL"}
+	export := cmdline.New("export", cmdline.Separate("from", from))
+	move := Way{Argv: cmdline.New(cutover.CommandCutover, cmdline.Separate("to", to)).Argv(),
+		Need: "make sure that the Goal itself is to move into PostgreSQL"}
 	switch {
 	case v.Reason == "authority_missing" && journal != "":
-		export.Argv[4], move.Need = "file:"+journal, "wait until the export has written the journal"
-		a.Follow(export, move)
+		move.Need = "wait until the export has written the journal"
+		a.Follow(Way{Argv: export.With(cmdline.Separate("to", "file:"+journal)).Argv()}, move)
 	case v.Kind != "" && !v.Blocked && v.Kind != authority.KindLegacy:
 		a.Follow(move)
 	default:
-		a.Follow(export)
+		a.Follow(Way{Argv: export.With(cmdline.Separate("to", "file:goal.json")).Argv()})
 	}
 	return a, hold.Refuse(hold.KindRefused, "pair_not_supported", "PostgreSQL cannot hold a standalone copy: use cutover to move the Goal there from its current authority. "+
 		"A copy can go to sqlite:FILE, file:FILE.json or nokv:WORKBENCH")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -94,7 +95,7 @@ func (p Printer) writeStdoutText(out *bytes.Buffer, a *Answer) error {
 	if verdict := a.sayWhetherAgentsCanWork(); verdict != "" {
 		fmt.Fprintln(out, screen.Wrap(verdict, screen.Width))
 	}
-	if a.Status == Preview && slices.Contains(a.Next, "--execute") {
+	if a.Status == Preview && cmdline.Split(a.Next).Has("execute") {
 		out.WriteString("To execute it, add --confirm, or run the command below.\n")
 	}
 	p.writeNextSteps(out, a)

@@ -82,19 +82,19 @@ func (e *env) run(ctx context.Context, args []string) int {
 	app := e.app()
 	program := words.Describe(app, nil)
 	line, err := cmdline.Read(program, args, nil)
-	e.typedGlobals = line.Globals
+	e.typedGlobals = cmdline.Spell(line.Globals)
 	e.answer = &answer{}
 	switch {
 	case err != nil:
-	case line.Help && line.Path == nil:
+	case line.Help && line.Words == nil:
 		e.answer.text = cmdline.Overview(program, tasks) + "\n" + cmdline.Flags(program, "With every command:")
 	case line.Help:
-		e.answer.text = cmdline.Help(program, line.Path)
-	case slices.ContainsFunc(line.Globals, cmdline.HoldsPassword):
+		e.answer.text = cmdline.Help(program, line.Words)
+	case slices.ContainsFunc(e.typedGlobals, cmdline.HoldsPassword):
 		e.typedGlobals = nil // so that no printed command repeats the password
 		err = passwordInFlagError("--database")
 	default:
-		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, line.Globals, line.Words))
+		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, line.Argv()))
 	}
 	if mistaken, is := errors.AsType[*cmdline.Error](err); is {
 		err = hold.Refuse(hold.KindUsage, mistaken.Reason, "%s", mistaken.Sentence)

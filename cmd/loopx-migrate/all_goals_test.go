@@ -140,7 +140,7 @@ func TestEverySpellingOfAStoreIsTaken(t *testing.T) {
 	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
 	for typed, want := range map[string]string{"sqlite": "sqlite", "SQLite:": "sqlite", "file:": "file", "postgres": "postgresql", "postgresql:": "postgresql"} {
 		for _, command := range []string{"soak start --store ", "canary --store "} {
-			if line, err := cmdline.Read(program, strings.Fields(command+typed), nil); err != nil || !slices.Contains(line.Words, "--store="+want) {
+			if line, err := cmdline.Read(program, strings.Fields(command+typed), nil); err != nil || !line.HasValue("store", want) {
 				t.Errorf("%s%s: %q, %v", command, typed, line.Words, err)
 			}
 		}

@@ -182,8 +182,8 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	own, secret := rejectInvitationArgument(pgurl.ConcealArguments(args[:end]))
 	args, end = slices.Concat(own, args[end:]), len(own)
 	line, err := cmdline.Read(program, args, e.goalIDSuggestions(program, args[:end]))
-	e.typedGlobals, e.words = line.Globals, line.Words
-	set, unusable := e.configuredFlags(program, line.Globals)
+	e.typedGlobals, e.words = cmdline.Spell(line.Globals), line.WithoutGlobals().Argv()
+	set, unusable := e.configuredFlags(program, e.typedGlobals)
 	mode := outputTable
 	if words.WantsJSON(args[:end], set) {
 		mode = outputJSON
@@ -196,12 +196,12 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	case secret != nil:
 		err = secret
 	case err != nil:
-	case line.Help || slices.Equal(line.Path, []string{flagsTopic}) || slices.Equal(line.Path, []string{commandsTopic}):
-		e.answer, e.outputMode = &answer.Answer{Raw: []byte(helpText(program, line.Path))}, outputTable
+	case line.Help || slices.Equal(line.Words, []string{flagsTopic}) || slices.Equal(line.Words, []string{commandsTopic}):
+		e.answer, e.outputMode = &answer.Answer{Raw: []byte(helpText(program, line.Words))}, outputTable
 	case unusable != nil:
 		err = unusable
 	default:
-		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, line.Globals, set, line.Words))
+		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, e.typedGlobals, set, e.words))
 	}
 	if err != nil {
 		e.answer = e.failureAnswer(e.answer, args, err)

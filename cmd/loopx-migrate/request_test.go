@@ -40,7 +40,7 @@ func TestEveryRequestFieldSurvivesItsSpelling(t *testing.T) {
 	t.Parallel()
 	want := fullRequest(t)
 	for command, spelled := range map[string][]string{"restore": {want.Backup}, "export": {"--to", "backup:" + want.Backup}} {
-		if line := request.Spell(cutover.Request{Command: command, Backup: want.Backup}); !slices.Equal(line[1:], spelled) {
+		if line := request.Spell(cutover.Request{Command: command, Backup: want.Backup}).Argv(); !slices.Equal(line[1:], spelled) {
 			t.Errorf("the backup is spelled %q", line)
 		}
 	}
@@ -57,7 +57,7 @@ func TestEveryRequestFieldSurvivesItsSpelling(t *testing.T) {
 			}
 		}
 	}
-	line := request.Spell(want)
+	line := request.Spell(want).Argv()
 	if err := set.Parse(line[2:]); err != nil || set.NArg() > 0 {
 		t.Fatalf("%q: %v", line, err)
 	}

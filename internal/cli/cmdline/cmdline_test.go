@@ -43,12 +43,12 @@ func TestRead(t *testing.T) {
 		"several spring a b c":                       "several -- spring a b c",
 	} {
 		line, err := Read(program, strings.Fields(typed), goals)
-		if got := strings.Join(slices.Concat(line.Globals, line.Words), " "); err != nil || got != want || line.Help {
+		if got := strings.Join(line.Argv(), " "); err != nil || got != want || line.Help {
 			t.Errorf("%s: %q, %v", typed, got, err)
 		}
 	}
 	for _, typed := range []string{"help cutover", "cutover --help", "cutover --accept=a -h"} {
-		if line, err := Read(program, strings.Fields(typed), goals); err != nil || !line.Help || !slices.Equal(line.Path, []string{"cutover"}) {
+		if line, err := Read(program, strings.Fields(typed), goals); err != nil || !line.Help || !slices.Equal(line.Words, []string{"cutover"}) {
 			t.Errorf("%s: %+v, %v", typed, line, err)
 		}
 	}

@@ -8,18 +8,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 )
 
-// Line is a parsed command line.
-type Line struct {
-	// Globals are the global flags that were typed, each as one word.
-	Globals []string
-	// Words are the command with its subcommand, its flags and then its arguments.
-	Words []string
-	// Help is set if help was requested. Path then names the command that it is about, and is nil for the
-	// program.
-	Help bool
-	Path []string
-}
-
 // Error describes an invalid command line.
 type Error struct {
 	Reason   string // a stable reason code in snake case
@@ -39,7 +27,7 @@ type parser struct {
 	values           Values
 	program          *Command
 	typed            []string
-	globals, flags   []string
+	globals, flags   []Option
 	arguments        []string
 	argumentsAt      []int // the index of each argument in typed
 	flagsAt          []int
@@ -75,7 +63,7 @@ func Read(program Command, typed []string, values Values) (Line, error) {
 		_, again := parse(&program, meant, values)
 		if again == nil {
 			refused.Meant = meant
-			if asksForDryRun(typed) && enablesAnyBoolFlag(meant, "execute", "yes", "confirm") {
+			if asksForDryRun(typed) && enablesAnyBoolFlag(meant, executingSwitches...) {
 				refused.Meant = nil // never suggest executing to a user who asked for a dry run
 			}
 			return line, refused
@@ -185,9 +173,9 @@ func (r *parser) parseFlag(at int) (used int, refused *Error) {
 	case takes && !attached:
 		value, used = rest[0], 1
 	}
-	word := "--" + name
+	option := On(name)
 	if takes || attached {
-		word = Flagged(name, value)
+		option = Attached(name, value)
 	}
 	twice := r.seen[name]
 	r.seen[name] = true
@@ -195,10 +183,10 @@ func (r *parser) parseFlag(at int) (used int, refused *Error) {
 		if twice {
 			return 0, duplicateFlagError(name)
 		}
-		r.globals = append(r.globals, word)
+		r.globals = append(r.globals, option)
 		return used, r.checkFlagValue(*own, value, at, used)
 	}
-	r.flags, r.flagsAt = append(r.flags, word), append(r.flagsAt, at)
+	r.flags, r.flagsAt = append(r.flags, option), append(r.flagsAt, at)
 	return used, nil
 }
 
@@ -228,8 +216,8 @@ func (r *parser) checkFlagsAndArguments() *Error {
 		return nil
 	}
 	command, once := r.path[len(r.path)-1], map[string]bool{}
-	for i, word := range r.flags {
-		name, value, attached := strings.Cut(strings.TrimPrefix(word, "--"), "=")
+	for i, option := range r.flags {
+		name, value := option.Name, option.Value
 		f := command.findFlag(name)
 		switch {
 		case f == nil:
@@ -239,11 +227,11 @@ func (r *parser) checkFlagsAndArguments() *Error {
 		}
 		once[name] = true
 		used := 0
-		if attached && r.typed[r.flagsAt[i]] == "--"+name {
+		if f.Kind != Switch && r.typed[r.flagsAt[i]] == "--"+name {
 			used = 1
 		}
 		if listed := f.normalizeStoreChoice(value); listed != value {
-			value, r.flags[i] = listed, Flagged(name, listed)
+			value, r.flags[i] = listed, Attached(name, listed)
 		}
 		if err := r.checkFlagValue(*f, value, r.flagsAt[i], used); err != nil {
 			return err
@@ -284,13 +272,9 @@ func (r *parser) checkArguments(command *Command) *Error {
 }
 
 func (r *parser) buildLine() Line {
-	l := Line{Globals: r.globals, Help: r.help}
+	l := Line{Globals: r.globals, Options: r.flags, Arguments: r.arguments, Help: r.help}
 	for _, command := range r.path {
-		l.Path = append(l.Path, command.Name)
-	}
-	l.Words = slices.Concat(l.Path, r.flags)
-	if len(r.arguments) > 0 {
-		l.Words = append(append(l.Words, "--"), r.arguments...)
+		l.Words = append(l.Words, command.Name)
 	}
 	return l
 }

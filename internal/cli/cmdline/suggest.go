@@ -196,13 +196,12 @@ func nearestOwnFlag(command *Command, name string) string {
 // one of those flags may have been meant to limit the command.
 func (r *parser) withoutMisplacedFlags(command *Command) []string {
 	words := slices.Clone(r.typed)
-	for i, word := range slices.Backward(r.flags) {
-		name, _, hasValue := strings.Cut(strings.TrimPrefix(word, "--"), "=")
-		if command.findFlag(name) != nil && name != "yes" {
+	for i, option := range slices.Backward(r.flags) {
+		if command.findFlag(option.Name) != nil && option.Name != "yes" {
 			continue
 		}
 		at := r.flagsAt[i]
-		if hasValue && !strings.Contains(words[at], "=") && at+1 < len(words) {
+		if option.spelling == oneWord && !strings.Contains(words[at], "=") && at+1 < len(words) {
 			words = slices.Delete(words, at+1, at+2)
 		}
 		words = slices.Delete(words, at, at+1)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
@@ -48,11 +49,11 @@ var fields = []field{
 }
 
 var principalField = field{flag: "PRINCIPAL", commands: onlyFor(position.CommandGrant, position.CommandRevoke),
-	format: func(r Request) []string {
+	format: func(r Request) options {
 		if r.Principal == "" {
 			return nil
 		}
-		return []string{r.Principal}
+		return options{{Value: r.Principal}}
 	},
 	addToFingerprint: func(r Request, arguments map[string]string) {
 		if r.Principal != "" {
@@ -61,12 +62,12 @@ var principalField = field{flag: "PRINCIPAL", commands: onlyFor(position.Command
 	}}
 
 var targetField = field{flag: "to",
-	format: func(r Request) []string {
+	format: func(r Request) options {
 		url := r.To.Server
 		if r.To.Kind != "" && r.To.Kind != authority.KindPostgreSQL {
 			url = string(r.To.Kind) + ":" + r.To.Path
 		}
-		return append(flagWithValue("to", url), flagWithValue("tenant", r.To.Tenant)...)
+		return append(cmdline.Each("to", url), cmdline.Each("tenant", r.To.Tenant)...)
 	},
 	addToFingerprint: func(r Request, arguments map[string]string) {
 		arguments["to"], arguments["place"], arguments["tenant"] = string(r.To.Kind), r.To.Place(), r.To.Tenant
@@ -75,14 +76,14 @@ var targetField = field{flag: "to",
 // backupField is not in the fingerprint, because a retry may name the file by another path. The plan digest
 // covers the file.
 var backupField = field{flag: "FILE", commands: onlyFor("restore", "export"),
-	format: func(r Request) []string {
+	format: func(r Request) options {
 		switch {
 		case r.Backup == "":
 			return nil
 		case r.Command == "restore":
-			return []string{r.Backup}
+			return options{{Value: r.Backup}}
 		}
-		return flagWithValue("to", "backup:"+r.Backup)
+		return cmdline.Each("to", "backup:"+r.Backup)
 	}}
 
 // takeField is not in the fingerprint, because the plan digest covers the chosen versions.
@@ -91,12 +92,7 @@ var takeField = field{flag: "take", commands: onlyFor("restore"),
 		r.Take = flags.StringSlice("take")
 		return nil
 	},
-	format: func(r Request) (line []string) {
-		for _, choice := range r.Take {
-			line = append(line, "--take", choice)
-		}
-		return line
-	}}
+	format: func(r Request) options { return cmdline.Each("take", r.Take...) }}
 
 // freeField is not in the fingerprint, because the plan digest covers the leftovers to remove.
 var freeField = field{flag: "free", commands: onlyFor("prune"),
@@ -104,12 +100,7 @@ var freeField = field{flag: "free", commands: onlyFor("prune"),
 		r.Free = flags.StringSlice("free")
 		return nil
 	},
-	format: func(r Request) (line []string) {
-		for _, name := range r.Free {
-			line = append(line, "--free", name)
-		}
-		return line
-	}}
+	format: func(r Request) options { return cmdline.Each("free", r.Free...) }}
 
 // Placeholders in a printed command, which the operator replaces with who accepts a hold, and why. Both
 // contain a space, so that they are printed in quotes and can be replaced by any text.
@@ -130,12 +121,13 @@ var acceptField = field{flag: "accept",
 		}
 		return nil
 	},
-	format: func(r Request) (line []string) {
+	format: func(r Request) (line options) {
 		for _, a := range r.Accept {
-			line = append(line, "--accept", hold.Spelled(a))
+			line = append(line, cmdline.Separate("accept", hold.Spelled(a)))
 		}
 		if line != nil { // one owner and one reason apply to all holds
-			line = append(line, "--owner", cmp.Or(r.Accept[0].Owner, OwnerToFill), "--reason", cmp.Or(r.Accept[0].Reason, ReasonToFill))
+			line = append(line, cmdline.Separate("owner", cmp.Or(r.Accept[0].Owner, OwnerToFill)),
+				cmdline.Separate("reason", cmp.Or(r.Accept[0].Reason, ReasonToFill)))
 		}
 		return line
 	},
@@ -153,7 +145,7 @@ var rehearsalField = field{flag: "rehearsal", commands: onlyFor(promote, cutover
 		}
 		return nil
 	},
-	format:           func(r Request) []string { return r.Demand.Line() },
+	format:           func(r Request) options { return cmdline.SplitOptions(r.Demand.Line()) },
 	addToFingerprint: func(r Request, arguments map[string]string) { maps.Copy(arguments, r.Demand.Arguments()) }}
 
 var parityField = field{flag: "page", commands: onlyFor(imports, compare, promote, cutover, rollback),
@@ -168,15 +160,15 @@ var parityField = field{flag: "page", commands: onlyFor(imports, compare, promot
 		}
 		return nil
 	},
-	format: func(r Request) (line []string) {
+	format: func(r Request) (line options) {
 		if n := r.Parity.MinimumOperations; n != 0 {
-			line = flagWithValue("minimum-operations", strconv.FormatUint(n, 10))
+			line = cmdline.Each("minimum-operations", strconv.FormatUint(n, 10))
 		}
 		for _, size := range r.Parity.PageSizes {
-			line = append(line, "--page", strconv.Itoa(size))
+			line = append(line, cmdline.Separate("page", strconv.Itoa(size)))
 		}
 		for _, kind := range r.Parity.RequireEventKinds {
-			line = append(line, "--require-event-kind", kind)
+			line = append(line, cmdline.Separate("require-event-kind", kind))
 		}
 		return line
 	},
@@ -197,11 +189,11 @@ var throughField = field{flag: "through",
 		}
 		return nil
 	},
-	format: func(r Request) []string {
+	format: func(r Request) options {
 		if r.Through == 0 {
 			return nil
 		}
-		return flagWithValue("through", r.Through.String())
+		return cmdline.Each("through", r.Through.String())
 	},
 	addToFingerprint: func(r Request, arguments map[string]string) {
 		arguments["through"] = strconv.FormatUint(uint64(r.Through), 10)

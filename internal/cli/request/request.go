@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -27,12 +28,14 @@ type Flags interface {
 	Duration(name string) time.Duration
 }
 
+type options = []cmdline.Option
+
 // field describes one field of a Request. read and addToFingerprint may be nil.
 type field struct {
 	flag             string
 	commands         []string // the commands that the field affects; nil for all
 	read             func(Flags, *Request) error
-	format           func(Request) []string // returns nil if the field is not set
+	format           func(Request) options // returns nil if the field is not set
 	addToFingerprint func(r Request, arguments map[string]string)
 }
 
@@ -51,14 +54,14 @@ func Read(command string, flags Flags) (Request, error) {
 	return r, nil
 }
 
-// Spell converts a request to the command-line arguments that express it.
-func Spell(r Request) []string {
+// Spell converts a request to the command that expresses it.
+func Spell(r Request) cmdline.Line {
 	if !r.Execute {
 		r.Through, r.OperationID, r.PlanDigest = 0, "", ""
 	}
-	line := []string{r.Command}
+	line := cmdline.Line{Words: []string{r.Command}}
 	for _, f := range fields {
-		line = append(line, f.format(r)...)
+		line = line.With(f.format(r)...)
 	}
 	return line
 }
@@ -86,24 +89,16 @@ func Ignored(r Request) (flags []string) {
 
 func onlyFor(commands ...string) []string { return commands }
 
-// flagWithValue returns a flag and its value as two arguments, or nil for an empty value.
-func flagWithValue(flag, value string) []string {
-	if value == "" {
-		return nil
-	}
-	return []string{"--" + flag, value}
-}
-
 // singleFlagField describes a field that one flag sets. A nonzero value enters the fingerprint under key,
 // unless key is empty.
-func singleFlagField[T comparable](flag, key string, commands []string, at func(*Request) *T, read func(Flags) (T, error), spell func(T) []string) field {
+func singleFlagField[T comparable](flag, key string, commands []string, at func(*Request) *T, read func(Flags) (T, error), spell func(T) options) field {
 	var unset T
 	return field{flag: flag, commands: commands,
 		read: func(flags Flags, r *Request) (err error) {
 			*at(r), err = read(flags)
 			return err
 		},
-		format: func(r Request) []string {
+		format: func(r Request) options {
 			if *at(&r) == unset {
 				return nil
 			}
@@ -118,12 +113,12 @@ func singleFlagField[T comparable](flag, key string, commands []string, at func(
 
 func boolField(flag, key string, commands []string, at func(*Request) *bool) field {
 	return singleFlagField(flag, key, commands, at, func(flags Flags) (bool, error) { return flags.Bool(flag), nil },
-		func(bool) []string { return []string{"--" + flag} })
+		func(bool) options { return options{cmdline.On(flag)} })
 }
 
 func stringField[T ~string](flag, key string, commands []string, at func(*Request) *T) field {
 	return singleFlagField(flag, key, commands, at, func(flags Flags) (T, error) { return T(flags.String(flag)), nil },
-		func(value T) []string { return flagWithValue(flag, string(value)) })
+		func(value T) options { return cmdline.Each(flag, string(value)) })
 }
 
 // durationField describes a field with a positive duration. A preview ignores the flag's default, so that it
@@ -137,5 +132,5 @@ func durationField(flag, key string, commands []string, at func(*Request) *time.
 			return 0, nil
 		}
 		return flags.Duration(flag), nil
-	}, func(value time.Duration) []string { return flagWithValue(flag, screen.Flag(value)) })
+	}, func(value time.Duration) options { return cmdline.Each(flag, screen.Flag(value)) })
 }
