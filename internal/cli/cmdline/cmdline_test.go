@@ -39,6 +39,8 @@ func TestRead(t *testing.T) {
 		"manifest show --output json":                "--output=json manifest show",
 		"--version":                                  "version",
 		"secret":                                     "secret",
+		"cutover --execute=false --accept=false":     "cutover --accept=false",
+		"status --watch=true":                        "status --watch",
 		"secret spring":                              "secret -- spring",
 		"several spring a b c":                       "several -- spring a b c",
 	} {

@@ -272,9 +272,17 @@ func (r *parser) checkArguments(command *Command) *Error {
 }
 
 func (r *parser) buildLine() Line {
-	l := Line{Globals: r.globals, Options: r.flags, Arguments: r.arguments, Help: r.help}
+	l := Line{Globals: r.globals, Arguments: r.arguments, Help: r.help}
 	for _, command := range r.path {
 		l.Words = append(l.Words, command.Name)
+	}
+	// A false switch is an absent one. Only a global one keeps its value, which overrides the configuration.
+	for _, option := range r.flags {
+		if r.program.findFlagRecursively(option.Name).Kind != Switch {
+			l.Options = append(l.Options, option)
+		} else if option.Value != "false" {
+			l.Options = append(l.Options, On(option.Name))
+		}
 	}
 	return l
 }
