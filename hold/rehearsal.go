@@ -3,6 +3,7 @@ package hold
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -83,7 +84,7 @@ func (d Demand) Limits(limits map[string]string) map[string]string {
 func (d Demand) Line() []string {
 	var args []string
 	if d.File != "" {
-		args = append(args, "--rehearsal", d.File)
+		args = append(args, spellFileFlag("--rehearsal", d.File)...)
 	}
 	if d.Required {
 		args = append(args, "--require-rehearsal")
@@ -92,9 +93,17 @@ func (d Demand) Line() []string {
 		args = append(args, "--rehearsal-max-age", d.MaxAge.String())
 	}
 	if d.Qualified != nil {
-		args = append(args, "--qualification", d.Qualified.File)
+		args = append(args, spellFileFlag("--qualification", d.Qualified.File)...)
 	}
 	return args
+}
+
+// spellFileFlag attaches a name that would otherwise be read as a flag.
+func spellFileFlag(flag, file string) []string {
+	if strings.HasPrefix(file, "--") {
+		return []string{flag + "=" + file}
+	}
+	return []string{flag, file}
 }
 
 // OfPromotion reports whether only a promotion raises holds with this code.

@@ -22,3 +22,14 @@ func TestSwitchWithAValueIsAdvisedLikeThePlainOne(t *testing.T) {
 		assert.Equal(t, want, got, typed)
 	}
 }
+
+func TestValueThatLooksLikeAFlagIsExecuted(t *testing.T) {
+	t.Parallel()
+	l := newManyGoals(t, 1)
+	l.RunCLI(moveToSQLite).OK(t)
+
+	l.RunCLI("rollback --accept legacy_read_only_in_loopx_2_1 --yes --owner=--", "--reason=--loopx is 1.4 here").
+		Want(t, 0, "Rolled g00 back")
+
+	l.RunCLI("manifest show").Want(t, 0, "--loopx is 1.4 here")
+}

@@ -36,7 +36,7 @@ func On(name string) Option { return Option{name, "", nameOnly} }
 // Attached returns --name=value.
 func Attached(name, value string) Option { return Option{name, value, oneWord} }
 
-// Separate returns --name value.
+// Separate returns --name value. A value that looks like a flag is attached all the same.
 func Separate(name, value string) Option { return Option{name, value, twoWords} }
 
 // Each returns --name value for each value that is not empty.
@@ -105,7 +105,7 @@ func Spell(options []Option) (argv []string) {
 			argv = append(argv, o.Value)
 		case o.spelling == nameOnly:
 			argv = append(argv, "--"+o.Name)
-		case o.spelling == oneWord:
+		case o.spelling == oneWord, looksLikeFlag(o.Value):
 			argv = append(argv, Flagged(o.Name, o.Value))
 		default:
 			argv = append(argv, "--"+o.Name, o.Value)
@@ -113,6 +113,8 @@ func Spell(options []Option) (argv []string) {
 	}
 	return argv
 }
+
+func looksLikeFlag(word string) bool { return len(word) > 1 && word[0] == '-' }
 
 // Name returns the first word of the command, or "".
 func (l Line) Name() string {
@@ -142,6 +144,16 @@ func (l Line) Value(name string) string { return append(l.Select(name), Option{}
 // With appends flags of the command.
 func (l Line) With(options ...Option) Line {
 	l.Options = slices.Concat(l.Options, options)
+	return l
+}
+
+// WithArgument adds a positional argument. It follows the command's name, unless it would be read as a flag there.
+func (l Line) WithArgument(value string) Line {
+	if looksLikeFlag(value) || len(l.Arguments) > 0 {
+		l.Arguments = append(slices.Clone(l.Arguments), value)
+	} else {
+		l.Words = append(slices.Clone(l.Words), value)
+	}
 	return l
 }
 

@@ -77,7 +77,7 @@ func Read(program Command, typed []string, values Values) (Line, error) {
 func parse(program *Command, typed []string, values Values) (Line, *Error) {
 	r := parser{program: program, typed: typed, values: values, seen: map[string]bool{}}
 	for i := 0; i < len(typed); i++ {
-		if word := typed[i]; r.flagsEnded || len(word) < 2 || word[0] != '-' {
+		if r.flagsEnded || !looksLikeFlag(typed[i]) {
 			if err := r.parseWord(i); err != nil {
 				return Line{Globals: r.globals}, err
 			}

@@ -61,7 +61,13 @@ func Spell(r Request) cmdline.Line {
 	}
 	line := cmdline.Line{Words: []string{r.Command}}
 	for _, f := range fields {
-		line = line.With(f.format(r)...)
+		for _, option := range f.format(r) {
+			if option.Name == "" {
+				line = line.WithArgument(option.Value)
+			} else {
+				line = line.With(option)
+			}
+		}
 	}
 	return line
 }
