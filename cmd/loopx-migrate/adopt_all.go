@@ -11,7 +11,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/request"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
@@ -59,7 +61,7 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 		a.Effect = screen.Count(all.Adopted, "Goal") + " had been adopted before."
 	}
 	if all.Next != nil {
-		a.Next = append(e.commandFormatter().Spell(*all.Next), "--all")
+		a.Next = request.Spell(*all.Next).With(cmdline.On("all")).Argv()
 	} else if err == nil {
 		a.Status, a.Sentence, a.Next = answer.Done, fmt.Sprintf("%d goal(s) were adopted.", all.Adopted), []string{"goals"}
 	}

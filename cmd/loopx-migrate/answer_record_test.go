@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/advicetest"
@@ -21,7 +20,7 @@ const exitBadAdvice = 99
 // runAndCheckAnswer runs a command as the program does, and then checks its answer against the rules for advice.
 func (e *env) runAndCheckAnswer(ctx context.Context, args []string) int {
 	exit := e.runWithHardTimeout(ctx, args)
-	if e.finishedBy.Load() != finishedByCommand || e.answer.Shown || e.answer.Raw != nil {
+	if e.finishedBy.Load() != finishedByCommand || e.outcome.Shown || e.outcome.Raw != nil {
 		return exit
 	}
 	record, err := e.recordAnswer()
@@ -40,11 +39,11 @@ func (e *env) recordAnswer() (advicetest.Record, error) {
 	printer := e.printer()
 	printer.Stdout = &output
 	printer.Stderr = &failure
-	textErr := printer.Text(e.answer)
+	textErr := printer.Text(e.outcome.Answer)
 	printer.Stdout = &object
-	jsonErr := printer.JSON(e.answer)
+	jsonErr := printer.JSON(e.outcome.Answer)
 	record := advicetest.Record{
-		Typed:   slices.Concat(e.typedGlobals, e.words),
+		Typed:   e.typed.Argv(),
 		Output:  output.String(),
 		Failure: failure.String(),
 		JSON:    json.RawMessage(object.String()),

@@ -66,17 +66,17 @@ func (e *env) commands() []*cli.Command {
 }
 
 // newAction wraps a command: it reads the global flags, applies --timeout, and stores the command's output in
-// e.answer. A command may return both an answer and an error, and both are then printed.
+// e.outcome.Answer. A command may return both an answer and an error, and both are then printed.
 func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error)) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		g, err := readGlobals(c)
 		if err != nil {
 			return err
 		}
-		if s := e.asSubcommand; s != nil && s.set != nil {
-			g.Choice, g.set = s.choice, s.set
+		if s := e.asSubcommand; s != nil && s.Set != nil {
+			g.Choice, g.set = s.Choice, s.Set
 		} else if s != nil {
-			g.GoalID = s.choice.GoalID
+			g.GoalID = s.Choice.GoalID
 		}
 		g.open = func() (*migrate.Goal, error) { return e.openGoal(g) }
 		e.cache.loopx = cmp.Or(e.cache.loopx, g.installation)
@@ -115,7 +115,7 @@ func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals)
 		if a != nil {
 			a.Command, a.Color = commandPath(c), g.color
 		}
-		e.answer = a
+		e.outcome.Answer = a
 		return err
 	}
 }
@@ -133,7 +133,11 @@ func (e *env) dispatchByFlags(ctx context.Context, c *cli.Context, g globals, pl
 		return e.runForAllGoals(ctx, c, g)
 	// Scripts rely on prune --yes alone, which only lists.
 	case commandPath(c) == "prune" && !c.IsSet("free") && (c.Bool("confirm") || c.Bool("yes") && c.IsSet("accept")):
-		return e.pruneOne(ctx, c, g)
+		d, err := e.newPruneDialog(c, g)
+		if err != nil {
+			return nil, err
+		}
+		return d.PruneOne(ctx, g.Choice)
 	case c.Bool("confirm") || c.Bool("yes"):
 		return e.runWithConfirmation(ctx, c, g)
 	}

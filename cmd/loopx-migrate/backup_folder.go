@@ -40,15 +40,6 @@ func describeMisdatedBackup(c backup.Choice) string {
 	return filepath.Base(c.Misdated) + " is dated in the future, so " + filepath.Base(c.Hidden) + " may be newer"
 }
 
-// describeLaterHandOver explains why a Goal's newest backup in a folder is not restored automatically: a
-// later file is a hand-over. It returns "" if there is no such file.
-func describeLaterHandOver(c backup.Choice) string {
-	if c.HandOver == "" {
-		return ""
-	}
-	return "its newest file is a hand-over, so it may be live on another machine; only if it is not, restore " + c.HandOver
-}
-
 // findNewestBackup returns the path of a Goal's newest backup in a folder. id may be empty if the folder has
 // backups of only one Goal.
 func findNewestBackup(ctx context.Context, folder, id string) (string, error) {
@@ -70,7 +61,7 @@ func findNewestBackup(ctx context.Context, folder, id string) (string, error) {
 		return "", hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the folder has no backup of a Goal %q, only of %.2000s", id, strings.Join(ids, ", ")).
 			WithRemedy("give one of these ids as --goal-id, or use another folder")
 	}
-	if why := describeLaterHandOver(choices[i]); why != "" {
+	if why := backup.DescribeLaterHandOver(choices[i]); why != "" {
 		return "", hold.Refuse(hold.KindRefused, "backup_form", "the folder has Goal %s, but %s", ids[i], why).
 			WithRemedy("find out first whether the Goal is live on another machine")
 	}

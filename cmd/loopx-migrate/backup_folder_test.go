@@ -120,7 +120,7 @@ func lastPrintedCommand(t *testing.T, screen string) string {
 	if len(commands) == 0 {
 		t.Fatalf("no command is printed: %s", screen)
 	}
-	return strings.Join(withoutFlags(strings.Fields(commands[len(commands)-1][2]), "loopx", "confirm", "yes"), " ")
+	return strings.Join(omitFlags(strings.Fields(commands[len(commands)-1][2]), "loopx", "confirm", "yes"), " ")
 }
 
 func TestAnIncompleteBackupNamesTheCompleteOne_Slow(t *testing.T) {

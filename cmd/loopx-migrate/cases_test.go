@@ -11,6 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -342,4 +343,8 @@ func TestCase49HeadOfAnOlderContract(t *testing.T) {
 	if odd.ReasonCode != "contract_unknown" || odd.Facts.Holds[0].Record != "note" {
 		t.Errorf("j-odd: %s %+v", odd.ReasonCode, odd.Facts.Holds)
 	}
+}
+
+func omitFlags(argv []string, names ...string) []string {
+	return cmdline.Split(argv).Without(names...).Argv()
 }

@@ -49,10 +49,10 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 		}
 	}
 	if move.Done { // the preview has shown them
-		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return isServerCaveat(row.Cells[0], row.Cells[1]) })
+		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return sharedgoal.IsConsequence(row.Cells[0], row.Cells[1]) })
 	}
 	if move.Done && result.LoopX != nil && result.LoopX.Turn.Withheld != "" {
-		t.Add("Turns", explainWithheldTurn(result.LoopX.Turn))
+		t.Add("Turns", loopx.ExplainWithheldTurn(result.LoopX.Turn))
 	}
 	var added screen.Table
 	for _, note := range move.Consequences() {
@@ -83,14 +83,6 @@ func (e *env) otherProjectNotes(goal goals.Home) []cutover.Note {
 	text := "the Goal belongs to " + e.shortenPath(goal.Registration.Project) + ", not to this folder, and moves for the agents there. " +
 		rehearseOnCopy
 	return []cutover.Note{{Label: "Project", Text: text}}
-}
-
-func explainWithheldTurn(turn loopx.Turn) string {
-	return turn.Withheld + "; `loopx status` says what the Goal waits for"
-}
-
-func isServerCaveat(label, text string) bool {
-	return slices.Contains(sharedgoal.Consequences(), sharedgoal.Note{Label: label, Text: text})
 }
 
 // describeMovedData says what a finished move has verified of the store that it left.

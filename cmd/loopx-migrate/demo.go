@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -35,12 +34,8 @@ func (e *env) demoCommand() *cli.Command {
 }
 
 func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	for _, flag := range e.typedGlobals {
-		for _, name := range []string{"--runtime-root", "--goal-id", "--registry", "--state-file", "--loopx"} {
-			if strings.HasPrefix(flag, name+"=") {
-				return nil, usageError("flag_without_effect", "demo works on a copy of its own; %s has no effect there", name)
-			}
-		}
+	if given := e.typed.Select("runtime-root", "goal-id", "registry", "state-file", "loopx"); len(given) > 0 {
+		return nil, usageError("flag_without_effect", "demo works on a copy of its own; --%s has no effect there", given[0].Name)
 	}
 	kind, _ := storename.Parse(c.String("to"))
 	if kind != authority.KindSQLite && kind != authority.KindPostgreSQL {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/canary"
 	"github.com/loopx-project/loopx-migrate/demo"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/demogoal"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
@@ -20,7 +21,7 @@ func (e *env) keepDemoGoals(ctx context.Context, t *demo.Teller, dir string) err
 		return err
 	}
 	// Unlike LoopX, the simulated agent has not updated the state file.
-	if err := tour.runCommand(ctx, []string{"project", "--yes"}, new(bytes.Buffer)); err != nil {
+	if err := tour.runCommand(ctx, cmdline.New("project", cmdline.On("yes")), new(bytes.Buffer)); err != nil {
 		return err
 	}
 	// Without LoopX, only canary can commit to a Goal.

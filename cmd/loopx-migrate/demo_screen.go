@@ -16,8 +16,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/demogoal"
+	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -39,7 +42,7 @@ type demoTour struct {
 	*env
 	teller  *demo.Teller
 	dir     string
-	command *subcommand // selects the Goal
+	command *dialog.Command // selects the Goal
 	story   demo.Story
 	old     authority.Transaction // a commit from before the migration
 }
@@ -61,8 +64,8 @@ func (e *env) runDemoForPeople(ctx context.Context, t *demo.Teller, dir string, 
 	freeze, promote := "freeze --to sqlite", "promote --yes"
 	if server != nil {
 		tour.story.ToServer(server)
-		tour.command.typedGlobals = append(tour.command.typedGlobals, "--postgres="+tour.story.Flow.Server, "--tenant="+demo.Tenant)
-		freeze = "freeze --to postgres --accept " + holdNeedsHook + " --owner demo --reason disposable"
+		tour.command.Line = tour.command.Line.WithGlobal("postgres", tour.story.Flow.Server).WithGlobal("tenant", demo.Tenant)
+		freeze = "freeze --to postgres --accept " + serversetup.NeedsHook + " --owner demo --reason disposable"
 		promote += " --accept " + hold.RehearsalMissing + " --owner demo --reason disposable"
 	}
 	for _, step := range []demoStep{
@@ -98,7 +101,8 @@ func (d *demoTour) openGoal(dir, id string) error {
 	}
 	d.displayRoot, d.cache = dir, &sharedCache{locationShown: true}
 	d.story = demo.Story{Flow: migrate.At(home, migrate.Options{}).Flow, Target: cutover.Target{Kind: authority.KindSQLite}}
-	d.command = &subcommand{parent: d.env, choice: set.Choice, set: set, typedGlobals: []string{"--loopx=none", "--progress=none"}}
+	d.command = d.dialogEnv(d.globals).NewCommand(set.Choice, set)
+	d.command.Line = cmdline.Line{}.WithGlobal("loopx", "none").WithGlobal("progress", "none")
 	return nil
 }
 
@@ -110,7 +114,7 @@ func (d *demoTour) showStep(ctx context.Context, step demoStep) (err error) {
 	}
 	if step.act == nil {
 		out.WriteString("$ loopx-migrate " + step.command + "\n")
-		return d.runCommand(ctx, strings.Fields(step.command), &out)
+		return d.runCommand(ctx, cmdline.Split(strings.Fields(step.command)), &out)
 	}
 	happened, err := step.act(ctx)
 	if err == nil {
@@ -123,16 +127,16 @@ func (d *demoTour) showStep(ctx context.Context, step demoStep) (err error) {
 var rowsAboutLoopX = []string{screen.LoopXLabel, acceptLaterLabel, notCheckedLabel}
 
 // runCommand prints a command's result without its advice. Of a preview that --yes executes, only a comparison is shown.
-func (d *demoTour) runCommand(ctx context.Context, words []string, out *bytes.Buffer) error {
-	command := d.command.withWords(withoutFlags(words, "yes")...)
-	a := command.run(ctx)
-	if canExecute(a) && slices.Contains(words, "--yes") {
+func (d *demoTour) runCommand(ctx context.Context, line cmdline.Line, out *bytes.Buffer) error {
+	command := d.command.Derive(line.Without("yes"))
+	a := command.Run(ctx)
+	if a.CanExecute() && line.Has("yes") {
 		if a.Command == cutover.CommandCompare {
-			if err := screen.Tables(out, a.Tables[:1], out, false); err != nil {
+			if err := screen.Tables(out, a.Summary(), out, false); err != nil {
 				return err
 			}
 		}
-		a = command.executePreview(ctx, a)
+		a = command.ExecutePreview(ctx, a)
 	}
 	if a.Refusal != nil {
 		return a.Refusal
@@ -141,7 +145,7 @@ func (d *demoTour) runCommand(ctx context.Context, words []string, out *bytes.Bu
 	for i, table := range a.Tables {
 		a.Tables[i].Rows = slices.DeleteFunc(table.Rows, func(row screen.Row) bool { return slices.Contains(rowsAboutLoopX, row.Cells[0]) })
 	}
-	return answer.Printer{Stdout: out, Now: d.now}.Text(a)
+	return answer.Printer{Stdout: out, Now: d.now}.Text(a.Answer)
 }
 
 func (d *demoTour) journal() side.Ref {

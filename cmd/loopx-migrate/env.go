@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cmd/internal/words"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -49,20 +50,18 @@ type env struct {
 	goal *migrate.Goal
 	// displayRoot is the folder that paths are shown relative to, in a demo.
 	displayRoot string
-	// asSubcommand is set if another command runs this one, and nil if the operator typed it.
-	asSubcommand *subcommand
+	// asSubcommand and parent are set if another command runs this one, and nil if the operator typed it.
+	asSubcommand *dialog.Command
+	parent       *env
 
-	// typedGlobals are the global flags as they were typed. Printed commands repeat them.
-	typedGlobals []string
-	// words are the command with its flags and arguments, as parsed. globals are the values of the global
-	// flags.
-	words   []string
+	// typed is the command as it was parsed. globals are the values of the global flags, also the configured ones.
+	typed   cmdline.Line
 	globals globals
 	details bool // --details: list every hold and finding, not one row for each kind
 	// progress displays the progress of this command.
 	progress *screen.Meter
-	// answer is the output of the command, once it has run.
-	answer *answer.Answer
+	// outcome collects the results of the command, and finally its answer.
+	outcome dialog.Outcome
 	// overdue is closed if the command is still running when the grace period after --timeout ends.
 	overdue chan struct{}
 	// finishedBy records who prints the final output: the command itself, or runWithHardTimeout once the
@@ -144,9 +143,9 @@ func (e *env) runWithHardTimeout(ctx context.Context, args []string) int {
 		return <-done // the command has finished and is printing its answer
 	}
 	late := newEnv(e.program[0], e.stdout, e.stderr) // the hung command still uses e
-	late.program, late.typedGlobals, late.words = e.program, e.typedGlobals, e.words
+	late.program, late.typed = e.program, e.typed
 	kind := hold.KindUnreachable
-	if len(withoutFlags(e.words, "execute", "confirm", "yes")) < len(e.words) {
+	if e.typed.Has("execute", "confirm", "yes") {
 		kind = hold.KindUnproved // it may have changed something
 	}
 	return late.printAnswerAndExitStatus(late.failureAnswer(nil, args, hold.Refuse(kind, "timeout",
@@ -170,7 +169,7 @@ func (e *env) run(ctx context.Context, args []string) int {
 func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	app := e.app()
 	program := describeProgram(app)
-	if opener, is := e.stores.(store.Opener); is && !e.asSubcommand.isReadOfOneGoalInBatch() {
+	if opener, is := e.stores.(store.Opener); is && !isReadOfOneGoalInBatch(e.asSubcommand) {
 		pooled := opener.Pooled()
 		defer pooled.Close()
 		e.stores = pooled
@@ -182,8 +181,8 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	own, secret := rejectInvitationArgument(pgurl.ConcealArguments(args[:end]))
 	args, end = slices.Concat(own, args[end:]), len(own)
 	line, err := cmdline.Read(program, args, e.goalIDSuggestions(program, args[:end]))
-	e.typedGlobals, e.words = cmdline.Spell(line.Globals), line.WithoutGlobals().Argv()
-	set, unusable := e.configuredFlags(program, e.typedGlobals)
+	e.typed = line
+	set, unusable := e.configuredFlags(program, line)
 	mode := outputTable
 	if words.WantsJSON(args[:end], set) {
 		mode = outputJSON
@@ -197,16 +196,16 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 		err = secret
 	case err != nil:
 	case line.Help || slices.Equal(line.Words, []string{flagsTopic}) || slices.Equal(line.Words, []string{commandsTopic}):
-		e.answer, e.outputMode = &answer.Answer{Raw: []byte(helpText(program, line.Words))}, outputTable
+		e.outcome.Answer, e.outputMode = &answer.Answer{Raw: []byte(helpText(program, line.Words))}, outputTable
 	case unusable != nil:
 		err = unusable
 	default:
-		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, e.typedGlobals, set, e.words))
+		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, cmdline.Spell(e.typed.Globals), set, e.retry().Argv()))
 	}
 	if err != nil {
-		e.answer = e.failureAnswer(e.answer, args, err)
+		e.outcome.Answer = e.failureAnswer(e.outcome.Answer, args, err)
 	}
-	return e.answer
+	return e.outcome.Answer
 }
 
 // printAnswerAndExitStatus prints an answer and returns its exit status. If a successful answer cannot be printed, the
@@ -239,6 +238,9 @@ func (e *env) printAnswer(a *answer.Answer, mode string) error {
 	return e.printer().Text(a)
 }
 
+// retry returns the typed command as a next step, to which the printer adds the global flags.
+func (e *env) retry() cmdline.Line { return e.typed.WithoutGlobals() }
+
 func (e *env) printer() answer.Printer {
 	return answer.Printer{Stdout: e.stdout, Stderr: e.stderr, Now: e.now, Lines: e.commandFormatter()}
 }
@@ -246,7 +248,7 @@ func (e *env) printer() answer.Printer {
 // commandFormatter returns the formatter for the next commands that this command advises.
 func (e *env) commandFormatter() answer.Lines {
 	g := e.globals
-	return answer.Lines{Program: e.program, Globals: e.typedGlobals, Words: e.words, Goal: g.GoalID, Tenant: g.tenant,
+	return answer.Lines{Program: e.program, Globals: cmdline.Spell(e.typed.Globals), Words: e.retry().Argv(), Goal: g.GoalID, Tenant: g.tenant,
 		Placed: g.GoalID != "" && (g.RuntimeRoot != "" || g.Registry != ""),
 		Served: func() (url, tenant string) {
 			url, tenant = g.Served(g.postgres, g.tenant)

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence/page"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/build"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/verify/checklist"
 	"github.com/loopx-project/loopx-migrate/report"
@@ -65,7 +66,7 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Next: []string{"evidence", "verify", dir, "--seal", index.Seal.String()},
+	a := &answer.Answer{Status: answer.Done, Next: cmdline.New("evidence verify", cmdline.Separate("seal", index.Seal.String())).WithArgument(dir).Argv(),
 		Sentence: "The bundle was written and verified. Keep its seal elsewhere: evidence verify --seal then detects any replacement."}
 	a.Fact("files", len(index.Entries)+1, "seal", index.Seal)
 	a.Show(screen.Pairs("EVIDENCE of "+index.GoalID, "files", fmt.Sprint(len(index.Entries)+1), "page", evidence.FilePage, "seal", index.Seal.String()))

@@ -16,7 +16,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
@@ -38,11 +40,11 @@ func (e *env) execCommand() *cli.Command {
 }
 
 func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	if e.isGlobalFlagTyped("timeout") {
+	if e.typed.Has("timeout") {
 		return nil, usageError("flag_without_effect", "--timeout does not limit the command; use exec -- timeout TIME COMMAND")
 	}
-	launch := gateway.Launch{Argv: c.Args().Slice(), Env: os.Environ(), Config: gateway.Config{Stores: e.stores, Server: g.postgres}, Explicit: e.isGlobalFlagTyped("postgres"),
-		Gateway: slices.Concat([]string{e.executablePath}, e.typedGlobals, []string{"--timeout=0s", "exec-gateway"})}
+	launch := gateway.Launch{Argv: c.Args().Slice(), Env: os.Environ(), Config: gateway.Config{Stores: e.stores, Server: g.postgres}, Explicit: e.typed.Has("postgres"),
+		Gateway: slices.Concat([]string{e.executablePath}, cmdline.Spell(e.typed.Globals), []string{"--timeout=0s", "exec-gateway"})}
 	var err error
 	if launch.Path, err = exec.LookPath(launch.Argv[0]); err != nil {
 		return nil, usageError("command_not_executable", "cannot run %q: %s", launch.Argv[0], errors.Unwrap(err))
@@ -104,10 +106,6 @@ func (e *env) defaultRoot(g globals) string {
 	return set.Root
 }
 
-func (e *env) isGlobalFlagTyped(flag string) bool {
-	return slices.ContainsFunc(e.typedGlobals, func(word string) bool { return strings.HasPrefix(word, "--"+flag+"=") })
-}
-
 // checkHook returns an error if the hook is incompatible with the given LoopX. If none is given, it checks
 // the LoopX on PATH and only warns, because agents may use a different one.
 func (e *env) checkHook(program string) error {
@@ -133,7 +131,7 @@ func (e *env) execGatewayCommand() *cli.Command {
 				return done, nil
 			case plain.ConnectWord:
 				login.ActAsHook()
-				return tryLoginAndReport(ctx, g.postgres, g.tenant)
+				return serversetup.TryLoginAndReport(ctx, g.postgres, g.tenant)
 			case "serve":
 				login.ActAsHook()
 				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // ignore errors: another release's hook files use the same protocol

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
@@ -81,11 +82,7 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 	result, err := flow.ExportArchive(ctx, r, from, path)
 	a := e.resultAnswer(r, result)
 	if len(a.Ways) > 0 { // the printed command names the stores as they were typed
-		named := []string{"--to", archiveScheme + path}
-		if url := c.String("from"); url != "" {
-			named = append([]string{"--from", url}, named...)
-		}
-		a.Name(named)
+		a.Name(cmdline.Spell(append(cmdline.Each("from", c.String("from")), cmdline.Separate("to", archiveScheme+path))))
 	}
 	if a.Status == answer.Done {
 		a.Sentence = "The archive is written, durable, and was read back to its last line."
@@ -98,7 +95,7 @@ func (e *env) adviseBackupFile(to string, err error) *answer.Answer {
 	if filepath.Ext(to) == "" || hold.AsRefusal(err).Reason != "folder_missing" {
 		return nil
 	}
-	return &answer.Answer{Next: append(withoutFlags(e.words, "to", "from"), "--to="+backupScheme+to)}
+	return &answer.Answer{Next: e.retry().Without("to", "from").With(cmdline.Attached("to", backupScheme+to)).Argv()}
 }
 
 func isStoreURL(to string) bool {

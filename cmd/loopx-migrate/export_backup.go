@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -11,6 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
@@ -61,4 +65,40 @@ func (e *env) withStdio(ctx context.Context, c *cli.Context) (context.Context, e
 
 func isStdoutPath(path string) bool {
 	return path == backup.Stdio || path == "/dev/stdout" || path == "/dev/fd/1"
+}
+
+func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	folder, isBackup := strings.CutPrefix(c.String("to"), backupScheme)
+	if !isBackup || c.Bool("hand-over") || c.IsSet("from") || isStdoutPath(folder) {
+		return nil, usageError("flags_exclude", "export --all needs --to backup:FOLDER, and takes neither --hand-over nor --from")
+	}
+	if info, err := os.Stat(pathname.Expand(folder)); err != nil || !info.IsDir() {
+		return e.refuseMissingBackupFolder(folder)
+	}
+	d, err := e.newDialog(c, g)
+	if err != nil {
+		return nil, err
+	}
+	around, err := e.readSurroundings()
+	if err != nil {
+		return nil, err
+	}
+	found, err := discovery.FindGoals(g.Choice, around)
+	if err != nil || len(found) == 0 {
+		return nil, cmp.Or(err, noGoalFoundError("no backup was written"))
+	}
+	return d.ExportAll(ctx, folder, found)
+}
+
+// refuseMissingBackupFolder refuses a destination that is no folder. For the name of a backup's file, it advises the
+// folder of that file.
+func (e *env) refuseMissingBackupFolder(folder string) (*answer.Answer, error) {
+	refusal := hold.Refuse(hold.KindRefused, "folder_missing",
+		"export --all writes one file for each Goal, and %s is not an existing folder", folder).
+		WithRemedy(backup.MissingFolderRemedy)
+	if !hasBackupExtension(folder) {
+		return nil, refusal
+	}
+	toParent := e.retry().Without("to", "yes").With(cmdline.Attached("to", backupScheme+filepath.Dir(folder))).Argv()
+	return &answer.Answer{Next: toParent}, refusal.WithRemedy("name a folder in place of the file")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/goallist"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
@@ -50,11 +51,11 @@ func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals
 	}
 	a := &answer.Answer{}
 	for _, one := range found[:min(3, len(found))] {
-		a.Ways = append(a.Ways, answer.Way{Argv: slices.Concat([]string{"--goal-id=" + one.Goal}, withoutFlags(e.words, "yes"))})
+		a.Ways = append(a.Ways, answer.Way{Argv: e.retry().Without("yes").WithGlobal("goal-id", one.Goal).Argv()})
 	}
 	a.Next = a.Ways[0].Argv
 	a.Fact("goals", found)
-	showGoals(a, found)
+	goallist.Show(a, found)
 	sentence := fmt.Sprintf("there are %d Goals; choose one with --goal-id", len(several.IDs))
 	if len(several.IDs) > len(found) {
 		sentence += ", from the list that loopx-migrate goals prints"
@@ -73,8 +74,7 @@ func (e *env) suggestSimilarGoal(id string) (next []string, alone bool) {
 	if meant == "" {
 		return nil, false
 	}
-	given := slices.DeleteFunc(slices.Clone(e.typedGlobals), func(word string) bool { return strings.HasPrefix(word, "--goal-id=") })
-	return slices.Concat(given, []string{"--goal-id=" + meant}, withoutFlags(e.words, "yes")), true
+	return e.typed.Without("yes").WithGlobal("goal-id", meant).Argv(), true
 }
 
 // goalIDSuggestions returns a function that lists the possible values of --goal-id: the Goals of the registry
@@ -82,7 +82,7 @@ func (e *env) suggestSimilarGoal(id string) (next []string, alone bool) {
 // read.
 func (e *env) goalIDSuggestions(program cmdline.Command, line []string) cmdline.Values {
 	return func(flag string) (ids []cmdline.Candidate) {
-		set, err := e.configuredFlags(program, nil)
+		set, err := e.configuredFlags(program, cmdline.Line{})
 		if flag != "goal-id" || err != nil {
 			return nil
 		}

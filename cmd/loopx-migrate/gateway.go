@@ -59,7 +59,7 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 		return nil, usageError("flag_without_effect", "--run-as goes with --print-unit only")
 	case c.IsSet("allow-user") && !c.IsSet("socket") && !c.IsSet("run-as"):
 		return nil, usageError("flag_without_effect", "other users cannot reach the default socket; give --socket with --allow-user")
-	case e.isGlobalFlagTyped("goal-id") || e.isGlobalFlagTyped("tenant"):
+	case e.typed.Has("goal-id") || e.typed.Has("tenant"):
 		return nil, usageError("flag_without_effect", "--goal-id and --tenant do not restrict the gateway: it serves all Goals of its runtime root")
 	case c.Bool("print-env"):
 		return e.gatewayEnvironment(c, g)
@@ -148,7 +148,7 @@ func serveGateway(ctx context.Context, c *cli.Context, config gateway.Config) er
 // a gateway, so that they work on a host where only the gateway has the database credential or the token.
 func (e *env) storesForGoal(place authority.Place) side.Stores {
 	stores := gateway.Linked(e.stores, place)
-	if len(e.words) > 0 && slices.Contains([]string{"status", "goals", "project"}, e.words[0]) {
+	if slices.Contains([]string{"status", "goals", "project"}, e.typed.Name()) {
 		return gateway.Fallback(stores, place, e.getenv)
 	}
 	return stores

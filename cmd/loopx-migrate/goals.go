@@ -11,6 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/goallist"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -30,14 +32,14 @@ func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Ans
 	}
 	a := &answer.Answer{Status: answer.Done, Sentence: screen.Count(len(found), "Goal") + "."}
 	a.Fact("goals", found)
-	showGoals(a, found)
+	goallist.Show(a, found)
 	if len(found) == 0 {
 		return a, nil
 	}
-	a.Headline = summarizeGoalHealth(found)
+	a.Headline = goallist.Summarize(found)
 	first := found[0]
 	stopped := slices.IndexFunc(found, func(s goals.State) bool { return s.Health.Answer == "no" })
-	a.Next = []string{"--goal-id=" + found[max(stopped, 0)].Goal, "status"}
+	a.Next = cmdline.New("status").WithGlobal("goal-id", found[max(stopped, 0)].Goal).Argv()
 	switch {
 	case first.Closed():
 		return a, hold.Refuse(hold.KindUnproved, "goals_not_live", "%s", first.Health.Summary)

@@ -53,7 +53,9 @@ func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cut
 			result, err := sharing.Revoke(ctx, flow, r)
 			return e.resultAnswer(r, result), err
 		}
-		return &answer.Answer{Next: append(e.words[:len(e.words)-1:len(e.words)-1], "os:"+name)},
+		retry := e.retry()
+		retry.Arguments = []string{"os:" + name}
+		return &answer.Answer{Next: retry.Argv()},
 			usageError("argument_invalid", "no host was invited to this Goal; os:%s is a user of this machine, and role:%[1]s a role of the database", name)
 	}
 	if r.Principal, err = resolveGrantPrincipal(r.Command, c.Args().First(), flow); err != nil {

@@ -72,7 +72,7 @@ func (e *env) runProjectCommand(ctx context.Context, _ *cli.Context, g globals, 
 	switch a.Status {
 	case answer.Done:
 		a.Sentence = "The state file is up to date, and was read back."
-		if facts, _ := a.Facts["result"].(map[string]string); facts["validation_installed"] != "" {
+		if facts := e.outcome.Result.Facts; facts["validation_installed"] != "" {
 			if facts["display"] != "current" {
 				a.Sentence = "The state file is not updated yet; loopx-migrate project says why."
 			}
@@ -82,7 +82,7 @@ func (e *env) runProjectCommand(ctx context.Context, _ *cli.Context, g globals, 
 		}
 	case "nothing_to_do", "replayed":
 		a.Sentence = "The state file is already up to date. Nothing was changed."
-		if facts, _ := a.Facts["result"].(map[string]string); facts["validation_installed"] != "" {
+		if facts := e.outcome.Result.Facts; facts["validation_installed"] != "" {
 			a.Sentence = "The accepted commands are installed already. Nothing was changed."
 		}
 	}

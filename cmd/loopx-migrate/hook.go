@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
@@ -41,14 +42,15 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	var notes []cutover.Note
 	if remove {
 		notes = append(e.noteGoalsThatNeedHook(g), e.notePasswordsThatStay(g)...)
-	} else if e.isGlobalFlagTyped("postgres") {
+	} else if e.typed.Has("postgres") {
 		addresses, notes = e.planAddressesForHook(ctx, g)
 	}
 	a := &answer.Answer{Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
 	if r.Execute && e.asSubcommand != nil && len(notes) > 0 { // the preview above has shown them
+		e.outcome.Notes = notes
 		a.Fact("notes", notes)
 	} else {
-		defer showNotes(a, "", notes)
+		defer e.showNotes(a, "", notes)
 	}
 	if len(plan.Write)+len(plan.Remove) == 0 && addresses.IsEmpty() {
 		a.Status = "nothing_to_do"
@@ -66,11 +68,7 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 		table := e.hookTable(title, plan)
 		addAddressRows(&table, addresses)
 		a.Show(table)
-		a.Next = []string{"hook"}
-		if remove {
-			a.Next = append(a.Next, "--remove")
-		}
-		a.Next = append(a.Next, "--operation-id", r.OperationID, "--plan-digest", digest, "--execute")
+		a.Next = withExecutionFlags(cmdline.New("hook", e.typed.Select("remove")...), r, digest)
 		return a, nil
 	case r.PlanDigest != digest:
 		return nil, hold.Refuse(hold.KindConflict, "plan_changed", "the plan is now %s, not the one that was previewed", digest)
@@ -164,4 +162,11 @@ func (e *env) notePasswordsThatStay(g globals) (notes []cutover.Note) {
 		}
 	}
 	return notes
+}
+
+// showHookLogin adds notes to an answer if the hook cannot connect to the selected Goal's server.
+func (e *env) showHookLogin(ctx context.Context, g globals, a *answer.Answer) {
+	if url := e.recordedServer(g); url != "" {
+		e.showNotes(a, "", e.servers().TryHookLogin(ctx, url).Notes())
+	}
 }

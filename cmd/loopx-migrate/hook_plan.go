@@ -31,7 +31,7 @@ func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.
 			WithRemedy("install LoopX, or give --loopx the path of the agents' LoopX")
 	}
 	postgres := ""
-	if e.isGlobalFlagTyped("postgres") { // a URL from the environment or a file may contain a password
+	if e.typed.Has("postgres") { // a URL from the environment or a file may contain a password
 		postgres = pgurl.Effective(g.postgres)
 	}
 	// Prefer a package manager's symbolic link: it survives an upgrade, and its target may not.

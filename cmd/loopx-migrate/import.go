@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -75,9 +76,9 @@ func (e *env) copyWithoutMigration(ctx context.Context, g globals, r cutover.Req
 	result, err := flow.CopyAlone(ctx, r, source, target)
 	a := e.resultAnswer(r, result)
 	if a.Status == answer.Preview && a.Next != nil { // repeat --from as typed, so that no resolved path is printed
-		a.Name([]string{"--from", from})
+		a.Name(cmdline.Spell(cmdline.Each("from", from)))
 	} else if err == nil {
-		a.Next = []string{cutover.CommandCompare, "--left", from, "--right", to}
+		a.Next = cmdline.New(cutover.CommandCompare, cmdline.Separate("left", from), cmdline.Separate("right", to)).Argv()
 	}
 	if a.Status == answer.Done {
 		a.Sentence = "The copy is done and verified: every row was read back and the logical digests are equal."

@@ -44,6 +44,7 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 	if seen.Nothing {
 		seen.Next = nil
 	}
+	e.outcome.Store = seen.Verdict.Kind
 	a.Fact("authority", view.AuthorityFacts(seen.Verdict))
 	a.Fact("writer_fence", map[string]any{"state": seen.Observation.WriterFence.State, "fence_id": seen.Observation.WriterFence.ID,
 		"schema": seen.Observation.WriterFence.Schema})

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/sharing"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
@@ -45,7 +46,7 @@ func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answ
 	}
 	goal, err := join.Run(ctx)
 	if goal.Unfinished {
-		return &answer.Answer{Effect: "The join is unfinished. Remove the cause, and " + again + ".", Next: e.words}, err
+		return &answer.Answer{Effect: "The join is unfinished. Remove the cause, and " + again + ".", Next: e.retry().Argv()}, err
 	} else if err != nil {
 		return nil, err
 	}
@@ -64,7 +65,8 @@ func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answ
 	if goal.Warnings != nil {
 		a.Fact("warnings", goal.Warnings)
 	}
-	hook, next := e.offerHook(ctx, g, goal.Flow, e.terminalPrompt())
+	d := dialog.New(e.dialogEnv(g), dialog.Options{Out: e.stderr, Terminal: e.terminal, Color: g.color})
+	hook, next := d.OfferHook(ctx, g.Choice, goal.Flow)
 	a.Fact("hook", hook)
 	for _, line := range slices.Concat(lines, goal.Warnings, report.Warnings(), []string{cmp.Or(next, "Run LoopX and its agents with: loopx-migrate exec -- COMMAND")}) {
 		a.Raw = append(a.Raw, screen.Wrap(screen.Clean(line), screen.Width)+"\n"...)

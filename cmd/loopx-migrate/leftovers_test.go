@@ -36,8 +36,8 @@ const (
 	leftoversDir = "../../testdata/leftovers"
 )
 
-// leftovers reads them all, in the order of their names.
-func leftovers(t *testing.T) (all []leftover) {
+// loadLeftovers reads them all, in the order of their names.
+func loadLeftovers(t *testing.T) (all []leftover) {
 	t.Helper()
 	common := map[string][]byte{}
 	for _, file := range archive(t, commonFile).Files {
@@ -71,7 +71,7 @@ func leftovers(t *testing.T) (all []leftover) {
 // leftoverOf is the one of that name.
 func leftoverOf(t *testing.T, name string) leftover {
 	t.Helper()
-	all := leftovers(t)
+	all := loadLeftovers(t)
 	i := slices.IndexFunc(all, func(l leftover) bool { return l.name == name })
 	if i < 0 {
 		t.Fatalf("there is no leftover %s", name)
@@ -215,7 +215,7 @@ func madeDatabase(t *testing.T, statements string, inLog bool) map[string][]byte
 func TestLeftovers_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	firsts := []string{"status", "abort"}
-	for i, l := range leftovers(t) {
+	for i, l := range loadLeftovers(t) {
 		for _, first := range fixture.Scale(firsts[i%2:][:1], firsts) {
 			t.Run(l.name+"/"+first, func(t *testing.T) {
 				t.Parallel()

@@ -10,14 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// sharedCache is shared by the subcommands of --all and --confirm, so that LoopX and the server are examined
-// only once.
-type sharedCache struct {
-	loopx         *loopx.Installation
-	server        *serverSetup // the target server; nil until it has been examined
-	locationShown bool         // the user has been told which Goal or registry is used
-}
-
 // startLocalProgramLookup looks up a project's LoopX in the background, and also its Node.js if node is set.
 // It returns a function that waits for the result.
 func startLocalProgramLookup(ctx context.Context, i *loopx.Installation, node bool) func() []programs.Program {

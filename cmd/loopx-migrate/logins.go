@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/config"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
@@ -39,7 +40,7 @@ func (e *env) prepareLogins(c *cli.Context, g globals) {
 
 func (e *env) findSourceOfGivenURL() login.Source {
 	switch {
-	case e.isGlobalFlagTyped("postgres"):
+	case e.typed.Has("postgres"):
 		return login.Typed
 	case e.getenv(config.Variable("postgres")) != "":
 		return login.Variable
@@ -70,4 +71,13 @@ func (e *env) loginsTable(g globals, health cutover.Health) screen.Table {
 		t.Add("commands", commands)
 	}
 	return t
+}
+
+// recordedServer returns serversetup.RecordedURL for the selected Goal, or "" if none is selected.
+func (e *env) recordedServer(g globals) string {
+	flow, err := e.openFlow(g)
+	if err != nil {
+		return "" // the hook serves every Goal, and is also installed outside any project
+	}
+	return serversetup.RecordedURL(flow)
 }

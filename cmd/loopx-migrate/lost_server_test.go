@@ -84,7 +84,7 @@ func TestALostServerIsGivenUpAndClosedWhenItReturns_Slow(t *testing.T) {
 	if !strings.Contains(back.Sentence, "a second copy of the Goal is open") || commandIn(back.Next.Argv) != "adopt" {
 		t.Fatalf("%s, then %v", back.Sentence, back.Next)
 	}
-	all := run(t, append(withoutFlags(g, "goal-id"), "adopt", "--all")...)
+	all := run(t, append(omitFlags(g, "goal-id"), "adopt", "--all")...)
 	if !strings.Contains(all.Stdout, "quarantine") || !strings.Contains(all.Stdout, "3 commits only in the server") {
 		t.Errorf("adopt --all does not show its plan: %s%s", all.Stdout, all.Stderr)
 	}
@@ -118,9 +118,9 @@ func TestAServerThatMayHaveTheGoalIsNotGivenUp(t *testing.T) {
 	mistyped.Database = &pgtest.Database{Cluster: c.Cluster, Name: "mistyped"}
 	refuses("a mistyped URL", 7, "still answers", mistyped.flags(dir, "t1"))
 
-	otherRole := append(withoutFlags(g, "postgres"), "--postgres="+c.urlForRole("nobody"))
+	otherRole := append(omitFlags(g, "postgres"), "--postgres="+c.urlForRole("nobody"))
 	refuses("a wrong role", 7, "password", otherRole)
-	refuses("a wrong TLS mode", 7, "TLS", append(withoutFlags(g, "postgres"), "--postgres="+strings.Replace(c.urlForRole(c.operator), "disable", "require", 1)))
+	refuses("a wrong TLS mode", 7, "TLS", append(omitFlags(g, "postgres"), "--postgres="+strings.Replace(c.urlForRole(c.operator), "disable", "require", 1)))
 
 	c.Exec(t, "ALTER ROLE "+c.operator+" CONNECTION LIMIT 0")
 	refuses("no free connection", 7, "too many connections", g)
@@ -202,7 +202,7 @@ func TestCase139DatabaseOverItsQuota_Slow(t *testing.T) {
 	if refused.Exit == 0 || override == "" {
 		t.Fatalf("no override is printed: %s%s", refused.Stdout, refused.Stderr)
 	}
-	g = append(withoutFlags(g, "postgres"), "--postgres="+c.urlForRole(c.operator)+"&"+override)
+	g = append(omitFlags(g, "postgres"), "--postgres="+c.urlForRole(c.operator)+"&"+override)
 	if done := previewAndExecute(t, 0, withArgs(g, "rollback")...); done.Facts.Result["cursor"] != "4" {
 		t.Errorf("the rollback ended with %v", done.Facts.Result)
 	}

@@ -89,9 +89,8 @@ func incompleteHistories(all []goalHistory) screen.Table {
 
 // showAllHistories prints one history for all Goals of the machine, also those that were handed over.
 func (e *env) showAllHistories(ctx context.Context, g globals) (*answer.Answer, error) {
-	typed := slices.Concat(e.typedGlobals, e.words)
 	for _, name := range []string{"goal-id", "state-file"} {
-		if len(withoutFlags(typed, name)) < len(typed) {
+		if e.typed.Has(name) {
 			return nil, usageError("flags_exclude", "--%s applies to one Goal and cannot be combined with --all", name)
 		}
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"path/filepath"
 
@@ -143,4 +144,21 @@ func (e *env) configureGoal(g globals, goal *migrate.Goal) *migrate.Goal {
 	}
 	goal.OnWait, goal.OnFollow = e.progress.Say, func(s follow.Stand) { e.progress.Watch(view.Following(s)) }
 	return goal
+}
+
+// withGoalLocation makes the commands in a Goal's warnings name where it was found, since two projects can use one id.
+// The health in JSON has no paths.
+func (e *env) withGoalLocation(ctx context.Context, at goals.Choice) context.Context {
+	if e.parent != nil {
+		return e.parent.withGoalLocation(ctx, at)
+	}
+	switch {
+	case e.outputMode == outputJSON:
+		return ctx
+	case at.Registry != "":
+		return screen.WithLocation(ctx, []string{"--registry=" + at.Registry})
+	case at.RuntimeRoot != "":
+		return screen.WithLocation(ctx, []string{"--runtime-root=" + at.RuntimeRoot})
+	}
+	return ctx
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
@@ -51,7 +52,7 @@ func TestPreviewedForAnotherDatabase(t *testing.T) {
 	administer := func(server string, r cutover.Request) (*answer.Answer, error) {
 		e := newEnv("loopx-migrate", io.Discard, io.Discard)
 		e.globals.postgres = server
-		return e.previewOrExecuteSQL(r, plan, nil, func() error { ran++; return nil })
+		return e.previewOrExecuteSQL(r, plan, cmdline.Line{}, func() error { ran++; return nil })
 	}
 	preview, err := administer("postgres://ada@staging/loopx", cutover.Request{OperationID: "op-1"})
 	if err != nil {

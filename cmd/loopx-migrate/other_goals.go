@@ -37,9 +37,8 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 	if a == nil || len(others) == 0 {
 		return
 	}
-	words := withoutFlags(e.words, "all", "since", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason", "execute", "plan-digest", "operation-id")
-	formatter := e.commandFormatter()
-	formatter.Globals = withoutFlags(formatter.Globals, omitted...)
+	line := e.typed.Without(omitted...).
+		Without("all", "since", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason", "execute", "plan-digest", "operation-id")
 	table, facts := screen.Table{Title: "Not included", Commands: true}, []otherGoal{}
 	for _, found := range others {
 		other := otherGoal{Sentence: found.Excluded}
@@ -49,16 +48,17 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 		if found.Original != "" {
 			other.Sentence += "; the Goal belongs to " + e.shortenPath(found.Original)
 		}
-		if found.Original != "" && wording.Moves(e.words[0]) {
+		if found.Original != "" && wording.Moves(e.typed.Name()) {
 			other.Sentence += ". " + rehearseOnCopy
 		}
 		table.Add(found.ID + ": " + other.Sentence)
 		if found.Set != nil {
-			location := "--registry=" + found.Set.Choice.Registry
-			if found.Set.Choice.Registry == "" {
-				location = "--runtime-root=" + found.Set.Root
+			location, path := "registry", found.Set.Choice.Registry
+			if path == "" {
+				location, path = "runtime-root", found.Set.Root
 			}
-			other.Goal, other.Argv = found.ID, formatter.Line(slices.Concat([]string{"--goal-id=" + found.ID, location}, words))
+			other.Goal = found.ID
+			other.Argv = slices.Concat(e.program, line.WithGlobal("goal-id", found.ID).WithGlobal(location, path).Argv())
 			table.Add(screen.Shell(other.Argv))
 		}
 		facts = append(facts, other)

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 )
 
 // overview runs if no command is given. It is status --all for the enclosing project, or else for the whole
@@ -23,7 +24,7 @@ func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*answer.
 	if err != nil && hold.AsRefusal(err).Reason != goals.RootOpen {
 		return nil, err
 	}
-	e.words = []string{"status"}
+	e.typed = cmdline.New("status").WithGlobalsOf(e.typed)
 	if len(selected) == 0 {
 		a := &answer.Answer{Status: answer.Done, Next: []string{"demo"}, Alone: true,
 			Sentence: "No LoopX Goal was found. Run this in a project, or give --registry."}
@@ -34,7 +35,7 @@ func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*answer.
 		return a, nil
 	}
 	set := selected[0].Set
-	a, err := e.examineAllGoals(ctx, e.newGoalRows(selected))
+	a, err := e.dialogEnv(g).ExamineAll(ctx, selected)
 	if a != nil && len(a.Tables) > 0 {
 		a.Tables[0].Title = fmt.Sprint("Goals of ", e.shortenPath(cmp.Or(set.Choice.Registry, set.Root)))
 	}

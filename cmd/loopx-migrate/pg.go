@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -96,7 +97,7 @@ func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r cutove
 	if err != nil {
 		return nil, err
 	}
-	return e.previewOrExecuteSQL(r, plan, answer.Installing(options), func() error {
+	return e.previewOrExecuteSQL(r, plan, cmdline.Split(answer.Installing(options)), func() error {
 		_, err := pgstore.Install(ctx, server, options)
 		return explainRefusedInstallation(ctx, server, err)
 	}, describeInstallation(options)...)
@@ -124,7 +125,7 @@ func describeInstallation(o pgstore.InstallOptions) []string {
 
 // previewOrExecuteSQL previews an SQL plan or, with --execute and the preview's digest, calls run. again is
 // the command that the preview prints, and about summarizes the plan as alternating labels and texts.
-func (e *env) previewOrExecuteSQL(r cutover.Request, plan pgstore.Plan, again []string, run func() error, about ...string) (*answer.Answer, error) {
+func (e *env) previewOrExecuteSQL(r cutover.Request, plan pgstore.Plan, again cmdline.Line, run func() error, about ...string) (*answer.Answer, error) {
 	digest := "sha256:" + authority.DigestOf([]byte(plan.Digest().String()+"\n"+urlWithoutRole(e.globals.postgres))).String()
 	a := &answer.Answer{Status: "preview", Sentence: "This was a preview. Nothing was changed."}
 	a.Fact("operation_id", r.OperationID, "plan_digest", digest)
@@ -137,7 +138,7 @@ func (e *env) previewOrExecuteSQL(r cutover.Request, plan pgstore.Plan, again []
 			summary.Add("SQL", screen.Count(strings.Count(plan.Text(), "\n"), "line")+"; --details shows them")
 			a.Show(summary)
 		}
-		a.Next = append(again, "--operation-id", r.OperationID, "--plan-digest", digest, "--execute")
+		a.Next = withExecutionFlags(again, r, digest)
 		return a, nil
 	}
 	if r.PlanDigest != digest {
@@ -192,10 +193,11 @@ func (e *env) pgRotate(ctx context.Context, c *cli.Context, g globals, r cutover
 	if err := pgstore.CheckRotateIdentity(ctx, server); err != nil {
 		return adviseAfterRefusedRotation(ctx, server, err)
 	}
-	a, err := e.previewOrExecuteSQL(r, plan, []string{"pg", "rotate-identity", "--identity", string(next)},
+	a, err := e.previewOrExecuteSQL(r, plan, cmdline.New("pg rotate-identity", cmdline.Separate("identity", string(next))),
 		func() error { return pgstore.RotateIdentity(ctx, server, now, next) },
 		"Changes", "the database gets a new store identity, so revisions from before a restore are refused; no Goal is changed")
 	if a != nil && len(hosts) > 0 {
+		e.outcome.Hosts = hosts
 		a.Fact("hosts", hosts)
 		a.Headline = ""
 		a.Sentence += " These hosts are refused until adopt --all was run there: " + strings.Join(hosts, ", ") + "."

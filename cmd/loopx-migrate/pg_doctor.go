@@ -9,7 +9,9 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -42,10 +44,10 @@ func (e *env) pgDoctor(ctx context.Context, c *cli.Context, g globals) (*answer.
 		return nil, err
 	}
 	if step.Argv == nil {
-		step = answer.Way{Argv: e.words, Need: "do what the failed checks say"}
+		step = answer.Way{Argv: e.retry().Argv(), Need: "do what the failed checks say"}
 	}
 	if e.globals.postgres == "" && step.Argv[1] == "install" {
-		step.Argv = append(step.Argv, "--postgres="+g.postgres) // pg install does not use the Goal's recorded URL
+		step.Argv = cmdline.Split(step.Argv).With(cmdline.Attached("postgres", g.postgres)).Argv() // pg install does not use the Goal's recorded URL
 	}
 	a.Follow(step)
 	return a, hold.Refuse(hold.KindRefused, "server_unsuitable", "the server fails a check; see the first rows")
@@ -70,7 +72,7 @@ func isFailed(name string) func(pgstore.Check) bool {
 
 // adviseInstallation returns the pg install command that repairs failed checks, or the zero value if it repairs none.
 func adviseInstallation(ctx context.Context, server pgstore.Server, o pgstore.DoctorOptions, failed pgstore.Checkup) (answer.Way, error) {
-	repairable := slices.IndexFunc(failed, fixedByInstall)
+	repairable := slices.IndexFunc(failed, serversetup.IsFixedByInstall)
 	if copied := slices.IndexFunc(failed, isFailed(capability.OriginalCheck)); repairable < 0 && copied >= 0 {
 		return adviseDeclaringSameDatabase(failed[copied]), nil
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -61,6 +62,6 @@ func (e *env) pgUninstall(ctx context.Context, _ *cli.Context, g globals, r cuto
 		}
 		return nil, err
 	}
-	return e.previewOrExecuteSQL(r, pgstore.UninstallPlan(), []string{"pg", "uninstall"}, func() error { return pgstore.Uninstall(ctx, server) },
+	return e.previewOrExecuteSQL(r, pgstore.UninstallPlan(), cmdline.New("pg uninstall"), func() error { return pgstore.Uninstall(ctx, server) },
 		"Changes", "removes the migration fence, checksums and ownership; LoopX's tables and Goals stay")
 }

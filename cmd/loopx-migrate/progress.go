@@ -2,7 +2,6 @@ package main
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -26,8 +25,8 @@ func (e *env) progressCallback() func(side.Progress) {
 // goalProgressCallback returns a callback that displays this command's progress on the Goal at place.
 func (e *env) goalProgressCallback(place authority.Place) func(side.Progress) {
 	p := view.Progress{Rows: e.knownCommitCount(place)}
-	if slices.Contains(e.words, "--execute") && slices.Contains(commandsWithStepProgress, e.words[0]) {
-		p.Command, p.Look = e.words[0], fence.Looks(place)
+	if e.typed.Has("execute") && slices.Contains(commandsWithStepProgress, e.typed.Name()) {
+		p.Command, p.Look = e.typed.Name(), fence.Looks(place)
 	}
 	return func(s side.Progress) { e.progress.Watch(p.Sign(s)) }
 }
@@ -35,11 +34,9 @@ func (e *env) goalProgressCallback(place authority.Place) func(side.Progress) {
 // knownCommitCount returns a lower bound for the number of the Goal's commits, from --through or the
 // manifest. It returns 0 if neither gives one.
 func (e *env) knownCommitCount(place authority.Place) uint64 {
-	for _, word := range e.words {
-		if text, is := strings.CutPrefix(word, "--through="); is {
-			through, _ := authority.ParseCursor(text) // the command itself reports an invalid cursor
-			return uint64(through)
-		}
+	if e.typed.Has("through") {
+		through, _ := authority.ParseCursor(e.typed.Value("through")) // the command itself reports an invalid cursor
+		return uint64(through)
 	}
 	snap, err := manifest.Open(place).Load()
 	if err != nil || snap.Manifest == nil {

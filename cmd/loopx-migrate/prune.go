@@ -1,17 +1,18 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
+	"github.com/loopx-project/loopx-migrate/internal/cli/leftovers"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
@@ -43,19 +44,20 @@ func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 	if err != nil {
 		return nil, err
 	}
-	found := groupLeftovers(all)
-	a := &answer.Answer{Status: answer.Done, Headline: found.describeFreeableSpaceOf(flow.Place.GoalID())}
+	found := leftovers.Group(all)
+	a := &answer.Answer{Status: answer.Done, Headline: flow.Place.GoalID() + ": " + found.DescribeFreeableSpace()}
 	a.Sentence = a.Headline + " Nothing was changed."
-	if s := e.asSubcommand; s != nil && s.set == nil && len(found.free)+len(found.rollback) > 0 && slices.Contains(s.parent.words, "--yes") {
+	if s := e.asSubcommand; s != nil && s.Set == nil && len(found.Free)+len(found.Rollback) > 0 && e.parent.typed.Has("yes") {
 		a.Headline = "Nothing was freed: --yes needs --free NAME or --all. " + a.Headline
 		a.Sentence = a.Headline
 	}
+	e.outcome.Leftovers = all
 	a.Fact("leftovers", append([]beside.Leftover{}, all...))
-	a.Show(leftoverTables(all)...)
-	if e.outputMode != outputJSON && len(found.free)+len(found.rollback) > 0 {
-		a.Next = []string{beside.CommandPrune, "--confirm"}
-	} else if len(found.free) > 0 { // a script that follows "next" is never led to give up a rollback
-		a.Next = append([]string{beside.CommandPrune}, found.free.flagsToFreeAll()...)
+	a.Show(leftovers.Tables(all)...)
+	if e.outputMode != outputJSON && len(found.Free)+len(found.Rollback) > 0 {
+		a.Next = cmdline.New(beside.CommandPrune, cmdline.On("confirm")).Argv()
+	} else if len(found.Free) > 0 { // a script that follows "next" is never led to give up a rollback
+		a.Next = found.Free.PruneCommand().Argv()
 	}
 	return a, nil
 }
@@ -65,7 +67,7 @@ func (e *env) pruneNamedLeftovers(ctx context.Context, g globals, r cutover.Requ
 	if err != nil || a.Status != answer.Done {
 		return a, err
 	}
-	facts, _ := a.Facts["result"].(map[string]string)
+	facts := e.outcome.Result.Facts
 	freed, _ := strconv.ParseInt(facts["freed_bytes"], 10, 64)
 	a.Headline = "Freed " + screen.Size(freed) + "."
 	if facts["rollback"] != "" {
@@ -77,83 +79,18 @@ func (e *env) pruneNamedLeftovers(ctx context.Context, g globals, r cutover.Requ
 	return a, nil
 }
 
-type leftoverList []beside.Leftover
-
-func (ls leftoverList) totalBytes() (total int64) {
-	for _, l := range ls {
-		total += l.Bytes
+// newPruneDialog checks the flags of prune without --free.
+func (e *env) newPruneDialog(c *cli.Context, g globals) (*dialog.Dialog, error) {
+	if c.IsSet("free") {
+		return nil, usageError("flags_exclude", "--free applies to one Goal and cannot be combined with --all")
 	}
-	return total
-}
-
-func (ls leftoverList) flagsToFreeAll() (flags []string) {
-	for _, l := range ls {
-		flags = append(flags, "--free", l.Name)
+	if c.IsSet("operation-id") {
+		return nil, usageError("flag_without_effect", "--operation-id goes with --free only")
 	}
-	return flags
-}
-
-// formatSize formats the total size, or returns "" for an empty list.
-func (ls leftoverList) formatSize() string {
-	if len(ls) == 0 {
-		return ""
-	}
-	return screen.Size(ls.totalBytes())
-}
-
-// leftoverGroups sorts leftovers into those that can be removed (free), those that only a rollback needs
-// (rollback, and originals for Markdown files and PostgreSQL), and those that must stay (kept). Giving up a rollback to
-// originals frees no space, so it is never suggested.
-type leftoverGroups struct{ free, rollback, originals, kept leftoverList }
-
-func isAlwaysKept(l beside.Leftover) bool { return l.InServer || strings.HasPrefix(l.Name, "frozen/") }
-
-func groupLeftovers(all []beside.Leftover) (s leftoverGroups) {
-	for _, l := range all {
-		switch {
-		case l.Needed == "":
-			s.free = append(s.free, l)
-		case l.Hold != "" && isAlwaysKept(l):
-			s.originals = append(s.originals, l)
-		case l.Hold != "":
-			s.rollback = append(s.rollback, l)
-		case !isAlwaysKept(l):
-			s.kept = append(s.kept, l)
+	for _, code := range c.StringSlice("accept") {
+		if code != dialog.RollbackGivenUp {
+			return nil, usageError("acceptance_without_hold", "--accept names %s, and prune without --free takes only %s", code, dialog.RollbackGivenUp)
 		}
 	}
-	return s
-}
-
-func (s leftoverGroups) describeFreeableSpace() string {
-	text := cmp.Or(s.free.formatSize(), "Nothing") + " can be freed"
-	switch {
-	case len(s.rollback) == 0:
-		return text + "."
-	case len(s.free) == 0:
-		return s.rollback.formatSize() + " can be freed by giving up the rollback."
-	}
-	return text + ", and " + s.rollback.formatSize() + " more by giving up the rollback."
-}
-
-func (s leftoverGroups) describeFreeableSpaceOf(goal string) string {
-	return goal + ": " + s.describeFreeableSpace()
-}
-
-func leftoverTables(all []beside.Leftover) []screen.Table {
-	var t screen.Table
-	for _, l := range all {
-		if isAlwaysKept(l) {
-			t.Add(l.Name, l.What+"; always kept")
-			continue
-		}
-		about := screen.Size(l.Bytes) + ", " + l.What
-		if !l.Since.IsZero() {
-			about += ", " + l.Since.Format("2006-01-02")
-		}
-		if l.Needed != "" {
-			about += "; kept: " + l.Needed
-		}
-		t.Add(l.Name, about)
-	}
-	return []screen.Table{t}
+	return e.newDialog(c, g)
 }

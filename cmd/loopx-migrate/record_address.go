@@ -100,7 +100,7 @@ func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request,
 		return nil, nil
 	}
 	change, err := planAddressChange(ctx, flows, g.postgres)
-	if !e.isGlobalFlagTyped("postgres") { // the environment may just name another route to the database
+	if !e.typed.Has("postgres") { // the environment may just name another route to the database
 		change = dropAnsweringAddresses(change)
 	}
 	change = e.keepHookForOtherGoals(g, change)
@@ -116,13 +116,13 @@ func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request,
 	digest := "sha256:" + change.Digest().String()
 	a := &answer.Answer{Command: r.Command, Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
 	a.Fact("operation_id", r.OperationID, "plan_digest", digest, "new_address_of", listGoalIDs(change))
-	defer showNotes(a, "", noteKeptHook(change, g.postgres))
+	defer e.showNotes(a, "", noteKeptHook(change, g.postgres))
 	switch {
 	case !r.Execute:
 		table := screen.Pairs("Record the database's new address")
 		addAddressRows(&table, change)
 		a.Show(table)
-		a.Next = append(withoutFlags(e.words, "operation-id"), "--operation-id", r.OperationID, "--plan-digest", digest, "--execute")
+		a.Next = withExecutionFlags(e.retry().Without("operation-id"), r, digest)
 		return a, nil
 	case r.PlanDigest != digest:
 		return nil, hold.Refuse(hold.KindConflict, "plan_changed", "the Goals have changed since the preview")
@@ -138,7 +138,7 @@ func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request,
 		if len(change.Goals) > 0 {
 			url = change.Goals[0].To
 		}
-		showNotes(a, "", e.tryHookLogin(ctx, url).notes())
+		e.showNotes(a, "", e.servers().TryHookLogin(ctx, url).Notes())
 	}
 	return a, nil
 }
@@ -153,7 +153,7 @@ func (e *env) followAdoptedDatabase(ctx context.Context, g globals, a *answer.An
 	}
 	if a.Status != answer.Done {
 		const text = "it gets this address too, if the database has left the old one with all of the hook's Goals"
-		showNotes(a, "", []cutover.Note{{Label: "Hook", Text: text}})
+		e.showNotes(a, "", []cutover.Note{{Label: "Hook", Text: text}})
 		return
 	}
 	undecided := selectFlowsWithMoreToAdopt(ctx, flows)
@@ -173,12 +173,12 @@ func (e *env) followAdoptedDatabase(ctx context.Context, g globals, a *answer.An
 			reconcile.AdviseRecordingAddress(pgurl.Conceal(g.postgres))
 		notes = []cutover.Note{{Label: screen.WarningLabel, Text: text}}
 	case change.Hook != "":
-		notes = e.tryHookLogin(ctx, change.Hook).notes()
+		notes = e.servers().TryHookLogin(ctx, change.Hook).Notes()
 		notes = append(notes, cutover.Note{Label: "Hook", Text: "now at " + change.Hook})
 	case notes == nil:
 		notes = []cutover.Note{{Label: "Hook", Text: "it stays at " + hook.Server("")}}
 	}
-	showNotes(a, "", notes)
+	e.showNotes(a, "", notes)
 }
 
 func noteKeptHook(change servertarget.AddressChange, url string) []cutover.Note {

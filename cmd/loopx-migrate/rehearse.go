@@ -20,6 +20,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
@@ -80,7 +82,7 @@ func (e *env) heldRehearsalAnswer(holds []hold.Hold) *answer.Answer {
 		return nil
 	}
 	a := &answer.Answer{Tables: []screen.Table{rehearsalHolds(holds)}}
-	a.Follow(answer.Way{Argv: e.words, Need: advice.ForHolds(holds)})
+	a.Follow(answer.Way{Argv: e.retry().Argv(), Need: advice.ForHolds(holds)})
 	return a
 }
 
@@ -89,6 +91,7 @@ func (e *env) heldRehearsalAnswer(holds []hold.Hold) *answer.Answer {
 func (e *env) rehearsalAnswer(c *cli.Context, report *evidence.Rehearsal, kept, server string) (*answer.Answer, error) {
 	out := c.String("out")
 	a := &answer.Answer{Status: answer.Done, Sentence: "The rehearsal passed: every arm did the same, and the rollback is verified. The source was not changed."}
+	e.outcome.Rehearsal = report
 	a.Fact("rehearsal", report)
 	if len(report.Refused) > 0 {
 		a.Fact("refused_operations", report.Refused)
@@ -141,7 +144,7 @@ func (e *env) refuseIncompleteRehearsal(a *answer.Answer, c *cli.Context, report
 	if c.String("out") != "" {
 		remedy += ", and move the result file away"
 	}
-	a.Follow(answer.Way{Argv: e.words, Need: remedy})
+	a.Follow(answer.Way{Argv: e.retry().Argv(), Need: remedy})
 	return refusal
 }
 
@@ -153,31 +156,16 @@ func rehearsedCutoverCommand(report *evidence.Rehearsal, out, server string) []a
 	if report.Plan.SourceKind == authority.KindSQLite && target == authority.KindFile {
 		return nil
 	}
-	way := answer.Way{Argv: []string{cutover.CommandCutover, "--to", string(target) + ":"}, Ends: string(target)}
+	way, to := answer.Way{Ends: string(target)}, string(target)+":"
 	if target == authority.KindPostgreSQL {
-		way.Argv[2] = cmp.Or(server, "postgres://HOST/DATABASE")
+		to = cmp.Or(server, "postgres://HOST/DATABASE")
 		if server == "" {
 			way.Need = "put your server's URL in place of the example"
 		}
 	}
-	if out != "" {
-		way.Argv = append(way.Argv, "--rehearsal", out)
-	}
-	way.Argv = append(way.Argv, rehearsedStallFlags(report, target)...)
+	move := cmdline.New(cutover.CommandCutover, cmdline.Separate("to", to)).With(cmdline.Each("rehearsal", out)...)
+	way.Argv = move.With(dialog.RehearsedStallFlags(report, target)...).Argv()
 	return []answer.Way{way}
-}
-
-// rehearsedStallFlags returns a --max-stall with room for the downtime that was measured or predicted on the copy,
-// unless the smallest default limit has that room.
-func rehearsedStallFlags(report *evidence.Rehearsal, target authority.Kind) []string {
-	const margin = 3
-	for _, s := range report.Stalls {
-		needed := margin * time.Duration(max(s.DurationMillis, s.PredictedMillis)) * time.Millisecond
-		if s.Arm == string(target) && s.Phase == cutover.CommandCutover && needed > time.Second {
-			return []string{"--max-stall=" + (needed + time.Second).Truncate(time.Second).String()}
-		}
-	}
-	return nil
 }
 
 // rehearsalConfig builds the rehearsal's configuration from the flags. stop shuts down any server that was

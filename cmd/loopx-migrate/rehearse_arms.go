@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
@@ -93,13 +94,13 @@ func (e *env) offerOtherRehearsal(err error) *answer.Answer {
 		for _, kind := range unusable.instead {
 			names = append(names, string(kind))
 		}
-		argv := append(withoutFlags(e.words, "arms"), "--arms="+strings.Join(names, ","))
+		argv := e.retry().Without("arms").With(cmdline.Attached("arms", strings.Join(names, ","))).Argv()
 		a.Follow(answer.Way{Argv: argv, Need: unusable.Remedy})
 	case isUnusable:
-		a.Follow(answer.Way{Argv: e.words, Need: unusable.Remedy})
+		a.Follow(answer.Way{Argv: e.retry().Argv(), Need: unusable.Remedy})
 	case hold.AsRefusal(err).Reason == privateServerFailed:
 		const need = "prepare a disposable database with `pg install`, and put its URL in place of the example"
-		a.Follow(answer.Way{Argv: append(slices.Clone(e.words), "--server=postgres://HOST/DATABASE"), Need: need})
+		a.Follow(answer.Way{Argv: e.retry().With(cmdline.Attached("server", "postgres://HOST/DATABASE")).Argv(), Need: need})
 	default:
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -130,7 +131,7 @@ func describeUnchecked(name string) string {
 var usualHoldDescriptions = map[string]string{
 	loopx.LegacyReadOnly:      "after a rollback, LoopX 2 cannot write to Markdown",
 	"receipts_not_replayable": "a rollback moves receipts to an archive",
-	holdNeedsHook:             "LoopX needs a hook to reach PostgreSQL",
+	serversetup.NeedsHook:     "LoopX needs a hook to reach PostgreSQL",
 }
 
 // describeIgnoredHold says what the owner will be asked to accept in the real cutover or rollback.

@@ -20,7 +20,7 @@ func TestPassedRehearsalLeadsToItsCutover_Slow(t *testing.T) {
 	program, out := builtProgram(t), filepath.Join(t.TempDir(), "result.json")
 	words := withArgs(goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane"), "--output=json", "rehearse", "--operations=1", "--out", out)
 	printed := runProgramJSON(t, program, 0, words...).Next.Argv
-	next := withoutFlags(printed, "max-stall") // a busy machine adds it
+	next := omitFlags(printed, "max-stall") // a busy machine adds it
 	if want := []string{"cutover", "--to", "sqlite:", "--rehearsal", out}; len(next) < len(want) || !slices.Equal(next[len(next)-len(want):], want) {
 		t.Fatalf("next is %q", next)
 	}

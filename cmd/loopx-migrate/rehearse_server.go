@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -123,7 +124,7 @@ func explainRehearsalServer(url string, err error) error {
 func remedyForRehearsalServer(url string, cause diagnosis.Cause) string {
 	switch {
 	case cause.Condition == diagnosis.NoSchema:
-		return "prepare that database with `" + installCommand(url, "") + "`"
+		return "prepare that database with `" + serversetup.InstallCommand(url, "") + "`"
 	case cause.IsWrongPassword():
 		return "give its password in PGPASSWORD or ~/.pgpass"
 	}

@@ -10,6 +10,8 @@ import (
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/cli/request"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
@@ -50,7 +52,10 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	a := e.resultAnswer(r, result)
 	e.showConsequences(a, e.goal.Flow, result)
 	if len(others) > 0 {
-		a.Fact(factTakeOthers, e.restoreCommandWithTakeFlags(r.Backup, id, others))
+		file, _ := backup.Abs(r.Backup) // cannot fail: the restore has resolved the same path
+		take := request.Spell(cutover.Request{Command: migrate.Restore, Backup: file, Take: others}).WithGlobalsOf(e.typed).WithGlobal("goal-id", id)
+		e.outcome.TakeOthers = &take
+		a.Fact("take_other_versions", slices.Concat(e.program, take.Argv()))
 	}
 	switch {
 	case a.Status != answer.Done:
@@ -68,26 +73,35 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	return a, err
 }
 
-// factTakeOthers is the name of the JSON fact with the command that restores the versions which this restore
-// did not choose.
-const factTakeOthers = "take_other_versions"
-
-func (e *env) restoreCommandWithTakeFlags(file, id string, take []string) []string {
-	file, _ = backup.Abs(file) // cannot fail: the restore has resolved the same path
-	lines := e.commandFormatter()
-	lines.Globals = append(withoutFlags(lines.Globals, "goal-id"), "--goal-id="+id)
-	return lines.Line(lines.Spell(cutover.Request{Command: migrate.Restore, Backup: file, Take: take}))
-}
-
 func backupArgument(c *cli.Context) string {
 	return pathname.Expand(strings.TrimPrefix(strings.TrimPrefix(c.Args().First(), backupScheme), archiveScheme))
 }
 
-// confirmProject asks for confirmation before a restore uses a folder that does not look like the Goal's
-// project.
-func (d *dialog) confirmProject(ctx context.Context, preview *answer.Answer) error {
-	if !transfer.NewProject(planOf(preview)) {
-		return nil
+func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	if e.typed.Has("registry") {
+		return nil, usageError("flags_exclude", "--registry names one project, and restore --all looks for each Goal's own")
 	}
-	return d.askForConfirmation(ctx, "This folder shows no sign of the project. Make it the Goal's project?")
+	if slices.ContainsFunc(c.StringSlice("take"), func(source string) bool { return source != "backup" && source != "host" }) {
+		return nil, usageError("flag_value", "with --all, --take is backup or host, for every part that differs")
+	}
+	d, r, err := e.newBatch(c, g)
+	if err != nil {
+		return nil, err
+	}
+	around, err := e.readSurroundings()
+	if err != nil {
+		return nil, err
+	}
+	if around.Home == "" {
+		return nil, usageError(goals.RootOpen, "restore --all looks for projects in the home folder, and there is none")
+	}
+	path, err := backup.Abs(backupArgument(c))
+	if err != nil {
+		return nil, err
+	}
+	choices, warnings, err := findBackups(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	return d.RestoreAll(ctx, r, around.Home, choices, warnings)
 }

@@ -3,15 +3,18 @@ package main
 import (
 	"context"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -22,30 +25,18 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover
 		}
 	}
 	a, err := e.runMigrationCommand(ctx, c, g, r)
-	if a == nil || len(a.Tables) == 0 {
+	if a == nil || e.outcome.Result.Plan == nil {
 		return a, err
 	}
 	isUndecidedLoss := func(h hold.Hold) bool { return h.Code == reason.ServerLost && !h.Accepted }
-	if slices.ContainsFunc(planOf(a).Holds, isUndecidedLoss) { // its steps would read like a loss in progress
+	if slices.ContainsFunc(e.outcome.Plan().Holds, isUndecidedLoss) { // its steps would read like a loss in progress
 		a.Tables[0].Title += " (not started; only if you give up the server)"
 	}
-	if leavesServerForReadOnlyFiles(a) {
-		move := screen.Shell(slices.Concat(e.program, e.typedGlobals, moveToSQLiteWords()))
+	if line, advisable := dialog.AdviseMoveInsteadOfRollback(e.outcome.Plan()); advisable {
+		move := screen.Shell(e.commandFormatter().Line(line.Argv()))
 		a.Tables[0].Add("Instead", "to leave PostgreSQL and keep agents working, run "+move)
 	}
 	return a, err
-}
-
-// leavesServerForReadOnlyFiles reports whether a preview is of a rollback from PostgreSQL to Markdown files, which the
-// agents' LoopX cannot write.
-func leavesServerForReadOnlyFiles(preview *answer.Answer) bool {
-	plan := planOf(preview)
-	isReadOnly := func(h hold.Hold) bool { return h.Code == loopx.LegacyReadOnly && !h.Accepted }
-	return plan.Target.Tenant != "" && slices.ContainsFunc(plan.Holds, isReadOnly)
-}
-
-func moveToSQLiteWords() []string {
-	return []string{cutover.CommandCutover, "--to", "sqlite", "--confirm"}
 }
 
 // checkMigratedSince refuses to undo a migration from before --since. A script that rolls back after a refused
@@ -72,18 +63,18 @@ func (e *env) checkMigratedSince(g globals, value string) error {
 		WithRemedy("a cutover that was refused needs no rollback. To undo that earlier migration, omit --since")
 }
 
-// offerAbortForRollback turns to abort if rollback has met an unfinished migration that can be cancelled without loss.
-// It does so only in a dialog: a script that repeated rollback --yes would go on to undo the migration before.
-func (d *dialog) offerAbortForRollback(ctx context.Context, s *subcommand, preview *answer.Answer) (*subcommand, *answer.Answer) {
-	if d.prompt == nil || preview.Command != cutover.CommandRollback || preview.Refusal == nil || len(preview.Ways) != 1 {
-		return s, preview
+// parseSince parses the value of --since: a date, a date and a time, or an age.
+func parseSince(text string, now time.Time) (time.Time, error) {
+	if age, err := time.ParseDuration(text); err == nil && age > 0 {
+		return now.Add(-age), nil
 	}
-	isUnfinished := preview.Refusal.Reason == "wrong_phase" || preview.Refusal.Reason == "step_unfinished"
-	if step := preview.Ways[0]; !isUnfinished || step.Need != "" || !slices.Equal(step.Argv, []string{cutover.CommandAbort}) {
-		return s, preview
+	if days, err := strconv.Atoi(strings.TrimSuffix(text, "d")); err == nil && days > 0 && strings.HasSuffix(text, "d") {
+		return now.AddDate(0, 0, -days), nil
 	}
-	d.printLine("The migration of " + preview.Goal + " is unfinished, so abort undoes it. Nothing is lost.")
-	d.printLine("")
-	abort := s.withWords(cutover.CommandAbort)
-	return abort, abort.run(ctx)
+	for _, layout := range []string{time.DateOnly, dialog.DateLayout, time.DateTime, "2006-01-02T15:04", "2006-01-02T15:04:05", time.RFC3339} {
+		if at, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
+			return at, nil
+		}
+	}
+	return time.Time{}, usageError("flag_value", "--since is %q and must be a date such as 2026-03-01 or \"2026-03-01 14:30\", or an age such as 2h or 3d", text)
 }

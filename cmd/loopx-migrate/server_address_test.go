@@ -260,11 +260,6 @@ func TestRowsThatAGoalHasLeftAreFollowedUntilItsRollbackIsGivenUp_Slow(t *testin
 	m.Sh("loopx-migrate status")
 }
 
-func TestQuestionOfTheHookSaysWhatItDoes(t *testing.T) {
-	assert.Equal(t, "Install the hook", chooseImperative("hook", []string{"hook"}))
-	assert.Equal(t, "Remove the hook", chooseImperative("hook", []string{"hook", "--remove"}))
-}
-
 func TestCopiedDatabaseWithAGoalThatHasLeft_Slow(t *testing.T) {
 	t.Parallel()
 	m := newServerUserInPostgreSQL(t)

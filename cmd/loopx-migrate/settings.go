@@ -3,7 +3,6 @@ package main
 import (
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -45,15 +44,8 @@ func describeProgram(app *cli.App) cmdline.Command {
 
 // configuredFlags returns the global flags that the environment or a configuration file sets, except those
 // that were typed.
-func (e *env) configuredFlags(program cmdline.Command, given []string) (words []string, err error) {
-	typed := func(name string) (value string, typed bool) {
-		for _, word := range given {
-			if value, typed = strings.CutPrefix(word, "--"+name+"="); typed {
-				return value, true
-			}
-		}
-		return "", false
-	}
+func (e *env) configuredFlags(program cmdline.Command, given cmdline.Line) (words []string, err error) {
+	typed := func(name string) (value string, typed bool) { return given.Value(name), given.Has(name) }
 	set, err := config.Settings(config.Files(program.Name), e.getenv, globalFlagNames(), typed)
 	if err != nil {
 		return nil, usageError("config_refused", "the configuration is not used: %s", err)

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/canary/arms"
 	"github.com/loopx-project/loopx-migrate/internal/build"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/soak"
@@ -36,7 +37,7 @@ func (e *env) soakCommand() *cli.Command {
 
 func (e *env) soakStart(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	if c.Bool("print-unit") {
-		unit, err := soak.Unit(slices.Concat([]string{e.executablePath}, e.typedGlobals, e.words))
+		unit, err := soak.Unit(slices.Concat([]string{e.executablePath}, e.typed.Argv()))
 		return &answer.Answer{Status: answer.Done, Raw: []byte(unit)}, err
 	}
 	run, err := e.newOperationID()
@@ -72,7 +73,7 @@ func soakReportAction(stores side.Stores) func(context.Context, *cli.Context, gl
 		}
 		a := &answer.Answer{Status: answer.Done, Alone: true}
 		if r.Stopped() {
-			a.Next = []string{"soak", "resume", "--dir=" + c.String("dir")}
+			a.Next = cmdline.New("soak resume", cmdline.Attached("dir", c.String("dir"))).Argv()
 		}
 		a.Fact("soak", r)
 		a.Show(view.Soak(r)...)

@@ -82,8 +82,8 @@ func (e *env) showStrictStatus(ctx context.Context, g globals) (*answer.Answer, 
 	}
 	// Plain status offers a rollback or a migration where no step is needed. Neither answers this failure.
 	offersMove := len(a.Ways) > 0 && a.Ways[0].Need == "" && wording.Moves(a.Ways[0].Argv[0])
-	if len(a.Ways) == 0 || offersMove && healthOf(a).Answer != "no" {
-		a.Follow(answer.Way{Argv: e.words, Need: "correct what status reports"})
+	if len(a.Ways) == 0 || offersMove && e.outcome.Health.Answer != "no" {
+		a.Follow(answer.Way{Argv: e.retry().Argv(), Need: "correct what status reports"})
 	}
 	return a, err
 }
@@ -112,13 +112,16 @@ func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Stat
 		}
 	}
 	a := &answer.Answer{Status: s.State}
-	a.Fact("health", s.Health)
+	if err != nil || !s.Nothing {
+		e.outcome.Health = s.Health
+		a.Fact("health", s.Health)
+	}
 	if err != nil {
 		return a, err
 	}
+	e.outcome.Store = s.Verdict.Kind
 	a.Fact("state", s.State, "authority", view.AuthorityFacts(s.Verdict))
 	if s.Nothing {
-		delete(a.Facts, "health")
 		return a, s.Health.Err()
 	}
 	e.commandFormatter().Lead(a, s.Next, s.Idle)

@@ -25,7 +25,7 @@ func TestStatusAnswersForTheWriter_Slow(t *testing.T) {
 			}
 		})
 	}
-	for _, l := range leftovers(t) {
+	for _, l := range loadLeftovers(t) {
 		answers(l.name, l, func(*operator) {})
 	}
 	for _, p := range slices.Concat(stopped, live) {

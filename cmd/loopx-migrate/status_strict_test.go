@@ -17,7 +17,7 @@ func TestStrictStatusToleratesAGivenUpServerUntilItReturns(t *testing.T) {
 	previewAndExecute(t, 0, withArgs(g, giveUp...)...)
 
 	run(t, withArgs(g, "status", "--strict", "--loopx=none")...).Want(t, 0, "gave up", "The strict check has passed")
-	all := run(t, append(withoutFlags(g, "goal-id"), "status", "--all", "--strict", "--loopx=none")...).Want(t, 0, "Notes", "gave up")
+	all := run(t, append(omitFlags(g, "goal-id"), "status", "--all", "--strict", "--loopx=none")...).Want(t, 0, "Notes", "gave up")
 	assert.NotContains(t, all.Text, "Needs attention")
 
 	c.port = 0

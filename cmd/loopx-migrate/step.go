@@ -11,8 +11,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/coprocess"
 	"github.com/loopx-project/loopx-migrate/internal/cli/request"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/qualify"
 )
 
@@ -123,7 +126,7 @@ func (e *env) runRequest(ctx context.Context, g globals, r cutover.Request) (*an
 	}
 	entersServer := !r.Execute && r.To.Server != "" && e.getenv(coprocess.FleetVariable) == "" // a fleet shows no notes
 	if entersServer && result.Plan != nil {
-		result.Notes = append(result.Notes, e.examineServer(ctx, r.To.Server).notes(g.postgres)...)
+		result.Notes = append(result.Notes, e.servers().Examine(ctx, r.To.Server).Notes(g.postgres)...)
 	}
 	a := e.resultAnswer(r, result)
 	e.showConsequences(a, goal.Flow, result)
@@ -132,12 +135,37 @@ func (e *env) runRequest(ctx context.Context, g globals, r cutover.Request) (*an
 	if r.Command == cutover.CommandFreeze && result.Plan != nil {
 		e.showLaterPrerequisites(a, r, *result.Plan)
 	}
-	if entersServer && result.Plan == nil && err != nil && needsServerSetup(hold.AsRefusal(err)) {
+	if entersServer && result.Plan == nil && err != nil && serversetup.IsNeeded(hold.AsRefusal(err)) {
 		err = e.showMissingPrerequisites(ctx, g, r, a, err)
 	}
 	return a, err
 }
 
+// resultAnswer records the engine's result in the outcome, and builds its answer.
 func (e *env) resultAnswer(r cutover.Request, result cutover.Result) *answer.Answer {
+	e.outcome.Result = result
+	e.outcome.Notes = slices.Concat(e.outcome.Plan().Notes, result.Notes)
+	if result.Health != nil {
+		e.outcome.Health = *result.Health
+	}
 	return e.commandFormatter().Result(r, result, e.details)
+}
+
+// showNotes adds notes to the outcome and to both forms of an answer.
+func (e *env) showNotes(a *answer.Answer, title string, notes []cutover.Note) {
+	if len(notes) == 0 {
+		return
+	}
+	t := screen.Pairs(title)
+	for _, note := range notes {
+		t.Add(note.Label, note.Text)
+	}
+	e.outcome.Notes = append(e.outcome.Notes, notes...)
+	a.Fact("notes", e.outcome.Notes)
+	a.Show(t)
+}
+
+// withExecutionFlags returns the command that executes a previewed plan.
+func withExecutionFlags(preview cmdline.Line, r cutover.Request, digest string) []string {
+	return preview.With(cmdline.Separate("operation-id", r.OperationID), cmdline.Separate("plan-digest", digest), cmdline.On("execute")).Argv()
 }

@@ -1,119 +1,77 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"slices"
-	"strings"
-	"time"
 
-	"github.com/loopx-project/loopx-migrate/answer"
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
+	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 )
 
-// subcommand is a command that --confirm or --all runs for the operator. It goes through the same code as a
-// typed command, so what is executed is exactly the command that its preview would have printed.
-type subcommand struct {
-	parent       *env
-	typedGlobals []string // global flags
-	words        []string
-	choice       goals.Choice // selects the Goal; the first run fills in the defaults
-	set          *goals.Set   // the registry, if it need not be read again
-
-	// What the preview has assumed and the dialog must still ask about: a handoff mode, and the codes of the
-	// holds about running writers.
-	suggestedMode string
-	unattested    []string
-	// wait is the value of --wait, which is omitted from previews and added to the execution.
-	wait time.Duration
-}
-
-// newSubcommand returns the typed command as a subcommand, without the named flags.
-func (e *env) newSubcommand(choice goals.Choice, flags ...string) *subcommand {
-	return &subcommand{parent: e, typedGlobals: e.typedGlobals, words: withoutFlags(e.words, flags...), choice: choice}
-}
-
-// withoutFlags returns words without the named flags. Each flag must be one word, as package cmdline returns
-// it.
-func withoutFlags(words []string, names ...string) []string {
-	return slices.DeleteFunc(slices.Clone(words), func(word string) bool {
-		flag, _, _ := strings.Cut(word, "=")
-		name, is := strings.CutPrefix(flag, "--")
-		return is && slices.Contains(names, name)
-	})
-}
-
-// withWords returns a different command for the same Goal, with the same global flags.
-func (s *subcommand) withWords(words ...string) *subcommand {
-	return &subcommand{parent: s.parent, typedGlobals: s.typedGlobals, words: words, choice: s.choice, set: s.set}
-}
-
-// addFlags adds the flags that the command lacks, and reports whether there were any.
-func (s *subcommand) addFlags(flags ...string) (added bool) {
-	for _, flag := range flags {
-		if !slices.Contains(s.words, flag) {
-			end := slices.Index(append(slices.Clone(s.words), "--"), "--") // flags must come before the "--" that precedes the arguments
-			s.words, added = slices.Insert(s.words, end, flag), true
-		}
+// dialogEnv gives dialogs and batches their access to this program.
+func (e *env) dialogEnv(g globals) *dialog.Env {
+	return &dialog.Env{Program: e.program, Typed: e.typed, Run: e.runSubcommand, LoopX: g.installation, Servers: e.servers(),
+		Progress: e.progress, NoteOtherProject: e.otherProjectNotes, ShortenPath: e.shortenPath,
+		OpenFlow: func(s *dialog.Command) (*cutover.Flow, error) {
+			if s.Set != nil {
+				return e.flowOpener(g, s.Set)(s.Choice.GoalID)
+			}
+			g.Choice = s.Choice
+			return e.openFlow(g)
+		},
+		IsDefaultGoal: func(choice goals.Choice) bool {
+			goal, err := migrate.Open(e.optionsWithLocation(e.globals))
+			return err == nil && goal.Found == choice
+		},
+		SelectGoals: func() (selected, others []discovery.Found, err error) { return e.selectGoals(e.globals.Choice) },
 	}
-	return added
 }
 
-// run runs the command and prints nothing but its progress.
-func (s *subcommand) run(ctx context.Context) *answer.Answer {
-	p := s.parent
-	e := newEnv(p.executablePath, p.stdout, p.stderr)
-	e.program, e.now, e.random, e.getenv, e.probe = p.program, p.now, p.random, p.getenv, p.probe
-	e.progress, e.cache, e.asSubcommand, e.displayRoot = p.progress, p.cache, s, p.displayRoot
-	e.stores, e.opener = p.opener, p.opener
-	if s.isReadOfOneGoalInBatch() {
-		e.stores = p.stores
+// runSubcommand runs a command for a dialog. It goes through the parser and the same code as a typed command, so what
+// is executed is exactly the command that its preview would have printed.
+func (e *env) runSubcommand(ctx context.Context, s *dialog.Command) *dialog.Outcome {
+	sub := newEnv(e.executablePath, e.stdout, e.stderr)
+	sub.program, sub.now, sub.random, sub.getenv, sub.probe = e.program, e.now, e.random, e.getenv, e.probe
+	sub.progress, sub.cache, sub.displayRoot = e.progress, e.cache, e.displayRoot
+	sub.parent, sub.asSubcommand = e, s
+	sub.stores, sub.opener = e.opener, e.opener
+	if isReadOfOneGoalInBatch(s) {
+		sub.stores = e.stores
 	}
-	a := e.parseAndRun(ctx, slices.Concat(s.typedGlobals, s.words))
-	e.progress.Done()
-	s.choice = cmp.Or(e.globals.Choice, s.choice)
-	return a
+	sub.parseAndRun(ctx, s.Line.Argv())
+	sub.progress.Done()
+	outcome := sub.outcome // a copy, so that a batch does not keep each Goal open
+	outcome.NextLine = cmdline.Split(outcome.Next)
+	outcome.Choice = sub.globals.Choice
+	return &outcome
 }
 
 // isReadOfOneGoalInBatch reports whether the command is status or inspect for one of several Goals. Such commands
 // share their parent's connections, so that an unresponsive server delays the list only once.
-func (s *subcommand) isReadOfOneGoalInBatch() bool {
-	return s != nil && s.set != nil && (s.words[0] == "status" || s.words[0] == "inspect")
+func isReadOfOneGoalInBatch(s *dialog.Command) bool {
+	return s != nil && s.Set != nil && (s.Line.Name() == "status" || s.Line.Name() == "inspect")
 }
 
-// executePreview runs the --execute command that a preview has advised.
-func (s *subcommand) executePreview(ctx context.Context, preview *answer.Answer) *answer.Answer {
-	next := s.withWords(slices.Clone(preview.Next)...)
-	if slices.Contains(s.words, "--details") {
-		next.addFlags("--details")
-	}
-	if s.wait > 0 && len(withoutFlags(next.words, "wait")) == len(next.words) && preview.Command != cutover.CommandResume {
-		next.addFlags("--wait=" + s.wait.String())
-	}
-	return next.run(ctx)
+// sharedCache is shared by the subcommands of --all and --confirm, so that LoopX and the server are examined
+// only once.
+type sharedCache struct {
+	loopx         *loopx.Installation
+	servers       *serversetup.Examiner
+	locationShown bool // the user has been told which Goal or registry is used
 }
 
-func canExecute(a *answer.Answer) bool {
-	return a.Refusal == nil && slices.Contains(a.Next, "--execute")
-}
-
-// planOf returns the plan of a preview, or the zero value.
-func planOf(a *answer.Answer) cutover.Plan {
-	if plan, ok := a.Facts["plan"].(*cutover.Plan); ok {
-		return *plan
+func (e *env) servers() *serversetup.Examiner {
+	if e.cache.servers == nil {
+		e.cache.servers = &serversetup.Examiner{Executable: e.executablePath, Now: e.now}
 	}
-	return cutover.Plan{}
-}
-
-// holdsOf returns the holds that block a preview.
-func holdsOf(a *answer.Answer) []hold.Hold {
-	if a.Refusal == nil {
-		return nil
-	}
-	return hold.Standing(a.Refusal.Holds)
+	return e.cache.servers
 }
 
 // shareLoopX lets the subcommands under a context share LoopX's background process and its answers.

@@ -90,7 +90,7 @@ func newStarts(t *testing.T) *starts {
 	home := filepath.Join(t.TempDir(), "runtime")
 	createJournalGoal(t, home, fixture.History(7, 4, 2, 20))
 	s := &starts{t: t, journal: (&operator{t: t, world: observer{t: t, root: home}}).contents()}
-	s.left = leftovers(t)
+	s.left = loadLeftovers(t)
 	return s
 }
 

@@ -53,3 +53,8 @@ func (r *Report) Passed() bool { return r.Status == Compatible || r.Status == Ch
 
 // Tells reports whether the report has anything to show: a result or a Doubt.
 func (r *Report) Tells() bool { return r.Status != NotChecked || r.Doubt != "" }
+
+// ExplainWithheldTurn says why LoopX gives no turn, and where to read more.
+func ExplainWithheldTurn(turn Turn) string {
+	return turn.Withheld + "; `loopx status` says what the Goal waits for"
+}

@@ -194,3 +194,12 @@ func peekExport(ctx context.Context, path string) (first listedBackup, is bool) 
 	})
 	return first, is
 }
+
+// DescribeLaterHandOver explains why a Goal's newest backup in a folder is not restored automatically: a
+// later file is a hand-over. It returns "" if there is no such file.
+func DescribeLaterHandOver(c Choice) string {
+	if c.HandOver == "" {
+		return ""
+	}
+	return "its newest file is a hand-over, so it may be live on another machine; only if it is not, restore " + c.HandOver
+}

@@ -2,7 +2,11 @@
 // the warnings about what it lacks.
 package sharedgoal
 
-import "github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+import (
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+)
 
 // Note is a labelled row of a preview or a result.
 type Note = struct{ Label, Text string }
@@ -24,3 +28,11 @@ func Consequences() (notes []Note) {
 		{"Limits", "LoopX's shared-goal-alignment and checkpoint-context do not work; backup-state omits the server's rows"},
 	}...)
 }
+
+// IsConsequence reports whether a note is one of Consequences.
+func IsConsequence(label, text string) bool {
+	return slices.Contains(Consequences(), Note{Label: label, Text: text})
+}
+
+// HookRemedy follows a sentence which says that plain LoopX cannot open a Goal.
+const HookRemedy = " Run `loopx-migrate hook --confirm`, or run all of LoopX under `loopx-migrate exec`."

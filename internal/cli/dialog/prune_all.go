@@ -1,52 +1,56 @@
-package main
+package dialog
 
 import (
 	"context"
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v2"
-
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/beside"
+	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/leftovers"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
-const rollbackGivenUp = "rollback_given_up"
+// RollbackGivenUp is the only hold that prune without --free can accept.
+const RollbackGivenUp = "rollback_given_up"
 
 // pruneBatch is prune without --free. It removes every leftover that is not needed, for one Goal or for many.
 type pruneBatch struct {
-	*dialog
+	*Dialog
 	rows  []*goalRow
-	found map[*goalRow]leftoverGroups
-	total leftoverGroups
+	found map[*goalRow]leftovers.Groups
+	total leftovers.Groups
 	// accepted says that --accept gave up every rollback. agreed says that the operator gave up those that
 	// the question listed.
 	accepted, agreed bool
 }
 
-// pruneOne runs prune for one Goal without --free, but with --confirm or an accepted hold.
-func (e *env) pruneOne(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	row := &goalRow{command: e.newSubcommand(g.Choice, "confirm", "yes", "accept", "owner", "reason")}
-	return e.pruneAll(ctx, c, g, []*goalRow{row})
+// PruneOne runs prune for one Goal without --free, but with --confirm or an accepted hold.
+func (d *Dialog) PruneOne(ctx context.Context, goal goals.Choice) (*answer.Answer, error) {
+	return d.prune(ctx, []*goalRow{{command: d.NewCommand(goal, nil, "confirm", "yes", "accept", "owner", "reason")}})
 }
 
-func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, rows []*goalRow) (*answer.Answer, error) {
-	s, err := e.newPruneBatch(c, g, rows)
-	if err != nil {
-		return nil, err
-	}
+// PruneAll runs prune --all.
+func (d *Dialog) PruneAll(ctx context.Context, found []discovery.Found) (*answer.Answer, error) {
+	return d.prune(ctx, d.newGoalRows(found))
+}
+
+func (d *Dialog) prune(ctx context.Context, rows []*goalRow) (*answer.Answer, error) {
+	s := &pruneBatch{Dialog: d, rows: rows, found: map[*goalRow]leftovers.Groups{}, accepted: d.Typed.Has("accept")}
 	if err := s.listLeftovers(ctx); err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Headline: s.total.describeFreeableSpace(), Tables: []screen.Table{s.table()}}
-	if !c.Bool("all") {
-		if rows[0].answer.Refusal != nil {
-			return rows[0].answer, nil
+	a := &answer.Answer{Status: answer.Done, Headline: s.total.DescribeFreeableSpace(), Tables: []screen.Table{s.table()}}
+	if !d.Typed.Has("all") {
+		if rows[0].outcome.Refusal != nil {
+			return rows[0].outcome.Answer, nil
 		}
-		a.Goal, a.Tables = rows[0].Goal, rows[0].answer.Tables
-		a.Headline = s.total.describeFreeableSpaceOf(a.Goal)
+		a.Goal, a.Tables = rows[0].Goal, rows[0].outcome.Tables
+		a.Headline = a.Goal + ": " + s.total.DescribeFreeableSpace()
 	}
 	if names := s.nameGoals(s.endsRollback); names != "" {
 		a.Headline += " This ends the rollback of " + names + "."
@@ -54,9 +58,9 @@ func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, rows []*g
 	a.Sentence = a.Headline + " Nothing was changed."
 	a.Fact("goals", rows)
 	switch {
-	case len(s.leftoversToRemove(s.total))+len(s.total.rollback) == 0:
-	case !c.Bool("confirm") && !c.Bool("yes"):
-		a.Status, a.Next = answer.Preview, append(slices.Clone(e.words), "--confirm")
+	case len(s.leftoversToRemove(s.total))+len(s.total.Rollback) == 0:
+	case !d.Executes:
+		a.Status, a.Next = answer.Preview, d.Typed.WithoutGlobals().With(cmdline.On("confirm")).Argv()
 	default:
 		s.printLine(a.Headline)
 		s.printNewRows(a.Tables...)
@@ -69,54 +73,37 @@ func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, rows []*g
 	return a, s.firstError(ctx, a)
 }
 
-func (e *env) newPruneBatch(c *cli.Context, g globals, rows []*goalRow) (s *pruneBatch, err error) {
-	s = &pruneBatch{rows: rows, found: map[*goalRow]leftoverGroups{}, accepted: c.IsSet("accept")}
-	if c.IsSet("free") {
-		return nil, usageError("flags_exclude", "--free applies to one Goal and cannot be combined with --all")
-	}
-	if c.IsSet("operation-id") {
-		return nil, usageError("flag_without_effect", "--operation-id goes with --free only")
-	}
-	for _, code := range c.StringSlice("accept") {
-		if code != rollbackGivenUp {
-			return nil, usageError("acceptance_without_hold", "--accept names %s, and prune without --free takes only %s", code, rollbackGivenUp)
-		}
-	}
-	s.dialog, err = e.newDialog(c, g)
-	return s, err
-}
-
 // listLeftovers collects the leftovers of each Goal. A failure for one Goal does not stop the others.
 func (s *pruneBatch) listLeftovers(ctx context.Context) error {
 	var every []beside.Leftover
 	for _, row := range s.rows {
-		a := row.command.run(ctx)
+		a := row.command.Run(ctx)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		row.Goal = row.command.choice.GoalID
+		row.Goal = row.command.Choice.GoalID
 		row.recordResult(goalSkipped, a)
 		if a.Refusal != nil {
 			row.Status = goalBlocked
 		}
-		all, _ := a.Facts["leftovers"].([]beside.Leftover)
-		s.found[row], every = groupLeftovers(all), append(every, all...)
+		s.found[row] = leftovers.Group(a.Leftovers)
+		every = append(every, a.Leftovers...)
 		if len(s.leftoversToRemove(s.found[row])) > 0 {
 			row.Status = goalReady
 		}
 	}
-	s.total = groupLeftovers(every)
+	s.total = leftovers.Group(every)
 	return nil
 }
 
-func (s *pruneBatch) leftoversToRemove(found leftoverGroups) leftoverList {
+func (s *pruneBatch) leftoversToRemove(found leftovers.Groups) leftovers.List {
 	switch {
 	case s.accepted:
-		return slices.Concat(found.free, found.rollback, found.originals)
+		return slices.Concat(found.Free, found.Rollback, found.Originals)
 	case s.agreed:
-		return slices.Concat(found.free, found.rollback)
+		return slices.Concat(found.Free, found.Rollback)
 	}
-	return found.free
+	return found.Free
 }
 
 func (s *pruneBatch) table() screen.Table {
@@ -125,14 +112,14 @@ func (s *pruneBatch) table() screen.Table {
 		if found := s.found[row]; row.Status == goalBlocked {
 			t.Mark(true, row.Goal, "", "", "not examined: "+row.Sentence)
 		} else {
-			t.Add(row.Goal, found.free.formatSize(), found.rollback.formatSize(), found.kept.formatSize())
+			t.Add(row.Goal, found.Free.FormatSize(), found.Rollback.FormatSize(), found.Kept.FormatSize())
 		}
 	}
 	return t
 }
 
 // nameGoals lists the Goals whose leftovers match.
-func (s *pruneBatch) nameGoals(matches func(leftoverGroups) bool) string {
+func (s *pruneBatch) nameGoals(matches func(leftovers.Groups) bool) string {
 	var names []string
 	for _, row := range s.rows {
 		if matches(s.found[row]) {
@@ -142,8 +129,8 @@ func (s *pruneBatch) nameGoals(matches func(leftoverGroups) bool) string {
 	return strings.Join(names, ", ")
 }
 
-func (s *pruneBatch) endsRollback(found leftoverGroups) bool {
-	return len(s.leftoversToRemove(found)) > len(found.free)
+func (s *pruneBatch) endsRollback(found leftovers.Groups) bool {
+	return len(s.leftoversToRemove(found)) > len(found.Free)
 }
 
 // confirm asks once whether to give up the rollbacks, and then for the final confirmation. If the operator
@@ -152,7 +139,7 @@ func (s *pruneBatch) confirm(ctx context.Context) (err error) {
 	if s.prompt == nil {
 		return nil
 	}
-	names := s.nameGoals(func(found leftoverGroups) bool { return len(found.rollback) > 0 })
+	names := s.nameGoals(func(found leftovers.Groups) bool { return len(found.Rollback) > 0 })
 	if names != "" && !s.accepted {
 		s.printLine("The authority has every commit of the original store. Without that store, " + names + " can never be rolled back.")
 		if s.agreed, err = s.prompt.confirm(ctx, "Give up the rollback?"); err != nil {
@@ -163,29 +150,29 @@ func (s *pruneBatch) confirm(ctx context.Context) (err error) {
 	switch {
 	case len(chosen) == 0:
 		return notConfirmedError()
-	case chosen.totalBytes() == 0:
+	case chosen.TotalBytes() == 0:
 		return s.askForConfirmation(ctx, "Give up the rollback now?")
 	}
-	return s.askForConfirmation(ctx, "Remove "+chosen.formatSize()+" now?")
+	return s.askForConfirmation(ctx, "Remove "+chosen.FormatSize()+" now?")
 }
 
 // execute previews and prunes the Goals one by one, and returns a sentence that says what was freed.
 func (s *pruneBatch) execute(ctx context.Context) string {
-	var freed leftoverList
+	var freed leftovers.List
 	var final []string
 	for _, row := range s.rows {
 		chosen := s.leftoversToRemove(s.found[row])
 		if len(chosen) == 0 || ctx.Err() != nil {
 			continue
 		}
-		command := row.command.withWords(append([]string{beside.CommandPrune}, chosen.flagsToFreeAll()...)...)
+		command := row.command.Derive(chosen.PruneCommand())
 		finishes := s.endsRollback(s.found[row])
 		if finishes {
-			command.addFlags(append([]string{"--accept=" + rollbackGivenUp}, s.ownerAndReasonFlags...)...)
+			command.Line = command.Line.With(cmdline.Attached("accept", RollbackGivenUp)).With(s.ownerAndReasonFlags()...)
 		}
-		a := command.run(ctx)
-		if canExecute(a) {
-			a = command.executePreview(ctx, a)
+		a := command.Run(ctx)
+		if a.CanExecute() {
+			a = command.ExecutePreview(ctx, a)
 		}
 		row.recordResult(goalFailed, a)
 		if a.Refusal == nil {
@@ -195,7 +182,7 @@ func (s *pruneBatch) execute(ctx context.Context) string {
 			}
 		}
 	}
-	text := "Freed " + screen.Size(freed.totalBytes()) + "."
+	text := "Freed " + screen.Size(freed.TotalBytes()) + "."
 	if len(final) > 0 {
 		text += " " + screen.Count(len(final), "migration") + " can no longer be rolled back: " +
 			strings.Join(final, ", ") + "."
@@ -213,7 +200,7 @@ func (s *pruneBatch) firstError(ctx context.Context, a *answer.Answer) error {
 	row := s.rows[i]
 	a.Goal = row.Goal
 	if a.Next == nil {
-		a.Next = row.commandForGoal(beside.CommandPrune)
+		a.Next = row.commandForGoal(cmdline.New(beside.CommandPrune))
 	}
-	return hold.Refuse(row.answer.Refusal.Kind, row.Reason, "%s", row.Sentence)
+	return hold.Refuse(row.outcome.Refusal.Kind, row.Reason, "%s", row.Sentence)
 }

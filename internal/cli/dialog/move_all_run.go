@@ -1,4 +1,4 @@
-package main
+package dialog
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
@@ -22,7 +21,7 @@ type runningMove struct {
 	label    string
 	checking chan struct{} // closed when the move is over and only a routine LoopX check remains
 	done     chan struct{}
-	answer   *answer.Answer // valid once done is closed
+	outcome  *Outcome // valid once done is closed
 }
 
 // executeMoves moves the Goals in order, one at a time, and starts no move after a failure. An interrupted
@@ -33,7 +32,7 @@ type runningMove struct {
 // whose check will fail.
 func (b *batch) executeMoves(ctx context.Context, ready []*goalRow) {
 	rank := map[string]int{cutover.CommandResume: -1}
-	slices.SortStableFunc(ready, func(x, y *goalRow) int { return rank[x.answer.Command] - rank[y.answer.Command] })
+	slices.SortStableFunc(ready, func(x, y *goalRow) int { return rank[x.outcome.Command] - rank[y.outcome.Command] })
 	window := min(max(runtime.GOMAXPROCS(0), 2), 4)
 	var open []*runningMove
 	for i, row := range ready {
@@ -67,7 +66,7 @@ func beginMove(ctx context.Context, row *goalRow, label string) *runningMove {
 	ctx = check.WhenRoutine(ctx, sync.OnceFunc(func() { close(m.checking) }))
 	go func() {
 		defer close(m.done)
-		m.answer = row.command.executePreview(ctx, row.answer)
+		m.outcome = row.command.ExecutePreview(ctx, row.outcome)
 	}()
 	return m
 }
@@ -75,7 +74,7 @@ func beginMove(ctx context.Context, row *goalRow, label string) *runningMove {
 func (m *runningMove) failed() bool {
 	select {
 	case <-m.done:
-		return m.answer.Refusal != nil
+		return m.outcome.Refusal != nil
 	default:
 		return false
 	}
@@ -85,19 +84,19 @@ func (m *runningMove) failed() bool {
 func (b *batch) finishOldestMove(ctx context.Context, open []*runningMove) []*runningMove {
 	m := open[0]
 	<-m.done
-	a, row := m.answer, m.row
+	a, row := m.outcome, m.row
 	stopped := a.Refusal != nil && (a.Refusal.Reason == "interrupted" || a.Refusal.Reason == "timeout")
 	switch {
-	case a.Refusal == nil, stopped && a.Facts["result"] != nil: // only its check was stopped
+	case a.Refusal == nil, stopped && a.wasExecuted(): // only its check was stopped
 		row.recordResult(goalMoved, a)
-	case stopped && a.Effect != "" && healthOf(a).Live && b.newStoreIsLive(ctx, row): // repeating the command verifies the move
+	case stopped && a.Effect != "" && a.Health.Live && b.newStoreIsLive(ctx, row): // repeating the command verifies the move
 		row.recordResult(goalMoved, a)
 	case stopped && a.Effect == "":
 		row.recordResult(goalReady, a)
 	default:
 		row.recordResult(goalFailed, a)
 	}
-	row.command.parent.progress.Done() // a later move may be displaying its progress
+	b.Progress.Done() // a later move may be displaying its progress
 	if a.Refusal == nil {
 		b.printLine(m.label + " " + describeFinishedMove(a))
 		return open[1:]
@@ -114,9 +113,9 @@ func (b *batch) finishOldestMove(ctx context.Context, open []*runningMove) []*ru
 
 // describeFinishedMove says what a move did, and whether agents can work. That LoopX is missing is left to the notes
 // below the list, which say it once for all Goals.
-func describeFinishedMove(a *answer.Answer) string {
-	health := healthOf(a)
-	if health.Reason == "loopx_unreachable" && a.Facts["loopx"] != nil {
+func describeFinishedMove(a *Outcome) string {
+	health := a.Health
+	if health.Reason == "loopx_unreachable" && a.Result.LoopX != nil {
 		return a.Sentence
 	}
 	return a.Sentence + " " + view.Sentence(health.Summary)
@@ -124,12 +123,12 @@ func describeFinishedMove(a *answer.Answer) string {
 
 // newStoreIsLive reports whether the store that a Goal's plan moves it to is the authority and takes writes.
 func (b *batch) newStoreIsLive(ctx context.Context, row *goalRow) bool {
-	flow, err := b.openFlow(row)
+	flow, err := b.OpenFlow(row.command)
 	if err != nil {
 		return false
 	}
 	s, err := flow.Status(context.WithoutCancel(ctx))
-	_, to := wording.Direction(planOf(row.answer))
+	_, to := wording.Direction(row.outcome.Plan())
 	return err == nil && s.Position.Live() && s.Verdict.Kind == to
 }
 
@@ -140,7 +139,7 @@ func (r *goalRow) failureUrgency() int {
 		return 0
 	case r.Status == goalMoved:
 		return 1
-	case healthOf(r.answer).Live:
+	case r.outcome.Health.Live:
 		return 2
 	}
 	return 3

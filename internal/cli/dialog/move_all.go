@@ -1,23 +1,21 @@
-package main
+package dialog
 
 import (
 	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-
-	"github.com/urfave/cli/v2"
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
@@ -42,10 +40,10 @@ const (
 )
 
 func (r *goalRow) shownStatus() string {
-	if r.Status != goalBlocked || !canResolveInteractively(holdsOf(r.answer)) {
+	if r.Status != goalBlocked || !canResolveInteractively(r.outcome.holds()) {
 		return r.Status
 	}
-	if slices.ContainsFunc(holdsOf(r.answer), func(h hold.Hold) bool { return !reason.Of(h.Code).EndsWithLease }) {
+	if slices.ContainsFunc(r.outcome.holds(), func(h hold.Hold) bool { return !reason.Of(h.Code).EndsWithLease }) {
 		return goalUnconfirmed
 	}
 	return goalWaiting
@@ -54,25 +52,16 @@ func (r *goalRow) shownStatus() string {
 // batch moves many Goals, one at a time. It stores nothing of its own: each Goal's manifest says
 // what is left to do, so the same command continues after any interruption.
 type batch struct {
-	*dialog
+	*Dialog
 	request   cutover.Request
-	words     []string // the command as it was typed
-	details   bool
 	since     time.Time
 	rows      []*goalRow
 	stoppedAt *goalRow // the Goal whose error ended the batch
-
-	openFlow    func(row *goalRow) (*cutover.Flow, error)
-	shortenPath func(path string) string
 }
 
-func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*goalRow) (*answer.Answer, error) {
-	b, err := e.newBatch(c, g)
-	if err != nil {
-		return nil, err
-	}
-	b.rows, b.shortenPath = rows, e.shortenPath
-	b.openFlow = func(row *goalRow) (*cutover.Flow, error) { return e.flowOpener(g, row.command.set)(row.Goal) }
+// MoveAll migrates or rolls back Goals. A rollback leaves out migrations from before since, which may be zero.
+func (d *Dialog) MoveAll(ctx context.Context, r cutover.Request, since time.Time, found []discovery.Found) (*answer.Answer, error) {
+	b := &batch{Dialog: d, request: r, since: since, rows: d.newGoalRows(found)}
 	if err := b.previewAll(ctx); err != nil {
 		return nil, err
 	}
@@ -80,12 +69,12 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 		return failed, err
 	}
 	a := &answer.Answer{Status: answer.Done}
-	a.Fact("goals", rows)
-	if !c.Bool("confirm") && !c.Bool("yes") {
+	a.Fact("goals", b.rows)
+	if !d.Executes {
 		a.Status = answer.Preview
 		a.Show(b.overviewTables()...)
-		if len(b.rowsWithStatus(goalReady)) > 0 || slices.ContainsFunc(b.rowsWithStatus(goalBlocked), func(r *goalRow) bool { return canResolveInteractively(holdsOf(r.answer)) }) {
-			a.Next = append(withoutFlags(e.words, "confirm", "yes"), "--confirm")
+		if len(b.rowsWithStatus(goalReady)) > 0 || slices.ContainsFunc(b.rowsWithStatus(goalBlocked), func(r *goalRow) bool { return canResolveInteractively(r.outcome.holds()) }) {
+			a.Next = b.Typed.WithoutGlobals().With(cmdline.On("confirm")).Argv()
 		}
 		return a, b.summarize(a)
 	}
@@ -103,7 +92,7 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 			break
 		}
 		switch row.recordResult(goalBlocked, b.previewAfterLeasesEnd(ctx, row.command)); {
-		case canExecute(row.answer):
+		case row.outcome.CanExecute():
 			b.executeMoves(ctx, []*goalRow{row})
 		case ctx.Err() != nil:
 			b.stoppedAt = row
@@ -131,60 +120,13 @@ func (b *batch) previewAll(ctx context.Context) error {
 	return nil
 }
 
-// newBatch checks every flag before the first Goal is read.
-func (e *env) newBatch(c *cli.Context, g globals) (b *batch, err error) {
-	b = &batch{words: e.words, details: e.details}
-	if b.dialog, err = e.newDialog(c, g); err != nil {
-		return nil, err
-	}
-	if b.request, err = e.parseRequest(c); err != nil {
-		return nil, err
-	}
-	for _, a := range b.request.Accept {
-		if _, listed := reason.Lookup(a.Hold); !listed {
-			return nil, usageError("acceptance_without_hold", "--accept names %s, and there is no such hold", a.Hold)
-		}
-		if hold.ByRecord(a.Hold) {
-			return nil, usageError("hold_accepted_by_record", "the hold %s must be accepted for one Goal at a time, without --all", a.Hold)
-		}
-	}
-	if b.request.Command == cutover.CommandCutover {
-		if b.request.To, err = migrate.At(goals.Home{}, g.options()).ParseTarget(c.String("to")); err != nil {
-			return nil, err
-		}
-		if b.request.To.Kind == "" || b.request.To.Elsewhere() {
-			return nil, usageError("target_required", "cutover --all needs --to sqlite, --to file or a PostgreSQL server")
-		}
-	}
-	if c.IsSet("since") {
-		b.since, err = parseSince(c.String("since"), e.now())
-	}
-	return b, cmp.Or(err, (&cutover.Flow{Actor: g.actor}).Validate(b.request))
-}
-
-// dateLayout is the format of a migration's date in the table, in local time. --since accepts it too.
-const dateLayout = "2006-01-02 15:04"
-
-// parseSince parses the value of --since: a date, a date and a time, or an age.
-func parseSince(text string, now time.Time) (time.Time, error) {
-	if age, err := time.ParseDuration(text); err == nil && age > 0 {
-		return now.Add(-age), nil
-	}
-	if days, err := strconv.Atoi(strings.TrimSuffix(text, "d")); err == nil && days > 0 && strings.HasSuffix(text, "d") {
-		return now.AddDate(0, 0, -days), nil
-	}
-	for _, layout := range []string{time.DateOnly, dateLayout, time.DateTime, "2006-01-02T15:04", "2006-01-02T15:04:05", time.RFC3339} {
-		if at, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
-			return at, nil
-		}
-	}
-	return time.Time{}, usageError("flag_value", "--since is %q and must be a date such as 2026-03-01 or \"2026-03-01 14:30\", or an age such as 2h or 3d", text)
-}
+// DateLayout is the format of a migration's date in the table, in local time. --since accepts it too.
+const DateLayout = "2006-01-02 15:04"
 
 // needsPreview reports whether a Goal needs a preview, and otherwise marks its row as skipped. If the same
 // move was interrupted earlier, it changes the row's command to resume.
 func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
-	flow, err := b.openFlow(row)
+	flow, err := b.OpenFlow(row.command)
 	if err != nil {
 		return true // the preview reports it
 	}
@@ -209,7 +151,7 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 		row.Sentence = "migrated earlier"
 	case m != nil && m.Intent != nil:
 		if m.Intent.Command == b.request.Command && (back || m.Target.Kind == to.Kind && m.Target.Tenant == to.Tenant) {
-			row.command = row.command.withWords(cutover.CommandResume)
+			row.command = row.command.Derive(cmdline.New(cutover.CommandResume))
 		}
 		return true
 	case !s.Position.Live():
@@ -232,23 +174,23 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 // previewRow previews one Goal's command. A typed flag is passed on only if the Goal's holds require it:
 // --handoff-mode must not change a Goal that has already chosen its mode.
 func (b *batch) previewRow(ctx context.Context, row *goalRow) {
-	preview := row.command.run(ctx)
-	for row.command.addFlags(b.typedFlagsForHolds(holdsOf(preview))...) {
-		preview = row.command.run(ctx)
+	preview := row.command.Run(ctx)
+	for row.command.addFlags(b.typedFlagsForHolds(preview.holds())...) {
+		preview = row.command.Run(ctx)
 	}
 	row.recordResult(goalBlocked, b.previewWithAssumedAnswers(ctx, row.command, preview))
-	if canExecute(row.answer) {
+	if row.outcome.CanExecute() {
 		row.Status = goalReady
 	}
 }
 
 // typedFlagsForHolds returns those of the typed flags that resolve any of the holds.
-func (b *batch) typedFlagsForHolds(holds []hold.Hold) (flags []string) {
+func (b *batch) typedFlagsForHolds(holds []hold.Hold) (flags []cmdline.Option) {
 	for _, h := range holds {
 		accepts := func(a manifest.Accepted) bool { return a.Hold == h.Code && (a.Record == "" || a.Record == h.Record) }
 		switch {
 		case h.Code == hold.ModeUnsaid && b.request.HandoffMode != "":
-			flags = append(flags, "--handoff-mode="+b.request.HandoffMode)
+			flags = append(flags, cmdline.Attached("handoff-mode", b.request.HandoffMode))
 		case h.Code == hold.WritersRunning && b.request.WritersStopped, h.Acceptable && slices.ContainsFunc(b.request.Accept, accepts):
 			flags = append(flags, b.acceptanceFlags(hold.Group{Code: h.Code, Holds: []hold.Hold{h}})...)
 		}
@@ -268,9 +210,9 @@ func (b *batch) rowsShownAs(status string) []*goalRow {
 // updates its digest. All journals of a runtime root share one identity, which the batch's first move
 // creates. Errors are ignored here, because the execution checks the whole plan and reports them.
 func (r *goalRow) updatePlanWithJournalIdentity(ctx context.Context) {
-	plan, confirmed := planOf(r.answer), slices.Index(r.answer.Next, "--plan-digest")+1
-	home, err := r.command.set.Home(r.Goal)
-	if err != nil || plan.Command != cutover.CommandCutover || confirmed == 0 {
+	plan := r.outcome.Plan()
+	home, err := r.command.Set.Home(r.Goal)
+	if err != nil || plan.Command != cutover.CommandCutover {
 		return
 	}
 	shared, err := migrate.At(home, migrate.Options{}).Flow.Goal().GivenIdentity(ctx, manifest.Binding{Kind: plan.Target.Kind}, "")
@@ -279,7 +221,7 @@ func (r *goalRow) updatePlanWithJournalIdentity(ctx context.Context) {
 	}
 	plan.Target.Identity = shared
 	if digest, err := plan.Digest(); err == nil {
-		r.answer.Next[confirmed] = digest
+		r.outcome.NextLine = r.outcome.NextLine.Replace("plan-digest", cmdline.Separate("plan-digest", digest))
 	}
 }
 
@@ -317,15 +259,15 @@ func (b *batch) blockedGoalsError(a *answer.Answer) error {
 	if blocked := b.rowsShownAs(goalBlocked); len(blocked) > 0 {
 		first := blocked[0]
 		cause := first.Sentence
-		if holds := slices.DeleteFunc(holdsOf(first.answer), func(h hold.Hold) bool { return canResolveInteractively([]hold.Hold{h}) }); len(holds) > 0 && !first.failsBehindHolds() {
+		if holds := slices.DeleteFunc(first.outcome.holds(), func(h hold.Hold) bool { return canResolveInteractively([]hold.Hold{h}) }); len(holds) > 0 && !first.failsBehindHolds() {
 			cause = hold.ByKind(holds)[0].Means()
 		}
 		if a.Next == nil {
-			words := withoutFlags(first.command.words, "accept", "owner", "reason")
+			retry := first.command.step().Without("accept", "owner", "reason")
 			if b.request.HandoffMode == "auto" && first.store == authority.KindLegacy { // unlike a named mode, it changes no chosen one
-				words = append(withoutFlags(words, "handoff-mode"), "--handoff-mode=auto")
+				retry = retry.Without("handoff-mode").With(cmdline.Attached("handoff-mode", "auto"))
 			}
-			a.Follow(first.adviseRetry(words))
+			a.Follow(first.adviseRetry(retry))
 		}
 		return hold.Refuse(hold.KindRefused, "goals_blocked", "%s cannot move, first %s: %s", screen.Count(len(blocked), "Goal"), first.Goal, cause)
 	}
@@ -346,65 +288,62 @@ func (b *batch) blockedGoalsError(a *answer.Answer) error {
 // failsBehindHolds reports whether the Goal's command has an error besides its holds, such as the outage of a server
 // that a hold offers to give up. That error is the cause.
 func (r *goalRow) failsBehindHolds() bool {
-	return r.answer.Refusal != nil && reason.Of(r.Reason).Class == reason.Error
+	return r.outcome.Refusal != nil && reason.Of(r.Reason).Class == reason.Error
 }
 
 // commandResolvingHolds returns the typed command plus the flags that resolve the holds of rows. With
 // --confirm it adds none, because that command asks instead.
 func (b *batch) commandResolvingHolds(rows []*goalRow) (way answer.Way) {
-	command := subcommand{words: withoutFlags(b.words, "yes")} // a script that runs the advised command must only get a preview
+	command := Command{Line: b.Typed.Without("yes")} // a script that runs the advised command must only get a preview
 	for _, row := range rows {
-		for _, h := range holdsOf(row.answer) {
+		for _, h := range row.outcome.holds() {
 			switch {
 			case b.prompt != nil:
 			case h.Code == hold.ModeUnsaid:
-				command.addFlags("--handoff-mode=auto")
+				command.addFlags(cmdline.Attached("handoff-mode", "auto"))
 			case h.Code == hold.WritersRunning:
 				way.Need = "stop every writer of the Markdown files"
-				command.addFlags("--writers-stopped")
+				command.addFlags(cmdline.On("writers-stopped"))
 			case h.Acceptable:
-				command.addFlags("--accept=" + h.Code)
-			case b.wait == 0:
-				command.addFlags("--wait=10m")
+				command.addFlags(cmdline.Attached("accept", h.Code))
+			case b.Wait == 0:
+				command.addFlags(cmdline.Attached("wait", "10m"))
 			}
 		}
 	}
-	if len(withoutFlags(command.words, "accept")) < len(command.words) && len(withoutFlags(command.words, "reason")) == len(command.words) {
-		command.addFlags("--reason=" + answer.ReasonToFill)
+	if command.Line.Has("accept") && !command.Line.Has("reason") {
+		command.addFlags(cmdline.Attached("reason", answer.ReasonToFill))
 	}
-	way.Argv = command.words
+	way.Argv = command.step().Argv()
 	return way
 }
 
 // stoppedBatchError returns the error of the Goal at which the batch stopped, and adds its effect and the
 // next command to the answer.
 func (b *batch) stoppedBatchError(a *answer.Answer) error {
-	row, refusal := b.stoppedAt, *b.stoppedAt.answer.Refusal
-	a.Goal, a.Next = row.Goal, row.commandForGoal("status")
-	a.Fact("health", row.Facts["health"])
-	if refusal.Kind == hold.KindInterrupted && row.Facts["result"] == nil {
-		refusal.Sentence = "stopped at " + row.Goal + ": " + cmp.Or(row.effect(), "it was not changed")
+	row, refusal := b.stoppedAt, *b.stoppedAt.outcome.Refusal
+	a.Goal, a.Next = row.Goal, row.commandForGoal(cmdline.New("status"))
+	if health := row.outcome.Result.Health; health != nil {
+		a.Fact("health", *health)
+	}
+	if refusal.Kind == hold.KindInterrupted && !row.outcome.wasExecuted() {
+		refusal.Sentence = "stopped at " + row.Goal + ": " + cmp.Or(row.outcome.Result.Effect, "it was not changed")
 	} else {
-		a.Effect = strings.TrimSpace(row.answer.Effect + " " + a.Effect)
+		a.Effect = strings.TrimSpace(row.outcome.Effect + " " + a.Effect)
 	}
 	switch {
-	case row.Reason == "loopx_check_failed" && len(row.answer.Next) > 0:
-		a.Next = row.commandForGoal(row.answer.Next...)
+	case row.Reason == "loopx_check_failed" && len(row.outcome.Next) > 0:
+		a.Next = row.commandForGoal(row.outcome.NextLine)
 		a.Effect += " This Goal has moved. Find the cause before you move the rest."
 	case row.Status == goalMoved && len(b.rowsWithStatus(goalReady)) == 0:
-		a.Next = row.commandForGoal(row.answer.Next...)
+		a.Next = row.commandForGoal(row.outcome.NextLine)
 	case row.Status == goalMoved:
-		a.Next = b.words
+		a.Next = b.Typed.WithoutGlobals().Argv()
 		a.Effect += " Check " + row.Goal + " with status --check-loopx."
 	case refusal.Kind == hold.KindInterrupted || row.Status == goalReady:
-		a.Next = b.words
+		a.Next = b.Typed.WithoutGlobals().Argv()
 	default:
 		a.Effect += " The same command continues with the rest."
 	}
 	return &refusal
-}
-
-func (r *goalRow) effect() string {
-	effect, _ := r.Facts["effect"].(string)
-	return effect
 }

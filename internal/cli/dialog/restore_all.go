@@ -1,4 +1,4 @@
-package main
+package dialog
 
 import (
 	"cmp"
@@ -9,13 +9,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v2"
-
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
@@ -26,20 +25,23 @@ import (
 // moves, it stores nothing of its own, so the same command continues after an interruption.
 type restoreBatch struct {
 	*batch
-	program        []string
 	projects       map[*goalRow]transfer.Project
 	withoutProject []*goalRow // Goals whose project folder was not found
 	remarks        screen.Table
 	followUpLines  []string // commands to run afterwards, each below a comment
 }
 
-func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	r, err := e.newRestoreBatch(ctx, c, g)
-	if err != nil {
-		return nil, err
+// RestoreAll restores the chosen backups into the projects below home. The warnings are about files that were not chosen.
+func (d *Dialog) RestoreAll(ctx context.Context, request cutover.Request, home string, choices []backup.Choice, warnings []string) (*answer.Answer, error) {
+	r := &restoreBatch{batch: &batch{Dialog: d, request: request}, projects: map[*goalRow]transfer.Project{}}
+	for _, warning := range warnings {
+		r.remarks.Add("Warning", warning)
+	}
+	for _, choice := range choices {
+		r.addGoal(choice, home)
 	}
 	for _, row := range r.rowsWithStatus(goalBlocked) {
-		if row.answer != nil { // its file cannot be read
+		if row.outcome != nil { // its file cannot be read
 			continue
 		}
 		r.previewGoal(ctx, row)
@@ -50,10 +52,10 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 	a := &answer.Answer{Status: answer.Done}
 	a.Fact("goals", r.rows)
 	r.printNewRows(append(r.previewTables(), r.table(), r.holdsTable(), r.remarks)...)
-	if !c.Bool("confirm") && !c.Bool("yes") {
+	if !d.Executes {
 		a.Status = answer.Preview
 		if len(r.rowsWithStatus(goalReady))+len(r.rowsShownAs(goalUnconfirmed)) > 0 {
-			a.Next = withConfirmFlag(e.words)
+			a.Next = d.Typed.WithoutGlobals().WithFirst(cmdline.On("confirm")).Argv()
 		}
 		return a, r.summarize(a)
 	}
@@ -70,65 +72,25 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 	return a, cmp.Or(ctx.Err(), r.summarize(a))
 }
 
-func (e *env) newRestoreBatch(ctx context.Context, c *cli.Context, g globals) (*restoreBatch, error) {
-	if len(withoutFlags(e.typedGlobals, "registry")) < len(e.typedGlobals) {
-		return nil, usageError("flags_exclude", "--registry names one project, and restore --all looks for each Goal's own")
-	}
-	if slices.ContainsFunc(c.StringSlice("take"), func(source string) bool { return source != "backup" && source != "host" }) {
-		return nil, usageError("flag_value", "with --all, --take is backup or host, for every part that differs")
-	}
-	b, err := e.newBatch(c, g)
-	if err != nil {
-		return nil, err
-	}
-	around, err := e.readSurroundings()
-	if err != nil {
-		return nil, err
-	}
-	if around.Home == "" {
-		return nil, usageError(goals.RootOpen, "restore --all looks for projects in the home folder, and there is none")
-	}
-	path, err := backup.Abs(backupArgument(c))
-	if err != nil {
-		return nil, err
-	}
-	choices, warnings, err := findBackups(ctx, path)
-	if err != nil {
-		return nil, err
-	}
-	r := &restoreBatch{batch: b, program: e.program, projects: map[*goalRow]transfer.Project{}}
-	for _, warning := range warnings {
-		r.remarks.Add("Warning", warning)
-	}
-	for _, choice := range choices {
-		row := &goalRow{Goal: choice.GoalID, Status: goalBlocked,
-			command: e.newSubcommand(goals.Choice{GoalID: choice.GoalID}, "all", "confirm", "yes", "handoff-mode", "accept", "owner", "reason")}
-		if i := slices.Index(row.command.words, c.Args().First()); i > 0 { // the printed commands run in other folders
-			row.command.words[i] = choice.Path
-		}
-		r.addGoal(row, choice, around.Home)
-	}
-	return r, nil
-}
-
 // addGoal adds a Goal's row and looks for its project. If the Goal cannot be previewed, the row says why.
-func (r *restoreBatch) addGoal(row *goalRow, choice backup.Choice, home string) {
+func (r *restoreBatch) addGoal(choice backup.Choice, home string) {
+	row := &goalRow{Goal: choice.GoalID, Status: goalBlocked}
+	row.command = r.NewCommand(goals.Choice{GoalID: choice.GoalID}, nil, "all", "confirm", "yes", "handoff-mode", "accept", "owner", "reason")
+	row.command.Line.Arguments = []string{choice.Path} // the printed commands run in other folders
 	r.rows = append(r.rows, row)
 	if choice.HandOver != "" {
 		row.Status, row.Reason, row.Sentence = goalSkipped, "handed_over", "it was handed over"
-		r.remarks.Add(row.Goal, describeLaterHandOver(choice))
+		r.remarks.Add(row.Goal, backup.DescribeLaterHandOver(choice))
 		return
 	}
 	if choice.Err != nil {
-		failed := &answer.Answer{}
-		failed.Refuse(choice.Err)
-		row.recordResult(goalBlocked, failed)
+		row.recordResult(goalBlocked, failedOutcome(choice.Err))
 		return
 	}
 	project := transfer.FindProject(choice.File, row.Goal, home)
 	r.projects[row] = project
 	if project.Exists || project.Err != nil { // the preview reports the error
-		row.command.typedGlobals = append(slices.Clone(row.command.typedGlobals), "--registry="+filepath.Join(cmp.Or(project.New, home), ".loopx", "registry.json"))
+		row.command.Line = row.command.Line.WithGlobal("registry", filepath.Join(cmp.Or(project.New, home), ".loopx", "registry.json"))
 		return
 	}
 	row.Status, row.Reason, row.Sentence = goalSkipped, "folder_missing", "its project was not found"
@@ -138,45 +100,42 @@ func (r *restoreBatch) addGoal(row *goalRow, choice backup.Choice, home string) 
 // previewGoal previews one Goal's restore, and marks the Goal as skipped if no part of it is missing.
 func (r *restoreBatch) previewGoal(ctx context.Context, row *goalRow) {
 	r.previewRow(ctx, row)
-	if row.answer.Refusal == nil {
+	if row.outcome.Refusal == nil {
 		return
 	}
-	if complete, is := errors.AsType[*transfer.NothingMissingError](row.answer.Refusal.Err); is {
+	if complete, is := errors.AsType[*transfer.NothingMissingError](row.outcome.Refusal.Err); is {
 		row.Status = goalSkipped
 		row.Sentence = "it " + complete.State
-		r.addFollowUpCommands(row, row.answer)
+		r.addFollowUpCommands(row, row.outcome)
 	}
 }
 
 // addFollowUpCommands records the commands to advise after a Goal's restore: one that takes the other
 // versions of its parts, or one that connects it to its server.
-func (r *restoreBatch) addFollowUpCommands(row *goalRow, a *answer.Answer) {
-	if argv, differs := a.Facts[factTakeOthers].([]string); differs {
-		r.followUpLines = append(r.followUpLines, "# to take the other versions of "+screen.Clean(row.Goal), screen.Shell(append(argv, "--confirm")))
+func (r *restoreBatch) addFollowUpCommands(row *goalRow, a *Outcome) {
+	add := func(purpose string, line cmdline.Line) {
+		r.followUpLines = append(r.followUpLines, "# "+purpose+screen.Clean(row.Goal), screen.Shell(slices.Concat(r.Program, line.Argv())))
 	}
-	if len(a.Next) == 0 || slices.Contains(a.Next, transfer.TakeHistory) {
-		return
+	if a.TakeOthers != nil {
+		add("to take the other versions of ", a.TakeOthers.With(cmdline.On("confirm")))
 	}
-	if why := map[string]string{cutover.CommandAdopt: "to use the server of ", migrate.Restore: "to take the other versions of "}[a.Next[0]]; why != "" {
-		r.followUpLines = append(r.followUpLines, "# "+why+screen.Clean(row.Goal), screen.Shell(slices.Concat(r.program, row.command.typedGlobals, []string{"--goal-id=" + row.Goal}, withConfirmFlag(a.Next))))
+	purposes := map[string]string{cutover.CommandAdopt: "to use the server of ", migrate.Restore: "to take the other versions of "}
+	if purpose := purposes[a.NextLine.Name()]; purpose != "" && !a.NextLine.HasValue("take", transfer.TakeHistory) {
+		add(purpose, a.NextLine.WithGlobalsOf(row.command.Line).WithGlobal("goal-id", row.Goal).WithFirst(cmdline.On("confirm")))
 	}
 }
 
 // singleRestoreCommand returns the command that restores only this Goal, with --confirm.
 func (r *restoreBatch) singleRestoreCommand(row *goalRow) []string {
-	s := row.command
-	return slices.Concat(r.program, s.typedGlobals, []string{"--goal-id=" + row.Goal}, withConfirmFlag(withoutFlags(s.words, "accept", "owner", "reason")))
-}
-
-func withConfirmFlag(words []string) []string {
-	return slices.Insert(slices.Clone(words), 1, "--confirm")
+	line := row.command.Line.Without("accept", "owner", "reason").WithGlobal("goal-id", row.Goal)
+	return slices.Concat(r.Program, line.WithFirst(cmdline.On("confirm")).Argv())
 }
 
 // previewTables returns the first table of each Goal's preview. It has the validation commands and
 // differences that the operator must see.
 func (r *restoreBatch) previewTables() (tables []screen.Table) {
 	for _, row := range slices.Concat(r.rowsWithStatus(goalReady), r.rowsWithStatus(goalBlocked)) {
-		tables = append(tables, row.answer.Tables[:min(1, len(row.answer.Tables))]...)
+		tables = append(tables, row.outcome.Summary()...)
 	}
 	return tables
 }
@@ -199,17 +158,16 @@ func (r *restoreBatch) execute(ctx context.Context, ready []*goalRow) {
 		if ctx.Err() != nil {
 			return
 		}
-		a := row.command.executePreview(ctx, row.answer)
+		a := row.command.ExecutePreview(ctx, row.outcome)
 		row.recordResult(goalMoved, a)
 		if a.Refusal != nil {
 			row.Status = goalFailed
 			r.printLine(screen.Clean(fmt.Sprintf("[%d/%d] %s: %s", i+1, len(ready), row.Goal, view.Sentence(row.Sentence+" ("+row.Reason+")"))))
 			continue
 		}
-		r.printLine(screen.Clean(fmt.Sprintf("[%d/%d] %s %s", i+1, len(ready), a.Sentence, view.Sentence(healthOf(a).Summary))))
+		r.printLine(screen.Clean(fmt.Sprintf("[%d/%d] %s %s", i+1, len(ready), a.Sentence, view.Sentence(a.Health.Summary))))
 		var warnings screen.Table
-		notes, _ := a.Facts["notes"].([]cutover.Note)
-		for _, note := range notes {
+		for _, note := range a.Notes {
 			warnings.Add(note.Label, note.Text)
 		}
 		r.printNewRows(warnings)
@@ -228,9 +186,9 @@ func (r *restoreBatch) summarize(a *answer.Answer) error {
 	}
 	for _, row := range troubled {
 		why := row.Sentence + " (" + row.Reason + ")"
-		if slices.ContainsFunc(holdsOf(row.answer), func(h hold.Hold) bool { return h.Code == "goal_in_server" }) {
+		if slices.ContainsFunc(row.outcome.holds(), func(h hold.Hold) bool { return h.Code == "goal_in_server" }) {
 			why = `it was in PostgreSQL; fill in the server's URL (see "A Goal in PostgreSQL" in docs/backup.md)`
-			row.command.typedGlobals = append(withoutFlags(row.command.typedGlobals, "postgres"), "--postgres", "URL")
+			row.command.Line.Globals = append(row.command.Line.Without("postgres").Globals, cmdline.Separate("postgres", "URL"))
 		}
 		lines = append(lines, "# "+screen.Clean(row.Goal+": "+why), screen.Shell(r.singleRestoreCommand(row)))
 	}
@@ -244,7 +202,7 @@ func (r *restoreBatch) summarize(a *answer.Answer) error {
 	case len(troubled) > 0:
 		kind := hold.KindRefused
 		if first := troubled[0]; first.Status == goalFailed {
-			kind = first.answer.Refusal.Kind
+			kind = first.outcome.Refusal.Kind
 		}
 		reason := map[string]string{goalFailed: troubled[0].Reason, goalBlocked: "goals_blocked"}[troubled[0].Status]
 		return hold.Refuse(kind, reason, "%s cannot be restored, first %s: %s", screen.Count(len(troubled), "Goal"), troubled[0].Goal, troubled[0].Sentence).

@@ -1,4 +1,4 @@
-package main
+package dialog
 
 import (
 	"cmp"
@@ -10,30 +10,33 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/goallist"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // prepareServerForAll asks for the tenant and offers pg install, once for all Goals. If the installation
 // fails, it returns that command's answer.
 func (b *batch) prepareServerForAll(ctx context.Context) (failed *answer.Answer, err error) {
-	i := slices.IndexFunc(b.rows, func(r *goalRow) bool { return r.answer != nil && needsServerSetup(r.answer.Refusal) })
-	if i < 0 || b.prompt == nil || b.server == "" {
+	i := slices.IndexFunc(b.rows, func(r *goalRow) bool { return r.outcome != nil && serversetup.IsNeeded(r.outcome.Refusal) })
+	if i < 0 || b.prompt == nil || b.Server == "" {
 		return nil, nil
 	}
 	first := b.rows[i]
-	if last, err := b.prepareServer(ctx, first.command, first.answer); err != nil {
+	if last, err := b.prepareServer(ctx, first.command, first.outcome); err != nil {
 		return nil, err
 	} else if last.Refusal != nil && last.Command != b.request.Command {
-		return last, nil
+		return last.Answer, nil
 	}
 	b.request.To.Tenant = cmp.Or(b.tenant, b.request.To.Tenant)
 	for _, row := range b.rows {
-		row.command.typedGlobals = first.command.typedGlobals
+		row.command.Line.Globals = first.command.Line.Globals
 	}
 	return nil, b.previewAll(ctx)
 }
@@ -86,7 +89,7 @@ func (b *batch) askHandoffMode(ctx context.Context) error {
 		return err
 	}
 	for _, row := range rows {
-		if mode := planOf(row.answer).Mode; mode == nil || !slices.Contains(row.command.words, "--handoff-mode="+mode.To) {
+		if mode := row.outcome.Plan().Mode; mode == nil || !row.command.Line.HasValue("handoff-mode", mode.To) {
 			b.previewRow(ctx, row)
 		}
 	}
@@ -97,7 +100,7 @@ func (b *batch) askHandoffMode(ctx context.Context) error {
 // would help.
 func (b *batch) nextQuestion(asked map[string]bool) (group hold.Group, rows []*goalRow) {
 	for _, row := range b.rowsWithStatus(goalBlocked) {
-		holds := holdsOf(row.answer)
+		holds := row.outcome.holds()
 		open := acceptableHoldGroups(holds)
 		if !canResolveInteractively(holds) || len(open) == 0 || slices.ContainsFunc(holds, func(h hold.Hold) bool { return asked[h.Code] }) {
 			continue
@@ -111,12 +114,12 @@ func (b *batch) nextQuestion(asked map[string]bool) (group hold.Group, rows []*g
 }
 
 func (r *goalRow) holdsWithCode(code string) hold.Group {
-	return hold.Group{Code: code, Holds: slices.DeleteFunc(holdsOf(r.answer), func(h hold.Hold) bool { return h.Code != code })}
+	return hold.Group{Code: code, Holds: slices.DeleteFunc(r.outcome.holds(), func(h hold.Hold) bool { return h.Code != code })}
 }
 
 // rowsWaitingForLeases returns the Goals that only active leases block. They are moved after the others.
 func (b *batch) rowsWaitingForLeases() []*goalRow {
-	return slices.DeleteFunc(b.rowsWithStatus(goalBlocked), func(r *goalRow) bool { return b.leasesToWaitFor(r.answer) == nil })
+	return slices.DeleteFunc(b.rowsWithStatus(goalBlocked), func(r *goalRow) bool { return b.leasesToWaitFor(r.outcome) == nil })
 }
 
 func (b *batch) movableRows() []*goalRow {
@@ -130,7 +133,7 @@ func (b *batch) confirmBatch(ctx context.Context, rows []*goalRow) error {
 	}
 	var leases []hold.Hold
 	for _, row := range rows {
-		for _, h := range b.leasesToWaitFor(row.answer) {
+		for _, h := range b.leasesToWaitFor(row.outcome) {
 			h.Record += " of " + row.Goal
 			leases = append(leases, h)
 		}
@@ -138,7 +141,7 @@ func (b *batch) confirmBatch(ctx context.Context, rows []*goalRow) error {
 	return b.confirmMove(ctx, wording.Action(b.request.Command)+" "+screen.Count(len(rows), "Goal"), leases, commandsOf(rows)...)
 }
 
-func commandsOf(rows []*goalRow) (commands []*subcommand) {
+func commandsOf(rows []*goalRow) (commands []*Command) {
 	for _, row := range rows {
 		commands = append(commands, row.command)
 	}
@@ -163,10 +166,10 @@ func (b *batch) goalsTable() screen.Table {
 	for _, row := range b.rows {
 		about, plan := "", "skip: "+row.Sentence
 		if row.Status != goalSkipped {
-			about, plan = wording.Data(planOf(row.answer)), b.describePlan(row)
+			about, plan = wording.Data(row.outcome.Plan()), b.describePlan(row)
 		}
 		if !row.MigratedAt.IsZero() {
-			about = row.MigratedAt.Format(dateLayout)
+			about = row.MigratedAt.Format(DateLayout)
 		}
 		t.Mark(row.shownStatus() == goalBlocked, row.Goal, wording.Store(row.store), about, plan)
 	}
@@ -174,7 +177,7 @@ func (b *batch) goalsTable() screen.Table {
 }
 
 func (b *batch) describePlan(r *goalRow) string {
-	p := planOf(r.answer)
+	p := r.outcome.Plan()
 	text := "migrate"
 	switch {
 	case r.shownStatus() == goalBlocked:
@@ -199,7 +202,7 @@ func (b *batch) describePlan(r *goalRow) string {
 func (b *batch) overviewTables() []screen.Table {
 	var held []cutover.Plan
 	for _, row := range b.rowsWithStatus(goalBlocked) {
-		held = append(held, planOf(row.answer))
+		held = append(held, row.outcome.Plan())
 	}
 	notes := b.notesTable(slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool {
 		return r.Status == goalSkipped || r.shownStatus() == goalBlocked
@@ -210,12 +213,12 @@ func (b *batch) overviewTables() []screen.Table {
 // holdsTable says why Goals are not ready, with one row for each kind of hold. It omits holds that a question
 // will explain.
 func (b *batch) holdsTable() screen.Table {
-	var found findings
+	var found goallist.Findings
 	remedies := map[string]string{} // of the first hold with each code, whose sentence is shown
 	for _, row := range slices.Concat(b.rowsShownAs(goalBlocked), b.rowsWithStatus(goalBlocked)) {
-		holds := holdsOf(row.answer)
+		holds := row.outcome.holds()
 		if len(holds) == 0 || row.failsBehindHolds() {
-			found.add(row.Goal, row.Reason, row.Sentence)
+			found.Add(row.Goal, row.Reason, row.Sentence)
 			remedies[row.Reason] = cmp.Or(remedies[row.Reason], row.Remedy)
 			continue
 		}
@@ -223,21 +226,21 @@ func (b *batch) holdsTable() screen.Table {
 			switch {
 			case b.prompt != nil && (canResolveInteractively(holds) || canResolveInteractively(group.Holds)):
 			case group.Code == hold.LeaseActive: // the hold's own text makes no sense without the Todo's id
-				found.add(row.Goal, group.Code, reason.Of(group.Code).Summary)
+				found.Add(row.Goal, group.Code, reason.Of(group.Code).Summary)
 				remedies[group.Code] = reason.Of(group.Code).Remedy
 			case reason.Of(group.Code).OfValue: // each Goal has other values, so their rows are not merged
 				lines := append([]string{group.Means()}, wording.HoldSubjects(group)...)
 				text := screen.Coded(strings.Join(lines, "; "), group.Code)
-				found.add(row.Goal, "", text+" "+view.Sentence(advice.ForHold(group.Holds[0])))
+				found.Add(row.Goal, "", text+" "+view.Sentence(advice.ForHold(group.Holds[0])))
 			default:
-				found.add(row.Goal, group.Code, wording.Hold(group))
+				found.Add(row.Goal, group.Code, wording.Hold(group))
 				remedies[group.Code] = cmp.Or(remedies[group.Code], advice.ForHold(group.Holds[0]))
 			}
 		}
 	}
-	t := found.table("Holds")
+	t := found.Table("Holds")
 	for i, one := range found {
-		if remedy := remedies[one.code]; remedy != "" && one.code != hold.RehearsalMissing { // see rehearsalCommandsTable
+		if remedy := remedies[one.Code]; remedy != "" && one.Code != hold.RehearsalMissing { // see rehearsalCommandsTable
 			t.Rows[i].Cells[0] += " " + view.Sentence(remedy)
 		}
 	}
@@ -267,35 +270,34 @@ func (b *batch) notesTable(rows []*goalRow) (t screen.Table) {
 }
 
 func (b *batch) notesOf(row *goalRow) []cutover.Note {
-	notes, _ := row.Facts["notes"].([]cutover.Note)
-	notes = slices.DeleteFunc(slices.Clone(notes), wording.IsCommand)
+	notes := slices.DeleteFunc(slices.Clone(row.outcome.Notes), wording.IsCommand)
 	notes = slices.DeleteFunc(notes, func(n cutover.Note) bool { return n.Label == screen.UndoesLabel }) // the Goal's row has the date
-	if !b.details {
+	if !b.Typed.Has("details") {
 		notes = wording.GroupNotes(notes)
 	}
-	if report, ok := row.Facts["loopx"].(*loopx.Report); ok {
+	if report := row.outcome.Result.LoopX; report != nil {
 		notes = append([]cutover.Note{{Label: "LoopX", Text: report.Summary}}, notes...)
 		if row.Status == goalMoved && report.Turn.Withheld != "" {
-			notes = append(notes, cutover.Note{Label: "Turns", Text: explainWithheldTurn(report.Turn)})
+			notes = append(notes, cutover.Note{Label: "Turns", Text: loopx.ExplainWithheldTurn(report.Turn)})
 		}
 	}
 	if row.Status == goalMoved && row.store == authority.KindLegacy {
 		notes = append(notes, wording.BackupAdvice)
 	}
 	if row.Status == goalMoved { // the overview has shown the consequences
-		return slices.DeleteFunc(notes, func(n cutover.Note) bool { return isServerCaveat(n.Label, n.Text) })
+		return slices.DeleteFunc(notes, func(n cutover.Note) bool { return sharedgoal.IsConsequence(n.Label, n.Text) })
 	}
-	home, err := row.command.set.Home(row.Goal)
+	home, err := row.command.Set.Home(row.Goal)
 	if err != nil {
 		return notes
 	}
-	notes = append(row.command.parent.otherProjectNotes(home), notes...)
+	notes = append(b.NoteOtherProject(home), notes...)
 	if b.request.Command != cutover.CommandCutover {
 		return notes
 	}
 	notes = slices.Concat(notes, wording.Move{Place: home.Place, Registration: home.Registration, From: row.store, To: b.request.To.Kind,
-		Several: true, Shorten: b.shortenPath}.Consequences())
-	if text := wording.Rollback(planOf(row.answer)); text != "" {
+		Several: true, Shorten: b.ShortenPath}.Consequences())
+	if text := wording.Rollback(row.outcome.Plan()); text != "" {
 		notes = append(notes, cutover.Note{Label: "Rollback", Text: text})
 	}
 	return notes
@@ -305,7 +307,7 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 func repairsTable(moved []*goalRow) screen.Table {
 	t := screen.Table{Title: "To give agents their turns back"}
 	for _, row := range moved {
-		if report, _ := row.Facts["loopx"].(*loopx.Report); report != nil && report.Turn.Refusal != "" {
+		if report := row.outcome.Result.LoopX; report != nil && report.Turn.Refusal != "" {
 			t.Add(row.Goal, report.Turn.Remedy)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package dialog
 
 import (
 	"cmp"
@@ -8,13 +8,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -40,7 +42,7 @@ func canResolveInteractively(holds []hold.Hold) bool {
 // about them.
 func acceptableHoldGroups(holds []hold.Hold) []hold.Group {
 	groups := slices.DeleteFunc(hold.ByKind(holds), func(g hold.Group) bool { return !g.Holds[0].Acceptable })
-	if i := slices.IndexFunc(groups, func(g hold.Group) bool { return g.Code == holdNeedsHook }); i >= 0 {
+	if i := slices.IndexFunc(groups, func(g hold.Group) bool { return g.Code == serversetup.NeedsHook }); i >= 0 {
 		hook := groups[i] // ask last, so that a declined move installs no hook
 		groups = append(slices.Delete(groups, i, i+1), hook)
 	}
@@ -48,21 +50,21 @@ func acceptableHoldGroups(holds []hold.Hold) []hold.Group {
 }
 
 // previewWithAssumedAnswers repeats a preview as if the suggested handoff mode had been chosen and writers
-// were stopped, so that the operator sees the whole plan before any question. The subcommand records which
+// were stopped, so that the operator sees the whole plan before any question. The command records which
 // questions remain, and nothing is executed before confirmMove has asked them.
-func (d *dialog) previewWithAssumedAnswers(ctx context.Context, s *subcommand, preview *answer.Answer) *answer.Answer {
-	if d.prompt == nil || !canResolveInteractively(holdsOf(preview)) {
+func (d *Dialog) previewWithAssumedAnswers(ctx context.Context, s *Command, preview *Outcome) *Outcome {
+	if d.prompt == nil || !canResolveInteractively(preview.holds()) {
 		return preview
 	}
 	assumed := false
-	for _, group := range hold.ByKind(holdsOf(preview)) {
+	for _, group := range hold.ByKind(preview.holds()) {
 		switch group.Code {
 		case hold.ModeUnsaid:
 			s.suggestedMode = handoffModes[0]
-			if slices.Contains(preview.Next, handoffModes[1]) {
+			if next := preview.Result.Next; len(next) > 0 && next[0].Do.HandoffMode == handoffModes[1] {
 				s.suggestedMode = handoffModes[1]
 			}
-			assumed = s.addFlags("--handoff-mode="+s.suggestedMode) || assumed
+			assumed = s.addFlags(cmdline.Attached("handoff-mode", s.suggestedMode)) || assumed
 		case hold.WritersRunning, hold.OldRelease:
 			s.unattested = append(s.unattested, group.Code)
 			assumed = s.addFlags(d.acceptanceFlags(group)...) || assumed
@@ -71,13 +73,13 @@ func (d *dialog) previewWithAssumedAnswers(ctx context.Context, s *subcommand, p
 	if !assumed {
 		return preview
 	}
-	return s.run(ctx)
+	return s.Run(ctx)
 }
 
 // chooseHandoffMode asks one question for all commands that have a suggested handoff mode.
-func (d *dialog) chooseHandoffMode(ctx context.Context, commands ...*subcommand) error {
+func (d *Dialog) chooseHandoffMode(ctx context.Context, commands ...*Command) error {
 	suggested := commands[0].suggestedMode
-	if slices.ContainsFunc(commands, func(s *subcommand) bool { return s.suggestedMode != suggested }) {
+	if slices.ContainsFunc(commands, func(s *Command) bool { return s.suggestedMode != suggested }) {
 		suggested = "as listed"
 	}
 	for i, mode := range handoffModes {
@@ -90,8 +92,7 @@ func (d *dialog) chooseHandoffMode(ctx context.Context, commands ...*subcommand)
 	for _, s := range commands {
 		s.suggestedMode = ""
 		if mode != suggested {
-			s.words = withoutFlags(s.words, "handoff-mode")
-			s.addFlags("--handoff-mode=" + mode)
+			s.Line = s.Line.Without("handoff-mode").With(cmdline.Attached("handoff-mode", mode))
 		}
 	}
 	return nil
@@ -99,9 +100,9 @@ func (d *dialog) chooseHandoffMode(ctx context.Context, commands ...*subcommand)
 
 // askToAcceptHolds asks whether to accept one kind of hold. For the hold that LoopX needs the hook, it first
 // offers to install the hook, and asks nothing more if the hook can connect.
-func (d *dialog) askToAcceptHolds(ctx context.Context, s *subcommand, group hold.Group) (bool, error) {
-	if group.Code == holdNeedsHook && d.server != "" {
-		if ready, err := d.offerHookWithPassword(ctx, s, pgurl.Effective(d.server)); ready || err != nil {
+func (d *Dialog) askToAcceptHolds(ctx context.Context, s *Command, group hold.Group) (bool, error) {
+	if group.Code == serversetup.NeedsHook && d.Server != "" {
+		if ready, err := d.offerHookWithPassword(ctx, s, pgurl.Effective(d.Server)); ready || err != nil {
 			return ready, err
 		}
 	}
@@ -117,24 +118,28 @@ func (d *dialog) askToAcceptHolds(ctx context.Context, s *subcommand, group hold
 
 // acceptanceFlags returns the flags that accept a group of holds. They name each affected record, so that a
 // hold which appeared while the question was open is not accepted unseen.
-func (d *dialog) acceptanceFlags(group hold.Group) (flags []string) {
+func (d *Dialog) acceptanceFlags(group hold.Group) (flags []cmdline.Option) {
 	if group.Code == hold.WritersRunning {
-		return []string{"--writers-stopped"}
+		return []cmdline.Option{cmdline.On("writers-stopped")}
 	}
 	for _, h := range group.Holds {
-		flags = append(flags, "--accept="+hold.Spelled(manifest.Accepted{Hold: h.Code, Record: h.Record}))
+		flags = append(flags, cmdline.Attached("accept", hold.Spelled(manifest.Accepted{Hold: h.Code, Record: h.Record})))
 	}
-	return append(flags, d.ownerAndReasonFlags...)
+	return append(flags, d.ownerAndReasonFlags()...)
+}
+
+func (d *Dialog) ownerAndReasonFlags() []cmdline.Option {
+	return []cmdline.Option{cmdline.Attached("owner", d.Owner), cmdline.Attached("reason", d.Reason)}
 }
 
 // confirmMove asks for the final confirmation. The same question confirms that old writers are stopped, if
 // the preview assumed that, and offers to wait for leases.
-func (d *dialog) confirmMove(ctx context.Context, action string, leases []hold.Hold, commands ...*subcommand) error {
+func (d *Dialog) confirmMove(ctx context.Context, action string, leases []hold.Hold, commands ...*Command) error {
 	var first, old []string
 	attest := false
 	for _, s := range commands {
 		if slices.Contains(s.unattested, hold.OldRelease) {
-			old = append(old, s.choice.GoalID)
+			old = append(old, s.Choice.GoalID)
 		}
 		attest, s.unattested = attest || s.unattested != nil, nil
 	}
@@ -149,12 +154,12 @@ func (d *dialog) confirmMove(ctx context.Context, action string, leases []hold.H
 		for _, h := range leases {
 			d.printLine("On " + h.Record + ", " + h.Detail + ".")
 		}
-		if slices.Contains(commands[0].words, cutover.CommandCutover) {
+		if commands[0].Line.Name() == cutover.CommandCutover {
 			d.printLine("LoopX 2 can release such a lease (loopx task-lease release), but not complete its Todo.")
 		}
 		wait := "wait for " + screen.Count(len(leases), "lease")
-		if d.wait > 0 {
-			wait = "wait up to " + screen.Span(d.wait)
+		if d.Wait > 0 {
+			wait = "wait up to " + screen.Span(d.Wait)
 		}
 		first = append(first, wait)
 	}
@@ -167,16 +172,16 @@ func (d *dialog) confirmMove(ctx context.Context, action string, leases []hold.H
 }
 
 // postponeLeaseWait keeps a command from waiting for leases before the questions have been answered.
-func (d *dialog) postponeLeaseWait(s *subcommand) {
-	if d.prompt != nil && d.wait > 0 {
-		s.words, s.wait = withoutFlags(s.words, "wait"), d.wait
+func (d *Dialog) postponeLeaseWait(s *Command) {
+	if d.prompt != nil && d.Wait > 0 {
+		s.Line, s.wait = s.Line.Without("wait"), d.Wait
 	}
 }
 
 // leasesToWaitFor returns a preview's active leases if nothing else blocks it and its command can wait, and
 // nil otherwise.
-func (d *dialog) leasesToWaitFor(preview *answer.Answer) []hold.Hold {
-	holds := holdsOf(preview)
+func (d *Dialog) leasesToWaitFor(preview *Outcome) []hold.Hold {
+	holds := preview.holds()
 	if d.prompt == nil || preview.Command != cutover.CommandCutover && preview.Command != cutover.CommandRollback ||
 		!canResolveInteractively(holds) || slices.ContainsFunc(holds, func(h hold.Hold) bool { return !reason.Of(h.Code).EndsWithLease }) {
 		return nil
@@ -186,6 +191,16 @@ func (d *dialog) leasesToWaitFor(preview *answer.Answer) []hold.Hold {
 
 // previewAfterLeasesEnd waits until the leases have ended or the waiting time is over, and then previews the
 // command again.
-func (d *dialog) previewAfterLeasesEnd(ctx context.Context, s *subcommand) *answer.Answer {
-	return s.withWords(append(slices.Clone(s.words), "--wait="+cmp.Or(d.wait, longestLease).String())...).run(ctx)
+func (d *Dialog) previewAfterLeasesEnd(ctx context.Context, s *Command) *Outcome {
+	wait := cmdline.Attached("wait", cmp.Or(d.Wait, longestLease).String())
+	return s.Derive(s.step().With(wait)).Run(ctx)
+}
+
+// confirmProject asks for confirmation before a restore uses a folder that does not look like the Goal's
+// project.
+func (d *Dialog) confirmProject(ctx context.Context, preview *Outcome) error {
+	if !transfer.NewProject(preview.Plan()) {
+		return nil
+	}
+	return d.askForConfirmation(ctx, "This folder shows no sign of the project. Make it the Goal's project?")
 }

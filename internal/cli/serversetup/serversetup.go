@@ -1,4 +1,5 @@
-package main
+// Package serversetup finds what a PostgreSQL server and the hook still need before a Goal can move there.
+package serversetup
 
 import (
 	"context"
@@ -7,11 +8,13 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -23,63 +26,75 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
+// The reason codes for what is still missing.
 const (
-	reasonNoTenant     = string(pgstore.ReasonTenant)
-	reasonNotInstalled = string(pgstore.ReasonNotInstalled)
-	holdNeedsHook      = "needs_service_runtime"
+	NoTenant     = string(pgstore.ReasonTenant)
+	NotInstalled = string(pgstore.ReasonNotInstalled)
+	NeedsHook    = "needs_service_runtime"
 )
 
-// serverSetup is the result of examining the PostgreSQL server that a Goal is to move to.
-type serverSetup struct {
+// Examiner examines servers, and remembers the last one.
+type Examiner struct {
+	Executable string // this program, which tries the hook's login in a child process
+	Now        func() time.Time
+	known      *Report
+}
+
+// Forget discards what is known, after the server or a password has changed.
+func (e *Examiner) Forget() { e.known = nil }
+
+// Report is the result of examining the PostgreSQL server that a Goal is to move to.
+type Report struct {
 	url    string
 	role   string
 	checks pgstore.Checkup
-	err    error // why the server could not be examined
-	login  hookLogin
+	Err    error // why the server could not be examined
+	login  HookLogin
 }
 
-// examineServer runs pg doctor's checks and tries the hook's login, once for all previews of a command.
-func (e *env) examineServer(ctx context.Context, url string) *serverSetup {
-	if known := e.cache.server; known != nil && known.url == url {
+// Examine runs pg doctor's checks and tries the hook's login, once for all previews of a command.
+func (e *Examiner) Examine(ctx context.Context, url string) *Report {
+	if known := e.known; known != nil && known.url == url {
 		return known
 	}
-	s := &serverSetup{url: url}
+	s := &Report{url: url}
 	server := pgstore.Server{DSN: url}
-	if s.role, s.err = pgstore.SessionRole(ctx, server); s.err == nil {
-		s.checks, s.err = pgstore.Doctor(ctx, server, pgstore.DoctorOptions{Operator: s.role, Now: e.now})
+	if s.role, s.Err = pgstore.SessionRole(ctx, server); s.Err == nil {
+		s.checks, s.Err = pgstore.Doctor(ctx, server, pgstore.DoctorOptions{Operator: s.role, Now: e.Now})
 	}
-	if s.err == nil {
-		s.login = e.tryHookLogin(ctx, pgurl.Effective(url))
+	if s.Err == nil {
+		s.login = e.TryHookLogin(ctx, pgurl.Effective(url))
 	}
-	e.cache.server = s
+	e.known = s
 	return s
 }
 
-func (s *serverSetup) lacksSchema() bool {
+func (s *Report) lacksSchema() bool {
 	return slices.ContainsFunc(s.checks, func(c pgstore.Check) bool {
-		return fixedByInstall(c) && c.Name != "operator_rights" && c.Name != "runtime_rights"
+		return IsFixedByInstall(c) && c.Name != "operator_rights" && c.Name != "runtime_rights"
 	})
 }
 
-func fixedByInstall(c pgstore.Check) bool {
+// IsFixedByInstall reports whether a check has failed, and pg install repairs that.
+func IsFixedByInstall(c pgstore.Check) bool {
 	return !c.OK && strings.HasPrefix(c.Fix, capability.InstallFix)
 }
 
-// notes describes the problems of the server, and of the hook's connection to it. configured is the value of
+// Notes describes the problems of the server, and of the hook's connection to it. configured is the value of
 // --postgres.
-func (s *serverSetup) notes(configured string) (notes []cutover.Note) {
+func (s *Report) Notes(configured string) (notes []cutover.Note) {
 	add := func(label, text string) { notes = append(notes, cutover.Note{Label: label, Text: text}) }
-	if s.err != nil {
-		add("Server", "could not be examined: "+diagnosis.Describe(s.err))
+	if s.Err != nil {
+		add("Server", "could not be examined: "+diagnosis.Describe(s.Err))
 	}
 	if s.lacksSchema() {
-		add("Schema", "is missing or outdated: "+installCommand(s.url, configured))
+		add("Schema", "is missing or outdated: "+InstallCommand(s.url, configured))
 	}
 	for _, c := range s.checks {
 		if !c.OK && c.Name == "operator_rights" && !s.lacksSchema() {
 			add("Privileges", c.Detail+". As the owner of the tables, run loopx-migrate pg install --operator-role "+s.role+" --confirm")
 		}
-		if !c.OK && !fixedByInstall(c) {
+		if !c.OK && !IsFixedByInstall(c) {
 			add("Warning", "the server fails the check "+c.Name+" of pg doctor ("+c.Detail+"): "+c.Fix)
 		}
 	}
@@ -89,11 +104,11 @@ func (s *serverSetup) notes(configured string) (notes []cutover.Note) {
 	if names := pgurl.IgnoredVariables(); len(names) > 0 {
 		add("Warning", "this program ignores "+strings.Join(names, ", "))
 	}
-	return append(notes, s.login.notes()...)
+	return append(notes, s.login.Notes()...)
 }
 
-// installCommand returns the command that installs the schema in a server. It names the server unless --postgres does.
-func installCommand(url, configured string) string {
+// InstallCommand returns the command that installs the schema in a server. It names the server unless --postgres does.
+func InstallCommand(url, configured string) string {
 	words := []string{"loopx-migrate", "pg", "install", "--confirm"}
 	if url != configured {
 		words = append(words, "--postgres", url)
@@ -101,17 +116,17 @@ func installCommand(url, configured string) string {
 	return screen.Shell(words)
 }
 
-// hookLogin is the result of a trial connection with the settings that the hook's gateway will use.
-type hookLogin struct {
-	url             string
+// HookLogin is the result of a trial connection with the settings that the hook's gateway will use.
+type HookLogin struct {
+	URL             string
 	fault           string // empty if it succeeded, or could not be tried
-	passwordRefused bool   // the server refused the password
+	PasswordRefused bool   // the server refused the password
 	otherDatabase   bool   // it reached another database
 }
 
-// tryLoginAndReport connects to a server and prints the result as JSON. It runs in the child process that
-// tryHookLogin starts. With a tenant, it also locates the database.
-func tryLoginAndReport(ctx context.Context, url, tenant string) (*answer.Answer, error) {
+// TryLoginAndReport connects to a server and prints the result as JSON. It runs in the child process that
+// TryHookLogin starts. With a tenant, it also locates the database.
+func TryLoginAndReport(ctx context.Context, url, tenant string) (*answer.Answer, error) {
 	var report plain.Login
 	var err error
 	if report.Identity, err = pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url}); err != nil {
@@ -132,33 +147,35 @@ func locateDatabase(ctx context.Context, url, tenant string) (place, primary str
 	return store.Locate(ctx)
 }
 
-// tryHookLogin connects to the server as the hook will, even if the hook is not installed yet. recorded is
+// TryHookLogin connects to the server as the hook will, even if the hook is not installed yet. recorded is
 // the Goal's own URL; a URL that was given to the hook overrides it.
-func (e *env) tryHookLogin(ctx context.Context, recorded string) hookLogin {
+func (e *Examiner) TryHookLogin(ctx context.Context, recorded string) HookLogin {
 	home, err := os.UserHomeDir()
 	if err != nil || runtime.GOOS == "windows" {
-		return hookLogin{}
+		return HookLogin{}
 	}
 	user := plain.User{Home: home}
-	login := hookLogin{url: user.Server(recorded)}
-	report, err := user.TryLogin(ctx, e.executablePath, login.url)
+	login := HookLogin{URL: user.Server(recorded)}
+	report, err := user.TryLogin(ctx, e.Executable, login.URL)
 	if err != nil {
 		login.fault = "the attempt gave no result"
 		return login
 	}
-	login.fault, login.passwordRefused = report.Fault, report.PasswordRefused
-	if login.fault == "" && login.url != recorded {
+	login.fault, login.PasswordRefused = report.Fault, report.PasswordRefused
+	if login.fault == "" && login.URL != recorded {
 		own, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: recorded})
 		login.otherDatabase = err == nil && own != report.Identity
 	}
 	return login
 }
 
-func (l hookLogin) succeeded() bool { return l.fault == "" && !l.otherDatabase }
+// Succeeded reports whether no fault was found.
+func (l HookLogin) Succeeded() bool { return l.fault == "" && !l.otherDatabase }
 
-func (l hookLogin) notes() []cutover.Note {
-	switch prefix, _ := pgurl.PasswordLine(l.url); {
-	case l.passwordRefused:
+// Notes describes the fault, if there is one.
+func (l HookLogin) Notes() []cutover.Note {
+	switch prefix, _ := pgurl.PasswordLine(l.URL); {
+	case l.PasswordRefused:
 		return []cutover.Note{{Label: "Password", Text: "the hook reads it only from ~/.pgpass (mode 0600), which needs the line " + prefix +
 			"PASSWORD (with a backslash before each colon or backslash in it)"}}
 	case l.fault != "":
@@ -169,13 +186,8 @@ func (l hookLogin) notes() []cutover.Note {
 	return nil
 }
 
-// recordedServer returns the server URL that the selected Goal has recorded, or "" unless agents reach the
-// Goal directly in PostgreSQL.
-func (e *env) recordedServer(g globals) string {
-	flow, err := e.openFlow(g)
-	if err != nil {
-		return "" // the hook serves every Goal, and is also installed outside any project
-	}
+// RecordedURL returns the server URL that a Goal has recorded, or "" unless agents reach it directly in PostgreSQL.
+func RecordedURL(flow *cutover.Flow) string {
 	selected := fence.ReadSelector(flow.Place).Selection
 	host, err := flow.Folder.LoadHost()
 	if err != nil || selected == nil || selected.Provider != authority.KindPostgreSQL || selected.TenantID == storename.ServiceTenant {
@@ -184,30 +196,20 @@ func (e *env) recordedServer(g globals) string {
 	return host.Postgres
 }
 
-// showHookLogin adds notes to an answer if the hook cannot connect to the selected Goal's server.
-func (e *env) showHookLogin(ctx context.Context, g globals, a *answer.Answer) {
-	if url := e.recordedServer(g); url != "" {
-		showNotes(a, "", e.tryHookLogin(ctx, url).notes())
-	}
-}
-
-func showNotes(a *answer.Answer, title string, notes []cutover.Note) {
-	if len(notes) == 0 {
-		return
-	}
-	t := screen.Pairs(title)
-	for _, note := range notes {
-		t.Add(note.Label, note.Text)
-	}
-	earlier, _ := a.Facts["notes"].([]cutover.Note)
-	a.Fact("notes", slices.Concat(earlier, notes))
-	a.Show(t)
-}
-
-// hookIsInstalled reports whether the hook's files are installed for the user's LoopX. It does not test that
+// IsHookInstalled reports whether the hook's files are installed for the user's LoopX. It does not test that
 // the hook loads.
-func hookIsInstalled(ctx context.Context, installation *loopx.Installation) bool {
+func IsHookInstalled(ctx context.Context, installation *loopx.Installation) bool {
 	home, err := os.UserHomeDir()
 	p, notFound := installation.Find(ctx)
 	return err == nil && notFound == nil && p.Release != "" && plain.User{Home: home}.Check(p) == nil
+}
+
+// IsNeeded reports whether a preview failed because no tenant was given or pg install has not been run. A role
+// that lacks a privilege cannot grant it to itself, and so does not count.
+func IsNeeded(r *hold.Refusal) bool {
+	if r == nil {
+		return false
+	}
+	condition := diagnosis.Of(r.Err).Condition
+	return r.Reason == NoTenant || r.Reason == NotInstalled && condition != diagnosis.Login || condition == diagnosis.NoSchema
 }

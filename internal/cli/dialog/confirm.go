@@ -1,0 +1,206 @@
+package dialog
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+)
+
+// Options are the flags and streams of a dialog.
+type Options struct {
+	Out           io.Writer
+	Terminal      io.Reader // has the replies; nil if no questions are asked, as with --yes
+	Color         string
+	Executes      bool          // --confirm or --yes
+	Owner, Reason string        // of accepted holds
+	Wait          time.Duration // --wait
+	Server        string        // the URL of the PostgreSQL server that a move goes to
+}
+
+// Dialog previews commands, asks for what they need, and executes them.
+type Dialog struct {
+	*Env
+	Options
+	prompt      *prompt         // nil without a terminal
+	effect      string          // what the dialog's extra commands, such as pg install, have changed
+	shownRows   map[string]bool // table rows already printed, which a repeated preview omits
+	warnings    []string        // those among the rows, for JSON output
+	tenant      string          // the tenant that the operator entered
+	offeredHook bool
+}
+
+// New returns a dialog for the typed command.
+func New(e *Env, o Options) *Dialog {
+	d := &Dialog{Env: e, Options: o, shownRows: map[string]bool{}}
+	if o.Terminal != nil {
+		d.prompt = newPrompt(o.Terminal, o.Out)
+	}
+	return d
+}
+
+// Confirm previews and executes the typed command for one Goal, and returns where it found that Goal. An error means
+// that the dialog has ended before the command; the command's own failure is in the answer.
+func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer, goals.Choice, error) {
+	s := d.NewCommand(goal, nil, "confirm", "yes", "owner", "reason")
+	if s.Line.Has("accept") {
+		s.addFlags(d.ownerAndReasonFlags()...)
+	}
+	d.postponeLeaseWait(s)
+	preview, err := d.prepareServer(ctx, s, s.Run(ctx))
+	if err != nil {
+		return &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}, s.Choice, err
+	}
+	move, canMoveInstead := AdviseMoveInsteadOfRollback(preview.Plan())
+	s, preview = d.offerAbortForRollback(ctx, s, preview)
+	result, err := d.confirmAndExecute(ctx, s, preview)
+	if err != nil {
+		ended := &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}
+		if canMoveInstead && hold.AsRefusal(err).Reason == "not_confirmed" {
+			ended.Follow(answer.Way{Argv: move.Argv(), Need: "decide whether the Goal should continue in SQLite"})
+		}
+		return ended, s.Choice, err
+	}
+	result.Warnings = d.warnings
+	if d.prompt != nil && result.Refusal == nil {
+		d.offerHookAfterCommand(ctx, s, result)
+	}
+	if result.Refusal != nil && d.effect != "" {
+		result.Effect = d.effect + " " + cmp.Or(result.Effect, "No Goal was changed.")
+	}
+	return result.Answer, s.Choice, nil
+}
+
+func (d *Dialog) recordChangeMade(sentence string) {
+	d.effect = strings.TrimSpace(d.effect + " " + sentence)
+}
+
+// describeChangesMade describes what the dialog has changed, for when it ends before its main command is
+// executed.
+func (d *Dialog) describeChangesMade() string {
+	if d.effect == "" {
+		return ""
+	}
+	return d.effect + " No Goal was changed."
+}
+
+// confirmAndExecute takes a command from its first preview to its result: it resolves holds, asks for
+// confirmation, waits for leases if necessary, and executes the plan.
+func (d *Dialog) confirmAndExecute(ctx context.Context, s *Command, preview *Outcome) (*Outcome, error) {
+	for agreed := false; ; agreed = true {
+		var err error
+		if preview, err = d.resolveHolds(ctx, s, d.previewWithAssumedAnswers(ctx, s, preview)); err != nil {
+			return nil, err
+		}
+		leases := d.leasesToWaitFor(preview)
+		if !preview.CanExecute() && (leases == nil || agreed) {
+			return preview, nil
+		}
+		if leases != nil {
+			preview.Tables = preview.Summary() // omit the holds: the question lists the leases
+		}
+		d.printNewRows(preview.Tables...)
+		if len(preview.Hosts) > 0 {
+			d.printLine("These hosts must run adopt --all afterwards: " + strings.Join(preview.Hosts, ", "))
+		}
+		if err := d.confirmProject(ctx, preview); err != nil {
+			return nil, err
+		}
+		if !agreed || s.unattested != nil {
+			if err := d.confirmMove(ctx, chooseImperative(preview.Command, s.Line), leases, s); err != nil {
+				return nil, err
+			}
+		}
+		if leases == nil {
+			return s.ExecutePreview(ctx, preview), nil
+		}
+		preview = d.previewAfterLeasesEnd(ctx, s)
+	}
+}
+
+// chooseImperative returns the words that ask for a command to be executed.
+func chooseImperative(command string, line cmdline.Line) string {
+	switch {
+	case command != "hook":
+		return wording.Imperative(command)
+	case line.Has("remove"):
+		return "Remove the hook"
+	}
+	return "Install the hook"
+}
+
+// resolveHolds asks about the handoff mode and each kind of hold, and returns a new preview that includes the
+// replies. If it offered a rehearsal and that failed, it returns the rehearsal's answer instead.
+func (d *Dialog) resolveHolds(ctx context.Context, s *Command, preview *Outcome) (*Outcome, error) {
+	for d.prompt != nil && (preview.CanExecute() || canResolveInteractively(preview.holds())) {
+		groups, before := acceptableHoldGroups(preview.holds()), s.Line.Options
+		if s.suggestedMode == "" && len(groups) == 0 {
+			break
+		}
+		d.printNewRows(preview.Summary()...)
+		if s.suggestedMode != "" {
+			if err := d.chooseHandoffMode(ctx, s); err != nil {
+				return nil, err
+			}
+			if !slices.Equal(before, s.Line.Options) {
+				groups = nil // the other mode may have other holds
+			}
+		}
+		for _, group := range groups {
+			if failed, err := d.resolveHoldGroup(ctx, s, preview, group); failed != nil || err != nil {
+				return failed, err
+			}
+		}
+		if slices.Equal(before, s.Line.Options) {
+			break
+		}
+		preview = d.previewWithAssumedAnswers(ctx, s, s.Run(ctx))
+		if len(preview.Tables) > 0 { // the operator has just accepted them
+			listsAcceptedHolds := func(row screen.Row) bool { return row.Cells[0] == screen.AcceptedLabel }
+			preview.Tables[0].Rows = slices.DeleteFunc(preview.Tables[0].Rows, listsAcceptedHolds)
+		}
+	}
+	return preview, nil
+}
+
+func (d *Dialog) resolveHoldGroup(ctx context.Context, s *Command, preview *Outcome, group hold.Group) (failed *Outcome, err error) {
+	if group.Code == hold.RehearsalMissing {
+		switch rehearsed, err := d.offerRehearsal(ctx, s, preview.Plan()); {
+		case err != nil || rehearsed != nil && rehearsed.Refusal != nil:
+			return rehearsed, err
+		case rehearsed != nil:
+			return nil, nil
+		}
+	}
+	if yes, err := d.askToAcceptHolds(ctx, s, group); !yes {
+		return nil, cmp.Or(err, notConfirmedError())
+	}
+	s.addFlags(d.acceptanceFlags(group)...)
+	return nil, nil
+}
+
+// askForConfirmation asks a yes-or-no question, and returns an error unless the reply is yes. With --yes it
+// asks nothing.
+func (d *Dialog) askForConfirmation(ctx context.Context, question string) error {
+	if d.prompt == nil {
+		return nil
+	}
+	defer d.printLine("")
+	if yes, err := d.prompt.confirm(ctx, screen.Wrap(question, screen.Width-len(" [y/N] y"))); !yes {
+		return cmp.Or(err, notConfirmedError())
+	}
+	return nil
+}
+
+func notConfirmedError() error {
+	return hold.Refuse(hold.KindRefused, "not_confirmed", "you did not confirm")
+}

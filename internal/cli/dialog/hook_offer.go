@@ -1,0 +1,176 @@
+package dialog
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/view"
+)
+
+// hookState returns the state of the hook for a Goal that has just become shared, and a description for
+// people. Both are empty for a local Goal, or if no LoopX is installed.
+func hookState(ctx context.Context, flow *cutover.Flow) (state, text string) {
+	if selected := fence.ReadSelector(flow.Place).Selection; selected == nil || selected.Provider != authority.KindPostgreSQL {
+		return "", ""
+	}
+	switch reach := plain.FindReach(ctx, flow.LoopX); reach.State {
+	case "":
+		return "", ""
+	case plain.Absent:
+		return reach.State, sharedgoal.WithoutHook + sharedgoal.HookRemedy
+	case plain.Broken:
+		return reach.State, "Plain loopx cannot open this Goal: " + screen.Clean(reach.Fault) + "." + sharedgoal.HookRemedy
+	}
+	asking := *flow
+	asking.LoopX = flow.LoopX.With(loopx.DryRunEachGoal)
+	s, _ := asking.Status(ctx) // after an error, the health is "unknown" and gives the reason
+	switch reach := s.Health.Shared.Reach; {
+	case s.Health.Answer != "yes":
+		return cmp.Or(reach.State, plain.Installed), view.Sentence(screen.Clean(s.Health.Summary)) + " See `loopx-migrate status`."
+	case reach.Seen:
+		return reach.State, "Plain loopx reaches this Goal."
+	}
+	return plain.Installed, "The hook was not tried on this Goal; `loopx-migrate status` does that."
+}
+
+// OfferHook asks whether to install the hook for a Goal that has just become shared, if there is a terminal. It
+// returns the hook's resulting state. The hook is installed only after a question or by the hook command,
+// never by another command's --yes.
+func (d *Dialog) OfferHook(ctx context.Context, goal goals.Choice, flow *cutover.Flow) (state, text string) {
+	if state, text = hookState(ctx, flow); d.prompt == nil || state == "" || state == plain.Installed {
+		return state, text
+	}
+	s := d.NewCommand(goal, nil).Derive(cmdline.New("hook"))
+	result := s.Run(ctx)
+	if result.CanExecute() {
+		d.printLine(strings.TrimSuffix(text, sharedgoal.HookRemedy))
+		d.printLine("")
+		d.printNewRows(result.Tables...)
+		if d.askForConfirmation(ctx, "Install the hook now?") != nil {
+			return state, text
+		}
+		result = s.ExecutePreview(ctx, result)
+	}
+	if result.Refusal != nil {
+		return state, view.Sentence(result.Refusal.Sentence) + " Run LoopX under `loopx-migrate exec`."
+	}
+	return hookState(ctx, flow)
+}
+
+// reportHookAfterMove adds the hook's state to the result of a move to PostgreSQL. The hook or its password may have
+// been installed since the result's health was examined.
+func reportHookAfterMove(ctx context.Context, flow *cutover.Flow, result *Outcome) {
+	state, text := hookState(ctx, flow)
+	if state == "" {
+		return
+	}
+	result.Fact("hook", state)
+	result.Show(screen.Pairs("", "Hook", text))
+	if s, _ := flow.Status(ctx); s.Health.Answer == "no" || result.Health.Answer == "no" {
+		result.Fact("health", s.Health)
+	}
+}
+
+// offerHookAfterCommand offers to install the hook and to store its password, after a move, adopt --to or the
+// hook command. It does not offer the hook a second time.
+func (d *Dialog) offerHookAfterCommand(ctx context.Context, s *Command, result *Outcome) {
+	name := d.Typed.Name()
+	hasMoved := result.Status == answer.Done && (wording.Moves(name) || name == "adopt" && d.Typed.Has("to"))
+	hasInstalled := name == "hook" && !d.Typed.Has("remove") && serversetup.IsHookInstalled(ctx, d.LoopX)
+	if !hasMoved && !hasInstalled {
+		return
+	}
+	flow, err := d.OpenFlow(s)
+	if err != nil {
+		return // the hook is also installed outside any project
+	}
+	url := serversetup.RecordedURL(flow)
+	if url != "" && (hasInstalled || !d.offeredHook && plain.FindReach(ctx, d.LoopX).State != "") { // LoopX is installed
+		ready, err := d.offerHookWithPassword(ctx, s, url)
+		if err != nil {
+			d.printLine("The password was not stored: " + hold.FirstLine(err))
+		}
+		if ready && hasInstalled {
+			result.Tables, result.Sentence = nil, "The hook is installed, and can connect."
+		}
+	}
+	if hasMoved {
+		reportHookAfterMove(ctx, flow, result)
+	}
+}
+
+// offerHookWithPassword offers, in one question, to install the hook and to add its password to ~/.pgpass, as
+// far as they are missing. It reports whether LoopX can then connect, without exec, to the server that a Goal
+// records as url.
+func (d *Dialog) offerHookWithPassword(ctx context.Context, s *Command, url string) (ready bool, err error) {
+	hook := s.Derive(cmdline.New("hook"))
+	hook.Line = hook.Line.Without("postgres") // the hook would use it for every Goal
+	files := hook.Run(ctx)
+	if files.Refusal != nil {
+		d.printLine("The hook cannot be installed: " + files.Refusal.Sentence + ".")
+		return false, nil
+	}
+	d.offeredHook = true
+	login := d.Servers.TryHookLogin(ctx, url)
+	prefix, secret := pgurl.PasswordLine(login.URL)
+	store := login.PasswordRefused && secret != "" && canLogIn(ctx, login.URL)
+	if !files.CanExecute() && !store {
+		return login.Succeeded(), nil
+	}
+	table, question := screen.Pairs("Let the hook connect"), "Store the password now?"
+	if files.CanExecute() {
+		table, question = files.Tables[0], "Install the hook now?"
+	}
+	if store {
+		table.Add("Password", "is added to ~/.pgpass, where your agents can read it, as "+prefix+"PASSWORD")
+	}
+	d.printNewRows(table)
+	defer d.printLine("")
+	if yes, err := d.prompt.confirm(ctx, question); !yes {
+		return false, err
+	}
+	if store {
+		home, _ := os.UserHomeDir() // cannot fail: TryHookLogin has used it
+		if err := (plain.User{Home: home}).StorePassword(prefix, secret); err != nil {
+			return false, err
+		}
+		d.recordChangeMade("The password was added to ~/.pgpass.")
+		d.Servers.Forget()
+		login = d.Servers.TryHookLogin(ctx, url)
+	}
+	if files.CanExecute() {
+		if done := hook.ExecutePreview(ctx, files); done.Refusal != nil {
+			d.printLine(view.Sentence(done.Refusal.Sentence) + " " + done.Effect)
+			return false, nil
+		}
+		d.recordChangeMade("The hook was installed.")
+	}
+	for _, note := range login.Notes() {
+		d.printLine(note.Label + ": " + note.Text)
+	}
+	return login.Succeeded(), nil
+}
+
+// canLogIn reports whether this process's password is valid for the URL's role. PGPASSWORD may belong to
+// another role, and agents must not get that password.
+func canLogIn(ctx context.Context, url string) bool {
+	_, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url})
+	return err == nil
+}

@@ -1,0 +1,63 @@
+package dialog
+
+import (
+	"bytes"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
+)
+
+// printNewRows prints tables without the rows that an earlier preview has shown, or that the result will repeat.
+func (d *Dialog) printNewRows(tables ...screen.Table) {
+	d.warnings = screen.AppendWarnings(d.warnings, tables...)
+	earlier := maps.Clone(d.shownRows)
+	var fresh []screen.Table
+	for _, t := range tables {
+		t.Rows = slices.DeleteFunc(slices.Clone(t.Rows), func(row screen.Row) bool {
+			key := t.Title + "\n" + strings.Join(row.Cells, "\n")
+			d.shownRows[key] = true
+			return earlier[key]
+		})
+		if d.prompt == nil && wording.Moves(d.Typed.Name()) { // the result follows on the same screen
+			t.Rows = withoutMissingLoopX(t.Rows)
+		}
+		if len(t.Rows) > 0 {
+			fresh = append(fresh, t)
+		}
+	}
+	var text bytes.Buffer
+	terminal := screen.Terminal(d.Out)
+	if err := screen.Tables(&text, fresh, d.Out, screen.WantColor(d.Color, terminal)); err != nil {
+		d.printLine(err.Error())
+	} else if text.Len() > 0 {
+		d.write(text.String() + "\n")
+	}
+}
+
+// withoutMissingLoopX removes from a preview's rows that no LoopX was found. It keeps what else that row says, such as
+// the release that the Goal will need.
+func withoutMissingLoopX(rows []screen.Row) (kept []screen.Row) {
+	for _, row := range rows {
+		if len(row.Cells) != 2 {
+			kept = append(kept, row)
+			continue
+		}
+		if rest, isMissing := notchecked.CutCause(row.Cells[1], loopx.NotOnPath); !isMissing {
+			kept = append(kept, row)
+		} else if rest != "" {
+			kept = append(kept, screen.Row{Cells: []string{row.Cells[0], rest}})
+		}
+	}
+	return kept
+}
+
+func (d *Dialog) printLine(text string) { d.write(screen.Wrap(text, screen.Width) + "\n") }
+
+// write ignores errors: a closed terminal fails the next question, and a closed pipe must not stop a move.
+func (d *Dialog) write(text string) { _, _ = io.WriteString(d.Out, text) }

@@ -1,0 +1,87 @@
+package dialog
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
+	"github.com/loopx-project/loopx-migrate/view"
+)
+
+// offerRehearsal offers the rehearsal that a plan lacks, and adds its result to the command.
+// It returns nil if none was run.
+func (d *Dialog) offerRehearsal(ctx context.Context, s *Command, plan cutover.Plan) (*Outcome, error) {
+	if plan.Command != cutover.CommandCutover {
+		d.printLine("A frozen Goal cannot be rehearsed. If you rehearsed before the freeze, answer no and add --rehearsal FILE.")
+		return nil, nil
+	}
+	if yes, err := d.prompt.confirm(ctx, "Rehearse the move on a disposable copy first?"); !yes {
+		return nil, err
+	}
+	result := filepath.Join(os.TempDir(), "loopx-rehearsal-"+plan.OperationID+".json")
+	a := s.Derive(cmdline.New("rehearse", cmdline.Attached("arms", string(plan.Target.Kind)), cmdline.Attached("out", result))).Run(ctx)
+	switch {
+	case a.Refusal == nil:
+		d.write("The rehearsal passed. Its result is in " + screen.Clean(result) + "\n")
+		s.addFlags(cmdline.Attached("rehearsal", result))
+		if !s.Line.Has("max-stall") {
+			s.addFlags(RehearsedStallFlags(a.Rehearsal, plan.Target.Kind)...)
+		}
+	case a.Refusal.Reason == "server_programs_missing", a.Refusal.Reason == "private_server_failed":
+		d.printLine(view.Sentence(a.Refusal.Sentence))
+		a = nil
+	}
+	d.printLine("")
+	return a, nil
+}
+
+// RehearseCommand returns the command that rehearses a move to target, and saves the result.
+func RehearseCommand(target authority.Kind, file string) cmdline.Line {
+	line := cmdline.New("rehearse", cmdline.Separate("arms", string(target)), cmdline.Separate("out", file))
+	if target == authority.KindPostgreSQL && pgserver.Programs() == "" {
+		return line.With(cmdline.Separate("server", "DISPOSABLE_DATABASE_URL"))
+	}
+	return line
+}
+
+// rehearsalCommandsTable has the commands that rehearse and migrate each Goal that lacks a rehearsal. --all takes no
+// --rehearsal, because a rehearsal is of one Goal.
+func (b *batch) rehearsalCommandsTable() screen.Table {
+	t := screen.Table{Title: "To rehearse and migrate one Goal at a time", Commands: true}
+	for _, row := range b.rowsWithStatus(goalBlocked) {
+		if len(row.holdsWithCode(hold.RehearsalMissing).Holds) == 0 {
+			continue
+		}
+		file := "rehearsal-" + row.Goal + ".json"
+		move := row.command.step().With(cmdline.Separate("rehearsal", file))
+		if b.prompt != nil { // the dialog may only have assumed these answers
+			move = move.Without("writers-stopped", "handoff-mode", "accept", "owner", "reason").With(cmdline.On("confirm"))
+		}
+		for _, line := range []cmdline.Line{RehearseCommand(b.request.To.Kind, file), move} {
+			t.Add(screen.Shell(slices.Concat(b.Program, cmdline.Spell(row.command.Line.Globals), row.commandForGoal(line))))
+		}
+	}
+	return t
+}
+
+// RehearsedStallFlags returns a --max-stall with room for the downtime that was measured or predicted on the copy,
+// unless the smallest default limit has that room.
+func RehearsedStallFlags(report *evidence.Rehearsal, target authority.Kind) []cmdline.Option {
+	const margin = 3
+	for _, s := range report.Stalls {
+		needed := margin * time.Duration(max(s.DurationMillis, s.PredictedMillis)) * time.Millisecond
+		if s.Arm == string(target) && s.Phase == cutover.CommandCutover && needed > time.Second {
+			return []cmdline.Option{cmdline.Attached("max-stall", (needed + time.Second).Truncate(time.Second).String())}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,138 @@
+package dialog
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/goallist"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/strict"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/view"
+)
+
+// ExamineAll runs status or inspect for each Goal. If any fail, it returns the highest exit status.
+func (e *Env) ExamineAll(ctx context.Context, found []discovery.Found) (*answer.Answer, error) {
+	rows := e.newGoalRows(found)
+	var failing, stopped []*goalRow
+	for _, row := range rows {
+		a := row.outcome
+		if row.command != nil {
+			a = row.command.Run(ctx)
+		}
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		row.recordResult(a.Status, a)
+		row.store = a.Store
+		if a.Refusal != nil {
+			failing = append(failing, row)
+		}
+		if a.Health.Answer == "no" {
+			stopped = append(stopped, row)
+		}
+	}
+	a := &answer.Answer{Status: answer.Done, Sentence: screen.Count(len(rows), "Goal") + "."}
+	a.Fact("goals", rows)
+	if e.Typed.Name() == "inspect" {
+		showInspections(a, rows)
+	} else {
+		showStatuses(a, rows)
+	}
+	byExit := func(a, b *goalRow) int { return b.outcome.Exit() - a.outcome.Exit() }
+	slices.SortStableFunc(failing, byExit)
+	slices.SortStableFunc(stopped, byExit)
+	switch {
+	case len(stopped) > 0 && !stopped[0].failsPlainStatus():
+		a.Sentence += " " + view.Sentence(stopped[0].outcome.Health.Summary)
+		a.Next = e.commandForBlockedGoals(stopped, rows)
+	case len(failing) > 0 && slices.Concat(stopped, failing)[0].command != nil:
+		first := slices.Concat(stopped, failing)[0]
+		a.Next = first.commandForGoal(first.command.step())
+		if migrating := slices.DeleteFunc(slices.Clone(stopped), func(r *goalRow) bool { return !r.needsCutover() }); len(migrating) > 0 {
+			a.Follow(answer.Way{Argv: a.Next}, answer.Way{Argv: e.commandForBlockedGoals(migrating, rows)})
+		}
+	}
+	if len(failing) == 0 {
+		return a, nil
+	}
+	worst := failing[0]
+	return a, hold.Refuse(worst.outcome.Refusal.Kind, worst.Reason, "there is a problem with %d of %s, such as %s", len(failing), screen.Count(len(rows), "Goal"), worst.Goal)
+}
+
+func showStatuses(a *answer.Answer, rows []*goalRow) {
+	found := make([]goals.State, len(rows))
+	for i, row := range rows {
+		health := row.outcome.Health
+		if health.Answer == "" {
+			health = cutover.Unexamined(row.Goal, row.outcome.Refusal)
+		}
+		if row.Reason == strict.Code && health.Answer == "yes" && !strict.HasFailingWarning(health) {
+			health.Warnings = append(health.Warnings, cutover.Warning{Summary: row.Sentence}) // no other row would say why
+		}
+		found[i] = goals.State{Goal: row.Goal, Authority: string(row.store), State: row.Status, Health: &health}
+	}
+	a.Headline = goallist.Summarize(found)
+	goallist.Show(a, found)
+}
+
+func showInspections(a *answer.Answer, rows []*goalRow) {
+	table := screen.Table{Head: []string{"goal", "store", "state"}}
+	var problems goallist.Findings
+	for _, row := range rows {
+		state, groups := "no holds", hold.ByKind(row.outcome.holds())
+		for _, group := range groups {
+			state = screen.Count(len(groups), "hold")
+			problems.Add(row.Goal, group.Code, group.Means())
+		}
+		if row.outcome.Refusal != nil && len(groups) == 0 {
+			state = "cannot move"
+			problems.Add(row.Goal, row.Reason, row.Sentence)
+		}
+		table.Mark(row.outcome.Refusal != nil, row.Goal, wording.Store(row.store), state)
+	}
+	a.Show(table, problems.Table("Needs attention"))
+}
+
+// failsPlainStatus reports whether the Goal's status would fail even without --strict.
+func (r *goalRow) failsPlainStatus() bool {
+	return r.outcome.Refusal != nil && r.Reason != strict.Code
+}
+
+// needsCutover reports whether agents cannot work on the Goal only because it has not been migrated.
+func (r *goalRow) needsCutover() bool {
+	return r.outcome.Health.Answer == "no" && !r.failsPlainStatus() && r.outcome.NextLine.Name() == cutover.CommandCutover
+}
+
+// commandForBlockedGoals returns the next command for the first Goal on which agents cannot work. If several
+// Goals need a cutover, and cutover --all would move no Goal that was put where it is on purpose, it returns that command instead.
+func (e *Env) commandForBlockedGoals(stopped, all []*goalRow) []string {
+	first := stopped[0]
+	shouldStay := func(r *goalRow) bool {
+		isBlocked := r.store == "" || r.store == authority.KindLegacy && r.failsPlainStatus()
+		isUnmigrated := r.outcome.NextLine.Name() == cutover.CommandCutover && r.store != authority.KindPostgreSQL
+		return !isUnmigrated && r.store != authority.KindSQLite && !isBlocked
+	}
+	if len(stopped) == 1 || !first.needsCutover() || slices.ContainsFunc(all, shouldStay) {
+		if e.IsDefaultGoal(first.command.Choice) {
+			return first.outcome.Next // the command selects that Goal without further flags
+		}
+		return first.commandForGoal(first.outcome.NextLine)
+	}
+	next := cmdline.New(cutover.CommandCutover, cmdline.On("all"), cmdline.Separate("to", "sqlite"))
+	selected, _, err := e.SelectGoals()
+	isListed := func(found discovery.Found, r *goalRow) bool {
+		return r.command != nil && found.Set.Choice.Registry == r.command.Choice.Registry
+	}
+	if err != nil || !slices.EqualFunc(selected, all, isListed) {
+		next = next.WithGlobal("registry", first.command.Choice.Registry)
+	}
+	return next.Argv()
+}
