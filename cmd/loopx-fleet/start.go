@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/wave"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
@@ -207,7 +208,8 @@ func (e *env) skip(ctx context.Context, c *cli.Context, l *ledger.Ledger) error 
 	err = control.Skip(ctx, l, name, goal, reason)
 	if err != nil && slices.Contains([]string{"goal_moved", "agent_silent"}, hold.AsRefusal(err).Reason) {
 		e.answer.next = nil
-		e.answer.addNextCommand("skip", name, what, "--reason", reason, "--execute")
+		skip := cmdline.New("skip", cmdline.Separate("reason", reason), cmdline.On("execute"))
+		e.answer.addNextCommand(skip.WithArgument(name).WithArgument(what).Argv()...)
 	}
 	return err
 }

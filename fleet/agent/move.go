@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/child"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -142,7 +143,9 @@ func acceptFlags(accepted []fleet.Finding) (words []string) {
 		}
 	}
 	if len(words) > 0 {
-		words = append(words, "--owner", strings.Join(owners, ", "), "--reason", strings.Join(reasons, "; "))
+		owner := cmdline.Separate("owner", strings.Join(owners, ", "))
+		reason := cmdline.Separate("reason", strings.Join(reasons, "; "))
+		words = append(words, cmdline.Spell([]cmdline.Option{owner, reason})...)
 	}
 	return words
 }

@@ -156,7 +156,9 @@ func parseFlags(words []string) (all []flag, ok bool) {
 		if !strings.HasPrefix(f.name, "--") {
 			return nil, false
 		}
-		if !slices.Contains(booleanFlags, f.name) {
+		if name, value, _ := strings.Cut(f.name, "="); strings.HasPrefix(value, "--") { // no other value is attached
+			f = flag{name, value}
+		} else if !slices.Contains(booleanFlags, f.name) {
 			if len(words) == 0 {
 				return nil, false
 			}

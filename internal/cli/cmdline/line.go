@@ -36,7 +36,7 @@ func On(name string) Option { return Option{name, "", nameOnly} }
 // Attached returns --name=value.
 func Attached(name, value string) Option { return Option{name, value, oneWord} }
 
-// Separate returns --name value. A value that looks like a flag is attached all the same.
+// Separate returns --name value. A value that begins with "--" is attached, as the parser demands.
 func Separate(name, value string) Option { return Option{name, value, twoWords} }
 
 // Each returns --name value for each value that is not empty.
@@ -105,7 +105,7 @@ func Spell(options []Option) (argv []string) {
 			argv = append(argv, o.Value)
 		case o.spelling == nameOnly:
 			argv = append(argv, "--"+o.Name)
-		case o.spelling == oneWord, looksLikeFlag(o.Value):
+		case o.spelling == oneWord, strings.HasPrefix(o.Value, "--"):
 			argv = append(argv, Flagged(o.Name, o.Value))
 		default:
 			argv = append(argv, "--"+o.Name, o.Value)

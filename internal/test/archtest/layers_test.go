@@ -92,7 +92,7 @@ var layers = []layer{
 	// The fleet.
 	{"fleet fleet/wave", "fleet", "waves are decided from facts alone"},
 	{"fleet/ledger/ledgertest", "fleet/... hold internal/pgtest", "it gives tests a fleet"},
-	{"fleet/agent", base + "fleet/... hold manifest fence goals internal/cli/coprocess",
+	{"fleet/agent", base + "fleet/... hold manifest fence goals internal/cli/cmdline internal/cli/coprocess",
 		"it finds a host's Goals, and changes them only by running loopx-migrate"},
 	{"fleet/demo", base + pgserver + "fleet/... hold demo", "its Goals are disposable"},
 	{"fleet/... cmd/loopx-fleet", base + `fleet/... hold manifest evidence/... cmd/internal/... internal/build
