@@ -1,3 +1,5 @@
+//go:build unix
+
 package main
 
 import (
@@ -20,5 +22,14 @@ func TestExportOfAPostgreSQLGoalWithoutFrom_Slow(t *testing.T) {
 	previewAndExecute(t, 0, withArgs(g, "export", "--to", "archive:"+archive)...)
 	if seal, err := export.ProveArchive(t.Context(), archive); err != nil || seal.Lineage.End.Cursor != 3 {
 		t.Errorf("the archive ends at cursor %s, want 3; %v", seal.Lineage.End.Cursor, err)
+	}
+}
+
+func TestExportFindsTheTenantOfAPostgreSQLGoal(t *testing.T) {
+	t.Parallel()
+	m := newServerUserInPostgreSQL(t)
+	for _, target := range []string{"sqlite:copy.db", "file:copy.json", "sqlite:other.db --tenant other"} {
+		copied := m.ask("export --yes --to "+target).Want(t, 0, "The copy is done")
+		m.Run(copied.Next(t)...).OK(t)
 	}
 }

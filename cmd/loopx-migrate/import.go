@@ -75,10 +75,16 @@ func (e *env) copyWithoutMigration(ctx context.Context, g globals, r cutover.Req
 	flow := e.flowWithoutMigration()
 	result, err := flow.CopyAlone(ctx, r, source, target)
 	a := e.resultAnswer(r, result)
-	if a.Status == answer.Preview && a.Next != nil { // repeat --from as typed, so that no resolved path is printed
-		a.Name(cmdline.Spell(cmdline.Each("from", from)))
+	if a.Status == answer.Preview && a.Next != nil {
+		// Without --from, the execution finds the authority again, with its tenant and login.
+		a.Name(cmdline.Spell(cmdline.Each("from", e.typed.Value("from"))))
 	} else if err == nil {
-		a.Next = cmdline.New(cutover.CommandCompare, cmdline.Separate("left", from), cmdline.Separate("right", to)).Argv()
+		compare := cmdline.New(cutover.CommandCompare, cmdline.Separate("left", from), cmdline.Separate("right", to))
+		if g.tenant != e.globals.tenant {
+			compare = compare.WithGlobalsOf(e.typed).WithGlobal("tenant", g.tenant)
+			a.Alone = true
+		}
+		a.Next = compare.Argv()
 	}
 	if a.Status == answer.Done {
 		a.Sentence = "The copy is done and verified: every row was read back and the logical digests are equal."
