@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 )
@@ -30,7 +31,11 @@ func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 	if c.IsSet("rehearsal") {
 		return e.adviseRehearsedGoal(c.String("rehearsal")), usageError("flags_exclude", "--rehearsal applies to one Goal: give --goal-id in place of --all")
 	}
-	for _, name := range []string{"goal-id", "state-file", "operation-id", "watch", "every", "details"} {
+	forOneGoal := []string{"goal-id", "state-file", "operation-id", "watch", "every"}
+	if !wording.Moves(c.Command.Name) && c.Command.Name != migrate.Restore { // those show each Goal's notes
+		forOneGoal = append(forOneGoal, "details")
+	}
+	for _, name := range forOneGoal {
 		if e.typed.Has(name) {
 			return nil, usageError("flags_exclude", "--%s applies to one Goal and cannot be combined with --all", name)
 		}

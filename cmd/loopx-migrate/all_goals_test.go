@@ -148,3 +148,16 @@ func TestEverySpellingOfAStoreIsTaken(t *testing.T) {
 		readable(t, program, "verify "+typed)
 	}
 }
+
+func TestAllShowsEachNoteWithDetails(t *testing.T) {
+	t.Parallel()
+	l := newManyGoals(t, 2)
+	l.write(0, "soft_claim", "Mix", "Bake")
+	writeFile(t, l.stateFile(0), bytes.ReplaceAll(contentOf(t, l.stateFile(0)), []byte("[ ]"), []byte("[x]")))
+
+	l.RunCLI(migrateAll).Want(t, 0, "--details shows each")
+	l.RunCLI(migrateAll+" --details --yes").Want(t, 0, "2 done").
+		WantMatch(t, `Box +todo_0+1 `, `Box +todo_0+2 `).WantAbsent(t, "--details shows each")
+	l.RunCLI(revertAll+" --details --yes").Want(t, 0, "2 done")
+	l.RunCLI("status --all --details").Want(t, 2, "flags_exclude")
+}
