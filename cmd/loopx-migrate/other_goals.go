@@ -38,7 +38,7 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 		return
 	}
 	line := e.typed.Without(omitted...).
-		Without("all", "since", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason", "execute", "plan-digest", "operation-id")
+		Without("all", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason", "execute", "plan-digest", "operation-id")
 	table, facts := screen.Table{Title: "Not included", Commands: true}, []otherGoal{}
 	for _, found := range others {
 		other := otherGoal{Sentence: found.Excluded}

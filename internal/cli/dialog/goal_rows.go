@@ -85,7 +85,7 @@ func (e *Env) newGoalRows(all []discovery.Found) []*goalRow {
 			rows[i].recordResult(goalBlocked, failedOutcome(found.Err))
 			continue
 		}
-		s := e.NewCommand(found.Set.Choice, found.Set, "all", "since", "confirm", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason")
+		s := e.NewCommand(found.Set.Choice, found.Set, "all", "confirm", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason")
 		s.Choice.GoalID = found.ID
 		rows[i].command = s
 	}

@@ -1,0 +1,36 @@
+package dialog
+
+import (
+	"context"
+	"io"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+)
+
+func TestEachGoalKeepsSinceIfItsDateCannotBeRead(t *testing.T) {
+	var ran [][]string
+	e := &Env{
+		Typed:    cmdline.Split([]string{"rollback", "--all", "--since=2h", "--yes"}),
+		OpenFlow: func(*Command) (*cutover.Flow, error) { return nil, io.ErrUnexpectedEOF },
+		Run: func(_ context.Context, s *Command) *Outcome {
+			ran = append(ran, s.Line.Argv())
+			return failedOutcome(hold.Refuse(hold.KindRefused, "wrong_phase", "it is before --since"))
+		},
+	}
+	d := New(e, Options{Out: io.Discard, Executes: true})
+	shop := []discovery.Found{{ID: "shop", Set: &goals.Set{}}}
+
+	a, err := d.MoveAll(t.Context(), cutover.Request{Command: "rollback"}, time.Now(), shop)
+
+	assert.ErrorContains(t, err, "before --since")
+	assert.Equal(t, [][]string{{"rollback", "--since=2h"}}, ran)
+	assert.Equal(t, []string{"--goal-id=shop", "rollback", "--since=2h"}, a.Next)
+}
