@@ -7,9 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/ending"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -35,6 +38,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 		checked = nil // a preview's report describes the planned store, not the current one
 	}
 	s, statusErr := f.buildStatus(statusCtx, checked)
+	f.applyDamageToHealth(statusCtx, r, &s, err)
 	h := s.Health
 	// LoopX was not asked about a turn, or did not tell.
 	if result.LoopX != nil && !result.LoopX.Turn.Given && h.Answer == yes {
@@ -74,6 +78,29 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 		}
 	}
 	return result, err
+}
+
+// applyDamageToHealth corrects the health after a command has met damage in the authority. The quick checks at the
+// end of a command read only the head.
+func (f *Flow) applyDamageToHealth(ctx context.Context, r Request, s *Status, failure error) {
+	h := &s.Health
+	damage, _ := errors.AsType[*authority.Error](failure)
+	if !diagnosis.IsDamaged(failure) || damage.Kind != s.Verdict.Kind || !h.Live || h.Answer == no {
+		return
+	}
+	live := Seen{Observation: s.Observation, Verdict: s.Observation.Authority()}.Authority()
+	var report writable.Report
+	if head, err := f.loadHead(ctx, side.Beside(f.Goal(), live)); err == nil {
+		report, _ = writable.Check(ctx, f.Goal(), live, head) // after an error, nothing more is known
+	}
+	_, isMove := migrationCommands()[r.Command]
+	switch {
+	case report.Obstacle != nil:
+		examination{Status: s, f: f}.markWritesBlocked(*report.Obstacle)
+	case isMove || r.Command == "export": // any other command may have read a second store of that kind
+		h.Answer = yes // so that this doubt replaces a lesser one
+		h.downgradeAnswer(unknown, writable.Damaged().Code, writable.Damaged().Cause)
+	}
 }
 
 // withStatusSteps gives a successful result the status's next steps if the Goal is otherwise idle and has a problem

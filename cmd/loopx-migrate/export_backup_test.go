@@ -131,3 +131,31 @@ func TestVerifyJudgesEachGoalOfABackup(t *testing.T) {
 }
 
 const validatedTodo = "todo_a441db717b2ac83a2d57b3e4"
+
+func TestCommandThatMeetsDamageDoesNotSayThatAgentsCanWork(t *testing.T) {
+	t.Parallel()
+	dir := fixture.ShortCopy(t, "goal-file-v1")
+	user := newEmptyHome(t).In(filepath.Join(dir, "project"))
+	user.RunCLI("cutover --to sqlite --yes").OK(t)
+	database := strings.TrimSpace(user.Sh("ls " + dir + "/runtime/authority/sqlite-v0/*.sqlite"))
+	healthy := contentOf(t, database)
+	const pageSize = 4096
+	for page := 1; page <= 9; page++ {
+		damaged := bytes.Clone(healthy)
+		clear(damaged[page*pageSize:][:pageSize])
+		writeFile(t, database, damaged)
+		want := "unknown" // the next write may not touch this page
+		if user.RunCLI("status").Exit != 0 {
+			want = "no"
+		}
+
+		failed := user.RunCLI("export --to backup:b.tar.gz --yes --output json").WantMatch(t, "damaged")
+
+		if got := failed.Str("facts", "health", "agents_can_work"); got != want {
+			t.Errorf("page %d: export says %q, want %q", page, got, want)
+		}
+		user.RunCLI("cutover --to file").WantAbsent(t, "Agents can work", "Agents can write")
+	}
+	writeFile(t, database, healthy)
+	user.RunCLI("export --to backup:b.tar.gz --yes").Want(t, 0, "Agents can work")
+}
