@@ -9,11 +9,14 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
 
 // Options are the flags and streams of a dialog.
@@ -37,6 +40,7 @@ type Dialog struct {
 	warnings    []string        // those among the rows, for JSON output
 	tenant      string          // the tenant that the operator entered
 	offeredHook bool
+	declined    hold.Group // the holds at whose question the dialog has ended
 }
 
 // New returns a dialog for the typed command.
@@ -67,6 +71,11 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 		ended := &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}
 		if canMoveInstead && hold.AsRefusal(err).Reason == "not_confirmed" {
 			ended.Follow(answer.Way{Argv: move.Argv(), Need: "decide whether the Goal should continue in SQLite"})
+		}
+		if s.Line.Name() == cutover.CommandPromote && hold.OfPromotion(d.declined.Code) { // it would only ask again
+			cure := cmdline.SplitOptions(reason.Of(d.declined.Code).Acceptance.CureFlags)
+			retry := d.Typed.WithoutGlobals().With(cure...)
+			ended.Follow(answer.Way{Argv: retry.Argv(), Need: advice.ForHold(d.declined.Holds[0])})
 		}
 		return ended, s.Choice, err
 	}
@@ -182,6 +191,7 @@ func (d *Dialog) resolveHoldGroup(ctx context.Context, s *Command, preview *Outc
 		}
 	}
 	if yes, err := d.askToAcceptHolds(ctx, s, group); !yes {
+		d.declined = group
 		return nil, cmp.Or(err, notConfirmedError())
 	}
 	s.addFlags(d.acceptanceFlags(group)...)
