@@ -69,6 +69,7 @@ type Way struct {
 	hidden     bool // an optional step that only JSON output lists
 	isVerbatim bool // the screen shows Argv as it is
 	isCure     bool // the step removes or prepares a hold that the first step accepts
+	isRequired bool // the step is a cure without which the first one cannot succeed
 }
 
 func (w Way) line() cmdline.Line { return cmdline.Split(w.Argv) }

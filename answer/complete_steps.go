@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
@@ -30,7 +31,18 @@ func (l Lines) completeSteps(a *Answer) []Way {
 		}
 		steps[i].Argv = retry.Argv()
 	}
-	return append(steps, l.listCures(a, steps[0])...)
+	return slices.Concat(steps, listRequiredCures(a, steps[0]), l.listCures(a, steps[0]))
+}
+
+// listRequiredCures returns the rehearsal, if only the lack of a valid one blocks a cutover.
+func listRequiredCures(a *Answer, first Way) []Way {
+	obstacle, _ := advice.OnlyObstacle(a.Refusal.Holds)
+	needsRehearsal := obstacle.Code == hold.RehearsalOutdated || obstacle.Code == hold.RehearsalMissing
+	if !needsRehearsal || first.line().Name() != cutover.CommandCutover || first.Ends == "" {
+		return nil
+	}
+	rehearse := cmdline.New("rehearse", cmdline.Separate("arms", first.Ends), cmdline.Separate("out", "FILE"))
+	return []Way{{Argv: rehearse.Argv(), isVerbatim: true, isCure: true, isRequired: true}}
 }
 
 // listCures returns the steps that spare the operator the risk which the first step accepts.

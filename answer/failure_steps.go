@@ -65,7 +65,11 @@ func (l Lines) listStepsForPeople(a *Answer) []Way {
 		}
 	}
 	if len(others) == 0 || len(l.listAcceptedHolds(a, others[0])) == 0 { // --confirm asks about each hold instead
-		return others
+		cures = slices.DeleteFunc(cures, func(cure Way) bool { return !cure.isRequired })
+	}
+	if len(cures) > 0 && cures[0].isRequired && others[0].Need == advice.ForHolds(a.Refusal.Holds) {
+		others[0].Need = ""
+		others[0].AfterPrevious = true
 	}
 	return append(cures, others...)
 }
@@ -85,6 +89,10 @@ func (l Lines) findRemedy(a *Answer) string {
 
 // remedyBesideSteps returns the failure's remedy, unless the first step has it as its prerequisite or is itself the remedy.
 func (l Lines) remedyBesideSteps(a *Answer, steps []Way) string {
+	if len(steps) > 0 && steps[0].isRequired {
+		obstacle, _ := advice.OnlyObstacle(a.Refusal.Holds)
+		return advice.ForHold(obstacle)
+	}
 	if len(steps) > 0 && steps[0].Need != "" {
 		// The prerequisite may come from the Goal's state, and say nothing about this cause.
 		if slices.ContainsFunc(steps, func(w Way) bool { return strings.Contains(w.Need, a.Refusal.Remedy) }) {

@@ -114,8 +114,10 @@ func Held(p Plan) error {
 	}
 	groups := hold.ByKind(left)
 	sentence := groups[0].Means()
-	if len(groups) > 1 && len(blocking) > 0 {
-		sentence = "the plan is blocked by " + screen.Count(len(hold.ByKind(blocking)), "hold")
+	if n := len(hold.ByKind(blocking)); n > 0 && n < len(groups) {
+		sentence = fmt.Sprintf("the plan has %d holds, of which %d must be resolved", len(groups), n)
+	} else if n > 1 {
+		sentence = "the plan is blocked by " + screen.Count(n, "hold")
 	} else if len(groups) > 1 {
 		sentence = "the plan needs an answer to " + screen.Count(len(groups), "hold")
 	}

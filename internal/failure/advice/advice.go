@@ -81,16 +81,21 @@ func ForHolds(holds []hold.Hold) string {
 	if len(groups) == 1 {
 		return cmp.Or(ForHold(groups[0].Holds[0]), "resolve the hold "+groups[0].Code)
 	}
-	var codes []string
-	for _, group := range groups {
-		if !group.Holds[0].Acceptable && !reason.Of(group.Code).Question {
-			codes = append(codes, group.Code)
-		}
-	}
-	if len(codes) == 1 {
-		return "resolve the hold " + codes[0]
+	if only, is := OnlyObstacle(holds); is {
+		return "resolve the hold " + only.Code
 	}
 	return "resolve the holds that are listed"
+}
+
+// OnlyObstacle returns a hold that can be neither accepted nor answered, if all such holds are of one kind.
+func OnlyObstacle(holds []hold.Hold) (hold.Hold, bool) {
+	groups := slices.DeleteFunc(hold.ByKind(hold.Standing(holds)), func(group hold.Group) bool {
+		return group.Holds[0].Acceptable || reason.Of(group.Code).Question
+	})
+	if len(groups) != 1 {
+		return hold.Hold{}, false
+	}
+	return groups[0].Holds[0], true
 }
 
 // toClause removes a sentence's full stop and its capital letter, unless it begins with a name such as LoopX.

@@ -101,7 +101,7 @@ func TestABlockingHoldLeadsAndNamesItsFile(t *testing.T) {
 		c.cause(b)
 		refusal := b.refuses(migrate.Request{Command: migrate.Cutover, To: leaveFiles.To}, code) // two questions are open as well
 		i := slices.IndexFunc(refusal.Holds, func(h hold.Hold) bool { return h.Code == code })
-		if h := refusal.Holds[i]; h.Acceptable || !strings.HasSuffix(h.Local, c.place) || refusal.Sentence != "the plan is blocked by 1 hold" {
+		if h := refusal.Holds[i]; h.Acceptable || !strings.HasSuffix(h.Local, c.place) || !strings.HasSuffix(refusal.Sentence, "of which 1 must be resolved") {
 			t.Errorf("want one blocking hold at %s; got %q with %+v", c.place, refusal.Sentence, h)
 		}
 	}

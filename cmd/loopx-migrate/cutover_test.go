@@ -1,0 +1,25 @@
+//go:build unix
+
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestRehearsalOfTheWrongArmLeadsToTheRightOne_Slow(t *testing.T) {
+	t.Parallel()
+	m := newServerUser(t)
+	m.Sh("loopx-migrate pg install --yes && loopx-migrate rehearse --arms sqlite --operations 3 --out r.json")
+	const move = "cutover --to postgres --tenant acme --rehearsal r.json --yes"
+
+	withoutHook := m.RunCLI(move).Want(t, 3, "2 holds, of which 1 must be resolved")
+	assert.Contains(t, nextCommands(withoutHook.Stderr)[0], "rehearse --arms postgresql")
+
+	steps := nextCommands(m.RunCLI(move+" --accept needs_service_runtime --reason exec").Want(t, 3).Stderr)
+	require.Len(t, steps, 2)
+	m.Expect(strings.Join(steps, " && "), 0, "The rehearsal passed", "Migrated harbour-crane to PostgreSQL")
+}
