@@ -78,6 +78,9 @@ func (x examination) applyLoopXReport(report *loopx.Report) {
 	default:
 		if h.downgradeAnswer(no, report.Reason, report.Summary) {
 			x.suggestLoopXFix(report, recheck)
+			if loopx.BlamesNode(report) {
+				h.Summary = "agents cannot work on " + h.goal + " with this command's Node.js: " + h.Cause
+			}
 		}
 		if h.Agents == position.AgentsWork {
 			h.Agents = position.AgentsUnknown // agents may use another installation

@@ -65,7 +65,7 @@ func TestInteropManualsCronRecipe(t *testing.T) {
 	job := installRecipe(t, owner.Home, installed.loopx)
 	cron := cronHost(t, owner.Home)
 
-	cron.Expect(job, 1, "only reads a Goal in the Markdown files", "The strict check has failed")
+	cron.Expect(job, 1, "only reads a Goal in the Markdown files", "Agents are stopped", "The strict check has failed")
 
 	project.Sh(migrates)
 	assert.Empty(t, cron.Sh(job), "cron would mail this")
@@ -84,6 +84,11 @@ func TestInteropManualsCronRecipe(t *testing.T) {
 	assert.Empty(t, cron.Sh(job), "cron would mail this")
 	assert.NoFileExists(t, backups[0])
 	assert.FileExists(t, ofRetiredGoal)
+
+	owner.Sh("mv .local/bin/node node && ln -s /bin/false .local/bin/node")
+	cron.Shell(job).Want(t, 1, "0 of 1 Goal with this command's Node.js", "cron has a PATH").WantAbsent(t, "Agents are stopped")
+	project.Sh(installed.loopx + " " + addsTodo + "'Clean the mixer'")
+	owner.Sh("mv node .local/bin/node")
 
 	project.Sh("mv ~/drive ~/unmounted")
 	assert.NotContains(t, cron.Expect(job, 1, "folder_missing"), "strict check")

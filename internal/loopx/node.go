@@ -37,9 +37,20 @@ func nodeFromQueryError(ctx context.Context, err error) Node {
 
 func (n Node) describeFailure() (cause, remedy string) {
 	if n.badOptions {
-		return "the node on PATH does not start with this NODE_OPTIONS", "correct or unset NODE_OPTIONS"
+		return "the node on PATH does not start with this NODE_OPTIONS", nodeOptionsRemedy
 	}
-	return "there is no working node on PATH", "put a current Node.js 24 first on PATH"
+	return "there is no working node on PATH", nodeRemedy
+}
+
+const (
+	nodeRemedy        = "put a current Node.js 24 first on PATH"
+	nodeOptionsRemedy = "correct or unset NODE_OPTIONS"
+)
+
+// BlamesNode reports whether LoopX is unusable with the Node.js of this process's environment. Agents may have
+// another one, as they often do if this process was started by cron.
+func BlamesNode(r *Report) bool {
+	return r.Unusable() && (r.Reason == NodeTooOld || r.Remedy == nodeRemedy || r.Remedy == nodeOptionsRemedy)
 }
 
 // Node is the Node.js that LoopX starts in the project: the first on the PATH of its process.
@@ -140,7 +151,7 @@ func (i *Installation) NodeProblem(ctx context.Context) *Problem {
 	if i.AdmitsSQLite == nil {
 		return nil
 	}
-	const remedy = "; put a current Node.js 24 first on PATH"
+	const remedy = "; " + nodeRemedy
 	switch node := i.Node(ctx); {
 	case node.timedOut: // a timeout is no evidence of a problem
 	case node.Version == "":

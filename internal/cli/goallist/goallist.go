@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/strict"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -17,10 +18,12 @@ import (
 
 // Show lists Goals, followed by their problems. Problems that stop agents come first.
 func Show(a *answer.Answer, found []goals.State) {
-	var stopping, other, tolerated Findings
+	var stopping, ofNode, other, tolerated Findings
 	for _, one := range found {
 		h := one.Health
-		if h.Answer == "no" {
+		if dependsOnNode(one) {
+			ofNode.Add(one.Goal, h.Reason, h.Cause)
+		} else if h.Answer == "no" {
 			stopping.Add(one.Goal, h.Reason, h.Cause)
 		} else if h.Answer != "yes" {
 			other.Add(one.Goal, h.Reason, h.Cause)
@@ -35,10 +38,19 @@ func Show(a *answer.Answer, found []goals.State) {
 			}
 		}
 	}
-	a.Show(view.Goals(found), stopping.Table("Agents are stopped"), other.Table("Needs attention"), tolerated.Table("Notes"))
+	node := ofNode.Table("Agents cannot work with this command's Node.js")
+	if len(ofNode) > 0 {
+		node.Add("If they use another one, run this command with their PATH. cron has a PATH of its own.")
+	}
+	a.Show(view.Goals(found), stopping.Table("Agents are stopped"), node, other.Table("Needs attention"), tolerated.Table("Notes"))
 	if slices.ContainsFunc(found, func(one goals.State) bool { return one.Health.Shared.Reach.State == plain.Absent }) {
 		a.Show(screen.Pairs("", "No hook", sharedgoal.WithoutHook+sharedgoal.HookRemedy))
 	}
+}
+
+func dependsOnNode(one goals.State) bool {
+	h := one.Health
+	return h.Answer == "no" && loopx.BlamesNode(h.LoopX) && h.Cause == h.LoopX.Summary
 }
 
 // Summarize says on how many of the Goals agents can work.
@@ -52,6 +64,9 @@ func Summarize(found []goals.State) string {
 		}
 	}
 	verdict := fmt.Sprintf("Agents can work on %d of %s", count["yes"], screen.Count(len(found), "Goal"))
+	if slices.ContainsFunc(found, dependsOnNode) {
+		verdict += " with this command's Node.js"
+	}
 	if withoutHook > 0 {
 		verdict += fmt.Sprintf(", but on %d only through loopx-migrate exec", withoutHook)
 	}
