@@ -21,6 +21,8 @@ func TestExecutes(t *testing.T) {
 	}{
 		{"", "", true},
 		{" --through 231", "", true},
+		{"--reason --execute", "--reason=--execute", true},
+		{"--reason --execute", "--reason=--other", false},
 		{"/bin/loopx-migrate", "/tmp/other", false},
 		{"--goal-id=crane", "--goal-id=quay", false},
 		{"cutover", "rollback", false},
