@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/validation"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
@@ -119,7 +120,7 @@ func (f *Flow) planInstallValidationCommands(
 		todos := strings.Join(offer.Todos, ", ")
 		if len(plan.Accepted) > 0 && !plan.Holds[i].Accepted {
 			text := "the command of " + todos + ", without which the state file is not updated"
-			plan.Notes = append(plan.Notes, Note{"Left out", text})
+			plan.Notes = append(plan.Notes, Note{screen.LeftOutLabel, text})
 			continue
 		}
 		chosen = append(chosen, offer)

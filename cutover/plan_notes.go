@@ -30,7 +30,7 @@ var clonesNote = Note{"git", "if other clones use this Goal, migrate only this o
 func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 	for _, f := range goal.Findings {
 		if f.Code == legacy.CodeRowsUnlisted {
-			notes = append(notes, Note{"Not migrated", f.Detail})
+			notes = append(notes, Note{screen.NotMigratedLabel, f.Detail})
 		}
 		if f.Code == "box_contradicts_status" {
 			text := f.TodoID + " in line " + strconv.Itoa(f.Line) + ": " + f.Detail

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -22,4 +23,17 @@ func TestRehearsalOfTheWrongArmLeadsToTheRightOne_Slow(t *testing.T) {
 	steps := nextCommands(m.RunCLI(move+" --accept needs_service_runtime --reason exec").Want(t, 3).Stderr)
 	require.Len(t, steps, 2)
 	m.Expect(strings.Join(steps, " && "), 0, "The rehearsal passed", "Migrated harbour-crane to PostgreSQL")
+}
+
+func TestJSONWarnsOfRowsThatAreNotMigrated(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{moveToSQLite, migrateAll + " --yes"} {
+		assert.Nil(t, newManyGoals(t, 1).RunCLI(command+" --output json").OK(t).At("warnings"))
+
+		l := newManyGoals(t, 1)
+		pasted := strings.Replace(string(contentOf(t, l.stateFile(0))), "Agent Todo", "Agent\u00a0Todo", 1)
+		writeFile(t, l.stateFile(0), []byte(pasted))
+		moved := l.RunCLI(command + " --output json").OK(t)
+		assert.Contains(t, fmt.Sprint(moved.At("warnings")), "Not migrated: ", command)
+	}
 }

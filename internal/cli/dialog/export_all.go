@@ -18,11 +18,11 @@ import (
 // ExportAll writes one backup for each Goal into a folder. A Goal that fails does not stop the others.
 func (d *Dialog) ExportAll(ctx context.Context, folder string, found []discovery.Found) (*answer.Answer, error) {
 	rows := d.newGoalRows(found)
-	omitted, err := previewBackups(ctx, rows)
+	omitted, err := d.previewBackups(ctx, rows)
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
+	a := &answer.Answer{Status: answer.Preview, Sentence: "This was a preview. Nothing was changed.", Warnings: d.warnings}
 	a.Fact("goals", rows)
 	ready := slices.DeleteFunc(slices.Clone(rows), func(row *goalRow) bool { return row.Status != goalReady })
 	if len(ready) == 0 || !d.Executes {
@@ -59,7 +59,7 @@ func (d *Dialog) ExportAll(ctx context.Context, folder string, found []discovery
 
 // previewBackups previews the backup of each Goal. If the backups omit anything, it returns a table of the
 // omissions.
-func previewBackups(ctx context.Context, rows []*goalRow) ([]screen.Table, error) {
+func (d *Dialog) previewBackups(ctx context.Context, rows []*goalRow) ([]screen.Table, error) {
 	omitted := screen.Table{Title: "LEFT OUT"}
 	for _, row := range rows {
 		if row.command == nil {
@@ -82,6 +82,7 @@ func previewBackups(ctx context.Context, rows []*goalRow) ([]screen.Table, error
 		for _, note := range a.Notes {
 			if note.Label == transfer.LeftOut {
 				omitted.Add(row.Goal, note.Text)
+				d.warnings = append(d.warnings, note.Label+": "+note.Text+" ("+row.Goal+")")
 			}
 		}
 	}

@@ -247,6 +247,7 @@ func (b *batch) addStatusCounts(a *answer.Answer) {
 // summarize counts the Goals, and returns the error that the command ends with.
 func (b *batch) summarize(a *answer.Answer) error {
 	b.addStatusCounts(a)
+	a.Warnings = b.warnings
 	if b.stoppedAt != nil {
 		return b.stoppedBatchError(a)
 	}

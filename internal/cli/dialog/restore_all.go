@@ -179,6 +179,7 @@ func (r *restoreBatch) execute(ctx context.Context, ready []*goalRow) {
 // error.
 func (r *restoreBatch) summarize(a *answer.Answer) error {
 	r.addStatusCounts(a)
+	a.Warnings = r.warnings
 	troubled := slices.Concat(r.rowsWithStatus(goalFailed), r.rowsShownAs(goalBlocked))
 	var lines []string
 	for _, row := range r.withoutProject {

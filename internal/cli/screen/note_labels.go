@@ -18,6 +18,10 @@ const (
 	UndoesLabel = "Undoes"
 	// WarningLabel marks a problem that does not block a plan.
 	WarningLabel = "Warning"
+	// NotMigratedLabel, LeftOutLabel and NotListedLabel name what a move, a backup or a preview omits.
+	NotMigratedLabel = "Not migrated"
+	LeftOutLabel     = "Left out"
+	NotListedLabel   = "Not listed"
 	// DataLabel says what a move copies, or has verified.
 	DataLabel = "Data"
 	// AcceptedLabel lists the accepted holds.

@@ -5,14 +5,23 @@ import (
 	"strings"
 )
 
-// AppendWarnings appends the text of each row that is labelled as a warning, unless warnings has it already.
+// isWarning reports whether a note says that something is wrong, or is not carried over as it was.
+func isWarning(label string) bool {
+	return slices.Contains([]string{WarningLabel, NotMigratedLabel, LeftOutLabel, NotListedLabel}, label) || slices.Contains(TodoLabels, label)
+}
+
+// AppendWarnings appends the text of each row that is a warning, unless warnings has it already.
 func AppendWarnings(warnings []string, tables ...Table) []string {
 	for _, t := range tables {
 		for _, row := range t.Rows {
-			if len(row.Cells) < 2 || row.Cells[0] != WarningLabel {
+			if len(row.Cells) < 2 || !isWarning(row.Cells[0]) {
 				continue
 			}
-			if text := strings.Join(row.Cells[1:], " "); !slices.Contains(warnings, text) {
+			text := strings.Join(row.Cells[1:], " ")
+			if row.Cells[0] != WarningLabel {
+				text = row.Cells[0] + ": " + text
+			}
+			if !slices.Contains(warnings, text) {
 				warnings = append(warnings, text)
 			}
 		}

@@ -111,7 +111,7 @@ func (x *restore) listCommands(ctx context.Context) error {
 	}
 	if n := len(brought.unlisted); n > 0 {
 		const named = 5
-		x.addNote("Not listed", "any commands in "+screen.Count(n, "file")+" that could not be examined in full: "+strings.Join(brought.unlisted[:min(n, named)], ", "))
+		x.addNote(screen.NotListedLabel, "any commands in "+screen.Count(n, "file")+" that could not be examined in full: "+strings.Join(brought.unlisted[:min(n, named)], ", "))
 		x.addHold("commands_in_backup", "unlisted", "the backup may have commands that cannot be listed; the preview names the files")
 	}
 	return nil

@@ -21,7 +21,7 @@ import (
 )
 
 // LeftOut labels the notes of a preview that name what a backup lacks.
-const LeftOut = "Left out"
+const LeftOut = screen.LeftOutLabel
 
 // Export previews or executes a backup of the Flow's Goal, or with r.HandOver its hand-over.
 func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {

@@ -93,10 +93,10 @@ func (x *restore) describeHistory() {
 // noteOmissions adds a note for each thing that belongs to the Goal but will not be restored.
 func (x *restore) noteOmissions() {
 	for _, sentence := range x.contents.Omitted {
-		x.addNote("Left out", sentence)
+		x.addNote(screen.LeftOutLabel, sentence)
 	}
 	if _, external := parts.Travelling(x.goal.Entry); len(external) > 0 {
-		x.addNote("Left out", "the settings "+strings.Join(external, ", ")+", which name a server, an extension or a log")
+		x.addNote(screen.LeftOutLabel, "the settings "+strings.Join(external, ", ")+", which name a server, an extension or a log")
 	}
 	absent := slices.DeleteFunc(documentPaths(x.finalEntry()), func(path string) bool {
 		return pathname.Exists(pathname.Resolve(path, x.f.Registration.Project))
