@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
@@ -62,6 +63,9 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 	}
 	if all.Next != nil {
 		a.Next = request.Spell(*all.Next).With(cmdline.On("all")).Argv()
+		if err != nil && slices.ContainsFunc(all.Next.Accept, func(h manifest.Accepted) bool { return h.Hold == reason.ServerLost }) {
+			a.Follow(answer.Way{Argv: a.Next, Need: "make sure that the server is gone for good, since its newest commits are given up"})
+		}
 	} else if err == nil {
 		a.Status, a.Sentence, a.Next = answer.Done, fmt.Sprintf("%d goal(s) were adopted.", all.Adopted), []string{"goals"}
 	}

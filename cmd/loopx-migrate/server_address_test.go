@@ -100,7 +100,7 @@ func TestAddressOfAnotherDatabaseIsNotRecorded_Slow(t *testing.T) {
 	m.Sh("loopx-migrate pg install --yes" + other)
 	m.renameDatabase(t)
 
-	m.Sh("! loopx-migrate adopt --all --yes" + other)
+	m.Expect("loopx-migrate adopt --all --yes"+other, 3, "Make sure that the server is gone for good")
 
 	assert.Equal(t, m.address(m.db), strings.TrimSpace(m.recordedURL()))
 }
