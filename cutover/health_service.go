@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -61,7 +62,8 @@ func (x examination) checkSharedGoal() {
 	h.Agents = position.AgentsNothing
 	h.Summary = "agents cannot work on " + h.goal + ": " + cause
 	h.err = hold.Refuse(max(refusal.Kind, hold.KindUnproved), refusal.Reason, "%s", cause)
-	remedy := cmp.Or(remedies[refusal.Reason], "run loopx-migrate status on the serving host, and follow its advice")
+	status := screen.PortableGoalCommand(h.goal, "status")
+	remedy := cmp.Or(remedies[refusal.Reason], "run "+status+" on the serving host, and follow its advice")
 	x.suggestNextStep(remedy, Request{Command: "status"})
 	if refusal.Reason != "goal_frozen" {
 		x.Next = append(x.Next, x.Position.Remedy("", Request{Command: "leave"}))

@@ -71,7 +71,9 @@ func (e *env) showOtherProject(a *answer.Answer, flow *cutover.Flow, plan *cutov
 	}
 }
 
-const rehearseOnCopy = "To try a move on a copy, use loopx-migrate rehearse"
+func adviseRehearsalOnCopy(goal string) string {
+	return "To try a move on a copy, use " + screen.PortableGoalCommand(goal, "rehearse")
+}
 
 // otherProjectNotes warns a user who works in a copy of the project that the original is what moves. The note has a
 // path, and is for the terminal only.
@@ -81,7 +83,7 @@ func (e *env) otherProjectNotes(goal goals.Home) []cutover.Note {
 		return nil
 	}
 	text := "the Goal belongs to " + e.shortenPath(goal.Registration.Project) + ", not to this folder, and moves for the agents there. " +
-		rehearseOnCopy
+		adviseRehearsalOnCopy(goal.Place.GoalID())
 	return []cutover.Note{{Label: "Project", Text: text}}
 }
 

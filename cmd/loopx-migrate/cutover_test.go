@@ -31,7 +31,7 @@ func TestJSONWarnsOfRowsThatAreNotMigrated(t *testing.T) {
 		assert.Nil(t, newManyGoals(t, 1).RunCLI(command+" --output json").OK(t).At("warnings"))
 
 		l := newManyGoals(t, 1)
-		pasted := strings.Replace(string(contentOf(t, l.stateFile(0))), "Agent Todo", "Agent\u00a0Todo", 1)
+		pasted := strings.Replace(string(contentOf(t, l.stateFile(0))), "Agent Todo", "Agent Todo\n\n## User\u00a0Todo", 1)
 		writeFile(t, l.stateFile(0), []byte(pasted))
 		moved := l.RunCLI(command + " --output json").OK(t)
 		assert.Contains(t, fmt.Sprint(moved.At("warnings")), "Not migrated: ", command)

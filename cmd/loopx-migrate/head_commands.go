@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 func (e *env) upgradeHeadCommand() *cli.Command {
@@ -74,7 +75,7 @@ func (e *env) runProjectCommand(ctx context.Context, _ *cli.Context, g globals, 
 		a.Sentence = "The state file is up to date, and was read back."
 		if facts := e.outcome.Result.Facts; facts["validation_installed"] != "" {
 			if facts["display"] != "current" {
-				a.Sentence = "The state file is not updated yet; loopx-migrate project says why."
+				a.Sentence = "The state file is not updated yet; " + screen.GoalCommand(ctx, e.globals.GoalID, "project") + " says why."
 			}
 			a.Sentence = "The accepted commands are installed. " + a.Sentence
 		} else if facts["display"] == "stale" {

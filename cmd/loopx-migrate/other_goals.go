@@ -49,7 +49,7 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 			other.Sentence += "; the Goal belongs to " + e.shortenPath(found.Original)
 		}
 		if found.Original != "" && wording.Moves(e.typed.Name()) {
-			other.Sentence += ". " + rehearseOnCopy
+			other.Sentence += ". " + adviseRehearsalOnCopy(found.ID)
 		}
 		table.Add(found.ID + ": " + other.Sentence)
 		if found.Set != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -94,7 +95,7 @@ func leave(ctx context.Context, f *cutover.Flow) (result cutover.Result, err err
 	if unlinked != nil || !isAccessRevoked(link.Leave(ctx)) {
 		result.Facts["access"] = "not ended"
 		result.Notes = []cutover.Note{{Label: "Warning", Text: "the service did not end this host's access: it is unreachable, or of release 0.4.0. " +
-			"If it still has " + goal + ", run there: loopx-migrate revoke " + cmp.Or(link.Host, "NAME") + " --confirm"}}
+			"If it still has " + goal + ", run there: " + screen.PortableGoalCommand(goal, "revoke "+cmp.Or(link.Host, "NAME")+" --confirm")}}
 	}
 	held, err := fence.Lock(ctx, f.Place, fence.LockRequest{Wait: f.LockWait, Operation: "loopx-migrate leave"})
 	if err != nil {

@@ -164,7 +164,8 @@ func (j *joinRun) refuseUnsharedWork(ctx context.Context, lacked gateway.Work) e
 		}
 	}
 	if j.changesService() && (j.seen.Mark == "" || lacked.Commits != nil) && j.oldServiceMayHaveGoal(ctx) {
-		return goalIsHereError("run loopx-migrate leave first", "this project works on another Goal %s, at %s", goal, j.oldLink.Address)
+		return goalIsHereError("run "+screen.PortableGoalCommand(goal, "leave")+" first",
+			"this project works on another Goal %s, at %s", goal, j.oldLink.Address)
 	}
 	switch todos := intersect(j.stateFileTodos, lacked.Todos); {
 	case todos == nil:
@@ -181,7 +182,7 @@ func (j *joinRun) refuseUnsharedWork(ctx context.Context, lacked gateway.Work) e
 func (j *joinRun) adviceForLocalStore(then string) string {
 	snap, _ := j.f.Folder.Load() // checkLocalGoalReplaceable has read it
 	if m := snap.Manifest; m != nil && m.Phase == manifest.PhasePromoted && m.Source.Kind == authority.KindLegacy && !m.Final() {
-		return "to give this store up, run loopx-migrate rollback --confirm, " + then
+		return "to give this store up, run " + screen.PortableGoalCommand(m.GoalID, "rollback --confirm") + ", " + then
 	}
 	return joinElsewhere
 }

@@ -38,16 +38,17 @@ func hookState(ctx context.Context, flow *cutover.Flow) (state, text string) {
 	case plain.Broken:
 		return reach.State, "Plain loopx cannot open this Goal: " + screen.Clean(reach.Fault) + "." + sharedgoal.HookRemedy
 	}
+	status := screen.GoalCommand(ctx, flow.Place.GoalID(), "status")
 	asking := *flow
 	asking.LoopX = flow.LoopX.With(loopx.DryRunEachGoal)
 	s, _ := asking.Status(ctx) // after an error, the health is "unknown" and gives the reason
 	switch reach := s.Health.Shared.Reach; {
 	case s.Health.Answer != "yes":
-		return cmp.Or(reach.State, plain.Installed), view.Sentence(screen.Clean(s.Health.Summary)) + " See `loopx-migrate status`."
+		return cmp.Or(reach.State, plain.Installed), view.Sentence(screen.Clean(s.Health.Summary)) + " See " + status + "."
 	case reach.Seen:
 		return reach.State, "Plain loopx reaches this Goal."
 	}
-	return plain.Installed, "The hook was not tried on this Goal; `loopx-migrate status` does that."
+	return plain.Installed, "The hook was not tried on this Goal; " + status + " does that."
 }
 
 // OfferHook asks whether to install the hook for a Goal that has just become shared, if there is a terminal. It

@@ -20,6 +20,11 @@ func GoalCommand(ctx context.Context, goal, command string) string {
 	return "`" + Shell(append(words, Location(ctx)...)) + "`"
 }
 
+// PortableGoalCommand is GoalCommand without paths, for a sentence that is stored, or is about another host.
+func PortableGoalCommand(goal, command string) string {
+	return GoalCommand(context.Background(), goal, command)
+}
+
 // Location returns the flags of WithLocation, which LoopX also takes.
 func Location(ctx context.Context) []string {
 	flags, _ := ctx.Value(locationKey{}).([]string)

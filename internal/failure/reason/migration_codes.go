@@ -105,7 +105,7 @@ func init() {
 			"The state file does not show the newest commits.",
 			"Run `project` before or after the migration.").recheckedByFleet().ofWholeGoal().
 			acceptIf("the state file can be brought up to date after the move").
-			curedBy("run `loopx-migrate project --confirm`"),
+			curedBy("run `project` for this Goal"),
 		acceptableHold("qualification_missing qualification_unsuitable",
 			"A Goal of 10,000 commits or more lacks a valid qualification.",
 			"Run `qualify` and add `--qualification FILE`.").raisedOnlyByPromotion().ofWholeGoal().

@@ -2,7 +2,7 @@ package reason
 
 func init() {
 	register("Shared Goals",
-		failure("invitation_invalid", 3, "The invitation is incomplete, unknown, used, expired or revoked.", "Run `loopx-migrate invite` again on the serving host.").alsoExits(2),
+		failure("invitation_invalid", 3, "The invitation is incomplete, unknown, used, expired or revoked.", "Run `invite` again on the serving host.").alsoExits(2),
 		failure("token_refused", 3, "The service does not accept this host's token for this Goal.", "Invite the host again, and run `loopx-migrate join` there."),
 		failure("certificate_mismatch", 3, "The program at the service's address has another key than the invitation named.",
 			"Check the address. If the service's key was replaced, revoke the host and invite it again."),
@@ -15,6 +15,6 @@ func init() {
 			acceptIf("you would run that command yourself"),
 		note("agent_not_listed", "A commit would give a lease or a claim to an agent that is not registered for the shared Goal.",
 			"Register the agent with `loopx register-agent`, on the serving host if there is one."),
-		note("lease_epoch_fell", "The service refused a commit that would lower a lease's epoch or version.", "LoopX never does this. Find the host with `loopx-migrate grants`."),
+		note("lease_epoch_fell", "The service refused a commit that would lower a lease's epoch or version.", "LoopX never does this. Find the host with `grants`."),
 	)
 }

@@ -30,7 +30,7 @@ func (c Checker) adviseOnTodo(ctx context.Context, live manifest.Binding, fault 
 		return ""
 	}
 	if c.Installation.InFleet { // a lease's key must not leave its host
-		return "run `loopx-migrate status` on the Goal's host, which prints the repair"
+		return "run " + screen.PortableGoalCommand(c.Goal.Place.GoalID(), "status") + " on the Goal's host, which prints the repair"
 	}
 	head, err := readLiveStore(ctx, c.Goal, live, side.History.Load)
 	if err != nil {

@@ -315,7 +315,7 @@ func withProse(state string, owners, local []piece, replaced []pieceKind) (strin
 	if err != nil || textDigest(reread, ownersText) != textDigest(owners, ownersText) || !slices.Equal(todoSections(reread), todoSections(local)) ||
 		slices.ContainsFunc(todoRows(merged, legacy.Later), func(row *legacy.Row) bool { return !known[row.Text] }) {
 		return "", errors.New("it would change how the state file's Todo sections are read, as an open code fence does. " +
-			"`status` on the serving host names the line; if it names none, run `loopx-migrate project --confirm` here")
+			"`status` on the serving host names the line; if it names none, run `project` for this Goal here")
 	}
 	return merged, nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/validation"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -52,7 +53,7 @@ func refreshStateFile(ctx context.Context, place authority.Place, registry strin
 		return false, err
 	}
 	if len(legacy.Unknown(files.State, head.Projection)) > 0 {
-		return false, errors.New("it has Todos that the Goal lacks; see loopx-migrate project")
+		return false, errors.New("it has Todos that the Goal lacks; see " + screen.PortableGoalCommand(place.GoalID(), "project"))
 	}
 	if found, err := legacy.CheckDisplay(files.State, head); err != nil || found.Shortened && found.Edited != 0 {
 		return false, err // it differs from the head by an edit, which status reports

@@ -22,7 +22,7 @@ import (
 // for it. Neither overwrites the entry of a commit that the store has lost: only adopt and restore do, after a person
 // has accepted the loss.
 
-var errCommitsMissing = failedCallError(hold.CommitsMissing, "the serving host's store lacks commits that were acknowledged; see loopx-migrate status there")
+var errCommitsMissing = failedCallError(hold.CommitsMissing, "the serving host's store lacks commits that were acknowledged; see loopx-migrate status --all there")
 
 func (g *servedGoal) sideGoal(ref side.Ref) *side.Goal {
 	return &side.Goal{Place: g.place, Folder: manifest.Open(g.place), Stores: g.Stores, Server: ref.Server}

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
@@ -46,7 +47,7 @@ func newServedGoal(s *server, place authority.Place) *servedGoal {
 }
 
 var (
-	errFrozen     = failedCallError("goal_frozen", "the Goal is frozen by a migration; see loopx-migrate status")
+	errFrozen     = failedCallError("goal_frozen", "the Goal is frozen by a migration; see loopx-migrate status --all")
 	errHandedOver = failedCallError("handed_over", "the serving host has handed the Goal over to another machine")
 	errBusy       = failedCallError("gateway_busy", "the gateway is busy; try again")
 )
@@ -68,10 +69,11 @@ func selectedStore(place authority.Place, selector fence.SelectorView, server st
 	case selector.State == fence.SelectorUnreadable:
 		return side.Ref{}, failedCallError(notServed, "the serving host cannot use its selector of this Goal: %s", selector.Problem)
 	case fence.ReadWriterFence(place).State != fence.WriterFenceEngaged:
-		return side.Ref{}, failedCallError(notServed, "the Goal is not in a store on the serving host; run loopx-migrate cutover --to sqlite there")
+		return side.Ref{}, failedCallError(notServed, "the Goal is not in a store on the serving host; run %s there",
+			screen.PortableGoalCommand(place.GoalID(), "cutover --to sqlite"))
 	case selected == nil:
 		if _, err := os.Lstat(place.Database()); err == nil {
-			return side.Ref{}, failedCallError(notServed, "the serving host has lost its selector of this Goal; see loopx-migrate status there")
+			return side.Ref{}, failedCallError(notServed, "the serving host has lost its selector of this Goal; see loopx-migrate status --all there")
 		}
 		return g.Ref(authority.KindFile, side.AccessLive), nil
 	case selected.TenantID == ServiceTenant:
@@ -131,7 +133,7 @@ func (g *servedGoal) openAndCheckIdentity(ctx context.Context, ref side.Ref, do 
 		found, err = store.Identity(ctx)
 	}
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, authority.ErrMissing) || err == nil && ref.Identity != "" && found != ref.Identity {
-		return failedCallError("gateway_goal_not_served", "the serving host's store is missing or was replaced; see loopx-migrate status there")
+		return failedCallError("gateway_goal_not_served", "the serving host's store is missing or was replaced; see loopx-migrate status --all there")
 	}
 	if err != nil {
 		return err
@@ -336,7 +338,7 @@ func (g *servedGoal) checkWritable(ctx context.Context, c caller) (r writable.Re
 	defer g.files.Unlock()
 	if errors.Is(g.checkHasLastSeenCommit(ctx, ref), errCommitsMissing) {
 		r.Obstacle = &writable.Finding{Code: hold.CommitsMissing, Cause: "the serving host's store lacks commits that were acknowledged",
-			Remedy: "run loopx-migrate status on the serving host, and follow it"}
+			Remedy: "run " + screen.PortableGoalCommand(g.place.GoalID(), "status") + " on the serving host, and follow it"}
 		return r, nil
 	}
 	if r, err = g.checkCanCommit(ctx, g.place, ref, head); r.Obstacle != nil {

@@ -137,7 +137,7 @@ func (s *server) checkCanCommit(ctx context.Context, place authority.Place, ref 
 func checkNotMigrating(seen authority.Glance) error {
 	switch {
 	case seen.Fence != "" && (seen.End.Cursor == 0 || seen.Went != ""):
-		return failedCallError("goal_left_server", "the Goal was moved out of PostgreSQL%s; see loopx-migrate status", byOwnerSuffix(seen))
+		return failedCallError("goal_left_server", "the Goal was moved out of PostgreSQL%s; see loopx-migrate status --all", byOwnerSuffix(seen))
 	case seen.Candidate != "" || fenceid.IsOurs(seen.Fence):
 		return frozenError(seen)
 	}
@@ -145,7 +145,7 @@ func checkNotMigrating(seen authority.Glance) error {
 }
 
 func frozenError(seen authority.Glance) error {
-	return failedCallError("goal_frozen", "the Goal was frozen in PostgreSQL%s and may have moved; see loopx-migrate status", byOwnerSuffix(seen))
+	return failedCallError("goal_frozen", "the Goal was frozen in PostgreSQL%s and may have moved; see loopx-migrate status --all", byOwnerSuffix(seen))
 }
 
 func byOwnerSuffix(seen authority.Glance) string {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/parts"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/validation"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
@@ -31,7 +32,8 @@ func findOmissions(place authority.Place, projection authority.Canonical) (o omi
 	registration, err := fence.ReadRegistry(hosts.Registry, place.GoalID())
 	if err != nil {
 		o.obstacles = []string{"Agents of joined hosts get no turn, because the service cannot read the registry that it was given: " +
-			gateway.Explain(err) + ". If the project has moved, run `loopx-migrate invite` in it, which records the new place."}
+			gateway.Explain(err) + ". If the project has moved, run " + screen.PortableGoalCommand(place.GoalID(), "invite") +
+			" in it, which records the new place."}
 		return o
 	}
 	o.Omissions = decisions.FindOmissions(place, registration)
