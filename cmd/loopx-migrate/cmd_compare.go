@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 
 	"github.com/urfave/cli/v2"
@@ -13,7 +14,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/verify/commitdiff"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) compareCommand() *cli.Command {
@@ -120,4 +125,64 @@ func (e *env) compareWithoutMigration(ctx context.Context, options cutover.Parit
 	a := e.resultAnswer(cutover.Request{}, cutover.Result{Status: answer.Done, Report: &report})
 	a.Sentence = "Nothing was changed or recorded."
 	return a, side.Unqualified(&report)
+}
+
+// compareUnlessRetired runs compare, and explains its failure if one of the two stores is no longer in use.
+func (e *env) compareUnlessRetired(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+	a, err := e.compare(ctx, c, g, r)
+	if err == nil || !e.comparesRetiredStore(err) {
+		return a, err
+	}
+	if a == nil {
+		a = &answer.Answer{}
+	}
+	a.Follow(answer.Way{Argv: []string{"manifest", "verify"}})
+	return a, hold.Refuse(hold.KindRefused, "wrong_phase",
+		"its last move is over, and only one of the two stores is still in use")
+}
+
+// comparesRetiredStore reports whether compare failed because a promotion or rollback has retired one of the Goal's
+// two stores.
+func (e *env) comparesRetiredStore(err error) bool {
+	if e.goal == nil {
+		return false
+	}
+	flow := e.goal.Flow
+	snapshot, unread := flow.Folder.Load()
+	if unread != nil {
+		return false
+	}
+	var retired authority.Kind
+	switch snapshot.Phase() {
+	case manifest.PhasePromoted:
+		retired = snapshot.Manifest.Source.Kind
+	case manifest.PhaseRolledBack:
+		retired = snapshot.Manifest.Target.Kind
+	default:
+		return false
+	}
+	if missing, is := errors.AsType[*fs.PathError](err); is && errors.Is(missing, fs.ErrNotExist) {
+		return retired == authority.KindFile && missing.Path == flow.Place.Journal() ||
+			retired == authority.KindSQLite && missing.Path == flow.Place.Database()
+	}
+	return hold.AsRefusal(err).Reason == "wrong_phase"
+}
+
+// independentReaders returns the readers of --witness, which share no code with the store drivers or the
+// import.
+func (e *env) independentReaders() rehearsal.Readers {
+	return rehearsal.Readers{Stores: e.stores, History: store.Opener{}.Witness}
+}
+
+// compareWithIndependentReaders compares two stores with the independent readers. It also checks that the readers detect
+// differences planted in copies of both stores.
+func (e *env) compareWithIndependentReaders(ctx context.Context, left, right side.Ref) (*answer.Answer, error) {
+	said, err := e.independentReaders().Compare(ctx, left, right)
+	if err != nil {
+		return nil, err
+	}
+	a := &answer.Answer{Status: answer.Done, Sentence: "Independent readers found no difference between the two stores. Nothing was changed or recorded."}
+	a.Fact("witness", said)
+	a.Show(view.Witness(said.Verdicts, said.Planted, said.NotChecked)...)
+	return a, said.Refusal()
 }

@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"path/filepath"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -12,7 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/evidence/page"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
@@ -33,17 +30,6 @@ func (e *env) reportCommand() *cli.Command {
 			&cli.StringFlag{Name: "soak", Usage: "the `DIR` of a soak, whose result is attached"},
 		},
 		Action: e.newAction(e.report),
-	}
-}
-
-func (e *env) evidenceCommand() *cli.Command {
-	return &cli.Command{
-		Name: "evidence", Usage: "verify an evidence bundle", ArgsUsage: "verify",
-		Subcommands: []*cli.Command{{
-			Name: "verify", Usage: "check a bundle to the byte, without any database", ArgsUsage: "DIR",
-			Flags:  []cli.Flag{&cli.StringFlag{Name: "seal", Usage: "the `SHA256` that report printed: the bundle must be that one"}},
-			Action: e.newAction(e.evidenceVerify),
-		}},
 	}
 }
 
@@ -82,6 +68,13 @@ func showChecklist(a *answer.Answer, items []evidence.ChecklistItem) {
 	}
 }
 
+// buildEnvironment describes this build and the machine that it runs on, for evidence.
+func buildEnvironment() evidence.Environment {
+	here := build.Environment()
+	here.SQLite = sqlitestore.Version().Version
+	return here
+}
+
 // showPreviewedEvidence adds that table to the JSON of a promotion's preview, and with --details to its screen.
 func (e *env) showPreviewedEvidence(
 	ctx context.Context,
@@ -96,31 +89,4 @@ func (e *env) showPreviewedEvidence(
 	} else if len(items) > 0 {
 		a.Fact("evidence", items)
 	}
-}
-
-// buildEnvironment describes this build and the machine that it runs on, for evidence.
-func buildEnvironment() evidence.Environment {
-	here := build.Environment()
-	here.SQLite = sqlitestore.Version().Version
-	return here
-}
-
-func (e *env) evidenceVerify(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
-	checked, err := evidence.Verify(c.Args().First())
-	if err != nil {
-		return nil, err
-	}
-	seal := checked.Index.Seal.String()
-	if want := strings.TrimPrefix(c.String("seal"), "sha256:"); want != "" && want != seal {
-		return nil, hold.Refuse(hold.KindRefused, "evidence_of_another_seal",
-			"the bundle is intact, but it is not the one with that checksum: its own begins with %s", seal[:12])
-	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "Every byte of every file is what was written, and what the files say agrees. No database was asked."}
-	a.Fact("goal_id", checked.Index.GoalID, "files", len(checked.Index.Entries)+1,
-		"steps_proved", checked.Steps, "rehearsal", string(checked.Rehearsal), "seal", seal)
-	a.Show(screen.Pairs("EVIDENCE of "+checked.Index.GoalID, "folder", filepath.Base(c.Args().First()), "made", checked.Index.MadeAt.Format(screen.TimeLayout),
-		"files", fmt.Sprintf("%d, %d bytes", len(checked.Index.Entries)+1, checked.Bytes), "steps verified", fmt.Sprint(checked.Steps),
-		"rehearsal", string(checked.Rehearsal), "seal", seal))
-	showChecklist(a, checked.Checklist.Items)
-	return a, nil
 }

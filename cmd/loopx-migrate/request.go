@@ -19,37 +19,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/qualify"
 )
 
-// executeFlags returns the flags of every command that can change something.
-func executeFlags() []cli.Flag {
-	return []cli.Flag{
-		&cli.BoolFlag{Name: "confirm", Usage: "show the preview, ask for what is missing, then execute it"},
-		&cli.BoolFlag{Name: "yes", Usage: "execute the preview without asking; accepts no hold"},
-		&cli.BoolFlag{Name: "execute", Usage: "do what the preview with that digest said"},
-		&cli.StringFlag{Name: "operation-id", Usage: "the `ID` of this command; a preview generates one"},
-		&cli.StringFlag{Name: "plan-digest", Usage: "with --execute: the `DIGEST` that the preview printed"},
-	}
-}
-
-// throughAndHoldFlags returns --through and the flags that accept holds.
-func throughAndHoldFlags() []cli.Flag {
-	return append([]cli.Flag{&cli.StringFlag{Name: "through", Usage: "with --execute over a live source: the `CURSOR` that the preview pinned"}}, holdFlags()...)
-}
-
-// detailsFlag returns --details, which lists each hold and finding separately.
-func detailsFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "details", Usage: "show every hold, step and identity"}
-}
-
-// holdFlags returns the flags that show and accept holds.
-func holdFlags() []cli.Flag {
-	return []cli.Flag{
-		detailsFlag(),
-		&cli.StringSliceFlag{Name: "accept", Usage: "accept the holds of a kind, `CODE`, or one by CODE:RECORD; repeatable"},
-		&cli.StringFlag{Name: "owner", Usage: "who accepts it, a `NAME`"},
-		&cli.StringFlag{Name: "reason", Usage: "`WHY` it is accepted"},
-	}
-}
-
 // newMutatingAction is newAction for a command that can change something. It first parses the flags into a
 // request.
 func (e *env) newMutatingAction(run func(context.Context, *cli.Context, globals, cutover.Request) (*answer.Answer, error)) cli.ActionFunc {

@@ -18,6 +18,26 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
+func (e *env) rollbackCommand() *cli.Command {
+	return &cli.Command{
+		Name:  "rollback",
+		Usage: "revert a migration, keeping all later commits",
+		Description: "Copies the commits made since the migration to the original store, compares both,\n" +
+			"and only then makes the original the authority again. A failure before that is\n" +
+			"undone automatically. After a failed cutover, it says how to go back.",
+		Flags: append([]cli.Flag{
+			&cli.DurationFlag{
+				Name:  "max-stall",
+				Usage: "undo the move if the downtime exceeds this `TIME` (default: after 30s without progress)",
+			},
+			&cli.BoolFlag{Name: "upgrade-journal", Usage: "write a v0 journal in format v1, which is much shorter; needs LoopX 1.2.1 or later"},
+			waitFlag(), writersStoppedFlag(), allFlag(),
+			&cli.StringFlag{Name: "since", Usage: "undo only a migration made since this `DATE` or age (2026-03-01, 2h, 3d)"},
+		}, append(throughAndHoldFlags(), executeFlags()...)...),
+		Action: e.newMutatingAction(e.rollback),
+	}
+}
+
 func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	if c.IsSet("since") {
 		if err := e.checkMigratedSince(g, c.String("since")); err != nil {
