@@ -71,7 +71,7 @@ linters:
         source: '(requireRefusal|requireRefusalWithoutChange|requireReason|r\.refused)\('
       # What a test read through a handle has been checked; closing it decides nothing.
       - linters: [errcheck]
-        path: _test\.go
+        path: _test\.go|^internal/test/(e2e|crashtest)/
         source: 'Close\('
       # SQL says READ COMMITTED READ ONLY.
       - linters: [dupword]
@@ -79,10 +79,10 @@ linters:
         source: 'READ'
       # Lists of effects name the same one twice in a row.
       - linters: [dupword]
-        path: _test\.go
+        path: _test\.go|^internal/test/(e2e|crashtest)/
       # A fake's or a script's parameter may have one value today.
       - linters: [unparam]
-        path: _test\.go
+        path: _test\.go|^internal/test/(e2e|crashtest)/
       # It walks every kind of wrapper itself, which errors.As would hide from it.
       - linters: [errorlint]
         path: store/pgstore/redact_test.go

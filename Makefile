@@ -73,7 +73,8 @@ tests_in = $(shell grep -hoE '^func Test[A-Za-z0-9_]+' $(1) /dev/null | sed 's/^
 tests_with_tag = $(call tests_in,$(call files_with_tag,$(1)))
 
 # The packages whose tests run under the race detector.
-CONCURRENT := ./cmd/... ./cutover ./fleet/agent ./fleet/control ./fleet/ledger ./internal/sharing/gateway ./internal/loopx/check \
+CONCURRENT := ./cmd/... ./internal/test/e2e ./internal/test/crashtest \
+	./cutover ./fleet/agent ./fleet/control ./fleet/ledger ./internal/sharing/gateway ./internal/loopx/check \
 	./authority/canonical ./bootstrap ./fence ./internal/system/lockfile ./internal/system/faultio ./parity ./rehearsal ./store/filestore ./store/sqlitestore ./store/pgstore ./store/storetest
 
 # The archive for this machine is unpacked in an empty folder and has to run the demo there.
@@ -216,7 +217,7 @@ used-goals:
 	USED_SEEDS=$(SEEDS) $(GO) test -vet=off -count=1 -timeout 0 -tags interop -v -run '^TestUsedGoals$$' ./interop
 
 walks:
-	WALK_SEEDS=$(SEEDS) WALK='$(WALK)' $(GO) test -vet=off -count=1 -timeout 0 -tags faultinject -v -run '^TestRandomWalks$$' ./cmd/loopx-migrate
+	WALK_SEEDS=$(SEEDS) WALK='$(WALK)' $(GO) test -vet=off -count=1 -timeout 0 -tags faultinject -v -run '^TestRandomWalks$$' ./internal/test/crashtest
 
 # Version 15 is also what Debian 12 has and what all other targets use. conda-forge has the
 # programs of each; scripts/pg-install.sh puts them into PG_FOLDER, .pg when unset.
@@ -228,7 +229,7 @@ pg-matrix:
 		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run . ./store/pgstore; \
 		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run 'PostgreSQL|Server' ./cutover; \
 	done
-	LOOPX_MIGRATE_REQUIRE_PG=1 $(GO) test -count=1 -tags scale -run TestAnEarlierProgramInACopy ./cmd/loopx-migrate
+	LOOPX_MIGRATE_REQUIRE_PG=1 $(GO) test -count=1 -tags scale -run TestAnEarlierProgramInACopy ./internal/test/e2e
 
 # The Goal is LoopX's own fixture; its paths are those of the copy.
 pictures:

@@ -108,7 +108,7 @@ func TestGuardAllowsAnIndependentCopy(t *testing.T) {
 	assert.NoError(t, newGuard(root).Copy(copied))
 }
 
-// Bind mounts and overlays are tested in cmd/loopx-migrate.
+// Bind mounts and overlays are tested in internal/test/e2e.
 func TestGuardRefusesACopyThatSharesAFileWithProduction(t *testing.T) {
 	root := t.TempDir()
 	journal := makeFile(t, root, "journal.json")

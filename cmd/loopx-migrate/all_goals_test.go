@@ -10,81 +10,40 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
-
-// manyGoals is a home directory with legacy Goals g00, g01, ... in up to six projects.
-type manyGoals struct{ clitest.Host }
-
-func newEmptyHome(t *testing.T) manyGoals {
-	return manyGoals{clitest.New(t).With("LOOPX_MIGRATE_LOOPX=none")}
-}
-
-func newManyGoals(t *testing.T, count int) manyGoals {
-	t.Helper()
-	l := newEmptyHome(t)
-	var entries []any
-	for i := range count {
-		id := fmt.Sprintf("g%02d", i)
-		l.write(i, "legacy", "Ship it")
-		entries = append(entries, map[string]any{"id": id, "status": "active", "repo": filepath.Dir(l.stateFile(i)), "state_file": id + ".md"})
-	}
-	root := filepath.Join(l.Home, ".loopx")
-	writeFile(t, filepath.Join(root, "registry.global.json"), fixture.Canonical(map[string]any{"schema_version": "0.1", "common_runtime_root": root, "goals": entries}))
-	return l
-}
-
-func (l manyGoals) stateFile(i int) string {
-	return filepath.Join(l.Home, fmt.Sprint("project", i%6), fmt.Sprintf("g%02d.md", i))
-}
-
-func (l manyGoals) write(i int, mode string, todos ...string) {
-	text := fmt.Sprintf("---\ngoal_id: g%02d\nhandoff_mode: %s\n---\n\n## User Todo\n\n## Agent Todo\n\n", i, mode)
-	for n, todo := range todos {
-		text += fmt.Sprintf("- [ ] %s\n  <!-- loopx:todo todo_id=todo_%012d status=open task_class=advancement_task -->\n", todo, n+1)
-	}
-	writeFile(l.T, l.stateFile(i), []byte(text))
-}
-
-const (
-	migrateAll = "cutover --all --to sqlite --max-stall 5m --writers-stopped --handoff-mode soft_claim"
-	revertAll  = "rollback --all --accept legacy_read_only_in_loopx_2_1 --reason test"
-)
-
-// overlong is a Todo that a move only notes.
-var overlong = strings.Repeat("long ", 120) + "text"
-
-// unknownKey is a Todo that raises a hold which can be accepted.
-const unknownKey = "Paint it\n  <!-- loopx:todo status=open colour=red -->"
 
 func TestAllContinuesAfterAKill_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	l := newManyGoals(t, 15)
-	l.write(3, "legacy", unknownKey)
-	l.write(4, "hard_lease", "Keep the mode")
+	l := e2e.NewManyGoals(t, 15)
+	l.Write(3, "legacy", e2e.UnknownKey)
+	l.Write(4, "hard_lease", "Keep the mode")
 	before := fixture.TreeHash(t, l.Home)
-	l.RunCLI(migrateAll).Want(t, 3).
+	l.RunCLI(e2e.MigrateAll).Want(t, 3).
 		WantMatch(t, `g03 .* as soft_claim, if confirmed`, `g03: .* a key that LoopX ignores.*metadata_key_unknown`,
 			`g04 .* migrate\n`, `g05 .* migrate, as soft_claim`, `14 ready, 1 unconfirmed`)
 	l.RunCLI("cutover --all --to sqlite --yes").Want(t, 3).WantMatch(t, `15 unconfirmed`)
 	fixture.Unchanged(t, l.Home, before)
 
 	// Two smaller machines tell how many effects the first move has, and how many each later one.
-	one := "--registry=" + filepath.Join(newManyGoals(t, 1).Home, ".loopx", "registry.global.json")
-	two := "--registry=" + filepath.Join(newManyGoals(t, 2).Home, ".loopx", "registry.global.json")
-	for _, command := range []string{migrateAll, revertAll} {
+	one := "--registry=" + filepath.Join(e2e.NewManyGoals(t, 1).Home, ".loopx", "registry.global.json")
+	two := "--registry=" + filepath.Join(e2e.NewManyGoals(t, 2).Home, ".loopx", "registry.global.json")
+	for _, command := range []string{e2e.MigrateAll, e2e.RevertAll} {
 		args := strings.Fields(command + " --yes")
-		first := effects(t, withArgs(args, one, "--loopx=none")...)
-		later := effectLines(t, withArgs(args, two, "--loopx=none")...)[first:]
+		first := e2e.Effects(t, e2e.WithArgs(args, one, "--loopx=none")...)
+		later := e2e.EffectLines(t, e2e.WithArgs(args, two, "--loopx=none")...)[first:]
 		freeze := slices.IndexFunc(later, regexp.MustCompile(`rename .*provider-`).MatchString)
-		if got := startWithFaults(l.With(fmt.Sprint("LM_FAULT=kill:", first+5*len(later)+freeze+3)), args...).Wait(); got.Exit != -1 {
+		if got := e2e.StartWithFaults(l.With(fmt.Sprint("LM_FAULT=kill:", first+5*len(later)+freeze+3)), args...).Wait(); got.Exit != -1 {
 			t.Fatalf("it was not killed: %+v", got)
 		}
 		l.RunCLI("status --all").Want(t, 6).WantMatch(t, `g07: .* \(step_unfinished\)`)
-		if command == migrateAll {
+		if command == e2e.MigrateAll {
 			l.RunCLI(command+" --yes").Want(t, 3).
 				WantMatch(t, `g07 .* finish the interrupted move`, `8 done, 1 unconfirmed, 6 skipped`)
 			l.RunCLI("status --all").OK(t).WantMatch(t, `(?s)(SQLite +yes.*){14}`, `g03 +Markdown files +yes`)
@@ -92,10 +51,10 @@ func TestAllContinuesAfterAKill_Slow(t *testing.T) {
 				WantMatch(t, `g00 +SQLite +\d{4}-\d\d-\d\d \d\d:\d\d +skip: migrated earlier`, `15 skipped`)
 		}
 	}
-	l.RunCLI(revertAll+" --since 1d --yes").OK(t).WantMatch(t, `8 done, 7 skipped`)
+	l.RunCLI(e2e.RevertAll+" --since 1d --yes").OK(t).WantMatch(t, `8 done, 7 skipped`)
 	l.RunCLI("inspect --all").Want(t, 3).
 		WantMatch(t, `(?s)(Markdown files +no holds.*){14}`, `g03: .* \(metadata_key_unknown\)`)
-	if text, err := os.ReadFile(l.stateFile(4)); err != nil || !bytes.Contains(text, []byte("hard_lease")) || !bytes.Contains(text, []byte("Keep the mode")) {
+	if text, err := os.ReadFile(l.StateFile(4)); err != nil || !bytes.Contains(text, []byte("hard_lease")) || !bytes.Contains(text, []byte("Keep the mode")) {
 		t.Errorf("%v\n%s", err, text)
 	}
 }
@@ -103,16 +62,16 @@ func TestAllContinuesAfterAKill_Slow(t *testing.T) {
 func TestAllStopsAtAFailureAndSharesTheJournalIdentity(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	l := newManyGoals(t, 3)
-	l.RunCLI(strings.Replace(migrateAll, "5m", "1ns", 1)+" --yes").Want(t, 3).
+	l := e2e.NewManyGoals(t, 3)
+	l.RunCLI(strings.Replace(e2e.MigrateAll, "5m", "1ns", 1)+" --yes").Want(t, 3).
 		WantMatch(t, `Cannot migrate g00: .*stall_too_long`, `1 failed, 2 ready`)
-	l.RunCLI(migrateAll+" --yes --output json").OK(t).WantMatch(t, `"done": 3`)
+	l.RunCLI(e2e.MigrateAll+" --yes --output json").OK(t).WantMatch(t, `"done": 3`)
 	l.RunCLI("cutover --all --to file --yes").OK(t).WantMatch(t, `3 done`)
 }
 
 func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
 	t.Parallel()
-	l := newManyGoals(t, 1)
+	l := e2e.NewManyGoals(t, 1)
 	before := fixture.TreeHash(t, l.Home)
 	for command, code := range map[string]string{
 		"cutover --to sqlite --confirm":                       "terminal_required",
@@ -131,7 +90,7 @@ func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
 		l.RunCLI(command).Want(t, 2).WantMatch(t, code)
 	}
 	l.RunCLI("cutover --to sqlite --yes").Want(t, 3, "handoff_mode_unsaid", "writers_not_stopped")
-	l.With("LOOPX_MIGRATE_YES=true").RunCLI(migrateAll)
+	l.With("LOOPX_MIGRATE_YES=true").RunCLI(e2e.MigrateAll)
 	fixture.Unchanged(t, l.Home, before)
 }
 
@@ -151,13 +110,98 @@ func TestEverySpellingOfAStoreIsTaken(t *testing.T) {
 
 func TestAllShowsEachNoteWithDetails(t *testing.T) {
 	t.Parallel()
-	l := newManyGoals(t, 2)
-	l.write(0, "soft_claim", "Mix", "Bake")
-	writeFile(t, l.stateFile(0), bytes.ReplaceAll(contentOf(t, l.stateFile(0)), []byte("[ ]"), []byte("[x]")))
+	l := e2e.NewManyGoals(t, 2)
+	l.Write(0, "soft_claim", "Mix", "Bake")
+	e2e.WriteFile(t, l.StateFile(0), bytes.ReplaceAll(e2e.ContentOf(t, l.StateFile(0)), []byte("[ ]"), []byte("[x]")))
 
-	l.RunCLI(migrateAll).Want(t, 0, "--details shows each")
-	l.RunCLI(migrateAll+" --details --yes").Want(t, 0, "2 done").
+	l.RunCLI(e2e.MigrateAll).Want(t, 0, "--details shows each")
+	l.RunCLI(e2e.MigrateAll+" --details --yes").Want(t, 0, "2 done").
 		WantMatch(t, `Box +todo_0+1 `, `Box +todo_0+2 `).WantAbsent(t, "--details shows each")
-	l.RunCLI(revertAll+" --details --yes").Want(t, 0, "2 done")
+	l.RunCLI(e2e.RevertAll+" --details --yes").Want(t, 0, "2 done")
 	l.RunCLI("status --all --details").Want(t, 2, "flags_exclude")
+}
+
+// unlistedProject creates Goal i as loopx project register does, without an entry in the machine's registry. It
+// returns a folder in the project, and the project's registry.
+func unlistedProject(l e2e.ManyGoals, i int) (inside, registry string) {
+	id := fmt.Sprintf("g%02d", i)
+	l.Write(i, "legacy", "Ship it")
+	e2e.WriteFile(l.T, filepath.Join(l.Home, ".loopx", "goals", id, "rollout-event-log.jsonl"), nil)
+	return l.Subfolder(i, id), filepath.Join(filepath.Dir(l.StateFile(i)), ".loopx", "registry.json")
+}
+
+func TestAllMovesTheEnclosingProjectAndNamesTheRest_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 1)
+	inside, _ := unlistedProject(l, 1)
+	unlistedProject(l, 2)
+	unlistedProject(l, 0) // it is listed as well
+	for _, named := range []string{"--registry=" + filepath.Join(l.Home, ".loopx", "registry.global.json"), "--runtime-root=" + filepath.Join(l.Home, ".loopx")} {
+		out := combinedIn(l, inside).RunCLI(named+" status --all").Want(t, 0, "g00").Text
+		if strings.Contains(out, "Not included") {
+			t.Errorf("%s does not limit the search:\n%s", named, out)
+		}
+	}
+	const other = `Not included\n +g02: the machine's registry does not list it\n +loopx-migrate (.*)\n`
+	out := combinedIn(l, inside).RunCLI(e2e.MigrateAll+" --yes").OK(t).
+		WantMatch(t, "Migrated g00", "Migrated g01", "2 Goals: 2 done", other).Text
+	for _, command := range []string{"status --all", "inspect --all", "prune --all", e2e.RevertAll} {
+		combinedIn(l, inside).RunCLI(command).OK(t).WantMatch(t, other)
+	}
+	combinedIn(l, inside).RunCLI("export --all --yes --to backup:"+t.TempDir()).OK(t).WantMatch(t, "Wrote 3 backups")
+	combinedIn(l, l.Home).RunCLI(regexp.MustCompile(other).FindStringSubmatch(out)[1]).Want(t, 3).
+		WantMatch(t, "Migrate g02", "needs your answer")
+}
+
+func TestAllLeavesTheRegistryOfAnotherMachineOrUser(t *testing.T) {
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 1)
+	_, registry := unlistedProject(l, 1)
+	text, err := os.ReadFile(registry)
+	if err != nil {
+		t.Fatal(err)
+	}
+	clone := filepath.Join(l.Home, "clone")
+	e2e.WriteFile(t, filepath.Join(clone, ".loopx", "registry.json"), text)
+	combinedIn(l, clone).RunCLI(e2e.MigrateAll).OK(t).
+		WantMatch(t, "1 Goal: 1 ready", "g01: this project's registry has the paths of another machine")
+
+	if os.Geteuid() == 0 { // only root can give a file away
+		if err := os.Chown(registry, 4242, 4242); err != nil {
+			t.Fatal(err)
+		}
+		combinedIn(l, filepath.Dir(registry)).RunCLI(e2e.MigrateAll).OK(t).
+			WantMatch(t, "1 Goal: 1 ready", "it belongs to another user")
+	}
+}
+
+func TestADeletedProjectDoesNotHideTheCutover(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 3)
+	if err := os.RemoveAll(filepath.Dir(l.StateFile(0))); err != nil {
+		t.Fatal(err)
+	}
+	if screen, exit, _ := withLoopX2(l, ""); exit != 6 || !strings.Contains(screen, "loopx-migrate cutover --all --to sqlite") {
+		t.Errorf("want exit 6 and cutover --all, got %d:\n%s", exit, screen)
+	}
+	l.RunCLI(e2e.MigrateAll+" --yes").Want(t, 3).
+		WantMatch(t, "2 done, 1 blocked", `\n +loopx retire-global-goal --goal-id=g00 --execute\n`)
+}
+
+func TestAllPrintsTheCommandsThatRehearseAndMigrateEachGoal_Slow(t *testing.T) {
+	t.Parallel()
+	m := e2e.NewServerUser(t)
+	m.Sh("loopx-migrate pg install --yes")
+	const move = "cutover --all --to postgres --tenant acme --accept needs_service_runtime --reason test --max-stall 5m --yes"
+	held := m.Expect("loopx-migrate "+move, 3, "rehearsal_missing")
+	commands := regexp.MustCompile(`loopx-migrate .*--goal-id=harbour-crane .*rehearsal-harbour-crane.json`).FindAllString(held, -1)
+	require.Len(t, commands, 2, held)
+	m.Sh(commands[0] + " --operations 1")
+
+	refused := m.Ask(move + " --rehearsal rehearsal-harbour-crane.json")
+	refused.WantRefusal(t, 2, "flags_exclude")
+	assert.Contains(t, refused.Next(t), "--goal-id=harbour-crane")
+	m.Expect(commands[1]+" --yes", 0, "Migrated harbour-crane to PostgreSQL")
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/cli/coprocess"
+	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
@@ -14,13 +15,13 @@ import (
 func TestACoprocessAnswersAsANewProcess(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	l := newManyGoals(t, 1)
+	l := e2e.NewManyGoals(t, 1)
 	ctx, end := coprocess.Share(t.Context(), "loopx-migrate", l.Environ())
 	defer end()
 	compare := func(command string, want int) {
 		t.Helper()
 		args := slices.Concat([]string{"--output=json", "--loopx=none", "--goal-id=g00"}, strings.Fields(command))
-		alone := runOn(l.In("."), args...).Want(t, want)
+		alone := e2e.RunOn(l.In("."), args...).Want(t, want)
 		r, answered := coprocess.Run(ctx, append([]string{"loopx-migrate"}, args...))
 		if !answered || r.Status != want || string(r.Stdout) != alone.Stdout {
 			t.Fatalf("%s: exit %d, want %d:\n%s\nalone:\n%s", command, r.Status, want, r.Stdout, alone)
@@ -28,11 +29,11 @@ func TestACoprocessAnswersAsANewProcess(t *testing.T) {
 	}
 	compare("manifest verify", 3)
 	compare("no-such-command", 2)
-	l.RunCLI(moveToJournal + " --writers-stopped --handoff-mode soft_claim").OK(t)
+	l.RunCLI(e2e.MoveToJournal + " --writers-stopped --handoff-mode soft_claim").OK(t)
 	compare("manifest verify", 0)
 	l.RunCLI("cutover --to sqlite --yes").OK(t)
 	compare("manifest verify", 0)
-	retired := l.leaves(1, "retired/*/authority-store-*.json")[0]
-	writeFile(t, retired, bytes.Replace(contentOf(t, retired), []byte("Ship it"), []byte("Sink it"), 1))
+	retired := l.Leaves(1, "retired/*/authority-store-*.json")[0]
+	e2e.WriteFile(t, retired, bytes.Replace(e2e.ContentOf(t, retired), []byte("Ship it"), []byte("Sink it"), 1))
 	compare("manifest verify", 3)
 }

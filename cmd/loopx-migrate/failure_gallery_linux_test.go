@@ -18,6 +18,7 @@ import (
 	"golang.org/x/tools/txtar"
 
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/advicetest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
@@ -165,7 +166,7 @@ func (h *galleryHost) checkReportAgreesWithStatus() {
 	require.NoError(h.T, err)
 	for _, path := range manifests {
 		program := "loopx-migrate --output json"
-		if id := regexp.MustCompile(`"goal_id": ?"([^"]+)"`).FindSubmatch(contentOf(h.T, path)); id != nil {
+		if id := regexp.MustCompile(`"goal_id": ?"([^"]+)"`).FindSubmatch(e2e.ContentOf(h.T, path)); id != nil {
 			program += " --goal-id " + string(id[1])
 		}
 		bundle := h.T.TempDir()
@@ -175,7 +176,7 @@ func (h *galleryHost) checkReportAgreesWithStatus() {
 			assert.Contains(h.T, []string{"record_tampered", "privacy_scan_incomplete"}, report.Reason(), report.Text)
 			continue
 		}
-		page := string(contentOf(h.T, filepath.Join(bundle, "report.html")))
+		page := string(e2e.ContentOf(h.T, filepath.Join(bundle, "report.html")))
 		isGreen := strings.Contains(page, greenBadge)
 		isHealthy := status.Str("facts", "state") == "promoted" && !strings.Contains(status.Text, `"warnings"`) &&
 			status.Str("facts", "health", "reason_code") == "loopx_unreachable"
@@ -216,8 +217,8 @@ func (h *galleryHost) followCommands(command, ends string) (names []string) {
 		if command == "" {
 			break
 		}
-		names = slices.Compact(append(names, commandIn(strings.Fields(command))))
-		r := h.runPrintedCommand(filledIn(command))
+		names = slices.Compact(append(names, e2e.CommandIn(strings.Fields(command))))
+		r := h.runPrintedCommand(e2e.FilledIn(command))
 		isHeldAdoption := strings.Contains(r.Text, "loopx-migrate adopt --accept") // adopt changes nothing unasked
 		reportsBlockedGoal := command == "loopx-migrate status" && r.Exit == 6
 		succeeded := isHeldAdoption || reportsBlockedGoal || assert.Zero(h.T, r.Exit, "%s\n%s", command, r.Text)
@@ -234,7 +235,7 @@ func (h *galleryHost) runPrintedCommand(command string) clitest.Result {
 	if !strings.Contains(command, "--confirm") {
 		return h.Shell(inGalleryShell(command))
 	}
-	return startAtTerminal(h.T, h.Command("sh", "-c", inGalleryShell(command))).agreeToEverything()
+	return e2e.StartAtTerminal(h.T, h.Command("sh", "-c", inGalleryShell(command))).AgreeToEverything()
 }
 
 // advisedCommand matches a command on a line of its own, or after a label of the status screen.

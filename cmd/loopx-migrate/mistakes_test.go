@@ -14,6 +14,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
@@ -115,7 +116,7 @@ The table is written by tests, so it is what the program says today
 	}
 	path := filepath.Join("testdata", "mistakes.md")
 	if *update {
-		writeFile(t, path, []byte(b.String()))
+		e2e.WriteFile(t, path, []byte(b.String()))
 		return
 	}
 	if want, err := os.ReadFile(path); err != nil || string(want) != b.String() {

@@ -7,39 +7,30 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // combinedIn is In with both streams in the order of a terminal, for patterns about a screen's first or last line.
-func (l manyGoals) combinedIn(folder string) clitest.Host {
+func combinedIn(l e2e.ManyGoals, folder string) clitest.Host {
 	host := l.In(folder)
 	host.CombineOutput = true
 	return host
 }
 
-// subfolder gives Goal i a project registry, and returns a folder deep in that project.
-func (l manyGoals) subfolder(i int, id string) string {
-	project := filepath.Dir(l.stateFile(i))
-	writeFile(l.T, filepath.Join(project, ".loopx", "registry.json"), fixture.Canonical(map[string]any{"schema_version": "0.1",
-		"common_runtime_root": filepath.Join(l.Home, ".loopx"),
-		"goals":               []any{map[string]any{"id": id, "status": "active", "repo": project, "state_file": id + ".md"}}}))
-	writeFile(l.T, filepath.Join(project, "src", "cart", "main.go"), nil)
-	return filepath.Join(project, "src", "cart")
-}
-
 func TestBareCommandListsGoals(t *testing.T) {
 	t.Parallel()
-	empty := newEmptyHome(t)
-	empty.combinedIn(empty.Home).RunCLI("").OK(t).
+	empty := e2e.NewEmptyHome(t)
+	combinedIn(empty, empty.Home).RunCLI("").OK(t).
 		WantMatch(t, "No LoopX Goal was found", `next:\n  loopx-migrate demo\n$`)
-	empty.combinedIn(empty.Home).RunCLI("--output json").Want(t, 2, "command_required")
+	combinedIn(empty, empty.Home).RunCLI("--output json").Want(t, 2, "command_required")
 
-	l := newManyGoals(t, 3)
-	inside := l.subfolder(1, "g01")
+	l := e2e.NewManyGoals(t, 3)
+	inside := l.Subfolder(1, "g01")
 	before := fixture.TreeHash(t, l.Home)
-	l.combinedIn(l.Home).RunCLI("").OK(t).WantMatch(t, `g00 +Markdown files +yes`, "3 Goals")
-	out := l.combinedIn(inside).RunCLI("").OK(t).WantMatch(t, "Goals of ~/project1/.loopx/registry.json", "1 Goal").Text
+	combinedIn(l, l.Home).RunCLI("").OK(t).WantMatch(t, `g00 +Markdown files +yes`, "3 Goals")
+	out := combinedIn(l, inside).RunCLI("").OK(t).WantMatch(t, "Goals of ~/project1/.loopx/registry.json", "1 Goal").Text
 	if strings.Contains(out, "g00") {
 		t.Errorf("a project lists another one's Goal:\n%s", out)
 	}
@@ -48,37 +39,37 @@ func TestBareCommandListsGoals(t *testing.T) {
 
 func TestProjectIsFoundFromASubfolder(t *testing.T) {
 	t.Parallel()
-	l := newManyGoals(t, 3)
-	inside := l.subfolder(1, "g01")
-	l.combinedIn(inside).RunCLI("status").OK(t).WantMatch(t, "^LIVE", "agents can work on g01")
-	l.combinedIn(inside).RunCLI("status --goal-id g02").OK(t).WantMatch(t, "agents can work on g02")
-	l.combinedIn(inside).RunCLI("status --all").OK(t).WantMatch(t, "3 Goals")
-	l.combinedIn(l.Home).RunCLI("status").Want(t, 2).WantMatch(t, "there are 3 Goals")
+	l := e2e.NewManyGoals(t, 3)
+	inside := l.Subfolder(1, "g01")
+	combinedIn(l, inside).RunCLI("status").OK(t).WantMatch(t, "^LIVE", "agents can work on g01")
+	combinedIn(l, inside).RunCLI("status --goal-id g02").OK(t).WantMatch(t, "agents can work on g02")
+	combinedIn(l, inside).RunCLI("status --all").OK(t).WantMatch(t, "3 Goals")
+	combinedIn(l, l.Home).RunCLI("status").Want(t, 2).WantMatch(t, "there are 3 Goals")
 
 	if os.Geteuid() == 0 { // only root can give a file away
 		if err := os.Chown(filepath.Join(inside, "..", "..", ".loopx", "registry.json"), 4242, 4242); err != nil {
 			t.Fatal(err)
 		}
-		l.combinedIn(inside).RunCLI("status").Want(t, 2).WantMatch(t, "there are 3 Goals")
+		combinedIn(l, inside).RunCLI("status").Want(t, 2).WantMatch(t, "there are 3 Goals")
 	}
 
 	// Where LoopX's rules name one Goal, they stand.
-	one := newManyGoals(t, 1)
-	one.write(1, "legacy", "Unregistered on this machine")
-	inside = one.subfolder(1, "g01")
-	one.combinedIn(inside).RunCLI("status").OK(t).
+	one := e2e.NewManyGoals(t, 1)
+	one.Write(1, "legacy", "Unregistered on this machine")
+	inside = one.Subfolder(1, "g01")
+	combinedIn(one, inside).RunCLI("status").OK(t).
 		WantMatch(t, "^Using the Goal g00 of ~/.loopx/registry.global.json", "agents can work on g00")
-	one.combinedIn(inside).RunCLI("status --goal-id g01").OK(t).WantMatch(t, "agents can work on g01")
+	combinedIn(one, inside).RunCLI("status --goal-id g01").OK(t).WantMatch(t, "agents can work on g01")
 
 	if err := os.Remove(filepath.Join(one.Home, ".loopx", "registry.global.json")); err != nil {
 		t.Fatal(err)
 	}
-	one.combinedIn(inside).RunCLI("goals").Want(t, 0, "g01")
+	combinedIn(one, inside).RunCLI("goals").Want(t, 0, "g01")
 }
 
 func TestAdviceNeverAttests(t *testing.T) {
 	t.Parallel()
-	l := newManyGoals(t, 1)
+	l := e2e.NewManyGoals(t, 1)
 	for command, want := range map[string]string{
 		"cutover --to sqlite":                                        "cutover --to sqlite --confirm",
 		"cutover --to sqlite --yes":                                  "cutover --to sqlite --confirm",
@@ -86,13 +77,13 @@ func TestAdviceNeverAttests(t *testing.T) {
 		"cutover --to sqlite --writers-stopped --details":            "cutover --to sqlite --writers-stopped --handoff-mode soft_claim",
 		"cutover --to sqlite --writers-stopped --max-stall 5m --yes": "cutover --to sqlite --writers-stopped --handoff-mode soft_claim --max-stall 5m --yes",
 	} {
-		l.combinedIn(l.Home).RunCLI(command).Want(t, 3).WantMatch(t, "\n  loopx-migrate "+want+"\n$")
+		combinedIn(l, l.Home).RunCLI(command).Want(t, 3).WantMatch(t, "\n  loopx-migrate "+want+"\n$")
 	}
-	out := l.combinedIn(l.Home).RunCLI("status").OK(t).WantMatch(t, "agents can work").Text
+	out := combinedIn(l, l.Home).RunCLI("status").OK(t).WantMatch(t, "agents can work").Text
 	if strings.Contains(out, "--writers-stopped") {
 		t.Errorf("status attests for the user:\n%s", out)
 	}
 	// A program is told every flag, beside what a person must do first.
-	l.combinedIn(l.Home).RunCLI("cutover --to sqlite --output json").Want(t, 3).
+	combinedIn(l, l.Home).RunCLI("cutover --to sqlite --output json").Want(t, 3).
 		WantMatch(t, answer.Schema, `"--writers-stopped"`, `"need": "stop every writer`)
 }

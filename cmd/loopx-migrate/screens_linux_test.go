@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -11,9 +13,52 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/position"
 )
+
+// tourScreens runs commands at a terminal, whatever their exit status, and holds each screen to the rules.
+func tourScreens(l e2e.ManyGoals, commands ...string) {
+	l.T.Helper()
+	for _, command := range commands {
+		c := l.AtTerminal(command)
+		out, _ := io.ReadAll(c.Tty) // it ends with an error when the program does
+		_ = c.Cmd.Wait()            // refusals are screens too
+		l.T.Logf("$ loopx-migrate %s\n%s", command, out)
+		for _, fault := range screenFaults(string(out)) {
+			l.T.Errorf("%s: %s", command, fault)
+		}
+	}
+}
+
+func TestTerminalScreensFitAndExplainTheirCodes_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	const one, move = "--goal-id g00 ", " --to sqlite --writers-stopped --handoff-mode soft_claim --yes"
+	l, out := e2e.NewManyGoals(t, 4), t.TempDir()
+	l.Write(0, "legacy", "Ship it", strings.Repeat("long ", 120)+"text", e2e.UnknownKey)
+	e2e.WriteFile(t, l.StateFile(2), []byte("## Agent Todo\n\n<<<<<<< ours\n- [ ] One\n=======\n- [ ] Two\n>>>>>>> theirs\n"))
+	if err := os.Remove(l.StateFile(3)); err != nil {
+		t.Fatal(err)
+	}
+	tourScreens(l, "", "goals", "status", "status --all", "inspect --all", "cutover --all --to sqlite", "prune --all", "rollback --all", "statsu", "explain lock_timeout",
+		one+"status", one+"inspect", one+"inspect --details", one+"cutover --to sqlite", one+"cutover --to sqlite --details", one+"cutover --to postgres",
+		"--goal-id g02 inspect", "--goal-id g02 cutover"+move, "--goal-id g03 status", "--goal-id g09 status",
+		"--goal-id g01 freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes", "", "--goal-id g01 status --details", "--goal-id g01 promote", "--goal-id g01 abort --yes",
+		one+"cutover --accept metadata_key_unknown --reason known"+move, one+"status --details", one+"manifest show", one+"manifest verify", one+"verify sqlite:", one+"grants",
+		one+"rollback", one+"prune", one+"report --to "+filepath.Join(out, "report"), one+"export --to backup:"+filepath.Join(out, "g00.tar.gz"),
+		"restore "+filepath.Join(out, "g00.tar.gz"))
+	text, err := os.ReadFile(l.StateFile(0))
+	databases, unlisted := filepath.Glob(filepath.Join(l.Home, ".loopx", "authority", "sqlite-v0", "*.sqlite"))
+	if err != nil || unlisted != nil || len(databases) != 1 {
+		t.Fatal(databases, err, unlisted)
+	}
+	e2e.WriteFile(t, l.StateFile(0), []byte(strings.Replace(string(text), "## Agent Todo\n", "## Agent Todo\n- [ ] call the bank\n", 1)))
+	tourScreens(l, "", one+"status", one+"project", one+"rollback")
+	e2e.WriteFile(t, databases[0], []byte("this is no database, however long one looks at it"))
+	tourScreens(l, "", one+"status --details", one+"inspect", one+"verify sqlite:", one+"rollback", "prune --all")
+}
 
 // jargon is the engine's own vocabulary. "A" before a lower-case word at the start of a sentence is the article, and B after a number a unit.
 var jargon = regexp.MustCompile(`(?i:\bsettled\b|\bpositions?\b|\bend bound\b)|[a-z,;] A\b|\bA('s| is| was| has| live)\b|(^|\D\s)B\b`)
@@ -53,12 +98,12 @@ func TestHelpExplainAndStatesHaveNoJargon(t *testing.T) {
 	}
 }
 
-// screen is all that a command shows at a terminal.
-func (l manyGoals) screen(command string) string {
+// readScreen is all that a command shows at a terminal.
+func readScreen(l e2e.ManyGoals, command string) string {
 	l.T.Helper()
-	c := l.atTerminal(command)
-	out, _ := io.ReadAll(c.tty) // it ends with an error when the program does
-	if err := c.cmd.Wait(); err != nil {
+	c := l.AtTerminal(command)
+	out, _ := io.ReadAll(c.Tty) // it ends with an error when the program does
+	if err := c.Cmd.Wait(); err != nil {
 		l.T.Fatalf("%s: %v\n%s", command, err, out)
 	}
 	text := regexp.MustCompile(`(?m)\r|^Using the Goals? .*\n`).ReplaceAllString(string(out), "")
@@ -66,10 +111,10 @@ func (l manyGoals) screen(command string) string {
 	return text
 }
 
-// short demands one screen that begins with a verdict. Commands are never wrapped, so that they can be pasted.
-func (l manyGoals) short(command, begins string) string {
+// assertShortScreen demands one screen that begins with a verdict. Commands are never wrapped, so that they can be pasted.
+func assertShortScreen(l e2e.ManyGoals, command, begins string) string {
 	l.T.Helper()
-	text := l.screen(command)
+	text := readScreen(l, command)
 	if !strings.HasPrefix(text, begins) || strings.Count(text, "\n") > 40 {
 		l.T.Errorf("%s: want at most 40 lines that begin with %q:\n%s", command, begins, text)
 	}
@@ -84,12 +129,12 @@ func (l manyGoals) short(command, begins string) string {
 func TestAThreeArmRehearsalFitsOneScreen_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	l := newManyGoals(t, 1)
-	text := l.short("rehearse --arms legacy,file,sqlite --operations 1", "The rehearsal passed.")
+	l := e2e.NewManyGoals(t, 1)
+	text := assertShortScreen(l, "rehearse --arms legacy,file,sqlite --operations 1", "The rehearsal passed.")
 	if !regexp.MustCompile(`(?s)Markdown files .*JSON journal .*rollback verified.*SQLite .*rollback verified`).MatchString(text) {
 		t.Errorf("an arm is missing:\n%s", text)
 	}
-	text = l.screen("rehearse --arms sqlite --operations 1 --details")
+	text = readScreen(l, "rehearse --arms sqlite --operations 1 --details")
 	for _, whole := range []string{`files_leases`, `swapped_transactions`, `sqlite +│ model +│ [1-9]`} {
 		if !regexp.MustCompile(whole).MatchString(text) {
 			t.Errorf("no %q in\n%s", whole, text)
@@ -100,7 +145,7 @@ func TestAThreeArmRehearsalFitsOneScreen_Slow(t *testing.T) {
 func TestScreensAreShortAndPlain_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	l := newManyGoals(t, 1)
+	l := e2e.NewManyGoals(t, 1)
 	const freeze = "freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes"
 	for _, step := range [][3]string{
 		{"inspect", "Nothing blocks a migration.", "1 open"},
@@ -113,26 +158,26 @@ func TestScreensAreShortAndPlain_Slow(t *testing.T) {
 		{"inspect", "Nothing blocks a migration.", "SQLite (the authority)"},
 		{"goals", "Agents can work on 1 of 1 Goal.", "SQLite"},
 		{"prune", "g00: Nothing can be freed.", "original Markdown files; always kept"},
-		{moveToJournal, "Migrate g00", "Migrated g00"},
+		{e2e.MoveToJournal, "Migrate g00", "Migrated g00"},
 		{"prune", "", "kB can be freed by giving up the rollback."},
 	} {
-		if text := l.short(step[0], step[1]); !strings.Contains(text, step[2]) {
+		if text := assertShortScreen(l, step[0], step[1]); !strings.Contains(text, step[2]) {
 			t.Errorf("%s: no %q in\n%s", step[0], step[2], text)
 		}
 	}
 	for _, command := range []string{"status --details", "inspect --details", "manifest show", "manifest verify"} {
-		l.screen(command)
+		readScreen(l, command)
 	}
-	l.atTerminal("prune --confirm").typeAfter("Give up the rollback?", "\n").expectExit(3, "not_confirmed")
+	l.AtTerminal("prune --confirm").TypeAfter("Give up the rollback?", "\n").ExpectExit(3, "not_confirmed")
 	l.RunCLI("prune").OK(t).WantMatch(t, "a rollback needs it")
-	l.atTerminal("prune --confirm").typeAfter("Give up the rollback?", "y\n").typeAfter("now?", "y\n").expectExit(0, "can no longer be rolled back")
+	l.AtTerminal("prune --confirm").TypeAfter("Give up the rollback?", "y\n").TypeAfter("now?", "y\n").ExpectExit(0, "can no longer be rolled back")
 }
 
 func TestPgInstallShowsSQLOnlyWithDetails(t *testing.T) {
 	t.Parallel()
-	l, db := newManyGoals(t, 1), pgtest.New(t)
+	l, db := e2e.NewManyGoals(t, 1), pgtest.New(t)
 	command := fmt.Sprintf("--postgres %s pg install --runtime-role agents", db.Cluster.Cluster.URL(db.Name, pgtest.Admin))
-	if text := l.screen(command); strings.Count(text, "\n") > 20 || !regexp.MustCompile(`Runtime roles +agents`).MatchString(text) {
+	if text := readScreen(l, command); strings.Count(text, "\n") > 20 || !regexp.MustCompile(`Runtime roles +agents`).MatchString(text) {
 		t.Errorf("the preview:\n%s", text)
 	}
 	l.RunCLI(command+" --details").OK(t).WantMatch(t, "CREATE TABLE")

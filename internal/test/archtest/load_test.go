@@ -22,6 +22,9 @@ import (
 
 const module = "github.com/loopx-project/loopx-migrate"
 
+// suites are tests, although some of their files are ordinary ones, so that the tests of package main can use them.
+const suites = "internal/test/e2e internal/test/crashtest"
+
 // pkg is a type-checked package of this module, without its tests.
 type pkg struct {
 	name    string // relative to the module
@@ -81,7 +84,7 @@ func list() ([]listed, map[string]string, error) {
 			return nil, nil, err
 		}
 		export[l.ImportPath] = l.Export
-		if l.Module != nil && l.Module.Path == module {
+		if l.Module != nil && l.Module.Path == module && !matches(relative(l.ImportPath), suites) {
 			own = append(own, l)
 		}
 	}

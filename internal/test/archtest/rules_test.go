@@ -176,7 +176,7 @@ func (p *pkg) writes(flags ast.Expr) bool {
 // The build for use and the build under test must be the same program.
 func TestOnlyTheSeamKnowsTheFaultTag(t *testing.T) {
 	for _, s := range tree(t) {
-		if s.isTest() || filepath.Dir(s.path) == "internal/system/faultio" {
+		if s.isTest() || matches(filepath.Dir(s.path), suites) || filepath.Dir(s.path) == "internal/system/faultio" {
 			continue
 		}
 		for line := range strings.Lines(string(s.text)) {

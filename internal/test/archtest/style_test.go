@@ -117,7 +117,7 @@ func TestExportedNamesAreDocumented(t *testing.T) {
 func undocumented(decl ast.Decl) []string {
 	switch d := decl.(type) {
 	case *ast.FuncDecl:
-		if d.Doc == nil && d.Name.IsExported() && reachable(d) && !wellKnown(d) {
+		if d.Doc == nil && d.Name.IsExported() && reachable(d) && !wellKnown(d) && !isTestFunction(d) {
 			return []string{d.Name.Name}
 		}
 	case *ast.GenDecl:

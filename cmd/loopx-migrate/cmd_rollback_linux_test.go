@@ -1,0 +1,43 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
+)
+
+func TestRollbackOfAnUnfinishedMoveAbortsOnlyAfterAsking(t *testing.T) {
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 1)
+	l.RunCLI("freeze --to sqlite --yes" + noQuestions).OK(t)
+	l.RunCLI("rollback --yes").Want(t, 3).WantMatch(t, "has not moved", `loses nothing:\n  loopx-migrate abort\n$`)
+	l.AtTerminal("rollback --confirm").TypeAfter("Abort the move of g00", "").TypeAfter("[y/N]", "n\n").ExpectExit(3, "not_confirmed")
+	l.RunCLI("status").Want(t, 6, "FROZEN")
+	l.AtTerminal("rollback --confirm").TypeAfter("[y/N]", "y\n").ExpectExit(0, "Aborted the migration")
+}
+
+func TestRollbackUndoesOnlyAMigrationSinceTheGivenTime(t *testing.T) {
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 1)
+	l.RunCLI("cutover --to sqlite --yes" + noQuestions).OK(t)
+	l.RunCLI("cutover --to file --yes").OK(t)
+	afterwards := time.Now().Add(time.Minute).Format(time.RFC3339)
+	l.RunCLI("rollback --yes --since "+afterwards).Want(t, 3).WantMatch(t, "before --since", "wrong_phase")
+	l.RunCLI("rollback --yes --since 1h").OK(t).
+		WantMatch(t, `Undoes +the migration of \d{4}-`, "Rolled g00 back to SQLite")
+}
+
+func TestARepeatedRollbackKeepsSince(t *testing.T) {
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 1)
+	l.RunCLI("cutover --to sqlite --yes" + noQuestions).OK(t)
+	l.RunCLI("rollback --yes --since 1h").Want(t, 3).WantMatch(t, `loopx-migrate rollback --accept .* --since=1h`)
+}
+
+func TestAGuessedGoalIsOnlyPreviewed(t *testing.T) {
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 2)
+	l.RunCLI("rollback --yes --goal-id g000").Want(t, 3).WantMatch(t, `--goal-id=g00 rollback\n$`)
+	l.RunCLI("rollback --yes").Want(t, 2).WantMatch(t, `--goal-id=g01 rollback\n$`)
+}

@@ -1,0 +1,11 @@
+//go:build torture && faultinject
+
+package main
+
+import (
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/test/crashtest"
+)
+
+func TestTorture(t *testing.T) { crashtest.TestTorture(t) }

@@ -1,0 +1,58 @@
+//go:build unix
+
+package e2e
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+)
+
+// ServerUser has the manual's set-up: a database that an ordinary role owns, and that role's password in
+// LOOPX_MIGRATE_POSTGRES. Its Goal starts in a journal.
+type ServerUser struct {
+	clitest.Host
+	DB   *pgtest.Database
+	role string
+	Root string
+}
+
+const waiveAndMove = " --accept needs_service_runtime --accept rehearsal_missing --reason test --max-stall 5m --yes"
+
+// NewServerUser returns a user with an empty database.
+func NewServerUser(t *testing.T) ServerUser {
+	t.Helper()
+	fixture.SkipIfShort(t)
+	return newServerUserOf(t, pgtest.New(t))
+}
+
+func newServerUserOf(t *testing.T, db *pgtest.Database) ServerUser {
+	t.Helper()
+	dir := fixture.ShortCopy(t, "goal-file-v1")
+	m := ServerUser{DB: db, Root: filepath.Join(dir, "runtime")}
+	m.role = m.DB.Role(t, "team")
+	m.DB.Exec(t, "ALTER DATABASE "+m.DB.Name+" OWNER TO "+m.role)
+	m.Host = NewEmptyHome(t).In(filepath.Join(dir, "project")).With("LOOPX_MIGRATE_POSTGRES=" + m.DB.URL(m.role, 0))
+	return m
+}
+
+// NewServerUserInPostgreSQL returns a user whose Goal has moved to the tenant acme.
+func NewServerUserInPostgreSQL(t *testing.T) ServerUser {
+	t.Helper()
+	m := NewServerUser(t)
+	m.Sh("loopx-migrate pg install --yes && loopx-migrate cutover --to postgres --tenant acme" + waiveAndMove)
+	return m
+}
+
+// Ask runs a command with --output json.
+func (m ServerUser) Ask(command string) clitest.Result {
+	m.T.Helper()
+	r := m.RunCLI("--output json " + command)
+	require.NotNil(m.T, r.Fields, "want a JSON object\n%s", r)
+	return r
+}
