@@ -222,15 +222,18 @@ func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) (
 	})
 	for i, h := range holds {
 		if h.Code == hold.RehearsalMissing || h.Code == hold.RehearsalOutdated {
-			holds[i].Remedy = adviseRehearsal(p)
+			holds[i].Remedy = adviseRehearsal(p, h)
 		}
 	}
 	return holds, err
 }
 
 // adviseRehearsal says how to get a rehearsal of a plan. The Goal of a promote is frozen, and cannot be rehearsed.
-func adviseRehearsal(p Plan) string {
+func adviseRehearsal(p Plan, h hold.Hold) string {
 	rehearse := "`rehearse --arms " + string(p.Target.Kind) + " --out FILE`"
+	if p.Command == CommandPromote && h.Record == "another_program" {
+		return "promote with the build that has rehearsed; or run `abort` and " + rehearse + ", and freeze again"
+	}
 	if p.Command == CommandPromote {
 		return "give `--rehearsal FILE` a result from before the freeze; without one, run `abort` and " +
 			rehearse + ", and freeze again"

@@ -2,6 +2,7 @@ package cutover_test
 
 import (
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,6 +63,9 @@ func (r *rig) assertOutdatedRehearsalsHold(request cutover.Request) {
 			require.Len(t, refusal.Holds, 1, "wrong number of holds")
 			assert.Equal(t, mismatch, refusal.Holds[0].Record, "the hold names another mismatch")
 			assert.False(t, refusal.Holds[0].Acceptable, "the hold can be accepted")
+			asksForEarlierResult := strings.Contains(refusal.Holds[0].Remedy, "from before the freeze")
+			canHelp := request.Command == cutover.CommandPromote && mismatch != "another_program"
+			assert.Equal(t, canHelp, asksForEarlierResult, "wrong remedy")
 		})
 	}
 }
