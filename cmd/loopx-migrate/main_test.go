@@ -21,10 +21,12 @@ var update = flag.Bool("update", false, "rewrite the golden parts of testdata/sc
 // ladder's, which needs no process.
 func TestMain(m *testing.M) {
 	nokvtest.Child()
-	fixture.RaiseStallLimit()
 	switch name := filepath.Base(os.Args[0]); name {
 	case "loopx-migrate":
+		fixture.RaiseStallLimit()
 		os.Args[0] = name // what it prints is to say no path of a test
+		fallthrough
+	case e2e.WithRealLimits:
 		os.Exit(runProgram((*env).runAndCheckAnswer))
 	case "normal":
 		os.Exit(normal())

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"iter"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -84,8 +85,15 @@ type crashGoal struct {
 	program      string
 }
 
+// checkedProgram returns the path of the program under test. Like this file, it is built with fault injection.
+func checkedProgram(t *testing.T) string {
+	path, err := exec.LookPath(e2e.WithRealLimits)
+	clitest.Must(t, err)
+	return path
+}
+
 func newCrashGoal(t *testing.T, root string, acknowledged []string) *crashGoal {
-	return &crashGoal{t: t, world: observer{t: t, root: root}, acknowledged: acknowledged, program: e2e.FaultInjectingProgram(t)}
+	return &crashGoal{t: t, world: observer{t: t, root: root}, acknowledged: acknowledged, program: checkedProgram(t)}
 }
 
 // reply is what a command printed and how it ended.

@@ -61,7 +61,7 @@ func newWalk(t *testing.T, origin string) *walk {
 	w := &walk{t: t, program: os.Getenv("WALK_PROGRAM"), servers: map[string]*walkServer{}, hasReceipt: map[string]bool{},
 		played: []string{origin}, store: origin, live: origin}
 	if w.program == "" {
-		w.program = e2e.FaultInjectingProgram(t)
+		w.program = checkedProgram(t)
 	}
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -15,6 +15,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
+// WithRealLimits is the name in PATH under which the program under test keeps its default limit for the downtime.
+const WithRealLimits = "unrelaxed-loopx-migrate"
+
 // Main runs a package's tests with the program under test in PATH, also under the other names. That program is the test
 // binary of package main, which checks its own advice. provide returns its path, and may put it into dir.
 func Main(m *testing.M, provide func(dir string) (string, error), otherNames ...string) int {
@@ -32,7 +35,7 @@ func Main(m *testing.M, provide func(dir string) (string, error), otherNames ...
 	if err != nil {
 		panic(err)
 	}
-	for _, name := range append(otherNames, "loopx-migrate") {
+	for _, name := range append(otherNames, "loopx-migrate", WithRealLimits) {
 		if err := os.Symlink(program, filepath.Join(dir, name)); err != nil {
 			panic(err)
 		}
