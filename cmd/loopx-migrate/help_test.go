@@ -78,3 +78,10 @@ func fitsOneScreen(t *testing.T, name, text string) {
 		t.Errorf("%s has %d lines:\n%s", name, strings.Count(text, "\n"), text)
 	}
 }
+
+func TestEachCommandHasAFileOfItsName(t *testing.T) {
+	t.Parallel()
+	for _, command := range newEnv("loopx-migrate", nil, nil).app().VisibleCommands() {
+		assert.FileExists(t, "cmd_"+strings.ReplaceAll(command.Name, "-", "_")+".go")
+	}
+}

@@ -2,9 +2,9 @@ package main
 
 import (
 	"errors"
-	"flag"
 	"io"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -12,6 +12,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/urfave/cli/v2"
 
@@ -166,27 +169,115 @@ func TestEveryRequestFieldSurvivesItsSpelling(t *testing.T) {
 		}
 	}
 	want.Backup = "" // it takes the place of To
-	set, app := flag.NewFlagSet("all", flag.ContinueOnError), newEnv("loopx-migrate", io.Discard, io.Discard).app()
-	flags := app.Flags
-	for _, command := range app.Commands {
-		flags = append(flags, command.Flags...)
-	}
-	for _, f := range flags {
-		if set.Lookup(f.Names()[0]) == nil {
-			if err := f.Apply(set); err != nil {
-				t.Fatal(err)
+	want.Principal = ""
+	want.To = cutover.Target{} // like the backup, these two are read by each command; see preview_test.go
+	spelled := request.Spell(want)
+	got := cutover.Request{Command: want.Command}
+	for _, c := range describeProgram(newEnv("loopx-migrate", nil, nil).app()).Commands {
+		own := spelled.WithoutFunc(func(o cmdline.Option) bool {
+			return !slices.ContainsFunc(c.Flags, func(f cmdline.Flag) bool { return f.Name == o.Name })
+		})
+		if !own.Has("execute", "check-loopx") {
+			continue
+		}
+		_, read := readRequest(t, withAnyArgument(cmdline.New(c.Name, own.Options...), c).Argv())
+		for field, value := range reflect.ValueOf(read).Fields() {
+			if !value.IsZero() && field.Name != "Command" {
+				assert.Equal(t, reflect.ValueOf(want).FieldByIndex(field.Index).Interface(), value.Interface(), c.Name)
+				reflect.ValueOf(&got).Elem().FieldByIndex(field.Index).Set(value)
 			}
 		}
 	}
-	line := request.Spell(want).Argv()
-	if err := set.Parse(line[2:]); err != nil || set.NArg() > 0 {
-		t.Fatalf("%q: %v", line, err)
+	assert.Equal(t, want, got, "no command reads a field")
+}
+
+func withAnyArgument(line cmdline.Line, c cmdline.Command) cmdline.Line {
+	if c.Arguments == "" {
+		return line
 	}
-	c := cli.NewContext(app, set, nil)
-	got, err := request.Read(line[0], c)
-	got.Principal, got.To = line[1], cutover.Target{Kind: "postgresql", Server: c.String("to"), Tenant: c.String("tenant")}
-	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%q reads as\n%+v, %v; want\n%+v", line, got, err, want)
+	return line.WithArgument("os:ann")
+}
+
+// readRequest takes a command through both parsers, as the program does, and does not run it.
+func readRequest(t *testing.T, argv []string) (line cmdline.Line, r cutover.Request) {
+	t.Helper()
+	app := newEnv("loopx-migrate", io.Discard, io.Discard).app()
+	line, err := cmdline.Read(describeProgram(app), argv, nil)
+	require.NoError(t, err, "%q", argv)
+	command := app.Command(line.Name())
+	if len(line.Words) > 1 {
+		command = command.Command(line.Words[1])
+	}
+	command.Action = func(c *cli.Context) (err error) {
+		r, err = request.Read(line.Name(), c)
+		return err
+	}
+	require.NoError(t, app.Run(append([]string{app.Name}, line.Argv()...)), "%q", argv)
+	return line, r
+}
+
+var awkwardValues = []string{"--yes", "--", "-", "-h", "--reason=x", "false", "true", "a=b", "=", "a,b", "it's \"so\"", "$(id) *",
+	"two\nlines", "größer", "help", "cutover", "hard_lease"}
+
+// typeAtRandom returns a command with random switches and texts, and the flags that it means.
+func typeAtRandom(rng *rand.Rand, name string, c cmdline.Command) (argv []string, meant map[string]string) {
+	argv, meant = withAnyArgument(cmdline.New(name), c).Argv(), map[string]string{}
+	texts := []string{"owner", "reason", "operation-id", "rehearsal", "free", "take", "require-event-kind", "runtime-role"}
+	for _, i := range rng.Perm(len(c.Flags)) {
+		f, value := c.Flags[i], awkwardValues[rng.IntN(len(awkwardValues))]
+		if f.Name == "accept" {
+			value = "text_over_500:" + value
+		}
+		switch {
+		case f.Kind == cmdline.Switch && rng.IntN(2) == 0:
+			argv = append(argv, "--"+f.Name+"=false")
+		case f.Kind == cmdline.Switch:
+			argv = append(argv, "--"+f.Name+[]string{"", "=true"}[rng.IntN(2)])
+			meant[f.Name] = ""
+		case !slices.Contains(texts, f.Name) && f.Name != "accept":
+		case strings.HasPrefix(value, "--") || rng.IntN(2) == 0:
+			argv = append(argv, "--"+f.Name+"="+value)
+			meant[f.Name] = value
+		default:
+			argv = append(argv, "--"+f.Name, value)
+			meant[f.Name] = value
+		}
+	}
+	return argv, meant
+}
+
+func TestAwkwardValuesAndFalseSwitchesSurviveTheRoundTrip(t *testing.T) {
+	t.Parallel()
+	commands := changingCommands(describeProgram(newEnv("loopx-migrate", nil, nil).app()).Commands, "")
+	names := slices.Sorted(maps.Keys(commands))
+	for seed := range 400 {
+		rng, name := rand.New(rand.NewPCG(uint64(seed), 0)), names[seed%len(names)]
+		argv, meant := typeAtRandom(rng, name, commands[name])
+
+		typed, want := readRequest(t, argv)
+		found := map[string]string{}
+		for _, option := range typed.Options {
+			found[option.Name] = option.Value
+		}
+		require.Equal(t, meant, found, "seed %d", seed)
+		require.Equal(t, typed, cmdline.Split(typed.Argv()), "seed %d", seed)
+
+		printed := cmdline.New(name, request.Spell(want).Options...)
+		argument := "os:ann"
+		if name == "restore" {
+			argument = awkwardValues[rng.IntN(len(awkwardValues))]
+		}
+		if commands[name].Arguments != "" && argument != "--" { // a file of that name needs a folder
+			printed = printed.WithArgument(argument)
+		} else {
+			printed = withAnyArgument(printed, commands[name])
+		}
+		advised := cmdline.Split(printed.Argv()).Without("yes").With(cmdline.On("confirm"))
+		_, got := readRequest(t, answer.Lines{}.Line(advised.Argv()))
+		if !want.Execute {
+			want.OperationID = "" // each preview has a new one
+		}
+		require.Equal(t, want, got, "seed %d", seed)
 	}
 }
 

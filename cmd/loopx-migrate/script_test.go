@@ -209,16 +209,21 @@ func scriptPaste(ts *testscript.TestScript, printed, exit string) {
 }
 
 func scriptHead(ts *testscript.TestScript, _ bool, args []string) {
-	dir := filepath.Join(ts.Getenv("GOAL"), "runtime", "authority", "file-v0")
-	journals, err := filepath.Glob(filepath.Join(dir, "authority-store-*.json"))
-	ts.Check(err)
-	ts.Check(os.Remove(journals[0]))
+	ts.Check(replaceJournalWithHead(ts.Getenv("GOAL"), []byte(ts.ReadFile(args[0]))))
+}
+
+func replaceJournalWithHead(goal string, text []byte) error {
+	dir := filepath.Join(goal, "runtime", "authority", "file-v0")
 	var head any
-	ts.Check(json.Unmarshal([]byte(ts.ReadFile(args[0])), &head))
+	if err := errors.Join(os.Remove(filepath.Join(dir, fixture.JournalName("harbour-crane"))), json.Unmarshal(text, &head)); err != nil {
+		return err
+	}
 	s, err := filestore.Open(filestore.Options{Dir: dir, GoalID: "harbour-crane"})
-	ts.Check(err)
+	if err != nil {
+		return err
+	}
 	_, err = s.Commit(context.Background(), authority.CommitRequest{OperationID: "seed", Events: []byte("[]"), Projection: fixture.Canonical(head), Receipts: []byte("[]")})
-	ts.Check(errors.Join(err, s.Close()))
+	return errors.Join(err, s.Close())
 }
 
 func scriptSpoil(ts *testscript.TestScript, _ bool, args []string) {

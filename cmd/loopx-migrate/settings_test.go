@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"math/rand/v2"
 	"net"
@@ -118,4 +120,16 @@ func TestOnlyWorkersOfThatServerAndRoleGetItsPassword(t *testing.T) {
 	assert.False(t, hasPassword(workerEnvironment("postgres://ben@workers.invalid/shop")), "another role")
 	assert.False(t, hasPassword(workerEnvironment("")), "a local store")
 	assert.False(t, hasPassword(childEnvironment()), "any other child, such as LoopX")
+}
+
+func TestTypedSwitchOverridesTheEnvironment(t *testing.T) {
+	t.Parallel()
+	for flag, want := range map[string]bool{"--no-loopx-check": true, "--no-loopx-check=false": false} {
+		e := newEnv("loopx-migrate", io.Discard, io.Discard)
+		e.getenv = func(name string) string {
+			return map[string]string{"LOOPX_MIGRATE_CONFIG": "off", "LOOPX_MIGRATE_NO_LOOPX_CHECK": fmt.Sprint(!want)}[name]
+		}
+		assert.Zero(t, e.run(t.Context(), []string{flag, "version"}))
+		assert.Equal(t, want, e.globals.installation.SkipCheck, flag)
+	}
 }

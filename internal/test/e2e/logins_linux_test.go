@@ -51,7 +51,7 @@ func loopbackURL(role string, port int, database string) string {
 func (m ServerUser) connectAgents(t *testing.T, port int) string {
 	role := m.addAgentsRole(t)
 	m.addPasswordLine(port, role, agentsPassword)
-	pointHookAt(t, m.Host, loopbackURL(role, port, m.DB.Name))
+	PointHookAt(t, m.Host, loopbackURL(role, port, m.DB.Name))
 	return role
 }
 
@@ -146,7 +146,7 @@ func TestFallbackDoesNotReadAnotherDatabase_Slow(t *testing.T) {
 	m := NewServerUserInPostgreSQL(t)
 	other := NewServerUserInPostgreSQL(t) // it has a Goal of the same name and tenant
 	m.addPasswordLine(m.DB.Port(), other.role, other.DB.Password())
-	pointHookAt(t, m.Host, other.address(other.DB))
+	PointHookAt(t, m.Host, other.address(other.DB))
 
 	m.underCron().Expect(backUp, 7, "the role "+m.role+" of the Goal's recorded URL")
 }
@@ -186,7 +186,7 @@ func TestFallbackSendsNoPasswordToAnotherAddress_Slow(t *testing.T) {
 	m := NewServerUserInPostgreSQL(t)
 	agents := m.connectAgents(t, m.DB.Port())
 	port, passwords := startPasswordCollector(t)
-	pointHookAt(t, m.Host, loopbackURL(agents, port, m.DB.Name))
+	PointHookAt(t, m.Host, loopbackURL(agents, port, m.DB.Name))
 	cron := m.underCron().With("PGPASSWORD=meant-for-the-recorded-address")
 
 	cron.Expect(backUp, 7, "the role "+m.role)

@@ -3,7 +3,6 @@ package e2e
 import (
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -11,8 +10,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
-	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -87,18 +84,6 @@ func TestStateFileThatShowsAHiddenStoreIsNotBackedUpInItsPlace(t *testing.T) {
 	user.Expect(backUpBakery, 3, "two_runtime_roots")
 }
 
-const hookSettings = ".local/state/loopx-migrate/plain/gateway.json"
-
-// pointHookAt writes the hook's settings, which is all of it that adopt reads.
-func pointHookAt(t *testing.T, user clitest.Host, url string) {
-	t.Helper()
-	WriteFile(t, filepath.Join(user.Home, hookSettings), fixture.Canonical(map[string]any{
-		"schema_version": "loopx_migrate_plain_settings_v1",
-		"program":        strings.TrimSpace(user.Sh("command -v loopx-migrate")),
-		"postgres":       url,
-	}))
-}
-
 func TestOlderCopyIsAdoptedOnlyOnceTheOriginalIsOff_Slow(t *testing.T) {
 	t.Parallel()
 	original := pgtest.Own(t)
@@ -112,7 +97,7 @@ func TestOlderCopyIsAdoptedOnlyOnceTheOriginalIsOff_Slow(t *testing.T) {
 		Kind: authority.KindPostgreSQL, Goal: "harbour-crane", Server: m.DB.DSN(pgtest.Admin), Tenant: "acme",
 	})
 	m.Sh("loopx-migrate status")
-	pointHookAt(t, m.Host, m.address(m.DB))
+	PointHookAt(t, m.Host, m.address(m.DB))
 	m.Sh("umask 077 && echo '*:*:*:*:" + m.DB.Password() + "' > ~/.pgpass")
 	const stillAnswers = "the original database still answers"
 
@@ -140,7 +125,7 @@ func TestHookMovesOnlyWithAllItsGoals_Slow(t *testing.T) {
 		m.Sh("loopx-migrate cutover --to postgres --tenant acme --writers-stopped --handoff-mode soft_claim --goal-id " +
 			goal + server + waiveAndMove)
 	}
-	pointHookAt(t, m.Host, m.address(m.DB))
+	PointHookAt(t, m.Host, m.address(m.DB))
 	renamed := m.address(m.renameDatabase(t))
 
 	m.Expect("loopx-migrate adopt --goal-id g00 --yes --postgres "+renamed, 0, "hook keeps the old address for g01")
@@ -153,7 +138,7 @@ func TestHookMovesOnlyWithAllItsGoals_Slow(t *testing.T) {
 func TestDetachedCopyAdoptsADumpBesideTheOriginalAndLeavesTheHook_Slow(t *testing.T) {
 	t.Parallel()
 	m := NewServerUserInPostgreSQL(t).withoutURL()
-	pointHookAt(t, m.Host, m.address(m.DB))
+	PointHookAt(t, m.Host, m.address(m.DB))
 	settings := m.Sh("cat ~/" + hookSettings)
 	dump := " --postgres " + m.address(m.copyDatabase(t))
 	m.Sh("loopx-migrate pg rotate-identity --yes" + dump + " && cp -a " + m.Root + " ~/trial")
@@ -185,7 +170,7 @@ func (m ServerUser) runAcceptingHolds(t *testing.T, command string) {
 func TestFormerOwnerIsNoTestCopy_Slow(t *testing.T) {
 	t.Parallel()
 	m := NewServerUserInPostgreSQL(t).withoutURL()
-	pointHookAt(t, m.Host, m.address(m.DB))
+	PointHookAt(t, m.Host, m.address(m.DB))
 	successor, adopt := m.copyRoot()
 	successor.runAcceptingHolds(t, adopt+" --take-the-lead")
 	dump := " --postgres " + m.address(m.copyDatabase(t))
@@ -202,7 +187,7 @@ func TestDetachedCopyThatOwnsItsDumpLeavesTheHook_Slow(t *testing.T) {
 	t.Parallel()
 	m, adopt := NewServerUserInPostgreSQL(t).withoutURL().copyRoot()
 	m.addPasswordLine(m.DB.Port(), m.role, m.DB.Password()) // only then does the hook see that its database is gone
-	pointHookAt(t, m.Host, m.address(m.DB))
+	PointHookAt(t, m.Host, m.address(m.DB))
 	settings := m.Sh("cat ~/" + hookSettings)
 	m.runAcceptingHolds(t, adopt+" --detach")
 	dump := " --postgres " + m.address(m.copyDatabase(t))
@@ -228,7 +213,7 @@ func TestAdoptionSendsTheCopysPasswordToNoOtherServer_Slow(t *testing.T) {
 	require.NoError(t, err)
 	host.Postgres = old
 	require.NoError(t, manifest.Open(place).SaveHost(host))
-	pointHookAt(t, m.Host, old)
+	PointHookAt(t, m.Host, old)
 	m.addPasswordLine(port, m.role, "for-the-old-address")
 	m.Host = m.With("PGPASSFILE=")
 

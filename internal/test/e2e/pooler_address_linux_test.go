@@ -28,7 +28,7 @@ func (m ServerUser) assertAgentsAndBackupsWork(t *testing.T, role string, port i
 func TestPoolersAddressIsRecordedWithItsProject_Slow(t *testing.T) {
 	t.Parallel()
 	m := NewServerUserInPostgreSQL(t).withoutURL()
-	pointHookAt(t, m.Host, "")
+	PointHookAt(t, m.Host, "")
 	m.addPasswordLine(m.DB.Port(), m.role, m.DB.Password())
 	pooler := startProjectPooler(t, m.DB.Cluster)
 	pooled := pooler.addProject(m.DB, m.role+".first")
@@ -79,7 +79,7 @@ func TestRoleWithADotKeepsItsNameAtANewAddress_Slow(t *testing.T) {
 	m := NewServerUserInPostgreSQL(t).withoutURL()
 	agents := m.role + ".agents" // without its ending, it would be the owner
 	m.DB.Exec(t, `CREATE ROLE "`+agents+`" LOGIN PASSWORD '`+agentsPassword+`' IN ROLE `+m.role)
-	pointHookAt(t, m.Host, loopbackURL(agents, m.DB.Port(), m.DB.Name))
+	PointHookAt(t, m.Host, loopbackURL(agents, m.DB.Port(), m.DB.Name))
 	port := pgtest.NewProxy(t, m.DB.Cluster, nil).Port()
 	m.addPasswordLine(port, agents, agentsPassword)
 

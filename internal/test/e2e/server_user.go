@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -55,4 +56,16 @@ func (m ServerUser) Ask(command string) clitest.Result {
 	r := m.RunCLI("--output json " + command)
 	require.NotNil(m.T, r.Fields, "want a JSON object\n%s", r)
 	return r
+}
+
+const hookSettings = ".local/state/loopx-migrate/plain/gateway.json"
+
+// PointHookAt writes the hook's settings, which is all of it that adopt reads.
+func PointHookAt(t *testing.T, user clitest.Host, url string) {
+	t.Helper()
+	WriteFile(t, filepath.Join(user.Home, hookSettings), fixture.Canonical(map[string]any{
+		"schema_version": "loopx_migrate_plain_settings_v1",
+		"program":        strings.TrimSpace(user.Sh("command -v loopx-migrate")),
+		"postgres":       url,
+	}))
 }
