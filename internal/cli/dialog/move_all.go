@@ -62,6 +62,9 @@ type batch struct {
 // MoveAll migrates or rolls back Goals. A rollback leaves out migrations from before since, which may be zero.
 func (d *Dialog) MoveAll(ctx context.Context, r cutover.Request, since time.Time, found []discovery.Found) (*answer.Answer, error) {
 	b := &batch{Dialog: d, request: r, since: since, rows: d.newGoalRows(found)}
+	for _, row := range b.rows { // an age would mean a later time in each preview
+		row.command.Line = row.command.Line.Replace("since", cmdline.Attached("since", since.Format(time.RFC3339)))
+	}
 	if err := b.previewAll(ctx); err != nil {
 		return nil, err
 	}

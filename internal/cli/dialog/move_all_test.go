@@ -28,9 +28,9 @@ func TestEachGoalKeepsSinceIfItsDateCannotBeRead(t *testing.T) {
 	d := New(e, Options{Out: io.Discard, Executes: true})
 	shop := []discovery.Found{{ID: "shop", Set: &goals.Set{}}}
 
-	a, err := d.MoveAll(t.Context(), cutover.Request{Command: "rollback"}, time.Now(), shop)
+	a, err := d.MoveAll(t.Context(), cutover.Request{Command: "rollback"}, time.Date(2026, 3, 1, 14, 30, 0, 0, time.UTC), shop)
 
 	assert.ErrorContains(t, err, "before --since")
-	assert.Equal(t, [][]string{{"rollback", "--since=2h"}}, ran)
-	assert.Equal(t, []string{"--goal-id=shop", "rollback", "--since=2h"}, a.Next)
+	assert.Equal(t, [][]string{{"rollback", "--since=2026-03-01T14:30:00Z"}}, ran)
+	assert.Equal(t, []string{"--goal-id=shop", "rollback", "--since=2026-03-01T14:30:00Z"}, a.Next)
 }
