@@ -67,9 +67,10 @@ func (l Lines) listStepsForPeople(a *Answer) []Way {
 	if len(others) == 0 || len(l.listAcceptedHolds(a, others[0])) == 0 { // --confirm asks about each hold instead
 		cures = slices.DeleteFunc(cures, func(cure Way) bool { return !cure.isRequired })
 	}
-	if len(cures) > 0 && cures[0].isRequired && others[0].Need == advice.ForHolds(a.Refusal.Holds) {
-		others[0].Need = ""
-		others[0].AfterPrevious = true
+	if len(cures) > 0 && cures[0].isRequired { // it fulfils the last prerequisite
+		remaining := strings.TrimSuffix(others[0].Need, advice.ForHolds(a.Refusal.Holds))
+		others[0].Need = strings.TrimSuffix(remaining, "; ")
+		others[0].AfterPrevious = remaining == ""
 	}
 	return append(cures, others...)
 }

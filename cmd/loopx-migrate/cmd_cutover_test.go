@@ -120,3 +120,9 @@ func released(t *testing.T, dir string) {
 		e2e.WriteFile(t, path, bytes.Replace(text, []byte(`"status": "active"`), []byte(`"status": "released",`+"\n"+`  "released_at": "2026-12-01T16:00:00Z"`), 1))
 	}
 }
+
+func TestRequiredRehearsalLeavesOnlyTheOtherPrerequisites(t *testing.T) {
+	t.Parallel()
+	e2e.NewManyGoals(t, 1).RunCLI("cutover --to sqlite --require-rehearsal").Errors().
+		Want(t, 3, "To rehearse:", "editors and scripts. Then").WantAbsent(t, "resolve the hold")
+}
