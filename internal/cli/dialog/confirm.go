@@ -15,8 +15,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
-	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
 
 // Options are the flags and streams of a dialog.
@@ -73,9 +71,7 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 			ended.Follow(answer.Way{Argv: move.Argv(), Need: "decide whether the Goal should continue in SQLite"})
 		}
 		if s.Line.Name() == cutover.CommandPromote && hold.OfPromotion(d.declined.Code) { // it would only ask again
-			cure := cmdline.SplitOptions(reason.Of(d.declined.Code).Acceptance.CureFlags)
-			retry := d.Typed.WithoutGlobals().With(cure...)
-			ended.Follow(answer.Way{Argv: retry.Argv(), Need: advice.ForHold(d.declined.Holds[0])})
+			ended.Follow(d.advisePromotionWithEvidence())
 		}
 		return ended, s.Choice, err
 	}

@@ -7,12 +7,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -84,4 +86,14 @@ func RehearsedStallFlags(report *evidence.Rehearsal, target authority.Kind) []cm
 		}
 	}
 	return nil
+}
+
+// advisePromotionWithEvidence returns the typed promote with the file that the declined hold asks for.
+func (d *Dialog) advisePromotionWithEvidence() answer.Way {
+	flag := "qualification"
+	if d.declined.Code == hold.RehearsalMissing {
+		flag = "rehearsal"
+	}
+	retry := d.Typed.WithoutGlobals().Without(flag).With(cmdline.Separate(flag, "FILE"))
+	return answer.Way{Argv: retry.Argv(), Need: advice.ForHold(d.declined.Holds[0])}
 }
