@@ -35,7 +35,7 @@ var outcomeTexts = map[fleet.State]string{
 	fleet.Returned:  "It failed and was undone. Agents work in the old store, and no commit is lost.",
 	fleet.Differs:   "The stores differ. Agents work in the old one.",
 	fleet.TakenBack: "It moved, and was rolled back later.",
-	fleet.Incident:  "It could be neither finished nor undone. Somebody has to look at it on the host: loopx-migrate status",
+	fleet.Incident:  "It could be neither finished nor undone. Somebody has to look at it on the host: loopx-migrate status --all",
 }
 
 var checkTexts = map[fleet.Check]string{

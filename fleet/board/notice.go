@@ -34,7 +34,7 @@ func Notices(s fleet.Snapshot) []Notice {
 		switch t.State {
 		case fleet.Incident:
 			n.Title, n.Alarm = countWithVerb(t.Goals, "is in an incident", "are in incidents"), "incident_open"
-			n.Text = fmt.Sprintf("%s could be neither moved nor reverted: %s. Run loopx-migrate status there.", t.Goal, t.Sentence)
+			n.Text = fmt.Sprintf("%s could be neither moved nor reverted: %s. Run loopx-migrate status --all there.", t.Goal, t.Sentence)
 		case fleet.Unhealthy:
 			n.Title, n.Alarm = countWithVerb(t.Goals, "failed its health check", "failed their health checks"), "goal_unhealthy"
 			n.Text = fmt.Sprintf("%s: %s (%s). Repair it on its host and retry, or skip it.", t.Goal, strings.TrimSuffix(t.Sentence, "."), t.Code)
@@ -162,7 +162,7 @@ func frozenNotice(s fleet.Snapshot) Notice {
 	if n > 1 {
 		text = fmt.Sprintf("Nobody can write there. The longest is %s.", first.Key)
 	}
-	text += fmt.Sprintf(" On %s, loopx-migrate status prints the recovery commands.", first.Host)
+	text += fmt.Sprintf(" On %s, loopx-migrate status --all leads to the recovery commands.", first.Host)
 	moves := first.Move != nil && (first.Move.State == fleet.Running || first.Move.State == fleet.Incident) // its agent is working on it
 	for _, h := range s.Hosts {
 		h.Problem = "" // an agent that reports a problem is still running

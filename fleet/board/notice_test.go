@@ -39,7 +39,7 @@ func TestNotices(t *testing.T) {
 		s.Hosts = []fleet.HostState{{Agent: fleet.Agent{Host: "north", Seen: now, FrozenAtMost: 10 * time.Minute, Problem: problem}}}
 		return s
 	}
-	const longest = "!2 Goals are FROZEN for 4 min. Nobody can write there. The longest is north/harbour/crane. On north, loopx-migrate status prints the recovery commands."
+	const longest = "!2 Goals are FROZEN for 4 min. Nobody can write there. The longest is north/harbour/crane. On north, loopx-migrate status --all leads to the recovery commands."
 	for name, c := range map[string]struct {
 		fleet.Snapshot
 		alarm string
@@ -49,7 +49,7 @@ func TestNotices(t *testing.T) {
 		"moving":        {frozen(59 * time.Second), "", []string{"2 Goals are frozen while moving. The longest for 59 s."}},
 		"clocks differ": {frozen(-time.Hour), "", []string{"2 Goals are frozen while moving. The longest for 0 s."}},
 		"frozen":        {frozen(time.Minute), "goal_frozen", []string{"!2 Goals are FROZEN for 1 min. Nobody can write there. The longest is north/harbour/crane."}},
-		"no agent": {silent, "goal_frozen", []string{"!2 Goals are FROZEN for 1 h 0 min. Nobody can write there. The longest is north/harbour/crane. On north, loopx-migrate status prints the recovery commands. Start the agent of north",
+		"no agent": {silent, "goal_frozen", []string{"!2 Goals are FROZEN for 1 h 0 min. Nobody can write there. The longest is north/harbour/crane. On north, loopx-migrate status --all leads to the recovery commands. Start the agent of north",
 			"!The agent of north has been silent for 1 h 0 min"}},
 		"by a person": {freed(fleet.Settled, ""), "goal_frozen", []string{longest + " In 6 min the agent of north unfreezes it."}},
 		"in trouble":  {freed(fleet.Settled, "its clock differs"), "goal_frozen", []string{longest + " In 6 min the agent of north unfreezes it.", "!The agent of north reports a problem"}},

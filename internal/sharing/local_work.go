@@ -23,7 +23,9 @@ import (
 
 const joinElsewhere = "to keep both Goals, join in another folder with another --runtime-root"
 
-const seeStatus = "follow loopx-migrate status, and then run join again"
+func adviseStatus(goal string) string {
+	return "follow " + screen.PortableGoalCommand(goal, "status") + ", and then run join again"
+}
 
 func goalIsHereError(remedy, format string, args ...any) error {
 	return hold.Refuse(hold.KindRefused, "goal_is_here", format, args...).WithRemedy(remedy)
@@ -58,16 +60,16 @@ func checkLocalGoalReplaceable(f *cutover.Flow, alias authority.Identity) error 
 	case guests != nil:
 		return goalIsHereError(joinElsewhere, "this host serves a Goal %s to %s", goal, strings.Join(guests, ", "))
 	case s == nil && selector.State != fence.SelectorAbsent:
-		return goalIsHereError(seeStatus, "this host's selector of %s is %s", goal, selector.State)
+		return goalIsHereError(adviseStatus(goal), "this host's selector of %s is %s", goal, selector.State)
 	case m != nil && (m.Intent != nil || !m.Phase.Closed() && m.Phase != manifest.PhasePromoted):
-		return goalIsHereError(seeStatus, "a migration of %s is open on this host", goal)
+		return goalIsHereError(adviseStatus(goal), "a migration of %s is open on this host", goal)
 	case s != nil && s.TenantID != "":
 		if _, shares := reconcile.ServerOfOtherOwner(f.Goal(), m); shares {
 			return nil // checkOldServer decides
 		}
 		return goalIsHereError(joinElsewhere, "this host already uses a Goal %s in PostgreSQL, under tenant %s", goal, s.TenantID)
 	case s != nil && !pathname.Exists(f.Goal().Ref(s.Provider, side.AccessUntouched).Path):
-		return goalIsHereError(seeStatus, "this host's selector of %s names a store that is missing", goal)
+		return goalIsHereError(adviseStatus(goal), "this host's selector of %s names a store that is missing", goal)
 	}
 	return nil
 }

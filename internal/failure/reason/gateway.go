@@ -19,6 +19,6 @@ func init() {
 		failure("decisions_pending", 6, "The owner's stop, settings, gate or cadence are not in force on this joined host, so its agents get no turn.",
 			"If they have just arrived, run the command again. Otherwise remove the named cause; `status` shows it."),
 		failure("goal_frozen", 6, "The gateway or the fleet found the Goal frozen by a migration.", "Retry later. If it lasts, run `status` on its host."),
-		note("goal_left_server", "The Goal is no longer in PostgreSQL.", "Run loopx-migrate status, which names the host that has it."),
+		note("goal_left_server", "The Goal is no longer in PostgreSQL.", "Run `status`, which names the host that has it."),
 	)
 }
