@@ -23,15 +23,23 @@ func (l Lines) completeSteps(a *Answer) []Way {
 		if a.Alone || !l.isRepeatedBy(retry) {
 			continue
 		}
-		if !retry.Has("since") { // the one flag that limits a command and is no part of its request
-			retry = retry.With(l.typed().Select("since")...)
-		}
+		retry = l.withTypedLimits(retry)
 		if reason.Of(a.Refusal.Reason).NeedsNewPreview {
 			retry = retry.Without("yes")
 		}
 		steps[i].Argv = retry.Argv()
 	}
 	return slices.Concat(steps, listRequiredCures(a, steps[0]), l.listCures(a, steps[0]))
+}
+
+// withTypedLimits gives a retry the flags that limit the typed command. A step that follows from the Goal's state has
+// none of them, and --since is no part of any request.
+func (l Lines) withTypedLimits(retry cmdline.Line) cmdline.Line {
+	limits := []string{"since"}
+	if !retry.Has("execute") && !l.changesKindOfTarget(retry) { // these would change a plan, or belong to another one
+		limits = append(limits, "max-stall", "rehearsal", "require-rehearsal", "rehearsal-max-age", "minimum-operations", "require-event-kind")
+	}
+	return retry.With(l.typed().Select(slices.DeleteFunc(limits, func(name string) bool { return retry.Has(name) })...)...)
 }
 
 // listRequiredCures returns the rehearsal, if only the lack of a valid one blocks a cutover.

@@ -59,3 +59,17 @@ func TestOwnRemedyIsShownBesideThePrerequisiteOfAnotherCommand(t *testing.T) {
 	assert.Contains(t, screen, "\nRun adopt there.\n")
 	assert.Equal(t, "run adopt there", object.Str("remedy"))
 }
+
+func TestStepFromTheGoalsStateKeepsTheTypedLimits(t *testing.T) {
+	unknown := hold.Refuse(hold.KindUnproved, "commit_outcome_unknown", "a store cannot tell whether it committed")
+	for step, want := range map[string]string{
+		"cutover":                "cutover --max-stall=2s --rehearsal=r.json",
+		"cutover --max-stall 8s": "cutover --max-stall 8s --rehearsal=r.json",
+		"cutover --to file:":     "cutover --to file:",
+		"abort":                  "abort",
+	} {
+		_, object := printFailure(t, "cutover --to=sqlite --max-stall=2s --rehearsal=r.json", unknown, answer.Way{Argv: strings.Fields(step)})
+
+		assert.Equal(t, strings.Fields(want), object.Next(t)[1:])
+	}
+}
