@@ -30,7 +30,7 @@ func (l Lines) After(a *Answer) {
 		first.Need = chosen.BeforeRetry()
 	}
 	// status has more to say only if the Goal is blocked or its state is unknown.
-	isStateKnown := a.Refusal.Kind != hold.KindUnproved && a.Refusal.Kind != hold.KindOther && !a.isGoalBlocked()
+	isStateKnown := a.Refusal.Kind != hold.KindUnproved && a.Refusal.Kind != hold.KindOther && a.health().Agents != position.AgentsNothing
 	if slices.Equal(first.Argv, []string{"status"}) && first.Need == "" && isStateKnown && !a.Alone && a.Command != "status" {
 		first.hidden = true
 	}
@@ -42,9 +42,10 @@ func (l Lines) After(a *Answer) {
 	}
 }
 
-func (a *Answer) isGoalBlocked() bool {
-	health, examined := a.Facts["health"].(cutover.Health)
-	return examined && health.Agents == position.AgentsNothing
+// health returns the Goal's health, if the command has examined it. The released API takes it only as a fact.
+func (a *Answer) health() cutover.Health {
+	health, _ := a.Facts["health"].(cutover.Health)
+	return health
 }
 
 // trimAdviceAfterUsageError keeps only the next steps that complete or correct the typed command: an operator who

@@ -127,8 +127,8 @@ func (p Printer) writeNextSteps(out *bytes.Buffer, a *Answer) {
 // sayWhetherAgentsCanWork says whether agents can work. It returns "" if the command did not
 // examine that.
 func (a *Answer) sayWhetherAgentsCanWork() string {
-	h, examined := a.Facts["health"].(cutover.Health)
-	if !examined {
+	h := a.health()
+	if h.Summary == "" {
 		return ""
 	}
 	return screen.Clean(view.Sentence(h.Summary))

@@ -150,8 +150,8 @@ func (e *env) keepDemoGoals(ctx context.Context, t *demo.Teller, dir string) err
 func (e *env) formatDemoCommands(dir string, commands ...string) string {
 	var text strings.Builder
 	for _, command := range commands {
-		words := slices.Concat(e.program, strings.Fields(command), []string{"--registry", demoRegistryPath(dir)})
-		text.WriteString("  " + screen.Shell(words) + "\n")
+		line := cmdline.Split(strings.Fields(command)).With(cmdline.Separate("registry", demoRegistryPath(dir)))
+		text.WriteString("  " + screen.Shell(slices.Concat(e.program, line.Argv())) + "\n")
 	}
 	return text.String()
 }

@@ -9,7 +9,6 @@ import (
 	"path"
 	"runtime"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -92,7 +91,8 @@ func (e *env) goalIDSuggestions(program cmdline.Command, line []string) cmdline.
 		if flag != "goal-id" || err != nil {
 			return nil
 		}
-		g := parseLocationFlags(slices.Concat(set, line))
+		given := cmdline.Line{Options: slices.Concat(cmdline.SplitOptions(line), cmdline.SplitOptions(set))} // it may be incomplete
+		g := goals.Choice{Registry: given.Value("registry"), RuntimeRoot: given.Value("runtime-root")}
 		if g.Registry == "" && g.RuntimeRoot == "" {
 			if g, _, err = g.Default(nil, e.readSurroundings); err != nil {
 				return nil
@@ -107,23 +107,6 @@ func (e *env) goalIDSuggestions(program cmdline.Command, line []string) cmdline.
 		}
 		return ids
 	}
-}
-
-// parseLocationFlags extracts --registry and --runtime-root from a command line that may be incomplete.
-func parseLocationFlags(words []string) (c goals.Choice) {
-	for i, word := range words {
-		name, value, attached := strings.Cut(word, "=")
-		if !attached && i+1 < len(words) {
-			value = words[i+1]
-		}
-		switch name {
-		case "--registry":
-			c.Registry = value
-		case "--runtime-root":
-			c.RuntimeRoot = value
-		}
-	}
-	return c
 }
 
 // adviseOnLoneStateFile says how to continue in a project that has a state file but no registry, as a new clone does.

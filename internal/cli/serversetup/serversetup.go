@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -109,11 +110,11 @@ func (s *Report) Notes(configured string) (notes []cutover.Note) {
 
 // InstallCommand returns the command that installs the schema in a server. It names the server unless --postgres does.
 func InstallCommand(url, configured string) string {
-	words := []string{"loopx-migrate", "pg", "install", "--confirm"}
+	line := cmdline.New("pg install", cmdline.On("confirm"))
 	if url != configured {
-		words = append(words, "--postgres", url)
+		line = line.With(cmdline.Separate("postgres", url))
 	}
-	return screen.Shell(words)
+	return screen.Shell(append([]string{"loopx-migrate"}, line.Argv()...))
 }
 
 // HookLogin is the result of a trial connection with the settings that the hook's gateway will use.
