@@ -73,7 +73,7 @@ tests_in = $(shell grep -hoE '^func Test[A-Za-z0-9_]+' $(1) /dev/null | sed 's/^
 tests_with_tag = $(call tests_in,$(call files_with_tag,$(1)))
 
 # The packages whose tests run under the race detector.
-CONCURRENT := ./cmd/... ./internal/test/e2e ./internal/test/crashtest \
+CONCURRENT := ./cmd/... ./internal/cli/dialog ./internal/test/e2e ./internal/test/crashtest \
 	./cutover ./fleet/agent ./fleet/control ./fleet/ledger ./internal/sharing/gateway ./internal/loopx/check \
 	./authority/canonical ./bootstrap ./fence ./internal/system/lockfile ./internal/system/faultio ./parity ./rehearsal ./store/filestore ./store/sqlitestore ./store/pgstore ./store/storetest
 
