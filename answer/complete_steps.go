@@ -39,14 +39,15 @@ func (l Lines) withTypedLimits(retry cmdline.Line) cmdline.Line {
 	if !retry.Has("execute") && !l.changesKindOfTarget(retry) { // these would change a plan, or belong to another one
 		limits = append(limits, "max-stall", "rehearsal", "require-rehearsal", "rehearsal-max-age", "minimum-operations", "require-event-kind")
 	}
-	return retry.With(l.typed().Select(slices.DeleteFunc(limits, func(name string) bool { return retry.Has(name) })...)...)
+	missing := slices.DeleteFunc(limits, func(name string) bool { return retry.Has(name) })
+	return retry.With(l.typed().Select(missing...)...)
 }
 
 // listRequiredCures returns the rehearsal, if only the lack of a valid one blocks a cutover.
 func listRequiredCures(a *Answer, first Way) []Way {
 	obstacle, _ := advice.OnlyObstacle(a.Refusal.Holds)
 	needsRehearsal := obstacle.Code == hold.RehearsalOutdated || obstacle.Code == hold.RehearsalMissing
-	if !needsRehearsal || first.line().Name() != cutover.CommandCutover || first.Ends == "" {
+	if !needsRehearsal || first.hidden || first.line().Name() != cutover.CommandCutover || first.Ends == "" {
 		return nil
 	}
 	rehearse := cmdline.New("rehearse", cmdline.Separate("arms", first.Ends), cmdline.Separate("out", "FILE"))
