@@ -220,7 +220,7 @@ func adviseAfterRefusedLogin(r Request, refused *reconcile.RefusedError) []cutov
 	giveUp.Accept = append(slices.Clone(r.Accept), Acceptance{Hold: reason.ServerLost, Record: refused.Tenant})
 	return []cutover.Way{
 		{Do: Request{Command: "status"}, Need: "name that server in --postgres; " + refused.Cause.Remedy},
-		{Do: giveUp, Need: "make sure that the server is gone for good, since its newest commits are given up"},
+		{Do: giveUp, Need: reason.ConfirmServerGone},
 	}
 }
 

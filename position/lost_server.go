@@ -9,8 +9,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-const confirmServerGoneAdvice = "make sure that the server is gone for good, since its newest commits are given up"
-
 // lostServer returns the store that the Goal depends on: the one that has the newest commits, or the
 // one that an unfinished command needs. The second result is true if that store is in a server that
 // may be gone for good, and this runtime root owns the Goal there.
@@ -86,7 +84,7 @@ func (p Position) nextStepsIfServerLost() []Way {
 	if server.refusesClient() && !offered { // no command raises the hold for such a server unless it is accepted
 		giveUp = giveUp.withAcceptedHold(reason.ServerLost, server.tenant)
 	}
-	steps := []Way{bringBack, giveUp.withPrerequisite(confirmServerGoneAdvice)}
+	steps := []Way{bringBack, giveUp.withPrerequisite(reason.ConfirmServerGone)}
 	if p.lastResult != nil || giveUp.Do.Command != CommandRollback {
 		return steps
 	}

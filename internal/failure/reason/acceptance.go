@@ -20,3 +20,6 @@ func (e Entry) curedBy(cure string, flags ...string) Entry {
 }
 
 func (e Entry) preparedBy(command ...string) Entry { e.Acceptance.Preparation = command; return e }
+
+// ConfirmServerGone is the prerequisite of a command that accepts ServerLost.
+const ConfirmServerGone = "make sure that the server is gone for good, since its newest commits are given up"
