@@ -219,6 +219,8 @@ func (x examination) reportRenderError(err error) {
 		x.warnOfStateFile(r.Reason, summary, "move that line out of the section")
 	case slices.Contains([]string{"file_too_large", hold.StateOutside, "two_state_files", "no_permission"}, r.Reason):
 		// These stop only the project command, not LoopX.
+	case errors.Is(err, legacy.ErrMoving):
+		// LoopX is updating the file.
 	case r.Reason == legacy.CodeSectionRepeated:
 		stale("move any prose out of the second section, and delete that section")
 	case r.Reason == "section_missing":
