@@ -173,13 +173,13 @@ func replaceSections(src []byte, spans []byteRange, sections map[Role][]byte) []
 		texts[last] = slices.Concat(texts[last], sections[RoleArchive])
 	}
 	texts[0] = slices.Concat(prefix, texts[0])
-	var out []byte
+	var pieces [][]byte
 	at := 0
 	for i, s := range spans {
-		out = append(append(out, src[at:s.start]...), texts[i]...)
+		pieces = append(pieces, src[at:s.start], texts[i])
 		at = s.end
 	}
-	return append(out, src[at:]...)
+	return bytes.Join(append(pieces, src[at:]), nil)
 }
 
 type renderer struct {

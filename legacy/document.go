@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"strconv"
+	"sync"
 	"unicode/utf8"
 )
 
@@ -30,17 +31,70 @@ type Document struct {
 	// inDoubtfulFence marks the lines in a code fence that LoopX recognizes but standard Markdown does not.
 	inDoubtfulFence map[int]bool
 	frontErr        error
+	metadata        []*metadataLine // for each line; nil if it is not metadata
+	inspection      *inspection
+}
+
+// recent holds the documents that were last asked for, the newest first. A command reads a state file dozens of times,
+// as it is and as it will be. A document's content never changes, so it serves any text with the same bytes.
+var recent struct {
+	sync.Mutex
+	documents [2]*Document
 }
 
 // Parse copies a state file and classifies its lines. It never fails; Read reports syntax errors.
 func Parse(src []byte) *Document {
-	d := &Document{src: bytes.Clone(src), unclosedLine: -1, inDoubtfulFence: map[int]bool{}}
+	if len(src) == 0 { // it is not worth the place of another document
+		return newDocument(src, nil)
+	}
+	recent.Lock()
+	defer recent.Unlock()
+	last, d := recent.documents[0], recent.documents[1]
+	if last != nil && bytes.Equal(last.src, src) {
+		return last
+	}
+	if d == nil || !bytes.Equal(d.src, src) {
+		d = newDocument(src, indexMetadataLines(last, d))
+	}
+	recent.documents = [2]*Document{d, last}
+	return d
+}
+
+// newDocument parses a text. known has metadata lines of other documents, by their text.
+func newDocument(src []byte, known map[string]*metadataLine) *Document {
+	d := &Document{src: bytes.Clone(src), unclosedLine: -1, inDoubtfulFence: map[int]bool{}, inspection: &inspection{}}
 	d.lines = splitLines(d.src)
+	d.metadata = make([]*metadataLine, len(d.lines))
+	for i, l := range d.lines {
+		if d.metadata[i] = known[string(d.src[l.start:l.end])]; d.metadata[i] == nil {
+			d.metadata[i] = newMetadataLine(d.lineText(i))
+		}
+	}
 	d.classifyLines()
 	return d
 }
 
-func (d *Document) lineText(i int) string { return string(d.src[d.lines[i].start:d.lines[i].end]) }
+func indexMetadataLines(documents ...*Document) map[string]*metadataLine {
+	byText := map[string]*metadataLine{}
+	for _, d := range documents {
+		if d == nil {
+			continue
+		}
+		for _, m := range d.metadata {
+			if m != nil {
+				byText[m.text] = m
+			}
+		}
+	}
+	return byText
+}
+
+func (d *Document) lineText(i int) string {
+	if m := d.metadata[i]; m != nil {
+		return m.text
+	}
+	return string(d.src[d.lines[i].start:d.lines[i].end])
+}
 
 // withLines returns the file with other texts in some lines. Line endings stay.
 func (d *Document) withLines(texts map[int]string) []byte {

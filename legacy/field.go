@@ -91,17 +91,25 @@ var todoIDPattern = lazyRegexp(`^todo_[a-z0-9_-]{3,64}$`)
 
 // fieldOf returns the field with this key, or nil if the grammar does not know it.
 func fieldOf(reading Reading, key string) *field {
-	i := slices.IndexFunc(fields, func(f field) bool { return f.key == key })
-	if i < 0 || reading == Release051 && fields[i].laterOnly {
+	f := fieldsByKey[key]
+	if f == nil || reading == Release051 && f.laterOnly {
 		return nil
 	}
-	return &fields[i]
+	return f
 }
+
+var fieldsByKey = func() map[string]*field {
+	byKey := make(map[string]*field, len(fields))
+	for i := range fields {
+		byKey[fields[i].key] = &fields[i]
+	}
+	return byKey
+}()
 
 // readField returns the record's key and value for a token. The key is "" if it is unknown, and the value
 // is nil if LoopX ignores it. A continuation policy that LoopX has removed is kept under a separate key.
-func readField(reading Reading, key, token string) (string, []byte) {
-	f := fieldOf(reading, key)
+func readField(key, token string) (string, []byte) {
+	f := fieldOf(Later, key)
 	if f == nil {
 		return "", nil
 	}
@@ -111,9 +119,6 @@ func readField(reading Reading, key, token string) (string, []byte) {
 		if value = fieldOf(Later, removed).read(token); value != nil {
 			return removed, value
 		}
-	}
-	if key == "explore_result_node_refs" && reading == Release051 {
-		value = firstElements(value, 8)
 	}
 	return key, value
 }

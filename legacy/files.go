@@ -1,6 +1,7 @@
 package legacy
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"os"
@@ -69,14 +70,22 @@ func (l limits) load(place authority.Place, stateFile string, logs map[string]st
 	if err != nil {
 		return Files{}, err
 	}
+	l.lines = 0 // the second state file is used only if it equals the first, whose lines were counted
 	second, err := l.loadOnce(place, stateFile, logs)
 	if err != nil {
 		return Files{}, err
 	}
-	if first.Digest() != second.Digest() {
+	if !first.hasDigestOf(second) {
 		return Files{}, ErrMoving
 	}
 	return second, nil
+}
+
+// hasDigestOf reports whether two sets of files have the same Digest, without hashing their state files.
+func (f Files) hasDigestOf(other Files) bool {
+	sameState := bytes.Equal(f.State, other.State)
+	f.State, other.State = nil, nil
+	return sameState && f.Digest() == other.Digest()
 }
 
 // ErrMoving: the files changed while they were read.

@@ -1,6 +1,7 @@
 package legacy
 
 import (
+	"bytes"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -13,7 +14,7 @@ func UndoFormatting(state []byte, heads ...authority.Canonical) []byte {
 	d := Parse(Parse(state).restoreMarkers())
 	regions, err := d.findRegionsByMarkers()
 	if err != nil {
-		return d.src
+		return bytes.Clone(d.src) // the document is shared
 	}
 	texts := map[string][]string{}
 	for _, head := range heads {
@@ -85,7 +86,7 @@ func (d *Document) restoreRow(changes map[int]string, r section, first int, stor
 // in it. The id is empty if there is none.
 func (d *Document) findMetadataBelow(first, end int) (line int, id string) {
 	for i := first + 1; i < end && d.isVisible(Later, i) && !isTask(d.lineText(i)); i++ {
-		if fields, _, ok := parseMetadata(Later, d.lineText(i)); ok {
+		if fields, _, ok := d.metadata[i].parse(Later); ok {
 			return i, fields.Text("todo_id")
 		}
 	}

@@ -1,6 +1,7 @@
 package legacy
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 	"strings"
@@ -11,7 +12,7 @@ import (
 // parseFrontMatterAsRelease051 parses the front matter as LoopX 0.5.1 does: it is the text between the first two "---",
 // even if the second is inside a line. For a repeated key, the last value is used.
 func (d *Document) parseFrontMatterAsRelease051() map[string]string {
-	text := strings.ReplaceAll(strings.ReplaceAll(string(d.src), "\r\n", "\n"), "\r", "\n")
+	text := strings.ReplaceAll(strings.ReplaceAll(d.textThroughFrontMatter(), "\r\n", "\n"), "\r", "\n")
 	parts := strings.SplitN(text, "---", 3)
 	values := map[string]string{}
 	if !hasPrefix(text, "---") || len(parts) < 3 {
@@ -31,7 +32,7 @@ func (d *Document) parseFrontMatterAsRelease051() map[string]string {
 // that is a JSON string literal is decoded.
 func (d *Document) parseFrontMatterAsLaterReleases() map[string]string {
 	values := map[string]string{}
-	rest, found := cutDashesLine(string(d.src))
+	rest, found := cutDashesLine(d.textThroughFrontMatter())
 	if !found {
 		return values
 	}
@@ -53,6 +54,18 @@ func (d *Document) parseFrontMatterAsLaterReleases() map[string]string {
 		}
 	}
 	return values
+}
+
+// textThroughFrontMatter returns a beginning of the file that includes the front matter of either grammar.
+func (d *Document) textThroughFrontMatter() string {
+	const closing = "\n---\n"
+	if !bytes.HasPrefix(d.src, []byte("---")) {
+		return ""
+	}
+	if at := bytes.Index(d.src, []byte(closing)); at >= 0 {
+		return string(d.src[:at+len(closing)])
+	}
+	return string(d.src)
 }
 
 // cutDashesLine returns the text after its first line, if that line is "---".

@@ -173,7 +173,7 @@ func (g *Goal) Projection() (authority.Canonical, error) {
 			leases = append(leases, lease.Record)
 		}
 	}
-	return head.New(g.Files.Goal, g.Files.handoffMode(g.Document), cachedTodoRecords(g.Listing), canonical.List(leases...)), nil
+	return head.New(g.Files.Goal, g.Files.handoffMode(g.Document), g.Document.encodeTodos(g.Listing), canonical.List(leases...)), nil
 }
 
 // encodeTodos returns the JSON list of the importable rows' records, sorted by id.

@@ -246,7 +246,7 @@ func TestFieldsWriteWhatTheyRead(t *testing.T) {
 		}
 		for _, row := range l.Rows {
 			for _, token := range row.Tokens {
-				key, value := readField(Later, token.Key, collapseSpaces(unquote(token.Raw)))
+				key, value := readField(token.Key, collapseSpaces(unquote(token.Raw)))
 				if value == nil || strings.Contains(string(state), "Agent%") || token.Raw == "todo_F5D18422761B" {
 					continue
 				}

@@ -14,7 +14,7 @@ import (
 
 // inspectStateFile checks the state file as a whole, and then its Todos.
 func (g *Goal) inspectStateFile() {
-	result := inspectStateFileText(g.Files.State)
+	result := Parse(g.Files.State).inspect()
 	g.Document = result.Document
 	switch {
 	case g.Files.StateMissing:
@@ -31,38 +31,31 @@ func (g *Goal) inspectStateFile() {
 	g.unlisted = result.unlisted
 }
 
-// inspectionCache holds the result for the last state file text that was inspected. A migration inspects
-// the same text seven times, and the result depends only on the text. A parsed Document or Listing is
-// never modified, so it can be shared.
-var inspectionCache struct {
-	sync.Mutex
-	result Goal
-	todos  []byte // result.Listing's encoded Todos, computed on first use
+// inspection has the results that depend only on a document's text. A migration inspects the same text seven times.
+type inspection struct {
+	inspecting, encoding sync.Once
+	result               Goal
+	todos                []byte // result.Listing's encoded Todos
 }
 
-// cachedTodoRecords returns l.encodeTodos(), from the cache if l is the last inspected listing.
-func cachedTodoRecords(l *Listing) []byte {
-	inspectionCache.Lock()
-	defer inspectionCache.Unlock()
-	if l != inspectionCache.result.Listing {
-		return l.encodeTodos()
-	}
-	if inspectionCache.todos == nil {
-		inspectionCache.todos = l.encodeTodos()
-	}
-	return inspectionCache.todos
-}
-
-// inspectStateFileText makes the checks that depend only on the state file's text, and caches the result.
-func inspectStateFileText(state []byte) Goal {
-	inspectionCache.Lock()
-	defer inspectionCache.Unlock()
-	if g := &inspectionCache.result; g.Document == nil || !bytes.Equal(g.Document.src, state) {
-		*g, inspectionCache.todos = Goal{Document: Parse(state)}, nil
+// inspect makes the checks that depend only on the text, once.
+func (d *Document) inspect() Goal {
+	g := &d.inspection.result
+	d.inspection.inspecting.Do(func() {
+		g.Document = d
 		g.inspectMergeConflict()
 		g.inspectTodos()
+	})
+	return *g
+}
+
+// encodeTodos returns l.encodeTodos(), which it computes only once for the document's own listing.
+func (d *Document) encodeTodos(l *Listing) []byte {
+	if d.inspection == nil || l != d.inspect().Listing {
+		return l.encodeTodos()
 	}
-	return inspectionCache.result
+	d.inspection.encoding.Do(func() { d.inspection.todos = l.encodeTodos() })
+	return d.inspection.todos
 }
 
 func (g *Goal) inspectTodos() {
@@ -167,8 +160,11 @@ func checkToken(t Token) (Finding, bool) {
 	case "overridden":
 		return Finding{Code: CodeKeyRepeated, Detail: "a later value of this key is used"}, true
 	}
+	if proseFields[t.Key] { // any text is valid, and is stored as it is
+		return Finding{}, false
+	}
 	token := collapseSpaces(unquote(t.Raw))
-	key, value := readField(Later, t.Key, token)
+	key, value := readField(t.Key, token)
 	written, _ := fieldOf(Later, key).encodeToken(value)
 	if written == token {
 		return Finding{}, false

@@ -2,8 +2,10 @@ package legacy
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -50,13 +52,43 @@ type keptDocument struct {
 // Encode returns the JSON document. It omits the lock holder, which is transient.
 func (k Kept) Encode() ([]byte, error) {
 	doc := keptDocument{Schema: KeptSchema, Goal: k.Files.Goal, OperationID: k.OperationID, Plan: k.Plan, Over: k.Over, Changed: k.Changed,
-		Mode: k.Files.Mode, State: k.Files.State, StateMissing: k.Files.StateMissing, EventLogs: k.Files.EventLogs,
+		Mode: k.Files.Mode, State: k.Files.State[:0], StateMissing: k.Files.StateMissing, EventLogs: k.Files.EventLogs,
 		Leases: k.Files.Leases, LifecycleFences: k.Files.LifecycleFences, Validations: k.Files.Validations}
 	if k.OldestContract {
 		doc.Schema, doc.OldestContract = keptSchemaV2, true
 	}
 	text, err := json.MarshalIndent(doc, "", " ")
-	return append(text, '\n'), err
+	return insertState(append(text, '\n'), k.Files.State), err
+}
+
+// stateOpening precedes the state file in a document. No JSON string can contain it. The state file bypasses
+// encoding/json, whose scanner takes ten times as long as base64 itself.
+const stateOpening = "\n \"state_base64\": \""
+
+// insertState puts a state file into a document that has an empty one.
+func insertState(text, state []byte) []byte {
+	before, after, found := bytes.Cut(text, []byte(stateOpening))
+	if !found { // a missing state file is null
+		return text
+	}
+	out := make([]byte, 0, len(text)+base64.StdEncoding.EncodedLen(len(state)))
+	out = append(append(out, before...), stateOpening...)
+	out = base64.StdEncoding.AppendEncode(out, state)
+	return append(out, after...)
+}
+
+// cutState is the reverse of insertState. A state file that is spelled otherwise stays in the document.
+func cutState(text []byte) (rest, state []byte) {
+	before, after, _ := bytes.Cut(text, []byte(stateOpening))
+	end := bytes.IndexByte(after, '"')
+	if end < 0 {
+		return text, nil
+	}
+	state, err := base64.StdEncoding.AppendDecode(nil, after[:end])
+	if err != nil || base64.StdEncoding.EncodedLen(len(state)) != end { // the decoder skips line breaks; JSON does not
+		return text, nil
+	}
+	return slices.Concat(before, []byte(stateOpening), after[end:]), state
 }
 
 // ErrKept means that a document is not an encoded Kept.
@@ -65,8 +97,12 @@ var ErrKept = errors.New("no document of kept files")
 // DecodeKept reads a document that Encode wrote.
 func DecodeKept(text []byte) (Kept, error) {
 	var doc keptDocument
+	text, state := cutState(text)
 	if err := canonical.DecodeStrict(text, &doc); err != nil {
 		return Kept{}, errors.Join(ErrKept, err)
+	}
+	if len(state) > 0 {
+		doc.State = state
 	}
 	if doc.Schema != KeptSchema && doc.Schema != keptSchemaV2 || doc.Goal == "" {
 		return Kept{}, ErrKept

@@ -1,6 +1,7 @@
 package legacy
 
 import (
+	"encoding/json"
 	"errors"
 	"reflect"
 	"strings"
@@ -50,6 +51,33 @@ func TestNarrativeAndOutside(t *testing.T) {
 		}
 		if got := SameNarrative([]byte(prose), []byte(c.live)); got != c.same {
 			t.Errorf("SameNarrative of\n%s: %t", c.live, got)
+		}
+	}
+}
+
+func TestSavedCopyIsWhatEncodingJSONWrites(t *testing.T) {
+	for _, state := range [][]byte{nil, {}, []byte("a"), []byte("???>>>\xff\n")} {
+		want, err := json.MarshalIndent(keptDocument{Schema: KeptSchema, Goal: stateOpening, State: state}, "", " ")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := Kept{Files: Files{Goal: stateOpening, State: state}}.Encode()
+		if err != nil || string(got) != string(want)+"\n" {
+			t.Errorf("the copy of %q is %s, %v; want %s", state, got, err, want)
+		}
+	}
+}
+
+func TestSavedStateFileIsReadAsJSONDefinesIt(t *testing.T) {
+	const opening = `{"schema_version": "` + KeptSchema + `", "goal_id": "bakery",` + "\n" + ` "state_base64":`
+	for _, rest := range []string{` "Pz8/"}`, `"Pz8/"}`, ` "Pz8\/"}`} {
+		if kept, err := DecodeKept([]byte(opening + rest)); err != nil || string(kept.Files.State) != "???" {
+			t.Errorf("%s is read as %q, %v", rest, kept.Files.State, err)
+		}
+	}
+	for _, rest := range []string{` "Pz8/`, ` "Pz8/"`, ` "Pz8"}`, " \"Pz\n8/\"}", ` "Pz8/", "other": 1}`} {
+		if _, err := DecodeKept([]byte(opening + rest)); !errors.Is(err, ErrKept) {
+			t.Errorf("%s is not refused: %v", rest, err)
 		}
 	}
 }

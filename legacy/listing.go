@@ -30,7 +30,8 @@ type Row struct {
 	Done    bool
 	Text    string // the full text, with white space collapsed
 
-	// Fields are its metadata values by key, as canonical JSON. They include validation commands.
+	// Fields are its metadata values by key, as canonical JSON. They include validation commands. Listings share the
+	// bytes of the values, which must not be modified.
 	Fields canonical.Map
 	// Tokens are all tokens of its metadata lines in file order.
 	Tokens []Token
@@ -112,7 +113,7 @@ func (d *Document) appendSectionRows(l *Listing, index int) {
 			continue
 		}
 		if open && isIndented(text) {
-			l.Rows[len(l.Rows)-1].addIndentedLine(l.Reading, i, text)
+			l.Rows[len(l.Rows)-1].addIndentedLine(l.Reading, i, text, d.metadata[i])
 		}
 	}
 	for _, row := range l.Rows[from:] {
@@ -123,8 +124,8 @@ func (d *Document) appendSectionRows(l *Listing, index int) {
 }
 
 // addIndentedLine adds an indented line to a Todo, either as metadata or as a continuation of its text.
-func (r *Row) addIndentedLine(reading Reading, i int, text string) {
-	values, seen, ok := parseMetadata(reading, text)
+func (r *Row) addIndentedLine(reading Reading, i int, text string, metadata *metadataLine) {
+	values, seen, ok := metadata.parse(reading)
 	for t := range seen {
 		seen[t].Line = i + 1
 	}

@@ -32,7 +32,7 @@ func TestMetadataIsLoopXs(t *testing.T) {
 		Line   string
 		Values record
 	}](t, "metadata.jsonl") {
-		values, _, ok := parseMetadata(Later, a.Line)
+		values, _, ok := newMetadataLine(a.Line).parse(Later)
 		if !ok {
 			values = nil
 		}

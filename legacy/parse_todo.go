@@ -1,10 +1,6 @@
 package legacy
 
-import (
-	"strings"
-
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-)
+import "strings"
 
 // task is a line with a check box: ^\s*[-*]\s+\[([ xX-])\]\s+(.+?)\s*$.
 type task struct {
@@ -89,14 +85,13 @@ func splitTokens(body string) []rawToken {
 			i += skip
 			continue
 		}
-		if end := strings.IndexFunc(word, isSpace); end >= 0 {
+		if end := indexSpace(word); end >= 0 {
 			word = word[:end]
 		}
 		i += len(word)
 		key, value, _ := strings.Cut(word, "=")
-		if end := strings.IndexAny(value, "<>"); end >= 0 {
-			value = value[:end]
-		}
+		value, _, _ = strings.Cut(value, "<")
+		value, _, _ = strings.Cut(value, ">")
 		if isKey(key) && value != "" {
 			found = append(found, rawToken{key, value})
 		}
@@ -112,33 +107,4 @@ type Token struct {
 	// Fate says how the token was treated: "used", "overridden" (by a later one), "unknown" (the grammar
 	// has no such key) or "invalid" (LoopX ignores the value).
 	Fate string
-}
-
-// parseMetadata parses a metadata line. ok is false if the line is not metadata, or if none of its tokens
-// has a valid value; LoopX then reads it as text.
-func parseMetadata(reading Reading, text string) (values canonical.Map, seen []Token, ok bool) {
-	body, is := metadataBody(text)
-	if !is {
-		return nil, nil, false
-	}
-	values = canonical.Map{}
-	for _, t := range splitTokens(body) {
-		key, value := readField(reading, t.key, collapseSpaces(unquote(t.raw)))
-		fate := "used"
-		switch {
-		case key == "":
-			fate = "unknown"
-		case value == nil:
-			fate = "invalid"
-		default:
-			values[key] = value
-		}
-		seen = append(seen, Token{Key: t.key, Raw: t.raw, Fate: fate})
-	}
-	return values, seen, len(values) > 0
-}
-
-func hasUsableMetadata(reading Reading, text string) bool {
-	_, _, ok := parseMetadata(reading, text)
-	return ok
 }

@@ -1,9 +1,8 @@
 package legacy
 
 import (
-	"fmt"
+	"encoding/binary"
 	"regexp"
-	"strconv"
 	"strings"
 	"sync"
 	"unicode"
@@ -24,6 +23,10 @@ func splitLines(src []byte) []line {
 	var lines []line
 	start := 0
 	for i := 0; i < len(src); {
+		if startsWithEightPlainBytes(src[i:]) {
+			i += 8
+			continue
+		}
 		n := lineBreakLength(src, i)
 		if n == 0 {
 			i++
@@ -37,6 +40,16 @@ func splitLines(src []byte) []line {
 		lines = append(lines, line{start, len(src), len(src)})
 	}
 	return lines
+}
+
+// startsWithEightPlainBytes reports whether text begins with eight bytes from 0x20 to 0x7f, which break no line.
+func startsWithEightPlainBytes(text []byte) bool {
+	const everyByte = 0x0101010101010101
+	if len(text) < 8 {
+		return false
+	}
+	word := binary.LittleEndian.Uint64(text)
+	return (word|(word-0x20*everyByte))&(0x80*everyByte) == 0
 }
 
 // lineBreakLength returns the length of the line break at src[i:], or 0 if there is none.
@@ -63,6 +76,23 @@ func isSpace(r rune) bool {
 	return r >= 0x2000 && r <= 0x200a || r == 0x2028 || r == 0x2029 || r == 0x202f || r == 0x205f || r == 0x3000
 }
 
+// mayStartSpace marks the first bytes of the characters for which isSpace holds.
+var mayStartSpace = [256]bool{'\t': true, '\n': true, '\v': true, '\f': true, '\r': true, 0x1c: true, 0x1d: true,
+	0x1e: true, 0x1f: true, ' ': true, 0xc2: true, 0xe1: true, 0xe2: true, 0xe3: true}
+
+// indexSpace is strings.IndexFunc with isSpace, but decodes few of the characters.
+func indexSpace(s string) int {
+	for i := range len(s) {
+		if !mayStartSpace[s[i]] {
+			continue
+		}
+		if r, _ := utf8.DecodeRuneInString(s[i:]); isSpace(r) {
+			return i
+		}
+	}
+	return -1
+}
+
 // strip is Python's str.strip.
 func strip(s string) string { return strings.TrimFunc(s, isSpace) }
 
@@ -71,12 +101,16 @@ func stripLeft(s string) string { return strings.TrimLeftFunc(s, isSpace) }
 
 // collapseSpaces collapses white space, like Python's " ".join(s.split()).
 func collapseSpaces(s string) string {
-	for i, r := range s {
-		if isSpace(r) && (r != ' ' || i == 0 || i == len(s)-1 || s[i-1] == ' ') {
+	for rest := s; ; {
+		i := indexSpace(rest)
+		if i < 0 {
+			return s
+		}
+		if rest[i] != ' ' || i == 0 || i == len(rest)-1 {
 			return strings.Join(strings.FieldsFunc(s, isSpace), " ")
 		}
+		rest = rest[i+1:]
 	}
-	return s
 }
 
 // lower matches Python's str.lower for LoopX's tokens. Python turns U+0130 into two characters, so it
@@ -107,8 +141,8 @@ func unquote(s string) string {
 	decoded := make([]byte, 0, len(s))
 	for i := 0; i < len(s); i++ {
 		if s[i] == '%' && i+2 < len(s) {
-			if code, err := strconv.ParseUint(s[i+1:i+3], 16, 8); err == nil {
-				decoded = append(decoded, byte(code))
+			if high, low := hexValues[s[i+1]], hexValues[s[i+2]]; high|low < 16 {
+				decoded = append(decoded, high<<4|low)
 				i += 2
 				continue
 			}
@@ -117,6 +151,16 @@ func unquote(s string) string {
 	}
 	return replaceIllFormed(decoded)
 }
+
+const hexDigits = "0123456789ABCDEF"
+
+// hexValues has the value of each hexadecimal digit, and 255 for any other byte.
+var hexValues = func() (values [256]byte) {
+	for c := range values {
+		values[c] = byte(strings.IndexRune(hexDigits, unicode.ToUpper(rune(c))))
+	}
+	return values
+}()
 
 // replaceIllFormed decodes UTF-8 as Python does with errors="replace": each maximal ill-formed
 // subsequence becomes one U+FFFD.
@@ -138,15 +182,15 @@ func replaceIllFormed(b []byte) string {
 
 // quote is urllib.parse.quote with LoopX's safe characters: A-Z a-z 0-9 _ . : - ~.
 func quote(s string) string {
-	var out strings.Builder
-	for i := 0; i < len(s); i++ {
-		if isAlnum(s[i]) || strings.IndexByte("_.:-~", s[i]) >= 0 {
-			out.WriteByte(s[i])
-			continue
+	out := make([]byte, 0, 3*len(s))
+	for _, c := range []byte(s) {
+		if c < utf8.RuneSelf && (isAlnum(c) || strings.IndexByte("_.:-~", c) >= 0) {
+			out = append(out, c)
+		} else {
+			out = append(out, '%', hexDigits[c>>4], hexDigits[c&0xf])
 		}
-		fmt.Fprintf(&out, "%%%02X", s[i])
 	}
-	return out.String()
+	return string(out)
 }
 
 func isAlnum(c byte) bool {

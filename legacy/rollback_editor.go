@@ -238,7 +238,11 @@ func (e *editor) applyEdits() []byte {
 		// At the same offset, an insertion after one line comes before a change to the next line.
 		return cmp.Or(a.start-b.start, min(a.end-a.start, 1)-min(b.end-b.start, 1))
 	})
-	var out []byte
+	size := len(e.doc.src)
+	for _, c := range e.edits {
+		size += len(c.text) - (c.end - c.start)
+	}
+	out := make([]byte, 0, size)
 	at := 0
 	for _, c := range e.edits {
 		out = append(append(out, e.doc.src[at:c.start]...), c.text...)

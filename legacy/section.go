@@ -206,7 +206,7 @@ func (d *Document) isGeneratedLine(i int, folded bool) bool {
 	if strip(text) == "" || isTask(text) || hasPrefix(text, watermarkPrefix) {
 		return true
 	}
-	return folded && isIndented(text) || hasUsableMetadata(Later, text) // the cheap test first
+	return folded && isIndented(text) || d.metadata[i].isUsable() // the cheap test first
 }
 
 var namedCommentPattern = lazyRegexp(`^<!-- loopx:todo(-[a-z0-9]+)+ .*-->$`)

@@ -26,7 +26,7 @@ func (d *Document) findRowsOutsideSections(l *Listing) (rows []unlistedRow) {
 		case isTask(text):
 			task = i + 1
 		case task > 0 && isIndented(text) && !l.hasLine(i):
-			fields, _, _ := parseMetadata(Later, text)
+			fields, _, _ := d.metadata[i].parse(Later)
 			if id := fields.Text("todo_id"); !known[id] {
 				rows, known[id], task = append(rows, unlistedRow{task, heading}), true, 0
 			}
