@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -218,6 +219,9 @@ func checkProviderMigrations(place authority.Place) ([]Remark, error) {
 		if goal, named := record["goal_id"].(string); named && goal != place.GoalID() {
 			continue
 		}
+		if goal := readMigratedGoal(filepath.Join(place.LocalProvider(), name)); goal != "" && goal != place.GoalID() {
+			continue
+		}
 		remarks = append(remarks, Remark{
 			Code:   "loopx_migration_unfinished",
 			Record: name,
@@ -226,6 +230,23 @@ func checkProviderMigrations(place authority.Place) ([]Remark, error) {
 		})
 	}
 	return remarks, nil
+}
+
+// readMigratedGoal returns the Goal of the provider migration in a folder, or "" if that is unknown. LoopX 2.1.1
+// names it only in the header of the archive, which it writes before the recovery record.
+func readMigratedGoal(folder string) string {
+	archive, err := system.Open(filepath.Join(folder, "source.archive.jsonl"))
+	if err != nil {
+		return ""
+	}
+	defer archive.Close()
+	var header struct {
+		Goal string `json:"goal_id"`
+	}
+	if err := json.NewDecoder(io.LimitReader(archive, system.MaxMarker)).Decode(&header); err != nil {
+		return ""
+	}
+	return header.Goal
 }
 
 // checkSecondStateFile reports a state file that the registry does not name. Newer LoopX releases keep it

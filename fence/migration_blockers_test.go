@@ -71,6 +71,20 @@ func TestEveryUnfinishedLoopXOperationIsABlocker(t *testing.T) {
 		"loopx_migration_unfinished")
 }
 
+func TestUnfinishedLoopXMigrationBlocksUnlessItsArchiveIsOfAnotherGoal(t *testing.T) {
+	for header, want := range map[string][]string{
+		`{"kind":"header","goal_id":"harbour-crane"}`: {"loopx_migration_unfinished"},
+		`{"kind":"header","goal_id":"other`:           {"loopx_migration_unfinished"},
+		`{"kind":"header","goal_id":"other"}`:         nil,
+	} {
+		place := newPlace(t)
+		writeRecovery(t, place, "cc", `{"phase":"prepared"}`)
+		writeFile(t, filepath.Join(place.LocalProvider(), "cc", "source.archive.jsonl"), header+"\n{}\n")
+
+		requireBlockers(t, place, Registration{}, want...)
+	}
+}
+
 func TestCompletedImportIsNoBlocker(t *testing.T) {
 	place := newUnfencedPlace(t)
 	plan := beginColdImport(t, place)

@@ -87,7 +87,11 @@ func Around(place authority.Place, registration fence.Registration) ([]Hold, err
 	}
 	var holds []Hold
 	for _, r := range remarks {
-		holds = append(holds, Hold{Code: r.Code, Record: r.Record, Detail: r.Detail, Acceptable: r.Acceptable, Local: r.Local})
+		h := Hold{Code: r.Code, Record: r.Record, Detail: r.Detail, Acceptable: r.Acceptable, Local: r.Local}
+		if h.Code == "loopx_migration_unfinished" {
+			h.Remedy = adviseOnLoopXMigration(place, h.Record)
+		}
+		holds = append(holds, h)
 	}
 	return holds, nil
 }

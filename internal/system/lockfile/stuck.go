@@ -65,6 +65,19 @@ func Unusable(target string) string {
 	return ""
 }
 
+// MarkerOwner returns the process that holds target's marker lock, or 0 if none is seen to run. It changes nothing.
+func MarkerOwner(target string) int {
+	seen, err := openMarker(target + markerSuffix)
+	if err != nil {
+		return 0
+	}
+	defer func() { _ = seen.close() }() // the file was only read
+	if state, pid := seen.ownerLiveness(); state == alive {
+		return pid
+	}
+	return 0
+}
+
 func findStuckMarker(path string) (Cause, int) {
 	seen, err := openMarker(path)
 	if err != nil {

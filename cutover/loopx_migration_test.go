@@ -1,0 +1,75 @@
+package cutover_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+)
+
+var targetOfLoopX = authority.Identity("sqlite:" + strings.Repeat("a", 32))
+
+// beginMigrationByLoopX leaves the selector and the record of an unfinished migration, and the Goal in its journal.
+func (r *rig) beginMigrationByLoopX(target authority.Identity) {
+	r.Helper()
+	selection := fence.Selection{Provider: authority.KindFile, GoalID: goal}
+	selection.StoreIdentity = r.readIdentity(authority.KindFile)
+	require.NoError(r.T, fence.Select(r.flow.Place, selection))
+	folder := filepath.Join(r.flow.Place.LocalProvider(), "abc")
+	require.NoError(r.T, os.MkdirAll(folder, 0o700))
+	record := fmt.Appendf(nil, `{"phase":"prepared","target_store_identity":"%s"}`, target)
+	writeFile(r.T, filepath.Join(folder, "recovery.json"), record)
+}
+
+func (r *rig) readRemedyForMigrationByLoopX() string {
+	r.Helper()
+	result, err := r.tryRun(cutoverAccepting())
+	require.Error(r.T, err, "the move was not held")
+	assert.Nil(r.T, result.Plan, "the history was read before the refusal")
+	return requireHoldWithCode(r.T, hold.AsRefusal(err).Holds, "loopx_migration_unfinished").Remedy
+}
+
+func TestEndedMigrationByLoopXCanBeFinishedOrAbandoned(t *testing.T) {
+	t.Parallel()
+	r := newRegisteredRig(t)
+	r.beginMigrationByLoopX(targetOfLoopX)
+
+	remedy := r.readRemedyForMigrationByLoopX()
+
+	assert.Contains(t, remedy, "migrate --goal-id "+goal+" --plan PLAN_FILE --plan-sha256 abc --execute")
+	assert.Contains(t, remedy, "move authority-transition/local-provider/abc and authority/sqlite-v0/")
+	assert.NotContains(t, remedy, "authority/file-v0", "the authority is to be moved away")
+}
+
+func TestStoreThatLoopXHasSelectedIsNeverToBeMovedAway(t *testing.T) {
+	t.Parallel()
+	r := newRegisteredRig(t)
+	r.beginMigrationByLoopX(r.readIdentity(authority.KindFile))
+
+	remedy := r.readRemedyForMigrationByLoopX()
+
+	assert.Contains(t, remedy, "already in the new store")
+	assert.NotContains(t, remedy, "authority/", "a store is to be moved away")
+}
+
+func TestRunningMigrationByLoopXIsAwaited(t *testing.T) {
+	t.Parallel()
+	r := newRegisteredRig(t)
+	r.beginMigrationByLoopX(targetOfLoopX)
+	marker := r.flow.Place.MaintenanceLock() + ".ts-effect.lock"
+	require.NoError(t, os.MkdirAll(filepath.Dir(marker), 0o700))
+	writeFile(t, marker, fmt.Appendf(nil, `{"pid":%d,"token":"of-loopx"}`, os.Getpid()))
+
+	remedy := r.readRemedyForMigrationByLoopX()
+
+	assert.Contains(t, remedy, fmt.Sprintf("process %d holds", os.Getpid()))
+	assert.NotContains(t, remedy, "out of the runtime root", "files are to be moved while LoopX writes them")
+}
