@@ -71,6 +71,9 @@ func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover
 		return notes
 	}
 	text := result.LoopX.Summary
+	if result.Plan == nil && (result.LoopX.Unusable() || result.LoopX.TimedOut) {
+		text = "the check did not pass" // the command's error gives the cause
+	}
 	if result.LoopX.Path != "" {
 		text += " (" + result.LoopX.Path + ")"
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
@@ -259,6 +260,7 @@ func (f *Flow) addLoopXCompatibility(ctx context.Context, r Request, result Resu
 	case !r.Execute:
 		if result.Plan != nil && moves {
 			result.LoopX = f.predictLoopXCompatibility(ctx, *result.Plan)
+			result.Plan.Notes = append(result.Plan.Notes, warnOfLongJournal(*result.Plan)...)
 		}
 		return result, err
 	case err != nil || !f.isLatestMove(result):
@@ -352,6 +354,24 @@ func (f *Flow) isLatestMove(result Result) bool {
 	return err == nil && now.Phase() == result.Phase && now.Manifest.MigrationID == result.MigrationID
 }
 
+// destinationKind returns the kind of store that has the Goal after the planned move.
+func (p Plan) destinationKind() authority.Kind {
+	if p.Command == CommandRollback {
+		return p.Source.Kind
+	}
+	return p.Target.Kind
+}
+
+// warnOfLongJournal returns a warning if a move ends in a journal on which agents' commands may run out of time.
+func warnOfLongJournal(p Plan) []Note {
+	size := loopx.SizeOfHistory(p.Summary.Commits, int(p.Summary.HeadBytes))
+	if p.destinationKind() != authority.KindFile || !size.IsLong() {
+		return nil
+	}
+	const text = "LoopX verifies this long journal whenever its background process starts, and agents' commands may time out until it has finished; SQLite avoids that"
+	return []Note{{screen.WarningLabel, text}}
+}
+
 // predictLoopXCompatibility says, for a preview, whether the installed LoopX will be able to use
 // the Goal after plan p.
 func (f *Flow) predictLoopXCompatibility(ctx context.Context, p Plan) *loopx.Report {
@@ -369,10 +389,7 @@ func (f *Flow) predictLoopXCompatibility(ctx context.Context, p Plan) *loopx.Rep
 	if i := slices.IndexFunc(p.Holds, func(h hold.Hold) bool { return loopx.IsProblem(h.Code) }); i >= 0 {
 		return c.Report(loopx.Incompatible, p.Holds[i].Code, p.Holds[i].Detail)
 	}
-	to := p.Target.Kind
-	if p.Command == CommandRollback {
-		to = p.Source.Kind
-	}
+	to := p.destinationKind()
 	switch lacks, _ := c.Installation.Lacks(ctx, c.Program); {
 	case lacks != "":
 		return c.Report(loopx.Incompatible, loopx.NotUsable, lacks)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -12,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/ending"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -53,6 +55,9 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	if _, done := errors.AsType[stoppedCheckError](err); done {
 		result.Next = []Way{s.Position.Remedy("", Request{Command: "status", CheckLoopX: true})}
 		return result, err
+	}
+	if checked.Unusable() && result.Phase == manifest.PhaseRolledBack && statusErr == nil {
+		result.Next = s.Next // the repair of LoopX, and not the migration that was just undone
 	}
 	if r.Follow && result.Facts["copied_through"] != "" {
 		result.Effect = "the copy made so far is kept"
@@ -133,6 +138,8 @@ func summarizeAfterFailure(s Status, h Health, failure *hold.Refusal) string {
 		return "agents can write to " + h.goal + ", but its migration is not closed"
 	case h.Answer == no && h.Reason == failure.Reason && len(failure.Holds) > 0:
 		return "agents cannot work on " + h.goal
+	case failure.Reason == loopx.CheckFailed && strings.HasSuffix(failure.Sentence, h.Cause):
+		return strings.TrimSuffix(h.Summary, ": "+h.Cause)
 	}
 	return h.Summary
 }

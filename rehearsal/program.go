@@ -25,7 +25,7 @@ type Program struct {
 	// Search is the PATH in which LoopX and Node.js are looked up; empty means that of this process. From
 	// the rest of the environment, LoopX gets only what Python needs to find its packages.
 	Search string
-	// Patience is the timeout for one command. Zero means one minute.
+	// Patience is the timeout for one command. Zero means one minute, and more for a long history.
 	Patience time.Duration
 }
 
@@ -36,7 +36,7 @@ func (p Program) installation(project string) *loopx.Installation {
 }
 
 // notUsableError returns the refusal for an installed LoopX that cannot be run on the Goal.
-func notUsableError(why string, err error) error {
+func notUsableError(why string, err error) *hold.Refusal {
 	return &hold.Refusal{
 		Kind:     hold.KindRefused,
 		Reason:   loopx.NotUsable,
@@ -46,10 +46,18 @@ func notUsableError(why string, err error) error {
 }
 
 func wrapLoopXError(err error) error {
-	if run, is := errors.AsType[*loopx.RunError](err); is {
-		return notUsableError(explainRunError(run), run.Err)
+	run, is := errors.AsType[*loopx.RunError](err)
+	if !is {
+		return err
 	}
-	return err
+	refusal := notUsableError(explainRunError(run), run.Err)
+	switch {
+	case run.TimedOut:
+		return refusal.WithRemedy("allow more time with `--loopx-timeout`, or wait until the machine is less busy")
+	case run.GaveUp:
+		return refusal.WithRemedy("wait until the machine is less busy")
+	}
+	return refusal
 }
 
 // trial is a LoopX session on a separate copy of an arm, so that LoopX cannot change the arm itself.
@@ -90,8 +98,11 @@ func (r *run) newTrial(
 	return t, err
 }
 
-// remove frees the disk space of a trial that has ended, unless the copies are kept.
+// remove frees the memory of a trial that has ended, and its disk space unless the copies are kept.
 func (t *trial) remove() {
+	if t.run.needsOwnSession(t.kind) {
+		_ = t.Session.Close() // the rehearsal's end closes it again, and reports a failure
+	}
 	if !t.run.Keep {
 		_ = system.RemoveAll(t.Dir) // what remains goes with the rehearsal's folder
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -102,6 +103,7 @@ func TestProgramThatHangsIsKilledWithItsChildren(t *testing.T) {
 	err := listTodos(t, Program{Path: path, Patience: time.Second})
 
 	requireNotUsable(t, err, "did not answer")
+	assert.Contains(t, advice.For(hold.AsRefusal(err)).Remedy(), "--loopx-timeout", "wrong remedy")
 	pid := strings.TrimSpace(readText(t, filepath.Dir(path), "child"))
 	require.Regexp(t, `^\d+$`, pid, "the script did not record its child")
 	clitest.Await(t, "the child process has ended", func() bool {
@@ -177,6 +179,29 @@ func TestCopyIsNotRegisteredFromAnUnusableRegistry(t *testing.T) {
 			_, err := newLoopXCopy(t, t.TempDir()).Register([]byte(registry))
 			assert.Error(t, err, "the copy was registered")
 		})
+	}
+}
+
+func TestOnlyLongJournalsGetSessionsOfTheirOwn(t *testing.T) {
+	for name, test := range map[string]struct {
+		kind     authority.Kind
+		commits  uint64
+		isShared bool
+	}{
+		"long journal":  {authority.KindFile, 379, false},
+		"short journal": {authority.KindFile, 25, true},
+		"long database": {authority.KindSQLite, 379, true},
+	} {
+		r := &run{sessions: &sessions{}, historySize: loopx.SizeOfHistory(test.commits, 2_700_000)}
+		r.installed = Program{Path: fakeLoopX(t, answerVersion)}.installation(t.TempDir())
+
+		session, err := r.sessionFor(t.Context(), goalCopy{dir: t.TempDir()}, test.kind)
+
+		require.NoError(t, err, name)
+		assert.Equal(t, test.isShared, session == r.sessions.local, name)
+		(&trial{Driver: check.Driver{Session: session, Dir: t.TempDir()}, run: r, kind: test.kind}).remove()
+		assert.DirExists(t, r.sessions.local.Dir, "%s: a trial has closed the shared session", name)
+		assert.NoError(t, r.sessions.close(), name)
 	}
 }
 

@@ -140,6 +140,7 @@ type run struct {
 	importCursor  authority.Cursor
 	loopxRegistry []byte // the content of the source's registry
 	installed     *loopx.Installation
+	historySize   loopx.HistorySize // of each arm after the workload
 	program       loopx.Program
 	hookProblem   string // why exec would refuse this LoopX
 	readerCopies  readerCopies
@@ -375,6 +376,7 @@ func (r *run) inspectSource(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.historySize = loopx.SizeOfHistory(uint64(now.Cursor)+uint64(len(r.workload.Operations)), len(now.Projection))
 	r.copiedHead = authority.DigestOf(now.Projection)
 	r.report.Plan.HandoffMode = canonical.MapOf(now.Projection).Text("handoff_mode")
 	r.hasProjectionHead = canonical.MapOf(now.Projection).Text("schema_version") == head.Schema

@@ -19,6 +19,12 @@ type sessions struct {
 	cleanUp []func() error
 }
 
+// needsOwnSession reports whether a copy must not share a background process. LoopX remembers only 128 MiB of
+// verified journals, so long ones would evict each other, and verifying one delays the requests for all other copies.
+func (r *run) needsOwnSession(kind authority.Kind) bool {
+	return kind == authority.KindFile && r.historySize.IsLong()
+}
+
 // sessionFor returns the session for a copy, and gives it access to the copy's files.
 func (r *run) sessionFor(ctx context.Context, at goalCopy, kind authority.Kind) (_ *loopx.Session, err error) {
 	all := r.sessions
@@ -29,8 +35,14 @@ func (r *run) sessionFor(ctx context.Context, at goalCopy, kind authority.Kind) 
 			return nil, err
 		}
 	}
-	if err := all.local.Give(at.dir); err != nil || kind != authority.KindPostgreSQL {
-		return all.local, err
+	if err := all.local.Give(at.dir); err != nil {
+		return nil, err
+	}
+	if r.needsOwnSession(kind) {
+		return r.startSession(ctx, nil)
+	}
+	if kind != authority.KindPostgreSQL {
+		return all.local, nil
 	}
 	config := gateway.Config{Stores: r.Stores, Server: r.Server.URL}
 	if as := all.local.Account(); as != nil { // another user must not choose the root that this one reads

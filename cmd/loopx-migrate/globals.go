@@ -77,6 +77,9 @@ func readGlobals(c *cli.Context) (globals, error) {
 	if g.installation.Timeout <= 0 {
 		return g, usageError("flag_value", "--loopx-timeout must be greater than zero")
 	}
+	if !c.IsSet("loopx-timeout") {
+		g.installation.Timeout = 0 // the default follows the size of the history
+	}
 	if g.GoalID != "" {
 		if err := authority.CheckGoalID(g.GoalID); err != nil {
 			return g, usageError("goal_id_not_one_segment", "the goal id %q is not one path segment", g.GoalID)

@@ -1,7 +1,6 @@
 package loopx
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -54,9 +53,8 @@ func (r AgentsRuntime) ownedByOtherUser() bool {
 
 // runningPIDs returns the ids of the running background processes, one for each installation of LoopX in use.
 func (r AgentsRuntime) runningPIDs() (pids []int) {
-	for _, path := range glob(r.dir, "runtime-*.json") {
-		var l locator
-		if text, err := system.ReadFile(path); err == nil && json.Unmarshal(text, &l) == nil && l.PID > 0 && system.Alive(l.PID) {
+	for _, path := range glob(r.dir, locatorPattern) {
+		if l, isValid := readLocator(path); isValid && system.Alive(l.PID) {
 			pids = append(pids, l.PID)
 		}
 	}

@@ -1,7 +1,6 @@
 package loopx
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -37,7 +36,7 @@ func (i *Installation) Run(ctx context.Context, c Command) (Reply, error) {
 	if err != nil {
 		return Reply{}, &RunError{Why: "it does not exist or is not executable", Err: err}
 	}
-	s := (&Session{command: []string{launcher}, timeout: cmp.Or(i.Timeout, DefaultTimeout), as: Owner(c.Root), needsCleanShutdown: &atomic.Bool{}}).For(i)
+	s := (&Session{command: []string{launcher}, as: Owner(c.Root), needsCleanShutdown: &atomic.Bool{}}).For(i)
 	s.Env = slices.Concat(userEnvironment(s.as), []string{"PATH=" + i.searchPath(), "PYTHONUTF8=1", "LOOPX_USAGE_PING=0"}, c.Env)
 	if c.ForkOf != nil && c.ForkOf.as == nil && s.as == nil {
 		s.forks, s.forkEnv = c.ForkOf.forks, s.Env
@@ -49,5 +48,5 @@ func (i *Installation) Run(ctx context.Context, c Command) (Reply, error) {
 	if c.Root != "" {
 		args = append(args, "--runtime-root="+c.Root)
 	}
-	return s.runAndDecode(ctx, Verb(c.Args), append(args, c.Args...))
+	return s.runAndDecode(ctx, c.Args, append(args, c.Args...))
 }

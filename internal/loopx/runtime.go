@@ -89,18 +89,26 @@ type locator struct {
 	Token string `json:"token"`
 }
 
+const locatorPattern = "runtime-*.json"
+
+func readLocator(path string) (l locator, isValid bool) {
+	text, err := system.ReadFile(path)
+	isValid = err == nil && json.Unmarshal(text, &l) == nil && l.PID > 0
+	return l, isValid
+}
+
 // stopRuntimes ends the background processes that LoopX started for the session. They are out of reach of a signal to
 // a command's process group. An idle process holds no locks and is killed, because a clean shutdown takes 0.2 s to
 // write a compile cache.
 func (s *Session) stopRuntimes() error {
-	locators := glob(s.home, "loopx-effect-runtime-*/runtime-*.json")
+	locators := glob(s.home, "loopx-effect-runtime-*/"+locatorPattern)
 	pids := findSessionProcesses(s.Dir)
 	if len(locators) == 0 || len(pids) > 0 && !s.needsCleanShutdown.Load() {
 		return kill(pids)
 	}
 	for _, path := range locators {
-		var l locator
-		if text, err := system.ReadFile(path); err != nil || json.Unmarshal(text, &l) != nil || l.PID <= 0 {
+		l, isValid := readLocator(path)
+		if !isValid {
 			continue // it has ended meanwhile
 		}
 		if l.shutdown() == nil { // it finishes its requests first, and so gives locks back
@@ -161,9 +169,13 @@ func findSessionProcesses(folder string) (pids []int) {
 
 // awaitExit waits for a process to end. It polls, because the process is not a child of this one.
 func awaitExit(pid int) {
-	for end := time.Now().Add(shutdownGrace); system.Alive(pid) && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if stat, err := system.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)); err == nil && bytes.Contains(stat, []byte(") Z ")) {
-			return // in a container nobody may ever reap it
-		}
+	for end := time.Now().Add(shutdownGrace); !hasExited(pid) && time.Now().Before(end); {
+		time.Sleep(5 * time.Millisecond)
 	}
+}
+
+// hasExited is also true of a zombie, which nobody may ever reap in a container.
+func hasExited(pid int) bool {
+	stat, _ := system.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // only Linux has it
+	return !system.Alive(pid) || bytes.Contains(stat, []byte(") Z "))
 }

@@ -65,6 +65,8 @@ type RunError struct {
 	Unreadable bool
 	// TimedOut says that the command was ended at its time limit.
 	TimedOut bool
+	// GaveUp says that LoopX ran out of its own time during a write, which may still commit.
+	GaveUp bool
 }
 
 // Error returns Why without the cause.
@@ -102,7 +104,7 @@ func (i *Installation) Session(p Program, as *system.Account) (*Session, error) 
 	if err != nil {
 		return nil, err
 	}
-	s := (&Session{command: []string{p.launcher}, timeout: cmp.Or(i.Timeout, DefaultTimeout), as: cmp.Or(as, p.as), needsCleanShutdown: &atomic.Bool{}}).For(i)
+	s := (&Session{command: []string{p.launcher}, as: cmp.Or(as, p.as), needsCleanShutdown: &atomic.Bool{}}).For(i)
 	if s.Dir, err = filepath.Abs(dir); err == nil {
 		s.home = filepath.Join(s.Dir, "home")
 		err = s.makeHome()
@@ -115,9 +117,10 @@ func (i *Installation) Session(p Program, as *system.Account) (*Session, error) 
 	return s, nil
 }
 
-// For returns a copy of the session that runs its commands in the installation's project.
+// For returns a copy of the session that runs its commands in the installation's project, with its timeout.
 func (s *Session) For(i *Installation) *Session {
 	in := *s
+	in.timeout = cmp.Or(i.Timeout, DefaultTimeout)
 	in.workDir = i.Dir()
 	if s.as != nil {
 		in.workDir = i.projectDir()
@@ -212,7 +215,11 @@ func (o *output) errorLine() string {
 }
 
 func (s *Session) run(ctx context.Context, args ...string) (*output, error) {
-	limited, cancel := context.WithTimeout(ctx, s.timeout)
+	return s.runBefore(ctx, time.Now().Add(s.timeout), args)
+}
+
+func (s *Session) runBefore(ctx context.Context, deadline time.Time, args []string) (*output, error) {
+	limited, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	out := &output{stdout: boundedBuffer{left: answerLimit}, stderr: boundedBuffer{left: stderrLimit}}
 	var err error
@@ -338,17 +345,17 @@ func (s *Session) Run(ctx context.Context, g Goal, command ...string) (Reply, er
 	if err != nil {
 		return Reply{}, err
 	}
-	return s.runAndDecode(ctx, Verb(command), Goal{registry, g.Place}.Args(command...))
+	return s.runAndDecode(ctx, command, Goal{registry, g.Place}.Args(command...))
 }
 
-func (s *Session) runAndDecode(ctx context.Context, verb string, args []string) (Reply, error) {
-	out, err := s.run(ctx, args...)
+func (s *Session) runAndDecode(ctx context.Context, command, args []string) (Reply, error) {
+	out, err := s.runUntilAnswered(ctx, command, args)
 	if err != nil {
 		return Reply{}, err
 	}
 	r := Reply{Text: out.stdout.text.Bytes()}
 	if err := json.Unmarshal(r.Text, &r); err != nil || r.OK == nil || *r.OK != (out.exit == 0) {
-		return r, &RunError{Why: "to " + verb + " it gave no answer that can be read", Unreadable: true,
+		return r, &RunError{Why: "to " + Verb(command) + " it gave no answer that can be read", Unreadable: true,
 			Err: errors.New(cmp.Or(out.errorLine(), fmt.Sprintf("exit status %d", out.exit)))}
 	}
 	return r, nil

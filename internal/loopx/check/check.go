@@ -24,6 +24,8 @@ type Checker struct {
 	Goal         *side.Goal
 	// Head is the current state of a live database, if the caller has just read it. Current then does not read it again.
 	Head authority.Canonical
+
+	hasLongJournal bool // set by forStore
 }
 
 // Report returns a report with this LoopX's release and path.

@@ -28,6 +28,7 @@ func (c Checker) DryRun(ctx context.Context, live manifest.Binding) *loopx.Repor
 		return nil
 	}
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
+	c = c.forStore(ctx, live)
 	run, asUser := c.runAsUser, c.usesAgentsRuntime(ctx, kind)
 	if !asUser || loopx.Owner(c.Goal.Place.Root()) != nil {
 		l, err := c.openLister(ctx, kind)
@@ -42,6 +43,9 @@ func (c Checker) DryRun(ctx context.Context, live manifest.Binding) *loopx.Repor
 			run = l.session.Run
 		}
 	}
+	if err := c.awaitVerifiedJournal(ctx, run); err != nil {
+		return c.failureReport(ctx, kind, err)
+	}
 	found := c.dryRunAndCheckTurn(ctx, run, run, live)
 	report := c.Report(loopx.Compatible, "", c.Name()+" has just "+found.passed+describeTurn(found.turn))
 	if found.refused != nil {
@@ -53,11 +57,17 @@ func (c Checker) DryRun(ctx context.Context, live manifest.Binding) *loopx.Repor
 	return report
 }
 
-// canDryRun reports whether a dry run would show what the agents experience. It must run as their user, since another
-// user would also leave locks that they cannot read; root can switch to their user.
+// canDryRun reports whether a dry run is allowed, and would show what the agents experience.
 func (c Checker) canDryRun() bool {
+	isAllowed := !c.Installation.SkipCheck && c.Installation.DryRuns != loopx.NoDryRun
+	return isAllowed && c.Goal.Registration.Path != "" && c.canRunAsAgents()
+}
+
+// canRunAsAgents reports whether this process has the agents' user, or is root and can switch to it. Another user
+// would leave locks that they cannot read.
+func (c Checker) canRunAsAgents() bool {
 	info, err := os.Stat(c.Goal.Place.Root())
-	if err != nil || c.Installation.SkipCheck || c.Installation.DryRuns == loopx.NoDryRun || c.Goal.Registration.Path == "" {
+	if err != nil {
 		return false
 	}
 	file, known := system.Of(info)
@@ -133,7 +143,7 @@ func (c Checker) dryRunAndCheckTurn(ctx context.Context, write, read runner, liv
 	}
 	var err error
 	if write != nil {
-		err = c.dryRun(ctx, c.withTimeLimit(write), args)
+		err = c.dryRun(ctx, write, args)
 	}
 	asking.Wait()
 	found.passed = passed

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -29,29 +28,9 @@ type dryRunError struct {
 // Unwrap returns the failure.
 func (e dryRunError) Unwrap() error { return e.error }
 
-// timeoutError says that a command was ended at this limit.
-type timeoutError time.Duration
-
-// Error names the limit.
-func (e timeoutError) Error() string { return "it did not answer within " + time.Duration(e).String() }
-
 func timedOut(err error) bool {
-	_, is := errors.AsType[timeoutError](err)
-	return is
-}
-
-// withTimeLimit has a command that runs out of time fail with a timeoutError.
-func (c Checker) withTimeLimit(run runner) runner {
-	limit := cmp.Or(c.Installation.Timeout, loopx.DefaultTimeout)
-	return func(ctx context.Context, g loopx.Goal, args ...string) (loopx.Reply, error) {
-		limited, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
-		reply, err := run(limited, g, args...)
-		if err != nil && limited.Err() != nil && ctx.Err() == nil {
-			err = timeoutError(limit)
-		}
-		return reply, err
-	}
+	run, is := errors.AsType[*loopx.RunError](err)
+	return is && run.TimedOut
 }
 
 // failureReport returns the report of a failed check. If the root cause is known here, it replaces LoopX's message,

@@ -23,7 +23,7 @@ func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report 
 		return c.NotChecked("LoopX finds a Goal through its registry; give --registry")
 	}
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
-	report, err := c.listInSharedProcess(ctx, live)
+	report, err := c.forStore(ctx, live).listInSharedProcess(ctx, live)
 	if err != nil {
 		report = c.failureReport(ctx, live.Kind, err)
 	}
@@ -44,14 +44,7 @@ func (c Checker) listInSharedProcess(ctx context.Context, live manifest.Binding)
 	if routine, is := ctx.Value(routineKey{}).(func()); is && passed {
 		routine()
 	}
-	var found workCheck
-	var asking sync.WaitGroup
-	if r.unusableReason == "" {
-		write, read := c.chooseRunners(ctx, r.lister, live.Kind, passed)
-		asking.Go(func() { found = c.dryRunAndCheckTurn(ctx, write, read, live) })
-	}
-	report, err = c.listAndCompare(ctx, r.lister, live)
-	asking.Wait()
+	report, found, err := c.listAndCheckWork(ctx, r.lister, live, passed)
 	if alone := p.release(r, live.Kind, report); err != nil && !alone && ctx.Err() == nil {
 		return c.listInSharedProcess(context.WithValue(ctx, poolKey{}, (*pool)(nil)), live)
 	}
@@ -61,11 +54,41 @@ func (c Checker) listInSharedProcess(ctx context.Context, live manifest.Binding)
 	return c.addTurn(ctx, report, live.Kind, found.turn, found.noTurn), nil
 }
 
+// listAndCheckWork runs the listing, the dry run and the question about a turn.
+func (c Checker) listAndCheckWork(
+	ctx context.Context,
+	l *lister,
+	live manifest.Binding,
+	hasPassed bool,
+) (report *loopx.Report, found workCheck, err error) {
+	if l.unusableReason != "" {
+		return c.NotChecked(l.unusableReason), found, ctx.Err()
+	}
+	write, read := c.chooseRunners(ctx, l, live.Kind, hasPassed)
+	if c.hasLongJournal { // the listing comes first, for the reason that awaitVerifiedJournal gives
+		if report, err = c.listAndCompare(ctx, read, live); err != nil {
+			return nil, found, err
+		}
+		return report, c.dryRunAndCheckTurn(ctx, write, read, live), nil
+	}
+	var asking sync.WaitGroup
+	asking.Go(func() { found = c.dryRunAndCheckTurn(ctx, write, read, live) })
+	report, err = c.listAndCompare(ctx, l.session.For(c.Installation).Run, live)
+	asking.Wait()
+	return report, found, err
+}
+
 // chooseRunners returns the runners for the dry run, nil if none is made, and for the question about a turn. Using
 // the agents' own background process can cost a new Python, so moves do that only until one listing has passed.
 func (c Checker) chooseRunners(ctx context.Context, l *lister, kind authority.Kind, hasPassed bool) (write, read runner) {
 	shared, isStatus := l.session.For(c.Installation).Run, c.Installation.DryRuns == loopx.DryRunEachGoal
+	// Any other process than the agents' would verify a long journal again after each of their commits.
+	needsAgentsRuntime := c.hasLongJournal && c.canRunAsAgents() && c.usesAgentsRuntime(ctx, kind)
 	switch {
+	case needsAgentsRuntime && c.canDryRun():
+		return c.runAsUser, c.runAsUser
+	case needsAgentsRuntime:
+		return nil, c.runAsUser
 	case !c.canDryRun():
 		return nil, shared
 	case hasPassed && !isStatus, !c.usesAgentsRuntime(ctx, kind):
@@ -84,13 +107,9 @@ func WhenRoutine(ctx context.Context, call func()) context.Context {
 	return context.WithValue(ctx, routineKey{}, call)
 }
 
-func (c Checker) listAndCompare(ctx context.Context, r *lister, live manifest.Binding) (report *loopx.Report, err error) {
-	if r.unusableReason != "" {
-		return c.NotChecked(r.unusableReason), ctx.Err()
-	}
-	s := r.session.For(c.Installation)
+func (c Checker) listAndCompare(ctx context.Context, run runner, live manifest.Binding) (report *loopx.Report, err error) {
 	for range maxListings {
-		reply, at, err := c.fetchListingAndHead(ctx, s, live)
+		reply, at, err := c.fetchListingAndHead(ctx, run, live)
 		if errors.Is(err, errChanged) {
 			continue
 		}
@@ -121,12 +140,12 @@ var errChanged = errors.New("the files changed")
 var errNoHead = errors.New("its answer was not compared: the Markdown files cannot be migrated as they are; inspect says why")
 
 // fetchListingAndHead returns LoopX's answer and the head that it has to agree with.
-func (c Checker) fetchListingAndHead(ctx context.Context, s *loopx.Session, live manifest.Binding) (loopx.Reply, authority.Head, error) {
+func (c Checker) fetchListingAndHead(ctx context.Context, run runner, live manifest.Binding) (loopx.Reply, authority.Head, error) {
 	at, unread := readLiveStore(ctx, c.Goal, live, side.History.Load)
 	if unread != nil && live.Kind != authority.KindLegacy {
 		return loopx.Reply{}, at, unread
 	}
-	reply, err := c.withTimeLimit(s.Run)(ctx, c.goal(), "todo", "list")
+	reply, err := run(ctx, c.goal(), "todo", "list")
 	if err != nil {
 		return reply, at, err
 	}

@@ -51,7 +51,7 @@ func (c Checker) checkAgentsGetTurn(ctx context.Context, run runner, live manife
 	if err := cmp.Or(err, c.checkRunHistory()); err != nil {
 		return loopx.Turn{}, err
 	}
-	turn, err := askAboutTurn(ctx, c.withTimeLimit(run), goal)
+	turn, err := askAboutTurn(ctx, run, goal)
 	noTurn, is := errors.AsType[noTurnError](err)
 	if !is || findTodoID(noTurn.cause) == "" {
 		return turn, err

@@ -71,9 +71,8 @@ func (c Checker) forecastKey(kind authority.Kind, projection authority.Canonical
 }
 
 func (c Checker) compareTurnsOnCopies(ctx context.Context, s *loopx.Session, l loopx.Layout, projection authority.Canonical) (forecast TurnForecast, err error) {
-	run := c.withTimeLimit(s.Run)
 	err = c.withCopy(ctx, s, l, projection, func(migrated loopx.Goal, dir string) {
-		_, failed := askAboutTurn(ctx, run, migrated)
+		_, failed := askAboutTurn(ctx, s.Run, migrated)
 		if noTurn, is := errors.AsType[noTurnError](failed); is {
 			for _, message := range append([]string{noTurn.cause}, noTurn.further...) {
 				forecast.Faults = append(forecast.Faults, Fault{strings.ReplaceAll(message, dir, "COPY"), findTodoID(message)})
@@ -84,7 +83,7 @@ func (c Checker) compareTurnsOnCopies(ctx context.Context, s *loopx.Session, l l
 		return forecast, err
 	}
 	err = c.withCopy(ctx, s, loopx.Layout{Kind: authority.KindLegacy}, nil, func(markdown loopx.Goal, _ string) {
-		turn, _ := askAboutTurn(ctx, run, markdown) // after any failure, LoopX has not found the files healthy
+		turn, _ := askAboutTurn(ctx, s.Run, markdown) // after any failure, LoopX has not found the files healthy
 		forecast.LostByMove = turn.Given
 	})
 	return forecast, err
@@ -133,7 +132,7 @@ func (c Checker) givesRepairTurn(ctx context.Context, live manifest.Binding) (gi
 		l.Format = c.Release.Journal()
 	}
 	_ = c.withCopy(ctx, s, plannedLayout(l, at.Projection), at.Projection, func(copied loopx.Goal, _ string) { // without a copy, the fault stands
-		reply, err := c.withTimeLimit(s.Run)(ctx, copied, args...)
+		reply, err := s.Run(ctx, copied, args...)
 		var decision struct {
 			ShouldRun bool   `json:"should_run"`
 			Action    string `json:"effective_action"`

@@ -102,7 +102,7 @@ func (p *process) send(value any) {
 // run makes calls at the same time and returns their answers. After an error, no answer is returned.
 func (p *process) run(calls ...call) ([][]byte, error) {
 	defer time.AfterFunc(p.timeout, func() {
-		p.kill(&loopx.RunError{Why: calls[0].Method + " did not answer within " + p.timeout.String()})
+		p.kill(&loopx.RunError{Why: calls[0].Method + " did not answer within " + p.timeout.String(), TimedOut: true})
 	}).Stop()
 	var background sync.WaitGroup
 	defer background.Wait()

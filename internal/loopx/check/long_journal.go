@@ -1,0 +1,49 @@
+package check
+
+import (
+	"context"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// forStore returns a checker that allows for the size of the live store, if that is a journal.
+func (c Checker) forStore(ctx context.Context, live manifest.Binding) Checker {
+	if live.Kind != authority.KindFile {
+		return c
+	}
+	size := c.measureJournal(ctx, live)
+	c.Installation = c.Installation.ForHistory(size)
+	c.hasLongJournal = size.IsLong()
+	return c
+}
+
+// measureJournal verifies no commit. It returns zero for an unreadable journal, which the check then reports.
+func (c Checker) measureJournal(ctx context.Context, live manifest.Binding) loopx.HistorySize {
+	seen, err := c.Goal.Stores.Glance(ctx, side.Beside(c.Goal, live))
+	if err != nil {
+		return 0
+	}
+	head, _ := readLiveStore(ctx, c.Goal, live, peekAtHead)
+	return loopx.SizeOfHistory(uint64(seen.End.Cursor), len(head))
+}
+
+func peekAtHead(store side.History, ctx context.Context) (head authority.Canonical, err error) {
+	if journal, is := store.(capability.Peeker); is {
+		_, head, err = journal.Peek(ctx)
+	}
+	return head, err
+}
+
+// awaitVerifiedJournal has a read make LoopX verify a long journal. A dry run would hold the Goal's lock meanwhile,
+// and agents' writes would fail. It returns only a timeout, since the dry run meets any other failure too.
+func (c Checker) awaitVerifiedJournal(ctx context.Context, run runner) error {
+	if !c.hasLongJournal {
+		return nil
+	}
+	_, err := run(ctx, c.goal(), "todo", "list")
+	return timeoutErrorOrNil(err)
+}
