@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
@@ -108,6 +109,9 @@ func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 // keepFailedCheck adds a failed check to the Goal's history, where no later check replaces it. move is as in
 // history.FailedCheck.
 func (f *Flow) keepFailedCheck(migration, move string, report *loopx.Report) {
+	if !concernsGoal(report) {
+		return
+	}
 	failed := history.FailedCheck{
 		MigrationID: migration,
 		Move:        move,
@@ -117,6 +121,10 @@ func (f *Flow) keepFailedCheck(migration, move string, report *loopx.Report) {
 	}
 	_ = failed.Store(f.Folder, f.Place.GoalID()) // runLoopXCheck reports a folder that takes no record
 }
+
+// concernsGoal reports whether a check's result is to be recorded. Agents may have another Node.js than this
+// command, and each later command examines its own.
+func concernsGoal(report *loopx.Report) bool { return !loopx.BlamesNode(report) }
 
 // nameCheckedMove returns the history's name of the move that a result ends, or "" if it is only replayed.
 func nameCheckedMove(result Result) string {
@@ -152,6 +160,8 @@ func (f *Flow) runLoopXCheck(ctx context.Context) (*loopx.Report, error) {
 	}
 	if report.Status != loopx.NotChecked {
 		report.CheckedAt = f.Now()
+	}
+	if report.Status != loopx.NotChecked && concernsGoal(report) {
 		err := errors.Join(c.Save(ctx, seen.Verdict.Kind, report), c.SaveTurn(seen.Verdict.Kind, report))
 		if err != nil {
 			report.Summary += "; the result could not be recorded (" + hold.AsRefusal(err).Sentence + ")"
@@ -165,10 +175,12 @@ func (f *Flow) runLoopXCheck(ctx context.Context) (*loopx.Report, error) {
 
 func (f *Flow) testLoopXReadsGoal(ctx context.Context, c check.Checker, seen Seen) *loopx.Report {
 	m := seen.Snapshot.Manifest
-	problem, _ := c.Current(ctx, seen.Authority(), seen.Observation) // c.List below reports an unreadable store
+	problem, unread := c.Current(ctx, seen.Authority(), seen.Observation)
 	switch {
 	case f.LoopX.SkipCheck:
 		return c.NotChecked("--no-loopx-check was given")
+	case diagnosis.Of(unread).Condition.RefusesClient(): // c.List below reports any other unreadable store
+		return c.NotChecked("PostgreSQL has refused this command's login")
 	case problem != nil && isLoopXHoldAccepted(m, c.Release, problem.Code):
 		return c.NotChecked("the hold " + problem.Code + " was accepted: " + problem.Detail)
 	case problem != nil:

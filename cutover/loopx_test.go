@@ -2,6 +2,7 @@ package cutover_test
 
 import (
 	"bytes"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -108,6 +109,24 @@ func TestUnsuitableNodeHoldsTheMoveUntilAccepted(t *testing.T) {
 
 	assert.Equal(t, loopx.NotChecked, report.Status, "LoopX was checked although it cannot open the store")
 	assert.Contains(t, report.Summary, "was accepted", "the report does not say why the check was skipped")
+}
+
+func TestCheckThatFailsForThisCommandsNodeIsNotRecorded(t *testing.T) {
+	t.Parallel()
+	r := newRegisteredRig(t)
+	r.run(cutoverAccepting())
+	r.installLoopX("2.1.1", r.scriptListingHead(authority.KindSQLite))
+	_, err := r.flow.CheckLoopX(t.Context())
+	require.NoError(t, err)
+	record := filepath.Join(r.flow.Folder.Dir(), "loopx-check.json")
+	passed := r.readText(record)
+	r.flow.LoopX.AdmitsSQLite = func(string) bool { return false }
+
+	_, err = r.flow.CheckLoopX(t.Context())
+
+	require.ErrorContains(t, err, "Node.js", "the check has not failed")
+	assert.Zero(t, r.countFailedChecks(), "the history has a failed check")
+	r.requireFileText(record, passed)
 }
 
 func TestCutoverSuggestsRollbackWhenLoopXStillReadsMarkdown(t *testing.T) {

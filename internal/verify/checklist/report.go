@@ -131,7 +131,7 @@ func (p promotion) reportComparison(c evidence.Contents) item {
 }
 
 // describeLoopXCheck describes the promotion's own check if that failed, and otherwise this host's latest check of
-// the target. Only failures outlast a rollback.
+// the target. Only failures outlast a rollback, and a later one is not the promotion's.
 func (p promotion) describeLoopXCheck(h *evidence.Health, outcomes []manifest.Outcome) item {
 	i := item{Evidence: kindLoopXCheck, State: missing, Detail: "none is on record for the installed LoopX"}
 	if !p.happened {
@@ -148,11 +148,11 @@ func (p promotion) describeLoopXCheck(h *evidence.Health, outcomes []manifest.Ou
 		if hasLatest && h.Check == passed && h.CheckedAt.After(own.At) {
 			i.Detail += "; a later check passed"
 		}
+	case later != nil && (!hasLatest || h.Check != passed):
+		i.Detail = "no failure of its own is on record; a later check failed (" + describeFailedCheck(*later).Detail + ")"
 	case hasLatest:
 		i.State = h.Check
 		i.Detail = "LoopX " + h.LoopX + ", last at " + h.CheckedAt.UTC().Format(screen.TimeLayout)
-	case later != nil:
-		i = describeFailedCheck(*later)
 	case !isPromoted:
 		i.Detail = "no failure is on record, and a pass is not kept after a rollback"
 	}

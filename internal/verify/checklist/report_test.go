@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/soak"
 )
@@ -37,6 +38,28 @@ func TestLoopXCheckCountsOnlyForThePromotedStore(t *testing.T) {
 		m := newPromotedManifest()
 		m.Phase = test.phase
 		assert.Equal(t, test.want, findPromotion(m).describeLoopXCheck(&test.health, nil).State, name)
+	}
+}
+
+func TestLaterFailedCheckIsNotThePromotions(t *testing.T) {
+	for name, test := range map[string]struct {
+		phase                       manifest.Phase
+		move, latest, state, detail string
+	}{
+		"rolled back":   {manifest.PhaseRolledBack, "", "passed", "missing", "a later check failed (LoopX 2.1.1"},
+		"still failing": {manifest.PhasePromoted, "", "failed", "missing", "a later check failed (LoopX 2.1.1"},
+		"passed since":  {manifest.PhasePromoted, "", "passed", "passed", "last at"},
+		"its own":       {manifest.PhaseRolledBack, history.Migration, "passed", "failed", "LoopX 2.1.1"},
+	} {
+		m := newPromotedManifest()
+		m.Phase = test.phase
+		health := evidence.Health{Check: test.latest, CheckedAt: promotedAt.Add(time.Hour)}
+		failure := manifest.Outcome{Command: "check", Facts: map[string]string{"checked_move": test.move, "loopx": "2.1.1"}}
+
+		got := findPromotion(m).describeLoopXCheck(&health, []manifest.Outcome{failure})
+
+		assert.Equal(t, test.state, got.State, name)
+		assert.Contains(t, got.Detail, test.detail, name)
 	}
 }
 
