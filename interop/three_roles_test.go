@@ -36,6 +36,23 @@ func (c *customer) addManualsPasswordLine(database, password string) {
 	c.Sh(fmt.Sprintf("umask 077 && echo '127.0.0.1%s%s' >> ~/.pgpass", line[1], password))
 }
 
+func (c *customer) requireHealthyWithoutFailedCheck() {
+	c.T.Helper()
+	c.Sh("loopx-migrate goals") // first, because status would repeat a failed check
+	c.Expect("loopx-migrate status --strict", 0, "agents can work")
+	assert.NotContains(c.T, c.Sh("loopx-migrate --output=json manifest show"), "loopx_check_failed")
+}
+
+func TestInteropCheckReadsWithTheLoginOfStatus(t *testing.T) {
+	t.Parallel()
+	s := newAdministeredServer(t)
+
+	s.cron.Expect("loopx-migrate status --check-loopx", 0, "Checked with LoopX")
+	s.cron.Expect("loopx-migrate status --check-loopx"+s.as(s.operator), 7, "the role "+s.operator)
+
+	s.requireHealthyWithoutFailedCheck()
+}
+
 // Each role has its own password, and each process has only the variables that the pages give it.
 func TestManualWithThreeRolesFromSetUpToDrop_Slow(t *testing.T) {
 	t.Parallel()
@@ -55,6 +72,16 @@ func TestManualWithThreeRolesFromSetUpToDrop_Slow(t *testing.T) {
 	operator.With(ownersPassword).Sh(setUp)
 	operator.Sh(c.quoteManual("sh", "rehearse"))
 	c.Sh("loopx todo add --goal-id shop --role agent --text 'Written to the server'")
+
+	t.Log("read without the operator's URL")
+	for _, command := range []string{"", "status", "status --check-loopx", "status --all --check-loopx", "goals",
+		"manifest show", "manifest verify", "manifest export", "report --to ~/report",
+		"export --to archive:$HOME/shop.jsonl --yes", "project", "rehearse --arms sqlite --operations 6 --loopx none",
+	} {
+		c.Sh("loopx-migrate " + command)
+	}
+	c.Expect("loopx-migrate read --todo-id todo_0001", 3, "candidate_missing") // only an import makes its copy
+	c.requireHealthyWithoutFailedCheck()
 
 	t.Log("back up, and restore elsewhere")
 	job := installRecipe(t, c.Home, filepath.Join(filepath.Dir(c.program), "loopx"))

@@ -78,7 +78,8 @@ func (l *lister) close() (err error) {
 	return errors.Join(err, l.session.Close())
 }
 
-// storesByGoal lets a gateway read each Goal through that Goal's own connections.
+// storesByGoal lets a gateway read each Goal through that Goal's own connections. A check commits nothing, so
+// it asks for no write access, which would rule out the hook's login that status may have used.
 type storesByGoal struct {
 	side.Stores
 	own *sync.Map
@@ -93,10 +94,12 @@ func (s storesByGoal) storesFor(ref side.Ref) side.Stores {
 
 // Open implements side.Stores.
 func (s storesByGoal) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	ref.Access = side.AccessLive
 	return s.storesFor(ref).Open(ctx, ref)
 }
 
 // Glance implements side.Stores.
 func (s storesByGoal) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+	ref.Access = side.AccessLive
 	return s.storesFor(ref).Glance(ctx, ref)
 }
