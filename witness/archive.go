@@ -86,7 +86,7 @@ func (w *archiveVerifier) verifyLine(s string) (*value, error) {
 	if w.sealed {
 		return nil, &Defect{Check: "format", Cursor: at, Detail: "a line behind the seal"}
 	}
-	if v.kind != object || digest(v.withMember("sha256", nil).canonical()) != v.stringMember("sha256") {
+	if v.kind != object || v.withMember("sha256", nil).digest() != v.stringMember("sha256") {
 		return nil, &Defect{Check: "chain", Cursor: at, Field: "sha256", Detail: "it is not that of the line"}
 	}
 	if w.previous != "" && v.stringMember("previous_sha256") != w.previous {
@@ -111,7 +111,7 @@ func (w *archiveVerifier) decodeLine(v *value) (*row, error) {
 		return w.decodeTransaction(v)
 	case kind == "seal" && w.headDigest != "" && v.hasExactMembers(archiveSeal...):
 		w.sealed, h.head = true, w.state
-		if v.stringMember("cursor") != strconv.FormatUint(w.count, 10) || v.stringMember("projection_sha256") != w.headDigest || digest(w.state.canonical()) != w.headDigest {
+		if v.stringMember("cursor") != strconv.FormatUint(w.count, 10) || v.stringMember("projection_sha256") != w.headDigest || w.state.digest() != w.headDigest {
 			return nil, &Defect{Check: "head", Cursor: authority.Cursor(w.count), Field: "projection_sha256", Detail: "the seal, the header and the last state do not agree"}
 		}
 		return nil, nil
@@ -129,7 +129,7 @@ func (w *archiveVerifier) decodeTransaction(v *value) (*row, error) {
 	if err != nil {
 		return nil, t.newDefect("chain", "delta", "%v", err)
 	}
-	if digest(next.canonical()) != v.stringMember("projection_sha256") {
+	if next.digest() != v.stringMember("projection_sha256") {
 		return nil, t.newDefect("chain", "projection_sha256", "it is not that of the replayed state")
 	}
 	if next.stringMember("goal_id") != w.header.goal {
@@ -149,7 +149,7 @@ func copyToArchive(_ context.Context, h header, rows []*row, edited uint64) (*Hi
 		if previous != "" {
 			v = v.withMember("previous_sha256", newText(previous))
 		}
-		previous = digest(v.canonical())
+		previous = v.digest()
 		printed := v.withMember("sha256", newText(previous)).canonical()
 		if edited > 0 && v.stringMember("cursor") == strconv.FormatUint(edited, 10) && v.stringMember("kind") == "transaction" {
 			at := strings.LastIndex(printed, `"sha256":"`) + len(`"sha256":"`)
@@ -157,13 +157,13 @@ func copyToArchive(_ context.Context, h header, rows []*row, edited uint64) (*Hi
 		}
 		fmt.Fprintln(&lines, printed)
 	}
-	end := newText(digest(last.projection.canonical()))
+	end := newText(last.projection.digest())
 	add(objectOf("kind", newText("header"), "schema_version", newText(archiveSchema), "goal_id", newText(h.goal), "store_identity", newText(h.identity),
 		"source_provider", newText(strings.SplitN(h.identity, ":", 2)[0]), "cursor", count, "provider_revision", newText(last.revision), "projection_sha256", end))
 	state := newObject(nil)
 	for i, t := range rows {
 		add(objectOf("kind", newText("transaction"), "cursor", newText(strconv.Itoa(i+1)), "provider_revision", newText(t.revision), "operation_id", newText(t.operation),
-			"events", t.events, "receipts", t.receipts, "delta", buildDelta(state, t.projection), "projection_sha256", newText(digest(t.projection.canonical()))))
+			"events", t.events, "receipts", t.receipts, "delta", buildDelta(state, t.projection), "projection_sha256", newText(t.projection.digest())))
 		state = t.projection
 	}
 	add(objectOf("kind", newText("seal"), "cursor", count, "projection_sha256", end))

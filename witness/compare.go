@@ -193,7 +193,7 @@ func digestOrAbsent(v *value) string {
 	if v == nil {
 		return "absent"
 	}
-	return digest(v.canonical())
+	return v.digest()
 }
 
 // firstDifference returns the path to the first difference between two values, and each side's value there.
@@ -207,7 +207,7 @@ func firstDifference(a, b *value) (path string, x, y *value) {
 			if x == nil || y == nil {
 				return "." + redactKey(key), x, y
 			}
-			if x.canonical() != y.canonical() {
+			if !x.equals(y) {
 				path, x, y := firstDifference(x, y)
 				return "." + redactKey(key) + path, x, y
 			}

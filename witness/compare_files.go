@@ -27,14 +27,14 @@ type view struct {
 	todos, leases map[string]*value
 	active        map[string]bool
 	order         map[string][]string // ids of the active Todos in order, by role
-	ignored       map[string]bool     // Todo fields that are not compared, as "ID FIELD"
+	ignored       map[string][]string // Todo fields that are not compared, by id
 }
 
 func newView(goal string) view {
-	return view{goal: goal, todos: map[string]*value{}, leases: map[string]*value{}, active: map[string]bool{}, order: map[string][]string{}, ignored: map[string]bool{}}
+	return view{goal: goal, todos: map[string]*value{}, leases: map[string]*value{}, active: map[string]bool{}, order: map[string][]string{}, ignored: map[string][]string{}}
 }
 
-func (v view) ignoreField(id, field string) { v.ignored[id+" "+field] = true }
+func (v view) ignoreField(id, field string) { v.ignored[id] = append(v.ignored[id], field) }
 
 // toRecord converts a Todo's lines to a record. It also returns the fields that this reader could not parse with
 // certainty.
@@ -83,7 +83,7 @@ func (t *todoRow) validationDigest() (sum string, sure bool) {
 	if !any {
 		return "", true
 	}
-	return digest(newObject(members).canonical()), sure
+	return newObject(members).digest(), sure
 }
 
 // storeOnlyFields are the fields of a Todo record that Markdown files do not contain.
@@ -189,7 +189,7 @@ func (c *viewComparer) beginCheck(name string) { c.checks = append(c.checks, Che
 func (c *viewComparer) compareValues(at string, a, b *value) {
 	check := &c.checks[len(c.checks)-1]
 	check.Compared++
-	if a != nil && b != nil && a.canonical() == b.canonical() {
+	if a != nil && b != nil && a.equals(b) {
 		return
 	}
 	if a != nil && b != nil {
@@ -203,14 +203,14 @@ func (c *viewComparer) compareValues(at string, a, b *value) {
 }
 
 // compareRecords compares the records of both sides by id, and their number.
-func (c *viewComparer) compareRecords(kind string, a, b map[string]*value, ignored map[string]bool) {
+func (c *viewComparer) compareRecords(kind string, a, b map[string]*value, ignored map[string][]string) {
 	count := func(records map[string]*value) *value { return newText(strconv.Itoa(len(records))) }
 	ids := slices.Concat(slices.Collect(maps.Keys(a)), slices.Collect(maps.Keys(b)))
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		x, y := a[id], b[id]
-		for key := range ignored {
-			if of, field, _ := strings.Cut(key, " "); of == id && x != nil && y != nil {
+		for _, field := range ignored[id] {
+			if x != nil && y != nil {
 				x, y = x.withMember(field, nil), y.withMember(field, nil)
 			}
 		}

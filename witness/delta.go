@@ -73,7 +73,7 @@ func buildDelta(before, after *value) *value {
 	var operations []*value
 	for _, key := range after.keys() {
 		old, now := before.members[key], after.members[key]
-		if old == nil || old.canonical() != now.canonical() {
+		if old == nil || !old.equals(now) {
 			operations = append(operations, buildOperation(newList([]*value{newText(key)}), old, now))
 		}
 	}

@@ -3,6 +3,7 @@ package witness
 import (
 	"context"
 	"errors"
+	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 )
@@ -42,7 +43,7 @@ type driverChecker struct {
 }
 
 func (a *driverChecker) checkDigest(t rowDigests, field, want string, got authority.Canonical) {
-	a.recordResult(t, field, digest(string(got)) == want)
+	a.recordResult(t, field, digest(got) == want)
 }
 
 func (a *driverChecker) recordResult(t rowDigests, field string, alike bool) {
@@ -52,8 +53,13 @@ func (a *driverChecker) recordResult(t rowDigests, field string, alike bool) {
 	}
 }
 
+// paging lets one store at a time return pages. One with 64 whole states takes more memory than all the rest.
+var paging sync.Mutex
+
 // checkPages reads pages of several sizes at several offsets and checks each one.
 func (a *driverChecker) checkPages(ctx context.Context, store authority.Reader) error {
+	paging.Lock()
+	defer paging.Unlock()
 	n := len(a.r.rows)
 	for _, size := range []int{1, 7, 64} {
 		for _, from := range []int{0, n / 2, max(0, n-size), n} {

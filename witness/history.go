@@ -87,6 +87,7 @@ type Reading struct {
 	history  *History
 	header   header
 	rows     []rowDigests
+	last     *row
 	inMemory []*row // the first rows, while Prove compares its copies with them
 	// Logical is the logical digest that package authority defines, computed independently.
 	Logical string
@@ -102,7 +103,6 @@ func Read(ctx context.Context, h *History) (*Reading, error) {
 	r := &Reading{history: h}
 	ids := map[string]uint64{}
 	logical := logicalHasher{sha256.New()}
-	var last *row
 	err := h.read(ctx, &r.header, func(t *row) error {
 		if t.cursor != uint64(len(r.rows))+1 {
 			return t.newDefect("order", "cursor", "it should be %d", len(r.rows)+1)
@@ -116,22 +116,22 @@ func Read(ctx context.Context, h *History) (*Reading, error) {
 		}
 		r.rows = append(r.rows, digestRow(t))
 		logical.addRow(t, r.rows[len(r.rows)-1].projection)
-		last = t
+		r.last = t
 		return ctx.Err()
 	})
 	if err != nil {
 		return nil, err
 	}
-	if last == nil {
+	if r.last == nil {
 		return nil, &Defect{Check: "format", Detail: "there is no transaction"}
 	}
 	r.Logical = logical.digest()
-	return r, r.header.checkAgainstLastRow(last)
+	return r, r.header.checkAgainstLastRow(r.last)
 }
 
 func digestRow(t *row) rowDigests {
-	return rowDigests{cursor: t.cursor, operation: t.operation, events: digest(t.events.canonical()),
-		receipts: digest(t.receipts.canonical()), projection: digest(t.projection.canonical())}
+	return rowDigests{cursor: t.cursor, operation: t.operation, events: t.events.digest(),
+		receipts: t.receipts.digest(), projection: t.projection.digest()}
 }
 
 // checkShape rejects a row whose parts have the wrong JSON types, or whose ids are invalid.
@@ -167,7 +167,7 @@ func (h *header) checkAgainstLastRow(last *row) error {
 		return last.newDefect("head", "cursor", "the head is at %d", h.cursor)
 	case h.revision != last.revision:
 		return last.newDefect("head", "provider_revision", "the head has another")
-	case h.head == nil || h.head.canonical() != last.projection.canonical():
+	case h.head == nil || !h.head.equals(last.projection):
 		return last.newDefect("head", "projection", "the head is not the last row's")
 	}
 	return nil
@@ -190,6 +190,9 @@ func (r *Reading) rereadUntil(ctx context.Context, enough func(*row) bool) error
 func (r *Reading) rowAt(ctx context.Context, cursor uint64) (found *row, err error) {
 	if 0 < cursor && cursor <= uint64(len(r.inMemory)) {
 		return r.inMemory[cursor-1], nil
+	}
+	if cursor == r.last.cursor {
+		return r.last, nil
 	}
 	err = r.rereadUntil(ctx, func(t *row) bool {
 		if t.cursor == cursor {

@@ -189,7 +189,7 @@ func journalRevision(h *header, previous string, t *row) string {
 	over := objectOf("goal_id", newText(h.goal), "previous_provider_revision", textOrNull(previous), "store_identity", newText(h.identity),
 		"transaction", objectOf("cursor", newText(cursor), "events", t.events, "operation_id", newText(t.operation),
 			"projection", t.projection, "receipts", t.receipts))
-	return fmt.Sprintf("file:%s:%s", cursor, digest(over.canonical())[:24])
+	return fmt.Sprintf("file:%s:%s", cursor, over.digest()[:24])
 }
 
 // copyToJournal writes the rows as an in-memory journal of the same format. If edited is not 0, it then corrupts

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"unicode"
+	"unicode/utf8"
 )
 
 // whitespaceClass is Python's whitespace as a character class of a regular expression.
@@ -17,8 +19,6 @@ func lazyRegexp(text string) func() *regexp.Regexp {
 }
 
 var (
-	lineEnd     = lazyRegexp("\r\n|[\n-\r\x1c-\x1e\u0085\u2028\u2029]")
-	blanks      = lazyRegexp(`_B_+`)
 	taskLine    = lazyRegexp(`^_B_*[-*]_B_+\[([ xX-])\]_B_+(.+?)_B_*$`)
 	fenceOpen   = lazyRegexp("^ {0,3}(```+|~~~+)")
 	commentOpen = lazyRegexp(`^_B_*<!--`)
@@ -29,7 +29,24 @@ const anyMarker = "<!-- loopx:todo-region-v0 "
 
 // collapseSpaces is Python's " ".join(s.split()).
 func collapseSpaces(s string) string {
-	return strings.Trim(blanks().ReplaceAllString(s, " "), " ")
+	return strings.Join(strings.FieldsFunc(s, isBlank), " ")
+}
+
+// isBlank reports whether a character is in whitespaceClass. A regular expression takes seconds on a large file.
+func isBlank(r rune) bool { return r >= 0x1c && r <= 0x1f || unicode.IsSpace(r) }
+
+// cutLine splits off the first line of a text and its ending, as Python's str.splitlines does.
+func cutLine(text string) (line, end, rest string) {
+	for i, r := range text {
+		if r >= '\n' && r <= '\r' || r >= 0x1c && r <= 0x1e || r == 0x85 || r == 0x2028 || r == 0x2029 {
+			next := i + utf8.RuneLen(r)
+			if strings.HasPrefix(text[i:], "\r\n") {
+				next++
+			}
+			return text[:i], text[i:next], text[next:]
+		}
+	}
+	return text, "", ""
 }
 
 func itoa(n int) string { return strconv.Itoa(n) }
@@ -43,12 +60,9 @@ type markdown struct {
 func newMarkdown(text string) *markdown {
 	m := &markdown{}
 	for text != "" {
-		at := lineEnd().FindStringIndex(text)
-		if at == nil {
-			at = []int{len(text), len(text)}
-		}
-		m.lines, m.ends = append(m.lines, text[:at[0]]), append(m.ends, text[at[0]:at[1]])
-		text = text[at[1]:]
+		line, end, rest := cutLine(text)
+		m.lines, m.ends = append(m.lines, line), append(m.ends, end)
+		text = rest
 	}
 	m.markHiddenLines()
 	return m
@@ -56,11 +70,11 @@ func newMarkdown(text string) *markdown {
 
 // String reassembles the file from its lines.
 func (m *markdown) String() string {
-	var b strings.Builder
+	var pieces []string
 	for i, line := range m.lines {
-		b.WriteString(line + m.ends[i])
+		pieces = append(pieces, line, m.ends[i])
 	}
-	return b.String()
+	return strings.Join(pieces, "")
 }
 
 // markHiddenLines marks the lines in which LoopX does not look for Todos.
@@ -229,7 +243,7 @@ func (m *markdown) parseTodos() ([]*todoRow, error) {
 			rows = append(rows, open)
 			continue
 		}
-		if open != nil && (strings.HasPrefix(line, " ") || strings.HasPrefix(line, "\t")) && collapseSpaces(line) != "" {
+		if open != nil && (strings.HasPrefix(line, " ") || strings.HasPrefix(line, "\t")) && strings.TrimFunc(line, isBlank) != "" {
 			open.to = i + 1
 			open.addContinuationLine(line)
 		}

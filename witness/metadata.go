@@ -9,23 +9,24 @@ import (
 	"unicode/utf8"
 )
 
-var (
-	metaLine  = lazyRegexp(`^_B_*<!--_B_*loopx:(?:todo_B_+)?(.*?)_B_*-->_B_*$`)
-	metaToken = lazyRegexp(`(?:^|_B_)([a-z_][a-z0-9_]*)=([^<>\t-\r\x1c-\x20\x{85}\x{a0}\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}]+)`)
-)
+var metaOpening = lazyRegexp(`^_B_*<!--_B_*loopx:`)
 
 // parseMetadata parses a metadata line. It returns the values, and the keys whose values this reader cannot parse
 // with certainty.
 func parseMetadata(line string) (values map[string]*value, unsure []string) {
-	body := metaLine().FindStringSubmatch(line)
-	if body == nil {
+	comment, isClosed := strings.CutSuffix(strings.TrimRightFunc(line, isBlank), "-->")
+	opening := metaOpening().FindString(comment)
+	if opening == "" || !isClosed {
 		return nil, nil
 	}
 	values = map[string]*value{}
-	for _, token := range metaToken().FindAllStringSubmatch(body[1], -1) {
-		key, raw := token[1], token[2]
+	for word := range strings.FieldsFuncSeq(comment[len(opening):], isBlank) {
+		key, raw, _ := strings.Cut(word, "=")
+		if end := strings.IndexAny(raw, "<>"); end >= 0 {
+			raw = raw[:end]
+		}
 		kind, known := metadataKinds[key]
-		if !known {
+		if !known || raw == "" {
 			continue
 		}
 		decoded, err := url.PathUnescape(raw)

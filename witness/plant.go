@@ -98,7 +98,7 @@ func (r *Reading) firstRows(ctx context.Context) ([]*row, error) {
 	size := 0
 	err := r.rereadUntil(ctx, func(t *row) bool {
 		rows = append(rows, t)
-		size += len(t.projection.canonical())
+		size += t.projection.sizeHint()
 		return len(rows) == copiedRows || size > copiedBytes && len(rows) > 4
 	})
 	return rows, err
@@ -247,7 +247,7 @@ func repeatOperationID(rows []*row) ([]*row, uint64) {
 // endWithStaleProjection ends the copy at a row whose state is replaced by that of the previous row.
 func endWithStaleProjection(rows []*row) ([]*row, uint64) {
 	for i := len(rows) - 1; i > 0; i-- {
-		if rows[i].projection.canonical() != rows[i-1].projection.canonical() {
+		if !rows[i].projection.equals(rows[i-1].projection) {
 			rows[i].projection = rows[i-1].projection
 			return rows[:i+1], uint64(i) + 1
 		}

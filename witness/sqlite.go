@@ -96,7 +96,7 @@ func (s sqlite) readHeader(ctx context.Context, h *header) error {
 	if h.head, err = parse(projection); err != nil {
 		return &Defect{Check: "format", Field: "head.projection", Detail: err.Error()}
 	}
-	if digest(h.head.canonical()) != state {
+	if h.head.digest() != state {
 		return &Defect{Check: "head", Cursor: authority.Cursor(h.cursor), Field: "state_digest", Detail: "it is not that of the head's projection"}
 	}
 	return nil
@@ -113,7 +113,7 @@ func (s sqlite) readCheckpoints(ctx context.Context) (map[uint64]string, error) 
 			return err
 		}
 		v, err := parse(projection)
-		if (cursor-1)%checkpointEvery == 0 && (err != nil || digest(v.canonical()) != claimed) {
+		if (cursor-1)%checkpointEvery == 0 && (err != nil || v.digest() != claimed) {
 			return &Defect{Check: "chain", Cursor: authority.Cursor(cursor), Field: "checkpoint",
 				Detail: "its digest is not that of its projection"}
 		}
@@ -168,7 +168,7 @@ func (w *sqliteVerifier) verifyNextRow(c commit) (*row, error) {
 
 // verifyDigests recomputes the three digests of a row and checks its checkpoint, if one is due.
 func (w *sqliteVerifier) verifyDigests(c commit, t *row) error {
-	state := digest(t.projection.canonical())
+	state := t.projection.digest()
 	checkpoint, there := w.checkpoints[c.cursor]
 	switch {
 	case c.parent != w.parent:
@@ -189,8 +189,8 @@ func commitDigest(identity string, t *row) string {
 	if t.cursor > 1 {
 		expected = identity + ":" + strconv.FormatUint(t.cursor-1, 10)
 	}
-	return digest(objectOf("events", t.events, "expected_provider_revision", textOrNull(expected), "next_projection", t.projection,
-		"operation_id", newText(t.operation), "receipts", t.receipts).canonical())
+	return objectOf("events", t.events, "expected_provider_revision", textOrNull(expected), "next_projection", t.projection,
+		"operation_id", newText(t.operation), "receipts", t.receipts).digest()
 }
 
 // copyTables are the tables of format v2, without the constraints that would reject a planted difference.
@@ -227,7 +227,7 @@ func fillSQLite(ctx context.Context, db Database, h header, rows []*row, edited 
 	for i, t := range rows {
 		placed := *t
 		placed.cursor = uint64(i) + 1
-		now := sql.NullString{String: digest(t.projection.canonical()), Valid: true}
+		now := sql.NullString{String: t.projection.digest(), Valid: true}
 		if err := insertCommit(ctx, db, h, &placed, buildDelta(state, t.projection), now, parent); err != nil {
 			return err
 		}

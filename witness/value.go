@@ -1,6 +1,7 @@
 package witness
 
 import (
+	"bufio"
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
@@ -23,10 +24,11 @@ const (
 )
 
 // value is an immutable JSON value. States share the values that they have in common, and each value caches its
-// printed form.
+// printed form and its digest.
 type value struct {
 	kind    byte
 	printed string
+	sum     string
 	str     string // a string's content; lone surrogates are in their three-byte form
 	list    []*value
 	members map[string]*value
@@ -62,42 +64,80 @@ func (v *value) canonical() string {
 	}
 	var b strings.Builder
 	b.Grow(v.sizeHint())
-	if v.kind == list {
-		b.WriteByte('[')
-		for i, element := range v.list {
-			writeComma(&b, i)
-			b.WriteString(element.canonical())
-		}
-		b.WriteByte(']')
-	} else {
-		b.WriteByte('{')
-		for i, key := range v.keys() {
-			writeComma(&b, i)
-			b.WriteString(quote(key))
-			b.WriteByte(':')
-			b.WriteString(v.members[key].canonical())
-		}
-		b.WriteByte('}')
-	}
+	v.print(func(piece string) { b.WriteString(piece) })
 	v.printed = b.String()
 	return v.printed
 }
 
-// sizeHint estimates the length of the printed list or object, to size the buffer.
+// print passes the canonical form to write in pieces. It caches only the elements of lists, which the next state
+// shares; a whole state would take megabytes for each row.
+func (v *value) print(write func(string)) {
+	switch {
+	case v.printed != "":
+		write(v.printed)
+	case v.kind == list:
+		write("[")
+		for i, element := range v.list {
+			writeComma(write, i)
+			write(element.canonical())
+		}
+		write("]")
+	default:
+		write("{")
+		for i, key := range v.keys() {
+			writeComma(write, i)
+			write(quote(key))
+			write(":")
+			v.members[key].print(write)
+		}
+		write("}")
+	}
+}
+
+// digest returns the SHA-256 of the canonical form.
+func (v *value) digest() string {
+	if v.sum == "" {
+		sum := sha256.New()
+		buffer := bufio.NewWriterSize(sum, min(v.sizeHint(), 16<<10))
+		v.print(func(piece string) { _, _ = buffer.WriteString(piece) })
+		_ = buffer.Flush() // a hash never fails
+		v.sum = hex.EncodeToString(sum.Sum(nil))
+	}
+	return v.sum
+}
+
+// equals reports whether two values have the same canonical form.
+func (v *value) equals(other *value) bool {
+	switch {
+	case v == other:
+		return true
+	case v.kind != other.kind:
+		return false
+	case v.printed != "" && other.printed != "":
+		return v.printed == other.printed
+	}
+	return slices.EqualFunc(v.list, other.list, (*value).equals) &&
+		maps.EqualFunc(v.members, other.members, (*value).equals)
+}
+
+// sizeHint estimates the length of the canonical form.
 func (v *value) sizeHint() int {
+	if v.printed != "" {
+		return len(v.printed)
+	}
 	n := len("[]")
 	for _, element := range v.list {
-		n += len(element.canonical()) + len(",")
+		n += element.sizeHint() + len(",")
 	}
 	for key, member := range v.members {
-		n += len(key) + len(member.canonical()) + len(`"":,`)
+		n += len(key) + member.sizeHint() + len(`"":,`)
 	}
 	return n
 }
 
-func writeComma(b *strings.Builder, i int) {
+func writeComma(write func(string), i int) {
 	if i > 0 {
-		b.WriteByte(',')
+		write(",")
 	}
 }
 
@@ -127,7 +167,7 @@ func arrayIndex(key string) uint64 {
 
 // quote prints a JSON string with minimal escapes, and lone surrogates in lower-case hexadecimal.
 func quote(s string) string {
-	if strings.IndexFunc(s, func(r rune) bool { return r < 0x20 || r == '"' || r == '\\' || r >= 0x7f }) < 0 {
+	if strings.IndexFunc(s, func(r rune) bool { return r < 0x20 || r == '"' || r == '\\' || r == utf8.RuneError }) < 0 {
 		return `"` + s + `"`
 	}
 	var b strings.Builder
@@ -172,15 +212,9 @@ func printNumber(f float64) string {
 	return string(printed)
 }
 
-func digest(s string) string {
-	sum := sha256.New()
-	var piece [4096]byte // converting a whole state to bytes would allocate as much again
-	for s != "" {
-		n := copy(piece[:], s)
-		sum.Write(piece[:n])
-		s = s[n:]
-	}
-	return hex.EncodeToString(sum.Sum(nil))
+func digest[Text ~string | ~[]byte](text Text) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:])
 }
 
 func (v *value) member(name string) *value {
