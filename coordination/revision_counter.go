@@ -23,8 +23,16 @@ type revisionCounter struct {
 	count  map[string]int64
 }
 
-// scanPageSize is how many transactions are read at once.
-const scanPageSize = 256
+// scanPageSize returns how many transactions are read at once. Each has a whole state. The size is a power of two, so
+// that pages begin at the stores' checkpoints as often as possible.
+func scanPageSize(stateBytes int) authority.Cursor {
+	const pageBytes = 96 << 20
+	rows := 256
+	for rows > 1 && stateBytes > pageBytes/rows {
+		rows /= 2
+	}
+	return authority.Cursor(rows)
+}
 
 // countRevisionsUpTo counts the transactions up to a head, and returns a lookup in a snapshot of the counts.
 func (x *revisionCounter) countRevisionsUpTo(ctx context.Context, store authority.Reader, head authority.Head) (func(id string) int64, error) {
@@ -36,7 +44,8 @@ func (x *revisionCounter) countRevisionsUpTo(ctx context.Context, store authorit
 	// The head may be older than the counts, if others have committed since. The command's commit then
 	// conflicts, and it is decided again.
 	for x.cursor < head.Cursor {
-		page, err := store.Scan(ctx, x.cursor, int(min(scanPageSize, head.Cursor-x.cursor)))
+		limit := min(scanPageSize(len(head.Projection)), head.Cursor-x.cursor)
+		page, err := store.Scan(ctx, x.cursor, int(limit))
 		if err != nil {
 			return nil, err
 		}
