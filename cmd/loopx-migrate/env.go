@@ -74,8 +74,10 @@ type env struct {
 
 func newEnv(arg0 string, stdout, stderr io.Writer) *env {
 	opener := store.Remembering()
-	return &env{program: invocationPrefix(arg0), executablePath: findExecutable(arg0), stdout: stdout, stderr: stderr,
-		now: time.Now, random: rand.Reader, stores: opener, opener: opener, progress: screen.NewMeter(stderr, time.Now),
+	progress := screen.NewMeter(stderr, time.Now)
+	return &env{program: invocationPrefix(arg0), executablePath: findExecutable(arg0),
+		stdout: progress.Share(stdout), stderr: progress.Share(stderr),
+		now: time.Now, random: rand.Reader, stores: opener, opener: opener, progress: progress,
 		terminal: terminalInput(stderr), cache: &sharedCache{}, getenv: os.Getenv, overdue: make(chan struct{}), grace: 5 * time.Second}
 }
 
@@ -200,6 +202,7 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	case unusable != nil:
 		err = unusable
 	default:
+		defer e.breakSilence(app)()
 		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, cmdline.Spell(e.typed.Globals), set, e.retry().Argv()))
 	}
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 // prompt reads answers from one stream and writes questions to another. The end of the input counts as no.
@@ -72,6 +74,7 @@ func (p *prompt) askText(ctx context.Context, question string) (reply string, an
 	select {
 	case line, ok := <-typed:
 		if ok {
+			screen.NoteReply(p.out)
 			return strings.TrimSpace(line), true, nil
 		}
 	case <-ctx.Done():

@@ -36,6 +36,6 @@ func WantColor(choice string, terminal bool) bool {
 
 // Terminal reports whether w is a terminal.
 func Terminal(w io.Writer) bool {
-	file, ok := w.(*os.File)
+	file, ok := w.(openFile)
 	return ok && term.IsTerminal(int(file.Fd()))
 }

@@ -3,7 +3,6 @@ package screen
 import (
 	"bytes"
 	"io"
-	"os"
 	"strings"
 
 	"golang.org/x/term"
@@ -12,7 +11,7 @@ import (
 // Tables renders tables with their titles, separated by empty lines, as suits the stream to.
 func Tables(out *bytes.Buffer, tables []Table, to io.Writer, color bool) error {
 	columns := Width
-	if file, isFile := to.(*os.File); isFile {
+	if file, isFile := to.(openFile); isFile {
 		width, _, _ := term.GetSize(int(file.Fd())) // it fails unless the file is a terminal
 		columns = max(columns, width)
 	}

@@ -57,6 +57,8 @@ type Meter struct {
 	ticker              *time.Ticker
 	stop                chan struct{}
 	muted               bool
+	isLogging           bool // nobody has asked for progress, and out is no terminal
+	silence             silence
 }
 
 // NewMeter returns a Meter that shows no progress until Mode is called.
@@ -68,6 +70,7 @@ func NewMeter(out io.Writer, now func() time.Time) *Meter {
 func (m *Meter) Mode(mode string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.isLogging = mode == ShowAuto && !Terminal(m.out)
 	switch {
 	case m.muted && mode == ShowAuto:
 		mode = ShowNothing
@@ -108,16 +111,15 @@ func (m *Meter) Watch(s Sign) {
 
 // startTicker refreshes the display periodically, even while no update arrives.
 func (m *Meter) startTicker() {
+	if m.ticker != nil {
+		return
+	}
 	m.ticker, m.stop = time.NewTicker(redrawInterval), make(chan struct{})
 	go func(ticks <-chan time.Time, stop <-chan struct{}) {
 		for {
 			select {
 			case <-ticks:
-				m.mu.Lock()
-				if m.ticker != nil {
-					m.showIfDue(m.now())
-				}
-				m.mu.Unlock()
+				m.tick()
 			case <-stop:
 				return
 			}
@@ -125,18 +127,42 @@ func (m *Meter) startTicker() {
 	}(m.ticker.C, m.stop)
 }
 
-// showIfDue displays the progress if enough time has passed. It ignores write errors, which must not stop the
-// work.
-func (m *Meter) showIfDue(now time.Time) {
-	switch {
-	case m.mode == ShowLine && now.Sub(m.began) >= terminalDelay && now.Sub(m.lastShown) >= redrawInterval:
-		m.lastShown = now
-		width, _ := m.line.size()
-		_ = m.line.Draw([]string{truncateToWidth(m.formatProgress(now), width-1)})
-	case m.mode == ShowPlain && now.Sub(m.began) >= pipeDelay && (m.lastShown.Equal(m.began) || now.Sub(m.lastShown) >= pipeInterval):
-		m.lastShown = now
-		_, _ = io.WriteString(m.out, m.formatProgress(now)+"\n")
+func (m *Meter) tick() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := m.now()
+	if !m.began.IsZero() {
+		m.showIfDue(now)
 	}
+	if showsProgress := !m.began.IsZero() && m.lastShown.After(m.began); !showsProgress {
+		m.showSilenceIfDue(now)
+	}
+}
+
+// showIfDue displays the progress if enough time has passed.
+func (m *Meter) showIfDue(now time.Time) {
+	var isDue bool
+	switch took, pause := now.Sub(m.began), now.Sub(m.lastShown); m.mode {
+	case ShowLine:
+		isDue = took >= terminalDelay && pause >= redrawInterval
+	case ShowPlain:
+		isDue = took >= pipeDelay && (m.lastShown.Equal(m.began) || pause >= pipeInterval)
+	}
+	if isDue {
+		m.lastShown = now
+		m.silence.endAt(now)
+		m.show(m.formatProgress(now))
+	}
+}
+
+// show displays a progress line. It ignores write errors, which must not stop the work.
+func (m *Meter) show(text string) {
+	if m.mode == ShowPlain {
+		_, _ = io.WriteString(m.out, text+"\n")
+		return
+	}
+	width, _ := m.line.size()
+	_ = m.line.Draw([]string{truncateToWidth(text, width-1)})
 }
 
 // formatProgress returns the progress line. It includes the remaining time only once the estimate is
@@ -195,7 +221,8 @@ func (m *Meter) Warn(text string) {
 }
 
 func (m *Meter) print(text string) {
-	_ = m.line.Clear() // see showIfDue
+	_ = m.line.Clear() // see show
+	m.silence.endAt(m.now())
 	if strings.Contains(text, "\n") {
 		text = CleanLines(text, "")
 	} else {
@@ -208,13 +235,15 @@ func (m *Meter) print(text string) {
 func (m *Meter) Done() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.ticker != nil {
+	if m.ticker != nil && m.silence.command == "" {
 		m.ticker.Stop()
 		close(m.stop)
 		m.ticker = nil
 	}
 	m.began = time.Time{}
-	_ = m.line.Clear() // see showIfDue
+	if m.silence.lastShown.IsZero() { // the line about a silence would flicker with each Goal of a batch
+		_ = m.line.Clear() // see show
+	}
 }
 
 // truncateToWidth cuts text to at most width columns. A width that is not positive means no limit.

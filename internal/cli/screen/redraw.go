@@ -27,7 +27,7 @@ type Redraw struct {
 // NewRedraw returns a Redraw for the terminal out.
 func NewRedraw(out io.Writer) *Redraw {
 	return &Redraw{out: out, size: func() (int, int) {
-		if file, ok := out.(*os.File); ok {
+		if file, ok := out.(openFile); ok {
 			if width, height, err := term.GetSize(int(file.Fd())); err == nil && width > 0 && height > 0 {
 				return width, height
 			}
