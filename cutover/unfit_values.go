@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sort"
+	"strconv"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -54,6 +55,10 @@ func (pl planner) addValueRepairs(ctx context.Context, p *Plan, at authority.Hea
 		_, isAdvised := byTodo[todo]
 		return isAdvised
 	})
+	const named = 10 // each hold repeats the list
+	if more := len(others) - named; more > 0 {
+		others = append(others[:named], "and "+strconv.Itoa(more)+" more")
+	}
 	if len(others) > 0 {
 		remedy += ". No command of LoopX is known to change " + strings.Join(others, ", ")
 	}

@@ -132,14 +132,15 @@ func IsCommand(note cutover.Note) bool {
 
 // CommandTables shows the commands of LoopX that clear the holds of blocked plans.
 func CommandTables(plans ...cutover.Plan) (tables []screen.Table) {
+	held := slices.DeleteFunc(slices.Clone(plans), func(p cutover.Plan) bool { return cutover.Held(p) == nil })
 	for _, kind := range []struct{ label, title string }{
 		{screen.ReleaseLabel, "If its agent has ended, release a lease with"},
 		{screen.RepairLabel, "To clear a hold with LoopX"},
 	} {
 		table := screen.Table{Title: kind.title, Commands: true}
-		for _, p := range plans {
+		for _, p := range held {
 			for _, note := range p.Notes {
-				if note.Label == kind.label && cutover.Held(p) != nil {
+				if note.Label == kind.label {
 					table.Add(note.Text)
 				}
 			}
