@@ -22,13 +22,14 @@ func tuneGC() {
 var gcHeadroom atomic.Uint64
 
 // adjustGCPercent lets a small heap grow by a fixed amount between collections. Histories are streamed, so
-// little memory stays live, and the default setting would collect after every few megabytes. A large heap
-// doubles as usual.
+// little memory stays live, and the default setting would collect after every few megabytes. A larger heap
+// doubles as usual, up to 64 MiB. Beyond that it is mostly whole states, which are cheap to collect, and grows less.
 func adjustGCPercent(struct{}) {
 	const smallestHeap = 4 << 20
-	headroom := max(24<<20, gcHeadroom.Load())
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(live)
-	debug.SetGCPercent(int(max(100, 100*headroom/max(live[0].Value.Uint64(), smallestHeap))))
+	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(sample)
+	live := max(sample[0].Value.Uint64(), smallestHeap)
+	headroom := max(24<<20, gcHeadroom.Load(), min(live, 64<<20), live/2)
+	debug.SetGCPercent(int(100 * headroom / live))
 	runtime.AddCleanup(new(*int), adjustGCPercent, struct{}{}) // runs after the next collection
 }
