@@ -225,6 +225,13 @@ func TestStatusReportsWhetherLoopXGivesATurn(t *testing.T) {
 			answer:  "yes",
 			summary: "passed a dry run",
 		},
+		"first plan runs out of time": {
+			plan: `mkdir "$0.once" || exec echo '{"ok":true,"groups":{"eligible":[{"goal_id":"GOAL"}]}}'; ` +
+				`echo '{"ok":false,"error_code":"quota_unexpected_collection_error","groups":{}}'; exit 1`,
+			status:  acceptsAll,
+			answer:  "yes",
+			summary: "finds the Goal healthy",
+		},
 		"no plan command": {
 			plan:    "echo usage; exit 2",
 			status:  refusesAll,

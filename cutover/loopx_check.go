@@ -377,7 +377,7 @@ func (p Plan) destinationKind() authority.Kind {
 // warnOfLongJournal returns a warning if a move ends in a journal on which agents' commands may run out of time.
 func warnOfLongJournal(p Plan) []Note {
 	size := loopx.SizeOfHistory(p.Summary.Commits, int(p.Summary.HeadBytes))
-	if p.destinationKind() != authority.KindFile || !size.IsLong() {
+	if !loopx.IsLongJournal(p.destinationKind(), size) {
 		return nil
 	}
 	const text = "LoopX verifies this long journal whenever its background process starts, and agents' commands may time out until it has finished; SQLite avoids that"

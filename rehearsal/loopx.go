@@ -42,7 +42,8 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 	if r.loopxRegistry, err = system.ReadFile(r.LoopX.Registry); err != nil {
 		return &fence.RegistryError{Reason: "registry_unreadable", Detail: "the registry cannot be read"}
 	}
-	r.installed = r.LoopX.installation(r.Registration.Project).Knowing(known).ForHistory(r.historySize)
+	r.installed = r.LoopX.installation(r.Registration.Project).Knowing(known)
+	r.installed = r.installed.ForGoal(r.Registration.StateFile, r.historySize)
 	if r.program, err = r.installed.Find(ctx); err != nil {
 		return wrapLoopXError(err)
 	}

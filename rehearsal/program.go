@@ -25,7 +25,7 @@ type Program struct {
 	// Search is the PATH in which LoopX and Node.js are looked up; empty means that of this process. From
 	// the rest of the environment, LoopX gets only what Python needs to find its packages.
 	Search string
-	// Patience is the timeout for one command. Zero means one minute, and more for a long history.
+	// Patience is the timeout for one command. Zero means one minute, and more for a large Goal.
 	Patience time.Duration
 }
 

@@ -22,7 +22,7 @@ type sessions struct {
 // needsOwnSession reports whether a copy must not share a background process. LoopX remembers only 128 MiB of
 // verified journals, so long ones would evict each other, and verifying one delays the requests for all other copies.
 func (r *run) needsOwnSession(kind authority.Kind) bool {
-	return kind == authority.KindFile && r.historySize.IsLong()
+	return loopx.IsLongJournal(kind, r.historySize)
 }
 
 // sessionFor returns the session for a copy, and gives it access to the copy's files.

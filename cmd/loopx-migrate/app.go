@@ -191,7 +191,7 @@ func globalFlags() []cli.Flag {
 		text("principal", principalUser, "who runs the command: the user, or the role that --postgres knows `os|role`"),
 		text("loopx", "", "the `PATH` of the LoopX that checks the Goal and tests the fence; none ignores the installed one"),
 		&cli.BoolFlag{Name: "no-loopx-check", Usage: "do not run LoopX on the Goal, in status or after a move"},
-		&cli.DurationFlag{Name: "loopx-timeout", Value: loopx.DefaultTimeout, Usage: "wait this `TIME` for each LoopX command of the check; a long history raises the default"},
+		&cli.DurationFlag{Name: "loopx-timeout", Value: loopx.DefaultTimeout, Usage: "wait this `TIME` for each LoopX command of the check; a large Goal raises the default"},
 		text("output", "table", "for people, or one object for programs `table|json`"),
 		text("color", "auto", "colours; auto is on a terminal `auto|always|never`"),
 		text("progress", "auto", "progress display; plain prints a line every few seconds `auto|bar|plain|none`"),

@@ -78,7 +78,7 @@ func readGlobals(c *cli.Context) (globals, error) {
 		return g, usageError("flag_value", "--loopx-timeout must be greater than zero")
 	}
 	if !c.IsSet("loopx-timeout") {
-		g.installation.Timeout = 0 // the default follows the size of the history
+		g.installation.Timeout = 0 // the default follows the size of the Goal
 	}
 	if g.GoalID != "" {
 		if err := authority.CheckGoalID(g.GoalID); err != nil {

@@ -1,6 +1,11 @@
 package loopx
 
-import "time"
+import (
+	"os"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+)
 
 // HistorySize is a history's number of commits times the size of its newest state, in bytes. Stores keep deltas, but
 // LoopX hashes the whole state of every commit, so its work follows this figure and not the size on disk.
@@ -14,17 +19,25 @@ func SizeOfHistory(commits uint64, headBytes int) HistorySize {
 	return HistorySize(commits) * HistorySize(headBytes)
 }
 
-// IsLong reports whether LoopX may run out of time on a journal of this size. Each new background process verifies
-// the whole journal before its first answer, and again after another process has written to it.
-func (h HistorySize) IsLong() bool { return h >= longHistory }
+// IsLongJournal reports whether a store is a journal on which LoopX may run out of time. Each new background process
+// verifies the whole journal before its first answer, and again after another process has written to it.
+func IsLongJournal(kind authority.Kind, size HistorySize) bool {
+	return kind == authority.KindFile && size >= longHistory
+}
 
-// ForHistory returns an installation whose default timeout lets LoopX verify a history on a slow and busy machine.
-// A timeout that the user has set stays.
-func (i *Installation) ForHistory(size HistorySize) *Installation {
+// largeStateFile takes a LoopX command about 6 s to parse or to render on a slow processor.
+const largeStateFile = 2 << 20
+
+// ForGoal returns an installation whose default timeout suits a Goal's state file, and a history that LoopX has to
+// verify, on a slow and busy machine. A timeout that the user has set stays.
+func (i *Installation) ForGoal(stateFile string, size HistorySize) *Installation {
 	if i.Timeout != 0 {
 		return i
 	}
 	extended := i.clone()
 	extended.Timeout = DefaultTimeout + time.Duration(size/longHistory)*time.Minute
+	if info, err := os.Stat(stateFile); err == nil {
+		extended.Timeout += time.Duration(info.Size()/largeStateFile) * time.Minute
+	}
 	return extended
 }

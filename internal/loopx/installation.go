@@ -40,7 +40,7 @@ type Installation struct {
 	DryRuns   DryRuns
 	// InFleet saves processes on a host with many Goals: inspections ask about no turn, and forecasts do not start LoopX early.
 	InFleet bool
-	// Timeout limits each command of LoopX with its repetitions. Zero means DefaultTimeout, or what ForHistory allows.
+	// Timeout limits each command of LoopX with its repetitions. Zero means DefaultTimeout, or what ForGoal allows.
 	Timeout time.Duration
 	// AdmitsSQLite reports whether LoopX accepts that version of the SQLite library. If it is nil, Node.js is not checked.
 	AdmitsSQLite func(version string) bool

@@ -26,9 +26,9 @@ import (
 const (
 	answerLimit = 256 << 20
 	stderrLimit = 64 << 10
-	// idleMillis ends LoopX's background process if this one is killed before Close.
+	// minIdleTime ends LoopX's background process if this one is killed before Close.
 	// A much shorter time lets it end in the middle of a command on a busy host.
-	idleMillis = "60000"
+	minIdleTime = time.Minute
 	// outputGrace is how long output is read after a command has ended: a background process may keep it open.
 	outputGrace = time.Second
 )
@@ -186,8 +186,10 @@ func (s *Session) writeFolder(dir string, files map[string][]byte) error {
 }
 
 func (s *Session) fixedEnv() []string {
+	// On a large Goal the pauses between requests are long too, and a new process would verify a journal again.
+	idle := min(max(minIdleTime, s.timeout), time.Hour)
 	return []string{"TMPDIR=" + s.home, "TEMP=" + s.home, "TMP=" + s.home, "PYTHONUTF8=1", "PYTHONDONTWRITEBYTECODE=1",
-		"LOOPX_USAGE_PING=0", "LOOPX_EFFECT_RUNTIME_IDLE_MS=" + idleMillis,
+		"LOOPX_USAGE_PING=0", "LOOPX_EFFECT_RUNTIME_IDLE_MS=" + strconv.FormatInt(idle.Milliseconds(), 10),
 		"LOOPX_MIGRATE_HOOK=off"} // a session that needs the hook brings its own
 }
 

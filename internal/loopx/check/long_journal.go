@@ -10,14 +10,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// forStore returns a checker that allows for the size of the live store, if that is a journal.
+// forStore returns a checker that allows for the size of the live Goal.
 func (c Checker) forStore(ctx context.Context, live manifest.Binding) Checker {
-	if live.Kind != authority.KindFile {
-		return c
+	var size loopx.HistorySize
+	if live.Kind == authority.KindFile {
+		size = c.measureJournal(ctx, live)
 	}
-	size := c.measureJournal(ctx, live)
-	c.Installation = c.Installation.ForHistory(size)
-	c.hasLongJournal = size.IsLong()
+	c.Installation = c.Installation.ForGoal(c.Goal.Registration.StateFile, size)
+	c.hasLongJournal = loopx.IsLongJournal(live.Kind, size)
 	return c
 }
 

@@ -43,6 +43,7 @@ type Trial struct {
 // has never written to it, so no refusal can be attributed to the Goal's rules.
 func (c Checker) Try(ctx context.Context, l loopx.Layout, projection authority.Canonical, imported bool) (t Trial, err error) {
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
+	c.Installation = c.Installation.ForGoal(c.Goal.Registration.StateFile, 0)
 	l = plannedLayout(l, projection)
 	s, err := c.Installation.Isolated(ctx)
 	if err != nil {

@@ -95,6 +95,12 @@ func askAboutTurn(ctx context.Context, run runner, goal loopx.Goal) (loopx.Turn,
 			return loopx.Turn{}, err
 		}
 	}
+	// quota plan gives only this code for a request that ran out of time. status has now waited for the answer.
+	if reply.Code() == "quota_unexpected_collection_error" {
+		if reply, err = run(ctx, goal, "quota", "plan"); err != nil || json.Unmarshal(reply.Text, &plan) != nil {
+			return loopx.Turn{}, timeoutErrorOrNil(err)
+		}
+	}
 	for group, items := range plan.Groups {
 		for _, item := range items {
 			switch {

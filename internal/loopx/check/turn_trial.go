@@ -37,6 +37,7 @@ func (c Checker) ForecastTurn(ctx context.Context, l loopx.Layout, projection au
 	if c.Installation.SkipCheck || c.Goal.Registration.Path == "" {
 		return forecast, nil
 	}
+	c.Installation = c.Installation.ForGoal(c.Goal.Registration.StateFile, 0)
 	ctx, end := Share(ctx)
 	defer func() { err = errors.Join(err, end()) }()
 	p, l := poolFromContext(ctx), plannedLayout(Local(l), projection)
