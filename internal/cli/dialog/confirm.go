@@ -160,12 +160,13 @@ func (d *Dialog) resolveHolds(ctx context.Context, s *Command, preview *Outcome)
 				groups = nil // the other mode may have other holds
 			}
 		}
+		hadOfferedHook := d.offeredHook
 		for _, group := range groups {
 			if failed, err := d.resolveHoldGroup(ctx, s, preview, group); failed != nil || err != nil {
 				return failed, err
 			}
 		}
-		if slices.Equal(before, s.Line.Options) {
+		if slices.Equal(before, s.Line.Options) && d.offeredHook == hadOfferedHook {
 			break
 		}
 		preview = d.previewWithAssumedAnswers(ctx, s, s.Run(ctx))
@@ -186,11 +187,14 @@ func (d *Dialog) resolveHoldGroup(ctx context.Context, s *Command, preview *Outc
 			return nil, nil
 		}
 	}
-	if yes, err := d.askToAcceptHolds(ctx, s, group); !yes {
+	reply, err := d.askAboutHolds(ctx, s, group)
+	if reply == holdsDeclined {
 		d.declined = group
 		return nil, cmp.Or(err, notConfirmedError())
 	}
-	s.addFlags(d.acceptanceFlags(group)...)
+	if reply == holdsAccepted {
+		s.addFlags(d.acceptanceFlags(group)...)
+	}
 	return nil, nil
 }
 

@@ -66,14 +66,15 @@ func (b *batch) askToResolveHolds(ctx context.Context) error {
 		if len(rows) == 0 {
 			return ctx.Err()
 		}
-		asked[group.Code] = true
 		b.printLine("For " + joinGoalIDs(rows) + ":")
-		yes, err := b.askToAcceptHolds(ctx, rows[0].command, group)
+		reply, err := b.askAboutHolds(ctx, rows[0].command, group)
 		if err != nil {
 			return err
 		}
+		asked[group.Code] = reply != holdsCured // a hold that outlasts its cure still needs an answer
 		for _, row := range rows {
-			if yes && row.command.addFlags(b.acceptanceFlags(row.holdsWithCode(group.Code))...) {
+			flags := b.acceptanceFlags(row.holdsWithCode(group.Code))
+			if reply == holdsCured || reply == holdsAccepted && row.command.addFlags(flags...) {
 				b.previewRow(ctx, row)
 			}
 		}

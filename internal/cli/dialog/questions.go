@@ -98,14 +98,35 @@ func (d *Dialog) chooseHandoffMode(ctx context.Context, commands ...*Command) er
 	return nil
 }
 
-// askToAcceptHolds asks whether to accept one kind of hold. For the hold that LoopX needs the hook, it first
-// offers to install the hook, and asks nothing more if the hook can connect.
-func (d *Dialog) askToAcceptHolds(ctx context.Context, s *Command, group hold.Group) (bool, error) {
-	if group.Code == serversetup.NeedsHook && d.Server != "" {
-		if ready, err := d.offerHookWithPassword(ctx, s, pgurl.Effective(d.Server)); ready || err != nil {
-			return ready, err
+// resolution is how the questions about one kind of hold have ended.
+type resolution int
+
+const (
+	holdsDeclined resolution = iota
+	holdsAccepted
+	holdsCured // their cause was removed, which the next preview must confirm
+)
+
+// askAboutHolds asks whether to accept one kind of hold. For the hold that LoopX needs the hook, it first offers to
+// install the hook.
+func (d *Dialog) askAboutHolds(ctx context.Context, s *Command, group hold.Group) (resolution, error) {
+	if group.Code == serversetup.NeedsHook && d.Server != "" && !d.offeredHook {
+		switch ready, err := d.offerHookWithPassword(ctx, s, pgurl.Effective(d.Server)); {
+		case err != nil:
+			return holdsDeclined, err
+		case ready && d.LoopX != nil && d.LoopX.SkipCheck: // such a preview does not try the hook
+			return holdsAccepted, nil
+		case ready:
+			return holdsCured, nil
 		}
 	}
+	if yes, err := d.askToAcceptHolds(ctx, group); !yes {
+		return holdsDeclined, err
+	}
+	return holdsAccepted, nil
+}
+
+func (d *Dialog) askToAcceptHolds(ctx context.Context, group hold.Group) (bool, error) {
 	defer d.printLine("")
 	d.printLine(screen.Coded(view.Sentence(wording.Hold(group)), group.Code+": "+group.Examples()))
 	if reason.Of(group.Code).OfValue && len(group.Holds) > 1 {

@@ -1,0 +1,81 @@
+//go:build unix
+
+package dialog
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+)
+
+// newHostWithoutHook returns a host whose cutover is held until that is accepted or, if hookCures, the hook is installed.
+func newHostWithoutHook(t *testing.T, hookCures bool) *Env {
+	t.Setenv("HOME", t.TempDir())
+	logsIn := filepath.Join(t.TempDir(), "logs-in")
+	require.NoError(t, os.WriteFile(logsIn, []byte("#!/bin/sh\necho {}\n"), 0o700))
+	e := &Env{Typed: cmdline.New("cutover"), Servers: &serversetup.Examiner{Executable: logsIn}}
+	hasHook := false
+	e.Run = func(_ context.Context, s *Command) *Outcome {
+		hasHook = hasHook || s.Line.Has("execute")
+		if s.Line.Name() == "hook" || s.Line.Has("accept") || hasHook && hookCures {
+			preview := &answer.Answer{Tables: []screen.Table{{}}}
+			return &Outcome{Answer: preview, NextLine: s.Line.With(cmdline.On("execute"))}
+		}
+		held := hold.Hold{Code: "needs_service_runtime", Record: "acme", Detail: "agents would stop", Acceptable: true}
+		return failedOutcome(&hold.Refusal{Kind: hold.KindRefused, Reason: held.Code, Holds: []hold.Hold{held}})
+	}
+	return e
+}
+
+func TestHoldForTheHookIsAcceptedOnlyIfItRemains(t *testing.T) {
+	dialogs := map[string]func(*Dialog, *Command) (*Outcome, error){
+		"one Goal": func(d *Dialog, s *Command) (*Outcome, error) {
+			return d.resolveHolds(t.Context(), s, s.Run(t.Context()))
+		},
+		"all Goals": func(d *Dialog, s *Command) (*Outcome, error) {
+			b := &batch{Dialog: d, rows: []*goalRow{{command: s}}}
+			b.previewRow(t.Context(), b.rows[0])
+			err := b.askToResolveHolds(t.Context())
+			return b.rows[0].outcome, err
+		},
+	}
+	for name, c := range map[string]struct {
+		replies                              string
+		hookCures, skipsCheck, asks, accepts bool
+	}{
+		"the hook works":        {replies: "y\n", hookCures: true},
+		"the hook is declined":  {replies: "n\ny\n", hookCures: true, asks: true, accepts: true},
+		"the hook cannot write": {replies: "y\ny\n", asks: true, accepts: true},
+		"LoopX is not checked":  {replies: "y\n", skipsCheck: true, accepts: true},
+	} {
+		for kind, resolve := range dialogs {
+			t.Run(name+", "+kind, func(t *testing.T) {
+				e := newHostWithoutHook(t, c.hookCures)
+				e.LoopX = &loopx.Installation{SkipCheck: c.skipsCheck}
+				var out strings.Builder
+				d := New(e, Options{Out: &out, Terminal: strings.NewReader(c.replies), Server: "postgres:///unused"})
+				move := e.NewCommand(goals.Choice{}, nil)
+
+				preview, err := resolve(d, move)
+
+				require.NoError(t, err)
+				assert.True(t, preview.CanExecute(), "the move is still held")
+				assert.Equal(t, c.accepts, move.Line.Has("accept"), "whether the hold was accepted")
+				assert.Equal(t, c.asks, strings.Contains(out.String(), "Accept this hold?"), out.String())
+			})
+		}
+	}
+}
