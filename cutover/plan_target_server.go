@@ -27,7 +27,7 @@ func (pl planner) checkTargetServerTakesCopy(ctx context.Context, target manifes
 			Kind:     hold.KindRefused,
 			Reason:   string(reason),
 			Err:      err,
-			Sentence: "this role is not an operator in the target database",
+			Sentence: diagnosis.Describe(err),
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -198,6 +199,9 @@ func checkOwnership(ctx context.Context, g *Goal, there manifest.Binding, lead *
 	var refused *authority.Error
 	if !errors.As(err, &refused) || refused.Class != authority.ClassConflict {
 		return nil //nolint:nilerr // the plan reports errors other than conflicts
+	}
+	if cause := diagnosis.Of(err); cause.IsNotOperator() {
+		return hold.Refuse(hold.KindRefused, string(refused.Reason), "%s", cause.What).WithRemedy(cause.Remedy)
 	}
 	detail := refused.Detail
 	if now, err := g.Stores.Glance(ctx, ref); err == nil && refused.Reason == hold.LedElsewhere {

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/programs"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -43,6 +44,9 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 	}
 	if seen.Nothing {
 		seen.Next = nil
+	}
+	if refused != nil && hold.AsRefusal(refused).Reason == serversetup.NotInstalled {
+		seen.Next = nil // the remedy leads back to inspect, not to the rollback that it has previewed
 	}
 	e.outcome.Store = seen.Verdict.Kind
 	a.Fact("authority", view.AuthorityFacts(seen.Verdict))

@@ -65,23 +65,20 @@ func (s *Store) Keep(ctx context.Context, answered []authority.Entry) error {
 // an operator's privileges. A role that is bound to other tenants sees nothing.
 func Log(ctx context.Context, server Server, tenant, goal string) (entries []authority.Entry, err error) {
 	err = runAdminTransaction(ctx, server, "log", func(ctx context.Context, conn *pgx.Conn) error {
-		rows, err := conn.Query(ctx, `SELECT at, goal_id, command, outcome, exit_status, operation_id, database_user, host, root,
-			principal, migration_id, phase FROM loopx_control_plane.loopx_migrate_log($1, $2)`, tenant, goal)
-		if err != nil {
-			return err
-		}
+		rows, _ := conn.Query(ctx, `SELECT at, goal_id, command, outcome, exit_status, operation_id, database_user, host, root,
+			principal, migration_id, phase FROM loopx_control_plane.loopx_migrate_log($1, $2)`, tenant, goal) // rows has the error
 		var e authority.Entry
-		_, err = pgx.ForEachRow(rows, []any{&e.At, &e.Goal, &e.Command, &e.Reason, &e.Exit, &e.ID, &e.User, &e.Host, &e.Root,
+		_, err := pgx.ForEachRow(rows, []any{&e.At, &e.Goal, &e.Command, &e.Reason, &e.Exit, &e.ID, &e.User, &e.Host, &e.Root,
 			&e.Principal, &e.Migration, &e.Phase}, func() error {
 			entries = append(entries, e)
 			e.Exit = nil // the next row must not share it
 			return nil
 		})
-		return err
+		return explainMissingOperatorRights(err, server.DSN, conn.Config().User)
 	})
 	if code := sqlStateOf(err); code == codeUndefinedFunction || code == codeNoPrivilege {
 		err = refuse(authority.ClassFailed, ReasonNotInstalled,
-			"this role may not read the log, or there is none; run pg install with it as --operator-role").Because(err)
+			"this role may not read the log, or there is none").Because(err)
 	}
 	return entries, wrapStoreError("log", "", err, defaultReadError)
 }
@@ -94,7 +91,7 @@ func (s *Store) Reserve(ctx context.Context, operations []string) (n int, err er
 	})
 	if code := sqlStateOf(err); code == codeUndefinedFunction || code == codeNoPrivilege {
 		err = refuse(authority.ClassFailed, ReasonNotInstalled,
-			"the database cannot refuse lost operations yet, or not for this role; run pg install with it as --operator-role").Because(err)
+			"the database cannot refuse lost operations yet, or not for this role").Because(err)
 	}
 	return n, s.wrapError("reserve", translateAmbiguousCommit(err, "it is not known whether the operation ids are reserved; run the same command again to find out"), defaultWriteError)
 }

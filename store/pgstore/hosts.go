@@ -54,7 +54,7 @@ func (s *Store) Tenants(ctx context.Context) (names string, err error) {
 
 func translateHostsAccessError(err error) error {
 	if code := sqlStateOf(err); slices.Contains([]string{codeUndefinedTable, codeUndefinedFunction, codeNoPrivilege}, code) {
-		return refuse(authority.ClassFailed, ReasonNotInstalled, "this role cannot see which hosts use the goal; run pg install with it as --operator-role").Because(err)
+		return refuse(authority.ClassFailed, ReasonNotInstalled, "this role cannot see which hosts use the Goal").Because(err)
 	}
 	return err
 }

@@ -74,7 +74,7 @@ func (s *Store) Leads(ctx context.Context) error {
 		err := in.flush(ctx)
 		if code := sqlStateOf(err); in.identity != "" && (code == codeNoPrivilege || code == codeUndefinedFunction) {
 			err = refuse(authority.ClassConflict, ReasonNotInstalled,
-				"this role may not fence or move a goal here; run pg install with it as --operator-role").Because(err)
+				"this role may not fence or move a Goal here").Because(err)
 		}
 		return err
 	})

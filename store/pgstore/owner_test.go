@@ -140,8 +140,8 @@ func TestARoleWithoutRightsDoesNotLead(t *testing.T) {
 	b := newTestDB(t)
 	s, lead, _ := b.newOwnedGoal(t)
 	err := b.storeAs(t, b.runtime, s.GoalID(), lead).Leads(t.Context())
-	if e := requireReason(t, "the runtime role", err, authority.ClassConflict, ReasonNotInstalled); !strings.Contains(e.Detail, "--operator-role") {
-		t.Errorf("it is told: %s", e.Detail)
+	if e := requireReason(t, "the runtime role", err, authority.ClassConflict, ReasonNotInstalled); !strings.Contains(e.Error(), "--operator-role") {
+		t.Errorf("it is told: %v", e)
 	}
 	if err := b.storeAs(t, b.operator, s.GoalID(), lead).Leads(t.Context()); err != nil {
 		t.Errorf("the operator: %v", err)

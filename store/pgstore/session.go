@@ -119,7 +119,8 @@ func (s *session) flush(ctx context.Context) error {
 	w.watchLocks(s.tag, max(minLockWatchDelay, deadline.Left(ctx, min(s.runner.server.LockWait, s.responseTimeout()))/2))
 	results := s.conn.PgConn().ExecBatch(w.ctx, batch)
 	refused := readResults(w, results, queued)
-	return cmp.Or(refused, translateOwnerError(w.end(results.Close())))
+	err := translateOwnerError(w.end(results.Close()))
+	return cmp.Or(refused, explainMissingOperatorRights(err, s.runner.dsn, s.runner.config.ConnConfig.User))
 }
 
 // readResults runs the row callbacks and checks, and returns their first error. An error of the server or

@@ -93,7 +93,8 @@ func (s *Report) Notes(configured string) (notes []cutover.Note) {
 	}
 	for _, c := range s.checks {
 		if !c.OK && c.Name == "operator_rights" && !s.lacksSchema() {
-			add("Privileges", c.Detail+". As the owner of the tables, run loopx-migrate pg install --operator-role "+s.role+" --confirm")
+			add("Privileges", c.Detail+". If agents use this role, connect with an operator's URL. "+
+				"Otherwise, as the owner of the tables, run loopx-migrate pg install --operator-role "+s.role+" --confirm")
 		}
 		if !c.OK && !IsFixedByInstall(c) {
 			add("Warning", "the server fails the check "+c.Name+" of pg doctor ("+c.Detail+"): "+c.Fix)

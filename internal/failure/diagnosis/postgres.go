@@ -62,7 +62,14 @@ var (
 const (
 	passwordFault   = "password is missing or wrong, or the role has expired or does not exist"
 	roleNotAdmitted = "PostgreSQL does not let this role log in"
+	notAnOperator   = " is not an operator in this database"
 )
+
+// NotOperator returns the cause for a login that lacks an operator's privileges. login is a noun phrase.
+func NotOperator(login, remedy string) Cause { return Cause{login + notAnOperator, remedy, Login} }
+
+// IsNotOperator reports whether c is a result of NotOperator.
+func (c Cause) IsNotOperator() bool { return strings.HasSuffix(c.What, notAnOperator) }
 
 // IsWrongPassword reports whether c is WrongPassword, for whichever login.
 func (c Cause) IsWrongPassword() bool { return strings.HasSuffix(c.What, passwordFault) }
@@ -114,7 +121,9 @@ var causesByMessage = []struct {
 	phrases []string
 	cause   Cause
 }{
-	{[]string{"authentication failed", "wrong password"}, WrongPassword},
+	{[]string{"authentication failed", "wrong password", "empty password returned by client"}, WrongPassword},
+	{[]string{"login rejected", "no such user"}, Cause{roleNotAdmitted,
+		"check that the role exists, has LOGIN, and is allowed by the pooler's auth_hba_file and its list of users", Login}},
 	{[]string{"no such database", `" does not exist`}, noDatabase},
 	{[]string{"tenant or user not found", "tenant/user"}, Cause{"the provider's pooler knows no such project or role",
 		"resume the project if it is paused, and compare host and role with the provider's connection string", NoDatabase}},

@@ -59,6 +59,24 @@ func ExplainRefusal(cause diagnosis.Cause, url, role string) diagnosis.Cause {
 	return cause.ForLogin("the role " + role + " of " + string(source))
 }
 
+const useOperatorsURL = "put an operator's URL, with its password, into LOOPX_MIGRATE_POSTGRES"
+
+// ExplainNotOperator returns the cause for a role that has logged in, but lacks an operator's privileges. It advises
+// another URL first, because the role is usually that of the agents, who must not get them.
+func ExplainNotOperator(url, role string) diagnosis.Cause {
+	who := "the role " + role
+	source := SourceOf(url)
+	if source != "" {
+		who += " of " + string(source)
+	}
+	remedy := useOperatorsURL
+	if source == Typed { // it takes precedence over the variable
+		remedy = "give an operator's URL in its place, with the password in PGPASSWORD"
+	}
+	return diagnosis.NotOperator(who,
+		remedy+". Only if no agent uses this role, the owner of the tables can instead run pg install with it as --operator-role")
+}
+
 // advisePassword names ~/.pgpass only for the hook, since agents can read that file.
 func advisePassword(url string, source Source) string {
 	hasPassword := pgurl.HasConcealedPassword(url) // it would take precedence over PGPASSWORD
@@ -66,7 +84,7 @@ func advisePassword(url string, source Source) string {
 	case source == Hook:
 		return "put that role's password into ~/.pgpass (mode 0600)"
 	case source == Recorded:
-		return "put an operator's URL, with its password, into LOOPX_MIGRATE_POSTGRES"
+		return useOperatorsURL
 	case !hasPassword:
 		return "give that role's password in PGPASSWORD"
 	case source == Variable:
