@@ -53,13 +53,14 @@ func (e *env) pgDoctor(ctx context.Context, c *cli.Context, g globals) (*answer.
 	return a, hold.Refuse(hold.KindRefused, "server_unsuitable", "the server fails a check; see the first rows")
 }
 
-// selectChecksToShow leaves out the checks that have passed without advice, unless --details was given.
+// selectChecksToShow leaves out the checks that have passed without advice, unless --details was given. It keeps
+// the roles that can fence, since only the reader knows whether they are the right ones.
 func (e *env) selectChecksToShow(found pgstore.Checkup) (shown pgstore.Checkup) {
 	for _, check := range found {
 		if check.Role != "" {
 			check.Fix = "as " + check.Role + ": " + check.Fix
 		}
-		if e.details || !check.OK || check.Fix != "" {
+		if e.details || !check.OK || check.Fix != "" || check.Name == capability.FencingRolesCheck {
 			shown = append(shown, check)
 		}
 	}

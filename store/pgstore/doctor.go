@@ -48,7 +48,7 @@ func Doctor(ctx context.Context, server Server, o DoctorOptions) (Checkup, error
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	d := &doctor{options: o}
+	d := &doctor{options: o, namedRuntime: o.Runtime}
 	err := d.run(ctx, server)
 	return d.checks, wrapStoreError("doctor", "", err, defaultReadError)
 }
@@ -58,6 +58,10 @@ type doctor struct {
 	conn    *pgx.Conn
 	checks  Checkup
 	tables  []string // LoopX's tables that hold tenant data
+	// namedRuntime is the runtime role that the caller gave. options.Runtime defaults to the connecting role.
+	namedRuntime string
+	// halfDemoted are the roles that have a runtime role's privileges on the tables, and can alter fences all the same.
+	halfDemoted []string
 }
 
 func (d *doctor) run(ctx context.Context, server Server) error {
@@ -79,7 +83,7 @@ func (d *doctor) run(ctx context.Context, server Server) error {
 		return err
 	}
 	for _, look := range []func(context.Context) error{
-		d.checkServerSettings, d.checkClock, d.checkSchema, d.checkRowSecurity, d.checkRuntimeRole,
+		d.checkServerSettings, d.checkClock, d.checkSchema, d.checkRowSecurity, d.checkRuntimeRole, d.checkWhoCanFence,
 		d.checkFunctionsAndTriggers, d.checkIsOriginal, d.checkRequiredPrivileges, d.checkBindings, d.checkTableDefinitions,
 		d.checkFunctionsOwnTables, d.noteFunctionsOfOtherOwner, d.notePublications, d.nameOwnerInFixes,
 	} {

@@ -32,7 +32,7 @@ func (d *doctor) checkIsOriginal(ctx context.Context) error {
 			"this role cannot move Goals, or see whether the database is a copy")
 		return nil
 	}
-	if d.options.Operator == "" {
+	if d.options.Operator == "" && !slices.Contains(d.halfDemoted, operator[0]) { // or the advice would promote it
 		d.options.Operator = operator[0]
 	}
 	// An operator cannot read where the database was installed. The function that every move begins with compares

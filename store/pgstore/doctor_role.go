@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 )
 
@@ -85,6 +86,10 @@ func (d *doctor) checkMemberships(ctx context.Context, role string) error {
 	return err
 }
 
+// grantedFunctionsQuery lists the functions that pg install would revoke from a runtime role.
+const grantedFunctionsQuery = `SELECT p.proname::text FROM pg_catalog.pg_proc AS p, aclexplode(p.proacl) AS acl
+	WHERE ` + isRestrictedFunction + ` AND acl.grantor = p.proowner AND pg_get_userbyid(acl.grantee) = $1`
+
 func (d *doctor) checkExcessPrivileges(ctx context.Context, role string) error {
 	var excess []string
 	var table, privilege string
@@ -99,7 +104,18 @@ func (d *doctor) checkExcessPrivileges(ctx context.Context, role string) error {
 	if err != nil {
 		return err
 	}
-	d.addCheck("runtime_privileges", len(excess) == 0, capability.InstallFix+", which revokes them", "more than it needs: %s", cmp.Or(strings.Join(excess, ", "), "nothing"))
+	functions, err := d.queryStrings(ctx, grantedFunctionsQuery, role)
+	if err != nil {
+		return err
+	}
+	if len(functions) > 0 {
+		excess = append(excess, "EXECUTE on "+screen.Count(len(functions), "function"))
+	}
+	fix := capability.InstallFix + ", which revokes them"
+	if !d.hasPassed("runtime_memberships") {
+		fix = "REVOKE its memberships first, since pg install leaves inherited privileges"
+	}
+	d.addCheck("runtime_privileges", len(excess) == 0, fix, "more than it needs: %s", cmp.Or(strings.Join(excess, ", "), "nothing"))
 	var creates bool
 	err = d.conn.QueryRow(ctx, `SELECT coalesce(bool_or(has_schema_privilege($1, oid, 'CREATE')), FALSE) FROM pg_catalog.pg_namespace
 		WHERE nspname = 'loopx_control_plane'`, role).Scan(&creates)

@@ -46,7 +46,7 @@ type InstallOptions struct {
 	// change fences, seals or metadata.
 	Runtime []string
 	// Operators lists the roles this tool connects as. They can also fence Goals, load candidates and use
-	// the quarantine.
+	// the quarantine. A role in both lists is an operator.
 	Operators []string
 	// Bind and Unbind add and remove bindings of roles to tenants. Other bindings are kept.
 	Bind, Unbind []Binding
@@ -124,15 +124,29 @@ END $$;
 
 func quoteIdentifier(name string) string { return pgx.Identifier{name}.Sanitize() }
 
+// isRestrictedFunction is true for a row p of pg_proc that is this tool's, and that agents may not call. Every role
+// needs loopx_migrate_bound, because the policies call it.
+const isRestrictedFunction = `p.pronamespace = to_regnamespace('loopx_control_plane') AND p.prokind = 'f'
+                AND starts_with(p.proname::text, 'loopx_migrate_') AND p.proname <> 'loopx_migrate_bound'`
+
 // runtimeGrants returns the grants that LoopX's statements need, plus read access to the tenant's fences
-// and seals. It revokes any other privilege that the role has on these tables.
+// and seals. It revokes any other privilege that the role has on these tables and on this tool's functions, as a
+// former operator or by the database's default privileges.
 func runtimeGrants(role string) string {
 	return substituteRole(role, `DO $$ BEGIN EXECUTE format('GRANT CONNECT ON DATABASE %I TO %I', current_database(), '@name'); END $$;
-DO $$ BEGIN
+DO $$
+DECLARE
+    ours regprocedure;
+BEGIN
     -- The functions run as the owner of the tables, which must therefore keep its privileges.
     IF (SELECT pg_get_userbyid(relowner) FROM pg_catalog.pg_class WHERE oid = 'loopx_control_plane.loopx_migrate_fences'::regclass) <> '@name' THEN
         REVOKE ALL ON ALL TABLES IN SCHEMA loopx_control_plane FROM @role;
         REVOKE CREATE ON SCHEMA loopx_control_plane FROM @role;
+        FOR ours IN SELECT p.oid FROM pg_catalog.pg_proc AS p
+                WHERE `+isRestrictedFunction+`
+                AND pg_get_userbyid(p.proowner) <> '@name' LOOP
+            EXECUTE format('REVOKE ALL ON FUNCTION %s FROM %I', ours, '@name');
+        END LOOP;
     END IF;
 END $$;
 GRANT USAGE ON SCHEMA loopx_control_plane TO @role;

@@ -36,6 +36,13 @@ const (
 	ReadOnlyObstacle = "default_transaction_read_only is on"
 )
 
+// ReaderObstacle, followed by a role's name, is a RoleLister's obstacle for a role that cannot commit, and shows no
+// sign of ever having been the agents'.
+const ReaderObstacle = "this role may use the schema, but has no privilege to commit: "
+
+// FencingRolesCheck is the check of pg doctor that names the roles which can alter fences.
+const FencingRolesCheck = "fencing_roles"
+
 // InstallFix begins the fix of each check of pg doctor that pg install repairs.
 const InstallFix = "run pg install"
 
