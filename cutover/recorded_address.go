@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
@@ -43,7 +44,9 @@ func (f *Flow) checkRecordedAddress(ctx context.Context, s *Status) {
 			replaceFirstStep(s, need)
 		}
 	case !askedRecorded && s.Observation.SelectedErr == nil && s.Observation.Selected == store.Identity:
-		f.warnOfOutdatedAddress(ctx, s, store, host.Postgres)
+		if text := f.describeOutdatedAddress(ctx, store, host.Postgres); text != "" {
+			s.Health.warn("", text)
+		}
 	}
 }
 
@@ -77,8 +80,27 @@ func (f *Flow) readIdentityBriefly(
 	return identity, err
 }
 
-// warnOfOutdatedAddress warns if commands without this one's URL would not find the store at the recorded one.
-func (f *Flow) warnOfOutdatedAddress(ctx context.Context, s *Status, store manifest.Binding, recorded string) {
+// previewNotesOnAddress warns if the target of the open migration has left its recorded address. Only a migration's
+// first stage records one, so agents would not find the Goal after the promotion.
+func (f *Flow) previewNotesOnAddress(ctx context.Context, m *manifest.Manifest, p Plan) []Note {
+	leadsIntoTarget := p.Command == CommandFreeze || p.Command == CommandPromote || p.Command == CommandCutover
+	if !leadsIntoTarget || m == nil || m.MigrationID != p.MigrationID || m.Target.Tenant == "" || f.Server == "" {
+		return nil
+	}
+	host, err := f.Folder.LoadHost()
+	if err != nil || host.Postgres == "" || pgurl.SameAddress(pgurl.Effective(f.Server), host.Postgres) {
+		return nil
+	}
+	text := f.describeOutdatedAddress(ctx, m.Target, reconcile.LoginAtOldAddress(host.Postgres, f.Server))
+	if text == "" {
+		return nil
+	}
+	return []Note{{screen.WarningLabel, text + " after the promotion, or agents may not find the Goal"}}
+}
+
+// describeOutdatedAddress returns a warning if commands without this one's URL would not find the store at the
+// recorded one, and otherwise "".
+func (f *Flow) describeOutdatedAddress(ctx context.Context, store manifest.Binding, recorded string) string {
 	identity, err := f.readIdentityBriefly(ctx, store, recorded)
 	finding := "is not at"
 	switch {
@@ -86,8 +108,8 @@ func (f *Flow) warnOfOutdatedAddress(ctx context.Context, s *Status, store manif
 		finding = "did not answer within a second at"
 	case diagnosis.Of(err).Condition.Gone(), err == nil && identity != store.Identity:
 	default:
-		return
+		return ""
 	}
-	s.Health.warn("", "the database "+finding+" the address that this host uses when no URL is given. If it has moved, "+
-		reconcile.AdviseRecordingAddress(pgurl.Conceal(f.Server)))
+	return "the database " + finding + " the address that this host uses when no URL is given. If it has moved, " +
+		reconcile.AdviseRecordingAddress(pgurl.Conceal(f.Server))
 }

@@ -157,6 +157,7 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 		return Result{}, err
 	}
 	plan.Summary = planner{f, seen, r}.summarizePlan(plan)
+	plan.Notes = append(plan.Notes, f.previewNotesOnAddress(ctx, seen.Snapshot.Manifest, plan)...)
 	result, err := f.buildPreviewResult(r, plan, denied...)
 	result.Phase = seen.Snapshot.Phase()
 	if len(result.Next) > 0 && plan.Manifest.IsZero() {

@@ -77,6 +77,7 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 		}
 	}
 	a := e.resultAnswer(r, result)
+	e.showDatabase(a, goal.Flow, r, result)
 	a.Fact(host.Facts()...)
 	if err == nil && r.To.Kind == "" && !r.Detach {
 		e.followAdoptedDatabase(ctx, g, a, []*cutover.Flow{goal.Flow})

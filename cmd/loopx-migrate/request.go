@@ -99,6 +99,7 @@ func (e *env) runRequest(ctx context.Context, g globals, r cutover.Request) (*an
 	}
 	a := e.resultAnswer(r, result)
 	e.showConsequences(a, goal.Flow, result)
+	e.showDatabase(a, goal.Flow, r, result)
 	e.showOtherProject(a, goal.Flow, result.Plan)
 	e.showPreviewedEvidence(ctx, a, goal.Flow, r, result)
 	if r.Command == cutover.CommandFreeze && result.Plan != nil {

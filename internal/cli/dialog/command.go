@@ -104,6 +104,7 @@ type Outcome struct {
 	Result   cutover.Result // of a command that can change a Goal
 	Health   cutover.Health
 	Notes    []cutover.Note
+	Database string // the PostgreSQL database that it has used, for the terminal only
 
 	Store      authority.Kind      // status and inspect: the authority
 	Leftovers  []beside.Leftover   // prune

@@ -282,6 +282,9 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 			notes = append(notes, cutover.Note{Label: "Turns", Text: loopx.ExplainWithheldTurn(report.Turn)})
 		}
 	}
+	if database := row.outcome.Database; database != "" {
+		notes = slices.Insert(notes, 0, cutover.Note{Label: wording.DatabaseLabel, Text: database})
+	}
 	if row.Status == goalMoved && row.store == authority.KindLegacy {
 		notes = append(notes, wording.BackupAdvice)
 	}

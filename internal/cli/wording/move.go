@@ -27,6 +27,9 @@ type Move struct {
 	Shorten func(path string) string
 }
 
+// DatabaseLabel labels the row that names a PostgreSQL database, its server and the login.
+const DatabaseLabel = "Database"
+
 // BackupAdvice follows a move from Markdown files, which git or a backup of the project may have covered.
 var BackupAdvice = cutover.Note{
 	Label: "Backup",

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+)
+
+// commandsThatNameDatabase move a Goal, or are a stage of a move. None of them falls back to another login.
+var commandsThatNameDatabase = []string{
+	cutover.CommandCutover, cutover.CommandFreeze, cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote,
+	cutover.CommandRollback, cutover.CommandAbort, cutover.CommandResume, cutover.CommandAdopt,
+}
+
+// showDatabase adds a row that names the PostgreSQL database of a preview or result, if it has one. The row is for the
+// terminal only: plans and evidence may be shared, and so have no addresses.
+func (e *env) showDatabase(a *answer.Answer, flow *cutover.Flow, r cutover.Request, result cutover.Result) {
+	if !slices.Contains(commandsThatNameDatabase, r.Command) {
+		return
+	}
+	if tenant := findTenantOfResult(flow, r, result); tenant == "" || tenant == storename.ServiceTenant {
+		return
+	}
+	url, _ := e.commandFormatter().Served()
+	e.outcome.Database = pgurl.Resolve(cmp.Or(r.To.Server, url)).String()
+	insertDatabaseRow(a, e.outcome.Database)
+}
+
+func findTenantOfResult(flow *cutover.Flow, r cutover.Request, result cutover.Result) string {
+	if p := result.Plan; p != nil {
+		return cmp.Or(p.Target.Tenant, p.Source.Tenant, r.To.Tenant)
+	}
+	if result.Status != answer.Done { // a failure names its server itself, and a replay has used none
+		return ""
+	}
+	snap, _ := flow.Folder.Load() // the Goal's health reports this error
+	if result.MigrationID != "" && (snap.Manifest == nil || snap.Manifest.MigrationID != result.MigrationID) {
+		snap, _ = flow.Folder.LoadClosed(result.MigrationID) // an abort reinstates the previous migration
+	}
+	if m := snap.Manifest; m != nil && m.MigrationID == result.MigrationID {
+		return cmp.Or(m.Target.Tenant, m.Source.Tenant, r.To.Tenant)
+	}
+	return r.To.Tenant
+}
+
+// insertDatabaseRow puts the row above a preview's tenant, or above a result's facts.
+func insertDatabaseRow(a *answer.Answer, database string) {
+	added := screen.Pairs("", wording.DatabaseLabel, database)
+	for i, t := range a.Tables {
+		if at := slices.IndexFunc(t.Rows, func(row screen.Row) bool { return row.Cells[0] == "Tenant" }); at >= 0 {
+			a.Tables[i].Rows = slices.Insert(t.Rows, at, added.Rows...)
+			return
+		}
+	}
+	if i := slices.IndexFunc(a.Tables, func(t screen.Table) bool { return t.Title == "" && t.Head == nil }); i >= 0 {
+		a.Tables[i].Rows = slices.Insert(a.Tables[i].Rows, 0, added.Rows...)
+		return
+	}
+	a.Show(added)
+}
