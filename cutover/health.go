@@ -354,6 +354,7 @@ func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.
 	case report.Evidence != "":
 		h.Evidence = append(h.Evidence, report.Evidence)
 	}
+	x.judgeReadingRoles(report.Readers)
 	for _, w := range report.Warnings {
 		h.warn(w.Code, w.Cause)
 		x.Idle = false

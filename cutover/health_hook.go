@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -141,4 +142,25 @@ func (x examination) warnOfWeakerHookConnection() {
 			x.Health.warn("", text)
 		}
 	}
+}
+
+// judgeReadingRoles reports the roles that may use the server's schema but cannot commit. Only the hook's is known to
+// stop agents.
+func (x examination) judgeReadingRoles(roles []string) {
+	for _, role := range roles {
+		if x.isRoleOfHook(role) {
+			x.markWritesBlocked(writable.ReaderOfAgents(role))
+			continue
+		}
+		x.Health.Warnings = append(x.Health.Warnings, Warning{
+			Summary:  "the role " + role + " may use the database's schema but cannot commit, which matters only if agents use it",
+			NoRemedy: true,
+		})
+	}
+}
+
+func (x examination) isRoleOfHook(role string) bool {
+	host, _ := x.f.Folder.LoadHost() // status reports an unreadable host record elsewhere
+	hooks := pgurl.Resolve(plain.CurrentUser().Server(host.Postgres)).Role
+	return hooks == role || strings.HasPrefix(hooks, role+".") // a provider's pooler takes ROLE.PROJECT
 }

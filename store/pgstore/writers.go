@@ -13,6 +13,7 @@ import (
 // writersQuery lists this session's role and the runtime roles, each with the reason why its
 // commit would be refused. A runtime role is recognized by the grants of pg install, or by what
 // a REVOKE has left of them; unlike an operator's role, it cannot read the outcomes.
+// The last two columns say whether a role has kept any grant of pg install on a table, and whether it reads any table.
 const writersQuery = `
 WITH here AS (SELECT d.oid AS db, n.oid AS schema, n.nspacl,
 		to_regclass('loopx_control_plane.authority_heads') AS heads,
@@ -22,7 +23,8 @@ WITH here AS (SELECT d.oid AS db, n.oid AS schema, n.nspacl,
 	WHERE d.datname = current_database() AND n.nspname = 'loopx_control_plane'),
 roles AS (SELECT r.*, r.rolname = session_user AS own,
 		coalesce(r.rolname !~ '^pg_' AND NOT has_table_privilege(r.oid, outcomes, 'SELECT') AND (has_table_privilege(r.oid, fences, 'SELECT')
-			OR r.oid IN (SELECT grantee FROM aclexplode(nspacl)) AND NOT has_table_privilege(r.oid, heads, 'SELECT')), FALSE) AS runtime
+			OR EXISTS (SELECT FROM aclexplode(nspacl) WHERE grantee <> 0 AND pg_has_role(r.oid, grantee, 'USAGE'))
+				AND NOT has_table_privilege(r.oid, heads, 'SELECT')), FALSE) AS runtime
 	FROM pg_catalog.pg_roles AS r, here)
 SELECT r.rolname::text, r.own, r.runtime, r.rolcanlogin, coalesce(CASE
 	WHEN pg_is_in_recovery() THEN '` + capability.StandbyObstacle + `'
@@ -47,7 +49,10 @@ SELECT r.rolname::text, r.own, r.runtime, r.rolcanlogin, coalesce(CASE
 		WHERE NOT has_table_privilege(r.oid, to_regclass('loopx_control_plane.' || name), privilege) LIMIT 1),
 		(SELECT 'the role lacks USAGE on the sequence ' || s.sequence::regclass FROM ` + defaultSequences + ` AS s
 		WHERE NOT has_sequence_privilege(r.oid, s.sequence, 'USAGE, UPDATE') LIMIT 1))
-	END, '')
+	END, ''),
+	has_table_privilege(r.oid, fences, 'SELECT') IS TRUE OR has_any_column_privilege(r.oid, heads, 'INSERT, UPDATE') IS TRUE,
+	EXISTS (SELECT FROM pg_catalog.pg_class AS c
+		WHERE c.relnamespace = schema AND c.relkind <> 'S' AND has_any_column_privilege(r.oid, c.oid, 'SELECT'))
 FROM roles AS r, here WHERE r.own OR r.runtime ORDER BY 1`
 
 // blockerQuery finds a transaction that holds the Goal's head row, or a table lock that excludes writers.
@@ -61,12 +66,16 @@ WHERE l.granted AND (
 			'loopx_control_plane.authority_events'::regclass, 'loopx_control_plane.authority_receipts'::regclass))
 ORDER BY 1 LIMIT 1`
 
-const otherTenantsQuery = `SELECT role FROM loopx_control_plane.loopx_migrate_bindings GROUP BY role HAVING NOT bool_or(tenant_id = $1)`
+// boundRolesQuery lists the roles that are bound to tenants, and whether the given tenant is among them.
+const boundRolesQuery = `SELECT role, bool_or(tenant_id = $1) FROM loopx_control_plane.loopx_migrate_bindings GROUP BY role`
 
 type writerRole struct {
 	name                string
 	own, runtime, login bool
 	obstacle            string
+	keepsGrants, reads  bool
+	// reader is set if only its USAGE on the schema makes the role look like the agents', as a dashboard's does.
+	reader bool
 }
 
 type blocker struct {
@@ -77,7 +86,8 @@ type blocker struct {
 // Writers returns the agents' roles that could commit to the Goal now, and what stops the others. The
 // agents' roles are the tenant's runtime roles, or this session's role if it is one of them or there is
 // none. A lock counts as an obstacle once one transaction has held it for the duration patience. Writers
-// commits nothing, and takes a lock only to test a third-party trigger or constraint.
+// commits nothing, and takes a lock only to test a third-party trigger or constraint. A role that may use the
+// schema, and has no other mark of a runtime role, is listed among the obstacles but is not counted as the agents'.
 func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obstacles []string, err error) {
 	roles, first, guards, err := s.readRolesAndBlockers(ctx)
 	held := first
@@ -92,10 +102,14 @@ func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obst
 	if held == first && held.transaction != "" {
 		return nil, []string{fmt.Sprintf("session %d holds a lock that writers wait for", held.pid)}, nil
 	}
+	agentsLogIn := slices.ContainsFunc(roles, func(r writerRole) bool { return r.login && !r.reader })
 	for _, r := range roles {
-		if r.obstacle == "" {
+		switch {
+		case r.reader:
+			obstacles = append(obstacles, capability.ReaderObstacle+r.name)
+		case r.obstacle == "":
 			able = append(able, r.name)
-		} else if r.login || !slices.ContainsFunc(roles, func(r writerRole) bool { return r.login }) { // skip group roles
+		case r.login || !agentsLogIn: // skip group roles
 			obstacles = append(obstacles, fmt.Sprintf("%s (role %q)", r.obstacle, r.name))
 		}
 	}
@@ -112,12 +126,15 @@ func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obst
 // readRolesAndBlockers reads the agents' roles, the blocking transaction and any third-party triggers and
 // constraints in one round trip.
 func (s *Store) readRolesAndBlockers(ctx context.Context) (roles []writerRole, held blocker, guards []string, err error) {
-	var foreign []string
+	var hasTenant map[string]bool
 	read := false
 	err = s.runner.withRolledBackTx(ctx, glanceTx, func(in *session) error {
-		roles, foreign, guards = nil, nil, nil
+		roles, hasTenant, guards = nil, map[string]bool{}, nil
 		in.queueQueryWithVisitor(func(v [][]byte) error {
-			roles = append(roles, writerRole{string(v[0]), v[1][0] == 1, v[2][0] == 1, v[3][0] == 1, string(v[4])})
+			roles = append(roles, writerRole{
+				name: string(v[0]), own: v[1][0] == 1, runtime: v[2][0] == 1, login: v[3][0] == 1,
+				obstacle: string(v[4]), keepsGrants: v[5][0] == 1, reads: v[6][0] == 1,
+			})
 			return nil
 		}, writersQuery)
 		in.queueScan([]any{&held.pid, &held.transaction}, blockerQuery, in.tenant, in.goal)
@@ -128,21 +145,43 @@ func (s *Store) readRolesAndBlockers(ctx context.Context) (roles []writerRole, h
 			return nil
 		}, guardsQuery)
 		in.queueCheck(func() error { read = true; return nil })
-		in.queueQueryWithVisitor(func(v [][]byte) error { foreign = append(foreign, string(v[0])); return nil }, otherTenantsQuery, in.tenant)
+		in.queueQueryWithVisitor(func(v [][]byte) error {
+			hasTenant[string(v[0])] = v[1][0] == 1
+			return nil
+		}, boundRolesQuery, in.tenant)
 		return nil
 	})
 	// Ignore an unreadable table of bindings; LoopX's own schema has none.
 	if code := sqlStateOf(err); err != nil && (!read || code != codeUndefinedTable && code != codeNoPrivilege) {
 		return nil, held, nil, err
 	}
-	isOwnAndBound := func(r writerRole) bool { return r.own && slices.Contains(foreign, r.name) }
-	if i := slices.IndexFunc(roles, isOwnAndBound); i >= 0 {
-		roles[i].obstacle = "the role is bound to other tenants"
-		return roles[i : i+1], held, guards, nil
+	return selectRolesOfTenant(roles, hasTenant), held, guards, nil
+}
+
+// selectRolesOfTenant returns the agents' roles, followed by the readers. hasTenant has an entry for each bound role.
+func selectRolesOfTenant(roles []writerRole, hasTenant map[string]bool) []writerRole {
+	var own, agents, readers []writerRole
+	for _, r := range roles {
+		isOfTenant, isBound := hasTenant[r.name]
+		isForeign := isBound && !isOfTenant
+		switch {
+		case r.own && isForeign:
+			r.obstacle = "the role is bound to other tenants"
+			return []writerRole{r}
+		case r.own && r.runtime:
+			return []writerRole{r}
+		case r.own:
+			own = append(own, r)
+		case isForeign:
+		case r.keepsGrants, isOfTenant && !r.reads: // a binding outlasts REVOKE ALL
+			agents = append(agents, r)
+		case r.login:
+			r.reader = true
+			readers = append(readers, r)
+		}
 	}
-	agents := slices.DeleteFunc(slices.Clone(roles), func(r writerRole) bool { return !r.runtime || slices.Contains(foreign, r.name) })
-	if len(agents) == 0 || slices.ContainsFunc(agents, func(r writerRole) bool { return r.own }) {
-		agents = slices.DeleteFunc(roles, func(r writerRole) bool { return !r.own })
+	if len(agents) == 0 {
+		agents = own
 	}
-	return agents, held, guards, nil
+	return append(agents, readers...)
 }

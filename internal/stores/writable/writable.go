@@ -33,6 +33,17 @@ type Report struct {
 	Obstacle *Finding // nil if a write would succeed
 	Warnings []Finding
 	Evidence string
+	// Readers are the PostgreSQL roles that may use the schema but cannot commit. The server cannot tell a dashboard's
+	// role from an agents' role that has lost all of its privileges.
+	Readers []string `json:"-"`
+}
+
+const restorePrivileges = "correct that in PostgreSQL; pg install restores any missing privilege"
+
+// ReaderOfAgents returns the obstacle for one of a report's Readers that agents are known to use.
+func ReaderOfAgents(role string) Finding {
+	cause := fmt.Sprintf("PostgreSQL refuses writes: the role lacks the privileges to commit (role %q)", role)
+	return Finding{string(authority.ReasonWriteUnavailable), cause, restorePrivileges}
 }
 
 // stuckAfter is how long one transaction may hold a store before it counts as stuck. LoopX's take milliseconds.
@@ -270,9 +281,17 @@ func (c checker) checkPostgres(ctx context.Context, live manifest.Binding) error
 		if !able {
 			return nil
 		}
-		roles, obstacles, err := s.Writers(ctx, stuckAfter)
+		roles, found, err := s.Writers(ctx, stuckAfter)
+		var obstacles []string
+		for _, obstacle := range found {
+			if role, isReader := strings.CutPrefix(obstacle, capability.ReaderObstacle); isReader {
+				c.report.Readers = append(c.report.Readers, role)
+			} else {
+				obstacles = append(obstacles, obstacle)
+			}
+		}
 		if err == nil && len(roles) == 0 {
-			cause, remedy := strings.Join(obstacles, "; "), "correct that in PostgreSQL; pg install restores any missing privilege"
+			cause, remedy := strings.Join(obstacles, "; "), restorePrivileges
 			if strings.HasPrefix(cause, capability.StandbyObstacle) {
 				remedy = diagnosis.Standby.Remedy
 			} else if strings.HasPrefix(cause, capability.ReadOnlyObstacle) {
