@@ -77,7 +77,9 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 		}
 	}
 	a := e.resultAnswer(r, result)
-	e.showDatabase(a, goal.Flow, r, result)
+	if r.To.Server != "" { // otherwise adopt may use any server that the Goal has left
+		e.showDatabase(a, goal.Flow, r, result)
+	}
 	a.Fact(host.Facts()...)
 	if err == nil && r.To.Kind == "" && !r.Detach {
 		e.followAdoptedDatabase(ctx, g, a, []*cutover.Flow{goal.Flow})
