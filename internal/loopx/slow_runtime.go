@@ -23,6 +23,9 @@ var lostWriteResponse = regexp.MustCompile(`"todo_\w+_response_ambiguous"`)
 
 const writeBudget = 45 * time.Second
 
+// overtakenRead is LoopX's message if an agent commits between two pages of a state larger than 1.8 MB.
+const overtakenRead = "canonical snapshot changed; restart the complete read"
+
 // readCommands commit nothing. quota should-run appends to a log, and is run only on copies.
 var readCommands = []string{"todo list", "task-lease inspect", "status", "quota plan", "quota should-run"}
 
@@ -31,7 +34,7 @@ func isRepeatable(command []string) bool {
 }
 
 // runUntilAnswered runs a command. It repeats a read or a dry run for as long as LoopX's background process is merely
-// slow. The session's timeout limits all attempts together.
+// slow, or agents overtake it. The session's timeout limits all attempts together.
 func (s *Session) runUntilAnswered(ctx context.Context, command, args []string) (*output, error) {
 	deadline := time.Now().Add(s.timeout)
 	for attempt := 1; ; attempt++ {
@@ -39,6 +42,9 @@ func (s *Session) runUntilAnswered(ctx context.Context, command, args []string) 
 		out, err := s.runBefore(ctx, deadline, args)
 		if err != nil || out.exit == 0 {
 			return out, err
+		}
+		if isRepeatable(command) && bytes.Contains(out.stdout.text.Bytes(), []byte(overtakenRead)) {
+			continue
 		}
 		// A dry run that LoopX has given up on keeps the Goal's lock until the background process has finished it.
 		waitsForEarlierAttempt := attempt > 1 && bytes.Contains(out.stdout.text.Bytes(), []byte("lock timed out"))

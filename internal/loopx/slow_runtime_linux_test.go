@@ -94,6 +94,17 @@ func TestWriteIsNeverRepeated(t *testing.T) {
 	assert.ErrorContains(t, err, "too slow for todo add")
 }
 
+func TestOnlyAReadIsRepeatedAfterACommitBetweenItsPages(t *testing.T) {
+	const overtaken = `echo '{"ok":false,"error_code":"canonical_snapshot_changed",` +
+		`"error":"canonical snapshot changed; restart the complete read, never append a newer page"}'; exit 1`
+	for verb, code := range map[string]string{"list": "", "add": "canonical_snapshot_changed"} {
+		reply, err := fakeLoopX(t, scriptInTurns(overtaken)).Run(t.Context(), Command{Args: []string{"todo", verb}})
+
+		require.NoError(t, err, verb)
+		assert.Equal(t, code, reply.Code(), verb)
+	}
+}
+
 func TestListingThatQuotesTheMessageIsAnAnswer(t *testing.T) {
 	startFakeRuntime(t, time.Hour)
 	succeed := strings.NewReplacer(`false,"error"`, `true,"note"`, "exit 1", "exit 0")
