@@ -73,16 +73,20 @@ func TestInteropManualsCronRecipe(t *testing.T) {
 	require.NoError(t, err)
 	assert.Len(t, backups, 2)
 
+	// The recipe keeps each Goal's newest 30 files.
+	owner.Sh("for n in $(seq 10 39); do cp " + backups[0] + " drive/loopx/" + shop + "-2020-01-01T0000${n}Z-abcdef.tar.gz; done")
+	oldest := filepath.Join(owner.Home, "drive", "loopx", shop+"-2020-01-01T000010Z-abcdef.tar.gz")
 	ofRetiredGoal := strings.Replace(backups[0], "/"+shop+"-", "/"+shop+"-2-", 1)
 	owner.Sh("cp " + backups[0] + " " + ofRetiredGoal + " && touch -d '40 days ago' drive/loopx/*")
 	project.Sh("git init -q && git add -f .loopx/registry.json")
 	cron.Expect("go/bin/loopx-migrate status --all", 0)
 	cron.Expect(job, 1, "git tracks its registry")
-	assert.FileExists(t, backups[0], "a failed night has removed a backup")
+	assert.FileExists(t, oldest, "a failed night has removed a backup")
 
 	project.Sh("rm -rf .git")
 	assert.Empty(t, cron.Sh(job), "cron would mail this")
-	assert.NoFileExists(t, backups[0])
+	assert.NoFileExists(t, oldest)
+	assert.FileExists(t, backups[0])
 	assert.FileExists(t, ofRetiredGoal)
 
 	owner.Sh("mv .local/bin/node node && ln -s /bin/false .local/bin/node")
