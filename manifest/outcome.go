@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -147,7 +148,8 @@ func (f *Folder) outcomePath(c Command) string {
 	return filepath.Join(f.dir, "outcomes", c.fileKey()+".json")
 }
 
-// Outcomes returns all stored outcomes, oldest first.
+// Outcomes returns all stored outcomes, oldest first. If some cannot be read, it returns the others together with
+// the first error.
 func (f *Folder) Outcomes() ([]Outcome, error) {
 	names, err := f.listDocuments("outcomes")
 	if err != nil {
@@ -156,11 +158,12 @@ func (f *Folder) Outcomes() ([]Outcome, error) {
 	var all []Outcome
 	for _, name := range names {
 		var o Outcome
-		if err := outcomeFormat.read(filepath.Join(f.dir, "outcomes", name), &o); err != nil {
-			return nil, err
+		if unread := outcomeFormat.read(filepath.Join(f.dir, "outcomes", name), &o); unread != nil {
+			err = cmp.Or(err, unread)
+			continue
 		}
 		all = append(all, o)
 	}
 	slices.SortStableFunc(all, func(a, b Outcome) int { return a.At.Compare(b.At) })
-	return all, nil
+	return all, err
 }

@@ -2,6 +2,8 @@ package manifest
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -153,4 +155,18 @@ func TestOutcomesAreListedOldestFirst(t *testing.T) {
 
 	require.NoError(t, err)
 	assert.Equal(t, want, got, "wrong outcomes, or the wrong order")
+}
+
+func TestUnreadableOutcomeHidesNoOther(t *testing.T) {
+	f := newFolder(t)
+	stored := successOf(freezeCommand)
+	require.NoError(t, f.StoreOutcome(freezeCommand, stored))
+	for _, name := range []string{"0.json", "z.json"} {
+		require.NoError(t, os.WriteFile(filepath.Join(f.Dir(), "outcomes", name), nil, 0o600))
+	}
+
+	got, err := f.Outcomes()
+
+	assert.ErrorContains(t, err, "0.json")
+	assert.Equal(t, []Outcome{stored}, got)
 }

@@ -103,10 +103,7 @@ func (g Outcomes) Keep(ctx context.Context, c manifest.Command, o manifest.Outco
 // sendOutcomesToServer sends the server every outcome that it may lack. Errors are ignored, because
 // the command has already taken effect and the next command sends the outcomes again.
 func (g Outcomes) sendOutcomesToServer(ctx context.Context, m *manifest.Manifest, newest manifest.Outcome) {
-	before, err := g.Folder.Outcomes()
-	if err != nil {
-		before = nil // an older outcome cannot be trusted, so send only the newest
-	}
+	before, _ := g.Folder.Outcomes() // an unreadable outcome is not sent
 	var answers []authority.Entry
 	for _, o := range append(before, newest) {
 		if o.Tenant != newest.Tenant {
