@@ -235,5 +235,9 @@ func (s pinnedSource) Load(ctx context.Context) (authority.Head, error) {
 
 // CompareAlone compares two stores outside any migration, and records nothing.
 func (f *Flow) CompareAlone(ctx context.Context, options ParityOptions, left, right side.Ref) (Report, error) {
-	return f.Goal().Compare(ctx, options, []string{"left", "right"}, left, right)
+	return side.Patiently(ctx, right, func(right side.Ref) (Report, error) { // agents may be writing to either
+		return side.Patiently(ctx, left, func(left side.Ref) (Report, error) {
+			return f.Goal().Compare(ctx, options, []string{"left", "right"}, left, right)
+		})
+	})
 }
