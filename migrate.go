@@ -40,6 +40,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
+	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -191,15 +192,21 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 	defer release()
 	g.allowHookLogin(flow)
 	flow.Stores = store.Memoized(flow.Stores)
-	s, err := examine(flow, reconcile.WithBriefWaits(ctx))
-	if err != nil {
-		return s, asAPIError(err)
+	// Recording is part of the reading, so that a repetition corrects a record which a move has overtaken.
+	examineAndRecord := func(ctx context.Context) (Status, error) {
+		s, err := examine(flow, ctx)
+		newest := s.Position.Newest()
+		// A hidden store's commits do not belong in the records of the root that the registry names.
+		if err == nil && newest.Cursor != 0 && !hiddenstore.Exists(flow.Place, flow.Registration) {
+			_ = side.Remember(ctx, flow.Goal(), newest) // status must work on a read-only disk
+		}
+		return s, err
 	}
-	// A hidden store's commits do not belong in the records of the root that the registry names.
-	if newest := s.Position.Newest(); newest.Cursor != 0 && !hiddenstore.Exists(flow.Place, flow.Registration) {
-		_ = side.Remember(ctx, flow.Goal(), newest) // status must work on a read-only disk
+	s, err := moment.Read(reconcile.WithBriefWaits(ctx), flow.Place, moment.BriefWait, examineAndRecord)
+	if s.Health.Answer == "" {
+		s.Health = cutover.Unexamined(flow.Place.GoalID(), err)
 	}
-	return s, nil
+	return s, asAPIError(err)
 }
 
 // allowHookLogin lets the flow of a reading command fall back to the hook's login, unless the caller has given a URL

@@ -62,7 +62,7 @@ func (f *Flow) findUnrecordedPublication(ctx context.Context, m *manifest.Manife
 	if m.Intent == nil || isFrozenByMigration(fence.ReadSelector(f.Place), m) {
 		return false, nil
 	}
-	record, seen, err := f.observeGoalUntilStable(ctx)
+	record, seen, err := f.observeGoal(ctx)
 	if err != nil {
 		return false, err
 	}

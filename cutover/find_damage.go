@@ -165,7 +165,7 @@ func (pl planner) refuseAvoidableCommitLoss(ctx context.Context, lastCursor stri
 	if slices.ContainsFunc(pl.r.Accept, func(one manifest.Accepted) bool { return one.Hold == hold.CommitsLost }) {
 		return nil
 	}
-	record, seen, err := pl.f.observeGoalUntilStable(ctx)
+	record, seen, err := pl.f.observeGoal(ctx)
 	if err != nil {
 		return err
 	}

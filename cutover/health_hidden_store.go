@@ -30,7 +30,7 @@ func (x examination) checkStoreIsHidden(ctx context.Context) (isHidden bool) {
 	there.Place = hidden.Place
 	there.Folder = manifest.Open(hidden.Place)
 	// The store's other faults are reported once the registry leads to it.
-	if record, seen, err := there.observeGoalUntilStable(ctx); err == nil {
+	if record, seen, err := there.observeGoal(ctx); err == nil {
 		x.Manifest = record.Manifest
 		x.Observation = seen.Observation
 		x.Position = position.Locate(record, seen)

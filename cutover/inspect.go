@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -48,11 +49,15 @@ type StoreInspection struct {
 // Inspect finds out which store is the authority and why, verifies every store at its default
 // location, and lists the holds that would block a migration.
 func (f *Flow) Inspect(ctx context.Context) (Inspection, error) {
+	return moment.Read(ctx, f.Place, f.LockWait, f.inspectOnce)
+}
+
+func (f *Flow) inspectOnce(ctx context.Context) (Inspection, error) {
 	seen, err := f.Look(ctx)
 	if err != nil {
 		return Inspection{}, err
 	}
-	record, sight, err := f.observeGoalUntilStable(ctx)
+	record, sight, err := f.observeGoal(ctx)
 	if err != nil {
 		return Inspection{}, err
 	}

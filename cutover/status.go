@@ -1,7 +1,6 @@
 package cutover
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -15,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/records/versioned"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -37,30 +37,48 @@ type Status struct {
 	Idle bool
 }
 
-// Status examines the Goal and changes nothing. If it returns an error, Health.Answer is "unknown".
-func (f *Flow) Status(ctx context.Context) (s Status, err error) {
-	defer f.askGivenUpServers(ctx)(&s)
-	defer f.checkRecordedAddress(ctx, &s)
-	return f.buildStatus(ctx, nil)
+// Status examines the Goal at one moment, and changes nothing. If it returns an error, Health.Answer is "unknown".
+func (f *Flow) Status(ctx context.Context) (Status, error) {
+	return f.examineAtOneMoment(ctx, func(ctx context.Context) (s Status, err error) {
+		defer f.askGivenUpServers(ctx)(&s)
+		defer f.checkRecordedAddress(ctx, &s)
+		return f.buildStatus(ctx, nil)
+	})
 }
 
 // Check runs [Flow.CheckLoopX], including LoopX's dry run of a write, and then returns the status.
 // A failed check is reported in Health, not as an error.
-func (f *Flow) Check(ctx context.Context) (s Status, err error) {
-	defer f.askGivenUpServers(ctx)(&s)
-	defer f.checkRecordedAddress(ctx, &s)
-	asking := *f
-	asking.LoopX = f.LoopX.With(loopx.DryRunEachGoal)
-	checked, err := asking.CheckLoopX(ctx)
-	if checked == nil && err != nil {
-		return Status{Health: Unexamined(f.Place.GoalID(), err)}, err
+func (f *Flow) Check(ctx context.Context) (Status, error) {
+	return f.examineAtOneMoment(ctx, func(ctx context.Context) (s Status, err error) {
+		defer f.askGivenUpServers(ctx)(&s)
+		defer f.checkRecordedAddress(ctx, &s)
+		asking := *f
+		asking.LoopX = f.LoopX.With(loopx.DryRunEachGoal)
+		checked, err := asking.CheckLoopX(ctx)
+		if checked == nil && err != nil {
+			return Status{Health: Unexamined(f.Place.GoalID(), err)}, err
+		}
+		return f.buildStatus(ctx, checked)
+	})
+}
+
+func (f *Flow) examineAtOneMoment(ctx context.Context, examine func(context.Context) (Status, error)) (Status, error) {
+	s, err := moment.Read(ctx, f.Place, moment.BriefWait, examine)
+	if s.Health.Answer == "" {
+		s.Health = Unexamined(f.Place.GoalID(), err)
 	}
-	return f.buildStatus(ctx, checked)
+	return s, err
 }
 
 func (f *Flow) buildStatus(ctx context.Context, freshReport *loopx.Report) (Status, error) {
+	return f.examineAtOneMoment(ctx, func(ctx context.Context) (Status, error) {
+		return f.buildStatusOnce(ctx, freshReport)
+	})
+}
+
+func (f *Flow) buildStatusOnce(ctx context.Context, freshReport *loopx.Report) (Status, error) {
 	running := f.findRunningCommand()
-	record, seen, err := f.observeGoalUntilStable(ctx)
+	record, seen, err := f.observeGoal(ctx)
 	if err != nil {
 		return Status{Health: Unexamined(f.Place.GoalID(), err)}, err
 	}
@@ -119,7 +137,7 @@ func goalNotFoundError() error {
 
 // readGoalState reads the Goal's current state.
 func (f *Flow) readGoalState(ctx context.Context) (Position, error) {
-	record, seen, err := f.observeGoalUntilStable(ctx)
+	record, seen, err := f.observeGoal(ctx)
 	return position.Locate(record, seen), err
 }
 
@@ -136,37 +154,21 @@ func (f *Flow) checkOwnedAndConsistent(ctx context.Context, r Request) error {
 	return p.Refusal(r)
 }
 
-// observeGoalUntilStable gathers the facts from which position.Locate derives the Goal's state. It takes no
-// lock, so a migration may advance while it reads, and the mixed facts would look like a restored backup. It
-// therefore starts again if the manifest or the selector changed meanwhile.
-func (f *Flow) observeGoalUntilStable(ctx context.Context) (position.Record, position.Sight, error) {
-	const tries = 20
-	for try := 1; ; try++ {
-		snap, unreadable := f.Folder.Load()
-		if _, newer := errors.AsType[*versioned.NewerError](unreadable); newer {
-			return position.Record{}, position.Sight{}, unreadable
-		}
-		record, seen, err := f.observeGoalOnce(ctx, snap, unreadable)
-		if err != nil || try == tries {
-			return record, seen, err
-		}
-		if p := position.Locate(record, seen); p.Live() && p.Row().Idle {
-			return record, seen, err
-		}
-		now, _ := f.Folder.Load()
-		if now.Digest == snap.Digest && bytes.Equal(fence.ReadSelector(f.Place).Text, seen.Selector.Text) {
-			return record, seen, nil
-		}
-	}
+// observeGoal gathers, at one moment, the facts from which position.Locate derives the Goal's state.
+func (f *Flow) observeGoal(ctx context.Context) (record position.Record, seen position.Sight, err error) {
+	seen, err = moment.Read(ctx, f.Place, moment.BriefWait, func(ctx context.Context) (s position.Sight, err error) {
+		record, s, err = f.observeGoalOnce(ctx)
+		return s, err
+	})
+	return record, seen, err
 }
 
-// observeGoalOnce reads the selector, the fences and the newest commit of each store. err is the
-// error from loading the manifest, if any.
-func (f *Flow) observeGoalOnce(
-	ctx context.Context,
-	snap manifest.Snapshot,
-	err error,
-) (position.Record, position.Sight, error) {
+// observeGoalOnce reads the manifest, the selector, the fences and the newest commit of each store.
+func (f *Flow) observeGoalOnce(ctx context.Context) (position.Record, position.Sight, error) {
+	snap, err := f.Folder.Load()
+	if _, newer := errors.AsType[*versioned.NewerError](err); newer {
+		return position.Record{}, position.Sight{}, err
+	}
 	record := position.Record{Manifest: snap.Manifest, Err: err}
 	if err != nil {
 		record.Manifest = nil
@@ -311,7 +313,7 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 		ending = hold.AsRefusal(err)
 	}
 	succeeded := ending.Reason == manifest.Done
-	record, seen, failed := f.observeGoalUntilStable(context.WithoutCancel(ctx))
+	record, seen, failed := f.observeGoal(context.WithoutCancel(ctx))
 	if failed != nil {
 		return result, err // the result is valid without next commands
 	}

@@ -62,6 +62,9 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	if err := f.Permitted(ctx, r); err != nil {
 		return Result{}, err
 	}
+	if next, err := f.refuseIfWorkIsMissing(ctx); err != nil {
+		return Result{Next: next}, err
+	}
 	if f.alreadyInstalledValidationCommands(r) {
 		return f.updateStateFileAfterInstall(ctx, r, "replayed", len(r.Accept)), nil
 	}

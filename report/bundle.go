@@ -3,6 +3,7 @@
 package report
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -12,7 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/strict"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
+	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/verify/checklist"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -38,35 +41,63 @@ func (b Bundle) Write(ctx context.Context, dir string) (index evidence.Index, er
 	if err := checkOutsideRuntimeRoot(b.Flow.Place.Root(), dir); err != nil {
 		return index, err
 	}
-	contents, err := b.gatherContents()
+	found, err := moment.Read(ctx, b.Flow.Place, b.Flow.LockWait, func(ctx context.Context) (findings, error) {
+		found, err := b.examineGoal(ctx)
+		if err == nil && showsFault(found.contents) { // a bundle lasts, so it must not seal a command's work in progress
+			return found, moment.Of(ctx).CheckQuiet()
+		}
+		return found, cmp.Or(moment.Of(ctx).Explain(err), err)
+	})
 	if err != nil {
 		return index, err
+	}
+	files, err := b.renderFiles(found.contents, found.results)
+	if err != nil {
+		return index, err
+	}
+	return evidence.Write(dir, found.contents.GoalID, found.contents.MadeAt, files, found.private)
+}
+
+// findings is what a bundle is made from.
+type findings struct {
+	contents evidence.Contents
+	results  checklist.Results
+	private  evidence.Private
+}
+
+func (b Bundle) examineGoal(ctx context.Context) (findings, error) {
+	contents, err := b.gatherContents()
+	if err != nil {
+		return findings{}, err
 	}
 	results, err := b.loadResults(ctx, contents.Rehearsal)
 	if err != nil {
-		return index, err
+		return findings{}, err
 	}
 	seen, err := b.Flow.Inspect(ctx)
 	if err != nil {
-		return index, err
+		return findings{}, err
 	}
 	if contents.Manifest != nil {
 		contents.Observed = observeAuthority(ctx, b.Flow, seen.Verdict, contents)
 		contents.Health = summarizeHealth(ctx, b.Flow)
 		if contents.Integrity, err = verifyManifest(ctx, b.Flow); err != nil {
-			return index, err
+			return findings{}, err
 		}
 	}
 	contents.Checklist = &evidence.Checklist{Items: checklist.ForReport(contents, results)}
 	private, err := collectPrivateData(b.Flow, seen)
-	if err != nil {
-		return index, err
+	return findings{contents, results, private}, err
+}
+
+// showsFault reports whether a bundle would say that the Goal has no authority, or that a store is not as recorded.
+func showsFault(c evidence.Contents) bool {
+	if c.Manifest == nil {
+		return false
 	}
-	files, err := b.renderFiles(contents, results)
-	if err != nil {
-		return index, err
-	}
-	return evidence.Write(dir, contents.GoalID, contents.MadeAt, files, private)
+	isFaulty := func(f evidence.Finding) bool { return f.State != "intact" && f.State != "pruned" }
+	return c.Observed.Blocked != "" || len(c.Observed.Trips) > 0 || c.Health.Reason == "step_unfinished" ||
+		slices.ContainsFunc(c.Integrity.Findings, isFaulty)
 }
 
 func (b Bundle) renderFiles(contents evidence.Contents, results checklist.Results) ([]evidence.File, error) {
@@ -176,6 +207,9 @@ func summarizeHealth(ctx context.Context, flow *cutover.Flow) *evidence.Health {
 		if w.Reason != "" && !slices.Contains(h.Warnings, w.Reason) {
 			h.Warnings = append(h.Warnings, w.Reason)
 		}
+	}
+	if strict.HasServerReturned(s) { // its warning has the same code as that of a server which is still gone
+		h.Warnings = append(h.Warnings, strict.Code)
 	}
 	if r := s.Health.LoopX; r != nil {
 		h.LoopX, h.CheckedAt = string(r.Version), r.CheckedAt

@@ -12,8 +12,7 @@ import (
 // verifyManifest records what manifest verify finds. A store that cannot be read is a finding and no error, because
 // its server may be gone for good.
 func verifyManifest(ctx context.Context, flow *cutover.Flow) (*evidence.Integrity, error) {
-	proof, err := flow.Goal().ProveRecord(ctx)
-	loss := lostcommits.Mark(ctx, flow, proof)
+	proof, err := lostcommits.VerifyManifest(ctx, flow)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -27,7 +26,7 @@ func verifyManifest(ctx context.Context, flow *cutover.Flow) (*evidence.Integrit
 	}
 	for _, s := range proof.Sides {
 		store := evidence.Finding{Part: s.Side, What: "the " + s.Side + " (" + s.Kind.Called() + ")", Where: s.Where}
-		if loss != "" && s.Problem == loss {
+		if proof.OnlyLacksWork(s) {
 			store.Reason = hold.CommitsMissing
 		}
 		add(store, verification{s.Problem, s.Gone, s.Pruned, s.Unread})

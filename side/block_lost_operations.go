@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -46,6 +47,11 @@ func Remember(ctx context.Context, g *Goal, lastSeen manifest.Seen) error {
 	} else if !hasEpochs {
 		if newest, err := peekAtJournal(ctx, g); err == nil && newest != nil {
 			lastSeen.Epochs = head.Of(newest).Epochs()
+		}
+	}
+	if reading := moment.Of(ctx); reading != nil {
+		if err := reading.CheckQuiet(); err != nil { // the other command records its own store
+			return err
 		}
 	}
 	return g.Folder.Remember(lastSeen)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -53,6 +54,9 @@ type Room struct {
 func BackRoom(ctx context.Context, g *Goal, m *manifest.Manifest) (room Room, err error) {
 	if m == nil || m.Phase != manifest.PhasePromoted || m.Final() || m.Source.Kind != authority.KindFile {
 		return room, nil
+	}
+	if open, _ := record.Open(g.Folder); open != nil && open.State == record.Restoring {
+		return room, nil // a restore replaces the target before it closes the manifest
 	}
 	err = g.With(ctx, Beside(g, m.Target), func(target History) error {
 		head, err := target.Load(ctx)

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
@@ -26,6 +27,7 @@ type memoizedStores struct {
 type memoKey struct {
 	server, tenant, goal, quarantine string
 	marked                           authority.Cursor
+	reading                          *moment.Moment // a repeated reading must ask again
 }
 
 type glanceResult struct {
@@ -40,7 +42,8 @@ func (m *memoizedStores) Glance(ctx context.Context, ref side.Ref) (authority.Gl
 	if ref.Kind != authority.KindPostgreSQL {
 		return m.Stores.Glance(ctx, ref)
 	}
-	answer, isNew := m.findOrAddGlance(memoKey{ref.Server, ref.Tenant, ref.Goal, ref.Quarantine, ref.Marked})
+	asked := memoKey{ref.Server, ref.Tenant, ref.Goal, ref.Quarantine, ref.Marked, moment.Of(ctx)}
+	answer, isNew := m.findOrAddGlance(asked)
 	if isNew {
 		answer.glance, answer.err = m.Stores.Glance(ctx, ref)
 		close(answer.done)
@@ -87,7 +90,7 @@ type memoizedPostgres struct {
 func (s memoizedPostgres) Load(ctx context.Context) (authority.Head, error) {
 	s.memo.mu.Lock()
 	defer s.memo.mu.Unlock()
-	asked := memoKey{s.ref.Server, s.ref.Tenant, s.ref.Goal, s.ref.Quarantine, 0}
+	asked := memoKey{s.ref.Server, s.ref.Tenant, s.ref.Goal, s.ref.Quarantine, 0, moment.Of(ctx)}
 	if head, known := s.memo.heads[asked]; known && strings.HasPrefix(string(head.Revision), string(s.ref.Identity)) {
 		return head, nil
 	}

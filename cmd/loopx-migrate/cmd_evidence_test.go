@@ -44,7 +44,7 @@ func newMigratedGoal(t *testing.T) e2e.ManyGoals {
 func assertEvidenceShowsLoss(l e2e.ManyGoals) {
 	l.T.Helper()
 	l.RunCLI("status").Want(l.T, 6)
-	l.RunCLI("manifest verify").Want(l.T, 3, "NO: it lacks")
+	l.RunCLI("manifest verify").Want(l.T, 3, "NO: the store lacks")
 	page := reportPage(l)
 	assert.Contains(l.T, page, redBadge)
 	assert.Contains(l.T, page, "The store lacks commits")
@@ -65,7 +65,7 @@ func TestLostCommitsShowInTheEvidenceUntilTheyAreGivenUp(t *testing.T) {
 	assertEvidenceShowsLoss(l)
 	accept := l.RunCLI("adopt --output json").Want(t, 3).Next(t)[1:]
 	e2e.RunOn(l.Host, append(accept, "--yes")...).OK(t)
-	assert.NotContains(t, l.RunCLI("manifest verify").Text, "it lacks")
+	assert.NotContains(t, l.RunCLI("manifest verify").Text, "the store lacks")
 }
 
 func TestCommitsThatOnlyTheStateFileShowsAreALoss(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -63,6 +64,25 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 	if err != nil {
 		return e.resultAnswer(r, cutover.Result{}), err
 	}
+	if c.String("from") != "" {
+		return e.exportHistory(ctx, c, g, r)
+	}
+	flow, err := e.openFlow(g)
+	if err != nil {
+		return nil, err
+	}
+	// A copy is pinned to its store and may be partly written, so it is not repeated after a move.
+	began := moment.Note(flow.Place)
+	a, err := e.exportHistory(ctx, c, g, r)
+	if busy := began.Explain(err); busy != nil {
+		return nil, busy
+	}
+	return a, err
+}
+
+// exportHistory copies a store's history into an archive or another store.
+func (e *env) exportHistory(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+	to := c.String("to")
 	from, err := e.resolveExportSource(ctx, g, c.String("from"))
 	if err != nil {
 		return nil, err

@@ -18,27 +18,30 @@ import (
 // manifestVerify verifies the manifest against its stores and files. It exits with 3 if one of them no longer has
 // what the manifest records, even if another could not be read.
 func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.Answer, error) {
-	proof, err := flow.Goal().ProveRecord(ctx)
+	found, err := lostcommits.VerifyManifest(ctx, flow)
+	proof, loss := found.RecordProof, found.Loss
 	if err != nil && (ctx.Err() != nil || len(proof.Sides)+len(proof.Files) == 0) {
 		return nil, err
 	}
-	if slices.ContainsFunc(proof.Sides, func(s side.SideProof) bool {
-		return s.Side != "quarantine" && s.Problem != "" && !s.Gone
-	}) {
+	isChanged := func(s side.SideProof) bool {
+		return s.Side != "quarantine" && s.Problem != "" && !s.Gone && !found.OnlyLacksWork(s)
+	}
+	if slices.ContainsFunc(proof.Sides, isChanged) {
 		markPossiblyDamaged(flow.Goal())
 	}
-	loss := lostcommits.Mark(ctx, flow, proof)
 	a := &answer.Answer{Status: answer.Done}
 	sides, table, problem := view.RecordSides(proof)
 	a.Fact("migration_id", proof.Manifest.MigrationID, "steps_proved", proof.Steps)
 	a.Fact("sides", sides, "files", recordedFileFacts(proof.Files))
 	a.Show(table)
 	switch {
-	case loss != "":
-		const need = "put back a newer copy of the store, if there is one"
+	case loss != nil:
+		need := "put back a newer copy of the store, if there is one"
+		if loss.Reason == hold.Outdated {
+			need = "stop the agents"
+		}
 		a.Follow(answer.Way{Argv: []string{"status"}, Need: need})
-		return a, hold.Refuse(hold.KindRefused, "manifest_not_proved", "the Goal's store is not intact: %s", loss).
-			WithRemedy(need)
+		return a, hold.Refuse(hold.KindRefused, "manifest_not_proved", "%s", loss.Sentence).WithRemedy(need)
 	case problem != "":
 		return a, refuseMismatch(proof, problem)
 	case err != nil && isOnlyFormerServerAffected(proof, func(s side.SideProof) bool { return s.Unread != nil }):

@@ -172,6 +172,10 @@ func (h *galleryHost) checkReportAgreesWithStatus() {
 		bundle := h.T.TempDir()
 		report := h.Shell(inGalleryShell(program + " report --to " + bundle))
 		status := h.Shell(inGalleryShell(program + " status"))
+		if report.Exit != 0 && status.At("facts", "running") != nil {
+			assert.Equal(h.T, "source_busy", report.Reason(), report.Text)
+			continue
+		}
 		if report.Exit != 0 {
 			assert.Contains(h.T, []string{"record_tampered", "privacy_scan_incomplete"}, report.Reason(), report.Text)
 			continue

@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
 )
 
@@ -30,9 +31,11 @@ var losses = map[string]string{
 }
 
 // isDoubt reports whether a reason code of status concerns the Goal. A missing or untested LoopX does not, and neither
-// does a state file that has yet to show the last commit.
+// does a state file that has yet to show the last commit, or a server that was given up. If that server has returned,
+// the health also has the warning needs_attention.
 func isDoubt(code string) bool {
-	return !slices.Contains([]string{"", "loopx_unreachable", "loopx_not_usable", hold.ConsumerBehind}, code)
+	harmless := []string{"", "loopx_unreachable", "loopx_not_usable", hold.ConsumerBehind, reason.ServerLost}
+	return !slices.Contains(harmless, code)
 }
 
 // failedChecks returns a problem for each failed check of this migration. If the cause remains, healthProblems has it.

@@ -32,10 +32,16 @@ func Check(s cutover.Status) error {
 	if row := s.Position.Row(); !row.Idle && row.ID != "not_migrated" {
 		return needsAttention(s.Position.Means())
 	}
-	if !s.Idle && slices.ContainsFunc(h.Warnings, isAboutGivenUpServer) && slices.ContainsFunc(s.Next, isAdoption) {
+	if HasServerReturned(s) {
 		return needsAttention("a server that was given up answers again")
 	}
 	return nil
+}
+
+// HasServerReturned reports whether a server that was given up answers again, and the owner has yet to deal with it.
+func HasServerReturned(s cutover.Status) bool {
+	h := s.Health
+	return !s.Idle && slices.ContainsFunc(h.Warnings, isAboutGivenUpServer) && slices.ContainsFunc(s.Next, isAdoption)
 }
 
 // HasFailingWarning reports whether a warning fails the check.

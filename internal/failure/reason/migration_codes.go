@@ -51,8 +51,8 @@ func init() {
 			"Live Markdown files cannot be imported.",
 			"`freeze` first, or use `cutover`."),
 		failure("source_busy", 7,
-			"The source changed during every attempt to read it.",
-			"Retry when agents are quieter.").
+			"The source changed during every attempt to read it, or another command is changing the Goal.",
+			"Retry when agents are quieter, or that command has finished.").
 			adviseRetryAfter("wait until agents are quieter"),
 		failure("plan_changed authority_changed manifest_changed grants_changed", 5,
 			"Something changed since the preview.",

@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -33,31 +34,50 @@ func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 	if err := f.Permitted(ctx, r); err != nil {
 		return cutover.Result{}, err
 	}
-	done := cutover.Result{Command: r.Command, Status: "done", OperationID: r.OperationID}
 	if file := findEarlierExport(ctx, f, r); file != nil {
 		removeAbandonedWork(f, filepath.Dir(file.Path))
-		done.Status, done.Facts = "replayed", map[string]string{"backup_sha256": file.SHA256.String(), "file": filepath.Base(file.Path)}
-		return done, nil
+		facts := map[string]string{"backup_sha256": file.SHA256.String(), "file": filepath.Base(file.Path)}
+		return cutover.Result{Command: r.Command, Status: "replayed", OperationID: r.OperationID, Facts: facts}, nil
 	}
-	if Pending(f) {
+	if now := moment.Note(f.Place); Pending(f) {
+		if busy := now.CheckQuiet(); busy != nil && !r.Execute { // an execution waits for the operator lock
+			return cutover.Result{}, busy
+		}
 		return rewriteLostHandOverFile(ctx, f, r)
 	}
+	return moment.Read(ctx, f.Place, f.LockWait, func(ctx context.Context) (cutover.Result, error) {
+		result, err := backUpOnce(ctx, f, r)
+		isPublished := result.Effect != ""
+		if busy := moment.Of(ctx).Explain(err); busy != nil && !isPublished {
+			return cutover.Result{}, busy
+		}
+		return result, err
+	})
+}
+
+// backUpOnce is one attempt to preview or write a plain backup, within [moment.Read].
+func backUpOnce(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	source, plan, err := planBackup(ctx, f, r)
-	if err != nil {
+	switch {
+	case err != nil:
 		return cutover.Result{}, err
-	}
-	if !r.Execute {
+	case source.State != "": // a hand-over has overtaken the backup, which must not become its second file
+		return cutover.Result{}, source.Refusal()
+	case !r.Execute:
 		return f.PreviewCopy(r, plan)
 	}
-	if err := errors.Join(cutover.Held(plan), cutover.SamePlan(plan, r)); err != nil {
+	err = cutover.Held(plan)
+	if !moment.Of(ctx).IsRepeated() { // an overtaken backup follows the Goal into its new store
+		err = errors.Join(err, cutover.SamePlan(plan, r))
+	}
+	if err != nil {
 		return cutover.Result{}, err
 	}
-	written, err := writeAndPublish(ctx, f, r, source)
-	if err != nil {
-		return written, err
+	result, err := writeAndPublish(ctx, f, r, source)
+	if err == nil {
+		result.Command, result.Status, result.OperationID = r.Command, "done", r.OperationID
 	}
-	done.Facts, done.Notes = written.Facts, written.Notes
-	return done, nil
+	return result, err
 }
 
 // findEarlierExport returns the file that an earlier execution with the same operation id wrote, or nil.
@@ -90,7 +110,12 @@ func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s 
 	var incomplete error
 	release, err := makeLockedWorkFolder(work, f.LockWait)
 	if err == nil {
-		if incomplete, err = writeBackup(ctx, f, &s.Record, s.omissions); err == nil {
+		incomplete, err = writeBackup(ctx, f, &s.Record, s.omissions)
+		// The file has its date by now, so a hand-over that begins after this check writes the newer one.
+		if reading := moment.Of(ctx); err == nil && reading != nil {
+			err = reading.Keep()
+		}
+		if err == nil {
 			err = publishBackup(ctx, &s.Record)
 		}
 		release()
@@ -112,6 +137,9 @@ func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s 
 	if incomplete != nil {
 		cause := hold.AsRefusal(incomplete)
 		refusal := hold.Refuse(cause.Kind, cause.Reason, "the backup was written, but is incomplete: %s", cause.Sentence)
+		if cause.Reason == hold.Outdated {
+			refusal.Remedy = cause.Remedy
+		}
 		if errors.Is(incomplete, diagnosis.ErrStandby) {
 			refusal.Err = diagnosis.ErrStandby // so that the advice for a standby is shown
 		}

@@ -257,16 +257,20 @@ func writeBackup(ctx context.Context, f *cutover.Flow, r *record.Record, lost []
 		incomplete = cmp.Or(incomplete, inventory.Unread())
 		return atomicfile.ReplaceFrom(unpublishedPath(r), 0o600, func(out io.Writer) error { return backup.Write(ctx, out, inventory) })
 	}
+	seen, _ := f.Folder.Seen() // status reports a damaged file
+	noteMissingWork := func() {
+		if incomplete = f.CheckHasAllWork(ctx, r.Store, seen); incomplete != nil {
+			source.Omitted = append(source.Omitted, hold.AsRefusal(incomplete).Sentence)
+		}
+	}
 	if r.Store.Kind == authority.KindLegacy {
+		noteMissingWork()
 		err = withLoopXLocks(ctx, f, r.StateFile, CommandExport, write)
 	} else {
-		seen, _ := f.Folder.Seen() // status reports a damaged file
 		// Read the history before the files, so that they include the validation command of each of its Todos.
 		source.Archive = filepath.Join(workFolder(r.File, r.ID), "history")
 		if err = writeHistory(ctx, f, r, source.Archive); err == nil {
-			if incomplete = checkExportHasSeenCommits(ctx, f, r.Store, seen); incomplete != nil {
-				source.Omitted = append(source.Omitted, hold.AsRefusal(incomplete).Sentence)
-			}
+			noteMissingWork()
 			err = errors.Join(write(), faultio.Remove(source.Archive))
 		}
 	}

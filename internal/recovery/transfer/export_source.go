@@ -13,8 +13,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/validation"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
@@ -25,7 +23,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // exportSource describes the Goal that an export reads, in the form of a hand-over's record.
@@ -175,7 +172,7 @@ func newBackupSource(ctx context.Context, f *cutover.Flow, r *record.Record, los
 		return s, nil
 	}
 	snap, err := f.Folder.Load()
-	archive := snap.Manifest.BroughtBack()
+	archive := findRetainedArchive(snap.Manifest)
 	if err != nil || archive == nil {
 		return s, err
 	}
@@ -188,31 +185,11 @@ func newBackupSource(ctx context.Context, f *cutover.Flow, r *record.Record, los
 	return s, ctx.Err()
 }
 
-// checkExportHasSeenCommits returns an error if the exported history lacks commits that this host had seen before the
-// export.
-func checkExportHasSeenCommits(ctx context.Context, f *cutover.Flow, store manifest.Binding, seen manifest.Seen) error {
-	if store.Kind == authority.KindLegacy || seen.Cursor == 0 {
-		return nil
+// findRetainedArchive returns the history of a Goal that is in Markdown files, or nil. A rollback lets agents use the
+// files before it closes its manifest, and may be killed in between.
+func findRetainedArchive(m *manifest.Manifest) *manifest.Archive {
+	if m != nil && m.Phase == manifest.PhaseExported && m.Rollback != nil && m.Rollback.Archive != nil {
+		return m.Rollback.Archive
 	}
-	ref := f.Goal().Live(store, side.AccessUntouched)
-	ref.Marked = seen.Cursor
-	now, err := f.Stores.Glance(ctx, ref)
-	var n authority.Cursor
-	if err == nil {
-		n, _, err = side.Missing(ctx, f.Goal(), ref, now, seen)
-	}
-	if err != nil {
-		return err
-	}
-	if seen.Identity == now.Identity { // a standby may have caught up since
-		n = max(n, seen.Cursor-min(seen.Cursor, store.Cursor))
-	}
-	if n == 0 {
-		return nil
-	}
-	lacking := hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "the store lacks at least %s that this host has seen", screen.Count(n, "commit"))
-	if now.Standby {
-		lacking.Sentence, lacking.Err = lacking.Sentence+"; "+diagnosis.Standby.What, diagnosis.ErrStandby
-	}
-	return lacking
+	return m.BroughtBack()
 }

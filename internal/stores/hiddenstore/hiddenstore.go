@@ -61,6 +61,9 @@ func listStores(named authority.Place, entry fence.Registration) (all []Store) {
 			all = append(all, s)
 		}
 	}
+	if hasLeftMarkdown(named) { // a cutover has begun meanwhile, and the search may have found its store
+		return nil
+	}
 	return all
 }
 

@@ -79,7 +79,7 @@ var layers = []layer{
 		base + records + "manifest parity hold witness evidence internal/verify/failures",
 		"evidence is checked offline, without a store"},
 	{"rehearsal report" + verify,
-		engine + loopx + verify + `internal/recovery/reconcile internal/sharing/gateway
+		engine + loopx + verify + `internal/recovery/reconcile internal/sharing/gateway internal/cli/strict
 			evidence witness rehearsal qualify soak`,
 		"they run the engine on copies, or read what it recorded"},
 	{"canary", base + "coordination", "its agents are handed a store, and know no migration"},

@@ -2,62 +2,85 @@
 package lostcommits
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Mark adds a problem to the authority's entry in proof if that store lacks commits which this host has seen, and
-// returns it, or "". Accepting a loss resets the records that it reads.
-func Mark(ctx context.Context, flow *cutover.Flow, proof side.RecordProof) string {
+// Verification is a manifest's proof, together with what is known of later commits.
+type Verification struct {
+	side.RecordProof
+	// Loss says why the authority may lack work, or is nil.
+	Loss *hold.Refusal
+}
+
+// VerifyManifest verifies the manifest at one moment. Its results are those of [side.Goal.ProveRecord], except that
+// source_busy replaces any fault that a running command may have caused.
+func VerifyManifest(ctx context.Context, flow *cutover.Flow) (Verification, error) {
+	return moment.Read(ctx, flow.Place, flow.LockWait, func(ctx context.Context) (Verification, error) {
+		proof, err := flow.Goal().ProveRecord(ctx)
+		found := Verification{proof, markLoss(ctx, flow, proof)}
+		busy := moment.Of(ctx).Explain(err)
+		if found.hasProblem() {
+			busy = moment.Of(ctx).CheckQuiet()
+		}
+		if busy != nil {
+			return Verification{}, busy
+		}
+		return found, cmp.Or(err, ctx.Err())
+	})
+}
+
+// OnlyLacksWork reports whether a store matches the manifest, and its problem is Loss.
+func (v Verification) OnlyLacksWork(s side.SideProof) bool {
+	return v.Loss != nil && s.Problem == v.Loss.Sentence
+}
+
+func (v Verification) hasProblem() bool {
+	return v.Loss != nil ||
+		slices.ContainsFunc(v.Sides, func(s side.SideProof) bool { return s.Problem != "" }) ||
+		slices.ContainsFunc(v.Files, func(f side.FileProof) bool { return f.Problem != "" })
+}
+
+// markLoss returns why the authority may lack work, or nil. It also makes that the problem of the authority's entry in
+// proof, if that has none. Accepting a loss resets the records that it reads.
+func markLoss(ctx context.Context, flow *cutover.Flow, proof side.RecordProof) *hold.Refusal {
 	m := proof.Manifest
-	if m == nil || m.Intent != nil { // the stores may be between two places
-		return ""
+	if m == nil {
+		return nil
 	}
 	name, live := "source", m.Source
 	if m.Phase == manifest.PhasePromoted {
 		name, live = "target", m.Target
 	}
-	i := slices.IndexFunc(proof.Sides, func(s side.SideProof) bool {
-		return s.Side == name && s.Problem == "" && s.Unread == nil && !s.Pruned
-	})
-	if i < 0 || live.Kind == authority.KindLegacy {
-		return ""
+	i := slices.IndexFunc(proof.Sides, func(s side.SideProof) bool { return s.Side == name })
+	if i >= 0 && proof.Sides[i].Unread != nil { // do not wait for its server again
+		return nil
 	}
-	proof.Sides[i].Problem = describeLoss(ctx, flow, live)
-	return proof.Sides[i].Problem
-}
-
-// describeLoss returns "" if no loss is known. Status reports the records that cannot be read.
-func describeLoss(ctx context.Context, flow *cutover.Flow, live manifest.Binding) string {
-	if n, err := countMissingCommits(ctx, flow.Goal(), live); err == nil && n > 0 {
-		return "it lacks at least " + screen.Count(n, "commit") + " that this host has seen"
+	// During a command, the stores may be between two places.
+	isVerified := i >= 0 && proof.Sides[i].Problem == "" && !proof.Sides[i].Pruned && m.Intent == nil
+	var lastSeen manifest.Seen
+	if isVerified && live.Kind != authority.KindLegacy {
+		live.Cursor = 0
+		lastSeen, _ = flow.Folder.Seen() // status reports the records that cannot be read
+	} else {
+		live = manifest.Binding{}
 	}
-	shown, _ := flow.Display(ctx)
-	isLoss := func(remark hold.Hold) bool { return remark.Code == hold.CommitsMissing }
-	if shown != nil && slices.ContainsFunc(shown.Remarks, isLoss) {
-		return "it lacks commits that the state file shows"
+	loss := hold.AsRefusal(flow.CheckHasAllWork(ctx, live, lastSeen))
+	switch {
+	case loss.Reason != hold.Outdated && loss.Reason != hold.CommitsMissing:
+		return nil
+	case live.Kind != "":
+		proof.Sides[i].Problem = loss.Sentence
+	case loss.Reason == hold.CommitsMissing: // the proof has the more exact finding
+		return nil
 	}
-	return ""
-}
-
-func countMissingCommits(ctx context.Context, g *side.Goal, live manifest.Binding) (authority.Cursor, error) {
-	seen, err := g.Folder.Seen() // before the store, which may grow meanwhile
-	if err != nil || seen.Cursor == 0 {
-		return 0, err
-	}
-	ref := g.Live(live, side.AccessUntouched)
-	ref.Marked = seen.Cursor
-	now, err := g.Stores.Glance(ctx, ref)
-	if err != nil {
-		return 0, err
-	}
-	n, _, err := side.Missing(ctx, g, ref, now, seen)
-	return n, err
+	return loss
 }

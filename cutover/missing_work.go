@@ -1,0 +1,115 @@
+package cutover
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// CheckHasAllWork returns commits_missing or record_outdated if the Goal's store may lack work, by the signs that
+// [Flow.Status] uses. Any other error means that this could not be found out.
+//
+// store is the store that the caller has read, and its Cursor the last commit read, or zero for all. lastSeen is what
+// Folder.Seen returned before that, since agents may have committed meanwhile.
+func (f *Flow) CheckHasAllWork(ctx context.Context, store manifest.Binding, lastSeen manifest.Seen) error {
+	if err := f.checkHasSeenCommits(ctx, store, lastSeen); err != nil {
+		return err
+	}
+	// A move, a restore and a hand-over compare the stores themselves, and leave them in between for a while.
+	if transfer, err := f.restoreOrHandOverState(); transfer != "" || err != nil {
+		return err
+	}
+	if runsMigrationSteps(f.findRunningCommand()) {
+		return nil
+	}
+	record, seen, err := f.observeGoal(reconcile.WithBriefWaits(ctx))
+	if err != nil {
+		return err
+	}
+	if store.Cursor != 0 && store.Kind == seen.Outdated.Kind { // the caller has copied the store with the later work
+		return nil
+	}
+	if missing := findMissingWork(record, seen, hold.KindUnproved); missing != nil {
+		return missing
+	}
+	shown, _ := f.Display(ctx) // an unreadable state file is no sign of a loss
+	isLoss := func(remark hold.Hold) bool { return remark.Code == hold.CommitsMissing }
+	if shown != nil && slices.ContainsFunc(shown.Remarks, isLoss) {
+		return missingCommitsError("commits that the state file shows")
+	}
+	return nil
+}
+
+// findMissingWork returns a refusal if an observation shows that the authority may lack work, or nil.
+func findMissingWork(record position.Record, seen position.Sight, kind hold.Kind) *hold.Refusal {
+	const remedy = "stop the agents, and let `adopt` compare the stores"
+	obstacle := hold.AsRefusal(position.Locate(record, seen).Refusal(Request{Command: CommandCutover}))
+	selected := seen.Selector.Selection
+	isLocal := selected == nil || selected.TenantID == ""
+	switch {
+	case obstacle.Reason == hold.CommitsMissing:
+		return obstacle
+	// A server that disagrees with this root's records still has its commits, but may have more than a local store.
+	case obstacle.Reason == hold.Outdated && (isLocal || seen.Outdated.Cause != ""):
+		return hold.Refuse(kind, hold.Outdated, "%s", obstacle.Sentence).WithRemedy(remedy)
+	}
+	return nil
+}
+
+// checkHasSeenCommits returns an error if a store, up to its Cursor, lacks commits that this host has seen.
+func (f *Flow) checkHasSeenCommits(ctx context.Context, store manifest.Binding, lastSeen manifest.Seen) error {
+	g := f.Goal()
+	if lastSeen.Cursor == 0 || reconcile.Traits(g, store.Kind).Files {
+		return nil
+	}
+	ref := g.Live(store, side.AccessUntouched)
+	ref.Marked = lastSeen.Cursor
+	now, err := f.Stores.Glance(ctx, ref)
+	var n authority.Cursor
+	if err == nil {
+		n, _, err = side.Missing(ctx, g, ref, now, lastSeen)
+	}
+	if err != nil {
+		return err
+	}
+	if store.Cursor != 0 && lastSeen.Identity == now.Identity { // a standby may have caught up since
+		n = max(n, lastSeen.Cursor-min(lastSeen.Cursor, store.Cursor))
+	}
+	if n == 0 {
+		return nil
+	}
+	missing := missingCommitsError("at least " + screen.Count(n, "commit") + " that this host has seen")
+	if now.Standby {
+		missing.Sentence += "; " + diagnosis.Standby.What
+		missing.Err = diagnosis.ErrStandby
+	}
+	return missing
+}
+
+func missingCommitsError(commits string) *hold.Refusal {
+	return hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "the store lacks %s", commits)
+}
+
+// refuseIfWorkIsMissing keeps project from replacing what may be the last trace of that work. It does not refuse a
+// loss that only the state file shows, because project is how the owner accepts that.
+func (f *Flow) refuseIfWorkIsMissing(ctx context.Context) (next []Way, err error) {
+	record, seen, err := f.observeGoal(reconcile.WithBriefWaits(ctx))
+	if err != nil {
+		return nil, err
+	}
+	if runsMigrationSteps(f.findRunningCommand()) {
+		ignoreStoresBeingMoved(record, &seen)
+	}
+	if missing := findMissingWork(record, seen, hold.KindRefused); missing != nil {
+		return position.Locate(record, seen).Ways(), missing
+	}
+	return nil, nil
+}
