@@ -141,16 +141,19 @@ func TestFailedLaterCheckOutlastsTheRollback(t *testing.T) {
 	t.Parallel()
 	l := e2e.NewManyGoals(t, 1)
 	l.Write(0, "soft_claim", "Ship it")
-	l.RunCLI(previewOfMove + " --yes").OK(t)
+	// With SQLite, the check could fail for this machine's Node.js, and would not be recorded.
+	l.RunCLI(strings.Replace(previewOfMove, "sqlite", "file", 1) + " --yes").OK(t)
 	check := "status --check-loopx --loopx " + installBrokenLoopX(l)
 	l.RunCLI(check).Want(t, 6)
 	l.RunCLI(check).Want(t, 6)
 
 	l.RunCLI("rollback --yes --accept legacy_read_only_in_loopx_2_1 --reason test").OK(t)
 
-	expectHistory(l, 0, "", fromMarkdown+"done"+someDowntime, `\S+ +check +failed +loopx check failed`, ".*rollback.*")
+	const migration = `os:\S+ +migration from Markdown files to .*journal +done`
+	expectHistory(l, 0, "", migration+someDowntime, `\S+ +check +failed +loopx check failed`, ".*rollback.*")
 	assertEvidence(l, newReportCommand(l),
-		"rehearsal:missing comparison:passed loopx_check:failed qualification:missing soak:missing")
+		"rehearsal:missing comparison:passed loopx_check:missing qualification:missing soak:missing")
+	l.RunCLI(newReportCommand(l)).Want(t, 0, "a later check failed")
 }
 
 func TestPreviewSchedulesNoCheckWithoutARegistry(t *testing.T) {
