@@ -1,12 +1,14 @@
 package export
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"fmt"
 	"hash"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // FindingRevisions is the code of the finding that an archive's provider revisions were not checked.
@@ -189,11 +191,17 @@ func (r *lineEncoder) encodeSeal(h Header, previous authority.Digest) authority.
 // depends on the kind of store. A journal's revision is a digest of the row and the previous revision.
 // NoKV's also covers the tenant, which the header does not name. SQLite's contains the cursor. PostgreSQL's
 // contains a separate counter, which does not change when the store identity is rotated.
-func revisionProblem(h Header, tenant string, previous authority.Revision, t authority.Transaction) string {
+func revisionProblem(
+	h Header,
+	tenant string,
+	previous authority.Revision,
+	t authority.Transaction,
+	state digestcache.State,
+) string {
 	switch h.Kind {
 	case authority.KindFile, authority.KindNoKV:
 		unknown := h.Kind == authority.KindNoKV && tenant == ""
-		if !unknown && t.Revision != computeHashedRevision(h, tenant, previous, t) {
+		if !unknown && t.Revision != computeHashedRevision(h, tenant, previous, t, state) {
 			return "the provider revision is not that of this row"
 		}
 	case authority.KindSQLite:
@@ -220,29 +228,22 @@ func computeHashedRevision(
 	tenant string,
 	previous authority.Revision,
 	t authority.Transaction,
+	state digestcache.State,
 ) authority.Revision {
-	before := []byte("null")
+	outer := canonical.Map{"previous_provider_revision": []byte("null")}
 	if previous != "" {
-		before = canonical.AppendString(nil, string(previous))
+		outer.SetText("previous_provider_revision", string(previous))
 	}
-	s := newLineHasher()
-	s.addString("goal_id", h.Goal)
-	s.addJSON("previous_provider_revision", before)
+	outer.SetText("goal_id", h.Goal)
+	outer.SetText("store_identity", string(h.Identity))
 	if h.Kind == authority.KindNoKV {
-		s.addString("provider", string(h.Kind))
-		s.addJSON("storage_generation", []byte(t.Cursor.String()))
+		outer.SetText("provider", string(h.Kind))
+		outer.SetText("tenant_id", tenant)
+		outer["storage_generation"] = []byte(t.Cursor.String())
 	}
-	s.addString("store_identity", string(h.Identity))
-	if h.Kind == authority.KindNoKV {
-		s.addString("tenant_id", tenant)
-	}
-	row := &lineHasher{sum: s.sum}
-	s.addJSON("transaction", nil)
-	row.addString("cursor", t.Cursor.String())
-	row.addJSON("events", t.Events)
-	row.addString("operation_id", t.OperationID)
-	row.addJSON("projection", t.Projection)
-	row.addJSON("receipts", t.Receipts)
-	s.sum.Write([]byte{'}'})
-	return authority.Revision(fmt.Sprintf("%s:%s:%s", h.Kind, t.Cursor, s.digest().String()[:24]))
+	prefix := bytes.TrimSuffix(outer.Spell(), []byte("}")) // transaction is the last key
+	prefix = fmt.Appendf(prefix, `,"transaction":{"cursor":"%s","events":%s,"operation_id":%s,"projection":`,
+		t.Cursor, t.Events, canonical.AppendString(nil, t.OperationID))
+	digest := state.DigestBetween(prefix, fmt.Appendf(nil, `,"receipts":%s}}`, t.Receipts))
+	return authority.Revision(fmt.Sprintf("%s:%s:%s", h.Kind, t.Cursor, digest.String()[:24]))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // archivedKinds are the kinds of store that LoopX can archive.
@@ -34,8 +35,8 @@ type verifier struct {
 	header     Header
 	digest     authority.Digest // of the previous line
 	sealed     bool
-	row        authority.Row // the newest row; of its slices, only Projection stays valid
-	spare      []byte        // the previous row's projection, reused as a buffer
+	row        authority.Row    // the newest row; of its slices, only Projection stays valid
+	tree       *canonical.State // that row's state, parsed as far as deltas have touched it
 	operations map[operationKey]struct{}
 	trail      authority.Trail
 	reencoded  lineEncoder // the current line as LoopX would write it
@@ -211,25 +212,39 @@ func (w *verifier) verifyTransaction(l *line, at *rowLocation) error {
 	if err != nil {
 		return jsonViolation("delta", err)
 	}
-	row.Projection, err = delta.Apply(w.spare[:0], w.row.Projection)
-	if err != nil {
+	if err := w.applyDelta(delta, &row); err != nil {
 		return jsonViolation("delta", err)
 	}
-	if authority.DigestOf(row.Projection) != row.StateDigest {
+	state := digestcache.Of("archive of "+w.header.Identity, row.Projection)
+	if state.Digest() != row.StateDigest {
 		return formatViolation("projection_sha256", "the deltas lead to another state")
 	}
 	if !stateBelongsToGoal(row.Projection, w.header.Goal) {
 		return formatViolation("delta", "the state is not one of this Goal")
 	}
-	if fault := revisionProblem(w.header, w.tenant, w.row.Revision, row.Transaction); fault != "" {
+	if fault := revisionProblem(w.header, w.tenant, w.row.Revision, row.Transaction, state); fault != "" {
 		return formatViolation("provider_revision", fault)
 	}
 	w.reencoded.encodeTransaction(row, delta, w.digest)
 	if err := l.checkEncoding(w.reencoded.text); err != nil {
 		return err
 	}
-	w.spare = w.row.Projection
 	return w.visitRow(row)
+}
+
+// applyDelta sets the row's state, in the buffer of the previous one.
+func (w *verifier) applyDelta(delta canonical.Delta, row *authority.Row) (err error) {
+	const rowsPerTree = 64 // a tree keeps the deltas that were applied to it in memory
+	if row.Cursor%rowsPerTree == 1 {
+		if w.tree, err = canonical.NewState(bytes.Clone(w.row.Projection)); err != nil {
+			return err
+		}
+	}
+	if err := w.tree.Apply(delta); err != nil {
+		return err
+	}
+	row.Projection = w.tree.AppendTo(w.row.Projection[:0])
+	return nil
 }
 
 // readRow reads the fields of a transaction, and makes the checks that do not need its state.

@@ -267,7 +267,8 @@ func (o Opener) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidat
 }
 
 func (o Opener) openJournalCandidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
-	candidate, err := filestore.OpenCandidate(ctx, filestore.CandidateOptions{Path: ref.Path, IdentityPath: ref.IdentityFile, GoalID: ref.Goal, Identity: ref.Identity})
+	candidate, err := filestore.OpenCandidate(ctx, filestore.CandidateOptions{Path: ref.Path, IdentityPath: ref.IdentityFile, GoalID: ref.Goal,
+		Identity: ref.Identity, Proofs: o.proofs})
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/verify/checksum"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // MaxUnits is the maximum length of a string in Node.js, in UTF-16 code units. LoopX reads a journal into one
@@ -68,6 +69,9 @@ type appender struct {
 	text   []byte
 	end    int64 // byte offset of the end of the rows
 	appendResult
+
+	replayed     []byte // a buffer for verifying a delta
+	onlyMeasures bool   // only the length of the output is used
 }
 
 func (s *Store) newAppender(b *commitBase) *appender {
@@ -144,7 +148,7 @@ func (a *appender) writeRow(next *row) error {
 	}
 	a.base.operations[next.key] = uint32(place)
 	next.number, next.previous = place, string(a.head.Revision)
-	next.storedRevision = a.hasher.revision(next)
+	next.storedRevision = a.revisionOf(next)
 	text, err := a.encodeRow(a.text[:0], next)
 	if err != nil {
 		return err
@@ -155,6 +159,13 @@ func (a *appender) writeRow(next *row) error {
 	a.revisions = append(a.revisions, a.head.Revision)
 	a.indexRow(next, text)
 	return a.writeBytes(text)
+}
+
+func (a *appender) revisionOf(r *row) string {
+	if a.onlyMeasures { // every digest has the same length
+		return formatRevision(r.number, authority.Digest{})
+	}
+	return a.hasher.revision(r, digestcache.Uncached(r.projection))
 }
 
 // encodeRow appends a row in the journal's format, with its keys in canonical order.
@@ -194,14 +205,24 @@ func (a *appender) encodeState(b []byte, r *row) ([]byte, error) {
 	if err != nil {
 		return nil, jsonError(err)
 	}
-	replayed, err := delta.Apply(nil, a.state)
-	if err != nil || !bytes.Equal(replayed, r.projection) {
-		return nil, violation("authority state delta does not reconstruct its commit").At(uint64(r.number)).
-			Field("state.delta").Because(err)
+	if err := a.verifyDelta(delta, r); err != nil {
+		return nil, err
 	}
 	b = append(b, `{"delta":`...)
 	b = delta.AppendSorted(b)
 	return append(b, `,"kind":"delta"}}`...), nil
+}
+
+func (a *appender) verifyDelta(delta canonical.Delta, r *row) (err error) {
+	if a.onlyMeasures {
+		return nil
+	}
+	a.replayed, err = delta.Apply(a.replayed[:0], a.state)
+	if err != nil || !bytes.Equal(a.replayed, r.projection) {
+		return violation("authority state delta does not reconstruct its commit").At(uint64(r.number)).
+			Field("state.delta").Because(err)
+	}
+	return nil
 }
 
 func (a *appender) writeHeader() error {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
@@ -19,6 +20,8 @@ type CandidateOptions struct {
 	IdentityPath string
 	GoalID       string
 	Identity     authority.Identity
+	// Proofs is as in Options.
+	Proofs *Proofs
 }
 
 // Candidate is a v1 journal that is being loaded. Each Flush writes the rows appended since the previous one by
@@ -48,7 +51,7 @@ var errCandidateClosed = errors.New("the candidate was closed")
 // OpenCandidate resumes a candidate at its last durable row, or starts a new one. If the folder has another
 // identity, it fails with ReasonForeignStore and changes nothing. An existing journal is verified as for a commit.
 func OpenCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) {
-	store, err := OpenDocument(o.Path, o.IdentityPath, Options{GoalID: o.GoalID})
+	store, err := OpenDocument(o.Path, o.IdentityPath, Options{GoalID: o.GoalID, Proofs: o.Proofs})
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +114,8 @@ func (c *Candidate) Head(context.Context) (authority.Cursor, authority.Digest, e
 }
 
 // Append adds the next row and does not keep its bytes. It refuses a row with the wrong cursor, a repeated
-// operation id, and a row that would make the journal too long for LoopX to read (ReasonCapacity).
+// operation id, and a row that would make the journal too long for LoopX to read (ReasonCapacity). A non-zero
+// StateDigest is trusted, because the caller audits the candidate afterwards.
 func (c *Candidate) Append(ctx context.Context, row authority.Row) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -129,7 +133,10 @@ func (c *Candidate) Append(ctx context.Context, row authority.Row) error {
 	case <-c.pending.done:
 		return c.finishAppend()
 	}
-	c.lastDigest = authority.DigestOf(row.Projection)
+	c.lastDigest = row.StateDigest
+	if c.lastDigest.IsZero() {
+		c.lastDigest = authority.DigestOf(row.Projection)
+	}
 	return nil
 }
 
@@ -204,6 +211,7 @@ func (c *Candidate) Close() error {
 // Measure computes how long a journal would become. It encodes rows as an append does, but discards the output.
 type Measure struct {
 	appender *appender
+	states   canonical.Tracker
 	err      error
 }
 
@@ -216,6 +224,7 @@ func NewMeasure(goal string, identity authority.Identity, format authority.Forma
 	}
 	a := store.newAppender(&commitBase{identity: identity, head: end, projection: projection, rowIndex: rowIndex{operations: map[operationKey]uint32{}}})
 	a.out = &unitWriter{out: discard{}, units: size}
+	a.onlyMeasures = true
 	return &Measure{appender: a}, nil
 }
 
@@ -230,12 +239,11 @@ func (m *Measure) Add(t authority.Transaction) error {
 	if m.err != nil {
 		return m.err
 	}
-	for next, err := range rowsOf(func(yield func(authority.Transaction, error) bool) { yield(t, nil) }) {
-		if err == nil {
-			err = m.appender.writeRow(next)
-		}
-		m.err = err
+	next, err := rowFromTransaction(t, &m.states)
+	if err == nil {
+		err = m.appender.writeRow(next)
 	}
+	m.err = err
 	if m.err == nil && m.appender.out.units+m.headerLength() > MaxUnits {
 		m.err = failedError(authority.ReasonCapacity, "the journal would be longer than LoopX can read")
 	}

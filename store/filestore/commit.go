@@ -89,21 +89,36 @@ func (s *Store) Append(ctx context.Context, expected authority.Applied, transact
 // rowsOf validates and converts each transaction like a commit request.
 func rowsOf(transactions iter.Seq2[authority.Transaction, error]) iter.Seq2[*row, error] {
 	return func(yield func(*row, error) bool) {
+		var states canonical.Tracker
 		for t, err := range transactions {
 			var next *row
 			if err == nil {
-				next, err = rowFromRequest(authority.CommitRequest{
-					OperationID: t.OperationID, Events: t.Events, Projection: t.Projection, Receipts: t.Receipts,
-				})
-			}
-			if err == nil {
-				next.number = t.Cursor
+				next, err = rowFromTransaction(t, &states)
 			}
 			if !yield(next, err) || err != nil {
 				return
 			}
 		}
 	}
+}
+
+// rowFromTransaction is rowFromRequest for the next commit of a history. states scans only what has changed since
+// the previous one. A valid state is not copied.
+func rowFromTransaction(t authority.Transaction, states *canonical.Tracker) (*row, error) {
+	request := authority.CommitRequest{OperationID: t.OperationID, Events: t.Events, Projection: t.Projection, Receipts: t.Receipts}
+	isValid := canonical.Kind(t.Projection) == canonical.Object && states.Check(t.Projection) == nil && checkDepth(t.Projection) == nil
+	if isValid {
+		request.Projection = []byte("{}") // only the other parts are left to convert
+	}
+	r, err := rowFromRequest(request)
+	if err != nil {
+		return nil, err
+	}
+	if isValid {
+		r.projection = t.Projection
+	}
+	r.number = t.Cursor
+	return r, nil
 }
 
 // rowFromRequest validates a commit request and converts it to a canonical row.

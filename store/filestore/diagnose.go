@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // diagnose rereads a document after the fast verification failed. It runs LoopX's checks sequentially and in
@@ -183,7 +184,7 @@ func (c *chainChecker) add(r *row) error {
 	}
 	c.operations[key] = true
 	r.previous = c.previous
-	if err := r.checkRevision(c.hasher); err != nil {
+	if err := r.checkRevision(c.hasher, digestcache.Uncached(r.projection)); err != nil {
 		return err
 	}
 	c.previous, c.projection = r.storedRevision, r.projection

@@ -5,11 +5,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"hash"
 	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // entry is one element of `committed`, split into the canonical text of its members. A missing member is nil.
@@ -165,8 +165,8 @@ func (r *row) checkCursor() error {
 	return nil
 }
 
-func (r *row) checkRevision(seal *revisionHasher) error {
-	if r.previousUnread || r.storedRevision == seal.revision(r) {
+func (r *row) checkRevision(seal *revisionHasher, state digestcache.State) error {
+	if r.previousUnread || r.storedRevision == seal.revision(r, state) {
 		return nil
 	}
 	return r.addLocationToError(violation("file authority store revision lineage is invalid"), "provider_revision")
@@ -175,7 +175,7 @@ func (r *row) checkRevision(seal *revisionHasher) error {
 // revisionHasher computes the revisions of rows. It is not safe for concurrent use.
 type revisionHasher struct {
 	goal, identity []byte // canonical literals
-	sum            hash.Hash
+	store          authority.Identity
 	text           []byte
 }
 
@@ -183,14 +183,14 @@ func newRevisionHasher(goal string, identity authority.Identity) *revisionHasher
 	return &revisionHasher{
 		goal:     canonical.AppendString(nil, goal),
 		identity: canonical.AppendString(nil, string(identity)),
-		sum:      sha256.New(),
+		store:    identity,
 	}
 }
 
 // revision returns `file:<cursor>:` and 24 digits of the SHA-256 over the canonical {goal_id,
 // previous_provider_revision, store_identity, transaction}. The parts are already canonical and are written here
-// in key order, so the projection is hashed without being copied.
-func (s *revisionHasher) revision(r *row) string {
+// in key order, so that state, the row's projection, is hashed without being copied.
+func (s *revisionHasher) revision(r *row, state digestcache.State) string {
 	b := append(s.text[:0], `{"goal_id":`...)
 	b = append(b, s.goal...)
 	b = append(b, `,"previous_provider_revision":`...)
@@ -208,15 +208,14 @@ func (s *revisionHasher) revision(r *row) string {
 	b = append(b, `,"operation_id":`...)
 	b = append(b, r.operation...)
 	b = append(b, `,"projection":`...)
-	s.sum.Reset()
-	s.sum.Write(b)
-	s.sum.Write(r.projection)
-	b = append(b[:0], `,"receipts":`...)
+	stateAt := len(b)
+	b = append(b, `,"receipts":`...)
 	b = append(b, r.entry.receipts...)
 	b = append(b, "}}"...)
-	s.sum.Write(b)
-	b = s.sum.Sum(b[:0])
-	digits := hex.EncodeToString(b[:12])
 	s.text = b
-	return "file:" + r.number.String() + ":" + digits
+	return formatRevision(r.number, state.DigestBetween(b[:stateAt], b[stateAt:]))
+}
+
+func formatRevision(cursor authority.Cursor, sum authority.Digest) string {
+	return "file:" + cursor.String() + ":" + hex.EncodeToString(sum[:12])
 }

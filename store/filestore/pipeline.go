@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // The pipeline's limits: the number of batches in flight, the bytes per batch, and the number of hashing
@@ -103,6 +104,11 @@ func (d *document) verifyRows(ctx context.Context, w *walk) error {
 	defer cancel()
 	rows := newRowReader(d, w.firstRow(d.header.format))
 	rows.verified = w.knownDigests != nil
+	if w.resume != nil {
+		if err := rows.skipTo(w.resume.cursor); err != nil {
+			return err
+		}
+	}
 	running.Go(func() { p.readBatches(ctx, rows) })
 	for range hashers {
 		running.Go(func() { p.hashBatches(newRevisionHasher(d.goal, d.identity), w) })
@@ -180,11 +186,12 @@ func (r *row) verify(s *revisionHasher, model *modelCheck, audited bool) {
 		return
 	}
 	r.key = operationKeyOf(r.operationID)
-	if r.err = r.checkRevision(s); r.err != nil || !audited {
+	state := digestcache.Of(s.store, r.projection)
+	if r.err = r.checkRevision(s, state); r.err != nil || !audited {
 		return
 	}
-	r.digest = authority.DigestOf(r.projection)
-	r.modelFault = model.findWrongMember(r.projection)
+	r.digest = state.Digest()
+	r.modelFault = state.FindFault("read model", model.findWrongMember)
 	if r.checkedByTracker {
 		r.odd.InexactInteger = r.odd.InexactInteger || canonical.HoldsInexactInteger(r.projection)
 	}

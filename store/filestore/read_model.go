@@ -2,7 +2,10 @@ package filestore
 
 import (
 	"bytes"
+	"strconv"
 
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
@@ -24,7 +27,7 @@ type modelCheck struct {
 const minRecordLength = 64
 
 // findWrongMember returns the name of the wrong member of todo_read_model, or "" if there is none.
-func (m *modelCheck) findWrongMember(projection []byte) string {
+func (m *modelCheck) findWrongMember(projection authority.Canonical) string {
 	at := indexNear(projection, []byte(`,"todo_read_model":{`), m.at)
 	if at < 0 {
 		return head.ModelFault(projection)
@@ -61,8 +64,11 @@ func (m *modelCheck) matchesByFastPath(end []byte) bool {
 	}
 	count, grown := string(model[place+len(countName):]), len(todos)-m.length
 	known := count == m.count && -minRecordLength < grown && grown < minRecordLength
+	if !known && count != strconv.FormatUint(canonical.Count(todos), 10) {
+		return false
+	}
 	m.count, m.length = count, len(todos)
-	return known
+	return true
 }
 
 // indexNear is like bytes.Index, but searches around the expected offset first. If mark occurs several times, it

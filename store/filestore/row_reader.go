@@ -96,6 +96,7 @@ type rowReader struct {
 	previous       string // stored revision of the last row read
 	previousUnread bool   // reading starts mid-journal, so the next row's predecessor is unknown
 	verified       bool   // these bytes were verified before, so canonical form is not checked
+	skipping       bool   // deltas are applied, but their states are not printed
 	tracker        canonical.Tracker
 	rebuild        *rebuilder
 	state          *canonical.State // format v1: the newest projection
@@ -136,6 +137,20 @@ func (c *rowReader) readRow(arena *[]byte) (*row, error) {
 		return nil, errNeedsDiagnosis
 	}
 	return r, nil
+}
+
+// skipTo advances to a row. The rows before it serve only to rebuild the state.
+func (c *rowReader) skipTo(cursor authority.Cursor) error {
+	c.skipping = true
+	defer func() { c.skipping = false }()
+	var arena []byte
+	for c.next < cursor {
+		arena = arena[:0]
+		if _, err := c.readRow(&arena); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // copyToArena appends text to the arena and returns the copy. Earlier slices stay valid when the arena grows,
@@ -246,6 +261,9 @@ func (c *rowReader) applyDelta(r *row, delta canonical.Delta, arena *[]byte) err
 	}
 	if err != nil {
 		return r.addLocationToError(deltaError(err), "state.delta")
+	}
+	if c.skipping {
+		return nil
 	}
 	built := len(*arena)
 	*arena = c.state.AppendTo(*arena)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // Salvage passes to visit the rows of a damaged journal that follow a known history, and stops when no further row
@@ -24,7 +25,7 @@ func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func
 	lineage, err := known.Audit(ctx, nil, func(t authority.Row) error {
 		r := &row{number: t.Cursor, previous: c.revision, entry: entry{events: t.Events, projection: t.Projection, receipts: t.Receipts,
 			operation: canonical.AppendString(nil, t.OperationID)}}
-		c.revision, c.state = c.hasher.revision(r), append(c.state[:0], t.Projection...)
+		c.revision, c.state = c.hasher.revision(r, digestcache.Uncached(r.projection)), append(c.state[:0], t.Projection...)
 		return nil
 	})
 	for place := lineage.End.Cursor + 1; err == nil; place++ {
@@ -89,7 +90,7 @@ func (c *salvageScanner) decodeIfValid(place authority.Cursor, raw []byte) *row 
 		return nil
 	}
 	r.previous = c.revision
-	if r.checkRevision(c.hasher) != nil {
+	if r.checkRevision(c.hasher, digestcache.Uncached(r.projection)) != nil {
 		return nil
 	}
 	return r

@@ -144,19 +144,15 @@ func (v *view) readRows(ctx context.Context, first, last authority.Cursor) (rows
 	if last < authority.Cursor(len(v.at)) {
 		c.end = v.at[last]
 	}
+	if err := c.skipTo(first); err != nil {
+		return nil, modifiedError().Because(err)
+	}
 	var arena []byte
 	for c.next <= last {
-		wanted := c.next >= first // earlier rows only serve to rebuild the state
-		arena = arena[:0]
-		if wanted {
-			arena = make([]byte, 0, cap(arena)) // the caller will keep this row's text
-		}
+		arena = make([]byte, 0, cap(arena)) // the caller will keep this row's text
 		r, err := c.readRow(&arena)
 		if err != nil {
 			return nil, modifiedError().Because(err)
-		}
-		if !wanted {
-			continue
 		}
 		if err := errors.Join(r.validate(), r.checkCursor(), ctx.Err()); err != nil {
 			return nil, err

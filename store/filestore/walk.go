@@ -78,7 +78,7 @@ func (w *walk) firstRow(format authority.Format) startRow {
 // acceptRow checks the next row's cursor and operation id, reports any error from hashing it, and then counts and
 // visits it.
 func (w *walk) acceptRow(r *row) error {
-	if w.resume != nil && r.number <= w.resume.cursor {
+	if w.resume != nil && r.number == w.resume.cursor {
 		return w.checkBookmarkRow(r)
 	}
 	if r.number >= 1<<32 {
@@ -130,12 +130,8 @@ func (w *walk) countRow(r *row) {
 	}
 }
 
-// checkBookmarkRow checks that the bookmarked row is unchanged. It ignores the rows between the checkpoint and
-// that row, which are read only to rebuild the state.
+// checkBookmarkRow checks that the bookmarked row is unchanged.
 func (w *walk) checkBookmarkRow(r *row) error {
-	if r.number < w.resume.cursor {
-		return nil
-	}
 	if r.checkCursor() != nil || r.storedRevision != string(w.resume.revision) || r.digest != w.resume.digest {
 		return &stopError{rewrittenError(w.resume.cursor)}
 	}

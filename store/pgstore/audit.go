@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // Audit verifies the history on one snapshot. It checks that the cursors have no gap, that every row and
@@ -227,7 +228,7 @@ func (s *session) streamRows(ctx context.Context, from int64, to chan<- streamed
 		}
 		var raw [][]byte
 		raw, p.buffer = copyValues(values, p.buffer)
-		if err := p.line.scan(raw); err != nil {
+		if err := p.line.scan(s.identity, raw); err != nil {
 			return err
 		}
 		select {
@@ -243,7 +244,7 @@ func (s *session) streamRows(ctx context.Context, from int64, to chan<- streamed
 // verifyRow verifies one row and passes it to the visitor. The bookmark's own row is only compared with the bookmark.
 func (a *audit) verifyRow(l *auditRow) error {
 	if a.from != nil && l.cursor < int64(a.from.Cursor) {
-		_, err := a.states.stateAfter(&l.commitRow) // verified earlier; replayed to rebuild the bookmark's state
+		_, err := a.states.stateAfter(a.Lineage.Identity, &l.commitRow) // verified earlier; replayed to rebuild the bookmark's state
 		return withRowPosition(err, l.cursor, l.operation)
 	}
 	if a.from != nil {
@@ -289,7 +290,7 @@ func (a *audit) recordVerifiedRow(l *auditRow) {
 // canonicalRow converts the row to canonical form.
 func (l *auditRow) canonicalRow(id authority.Identity, states *stateReader) (authority.Row, error) {
 	t, err := l.toTransaction(id, states)
-	return authority.Row{Transaction: t, StateDigest: authority.DigestOf(t.Projection)}, err
+	return authority.Row{Transaction: t, StateDigest: digestcache.Of(id, t.Projection).Digest()}, err
 }
 
 const (
@@ -388,7 +389,7 @@ func (a *audit) verifyHead(h headRow, moved []byte) error {
 	case revisionOf(a.Lineage.Identity, h.revision) != a.Last.Revision:
 		return defectError("authority_heads.provider_revision", "it is not the last row's").At(last)
 	}
-	if authority.DigestOf(h.projection) != a.Last.StateDigest {
+	if digestcache.Of(a.Lineage.Identity, h.projection).Digest() != a.Last.StateDigest {
 		return defectError("authority_heads.head", "it is not the last row's projection").At(last)
 	}
 	if !bytes.Equal(moved, a.headMovedAt) {

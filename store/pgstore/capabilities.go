@@ -17,5 +17,6 @@ var (
 	_ capability.Salvager            = (*Store)(nil)
 	_ capability.LastOperationReader = (*view)(nil)
 	_ capability.ReceiptBatchReader  = (*view)(nil)
+	_ authority.Outliner             = (*view)(nil)
 	_ capability.CommitChecker       = (*view)(nil)
 )

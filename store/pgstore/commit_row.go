@@ -130,7 +130,7 @@ func (r *commitRow) toTransaction(id authority.Identity, states *stateReader) (a
 	t = authority.Transaction{Cursor: authority.Cursor(r.cursor), Revision: revisionOf(id, r.revision), OperationID: r.operation}
 	var err error
 	if t.Events, err = canonicalList("events", "authority_events.event", r.events); err == nil {
-		t.Projection, err = states.stateAfter(r)
+		t.Projection, err = states.stateAfter(id, r)
 	}
 	if err == nil {
 		t.Receipts, err = canonicalList("receipts", "authority_receipts.receipt", r.receipts)

@@ -136,7 +136,7 @@ func (s *session) readOperation(ctx context.Context, id string) (t authority.Tra
 		}
 		return authority.Transaction{Cursor: found.Cursor, Revision: found.Revision, OperationID: id, Receipts: found.Receipts}, err
 	}
-	found, err := s.readCommits(ctx, " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.operation_id = $3", s.tenant, s.goal, id)
+	found, err := s.readCommits(ctx, commitColumns, " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.operation_id = $3", s.tenant, s.goal, id)
 	if err != nil {
 		return t, err
 	}
@@ -158,6 +158,8 @@ func (s *session) readFullCommit(ctx context.Context, id string) ([]authority.Tr
 	return s.readPage(ctx, int64(found.Cursor-1), 1)
 }
 
+const pageClause = " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor > $3 ORDER BY c.cursor LIMIT $4"
+
 // readPage reads n commits after a cursor. In format v1 it replays from the preceding checkpoint.
 func (s *session) readPage(ctx context.Context, after, n int64) ([]authority.Transaction, error) {
 	from := after
@@ -165,13 +167,12 @@ func (s *session) readPage(ctx context.Context, after, n int64) ([]authority.Tra
 		from -= after % checkpointInterval
 	}
 	s.states = stateReader{rebuilder: s.states.rebuilder, length: s.states.length}
-	rows, err := s.readCommits(ctx, " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor > $3 ORDER BY c.cursor LIMIT $4",
-		s.tenant, s.goal, from, n+after-from)
+	rows, err := s.readCommits(ctx, commitColumns, pageClause, s.tenant, s.goal, from, n+after-from)
 	return rows[min(int(after-from), len(rows)):], err
 }
 
 // readCommits reads the commits that a WHERE clause selects, in canonical form.
-func (s *session) readCommits(ctx context.Context, where string, args ...any) (found []authority.Transaction, err error) {
+func (s *session) readCommits(ctx context.Context, columns, where string, args ...any) (found []authority.Transaction, err error) {
 	s.queueQueryWithVisitor(func(values [][]byte) error {
 		var r commitRow
 		if err := r.scan(values); err != nil {
@@ -180,7 +181,7 @@ func (s *session) readCommits(ctx context.Context, where string, args ...any) (f
 		t, err := r.toTransaction(s.identity, &s.states)
 		found = append(found, t)
 		return err
-	}, "SELECT "+commitColumns+" FROM loopx_control_plane.authority_commits AS c"+where, args...)
+	}, "SELECT "+columns+" FROM loopx_control_plane.authority_commits AS c"+where, args...)
 	if err := s.flush(ctx); err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // In format v1, only rows 1, 65, 129 and so on have a checkpoint with the whole state. The state of any
@@ -28,8 +29,8 @@ const (
 	sentenceWindow     = "PostgreSQL authority commit window is incomplete"
 )
 
-// stateAfter returns the state after a row. A row that holds a delta must directly follow the last row read.
-func (p *stateReader) stateAfter(r *commitRow) (state authority.Canonical, err error) {
+// stateAfter returns the verified state after a row. A row that holds a delta must directly follow the last row read.
+func (p *stateReader) stateAfter(store authority.Identity, r *commitRow) (state authority.Canonical, err error) {
 	bare := r.delta == nil && r.digest == nil && r.checkpoint == nil
 	switch {
 	case r.projection != nil && bare:
@@ -42,26 +43,25 @@ func (p *stateReader) stateAfter(r *commitRow) (state authority.Canonical, err e
 	default:
 		state, err = p.applyDelta(r)
 	}
+	if err == nil && !bare {
+		err = r.verifyStateDigest(digestcache.Of(store, state))
+	}
 	if err == nil {
 		p.cursor, p.newest = r.cursor, state
 	}
 	return state, err
 }
 
-// loadCheckpoint returns the state in the row's checkpoint, and verifies its digest.
+// loadCheckpoint returns the state in the row's checkpoint.
 func (p *stateReader) loadCheckpoint(r *commitRow) (authority.Canonical, error) {
 	if r.delta != nil || r.checkpoint == nil || !bytes.Equal(r.digest, r.checkpointDigest) {
 		return nil, violation(sentenceCheckpoint).Field("authority_checkpoints")
 	}
 	p.tree = nil
-	state, err := p.canonicalize(r.checkpoint)
-	if err == nil {
-		err = r.verifyStateDigest(state)
-	}
-	return state, err
+	return p.canonicalize(r.checkpoint)
 }
 
-// applyDelta applies the row's delta to the previous state, and verifies the result's digest.
+// applyDelta applies the row's delta to the previous state.
 func (p *stateReader) applyDelta(r *commitRow) (state authority.Canonical, err error) {
 	if r.delta == nil || r.checkpoint != nil {
 		return nil, violation(sentenceDelta).Field("authority_commits.delta")
@@ -88,13 +88,12 @@ func (p *stateReader) applyDelta(r *commitRow) (state authority.Canonical, err e
 	if err != nil {
 		return nil, err
 	}
-	state = p.tree.AppendTo(make([]byte, 0, len(p.newest)+len(text)))
-	return state, r.verifyStateDigest(state)
+	return p.tree.AppendTo(make([]byte, 0, len(p.newest)+len(text))), nil
 }
 
 // verifyStateDigest checks that state has the digest stored in the row.
-func (r *commitRow) verifyStateDigest(state authority.Canonical) error {
-	if authority.DigestOf(state).String() != string(r.digest) {
+func (r *commitRow) verifyStateDigest(state digestcache.State) error {
+	if state.Digest().String() != string(r.digest) {
 		return violation(sentenceDigest).Field("authority_commits.projection_digest")
 	}
 	return nil

@@ -28,7 +28,7 @@ func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func
 		a.seal = initialSeal(in.tenant, in.goal)
 		in.queueQueryWithVisitor(func(values [][]byte) error {
 			l := &auditRow{}
-			if err := l.scan(values); err != nil {
+			if err := l.scan(in.identity, values); err != nil {
 				return err
 			}
 			if l.cursor != joint {

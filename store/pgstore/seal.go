@@ -6,6 +6,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // A trigger in sql/migrate.sql computes the seals in the database. This file recomputes them from the
@@ -90,7 +93,7 @@ const auditRowQuery = "SELECT " + auditRowColumns + ` FROM loopx_control_plane.a
 	WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor >= $3 ORDER BY c.cursor`
 
 // scan decodes the values of auditRowColumns. The row keeps references to raw.
-func (l *auditRow) scan(raw [][]byte) error {
+func (l *auditRow) scan(store authority.Identity, raw [][]byte) error {
 	if len(raw) != commitColumnCount+12 || len(raw[commitColumnCount+1]) != 8 || len(raw[commitColumnCount+2]) != 8 {
 		return errWireFormat
 	}
@@ -100,7 +103,7 @@ func (l *auditRow) scan(raw [][]byte) error {
 	raw = raw[commitColumnCount:]
 	l.committedAt = raw[0]
 	l.lastEvent, l.lastReceipt = int64(binary.BigEndian.Uint64(raw[1])), int64(binary.BigEndian.Uint64(raw[2]))
-	l.projectionSum = sha256.Sum256(l.projection)
+	l.projectionSum = digestcache.Of(store, l.projection).Digest()
 	if l.projection == nil {
 		l.projectionSum = sha256.Sum256(slices.Concat(l.delta, l.digest))
 	}

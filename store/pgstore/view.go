@@ -4,6 +4,7 @@ import (
 	"context"
 	"io/fs"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -17,7 +18,8 @@ type view struct {
 	store         *Store
 	lineage       authority.Lineage
 	head          headRow
-	lastOperation string // id of the last audited operation
+	lastOperation string             // id of the last audited operation
+	states        []authority.Digest // of the audited rows
 
 	mu    sync.Mutex
 	leave func()
@@ -36,8 +38,10 @@ func (s *Store) View(ctx context.Context) (authority.View, error) {
 
 func (s *Store) openView(ctx context.Context) (*view, error) {
 	var last string
+	var states []authority.Digest
 	a, err := newAudit(nil, func(row authority.Row) error {
 		last = row.OperationID
+		states = append(states, row.StateDigest)
 		return nil
 	})
 	if err != nil {
@@ -48,7 +52,7 @@ func (s *Store) openView(ctx context.Context) (*view, error) {
 		return nil, err
 	}
 	in.options.silenceLimit = 0 // from here on it reads only pages, so the default limit applies
-	return &view{Named: s.Named, store: s, lineage: a.Lineage, head: *a.head, lastOperation: last, leave: leave, in: in}, nil
+	return &view{Named: s.Named, store: s, lineage: a.Lineage, head: *a.head, lastOperation: last, states: states, leave: leave, in: in}, nil
 }
 
 // Lineage returns the result of the audit.
@@ -150,17 +154,19 @@ func (s *session) readUnverifiedReceipts(ctx context.Context, operationIDs []str
 // Scan reads only the rows of the page. The audit has already verified them and the head.
 func (v *view) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	return querySnapshot(ctx, v.store, "scan", v.withSnapshot, func(ctx context.Context, in *session) (authority.Page, error) {
-		return in.readAuditedPage(ctx, after, limit, v.lineage.End.Cursor)
+		return v.readAuditedPage(ctx, after, limit, in.readPage)
 	})
 }
 
-func (s *session) readAuditedPage(ctx context.Context, after authority.Cursor, limit int, end authority.Cursor) (
-	authority.Page, error) {
-	b, err := authority.BoundsOf(after, limit, end)
+// pageReader reads n commits after a cursor.
+type pageReader func(ctx context.Context, after, n int64) ([]authority.Transaction, error)
+
+func (v *view) readAuditedPage(ctx context.Context, after authority.Cursor, limit int, read pageReader) (authority.Page, error) {
+	b, err := authority.BoundsOf(after, limit, v.lineage.End.Cursor)
 	if err != nil || b.Length() == 0 {
 		return b.Page(nil), err
 	}
-	rows, err := s.readPage(ctx, int64(b.First-1), int64(b.Length()))
+	rows, err := read(ctx, int64(b.First-1), int64(b.Length()))
 	if err == nil && uint64(len(rows)) != b.Length() {
 		err = violation(sentenceScanCover).Field("authority_commits.cursor")
 	}
@@ -168,6 +174,27 @@ func (s *session) readAuditedPage(ctx context.Context, after authority.Cursor, l
 		return authority.Page{}, err
 	}
 	return b.Page(rows), nil
+}
+
+// Outline reads the rows of a page without their states, whose digests the audit has computed on this snapshot.
+func (v *view) Outline(ctx context.Context, after authority.Cursor, limit int) (authority.Page, []authority.Digest, error) {
+	page, err := querySnapshot(ctx, v.store, "scan", v.withSnapshot, func(ctx context.Context, in *session) (authority.Page, error) {
+		return v.readAuditedPage(ctx, after, limit, in.readPageWithoutStates)
+	})
+	if err != nil {
+		return authority.Page{}, nil, err
+	}
+	return page, v.states[after:][:len(page.Transactions)], nil
+}
+
+// readPageWithoutStates reads n commits after a cursor. The server sends an empty object in place of each state.
+func (s *session) readPageWithoutStates(ctx context.Context, after, n int64) ([]authority.Transaction, error) {
+	columns := strings.NewReplacer("c.projection::text", "'{}'::text", v1ColumnsPlaceholder, nullV1Columns).Replace(commitColumns)
+	rows, err := s.readCommits(ctx, columns, pageClause, s.tenant, s.goal, after, n)
+	for i := range rows {
+		rows[i].Projection = nil
+	}
+	return rows, err
 }
 
 // Operations lists every operation id in cursor order.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // Audit verifies the history from the empty state: it applies every delta and checks every digest, parent and
@@ -171,7 +172,7 @@ func (a *audit) finish(s *session, end headState) error {
 	if end.nonCanonical {
 		a.addFinding(authority.Finding{Code: authority.FindingSpelling, Field: "head.projection"})
 	}
-	if member := head.ModelFault(end.projection); member != "" {
+	if member := digestcache.Of(s.identity, end.projection).FindFault("read model", head.ModelFault); member != "" {
 		a.addFinding(authority.Finding{Code: authority.FindingReadModel, Cursor: authority.Cursor(end.cursor),
 			OperationID: end.last.operationID, Field: "head.projection.todo_read_model." + member})
 	}

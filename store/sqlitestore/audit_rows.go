@@ -11,6 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // replayedRow is a row whose projection has been rebuilt, but whose commit digest is not yet checked.
@@ -18,7 +19,8 @@ type replayedRow struct {
 	record
 	parsed     canonical.Delta
 	projection []byte
-	sum        authority.Digest // state digest; zero until checkState has run
+	hashed     digestcache.State // projection, identified once for both digests
+	sum        authority.Digest  // state digest; zero until checkState has run
 	findings   authority.Findings
 }
 
@@ -75,7 +77,7 @@ func (a *audit) verifyBatch(ctx context.Context, id authority.Identity, b *repla
 				return err
 			}
 		}
-		if err := proof.verifyCommitDigest(row.record, row.projection); err != nil {
+		if err := proof.verifyCommitDigest(row.record, row.hashed); err != nil {
 			return err
 		}
 		if err := a.visitRow(id, row); err != nil {
@@ -137,6 +139,7 @@ func (s *session) replayRow(p *replayer, r record, b *replayedBatch, check bool)
 	start := len(b.text)
 	b.text = p.tree.AppendTo(slices.Grow(b.text, len(p.state)))
 	row := replayedRow{record: r, projection: slices.Clip(b.text[start:]), parsed: p.delta}
+	row.hashed = digestcache.Of(p.identity, row.projection)
 	checkpoint := checkpointFor(r.cursor) == r.cursor
 	if check || checkpoint {
 		if err := row.checkState(); err != nil {
@@ -160,7 +163,7 @@ func (s *session) replayRow(p *replayer, r record, b *replayedBatch, check bool)
 
 // checkState verifies the state digest and collects the row's findings.
 func (row *replayedRow) checkState() (err error) {
-	if row.sum = authority.DigestOf(row.projection); !digestEquals(row.sum, row.state) {
+	if row.sum = row.hashed.Digest(); !digestEquals(row.sum, row.state) {
 		return stateDigestError(row.record)
 	}
 	row.findings, err = findingsOfRow(row.record, row.parsed)

@@ -159,8 +159,9 @@ func (c *Candidate) readLastCommit() error {
 		return err
 	}
 	c.lastAppended = e.cursor
-	c.durable = historyTip{cursor: e.cursor, projection: e.projection, sum: authority.DigestOf(e.projection)}
-	return nil
+	sum, err := authority.ParseDigest(e.digest)
+	c.durable = historyTip{cursor: e.cursor, projection: e.projection, sum: sum}
+	return err
 }
 
 // Head returns the newest durable row and the digest of its state, zero values when

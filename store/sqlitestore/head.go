@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // schemaVersion is the value of metadata.schema_version; PRAGMA user_version is 2.
@@ -139,17 +140,18 @@ func (s *session) verifyHead() (e headState, err error) {
 	if e.projection, e.nonCanonical, err = objectColumn("head.projection", projection); err != nil {
 		return e, err
 	}
-	if !digestEquals(authority.DigestOf(e.projection), e.digest) {
+	state := digestcache.Of(s.identity, e.projection)
+	if !digestEquals(state.Digest(), e.digest) {
 		return e, violation(headDigestMismatch).Field("head.state_digest").At(n)
 	}
 	e.cursor = n
 	if e.last, err = s.readCommit(n); err != nil {
 		return e, err
 	}
-	return e, s.verifyLastRow(e)
+	return e, s.verifyLastRow(e, state)
 }
 
-func (s *session) verifyLastRow(e headState) error {
+func (s *session) verifyLastRow(e headState, state digestcache.State) error {
 	if e.last.state != e.digest {
 		return violation(headDigestMismatch).Field("commits.state_digest").At(e.cursor)
 	}
@@ -164,7 +166,7 @@ func (s *session) verifyLastRow(e headState) error {
 		return violation(headParent).Field("commits.parent_state_digest").At(e.cursor)
 	}
 	proof := replayer{identity: s.identity}
-	if err := proof.verifyCommitDigest(e.last, e.projection); err != nil {
+	if err := proof.verifyCommitDigest(e.last, state); err != nil {
 		return err
 	}
 	var there int

@@ -11,6 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // checkpointInterval is how many cursors share a checkpoint: 1..64, 65..128, ...
@@ -198,34 +199,34 @@ type request struct {
 	receipts   []byte
 }
 
-// canonicalFragments returns the fragments that, concatenated, make up the canonical request.
-func (q request) canonicalFragments() [10][]byte {
-	expected := []byte("null")
+// textAroundProjection returns the canonical request before and after its projection.
+func (q request) textAroundProjection() (prefix, suffix []byte) {
+	const keysAndRevision = 192
+	b := make([]byte, 0, keysAndRevision+len(q.events)+len(q.operation)+len(q.receipts))
+	b = append(b, `{"events":`...)
+	b = append(b, q.events...)
+	b = append(b, `,"expected_provider_revision":`...)
 	if q.cursor > 1 {
-		expected = append(append([]byte{'"'}, revisionAt(q.identity, q.cursor-1)...), '"')
+		b = canonical.AppendString(b, string(revisionAt(q.identity, q.cursor-1)))
+	} else {
+		b = append(b, "null"...)
 	}
-	return [10][]byte{
-		requestKeys[0], q.events, requestKeys[1], expected, requestKeys[2], q.projection,
-		canonical.AppendString(append(make([]byte, 0, 32+len(q.operation)), `,"operation_id":`...), q.operation),
-		requestKeys[3], q.receipts, requestKeys[4],
-	}
+	b = append(b, `,"next_projection":`...)
+	at := len(b)
+	b = append(b, `,"operation_id":`...)
+	b = canonical.AppendString(b, q.operation)
+	b = append(b, `,"receipts":`...)
+	b = append(b, q.receipts...)
+	b = append(b, '}')
+	return b[:at], b[at:]
 }
 
-var requestKeys = [...][]byte{[]byte(`{"events":`), []byte(`,"expected_provider_revision":`), []byte(`,"next_projection":`), []byte(`,"receipts":`), []byte(`}`)}
-
-func (q request) digest() (d authority.Digest) {
-	sum := sha256.New()
-	for _, piece := range q.canonicalFragments() {
-		sum.Write(piece)
-	}
-	sum.Sum(d[:0])
-	return d
+func (q request) digest() authority.Digest {
+	return digestcache.Uncached(q.projection).DigestBetween(q.textAroundProjection())
 }
 
 // size is the length of the canonical form in bytes.
-func (q request) size() (n int) {
-	for _, piece := range q.canonicalFragments() {
-		n += len(piece)
-	}
-	return n
+func (q request) size() int {
+	prefix, suffix := q.textAroundProjection()
+	return len(prefix) + len(q.projection) + len(suffix)
 }

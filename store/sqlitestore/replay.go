@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // replayer rebuilds the state row by row, and verifies each row against the previous one.
@@ -34,10 +35,11 @@ func (p *replayer) verifyNext(r record) error {
 	if err != nil {
 		return err
 	}
-	if !digestEquals(authority.DigestOf(next), r.state) {
+	state := digestcache.Of(p.identity, next)
+	if !digestEquals(state.Digest(), r.state) {
 		return stateDigestError(r)
 	}
-	if err := p.verifyCommitDigest(r, next); err != nil {
+	if err := p.verifyCommitDigest(r, state); err != nil {
 		return err
 	}
 	p.advance(r, next)
@@ -81,9 +83,9 @@ func (p *replayer) advance(r record, next []byte) {
 }
 
 // verifyCommitDigest recomputes the row's commit digest from its projection, and compares it with the stored one.
-func (p *replayer) verifyCommitDigest(r record, projection []byte) error {
-	q := request{p.identity, r.cursor, r.operationID, r.events, projection, r.receipts}
-	if !digestEquals(q.digest(), r.commit) {
+func (p *replayer) verifyCommitDigest(r record, state digestcache.State) error {
+	q := request{identity: p.identity, cursor: r.cursor, operation: r.operationID, events: r.events, receipts: r.receipts}
+	if !digestEquals(state.DigestBetween(q.textAroundProjection()), r.commit) {
 		return violation(rowDigest).Field("commits.commit_digest").At(r.cursor).Operation(r.operationID)
 	}
 	return nil

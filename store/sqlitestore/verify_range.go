@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
 // Nearly all the time of a read goes into two digests of each row's state. Only rebuilding the states is
@@ -83,14 +84,15 @@ type unverifiedRow struct {
 }
 
 func (row *unverifiedRow) verifyDigests(identity authority.Identity) error {
-	if !digestEquals(authority.DigestOf(row.projection), row.state) {
+	state := digestcache.Of(identity, row.projection)
+	if !digestEquals(state.Digest(), row.state) {
 		if row.isCheckpoint {
 			return checkpointDigestError(row.record)
 		}
 		return stateDigestError(row.record)
 	}
 	proof := replayer{identity: identity}
-	return proof.verifyCommitDigest(row.record, row.projection)
+	return proof.verifyCommitDigest(row.record, state)
 }
 
 // digestQueue verifies the digests of rows concurrently, and visits the verified rows in order. After the first

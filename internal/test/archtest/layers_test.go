@@ -25,7 +25,8 @@ const (
 	leaves = ` internal/cli/screen internal/failure/reason internal/failure/diagnosis internal/loopx/registry
 		internal/postgres/pgurl internal/postgres/deadline internal/records/fenceid internal/records/versioned
 		internal/stores/capability internal/stores/storename internal/verify/checksum internal/verify/jsondiff
-		internal/verify/commitdiff internal/verify/notchecked internal/postgres/login `
+		internal/verify/commitdiff internal/verify/notchecked internal/postgres/login internal/verify/digestcache
+		internal/stores/progress internal/stores/downtime `
 	base        = contract + system + leaves
 	formats     = base + " legacy coordination manifest internal/records "
 	stages      = " fence bootstrap parity export "
