@@ -251,7 +251,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 		err = errors.Join(run.saveHostPaths(), run.saveManifest())
 	}
 	if err == nil {
-		err = c.perform(run, ctx)
+		err = c.perform(run, run.reportReads(ctx))
 	}
 	if err := errors.Join(err, run.releaseLoopXLocks()); err != nil {
 		return Result{Report: run.report, Facts: run.facts}, op.storeOrExplainFailure(ctx, err, run)

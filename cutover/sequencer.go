@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
+	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -266,13 +267,25 @@ func (r *run) runStepsThrough(ctx context.Context, lastStep string) error {
 			if err := step.do(r.direction(), ctx); err != nil {
 				return err
 			}
-			r.timer.noteProgress()
+			r.reportStep()
 		}
 		if step.Name == lastStep {
 			return nil
 		}
 	}
 	return nil
+}
+
+// reportStep reports the end of a step as progress. The step may have frozen or unfrozen the Goal, which the progress
+// line must show even if no history is read next.
+func (r *run) reportStep() { r.g.Tell(side.Progress{Act: progress.StepDone}) }
+
+// reportReads returns a context in which every read of a history is reported as this run's progress.
+func (r *run) reportReads(ctx context.Context) context.Context {
+	arm := string(r.direction().fromKind)
+	return progress.With(ctx, func(at authority.Cursor) {
+		r.g.Tell(side.Progress{Act: "verify", Arm: arm, Done: uint64(at)})
+	})
 }
 
 // completedStage returns how far the steps have come, from the manifest's phase and the selector.
@@ -348,6 +361,7 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 		if err := r.timer.unfenceNewStoreWithRetry(ctx, r.direction().unfenceNewStore); err != nil {
 			return err
 		}
+		r.reportStep()
 		return r.direction().verifyAndFinish(ctx)
 	}
 	if r.m.Intent == nil || r.direction().wasPublished(context.WithoutCancel(ctx)) {

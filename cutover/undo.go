@@ -183,6 +183,7 @@ func (d direction) unfreezeOldStore(ctx context.Context) error {
 	err := d.from.Open(ctx, d.fenceID)
 	if d.run.oldStoreWritable = err == nil; d.run.oldStoreWritable {
 		d.run.sendWaitingReadersTo(d.from)
+		d.run.reportStep()
 	}
 	return err
 }

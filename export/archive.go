@@ -12,6 +12,7 @@ import (
 	"os"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -81,7 +82,9 @@ func (a *Archive) Header() Header { return a.header }
 func (a *Archive) Close() error { return a.closer.Close() }
 
 // Prove verifies the whole archive and returns its seal.
-func (a *Archive) Prove(ctx context.Context) (Seal, error) { return a.audit(ctx, nil, nil) }
+func (a *Archive) Prove(ctx context.Context) (Seal, error) {
+	return a.audit(ctx, nil, progress.Visitor(ctx, nil))
+}
 
 // Audit verifies the whole archive:
 //   - each line's JSON, digest, link to the previous line, keys and exact encoding;

@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
@@ -154,7 +155,7 @@ func (t *archiveWriter) write(ctx context.Context, out io.Writer, source Source)
 	if err := t.writeLine(); err != nil {
 		return err
 	}
-	if _, err := source.Audit(ctx, nil, t.writeRow); err != nil {
+	if _, err := source.Audit(ctx, nil, progress.Visitor(ctx, t.writeRow)); err != nil {
 		return err
 	}
 	identity, err := source.Identity(ctx)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -219,10 +220,13 @@ func errorWithoutPath(err error) string {
 // reads the file at most ten times a second.
 func Looks(place authority.Place) func() (frozen bool, selects string) {
 	var last time.Time
+	var lastFile fs.FileInfo
 	var seen SelectorView
 	return func() (bool, string) {
-		if now := time.Now(); now.Sub(last) > 100*time.Millisecond {
-			last = now
+		file, _ := os.Lstat(place.Selector()) // nil if there is none
+		isReplaced := file != lastFile && !os.SameFile(file, lastFile)
+		if now := time.Now(); isReplaced || now.Sub(last) > 100*time.Millisecond {
+			last, lastFile = now, file
 			seen = ReadSelector(place)
 		}
 		return seen.State == SelectorFrozen, string(seen.Text)

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/verify/checksum"
 	"github.com/loopx-project/loopx-migrate/internal/verify/commitdiff"
@@ -44,7 +45,7 @@ func (g *Goal) compareStores(
 		}
 		arms[i].Watch(0)
 		arms[i].Name, arms[i].Digest = names[i], fileHasher(ref)
-		views.Go(func() { errs[2*i] = arms[i].Open(ctx, g, ref) })
+		views.Go(func() { errs[2*i] = arms[i].Open(progress.With(ctx, arms[i].Watch), g, ref) })
 		if arms[i].Digest != nil {
 			views.Go(func() { arms[i].Before, errs[2*i+1] = arms[i].Digest(ctx) })
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -43,15 +44,13 @@ func (p Proof) Bound(entry manifest.Binding) manifest.Binding {
 // It starts after the given bookmark, or at the first commit if the bookmark is nil.
 func (g *Goal) Audit(ctx context.Context, store History, from *authority.Bookmark,
 	visit func(authority.Row) error) (authority.Lineage, error) {
-	const everyRows = 256
-	return store.Audit(ctx, from, func(row authority.Row) error {
-		if row.Cursor%everyRows == 0 {
-			g.Tell(Progress{Act: "verify", Arm: string(store.Kind()), Done: uint64(row.Cursor)})
-		}
-		if visit == nil {
-			return nil
-		}
-		return visit(row)
+	return store.Audit(ctx, from, progress.Visitor(g.reportReads(ctx, store.Kind()), visit))
+}
+
+// reportReads returns a context in which reading a history is reported as the verification of a kind of store.
+func (g *Goal) reportReads(ctx context.Context, kind authority.Kind) context.Context {
+	return progress.With(ctx, func(at authority.Cursor) {
+		g.Tell(Progress{Act: "verify", Arm: string(kind), Done: uint64(at)})
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -89,6 +90,9 @@ func (p *Progress) describeEvent(s side.Progress) screen.Sign {
 	}
 	if stepCount := stepCounts[p.Command]; stepCount > 0 {
 		sign.Step = fmt.Sprintf("[%d/%d]", p.step, stepCount)
+	}
+	if s.Act == progress.StepDone {
+		return screen.Sign{Step: sign.Step, Act: "working", State: sign.State}
 	}
 	p.comparing = s.Beside || p.comparing && s.Act == "verify" && p.step < 4
 	sign.Act = p.describeActivity(s.Act)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
@@ -200,6 +201,7 @@ func (r *row) verify(s *revisionHasher, model *modelCheck, audited bool) {
 // collectInOrder passes the hashed rows to the walk in cursor order.
 func (p *pipeline) collectInOrder(ctx context.Context, w *walk, h header) error {
 	var last []byte
+	report := progress.Visitor(ctx, nil)
 	for b := range p.order {
 		<-b.done
 		for _, r := range b.rows {
@@ -207,6 +209,9 @@ func (p *pipeline) collectInOrder(ctx context.Context, w *walk, h header) error 
 				return err
 			}
 			w.checkpointAt = r.checkpointAt
+			if report != nil && w.visit == nil { // a visitor reports for itself
+				_ = report(r.authorityRow()) // never fails
+			}
 		}
 		if errors.Is(b.err, io.EOF) {
 			if len(b.rows) > 0 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 )
 
 // audit is the state of one running audit.
@@ -32,7 +33,7 @@ func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(
 			a.retainedHead = append(a.retainedHead[:0], row.Projection...)
 			return a.addRow(row)
 		}
-		if _, err := s.options.Retained.Audit(ctx, nil, retained); err != nil {
+		if _, err := s.options.Retained.Audit(ctx, nil, progress.Visitor(ctx, retained)); err != nil {
 			return authority.Lineage{}, a.wrapError(err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 )
 
 // view is a transaction that stays open on an audited snapshot. It occupies a connection, and keeps the
@@ -39,11 +40,11 @@ func (s *Store) View(ctx context.Context) (authority.View, error) {
 func (s *Store) openView(ctx context.Context) (*view, error) {
 	var last string
 	var states []authority.Digest
-	a, err := newAudit(nil, func(row authority.Row) error {
+	a, err := newAudit(nil, progress.Visitor(ctx, func(row authority.Row) error {
 		last = row.OperationID
 		states = append(states, row.StateDigest)
 		return nil
-	})
+	}))
 	if err != nil {
 		return nil, err
 	}

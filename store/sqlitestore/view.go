@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 )
 
 // view is an audited snapshot. On an ordinary connection it is an open read transaction, which prevents the log
@@ -44,7 +45,7 @@ func (s *Store) View(ctx context.Context) (authority.View, error) {
 func (s *Store) auditedView(ctx context.Context) (*view, error) {
 	for { // at most twice
 		v := &view{Named: s.Named, store: s}
-		a, err := newAudit(nil, nil)
+		a, err := newAudit(nil, progress.Visitor(ctx, nil))
 		if err != nil {
 			return nil, err
 		}
