@@ -296,7 +296,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	p.Manifest = authority.Digest{}
 	p.verifiedStore = &found.Proof
 	p.pinCommit(&p.Target, found.At)
-	if p.Holds, err = pl.rollbackHolds(ctx, m, found, onto); err != nil {
+	if p.Holds, err = pl.rollbackHolds(ctx, g, m, found, onto); err != nil {
 		return p, err
 	}
 	pl.describeRunningLeases(&p, p.Holds, leasesOfHead(found.Head))
@@ -334,14 +334,14 @@ func (pl planner) targetNotAuthorityError() error {
 }
 
 // rollbackHolds collects the holds against a rollback, such as open work, writes to the retired
-// source, and data that the source cannot store.
+// source, and data that the source cannot store. g has verified the target, with the result found.
 func (pl planner) rollbackHolds(
 	ctx context.Context,
+	g *side.Goal,
 	m *manifest.Manifest,
 	found side.LiveProof,
 	onto manifest.Binding,
 ) ([]hold.Hold, error) {
-	g := pl.f.Goal()
 	holds, err := g.HoldsBack(ctx, m, authority.Head{Cursor: found.End.Cursor, Projection: found.Head})
 	if err != nil {
 		return nil, err

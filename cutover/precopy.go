@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -23,7 +24,10 @@ func (r *run) preCopy(ctx context.Context) error {
 			return err
 		}
 		return r.connectServer(ctx)
-	case d.from.Traits().Files: // Markdown files have no history to pre-copy, so only time a read
+	case d.from.Traits().Files:
+		if err := d.preCopyRetainedHistory(ctx); err != nil {
+			return err
+		}
 		begun := time.Now()
 		live, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
 		if err != nil {
@@ -61,6 +65,33 @@ func (r *run) preCopy(ctx context.Context) error {
 		r.readConsumers(r.oldVerified.Newest())
 	}
 	return r.checkPredictedStall(ctx, 3, tail, trips)
+}
+
+// historyRetainer is a store that keeps its history in an archive: the Markdown files.
+type historyRetainer interface {
+	StageArchive(ctx context.Context, target side.Ref) error
+	CopyRetainedHistory(context.Context) (authority.Lineage, error)
+	CompareCandidate(ctx context.Context, options parity.Options, earlier *side.Proof) (side.Proof, parity.Report, error)
+}
+
+// preCopyRetainedHistory copies and verifies the archive that an earlier rollback to Markdown files wrote. The result
+// is not saved, so a resumed cutover verifies both stores in full during the downtime.
+func (d direction) preCopyRetainedHistory(ctx context.Context) error {
+	if d.run.m.Retained == nil || d.run.m.Fence != nil { // a resumed run may have imported the files already
+		return nil
+	}
+	copied, err := d.from.(historyRetainer).CopyRetainedHistory(ctx)
+	if err != nil {
+		return err
+	}
+	candidate, err := d.verifyCandidate(ctx)
+	if err != nil {
+		return err
+	}
+	d.run.preCopied = copied.End
+	d.run.oldVerified = &side.Proof{Lineage: copied}
+	d.run.newVerified = &candidate
+	return bootstrap.Done(copied, candidate.Lineage)
 }
 
 // prepareMarkdownCutover shortens the downtime of a cutover from Markdown files. Before the freeze, it does
@@ -141,10 +172,6 @@ func (r *run) checkPredictedStall(
 // preCopyRollback brings the retired source up to date with the live target, and compares the two.
 // The result is not saved, so a resumed rollback compares both stores in full during the downtime.
 func (r *run) preCopyRollback(ctx context.Context, d direction) error {
-	skipsServer := d.isRollbackToServer() && (d.from.Traits().Fixed || r.request.Parity.Gated())
-	if d.to.Traits().Files || skipsServer {
-		return nil // no pre-copy: the stores are compared in full during the downtime
-	}
 	live, err := d.from.Ref(side.OwnPlace, side.AccessLive)
 	if err != nil {
 		return err
@@ -156,6 +183,12 @@ func (r *run) preCopyRollback(ctx context.Context, d direction) error {
 			return err
 		}
 		r.oldVerified = &proof
+	}
+	if files, is := d.to.(historyRetainer); is {
+		return files.StageArchive(ctx, live)
+	}
+	if d.skipsPreCopy() {
+		return nil
 	}
 	// Rows that were added to a server cannot be removed again. If the source is in a server, nothing is
 	// therefore copied to it before the freeze, and the comparison covers only the commits that it had when
@@ -191,6 +224,11 @@ func (r *run) preCopyRollback(ctx context.Context, d direction) error {
 	r.newVerified = &built
 	r.comparedBeforeFreeze = true
 	return nil
+}
+
+// skipsPreCopy reports whether a rollback into PostgreSQL compares the stores in full during the downtime.
+func (d direction) skipsPreCopy() bool {
+	return d.isRollbackToServer() && (d.from.Traits().Fixed || d.run.request.Parity.Gated())
 }
 
 // pinnedCommit returns the commit that the running command's plan pinned in the live store's

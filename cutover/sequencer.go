@@ -33,7 +33,7 @@ type run struct {
 	oldVerified, newVerified *side.Proof
 	// cursors is the last result of readConsumers, or nil.
 	cursors *consumerCursors
-	// preCopied is the last commit that a rollback copied to the source before the freeze.
+	// preCopied is the last commit that was copied before the freeze, by a rollback or from a retained history.
 	preCopied authority.Bookmark
 	// comparedBeforeFreeze says that the stores were compared during the pre-copy. Matching digests then
 	// suffice for the commits made since.

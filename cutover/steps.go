@@ -159,6 +159,8 @@ func (d direction) copyRemainder(ctx context.Context) error {
 	rows := side.Rows{From: source}
 	if d.run.m.Copied != nil {
 		rows.Proved = []authority.Bookmark{d.run.m.Copied.Bookmark}
+	} else if d.run.preCopied.Cursor != 0 {
+		rows.Proved = []authority.Bookmark{d.run.preCopied}
 	}
 	copied, err := d.to.Load(ctx, rows)
 	if err != nil {
@@ -187,11 +189,12 @@ func (d direction) copyRemainder(ctx context.Context) error {
 	return nil
 }
 
-// verifyCandidate verifies the new store. In a cutover from Markdown files into a server it
-// compares the stores as well, so that the server is read only once during the downtime.
+// verifyCandidate verifies the new store. In a cutover from Markdown files into a server, or with a
+// retained history, it compares the stores as well, so that the new one is read only once during the downtime.
 func (d direction) verifyCandidate(ctx context.Context) (side.Proof, error) {
-	if d.run.timer != nil && d.from.Traits().Files && d.to.Traits().Fixed {
-		candidate, report, err := side.ProveByParity(ctx, d.run.g, d.run.m, d.run.request.Parity)
+	files, isMarkdown := d.from.(historyRetainer)
+	if d.run.timer != nil && isMarkdown && (d.to.Traits().Fixed || d.run.newVerified != nil) {
+		candidate, report, err := files.CompareCandidate(ctx, d.run.request.Parity, d.run.newVerified)
 		if err == nil {
 			d.run.report = &report
 		}

@@ -36,9 +36,8 @@ func (d direction) listRenameRoutes() (routes []renameRoute, err error) {
 	switch to := d.to.Traits(); {
 	case to.Files:
 		routes = append(routes,
-			within(folder(d.to, side.Staged)),
+			renameRoute{folder(d.to, side.Staged), filepath.Dir(own.Retained(id, 0))},
 			within(own.Frozen(id)),
-			within(filepath.Dir(own.Retained(id, 0))),
 		)
 	case !to.Fixed:
 		routes = append(routes, renameRoute{folder(d.to, side.Staged), folder(d.to, side.OwnPlace)})

@@ -12,11 +12,16 @@ import (
 	"os"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/verify/checksum"
 )
 
-var _ authority.Auditor = (*Archive)(nil)
+var (
+	_ authority.Auditor      = (*Archive)(nil)
+	_ capability.Checksummer = (*Archive)(nil)
+)
 
 // Archive is an archive that is open for reading. It is safe for concurrent use. Each audit reads and
 // verifies the whole file again.
@@ -116,16 +121,28 @@ func (a *Archive) audit(ctx context.Context, from *authority.Bookmark, visit fun
 	if err != nil {
 		return Seal{}, err
 	}
-	return Seal{Header: w.header, SHA256: w.digest, Lineage: w.lineage()}, nil
+	return Seal{Header: w.header, SHA256: w.digest, Lineage: w.lineage(), Checksum: w.lines.sum.Sum()}, nil
 }
 
 func (a *Archive) newLineReader() *lineReader {
-	return &lineReader{in: bufio.NewReaderSize(io.NewSectionReader(a.content, 0, math.MaxInt64), 64<<10)}
+	sum := checksum.New()
+	return &lineReader{in: bufio.NewReaderSize(io.TeeReader(a.newReader(), sum), 64<<10), sum: sum}
+}
+
+func (a *Archive) newReader() io.Reader { return io.NewSectionReader(a.content, 0, math.MaxInt64) }
+
+// Checksum returns a keyed checksum of all bytes of the archive, which is far cheaper than an audit. Checksums of
+// different processes are not comparable.
+func (a *Archive) Checksum() (authority.Digest, error) {
+	sum := checksum.New()
+	_, err := io.Copy(sum, a.newReader())
+	return sum.Sum(), err
 }
 
 // lineReader splits the file into lines, and keeps only one in memory.
 type lineReader struct {
 	in     *bufio.Reader
+	sum    *checksum.Writer // of all that was read
 	line   []byte
 	number int   // the number of the line that was read last
 	bytes  int64 // read so far

@@ -39,6 +39,8 @@ type Seal struct {
 	SHA256 authority.Digest
 	// Lineage summarizes the verified history.
 	Lineage authority.Lineage
+	// Checksum is what [Archive.Checksum] returns for the verified bytes.
+	Checksum authority.Digest `json:"-"`
 }
 
 // keysByLineKind lists the keys of each kind of line in the order in which LoopX writes them. It omits

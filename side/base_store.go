@@ -174,6 +174,9 @@ func (g *Goal) CopyInto(ctx context.Context, rows Rows, to Ref) (lineage authori
 		tell(0, 0)
 		watch = func(row authority.Row) { tell(uint64(row.Cursor), 0) }
 	}
+	if rows.archive != nil {
+		return bootstrap.Copy(ctx, rows.archive, nil, candidate, watch)
+	}
 	err = g.With(ctx, rows.From, func(source History) error {
 		lineage, err = bootstrap.Copy(ctx, source, from, candidate, watch)
 		if _, reason := authority.ReasonOf(err); reason == authority.ReasonRewritten {

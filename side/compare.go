@@ -131,7 +131,7 @@ func (a *Arm) Open(ctx context.Context, g *Goal, ref Ref) (err error) {
 	if a.store, err = g.Stores.Open(ctx, ref); err != nil {
 		return err
 	}
-	if a.Proved, err = a.store.View(ctx); err != nil {
+	if a.Proved, err = openView(ctx, a.store, ref.verified); err != nil {
 		return err
 	}
 	if ref.Kind == authority.KindLegacy {
@@ -144,6 +144,14 @@ func (a *Arm) Open(ctx context.Context, g *Goal, ref Ref) (err error) {
 		a.CheckCommit = view.CheckCommit
 	}
 	return nil
+}
+
+// openView takes a snapshot, and verifies it from a bookmark if there is one and the store can resume there.
+func openView(ctx context.Context, store History, from *authority.Bookmark) (authority.View, error) {
+	if resumer, can := store.(capability.ViewResumer); can && from != nil {
+		return resumer.ViewFrom(ctx, from)
+	}
+	return store.View(ctx)
 }
 
 // Close closes the snapshot and then the store.
@@ -183,16 +191,18 @@ func fileHasher(ref Ref) func(context.Context) (authority.Digest, error) {
 	if ref.Access != AccessUntouched || ref.Moving || ref.Path == "" {
 		return nil
 	}
-	return func(ctx context.Context) (_ authority.Digest, err error) {
-		file, err := system.Open(ref.Path)
-		if err != nil {
-			return authority.Digest{}, err
-		}
-		defer Closing(file, &err)
-		info, err := file.Stat()
-		if err != nil {
-			return authority.Digest{}, err
-		}
-		return checksum.Of(ctx, file, info.Size())
+	return func(ctx context.Context) (authority.Digest, error) { return checksumFile(ctx, ref.Path) }
+}
+
+func checksumFile(ctx context.Context, path string) (_ authority.Digest, err error) {
+	file, err := system.Open(path)
+	if err != nil {
+		return authority.Digest{}, err
 	}
+	defer Closing(file, &err)
+	info, err := file.Stat()
+	if err != nil {
+		return authority.Digest{}, err
+	}
+	return checksum.Of(ctx, file, info.Size())
 }

@@ -56,6 +56,10 @@ type Ref struct {
 	// Wait is how long to wait for a locked database. Zero waits as long as LoopX does.
 	Wait   time.Duration
 	Access Access
+
+	// verified is how far this run has verified the store, or nil. A comparison with Markdown files, which have
+	// only a head, starts there.
+	verified *authority.Bookmark
 }
 
 // LegacyFiles locates a Goal's Markdown files.

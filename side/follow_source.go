@@ -148,16 +148,17 @@ func ProveOn(ctx context.Context, g *Goal, m *manifest.Manifest, inPlace Ref, on
 // the candidate began to follow the source count towards them. If the candidate does not follow the
 // source, only commits after the candidate's recorded last commit count.
 func Parity(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options) (parity.Report, error) {
-	return compareSourceAndTarget(ctx, g, m, options, nil)
+	return compareSourceAndTarget(ctx, g, m, options, nil, nil)
 }
 
 // ProveByParity does the work of Parity and ProveCandidate, but reads the candidate only once.
 func ProveByParity(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options) (candidate Proof, report parity.Report, err error) {
-	report, err = compareSourceAndTarget(ctx, g, m, options, &candidate)
+	report, err = compareSourceAndTarget(ctx, g, m, options, nil, &candidate)
 	return candidate, report, err
 }
 
-func compareSourceAndTarget(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options, candidate *Proof) (parity.Report, error) {
+// compareSourceAndTarget verifies the target from the end of earlier, and stores the result in candidate. Both may be nil.
+func compareSourceAndTarget(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options, earlier, candidate *Proof) (parity.Report, error) {
 	target, err := g.Store(m, Target).Ref(Staged, AccessUntouched)
 	if err != nil {
 		return parity.Report{}, err
@@ -165,6 +166,9 @@ func compareSourceAndTarget(ctx context.Context, g *Goal, m *manifest.Manifest, 
 	source, err := g.Store(m, Source).Ref(OwnPlace, AccessUntouched)
 	if err != nil {
 		return parity.Report{}, err
+	}
+	if earlier != nil {
+		target.verified = &earlier.End
 	}
 	if m.Phase == manifest.PhasePlanned && m.Copied != nil {
 		options.Through, source.Moving = m.Copied.Bookmark.Cursor, true

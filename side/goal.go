@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
@@ -32,6 +33,12 @@ type Goal struct {
 	Tenant string
 	Clock  func() time.Time
 	Watch  func(Progress)
+
+	// stagedArchive is the seal of the archive that this run has staged for a rollback, or nil. No other run uses
+	// that file.
+	stagedArchive *export.Seal
+	// archiveBytes is the expected size of that archive, once ProveLive has read the history.
+	archiveBytes int
 }
 
 func (g *Goal) now() time.Time { return g.Clock().UTC().Truncate(time.Millisecond) }

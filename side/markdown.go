@@ -57,7 +57,7 @@ func (s markdownStore) Ref(place Place, _ Access) (Ref, error) {
 		ref.Path = s.frozenCopyPath()
 	}
 	if s.m.Retained != nil {
-		ref.Retained = filepath.Join(s.g.Place.Root(), filepath.FromSlash(s.m.Retained.Where))
+		ref.Retained = s.retainedArchivePath()
 	}
 	return ref, nil
 }

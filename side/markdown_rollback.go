@@ -11,11 +11,9 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -198,38 +196,6 @@ func (s markdownStore) Load(ctx context.Context, rows Rows) (authority.Lineage, 
 	return authority.Lineage{}, err
 }
 
-// archiveTargetHistory writes the target's history in LoopX's archive format, verifies the archive and
-// returns the target's head.
-func (s markdownStore) archiveTargetHistory(ctx context.Context, target Ref) (head authority.Head, err error) {
-	from := s.m.Rollback.RolledBackFrom
-	path := s.g.Folder.Retained(s.m.MigrationID, from.Cursor)
-	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return head, err
-	}
-	err = s.g.With(ctx, target, func(store History) error {
-		if _, err := export.WriteArchive(ctx, path, store); err != nil && !errors.Is(err, fs.ErrExist) {
-			return err
-		}
-		head, err = store.Load(ctx)
-		return err
-	})
-	if err != nil {
-		return head, err
-	}
-	seal, err := export.ProveArchive(ctx, path)
-	if err != nil {
-		return head, err
-	}
-	if seal.Lineage.End.Cursor != from.Cursor || seal.Lineage.Logical != from.LogicalDigest {
-		return head, hold.Refuse(hold.KindUnproved, "archive_differs", "the archive differs from the target's history")
-	}
-	s.m.Rollback.Archive = &manifest.Archive{Where: s.g.Place.Rel(path), SHA256: seal.SHA256, Cursor: from.Cursor, Logical: from.LogicalDigest}
-	if head.Cursor != from.Cursor || authority.DigestOf(head.Projection) != from.HeadDigest {
-		return head, hold.Refuse(hold.KindUnproved, "read_back_differs", "the target has changed since it was fenced")
-	}
-	return head, nil
-}
-
 // Stale reports whether the live Markdown files have changed since a rollback staged their
 // replacement, which must then be rendered again. It returns false once the replacement has begun.
 // The caller holds LoopX's locks.
@@ -325,6 +291,7 @@ func removeWithoutFolderSync(path string) (removed bool, err error) {
 // Leave restores the files that an undone rollback had replaced. Retiring them does nothing: after
 // a promotion LoopX still renders its Todos into them.
 func (s markdownStore) Leave(_ context.Context, to Place) error {
+	_ = s.removeStagedArchive() // nothing reads it, so it must not keep the Goal frozen
 	if to == Retired || s.m.Rollback == nil {
 		return nil // retired files stay, and a rollback that is not recorded has written nothing
 	}

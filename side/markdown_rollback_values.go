@@ -58,6 +58,8 @@ func (s markdownStore) CompareStaged(
 	names []string,
 	refs ...Ref,
 ) (parity.Report, error) {
+	refs = slices.Clone(refs)
+	refs[1].verified = &s.m.Rollback.RolledBackFrom.End // Load has verified that the archive has this history
 	if !slices.ContainsFunc(s.m.Accepted, func(a manifest.Accepted) bool { return reason.Of(a.Hold).OfValue }) {
 		return s.g.Compare(ctx, options, names, refs...)
 	}

@@ -120,6 +120,9 @@ type Rows struct {
 	Proved []authority.Bookmark
 	// Onto is what this run has verified of the receiving store, or nil.
 	Onto *Proof
+
+	// archive replaces From in a copy into a candidate, unless it is nil.
+	archive authority.Auditor
 }
 
 // Store returns the source or the target of the migration that m describes.

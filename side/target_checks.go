@@ -39,7 +39,7 @@ func (g *Goal) Room(target manifest.Binding, source authority.Lineage) ([]hold.H
 }
 
 // checkRollbackSpace returns a hold if a rollback to Markdown files would fill the disk while the
-// Goal is frozen. It counts only what is certain to be written: the head in an archive, and copies
+// Goal is frozen. It counts only what is certain to be written: the archive, and copies
 // of the old and the new files.
 func (g *Goal) checkRollbackSpace(rollback rollbackFiles, head authority.Canonical) ([]hold.Hold, error) {
 	const records = 64 << 10 // the selector, the manifest and the outcome
@@ -47,7 +47,7 @@ func (g *Goal) checkRollbackSpace(rollback rollbackFiles, head authority.Canonic
 	for _, lease := range slices.Concat(rollback.live.Leases, rollback.result.Leases) {
 		size += len(lease.Bytes)
 	}
-	return g.checkDiskSpace(uint64(base64.StdEncoding.EncodedLen(size)+len(head)+records), "the rollback")
+	return g.checkDiskSpace(uint64(base64.StdEncoding.EncodedLen(size)+max(g.archiveBytes, len(head))+records), "the rollback")
 }
 
 func (g *Goal) checkDiskSpace(needed uint64, purpose string) ([]hold.Hold, error) {

@@ -24,6 +24,7 @@ type LiveProof struct {
 func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding, through authority.Cursor) (found LiveProof, err error) {
 	checkRow := g.commitCheckerForTarget(onto, inPlace.Goal)
 	rows := authority.NewLogicalHash()
+	g.archiveBytes = 0
 	err = g.With(ctx, inPlace, func(store History) error {
 		found.Lineage, err = g.Audit(ctx, store, nil, func(row authority.Row) error {
 			if row.Cursor <= through {
@@ -35,6 +36,9 @@ func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding,
 			if row.Cursor > onto.Cursor {
 				found.Oversized = append(found.Oversized, checkRow(row)...)
 				found.Longest += LongestPrint(row)
+			}
+			if onto.Kind == authority.KindLegacy {
+				g.archiveBytes += estimateArchivedSize(found.Head, row)
 			}
 			found.Head = append(found.Head[:0], row.Projection...)
 			return nil

@@ -6,7 +6,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 )
 
 // audit is the state of one running audit.
@@ -18,22 +17,28 @@ type audit struct {
 	lineage         authority.Lineage
 	bookmarkMatched bool                // the bookmarked row was found unchanged, or there is no bookmark
 	retainedHead    authority.Canonical // the head of the retained history, or nil
+	head            authority.Head      // parsed from the files
 }
 
 var errRewritten = errors.New("rewritten")
 
-// Audit verifies the retained history and parses the files. A bookmark saves no work: its row must be unchanged,
-// and rows up to it are not passed to visit. The errors are *authority.Error: ReasonDefect if a hold blocks the
-// files, and ReasonRewritten if the bookmark does not match.
+// Audit verifies the retained history and parses the files. A bookmark's row must be unchanged, and rows up to it
+// are not passed to visit. The errors are *authority.Error: ReasonDefect if a hold blocks the files, and
+// ReasonRewritten if the bookmark does not match.
 func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
+	return s.newAudit(from, visit).run(ctx)
+}
+
+func (s *Store) newAudit(from *authority.Bookmark, visit func(authority.Row) error) *audit {
 	a := &audit{store: s, from: from, visit: visit, logical: authority.NewLogicalHash(), bookmarkMatched: from == nil || from.Cursor == 0}
 	a.lineage.Format, a.lineage.Identity = authority.FormatLegacy, Identity(s.options.GoalID)
+	return a
+}
+
+func (a *audit) run(ctx context.Context) (authority.Lineage, error) {
+	s := a.store
 	if s.options.Retained != nil {
-		retained := func(row authority.Row) error {
-			a.retainedHead = append(a.retainedHead[:0], row.Projection...)
-			return a.addRow(row)
-		}
-		if _, err := s.options.Retained.Audit(ctx, nil, progress.Visitor(ctx, retained)); err != nil {
+		if err := a.addRetainedHistory(ctx); err != nil {
 			return authority.Lineage{}, a.wrapError(err)
 		}
 	}
@@ -50,6 +55,7 @@ func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(
 	if err := a.addRow(row); err != nil {
 		return authority.Lineage{}, a.wrapError(err)
 	}
+	a.head = authority.Head{Cursor: row.Cursor, Revision: row.Revision, Projection: row.Projection}
 	if !a.bookmarkMatched {
 		return authority.Lineage{}, a.wrapError(errRewritten)
 	}
@@ -68,12 +74,9 @@ func (a *audit) wrapError(err error) error {
 // addRow hashes a row and checks it against the bookmark. It counts and visits only rows after the bookmark.
 func (a *audit) addRow(row authority.Row) error {
 	a.logical.Add(row)
-	a.lineage.End = authority.Bookmark{Cursor: row.Cursor, Revision: row.Revision, StateDigest: row.StateDigest, Logical: a.logical.State()}
-	if a.from != nil && row.Cursor == a.from.Cursor {
-		if row.Revision != a.from.Revision || row.StateDigest != a.from.StateDigest {
-			return errRewritten
-		}
-		a.bookmarkMatched = true
+	end := authority.Bookmark{Cursor: row.Cursor, Revision: row.Revision, StateDigest: row.StateDigest, Logical: a.logical.State()}
+	if err := a.advanceTo(end); err != nil {
+		return err
 	}
 	if a.from != nil && row.Cursor <= a.from.Cursor {
 		return nil
@@ -85,4 +88,17 @@ func (a *audit) addRow(row authority.Row) error {
 		return nil
 	}
 	return a.visit(row)
+}
+
+// advanceTo moves the end of the history, and checks it against the bookmark.
+func (a *audit) advanceTo(end authority.Bookmark) error {
+	a.lineage.End = end
+	if a.from == nil || end.Cursor != a.from.Cursor {
+		return nil
+	}
+	if end.Revision != a.from.Revision || end.StateDigest != a.from.StateDigest {
+		return errRewritten
+	}
+	a.bookmarkMatched = true
+	return nil
 }

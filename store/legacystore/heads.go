@@ -2,6 +2,7 @@ package legacystore
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -16,6 +17,8 @@ type Heads struct {
 	files  authority.Digest // digest of the files, encoded as a legacy.Kept
 	head   authority.Canonical
 	source authority.Digest
+
+	archive atomic.Pointer[verifiedArchive] // the retained history that was verified last
 }
 
 // headFor returns the head of the files, and the digest that this head has with the files' own handoff mode

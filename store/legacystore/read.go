@@ -13,12 +13,10 @@ var errFound = errors.New("found")
 
 // Load returns the head parsed from the files. Its cursor follows the retained history.
 func (s *Store) Load(ctx context.Context) (authority.Head, error) {
-	var head authority.Head
-	_, err := s.Audit(ctx, nil, func(row authority.Row) error {
-		head = authority.Head{Cursor: row.Cursor, Revision: row.Revision, Projection: slices.Clone(row.Projection)}
-		return nil
-	})
-	return head, err
+	a := s.newAudit(nil, nil)
+	_, err := a.run(ctx)
+	a.head.Projection = slices.Clone(a.head.Projection)
+	return a.head, err
 }
 
 // Receipt looks through the history for an operation.

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	heads "github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
@@ -128,9 +129,10 @@ func (s *Store) buildRow(after authority.Cursor, before authority.Canonical) (au
 	}
 	tx := authority.Transaction{Cursor: after + 1, OperationID: kept.OperationID, Projection: head,
 		Events: s.importRecord(EventSchema, kept, source), Receipts: s.importRecord(ReceiptSchema, kept, source)}
-	sum := authority.DigestOf([]byte(tx.OperationID + "\n" + string(tx.Events) + "\n" + authority.DigestOf(head).String()))
+	state := digestcache.Of(Identity(s.options.GoalID), head).Digest()
+	sum := authority.DigestOf([]byte(tx.OperationID + "\n" + string(tx.Events) + "\n" + state.String()))
 	tx.Revision = authority.Revision(string(authority.KindLegacy) + ":" + sum.String()[:32] + ":" + tx.Cursor.String())
-	return authority.Row{Transaction: tx, StateDigest: authority.DigestOf(head)}, nil
+	return authority.Row{Transaction: tx, StateDigest: state}, nil
 }
 
 // importRecord returns a list with the import's single event or receipt. source is the digest of the head with the

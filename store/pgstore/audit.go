@@ -47,14 +47,15 @@ const (
 // audit holds the progress of one audit.
 type audit struct {
 	authority.Trail
-	from        *authority.Bookmark // the starting bookmark; nil once its row is verified
-	startCursor authority.Cursor    // the bookmark's cursor; zero in a full audit
-	seal        []byte              // the last verified seal
-	lastWasV1   bool                // the last row had format v1
-	headMovedAt []byte              // updated_at of the head when it moved to the last row
-	states      stateReader
-	adoptedRows uint64
-	head        *headRow
+	from          *authority.Bookmark // the starting bookmark; nil once its row is verified
+	startCursor   authority.Cursor    // the bookmark's cursor; zero in a full audit
+	seal          []byte              // the last verified seal
+	lastWasV1     bool                // the last row had format v1
+	headMovedAt   []byte              // updated_at of the head when it moved to the last row
+	states        stateReader
+	adoptedRows   uint64
+	lastOperation string
+	head          *headRow
 	// restrictingPolicy names a third-party policy that can hide rows, which then appear to be missing.
 	restrictingPolicy string
 }
@@ -279,6 +280,7 @@ func missingRowError(cursor uint64) *refusal {
 
 func (a *audit) recordVerifiedRow(l *auditRow) {
 	a.seal = append(a.seal[:0], l.seal.seal...)
+	a.lastOperation = l.operation
 	a.lastWasV1 = l.projection == nil
 	a.headMovedAt = append(a.headMovedAt[:0], l.seal.movedAt...)
 	a.Lineage.Bytes += int64(len(l.projection) + len(l.delta))

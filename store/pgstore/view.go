@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"slices"
 	"strings"
@@ -29,19 +30,20 @@ type view struct {
 }
 
 // View audits the history and keeps the audited snapshot open. The caller must close it.
-func (s *Store) View(ctx context.Context) (authority.View, error) {
-	v, err := s.openView(ctx)
+func (s *Store) View(ctx context.Context) (authority.View, error) { return s.ViewFrom(ctx, nil) }
+
+// ViewFrom is View with an audit that starts at a bookmark, as in Audit. Such a view refuses Outline.
+func (s *Store) ViewFrom(ctx context.Context, from *authority.Bookmark) (authority.View, error) {
+	v, err := s.openView(ctx, from)
 	if err != nil {
 		return nil, s.wrapError("audit", err, defaultReadError)
 	}
 	return v, nil
 }
 
-func (s *Store) openView(ctx context.Context) (*view, error) {
-	var last string
+func (s *Store) openView(ctx context.Context, from *authority.Bookmark) (*view, error) {
 	var states []authority.Digest
-	a, err := newAudit(nil, progress.Visitor(ctx, func(row authority.Row) error {
-		last = row.OperationID
+	a, err := newAudit(from, progress.Visitor(ctx, func(row authority.Row) error {
 		states = append(states, row.StateDigest)
 		return nil
 	}))
@@ -53,7 +55,7 @@ func (s *Store) openView(ctx context.Context) (*view, error) {
 		return nil, err
 	}
 	in.options.silenceLimit = 0 // from here on it reads only pages, so the default limit applies
-	return &view{Named: s.Named, store: s, lineage: a.Lineage, head: *a.head, lastOperation: last, states: states, leave: leave, in: in}, nil
+	return &view{Named: s.Named, store: s, lineage: a.Lineage, head: *a.head, lastOperation: a.lastOperation, states: states, leave: leave, in: in}, nil
 }
 
 // Lineage returns the result of the audit.
@@ -180,6 +182,9 @@ func (v *view) readAuditedPage(ctx context.Context, after authority.Cursor, limi
 // Outline reads the rows of a page without their states, whose digests the audit has computed on this snapshot.
 func (v *view) Outline(ctx context.Context, after authority.Cursor, limit int) (authority.Page, []authority.Digest, error) {
 	page, err := querySnapshot(ctx, v.store, "scan", v.withSnapshot, func(ctx context.Context, in *session) (authority.Page, error) {
+		if uint64(len(v.states)) != v.lineage.Transactions {
+			return authority.Page{}, errors.ErrUnsupported
+		}
 		return v.readAuditedPage(ctx, after, limit, in.readPageWithoutStates)
 	})
 	if err != nil {

@@ -10,6 +10,7 @@ var (
 	_ capability.SchemaChecker      = (*Store)(nil)
 	_ capability.ObstacleFinder     = (*Store)(nil)
 	_ capability.UnverifiedReader   = (*Store)(nil)
+	_ capability.ViewResumer        = (*Store)(nil)
 	_ capability.Salvager           = (*Store)(nil)
 	_ capability.ReceiptBatchReader = (*view)(nil)
 	_ authority.Outliner            = (*view)(nil)

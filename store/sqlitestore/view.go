@@ -35,17 +35,22 @@ func (s *Store) View(ctx context.Context) (authority.View, error) {
 	if known, ok := s.Recall(ctx); ok {
 		return known, nil
 	}
-	v, err := s.auditedView(ctx)
+	return s.ViewFrom(ctx, nil)
+}
+
+// ViewFrom is View with an audit that starts at a bookmark, as in Audit.
+func (s *Store) ViewFrom(ctx context.Context, from *authority.Bookmark) (authority.View, error) {
+	v, err := s.auditedView(ctx, from)
 	if err != nil {
 		return nil, s.wrapError("audit", err, readFailure)
 	}
 	return v, nil
 }
 
-func (s *Store) auditedView(ctx context.Context) (*view, error) {
+func (s *Store) auditedView(ctx context.Context, from *authority.Bookmark) (*view, error) {
 	for { // at most twice
 		v := &view{Named: s.Named, store: s}
-		a, err := newAudit(nil, progress.Visitor(ctx, nil))
+		a, err := newAudit(from, progress.Visitor(ctx, nil))
 		if err != nil {
 			return nil, err
 		}
