@@ -217,7 +217,7 @@ func errorWithoutPath(err error) string {
 }
 
 // Looks returns a function that reports whether a Goal's selector is frozen, and its text. That function
-// reads the file at most ten times a second.
+// reads the file when it was replaced, and otherwise at most ten times a second.
 func Looks(place authority.Place) func() (frozen bool, selects string) {
 	var last time.Time
 	var lastFile fs.FileInfo

@@ -1,6 +1,7 @@
 package legacystore
 
 import (
+	"bytes"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,10 +12,11 @@ import (
 )
 
 // Heads caches the head that was last parsed from Markdown files. A head depends only on the files' bytes, so
-// their SHA-256 is the cache key.
+// those are the cache key.
 type Heads struct {
 	mu     sync.Mutex
-	files  authority.Digest // digest of the files, encoded as a legacy.Kept
+	state  []byte // the state file
+	others []byte // the other files, encoded as a legacy.Kept
 	head   authority.Canonical
 	source authority.Digest
 
@@ -27,18 +29,21 @@ func (h *Heads) headFor(files legacy.Files) (authority.Canonical, authority.Dige
 	if h == nil {
 		return parseHead(files)
 	}
-	text, err := legacy.Kept{Files: files}.Encode()
+	withoutState := files
+	withoutState.State = nil
+	others, err := legacy.Kept{Files: withoutState}.Encode()
 	if err != nil {
 		return nil, authority.Digest{}, err
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if known := authority.DigestOf(text); known != h.files {
+	if !bytes.Equal(others, h.others) || !bytes.Equal(files.State, h.state) {
 		head, source, err := parseHead(files)
 		if err != nil {
 			return nil, source, err
 		}
-		h.files, h.head, h.source = known, head, source
+		h.state, h.others = bytes.Clone(files.State), others
+		h.head, h.source = head, source
 	}
 	return h.head, h.source, nil
 }
