@@ -248,7 +248,11 @@ func elementAt(text []byte, i int) []byte {
 }
 
 func appendArray(dst []byte, elements [][]byte) []byte {
-	dst = append(dst, '[')
+	size := len("[]")
+	for _, element := range elements {
+		size += len(element) + len(",")
+	}
+	dst = append(slices.Grow(dst, size), '[')
 	for i, element := range elements {
 		if i > 0 {
 			dst = append(dst, ',')

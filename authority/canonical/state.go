@@ -1,9 +1,14 @@
 package canonical
 
+import "slices"
+
 // State is a canonical object to which deltas are applied in sequence. It parses only the parts that the deltas
 // touch and keeps them parsed, so each step of a long replay costs little more than printing the result. It keeps
 // slices of the initial text and of the applied deltas, which must not change while it is in use.
-type State struct{ root node }
+type State struct {
+	root   node
+	length int // of the last text, to size the next buffer
+}
 
 // NewState returns a State for text, which must be canonical; that is not checked. A text that is not an object
 // gives a *DeltaError.
@@ -11,7 +16,7 @@ func NewState(text []byte) (*State, error) {
 	if Kind(text) != Object {
 		return nil, newDeltaError("needs an object")
 	}
-	return &State{root: node{raw: text}}, nil
+	return &State{root: node{raw: text}, length: len(text)}, nil
 }
 
 // Apply applies a delta's operations in order. It returns a *DeltaError for the first one that cannot be applied;
@@ -26,7 +31,15 @@ func (s *State) Apply(d Delta) error {
 }
 
 // AppendTo appends the text of the state, which is canonical.
-func (s *State) AppendTo(dst []byte) []byte { return s.root.appendTo(dst) }
+func (s *State) AppendTo(dst []byte) []byte {
+	start := len(dst)
+	if cap(dst)-start < s.length {
+		dst = slices.Grow(dst, s.length+s.length/64)
+	}
+	dst = s.root.appendTo(dst)
+	s.length = len(dst) - start
+	return dst
+}
 
 // Apply applies the delta to prev, a canonical object, and appends the canonical result to dst. On failure it
 // returns dst unchanged, with the error of State.Apply.

@@ -137,7 +137,7 @@ func (s *session) verifyHead() (e headState, err error) {
 	if e.digest, err = digestColumn("head.state_digest", digest); err != nil {
 		return e, err
 	}
-	if e.projection, e.nonCanonical, err = objectColumn("head.projection", projection); err != nil {
+	if e.projection, e.nonCanonical, err = s.stateColumn("head.projection", projection); err != nil {
 		return e, err
 	}
 	state := digestcache.Of(s.identity, e.projection)

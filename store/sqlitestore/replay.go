@@ -112,7 +112,7 @@ func (s *session) readCheckpoint(cursor uint64) (projection []byte, digest strin
 	if digest, err = digestColumn("checkpoints.projection_digest", column[1]); err != nil {
 		return nil, "", false, withCursor(err, cursor)
 	}
-	if projection, respelled, err = objectColumn("checkpoints.projection", column[0]); err != nil {
+	if projection, respelled, err = s.stateColumn("checkpoints.projection", column[0]); err != nil {
 		return nil, "", false, withCursor(err, cursor)
 	}
 	return projection, digest, respelled, nil
@@ -123,6 +123,20 @@ func withCursor(err error, cursor uint64) error {
 		said.Made.Cursor = authority.Cursor(cursor)
 	}
 	return err
+}
+
+// stateColumn is objectColumn for a whole state. Every operation reads the head, so canonical text is scanned once.
+func (s *session) stateColumn(name string, from any) (state []byte, respelled bool, err error) {
+	if state, err = textColumn(name, from); err != nil {
+		return nil, false, err
+	}
+	digestcache.Of(s.identity, state).FindFault("canonical object", func(authority.Canonical) string {
+		if state, respelled, err = objectColumn(name, from); err != nil || respelled {
+			return name
+		}
+		return ""
+	})
+	return state, respelled, err
 }
 
 // objectColumn is jsonColumn for a value that must be a JSON object.
