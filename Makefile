@@ -7,6 +7,7 @@
 #   make compat        compatibility with the released commits (CI: compat-short)
 #   make interop       real LoopX releases, installed into .interop; needs Python 3.11 and npm (CI: interop-short)
 #   make used-goals    the journey of Goals that LoopX has used at random, for SEEDS (default 1-15)
+#   make real-size     README's commands with real LoopX on a generated Goal of 1,100 Todos; about an hour
 #   make walks         random sequences of operator commands, for SEEDS (default 1-15); WALK='...' replays one
 #   make crash         break every durable effect in turn (CI: crash-short)
 #   make race          concurrent packages under the race detector; needs a C compiler
@@ -86,7 +87,7 @@ dist:
 	tar -xzf dist/loopx-migrate_*_$(HOST).tar.gz -C "$$dir" --strip-components=1 && cd "$$dir" && env -i HOME="$$dir" PATH=/usr/bin:/bin ./loopx-migrate demo | tail -n 3
 
 .PHONY: check dist build platforms vet lint test test-slow test-long compat compat-short crash crash-short race fleet fleet-cost torture restores fuzz bench \
-	golden pictures used-goals walks interop interop-short pg-matrix test-windows test-windows-short test-arm64 test-install
+	golden pictures used-goals real-size walks interop interop-short pg-matrix test-windows test-windows-short test-arm64 test-install
 
 check: test test-slow lint race crash-short
 
@@ -215,6 +216,10 @@ SEEDS ?= 1-15
 used-goals:
 	scripts/interop-install.sh >/dev/null
 	USED_SEEDS=$(SEEDS) $(GO) test -vet=off -count=1 -timeout 0 -tags interop -v -run '^TestUsedGoals$$' ./interop
+
+real-size:
+	scripts/interop-install.sh >/dev/null
+	$(GO) test -vet=off -count=1 -timeout 0 -tags interop,scale -v -run '^TestReference' ./interop
 
 walks:
 	WALK_SEEDS=$(SEEDS) WALK='$(WALK)' $(GO) test -vet=off -count=1 -timeout 0 -tags faultinject -v -run '^TestRandomWalks$$' ./internal/test/crashtest

@@ -1,0 +1,150 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"crypto/sha256"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
+)
+
+// referenceMove is one move of a tour. Each begins where the previous one has ended.
+type referenceMove struct {
+	name, command string
+	from          authority.Kind
+}
+
+// referenceTours begin with the history in the store of their first move.
+var referenceTours = map[string][]referenceMove{
+	"local": {
+		{"journal to SQLite", "cutover --to sqlite", authority.KindFile},
+		{"rollback to the journal", "rollback", authority.KindSQLite},
+	},
+	"markdown": {
+		{"rollback to Markdown", "rollback" + toMarkdown, authority.KindSQLite},
+		{"next cutover from Markdown", "cutover --to sqlite" + leavingMarkdown, authority.KindLegacy},
+		{"SQLite to a journal", "cutover --to file", authority.KindSQLite},
+		{"rollback to SQLite", "rollback", authority.KindFile},
+	},
+	"server": {
+		{"journal to PostgreSQL", toServer + unrehearsed, authority.KindFile},
+		{"rollback out of PostgreSQL", "rollback", authority.KindPostgreSQL},
+	},
+	"return": {
+		{"SQLite to PostgreSQL", toServer + unrehearsed, authority.KindSQLite},
+		{"PostgreSQL to SQLite", "cutover --to sqlite", authority.KindPostgreSQL},
+		{"rollback into PostgreSQL", "rollback", authority.KindSQLite},
+	},
+	"archive": {
+		{"journal back to Markdown", "rollback" + toMarkdown, authority.KindFile},
+		{"Markdown to a journal", "cutover --to file" + leavingMarkdown, authority.KindLegacy},
+		{"journal back to Markdown", "rollback" + toMarkdown, authority.KindFile},
+		{"Markdown to PostgreSQL", toServer + unrehearsed + leavingMarkdown, authority.KindLegacy},
+		{"PostgreSQL back to Markdown", "rollback" + toMarkdown, authority.KindPostgreSQL},
+	},
+}
+
+// BenchmarkReferenceDowntime prints the announced and the real downtime of each route, just before and just after
+// a checkpoint.
+func BenchmarkReferenceDowntime(b *testing.B) {
+	for _, commits := range []int{59, 65} {
+		b.Run(strconv.Itoa(commits), func(b *testing.B) { benchmarkTours(b, commits) })
+	}
+}
+
+// BenchmarkReferenceMoves is the same with the whole history.
+func BenchmarkReferenceMoves(b *testing.B) { benchmarkTours(b, referenceCommits()) }
+
+// benchmarkTours runs each tour with this build and with release 0.11.0, without LoopX. In a late tour, a commit
+// arrives between each copy and its freeze.
+func benchmarkTours(b *testing.B, commits int) {
+	for _, name := range slices.Sorted(maps.Keys(referenceTours)) {
+		for _, form := range []string{"quiet/now", "quiet/0.11.0", "late/now", "late/0.11.0"} {
+			b.Run(name+"/"+form, func(b *testing.B) {
+				path := program(b, broken)
+				if strings.HasSuffix(form, "0.11.0") {
+					path = released.Program(b, "7e91d283", "loopx-migrate", "faultinject")
+				}
+				for b.Loop() {
+					newReferenceGoal(b, path).measureTour(referenceTours[name], commits, strings.HasPrefix(form, "late"))
+				}
+			})
+		}
+	}
+}
+
+func (g *referenceGoal) measureTour(tour []referenceMove, commits int, isLate bool) {
+	g.growIn(tour[0].from, commits)
+	pass := g.measurePass(tour[0].from)
+	for _, move := range tour {
+		if strings.HasPrefix(move.command, toServer) {
+			g.addDatabase()
+		}
+		if move.name == "rollback into PostgreSQL" { // its downtime grows with these commits
+			g.commit(move.from, commits/4)
+		}
+		cost, screens := g.measureMove(move, isLate)
+		announced, actual := readDowntimes(g.T, screens, isLate)
+		g.T.Logf("%-27s announced %6v, real %6v; %5.1f s, %5.1f s of processor time, %4.1f passes, %d MiB", move.name,
+			announced, actual, cost.Wall.Seconds(), cost.CPU.Seconds(), cost.CPU.Seconds()/pass.Seconds(), cost.Peak>>20)
+	}
+}
+
+// measurePass returns the processor time of one SHA-256 over as many states as the history has.
+func (g *referenceGoal) measurePass(kind authority.Kind) time.Duration {
+	head, err := side.Ask(g.T.Context(), store.Opener{}, g.ref(kind), side.History.Load)
+	clitest.Must(g.T, err)
+	runtime.GC()
+	cost, _ := perf.Measure(func() error {
+		for range head.Cursor {
+			sha256.Sum256(head.Projection)
+		}
+		return nil
+	})
+	return cost.CPU
+}
+
+func (g *referenceGoal) measureMove(move referenceMove, isLate bool) (cost perf.Cost, screens string) {
+	host, gate := g.Host, filepath.Join(g.T.TempDir(), "gate")
+	isLate = isLate && move.from != authority.KindLegacy // its writers are stopped
+	if isLate {                                          // pause before the first of LoopX's locks
+		host = host.With("LM_FAULT_MATCH=shadow-management-", "LM_PAUSE=1:"+gate)
+	}
+	var out strings.Builder
+	process := host.Command(g.argv(move.command + " --loopx none --max-stall 1h --yes")...)
+	process.Stdout = &out
+	syscall.Sync() // or the command's first flush would write the set-up
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		cost, err = perf.Run(process)
+		ended <- err
+	}()
+	for isLate && len(ended) == 0 {
+		time.Sleep(10 * time.Millisecond)
+		if _, err := os.Stat(gate + ".reached"); err == nil {
+			g.commit(move.from, 1)
+			clitest.Must(g.T, os.WriteFile(gate, nil, 0o600))
+			isLate = false
+		}
+	}
+	if err := <-ended; err != nil || isLate {
+		g.T.Fatalf("%s failed, or took no lock: %v\n%s", move.name, err, out.String())
+	}
+	return cost, out.String()
+}
