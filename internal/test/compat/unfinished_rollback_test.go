@@ -15,9 +15,17 @@ import (
 )
 
 // Release 0.10.0 renders Markdown files by other rules, and may have staged them before it was killed.
+// Release 0.11.0 writes the archive during the downtime.
 func TestRollbackToMarkdownThatAReleaseLeftUnfinished(t *testing.T) {
 	t.Parallel()
-	earlier := released.Program(t, "5a0f1264", "loopx-migrate", "faultinject")
+	for _, release := range []string{"5a0f1264", "7e91d283"} {
+		t.Run(release, func(t *testing.T) {
+			finishRollbacksOf(t, released.Program(t, release, "loopx-migrate", "faultinject"))
+		})
+	}
+}
+
+func finishRollbacksOf(t *testing.T, earlier string) {
 	for _, written := range []string{"archive.jsonl", "return/files.json", "before-rollback"} {
 		for command, store := range map[string]string{"resume": "legacy", "abort": "sqlite"} {
 			t.Run(fmt.Sprint(command, " after ", written), func(t *testing.T) {

@@ -101,6 +101,7 @@ type reply struct {
 	Exit       int    `json:"exit"`
 	ReasonCode string `json:"reason_code"`
 	Sentence   string `json:"sentence"`
+	Warnings   []any  `json:"warnings"`
 	Facts      struct {
 		State     string `json:"state"`
 		Authority struct {
@@ -163,7 +164,11 @@ func (s *crashGoal) ageTornLocks() (any bool) {
 
 func (s *crashGoal) execOnce(env, argv []string) reply {
 	s.t.Helper()
-	ended := clitest.Local(s.t).With(env...).Run(e2e.AllFilledIn(argv)...)
+	return s.readReply(clitest.Local(s.t).With(env...).Run(e2e.AllFilledIn(argv)...))
+}
+
+func (s *crashGoal) readReply(ended clitest.Result) reply {
+	s.t.Helper()
 	r := reply{killed: ended.Killed()}
 	if !r.killed {
 		ended.Decode(s.t, &r)
@@ -203,6 +208,9 @@ type crashScenario struct {
 	// changes; between these effects nothing differs that other pages do not show.
 	sampled bool
 	grow    string // the store that takes commits before the command
+	// isLate says that the old store takes a commit between the copy and the freeze.
+	isLate    bool
+	firstLock int // the effect before which that commit arrives; zero until it is known
 }
 
 var crossings = []crashScenario{

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -34,7 +35,7 @@ func undisturbed(t *testing.T, c crashScenario, from *crashGoal) []string {
 	defer drop()
 	trace := filepath.Join(t.TempDir(), "trace")
 	line := s.previewCommand(s.targeted(c.run)...)
-	if r := s.exec([]string{"LM_FAULT_TRACE=" + trace, "LM_FAULT_ROOT=" + s.world.root}, line); r.Exit != 0 {
+	if r := s.execScenario(c, []string{"LM_FAULT_TRACE=" + trace, "LM_FAULT_ROOT=" + s.world.root}, line); r.Exit != 0 {
 		t.Fatalf("undisturbed %v: exit %d %s: %s", c.run, r.Exit, r.ReasonCode, r.Sentence)
 	}
 	if got := s.world.check(s.acknowledged); got != c.ends {
@@ -54,11 +55,15 @@ func undisturbed(t *testing.T, c crashScenario, from *crashGoal) []string {
 // are those that change a store, the selector or the record, and one of shortStride others.
 // A sampled scenario breaks only one of sampledStride of them.
 func TestEveryEffectBroken(t *testing.T) {
-	for _, c := range append(crossings, between...) {
+	for _, c := range slices.Concat(crossings, between, preCopies) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			from := prepareScenario(t, c)
 			names := undisturbed(t, c, from)
+			if c.isLate {
+				c.firstLock = effectNumber(t, names, "shadow-management-")
+				names = undisturbed(t, c, from)
+			}
 			published := matrix{command: c.name}
 			if c.sampled {
 				published.all = len(names)
@@ -117,7 +122,7 @@ func aPart(faults []string, effect int) []string {
 // way is only killed at on these: files beside a server, and locks beside legacy files.
 func (c crashScenario) faultsOf(n int, name string) []string {
 	lock, commit := c.files && strings.Contains(name, ".lock"), strings.Contains(name, " commit ")
-	if c.sampled && !changesStoredState(name) {
+	if c.sampled && !changesStoredState(name) || n < c.firstLock {
 		return nil
 	}
 	faults := []string{fmt.Sprintf("kill:%d", n)}
@@ -138,7 +143,7 @@ func (c crashScenario) faultsOf(n int, name string) []string {
 func (s *crashGoal) breakAndRecover(c crashScenario, fault string, n int) remains {
 	s.t.Helper()
 	line := s.previewCommand(s.targeted(c.run)...)
-	broken := s.exec([]string{"LM_FAULT=" + fault}, line)
+	broken := s.execScenario(c, []string{"LM_FAULT=" + fault}, line)
 	if strings.HasPrefix(fault, "kill") && !broken.killed {
 		s.t.Errorf("%s: the process was not killed (exit %d)", fault, broken.Exit)
 	}

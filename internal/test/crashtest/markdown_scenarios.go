@@ -39,7 +39,9 @@ func createMarkdownFiles(s *crashGoal) {
 
 // growOnStore lets the promoted store have a new Todo and a new lease, so that there is
 // something to bring back.
-func (s *crashGoal) growOnStore(kind string) {
+func (s *crashGoal) growOnStore(kind string) { s.addTodo(kind, "grown", "todo_zz_new") }
+
+func (s *crashGoal) addTodo(kind, operation, id string) {
 	s.t.Helper()
 	store := s.world.openStore(kind)
 	defer store.Close()
@@ -47,15 +49,15 @@ func (s *crashGoal) growOnStore(kind string) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	head, err := withTodo(now.Projection, "todo_zz_new")
+	head, err := withTodo(now.Projection, id)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	if _, err := store.Commit(s.t.Context(), authority.CommitRequest{Expected: now.Revision, OperationID: "grown", Events: []byte("[]"),
+	if _, err := store.Commit(s.t.Context(), authority.CommitRequest{Expected: now.Revision, OperationID: operation, Events: []byte("[]"),
 		Projection: head, Receipts: []byte("[]")}); err != nil {
 		s.t.Fatal(err)
 	}
-	s.acknowledged = append(s.acknowledged, "todo_zz_new")
+	s.acknowledged = append(s.acknowledged, id)
 }
 
 // withTodo is a head with one Todo more, and a lease of it.
