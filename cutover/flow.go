@@ -71,7 +71,8 @@ type Result struct {
 	Health *Health
 	Effect string
 
-	begunOperation string // after a failure, the id of the operation if it had begun to make changes
+	begunOperation string        // after a failure, the id of the operation if it had begun to make changes
+	fittingLimit   time.Duration // after a failure, a stall limit with room for the move; zero if unknown
 }
 
 // Downtime is how long a finished move kept agents from writing; zero for any other result.

@@ -26,12 +26,7 @@ type simulatedProbeSource interface{ Model() fence.Prober }
 // writer can do the test.
 func (d direction) chooseTestWriter() (writer fence.Prober, agentsWait bool) {
 	writer = d.run.f.Probes(d.fromKind)
-	// Do not block agents if either store is in PostgreSQL. A server can delay a run for a long time, and the
-	// hook in LoopX's processes waits for it instead. Do not block them in a rollback to Markdown files
-	// either: a reader that has seen the writer fence cannot be sent back to the files.
-	to := d.to.Traits()
-	usesServer := d.from.Traits().Fixed || to.Fixed
-	if d.run.timer == nil || usesServer || to.Files {
+	if d.run.timer == nil || !d.canMakeAgentsWait() {
 		return writer, false
 	}
 	switch writer := writer.(type) {
@@ -42,11 +37,30 @@ func (d direction) chooseTestWriter() (writer fence.Prober, agentsWait bool) {
 	case simulatedProbeSource:
 		// The simulated writer suffices for a LoopX release that is known to obey the frozen
 		// selector. For any other release, only a test write by LoopX itself can show that.
-		if r := d.run.f.loopXOfProject().Found(); (r.Known() || r.Read()) && !r.IgnoresSelector() {
+		if d.run.f.loopXObeysSelector() {
 			return writer.Model(), true
 		}
 	}
 	return writer, false
+}
+
+// canMakeAgentsWait is false if either store is in PostgreSQL. A server can delay a run for a long time, and the
+// hook in LoopX's processes waits for it instead. It is also false in a rollback to Markdown files: a reader that
+// has seen the writer fence cannot be sent back to the files.
+func (d direction) canMakeAgentsWait() bool {
+	to := d.to.Traits()
+	return !d.from.Traits().Fixed && !to.Fixed && !to.Files
+}
+
+// testsFreezeWithLoopX reports whether a cutover or a rollback starts LoopX during the downtime.
+func (d direction) testsFreezeWithLoopX() bool {
+	_, isLoopX := d.run.f.Probes(d.fromKind).(simulatedProbeSource)
+	return isLoopX && !(d.canMakeAgentsWait() && d.run.f.loopXObeysSelector())
+}
+
+func (f *Flow) loopXObeysSelector() bool {
+	r := f.loopXOfProject().Found()
+	return (r.Known() || r.Read()) && !r.IgnoresSelector()
 }
 
 // freezeSelectorSoReadersWait freezes the selector so that new readers wait, and lets reads finish

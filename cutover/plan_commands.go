@@ -14,7 +14,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -167,19 +166,16 @@ func (pl planner) planCutover(ctx context.Context) (Plan, error) {
 	}
 	begun := time.Now()
 	p, err := pl.planWithLoopXCheck(ctx)
-	if p.stallLimit = pl.r.MaxStall; p.stallLimit == 0 {
-		if p.verifiedStore == nil { // Markdown files are read in full several times during the downtime
-			p.stallLimit = (10 * time.Since(begun)).Truncate(time.Second)
-		}
-		p.Summary.Flushes = pl.f.estimateFlushTime()
-		p.stallLimit = max(p.stallLimit+defaultStallLimit(p.Summary.Flushes), deadline.MinDefaultStall)
+	if err != nil {
+		return p, err
 	}
+	p.stallLimit = pl.chooseStallLimit(ctx, &p, time.Since(begun))
 	p.Limits = pl.r.Demand.Limits(map[string]string{"max_stall_ms": strconv.FormatInt(p.stallLimit.Milliseconds(), 10)})
 	p.Effects = slices.Concat(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
 	if previous := lastPromotedMigrationID(pl.seen.Snapshot); previous != "" {
 		p.Effects = append(p.Effects, describeRollbackGivenUp(previous, pl.seen.Verdict.Kind))
 	}
-	return p, err
+	return p, nil
 }
 
 func (pl planner) planAbort(ctx context.Context) (Plan, error) {

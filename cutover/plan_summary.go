@@ -26,6 +26,10 @@ type Summary struct {
 	HeadBytes int64 `json:"head_bytes"`
 	// MaxStall is the downtime after which the move is undone, zero for no limit.
 	MaxStall time.Duration `json:"-"`
+	// Downtime is the estimate for a move during which agents write. QuietDowntime is shorter if a rollback to
+	// Markdown files can use the archive that it wrote before the freeze.
+	Downtime      time.Duration `json:"-"`
+	QuietDowntime time.Duration `json:"-"`
 	// Flushes is how long the flushes during the downtime take on the Goal's disk, zero if that was not measured.
 	Flushes time.Duration `json:"-"`
 	// Supersedes names an earlier migration that cannot be rolled back after this one.
@@ -66,10 +70,8 @@ func (pl planner) describeRehearsedLoopX() string {
 }
 
 func (pl planner) summarizePlan(p Plan) Summary {
-	s := Summary{MaxStall: cmp.Or(p.stallLimit, pl.r.MaxStall), Flushes: p.Summary.Flushes}
-	if s.Flushes == 0 && (p.Command == CommandCutover || p.Command == CommandRollback) {
-		s.Flushes = pl.f.estimateFlushTime()
-	}
+	s := p.Summary
+	s.MaxStall = cmp.Or(p.stallLimit, pl.r.MaxStall)
 	if read := cmp.Or(p.verifiedStore, p.verifiedFiles); read != nil && len(read.Head) > 0 {
 		state := head.Of(read.Head)
 		s.Todos = len(state.Todos)

@@ -1,70 +1,74 @@
 package cutover
 
 import (
+	"cmp"
 	"context"
-	"strconv"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // preCopy copies and compares the history while the old store still takes writes, so that only the
-// newest commits are left for the downtime. It refuses a cutover whose predicted downtime exceeds
+// newest commits are left for the downtime. It refuses a move whose estimated downtime exceeds
 // the stall limit, before anything is fenced.
 func (r *run) preCopy(ctx context.Context) error {
 	d := r.direction()
-	switch {
-	case d.rollback:
-		if err := r.preCopyRollback(ctx, d); err != nil {
-			return err
-		}
-		return r.connectServer(ctx)
-	case d.from.Traits().Files:
-		if err := d.preCopyRetainedHistory(ctx); err != nil {
-			return err
-		}
-		begun := time.Now()
-		live, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
-		if err != nil {
-			return err
-		}
-		if _, err := r.g.Prove(ctx, live, nil, authority.Bookmark{}); err != nil {
-			return err
-		}
-		return r.checkPredictedStall(ctx, 5, time.Since(begun), 0)
+	copyHistory := d.preCopyStore
+	if d.rollback {
+		copyHistory = d.preCopyRollback
+	} else if d.from.Traits().Files {
+		copyHistory = d.preCopyMarkdown
 	}
+	if err := copyHistory(ctx); err != nil {
+		return err
+	}
+	if err := r.connectServer(ctx); err != nil {
+		return err
+	}
+	if err := r.checkDowntimeFits(cmp.Or(r.verifiedFiles, r.oldVerified)); err != nil || d.rollback {
+		return err
+	}
+	return r.saveManifest()
+}
+
+// preCopyStore is the pre-copy of a cutover from a journal or a database.
+func (d direction) preCopyStore(ctx context.Context) error {
+	r := d.run
 	if err := d.copyRemainder(ctx); err != nil { // this also verifies in full any copy that an earlier run left
 		return err
 	}
 	if err := r.recordParityVerdict(ctx); err != nil {
 		return err
 	}
-	begun := time.Now()
-	copied := r.m.Target.Cursor
-	if err := d.copyRemainder(ctx); err != nil { // copy the commits made meanwhile, to measure what that costs
+	if err := d.copyRemainder(ctx); err != nil { // the commits made meanwhile
 		return err
 	}
 	r.comparedBeforeFreeze = true
-	tail := time.Since(begun)
-	trips := 1 // verifying a store in a server takes one round trip
-	if d.to.Traits().Fixed {
-		trips++ // to open the candidate
-		if r.m.Target.Cursor > copied {
-			trips += 2 // to copy the new commits
-		}
-	}
 	if err := r.verifySource(ctx); err != nil {
 		return err
 	}
-	if r.oldVerified != nil {
-		r.readConsumers(r.oldVerified.Newest())
+	r.readConsumers(r.oldVerified.Newest())
+	return nil
+}
+
+// preCopyMarkdown is the pre-copy of a cutover from Markdown files.
+func (d direction) preCopyMarkdown(ctx context.Context) error {
+	if d.run.verifiedFiles == nil { // a resumed run has made no plan
+		live, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
+		if err != nil {
+			return err
+		}
+		verified, err := d.run.g.Prove(ctx, live, nil, authority.Bookmark{})
+		if err != nil {
+			return err
+		}
+		d.run.verifiedFiles = &verified
 	}
-	return r.checkPredictedStall(ctx, 3, tail, trips)
+	return d.preCopyRetainedHistory(ctx)
 }
 
 // historyRetainer is a store that keeps its history in an archive: the Markdown files.
@@ -141,37 +145,10 @@ func (r *run) connectServer(ctx context.Context) error {
 	return err
 }
 
-// checkPredictedStall estimates the downtime, and refuses the command if it exceeds the stall limit.
-// Otherwise it saves the manifest. The estimate starts from similar work that took sampleTime, including
-// sampleTrips round trips to a server. It multiplies the local part of that time by sampleRepeats, and adds a
-// fixed number of round trips.
-func (r *run) checkPredictedStall(
-	ctx context.Context,
-	sampleRepeats int,
-	sampleTime time.Duration,
-	sampleTrips int,
-) error {
-	if err := r.connectServer(ctx); err != nil {
-		return err
-	}
-	local := max(0, sampleTime-time.Duration(sampleTrips)*r.roundTrip)
-	network := stallRoundTrips * r.roundTrip
-	if r.direction().from.Traits().Files {
-		network = markdownStallRoundTrips * r.roundTrip
-	}
-	predicted := time.Duration(sampleRepeats)*local + network
-	r.facts["predicted_stall_ms"] = strconv.FormatInt(predicted.Milliseconds(), 10)
-	if predicted > r.request.MaxStall {
-		return hold.Refuse(hold.KindRefused, "stall_too_long",
-			"the downtime would be about %d ms, which is too long for the limit of %d ms",
-			predicted.Milliseconds(), r.request.MaxStall.Milliseconds())
-	}
-	return r.saveManifest()
-}
-
 // preCopyRollback brings the retired source up to date with the live target, and compares the two.
 // The result is not saved, so a resumed rollback compares both stores in full during the downtime.
-func (r *run) preCopyRollback(ctx context.Context, d direction) error {
+func (d direction) preCopyRollback(ctx context.Context) error {
+	r := d.run
 	live, err := d.from.Ref(side.OwnPlace, side.AccessLive)
 	if err != nil {
 		return err

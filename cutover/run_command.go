@@ -130,6 +130,7 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	}
 	result, err = f.addNextSteps(ctx, r, result, err)
 	f.extendWaitPastLeases(result)
+	fitRetryToEstimate(r, result, err)
 	result, err = f.addLoopXCompatibility(ctx, r, result, err)
 	if left := endLoopX(); left != nil {
 		result.Notes = append(result.Notes, Note{
@@ -155,6 +156,9 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 	denied, err := side.Denied(f.Goal(), f.Principal)
 	if err != nil {
 		return Result{}, err
+	}
+	if r.Command == CommandRollback {
+		planner{f, seen, r}.addDowntime(ctx, &plan)
 	}
 	plan.Summary = planner{f, seen, r}.summarizePlan(plan)
 	plan.Notes = append(plan.Notes, f.previewNotesOnAddress(ctx, seen.Snapshot.Manifest, plan)...)
@@ -254,7 +258,8 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 		err = c.perform(run, run.reportReads(ctx))
 	}
 	if err := errors.Join(err, run.releaseLoopXLocks()); err != nil {
-		return Result{Report: run.report, Facts: run.facts}, op.storeOrExplainFailure(ctx, err, run)
+		failed := Result{Report: run.report, Facts: run.facts, fittingLimit: run.estimate.Limit}
+		return failed, op.storeOrExplainFailure(ctx, err, run)
 	}
 	if err := op.recordCompletion(run); err != nil {
 		return Result{}, op.storeOrExplainFailure(ctx, err, run)
@@ -335,6 +340,7 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 		return nil, err
 	}
 	run.oldVerified = plan.verifiedStore
+	run.verifiedFiles = plan.verifiedFiles
 	run.report = plan.report
 	if run.m == nil || run.m.MigrationID != plan.MigrationID {
 		run.m = newManifest(plan, seen.Snapshot)

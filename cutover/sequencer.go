@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
+	"github.com/loopx-project/loopx-migrate/internal/stores/downtime"
 	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -31,6 +32,10 @@ type run struct {
 	// oldVerified and newVerified say how far this run has verified the old and the new store. Each is nil if
 	// this run has not verified that store.
 	oldVerified, newVerified *side.Proof
+	// verifiedFiles is the result of reading the live Markdown files, or nil.
+	verifiedFiles *side.Proof
+	// estimate is the downtime that was expected just before the freeze.
+	estimate downtime.Estimate
 	// cursors is the last result of readConsumers, or nil.
 	cursors *consumerCursors
 	// preCopied is the last commit that was copied before the freeze, by a rollback or from a retained history.
@@ -346,7 +351,7 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 		if err := r.prepareForFreeze(ctx); err != nil {
 			return r.undoAndExplain(ctx, err)
 		}
-		r.timer, watched = startStallTimer(ctx, r.request.MaxStall, r.roundTrip)
+		r.timer, watched = startStallTimer(ctx, r.request.MaxStall, r.roundTrip, r.estimate.Silent)
 		defer r.timer.stop()
 		r.g.Watch = func(p side.Progress) {
 			r.timer.noteProgress()

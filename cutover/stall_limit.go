@@ -9,43 +9,20 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
-	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 const (
 	// noProgressLimit is how long a rollback without a stall limit may make no progress.
 	noProgressLimit = 30 * time.Second
+	// silentMargin allows for a server that is slower than the estimate assumes.
+	silentMargin = 10
 	// serverGrace is how long after the stall limit a run waits for a server, to undo its steps or
 	// to finish them.
 	serverGrace = 1700 * time.Millisecond
 	// graceRoundTrips is the minimum length of that wait, in round trips, which matters for a distant server.
 	// It is enough for a new connection and the longest undo.
 	graceRoundTrips = 20
-	// stallRoundTrips is the number of round trips during the downtime of a cutover into a server, if
-	// agents wrote until the freeze.
-	stallRoundTrips = 7
-	// markdownStallRoundTrips replaces stallRoundTrips in a cutover from Markdown files, which are copied and
-	// compared entirely during the downtime.
-	markdownStallRoundTrips = 10
-	// flushesPerStall is roughly how many disk flushes a move needs while it holds LoopX's locks.
-	flushesPerStall = 18
-	// maxDefaultStall caps the default stall limit below the 8 s for which readers can be kept
-	// waiting.
-	maxDefaultStall = 7 * time.Second
 )
-
-// estimateFlushTime estimates how long the disk flushes during the downtime will take, by timing a
-// flush on the Goal's disk.
-func (f *Flow) estimateFlushTime() time.Duration {
-	return flushesPerStall * faultio.FlushTime(side.Nearest(f.Folder.Dir()))
-}
-
-// defaultStallLimit returns the stall limit for a cutover without --max-stall. It is in whole
-// seconds, so that repeated previews give the same plan.
-func defaultStallLimit(flushes time.Duration) time.Duration {
-	return min(time.Second+(3*flushes).Truncate(time.Second), maxDefaultStall)
-}
 
 var errStall = errors.New("the stall limit was reached")
 
@@ -53,18 +30,20 @@ var errStall = errors.New("the stall limit was reached")
 // already frozen has no timer, because finishing is then the quickest way to end the downtime.
 // A method may be called on a nil *stallTimer only if its comment says so.
 type stallTimer struct {
-	limit               time.Duration   // zero: stop only after noProgressLimit without progress
+	limit               time.Duration   // zero: stop only after patience without progress
+	patience            time.Duration   // noProgressLimit, plus the time for a long statement
 	grace               time.Duration   // extra time for a server after the limit
 	limitCtx            context.Context // done at the limit, or when the command is interrupted
-	noProgressTimer     *time.Timer     // fires after noProgressLimit; nil if there is a limit
+	noProgressTimer     *time.Timer     // fires after patience; nil if there is a limit
 	stopCancellingSteps func() bool
 	cancelFuncs         []context.CancelFunc
 }
 
 // startStallTimer starts the timer. The returned context is for the steps that the limit may
-// cancel.
-func startStallTimer(ctx context.Context, limit, roundTrip time.Duration) (*stallTimer, context.Context) {
+// cancel. silent is the expected duration of work that cannot report progress.
+func startStallTimer(ctx context.Context, limit, roundTrip, silent time.Duration) (*stallTimer, context.Context) {
 	t := &stallTimer{limit: limit, grace: max(serverGrace, graceRoundTrips*roundTrip)}
+	t.patience = noProgressLimit + (silentMargin * silent).Truncate(10*time.Second)
 	if limit != 0 {
 		ends, release := context.WithTimeoutCause(ctx, limit, errStall)
 		t.limitCtx = ends
@@ -72,7 +51,7 @@ func startStallTimer(ctx context.Context, limit, roundTrip time.Duration) (*stal
 	} else {
 		ends, end := context.WithCancelCause(ctx)
 		t.limitCtx = ends
-		t.noProgressTimer = time.AfterFunc(noProgressLimit, func() { end(errStall) })
+		t.noProgressTimer = time.AfterFunc(t.patience, func() { end(errStall) })
 		t.cancelFuncs = append(t.cancelFuncs, func() { t.noProgressTimer.Stop() }, func() { end(nil) })
 	}
 	watched, cancel := context.WithCancelCause(ctx)
@@ -91,7 +70,7 @@ func (t *stallTimer) stop() {
 // timer.
 func (t *stallTimer) noteProgress() {
 	if t != nil && t.noProgressTimer != nil {
-		t.noProgressTimer.Reset(noProgressLimit)
+		t.noProgressTimer.Reset(t.patience)
 	}
 }
 
@@ -109,7 +88,7 @@ func (t *stallTimer) expired() bool {
 }
 
 // expiryTime returns when the stall limit will be reached, or the current time if it has been. Without
-// a limit, it returns noProgressLimit from now.
+// a limit, it returns its patience from now.
 func (t *stallTimer) expiryTime() time.Time {
 	if t.expired() {
 		return time.Now()
@@ -117,7 +96,7 @@ func (t *stallTimer) expiryTime() time.Time {
 	if at, has := t.limitCtx.Deadline(); has && t.limit != 0 && time.Now().Before(at) {
 		return at
 	}
-	return time.Now().Add(cmp.Or(t.limit, noProgressLimit))
+	return time.Now().Add(cmp.Or(t.limit, t.patience))
 }
 
 func (t *stallTimer) contextUntil(at time.Time) context.Context {
@@ -175,7 +154,7 @@ func (t *stallTimer) explainFailure(err error) error {
 	case t.expired():
 		what := fmt.Sprintf("the downtime exceeded its limit of %s", t.limit)
 		if t.limit == 0 {
-			what = fmt.Sprintf("the rollback made no progress for %s", noProgressLimit)
+			what = fmt.Sprintf("the rollback made no progress for %s", t.patience)
 		}
 		if wait != nil {
 			what += " (" + wait.Error() + ")"

@@ -14,7 +14,7 @@ import (
 
 func TestRollbackWithoutALimitEndsAfter30SecondsWithoutProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		timer, ctx := startStallTimer(t.Context(), 0, 0)
+		timer, ctx := startStallTimer(t.Context(), 0, 0, 0)
 		defer timer.stop()
 		for range 10 {
 			time.Sleep(29 * time.Second)
@@ -43,7 +43,7 @@ func TestUndoGivesUpOnASilentServerWithinTwoSecondsOfTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 5 * time.Second
 		start := time.Now()
-		timer, stepCtx := startStallTimer(t.Context(), limit, 80*time.Millisecond)
+		timer, stepCtx := startStallTimer(t.Context(), limit, 80*time.Millisecond, 0)
 		defer timer.stop()
 
 		_ = waitForSilentServer(stepCtx)
@@ -60,12 +60,24 @@ func TestUnfencingGivesUpOnASilentServerWithinTwoSecondsOfTheLimit(t *testing.T)
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 5 * time.Second
 		start := time.Now()
-		timer, _ := startStallTimer(t.Context(), limit, 80*time.Millisecond)
+		timer, _ := startStallTimer(t.Context(), limit, 80*time.Millisecond, 0)
 		defer timer.stop()
 
 		err := timer.unfenceNewStoreWithRetry(t.Context(), waitForSilentServer)
 
 		assert.Less(t, time.Since(start), limit+2*time.Second, "unfencing waited too long")
 		assert.Equal(t, hold.KindUnproved, hold.AsRefusal(err).Kind, "wrong kind of error: %v", err)
+	})
+}
+
+func TestRollbackWaitsLongerForAServerThatMustMoveManyRows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		begun := time.Now()
+		timer, ctx := startStallTimer(t.Context(), 0, 0, 45*time.Second)
+		defer timer.stop()
+
+		<-ctx.Done()
+
+		assert.Equal(t, 8*time.Minute, time.Since(begun), "wrong wait for a statement of 45 s")
 	})
 }

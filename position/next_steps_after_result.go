@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/stores/downtime"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -90,7 +91,7 @@ func (r Request) withCorrection(correction reason.Correction) Request {
 		if r.Command == CommandRollback && r.MaxStall == 0 { // the default limit applied: 30 s without progress
 			r.MaxStall = 10 * time.Minute
 		} else {
-			r.MaxStall = max(4*r.MaxStall, time.Second)
+			r.MaxStall = downtime.LimitFor(r.MaxStall) // the downtime is known to be at least that long
 		}
 	case reason.DropAcceptances:
 		r.Accept = nil

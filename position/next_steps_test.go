@@ -275,7 +275,7 @@ func TestWaysAfterAnAnswer(t *testing.T) {
 	}
 	cut.MaxStall = 2 * time.Second
 	for _, reason := range []string{"stall_too_long", "stall_exceeded"} {
-		if next := live.locate().After(cut, reason).Ways()[0].Do; next.Command != cut.Command || next.MaxStall != 8*time.Second {
+		if next := live.locate().After(cut, reason).Ways()[0].Do; next.Command != cut.Command || next.MaxStall != 7*time.Second {
 			t.Errorf("after %s the next line is %+v", reason, next)
 		}
 	}

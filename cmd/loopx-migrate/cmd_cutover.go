@@ -16,7 +16,7 @@ func (e *env) cutoverCommand() *cli.Command {
 			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, file, postgres or a PostgreSQL URL"},
 			writersStoppedFlag(),
 			handoffModeFlag(),
-			&cli.DurationFlag{Name: "max-stall", Value: time.Second, Usage: "undo the move if the downtime exceeds this `TIME`; a slow disk raises the default"},
+			&cli.DurationFlag{Name: "max-stall", Value: time.Second, Usage: "undo the move if the downtime exceeds this `TIME`; a large Goal, a slow disk or a distant server raises the default"},
 			waitFlag(), allFlag(),
 		}, append(append(rehearsalFlags(), throughAndHoldFlags()...), executeFlags()...)...),
 		Action: e.newMutatingAction(e.runMigrationCommand),

@@ -21,7 +21,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
@@ -164,7 +163,7 @@ func rehearsedCutoverCommand(report *evidence.Rehearsal, out, server string) []a
 		}
 	}
 	move := cmdline.New(cutover.CommandCutover, cmdline.Separate("to", to)).With(cmdline.Each("rehearsal", out)...)
-	way.Argv = move.With(dialog.RehearsedStallFlags(report, target)...).Argv()
+	way.Argv = move.Argv()
 	return []answer.Way{way}
 }
 

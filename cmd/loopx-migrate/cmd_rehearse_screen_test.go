@@ -43,8 +43,8 @@ func TestCutoverAfterARehearsal(t *testing.T) {
 		want                string
 	}{
 		"a short downtime":          {"file", "sqlite", 80, 100, "cutover --to sqlite:"},
-		"a long downtime":           {"file", "sqlite", 2500, 100, "cutover --to sqlite: --max-stall=8s"},
-		"a long prediction":         {"file", "sqlite", 80, 1200, "cutover --to sqlite: --max-stall=4s"},
+		"a long downtime":           {"file", "sqlite", 2500, 100, "cutover --to sqlite:"}, // its own preview chooses the limit
+		"a long prediction":         {"file", "sqlite", 80, 1200, "cutover --to sqlite:"},
 		"from SQLite to a journal":  {"sqlite", "file", 80, 100, ""},
 		"from SQLite to PostgreSQL": {"sqlite", "postgresql", 80, 100, "cutover --to postgres://HOST/DATABASE"},
 	} {

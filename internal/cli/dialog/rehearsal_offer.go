@@ -5,12 +5,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
@@ -35,9 +33,6 @@ func (d *Dialog) offerRehearsal(ctx context.Context, s *Command, plan cutover.Pl
 	case a.Refusal == nil:
 		d.write("The rehearsal passed. Its result is in " + screen.Clean(result) + "\n")
 		s.addFlags(cmdline.Attached("rehearsal", result))
-		if !s.Line.Has("max-stall") {
-			s.addFlags(RehearsedStallFlags(a.Rehearsal, plan.Target.Kind)...)
-		}
 	case a.Refusal.Reason == "server_programs_missing", a.Refusal.Reason == "private_server_failed":
 		d.printLine(view.Sentence(a.Refusal.Sentence))
 		a = nil
@@ -73,19 +68,6 @@ func (b *batch) rehearsalCommandsTable() screen.Table {
 		}
 	}
 	return t
-}
-
-// RehearsedStallFlags returns a --max-stall with room for the downtime that was measured or predicted on the copy,
-// unless the smallest default limit has that room.
-func RehearsedStallFlags(report *evidence.Rehearsal, target authority.Kind) []cmdline.Option {
-	const margin = 3
-	for _, s := range report.Stalls {
-		needed := margin * time.Duration(max(s.DurationMillis, s.PredictedMillis)) * time.Millisecond
-		if s.Arm == string(target) && s.Phase == cutover.CommandCutover && needed > time.Second {
-			return []cmdline.Option{cmdline.Attached("max-stall", (needed + time.Second).Truncate(time.Second).String())}
-		}
-	}
-	return nil
 }
 
 // advisePromotionWithEvidence returns the typed promote with the file that the declined hold asks for.

@@ -40,32 +40,6 @@ func Data(p cutover.Plan) string {
 	return strings.Join(append(parts, screen.Size(cmp.Or(s.Bytes, s.HeadBytes))), ", ")
 }
 
-// Parameters of the downtime estimate, measured on a local SSD. The preview adds the cost of flushes on the
-// Goal's disk. The execution measures the real downtime, and enforces --max-stall.
-const (
-	switchTime      = 60 * time.Millisecond // the locks, the test write and the flushes of a fast disk
-	perHeadByte     = 100 * time.Nanosecond
-	perMarkdownByte = 500 * time.Nanosecond // per byte of the head: the files are parsed during the freeze
-	perHistoryByte  = 100 * time.Nanosecond // if a rollback reads the history during the freeze
-)
-
-func estimateDowntime(p cutover.Plan) time.Duration {
-	perByte := perHeadByte
-	if p.Source.Kind == authority.KindLegacy {
-		perByte = perMarkdownByte
-	}
-	total := max(switchTime, switchTime/2+p.Summary.Flushes) + time.Duration(p.Summary.HeadBytes)*perByte
-	if p.Command == cutover.CommandRollback && !supportsPreCopy(p.Source.Kind) {
-		total += time.Duration(p.Summary.Bytes) * perHistoryByte
-	}
-	return total.Round(10 * time.Millisecond)
-}
-
-// supportsPreCopy reports whether a rollback can fill this kind of store while agents work.
-func supportsPreCopy(kind authority.Kind) bool {
-	return kind == authority.KindFile || kind == authority.KindSQLite
-}
-
 // Downtime says for how long a plan keeps agents from working.
 func Downtime(p cutover.Plan) string {
 	switch {
@@ -80,9 +54,11 @@ func Downtime(p cutover.Plan) string {
 	case p.Command == cutover.CommandImport:
 		return "the Goal stays frozen"
 	}
-	text := "about " + screen.Duration(estimateDowntime(p))
-	if p.Source.Tenant != "" || p.Target.Tenant != "" {
-		text += " plus network latency"
+	const precision = 10 * time.Millisecond
+	busy, quiet := p.Summary.Downtime.Round(precision), p.Summary.QuietDowntime.Round(precision)
+	text := "about " + screen.Duration(busy)
+	if busy-quiet > 10*precision {
+		text += ", or " + screen.Duration(quiet) + " if no agent commits during the rollback"
 	}
 	if limit := p.Summary.MaxStall; limit > 0 {
 		text += "; undone automatically after " + screen.Duration(limit)

@@ -3,12 +3,16 @@
 package crashtest
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -72,7 +76,7 @@ func TestTheDefaultStallLimitFollowsTheDisk(t *testing.T) {
 		least, most time.Duration
 	}{
 		{"40ms", nil, 3 * time.Second, 7 * time.Second},
-		{"2s", nil, 7 * time.Second, 7 * time.Second}, // readers wait for 8 s
+		{"2s", nil, 109 * time.Second, 115 * time.Second}, // a shorter limit would undo every move
 		{"40ms", []string{"--max-stall", "2s"}, 2 * time.Second, 2 * time.Second},
 	} {
 		line := s.run([]string{"LM_SLOW_FLUSH=" + c.flush}, append([]string{"cutover", "--to", "sqlite:"}, c.given...)...).Next.Argv
@@ -82,4 +86,23 @@ func TestTheDefaultStallLimitFollowsTheDisk(t *testing.T) {
 		}
 	}
 	fixture.Unchanged(t, s.world.root, before)
+}
+
+// Flushes of 150 ms make the downtime about 2.7 s.
+func TestLimitThatCannotFitIsRefusedWithARetryThatDoes(t *testing.T) {
+	t.Parallel()
+	slowDisk := []string{"LM_SLOW_FLUSH=150ms", "LM_FAULT_MATCH=provider-"} // only the estimate needs them all
+	s := prepareSmallScenario(t, scenarioNamed("cutover"))
+	for _, move := range [][]string{{"cutover", "--to", "sqlite:"}, {"rollback"}} {
+		preview := s.run(slowDisk, append(move, "--max-stall", "100ms")...)
+		assert.Contains(t, fmt.Sprint(preview.Warnings), "does not fit the limit", "the preview does not warn")
+
+		refused := s.exec(slowDisk, preview.Next.Argv)
+		require.Equal(t, "stall_too_long", refused.ReasonCode, refused.Sentence)
+
+		retry := s.exec(slowDisk, refused.Next.Argv)
+		assert.Contains(t, fmt.Sprint(retry.Warnings), "reads are refused", "no warning of a limit above 7 s")
+		moved := s.exec(slowDisk, retry.Next.Argv)
+		require.Zero(t, moved.Exit, moved.Sentence)
+	}
 }
