@@ -7,7 +7,7 @@ import "slices"
 // slices of the initial text and of the applied deltas, which must not change while it is in use.
 type State struct {
 	root   node
-	length int // of the last text, to size the next buffer
+	length int // of the initial text, to size buffers
 }
 
 // NewState returns a State for text, which must be canonical; that is not checked. A text that is not an object
@@ -32,13 +32,10 @@ func (s *State) Apply(d Delta) error {
 
 // AppendTo appends the text of the state, which is canonical.
 func (s *State) AppendTo(dst []byte) []byte {
-	start := len(dst)
-	if cap(dst)-start < s.length {
+	if cap(dst)-len(dst) < s.length {
 		dst = slices.Grow(dst, s.length+s.length/64)
 	}
-	dst = s.root.appendTo(dst)
-	s.length = len(dst) - start
-	return dst
+	return s.root.appendTo(dst)
 }
 
 // Apply applies the delta to prev, a canonical object, and appends the canonical result to dst. On failure it
