@@ -166,7 +166,7 @@ func TestResumedRollbackIsUndoneWhenTheTargetTookACommit(t *testing.T) {
 func TestCutoverDoesNotFreezeWhenALeaseIsTakenAfterThePlan(t *testing.T) {
 	t.Parallel()
 	r := newMarkdownRig(t)
-	r.asSoonAs(r.hasBegun(cutover.CommandCutover), r.takeLease)
+	r.beforeFreeze(r.takeLease)
 
 	r.requireRefusal(cutoverMarkdown(), hold.KindRefused, "lease_active")
 
