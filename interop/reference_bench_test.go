@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/stores/downtime"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
@@ -110,6 +111,7 @@ func (g *referenceGoal) measurePass(kind authority.Kind) time.Duration {
 	head, err := side.Ask(g.T.Context(), store.Opener{}, g.ref(kind), side.History.Load)
 	clitest.Must(g.T, err)
 	runtime.GC()
+	g.T.Logf("one state: %+v", downtime.MeasureState(head.Projection))
 	cost, _ := perf.Measure(func() error {
 		for range head.Cursor {
 			sha256.Sum256(head.Projection)

@@ -77,6 +77,7 @@ func (g *referenceGoal) setUp(command string) {
 func (g *referenceGoal) growIn(kind authority.Kind, commits int) {
 	g.setUp("cutover --to " + string(kind) + leavingMarkdown)
 	g.commit(kind, commits-1)
+	g.setUp("project") // LoopX renders the state file after each commit
 }
 
 func (g *referenceGoal) ref(kind authority.Kind) side.Ref {

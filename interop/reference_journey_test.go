@@ -150,17 +150,10 @@ func TestReferenceJourneyThroughPostgreSQL(t *testing.T) {
 	g.typeCommand("status --strict")
 	g.typeCommand("export --yes --to backup:" + t.TempDir())
 	g.typeCommand("rollback --yes")
-	g.awaitLoopX().Want(t, 0, "Clean the oven")
-}
 
-func TestReferenceReturnToPostgreSQL(t *testing.T) {
-	g := newJourney(t)
-	g.growIn(authority.KindSQLite, referenceCommits())
-	g.addDatabase()
-	g.typeCommand("hook --yes")
-	g.setUp(toServer + unrehearsed)
+	g.typeCommand(toServer + " --yes --rehearsal " + rehearsal)
 	g.typeCommand("cutover --to sqlite --yes")
-	g.addTodo("Clean the oven").OK(t)
+	g.addTodo("Sweep the floor").OK(t)
 	g.typeCommand("rollback --yes")
-	g.awaitLoopX().Want(t, 0, "Clean the oven")
+	g.awaitLoopX().Want(t, 0, "Clean the oven", "Sweep the floor")
 }

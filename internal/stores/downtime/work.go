@@ -21,11 +21,11 @@ const (
 func (m Move) leaveTime() time.Duration {
 	switch m.From {
 	case authority.KindFile:
-		return m.State.times(4, 10)
+		return m.State.times(4, 28)
 	case authority.KindSQLite:
-		return m.State.times(2, 10) + 2*m.checkpointTime()
+		return m.State.times(2, 14) + 3*m.checkpointTime()
 	case authority.KindPostgreSQL:
-		return m.State.times(4, 30)
+		return m.State.times(6, 60)
 	}
 	return m.State.times(20, 30) + time.Duration(m.Leases)*perLeaseFile
 }
@@ -34,13 +34,13 @@ func (m Move) leaveTime() time.Duration {
 func (m Move) enterTime() time.Duration {
 	switch m.To {
 	case authority.KindFile:
-		return m.State.times(5, 12)
+		return m.State.times(6, 28)
 	case authority.KindSQLite:
-		return m.State.times(4, 8) + m.checkpointTime()
+		return m.State.times(4, 14) + 2*m.checkpointTime()
 	case authority.KindPostgreSQL:
-		return m.State.times(4, 30)
+		return m.State.times(6, 60)
 	}
-	return m.State.times(30, 120) + time.Duration(m.Leases)*perLeaseFile
+	return m.State.times(50, 170) + time.Duration(m.Leases)*perLeaseFile
 }
 
 // checkpointTime is for verifying the commits since SQLite's last checkpoint.
@@ -69,7 +69,7 @@ func (m Move) historyTime() time.Duration {
 // rereadTime is for reading a commit that was verified before.
 func (m Move) rereadTime(from authority.Kind) time.Duration {
 	if from == authority.KindPostgreSQL {
-		return perArchivedRow + m.State.Replay + m.State.times(0, 3)
+		return perArchivedRow + m.State.Replay + m.State.times(0, 5)
 	}
 	return perArchivedRow + m.State.Replay
 }
@@ -78,7 +78,7 @@ func (m Move) archiveTime() time.Duration {
 	if m.To != authority.KindLegacy {
 		return 0
 	}
-	return time.Duration(m.Commits) * (m.rereadTime(m.From) + m.State.Replay + m.State.Scan/8)
+	return time.Duration(m.Commits) * (m.rereadTime(m.From) + m.State.Replay + m.State.Scan/4)
 }
 
 func (m Move) quarantineTime() time.Duration {
