@@ -33,7 +33,7 @@ func (r *rig) readRemedyForMigrationByLoopX() string {
 	r.Helper()
 	result, err := r.tryRun(cutoverAccepting())
 	require.Error(r.T, err, "the move was not held")
-	assert.Nil(r.T, result.Plan, "the history was read before the refusal")
+	assert.NotNil(r.T, result.Plan, "scripts expect a plan beside every hold")
 	return requireHoldWithCode(r.T, hold.AsRefusal(err).Holds, "loopx_migration_unfinished").Remedy
 }
 

@@ -47,9 +47,6 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	if traits.Files {
 		return pl.planFromMarkdownFiles(ctx, p)
 	}
-	if err := pl.checkNoMigrationByLoopX(); err != nil {
-		return p, err
-	}
 	live := g.Live(source, side.AccessUntouched)
 	found, err := side.ProveOn(ctx, g, pl.seen.Snapshot.Manifest, live, target, pl.r.Through)
 	if err != nil {
@@ -74,17 +71,6 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	}
 	p.Holds, err = pl.migrationHolds(ctx, p, found)
 	return p, err
-}
-
-// checkNoMigrationByLoopX refuses a preview before it reads the history, which is long if LoopX's own migration has
-// run out of time. An execution meets the same hold in migrationHolds, and stores it with its outcome.
-func (pl planner) checkNoMigrationByLoopX() error {
-	if pl.r.Execute {
-		return nil
-	}
-	around, _ := hold.Around(pl.f.Place, pl.f.Registration) // migrationHolds reports the error
-	unfinished := slices.DeleteFunc(around, func(h hold.Hold) bool { return h.Code != "loopx_migration_unfinished" })
-	return Held(Plan{Holds: unfinished})
 }
 
 // planQuarantineOfAbandonedCopy adds that effect to the plan, if the target's location has such a copy.
