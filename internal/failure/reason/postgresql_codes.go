@@ -22,8 +22,8 @@ func init() {
 			"Remove the cause that PostgreSQL names. `rehearse` and `qualify` can use another server with `--server`.").
 			adviseHelp(),
 		failure("loopx_migrate_not_installed", 3,
-			"This tool's database objects are missing or outdated.",
-			"Run `pg install`.").
+			"This tool's database objects are missing or outdated, or the role is not an operator.",
+			"Use an operator's URL, or run `pg install`.").
 			adviseRetryAfter("run pg install as the owner of the database; if this is another role, name it with --operator-role"),
 		acceptableHold("needs_service_runtime",
 			"Plain LoopX cannot open PostgreSQL.",
