@@ -23,13 +23,13 @@ var gcHeadroom atomic.Uint64
 
 // adjustGCPercent lets a small heap grow by a fixed amount between collections. Histories are streamed, so
 // little memory stays live, and the default setting would collect after every few megabytes. A larger heap
-// doubles as usual, up to 64 MiB. Beyond that it is mostly whole states, which are cheap to collect, and grows less.
+// doubles as usual, up to 40 MiB. Beyond that it is mostly whole states, which are cheap to collect, and grows less.
 func adjustGCPercent(struct{}) {
 	const smallestHeap = 4 << 20
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(sample)
 	live := max(sample[0].Value.Uint64(), smallestHeap)
-	headroom := max(24<<20, gcHeadroom.Load(), min(live, 64<<20), live/2)
+	headroom := max(24<<20, gcHeadroom.Load(), min(live, 40<<20), live/3)
 	debug.SetGCPercent(int(100 * headroom / live))
 	runtime.AddCleanup(new(*int), adjustGCPercent, struct{}{}) // runs after the next collection
 }
