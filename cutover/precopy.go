@@ -84,6 +84,9 @@ func (d direction) preCopyRetainedHistory(ctx context.Context) error {
 	if d.run.m.Retained == nil || d.run.m.Fence != nil { // a resumed run may have imported the files already
 		return nil
 	}
+	if err := d.run.checkDowntimeFits(d.run.verifiedFiles); err != nil { // a refusal after the copy would discard it
+		return err
+	}
 	copied, err := d.from.(historyRetainer).CopyRetainedHistory(ctx)
 	if err != nil {
 		return err

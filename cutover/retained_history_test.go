@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -160,4 +161,17 @@ func TestCutoverNoticesDamageToItsCopyOfTheRetainedHistory(t *testing.T) {
 
 	r.run(cutover.Request{Command: cutover.CommandAbort})
 	r.requireMarkdownAuthority()
+}
+
+func TestCutoverThatCannotFitCopiesNoRetainedHistory(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newMigratedMarkdownRig(t)
+	r.run(rollbackToMarkdown())
+	request := cutoverMarkdown()
+	request.MaxStall = time.Microsecond
+
+	r.requireRefusal(request, hold.KindRefused, "stall_too_long")
+
+	assert.Empty(t, r.readManifest().Quarantine, "each retry would leave another copy")
 }

@@ -1,8 +1,10 @@
 package cutover_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -14,6 +16,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Without that folder, nothing could be saved for a rollback.
@@ -88,4 +92,32 @@ func fillSmallDisk(t *testing.T, path string) {
 		}
 	}
 	require.FailNow(t, "the small disk never filled up")
+}
+
+func TestRollbackToMarkdownNeedsSpaceForTheWholeHistory(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newMigratedMarkdownRig(t)
+	database := r.openSQLite(side.AccessWrite)
+	head, err := database.Load(t.Context())
+	require.NoError(t, err)
+	_, err = database.Commit(t.Context(), authority.CommitRequest{
+		Expected:    head.Revision,
+		OperationID: "long",
+		Events:      []byte("[]"),
+		Projection:  head.Projection,
+		Receipts:    []byte(`[{"log":"` + strings.Repeat("x", 9<<20) + `"}]`), // fits the small disk only once
+	})
+	require.NoError(t, errors.Join(err, database.Close()))
+	registration := r.flow.Registration
+	r.moveToSmallDisk()
+	r.flow.Place, err = authority.NewPlace(r.flow.Place.Root(), markdownGoal)
+	require.NoError(t, err)
+	r.flow.Folder = manifest.Open(r.flow.Place)
+	r.flow.Registration = fence.Registration{StateFile: registration.StateFile}
+
+	preview, _ := r.tryRun(rollbackToMarkdown())
+
+	require.NotNil(t, preview.Plan, "the rollback has no plan")
+	requireHoldWithCode(t, preview.Plan.Holds, "no_space")
 }

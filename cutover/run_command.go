@@ -340,6 +340,7 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 		return nil, err
 	}
 	run.oldVerified = plan.verifiedStore
+	run.request.MaxStall = cmp.Or(r.MaxStall, plan.stallLimit)
 	run.verifiedFiles = plan.verifiedFiles
 	run.report = plan.report
 	if run.m == nil || run.m.MigrationID != plan.MigrationID {

@@ -48,7 +48,7 @@ type Estimate struct {
 
 const (
 	switchTime = 40 * time.Millisecond // the locks and the simulated test write
-	loopXStart = time.Second
+	loopXStart = 500 * time.Millisecond
 
 	flushes = 18
 	// A cutover from Markdown files needs more round trips, because it compares during the downtime.
