@@ -44,14 +44,10 @@ func (p Proof) Bound(entry manifest.Binding) manifest.Binding {
 // It starts after the given bookmark, or at the first commit if the bookmark is nil.
 func (g *Goal) Audit(ctx context.Context, store History, from *authority.Bookmark,
 	visit func(authority.Row) error) (authority.Lineage, error) {
-	return store.Audit(ctx, from, progress.Visitor(g.reportReads(ctx, store.Kind()), visit))
-}
-
-// reportReads returns a context in which reading a history is reported as the verification of a kind of store.
-func (g *Goal) reportReads(ctx context.Context, kind authority.Kind) context.Context {
-	return progress.With(ctx, func(at authority.Cursor) {
-		g.Tell(Progress{Act: "verify", Arm: string(kind), Done: uint64(at)})
+	reported := progress.With(ctx, func(at authority.Cursor) {
+		g.Tell(Progress{Act: "verify", Arm: string(store.Kind()), Done: uint64(at)})
 	})
+	return store.Audit(ctx, from, progress.Visitor(reported, visit))
 }
 
 // AuditAgain is Audit for a store that was already verified up to a bookmark. If the bookmark no

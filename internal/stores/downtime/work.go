@@ -14,7 +14,7 @@ const (
 	perArchivedRow = 100 * time.Microsecond
 	perLoadedRow   = 500 * time.Microsecond // into a server, with its events, receipts and checksum
 	perMovedRow    = 150 * time.Microsecond // into a server's quarantine
-	perStoredByte  = 3 * time.Nanosecond
+	perStoredByte  = 2 * time.Nanosecond
 )
 
 // leaveTime is for fencing the old store, reading its last commit and retiring it.
