@@ -52,10 +52,11 @@ func followedThenMoved(t *testing.T, each time.Duration) {
 		t.Errorf("at its end: %+v", stopped)
 	}
 	alongside := StartOn(clitest.Local(t), line...)
-	// The limit is the tool's own: a move that takes longer is undone. A busy machine may need another try.
+	// The limit is the tool's own: a move that takes longer is undone. A busy machine may need another try,
+	// by which time the history can be long enough to ask for a qualification.
 	var moved JSONResult
 	for _, limit := range []string{"500ms", "500ms", "500ms", "1m"} {
-		preview := RunJSON(t, 0, WithArgs(g, "cutover", "--max-stall="+limit)...)
+		preview := RunJSON(t, 0, WithArgs(g, "cutover", "--max-stall="+limit, "--accept=qualification_missing", "--reason=test")...)
 		exit := Run(t, preview.Next.Argv[1:]...)
 		if moved = RunJSON(t, exit.Exit, preview.Next.Argv[2:]...); exit.Exit == 0 {
 			break
