@@ -288,8 +288,9 @@ func (r *run) reportStep() { r.g.Tell(side.Progress{Act: progress.StepDone}) }
 // reportReads returns a context in which every read of a history is reported as this run's progress.
 func (r *run) reportReads(ctx context.Context) context.Context {
 	arm := string(r.direction().fromKind)
+	g := r.g // a pooled connection can keep the context, which must not keep the run and its locks
 	return progress.With(ctx, func(at authority.Cursor) {
-		r.g.Tell(side.Progress{Act: "verify", Arm: arm, Done: uint64(at)})
+		g.Tell(side.Progress{Act: "verify", Arm: arm, Done: uint64(at)})
 	})
 }
 
@@ -353,10 +354,7 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 		}
 		r.timer, watched = startStallTimer(ctx, r.request.MaxStall, r.roundTrip, r.estimate.Silent)
 		defer r.timer.stop()
-		r.g.Watch = func(p side.Progress) {
-			r.timer.noteProgress()
-			r.f.Goal().Tell(p)
-		}
+		r.g.Watch = r.timer.watchProgress(r.f.Goal().Tell)
 	}
 	err := r.refreezeForResume(ctx)
 	if err == nil {

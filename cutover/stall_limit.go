@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 const (
@@ -71,6 +72,14 @@ func (t *stallTimer) stop() {
 func (t *stallTimer) noteProgress() {
 	if t != nil && t.noProgressTimer != nil {
 		t.noProgressTimer.Reset(t.patience)
+	}
+}
+
+// watchProgress returns a callback that notes each event as progress, and passes it on.
+func (t *stallTimer) watchProgress(next func(side.Progress)) func(side.Progress) {
+	return func(p side.Progress) {
+		t.noteProgress()
+		next(p)
 	}
 }
 

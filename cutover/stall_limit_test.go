@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 func TestRollbackWithoutALimitEndsAfter30SecondsWithoutProgress(t *testing.T) {
@@ -18,7 +19,7 @@ func TestRollbackWithoutALimitEndsAfter30SecondsWithoutProgress(t *testing.T) {
 		defer timer.stop()
 		for range 10 {
 			time.Sleep(29 * time.Second)
-			timer.noteProgress()
+			timer.watchProgress(func(side.Progress) {})(side.Progress{})
 		}
 		lastProgress := time.Now()
 
