@@ -50,20 +50,20 @@ func (m Move) checkpointTime() time.Duration {
 
 // historyTime is for the commits that the new store takes, or that are read again, during the downtime.
 func (m Move) historyTime() time.Duration {
-	commits := time.Duration(m.Commits)
 	total := time.Duration(m.Uncopied) * (perLoadedRow + m.State.times(4, 10))
 	if m.ComparesAll {
-		total += commits * m.rereadTime(authority.KindPostgreSQL)
+		total += time.Duration(m.Commits) * m.rereadTime(authority.KindPostgreSQL)
 	}
 	if m.To != authority.KindFile || m.IsRollback {
 		return total
 	}
 	if m.From == authority.KindLegacy {
-		total += commits * m.rereadTime(authority.KindFile)
+		total += time.Duration(m.Commits) * m.rereadTime(authority.KindFile)
 	}
 	// A cutover replaces the whole journal to add a commit.
 	const bytesPerRow = 2000
-	return total + commits*time.Duration(bytesPerRow+m.State.Bytes/checkpointInterval)*perStoredByte
+	journalBytes := m.Commits * (bytesPerRow + m.State.Bytes/checkpointInterval)
+	return total + time.Duration(journalBytes)*perStoredByte
 }
 
 // rereadTime is for reading a commit that was verified before.
