@@ -98,6 +98,7 @@ func (g *referenceGoal) measureTour(tour []referenceMove, commits int, isLate bo
 		}
 		if move.name == "rollback into PostgreSQL" { // its downtime grows with these commits
 			g.commit(move.from, commits/4)
+			g.setUp("project")
 		}
 		cost, screens := g.measureMove(move, isLate)
 		announced, actual := readDowntimes(g.T, screens, isLate)

@@ -12,7 +12,7 @@ import (
 const (
 	perLeaseFile   = 300 * time.Microsecond
 	perArchivedRow = 100 * time.Microsecond
-	perLoadedRow   = 500 * time.Microsecond // into a server, with its events, receipts and checksum
+	perLoadedRow   = time.Millisecond       // into a server, with its events, receipts and checksum
 	perMovedRow    = 150 * time.Microsecond // into a server's quarantine
 	perStoredByte  = 2 * time.Nanosecond
 )
@@ -63,7 +63,7 @@ func (m Move) historyTime() time.Duration {
 	// A cutover replaces the whole journal to add a commit.
 	const bytesPerRow = 2000
 	journalBytes := m.Commits * (bytesPerRow + m.State.Bytes/checkpointInterval)
-	return total + time.Duration(journalBytes)*perStoredByte
+	return total + m.State.times(4, 20) + time.Duration(journalBytes)*perStoredByte
 }
 
 // rereadTime is for reading a commit that was verified before.
