@@ -56,7 +56,8 @@ func followedThenMoved(t *testing.T, each time.Duration) {
 	// by which time the history can be long enough to ask for a qualification.
 	var moved JSONResult
 	for _, limit := range []string{"500ms", "500ms", "500ms", "1m"} {
-		preview := RunJSON(t, 0, WithArgs(g, "cutover", "--max-stall="+limit, "--accept=qualification_missing", "--reason=test")...)
+		preview := RunJSON(t, 0, WithArgs(g, "cutover", "--max-stall="+limit,
+			"--accept=qualification_missing", "--owner=ops", "--reason=test")...)
 		exit := Run(t, preview.Next.Argv[1:]...)
 		if moved = RunJSON(t, exit.Exit, preview.Next.Argv[2:]...); exit.Exit == 0 {
 			break
