@@ -4,6 +4,7 @@ package interop
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -71,22 +72,54 @@ func BenchmarkReferenceDowntime(b *testing.B) {
 // BenchmarkReferenceMoves is the same with the whole history.
 func BenchmarkReferenceMoves(b *testing.B) { benchmarkTours(b, referenceCommits()) }
 
-// benchmarkTours runs each tour with this build and with release 0.11.0, without LoopX. In a late tour, a commit
-// arrives between each copy and its freeze.
+// benchmarkTours runs each tour without LoopX. In a late tour, a commit arrives between each copy and its freeze.
 func benchmarkTours(b *testing.B, commits int) {
 	for _, name := range slices.Sorted(maps.Keys(referenceTours)) {
-		for _, form := range []string{"quiet/now", "quiet/0.11.0", "late/now", "late/0.11.0"} {
-			b.Run(name+"/"+form, func(b *testing.B) {
-				path := program(b, broken)
-				if strings.HasSuffix(form, "0.11.0") {
-					path = released.Program(b, "7e91d283", "loopx-migrate", "faultinject")
-				}
-				for b.Loop() {
-					newReferenceGoal(b, path).measureTour(referenceTours[name], commits, strings.HasPrefix(form, "late"))
-				}
+		for _, form := range []string{"quiet", "late"} {
+			benchmarkBothBuilds(b, name+"/"+form, func(g *referenceGoal) {
+				g.measureTour(referenceTours[name], commits, form == "late")
 			})
 		}
 	}
+}
+
+// BenchmarkReferenceCommands prints the cost of the commands whose work follows the size of the state file.
+func BenchmarkReferenceCommands(b *testing.B) {
+	const flags = " --loopx none"
+	benchmarkBothBuilds(b, "daily", func(g *referenceGoal) {
+		g.measureCommand("cutover --to sqlite --max-stall 1h --yes" + leavingMarkdown + flags)
+		g.commit(authority.KindSQLite, referenceCommits()-1)
+		g.measureCommand("project --yes" + flags)
+		g.measureCommand("status" + flags)
+	})
+	benchmarkBothBuilds(b, "rehearsal/markdown", func(g *referenceGoal) {
+		g.measureCommand(readmeRehearsal + " --max-stall 1h" + flags)
+	})
+	benchmarkBothBuilds(b, "rehearsal/journal", func(g *referenceGoal) {
+		g.growIn(authority.KindFile, referenceCommits())
+		g.measureCommand(readmeRehearsal + " --max-stall 1h" + flags)
+	})
+}
+
+// benchmarkBothBuilds measures a new Goal with this build, and another with release 0.11.0.
+func benchmarkBothBuilds(b *testing.B, name string, measure func(*referenceGoal)) {
+	run := func(b *testing.B, path string) {
+		for b.Loop() {
+			measure(newReferenceGoal(b, path))
+		}
+	}
+	b.Run(name+"/now", func(b *testing.B) { run(b, program(b, broken)) })
+	b.Run(name+"/0.11.0", func(b *testing.B) { run(b, released.Program(b, "7e91d283", "loopx-migrate", "faultinject")) })
+}
+
+func (g *referenceGoal) measureCommand(command string) {
+	cost, err := perf.Run(g.Command(g.argv(command)...))
+	clitest.Must(g.T, err)
+	g.T.Logf("%-8s %s", strings.Fields(command)[0], formatCost(cost))
+}
+
+func formatCost(c perf.Cost) string {
+	return fmt.Sprintf("%5.1f s, %5.1f s of processor time, %d MiB", c.Wall.Seconds(), c.CPU.Seconds(), c.Peak>>20)
 }
 
 func (g *referenceGoal) measureTour(tour []referenceMove, commits int, isLate bool) {
@@ -102,8 +135,8 @@ func (g *referenceGoal) measureTour(tour []referenceMove, commits int, isLate bo
 		}
 		cost, screens := g.measureMove(move, isLate)
 		announced, actual := readDowntimes(g.T, screens, isLate)
-		g.T.Logf("%-27s announced %6v, real %6v; %5.1f s, %5.1f s of processor time, %4.1f passes, %d MiB", move.name,
-			announced, actual, cost.Wall.Seconds(), cost.CPU.Seconds(), cost.CPU.Seconds()/pass.Seconds(), cost.Peak>>20)
+		g.T.Logf("%-27s announced %6v, real %6v; %s, %4.1f passes", move.name,
+			announced, actual, formatCost(cost), cost.CPU.Seconds()/pass.Seconds())
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -34,6 +35,7 @@ const (
 	toMarkdown      = " --accept legacy_read_only_in_loopx_2_1 --accept receipts_not_replayable --reason test"
 	toServer        = "cutover --to postgres --tenant acme"
 	unrehearsed     = " --accept needs_service_runtime --accept rehearsal_missing --reason test"
+	readmeRehearsal = "rehearse --arms file,sqlite --operations 24"
 )
 
 func referenceSize(variable string, otherwise int) int {
@@ -71,6 +73,21 @@ func (g *referenceGoal) setUp(command string) {
 		command += " --max-stall 1h"
 	}
 	g.Run(g.argv(command + " --loopx none --yes")...).OK(g.T)
+}
+
+func (g *referenceGoal) runLoopX(words ...string) clitest.Result {
+	return g.Run(slices.Concat([]string{"loopx", "--format", "json"}, words, []string{"--goal-id", "bakery"})...)
+}
+
+// awaitLoopX repeats a read while a new LoopX process verifies a long journal.
+func (g *referenceGoal) awaitLoopX() clitest.Result {
+	g.T.Helper()
+	for range 40 {
+		if listed := g.runLoopX("todo", "list"); listed.Exit == 0 {
+			return listed
+		}
+	}
+	return g.runLoopX("todo", "list").OK(g.T)
 }
 
 // growIn moves the Goal to a local store, and gives it a history of that many commits.

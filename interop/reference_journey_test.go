@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -45,21 +44,6 @@ func (g *referenceGoal) typeCommand(command string) {
 	clitest.Must(g.T, err)
 }
 
-func (g *referenceGoal) runLoopX(words ...string) clitest.Result {
-	return g.Run(slices.Concat([]string{"loopx", "--format", "json"}, words, []string{"--goal-id", "bakery"})...)
-}
-
-// awaitLoopX repeats a read while a new LoopX process verifies a long journal.
-func (g *referenceGoal) awaitLoopX() clitest.Result {
-	g.T.Helper()
-	for range 40 {
-		if listed := g.runLoopX("todo", "list"); listed.Exit == 0 {
-			return listed
-		}
-	}
-	return g.runLoopX("todo", "list").OK(g.T)
-}
-
 func (g *referenceGoal) addTodo(text string) clitest.Result {
 	return g.runLoopX("todo", "add", "--role", "agent", "--text", text)
 }
@@ -85,8 +69,6 @@ func (g *referenceGoal) whileWriting(command string) (added []string) {
 	agent.Wait()
 	return added
 }
-
-const readmeRehearsal = "rehearse --arms file,sqlite --operations 24"
 
 func TestReferenceJourneyFromMarkdown(t *testing.T) {
 	g := newJourney(t)
