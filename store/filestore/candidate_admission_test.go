@@ -30,3 +30,18 @@ func TestRowNestedTooDeeplyForAJournalIsNotHoldable(t *testing.T) {
 		t.Errorf("got %+v", found)
 	}
 }
+
+func TestBracketsInTextsDoNotCountAsNesting(t *testing.T) {
+	opening, closing := strings.Repeat("[", canonical.MaxDepth/2), strings.Repeat("]", canonical.MaxDepth/2)
+	for events, isTooDeep := range map[string]bool{
+		`["` + opening + opening + `"]`:                                  false,
+		`[` + strings.Repeat("[],", canonical.MaxDepth) + `[]]`:          false,
+		opening + `"` + closing + `",` + opening + closing + closing:     true,
+		opening + `"\"` + closing + `\\",` + opening + closing + closing: true,
+	} {
+		row := authority.Row{Transaction: authority.Transaction{Events: []byte(events)}}
+		if found := CheckRow(row); (len(found) > 0) != isTooDeep {
+			t.Errorf("%.20s… of %d bytes: got %+v, want too deep: %v", events, len(events), found, isTooDeep)
+		}
+	}
+}

@@ -154,7 +154,7 @@ func rowFromRequest(request authority.CommitRequest) (*row, error) {
 // around it.
 func checkDepth(value []byte) error {
 	const levels = 8
-	if bytes.Count(value, []byte("["))+bytes.Count(value, []byte("{")) < canonical.MaxDepth-levels {
+	if !reachesDepth(value, canonical.MaxDepth-levels) {
 		return nil
 	}
 	var depth *canonical.DepthError
@@ -163,6 +163,26 @@ func checkDepth(value []byte) error {
 		return err
 	}
 	return nil
+}
+
+// reachesDepth reports whether JSON text is nested that deeply. It validates nothing, and so is much faster than a
+// check.
+func reachesDepth(text []byte, limit int) bool {
+	if bytes.Count(text, []byte("["))+bytes.Count(text, []byte("{")) < limit {
+		return false
+	}
+	depth := 0
+	for i := 0; i < len(text) && depth < limit; i++ {
+		switch text[i] {
+		case '"':
+			i += canonical.Skip(text[i:]) - 1
+		case '[', '{':
+			depth++
+		case ']', '}':
+			depth--
+		}
+	}
+	return depth >= limit
 }
 
 func (s *Store) withLock(ctx context.Context, change func() error) error {
