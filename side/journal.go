@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -247,6 +248,28 @@ func (s journalStore) Return(ctx context.Context) error {
 func LongestPrint(row authority.Row) int64 {
 	const keys, escaped = 256, 6
 	return int64(2*len(row.Projection) + len(row.Events) + len(row.Receipts) + escaped*len(row.OperationID) + keys)
+}
+
+// journalCheckpointInterval is the number of rows from one whole state to the next, in format v1.
+const journalCheckpointInterval = 64
+
+// boundJournalGrowth is LongestPrint for a given store, with previous as the state before the commit. It counts the
+// deltas of format v1, because whole states would make a large Goal's history be read again to measure it.
+func boundJournalGrowth(onto manifest.Binding, previous authority.Canonical, row authority.Row) int64 {
+	const headerKeys = 1 << 10
+	if row.Cursor == onto.Cursor+1 { // the first bound also covers the journal's header
+		return LongestPrint(row) + headerKeys
+	}
+	hasDeltas := onto.Kind == authority.KindFile && onto.Format != authority.FormatFileV0
+	if !hasDeltas || row.Cursor%journalCheckpointInterval == 1 {
+		return LongestPrint(row)
+	}
+	delta, err := canonical.Diff(previous, row.Projection)
+	if err != nil {
+		return LongestPrint(row)
+	}
+	row.Projection = delta.AppendSorted(nil) // counted twice, since the head in the header can grow by as much
+	return LongestPrint(row)
 }
 
 // TooLong returns a hold if copying the newer commits of one store (from) into a journal (onto) would

@@ -35,7 +35,7 @@ func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding,
 			}
 			if row.Cursor > onto.Cursor {
 				found.Oversized = append(found.Oversized, checkRow(row)...)
-				found.Longest += LongestPrint(row)
+				found.Longest += boundJournalGrowth(onto, found.Head, row)
 			}
 			if onto.Kind == authority.KindLegacy {
 				g.archiveBytes += estimateArchivedSize(found.Head, row)
