@@ -16,24 +16,24 @@ type Rebuilder struct {
 	current  valueCache // values of this object; replaces previous on success
 	next     int        // index in previous of the value that is expected next
 	members  []builtMember
-	parts    []byte // canonical values of members, back to back
 }
 
 // valueCache holds the raw and canonical text of one object's values, in order.
 type valueCache struct {
 	values []cachedValue
 	index  map[uint64]int // by the hash of the raw text
-	text   []byte
+	raw    []byte
+	parts  []byte // canonical values of the object's members, back to back
 }
 
-// cachedValue locates a value's raw text and its canonical form in valueCache.text.
+// cachedValue locates a value's text in valueCache.raw, and its canonical form in valueCache.parts.
 type cachedValue struct {
 	raw, canonical [2]int
 	hash           uint64
 	odd            Oddities
 }
 
-// builtMember is an object member: its key, and the range of its value in Rebuilder.parts.
+// builtMember is an object member: its key, and the range of its value in valueCache.parts.
 type builtMember struct {
 	key   string
 	value [2]int
@@ -66,15 +66,15 @@ func (b *Rebuilder) Object(text []byte, dst *[]byte, odd *Oddities) (object []by
 
 // buildObject assembles an object from the canonical forms of its members.
 func (b *Rebuilder) buildObject(text []byte, dst *[]byte, odd *Oddities) (object []byte, length int, ok bool) {
-	b.members, b.parts = b.members[:0], b.parts[:0]
+	b.members = b.members[:0]
 	length, ok = EachMember(text, func(key string, rest []byte) (n int, ok bool) {
-		start := len(b.parts)
+		start := len(b.current.parts)
 		if Kind(rest) == Array {
 			n, ok = b.appendList(rest, odd)
 		} else {
 			n, ok = b.appendValue(rest, odd)
 		}
-		b.members = append(b.members, builtMember{key: key, value: [2]int{start, len(b.parts)}})
+		b.members = append(b.members, builtMember{key: key, value: [2]int{start, len(b.current.parts)}})
 		return n, ok
 	})
 	if !ok || !b.sortMembers() {
@@ -87,7 +87,7 @@ func (b *Rebuilder) buildObject(text []byte, dst *[]byte, odd *Oddities) (object
 			out = append(out, ',')
 		}
 		out = append(AppendString(out, m.key), ':')
-		out = append(out, b.parts[m.value[0]:m.value[1]]...)
+		out = append(out, b.current.parts[m.value[0]:m.value[1]]...)
 	}
 	out = append(out, '}')
 	*dst = out
@@ -108,16 +108,16 @@ func (b *Rebuilder) sortMembers() bool {
 
 // appendList appends the canonical form of a list to parts.
 func (b *Rebuilder) appendList(text []byte, odd *Oddities) (length int, ok bool) {
-	b.parts = append(b.parts, '[')
+	b.current.parts = append(b.current.parts, '[')
 	first := true
 	length, ok = eachItem(text, '[', ']', func(rest []byte) (int, bool) {
 		if !first {
-			b.parts = append(b.parts, ',')
+			b.current.parts = append(b.current.parts, ',')
 		}
 		first = false
 		return b.appendValue(rest, odd)
 	})
-	b.parts = append(b.parts, ']')
+	b.current.parts = append(b.current.parts, ']')
 	return length, ok
 }
 
@@ -128,24 +128,25 @@ func (b *Rebuilder) appendValue(text []byte, odd *Oddities) (length int, ok bool
 		return 0, false
 	}
 	raw, made := text[:length], cachedValue{}
-	start := len(b.parts)
+	start := len(b.current.parts)
 	if at >= 0 {
 		made = b.previous.values[at]
 		b.next = at + 1
-		b.parts = append(b.parts, b.previous.text[made.canonical[0]:made.canonical[1]]...)
+		b.current.parts = append(b.current.parts, b.previous.parts[made.canonical[0]:made.canonical[1]]...)
 	} else {
 		b.next++ // most likely this value replaces the expected one
 		var err error
 		if made.odd, err = Inspect(raw); err != nil {
 			return 0, false
 		}
-		if b.parts, err = Append(b.parts, raw); err != nil {
+		if b.current.parts, err = Append(b.current.parts, raw); err != nil {
 			return 0, false
 		}
 		made.hash = maphash.Bytes(b.seed, raw)
 	}
 	odd.Note(made.odd)
-	b.current.add(made, raw, b.parts[start:])
+	made.canonical = [2]int{start, len(b.current.parts)}
+	b.current.add(made, raw)
 	return length, true
 }
 
@@ -167,20 +168,18 @@ func (b *Rebuilder) findCachedValue(text []byte) (length, at int) {
 	return length, -1
 }
 
-func (g *valueCache) rawText(at int) []byte { return g.text[g.values[at].raw[0]:g.values[at].raw[1]] }
+func (g *valueCache) rawText(at int) []byte { return g.raw[g.values[at].raw[0]:g.values[at].raw[1]] }
 
-func (g *valueCache) add(m cachedValue, raw, built []byte) {
-	kept := append(g.text, raw...)
-	m.raw = [2]int{len(g.text), len(kept)}
-	g.text = append(kept, built...)
-	m.canonical = [2]int{len(kept), len(g.text)}
+func (g *valueCache) add(m cachedValue, raw []byte) {
+	m.raw = [2]int{len(g.raw), len(g.raw) + len(raw)}
+	g.raw = append(g.raw, raw...)
 	g.index[m.hash] = len(g.values)
 	g.values = append(g.values, m)
 }
 
 func (g *valueCache) clear() {
 	clear(g.index)
-	g.values, g.text = g.values[:0], g.text[:0]
+	g.values, g.raw, g.parts = g.values[:0], g.raw[:0], g.parts[:0]
 }
 
 // EachMember calls see for each member of the JSON object at the start of text, which need not be canonical, and
