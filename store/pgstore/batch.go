@@ -68,6 +68,13 @@ func (b *batch) add(c *Candidate, row authority.Row) error {
 	return nil
 }
 
+// hasRoomForRow reports whether another row of the average size fits. Several copies of several batches are in
+// memory at once, so a large row beyond the limit would cost many times its size.
+func (b *batch) hasRoomForRow() bool {
+	size := b.commits.size + b.events.size + b.receipts.size
+	return size+size/b.rows <= batchBytes
+}
+
 // buildInserts returns an insert for each table that has rows, parent tables first.
 func (b *batch) buildInserts() (all []insert) {
 	for _, t := range []*tableRows{b.checkpoints, b.commits, b.events, b.receipts} {

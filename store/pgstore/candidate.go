@@ -20,7 +20,7 @@ type CandidateOptions struct {
 	// Lead identifies the runtime root that builds the candidate.
 	Lead authority.Lead
 	// BatchRows is how many rows share a transaction; zero is 256. A batch also ends at
-	// 8 MiB of text.
+	// about 8 MiB of text.
 	BatchRows int
 }
 

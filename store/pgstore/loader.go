@@ -53,7 +53,7 @@ func (l *loader) addRow(ctx context.Context, row authority.Row) error {
 	if err := l.current.add(l.c, row); err != nil {
 		return err
 	}
-	if l.current.rows < l.c.options.BatchRows && l.current.commits.size+l.current.events.size+l.current.receipts.size < batchBytes {
+	if l.current.rows < l.c.options.BatchRows && l.current.hasRoomForRow() {
 		return nil
 	}
 	return l.submitBatch(ctx)
