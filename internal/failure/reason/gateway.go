@@ -2,7 +2,7 @@ package reason
 
 func init() {
 	register("Gateway",
-		acceptableHold("gateway_unsupported", "The gateway service, hook and exec --socket do not run on Windows. Earlier releases also raised this as a hold.", "Use exec without --socket, or WSL.").alsoExits(3).
+		acceptableHold("gateway_unsupported", "The gateway service, hook and exec --socket do not run on Windows. Earlier releases also raised this as a hold.", "Use exec without --socket, or WSL.").
 			acceptIf("agents run under `exec`"),
 		failure("command_not_executable", 2, "The command given to exec was not found or cannot be run.", "Check its name, its permissions and PATH."),
 		acceptableHold("loopx_hook_mismatch", "The hook cannot be installed into this LoopX, or is not loaded, or the release lacks the interface that the hook uses.",

@@ -20,6 +20,9 @@ func TestEachCodeHasOneCompleteEntry(t *testing.T) {
 		if entry.Meaning == "" || entry.Remedy == "" || !slices.Contains(topics, entry.Topic) {
 			t.Errorf("incomplete entry, or unknown topic: %+v", entry)
 		}
+		if distinct := slices.Compact(slices.Sorted(slices.Values(entry.Exits))); len(distinct) != len(entry.Exits) {
+			t.Errorf("%s lists an exit status twice: %v", entry.Code, entry.Exits)
+		}
 		for code := range strings.FieldsSeq(entry.Code) {
 			if seen[code] {
 				t.Errorf("%s has two entries", code)
