@@ -20,13 +20,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 )
 
-// commandsWithAll lists the commands that --all repeats for each Goal. adopt is not among them: it makes one
-// plan for all Goals.
-var commandsWithAll = []string{cutover.CommandCutover, cutover.CommandRollback, "status", "inspect", "prune", migrate.Export, migrate.Restore}
-
 func allFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "all", Usage: "every Goal of this machine, or of the registry that --registry names"}
 }
+
+// isBatch reports whether --all repeats the command for each Goal.
+func (e *env) isBatch(c *cli.Context) bool { return c.Bool("all") && e.declared.ActionForAll != nil }
 
 // runForAllGoals runs a command with --all.
 func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
@@ -34,7 +33,7 @@ func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 		return e.adviseRehearsedGoal(c.String("rehearsal")), usageError("flags_exclude", "--rehearsal applies to one Goal: give --goal-id in place of --all")
 	}
 	forOneGoal := []string{"goal-id", "state-file", "operation-id", "watch", "every"}
-	if !wording.Moves(c.Command.Name) && c.Command.Name != migrate.Restore { // those show each Goal's notes
+	if !e.declared.ShowsDetailsForAll {
 		forOneGoal = append(forOneGoal, "details")
 	}
 	for _, name := range forOneGoal {
@@ -43,37 +42,41 @@ func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 		}
 	}
 	g.GoalID, g.StateFile = "", "" // a configured default Goal does not limit --all
-	if c.Command.Name == migrate.Restore {
-		return e.restoreAll(ctx, c, g)
-	}
-	ctx, endLoopX := e.shareLoopX(ctx)
-	defer endLoopX()
-	if c.Command.Name == migrate.Export {
-		return e.exportAll(ctx, c, g)
-	}
-	if c.Bool("strict") {
-		return e.checkAllGoalsStrictly(ctx, g)
-	}
-	selected, others, err := e.selectGoals(g.Choice)
-	if err != nil {
-		return nil, err
-	}
-	a, err := e.runForSelectedGoals(ctx, c, g, selected)
-	e.nameOtherGoals(a, others)
-	return a, err
+	return e.declared.ActionForAll(ctx, c, g)
 }
 
-func (e *env) runForSelectedGoals(ctx context.Context, c *cli.Context, g globals, selected []discovery.Found) (*answer.Answer, error) {
-	switch c.Command.Name {
-	case "status", "inspect":
-		return e.dialogEnv(g).ExamineAll(ctx, selected)
-	case "prune":
-		d, err := e.newPruneDialog(c, g)
+// batchAction is the work of a command on several Goals.
+type batchAction func(context.Context, *cli.Context, globals, []discovery.Found) (*answer.Answer, error)
+
+// forSelectedGoals returns an action that runs a batch for the Goals that --all selects, and names the others.
+func (e *env) forSelectedGoals(run batchAction) action {
+	return func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+		ctx, endLoopX := e.shareLoopX(ctx)
+		defer endLoopX()
+		selected, others, err := e.selectGoals(g.Choice)
 		if err != nil {
 			return nil, err
 		}
-		return d.PruneAll(ctx, selected)
+		a, err := run(ctx, c, g, selected)
+		e.nameOtherGoals(a, others)
+		return a, err
 	}
+}
+
+func (e *env) showAllStatuses(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	if c.Bool("strict") {
+		return e.checkAllGoalsStrictly(ctx, g)
+	}
+	return e.forSelectedGoals(e.examineAll)(ctx, c, g)
+}
+
+func (e *env) examineAll(
+	ctx context.Context, _ *cli.Context, g globals, found []discovery.Found,
+) (*answer.Answer, error) {
+	return e.dialogEnv(g).ExamineAll(ctx, found)
+}
+
+func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, all []discovery.Found) (*answer.Answer, error) {
 	d, r, err := e.newBatch(c, g)
 	var since time.Time
 	if err == nil && c.IsSet("since") {
@@ -82,7 +85,7 @@ func (e *env) runForSelectedGoals(ctx context.Context, c *cli.Context, g globals
 	if err != nil {
 		return nil, err
 	}
-	return d.MoveAll(ctx, r, since, selected)
+	return d.MoveAll(ctx, r, since, all)
 }
 
 // adviseRehearsedGoal advises the typed command for the one Goal that a rehearsal has tried.
@@ -96,6 +99,8 @@ func (e *env) adviseRehearsedGoal(file string) *answer.Answer {
 
 // checkAllGoalsStrictly runs status --all --strict. It fails if it finds no Goal, since it has then checked nothing.
 func (e *env) checkAllGoalsStrictly(ctx context.Context, g globals) (*answer.Answer, error) {
+	ctx, endLoopX := e.shareLoopX(ctx)
+	defer endLoopX()
 	around, err := e.readSurroundings()
 	if err != nil {
 		return nil, err

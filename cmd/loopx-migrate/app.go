@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -25,29 +24,48 @@ import (
 // app defines all commands and flags. The app expects arguments in the order in which package cmdline
 // returns them.
 // The compatibility test calls it by this name in every release.
-func (e *env) app() *cli.App {
+func (e *env) app() *cli.App { return e.newApp(e.rootCommand()) }
+
+func (e *env) newApp(root *command) *cli.App {
+	onUsageError := func(_ *cli.Context, err error, _ bool) error { return usageError("usage", "%s", err) }
+	commands := convertCommands(root.Subcommands)
+	for _, c := range commands {
+		c.OnUsageError = onUsageError
+	}
 	return &cli.App{
-		Name:  "loopx-migrate",
-		Usage: "Move a LoopX Goal from one store to another, and back.",
-		Description: "Without a command, it lists your Goals and says what to run next.\n" +
-			"Commands only preview their changes until you add --confirm or --yes.",
-		Flags:       globalFlags(),
-		Commands:    e.commands(),
+		Name: root.Name, Usage: root.Usage, Description: root.Description,
+		Flags: root.Flags, Commands: commands, Action: root.Action,
 		HideVersion: true, HideHelp: true,
 		Writer:    e.stdout,
 		ErrWriter: io.Discard, // errors are printed once, by printAnswerAndExitStatus
-		Action:    e.newAction(e.overview),
 		// The library would call os.Exit here, before deferred unlocks have run.
 		ExitErrHandler: func(*cli.Context, error) {},
-		OnUsageError:   func(_ *cli.Context, err error, _ bool) error { return usageError("usage", "%s", err) },
+		OnUsageError:   onUsageError,
 
 		DisableSliceFlagSeparator: true, // record ids, paths and roles may contain commas
 	}
 }
 
+// rootCommand declares the program, and what it does without a command.
+func (e *env) rootCommand() *command {
+	return &command{
+		Name:  "loopx-migrate",
+		Usage: "Move a LoopX Goal from one store to another, and back.",
+		Description: "Without a command, it lists your Goals and says what to run next.\n" +
+			"Commands only preview their changes until you add --confirm or --yes.",
+		Flags:       globalFlags(),
+		Subcommands: e.commands(),
+		Action:      e.newAction(e.overview),
+
+		ReadsWithHookLogin:  true,
+		ReadsThroughGateway: true,
+		WaitsBriefly:        true,
+	}
+}
+
 // commands returns all commands, roughly in the order in which an operator needs them.
-func (e *env) commands() []*cli.Command {
-	all := []*cli.Command{
+func (e *env) commands() []*command {
+	return []*command{
 		e.demoCommand(), e.inspectCommand(), e.freezeCommand(), e.importCommand(), e.compareCommand(), e.promoteCommand(),
 		e.cutoverCommand(), e.readCommand(), e.statusCommand(), e.goalsCommand(), e.resumeCommand(), e.abortCommand(), e.rollbackCommand(), e.projectCommand(), e.exportCommand(), e.restoreCommand(),
 		e.verifyCommand(), e.manifestCommand(), e.upgradeHeadCommand(), e.rebindCommand(), e.grantCommand(), e.revokeCommand(), e.grantsCommand(), e.adoptCommand(), e.pruneCommand(), e.pgCommand(),
@@ -55,19 +73,11 @@ func (e *env) commands() []*cli.Command {
 		e.hookCommand(), e.execCommand(), e.gatewayCommand(), e.inviteCommand(), e.joinCommand(), e.leaveCommand(), e.execGatewayCommand(),
 		e.explainCommand(), e.versionCommand(), e.completionCommand(), e.manCommand(), e.probeWriterCommand(), e.canaryAgentCommand(), e.qualifyWriterCommand(), e.soakWorkerCommand(),
 	}
-	for _, command := range all {
-		command.HideHelp = true // or the library would treat an argument "help" as its help command
-		for _, sub := range command.Subcommands {
-			sub.HideHelp = true
-		}
-		command.OnUsageError = func(_ *cli.Context, err error, _ bool) error { return usageError("usage", "%s", err) }
-	}
-	return all
 }
 
 // newAction wraps a command: it reads the global flags, applies --timeout, and stores the command's output in
-// e.outcome.Answer. A command may return both an answer and an error, and both are then printed.
-func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error)) cli.ActionFunc {
+// e.outcome.Answer.
+func (e *env) newAction(run action) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		g, err := readGlobals(c)
 		if err != nil {
@@ -94,10 +104,10 @@ func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals)
 		}
 		if c.Bool("strict") { // it would otherwise fail a healthy Goal whose former server is only slow to wake
 			ctx = reconcile.WithFullWaits(ctx)
-		} else if isDailyCommand(c) {
+		} else if e.declared.WaitsBriefly && !c.Bool("hand-over") {
 			ctx = reconcile.WithBriefWaits(ctx)
 		}
-		if c.Command.Name != "report" { // a report is shared, and has no paths
+		if !e.declared.HidesPaths {
 			ctx = e.withGoalLocation(ctx, g.Choice)
 		}
 		if ctx, err = e.withStdio(ctx, c); err != nil {
@@ -110,7 +120,7 @@ func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals)
 			return err
 		}
 		log.Info("begins", "command", commandPath(c), "goal", g.GoalID)
-		a, err := e.dispatchByFlags(ctx, c, g, func(g globals) (*answer.Answer, error) { return run(ctx, c, g) })
+		a, err := e.dispatchByFlags(ctx, c, g, run)
 		log.Info("ends", "command", commandPath(c), "milliseconds", e.now().Sub(began).Milliseconds(), "error", err)
 		if a != nil {
 			a.Command, a.Color = commandPath(c), g.color
@@ -120,28 +130,22 @@ func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals)
 	}
 }
 
-// isDailyCommand reports whether a command can do without the servers that a Goal has left.
-func isDailyCommand(c *cli.Context) bool {
-	return slices.Contains([]string{"loopx-migrate", "status", "goals", "prune", migrate.Export}, commandPath(c)) && !c.Bool("hand-over")
-}
-
 // dispatchByFlags runs a command for all Goals (--all), as a dialog (--confirm or --yes), or directly by calling
 // plain.
-func (e *env) dispatchByFlags(ctx context.Context, c *cli.Context, g globals, plain func(globals) (*answer.Answer, error)) (*answer.Answer, error) {
+func (e *env) dispatchByFlags(ctx context.Context, c *cli.Context, g globals, plain action) (*answer.Answer, error) {
+	var ownDialog action
+	if e.declared.ChooseDialog != nil {
+		ownDialog = e.declared.ChooseDialog(c)
+	}
 	switch {
-	case c.Bool("all") && slices.Contains(commandsWithAll, commandPath(c)):
+	case e.isBatch(c):
 		return e.runForAllGoals(ctx, c, g)
-	// Scripts rely on prune --yes alone, which only lists.
-	case commandPath(c) == "prune" && !c.IsSet("free") && (c.Bool("confirm") || c.Bool("yes") && c.IsSet("accept")):
-		d, err := e.newPruneDialog(c, g)
-		if err != nil {
-			return nil, err
-		}
-		return d.PruneOne(ctx, g.Choice)
+	case ownDialog != nil:
+		return ownDialog(ctx, c, g)
 	case c.Bool("confirm") || c.Bool("yes"):
 		return e.runWithConfirmation(ctx, c, g)
 	}
-	a, err := plain(g)
+	a, err := plain(ctx, c, g)
 	if several, is := errors.AsType[*goals.Several](err); is {
 		return e.refuseAmbiguousGoal(ctx, g, several)
 	}

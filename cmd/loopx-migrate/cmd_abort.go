@@ -2,8 +2,8 @@ package main
 
 import "github.com/urfave/cli/v2"
 
-func (e *env) abortCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) abortCommand() *command {
+	return &command{
 		Name:  "abort",
 		Usage: "cancel an unfinished move and unfreeze the Goal",
 		Flags: append(append(executeFlags(), holdFlags()...),

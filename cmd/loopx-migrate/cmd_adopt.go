@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-func (e *env) adoptCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) adoptCommand() *command {
+	return &command{
 		Name: "adopt", Usage: "join a Goal in PostgreSQL, or continue after a restore or failover",
 		Description: "One runtime root owns a Goal in PostgreSQL, and only that root can migrate it.\n" +
 			"With --to, another host joins the Goal. Otherwise adopt takes over a Goal that\n" +

@@ -20,8 +20,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-func (e *env) canaryCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) canaryCommand() *command {
+	return &command{
 		Name:  "canary",
 		Usage: "TEST ONLY: check two competing agents on a disposable Goal",
 		Flags: []cli.Flag{
@@ -130,8 +130,8 @@ func (e *env) runCanaryOnStore(ctx context.Context, begin canarySetup, todos int
 	return arm, report, err
 }
 
-func (e *env) canaryAgentCommand() *cli.Command {
-	return &cli.Command{Name: "canary-agent", Hidden: true, Usage: "FOR THE CANARY ONLY: one agent, whose work comes on standard input",
+func (e *env) canaryAgentCommand() *command {
+	return &command{Name: "canary-agent", Hidden: true, Usage: "FOR THE CANARY ONLY: one agent, whose work comes on standard input",
 		Action: e.newAction(e.canaryAgent)}
 }
 

@@ -21,8 +21,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-func (e *env) compareCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) compareCommand() *command {
+	return &command{
 		Name:  "compare",
 		Usage: "check the parity of two stores: head, receipts and scans",
 		Description: "With --left and --right two stores are compared outside any migration;\n" +
@@ -37,6 +37,8 @@ func (e *env) compareCommand() *cli.Command {
 			detailsFlag(),
 		}, executeFlags()...),
 		Action: e.newMutatingAction(e.compareUnlessRetired),
+
+		ShowsSteps: true,
 	}
 }
 

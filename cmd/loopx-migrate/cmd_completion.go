@@ -14,8 +14,8 @@ import (
 // completionArgument is the first argument with which the shell completion scripts call the program.
 const completionArgument = "__complete"
 
-func (e *env) completionCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) completionCommand() *command {
+	return &command{
 		Name: "completion", Usage: "print a completion script for a shell", ArgsUsage: cmdline.Shells,
 		Description: "Add this to the startup file of your shell:\n  source <(loopx-migrate completion bash)     # ~/.bashrc\n" +
 			"  source <(loopx-migrate completion zsh)      # ~/.zshrc\n  loopx-migrate completion fish | source      # ~/.config/fish/config.fish",

@@ -6,8 +6,8 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-func (e *env) cutoverCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) cutoverCommand() *command {
+	return &command{
 		Name:  "cutover",
 		Usage: "migrate a Goal, or with --all every Goal, to another store",
 		Description: "Everything that can be done while the source is live is done first. A move whose\n" +
@@ -20,5 +20,10 @@ func (e *env) cutoverCommand() *cli.Command {
 			waitFlag(), allFlag(),
 		}, append(append(rehearsalFlags(), throughAndHoldFlags()...), executeFlags()...)...),
 		Action: e.newMutatingAction(e.runMigrationCommand),
+
+		ActionForAll:       e.forSelectedGoals(e.moveAll),
+		ShowsDetailsForAll: true,
+		BeginsMigration:    true,
+		ShowsSteps:         true,
 	}
 }

@@ -27,8 +27,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/testdata/fixtures"
 )
 
-func (e *env) demoCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) demoCommand() *command {
+	return &command{
 		Name:  "demo",
 		Usage: "migrate, roll back and rehearse disposable Goals",
 		Flags: []cli.Flag{

@@ -14,10 +14,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
-func (e *env) evidenceCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) evidenceCommand() *command {
+	return &command{
 		Name: "evidence", Usage: "verify an evidence bundle", ArgsUsage: "verify",
-		Subcommands: []*cli.Command{{
+		Subcommands: []*command{{
 			Name: "verify", Usage: "check a bundle to the byte, without any database", ArgsUsage: "DIR",
 			Flags:  []cli.Flag{&cli.StringFlag{Name: "seal", Usage: "the `SHA256` that report printed: the bundle must be that one"}},
 			Action: e.newAction(e.evidenceVerify),

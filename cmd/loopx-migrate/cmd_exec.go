@@ -26,8 +26,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-func (e *env) execCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) execCommand() *command {
+	return &command{
 		Name: "exec", Usage: "run LoopX, an agent or a shell with access to shared Goals", ArgsUsage: "COMMAND...",
 		Description: "Put -- before the command. Its streams, signals and exit status pass through.\n" +
 			"Database credentials are removed from its environment, but a process of the\n" +
@@ -35,7 +35,7 @@ func (e *env) execCommand() *cli.Command {
 		Flags:  []cli.Flag{&cli.StringFlag{Name: "socket", Usage: "use the gateway service at this `PATH` instead of starting one"}},
 		Action: e.newAction(e.exec),
 
-		HideHelp: true, // or the library would intercept a command named help or h
+		RunsOtherProgram: true,
 	}
 }
 
@@ -119,8 +119,8 @@ func (e *env) checkHook(program string) error {
 }
 
 // execGatewayCommand is also run by hooks that earlier releases installed, so its arguments must not change.
-func (e *env) execGatewayCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) execGatewayCommand() *command {
+	return &command{
 		Name: "exec-gateway", Hidden: true, Usage: "internal: the gateway that exec or an installed hook starts", ArgsUsage: "PID",
 		Action: e.newAction(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 			done, config := &answer.Answer{Status: answer.Done, Shown: true}, gateway.Config{Stores: e.stores, Server: g.postgres}

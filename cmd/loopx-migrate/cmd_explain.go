@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
 
-func (e *env) explainCommand() *cli.Command {
-	return &cli.Command{Name: "explain", Usage: "print the meaning and remedy of a reason code", ArgsUsage: "CODE", Action: e.newAction(e.explain)}
+func (e *env) explainCommand() *command {
+	return &command{Name: "explain", Usage: "print the meaning and remedy of a reason code", ArgsUsage: "CODE", Action: e.newAction(e.explain)}
 }
 
 func (e *env) explain(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {

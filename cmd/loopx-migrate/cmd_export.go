@@ -27,8 +27,8 @@ import (
 // archiveScheme is the prefix that names an archive in place of a store's URL.
 const archiveScheme = "archive:"
 
-func (e *env) exportCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) exportCommand() *command {
+	return &command{
 		Name:  "export",
 		Usage: "back up or hand over a Goal, or copy its history",
 		Description: "--to backup:FILE writes everything that restore needs. backup:FOLDER picks a dated name in the folder,\n" +
@@ -43,6 +43,11 @@ func (e *env) exportCommand() *cli.Command {
 			&cli.StringFlag{Name: "through", Usage: "the `CURSOR` that the preview recorded"},
 		}, executeFlags()...),
 		Action: e.newMutatingAction(e.export),
+
+		ActionForAll:       e.exportAll,
+		ReadsWithHookLogin: true,
+		WaitsBriefly:       true,
+		WritesBackup:       true,
 	}
 }
 

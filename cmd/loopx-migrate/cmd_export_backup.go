@@ -9,7 +9,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -54,7 +53,7 @@ func (e *env) withStdio(ctx context.Context, c *cli.Context) (context.Context, e
 		return ctx, nil
 	}
 	stdout := e.stdout
-	if file, is := strings.CutPrefix(c.String("to"), backupScheme); is && isStdoutPath(file) && commandPath(c) == migrate.Export {
+	if file, is := strings.CutPrefix(c.String("to"), backupScheme); is && isStdoutPath(file) && e.declared.WritesBackup {
 		if screen.Terminal(stdout) {
 			return ctx, usageError("flag_value", "backup:%s writes the backup to standard output, which is a terminal; pipe or redirect it", file)
 		}
@@ -68,6 +67,8 @@ func isStdoutPath(path string) bool {
 }
 
 func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	ctx, endLoopX := e.shareLoopX(ctx)
+	defer endLoopX()
 	folder, isBackup := strings.CutPrefix(c.String("to"), backupScheme)
 	if !isBackup || c.Bool("hand-over") || c.IsSet("from") || isStdoutPath(folder) {
 		return nil, usageError("flags_exclude", "export --all needs --to backup:FOLDER, and takes neither --hand-over nor --from")

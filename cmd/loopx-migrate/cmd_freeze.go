@@ -2,8 +2,8 @@ package main
 
 import "github.com/urfave/cli/v2"
 
-func (e *env) freezeCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) freezeCommand() *command {
+	return &command{
 		Name:        "freeze",
 		Usage:       "fence the source against all writers until promote or abort",
 		Description: "While frozen, LoopX refuses reads as well as writes of this Goal.",
@@ -13,5 +13,8 @@ func (e *env) freezeCommand() *cli.Command {
 			handoffModeFlag(),
 		}, executeFlags()...), throughAndHoldFlags()...),
 		Action: e.newMutatingAction(e.runMigrationCommand),
+
+		BeginsMigration: true,
+		ShowsSteps:      true,
 	}
 }

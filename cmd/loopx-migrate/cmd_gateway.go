@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -23,8 +22,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-func (e *env) gatewayCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) gatewayCommand() *command {
+	return &command{
 		Name: "gateway", Usage: "serve Goals to local agents, and with --listen to other hosts",
 		Description: "The gateway holds the database credential and serves the Goals that the\n" +
 			"selectors of its runtime root name. Agents reach it with exec --socket, or\n" +
@@ -41,6 +40,8 @@ func (e *env) gatewayCommand() *cli.Command {
 			&cli.StringFlag{Name: "run-as", Usage: "with --print-unit: a system unit that runs as this `USER`"},
 		},
 		Action: e.newAction(e.gateway),
+
+		IsService: true,
 	}
 }
 
@@ -148,7 +149,7 @@ func serveGateway(ctx context.Context, c *cli.Context, config gateway.Config) er
 // a gateway, so that they work on a host where only the gateway has the database credential or the token.
 func (e *env) storesForGoal(place authority.Place) side.Stores {
 	stores := gateway.Linked(e.stores, place)
-	if slices.Contains([]string{"status", "goals", "project"}, e.typed.Name()) {
+	if e.declared.ReadsThroughGateway {
 		return gateway.Fallback(stores, place, e.getenv)
 	}
 	return stores

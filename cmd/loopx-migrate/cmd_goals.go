@@ -17,8 +17,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-func (e *env) goalsCommand() *cli.Command {
-	return &cli.Command{Name: "goals", Usage: "all Goals: which store has each, and whether agents can work", Action: e.newAction(e.goals)}
+func (e *env) goalsCommand() *command {
+	return &command{
+		Name: "goals", Usage: "all Goals: which store has each, and whether agents can work",
+		Action: e.newAction(e.goals),
+
+		ReadsWithHookLogin:  true,
+		ReadsThroughGateway: true,
+		WaitsBriefly:        true,
+	}
 }
 
 func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {

@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-func (e *env) grantCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) grantCommand() *command {
+	return &command{
 		Name: "grant", Usage: "let another principal run the commands that change this Goal", ArgsUsage: "PRINCIPAL",
 		Description: "PRINCIPAL is os:NAME, os:#UID or role:NAME (a role of the database server).\n" +
 			"The owner of the runtime root holds the first grant; whoever holds one gives others.",

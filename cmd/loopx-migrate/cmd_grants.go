@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/urfave/cli/v2"
-
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
@@ -17,8 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-func (e *env) grantsCommand() *cli.Command {
-	return &cli.Command{Name: "grants", Usage: "list who may change this Goal, and the invited hosts", Action: e.newReadOnlyAction(e.grants)}
+func (e *env) grantsCommand() *command {
+	return &command{Name: "grants", Usage: "list who may change this Goal, and the invited hosts", Action: e.newReadOnlyAction(e.grants)}
 }
 
 func (e *env) grants(_ context.Context, flow *cutover.Flow) (*answer.Answer, error) {

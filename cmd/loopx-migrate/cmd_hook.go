@@ -25,8 +25,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
-func (e *env) hookCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) hookCommand() *command {
+	return &command{
 		Name: "hook", Usage: "let plain loopx work on shared Goals and on PostgreSQL",
 		Description: "It adds one file to LoopX's site-packages and four to your home folder; the\n" +
 			"preview names them. LoopX then starts a gateway when it needs one. Database\n" +

@@ -17,8 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-func (e *env) importCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) importCommand() *command {
+	return &command{
 		Name:  "import",
 		Usage: "copy the history into the target and verify the copy",
 		Description: "Before freeze it copies a source that is still live (--to is needed the first time).\n" +
@@ -30,6 +30,9 @@ func (e *env) importCommand() *cli.Command {
 			&cli.DurationFlag{Name: "for", Usage: "with --follow: stop after this `TIME`"},
 		}, executeFlags()...), throughAndHoldFlags()...),
 		Action: e.newMutatingAction(e.runImport),
+
+		BeginsMigration: true,
+		ShowsSteps:      true,
 	}
 }
 

@@ -17,12 +17,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-func (e *env) inspectCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) inspectCommand() *command {
+	return &command{
 		Name:   "inspect",
 		Usage:  "verify the Goal's stores and list its holds",
 		Flags:  []cli.Flag{detailsFlag(), allFlag()},
 		Action: e.newReadOnlyAction(e.inspect),
+
+		ActionForAll:      e.forSelectedGoals(e.examineAll),
+		SharesConnections: true,
 	}
 }
 

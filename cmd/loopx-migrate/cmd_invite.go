@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 )
 
-func (e *env) inviteCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) inviteCommand() *command {
+	return &command{
 		Name: "invite", Usage: "let another host work on this Goal through gateway --listen", ArgsUsage: "NAME",
 		Description: "Registers the host's agents and prints a secret for join on that host. There is\n" +
 			"no preview. The secret works once. grants lists the host as NAME, and\n" +

@@ -23,14 +23,16 @@ func (g globals) localLoopX() sharing.LoopX {
 	return sharing.LoopX{Program: g.loopx, Timeout: g.installation.Timeout}
 }
 
-func (e *env) joinCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) joinCommand() *command {
+	return &command{
 		Name: "join", Usage: "work on another host's Goal, by an invitation on standard input",
 		Description: "Run it in the project's folder, which may be a clone. It registers the Goal with\n" +
 			"LoopX, stores this host's token, and keeps a copy of what it replaces. There is\n" +
 			"no preview; work that the service lacks is refused. On a host that has joined,\n" +
 			"it needs no invitation to repair a registry or state file that git removed.",
 		Action: e.newAction(e.join),
+
+		ReadsStdin: true,
 	}
 }
 

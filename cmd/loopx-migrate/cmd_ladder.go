@@ -21,8 +21,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-func (e *env) ladderCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) ladderCommand() *command {
+	return &command{
 		Name: "ladder", Usage: "test this program's guarantees on this machine",
 		Description: "Each claim is pass, fail, unverified (its environment is missing, or a simulated writer replaced\n" +
 			"LoopX) or pending (not built). Works on disposable copies; exits with 0 only if all pass, except\n" +

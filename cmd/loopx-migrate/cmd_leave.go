@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 )
 
-func (e *env) leaveCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) leaveCommand() *command {
+	return &command{
 		Name: "leave", Usage: "remove a joined Goal and its token from this host",
 		Description: "It also works when the service is gone. The state file and the run history\n" +
 			"stay, and the Goal goes on at the serving host.",

@@ -9,8 +9,8 @@ import (
 )
 
 // manCommand prints the manual page. It is hidden, because only packagers need it.
-func (e *env) manCommand() *cli.Command {
-	return &cli.Command{Name: "man", Usage: "print the manual page", Hidden: true, Action: e.newAction(e.man)}
+func (e *env) manCommand() *command {
+	return &command{Name: "man", Usage: "print the manual page", Hidden: true, Action: e.newAction(e.man)}
 }
 
 func (e *env) man(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {

@@ -12,15 +12,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-func (e *env) manifestCommand() *cli.Command {
-	sub := func(name, usage string, run func(context.Context, *cutover.Flow) (*answer.Answer, error)) *cli.Command {
-		return &cli.Command{Name: name, Usage: usage, Action: e.newReadOnlyAction(run)}
+func (e *env) manifestCommand() *command {
+	sub := func(name, usage string, run func(context.Context, *cutover.Flow) (*answer.Answer, error)) *command {
+		return &command{Name: name, Usage: usage, Action: e.newReadOnlyAction(run), ReadsWithHookLogin: true}
 	}
-	return &cli.Command{
+	return &command{
 		Name: "manifest", Usage: "show the history of a Goal; verify or export its manifest", ArgsUsage: "show|verify|export",
-		Subcommands: []*cli.Command{
+		Subcommands: []*command{
 			{Name: "show", Usage: "print the Goal's history, and then the manifest",
-				Flags: []cli.Flag{allFlag()}, Action: e.newAction(e.manifestShow)},
+				Flags: []cli.Flag{allFlag()}, Action: e.newAction(e.manifestShow), ReadsWithHookLogin: true},
 			sub("verify", "verify it against both stores and its other files", e.manifestVerify),
 			sub("export", "print it whole, as canonical JSON without any path of this host", e.manifestExport),
 		},

@@ -18,11 +18,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-func (e *env) pgCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) pgCommand() *command {
+	return &command{
 		Name: "pg", Usage: "prepare, check and inspect a PostgreSQL database", ArgsUsage: "install|doctor|goals|trail|rotate-identity|uninstall",
 		Description: "Name the server with LOOPX_MIGRATE_POSTGRES or --postgres. A password may be part of\nthe URL in the environment or the configuration file, but not on the command line.",
-		Subcommands: []*cli.Command{
+		Subcommands: []*command{
 			{Name: "install", Usage: "make a database ready for Goals: schema, fence, roles, privileges", Action: e.newMutatingAction(e.pgInstall),
 				Flags: append([]cli.Flag{
 					&cli.StringSliceFlag{Name: "runtime-role", Usage: "a `ROLE` LoopX connects as (repeatable)"},

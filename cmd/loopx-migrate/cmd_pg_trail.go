@@ -11,8 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-func (e *env) pgTrailCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) pgTrailCommand() *command {
+	return &command{
 		Name: "trail", Usage: "who did what to a tenant's Goals in that database, from any host", Action: e.newAction(e.pgTrail),
 		Description: "--postgres names an operator's role, --tenant the tenant, and --goal-id one of its Goals. Oldest first. A\n" +
 			"command is there if it changed a Goal in the database. Nothing is changed.",

@@ -10,8 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
-func (e *env) projectCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) projectCommand() *command {
+	return &command{
 		Name:  "project",
 		Usage: "write a promoted Goal's Todos into its state file",
 		Description: "Prose keeps every byte. What is shown is never read for a decision. The preview says\n" +
@@ -21,6 +21,9 @@ func (e *env) projectCommand() *cli.Command {
 			"installs those that you accept.",
 		Flags:  append(executeFlags(), holdFlags()...),
 		Action: e.newMutatingAction(e.runProjectCommand),
+
+		ReadsWithHookLogin:  true,
+		ReadsThroughGateway: true,
 	}
 }
 

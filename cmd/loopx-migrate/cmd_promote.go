@@ -6,11 +6,13 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-func (e *env) promoteCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) promoteCommand() *command {
+	return &command{
 		Name:   "promote",
 		Usage:  "make the verified copy the authority",
 		Flags:  slices.Concat(rehearsalFlags(), []cli.Flag{writersStoppedFlag()}, executeFlags(), holdFlags()),
 		Action: e.newMutatingAction(e.runMigrationCommand),
+
+		ShowsSteps: true,
 	}
 }

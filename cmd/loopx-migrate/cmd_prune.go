@@ -12,12 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
+	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/leftovers"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
-func (e *env) pruneCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) pruneCommand() *command {
+	return &command{
 		Name: "prune", Usage: "free the disk space of old stores, and finish a migration",
 		Description: "A store is removed only if the authority has all its commits. Removing the\n" +
 			"original store gives up the rollback, and needs an accepted hold. Markdown\n" +
@@ -26,6 +27,10 @@ func (e *env) pruneCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "free", Usage: "remove only this `NAME` of the list (repeatable)"}, allFlag(),
 		}, executeFlags(), holdFlags()),
 		Action: e.newMutatingAction(e.prune),
+
+		ActionForAll: e.forSelectedGoals(e.pruneAll),
+		ChooseDialog: e.choosePruneDialog,
+		WaitsBriefly: true,
 	}
 }
 
@@ -77,6 +82,31 @@ func (e *env) pruneNamedLeftovers(ctx context.Context, g globals, r cutover.Requ
 		a.Tables = nil
 	}
 	return a, nil
+}
+
+// choosePruneDialog returns the dialog that chooses the leftovers itself, unless --free names them. Scripts rely on
+// prune --yes alone, which only lists.
+func (e *env) choosePruneDialog(c *cli.Context) action {
+	if !c.IsSet("free") && (c.Bool("confirm") || c.Bool("yes") && c.IsSet("accept")) {
+		return e.pruneOne
+	}
+	return nil
+}
+
+func (e *env) pruneOne(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	d, err := e.newPruneDialog(c, g)
+	if err != nil {
+		return nil, err
+	}
+	return d.PruneOne(ctx, g.Choice)
+}
+
+func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, all []discovery.Found) (*answer.Answer, error) {
+	d, err := e.newPruneDialog(c, g)
+	if err != nil {
+		return nil, err
+	}
+	return d.PruneAll(ctx, all)
 }
 
 // newPruneDialog checks the flags of prune without --free.

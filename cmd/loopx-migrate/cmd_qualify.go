@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-func (e *env) qualifyCommand() *cli.Command {
-	return &cli.Command{Name: "qualify", Usage: "measure a store's capacity on this machine",
+func (e *env) qualifyCommand() *command {
+	return &command{Name: "qualify", Usage: "measure a store's capacity on this machine",
 		Description: "A qualification applies to one profile: store, version, file system, machine. It works on\n" +
 			"Goals that it makes up. (compare says qualified of one Goal.) The same command continues after an\ninterruption.",
 		Flags: []cli.Flag{
@@ -50,8 +50,8 @@ func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.A
 	return a, err
 }
 
-func (e *env) qualifyWriterCommand() *cli.Command {
-	return &cli.Command{Name: "qualify-writer", Hidden: true, ArgsUsage: "GOAL", Usage: "FOR QUALIFY ONLY: commits until it is killed",
+func (e *env) qualifyWriterCommand() *command {
+	return &command{Name: "qualify-writer", Hidden: true, ArgsUsage: "GOAL", Usage: "FOR QUALIFY ONLY: commits until it is killed",
 		Action: e.newAction(func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
 			var scratch store.Scratch
 			err := json.NewDecoder(c.App.Reader).Decode(&scratch)

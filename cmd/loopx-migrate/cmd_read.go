@@ -9,8 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/follow"
 )
 
-func (e *env) readCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) readCommand() *command {
+	return &command{
 		Name:  "read",
 		Usage: "show a Todo from a copy that is up to date",
 		Flags: []cli.Flag{&cli.StringFlag{Name: "todo-id", Usage: "the `ID` of the Todo"}},
@@ -22,5 +22,7 @@ func (e *env) readCommand() *cli.Command {
 			found, err := follow.Read(ctx, flow, c.String("todo-id"))
 			return answer.Todo(found), err
 		}),
+
+		ReadsWithHookLogin: true,
 	}
 }

@@ -34,8 +34,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-func (e *env) rehearseCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) rehearseCommand() *command {
+	return &command{
 		Name:  "rehearse",
 		Usage: "try a migration and its rollback on disposable copies",
 		Description: "The source is only read. Copies that would be production under another name are\n" +
@@ -55,6 +55,8 @@ func (e *env) rehearseCommand() *cli.Command {
 			&cli.BoolFlag{Name: "release-leases", Usage: "deprecated: active leases no longer block a rehearsal"},
 		},
 		Action: e.newAction(e.rehearseUnlessFrozen),
+
+		ReadsWithHookLogin: true,
 	}
 }
 

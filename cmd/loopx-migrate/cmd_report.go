@@ -18,8 +18,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
-func (e *env) reportCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) reportCommand() *command {
+	return &command{
 		Name: "report", Usage: "write evidence into a folder, to be shared and checked offline",
 		Description: "The folder must be empty or not there. Nothing else is written, and nothing at all when\n" +
 			"any of it would hold a record's text, an absolute path or a credential.",
@@ -30,6 +30,9 @@ func (e *env) reportCommand() *cli.Command {
 			&cli.StringFlag{Name: "soak", Usage: "the `DIR` of a soak, whose result is attached"},
 		},
 		Action: e.newAction(e.report),
+
+		HidesPaths:         true,
+		ReadsWithHookLogin: true,
 	}
 }
 

@@ -22,8 +22,8 @@ import (
 // backupScheme is the prefix that names a backup in place of a store's URL.
 const backupScheme = "backup:"
 
-func (e *env) restoreCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) restoreCommand() *command {
+	return &command{
 		Name: migrate.Restore, Usage: "bring a Goal, or the parts that it lacks, back from a backup", ArgsUsage: "FILE",
 		Description: "Run it in the project's folder. FILE is from export --to backup:FILE, loopx backup-state\n" +
 			"or LoopX's own import, or is a portable archive. Of a folder of backups it takes the Goal's newest.\n" +
@@ -33,6 +33,10 @@ func (e *env) restoreCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "take", KeepSpace: true, Usage: "where versions differ, take that of `SOURCE[:PART]`: backup, host, or the quarantined restore-ID; repeatable"},
 			&cli.BoolFlag{Name: "all", Usage: "every Goal in FILE whose project is at the same place in this home folder"}}, holdFlags(), executeFlags()),
 		Action: e.newMutatingAction(e.restore),
+
+		ActionForAll:       e.restoreAll,
+		ShowsDetailsForAll: true,
+		ReadsStdin:         true,
 	}
 }
 

@@ -1,9 +1,7 @@
 package main
 
-import "github.com/urfave/cli/v2"
-
-func (e *env) resumeCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) resumeCommand() *command {
+	return &command{
 		Name:   "resume",
 		Usage:  "finish an interrupted command",
 		Flags:  append(executeFlags(), detailsFlag()),

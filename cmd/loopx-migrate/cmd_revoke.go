@@ -1,9 +1,7 @@
 package main
 
-import "github.com/urfave/cli/v2"
-
-func (e *env) revokeCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) revokeCommand() *command {
+	return &command{
 		Name: "revoke", Usage: "withdraw a grant, or end a host's access", ArgsUsage: "NAME",
 		Description: "NAME is a principal or an invited host. A principal then gets permission_denied,\n" +
 			"also for operations that had succeeded; a host is refused at its next call.\n" +

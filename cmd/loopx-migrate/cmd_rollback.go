@@ -18,8 +18,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-func (e *env) rollbackCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) rollbackCommand() *command {
+	return &command{
 		Name:  "rollback",
 		Usage: "revert a migration, keeping all later commits",
 		Description: "Copies the commits made since the migration to the original store, compares both,\n" +
@@ -35,6 +35,10 @@ func (e *env) rollbackCommand() *cli.Command {
 			&cli.StringFlag{Name: "since", Usage: "undo only a migration made since this `DATE` or age (2026-03-01, 2h, 3d)"},
 		}, append(throughAndHoldFlags(), executeFlags()...)...),
 		Action: e.newMutatingAction(e.rollback),
+
+		ActionForAll:       e.forSelectedGoals(e.moveAll),
+		ShowsDetailsForAll: true,
+		ShowsSteps:         true,
 	}
 }
 

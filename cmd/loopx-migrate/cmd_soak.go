@@ -19,10 +19,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-func (e *env) soakCommand() *cli.Command {
+func (e *env) soakCommand() *command {
 	dir := &cli.StringFlag{Name: "dir", Value: "soak", Usage: "the soak's own folder, a `DIR`"}
 	other := &cli.StringFlag{Name: "other-program", Usage: "another version of this program, a `PATH`, to work on the Goal too"}
-	return &cli.Command{Name: "soak", Usage: "run a long endurance test with kills, full disks and restores", ArgsUsage: "start|resume|status|report", Subcommands: []*cli.Command{
+	return &command{Name: "soak", Usage: "run a long endurance test with kills, full disks and restores", ArgsUsage: "start|resume|status|report", Subcommands: []*command{
 		{Name: "start", Usage: "begin a soak, or continue the one that the same command began", Action: e.newAction(e.soakStart), Flags: []cli.Flag{dir, other,
 			&cli.StringFlag{Name: "store", Value: "sqlite", Usage: "the kind of store `sqlite|file|postgresql`"},
 			&cli.IntFlag{Name: "days", Value: 30, Usage: "how long"},
@@ -81,8 +81,8 @@ func soakReportAction(stores side.Stores) func(context.Context, *cli.Context, gl
 	}
 }
 
-func (e *env) soakWorkerCommand() *cli.Command {
-	return &cli.Command{Name: "soak-worker", Hidden: true, Usage: "FOR THE SOAK ONLY: agents at work", Action: e.newAction(func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
+func (e *env) soakWorkerCommand() *command {
+	return &command{Name: "soak-worker", Hidden: true, Usage: "FOR THE SOAK ONLY: agents at work", Action: e.newAction(func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
 		return &answer.Answer{Status: answer.Done}, soak.Work(ctx, e.stores, e.now, c.App.Reader, e.stdout)
 	})}
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-func (e *env) statusCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) statusCommand() *command {
+	return &command{
 		Name:  "status",
 		Usage: "show whether agents can work, and what to do next",
 		Description: "This is the health check. verify reads a whole store or backup, and inspect\n" +
@@ -35,6 +35,12 @@ func (e *env) statusCommand() *cli.Command {
 			&cli.DurationFlag{Name: "every", Value: 2 * time.Second, Usage: "with --watch: look again after this `TIME`"},
 		},
 		Action: e.newAction(e.status),
+
+		ActionForAll:        e.showAllStatuses,
+		ReadsWithHookLogin:  true,
+		ReadsThroughGateway: true,
+		WaitsBriefly:        true,
+		SharesConnections:   true,
 	}
 }
 

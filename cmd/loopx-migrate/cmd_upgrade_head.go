@@ -11,8 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 )
 
-func (e *env) upgradeHeadCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) upgradeHeadCommand() *command {
+	return &command{
 		Name: "upgrade-head", Usage: "take a coordination head from schema v0 to v1",
 		Description: "The history of claims is rebuilt from the receipts and must agree with the live claims.\n" +
 			"--store-identity is the store you verified; the head is bound to it.",

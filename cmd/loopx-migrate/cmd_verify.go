@@ -18,8 +18,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-func (e *env) verifyCommand() *cli.Command {
-	return &cli.Command{
+func (e *env) verifyCommand() *command {
+	return &command{
 		Name: "verify", Usage: "audit a store or a backup in full, every row and every link", ArgsUsage: "STORE",
 		Description: "STORE is a URL: file or sqlite for the default location, file:DIR, file:FILE.json,\nsqlite:DIR, sqlite:FILE, nokv:WORKBENCH, archive:FILE.\n" +
 			"Or it is the path of a backup, or - for standard input; verify then also lists its Goals.",
@@ -27,6 +27,8 @@ func (e *env) verifyCommand() *cli.Command {
 			&cli.StringFlag{Name: "anchor", Usage: "what an earlier verify printed as its anchor, `CURSOR:DIGEST`: the rows through that cursor must still be those"},
 		},
 		Action: e.newAction(e.verify),
+
+		ReadsStdin: true,
 	}
 }
 

@@ -17,8 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
-func (e *env) versionCommand() *cli.Command {
-	return &cli.Command{Name: "version", Usage: "print the version and the supported formats", Action: e.newAction(e.version)}
+func (e *env) versionCommand() *command {
+	return &command{Name: "version", Usage: "print the version and the supported formats", Action: e.newAction(e.version)}
 }
 
 // What this build reads and writes, and between which kinds of stores it moves a Goal.

@@ -9,7 +9,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
@@ -35,7 +34,8 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog.Dialog, error) {
 	}
 	o := dialog.Options{Out: e.stdout, Color: g.color, Wait: c.Duration("wait"), Executes: c.Bool("confirm") || c.Bool("yes"),
 		Owner: cmp.Or(c.String("owner"), manifest.Principal()), Reason: cmp.Or(c.String("reason"), "confirmed at the terminal")}
-	if url, _ := storename.URL(c.String("to"), g.postgres); beginsMigration(c) && pgurl.Is(url) {
+	beginsMigration := e.declared.BeginsMigration && !c.IsSet("from")
+	if url, _ := storename.URL(c.String("to"), g.postgres); beginsMigration && pgurl.Is(url) {
 		o.Server = pgurl.Conceal(url)
 	}
 	if c.Bool("confirm") {
@@ -44,12 +44,6 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog.Dialog, error) {
 		o.Out = io.Discard
 	}
 	return dialog.New(e.dialogEnv(g), o), nil
-}
-
-// beginsMigration reports whether the command's --to is the target of a migration.
-func beginsMigration(c *cli.Context) bool {
-	name := c.Command.Name
-	return name == cutover.CommandCutover || name == cutover.CommandFreeze || name == cutover.CommandImport && !c.IsSet("from")
 }
 
 // runWithConfirmation runs a changing command with --confirm or --yes.

@@ -54,6 +54,8 @@ type env struct {
 	asSubcommand *dialog.Command
 	parent       *env
 
+	// declared has the properties of the typed command.
+	declared command
 	// typed is the command as it was parsed. globals are the values of the global flags, also the configured ones.
 	typed   cmdline.Line
 	globals globals
@@ -169,13 +171,9 @@ func (e *env) run(ctx context.Context, args []string) int {
 
 // parseAndRun parses the arguments, runs the command, and returns its answer, which may describe a failure.
 func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
-	app := e.app()
+	root := e.rootCommand()
+	app := e.newApp(root)
 	program := describeProgram(app)
-	if opener, is := e.stores.(store.Opener); is && !isReadOfOneGoalInBatch(e.asSubcommand) {
-		pooled := opener.Pooled()
-		defer pooled.Close()
-		e.stores = pooled
-	}
 	end := len(args) // what follows -- belongs to another program
 	if i := slices.Index(args, "--"); i >= 0 {
 		end = i
@@ -183,7 +181,14 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	own, secret := rejectInvitationArgument(pgurl.ConcealArguments(args[:end]))
 	args, end = slices.Concat(own, args[end:]), len(own)
 	line, err := cmdline.Read(program, args, e.goalIDSuggestions(program, args[:end]))
-	e.typed = line
+	e.typed, e.declared = line, *root.find(line.Words)
+	if e.declared.SharesConnections && e.asSubcommand != nil && e.asSubcommand.Set != nil {
+		e.stores = e.parent.stores
+	} else if opener, is := e.stores.(store.Opener); is {
+		pooled := opener.Pooled()
+		defer pooled.Close()
+		e.stores = pooled
+	}
 	set, unusable := e.configuredFlags(program, line)
 	mode := outputTable
 	if words.WantsJSON(args[:end], set) {
@@ -202,7 +207,7 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	case unusable != nil:
 		err = unusable
 	default:
-		defer e.breakSilence(app)()
+		defer e.breakSilence()()
 		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, cmdline.Spell(e.typed.Globals), set, e.retry().Argv()))
 	}
 	if err != nil {

@@ -1,11 +1,8 @@
 package main
 
 import (
-	"slices"
-
 	"github.com/urfave/cli/v2"
 
-	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/config"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
@@ -15,17 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 )
 
-// readingCommands change nothing in a Goal's database, and so may read it with the hook's login. inspect is not
-// among them, because it needs an operator's privileges.
-var readingCommands = []string{
-	"loopx-migrate", "status", "goals", "read", "report", "rehearse", "project", migrate.Export,
-	"manifest show", "manifest verify", "manifest export",
-}
-
 // prepareLogins notes where the command's URLs came from, and lets a reading command fall back to the hook's login.
 func (e *env) prepareLogins(c *cli.Context, g globals) {
-	// A subcommand gets its parent's URLs as flags. A service has its password in a file of its own.
-	if e.asSubcommand == nil && commandPath(c) != "gateway" {
+	if e.asSubcommand == nil && !e.declared.IsService { // a subcommand gets its parent's URLs as flags
 		for _, word := range append(c.Args().Slice(), c.String("to"), c.String("from")) {
 			if pgurl.Is(word) {
 				login.SetSource(word, login.Typed)
@@ -33,7 +22,7 @@ func (e *env) prepareLogins(c *cli.Context, g globals) {
 		}
 		login.SetSource(g.postgres, e.findSourceOfGivenURL())
 	}
-	if g.postgres == "" && slices.Contains(readingCommands, commandPath(c)) && !c.Bool("hand-over") {
+	if g.postgres == "" && e.declared.ReadsWithHookLogin && !c.Bool("hand-over") {
 		e.stores = plain.CurrentUser().WithFallback(e.stores, login.Read)
 	}
 }

@@ -1,19 +1,12 @@
 package main
 
 import (
-	"slices"
-
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
 )
-
-// commandsWithStepProgress lists the commands whose progress line also says whether the Goal is live or
-// frozen.
-var commandsWithStepProgress = []string{cutover.CommandFreeze, cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote, cutover.CommandCutover, cutover.CommandRollback}
 
 // progressCallback returns a callback that displays the progress of work on a standalone store or a
 // disposable copy.
@@ -25,7 +18,7 @@ func (e *env) progressCallback() func(side.Progress) {
 // goalProgressCallback returns a callback that displays this command's progress on the Goal at place.
 func (e *env) goalProgressCallback(place authority.Place) func(side.Progress) {
 	p := view.Progress{Rows: e.knownCommitCount(place)}
-	if e.typed.Has("execute") && slices.Contains(commandsWithStepProgress, e.typed.Name()) {
+	if e.typed.Has("execute") && e.declared.ShowsSteps {
 		p.Command, p.Look = e.typed.Name(), fence.Looks(place)
 	}
 	return func(s side.Progress) { e.progress.Watch(p.Sign(s)) }

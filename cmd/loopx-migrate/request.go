@@ -34,20 +34,20 @@ func (e *env) newMutatingAction(run func(context.Context, *cli.Context, globals,
 // parseRequest reads and validates the flags of a command that can change something.
 func (e *env) parseRequest(c *cli.Context) (cutover.Request, error) {
 	r, err := request.Read(c.Command.Name, c)
-	if err = cmp.Or(checkFlagCombinations(c), err); err == nil && r.OperationID == "" && !r.Execute {
+	if err = cmp.Or(e.checkFlagCombinations(c), err); err == nil && r.OperationID == "" && !r.Execute {
 		r.OperationID, err = e.newOperationID()
 	}
 	return r, cmp.Or(err, (&cutover.Flow{}).Validate(r))
 }
 
 // checkFlagCombinations refuses a flag that is incomplete or has no effect without another flag.
-func checkFlagCombinations(c *cli.Context) error {
+func (e *env) checkFlagCombinations(c *cli.Context) error {
 	for _, name := range []string{"plan-digest", "through"} {
 		if c.String(name) != "" && !c.Bool("execute") {
 			return usageError("flag_without_effect", "--%s goes with --execute only", name)
 		}
 	}
-	if c.Bool("all") && slices.Contains(commandsWithAll, c.Command.Name) {
+	if e.isBatch(c) {
 		return nil // the batch has checked the rest, and supplies the owner
 	}
 	accepting := len(c.StringSlice("accept")) > 0

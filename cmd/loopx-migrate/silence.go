@@ -4,29 +4,21 @@ import (
 	"cmp"
 	"io/fs"
 	"os"
-
-	"github.com/urfave/cli/v2"
 )
 
 // breakSilence has the progress line say that the typed command is running, whenever nothing else does.
-func (e *env) breakSilence(app *cli.App) (stop func()) {
-	if e.asSubcommand != nil || sharesTerminalWithOtherProgram(app.Command(e.typed.Name())) {
+func (e *env) breakSilence() (stop func()) {
+	if e.asSubcommand != nil || e.declared.sharesTerminalWithOtherProgram() {
 		return func() {}
 	}
-	return e.progress.BreakSilence(cmp.Or(e.typed.Name(), app.Name))
+	return e.progress.BreakSilence(cmp.Or(e.typed.Name(), e.declared.Name))
 }
 
 // sharesTerminalWithOtherProgram reports whether a progress line could overwrite another program's output.
-func sharesTerminalWithOtherProgram(command *cli.Command) bool {
-	if command == nil {
-		return false
-	}
-	switch command.Name {
-	case "exec":
-		return true
-	case "join", "restore", "verify": // the program that feeds them may be asking for a passphrase
+func (c *command) sharesTerminalWithOtherProgram() bool {
+	if c.ReadsStdin { // the program that feeds it may be asking for a passphrase
 		input, err := os.Stdin.Stat()
 		return err == nil && input.Mode()&fs.ModeNamedPipe != 0
 	}
-	return command.Hidden // other programs start these
+	return c.RunsOtherProgram || c.Hidden // other programs start the hidden commands
 }

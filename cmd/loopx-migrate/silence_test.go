@@ -47,8 +47,8 @@ func TestCommandWithoutProgressSaysThatItIsRunning(t *testing.T) {
 
 func TestAgentsOutputIsNotOverwritten(t *testing.T) {
 	t.Parallel()
-	app := newEnv("loopx-migrate", nil, nil).app()
+	root := newEnv("loopx-migrate", nil, nil).rootCommand()
 	for name, want := range map[string]bool{"exec": true, "exec-gateway": true, "status": false, "": false} {
-		assert.Equal(t, want, sharesTerminalWithOtherProgram(app.Command(name)), name)
+		assert.Equal(t, want, root.find([]string{name}).sharesTerminalWithOtherProgram(), name)
 	}
 }

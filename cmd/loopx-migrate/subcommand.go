@@ -42,21 +42,12 @@ func (e *env) runSubcommand(ctx context.Context, s *dialog.Command) *dialog.Outc
 	sub.progress, sub.cache, sub.displayRoot = e.progress, e.cache, e.displayRoot
 	sub.parent, sub.asSubcommand = e, s
 	sub.stores, sub.opener = e.opener, e.opener
-	if isReadOfOneGoalInBatch(s) {
-		sub.stores = e.stores
-	}
 	sub.parseAndRun(ctx, s.Line.Argv())
 	sub.progress.Done()
 	outcome := sub.outcome // a copy, so that a batch does not keep each Goal open
 	outcome.NextLine = cmdline.Split(outcome.Next)
 	outcome.Choice = sub.globals.Choice
 	return &outcome
-}
-
-// isReadOfOneGoalInBatch reports whether the command is status or inspect for one of several Goals. Such commands
-// share their parent's connections, so that an unresponsive server delays the list only once.
-func isReadOfOneGoalInBatch(s *dialog.Command) bool {
-	return s != nil && s.Set != nil && (s.Line.Name() == "status" || s.Line.Name() == "inspect")
 }
 
 // sharedCache is shared by the subcommands of --all and --confirm, so that LoopX and the server are examined
