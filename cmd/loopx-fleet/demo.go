@@ -7,11 +7,13 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 )
 
 func (e *env) demoCommand() *cli.Command {
 	return &cli.Command{
 		Name: "demo", Usage: "move disposable Goals on three simulated hosts",
+		Category:    cmdline.ChangesNoGoal,
 		Description: "An agent is killed in the middle, and a wave is rolled back. It needs loopx-migrate and PostgreSQL's server programs, and removes all that it made.",
 		Flags:       []cli.Flag{&cli.IntFlag{Name: "goals", Value: 20, Usage: "how many Goals, `N`"}},
 		Action: func(c *cli.Context) error {

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/cmd/internal/words"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -59,5 +62,18 @@ func TestTasks(t *testing.T) {
 	var help strings.Builder
 	if exit := (&env{stdout: &help, stderr: io.Discard}).run(t.Context(), []string{"--help"}); exit != 0 || !strings.Contains(help.String(), "LOOPX_FLEET_DATABASE") {
 		t.Errorf("exit %d, and the help does not say how to name the database: %s", exit, &help)
+	}
+}
+
+func TestDryRunNeverLeadsToACommandThatActsAtOnce(t *testing.T) {
+	program := words.Describe((&env{}).app(), nil)
+	for typed, want := range map[string]string{
+		"stop spring": "", "skip spring rest": "", "start spring": "start spring", "status": "status",
+	} {
+		_, err := cmdline.Read(program, strings.Fields(typed+" --dry-run"), nil)
+
+		var refused *cmdline.Error
+		require.ErrorAs(t, err, &refused, typed)
+		assert.Equal(t, want, strings.Join(refused.Meant, " "), typed)
 	}
 }

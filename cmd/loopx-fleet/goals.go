@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 )
@@ -18,6 +19,7 @@ import (
 func (e *env) goalsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "goals", Usage: "list the Goals of all hosts, with store and progress",
+		Category: cmdline.ChangesNoGoal,
 		Description: "The agents report them. The state is what the agent sees of a Goal (" + joinWithCommas(fleet.Standings) +
 			") or how far the newest request for it is (" + joinWithCommas(fleet.States) + ").",
 		Flags: []cli.Flag{

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 )
 
 func (e *env) installCommand() *cli.Command {
@@ -35,6 +36,7 @@ func (e *env) installCommand() *cli.Command {
 func (e *env) hostCommand() *cli.Command {
 	return &cli.Command{Name: "host", Usage: "the hosts of the fleet", ArgsUsage: "list|add|moved", Subcommands: []*cli.Command{{
 		Name: "list", Usage: "each host, and whether its agent works", Action: e.withLedger(e.listHosts),
+		Category: cmdline.ChangesNoGoal,
 	}, {
 		Name: "add", Usage: "register a host and its agent's database role", ArgsUsage: "HOST ROLE",
 		Description: "Run it as the role that ran install. The agent of the host connects as this role. It can work for no other host.",

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/report"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
@@ -49,8 +50,9 @@ func (e *env) report(ctx context.Context, c *cli.Context, l *ledger.Ledger) erro
 func (e *env) verifyCommand() *cli.Command {
 	return &cli.Command{
 		Name: "verify", Usage: "check a report and all evidence in it, without a network", ArgsUsage: "DIR",
-		Flags:  []cli.Flag{&cli.StringFlag{Name: "seal", Usage: "the `SHA256` that report printed: it must be that report"}},
-		Action: e.verify,
+		Category: cmdline.ChangesNoGoal,
+		Flags:    []cli.Flag{&cli.StringFlag{Name: "seal", Usage: "the `SHA256` that report printed: it must be that report"}},
+		Action:   e.verify,
 	}
 }
 

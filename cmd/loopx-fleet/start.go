@@ -180,6 +180,7 @@ func (e *env) retry(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 func (e *env) skipCommand() *cli.Command {
 	return &cli.Command{
 		Name: "skip", Usage: "take a Goal out of its plan", ArgsUsage: "PLAN GOAL",
+		Category:    cmdline.ActsAtOnce,
 		Description: "The Goal stays as it is. In place of a Goal, held takes out all that are held, and rest all that have not begun to move; that also discards a draft.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "reason", Usage: "why, in a few `WORDS`; it goes on record"},

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/board"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
@@ -22,6 +23,7 @@ import (
 func (e *env) statusCommand() *cli.Command {
 	return &cli.Command{
 		Name: "status", Usage: "show problems and the progress of plans", ArgsUsage: "[PLAN]",
+		Category: cmdline.ChangesNoGoal,
 		Description: "It exits with status 6 if a Goal has been frozen for over a minute, has moved and is not live in its target, failed a health check, could be neither moved nor reverted, " +
 			"or was being moved or checked when its agent stopped reporting.",
 		Flags:  []cli.Flag{&cli.BoolFlag{Name: "watch", Usage: "keep it up to date until Ctrl-C; in a pipe print what changes"}},

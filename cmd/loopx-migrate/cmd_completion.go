@@ -25,6 +25,8 @@ func (e *env) completionCommand() *command {
 			a.Fact("script", script)
 			return a, err
 		}),
+
+		ChangesNoGoal: true,
 	}
 }
 

@@ -36,6 +36,8 @@ func (e *env) demoCommand() *command {
 			&cli.StringFlag{Name: "to", Value: "sqlite", Usage: "sqlite, or postgres: on a private server that is gone afterwards"},
 		},
 		Action: e.newAction(e.demo),
+
+		ChangesNoGoal: true,
 	}
 }
 

@@ -21,6 +21,8 @@ func (e *env) evidenceCommand() *command {
 			Name: "verify", Usage: "check a bundle to the byte, without any database", ArgsUsage: "DIR",
 			Flags:  []cli.Flag{&cli.StringFlag{Name: "seal", Usage: "the `SHA256` that report printed: the bundle must be that one"}},
 			Action: e.newAction(e.evidenceVerify),
+
+			ChangesNoGoal: true,
 		}},
 	}
 }

@@ -14,7 +14,8 @@ import (
 )
 
 func (e *env) explainCommand() *command {
-	return &command{Name: "explain", Usage: "print the meaning and remedy of a reason code", ArgsUsage: "CODE", Action: e.newAction(e.explain)}
+	return &command{Name: "explain", Usage: "print the meaning and remedy of a reason code", ArgsUsage: "CODE",
+		Action: e.newAction(e.explain), ChangesNoGoal: true}
 }
 
 func (e *env) explain(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {

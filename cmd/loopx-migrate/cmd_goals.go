@@ -22,6 +22,7 @@ func (e *env) goalsCommand() *command {
 		Name: "goals", Usage: "all Goals: which store has each, and whether agents can work",
 		Action: e.newAction(e.goals),
 
+		ChangesNoGoal:       true,
 		ReadsWithHookLogin:  true,
 		ReadsThroughGateway: true,
 		WaitsBriefly:        true,

@@ -16,7 +16,8 @@ import (
 )
 
 func (e *env) grantsCommand() *command {
-	return &command{Name: "grants", Usage: "list who may change this Goal, and the invited hosts", Action: e.newReadOnlyAction(e.grants)}
+	return &command{Name: "grants", Usage: "list who may change this Goal, and the invited hosts", Action: e.newReadOnlyAction(e.grants),
+		ChangesNoGoal: true}
 }
 
 func (e *env) grants(_ context.Context, flow *cutover.Flow) (*answer.Answer, error) {

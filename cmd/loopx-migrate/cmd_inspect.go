@@ -24,6 +24,7 @@ func (e *env) inspectCommand() *command {
 		Flags:  []cli.Flag{detailsFlag(), allFlag()},
 		Action: e.newReadOnlyAction(e.inspect),
 
+		ChangesNoGoal:     true,
 		ActionForAll:      e.forSelectedGoals(e.examineAll),
 		SharesConnections: true,
 	}

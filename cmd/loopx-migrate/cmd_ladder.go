@@ -34,6 +34,8 @@ func (e *env) ladderCommand() *command {
 			&cli.BoolFlag{Name: "allow-pending", Usage: "claims that are not built do not count"},
 		},
 		Action: e.newAction(e.ladder),
+
+		ChangesNoGoal: true,
 	}
 }
 

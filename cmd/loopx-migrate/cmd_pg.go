@@ -34,6 +34,7 @@ func (e *env) pgCommand() *command {
 					sqlFlag(),
 				}, executeFlags()...)},
 			{Name: "doctor", Usage: "what is missing or wrong on that server", Action: e.newAction(e.pgDoctor),
+				ChangesNoGoal: true,
 				Flags: []cli.Flag{&cli.StringFlag{Name: "runtime-role", Usage: "the `ROLE` LoopX connects as"},
 					&cli.StringFlag{Name: "operator-role", Usage: "the `ROLE` this tool connects as"},
 					&cli.BoolFlag{Name: "details", Usage: "show the checks that passed too"}}},

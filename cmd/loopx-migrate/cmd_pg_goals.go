@@ -17,6 +17,7 @@ import (
 func (e *env) pgGoalsCommand() *command {
 	return &command{
 		Name: "goals", Usage: "every tenant's Goals in that database", Action: e.newAction(e.pgGoals),
+		ChangesNoGoal: true,
 		Description: "--postgres names the owner of the tables, or a superuser. The state is open, fenced, candidate or\n" +
 			"set aside (in quarantine). The size is what the values of a Goal's rows take as they are stored, compressed, with\n" +
 			"checksums and quarantine; indexes and free space are not in it. Nothing is changed.",

@@ -23,6 +23,7 @@ func (e *env) readCommand() *command {
 			return answer.Todo(found), err
 		}),
 
+		ChangesNoGoal:      true,
 		ReadsWithHookLogin: true,
 	}
 }

@@ -56,6 +56,7 @@ func (e *env) rehearseCommand() *command {
 		},
 		Action: e.newAction(e.rehearseUnlessFrozen),
 
+		ChangesNoGoal:      true,
 		ReadsWithHookLogin: true,
 	}
 }

@@ -30,7 +30,8 @@ func (e *env) soakCommand() *command {
 			&cli.IntFlag{Name: "accelerate", Value: 1, Usage: "TEST ONLY: let its clock run `N` times as fast"},
 			&cli.BoolFlag{Name: "print-unit", Usage: "print a unit for systemd that does it, and nothing else"}}},
 		{Name: "resume", Usage: "continue a soak that was stopped", Flags: []cli.Flag{dir, other}, Action: e.newAction(e.soakResume)},
-		{Name: "status", Usage: "what day it is, what was done and what comes next", Flags: []cli.Flag{dir}, Action: e.newAction(soakReportAction(nil))},
+		{Name: "status", Usage: "what day it is, what was done and what comes next", Flags: []cli.Flag{dir}, Action: e.newAction(soakReportAction(nil)),
+			ChangesNoGoal: true},
 		{Name: "report", Usage: "count the ledger again, and read the whole store again", Flags: []cli.Flag{dir, &cli.StringFlag{Name: "page", Usage: "also write a page for people, a `FILE`"}}, Action: e.newAction(soakReportAction(e.stores))},
 	}}
 }

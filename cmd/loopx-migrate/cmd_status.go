@@ -36,6 +36,7 @@ func (e *env) statusCommand() *command {
 		},
 		Action: e.newAction(e.status),
 
+		ChangesNoGoal:       true,
 		ActionForAll:        e.showAllStatuses,
 		ReadsWithHookLogin:  true,
 		ReadsThroughGateway: true,

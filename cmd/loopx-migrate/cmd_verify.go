@@ -28,7 +28,8 @@ func (e *env) verifyCommand() *command {
 		},
 		Action: e.newAction(e.verify),
 
-		ReadsStdin: true,
+		ChangesNoGoal: true,
+		ReadsStdin:    true,
 	}
 }
 

@@ -18,7 +18,8 @@ import (
 )
 
 func (e *env) versionCommand() *command {
-	return &command{Name: "version", Usage: "print the version and the supported formats", Action: e.newAction(e.version)}
+	return &command{Name: "version", Usage: "print the version and the supported formats", Action: e.newAction(e.version),
+		ChangesNoGoal: true}
 }
 
 // What this build reads and writes, and between which kinds of stores it moves a Goal.

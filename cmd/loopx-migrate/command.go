@@ -7,6 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 )
 
 // action is the work of a command. It may return both an answer and an error, and both are then printed.
@@ -20,6 +21,10 @@ type command struct {
 	Flags                               []cli.Flag
 	Subcommands                         []*command
 	Action                              cli.ActionFunc
+
+	// ChangesNoGoal says that the command only reads, or works on disposable copies. Any other command previews if it
+	// has --execute, and otherwise acts at once.
+	ChangesNoGoal bool
 
 	// ActionForAll replaces Action if --all is given. It is nil if Action itself handles that flag.
 	ActionForAll action
@@ -72,9 +77,14 @@ func (c *command) find(words []string) *command {
 // convertCommands returns the commands in the library's form.
 func convertCommands(commands []*command) (converted []*cli.Command) {
 	for _, c := range commands {
+		var effect string
+		if c.ChangesNoGoal {
+			effect = cmdline.ChangesNoGoal
+		}
 		converted = append(converted, &cli.Command{
 			Name: c.Name, Usage: c.Usage, ArgsUsage: c.ArgsUsage, Description: c.Description,
 			Hidden: c.Hidden, Flags: c.Flags, Subcommands: convertCommands(c.Subcommands), Action: c.Action,
+			Category: effect,
 			HideHelp: true, // or the library would treat an argument "help" as its help command
 		})
 	}

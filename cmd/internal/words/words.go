@@ -24,11 +24,24 @@ func Describe(app *cli.App, examples map[string]string) cmdline.Command {
 func describeCommand(c *cli.Command, parent string, examples map[string]string) cmdline.Command {
 	path := strings.TrimSpace(parent + " " + c.Name)
 	command := cmdline.Command{Name: c.Name, Summary: c.Usage, Text: c.Description, Example: examples[path],
-		Arguments: c.ArgsUsage, Flags: describeFlags(c.Flags), Hidden: c.Hidden}
+		Arguments: c.ArgsUsage, Flags: describeFlags(c.Flags), Hidden: c.Hidden, Effect: describeEffect(c)}
 	for _, sub := range c.Subcommands {
 		command.Commands = append(command.Commands, describeCommand(sub, path, examples))
 	}
 	return command
+}
+
+// describeEffect returns the effect that a command declares as its category. Without one, a command previews if it has
+// --execute. Any other is taken to act at once, so that no preview is promised by mistake.
+func describeEffect(c *cli.Command) string {
+	isExecute := func(f cli.Flag) bool { return f.Names()[0] == "execute" }
+	switch {
+	case c.Category != "" || len(c.Subcommands) > 0:
+		return c.Category
+	case slices.ContainsFunc(c.Flags, isExecute):
+		return cmdline.Previews
+	}
+	return cmdline.ActsAtOnce
 }
 
 func describeFlags(flags []cli.Flag) (all []cmdline.Flag) {

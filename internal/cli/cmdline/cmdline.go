@@ -19,7 +19,16 @@ type Command struct {
 	Flags     []Flag // in the root Command, the global flags
 	Commands  []Command
 	Hidden    bool
+	// Effect is Previews, ActsAtOnce or ChangesNoGoal. It is empty for a command that only groups others.
+	Effect string
 }
+
+// The effects of a command without a flag that executes it. Each completes a sentence that begins with its name.
+const (
+	Previews      = "only previews by default"
+	ActsAtOnce    = "acts at once, without a preview"
+	ChangesNoGoal = "changes none of your Goals"
+)
 
 // Kind is the type of a flag's value.
 type Kind int

@@ -12,8 +12,8 @@ var program = Command{
 	Name: "tool", Summary: "Move things.", Text: "Each move is previewed.",
 	Flags: []Flag{{Name: "goal-id", Value: "ID"}, {Name: "output", Value: "table|json", Default: "table"}, {Name: "timeout", Kind: Time}, {Name: "registry", Value: "FILE"}},
 	Commands: []Command{
-		{Name: "status", Summary: "where it stands", Flags: []Flag{{Name: "watch", Kind: Switch}}},
-		{Name: "cutover", Summary: "move it", Flags: []Flag{{Name: "to", Value: storePlaceholder}, {Name: "max-stall", Kind: Time}, {Name: "execute", Kind: Switch, Printed: true}, {Name: "accept", Repeats: true}}},
+		{Name: "status", Summary: "where it stands", Effect: ChangesNoGoal, Flags: []Flag{{Name: "watch", Kind: Switch}}},
+		{Name: "cutover", Summary: "move it", Effect: Previews, Flags: []Flag{{Name: "to", Value: storePlaceholder}, {Name: "max-stall", Kind: Time}, {Name: "execute", Kind: Switch, Printed: true}, {Name: "accept", Repeats: true}}},
 		{Name: "verify", Arguments: storePlaceholder}, {Name: "grant", Arguments: principalPlaceholder},
 		{Name: "manifest", Arguments: "show|export", Commands: []Command{{Name: "show"}, {Name: "export"}}},
 		{Name: "completion", Arguments: "bash|zsh"},

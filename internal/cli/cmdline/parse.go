@@ -60,11 +60,11 @@ func Read(program Command, typed []string, values Values) (Line, error) {
 		if meant == nil || containsPassword(meant) {
 			break
 		}
-		_, again := parse(&program, meant, values)
+		corrected, again := parse(&program, meant, values)
 		if again == nil {
 			refused.Meant = meant
-			if asksForDryRun(typed) && enablesAnyBoolFlag(meant, executingSwitches...) {
-				refused.Meant = nil // never suggest executing to a user who asked for a dry run
+			if program.skipsWantedPreview(corrected, typed) {
+				refused.Meant = nil
 			}
 			return line, refused
 		}
@@ -98,6 +98,26 @@ func parse(program *Command, typed []string, values Values) (Line, *Error) {
 // replaceWord returns the typed command line with the word at index at replaced by words.
 func (r *parser) replaceWord(at int, words ...string) []string {
 	return slices.Concat(r.typed[:at], words, r.typed[at+1:])
+}
+
+// findTypedCommand returns the command that the flag at index at belongs to, even if its name comes later. It returns
+// the root if no command is named.
+func (r *parser) findTypedCommand(at int) *Command {
+	command := r.program
+	if len(r.path) > 0 {
+		command = r.path[len(r.path)-1]
+	}
+	for i := at; i < len(r.typed); i++ {
+		word := r.typed[i]
+		if sub := command.findCommand(word); sub != nil {
+			command = sub
+		}
+		f := r.program.findFlagRecursively(strings.TrimLeft(word, "-"))
+		if looksLikeFlag(word) && f != nil && f.Kind != Switch {
+			i++ // its value may be a command's name
+		}
+	}
+	return command
 }
 
 // commandPlaceholder stands for arguments that are another program's command line, whose flags must not be

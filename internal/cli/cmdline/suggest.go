@@ -69,18 +69,42 @@ var flagSynonyms = map[string]string{
 	"digest": "--plan-digest", "plan": "--plan-digest", "server": "--postgres", "database": "--postgres", "dsn": "--postgres", "stall": "--max-stall", "v": "--version", "V": "--version", "?": "--help",
 }
 
-// unnecessaryFlags maps flags of other tools to the reason why this program does not need them.
+// dryRunFlags make other tools only preview.
+var dryRunFlags = []string{"dry-run", "n", "preview"}
+
+// unnecessaryFlags maps flags of other tools to the reason why a command that previews does not need them.
 var unnecessaryFlags = map[string]string{
-	"dry-run": "every command only previews by default", "n": "every command only previews by default",
-	"preview": "every command only previews by default",
-	"yes":     "run the command that the preview prints", "y": "run the command that the preview prints",
+	"yes": "run the command that the preview prints", "y": "run the command that the preview prints",
 	"force": "a hold is accepted by its name, as the preview shows", "f": "a hold is accepted by its name, as the preview shows",
+}
+
+// explainUnnecessaryFlag says why a command lacks one of dryRunFlags or unnecessaryFlags. It returns "" for a command
+// that only groups others.
+func (c *Command) explainUnnecessaryFlag(name string) string {
+	switch {
+	case c.Effect == "":
+		return ""
+	case c.Effect == Previews && unnecessaryFlags[name] != "":
+		return unnecessaryFlags[name]
+	}
+	return c.Name + " " + c.Effect
+}
+
+// skipsWantedPreview reports whether a corrected line would act, although the typed words ask to see a preview first.
+func (c *Command) skipsWantedPreview(corrected Line, typed []string) bool {
+	for _, word := range corrected.Words {
+		c = c.findCommand(word)
+	}
+	if c.Effect == ActsAtOnce && !corrected.Help {
+		return asksForDryRun(typed) || enablesAnyBoolFlag(typed, "confirm")
+	}
+	return asksForDryRun(typed) && corrected.Has(executingSwitches...)
 }
 
 // asksForDryRun reports whether the words have a command or flag with which other tools only preview.
 func asksForDryRun(words []string) bool {
 	isPreviewCommand := func(word string) bool { return strings.EqualFold(word, "preview") }
-	return enablesAnyBoolFlag(words, "dry-run", "n", "preview") || slices.ContainsFunc(words, isPreviewCommand)
+	return enablesAnyBoolFlag(words, dryRunFlags...) || slices.ContainsFunc(words, isPreviewCommand)
 }
 
 // enablesAnyBoolFlag reports whether the words turn on any of the named boolean flags.
@@ -112,8 +136,10 @@ func (r *parser) unknownFlagError(at int, name, value string, attached bool) *Er
 		e.Meant = r.replaceWord(at, "--yes")
 		return e
 	}
-	if why := unnecessaryFlags[name]; why != "" {
-		e.Sentence += ": " + why
+	if unnecessaryFlags[name] != "" || slices.Contains(dryRunFlags, name) {
+		if why := r.findTypedCommand(at).explainUnnecessaryFlag(name); why != "" {
+			e.Sentence += ": " + why
+		}
 		e.Meant = r.replaceWord(at)
 		return e
 	}
@@ -166,8 +192,8 @@ func flagNames(flags []Flag) []string {
 // misplacedFlagError returns the error for a flag that only other commands have.
 func (r *parser) misplacedFlagError(command *Command, name string, at int) *Error {
 	e := &Error{Reason: "unknown_flag", Sentence: fmt.Sprintf("%s has no flag --%s", command.Name, name)}
-	if name == "execute" || name == "confirm" || name == "yes" {
-		e.Sentence += ", since it changes nothing"
+	if slices.Contains(executingSwitches, name) && command.Effect != "" {
+		e.Sentence += ", since it " + command.Effect
 		e.Meant = r.replaceWord(at)
 	} else if meant := nearestOwnFlag(command, name); meant != "" {
 		e.Sentence += "; did you mean --" + meant + "?"

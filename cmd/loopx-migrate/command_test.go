@@ -1,0 +1,73 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+)
+
+// correction is what the parser must say of a command line: the end of its sentence, and the line that it advises.
+type correction struct{ typed, said, meant string }
+
+func checkCorrections(t *testing.T, corrections []correction) {
+	t.Helper()
+	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
+	goals := func(string) []cmdline.Candidate { return []cmdline.Candidate{{Word: "shop"}} }
+	for _, c := range corrections {
+		_, err := cmdline.Read(program, strings.Fields(c.typed), goals)
+
+		var refused *cmdline.Error
+		require.ErrorAs(t, err, &refused, c.typed)
+		assert.True(t, strings.HasSuffix(refused.Sentence, c.said), "%s: %s", c.typed, refused.Sentence)
+		assert.Equal(t, c.meant, strings.Join(refused.Meant, " "), c.typed)
+	}
+}
+
+func TestAskingForAPreviewNeverLeadsToACommandThatActsAtOnce(t *testing.T) {
+	t.Parallel()
+	const atOnce = " acts at once, without a preview"
+	checkCorrections(t, []correction{
+		{"invite laptop --address desk.example:7420 --dry-run", "invite" + atOnce, ""},
+		{"--dry-run --goal-id status invite laptop", "invite" + atOnce, ""},
+		{"invte laptop -n", "did you mean invite?", ""},
+		{"join --dry-run", "join" + atOnce, ""},
+		{"join --confirm", "since it" + atOnce, ""},
+		{"soak start --preview", "start" + atOnce, ""},
+		{"join --yes", "since it" + atOnce, "join"},
+		{"join --force", "join" + atOnce, "join"},
+		{"cutover --to sqlite --dry-run", "cutover only previews by default", "cutover --to sqlite"},
+		{"cutover --to sqlite --dry-run --yes", "cutover only previews by default", ""},
+		{"cutover --force", "as the preview shows", "cutover"},
+		{"pg install --dry-run", "install only previews by default", "pg install"},
+		{"status --dry-run", "status changes none of your Goals", "status"},
+		{"manifest verify --confirm", "since it changes none of your Goals", "manifest verify"},
+		{"--dry-run", "there is no flag --dry-run", ""},
+	})
+}
+
+// listCommandsWith returns the full names of the commands below c that have a property.
+func listCommandsWith(c *command, has func(*command) bool) (names []string) {
+	for _, sub := range c.Subcommands {
+		if has(sub) {
+			names = append(names, sub.Name)
+		}
+		for _, name := range listCommandsWith(sub, has) {
+			names = append(names, sub.Name+" "+name)
+		}
+	}
+	return names
+}
+
+func TestOnlyCommandsThatLeaveTheDatabaseAloneUseTheHooksLogin(t *testing.T) {
+	t.Parallel()
+	root := newEnv("loopx-migrate", nil, nil).rootCommand()
+
+	got := listCommandsWith(root, func(c *command) bool { return c.ReadsWithHookLogin })
+
+	assert.ElementsMatch(t, []string{"status", "goals", "read", "report", "rehearse", "project", "export",
+		"manifest show", "manifest verify", "manifest export"}, got)
+}
