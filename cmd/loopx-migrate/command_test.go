@@ -49,6 +49,23 @@ func TestAskingForAPreviewNeverLeadsToACommandThatActsAtOnce(t *testing.T) {
 	})
 }
 
+func TestValuesSeparatedBySpacesLeadToTheFlagsOwnForm(t *testing.T) {
+	t.Parallel()
+	const commas = "the items of --arms are separated by commas"
+	checkCorrections(t, []correction{
+		{"rehearse --arms file sqlite", commas, "rehearse --arms file,sqlite"},
+		{"rehearse --arms=legacy, file , sqlite --keep", commas, "rehearse --arms=legacy,file,sqlite --keep"},
+		{"rehearse --arms file sqlite shop", commas, "rehearse --arms file,sqlite --goal-id shop"},
+		{"rehearse --arms file shop", "a Goal is named by --goal-id", "rehearse --arms file --goal-id shop"},
+		{"rehearse --arms file --keep sqlite", `takes no argument "sqlite"`, ""},
+		{"rehearse --out a.json b.json", `takes no argument "b.json"`, ""},
+		{"prune --free a b c", "give --free again for each value", "prune --free a --free b --free c"},
+		{"invite laptop --agent ann ben", "give --agent again for each value", "invite laptop --agent ann --agent ben"},
+		{"invite --agent ann ben laptop", "choose one", ""},
+		{"cutover --accept text_over_500 sqlite", "named by --to", "cutover --accept text_over_500 --to sqlite"},
+	})
+}
+
 // listCommandsWith returns the full names of the commands below c that have a property.
 func listCommandsWith(c *command, has func(*command) bool) (names []string) {
 	for _, sub := range c.Subcommands {

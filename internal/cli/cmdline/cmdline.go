@@ -58,6 +58,9 @@ const (
 	principalPlaceholder = "PRINCIPAL"
 )
 
+// listPlaceholders stand for several items in one value, separated by commas.
+var listPlaceholders = []string{"KINDS", "SIZES"}
+
 // Choices returns the values that a placeholder such as table|json allows, or nil for any other placeholder.
 func Choices(value string) []string {
 	if !strings.Contains(value, "|") || value != strings.ToLower(value) {

@@ -236,7 +236,7 @@ func (r *parser) withoutMisplacedFlags(command *Command) []string {
 }
 
 // strayArgumentError returns the error for an argument that the command does not take. If the argument looks
-// like a store or a Goal id, it suggests --to or --goal-id.
+// like a store, a Goal id or a further value of the flag before it, it suggests that flag.
 func (r *parser) strayArgumentError(command *Command, value string, at int) *Error {
 	e := &Error{Reason: "stray_argument", Sentence: fmt.Sprintf("%s takes no argument %q", command.Name, value)}
 	if value == "help" {
@@ -251,6 +251,13 @@ func (r *parser) strayArgumentError(command *Command, value string, at int) *Err
 		e.Sentence += "; the value of " + r.typed[at-2] + " needs quotes"
 		end := r.endOfArguments(at)
 		e.Meant = slices.Concat(r.typed[:at-1], []string{strings.Join(r.typed[at-1:end], " ")}, r.typed[end:])
+	} else if f := r.findFlagBefore(command, at); slices.Contains(listPlaceholders, f.Value) {
+		e.Sentence += "; the items of --" + f.Name + " are separated by commas"
+		list := strings.TrimSuffix(r.typed[at-1], ",") + "," + strings.TrimPrefix(value, ",")
+		e.Meant = slices.Concat(r.typed[:at-1], []string{list}, r.typed[at+1:])
+	} else if f.Repeats {
+		e.Sentence += "; give --" + f.Name + " again for each value"
+		e.Meant = r.replaceWord(at, "--"+f.Name, value)
 	} else if command.findFlag("left") != nil && r.endOfArguments(at) == at+2 {
 		e.Sentence += "; the stores are named by --left and --right"
 		e.Meant = slices.Concat(r.typed[:at], []string{"--left", value, "--right"}, r.typed[at+1:])
@@ -259,6 +266,20 @@ func (r *parser) strayArgumentError(command *Command, value string, at int) *Err
 			command.Name, strings.Trim(command.Arguments, "[]"), len(r.arguments))
 	}
 	return e
+}
+
+// findFlagBefore returns the command's flag whose value directly precedes the word at index at, or the zero value.
+func (r *parser) findFlagBefore(command *Command, at int) Flag {
+	for i, option := range r.flags {
+		f, end := command.findFlag(option.Name), r.flagsAt[i]
+		if f.Kind != Switch && !strings.Contains(r.typed[end], "=") {
+			end++
+		}
+		if end == at-1 {
+			return *f
+		}
+	}
+	return Flag{}
 }
 
 // endOfArguments returns the index of the first flag after the word at index at, or else the number of words.
