@@ -20,8 +20,9 @@ func (e *env) reportCommand() *cli.Command {
 	return &cli.Command{
 		Name: "report", Usage: "write what happened in a plan, with the evidence of each Goal", ArgsUsage: "PLAN",
 		Description: "The folder can be checked without a network: loopx-fleet verify DIR. It holds no path and no address of yours.",
-		Flags:       []cli.Flag{&cli.StringFlag{Name: "to", Usage: "the `DIR` to write, empty or not there"}},
-		Action:      e.withLedger(e.report),
+		Flags: []cli.Flag{&cli.StringFlag{Name: "to", Category: cmdline.Destination,
+			Usage: "the `DIR` to write, empty or not there"}},
+		Action: e.withLedger(e.report),
 	}
 }
 

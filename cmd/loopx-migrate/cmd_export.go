@@ -36,7 +36,8 @@ func (e *env) exportCommand() *command {
 			"--to DIR writes DIR/GOAL-CURSOR.archive.jsonl; --to archive:FILE names the file;\n" +
 			"--to sqlite:FILE, file:FILE.json or nokv:WORKBENCH copies into another store. --from is the authority when it is not given.",
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "to", Usage: "backup:FILE, archive:FILE, a folder or a store's `URL`"},
+			&cli.StringFlag{Name: "to", Category: cmdline.Destination,
+				Usage: "backup:FILE, archive:FILE, a folder or a store's `URL`"},
 			&cli.BoolFlag{Name: "hand-over", Usage: "with backup:FILE: also retire the Goal here, to move it to another machine"},
 			allFlag(),
 			&cli.StringFlag{Name: "from", Usage: "the `STORE`; by default the authority"},

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/qualify"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -21,7 +22,8 @@ func (e *env) qualifyCommand() *command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "store", Value: "sqlite", Usage: "file, sqlite or postgres"},
 			&cli.StringFlag{Name: "server", Usage: "a disposable `URL` for postgres; without it a private server is started"},
-			&cli.StringFlag{Name: "dir", Value: "qualification", Usage: "keep the results and the disposable stores in this `DIR`"},
+			&cli.StringFlag{Name: "dir", Category: cmdline.Destination,
+				Value: "qualification", Usage: "keep the results and the disposable stores in this `DIR`"},
 			&cli.BoolFlag{Name: "quick", Usage: "only what takes less than a minute; the rest is missing"},
 			&cli.IntFlag{Name: "history", Value: 300_000, Usage: "the longest history to measure, `N` transactions"},
 		}, Action: e.newAction(e.qualify)}

@@ -24,7 +24,8 @@ func (e *env) reportCommand() *command {
 		Description: "The folder must be empty or not there. Nothing else is written, and nothing at all when\n" +
 			"any of it would hold a record's text, an absolute path or a credential.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "to", Usage: "the `DIR` of the bundle"},
+			&cli.StringFlag{Name: "to", Category: cmdline.Destination,
+				Usage: "the `DIR` of the bundle"},
 			&cli.StringFlag{Name: "rehearsal", Usage: "the result `FILE` that a rehearsal wrote"},
 			&cli.StringFlag{Name: "qualification", Usage: "the ledger `FILE` that qualify wrote"},
 			&cli.StringFlag{Name: "soak", Usage: "the `DIR` of a soak, whose result is attached"},

@@ -32,7 +32,8 @@ func (e *env) soakCommand() *command {
 		{Name: "resume", Usage: "continue a soak that was stopped", Flags: []cli.Flag{dir, other}, Action: e.newAction(e.soakResume)},
 		{Name: "status", Usage: "what day it is, what was done and what comes next", Flags: []cli.Flag{dir}, Action: e.newAction(soakReportAction(nil)),
 			ChangesNoGoal: true},
-		{Name: "report", Usage: "count the ledger again, and read the whole store again", Flags: []cli.Flag{dir, &cli.StringFlag{Name: "page", Usage: "also write a page for people, a `FILE`"}}, Action: e.newAction(soakReportAction(e.stores))},
+		{Name: "report", Usage: "count the ledger again, and read the whole store again", Flags: []cli.Flag{dir, &cli.StringFlag{Name: "page", Category: cmdline.Destination,
+			Usage: "also write a page for people, a `FILE`"}}, Action: e.newAction(soakReportAction(e.stores))},
 	}}
 }
 

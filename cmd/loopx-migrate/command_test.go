@@ -66,6 +66,27 @@ func TestValuesSeparatedBySpacesLeadToTheFlagsOwnForm(t *testing.T) {
 	})
 }
 
+func TestFileGivenAsOutputLeadsToTheCommandsOwnFlag(t *testing.T) {
+	t.Parallel()
+	const out, to = "--out says where the result is written", "--to says where the result is written"
+	checkCorrections(t, []correction{
+		{"rehearse --output result.json", out, "rehearse --out result.json"},
+		{"--output=json.txt rehearse", out, "--out json.txt rehearse"},
+		{"rehearse -o result.json", "did you mean --out?", "rehearse --out result.json"},
+		{"report --output ./evidence", to, "report --to ./evidence"},
+		{"report --out evidence", "did you mean --to?", "report --to evidence"},
+		{"export --output shop.tar.gz", to, "export --to shop.tar.gz"},
+		{"soak report --output soak.html", "--page says where the result is written", "soak report --page soak.html"},
+		{"manifest export --output manifest.json", "redirect it", ""},
+		{"cutover --output plan.json", "redirect it", ""},
+		{"rehearse --out a.json --output b.json", out, ""},
+		{"rehearse --output yaml", out, ""},
+		{"rehearse --output jsno", "one of table, json", "rehearse --output json"},
+		{"rehearse -o json", "did you mean --output?", "rehearse --output json"},
+		{"status --output yaml", "one of table, json", ""},
+	})
+}
+
 // listCommandsWith returns the full names of the commands below c that have a property.
 func listCommandsWith(c *command, has func(*command) bool) (names []string) {
 	for _, sub := range c.Subcommands {

@@ -57,7 +57,9 @@ func describeFlags(flags []cli.Flag) (all []cmdline.Flag) {
 		case named:
 			d.Summary = before + value + after
 		}
-		switch f.(type) {
+		switch f := f.(type) {
+		case *cli.StringFlag:
+			d.Destination = f.Category == cmdline.Destination
 		case *cli.BoolFlag:
 			d.Kind, d.Default = cmdline.Switch, ""
 		case *cli.DurationFlag:

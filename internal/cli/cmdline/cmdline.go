@@ -50,7 +50,12 @@ type Flag struct {
 	Default string
 	Repeats bool // the flag may be given more than once
 	Printed bool // the flag is not typed, but copied from the command that a preview prints
+	// Destination says that the value is the file or folder to which the command writes its result.
+	Destination bool
 }
+
+// Destination is the category by which a program declares such a flag.
+const Destination = "destination"
 
 // Placeholders whose values are validated: the URL of a store, and a user or role that may hold a grant.
 const (
@@ -83,6 +88,14 @@ func (c *Command) findFlag(name string) *Flag {
 		return &c.Flags[i]
 	}
 	return nil
+}
+
+// findDestination returns the name of the flag that says where the command writes its result, or "".
+func (c *Command) findDestination() string {
+	if i := slices.IndexFunc(c.Flags, func(f Flag) bool { return f.Destination }); i >= 0 {
+		return c.Flags[i].Name
+	}
+	return ""
 }
 
 // findFlagRecursively returns the named flag of c or, failing that, of any subcommand. It returns nil if

@@ -224,6 +224,9 @@ func (r *parser) checkFlagValue(f Flag, value string, at, used int) *Error {
 	if f.Value == storePlaceholder {
 		e.Reason = "store_url_invalid"
 	}
+	if f.Name == formatFlag && (meant == "" || looksLikePath(value)) {
+		return r.explainOutputAsPath(e, value, at, used)
+	}
 	if meant != "" {
 		e.Meant = slices.Concat(r.typed[:at], []string{"--" + f.Name, meant}, r.typed[at+1+used:])
 	}

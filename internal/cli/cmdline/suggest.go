@@ -144,6 +144,12 @@ func (r *parser) unknownFlagError(at int, name, value string, attached bool) *Er
 		return e
 	}
 	meant := flagSynonyms[name]
+	if !attached && at+1 < len(r.typed) {
+		value = r.typed[at+1]
+	}
+	if destination := r.findTypedCommand(at).findDestination(); name == "o" && destination != "" && looksLikePath(value) {
+		meant = "--" + destination
+	}
 	synonym, _, _ := strings.Cut(strings.TrimPrefix(meant, "--"), "=")
 	if similar := r.suggestFlag(name); similar != "" && r.program.findFlagRecursively(synonym) == nil {
 		meant = "--" + similar
@@ -210,6 +216,9 @@ func (r *parser) misplacedFlagError(command *Command, name string, at int) *Erro
 }
 
 func nearestOwnFlag(command *Command, name string) string {
+	if destination := command.findDestination(); name == "out" && destination != "" {
+		return destination
+	}
 	for _, pair := range [][2]string{{"to", "arms"}, {"to", "right"}, {"from", "left"}} {
 		if name == pair[0] && command.findFlag(pair[1]) != nil {
 			return pair[1]
@@ -288,6 +297,27 @@ func (r *parser) endOfArguments(at int) int {
 		at++
 	}
 	return at
+}
+
+// formatFlag chooses the format of the output. In other tools it names a file.
+const formatFlag = "output"
+
+func looksLikePath(value string) bool { return strings.ContainsAny(value, `./\`) }
+
+// explainOutputAsPath adds to the error for a value of formatFlag how the command writes to a file. It corrects the
+// line only for a value that cannot be meant as a format, such as yaml.
+func (r *parser) explainOutputAsPath(e *Error, value string, at, used int) *Error {
+	destination := r.findTypedCommand(at).findDestination()
+	switch {
+	case destination != "":
+		e.Sentence += "; --" + destination + " says where the result is written"
+		if looksLikePath(value) {
+			e.Meant = slices.Concat(r.typed[:at], []string{"--" + destination, value}, r.typed[at+1+used:])
+		}
+	case looksLikePath(value):
+		e.Sentence += "; to save the output in a file, redirect it"
+	}
+	return e
 }
 
 // goalFlag is the flag that selects a Goal. People often omit it and give the id as an argument.
