@@ -42,8 +42,8 @@ func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 	if len(r.Free) > 0 {
 		return e.pruneNamedLeftovers(ctx, g, r)
 	}
-	if r.Execute || len(r.Accept) > 0 {
-		return nil, usageError("argument_missing", "prune --execute and --accept need --free; prune alone lists the names")
+	if r.Execute {
+		return nil, usageError("argument_missing", "prune --execute needs --free; prune alone lists the names")
 	}
 	all, err := beside.Leftovers(ctx, flow)
 	if err != nil {
@@ -87,7 +87,7 @@ func (e *env) pruneNamedLeftovers(ctx context.Context, g globals, r cutover.Requ
 // choosePruneDialog returns the dialog that chooses the leftovers itself, unless --free names them. Scripts rely on
 // prune --yes alone, which only lists.
 func (e *env) choosePruneDialog(c *cli.Context) action {
-	if !c.IsSet("free") && (c.Bool("confirm") || c.Bool("yes") && c.IsSet("accept")) {
+	if !c.IsSet("free") && (c.Bool("confirm") || c.IsSet("accept") && !c.Bool("execute")) {
 		return e.pruneOne
 	}
 	return nil

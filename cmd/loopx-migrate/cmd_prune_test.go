@@ -48,6 +48,22 @@ func TestPruneAllGivesUpRollbacksOnlyThroughTheHold_Slow(t *testing.T) {
 	l.RunCLI("--goal-id g00 "+e2e.MoveToJournal).Want(t, 0, "Migrated")
 }
 
+func TestPruneWithAnAcceptedHoldPreviewsWhatYesDoes(t *testing.T) {
+	t.Parallel()
+	const giveUp = "prune --accept rollback_given_up --reason finished"
+	l := e2e.NewManyGoals(t, 1)
+	l.RunCLI(e2e.MoveToSQLite).OK(t)
+	before := fixture.TreeHash(t, l.Home)
+
+	l.RunCLI(giveUp).Want(t, 0, "This ends the rollback of g00.", "--confirm")
+	l.RunCLI(giveUp+" --output json").Want(t, 0, `"status": "preview"`)
+	l.RunCLI("prune --accept commits_lost --reason x").Want(t, 2, "acceptance_without_hold")
+	l.RunCLI(giveUp+" --owner me --execute --operation-id op-1 --plan-digest sha256:00").Want(t, 2, "needs --free")
+	fixture.Unchanged(t, l.Home, before)
+
+	l.RunCLI(giveUp+" --yes").Want(t, 0, "1 migration can no longer be rolled back")
+}
+
 func TestPruneKeepsWhatItCannotVerify(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
