@@ -135,6 +135,8 @@ func (d *Dialog) confirmAndExecute(ctx context.Context, s *Command, preview *Out
 // chooseImperative returns the words that ask for a command to be executed.
 func chooseImperative(command string, line cmdline.Line) string {
 	switch {
+	case command == cutover.CommandCompare: // its preview has the verdict already
+		return "Record this comparison"
 	case command != "hook":
 		return wording.Imperative(command)
 	case line.Has("remove"):

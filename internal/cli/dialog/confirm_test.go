@@ -18,6 +18,11 @@ func TestQuestionOfTheHookSaysWhatItDoes(t *testing.T) {
 	assert.Equal(t, "Remove the hook", chooseImperative("hook", cmdline.New("hook", cmdline.On("remove"))))
 }
 
+func TestQuestionAfterAComparisonIsWhetherToRecordIt(t *testing.T) {
+	assert.Equal(t, "Record this comparison", chooseImperative("compare", cmdline.New("compare")))
+	assert.Equal(t, "Run freeze", chooseImperative("freeze", cmdline.New("freeze")))
+}
+
 func TestDeclinedPromotionAdvisesTheFileThatItLacks(t *testing.T) {
 	for code, want := range map[string]string{
 		"rehearsal_missing":        "promote --qualification=old.json --confirm --rehearsal FILE",
