@@ -20,6 +20,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -77,6 +78,9 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 	if err != nil {
 		return nil, err
 	}
+	if kind, isOwn := parseOwnStore(to); isOwn {
+		return e.refuseCopyToOwnStore(ctx, g, kind)
+	}
 	// A copy is pinned to its store and may be partly written, so it is not repeated after a move.
 	began := moment.Note(flow.Place)
 	a, err := e.exportHistory(ctx, c, g, r)
@@ -131,6 +135,16 @@ func isStoreURL(to string) bool {
 		return err != nil || !info.IsDir() // an existing folder of that name receives an archive
 	}
 	return found && scheme != "archive" && !strings.ContainsAny(scheme, "/.")
+}
+
+// parseOwnStore returns the kind of store in the runtime root that --to names without a path. An existing folder of
+// that name receives an archive instead.
+func parseOwnStore(to string) (kind authority.Kind, isOwn bool) {
+	if storename.IsMarkdown(to) && filepath.Ext(to) == "" {
+		return authority.KindLegacy, !pathname.Exists(to)
+	}
+	kind, isNamed := storename.Parse(to)
+	return kind, isNamed && kind != authority.KindPostgreSQL && isStoreURL(to)
 }
 
 // resolveExportSource returns the store that url names, or the Goal's authority if url is empty.

@@ -206,3 +206,26 @@ func TestExportFindsTheTenantOfAPostgreSQLGoal(t *testing.T) {
 		m.Run(copied.Next(t)...).OK(t)
 	}
 }
+
+func TestExportToLoopXsOwnStoreLeadsToTheMoveThatEndsThere(t *testing.T) {
+	t.Parallel()
+	const rollback, cutover = "loopx-migrate rollback", "loopx-migrate cutover"
+	user := e2e.NewManyGoals(t, 1)
+	user.RunCLI("export --to sqlite").Want(t, 3, "target_not_standalone", cutover+" --to sqlite --confirm")
+
+	user.RunCLI(e2e.MoveToSQLite).OK(t)
+	user.RunCLI("export --to markdown").Want(t, 3, "backup:FILE", rollback)
+	user.RunCLI("export --to file").Want(t, 3, "file:copy.json", cutover+" --to file").WantAbsent(t, rollback)
+	user.RunCLI("export --to sqlite").Want(t, 3, "sqlite:copy.sqlite").WantAbsent(t, rollback, cutover)
+
+	user.RunCLI(e2e.MoveToJournal).OK(t)
+	before := fixture.TreeHash(t, user.Home)
+	user.RunCLI("export --to sqlite --yes").Want(t, 3, rollback).WantAbsent(t, "--yes")
+	user.RunCLI("import --from file --to sqlite").Want(t, 3, rollback)
+	user.RunCLI("import --from sqlite --to sqlite").Want(t, 3, "target_not_standalone").WantAbsent(t, rollback, cutover)
+	user.RunCLI("export --to markdown").Want(t, 3, "backup:FILE").WantAbsent(t, rollback, cutover)
+	fixture.Unchanged(t, user.Home, before)
+
+	user.RunCLI("prune" + e2e.GivingUp).OK(t)
+	user.RunCLI("export --to sqlite").Want(t, 3, cutover+" --to sqlite").WantAbsent(t, rollback)
+}

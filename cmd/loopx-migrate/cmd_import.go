@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -61,8 +62,7 @@ func (e *env) copyWithoutMigration(ctx context.Context, g globals, r cutover.Req
 		return nil, err
 	}
 	if kind, named := storename.Parse(to); named && kind != authority.KindPostgreSQL {
-		return nil, hold.Refuse(hold.KindRefused, "target_not_standalone",
-			"a copy without a migration does not go to LoopX's default location").WithRemedy("give --to a path, such as sqlite:copy.sqlite")
+		return e.refuseCopyToOwnStore(ctx, g, kind)
 	}
 	target, err := e.resolveStoreURL(g, to)
 	if err != nil {
@@ -93,6 +93,45 @@ func (e *env) copyWithoutMigration(ctx context.Context, g globals, r cutover.Req
 		a.Sentence = "The copy is done and verified: every row was read back and the logical digests are equal."
 	}
 	return a, err
+}
+
+// refuseCopyToOwnStore refuses a standalone copy into one of LoopX's own stores. That is often an attempt to move the
+// Goal there, so the answer also has the command that does.
+func (e *env) refuseCopyToOwnStore(ctx context.Context, g globals, to authority.Kind) (*answer.Answer, error) {
+	remedy := map[authority.Kind]string{
+		authority.KindFile:   "for a copy, give --to a path, such as file:copy.json",
+		authority.KindSQLite: "for a copy, give --to a path, such as sqlite:copy.sqlite",
+		authority.KindLegacy: "to save the Goal in a file, give --to backup:FILE",
+	}[to]
+	a := &answer.Answer{}
+	if move := e.findMoveTo(ctx, g, to); move != nil {
+		a.Follow(answer.Way{Argv: move, Need: "decide whether agents should continue in " + to.Called(), Ends: string(to)})
+	}
+	return a, hold.Refuse(hold.KindRefused, "target_not_standalone",
+		"a copy without a migration does not go to LoopX's default location").WithRemedy(remedy)
+}
+
+// findMoveTo returns the rollback or cutover that moves the selected Goal to a kind of store. It returns nil if there
+// is none, or if --from names another store than the authority.
+func (e *env) findMoveTo(ctx context.Context, g globals, to authority.Kind) []string {
+	flow, err := e.openFlow(g)
+	if err != nil {
+		return nil // a copy needs no Goal
+	}
+	status, err := flow.Status(ctx)
+	if err != nil || status.Verdict.Blocked || status.Verdict.Kind == to {
+		return nil
+	}
+	if from, _ := storename.Parse(e.typed.Value("from")); e.typed.Has("from") && from != status.Verdict.Kind {
+		return nil
+	}
+	switch m := status.Manifest; {
+	case m != nil && m.Phase == manifest.PhasePromoted && !m.Final() && m.Source.Kind == to:
+		return cmdline.New(cutover.CommandRollback, cmdline.On("confirm")).Argv()
+	case to == authority.KindLegacy: // only a rollback leads there
+		return nil
+	}
+	return cmdline.New(cutover.CommandCutover, cmdline.Separate("to", string(to))).Argv()
 }
 
 // refuseCopyToPostgres refuses a standalone copy into PostgreSQL. If a Goal is selected, the advice fits its
