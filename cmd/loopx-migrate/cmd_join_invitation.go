@@ -70,6 +70,9 @@ func readPastedInvitation(ctx context.Context, in io.Reader, optional bool, inco
 			case terminal && bytes.IndexByte(chunk, ctrlC) >= 0:
 				return gateway.Invitation{}, context.Canceled
 			case !open, !terminal && err == nil, terminal && bytes.IndexByte(chunk, ctrlD) >= 0:
+				if omitted() && terminal { // only Enter agrees to the repair
+					return gateway.Invitation{}, context.Canceled
+				}
 				if omitted() {
 					return gateway.Invitation{}, nil
 				}

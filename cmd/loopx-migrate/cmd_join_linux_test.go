@@ -1,10 +1,13 @@
 package main
 
 import (
+	"context"
+	"io"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -57,4 +60,21 @@ func TestAnInvitationAsArgumentIsNotRepeated(t *testing.T) {
 			t.Errorf("exit %d: %s", exit, said)
 		}
 	}
+}
+
+func TestEndOfInputAtATerminalDoesNotAgreeToARepair(t *testing.T) {
+	t.Parallel()
+	atTerminal := func() {}
+	for _, keys := range []string{"", "\x04"} {
+		_, err := readPastedInvitation(t.Context(), strings.NewReader(keys), true, atTerminal)
+		assert.ErrorIs(t, err, context.Canceled, "after %q", keys)
+	}
+
+	_, err := readPastedInvitation(t.Context(), strings.NewReader(""), true, nil)
+	assert.NoError(t, err, "a script repairs with empty input")
+
+	terminal, keyboard := io.Pipe()
+	defer keyboard.Close()
+	_, err = readPastedInvitation(t.Context(), io.MultiReader(strings.NewReader("\r"), terminal), true, atTerminal)
+	assert.NoError(t, err, "Enter agrees")
 }
