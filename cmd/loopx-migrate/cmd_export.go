@@ -79,7 +79,9 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 		return nil, err
 	}
 	if kind, isOwn := parseOwnStore(to); isOwn {
-		return e.refuseCopyToOwnStore(ctx, g, kind)
+		a, refusal := e.refuseCopyToOwnStore(ctx, g, kind)
+		_, noSource := e.resolveExportSource(ctx, g, "")
+		return a, cmp.Or(noSource, refusal)
 	}
 	// A copy is pinned to its store and may be partly written, so it is not repeated after a move.
 	began := moment.Note(flow.Place)

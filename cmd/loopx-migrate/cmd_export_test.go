@@ -211,7 +211,7 @@ func TestExportToLoopXsOwnStoreLeadsToTheMoveThatEndsThere(t *testing.T) {
 	t.Parallel()
 	const rollback, cutover = "loopx-migrate rollback", "loopx-migrate cutover"
 	user := e2e.NewManyGoals(t, 1)
-	user.RunCLI("export --to sqlite").Want(t, 3, "target_not_standalone", cutover+" --to sqlite --confirm")
+	user.RunCLI("export --to sqlite").Want(t, 3, "no_store_is_authority", cutover+" --to sqlite --confirm")
 
 	user.RunCLI(e2e.MoveToSQLite).OK(t)
 	user.RunCLI("export --to markdown").Want(t, 3, "backup:FILE", rollback)
