@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/privateserver"
 	"github.com/loopx-project/loopx-migrate/qualify"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -34,7 +35,7 @@ func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.A
 		return nil, usageError("flag_value", "--history must be at least 1")
 	}
 	scratch := store.Scratch{Dir: filepath.Join(c.String("dir"), qualify.StoresDir), Server: c.String("server")}
-	version, stop, err := scratch.Choose(ctx, c.String("store"), postgresServers.Start)
+	version, stop, err := scratch.Choose(ctx, c.String("store"), privateserver.StartAtURL)
 	if err != nil {
 		return nil, err
 	}

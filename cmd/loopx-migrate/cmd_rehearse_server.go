@@ -9,12 +9,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/privateserver"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -29,13 +28,7 @@ var postgresServers = rehearsal.Servers{
 		at, err := pgstore.Locate(ctx, pgstore.Server{DSN: url})
 		return rehearsal.Whereabouts(at), err
 	},
-	Start: func(ctx context.Context) (string, func() error, error) {
-		cluster, err := demo.Server(ctx)
-		if err != nil {
-			return "", nil, err
-		}
-		return cluster.IsolatedURL("postgres", pgserver.Admin), cluster.Remove, nil
-	},
+	Start: privateserver.StartAtURL,
 }
 
 // addProductionLocations tells the guard which locations no copy may use: the Goal's registry, those that

@@ -33,6 +33,8 @@ const (
 	belowEngine = formats + stages + records + stores + " hold side internal/recovery/transfer/record "
 	engine      = belowEngine + " position cutover goals "
 	pgserver    = " internal/postgres/pgserver "
+
+	privateserver = " internal/postgres/privateserver "
 )
 
 var layers = []layer{
@@ -69,6 +71,7 @@ var layers = []layer{
 		formats + stages + "hold internal/loopx/parts", "they handle files, without a store, a network or LoopX"},
 	{loopx + sharing + recovery, belowEngine + loopx + sharing + "internal/recovery/backup",
 		"the engine uses them, and hands them the stores"},
+	{privateserver, base + pgserver + "hold store/pgstore", "it starts a server and installs the schema, and knows no Goal"},
 	{postgres, belowEngine + "internal/recovery/reconcile internal/sharing/plain store/pgstore",
 		"it tells two databases apart, whereas the engine knows one server"},
 	{"programs", "internal/loopx store/sqlitestore", "it only asks what is installed"},
@@ -85,7 +88,7 @@ var layers = []layer{
 		"they run the engine on copies, or read what it recorded"},
 	{"canary", base + "coordination", "its agents are handed a store, and know no migration"},
 	{"qualify soak", belowEngine + "workload evidence/... canary/...", "they measure stores, and know no migration"},
-	{"demo canary/arms", engine + cli + pgserver + ". canary demo writer store/pgstore testdata/fixtures",
+	{"demo canary/arms", engine + cli + pgserver + privateserver + ". canary demo writer store/pgstore testdata/fixtures",
 		"they migrate disposable Goals"},
 	{"ladder", base + pgserver + "internal/loopx hold side evidence demo testdata/fixtures",
 		"it tests the program from outside"},

@@ -1,0 +1,53 @@
+// Package privateserver starts disposable PostgreSQL servers that are ready to take a Goal.
+package privateserver
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+)
+
+// Start starts a private PostgreSQL server and installs LoopX's schema in it. The caller removes the server.
+func Start(ctx context.Context) (*pgserver.Cluster, error) {
+	programs := pgserver.Programs()
+	if programs == "" {
+		return nil, hold.Refuse(hold.KindUnreachable, "server_programs_missing",
+			"no PostgreSQL server programs were found (Debian: apt-get install postgresql); sqlite needs none")
+	}
+	cluster, err := pgserver.New(programs)
+	if err != nil {
+		return nil, explainFailedStart(err)
+	}
+	_, err = pgstore.Install(ctx, pgstore.Server{DSN: cluster.IsolatedURL("postgres", pgserver.Admin)},
+		pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
+	if err != nil {
+		return nil, errors.Join(err, cluster.Remove())
+	}
+	return cluster, nil
+}
+
+// StartAtURL is Start for a caller that needs only the superuser's URL. Calling remove stops and deletes the server.
+func StartAtURL(ctx context.Context) (url string, remove func() error, err error) {
+	cluster, err := Start(ctx)
+	if err != nil {
+		return "", nil, err
+	}
+	return cluster.IsolatedURL("postgres", pgserver.Admin), cluster.Remove, nil
+}
+
+// explainFailedStart gives the output of initdb or postgres as the cause, unless the error has a code of its own.
+func explainFailedStart(err error) error {
+	if hold.AsRefusal(err).Kind != hold.KindOther {
+		return err
+	}
+	refusal := hold.Refuse(hold.KindUnreachable, "private_server_failed", "a private PostgreSQL server cannot start")
+	if strings.Contains(err.Error(), "could not look up effective user ID") {
+		refusal.Sentence += ", because this user has no name in /etc/passwd"
+	}
+	refusal.Err = err
+	return refusal
+}
