@@ -40,7 +40,8 @@ type Watch func(row authority.Row)
 
 // Copy copies the source's remaining rows to the candidate and seals it. Rows that the candidate already
 // has are read and verified again but not rewritten, so an interrupted copy continues where it stopped.
-// from is the bookmark of an earlier copy; it is used only if the candidate has reached it.
+// from is the bookmark of an earlier copy; it is used only if the candidate has reached it. from and watch
+// may be nil.
 //
 // If ctx ends, Copy makes the rows appended so far durable and returns ctx's error.
 func Copy(
@@ -50,6 +51,9 @@ func Copy(
 	to Candidate,
 	watch Watch,
 ) (authority.Lineage, error) {
+	if source == nil || to == nil {
+		return authority.Lineage{}, errors.New("bootstrap.Copy needs a source and a candidate")
+	}
 	source = injectDefect(source)
 	have, digest, err := to.Head(ctx)
 	if err != nil {

@@ -152,3 +152,11 @@ func TestDoneRefusesAnotherHistory(t *testing.T) {
 		})
 	}
 }
+
+func TestCopyNamesAnOmittedStore(t *testing.T) {
+	_, err := bootstrap.Copy(t.Context(), nil, nil, newCandidate(), nil)
+	assert.ErrorContains(t, err, "needs a source")
+
+	_, err = bootstrap.Copy(t.Context(), fakeSource{}, nil, nil, nil)
+	assert.ErrorContains(t, err, "a candidate")
+}

@@ -38,6 +38,9 @@ type Source interface {
 // complete, but may not survive a power loss. A killed process can leave a file PATH.partial.tmp-PID-UUID
 // behind.
 func WriteArchive(ctx context.Context, path string, source Source) (Seal, error) {
+	if path == "" || source == nil {
+		return Seal{}, errors.New("export.WriteArchive needs a path and a source")
+	}
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		if err == nil {
 			err = fs.ErrExist

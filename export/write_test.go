@@ -288,3 +288,11 @@ func TestWriteArchiveRefusesASourceThatIsReplacedMeanwhile(t *testing.T) {
 	source := replacedSource{tinySource(t)}
 	requireWriteRefused(t, source, refusal{reason: authority.ReasonRewritten, cursor: 4})
 }
+
+func TestWriteArchiveNamesAnOmittedArgument(t *testing.T) {
+	_, err := export.WriteArchive(t.Context(), "", tinySource(t))
+	assert.ErrorContains(t, err, "needs a path")
+
+	_, err = export.WriteArchive(t.Context(), newArchivePath(t), nil)
+	assert.ErrorContains(t, err, "a source")
+}

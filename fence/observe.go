@@ -32,6 +32,7 @@ type Observation struct {
 type Identities func(ctx context.Context, selected Selection) (authority.Identity, error)
 
 // Observe reads the writer fence and the selector, and checks which local stores exist. It changes nothing.
+// identities is required for a Goal whose selector names a store.
 func Observe(ctx context.Context, place authority.Place, identities Identities) (Observation, error) {
 	var o Observation
 	var err error
@@ -46,9 +47,14 @@ func Observe(ctx context.Context, place authority.Place, identities Identities) 
 	if o.Database && o.Selector.State == SelectorAbsent {
 		o.databasePath = place.Rel(place.Database())
 	}
-	if o.Selector.State == SelectorSelection {
-		o.Selected, o.SelectedErr = identities(ctx, *o.Selector.Selection)
+	if o.Selector.State != SelectorSelection {
+		return o, nil
 	}
+	if identities == nil {
+		o.SelectedErr = errors.New("fence.Observe needs identities for a Goal whose selector names a store")
+		return o, o.SelectedErr
+	}
+	o.Selected, o.SelectedErr = identities(ctx, *o.Selector.Selection)
 	return o, nil
 }
 

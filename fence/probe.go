@@ -23,10 +23,10 @@ type Prober interface {
 // CommandProbe is a Prober that attempts the write in another process: LoopX itself, or this program's
 // model of a LoopX writer.
 type CommandProbe struct {
-	By      string   // "loopx" or "model"
-	Arm     string   // the kind of the store that is probed
-	Command []string // program and arguments
-	Clock   func() time.Time
+	By      string           // "loopx" or "model"
+	Arm     string           // the kind of the store that is probed
+	Command []string         // program and arguments; required unless Run is set
+	Clock   func() time.Time // nil means time.Now
 	// Environment is the process's environment as NAME=VALUE; nil inherits that of this process.
 	Environment []string
 	// Run, if set, is called instead of starting a process, and returns the command's output.
@@ -58,17 +58,22 @@ func (e *ProbeError) Unwrap() error { return e.Err }
 // Ready starts a prober's process ahead of time, so that the test write does not include its start-up. The
 // returned prober can be used once, until ctx ends. A prober that cannot wait is returned unchanged.
 func Ready(ctx context.Context, p Prober) Prober {
-	if command, able := p.(CommandProbe); able && command.Wait != "" && command.Run == nil {
+	if command, able := p.(CommandProbe); able && command.Wait != "" && command.startsProcess() {
 		return command.start(ctx)
 	}
 	return p
 }
 
+func (p CommandProbe) startsProcess() bool { return p.Run == nil && len(p.Command) > 0 }
+
 // Probe runs the command, which must print one JSON object. The write counts as refused if the process
 // failed with a reason code. Any other failure is an error.
 func (p CommandProbe) Probe(ctx context.Context) (manifest.Probe, error) {
-	if p.Run == nil {
+	if p.startsProcess() {
 		return p.start(ctx).Probe(ctx)
+	}
+	if p.Run == nil {
+		return manifest.Probe{}, &ProbeError{By: p.By, Detail: "a CommandProbe needs Command or Run"}
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -160,7 +165,11 @@ func (s *runningProbe) Probe(ctx context.Context) (manifest.Probe, error) {
 
 // interpretOutput converts a writer's output and exit status to the probe's result.
 func (p CommandProbe) interpretOutput(out []byte, runErr error) (manifest.Probe, error) {
-	probe := manifest.Probe{By: p.By, Arm: p.Arm, At: p.Clock().UTC()}
+	now := p.Clock
+	if now == nil {
+		now = time.Now
+	}
+	probe := manifest.Probe{By: p.By, Arm: p.Arm, At: now().UTC()}
 	var answer struct {
 		ReasonCode string `json:"reason_code"`
 		ErrorCode  string `json:"error_code"`

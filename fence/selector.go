@@ -2,6 +2,7 @@ package fence
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -155,7 +156,11 @@ func marshalIndented(v any, indent string) ([]byte, error) {
 }
 
 // Freeze publishes a frozen selector and reads it back. Writing the same one again changes nothing.
+// MigrationID and FenceID are required.
 func Freeze(place authority.Place, f Frozen) error {
+	if f.MigrationID == "" || f.FenceID == "" {
+		return errors.New("fence.Freeze needs Frozen.MigrationID and Frozen.FenceID")
+	}
 	f.SchemaVersion = FrozenSchema
 	f.GoalID = place.GoalID()
 	text, err := marshalIndented(f, " ")
@@ -166,7 +171,15 @@ func Freeze(place authority.Place, f Frozen) error {
 }
 
 // Select publishes a selection and reads it back. Writing the same one again changes nothing.
+// Provider and StoreIdentity are required, and for PostgreSQL also TenantID. An empty GoalID means that of place.
 func Select(place authority.Place, s Selection) error {
+	switch {
+	case s.Provider == "" || s.StoreIdentity == "":
+		return errors.New("fence.Select needs Selection.Provider and Selection.StoreIdentity")
+	case needsTenant[s.Provider] && s.TenantID == "":
+		return fmt.Errorf("fence.Select needs Selection.TenantID for %s", s.Provider)
+	}
+	s.GoalID = cmp.Or(s.GoalID, place.GoalID())
 	text, err := SelectionText(s)
 	if err != nil {
 		return err

@@ -24,6 +24,9 @@ var maxReaderWait = 8 * time.Second
 // FrozenBy returns the frozen selector that a migration publishes. Once the promotion has finished, that is
 // the frozen selector of its rollback.
 func FrozenBy(m *manifest.Manifest) (Frozen, error) {
+	if m == nil {
+		return Frozen{}, errors.New("a frozen selector needs a manifest")
+	}
 	f := Frozen{
 		SchemaVersion: FrozenSchema,
 		GoalID:        m.GoalID,

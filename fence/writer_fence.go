@@ -93,7 +93,7 @@ var writerFenceKeys = map[string][]string{
 // ColdImport is the writer fence for an import of Markdown files, in the form that LoopX uses for its own
 // import (docs/formats.md, "Writer fence", second row).
 type ColdImport struct {
-	OperationID string
+	OperationID string // required
 	Plan        authority.Digest
 }
 
@@ -180,6 +180,9 @@ func (c ColdImport) EngageOldest(place authority.Place) error {
 }
 
 func (c ColdImport) engage(place authority.Place, spell func(goal string) ([]byte, error)) error {
+	if c.OperationID == "" {
+		return errors.New("a ColdImport needs an OperationID")
+	}
 	if standing, err := c.Standing(place); err != nil || standing {
 		return err
 	}

@@ -154,6 +154,9 @@ func (f *Folder) load(path string) (Snapshot, error) {
 // Save durably replaces the manifest old with m, and returns m as it was read back. The caller must hold
 // the operator lock. If another program has changed the file anyway, Save returns ErrStale.
 func (f *Folder) Save(old Snapshot, m *Manifest) (Snapshot, error) {
+	if m == nil {
+		return Snapshot{}, errors.New("Folder.Save needs a manifest")
+	}
 	now, err := f.Load()
 	if err != nil {
 		return now, err
@@ -263,9 +266,9 @@ func (f *Folder) Verify() (documents int, err error) {
 }
 
 // Reinstate makes the previous, promoted migration current again after m was aborted, because only the
-// current migration can be rolled back. It does nothing if m is not aborted or has no previous migration.
+// current migration can be rolled back. It does nothing if m is nil, is not aborted or has no previous migration.
 func (f *Folder) Reinstate(m *Manifest) error {
-	if m.Phase != PhaseAborted || m.Previous == "" {
+	if m == nil || m.Phase != PhaseAborted || m.Previous == "" {
 		return nil
 	}
 	current, err := f.Load()

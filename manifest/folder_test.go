@@ -223,3 +223,14 @@ func TestVerifyAcceptsAGoalThatWasNeverMigrated(t *testing.T) {
 	require.NoError(t, err)
 	assert.Zero(t, count, "documents were found in a nonexistent folder")
 }
+
+func TestFolderWritesNothingForAnOmittedDocument(t *testing.T) {
+	f := newFolder(t)
+
+	_, err := f.Save(Snapshot{}, nil)
+
+	assert.ErrorContains(t, err, "needs a manifest")
+	assert.ErrorContains(t, f.Bind(nil, at(0)), "needs a Host")
+	assert.NoError(t, f.Reinstate(nil), "a Goal that was never migrated has nothing to reinstate")
+	assert.NoDirExists(t, f.Dir())
+}

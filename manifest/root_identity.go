@@ -60,6 +60,9 @@ func (f *Folder) Root() (root Place, copied bool, err error) {
 
 // Bind gives the folder its own identity in h.Place, unless it already has one. The caller must save h.
 func (f *Folder) Bind(h *Host, at time.Time) error {
+	if h == nil {
+		return errors.New("Folder.Bind needs a Host")
+	}
 	if here, err := f.Here(*h); err != nil || here && h.Place != nil {
 		return err
 	}

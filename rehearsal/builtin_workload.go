@@ -143,6 +143,9 @@ func (b *workloadBuilder) addTodoLifecycle(id string, n int) {
 // Recorded returns a workload that commits the content of a history's last transactions again, in order. It
 // leaves the head's content as it was.
 func Recorded(ctx context.Context, from authority.Reader, transactions int, begins time.Time) (Workload, error) {
+	if from == nil {
+		return Workload{}, omittedError("Recorded", "a store")
+	}
 	w := Workload{Name: "recorded", Origin: "recorded", Begins: begins.UTC().Truncate(time.Second)}
 	now, err := from.Load(ctx)
 	first := now.Cursor - min(now.Cursor, authority.Cursor(transactions)) + 1

@@ -6,7 +6,6 @@ import (
 	"log"
 	"os"
 	"path/filepath"
-	"time"
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -40,17 +39,12 @@ func Example() {
 
 	stores := store.Opener{}
 	report, _, err := rehearsal.Run(context.Background(), rehearsal.Config{
-		ID:           "reh-example",
 		Place:        place,
 		Registration: registration,
 		Arms:         []authority.Kind{authority.KindFile, authority.KindSQLite},
-		Workload:     rehearsal.FromHead(20, time.Now),
-		Parent:       dir, // the copies are made here, and removed afterwards
-		Guard:        &rehearsal.Guard{},
+		Workload:     rehearsal.FromHead(20, nil),
 		Stores:       stores,
 		Witness:      rehearsal.Readers{Stores: stores, History: stores.Witness},
-		Clock:        time.Now,
-		MaxStall:     time.Minute,
 		Flow: func(place authority.Place, r fence.Registration) (*cutover.Flow, error) {
 			copied := goals.Home{Place: place, Registration: r}
 			return migrate.At(copied, migrate.Options{LoopX: "none"}).Flow, nil

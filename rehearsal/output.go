@@ -48,6 +48,9 @@ func outputExistsError() error {
 
 // Save writes the result to a new file. It never replaces an existing one.
 func Save(r *evidence.Rehearsal, out string) error {
+	if r == nil || out == "" {
+		return omittedError("Save", "a result and a path")
+	}
 	text, err := r.Encode()
 	if err != nil {
 		return err

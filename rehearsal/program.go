@@ -17,10 +17,11 @@ import (
 
 // Program describes the installed LoopX that a rehearsal runs on copies of the arms.
 type Program struct {
-	// Path is the program's path, or a name to look up in Search. A version manager's shim starts the
-	// release that it would choose in the source's project.
+	// Path is the program's path, or a name to look up in Search; empty means loopx. A version manager's shim
+	// starts the release that it would choose in the source's project.
 	Path string
-	// Registry is the source's registry. Each copy is registered with the Goal's entry from it.
+	// Registry is the source's registry. Each copy is registered with the Goal's entry from it. The default
+	// is the path of Config.Registration.
 	Registry string
 	// Search is the PATH in which LoopX and Node.js are looked up; empty means that of this process. From
 	// the rest of the environment, LoopX gets only what Python needs to find its packages.

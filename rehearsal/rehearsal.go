@@ -3,7 +3,6 @@ package rehearsal
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"maps"
 	"os"
@@ -17,7 +16,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -29,58 +27,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/witness"
 )
-
-// Config configures a rehearsal.
-type Config struct {
-	// Place and Registration locate the source, which is only read.
-	Place        authority.Place
-	Registration fence.Registration
-	Stores       side.Stores
-	// SourceServer is the URL of a source in PostgreSQL. If it is empty, the URL from the source's
-	// migration folder is used.
-	SourceServer string
-	// Flow returns the migration engine for a copy, acting as the user who runs the rehearsal.
-	Flow  func(place authority.Place, registration fence.Registration) (*cutover.Flow, error)
-	Clock func() time.Time
-	// ID names the rehearsal.
-	ID string
-	// Arms are the kinds of store to rehearse. The source's own kind is always included. If only one
-	// arm would have a history, a local store is added.
-	Arms []authority.Kind
-	// Server is the disposable server for a PostgreSQL arm; nil if there is none.
-	Server *Server
-	// Database opens a pool of pgx connections to that server, on which LoopX's own PostgreSQL adapter
-	// runs its statements. If it is nil, the gateway is checked instead of the adapter.
-	Database func(url string) (*sql.DB, error)
-	// NoKV is the workbench for a NoKV arm; nil if there is none.
-	NoKV  *Workbench
-	Guard *Guard
-	// Workload builds the operations that run on every arm, given the source.
-	Workload Source
-	// MaxStall is the limit on the downtime of each promotion.
-	MaxStall time.Duration
-	// Parent is the folder in which the copies are made. With Keep, they are not removed afterwards.
-	Parent string
-	Keep   bool
-	// Output is the path of the result file, or empty. It must not be inside production.
-	Output string
-	Watch  func(side.Progress)
-	// LoopX is run on copies of the arms; nil skips those checks.
-	LoopX *Program
-	// Witness verifies the arms a second time, with independent code. Without one, the rehearsal is
-	// incomplete.
-	Witness     Witness
-	Environment evidence.Environment
-}
-
-// Server is a disposable tenant in a database server.
-type Server struct {
-	URL    string // without a password
-	Tenant string
-	At     Whereabouts
-
-	private bool // Servers.Choose has started it, so roles and databases may be created in it
-}
 
 // Witness reads the arms with code that is independent of the stores' own. It also tests itself, by
 // planting differences in copies and checking that it finds them.
@@ -153,8 +99,14 @@ type run struct {
 }
 
 // Run runs a rehearsal. Differences and failed steps are in the report. An error means that there is no
-// report, because the rehearsal was refused or interrupted.
+// report, because the rehearsal was refused or interrupted. kept is the folder of the copies, if Config.Keep is set.
 func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err error) {
+	if err := c.validate(); err != nil {
+		return nil, "", err
+	}
+	if err := c.setDefaults(); err != nil {
+		return nil, "", err
+	}
 	r := &run{Config: c, ignoredHolds: map[string]string{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
 	r.report = &evidence.Rehearsal{
 		SchemaVersion: evidence.RehearsalSchemaV2,
@@ -230,6 +182,9 @@ func (r *run) elapsedMillis() int64 { return r.now().Sub(r.report.StartedAt).Mil
 // before anything is created.
 func (r *run) checkNotProduction() error {
 	r.Guard.Paths = append(r.Guard.Paths, r.Place.Root())
+	if registry := r.Registration.Path; registry != "" {
+		r.Guard.Paths = append(r.Guard.Paths, registry)
+	}
 	if state := r.Registration.StateFile; state != "" {
 		r.Guard.Paths = append(r.Guard.Paths, filepath.Dir(state))
 	}

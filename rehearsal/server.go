@@ -21,6 +21,9 @@ func (s Servers) Forbid(ctx context.Context, guard *Guard, servers []string) err
 		if server == "" {
 			continue
 		}
+		if s.Locate == nil || guard == nil {
+			return omittedError("Servers.Forbid", "Servers.Locate and a Guard")
+		}
 		at, err := s.Locate(ctx, server)
 		if err != nil {
 			return &hold.Refusal{
@@ -40,7 +43,12 @@ func (s Servers) Forbid(ctx context.Context, guard *Guard, servers []string) err
 func (s Servers) Choose(ctx context.Context, url, tenant string) (server *Server, stop func() error, err error) {
 	stop = func() error { return nil }
 	private := url == ""
-	if private {
+	switch {
+	case s.Locate == nil:
+		return nil, stop, omittedError("Servers.Choose", "Servers.Locate")
+	case private && s.Start == nil:
+		return nil, stop, omittedError("Servers.Choose", "a URL or Servers.Start")
+	case private:
 		if url, stop, err = s.Start(ctx); err != nil {
 			return nil, func() error { return nil }, err
 		}

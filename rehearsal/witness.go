@@ -16,16 +16,27 @@ import (
 )
 
 // Readers is the Witness that uses the independent readers of package witness. They read stores that are
-// not being written to, and are tested on deliberately corrupted copies of each.
+// not being written to, and are tested on deliberately corrupted copies of each. Both fields are required;
+// store.Opener and its method Witness serve.
 type Readers struct {
 	Stores side.Stores
 	// History opens a store for the witness. Calling release closes it.
 	History func(name string, ref side.Ref) (history *witness.History, release func() error, err error)
 }
 
+func (w Readers) validate() error {
+	if w.Stores == nil || w.History == nil {
+		return omittedError("a witness", "Readers.Stores and Readers.History")
+	}
+	return nil
+}
+
 // Testify reads the stores concurrently, and then the Markdown files. It returns a refusal if the witness
 // finds a defect in one of them.
 func (w Readers) Testify(ctx context.Context, standing []Standing) (t Testimony, err error) {
+	if err := w.validate(); err != nil {
+		return t, err
+	}
 	var arms []Standing
 	var files *Standing
 	for i, a := range standing {
@@ -66,6 +77,9 @@ func (w Readers) Testify(ctx context.Context, standing []Standing) (t Testimony,
 
 // Compare compares two stores.
 func (w Readers) Compare(ctx context.Context, left, right side.Ref) (t Testimony, err error) {
+	if err := w.validate(); err != nil {
+		return t, err
+	}
 	names := [2]string{string(left.Kind), string(right.Kind)}
 	if names[0] == names[1] {
 		names = [2]string{"left", "right"}

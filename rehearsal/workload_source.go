@@ -14,16 +14,19 @@ import (
 // Source builds a workload, given the rehearsal's copy of the source store.
 type Source func(ctx context.Context, source authority.Reader) (Workload, error)
 
-// FromHead returns a Source that generates about n built-in operations for the source's head.
+// FromHead returns a Source that generates about n built-in operations for the source's head. A nil now means
+// time.Now.
 func FromHead(n int, now func() time.Time) Source {
+	now = orSystemClock(now)
 	return func(ctx context.Context, source authority.Reader) (Workload, error) {
 		head, err := source.Load(ctx)
 		return BuiltIn(head.Projection, n, now()), err
 	}
 }
 
-// FromHistory returns a Source that repeats the source's last n commits.
+// FromHistory returns a Source that repeats the source's last n commits. A nil now means time.Now.
 func FromHistory(n int, now func() time.Time) Source {
+	now = orSystemClock(now)
 	return func(ctx context.Context, source authority.Reader) (Workload, error) {
 		if source.Kind() == authority.KindLegacy {
 			return Workload{}, hold.Refuse(hold.KindUsage, "workload_not_recorded",

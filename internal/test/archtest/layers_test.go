@@ -84,7 +84,7 @@ var layers = []layer{
 		"evidence is checked offline, without a store"},
 	{"rehearsal report" + verify,
 		engine + loopx + verify + `internal/recovery/reconcile internal/sharing/gateway internal/cli/strict
-			evidence witness rehearsal qualify soak`,
+			internal/build evidence witness rehearsal qualify soak`,
 		"they run the engine on copies, or read what it recorded"},
 	{"canary", base + "coordination", "its agents are handed a store, and know no migration"},
 	{"qualify soak", belowEngine + "workload evidence/... canary/...", "they measure stores, and know no migration"},

@@ -1,0 +1,60 @@
+package fence
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+)
+
+func TestOmittedFieldIsNamedBeforeAnythingIsWritten(t *testing.T) {
+	place := newPlace(t)
+	require.NoError(t, Select(place, selectionOf(authority.KindFile, journalIdentity)))
+	before := fixture.TreeHash(t, place.Root())
+
+	_, err := Observe(t.Context(), place, nil)
+	assert.ErrorContains(t, err, "identities")
+	_, err = Ready(t.Context(), CommandProbe{Wait: "--on-input"}).Probe(t.Context())
+	assert.ErrorContains(t, err, "Command")
+	resume, err := Suspend(place, nil)
+	resume(nil)
+	assert.ErrorContains(t, err, "manifest")
+	assert.ErrorContains(t, Freeze(place, Frozen{FenceID: "fence-1"}), "MigrationID")
+	assert.ErrorContains(t, Freeze(place, Frozen{MigrationID: "mig-1"}), "FenceID")
+	assert.ErrorContains(t, Select(place, Selection{StoreIdentity: sqliteIdentity}), "Provider")
+	assert.ErrorContains(t, Select(place, Selection{Provider: authority.KindSQLite}), "StoreIdentity")
+	assert.ErrorContains(t, Select(place, selectionOf(authority.KindPostgreSQL, "postgresql:1")), "TenantID")
+	assert.ErrorContains(t, ColdImport{}.Engage(place), "OperationID")
+
+	fixture.Unchanged(t, place.Root(), before)
+}
+
+func TestObserveNeedsNoIdentitiesWithoutASelector(t *testing.T) {
+	observed, err := Observe(t.Context(), newPlace(t), nil)
+
+	require.NoError(t, err)
+	assert.Equal(t, authority.KindFile, observed.Authority().Kind, "wrong authority")
+}
+
+func TestSelectionIsOfItsPlacesGoalByDefault(t *testing.T) {
+	place := newPlace(t)
+
+	require.NoError(t, Select(place, Selection{Provider: authority.KindSQLite, StoreIdentity: sqliteIdentity}))
+
+	assert.Equal(t, SelectorSelection, ReadSelector(place).State, "the selector cannot be read")
+}
+
+func TestProbeWithoutAClockUsesTheSystems(t *testing.T) {
+	began := time.Now()
+	succeed := func(context.Context, []string) ([]byte, error) { return []byte("{}"), nil }
+
+	probe, err := CommandProbe{Run: succeed}.Probe(t.Context())
+
+	require.NoError(t, err)
+	assert.WithinRange(t, probe.At, began, time.Now(), "wrong time")
+}

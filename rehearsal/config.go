@@ -1,0 +1,146 @@
+package rehearsal
+
+import (
+	"cmp"
+	"database/sql"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/build"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Config configures a rehearsal. Place, Stores, Flow and Arms are required. The method Goal.Rehearse of the root
+// package builds a whole Config from an opened Goal.
+type Config struct {
+	// Place and Registration locate the source, which is only read.
+	Place        authority.Place
+	Registration fence.Registration
+	// Stores opens the source and the copies; store.Opener does that.
+	Stores side.Stores
+	// SourceServer is the URL of a source in PostgreSQL. If it is empty, the URL from the source's
+	// migration folder is used.
+	SourceServer string
+	// Flow returns the migration engine for a copy, acting as the user who runs the rehearsal.
+	Flow  func(place authority.Place, registration fence.Registration) (*cutover.Flow, error)
+	Clock func() time.Time // nil means time.Now
+	// ID names the rehearsal. The default is a random one.
+	ID string
+	// Arms are the kinds of store to rehearse. The source's own kind is always included. If only one
+	// arm would have a history, a local store is added.
+	Arms []authority.Kind
+	// Server is the disposable server for a PostgreSQL arm; nil if there is none.
+	Server *Server
+	// Database opens a pool of pgx connections to that server, on which LoopX's own PostgreSQL adapter
+	// runs its statements. If it is nil, the gateway is checked instead of the adapter.
+	Database func(url string) (*sql.DB, error)
+	// NoKV is the workbench for a NoKV arm; nil if there is none.
+	NoKV *Workbench
+	// Guard names production data, to which Run adds the source's files. It is required with a Server that
+	// [Servers.Choose] has not started, because only the caller knows the production databases.
+	Guard *Guard
+	// Workload builds the operations that run on every arm, given the source. The default is [FromHead] with
+	// [DefaultOperations].
+	Workload Source
+	// MaxStall is the limit on the downtime of each promotion. If it is zero, each preview chooses one.
+	MaxStall time.Duration
+	// Parent is the folder in which the copies are made; the default is the system's folder for temporary files.
+	// With Keep, they are not removed afterwards.
+	Parent string
+	Keep   bool
+	// Output is the path that the caller will pass to [Save], or empty. Run refuses a path inside production, and
+	// writes no file.
+	Output string
+	Watch  func(side.Progress)
+	// LoopX is run on copies of the arms; nil skips those checks.
+	LoopX *Program
+	// Witness verifies the arms a second time, with independent code; see [Readers]. Without one, the rehearsal is
+	// incomplete.
+	Witness Witness
+	// Environment describes the build, which a promotion compares with its own. The default is this build.
+	Environment evidence.Environment
+}
+
+// Server is a disposable tenant in a database server. [Servers.Choose] returns one.
+type Server struct {
+	URL    string      // without a password; required
+	Tenant string      // the default is the rehearsal's ID
+	At     Whereabouts // required if the Guard has Servers
+
+	private bool // Servers.Choose has started it, so roles and databases may be created in it
+}
+
+// omittedError returns the refusal for a field or an argument that has no safe default.
+func omittedError(user, omitted string) error {
+	return hold.Refuse(hold.KindUsage, "usage", "%s needs %s", user, omitted)
+}
+
+// validate refuses a Config that lacks a required field.
+func (c *Config) validate() error {
+	omitted := ""
+	switch {
+	case c.Place == authority.Place{}:
+		omitted = "Config.Place"
+	case c.Stores == nil:
+		omitted = "Config.Stores"
+	case c.Flow == nil:
+		omitted = "Config.Flow"
+	case len(c.Arms) == 0:
+		return hold.Refuse(hold.KindUsage, "arm_required", "a rehearsal needs Config.Arms")
+	case c.LoopX != nil && cmp.Or(c.LoopX.Registry, c.Registration.Path) == "":
+		omitted = "Config.LoopX.Registry to run LoopX"
+	case slices.Contains(c.Arms, authority.KindNoKV) && (c.NoKV == nil || c.NoKV.Name == "" || c.NoKV.Config == ""):
+		omitted = "Config.NoKV, with Name and Config, for a NoKV arm"
+	case c.Server == nil || c.Server.private:
+		return nil
+	case c.Server.URL == "":
+		omitted = "Config.Server.URL"
+	case c.Guard == nil:
+		omitted = "Config.Guard, to tell the given server from the production databases"
+	case len(c.Guard.Servers) > 0 && c.Server.At == Whereabouts{}:
+		omitted = "Config.Server.At, to tell the given server from the production databases"
+	default:
+		return nil
+	}
+	return omittedError("a rehearsal", omitted)
+}
+
+// setDefaults fills in the optional fields. It changes nothing that the caller's Config points to.
+func (c *Config) setDefaults() (err error) {
+	c.Clock = orSystemClock(c.Clock)
+	c.ID = cmp.Or(c.ID, fmt.Sprintf("reh-%016x", rand.Uint64()))
+	c.Guard = cmp.Or(c.Guard, &Guard{})
+	if c.Workload == nil {
+		c.Workload = FromHead(DefaultOperations, c.Clock)
+	}
+	if c.Environment == (evidence.Environment{}) {
+		c.Environment = build.Environment()
+	}
+	if c.Server != nil {
+		c.Server = new(*c.Server)
+		c.Server.Tenant = cmp.Or(c.Server.Tenant, c.ID)
+	}
+	if c.LoopX != nil {
+		c.LoopX = new(*c.LoopX)
+		c.LoopX.Registry = cmp.Or(c.LoopX.Registry, c.Registration.Path)
+	}
+	// The copies record this path, and the programs that work on them may start in another directory.
+	c.Parent, err = filepath.Abs(cmp.Or(c.Parent, os.TempDir()))
+	return err
+}
+
+func orSystemClock(clock func() time.Time) func() time.Time {
+	if clock == nil {
+		return time.Now
+	}
+	return clock
+}

@@ -1,0 +1,98 @@
+package rehearsal_test
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/rehearsal"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
+)
+
+func TestRunNamesAnOmittedField(t *testing.T) {
+	nowhere := "postgres:///loopx?host=" + t.TempDir()
+	for field, omit := range map[string]func(*rehearsal.Config){
+		"Place":          func(c *rehearsal.Config) { c.Place = authority.Place{} },
+		"Stores":         func(c *rehearsal.Config) { c.Stores = nil },
+		"Flow":           func(c *rehearsal.Config) { c.Flow = nil },
+		"Arms":           func(c *rehearsal.Config) { c.Arms = nil },
+		"NoKV":           func(c *rehearsal.Config) { c.Arms = append(c.Arms, authority.KindNoKV) },
+		"LoopX.Registry": func(c *rehearsal.Config) { c.LoopX = &rehearsal.Program{} },
+		"Server.URL":     func(c *rehearsal.Config) { c.Server = &rehearsal.Server{} },
+		"Guard": func(c *rehearsal.Config) {
+			c.Server = &rehearsal.Server{URL: nowhere}
+			c.Guard = nil
+		},
+		"Server.At": func(c *rehearsal.Config) {
+			c.Server = &rehearsal.Server{URL: nowhere}
+			c.Guard.Servers = []rehearsal.Whereabouts{{System: "1", Database: "1:loopx"}}
+		},
+	} {
+		t.Run(field, func(t *testing.T) {
+			s := newTestSetup(t, authority.KindSQLite)
+			omit(&s.config)
+
+			_, err := s.run(t.Context())
+
+			assert.ErrorContains(t, err, "needs Config."+field)
+		})
+	}
+}
+
+func TestOmittedDependenciesAreNamed(t *testing.T) {
+	nowhere := "postgres:///loopx?host=" + t.TempDir()
+
+	_, err := rehearsal.Readers{}.Testify(t.Context(), nil)
+	assert.ErrorContains(t, err, "Readers.History")
+	_, err = rehearsal.Readers{}.Compare(t.Context(), side.Ref{}, side.Ref{})
+	assert.ErrorContains(t, err, "Readers.Stores")
+	_, _, err = rehearsal.Servers{}.Choose(t.Context(), nowhere, "copies")
+	assert.ErrorContains(t, err, "Servers.Locate")
+	assert.ErrorContains(t, rehearsal.Servers{}.Forbid(t.Context(), nil, []string{nowhere}), "Guard")
+	_, err = rehearsal.Recorded(t.Context(), nil, 1, time.Now())
+	assert.ErrorContains(t, err, "a store")
+	assert.ErrorContains(t, rehearsal.Save(nil, filepath.Join(t.TempDir(), "result.json")), "a result")
+}
+
+func TestRehearsalWithDefaultsCountsForAPromotion(t *testing.T) {
+	fixture.SkipIfShort(t)
+	s := newTestSetup(t)
+	t.Chdir(s.root) // the copies must not be made here, and the guard must not look for them here
+	stores := store.Opener{}
+
+	report, _, err := rehearsal.Run(t.Context(), rehearsal.Config{
+		Place:   s.config.Place,
+		Stores:  stores,
+		Flow:    s.newFlow,
+		Arms:    []authority.Kind{authority.KindSQLite},
+		Witness: rehearsal.Readers{Stores: stores, History: stores.Witness},
+	})
+
+	require.NoError(t, err)
+	requireResult(t, report, evidence.Passed)
+	request := migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}}
+	request.Demand.File = filepath.Join(t.TempDir(), "result.json")
+	require.NoError(t, rehearsal.Save(report, request.Demand.File))
+	source, err := migrate.Open(migrate.Options{RuntimeRoot: s.root, GoalID: goal, LoopX: "none"})
+	require.NoError(t, err)
+	_, err = source.Preview(t.Context(), request)
+	assert.NoError(t, err, "the promotion refuses the rehearsal")
+}
+
+func TestDefaultGuardKeepsCopiesOutOfTheSource(t *testing.T) {
+	s := newTestSetup(t, authority.KindSQLite)
+	s.config.Guard = nil
+	s.config.Parent = s.root
+
+	_, err := s.run(t.Context())
+
+	requireReason(t, err, "rehearsal_on_production")
+}
