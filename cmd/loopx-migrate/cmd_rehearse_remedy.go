@@ -3,7 +3,9 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -11,27 +13,29 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
+	"github.com/loopx-project/loopx-migrate/internal/verify/rehearsalsetup"
 )
 
-// explainIncompleteRehearsal returns the first reason why a rehearsal is incomplete, and what lets the same command
-// pass. The remedy is "" if none is known. server is the value of --server.
-func explainIncompleteRehearsal(report *evidence.Rehearsal, server string) (cause, remedy string) {
+// remedyForIncompleteRehearsal returns what lets the same command pass, or "" if that is not known. server is the value
+// of --server.
+func remedyForIncompleteRehearsal(report *evidence.Rehearsal, server string) string {
 	if i := slices.IndexFunc(report.Phases, func(p evidence.Phase) bool { return p.Failed }); i >= 0 {
-		return report.Reasons[0], remedyForFailedPhase(report.Phases[i], server)
+		return remedyForFailedPhase(report.Phases[i], server)
 	}
 	outcomes := report.Workload.Outcomes
 	switch {
 	case outcomes == nil || outcomes.Applied > 0:
-		return report.Reasons[0], ""
+		return ""
 	case outcomes.Refused > 0:
-		return "the workload committed nothing; its refusals were " + failures.Refusals(report.Workload),
-			"correct the workload so that at least one operation is applied"
+		return "correct the workload so that at least one operation is applied"
 	}
-	return "the workload committed nothing", "add an operation that commits, such as create_todo, to the workload"
+	return "add an operation that commits, such as create_todo, to the workload"
 }
 
 // remedyForFailedPhase returns the remedy for a failed phase, or "". Most of the usual remedies would send the user to
@@ -52,6 +56,41 @@ func remedyForFailedPhase(phase evidence.Phase, server string) string {
 		return advice.For(refusal).Remedy()
 	}
 	return ""
+}
+
+// remedyForRehearsalServer returns the remedy for a fault of the server in --server, or "". Two of the usual remedies
+// concern the configured server, which is production.
+func remedyForRehearsalServer(url string, cause diagnosis.Cause) string {
+	switch {
+	case cause.Condition == diagnosis.NoSchema:
+		return "prepare that database with `" + serversetup.InstallCommand(url, "") + "`"
+	case cause.IsWrongPassword():
+		return "give its password in PGPASSWORD or ~/.pgpass"
+	}
+	return cause.Remedy
+}
+
+// offerOtherRehearsal returns the next step for a rehearsal that cannot pass as it was typed, and otherwise nil.
+func (e *env) offerOtherRehearsal(err error) *answer.Answer {
+	a := &answer.Answer{}
+	unusable, isUnusable := errors.AsType[rehearsalsetup.UnusableArmError](err)
+	switch {
+	case isUnusable && len(unusable.Instead) > 0:
+		var names []string
+		for _, kind := range unusable.Instead {
+			names = append(names, string(kind))
+		}
+		argv := e.retry().Without("arms").With(cmdline.Attached("arms", strings.Join(names, ","))).Argv()
+		a.Follow(answer.Way{Argv: argv, Need: unusable.Remedy})
+	case isUnusable:
+		a.Follow(answer.Way{Argv: e.retry().Argv(), Need: unusable.Remedy})
+	case hold.AsRefusal(err).Reason == "private_server_failed":
+		const need = "prepare a disposable database with `pg install`, and put its URL in place of the example"
+		a.Follow(answer.Way{Argv: e.retry().With(cmdline.Attached("server", "postgres://HOST/DATABASE")).Argv(), Need: need})
+	default:
+		return nil
+	}
+	return a
 }
 
 // rehearseUnlessFrozen runs rehearse, and leads from a frozen Goal to a rehearsal. Nobody has asked for abort, so that

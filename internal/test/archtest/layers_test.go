@@ -75,13 +75,16 @@ var layers = []layer{
 	{postgres, belowEngine + "internal/recovery/reconcile internal/sharing/plain store/pgstore",
 		"it tells two databases apart, whereas the engine knows one server"},
 	{"programs", "internal/loopx store/sqlitestore", "it only asks what is installed"},
-	{".", engine + loopx + postgres + recovery + sharing + "beside follow rehearsal store/... internal/build",
+	{".", engine + loopx + postgres + recovery + sharing + `beside follow rehearsal store/... internal/build
+		evidence internal/verify/failures internal/verify/rehearsalsetup`,
 		"the API connects the engine to the stores"},
 
 	// Verification.
 	{"evidence/... internal/verify/failures internal/build",
 		base + records + "manifest parity hold witness evidence internal/verify/failures",
 		"evidence is checked offline, without a store"},
+	{"internal/verify/rehearsalsetup", engine + privateserver + "internal/loopx rehearsal store store/pgstore",
+		"it connects a rehearsal to the installed LoopX and to servers"},
 	{"rehearsal report" + verify,
 		engine + loopx + verify + `internal/recovery/reconcile internal/sharing/gateway internal/cli/strict
 			internal/build evidence witness rehearsal qualify soak`,

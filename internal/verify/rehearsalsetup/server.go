@@ -1,0 +1,96 @@
+package rehearsalsetup
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/privateserver"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/rehearsal"
+	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+)
+
+var servers = rehearsal.Servers{
+	Locate: func(ctx context.Context, url string) (rehearsal.Whereabouts, error) {
+		at, err := pgstore.Locate(ctx, pgstore.Server{DSN: url})
+		return rehearsal.Whereabouts(at), err
+	},
+	Start: privateserver.StartAtURL,
+}
+
+// NewGuard returns the guard of the locations that no copy may use: the paths and stores in production, the source's
+// configured server, and the server that an earlier migration of the Goal recorded. It connects to those servers only
+// if a server was given for the copies, since a private one cannot be production.
+func NewGuard(ctx context.Context, source *cutover.Flow, production []string, given string) (*rehearsal.Guard, error) {
+	guard := &rehearsal.Guard{}
+	urls := []string{source.Server}
+	for _, place := range production {
+		if !strings.Contains(place, ":") || strings.HasPrefix(place, "/") {
+			guard.Paths = append(guard.Paths, place)
+			continue
+		}
+		if pgurl.Is(place) {
+			place = pgurl.Conceal(place)
+		}
+		at, err := store.Parse(place)
+		if err != nil {
+			return nil, err
+		}
+		if at.Server == "" {
+			guard.Paths = append(guard.Paths, at.Path)
+			continue
+		}
+		urls = append(urls, at.Server)
+	}
+	host, err := manifest.Open(source.Place).LoadHost()
+	if err != nil || given == "" {
+		return guard, err
+	}
+	return guard, servers.Forbid(ctx, guard, append(urls, host.Postgres))
+}
+
+// ServerError is a fault of the server that was given for the copies, as opposed to a production server.
+type ServerError struct {
+	*hold.Refusal
+	Cause diagnosis.Cause
+}
+
+func (e ServerError) Unwrap() error { return e.Refusal }
+
+// SetServer sets the server for the PostgreSQL arm, if there is one: the given server, or else a new private one. The
+// caller calls stop, also after an error.
+func SetServer(ctx context.Context, config *rehearsal.Config, given string) (stop func() error, err error) {
+	stop = func() error { return nil }
+	isWanted := slices.Contains(config.Arms, authority.KindPostgreSQL)
+	switch {
+	case !isWanted && given != "":
+		return stop, hold.Refuse(hold.KindUsage, "flag_without_effect", "--server goes with --arms postgresql only")
+	case !isWanted:
+		return stop, nil
+	}
+	config.Server, stop, err = servers.Choose(ctx, given, config.ID)
+	if given == "" {
+		return stop, err
+	}
+	if err == nil {
+		_, err = pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: given})
+	}
+	return stop, blameGivenServer(err)
+}
+
+func blameGivenServer(err error) error {
+	cause := diagnosis.Of(err)
+	if cause.Condition == "" {
+		return err
+	}
+	refusal := *hold.AsRefusal(err)
+	refusal.Sentence = "--server cannot be used: " + cause.What
+	return ServerError{&refusal, cause}
+}

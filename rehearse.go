@@ -1,0 +1,192 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/build"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
+	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
+	"github.com/loopx-project/loopx-migrate/internal/verify/rehearsalsetup"
+	"github.com/loopx-project/loopx-migrate/rehearsal"
+	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
+)
+
+// RehearsalOptions say what [Goal.Rehearse] tries. All are optional, and have the defaults of the rehearse command.
+type RehearsalOptions struct {
+	// Arms are the kinds of store to move copies to. The default is [File] and [SQLite], as far as the installed
+	// LoopX can open them. A Goal in PostgreSQL gets a SQLite arm if no other kind is named.
+	Arms []authority.Kind
+	// Output is the file to write the result to, for Request.Demand.File. It must not exist yet.
+	Output string
+	// Server is the URL of a disposable database for the PostgreSQL arm, with this program's schema. Without it, a
+	// private server is started.
+	Server string
+	// Production lists further paths and store URLs that no copy may use. The Goal's files, Options.Postgres and the
+	// server that the Goal remembers are always protected.
+	Production []string
+	// Workload builds the operations that run on every arm. The default is the built-in workload.
+	Workload rehearsal.Source
+	// MaxStall is the limit on the downtime of each promotion. The default is one minute.
+	MaxStall time.Duration
+	// WorkDir is the folder in which the copies are made; the default is the system's folder for temporary files.
+	// With Keep, they are not removed afterwards.
+	WorkDir string
+	Keep    bool
+	// NoKV is the workbench for an arm of authority.KindNoKV, which requires it.
+	NoKV *rehearsal.Workbench
+	// Probes, if set, returns the test writers for the fence of a copy, whose engine it is given. The default is a
+	// simulated writer in this process.
+	Probes func(*cutover.Flow) cutover.Probes
+}
+
+// RehearsalResult is the outcome of [Goal.Rehearse].
+type RehearsalResult struct {
+	// Report has every check and difference. It is nil if the rehearsal was refused or interrupted.
+	Report *evidence.Rehearsal
+	// Copies is the folder of the copies, if they were kept.
+	Copies string
+}
+
+// Rehearse migrates disposable copies of the Goal, gives each the same work, compares them and rolls them back. The
+// Goal itself is only read. The error is nil only if the rehearsal passed. For one that ran and did not pass, its
+// reason is rehearsal_failed or rehearsal_incomplete, and the report is still returned and written.
+func (g *Goal) Rehearse(ctx context.Context, o RehearsalOptions) (RehearsalResult, error) {
+	source := *g.Flow
+	if g.OnProgress != nil {
+		source.Watch = g.OnProgress
+	}
+	// Unlike other commands it uses no gateway, which would take the copies for the Goal that it serves.
+	if opener, is := source.Stores.(store.Opener); is {
+		pooled := opener.Pooled()
+		defer pooled.Close()
+		source.Stores = pooled
+	}
+	g.allowHookLogin(&source)
+	source.LoopX = cmp.Or(source.LoopX, &loopx.Installation{Program: loopx.None}).In(source.Registration.Project)
+	o.Server = pgurl.Conceal(o.Server)
+
+	result, err := runRehearsal(ctx, &source, o)
+	if errors.Is(err, context.Canceled) {
+		err = &Error{Kind: hold.KindInterrupted, Reason: "interrupted", Err: err,
+			Sentence: "the rehearsal was stopped and gives no result; the source was only read, and the copies are gone unless they were to be kept"}
+	}
+	if err != nil {
+		return RehearsalResult{Copies: result.Copies}, asAPIError(err)
+	}
+	if o.Output != "" {
+		if err := rehearsal.Save(result.Report, o.Output); err != nil {
+			return result, asAPIError(err)
+		}
+	}
+	return result, checkRehearsalPassed(result.Report)
+}
+
+func runRehearsal(ctx context.Context, source *cutover.Flow, o RehearsalOptions) (result RehearsalResult, err error) {
+	if err := checkRehearsalCanStart(source, o); err != nil {
+		return result, err
+	}
+	config, err := newRehearsalConfig(ctx, source, o)
+	if err != nil {
+		return result, err
+	}
+	stop, err := rehearsalsetup.SetServer(ctx, &config, o.Server)
+	if err != nil {
+		return result, errors.Join(err, stop())
+	}
+	config.Flow = func(place authority.Place, registration fence.Registration) (*cutover.Flow, error) {
+		flow := newFlowOfCopy(source, goals.Home{Place: place, Registration: registration}, config.Server)
+		if o.Probes != nil {
+			flow.Probes = o.Probes(flow)
+		}
+		return flow, nil
+	}
+	result.Report, result.Copies, err = rehearsal.Run(ctx, config)
+	return result, errors.Join(err, stop())
+}
+
+func checkRehearsalCanStart(source *cutover.Flow, o RehearsalOptions) error {
+	if o.MaxStall < 0 {
+		return hold.Refuse(hold.KindUsage, "flag_value", "a time limit must not be negative")
+	}
+	return cmp.Or(checkServer(o.Server), hiddenstore.Check(source.Goal()), rehearsal.Vacant(o.Output))
+}
+
+// newRehearsalConfig returns a Config that lacks only Server and Flow. It starts and writes nothing.
+func newRehearsalConfig(ctx context.Context, source *cutover.Flow, o RehearsalOptions) (c rehearsal.Config, err error) {
+	c = rehearsal.Config{
+		ID:           fmt.Sprintf("reh-%016x", rand.Uint64()),
+		Place:        source.Place,
+		Registration: source.Registration,
+		SourceServer: source.Server,
+		Stores:       source.Stores,
+		Clock:        source.Clock,
+		Watch:        source.Watch,
+		Witness:      rehearsal.Readers{Stores: source.Stores, History: store.Opener{}.Witness},
+		Database:     func(url string) (*sql.DB, error) { return pgstore.Server{DSN: url}.Database() },
+		Environment:  build.Environment(),
+		NoKV:         o.NoKV,
+		Workload:     o.Workload,
+		MaxStall:     cmp.Or(o.MaxStall, time.Minute),
+		Parent:       o.WorkDir,
+		Keep:         o.Keep,
+		Output:       o.Output,
+	}
+	c.Environment.SQLite = sqlitestore.Version().Version
+	if c.LoopX, err = rehearsalsetup.ChooseLoopX(ctx, source); err != nil {
+		return c, err
+	}
+	if c.Arms, err = rehearsalsetup.ChooseArms(ctx, source, o.Arms); err != nil {
+		return c, err
+	}
+	c.Guard, err = rehearsalsetup.NewGuard(ctx, source, o.Production, o.Server)
+	return c, err
+}
+
+// newFlowOfCopy returns the engine for a copy, which the system user owns. It knows the disposable server, which may
+// be nil, and never the source's.
+func newFlowOfCopy(source *cutover.Flow, home goals.Home, server *rehearsal.Server) *cutover.Flow {
+	o := Options{Actor: "rehearsal", LockTimeout: source.LockWait}
+	if server != nil {
+		o.Postgres = server.URL
+		o.Tenant = server.Tenant
+	}
+	flow := At(home, o).Flow
+	flow.Stores = source.Stores
+	flow.Clock = source.Clock
+	flow.LoopX = source.LoopX.ByTable() // the rehearsal has its own checks
+	return flow
+}
+
+// checkRehearsalPassed returns the refusal for a rehearsal that failed or is incomplete.
+func checkRehearsalPassed(report *evidence.Rehearsal) error {
+	if report.Result == evidence.Passed {
+		return nil
+	}
+	if report.Result != evidence.Incomplete {
+		return hold.Refuse(hold.KindDiffers, "rehearsal_failed", "%s", failures.Summary(report)).
+			WithRemedy(failures.Remedy(report))
+	}
+	cause := failures.WhyIncomplete(report)
+	refusal := hold.Refuse(hold.KindRefused, "rehearsal_incomplete", "nothing differs, but %s", cause)
+	if len(report.Holds) > 0 {
+		refusal.Holds = report.Holds
+		refusal.Sentence = "it was stopped by the hold " + report.Holds[0].Code
+	}
+	return refusal
+}
