@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
-func TestMain(m *testing.M) { os.Exit(fixture.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }

@@ -6,6 +6,7 @@
 // [Open] finds a Goal, and [Goal.Status] says whether agents can work on it. Every change takes two
 // calls: [Goal.Preview] returns a plan and changes nothing, and [Goal.Execute] carries out exactly
 // that plan. A [Request] says what to do. Every error can be examined as [*Error].
+// [Goal.Rehearse] tries a move and its rollback on disposable copies.
 //
 // # Holds
 //
@@ -55,6 +56,9 @@ type Options struct {
 	// Registry is the path of LoopX's registry. RuntimeRoot and StateFile locate a Goal without one.
 	Registry, RuntimeRoot, StateFile string
 	// Postgres is the URL of the server, and Tenant the Goal's tenant there. A migrated Goal remembers both.
+	//
+	// A password in the URL is kept for the whole process, by role, host and port. The last one given applies to
+	// every Goal that connects as that role to that server, even if it was opened earlier or without a password.
 	Postgres, Tenant string
 	// Actor is a label that the manifest records beside the system user.
 	Actor string

@@ -73,6 +73,18 @@ func TestBadRequestsHaveNoEffect(t *testing.T) {
 	}
 }
 
+func TestStagesRunOneByOne(t *testing.T) {
+	t.Parallel()
+	goal := open(t)
+	apply(t, goal, migrate.Request{Command: migrate.Freeze, To: toSQLite.To})
+	apply(t, goal, migrate.Request{Command: migrate.Import})
+	apply(t, goal, migrate.Request{Command: migrate.Compare})
+
+	result := apply(t, goal, migrate.Request{Command: migrate.Promote})
+
+	require.Equal(t, migrate.SQLite, result.Authority())
+}
+
 func TestFlowNeedsNoClockAndNoProbes(t *testing.T) {
 	t.Parallel()
 	flow, r := open(t).Flow, toSQLite

@@ -19,14 +19,14 @@ import (
 
 // Request is a command with its arguments. Its main fields:
 //
-//	Command         [Cutover], [Rollback], [Resume] or [Abort]; required
+//	Command         [Cutover], [Rollback], [Resume], [Abort], or a stage such as [Freeze]; required
 //	To              the [Target] of a new migration
 //	Accept          the holds that are accepted
 //	MaxStall        the downtime after which a move is undone; the preview chooses one if it is zero
 //	WritersStopped  for Markdown files: you have stopped every writer that ignores the fence
 //	HandoffMode     for Markdown files: "soft_claim", "hard_lease", or "auto" for the suggested one
 //	Wait            for Markdown files: how long to wait for active leases
-//	Demand.File     the result of a rehearsal, which a move to PostgreSQL asks for
+//	Demand.File     the result file of [Goal.Rehearse], which a move to PostgreSQL asks for
 type Request = cutover.Request
 
 // Target is the store that a migration goes to. Kind ([File], [SQLite] or [PostgreSQL]) alone means
@@ -43,6 +43,14 @@ const (
 	Rollback = cutover.CommandRollback
 	Resume   = cutover.CommandResume
 	Abort    = cutover.CommandAbort
+)
+
+// The values of Request.Command that run a [Cutover] stage by stage, in this order. Only Freeze needs Request.To.
+const (
+	Freeze  = cutover.CommandFreeze
+	Import  = cutover.CommandImport
+	Compare = cutover.CommandCompare
+	Promote = cutover.CommandPromote
 )
 
 // The values of Target.Kind.
@@ -120,7 +128,7 @@ func (g *Goal) completeRequest(r Request) (_ Request, err error) {
 		return r, err
 	}
 	switch {
-	case r.To != Target{} && slices.Contains([]string{Rollback, Abort, Resume, cutover.CommandPromote}, r.Command):
+	case r.To != Target{} && slices.Contains([]string{Rollback, Abort, Resume, Promote}, r.Command):
 		return r, hold.Refuse(hold.KindUsage, "flag_without_effect", "%s takes no target; the manifest names both stores", r.Command)
 	case r.Command == cutover.CommandGrant:
 		if r.Principal, err = manifest.ParsePrincipal(r.Principal); err != nil {

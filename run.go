@@ -167,7 +167,7 @@ func destinationKind(result Result) authority.Kind {
 		return result.Authority()
 	case result.Command == Rollback:
 		return result.Plan.Source.Kind
-	case slices.Contains([]string{Cutover, cutover.CommandFreeze, cutover.CommandPromote}, result.Command):
+	case slices.Contains([]string{Cutover, Freeze, Promote}, result.Command):
 		return result.Plan.Target.Kind
 	}
 	return ""
