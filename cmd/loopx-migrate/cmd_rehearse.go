@@ -75,7 +75,7 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 	if result.Report == nil {
 		return cmp.Or(e.offerOtherRehearsal(err), e.heldRehearsalAnswer(hold.AsRefusal(err).Holds)), err
 	}
-	return e.rehearsalAnswer(c, g, result, err)
+	return e.rehearsalAnswer(g, options, result, err)
 }
 
 // heldRehearsalAnswer shows the holds for which a rehearsal was refused. It returns nil if there are none.
@@ -90,12 +90,12 @@ func (e *env) heldRehearsalAnswer(holds []hold.Hold) *answer.Answer {
 
 // rehearsalAnswer builds the answer for a rehearsal that has a report. err is the error that came with it.
 func (e *env) rehearsalAnswer(
-	c *cli.Context,
 	g globals,
+	options migrate.RehearsalOptions,
 	result migrate.RehearsalResult,
 	err error,
 ) (*answer.Answer, error) {
-	report, out := result.Report, c.String("out")
+	report, out := result.Report, options.Output
 	a := &answer.Answer{Status: answer.Done, Sentence: "The rehearsal passed: every arm did the same, and the rollback is verified. The source was not changed."}
 	e.outcome.Rehearsal = report
 	a.Fact("rehearsal", report)
@@ -113,12 +113,16 @@ func (e *env) rehearsalAnswer(
 	}
 	paths := screen.Pairs("", "Result", out, "Copies", result.Copies) // on the terminal only: facts carry no path
 	a.Tables[0].Rows = append(a.Tables[0].Rows, paths.Rows...)
+	if report.Result == evidence.Passed && staysInPostgreSQL(report.Plan.SourceKind, options.Arms) {
+		a.Headline += " It is already in PostgreSQL."
+		return a, nil
+	}
 	if report.Result == evidence.Passed {
 		a.Follow(rehearsedCutoverCommand(report, out, g.postgres)...)
 		return a, nil
 	}
 	if report.Result == evidence.Incomplete {
-		return a, e.adviseAfterIncompleteRehearsal(a, c, report, hold.AsRefusal(err))
+		return a, e.adviseAfterIncompleteRehearsal(a, options, report, hold.AsRefusal(err))
 	}
 	if diff := failures.Diff(report); diff != "" {
 		a.Show(wording.FirstDifference(diff))
@@ -130,11 +134,11 @@ func (e *env) rehearsalAnswer(
 // adviseAfterIncompleteRehearsal adds the retry to the answer, if a remedy is known. It returns the refusal.
 func (e *env) adviseAfterIncompleteRehearsal(
 	a *answer.Answer,
-	c *cli.Context,
+	options migrate.RehearsalOptions,
 	report *evidence.Rehearsal,
 	refusal *hold.Refusal,
 ) error {
-	remedy := remedyForIncompleteRehearsal(report, c.String("server"))
+	remedy := remedyForIncompleteRehearsal(report, options.Server)
 	if len(report.Holds) > 0 {
 		remedy = advice.ForHolds(report.Holds)
 		a.Tables[0].Title = a.Headline
@@ -145,11 +149,17 @@ func (e *env) adviseAfterIncompleteRehearsal(
 		return refusal.WithRemedy("report this screen to the maintainers of loopx-migrate; " +
 			"`--keep` leaves the copies for inspection")
 	}
-	if c.String("out") != "" {
+	if options.Output != "" {
 		remedy += ", and move the result file away"
 	}
 	a.Follow(answer.Way{Argv: e.retry().Argv(), Need: remedy})
 	return refusal
+}
+
+// staysInPostgreSQL reports whether a Goal is in PostgreSQL, and the named arms show no wish to leave it. Its local
+// arms are then rehearsed only because some store must differ from the source.
+func staysInPostgreSQL(source authority.Kind, named []authority.Kind) bool {
+	return source == authority.KindPostgreSQL && (len(named) == 0 || slices.Contains(named, source))
 }
 
 // rehearsedCutoverCommand returns the cutover command that a passed rehearsal has tested. Of several targets it

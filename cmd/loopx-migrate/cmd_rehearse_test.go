@@ -41,6 +41,28 @@ func TestRehearsalRefusesAtOnceAnArmThatLoopXCannotOpen(t *testing.T) {
 	e2e.Run(t, e2e.WithArgs(inJournal, "--arms=file,sqlite")...).OK(t) // no new journal is made
 }
 
+func TestRehearsalAdvisesLeavingPostgreSQLOnlyIfAsked_Slow(t *testing.T) {
+	t.Parallel()
+	user := e2e.NewServerUserInPostgreSQL(t)
+	const rehearse = "rehearse --operations 1"
+
+	repeated := user.RunCLI(rehearse+" --arms postgresql").Want(t, 0, "It is already in PostgreSQL.")
+	assert.NotContains(t, repeated.Stdout, "cutover")
+	for _, arms := range []string{"", " --arms sqlite,postgresql"} {
+		assert.NotContains(t, user.Ask(rehearse+arms).OK(t).Next(t), "cutover", "with %q", arms)
+	}
+	assert.Contains(t, user.Ask(rehearse+" --arms sqlite").OK(t).Next(t), "cutover")
+}
+
+func TestRehearsalRefusesAPasswordInItsFlags(t *testing.T) {
+	t.Parallel()
+	goal := e2e.GoalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
+	url := "postgres://team:secret@/loopx?host=" + t.TempDir()
+	for _, flag := range []string{"--server", "--production"} {
+		e2e.Run(t, e2e.WithArgs(goal, "rehearse", "--arms=postgresql", flag, url)...).Want(t, 2, "password_on_command_line")
+	}
+}
+
 // LoopX's own complex Goal of legacy files on four arms: the files, a journal, SQLite and,
 // where there are server programs, PostgreSQL. The source is left alone, the report is
 // complete, and the real cutover takes its result.
