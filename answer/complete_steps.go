@@ -4,9 +4,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
@@ -50,7 +52,7 @@ func listRequiredCures(a *Answer, first Way) []Way {
 	if !needsRehearsal || first.hidden || first.line().Name() != cutover.CommandCutover || first.Ends == "" {
 		return nil
 	}
-	rehearse := cmdline.New("rehearse", cmdline.Separate("arms", first.Ends), cmdline.Separate("out", "FILE"))
+	rehearse := wording.RehearseCommand(authority.Kind(first.Ends), "FILE")
 	return []Way{{Argv: rehearse.Argv(), isVerbatim: true, isCure: true, isRequired: true}}
 }
 

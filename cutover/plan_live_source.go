@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system/git"
@@ -230,7 +231,7 @@ func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) (
 
 // adviseRehearsal says how to get a rehearsal of a plan. The Goal of a promote is frozen, and cannot be rehearsed.
 func adviseRehearsal(p Plan, h hold.Hold) string {
-	rehearse := "`rehearse --arms " + string(p.Target.Kind) + " --out FILE`"
+	rehearse := reason.QuoteRehearse(string(p.Target.Kind))
 	if p.Command == CommandPromote && h.Record == "another_program" {
 		return "promote with the build that has rehearsed; or run `abort` and " + rehearse + ", and freeze again"
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -75,7 +75,7 @@ func (e *env) adviseRehearsal(command string, target authority.Kind) string {
 	if e.asSubcommand != nil && e.asSubcommand.Set != nil {
 		return "tries the move on a copy, for one Goal at a time"
 	}
-	line := dialog.RehearseCommand(target, "FILE").WithGlobalsOf(e.typed.Without("tenant", "output"))
+	line := wording.RehearseCommand(target, "FILE").WithGlobalsOf(e.typed.Without("tenant", "output"))
 	rehearse := screen.Shell(append([]string{"loopx-migrate"}, line.Argv()...))
 	if command == cutover.CommandCutover {
 		return "tries the move on a copy: " + rehearse + ", then add --rehearsal FILE"

@@ -7,13 +7,12 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -28,7 +27,7 @@ func (d *Dialog) offerRehearsal(ctx context.Context, s *Command, plan cutover.Pl
 		return nil, err
 	}
 	result := filepath.Join(os.TempDir(), "loopx-rehearsal-"+plan.OperationID+".json")
-	a := s.Derive(cmdline.New("rehearse", cmdline.Attached("arms", string(plan.Target.Kind)), cmdline.Attached("out", result))).Run(ctx)
+	a := s.Derive(wording.RehearseCommand(plan.Target.Kind, result).Without("server")).Run(ctx)
 	switch {
 	case a.Refusal == nil:
 		d.write("The rehearsal passed. Its result is in " + screen.Clean(result) + "\n")
@@ -39,15 +38,6 @@ func (d *Dialog) offerRehearsal(ctx context.Context, s *Command, plan cutover.Pl
 	}
 	d.printLine("")
 	return a, nil
-}
-
-// RehearseCommand returns the command that rehearses a move to target, and saves the result.
-func RehearseCommand(target authority.Kind, file string) cmdline.Line {
-	line := cmdline.New("rehearse", cmdline.Separate("arms", string(target)), cmdline.Separate("out", file))
-	if target == authority.KindPostgreSQL && pgserver.Programs() == "" {
-		return line.With(cmdline.Separate("server", "DISPOSABLE_DATABASE_URL"))
-	}
-	return line
 }
 
 // rehearsalCommandsTable has the commands that rehearse and migrate each Goal that lacks a rehearsal. --all takes no
@@ -63,7 +53,7 @@ func (b *batch) rehearsalCommandsTable() screen.Table {
 		if b.prompt != nil { // the dialog may only have assumed these answers
 			move = move.Without("writers-stopped", "handoff-mode", "accept", "owner", "reason").With(cmdline.On("confirm"))
 		}
-		for _, line := range []cmdline.Line{RehearseCommand(b.request.To.Kind, file), move} {
+		for _, line := range []cmdline.Line{wording.RehearseCommand(b.request.To.Kind, file), move} {
 			t.Add(screen.Shell(slices.Concat(b.Program, cmdline.Spell(row.command.Line.Globals), row.commandForGoal(line))))
 		}
 	}

@@ -112,12 +112,12 @@ func init() {
 			acceptIf("you can do without measuring this machine"),
 		acceptableHold("rehearsal_missing",
 			"No rehearsal was given. Not acceptable with `--require-rehearsal`.",
-			"Before the freeze, run `rehearse --arms TARGET --out FILE` for that Goal. Add `--rehearsal FILE` to `cutover` or `promote`.").adviseCommand("rehearse").raisedOnlyByPromotion().clearedByPlanFlags("--rehearse").ofWholeGoal().
+			"Before the freeze, run "+QuoteRehearse("TARGET")+" for that Goal. Add `--rehearsal FILE` to `cutover` or `promote`.").adviseCommand("rehearse").raisedOnlyByPromotion().clearedByPlanFlags("--rehearse").ofWholeGoal().
 			acceptIf("you can do without a rehearsal").
-			curedBy("run `rehearse --arms TARGET --out FILE`", "--rehearsal", "FILE"),
+			curedBy("run "+QuoteRehearse("TARGET"), "--rehearsal", "FILE"),
 		hold("rehearsal_outdated",
 			"The rehearsal is too old, or of another migration.",
-			"Before the freeze, run `rehearse --arms TARGET --out FILE` for that Goal. Add `--rehearsal FILE` to `cutover` or `promote`.").adviseCommand("rehearse").raisedOnlyByPromotion().ofWholeGoal(),
+			"Before the freeze, run "+QuoteRehearse("TARGET")+" for that Goal. Add `--rehearsal FILE` to `cutover` or `promote`.").adviseCommand("rehearse").raisedOnlyByPromotion().ofWholeGoal(),
 		hold("fence_not_probed",
 			"No writer was seen to be refused.",
 			"`abort`, then freeze again."),

@@ -109,7 +109,7 @@ var layers = []layer{
 	{"internal/cli/dialog internal/cli/serversetup internal/cli/goallist internal/cli/leftovers",
 		engine + cli + failure + loopx + postgres + recovery + sharing + ". answer view beside evidence store/pgstore",
 		"they examine Goals and servers, and change them only by running commands"},
-	{cli, engine + cli, "they read requests and word results, and open no store"},
+	{cli, engine + cli + pgserver, "they read requests and word results, and open no store"},
 	{"view answer", engine + cli + failure + verify + `view follow evidence canary ladder programs qualify soak
 		store/pgstore`, "they print the results that they are given"},
 	{"cmd/...", engine + cli + failure + loopx + postgres + recovery + sharing + verify + `. internal/build answer view

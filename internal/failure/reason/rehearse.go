@@ -1,0 +1,13 @@
+package reason
+
+import "strings"
+
+// RehearseArgv returns the words of the command that rehearses a move to target, and saves the result in file.
+func RehearseArgv(target, file string) []string {
+	return []string{"rehearse", "--arms", target, "--out", file}
+}
+
+// QuoteRehearse returns that command as a sentence quotes it.
+func QuoteRehearse(target string) string {
+	return "`" + strings.Join(RehearseArgv(target, "FILE"), " ") + "`"
+}
