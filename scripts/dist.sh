@@ -2,8 +2,20 @@
 # Builds the release archives into dist/ with GoReleaser. It publishes nothing.
 #
 #   scripts/dist.sh [linux/amd64 ...]
+#
+# It refuses a Go 1.26 that lacks security fixes, unless ALLOW_OLD_GO=1 is set.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+
+# The archives contain Go's standard library. A release candidate has no patch number.
+oldest_patch=12
+toolchain=$(go env GOVERSION)
+if [[ $toolchain =~ ^go1\.26(\.([0-9]+))? ]] && ((${BASH_REMATCH[2]:-0} < oldest_patch)) && [[ ${ALLOW_OLD_GO:-} != 1 ]]; then
+    echo "dist: $toolchain lacks the security fixes of go1.26.$oldest_patch." >&2
+    echo "Upgrade Go, or set GOTOOLCHAIN=go1.26.$oldest_patch. For archives that will not be published, set ALLOW_OLD_GO=1." >&2
+    exit 1
+fi
+
 goreleaser=$(scripts/tool.sh goreleaser)
 out=bin/release
 mkdir -p $out/man $out/completions

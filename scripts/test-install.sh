@@ -12,7 +12,8 @@ git clone -q . "$dir/clone"
 cd "$dir"
 mkdir archive installed home
 
-clone/scripts/dist.sh "$(go env GOHOSTOS)/$(go env GOHOSTARCH)"
+# These archives are thrown away, so any Go 1.26 may build them.
+ALLOW_OLD_GO=1 clone/scripts/dist.sh "$(go env GOHOSTOS)/$(go env GOHOSTARCH)"
 (cd clone/dist && sha256sum -c SHA256SUMS)
 number=$(sed -n 's/^const releaseNumber = "\(.*\)"/\1/p' clone/internal/build/version.go)
 

@@ -1,0 +1,49 @@
+package build
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// runDist runs a copy of scripts/dist.sh with a go that reports a version, and fails at the first build.
+func runDist(t *testing.T, version, allowOldGo string) string {
+	t.Helper()
+	script, err := os.ReadFile("../../scripts/dist.sh")
+	require.NoError(t, err)
+	scripts := filepath.Join(t.TempDir(), "scripts")
+	require.NoError(t, os.Mkdir(scripts, 0o700))
+	for name, text := range map[string]string{
+		"dist.sh": string(script),
+		"tool.sh": "#!/bin/sh\n",
+		"go":      "#!/bin/sh\n[ \"$1\" = env ] && echo '" + version + "' && exit\necho the build began\nexit 1\n",
+	} {
+		require.NoError(t, os.WriteFile(filepath.Join(scripts, name), []byte(text), 0o700))
+	}
+	dist := exec.Command("bash", filepath.Join(scripts, "dist.sh"))
+	dist.Env = []string{"PATH=" + scripts + ":" + os.Getenv("PATH"), "ALLOW_OLD_GO=" + allowOldGo}
+	out, err := dist.CombinedOutput()
+	require.Error(t, err, "%s", out)
+	return strings.TrimSpace(string(out))
+}
+
+func TestDistRefusesAGoWithoutTheSecurityFixes(t *testing.T) {
+	for _, version := range []string{"go1.26rc2", "go1.26.0", "go1.26.8", "go1.26.11", "go1.26.2-X:nodwarf5"} {
+		out := runDist(t, version, "")
+		assert.Contains(t, out, version+" lacks the security fixes of go1.26.12")
+		assert.NotContains(t, out, "the build began", version)
+	}
+	assert.Contains(t, runDist(t, "go1.26.8", "0"), "lacks the security fixes")
+}
+
+func TestDistBuildsWithANewerGoOrWhenTold(t *testing.T) {
+	for _, version := range []string{"go1.26.12", "go1.26.100", "go1.26.13-X:nodwarf5", "go1.27.0", "go1.27rc1"} {
+		assert.Equal(t, "the build began", runDist(t, version, ""), version)
+	}
+	assert.Equal(t, "the build began", runDist(t, "go1.26.8", "1"))
+}
