@@ -27,8 +27,9 @@ func TestRehearsalCountsForTheCutover(t *testing.T) {
 	request := toSQLite
 	request.Demand.File = filepath.Join(t.TempDir(), "result.json")
 	request.Demand.Required = true
+	options := migrate.RehearsalOptions{Output: request.Demand.File, Workload: rehearsal.FromHead(1, nil)}
 
-	result, err := goal.Rehearse(t.Context(), migrate.RehearsalOptions{Output: request.Demand.File})
+	result, err := goal.Rehearse(t.Context(), options)
 
 	require.NoError(t, err)
 	assert.Equal(t, evidence.Passed, result.Report.Result)

@@ -62,7 +62,7 @@ func TestOmittedDependenciesAreNamed(t *testing.T) {
 	assert.ErrorContains(t, rehearsal.Save(nil, filepath.Join(t.TempDir(), "result.json")), "a result")
 }
 
-func TestRehearsalWithDefaultsCountsForAPromotion(t *testing.T) {
+func TestRehearsalWithDefaultsCountsForAPromotion_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	s := newTestSetup(t)
 	t.Chdir(s.root) // the copies must not be made here, and the guard must not look for them here
