@@ -49,7 +49,7 @@ func TestRehearsalAdvisesLeavingPostgreSQLOnlyIfAsked_Slow(t *testing.T) {
 	repeated := user.RunCLI(rehearse+" --arms postgresql").Want(t, 0, "It is already in PostgreSQL.")
 	assert.NotContains(t, repeated.Stdout, "cutover")
 	for _, arms := range []string{"", " --arms sqlite,postgresql"} {
-		assert.NotContains(t, user.Ask(rehearse+arms).OK(t).Next(t), "cutover", "with %q", arms)
+		assert.Nil(t, user.Ask(rehearse+arms).OK(t).At("next"), "with %q", arms)
 	}
 	assert.Contains(t, user.Ask(rehearse+" --arms sqlite").OK(t).Next(t), "cutover")
 }
