@@ -71,7 +71,7 @@ var layers = []layer{
 		formats + stages + "hold internal/loopx/parts", "they handle files, without a store, a network or LoopX"},
 	{loopx + sharing + recovery, belowEngine + loopx + sharing + "internal/recovery/backup",
 		"the engine uses them, and hands them the stores"},
-	{privateserver, base + pgserver + "hold store/pgstore", "it starts a server and installs the schema, and knows no Goal"},
+	{privateserver, base + pgserver + "hold store/pgstore", "it installs the schema, and knows no Goal"},
 	{postgres, belowEngine + "internal/recovery/reconcile internal/sharing/plain store/pgstore",
 		"it tells two databases apart, whereas the engine knows one server"},
 	{"programs", "internal/loopx store/sqlitestore", "it only asks what is installed"},
