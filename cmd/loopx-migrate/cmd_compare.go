@@ -74,6 +74,9 @@ func (e *env) compareStores(ctx context.Context, c *cli.Context, g globals, opti
 	if err != nil {
 		return nil, err
 	}
+	if e.isQuarantinedOnServer(ctx, left) || e.isQuarantinedOnServer(ctx, right) {
+		return nil, retiredStoreError()
+	}
 	if c.Bool("witness") {
 		return e.compareWithIndependentReaders(ctx, left, right)
 	}
@@ -139,8 +142,31 @@ func (e *env) compareUnlessRetired(ctx context.Context, c *cli.Context, g global
 		a = &answer.Answer{}
 	}
 	a.Follow(answer.Way{Argv: []string{"manifest", "verify"}})
-	return a, hold.Refuse(hold.KindRefused, "wrong_phase",
+	return a, retiredStoreError()
+}
+
+func retiredStoreError() error {
+	return hold.Refuse(hold.KindRefused, "wrong_phase",
 		"its last move is over, and only one of the two stores is still in use")
+}
+
+// isQuarantinedOnServer reports whether ref is the database and tenant from which a rollback has moved the Goal's
+// rows. Unlike a file that was moved away, such a store still opens, and would be compared as an empty one.
+func (e *env) isQuarantinedOnServer(ctx context.Context, ref side.Ref) bool {
+	if e.goal == nil || ref.Kind != authority.KindPostgreSQL {
+		return false
+	}
+	snapshot, err := e.goal.Flow.Folder.Load()
+	if err != nil || snapshot.Phase() != manifest.PhaseRolledBack {
+		return false
+	}
+	target := snapshot.Manifest.Target
+	if target.Kind != ref.Kind || target.Tenant != ref.Tenant {
+		return false
+	}
+	ref.Identity = target.Identity // another database then fails with another error
+	_, err = side.Ask(ctx, e.stores, ref, side.History.Load)
+	return errors.Is(err, authority.ErrMissing)
 }
 
 // comparesRetiredStore reports whether compare failed because a promotion or rollback has retired one of the Goal's

@@ -187,6 +187,36 @@ func TestCompareShowsAReceiptEditedInPostgreSQL_Slow(t *testing.T) {
 	assert.Contains(t, got.Stdout, `+    "goal_id": "by hand",`)
 }
 
+func TestCompareAfterLeavingPostgreSQLLeadsToACheckOfBothStores_Slow(t *testing.T) {
+	t.Parallel()
+	m := e2e.NewServerUser(t)
+	dir := fixture.Case(t, "177-compare-after-leaving-postgresql")
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "runtime"), 0o700))
+	m.Host = m.In(filepath.Join(dir, "project")).With("LOOPX_MIGRATE_TENANT=shop")
+	const compare = "compare --left sqlite --right postgres"
+	followAdvice := func(command string) {
+		t.Helper()
+		refused := m.Ask(command)
+		refused.WantRefusal(t, 3, "wrong_phase")
+		m.Run(refused.Next(t)...).Want(t, 0, "source", "the stores match it")
+	}
+	m.RunCLI("cutover --to sqlite --writers-stopped --handoff-mode auto --yes --max-stall 5m").OK(t)
+	m.RunCLI("pg install --yes").OK(t)
+	m.RunCLI("cutover --to postgres --yes --max-stall 5m",
+		"--accept", "needs_service_runtime", "--accept", "rehearsal_missing", "--reason", "trial").OK(t)
+	followAdvice(compare)
+	m.RunCLI("rollback --yes --max-stall 5m").OK(t)
+
+	followAdvice(compare)
+	followAdvice("compare --left postgres --right sqlite --witness")
+
+	// The Goal has never been in these.
+	m.Ask(compare+" --tenant other").WantRefusal(t, 4, "parity_differs")
+	other := e2e.NewServerUser(t)
+	other.RunCLI("pg install --yes").OK(t)
+	other.In(m.Dir).RunCLI(compare+" --tenant shop").Want(t, 4, "has no commit of this Goal")
+}
+
 func TestCompareNamesTheSideAndCursorOfADeletedRow(t *testing.T) {
 	t.Parallel()
 	goal, _ := journalEndingAt(t, "goal-file-v1", 25)
