@@ -190,6 +190,7 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 		e.stores = pooled
 	}
 	set, unusable := e.configuredFlags(program, line)
+	malformed := checkTypedURLs(line)
 	mode := outputTable
 	if words.WantsJSON(args[:end], set) {
 		mode = outputJSON
@@ -206,6 +207,8 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 		e.outcome.Answer, e.outputMode = &answer.Answer{Raw: []byte(helpText(program, line.Words))}, outputTable
 	case unusable != nil:
 		err = unusable
+	case malformed != nil:
+		err = malformed
 	default:
 		defer e.breakSilence()()
 		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, cmdline.Spell(e.typed.Globals), set, e.retry().Argv()))

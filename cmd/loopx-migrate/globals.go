@@ -16,7 +16,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
@@ -92,10 +91,8 @@ func readGlobals(c *cli.Context) (globals, error) {
 		return g, usageError("server_required", "--principal role is the role that a server authenticates: give --postgres")
 	}
 	if g.postgres != "" {
-		if at, err := store.Parse(g.postgres); err != nil {
+		if err := checkPostgresSetting("--postgres", g.postgres); err != nil {
 			return g, err
-		} else if at.Server == "" {
-			return g, usageError("flag_value", "--postgres names a server: postgres://HOST/DATABASE")
 		}
 	}
 	return g, g.logLevel.UnmarshalText([]byte(c.String("log-level")))

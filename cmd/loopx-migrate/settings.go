@@ -66,6 +66,7 @@ func (e *env) configuredFlags(program cmdline.Command, given cmdline.Line) (word
 	for _, s := range set {
 		if s.Flag == "postgres" {
 			s.Value = pgurl.Conceal(s.Value)
+			err = checkPostgresSetting(s.From, s.Value) // reported last, since a later setting may ask for JSON
 		}
 		if s.Flag == "registry" {
 			e.registryFrom = s.From
@@ -76,5 +77,5 @@ func (e *env) configuredFlags(program cmdline.Command, given cmdline.Line) (word
 		}
 		words = append(words, cmdline.Flagged(s.Flag, s.Value))
 	}
-	return words, nil
+	return words, err
 }

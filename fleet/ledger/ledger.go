@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -77,7 +78,11 @@ func parseConfig(url string) (*pgxpool.Config, error) {
 	if url == "" {
 		return nil, hold.Refuse(hold.KindUsage, "database_required", "which database? Give --database, or set LOOPX_FLEET_DATABASE")
 	}
-	invalid := func(why string) error { return hold.Refuse(hold.KindUsage, "database_url", "--database: %s", why) }
+	source := "--database"
+	if url == os.Getenv("LOOPX_FLEET_DATABASE") {
+		source = "LOOPX_FLEET_DATABASE"
+	}
+	invalid := func(why string) error { return hold.Refuse(hold.KindUsage, "database_url", "%s: %s", source, why) }
 	at, err := pgurl.Parse(url)
 	if err != nil {
 		return nil, invalid(err.Error())

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 )
 
@@ -20,7 +21,12 @@ var sessionSettings = map[string]string{"client_encoding": "UTF8", "datestyle": 
 // buildPoolConfig parses the connection string into the driver's configuration. Statements are unnamed,
 // so that a pooler in transaction mode works.
 func buildPoolConfig(server Server) (*pgxpool.Config, error) {
-	invalid := func(why string) error { return refuse(authority.ClassFailed, ReasonDSN, why).Field("dsn") }
+	invalid := func(why string) error {
+		if source := login.SourceOf(server.DSN); source != "" {
+			why = string(source) + ": " + why
+		}
+		return refuse(authority.ClassFailed, ReasonDSN, why).Field("dsn")
+	}
 	at, err := pgurl.Parse(cmp.Or(server.DSN, "postgres://"))
 	if err != nil {
 		return nil, invalid(err.Error())

@@ -84,6 +84,7 @@ func TestRefusalsNameTheCause(t *testing.T) {
 		url + "%":                                 "%25",
 		`"` + url:                                 "quotation mark",
 		"jdbc:postgresql://db.example/loopx":      "postgres://HOST/DATABASE",
+		"postgresql+Zq://db.example/loopx":        "without jdbc: or +DRIVER",
 		"postgres://ops:2024/Zq@db.example/loopx": "percent-encoded",
 		"postgres://ops:Zq":                       "port",
 		"postgres://[::1/loopx":                   "IPv6",

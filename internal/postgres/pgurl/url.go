@@ -9,6 +9,7 @@ import (
 )
 
 var (
+	errDriver   = errors.New("the URL names a driver; write it as postgres://HOST/DATABASE, without jdbc: or +DRIVER")
 	errEncoding = errors.New("the PostgreSQL URL is not valid; special characters in a user name or password must be percent-encoded")
 	errSpace    = errors.New("the PostgreSQL URL has white space or a control character inside; write a space as %20")
 	errPercent  = errors.New("the PostgreSQL URL has a % that is not followed by two hexadecimal digits; write it as %25")
@@ -18,7 +19,10 @@ var (
 // parseURL reads postgresql://[user[:password]@][host[:port][,...]][/dbname][?name=value[&...]].
 func parseURL(text string) (Address, error) {
 	name, rest, _ := strings.Cut(text, "://")
-	if name = strings.ToLower(name); name != "postgres" && name != "postgresql" {
+	switch name = strings.ToLower(name); {
+	case strings.HasPrefix(name, "jdbc:") || strings.HasPrefix(name, "postgres+") || strings.HasPrefix(name, "postgresql+"):
+		return Address{}, errDriver
+	case name != "postgres" && name != "postgresql":
 		return Address{}, errForm
 	}
 	if strings.ContainsFunc(rest, func(r rune) bool { return r == ' ' || unicode.IsControl(r) }) {

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/store"
+)
+
+// A user may have several URLs in flags, variables and files, and no error quotes one. It names the source instead.
+
+// checkTypedURLs refuses a malformed connection string in any flag that takes one.
+func checkTypedURLs(line cmdline.Line) error {
+	names := []string{"postgres", "to", "from", "left", "right", "server", "production"}
+	for _, flag := range slices.Concat(line.Globals, line.Options) {
+		if !slices.Contains(names, flag.Name) || !pgurl.Is(flag.Value) {
+			continue
+		}
+		if _, err := pgurl.Parse(flag.Value); err != nil {
+			return malformedURLError("--"+flag.Name, err)
+		}
+	}
+	return nil
+}
+
+// checkPostgresSetting refuses a value of --postgres that names no server. source is that flag, or the variable or
+// file that sets it.
+func checkPostgresSetting(source, url string) error {
+	at, err := store.Parse(url)
+	switch {
+	case err == nil && at.Server == "":
+		return usageError("flag_value", "%s must name a server: postgres://HOST/DATABASE", source)
+	case err != nil && hold.AsRefusal(err).Reason == "store_url_invalid":
+		_, cause := pgurl.Parse(url) // store.Parse would suggest other kinds of store
+		return malformedURLError(source, cause)
+	}
+	return err
+}
+
+func malformedURLError(source string, cause error) error {
+	return usageError("store_url_invalid", "%s: %s", source, cause)
+}
