@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/canary"
@@ -39,6 +40,9 @@ func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	}
 	prepare := e.canarySetups(c.String("store"), g)
 	a := &answer.Answer{Status: answer.Done}
+	if !namesCanaryGoal(g) {
+		a.Show(e.describeDisposableGoal(g))
+	}
 	reports := map[string]any{}
 	for _, begin := range prepare {
 		arm, report, err := e.runCanaryOnStore(ctx, begin, c.Int("todos"), c.Bool("keep"))
@@ -59,10 +63,17 @@ func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.An
 			return a, err
 		}
 	}
-	if !namesCanaryGoal(g) {
-		a.Show(screen.Pairs("", "Goal", "a disposable copy of the demo's; --goal-id tests one of yours that is marked disposable"))
-	}
 	return a, nil
+}
+
+// describeDisposableGoal says that none of the user's Goals is tested, and how to test one.
+func (e *env) describeDisposableGoal(g globals) screen.Table {
+	advice := "--goal-id tests one that is marked disposable"
+	here, err := migrate.Open(e.optionsWithLocation(g))
+	if err == nil && canary.CheckMark(here.Flow.Place.Root(), here.Found.GoalID) == nil {
+		advice = "to test " + here.Found.GoalID + " itself, add " + screen.Shell([]string{"--goal-id", here.Found.GoalID})
+	}
+	return screen.Pairs("", "Goal", "a temporary one, and none of yours; "+advice)
 }
 
 func namesCanaryGoal(g globals) bool {

@@ -106,3 +106,14 @@ func TestCanaryUsesTheConfiguredPasswordAndTheGoalsTenant_Slow(t *testing.T) {
 	require.NoError(t, canary.Mark(m.Root, "harbour-crane"))
 	m.Expect("loopx-migrate canary --goal-id harbour-crane --todos 2", 0, "proved")
 }
+
+func TestCanarySaysFirstThatItTestsAnotherGoal_Slow(t *testing.T) {
+	t.Parallel()
+	dir := fixture.ShortCopy(t, "goal-file-v1")
+	user := e2e.NewEmptyHome(t).In(filepath.Join(dir, "project"))
+	const command, first = "canary --store file --todos 2", `\A\s*Goal +a temporary one, and none of yours; `
+
+	user.RunCLI(command).OK(t).WantMatch(t, first+"--goal-id tests one")
+	require.NoError(t, canary.Mark(filepath.Join(dir, "runtime"), "harbour-crane"))
+	user.RunCLI(command).OK(t).WantMatch(t, first+`to test harbour-crane itself,\s+add\s+--goal-id\s+harbour-crane`)
+}
