@@ -27,7 +27,8 @@ import (
 type Bundle struct {
 	Flow        *cutover.Flow
 	Environment evidence.Environment
-	// Rehearsal is the path of a rehearsal's result to include; "" for none.
+	// Rehearsal is the path of a rehearsal's result to include. If it is "", the bundle includes the rehearsal that
+	// cutover --confirm ran for the promotion, as long as its result is in the temporary folder.
 	Rehearsal string
 	// Qualification is the path of a ledger that qualify wrote, and Soak the folder of a soak; "" for none.
 	Qualification, Soak string
@@ -38,6 +39,19 @@ type Bundle struct {
 // Write writes the bundle into a folder that is empty or does not exist. It writes nothing if any file
 // would contain private data.
 func (b Bundle) Write(ctx context.Context, dir string) (index evidence.Index, err error) {
+	if b.Rehearsal != "" {
+		return b.write(ctx, dir)
+	}
+	b.Rehearsal = findOfferedRehearsal(b.Flow.Folder)
+	index, err = b.write(ctx, dir)
+	if _, isPrivate := errors.AsType[*evidence.PrivateError](err); isPrivate && b.Rehearsal != "" {
+		b.Rehearsal = "" // a result that nobody asked for must not prevent the report
+		return b.write(ctx, dir)
+	}
+	return index, err
+}
+
+func (b Bundle) write(ctx context.Context, dir string) (index evidence.Index, err error) {
 	if err := checkOutsideRuntimeRoot(b.Flow.Place.Root(), dir); err != nil {
 		return index, err
 	}

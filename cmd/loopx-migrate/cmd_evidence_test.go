@@ -219,6 +219,24 @@ func TestEvidenceSaysWhichRehearsalThePromotionUsed(t *testing.T) {
 	assert.NotContains(t, reportPage(l, "--rehearsal", used), mark)
 }
 
+func TestReportFindsOnlyTheRehearsalThatThePromotionUsed_Slow(t *testing.T) {
+	t.Parallel()
+	l, temporary := e2e.NewManyGoals(t, 1), t.TempDir()
+	l.Host = l.With("TMPDIR=" + temporary)
+	l.Write(0, "soft_claim", "Ship it")
+	other, used := filepath.Join(temporary, "loopx-rehearsal-a.json"), filepath.Join(temporary, "loopx-rehearsal-b.json")
+	for _, result := range []string{other, used} {
+		l.RunCLI("rehearse --arms sqlite --operations 1 --out " + result).OK(t)
+	}
+	l.RunCLI(previewOfMove + " --yes --rehearsal " + used).OK(t)
+	const rest = " comparison:passed loopx_check:missing qualification:missing soak:missing"
+
+	assertEvidence(l, newReportCommand(l), "rehearsal:passed"+rest)
+	assertEvidence(l, newReportCommand(l)+" --rehearsal "+other, "rehearsal:not_included rehearsal:passed+"+rest)
+	clitest.Must(t, os.Remove(used))
+	assertEvidence(l, newReportCommand(l), "rehearsal:not_included"+rest)
+}
+
 // ledgerOfAnotherMachine has measured one budget, the time to read the head, as MICROS.
 const ledgerOfAnotherMachine = `{"schema_version": "loopx_migrate_qualification_v1",
 "profile": {"store": "SQLite 3.50.4", "program": "loopx-migrate", "platform": "none", "machine": "none", "cpus": 1, "file_system": "none"},

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 
 	"github.com/urfave/cli/v2"
 
@@ -59,7 +60,8 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	a := &answer.Answer{Status: answer.Done, Next: cmdline.New("evidence verify", cmdline.Separate("seal", index.Seal.String())).WithArgument(dir).Argv(),
 		Sentence: "The bundle was written and verified. Keep its seal elsewhere: evidence verify --seal then detects any replacement."}
 	a.Fact("files", len(index.Entries)+1, "seal", index.Seal)
-	a.Show(screen.Pairs("EVIDENCE of "+index.GoalID, "files", fmt.Sprint(len(index.Entries)+1), "page", evidence.FilePage, "seal", index.Seal.String()))
+	a.Show(screen.Pairs("EVIDENCE of "+index.GoalID, "folder", dir, "files", fmt.Sprint(len(index.Entries)+1),
+		"page", filepath.Join(dir, evidence.FilePage), "seal", index.Seal.String()))
 	showChecklist(a, written.Checklist.Items)
 	return a, nil
 }

@@ -110,3 +110,12 @@ func TestReportLooksAtTheRetiredStore_Slow(t *testing.T) {
 		}
 	}
 }
+
+func TestReportNamesItsFolderAndThePageInIt(t *testing.T) {
+	t.Parallel()
+	goal := e2e.NewManyGoals(t, 1)
+	goal.RunCLI(e2e.MigrateAll + " --yes").OK(t)
+
+	goal.In(t.TempDir()).RunCLI("report --to report.html").OK(t).
+		WantMatch(t, `folder +report.html\n`, `page +report.html.report.html\n`)
+}

@@ -129,6 +129,7 @@ func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
 		c.Check(os.Remove(filepath.Join(os.TempDir(), regexp.MustCompile(`loopx-rehearsal-\S+`).FindString(c.Read))))
 	})
 	c.ExpectExit(0, "Migrated g00 to PostgreSQL.")
+	l.RunCLI(newReportCommand(l)).OK(t).WantMatch(t, `rehearsal +passed +arms .*postgresql`)
 	again := "cutover --all --to postgres --postgres " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin)
 	l.RunCLI(again+" --tenant shop").OK(t).WantMatch(t, "1 skipped")
 	l.RunCLI(again+" --tenant other").Want(t, 3).WantMatch(t, "1 blocked")

@@ -49,6 +49,9 @@ func ForReport(c evidence.Contents, given Results) []evidence.ChecklistItem {
 	)
 }
 
+// UsedRehearsal returns the digest of the rehearsal's result that a manifest's promotion used, or "". m may be nil.
+func UsedRehearsal(m *manifest.Manifest) string { return findPromotion(m).step.Evidence[kindRehearsal] }
+
 // promotion is what a manifest records of the command that promoted its target.
 type promotion struct {
 	m        *manifest.Manifest
@@ -84,7 +87,7 @@ func (p promotion) matchResult(kind string, given *item, digest authority.Digest
 		unused = "no promotion has used it"
 	case used != "":
 		had.State = notIncluded
-		had.Detail = "its file has the SHA-256 " + used
+		had.Detail = "to include it, give --" + kind + " the file with the SHA-256 " + used
 	case p.wasInterrupted():
 		had.Detail = "the promotion was interrupted, and did not record whether it had one"
 		unused = "the promotion is not known to have used it"
