@@ -61,7 +61,7 @@ func rehearsalDurationsTable(r *evidence.Rehearsal) screen.Table {
 		table.Add(s.Arm, s.Phase, strconv.FormatInt(s.DurationMillis, 10), what)
 	}
 	for _, w := range r.WayBack {
-		what := fmt.Sprintf("rollback, %d transactions, %s", w.Exported, failures.OfRollback(w))
+		what := fmt.Sprintf("rollback, %s, %s", screen.Count(w.Exported, "transaction"), failures.OfRollback(w))
 		table.Mark(!w.Proved, w.Arm, "rollback", strconv.FormatInt(w.DurationMillis, 10), what)
 	}
 	return table

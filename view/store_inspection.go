@@ -111,8 +111,10 @@ func noteTodosTooLargeForLoopX(s cutover.StoreInspection) []hold.Hold {
 // Lineage summarizes a history whose every row was verified: its identity, last cursor, size and
 // digest.
 func Lineage(title, where string, l authority.Lineage) screen.Table {
+	rows := screen.Count(l.Transactions, "transaction") + ", " + screen.Count(l.Events, "event") + ", " +
+		screen.Count(l.Receipts, "receipt")
 	table := screen.Pairs(title, "where", where, "format", string(l.Format), "identity", string(l.Identity), "cursor", l.End.Cursor.String(),
-		"revision", string(l.End.Revision), "rows", fmt.Sprintf("%d transactions, %d events, %d receipts", l.Transactions, l.Events, l.Receipts),
+		"revision", string(l.End.Revision), "rows", rows,
 		"logical digest", l.Logical.String(), "size", fmt.Sprintf("%d bytes", l.Bytes), "verified", "yes, every row")
 	for _, f := range l.Findings {
 		table.Add("finding", describeStoreFinding(f))

@@ -24,12 +24,14 @@ type Sign struct {
 	Step  string // "[3/5]", empty for a command of one step
 	Act   string // "comparing"
 	Onto  string // "to SQLite", empty for nothing
-	Rows  string // what Done and Total count, "rows"
+	Rows  string // what Done and Total count, as a regular plural: "rows"
 	Done  uint64
 	Total uint64 // 0 when unknown
 	State string // "Goal is LIVE", empty when unknown
 	Lasts bool   // the activity runs until it is stopped, so no elapsed time is shown
 }
+
+func (s Sign) count(n uint64) string { return Count(n, strings.TrimSuffix(s.Rows, "s")) }
 
 // When progress is first shown, and how often it is updated.
 const (
@@ -172,9 +174,9 @@ func (m *Meter) formatProgress(now time.Time) string {
 	what := strings.TrimSpace(s.Step + " " + s.Act)
 	switch {
 	case s.Total > 0:
-		what += " " + Thousands(s.Total) + " " + s.Rows
+		what += " " + s.count(s.Total)
 	case s.Done > 0:
-		what += ", " + Thousands(s.Done) + " " + s.Rows + " so far"
+		what += ", " + s.count(s.Done) + " so far"
 	}
 	if s.Onto != "" {
 		what += " " + s.Onto

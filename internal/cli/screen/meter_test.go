@@ -45,6 +45,8 @@ func TestMeterSaysWhatItKnows(t *testing.T) {
 	}{
 		"reading":                                     {Sign{Act: "reading", Rows: "rows"}, time.Second},
 		"reading, 12,345 rows so far  for 7 s":        {Sign{Act: "reading", Rows: "rows", Done: 12345}, 7 * time.Second},
+		"reading, 1 row so far":                       {Sign{Act: "reading", Rows: "rows", Done: 1}, time.Second},
+		"copying 1 row":                               {Sign{Act: "copying", Rows: "rows", Total: 1}, time.Second},
 		"0 behind":                                    {Sign{Act: "0 behind", Lasts: true}, 7 * time.Second},
 		"copying 900 rows to SQLite  1 %":             {Sign{Act: "copying", Onto: "to SQLite", Rows: "rows", Done: 10, Total: 900}, 9 * time.Second},
 		"copying 900 rows to SQLite  50 %":            {Sign{Act: "copying", Onto: "to SQLite", Rows: "rows", Done: 450, Total: 900}, time.Second},
