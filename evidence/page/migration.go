@@ -83,7 +83,7 @@ func currentOutcomes(c evidence.Contents) (outcomes []manifest.Outcome) {
 }
 
 func (r migrationData) buildSection() part {
-	p := part{ID: "migration", Problems: r.problems()}
+	p := part{ID: "migration", Problems: r.problems(), Refused: r.refusals()}
 	r.addUncheckedItems(&p)
 	p.Badge, p.Kind, p.Summary = r.result()
 	p.About = r.MigrationID
@@ -94,6 +94,7 @@ func (r migrationData) buildSection() part {
 		shown := accepted{What: a.Hold, By: a.Owner, Why: a.Reason, Details: a.Detail}
 		if a.Hold == hold.WritersRunning { // its code alone says the opposite of what was answered
 			shown = accepted{What: "writers must be stopped", By: a.Owner, Why: history.WritersStopped, Details: a.Hold}
+			shown.isRoutine = true
 		}
 		p.addAcceptedHold(shown, a.Record)
 	}
@@ -138,7 +139,7 @@ func (r migrationData) result() (badge string, kind severity, summary string) {
 		if h.Answer == "no" {
 			kind = bad
 		}
-	} else if o := r.observed; o != nil { // bundles without health.json must render unchanged
+	} else if o := r.observed; o != nil { // bundles of earlier releases have no health.json
 		now := fmt.Sprintf(" When this page was made, %s took the writes.", storeNameWithArticle(o.Authority))
 		if o.Authority == "" {
 			kind, now = bad, fmt.Sprintf(" When this page was made, nobody could write (%s).", codeToWords(o.Blocked))
@@ -261,11 +262,22 @@ func (r migrationData) addUncheckedItems(p *part) {
 	if r.Fence != nil {
 		byLoopX := slices.ContainsFunc(r.Fence.Probes, func(p manifest.Probe) bool { return p.By == "loopx" })
 		leave(len(r.Fence.Probes) == 0, "Whether the freeze keeps writers out", "nobody tried to write")
-		leave(len(r.Fence.Probes) > 0 && !byLoopX, "Whether the freeze keeps LoopX itself out", "a stand-in that writes as LoopX does tried instead")
+		if len(r.Fence.Probes) > 0 && !byLoopX {
+			p.addOptionalCheck("Whether the freeze keeps LoopX itself out",
+				"the test write came from a simulation of LoopX; --loopx PATH uses the real one")
+		}
 	}
 	rehearsed := slices.ContainsFunc(r.Steps, func(s manifest.Step) bool { return s.Evidence["rehearsal"] != "" })
-	leave(moved && !rehearsed, "The migration and its rollback, on copies", "no rehearsal was given to the command that moved the Goal")
-	leave(copied, "Both stores, by a second reader with code of its own", "the manifest has no result of one")
+	if moved && !rehearsed {
+		add := p.addUncheckedItem
+		if wasOptional(r.Manifest, "rehearsal") {
+			add = p.addOptionalCheck
+		}
+		add("The migration and its rollback, on copies", "no rehearsal was given to the command that moved the Goal")
+	}
+	if copied {
+		p.addOptionalCheck("Both stores, by a second reader with code of its own", "the manifest has no result of one")
+	}
 	if o := r.observed; o != nil {
 		leave(o.Unread != "", "Whether somebody wrote to the retired store", "it could not be read: "+codeToWords(o.Unread))
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -163,7 +165,75 @@ func TestNewestFirst(t *testing.T) {
 	if err != nil || len(v.Parts) != 2 || v.Parts[0].ID != "rehearsal" {
 		t.Fatalf("%v %+v", err, v.Parts)
 	}
-	if slices.ContainsFunc(v.Parts[1].Problems, func(p problem) bool { return strings.Contains(p.What, "earlier") }) {
-		t.Errorf("%+v", v.Parts[1].Problems)
+	if slices.ContainsFunc(slices.Concat(v.Parts[1].Problems, v.Parts[1].Refused), func(p problem) bool { return strings.Contains(p.What, "earlier") }) {
+		t.Errorf("%+v", v.Parts[1].Refused)
 	}
+}
+
+// textbookMove is a move from Markdown that had no optional evidence.
+func textbookMove() evidence.Contents {
+	return ofRecord(manifest.PhasePromoted, func(c *evidence.Contents) {
+		m := c.Manifest
+		m.Fence = &manifest.Fence{FrozenAt: after(1), Probes: []manifest.Probe{{By: "model", Refused: true}}}
+		m.Promotion = &manifest.Promotion{PublishedAt: after(2), FullReread: true}
+		m.Verdicts = []manifest.Verdict{{Cursor: 231, Passed: true}}
+		m.Accepted = []manifest.Accepted{{Hold: "writers_not_stopped", Record: "operator"}}
+		c.Checklist = &evidence.Checklist{Items: []evidence.ChecklistItem{
+			{Evidence: "rehearsal", State: "missing"},
+			{Evidence: "comparison", State: "passed"},
+			{Evidence: "loopx_check", State: "passed"},
+			{Evidence: "qualification", State: "missing"},
+			{Evidence: "soak", State: "missing"},
+		}}
+	}, manifest.Step{Command: "cutover", Phase: manifest.PhasePromoted, StartedAt: after(0), FinishedAt: after(3)})
+}
+
+func TestTextbookMoveIsNotInDoubtAndClaimsNoOptionalCheck(t *testing.T) {
+	page := mustRender(t, "textbook", textbookMove())
+
+	assert.NotContains(t, page, `class="so"`)
+	assert.NotContains(t, page, `class="open"`)
+	assert.Equal(t, 3, strings.Count(page, `<span class="dim">missing</span>`))
+	assert.Contains(t, page, `Not checked</a></dt><dd class="value">3</dd>`)
+}
+
+func TestEvidenceThatWasExpectedIsInDoubt(t *testing.T) {
+	for name, change := range map[string]func(*evidence.Contents){
+		"waived rehearsal":         func(c *evidence.Contents) { c.Manifest.Accepted[0].Hold = "rehearsal_missing" },
+		"waived qualification":     func(c *evidence.Contents) { c.Manifest.Accepted[0].Hold = "qualification_missing" },
+		"unsuitable qualification": func(c *evidence.Contents) { c.Manifest.Steps[0].Evidence = map[string]string{"qualification": "00"} },
+		"unfinished soak":          func(c *evidence.Contents) { c.Checklist.Items[4].Unused = "no promotion uses a soak" },
+		"no check by LoopX":        func(c *evidence.Contents) { c.Checklist.Items[2].State = "missing" },
+	} {
+		c := textbookMove()
+		change(&c)
+		assert.Equal(t, 1, strings.Count(mustRender(t, "doubt", c), `<span class="so">missing</span>`), name)
+	}
+}
+
+func TestResumedPromotionIsNotSaidToHaveNeededNoRehearsal(t *testing.T) {
+	c := textbookMove()
+	c.Manifest.Steps[0].ResumedAt = after(2)
+
+	assert.Contains(t, mustRender(t, "resumed", c), `rehearsal</th><td><span class="so">missing</span>`)
+}
+
+func TestFiguresAreInDoubtBeyondWhatEveryMoveHas(t *testing.T) {
+	c := textbookMove()
+	c.Manifest.Promotion.FullReread = false
+	c.Manifest.Accepted = append(c.Manifest.Accepted, manifest.Accepted{Hold: "text_over_500"})
+
+	assertContains(t, "doubt", mustRender(t, "doubt", c),
+		`<div class="open"><dt><a href="#migration-accepted">`, `<div class="open"><dt><a href="#migration-unchecked">`)
+}
+
+func TestRefusedCommandIsNotListedAsAProblem(t *testing.T) {
+	c := textbookMove()
+	c.Outcomes = []manifest.Outcome{{Command: "promote", Exit: 3, ReasonCode: "wrong_phase", At: after(0)}}
+
+	page := mustRender(t, "refused", c)
+
+	assert.NotContains(t, page, "Problems</h2>")
+	assertContains(t, "refused", page, `id="migration-refused">Refused commands</h2>`, "promote was refused",
+		`<a href="#migration-refused">Problems</a></dt><dd class="value">none</dd>`)
 }

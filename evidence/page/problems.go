@@ -10,7 +10,7 @@ import (
 )
 
 // problems returns a migration's problems, the worst first: incidents, then commands that were interrupted or
-// undone, then refusals, which changed nothing.
+// undone.
 func (r migrationData) problems() []problem {
 	all := slices.Concat(r.incidents(), r.damagedFiles(), r.healthProblems(), r.failedChecks(), r.laterProblems())
 	if i := r.Intent; i != nil {
@@ -32,6 +32,11 @@ func (r migrationData) problems() []problem {
 				"by " + cmp.Or(s.FinishedBy, s.Principal), needsReview})
 		}
 	}
+	return all
+}
+
+// refusals returns the commands that were refused, and so changed nothing.
+func (r migrationData) refusals() (all []problem) {
 	for _, o := range r.outcomes {
 		undone := slices.ContainsFunc(r.Undone, func(u manifest.Undone) bool { return u.OperationID == o.OperationID })
 		if _, isCheck := history.AsFailedCheck(o); o.Exit != 0 && !undone && !isCheck {

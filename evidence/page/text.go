@@ -114,7 +114,7 @@ func writerName(by string) string {
 	case "loopx":
 		return "LoopX"
 	case "model":
-		return "a stand-in for LoopX"
+		return "a simulation of LoopX"
 	case "commit":
 		return "a direct commit"
 	}

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,8 +15,9 @@ import (
 // view is the data of the page template. The most recent part comes first.
 type view struct {
 	evidence.Contents
-	Style style
-	Parts []part
+	Style    style
+	Evidence []evidenceRow
+	Parts    []part
 }
 
 // part is the section on one migration or one rehearsal. It begins with what a reader must judge.
@@ -29,6 +31,7 @@ type part struct {
 
 	Facts     []fact
 	Problems  []problem
+	Refused   []problem // commands that changed nothing
 	Accepted  []accepted
 	Unchecked []unchecked
 	Pictures  []timeline
@@ -65,12 +68,14 @@ type problem struct {
 type accepted struct {
 	What, By, Why, Details string
 	About                  []string
+	isRoutine              bool // every migration of this kind has it
 }
 
 // unchecked groups the things that were not checked for the same reason.
 type unchecked struct {
-	What []string
-	Why  string
+	What      []string
+	Why       string
+	isRoutine bool // an optional check, which a migration does not make by default
 }
 
 // addAcceptedHold adds a hold, grouping it with those that the same person accepted for the same reason.
@@ -96,6 +101,11 @@ func (p *part) addUncheckedItem(what, why string) {
 	p.Unchecked[i].What = append(p.Unchecked[i].What, what)
 }
 
+// addOptionalCheck adds a check whose absence casts no doubt on a migration.
+func (p *part) addOptionalCheck(what, why string) {
+	p.Unchecked = append(p.Unchecked, unchecked{What: []string{what}, Why: why, isRoutine: true})
+}
+
 // maxListedNames is how many names of a long list are shown.
 const maxListedNames = 3
 
@@ -113,7 +123,7 @@ func formatList(names []string) string {
 
 func buildView(c evidence.Contents) (view, error) {
 	c = sanitize(c)
-	v := view{Contents: c, Style: style(pageStyle)}
+	v := view{Contents: c, Style: style(pageStyle), Evidence: buildEvidenceRows(c)}
 	if c.Manifest != nil {
 		v.Parts = append(v.Parts, buildMigrationSection(c))
 	}
@@ -153,41 +163,43 @@ func (p *part) setKeyFigures(stall fact) {
 	if len(p.Pictures) > 0 {
 		stall.Href = "timeline"
 	}
-	calmly := 0
-	for _, problem := range p.Problems {
-		if problem.Kind == neutral {
-			calmly++
-		}
-	}
-	problems := fact{Name: "Problems", Value: countOrNone(len(p.Problems) - calmly), Kind: good, Href: "problems"}
-	if len(p.Problems) > calmly {
-		problems.Kind = bad
-		if !slices.ContainsFunc(p.Problems, func(p problem) bool { return p.Kind == bad }) {
-			problems.Kind = needsReview
-		}
-	}
-	switch {
-	case calmly > 0:
-		problems.Note = pluralize(uint64(calmly), "refused command")
-	case len(p.Problems) == 0:
-		problems.Note, problems.Href = "on record", ""
-	}
 	holds, left := 0, 0
+	holdsKind, leftKind := neutral, neutral
 	for _, a := range p.Accepted {
 		holds += len(a.About)
+		if !a.isRoutine {
+			holdsKind = needsReview
+		}
 	}
 	for _, u := range p.Unchecked {
 		left += len(u.What)
+		if !u.isRoutine {
+			leftKind = needsReview
+		}
 	}
-	p.Facts = []fact{stall, problems, keyFigureForCount("Holds accepted", "accepted", holds), keyFigureForCount("Not checked", "unchecked", left)}
+	problemsKind := needsReview
+	if slices.ContainsFunc(p.Problems, func(p problem) bool { return p.Kind == bad }) {
+		problemsKind = bad
+	}
+	problems := keyFigureForCount("Problems", "problems", len(p.Problems), problemsKind)
+	if len(p.Refused) > 0 {
+		problems.Note = pluralize(uint64(len(p.Refused)), "refused command")
+		problems.Href = cmp.Or(problems.Href, "refused")
+	}
+	p.Facts = []fact{
+		stall,
+		problems,
+		keyFigureForCount("Holds accepted", "accepted", holds, holdsKind),
+		keyFigureForCount("Not checked", "unchecked", left, leftKind),
+	}
 }
 
-// keyFigureForCount returns a key figure for n items that the reader must judge.
-func keyFigureForCount(name, href string, n int) fact {
+// keyFigureForCount returns a key figure for n items, which has the given severity unless there are none.
+func keyFigureForCount(name, href string, n int, kind severity) fact {
 	if n == 0 {
 		return fact{Name: name, Value: countOrNone(n), Kind: good, Note: "on record"}
 	}
-	return fact{Name: name, Value: countOrNone(n), Kind: needsReview, Href: href}
+	return fact{Name: name, Value: countOrNone(n), Kind: kind, Href: href}
 }
 
 func countOrNone(n int) string {
