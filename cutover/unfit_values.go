@@ -37,7 +37,8 @@ func (pl planner) addValueRepairs(ctx context.Context, p *Plan, at authority.Hea
 	if blocking == nil {
 		return
 	}
-	byTodo := check.Checker{Goal: pl.f.Goal()}.AdviseOnValues(ctx, at, fields, pl.f.Now())
+	advisor := pl.f.findRepairAdvisor(ctx)
+	byTodo := advisor.AdviseOnValues(ctx, at, fields, pl.f.Now())
 	var commands []string
 	for _, todo := range slices.Sorted(maps.Keys(byTodo)) {
 		commands = append(commands, byTodo[todo].Commands...)
@@ -47,7 +48,8 @@ func (pl planner) addValueRepairs(ctx context.Context, p *Plan, at authority.Hea
 	}
 	remedy := "have the Todo finished, after which the hold can be accepted"
 	if commands != nil {
-		remedy = "run the listed commands with LoopX 2.1, or " + remedy + ". " + check.DescribePlaceholders(commands)
+		remedy = "run the listed commands with " + advisor.NameForRepairs() + ", or " + remedy + ". " +
+			check.DescribePlaceholders(commands)
 	} else if len(byTodo) > 0 {
 		remedy = "preview again once the leases have ended, or " + remedy
 	}
@@ -60,7 +62,7 @@ func (pl planner) addValueRepairs(ctx context.Context, p *Plan, at authority.Hea
 		others = append(others[:named], "and "+strconv.Itoa(more)+" more")
 	}
 	if len(others) > 0 {
-		remedy += ". No command of LoopX is known to change " + strings.Join(others, ", ")
+		remedy += ". No command of " + advisor.NameForRepairs() + " is known to change " + strings.Join(others, ", ")
 	}
 	for _, h := range blocking {
 		h.Remedy = remedy
@@ -68,6 +70,12 @@ func (pl planner) addValueRepairs(ctx context.Context, p *Plan, at authority.Hea
 			h.Remedy = "copy the command from the host that added it, or " + remedy
 		}
 	}
+}
+
+// findRepairAdvisor returns a checker for the installed LoopX. If there is none, it advises for the newest.
+func (f *Flow) findRepairAdvisor(ctx context.Context) check.Checker {
+	c, _ := f.findLoopX(ctx) // the command's own check reports a LoopX that cannot be used
+	return c
 }
 
 // unfitValues says why no state file can show a head.
@@ -103,18 +111,19 @@ func (d rendering) findUnfitValues(ctx context.Context, f *Flow) *unfitValues {
 		u.cause += ", and LoopX cannot change a finished Todo"
 		return u
 	}
-	u.adviseRepair(fields, check.Checker{Goal: f.Goal()}.AdviseOnValues(ctx, d.head, fields, f.Now()))
+	advisor := f.findRepairAdvisor(ctx)
+	u.adviseRepair(advisor.NameForRepairs(), fields, advisor.AdviseOnValues(ctx, d.head, fields, f.Now()))
 	return u
 }
 
 // adviseRepair gives the commands for one Todo; the next status has those for the next. It gives none unless all Todos
 // can be repaired, since the file would stay behind anyway.
-func (u *unfitValues) adviseRepair(fields map[string][]string, byTodo map[string]check.ValueAdvice) {
+func (u *unfitValues) adviseRepair(release string, fields map[string][]string, byTodo map[string]check.ValueAdvice) {
 	var commands []string
 	for _, todo := range slices.Sorted(maps.Keys(fields)) {
 		advice, isAdvised := byTodo[todo]
 		if !isAdvised || advice.Supersedes {
-			u.cause += ", and no command of LoopX is known to change " + todo
+			u.cause += ", and no command of " + release + " is known to change " + todo
 			return
 		}
 		if commands == nil {
@@ -123,7 +132,8 @@ func (u *unfitValues) adviseRepair(fields map[string][]string, byTodo map[string
 	}
 	u.repair = "have the agent that holds its lease replace the value before it finishes the Todo"
 	if commands != nil {
-		u.repair = "with LoopX 2.1, run `" + strings.Join(commands, "`, `") + "`. " + check.DescribePlaceholders(commands)
+		u.repair = "with " + release + ", run `" + strings.Join(commands, "`, `") + "`. " +
+			check.DescribePlaceholders(commands)
 	}
 }
 

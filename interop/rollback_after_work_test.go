@@ -83,6 +83,96 @@ func TestPrintedCommandsReplaceTheValuesOfUnfinishedTodos(t *testing.T) {
 	}
 }
 
+// forEachRepairRelease runs a test on a migrated Goal with each release for which repairs are printed.
+func forEachRepairRelease(t *testing.T, mode string, test func(*testing.T, *journey)) {
+	for release, path := range map[string]string{newest: installed.loopx, "1.4.2": earlier("1.4.2")} {
+		t.Run(mode+" "+release, func(t *testing.T) {
+			t.Parallel()
+			j := newMigratedShop(t, mode, "")
+			j.install(release, path)
+			test(t, j)
+		})
+	}
+}
+
+// repairForRollback runs the commands that a held rollback prints, and returns the next preview.
+func (j *journey) repairForRollback() clitest.Result {
+	j.T.Helper()
+	held := j.migrate("rollback", "--no-loopx-check").Want(j.T, 3)
+	require.NotZero(j.T, j.runRepairs(held.Text), "no repair is printed\n%s", held)
+	return j.migrate("rollback", "--no-loopx-check")
+}
+
+// listBlockingTodos returns the Todos that have a hold in a preview which cannot be accepted.
+func listBlockingTodos(preview clitest.Result) (todos []string) {
+	holds, _ := preview.At("facts", "holds").([]any)
+	for _, one := range holds {
+		hold := clitest.Result{Fields: one.(map[string]any)}
+		if todo, _, _ := strings.Cut(hold.Str("record"), "."); hold.At("acceptable") != true {
+			todos = append(todos, todo)
+		}
+	}
+	return slices.Compact(todos)
+}
+
+func TestPrintedCommandsKeepTheConditionOfABlockedTodo_Slow(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"soft_claim", "hard_lease"} {
+		forEachRepairRelease(t, mode, func(t *testing.T, j *journey) {
+			condition := "todo_done:" + j.addStep()
+			blocked := []string{"--status", "blocked", "--resume-when", condition}
+			todo := j.addStep(slices.Concat(untidyCommands[0], blocked)...)
+
+			after := j.repairForRollback()
+
+			listed := clitest.Result{Fields: todosOf(t, j.ask("todo", "list"))}
+			assert.Equal(t, "blocked", listed.Str(todo, "status"))
+			assert.Equal(t, condition, listed.Str(todo, "resume_when"), "the commands have erased the condition")
+			assert.Empty(t, listBlockingTodos(after), "the hold stays")
+		})
+	}
+}
+
+func TestNoLeaseIsAdvisedForAWaitingTodo_Slow(t *testing.T) {
+	t.Parallel()
+	forEachRepairRelease(t, "hard_lease", func(t *testing.T, j *journey) {
+		addWaiting := func(condition string) string {
+			return j.addStep(slices.Concat(untidyCommands[0], []string{"--resume-when", condition})...)
+		}
+		finished := j.addStep()
+		waiting := []string{addWaiting("todo_done:" + j.addStep()), addWaiting("resume_at:2999-01-01T00:00:00Z")}
+		addWaiting("todo_done:" + finished)
+		addWaiting("resume_at:2020-01-01T00:00:00Z")
+		j.finish("complete", finished, "--evidence", "Checked", "--no-follow-up")
+
+		after := j.repairForRollback()
+
+		slices.Sort(waiting)
+		assert.Contains(t, after.Text, "is known to change "+strings.Join(waiting, ", "))
+		assert.ElementsMatch(t, waiting, listBlockingTodos(after), "a Todo whose wait is over was not repaired")
+	})
+}
+
+// In the mode hard_lease, LoopX 1.4.2 changes no scope, and a note only under a lease.
+func TestPrintedCommandsSuitTheLastReleaseThatWritesMarkdown_Slow(t *testing.T) {
+	t.Parallel()
+	j := newMigratedShop(t, "hard_lease", "")
+	j.install("1.4.2", earlier("1.4.2"))
+	j.addStep("--note", "a\nb")
+	strict := []string{"status", "--strict", "--no-loopx-check"}
+	j.runRepairs(j.migrate(strict...).Want(t, 6, "with LoopX 1.4.2").Text)
+	j.migrate(strict...).OK(t)
+	scoped := j.addStep("--required-write-scope", "a.py,b.py")
+
+	after := j.migrate("rollback", "--no-loopx-check").Want(t, 3)
+
+	assert.NotRegexp(t, printedRepair, after.Text)
+	assert.Contains(t, after.Text, "have the Todo finished")
+	assert.Contains(t, after.Text, "No command of LoopX 1.4.2 is known to change "+scoped)
+	j.finish("complete", scoped, "--evidence", "Checked", "--no-follow-up")
+	j.RunJSON(j.followPreview("rollback", "--no-loopx-check")...).OK(t)
+}
+
 func TestPrintedCommandReplacesAValueInAGoalWithoutAgents_Slow(t *testing.T) {
 	t.Parallel()
 	j := newMigratedShop(t, "soft_claim", "$old configure-goal --clear-registered-agents --execute"+onShop)

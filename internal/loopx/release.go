@@ -123,6 +123,9 @@ func (r Release) isInReleaseSeries(lastPatches []Release) bool {
 // IgnoresSelector reports whether the release can write to a frozen Goal.
 func (r Release) IgnoresSelector() bool { return !r.inRange(obeysFreeze) }
 
+// WritesLegacy reports whether the release writes to a Goal in Markdown files.
+func (r Release) WritesLegacy() bool { return r.inRange(writesLegacy) }
+
 // ReadsLegacy reports whether the release lists a Goal in Markdown files.
 func (r Release) ReadsLegacy() bool { return r.inRange(readsLegacy) }
 

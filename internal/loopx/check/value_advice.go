@@ -13,14 +13,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
-// The rules are those of todo_update_admission.ts and completion_validation_revision.ts in LoopX 2.1.1.
+// The rules are those of todo_update_admission.ts and completion_validation_revision.ts in LoopX 2.1.1 and 1.4.2.
 
 // valueRepair is a command that replaces one value of an unfinished Todo.
 type valueRepair struct {
 	command, flags string
-	// In the mode hard_lease, a Todo's owner may change its prose and its requirements without a lease.
+	// In the mode hard_lease, LoopX 2 lets a Todo's owner change its prose and its requirements without a lease.
+	// LoopX 1 needs one for prose, and changes no requirement.
 	isProse, isRequirement bool
 	needsOpenTodo          bool
+	isWork                 bool // LoopX refuses it while the Todo waits
 }
 
 const updateCommand = "todo update"
@@ -43,7 +45,7 @@ func findValueRepairs(field string) []valueRepair {
 	case "result_hash": // LoopX polls only a monitor that is due
 		return []valueRepair{
 			{command: updateCommand, flags: "--next-due-at=2000-01-01T00:00:00Z"},
-			{command: "quota monitor-poll", flags: "--result-hash=HASH --execute", needsOpenTodo: true},
+			{command: "quota monitor-poll", flags: "--result-hash=HASH --execute", needsOpenTodo: true, isWork: true},
 		}
 	}
 	return nil
@@ -73,8 +75,19 @@ func DescribePlaceholders(commands []string) string {
 	return text
 }
 
+// NameForRepairs names the release whose commands AdviseOnValues gives. LoopX 2 cannot write a Goal in Markdown, so
+// the owner of an earlier release is not sent there.
+func (c Checker) NameForRepairs() string {
+	if c.hasLoopX1() {
+		return "LoopX 1.4.2"
+	}
+	return "LoopX 2.1"
+}
+
+func (c Checker) hasLoopX1() bool { return c.Release != "" && c.Release.WritesLegacy() }
+
 // AdviseOnValues says, by id, how LoopX replaces some fields of each Todo. A Todo is absent if it is finished, or if
-// LoopX has no command for one of its fields.
+// LoopX has no command for one of its fields, or would refuse it.
 func (c Checker) AdviseOnValues(
 	ctx context.Context,
 	head authority.Head,
@@ -95,6 +108,8 @@ func (c Checker) AdviseOnValues(
 		}
 		e := todoEdit{repairAdvisor: a, todo: todo, lease: leases[id], key: "repair-" + id + "-" + head.Cursor.String()}
 		e.agent = e.chooseAgent()
+		e.isForLoopX1 = c.hasLoopX1()
+		e.isWaiting = a.isWaiting(todo, now)
 		commands := e.replaceFields(fields[id])
 		if commands == nil || !e.isPossible(fields[id]) {
 			continue
@@ -113,6 +128,26 @@ type todoEdit struct {
 	todo, lease canonical.Map // lease is nil if the Todo has never had one
 	agent       string
 	key         string // for a new lease or operation
+	isForLoopX1 bool
+	isWaiting   bool
+}
+
+// isWaiting reports whether an open Todo waits for another or for a time, so that LoopX lets nobody lease it or work on
+// it. The other kinds of condition prevent neither.
+func (a repairAdvisor) isWaiting(todo canonical.Map, now time.Time) bool {
+	kind, target, _ := strings.Cut(todo.Text("resume_when"), ":")
+	switch {
+	case todo.Text("status") != "open": // whileOpen suspends its condition
+		return false
+	case kind == "todo_done":
+		return !slices.ContainsFunc(a.todos, func(other canonical.Map) bool {
+			return other.Text("todo_id") == target && other.Text("status") == "done"
+		})
+	case kind == "resume_at":
+		at, unreadable := time.Parse(time.RFC3339, strings.ToUpper(target))
+		return unreadable != nil || at.After(now)
+	}
+	return false
 }
 
 // chooseAgent returns an agent that may change the Todo, or "".
@@ -166,6 +201,9 @@ func (e todoEdit) replaceFields(fields []string) []string {
 	if e.mustSupersede() {
 		return []string{e.spellOnTodo("todo supersede", "--reason=replaced", "--next-agent-todo=TEXT")}
 	}
+	if slices.ContainsFunc(repairs, e.isRefused) {
+		return nil
+	}
 	if slices.ContainsFunc(repairs, e.needsLease) {
 		return e.whileOpen(e.repairUnderLease(repairs))
 	}
@@ -179,11 +217,20 @@ func (e todoEdit) replaceFields(fields []string) []string {
 	return commands
 }
 
+func (e todoEdit) isRefused(r valueRepair) bool {
+	if e.isWaiting && (r.isWork || e.needsLease(r)) {
+		return true
+	}
+	return r.isRequirement && e.isForLoopX1 && e.mode == "hard_lease"
+}
+
 func (e todoEdit) needsLease(r valueRepair) bool {
 	wasLastHolder := e.lease.Text("owner") == e.agent
 	switch {
 	case e.mode != "hard_lease":
 		return false
+	case e.isForLoopX1:
+		return true
 	case r.isProse:
 		return e.lease != nil && !wasLastHolder
 	case r.isRequirement:
@@ -213,7 +260,7 @@ func (e todoEdit) repairUnderLease(repairs []valueRepair) []string {
 	return append(commands, final...)
 }
 
-// whileOpen opens a blocked or deferred Todo before the commands, and gives it its status again after them.
+// whileOpen opens a blocked or deferred Todo before the commands, and restores its status and condition after them.
 func (e todoEdit) whileOpen(commands []string) []string {
 	status := e.todo.Text("status")
 	if status == "open" {
@@ -221,7 +268,7 @@ func (e todoEdit) whileOpen(commands []string) []string {
 	}
 	const why = "--reason=TEXT" // the stored one is private, and advice ends up in logs
 	condition := "--clear-resume-when"
-	if when := e.todo.Text("resume_when"); when != "" && status == "deferred" {
+	if when := e.todo.Text("resume_when"); when != "" {
 		condition = "--resume-when=" + when
 	}
 	return slices.Concat(
