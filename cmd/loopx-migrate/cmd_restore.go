@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/request"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
@@ -81,6 +82,29 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 
 func backupArgument(c *cli.Context) string {
 	return pathname.Expand(strings.TrimPrefix(strings.TrimPrefix(c.Args().First(), backupScheme), archiveScheme))
+}
+
+// suggestFolderOfBackups corrects a restore or verify whose pattern has matched several backups of one folder.
+func (e *env) suggestFolderOfBackups(mistake *cmdline.Error, args []string) {
+	isBackup := func(arg string) bool { return strings.HasSuffix(arg, ".tar.gz") && pathname.Exists(arg) }
+	first := slices.IndexFunc(args, isBackup)
+	if mistake.Reason != "stray_argument" || first < 0 {
+		return
+	}
+	folder := filepath.Dir(args[first])
+	rest := slices.DeleteFunc(slices.Clone(args[first:]), func(arg string) bool {
+		return isBackup(arg) && filepath.Dir(arg) == folder
+	})
+	if !filepath.IsAbs(folder) && !strings.HasPrefix(folder, ".") { // it could be taken for a store or a flag
+		folder = "./" + folder
+	}
+	line, err := cmdline.Read(describeProgram(e.app()), slices.Concat(args[:first], []string{folder}, rest), nil)
+	if err != nil || line.Name() != migrate.Restore && line.Name() != "verify" {
+		return
+	}
+	mistake.Sentence += ", or give their folder for each Goal's newest backup in it"
+	line.Arguments = nil
+	mistake.Meant = append(line.Without("yes").Argv(), folder) // the pattern may have excluded the newest
 }
 
 func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {

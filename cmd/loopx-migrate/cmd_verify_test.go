@@ -125,3 +125,32 @@ func TestVerifyAgainstAnotherAnchor(t *testing.T) {
 	g := e2e.GoalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
 	endsWith(t, 3, "anchor_differs", func(*env) {}, e2e.WithArgs(g, "verify", "--anchor", "3:"+strings.Repeat("ab", 32), "file:")...)
 }
+
+func TestFolderWithoutBackupsIsRefusedWithWhatItLacks(t *testing.T) {
+	t.Parallel()
+	user, folder := e2e.NewManyGoals(t, 1), t.TempDir()
+	user.RunCLI("verify", folder).Want(t, 3, "the folder has no backup: it is empty (backup_invalid)")
+	e2e.WriteFile(t, filepath.Join(folder, "cron.log"), nil)
+	user.RunCLI("verify", folder).Want(t, 3, "no file in it ends in .tar.gz (backup_invalid)")
+	e2e.WriteFile(t, filepath.Join(folder, "runtime-root", "registry.json"), nil)
+	user.RunCLI("verify", folder).Want(t, 3, "it lacks the manifest.json of an unpacked one")
+}
+
+func TestPatternOfBackupsLeadsToTheirFolder(t *testing.T) {
+	t.Parallel()
+	goal := e2e.NewManyGoals(t, 1)
+	goal.RunCLI(e2e.MigrateAll + " --yes").OK(t)
+	user := goal.In(t.TempDir())
+	user.RunCLI("export --yes --to backup:a.tar.gz").OK(t)
+	user.Sh("mkdir old && cp a.tar.gz b.tar.gz && cp a.tar.gz old")
+
+	verify := user.RunCLI("--output json verify a.tar.gz b.tar.gz").Want(t, 2, "or give their folder")
+	user.Run(verify.Next(t)...).OK(t)
+	restore := user.RunCLI("--output json restore a.tar.gz b.tar.gz --yes").Want(t, 2).Next(t)
+	assert.Equal(t, ".", restore[len(restore)-1])
+	assert.NotContains(t, restore, "--yes", "the folder may have a newer backup than the pattern")
+
+	for _, command := range []string{"restore a.tar.gz old/a.tar.gz", "evidence verify a.tar.gz b.tar.gz"} {
+		assert.NotContains(t, user.RunCLI(command).Want(t, 2).Stderr, "their folder", command)
+	}
+}

@@ -15,6 +15,7 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 		a = &answer.Answer{Command: findCommandName(e, args)}
 	}
 	if mistaken, is := errors.AsType[*cmdline.Error](err); is {
+		e.suggestFolderOfBackups(mistaken, args)
 		err = usageError(mistaken.Reason, "%s", mistaken.Sentence)
 		a.Next, a.Alone = mistaken.Meant, true
 	}

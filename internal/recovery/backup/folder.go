@@ -69,8 +69,14 @@ func findUnpackedBackup(dir string) (string, error) {
 		return "", wrongFormatError("the folder is not itself a backup",
 			"give one of those in it, such as "+filepath.Join(dir, found[len(found)-1]))
 	}
-	return "", hold.Refuse(hold.KindRefused, "backup_invalid", "the folder is not an unpacked backup: it has no %s", manifestName).
-		WithRemedy("give a backup file, or a folder that has backups")
+	cause := "no file in it ends in .tar.gz"
+	if len(entries) == 0 {
+		cause = "it is empty"
+	} else if slices.ContainsFunc(entries, fs.DirEntry.IsDir) { // as an unpacked backup has
+		cause += ", and it lacks the " + manifestName + " of an unpacked one"
+	}
+	return "", hold.Refuse(hold.KindRefused, "backup_invalid", "the folder has no backup: %s", cause).
+		WithRemedy("give a backup file or another folder. If a job should have written backups here, check its log")
 }
 
 // eachInFolder visits the files of an unpacked backup as if they were tar members. It follows no link.
