@@ -75,7 +75,7 @@ func (e *env) compareStores(ctx context.Context, c *cli.Context, g globals, opti
 		return nil, err
 	}
 	if e.isQuarantinedOnServer(ctx, left) || e.isQuarantinedOnServer(ctx, right) {
-		return nil, retiredStoreError()
+		return nil, errQuarantinedOnServer
 	}
 	if c.Bool("witness") {
 		return e.compareWithIndependentReaders(ctx, left, right)
@@ -135,20 +135,18 @@ func (e *env) compareWithoutMigration(ctx context.Context, options cutover.Parit
 // compareUnlessRetired runs compare, and explains its failure if one of the two stores is no longer in use.
 func (e *env) compareUnlessRetired(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	a, err := e.compare(ctx, c, g, r)
-	if err == nil || !e.comparesRetiredStore(err) {
+	if err == nil || !errors.Is(err, errQuarantinedOnServer) && !e.comparesRetiredStore(err) {
 		return a, err
 	}
 	if a == nil {
 		a = &answer.Answer{}
 	}
 	a.Follow(answer.Way{Argv: []string{"manifest", "verify"}})
-	return a, retiredStoreError()
-}
-
-func retiredStoreError() error {
-	return hold.Refuse(hold.KindRefused, "wrong_phase",
+	return a, hold.Refuse(hold.KindRefused, "wrong_phase",
 		"its last move is over, and only one of the two stores is still in use")
 }
+
+var errQuarantinedOnServer = errors.New("a rollback has quarantined the Goal in that database")
 
 // isQuarantinedOnServer reports whether ref is the database and tenant from which a rollback has moved the Goal's
 // rows. Unlike a file that was moved away, such a store still opens, and would be compared as an empty one.
