@@ -71,7 +71,8 @@ func (e *env) describeDisposableGoal(g globals) screen.Table {
 	advice := "--goal-id tests one that is marked disposable"
 	here, err := migrate.Open(e.optionsWithLocation(g))
 	if err == nil && canary.CheckMark(here.Flow.Place.Root(), here.Found.GoalID) == nil {
-		advice = "to test " + here.Found.GoalID + " itself, add " + screen.Shell([]string{"--goal-id", here.Found.GoalID})
+		id := here.Found.GoalID
+		advice = "to test " + id + " itself, add " + screen.Shell([]string{"--goal-id", id})
 	}
 	return screen.Pairs("", "Goal", "a temporary one, and none of yours; "+advice)
 }

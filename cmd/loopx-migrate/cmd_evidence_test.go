@@ -237,6 +237,19 @@ func TestReportFindsOnlyTheRehearsalThatThePromotionUsed_Slow(t *testing.T) {
 	assertEvidence(l, newReportCommand(l), "rehearsal:not_included"+rest)
 }
 
+func TestFoundRehearsalThatQuotesATodoIsLeftOut_Slow(t *testing.T) {
+	t.Parallel()
+	l, temporary := e2e.NewManyGoals(t, 1), t.TempDir()
+	l.Host = l.With("TMPDIR=" + temporary)
+	l.Write(0, "soft_claim", "The work on the copies") // a heading of the rehearsal's part of the page
+	used := filepath.Join(temporary, "loopx-rehearsal-a.json")
+	l.RunCLI("rehearse --arms sqlite --operations 1 --out " + used).OK(t)
+	l.RunCLI(previewOfMove + " --yes --rehearsal " + used).OK(t)
+
+	l.RunCLI(newReportCommand(l)+" --rehearsal "+used).Want(t, 3, "evidence_private")
+	l.RunCLI(newReportCommand(l)).OK(t).WantMatch(t, "rehearsal +used, not included")
+}
+
 // ledgerOfAnotherMachine has measured one budget, the time to read the head, as MICROS.
 const ledgerOfAnotherMachine = `{"schema_version": "loopx_migrate_qualification_v1",
 "profile": {"store": "SQLite 3.50.4", "program": "loopx-migrate", "platform": "none", "machine": "none", "cpus": 1, "file_system": "none"},

@@ -34,7 +34,8 @@ func TestMalformedURLIsRefusedWithItsSource(t *testing.T) {
 func TestConfiguredValueThatNamesNoServerIsRefusedWithItsSource(t *testing.T) {
 	t.Parallel()
 	user := e2e.NewManyGoals(t, 1)
-	user.With("LOOPX_MIGRATE_POSTGRES=sqlite").RunCLI("status").Want(t, 2, "LOOPX_MIGRATE_POSTGRES must name", "flag_value")
+	user.With("LOOPX_MIGRATE_POSTGRES=sqlite").RunCLI("status").
+		Want(t, 2, "LOOPX_MIGRATE_POSTGRES must name", "flag_value")
 	inJSON := user.With("LOOPX_MIGRATE_POSTGRES=shop", "LOOPX_MIGRATE_OUTPUT=json").RunCLI("status").Want(t, 2)
 	assert.Contains(t, inJSON.Str("sentence"), "LOOPX_MIGRATE_POSTGRES: a PostgreSQL server is named as")
 
@@ -42,6 +43,15 @@ func TestConfiguredValueThatNamesNoServerIsRefusedWithItsSource(t *testing.T) {
 	e2e.WriteFile(t, file, []byte("postgres = shop\n"))
 	user.With("LOOPX_MIGRATE_CONFIG=", "XDG_CONFIG_HOME="+filepath.Join(user.Home, ".config")).
 		RunCLI("status").Want(t, 2, "postgres in ", "loopx-migrate/config: ")
+}
+
+func TestURLThatOnlyTheDriverRefusesIsNamedToo(t *testing.T) {
+	t.Parallel()
+	folder := t.TempDir()
+	user := e2e.NewEmptyHome(t).With("PGSERVICEFILE="+filepath.Join(folder, "absent"),
+		"LOOPX_MIGRATE_POSTGRES=postgres:///shop?service=shop&host="+folder)
+
+	user.RunCLI("pg doctor").Want(t, 3, "the URL in LOOPX_MIGRATE_POSTGRES: the service file cannot be read")
 }
 
 func TestOtherFlagIsNotTakenForAURL(t *testing.T) {

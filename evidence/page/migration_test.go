@@ -165,8 +165,9 @@ func TestNewestFirst(t *testing.T) {
 	if err != nil || len(v.Parts) != 2 || v.Parts[0].ID != "rehearsal" {
 		t.Fatalf("%v %+v", err, v.Parts)
 	}
-	if slices.ContainsFunc(slices.Concat(v.Parts[1].Problems, v.Parts[1].Refused), func(p problem) bool { return strings.Contains(p.What, "earlier") }) {
-		t.Errorf("%+v", v.Parts[1].Refused)
+	listed := slices.Concat(v.Parts[1].Problems, v.Parts[1].Refused)
+	if slices.ContainsFunc(listed, func(p problem) bool { return strings.Contains(p.What, "earlier") }) {
+		t.Errorf("%+v", listed)
 	}
 }
 
@@ -199,11 +200,13 @@ func TestTextbookMoveIsNotInDoubtAndClaimsNoOptionalCheck(t *testing.T) {
 
 func TestEvidenceThatWasExpectedIsInDoubt(t *testing.T) {
 	for name, change := range map[string]func(*evidence.Contents){
-		"waived rehearsal":         func(c *evidence.Contents) { c.Manifest.Accepted[0].Hold = "rehearsal_missing" },
-		"waived qualification":     func(c *evidence.Contents) { c.Manifest.Accepted[0].Hold = "qualification_missing" },
-		"unsuitable qualification": func(c *evidence.Contents) { c.Manifest.Steps[0].Evidence = map[string]string{"qualification": "00"} },
-		"unfinished soak":          func(c *evidence.Contents) { c.Checklist.Items[4].Unused = "no promotion uses a soak" },
-		"no check by LoopX":        func(c *evidence.Contents) { c.Checklist.Items[2].State = "missing" },
+		"waived rehearsal":     func(c *evidence.Contents) { c.Manifest.Accepted[0].Hold = "rehearsal_missing" },
+		"waived qualification": func(c *evidence.Contents) { c.Manifest.Accepted[0].Hold = "qualification_missing" },
+		"unsuitable qualification": func(c *evidence.Contents) {
+			c.Manifest.Steps[0].Evidence = map[string]string{"qualification": "00"}
+		},
+		"unfinished soak":   func(c *evidence.Contents) { c.Checklist.Items[4].Unused = "no promotion uses a soak" },
+		"no check by LoopX": func(c *evidence.Contents) { c.Checklist.Items[2].State = "missing" },
 	} {
 		c := textbookMove()
 		change(&c)

@@ -20,7 +20,8 @@ var (
 func parseURL(text string) (Address, error) {
 	name, rest, _ := strings.Cut(text, "://")
 	switch name = strings.ToLower(name); {
-	case strings.HasPrefix(name, "jdbc:") || strings.HasPrefix(name, "postgres+") || strings.HasPrefix(name, "postgresql+"):
+	case strings.HasPrefix(name, "jdbc:") || strings.HasPrefix(name, "postgres+") ||
+		strings.HasPrefix(name, "postgresql+"):
 		return Address{}, errDriver
 	case name != "postgres" && name != "postgresql":
 		return Address{}, errForm
