@@ -333,6 +333,8 @@ func (s *leftoverSurvey) reasonToKeepOnlyCopy(ctx context.Context, l *Leftover, 
 	switch {
 	case strings.HasSuffix(path, ".sqlite"):
 		ref.Kind = authority.KindSQLite
+	case l.migration != nil && strings.HasSuffix(path, filepath.Base(s.flow.Place.Selector())): // of a preselected store
+		return "", nil
 	case strings.HasSuffix(path, ".json"):
 		if ref.Kind, ref.IdentityFile = authority.KindFile, s.stagedIdentityPath(l); !pathname.Exists(ref.IdentityFile) {
 			ref.IdentityFile = s.flow.Place.StoreIdentity()

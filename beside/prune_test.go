@@ -414,3 +414,15 @@ func TestResumedPruneIsVerifiedAgain(t *testing.T) {
 	requireRefusal(t, err, "operation_identity_mismatch", "")
 	g.read(path)
 }
+
+func TestPruneRemovesAPreselectedStoreWithItsSelector(t *testing.T) {
+	g := markdownGoal(t)
+	damagetest.PreselectSQLite(t, g.Flow.Stores, g.Flow.Place)
+	g.run(fromMarkdown)
+	selector, database := g.file("quarantine/*/*.json"), g.file("quarantine/*/*.sqlite")
+
+	g.run(migrate.Request{Command: migrate.Prune})
+
+	require.NoFileExists(t, selector)
+	require.NoFileExists(t, database)
+}

@@ -87,13 +87,13 @@ func (d direction) selectorNamesThirdStore(v fence.SelectorView) bool {
 
 // checkNoThirdStoreIsLive refuses to resume steps that would replace the selector of a third store in which agents
 // work. An abort then closes the manifest. Commands that cannot be aborted are exempt.
-func (r *run) checkNoThirdStoreIsLive(seen Seen) error {
+func (r *run) checkNoThirdStoreIsLive(ctx context.Context, seen Seen) error {
 	cannotBeAborted := records.PromotionAwaitsVerification(r.m) || intentGivesUpTarget(r.m)
 	if r.request.Command == CommandAbort || cannotBeAborted {
 		return nil
 	}
 	isLive := !seen.Verdict.Blocked && seen.Verdict.Identity != r.m.Source.Identity
-	if selector := seen.Observation.Selector; isLive && r.direction().selectorNamesThirdStore(selector) {
+	if selector := r.readSelector(ctx); isLive && r.direction().selectorNamesThirdStore(selector) {
 		return selectorChangedError(selector)
 	}
 	return nil

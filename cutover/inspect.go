@@ -84,12 +84,16 @@ func (f *Flow) inspectOnce(ctx context.Context) (Inspection, error) {
 	if err := f.inspectMarkdownFiles(seen, &inspection); err != nil {
 		return inspection, err
 	}
+	strays, err := planner{f: f, seen: seen}.planStrayFiles(ctx, &Plan{})
+	if err != nil {
+		return inspection, err
+	}
 	around, err := hold.Around(f.Place, f.Registration)
 	inspection.Holds = append(inspection.Holds, around...)
 	hold.Sort(inspection.Holds)
 	inspection.record = record
 	inspection.sight = sight
-	inspection.updateStateAndNextSteps(append(planner{f: f, seen: seen}.strayFileHolds(Plan{}), inspection.Holds...))
+	inspection.updateStateAndNextSteps(append(strays, inspection.Holds...))
 	return inspection, err
 }
 

@@ -272,7 +272,11 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 		return p, err
 	}
 	p.Accepted = pl.renewAcceptances(goal, holds)
-	holds = append(holds, pl.strayFileHolds(p)...)
+	strays, err := pl.planStrayFiles(ctx, &p)
+	if err != nil {
+		return p, err
+	}
+	holds = append(holds, strays...)
 	pl.describeRunningLeases(&p, holds, leasesOfMarkdownFiles(goal))
 	// Markdown files have no store identity, so their paths tell this Goal from another with the
 	// same id.
@@ -407,17 +411,4 @@ func (f *Flow) useRecordedStateFile(seen Seen, r Request) error {
 		f.Registration.StateFile = path
 	}
 	return err
-}
-
-// strayFileHolds returns a hold for each journal, database or selector that LoopX left next to a Goal in
-// Markdown files. It adds one if the state file is outside the Goal's project.
-func (pl planner) strayFileHolds(p Plan) []hold.Hold {
-	cleared := map[authority.Kind]string{
-		authority.KindFile:   "journal_not_authority",
-		authority.KindSQLite: "database_not_authority",
-	}[p.Target.Kind]
-	found := slices.DeleteFunc(slices.Clone(pl.seen.Verdict.Findings), func(code string) bool {
-		return p.clearsTarget && code == cleared
-	})
-	return append(hold.Beside(found, pl.f.Place), hold.Outside(pl.f.Registration, pl.f.Place.GoalID())...)
 }

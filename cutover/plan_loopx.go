@@ -66,9 +66,8 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 	if files && c.Release.NeedsOldestFormats() && projection != nil {
 		layout.Fence = fence.WriterFenceSchema
 		projection = head.WithOldestContract(projection)
-		p.Effects = []string{
-			"write the writer fence and the list of Todo fields in the formats that LoopX before 1.4 reads",
-		}
+		p.Effects = append(p.Effects,
+			"write the writer fence and the list of Todo fields in the formats that LoopX before 1.4 reads")
 	}
 	if !files && projection != nil && !hold.TakesMode(canonical.Text(canonical.Member(projection, "handoff_mode"))) {
 		text := "the mode stays legacy, in which LoopX 2 refuses claims. " +

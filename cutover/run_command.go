@@ -329,7 +329,7 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 		if err := run.checkNotUnfrozenByAbort(ctx); err != nil {
 			return run, err
 		}
-		if err := run.checkNoThirdStoreIsLive(seen); err != nil {
+		if err := run.checkNoThirdStoreIsLive(ctx, seen); err != nil {
 			return run, err
 		}
 		run.resumedAt = op.f.Now()

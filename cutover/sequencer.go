@@ -320,7 +320,7 @@ func (d direction) wasPublished(ctx context.Context) bool {
 // selector is ambiguous: the Goal may have had none before the migration, or someone may have deleted it by
 // hand. A missing selector counts only if the target has left its default location.
 func (d direction) selectorNamesNewStore(ctx context.Context) bool {
-	v := fence.ReadSelector(d.run.f.Place)
+	v := d.run.readSelector(ctx)
 	if !d.rollback {
 		return selectorNamesTarget(v, d.run.m)
 	}

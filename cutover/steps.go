@@ -18,14 +18,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// recordStart is step 1. It takes LoopX's locks and records the coming freeze in the manifest. The
-// downtime counts from here, even across a crash.
+// recordStart is step 1. It takes LoopX's locks, quarantines a preselected store, and records the coming
+// freeze in the manifest. The downtime counts from here, even across a crash.
 func (d direction) recordStart(ctx context.Context) error {
 	writer, agentsWait := d.chooseTestWriter()
 	d.run.prober = fence.Ready(ctx, writer)
 	d.run.agentsWait = agentsWait
 	if err := d.run.takeLoopXLocks(ctx); err != nil {
 		return err
+	}
+	if d.from.Traits().Files { // before the selector is recorded, so that no undo puts it back without its database
+		if err := d.run.quarantinePreselectedStore(ctx); err != nil {
+			return err
+		}
 	}
 	now := fence.ReadSelector(d.run.f.Place)
 	id := d.run.m.Intent.OperationID

@@ -34,7 +34,7 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err erro
 		}
 		return err
 	}
-	v := fence.ReadSelector(r.f.Place)
+	v := r.readSelector(ctx)
 	// The rollback had published the source, which has since been lost.
 	sourcePublished := d.rollback && d.selectorNamesNewStore(ctx)
 	// Never overwrite a selector that another program wrote. A missing or unreadable selector names no
@@ -267,7 +267,7 @@ func (r *run) undoWasInterrupted(ctx context.Context) bool {
 		manifest.PhaseTargetFenced: true,
 		manifest.PhaseExported:     true,
 	}
-	v := fence.ReadSelector(r.f.Place)
+	v := r.readSelector(ctx)
 	d := r.direction()
 	return frozenPhases[r.m.Phase] && !d.wasPublished(ctx) && d.selectorNamesOldStore(v)
 }
@@ -307,7 +307,7 @@ func (r *run) finishUndo(ctx context.Context) error {
 // performAbort abandons an open migration or rollback. The old store becomes the authority again,
 // with all its commits.
 func (r *run) performAbort(ctx context.Context) error {
-	v := fence.ReadSelector(r.f.Place)
+	v := r.readSelector(ctx)
 	if isFrozenByMigration(v, r.m) {
 		r.addMissingFreezeToManifest(v) // the manifest may predate the freeze
 	}

@@ -66,6 +66,9 @@ func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand 
 			result.Err = err
 			return result
 		}
+		if there && end == Target && place == OwnPlace {
+			there = !g.isPreselectedDatabase(ctx, m, ref)
+		}
 		if there {
 			found, result.At = append(found, ref), append(result.At, place)
 		}
@@ -89,6 +92,19 @@ func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand 
 		return queryStoreStatus(ctx, g, inPlace, result, m)
 	}
 	return queryStoreStatus(ctx, g, found[0], result, m)
+}
+
+// isPreselectedDatabase reports whether the file at the target's default location is an empty database that LoopX keeps
+// beside live Markdown files. It is no copy of the target, and the next freeze quarantines it.
+func (g *Goal) isPreselectedDatabase(ctx context.Context, m *manifest.Manifest, inPlace Ref) bool {
+	if inPlace.Kind != authority.KindSQLite || m.Source.Kind != authority.KindLegacy {
+		return false
+	}
+	if fence.ReadWriterFence(g.Place).State != fence.WriterFenceAbsent {
+		return false
+	}
+	now, err := g.Stores.Glance(ctx, inPlace)
+	return err == nil && now.End.Cursor == 0
 }
 
 func isSelected(g *Goal, ref Ref) bool {

@@ -17,6 +17,7 @@ var guards = []struct{ guard, reason, functions string }{
 	{"cutover.planRollbackWithLostCommits", "the operator has accepted the loss of the target",
 		"cutover.rollBackWithoutCopying cutover.quarantineReplacementOfTarget"},
 	{"cutover.findAbandonedCopy", "the copy was never published", "cutover.setAbandonedCopyAside"},
+	{"cutover.findPreselectedStore", "the database has no commit", "cutover.quarantinePreselectedStore"},
 	{"cutover.findRetiredRows", "the rows are as this runtime root fenced them", "cutover.quarantineRetiredRows"},
 
 	// Adoptions.

@@ -208,6 +208,8 @@ type crashScenario struct {
 	// changes; between these effects nothing differs that other pages do not show.
 	sampled bool
 	grow    string // the store that takes commits before the command
+	// isPreselected says that an empty database and its selector lie beside the Markdown files.
+	isPreselected bool
 	// isLate says that the old store takes a commit between the copy and the freeze.
 	isLate    bool
 	firstLock int // the effect before which that commit arrives; zero until it is known
@@ -294,6 +296,10 @@ func (c crashScenario) prepare(s *crashGoal) *crashGoal {
 			s.t.Fatal(err)
 		}
 	}
+	if c.isPreselected {
+		s.world.isPreselected = true
+		s.world.connect()
+	}
 	for _, command := range c.setup {
 		s.do(s.targeted(command)...)
 	}
@@ -322,6 +328,7 @@ func (s *crashGoal) targeted(command []string) []string {
 func (s *crashGoal) copy() (*crashGoal, func()) {
 	to := newCrashGoal(s.t, filepath.Join(s.t.TempDir(), "runtime"), s.acknowledged)
 	to.world.files, to.world.prose = s.world.files, s.world.prose
+	to.world.isPreselected = s.world.isPreselected
 	if err := os.CopyFS(to.world.root, os.DirFS(s.world.root)); err != nil {
 		s.t.Fatal(err)
 	}

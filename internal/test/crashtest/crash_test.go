@@ -55,7 +55,7 @@ func undisturbed(t *testing.T, c crashScenario, from *crashGoal) []string {
 // are those that change a store, the selector or the record, and one of shortStride others.
 // A sampled scenario breaks only one of sampledStride of them.
 func TestEveryEffectBroken(t *testing.T) {
-	for _, c := range slices.Concat(crossings, between, preCopies) {
+	for _, c := range slices.Concat(crossings, between, preCopies, preselections) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			from := prepareScenario(t, c)

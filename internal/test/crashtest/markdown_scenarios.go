@@ -7,10 +7,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
+	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // prepareMarkdownScenario lays out the legacy files of a Goal: LoopX's small fixture, in a state
@@ -35,6 +40,19 @@ func createMarkdownFiles(s *crashGoal) {
 	e2e.WriteFile(t, filepath.Join(s.world.leases(), "todo_fce99541009e.json"), []byte(lease))
 	s.acknowledged = todosOf(state)
 	s.world.prose = proseOf(state)
+}
+
+// connect does what `loopx connect` does to a Goal whose storage target is SQLite. It reports whether it wrote a
+// selector.
+func (w observer) connect() bool {
+	w.t.Helper()
+	if w.acceptingStore() != "legacy" || pathname.Exists(w.selector()) {
+		return false
+	}
+	place, err := authority.NewPlace(w.root, fixture.HistoryGoal)
+	clitest.Must(w.t, err)
+	damagetest.PreselectSQLite(w.t, store.Opener{Wait: time.Minute}, place)
+	return true
 }
 
 // growOnStore lets the promoted store have a new Todo and a new lease, so that there is

@@ -35,6 +35,8 @@ type observer struct {
 	// may ever change.
 	files bool
 	prose string
+	// isPreselected is whether SQLite is the storage target of such a Goal.
+	isPreselected bool
 }
 
 // goalHash16 and goalHash are SHA-256 of the Goal's id, as LoopX names files by it.

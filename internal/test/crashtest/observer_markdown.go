@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
@@ -62,6 +63,9 @@ func (w observer) checkFiles(accepting string, acknowledged []string) {
 			w.t.Fatalf("the files are the authority and hold %v, acknowledged were %v", todosOf(string(state)), acknowledged)
 		}
 		w.wholeLeases()
+		if w.isPreselected && w.selectsSQLite() && !pathname.Exists(w.sqlite()) {
+			w.t.Fatal("the selector has lost its database, which LoopX cannot mend")
+		}
 	case "sqlite":
 		if got := todosIn(w.t, w.sqlite()); !slices.Equal(got, acknowledged) {
 			w.t.Fatalf("the database is the authority and holds %v, acknowledged were %v", got, acknowledged)
@@ -79,6 +83,12 @@ func (w observer) checkFiles(accepting string, acknowledged []string) {
 			w.t.Fatalf("nobody accepts writes and nothing holds all of %v", acknowledged)
 		}
 	}
+}
+
+func (w observer) selectsSQLite() bool {
+	var selector struct{ Provider string }
+	text, err := os.ReadFile(w.selector())
+	return err == nil && json.Unmarshal(text, &selector) == nil && selector.Provider == "sqlite"
 }
 
 // wholeLeases: no lease file is cut.
