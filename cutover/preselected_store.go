@@ -83,7 +83,7 @@ func (f *Flow) usedDatabaseHold(commits authority.Cursor) hold.Hold {
 		Code:   strayDatabase,
 		Record: f.Place.GoalID(),
 		Detail: "the Goal is in Markdown files, but a SQLite database beside them has " + screen.Count(commits, "commit"),
-		Remedy: "if the Markdown files have all of its work, move that database and any selector of it out of the runtime root",
+		Remedy: "if the Markdown files have all of its work, " + f.adviseMovingDatabase(),
 		Local:  f.Place.Database() + "*",
 	}
 }
@@ -93,9 +93,13 @@ func (f *Flow) unreadableDatabaseHold(cause error) hold.Hold {
 		Code:   strayDatabase,
 		Record: f.Place.GoalID(),
 		Detail: "the Goal is in Markdown files, but a SQLite database beside them cannot be read, and may have commits",
-		Remedy: "make that database readable or, if it has no work, move it and any selector of it out of the runtime root",
-		Local:  f.Place.Database() + "*: " + diagnosis.Describe(cause),
+		Remedy: "make that database readable or, if it has no work, " + f.adviseMovingDatabase(),
+		Local:  f.Place.Database() + "* (" + diagnosis.Describe(cause) + ")",
 	}
+}
+
+func (f *Flow) adviseMovingDatabase() string {
+	return "move any " + f.Place.Rel(f.Place.Selector()) + " and then the database out of the runtime root"
 }
 
 func (f *Flow) foreignSelectorHold(selected fence.Selection) hold.Hold {

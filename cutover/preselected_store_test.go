@@ -14,9 +14,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -245,4 +247,18 @@ func (r *markdownRig) killBeforeTheFrozenSelector() {
 	r.Helper()
 	r.killAsSoonAs(r.isFrozen, freezeMarkdown())
 	r.removeFiles(r.flow.Place.Selector())
+}
+
+func TestStatusNeedsNoHandworkAfterAKillBetweenSelectorAndDatabase(t *testing.T) {
+	r := newPreselectedRig(t)
+	hasLocks := func() bool { return pathname.Exists(r.flow.Place.WriterFence() + ".ts-effect.lock") }
+	r.killAsSoonAs(hasLocks, cutoverMarkdown())
+	r.removeFiles(r.flow.Place.Selector())
+
+	state := r.peekAtStatus().Position
+
+	assert.Equal(t, position.WhereStaged, state.B.Where, "the empty database counts as the target")
+	assert.Empty(t, state.Ways()[0].Need, "the first step has a prerequisite")
+	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.requireAuthority(authority.KindSQLite)
 }
