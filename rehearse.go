@@ -42,7 +42,8 @@ type RehearsalOptions struct {
 	Production []string
 	// Workload builds the operations that run on every arm. The default is the built-in workload.
 	Workload rehearsal.Source
-	// MaxStall is the limit on the downtime of each promotion. The default is one minute.
+	// MaxStall is the limit on the downtime of each promotion. The default is one minute. With a negative value,
+	// each preview chooses a limit, as that of a cutover does.
 	MaxStall time.Duration
 	// WorkDir is the folder in which the copies are made; the default is the system's folder for temporary files.
 	// With Keep, they are not removed afterwards.
@@ -121,9 +122,6 @@ func runRehearsal(ctx context.Context, source *cutover.Flow, o RehearsalOptions)
 }
 
 func checkRehearsalCanStart(source *cutover.Flow, o RehearsalOptions) error {
-	if o.MaxStall < 0 {
-		return hold.Refuse(hold.KindUsage, "flag_value", "a time limit must not be negative")
-	}
 	return cmp.Or(checkServer(o.Server), hiddenstore.Check(source.Goal()), rehearsal.Vacant(o.Output))
 }
 
@@ -142,7 +140,7 @@ func newRehearsalConfig(ctx context.Context, source *cutover.Flow, o RehearsalOp
 		Environment:  build.Environment(),
 		NoKV:         o.NoKV,
 		Workload:     o.Workload,
-		MaxStall:     cmp.Or(o.MaxStall, time.Minute),
+		MaxStall:     max(0, cmp.Or(o.MaxStall, time.Minute)),
 		Parent:       o.WorkDir,
 		Keep:         o.Keep,
 		Output:       o.Output,

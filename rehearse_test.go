@@ -63,7 +63,6 @@ func TestBadRehearsalOptionsHaveNoEffect(t *testing.T) {
 		want    string
 	}{
 		"mistyped arm":          {migrate.RehearsalOptions{Arms: []authority.Kind{"sqlite", "postgress"}}, "flag_value"},
-		"negative limit":        {migrate.RehearsalOptions{MaxStall: -1}, "flag_value"},
 		"server without an arm": {migrate.RehearsalOptions{Server: nowhere}, "flag_without_effect"},
 		"file as the server":    {migrate.RehearsalOptions{Server: "sqlite:copy.db"}, "store_url_invalid"},
 		"existing result":       {migrate.RehearsalOptions{Output: copies}, "place_taken"},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -23,10 +24,13 @@ func (e *env) readRehearsalOptions(c *cli.Context, g globals) (o migrate.Rehears
 		Output:     c.String("out"),
 		Server:     c.String("server"),
 		Production: c.StringSlice("production"),
-		MaxStall:   c.Duration("max-stall"),
+		MaxStall:   cmp.Or(c.Duration("max-stall"), -1), // with 0, each preview chooses
 		WorkDir:    c.String("work-dir"),
 		Keep:       c.Bool("keep"),
 		Probes:     e.writerProbesOfCopy,
+	}
+	if c.Duration("max-stall") < 0 {
+		return o, usageError("flag_value", "--max-stall must not be negative")
 	}
 	if c.IsSet("arms") { // the default arms yield to the installed LoopX
 		if o.Arms, o.NoKV, err = parseArms(c.String("arms"), g.nokvConfig); err != nil {

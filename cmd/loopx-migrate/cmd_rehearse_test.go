@@ -41,6 +41,17 @@ func TestRehearsalRefusesAtOnceAnArmThatLoopXCannotOpen(t *testing.T) {
 	e2e.Run(t, e2e.WithArgs(inJournal, "--arms=file,sqlite")...).OK(t) // no new journal is made
 }
 
+func TestRehearsalWithALimitOfZeroLetsEachPreviewChoose(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	rehearse := e2e.WithArgs([]string{"--loopx=none", "--output=json", "rehearse", "--operations=1"},
+		e2e.GoalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")...)
+
+	e2e.Run(t, rehearse...).Want(t, 0, "budget_ms")
+	assert.NotContains(t, e2e.Run(t, e2e.WithArgs(rehearse, "--max-stall=0")...).Want(t, 0).Text, "budget_ms")
+	e2e.Run(t, e2e.WithArgs(rehearse, "--max-stall=-1s")...).Want(t, 2, "flag_value")
+}
+
 func TestRehearsalAdvisesLeavingPostgreSQLOnlyIfAsked_Slow(t *testing.T) {
 	t.Parallel()
 	user := e2e.NewServerUserInPostgreSQL(t)

@@ -6,6 +6,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
@@ -15,7 +16,8 @@ import (
 func checkTypedURLs(line cmdline.Line) error {
 	names := []string{"postgres", "to", "from", "left", "right", "server", "production"}
 	for _, flag := range slices.Concat(line.Globals, line.Options) {
-		if !slices.Contains(names, flag.Name) || !pgurl.Is(flag.Value) {
+		_, isStoreName := storename.Parse(flag.Value) // such as "postgres:"
+		if !slices.Contains(names, flag.Name) || isStoreName || !pgurl.Is(flag.Value) {
 			continue
 		}
 		if _, err := pgurl.Parse(flag.Value); err != nil {

@@ -60,3 +60,14 @@ func TestOtherFlagIsNotTakenForAURL(t *testing.T) {
 
 	user.RunCLI("status --actor", "postgres: the nightly job").OK(t)
 }
+
+func TestNameOfTheConfiguredServerIsNotTakenForAURL(t *testing.T) {
+	t.Parallel()
+	user := e2e.NewManyGoals(t, 1).With("LOOPX_MIGRATE_POSTGRES=postgres:///shop?host=" + t.TempDir())
+	want := user.RunCLI("--output json cutover --to postgres")
+
+	for _, name := range []string{"postgres:", "postgresql:"} {
+		got := user.RunCLI("--output json cutover --to", name)
+		assert.Equal(t, want.Reason(), got.Reason(), "--to %s is not the same as --to postgres", name)
+	}
+}
