@@ -160,7 +160,7 @@ func TestDocumentationLinks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range link.FindAllStringSubmatch(string(text), -1) {
+		for _, m := range link.FindAllStringSubmatch(omitCodeBlocks(string(text)), -1) {
 			to := page
 			if m[1] != "" {
 				to = filepath.Join(filepath.Dir(page), m[1])
@@ -176,9 +176,14 @@ func TestDocumentationLinks(t *testing.T) {
 	}
 }
 
+// omitCodeBlocks removes code, in which a comment looks like a heading and a generic function like a link.
+func omitCodeBlocks(page string) string {
+	return regexp.MustCompile("(?ms)^ *```.*?^ *```$").ReplaceAllString(page, "")
+}
+
 // anchors are the headings of a page as links name them: in lower case, without punctuation, with dashes for spaces.
 func anchors(page string) (all []string) {
-	page = regexp.MustCompile("(?ms)^ *```.*?^ *```$").ReplaceAllString(page, "") // comments in shell lines are no headings
+	page = omitCodeBlocks(page)
 	for _, heading := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(page, -1) {
 		name := regexp.MustCompile(`[^\p{L}\p{N} _-]`).ReplaceAllString(strings.ToLower(heading[1]), "")
 		all = append(all, strings.ReplaceAll(name, " ", "-"))
