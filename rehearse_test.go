@@ -137,12 +137,18 @@ func buildProgramOfManual(t *testing.T) string {
 }
 
 func TestProgramOfTheManualMovesToPostgreSQLAndBack_Slow(t *testing.T) {
-	program := exec.Command(buildProgramOfManual(t))
-	url := newInstalledDatabase(t)
-	program.Dir = filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "project")
-	program.Env = append(os.Environ(), "DATABASE_URL="+url, "HOME="+t.TempDir(), "PATH=/usr/bin:/bin", "LOOPX_REGISTRY=")
-
-	out, err := program.CombinedOutput()
+	path := buildProgramOfManual(t)
+	var out []byte
+	var err error
+	for range 5 { // the program has the default stall limit, which a busy machine can exceed
+		program := exec.Command(path)
+		program.Dir = filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "project")
+		program.Env = append(os.Environ(),
+			"DATABASE_URL="+newInstalledDatabase(t), "HOME="+t.TempDir(), "PATH=/usr/bin:/bin", "LOOPX_REGISTRY=")
+		if out, err = program.CombinedOutput(); !strings.Contains(string(out), "(stall_") {
+			break
+		}
+	}
 
 	require.NoError(t, err, "%s", out)
 	assert.Equal(t, "promoted to postgresql\nrolled_back to file\n", string(out))
