@@ -13,6 +13,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -56,10 +57,14 @@ func followedThenMoved(t *testing.T, each time.Duration) {
 	// by which time the history can be long enough to ask for a qualification.
 	var moved JSONResult
 	for _, limit := range []string{"500ms", "500ms", "500ms", "1m"} {
-		preview := RunJSON(t, 0, WithArgs(g, "cutover", "--max-stall="+limit,
-			"--accept=qualification_missing", "--owner=ops", "--reason=test")...)
-		exit := Run(t, preview.Next.Argv[1:]...)
-		if moved = RunJSON(t, exit.Exit, preview.Next.Argv[2:]...); exit.Exit == 0 {
+		cutover := slices.Concat([]string{"--output=json"}, g, []string{"cutover", "--max-stall=" + limit})
+		preview := Run(t, cutover...)
+		if preview.Reason() == hold.QualificationMissing {
+			preview = Run(t, WithArgs(cutover, "--accept", hold.QualificationMissing, "--owner=ops", "--reason=test")...)
+		}
+		execute := preview.OK(t).Next(t)
+		exit := Run(t, execute[1:]...)
+		if moved = RunJSON(t, exit.Exit, execute[2:]...); exit.Exit == 0 {
 			break
 		}
 		t.Logf("limit %s: %s", limit, moved.Sentence)
