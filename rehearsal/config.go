@@ -86,7 +86,7 @@ func omittedError(user, omitted string) error {
 
 // validate refuses a Config that lacks a required field.
 func (c *Config) validate() error {
-	omitted := ""
+	var omitted string
 	switch {
 	case c.Place == authority.Place{}:
 		omitted = "Config.Place"

@@ -54,7 +54,7 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	p.Summary = fmt.Sprintf("The move from %s to %s was tried on copies.", storeNameWithArticle(r.Plan.SourceKind), formatList(targets))
 	switch {
 	case r.Source.Meanwhile > 0:
-		p.Summary += " Agents made " + pluralize(uint64(r.Source.Meanwhile), "commit") +
+		p.Summary += " Agents made " + pluralize(r.Source.Meanwhile, "commit") +
 			" to the real Goal meanwhile. Nothing else changed it."
 	case r.Source.LeftAlone():
 		p.Summary += " The real Goal was not touched."
