@@ -211,7 +211,7 @@ func (c *Candidate) Close() error {
 // Measure computes how long a journal would become. It encodes rows as an append does, but discards the output.
 type Measure struct {
 	appender *appender
-	states   canonical.Tracker
+	states   *canonical.Tracker // a pointer, so that a Measure stays comparable
 	err      error
 }
 
@@ -225,7 +225,7 @@ func NewMeasure(goal string, identity authority.Identity, format authority.Forma
 	a := store.newAppender(&commitBase{identity: identity, head: end, projection: projection, rowIndex: rowIndex{operations: map[operationKey]uint32{}}})
 	a.out = &unitWriter{out: discard{}, units: size}
 	a.onlyMeasures = true
-	return &Measure{appender: a}, nil
+	return &Measure{appender: a, states: &canonical.Tracker{}}, nil
 }
 
 type discard struct{}
@@ -239,7 +239,7 @@ func (m *Measure) Add(t authority.Transaction) error {
 	if m.err != nil {
 		return m.err
 	}
-	next, err := rowFromTransaction(t, &m.states)
+	next, err := rowFromTransaction(t, m.states)
 	if err == nil {
 		err = m.appender.writeRow(next)
 	}
