@@ -354,10 +354,6 @@ func scanString(src []byte, i int) (end int, plain bool) {
 func validUTF8Length(src []byte) int {
 	i := 0
 	for i < len(src) && src[i] >= utf8.RuneSelf {
-		if startsWithThreeByteCharacter(src[i:]) {
-			i += 3
-			continue
-		}
 		r, size := utf8.DecodeRune(src[i:])
 		if r == utf8.RuneError && size == 1 {
 			break
@@ -365,13 +361,6 @@ func validUTF8Length(src []byte) int {
 		i += size
 	}
 	return i
-}
-
-// startsWithThreeByteCharacter recognizes most of Chinese and Japanese text without a call. It leaves out the first
-// bytes 0xE0 and 0xED, which restrict the second.
-func startsWithThreeByteCharacter(src []byte) bool {
-	return len(src) >= 3 && src[0] > 0xE0 && src[0] <= 0xEF && src[0] != 0xED &&
-		src[1]&0xC0 == 0x80 && src[2]&0xC0 == 0x80
 }
 
 // canonicalEscapeLength returns the length of the escape sequence at the start of src, or 0 if it is not
