@@ -3,6 +3,7 @@ package cutover_test
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -124,6 +125,8 @@ func TestStagedArchiveOfAKilledRollbackIsNotUsed(t *testing.T) {
 		r := newMigratedMarkdownRig(t)
 		r.killBehindFence(rollbackToMarkdown())
 		damagetest.Edit(t, r.stagedArchive(), renameOperationLater)
+		partial := r.stagedArchive() + ".partial.tmp-1-1" // as an earlier kill leaves it
+		require.NoError(t, os.WriteFile(partial, []byte("{"), 0o600))
 
 		r.run(cutover.Request{Command: command})
 
@@ -131,6 +134,7 @@ func TestStagedArchiveOfAKilledRollbackIsNotUsed(t *testing.T) {
 		require.NoError(t, err)
 		assert.Len(t, retained, archives, "wrong archives after %s", command)
 		r.requireNoFile(r.stagedArchive())
+		r.requireNoFile(partial)
 		r.requireManifestVerifies()
 	}
 }

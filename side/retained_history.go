@@ -2,13 +2,18 @@ package side
 
 import (
 	"context"
+	"errors"
+	"io/fs"
+	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
@@ -32,9 +37,19 @@ func (s markdownStore) StageArchive(ctx context.Context, target Ref) error {
 	return err
 }
 
+// removeStagedArchive also removes the temporary files of killed commands, each of which may have the archive's size.
 func (s markdownStore) removeStagedArchive() error {
 	s.g.stagedArchive = nil
-	_, err := removeWithoutFolderSync(s.stagedArchivePath())
+	folder, name := filepath.Split(s.stagedArchivePath())
+	entries, err := os.ReadDir(folder)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, entry := range entries {
+		if strings.HasPrefix(entry.Name(), name) {
+			err = errors.Join(err, faultio.Remove(filepath.Join(folder, entry.Name())))
+		}
+	}
 	return err
 }
 
