@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -38,7 +39,8 @@ func (r *run) preCopy(ctx context.Context) error {
 // preCopyStore is the pre-copy of a cutover from a journal or a database.
 func (d direction) preCopyStore(ctx context.Context) error {
 	r := d.run
-	if err := d.copyRemainder(ctx); err != nil { // this also verifies in full any copy that an earlier run left
+	verify := func(end authority.Bookmark) (side.Proof, error) { return d.verifyPreCopy(ctx, end) }
+	if err := d.copyAndVerify(ctx, verify); err != nil { // this also verifies in full any copy that an earlier run left
 		return err
 	}
 	if err := r.recordParityVerdict(ctx); err != nil {
@@ -53,6 +55,22 @@ func (d direction) preCopyStore(ctx context.Context) error {
 	}
 	r.readConsumers(r.oldVerified.Newest())
 	return nil
+}
+
+// verifyPreCopy verifies a candidate that has the commits up to end. If it is in a server, the stores are compared
+// in the same read, because a second one would transfer every state again.
+func (d direction) verifyPreCopy(ctx context.Context, end authority.Bookmark) (side.Proof, error) {
+	r := d.run
+	if !d.to.Traits().Fixed || r.request.Parity.Gated() { // a gate counts from a commit that is recorded only afterwards
+		return d.verifyCandidate(ctx)
+	}
+	afterCopy := *r.m
+	afterCopy.Copied = &manifest.Copied{Bookmark: end}
+	candidate, report, err := side.ProveByParity(ctx, r.g, &afterCopy, r.request.Parity)
+	if err == nil {
+		r.report = &report
+	}
+	return candidate, err
 }
 
 // preCopyMarkdown is the pre-copy of a cutover from Markdown files.

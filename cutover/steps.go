@@ -144,6 +144,11 @@ func (d direction) preCopyIsCurrent() bool {
 // that the new store lacks. In a migration it then verifies the new store, skipping the part that
 // this run has already verified.
 func (d direction) copyRemainder(ctx context.Context) error {
+	return d.copyAndVerify(ctx, func(authority.Bookmark) (side.Proof, error) { return d.verifyCandidate(ctx) })
+}
+
+// copyAndVerify is copyRemainder with a given verification of the new store, which is told the last copied commit.
+func (d direction) copyAndVerify(ctx context.Context, verify func(end authority.Bookmark) (side.Proof, error)) error {
 	if d.preCopyIsCurrent() {
 		if !d.rollback {
 			d.run.m.Phase = manifest.PhaseImported
@@ -171,7 +176,7 @@ func (d direction) copyRemainder(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	candidate, err := d.verifyCandidate(ctx)
+	candidate, err := verify(copied.End)
 	if err != nil {
 		return err
 	}
