@@ -72,6 +72,9 @@ type LegacyLocks struct {
 // For a write to a store, LoopX 2.1.1 takes only the maintenance and journal locks. The others keep out
 // older writers and updates of the state file (docs/formats.md, "Locks").
 func Lock(ctx context.Context, place authority.Place, request LockRequest) (*Held, error) {
+	if err := checkPlace(place); err != nil {
+		return nil, err
+	}
 	for end := time.Now().Add(request.Wait); ; {
 		held, failed, err := lockAll(ctx, lockOrder(place, request), request)
 		if _, busy := errors.AsType[*lockfile.BusyError](err); !busy || !failed.noWait || time.Now().After(end) {

@@ -35,6 +35,9 @@ type Remark struct {
 // capture, an unfinished migration by LoopX itself, or a second state file. registered may be empty if no
 // registry was given.
 func Around(place authority.Place, registered Registration) ([]Remark, error) {
+	if err := checkPlace(place); err != nil {
+		return nil, err
+	}
 	var remarks []Remark
 	checks := []func(authority.Place) ([]Remark, error){
 		checkShadowOutbox,

@@ -34,6 +34,9 @@ type Identities func(ctx context.Context, selected Selection) (authority.Identit
 // Observe reads the writer fence and the selector, and checks which local stores exist. It changes nothing.
 // identities is required for a Goal whose selector names a store.
 func Observe(ctx context.Context, place authority.Place, identities Identities) (Observation, error) {
+	if err := checkPlace(place); err != nil {
+		return Observation{}, err
+	}
 	var o Observation
 	var err error
 	if o.Journal, err = pathExists(place.Journal()); err != nil {

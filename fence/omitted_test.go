@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 func TestOmittedFieldIsNamedBeforeAnythingIsWritten(t *testing.T) {
@@ -57,4 +58,27 @@ func TestProbeWithoutAClockUsesTheSystems(t *testing.T) {
 
 	require.NoError(t, err)
 	assert.WithinRange(t, probe.At, began, time.Now(), "wrong time")
+}
+
+func TestZeroPlaceIsNamedBeforeAnythingIsWritten(t *testing.T) {
+	folder := t.TempDir()
+	t.Chdir(folder)
+	before := fixture.TreeHash(t, folder)
+	var place authority.Place
+	const want = "needs a Place"
+
+	_, err := Lock(t.Context(), place, LockRequest{})
+	assert.ErrorContains(t, err, want, "Lock")
+	_, err = Observe(t.Context(), place, nil)
+	assert.ErrorContains(t, err, want, "Observe")
+	_, err = Around(place, Registration{})
+	assert.ErrorContains(t, err, want, "Around")
+	resume, err := Suspend(place, &manifest.Manifest{})
+	resume(nil)
+	assert.ErrorContains(t, err, want, "Suspend")
+	assert.ErrorContains(t, Freeze(place, Frozen{MigrationID: "mig-1", FenceID: "fence-1"}), want, "Freeze")
+	assert.ErrorContains(t, Restore(place, manifest.Selector{}), want, "Restore")
+	assert.ErrorContains(t, ColdImport{OperationID: "import-1"}.Engage(place), want, "Engage")
+
+	fixture.Unchanged(t, folder, before)
 }

@@ -188,6 +188,9 @@ func Select(place authority.Place, s Selection) error {
 }
 
 func publishSelector(place authority.Place, text []byte) error {
+	if err := checkPlace(place); err != nil {
+		return err
+	}
 	if bytes.Equal(ReadSelector(place).Text, text) {
 		return nil
 	}
@@ -207,6 +210,9 @@ func verifySelectorText(place authority.Place, text []byte) error {
 // Restore restores the selector from before a migration, or removes the file if there was none. It reads
 // the result back.
 func Restore(place authority.Place, original manifest.Selector) error {
+	if err := checkPlace(place); err != nil {
+		return err
+	}
 	if original.Present {
 		return publishSelector(place, []byte(original.Text))
 	}

@@ -66,6 +66,9 @@ func frozenSelectorText(m *manifest.Manifest) ([]byte, error) {
 // frozen selector and are refused; the same happens after 8 seconds or if this process dies. Only the first
 // call of resume has an effect.
 func Suspend(place authority.Place, m *manifest.Manifest) (resume func(selector []byte), err error) {
+	if err := checkPlace(place); err != nil {
+		return func([]byte) {}, err
+	}
 	text, err := frozenSelectorText(m)
 	if err != nil {
 		return func([]byte) {}, err

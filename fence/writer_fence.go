@@ -133,6 +133,9 @@ var ErrForeignFence = errors.New("there is another writer fence")
 // Standing reports whether exactly this fence is engaged, in either schema. It returns ErrForeignFence for
 // any other fence.
 func (c ColdImport) Standing(place authority.Place) (bool, error) {
+	if err := checkPlace(place); err != nil {
+		return false, err
+	}
 	want, err := c.encode(place.GoalID())
 	if err != nil {
 		return false, err

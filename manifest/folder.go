@@ -137,6 +137,9 @@ func (f *Folder) listDocuments(sub string) ([]string, error) {
 }
 
 func (f *Folder) load(path string) (Snapshot, error) {
+	if f.goal == "" { // it would seem that the Goal was never migrated
+		return Snapshot{}, errors.New("manifest.Open needs a Place from authority.NewPlace")
+	}
 	var m Manifest
 	digest, err := readManifest(path, &m)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -234,3 +234,9 @@ func TestFolderWritesNothingForAnOmittedDocument(t *testing.T) {
 	assert.NoError(t, f.Reinstate(nil), "a Goal that was never migrated has nothing to reinstate")
 	assert.NoDirExists(t, f.Dir())
 }
+
+func TestFolderOfTheZeroPlaceHasNoManifest(t *testing.T) {
+	_, err := Open(authority.Place{}).Load()
+
+	assert.ErrorContains(t, err, "needs a Place")
+}
