@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -72,6 +73,14 @@ func (c *command) find(words []string) *command {
 		c = c.Subcommands[i]
 	}
 	return c
+}
+
+// takesFolder reports whether the value of the named flag is always a folder.
+func (c *command) takesFolder(name string) bool {
+	return slices.ContainsFunc(c.Flags, func(f cli.Flag) bool {
+		text, is := f.(*cli.StringFlag)
+		return is && text.Name == name && strings.Contains(text.Usage, "`DIR`")
+	})
 }
 
 // convertCommands returns the commands in the library's form.

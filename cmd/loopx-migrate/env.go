@@ -190,7 +190,7 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 		e.stores = pooled
 	}
 	set, unusable := e.configuredFlags(program, line)
-	malformed := checkTypedURLs(line)
+	malformed := checkTypedURLs(line, &e.declared)
 	mode := outputTable
 	if words.WantsJSON(args[:end], set) {
 		mode = outputJSON

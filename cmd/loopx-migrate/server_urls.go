@@ -13,11 +13,12 @@ import (
 // A user may have several URLs in flags, variables and files, and no error quotes one. It names the source instead.
 
 // checkTypedURLs refuses a malformed connection string in any flag that takes one.
-func checkTypedURLs(line cmdline.Line) error {
+func checkTypedURLs(line cmdline.Line, declared *command) error {
 	names := []string{"postgres", "to", "from", "left", "right", "server", "production"}
 	for _, flag := range slices.Concat(line.Globals, line.Options) {
+		takesURL := slices.Contains(names, flag.Name) && !declared.takesFolder(flag.Name)
 		_, isStoreName := storename.Parse(flag.Value) // such as "postgres:"
-		if !slices.Contains(names, flag.Name) || isStoreName || !pgurl.Is(flag.Value) {
+		if !takesURL || isStoreName || !pgurl.Is(flag.Value) {
 			continue
 		}
 		if _, err := pgurl.Parse(flag.Value); err != nil {

@@ -22,6 +22,7 @@ func TestMalformedURLIsRefusedWithItsSource(t *testing.T) {
 		for command, source := range map[string]string{
 			"status --postgres":                   "--postgres",
 			"cutover --to":                        "--to",
+			"export --to":                         "--to",
 			"compare --left sqlite --right":       "--right",
 			"rehearse --arms postgresql --server": "--server",
 		} {
@@ -70,4 +71,15 @@ func TestNameOfTheConfiguredServerIsNotTakenForAURL(t *testing.T) {
 		got := user.RunCLI("--output json cutover --to", name)
 		assert.Equal(t, want.Reason(), got.Reason(), "--to %s is not the same as --to postgres", name)
 	}
+}
+
+func TestFolderIsNotTakenForAURL(t *testing.T) {
+	t.Parallel()
+	user := e2e.NewManyGoals(t, 1)
+	user.RunCLI(e2e.MigrateAll + " --yes").OK(t)
+	folder := t.TempDir()
+
+	user.In(folder).RunCLI("report --to port=migration").OK(t)
+
+	assert.FileExists(t, filepath.Join(folder, "port=migration", "report.html"))
 }
