@@ -24,6 +24,7 @@ type UnusableArmError struct {
 	Instead []authority.Kind // arms that can pass; nil if there are none
 }
 
+// Unwrap returns the refusal.
 func (e UnusableArmError) Unwrap() error { return e.Refusal }
 
 // ParseArm returns the kind of store that an arm's name means.

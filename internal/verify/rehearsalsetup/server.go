@@ -62,6 +62,7 @@ type ServerError struct {
 	Cause diagnosis.Cause
 }
 
+// Unwrap returns the refusal.
 func (e ServerError) Unwrap() error { return e.Refusal }
 
 // SetServer sets the server for the PostgreSQL arm, if there is one: the given server, or else a new private one. The
