@@ -56,7 +56,8 @@ func runLoopX(t testing.TB, argv []string) clitest.Result {
 	if _, isBenchmark := t.(*testing.B); isBenchmark || !strings.HasPrefix(argv[0], environmentOf(newest)) {
 		return testHost(t).RunJSON(argv...)
 	}
-	stdout, stderr, exit, err := sharedSession(t, argv[0]).For((&loopx.Installation{}).In(t.TempDir())).Output(context.Background(), argv[1:]...)
+	installation := (&loopx.Installation{Timeout: patience}).In(t.TempDir())
+	stdout, stderr, exit, err := sharedSession(t, argv[0]).For(installation).Output(context.Background(), argv[1:]...)
 	r := clitest.NewResult(argv, exit, stdout, stderr)
 	if err != nil || r.Fields == nil {
 		t.Fatalf("want a JSON object (%v)\n%s", err, r)

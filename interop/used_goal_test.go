@@ -175,7 +175,7 @@ func (u *usedGoal) install(release, path string) {
 }
 
 func (u *usedGoal) session() *loopx.Session {
-	return cmp.Or(u.underExec, sharedSession(u.T, u.loopx)).For((&loopx.Installation{}).In(u.Dir))
+	return cmp.Or(u.underExec, sharedSession(u.T, u.loopx)).For((&loopx.Installation{Timeout: patience}).In(u.Dir))
 }
 
 // ask runs a command of LoopX on the Goal. LoopX may refuse it, or not know it yet.
