@@ -47,8 +47,13 @@ func referenceCommits() int { return referenceSize("REFERENCE_COMMITS", fixture.
 
 // newReferenceGoal returns the Goal in Markdown.
 func newReferenceGoal(t testing.TB, program string) *referenceGoal {
+	return newGeneratedGoal(t, program, referenceSize("REFERENCE_TODOS", fixture.ReferenceTodos))
+}
+
+// newGeneratedGoal is newReferenceGoal with another number of Todos.
+func newGeneratedGoal(t testing.TB, program string, todos int) *referenceGoal {
 	g := &referenceGoal{Host: hostWithHome(t), program: program}
-	g.Bakery = fixture.NewBakery(t, fixture.ReferenceState(referenceSize("REFERENCE_TODOS", fixture.ReferenceTodos)))
+	g.Bakery = fixture.NewBakery(t, fixture.ReferenceState(todos))
 	replaceIn(t, g.Registry, `"status":"active"`,
 		`"status":"active","domain":"bakery","adapter":{"kind":"generic_project_goal_v0","status":"connected"}`)
 	g.Host = g.In(filepath.Join(g.Bakery.Dir, "project")).With("GOGC=")
