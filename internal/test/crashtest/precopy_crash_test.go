@@ -18,6 +18,8 @@ var preCopies = []crashScenario{
 	{name: "late-cutover", isLate: true, sampled: true, run: toSQLite, ends: "sqlite", undo: "file"},
 	{name: "late-cutover-sqlite-file", isLate: true, sampled: true, setup: [][]string{toSQLite},
 		run: []string{"cutover", "--to", "file:", "--max-stall", "1m"}, ends: "file", undo: "sqlite"},
+	{name: "late-cutover-server", isLate: true, server: true, sampled: true,
+		run: toServer("cutover", "--max-stall", "1m"), ends: "postgresql", undo: "file"},
 	{name: "late-rollback", isLate: true, sampled: true, setup: [][]string{toSQLite}, run: []string{"rollback"}, ends: "file", undo: "sqlite"},
 	{name: "late-files-rollback", isLate: true, files: true, sampled: true, setup: [][]string{filesCutover}, run: filesRollback, ends: "legacy", undo: "sqlite"},
 	{name: "files-again", files: true, sampled: true, setup: rolledBackToFiles, run: filesCutover, ends: "sqlite", undo: "legacy"},
