@@ -5,7 +5,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -115,4 +119,25 @@ func TestRefusals(t *testing.T) {
 	if _, err := gone.Load(ctx); !errors.Is(err, authority.ErrMissing) {
 		t.Errorf("nothing kept: %v", err)
 	}
+}
+
+func TestCachedHeadFollowsEveryFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "files.json")
+	heads := &legacystore.Heads{}
+	load := func(files legacy.Files) string {
+		text, err := legacy.Kept{Files: files, OperationID: "op-import"}.Encode()
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(path, text, 0o600))
+		head, err := legacystore.Open(legacystore.Options{GoalID: "g", Kept: path, Heads: heads}).Load(t.Context())
+		require.NoError(t, err)
+		return string(head.Projection)
+	}
+	files := legacy.Files{Goal: "g", State: []byte(state)}
+	require.Contains(t, load(files), `"text":"One"`)
+
+	files.State = []byte(strings.Replace(state, "One", "Two", 1))
+	assert.Contains(t, load(files), `"text":"Two"`, "a changed state file of the same size was not noticed")
+
+	files.Mode = "soft_claim"
+	assert.Contains(t, load(files), `"handoff_mode":"soft_claim"`, "a change beside the state file was not noticed")
 }
