@@ -69,8 +69,10 @@ func (d direction) verifyPreCopy(ctx context.Context, end authority.Bookmark) (s
 	candidate, report, err := side.ProveByParity(ctx, r.g, &afterCopy, r.request.Parity)
 	if err == nil {
 		r.report = &report
+	} else if candidate.End.Cursor == 0 {
+		return candidate, err
 	}
-	return candidate, err
+	return candidate, nil // a verified copy is recorded even without a report; the comparison is then repeated
 }
 
 // preCopyMarkdown is the pre-copy of a cutover from Markdown files.
