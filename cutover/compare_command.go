@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -19,7 +20,7 @@ func (pl planner) planCompare(ctx context.Context) (Plan, error) {
 			return p, err
 		}
 	}
-	report, err := side.ParityWithLiveFiles(ctx, pl.f.Goal(), m, pl.r.Parity)
+	report, err := compareWithRecordedCopy(ctx, pl.f.Goal(), m, pl.r.Parity)
 	if err != nil {
 		return p, err
 	}
@@ -32,11 +33,27 @@ func (pl planner) planCompare(ctx context.Context) (Plan, error) {
 	return p, err
 }
 
+// compareWithRecordedCopy compares the stores. It refuses a copy that an interrupted command has left unrecorded,
+// because a verdict refers to the last copied commit.
+func compareWithRecordedCopy(
+	ctx context.Context,
+	g *side.Goal,
+	m *manifest.Manifest,
+	options parity.Options,
+) (parity.Report, error) {
+	report, err := side.ParityWithLiveFiles(ctx, g, m, options)
+	if err == nil && m.Copied == nil {
+		err = hold.Refuse(hold.KindRefused, "candidate_missing", "the copy is unfinished").
+			WithRemedy("finish it with `import`, then compare again")
+	}
+	return report, err
+}
+
 // performCompare records the comparison's verdict and, if it passed, advances an imported migration
 // to the phase verified.
 func (r *run) performCompare(ctx context.Context) error {
 	if r.report == nil { // a resumed command makes no plan
-		report, err := side.ParityWithLiveFiles(ctx, r.g, r.m, r.request.Parity)
+		report, err := compareWithRecordedCopy(ctx, r.g, r.m, r.request.Parity)
 		if err != nil {
 			return err
 		}

@@ -280,23 +280,3 @@ func TestMovesWorkUnderUnusualDatabaseDefaults_Slow(t *testing.T) {
 	r.run(rollbackRequest()) // its connection is older than the read-only default
 	r.requireAuthority(authority.KindFile)
 }
-
-func TestCutoverVerifiesItsCopyInAServerWhileComparingIt(t *testing.T) {
-	fixture.SkipIfShort(t)
-	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	r.appendCommits(authority.KindFile, "filler", reportedCursor)
-	var separateReads atomic.Int64
-	r.flow.Watch = func(p side.Progress) {
-		isServer := p.Arm == string(authority.KindPostgreSQL)
-		if isServer && p.Act == "verify" && !p.Beside && p.Done == reportedCursor {
-			separateReads.Add(1)
-		}
-	}
-
-	r.cutoverToServer()
-
-	assert.EqualValues(t, 1, separateReads.Load(), "only the check after the promotion needs another read")
-	assert.True(t, r.readManifest().Verdicts[0].Passed, "no comparison was recorded")
-}

@@ -32,7 +32,7 @@ func init() {
 			"The target holds another history than the source.",
 			"In a migration, `abort` and start again. For an export, choose another target.").adviseAbort(),
 		failure("candidate_missing", 3,
-			"No copy exists to read from, or to promote.",
+			"No finished copy exists to read, compare or promote.",
 			"For `read`, run `import --follow`; otherwise follow `status`.").alsoExits(6).
 			onScreen("make a copy with `import`"),
 		failure("candidate_behind", 3,
