@@ -15,6 +15,9 @@ import (
 func (f *Folder) adoptInProgressPath() string { return filepath.Join(f.dir, "adopting") }
 
 func (f *Folder) isAdopting() (bool, error) {
+	if err := f.checkPlace(); err != nil {
+		return false, err
+	}
 	_, err := os.Lstat(f.adoptInProgressPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -24,6 +27,9 @@ func (f *Folder) isAdopting() (bool, error) {
 
 // BeginAdoption sets Known.Adopting, durably.
 func (f *Folder) BeginAdoption() error {
+	if err := f.checkPlace(); err != nil {
+		return err
+	}
 	return atomicfile.Replace(f.adoptInProgressPath(), 0o600, nil)
 }
 

@@ -27,6 +27,29 @@ func Open(place authority.Place) *Folder {
 	return &Folder{dir: place.Migration(), goal: place.GoalID()}
 }
 
+// checkPlace refuses the folder of the zero Place. It lies in the working directory, so the Goal would seem never to
+// have been migrated, and no command would find what is written there.
+func (f *Folder) checkPlace() error {
+	if f.goal == "" {
+		return errors.New("manifest.Open needs a Place from authority.NewPlace")
+	}
+	return nil
+}
+
+func (f *Folder) readDocument(in format, path string, document any) error {
+	if err := f.checkPlace(); err != nil {
+		return err
+	}
+	return in.read(path, document)
+}
+
+func (f *Folder) writeDocument(in format, path string, document any) error {
+	if err := f.checkPlace(); err != nil {
+		return err
+	}
+	return in.write(path, document)
+}
+
 // Dir returns the folder's path.
 func (f *Folder) Dir() string { return f.dir }
 
@@ -123,6 +146,9 @@ func (f *Folder) Closed() ([]string, error) {
 // listDocuments returns the sorted names of the documents in a subfolder. A missing subfolder counts as
 // empty; an unreadable one is an error.
 func (f *Folder) listDocuments(sub string) ([]string, error) {
+	if err := f.checkPlace(); err != nil {
+		return nil, err
+	}
 	entries, err := os.ReadDir(filepath.Join(f.dir, sub))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -137,8 +163,8 @@ func (f *Folder) listDocuments(sub string) ([]string, error) {
 }
 
 func (f *Folder) load(path string) (Snapshot, error) {
-	if f.goal == "" { // it would seem that the Goal was never migrated
-		return Snapshot{}, errors.New("manifest.Open needs a Place from authority.NewPlace")
+	if err := f.checkPlace(); err != nil {
+		return Snapshot{}, err
 	}
 	var m Manifest
 	digest, err := readManifest(path, &m)
@@ -212,7 +238,7 @@ type Left struct {
 // LoadHost reads host.json. It returns an empty Host for a Goal that was never migrated.
 func (f *Folder) LoadHost() (Host, error) {
 	var h Host
-	err := hostFormat.read(filepath.Join(f.dir, "host.json"), &h)
+	err := f.readDocument(hostFormat, filepath.Join(f.dir, "host.json"), &h)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Host{SchemaVersion: hostSchema}, nil
 	}
@@ -222,12 +248,15 @@ func (f *Folder) LoadHost() (Host, error) {
 // SaveHost durably replaces host.json.
 func (f *Folder) SaveHost(h Host) error {
 	h.SchemaVersion = hostSchema
-	return hostFormat.write(filepath.Join(f.dir, "host.json"), h)
+	return f.writeDocument(hostFormat, filepath.Join(f.dir, "host.json"), h)
 }
 
 // WriteTranslation stores the list of the source's provider revisions. Writing the same list again changes
 // nothing.
 func (f *Folder) WriteTranslation(migration string, list []byte) error {
+	if err := f.checkPlace(); err != nil {
+		return err
+	}
 	path := f.TranslationFile(migration)
 	if old, err := system.ReadFile(path); err == nil && string(old) == string(list) {
 		return nil

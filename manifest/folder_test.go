@@ -235,8 +235,33 @@ func TestFolderWritesNothingForAnOmittedDocument(t *testing.T) {
 	assert.NoDirExists(t, f.Dir())
 }
 
-func TestFolderOfTheZeroPlaceHasNoManifest(t *testing.T) {
-	_, err := Open(authority.Place{}).Load()
+func TestFolderOfTheZeroPlaceIsNeitherReadNorWritten(t *testing.T) {
+	workingDirectory := t.TempDir()
+	t.Chdir(workingDirectory)
+	f := Open(authority.Place{})
+	errorOf := func(_ any, err error) error { return err }
 
-	assert.ErrorContains(t, err, "needs a Place")
+	for method, err := range map[string]error{
+		"Load":             errorOf(f.Load()),
+		"Closed":           errorOf(f.Closed()),
+		"Verify":           errorOf(f.Verify()),
+		"LoadHost":         errorOf(f.LoadHost()),
+		"Seen":             errorOf(f.Seen()),
+		"Outcome":          errorOf(f.Outcome(Command{})),
+		"Outcomes":         errorOf(f.Outcomes()),
+		"SaveGrants":       errorOf(f.SaveGrants(authority.Digest{}, Grants{})),
+		"SaveHost":         f.SaveHost(Host{}),
+		"Bind":             f.Bind(&Host{}, time.Now()),
+		"Forget":           f.Forget(Seen{}),
+		"StoreOutcome":     f.StoreOutcome(Command{}, Outcome{}),
+		"WriteTranslation": f.WriteTranslation("mig-1", nil),
+		"BeginAdoption":    f.BeginAdoption(),
+		"EndAdoption":      f.EndAdoption(),
+	} {
+		assert.ErrorContains(t, err, "needs a Place", method)
+	}
+
+	written, err := os.ReadDir(workingDirectory)
+	require.NoError(t, err)
+	assert.Empty(t, written, "files were written to the working directory")
 }

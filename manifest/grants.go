@@ -111,7 +111,7 @@ func (g Grants) validate() error {
 // *TamperedError.
 func (f *Folder) LoadGrants() (Grants, authority.Digest, error) {
 	var g Grants
-	err := grantsFormat.read(f.grantsPath(), &g)
+	err := f.readDocument(grantsFormat, f.grantsPath(), &g)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Grants{SchemaVersion: GrantsSchema, GoalID: f.goal}, authority.Digest{}, nil
 	}

@@ -115,7 +115,7 @@ func (f *Folder) Outcome(c Command) (*Outcome, error) {
 // readOutcome reads and verifies an outcome file.
 func (f *Folder) readOutcome(path string) (*Outcome, error) {
 	var o Outcome
-	if err := outcomeFormat.read(path, &o); err != nil {
+	if err := f.readDocument(outcomeFormat, path, &o); err != nil {
 		return nil, err
 	}
 	tampered := func(format string, args ...any) (*Outcome, error) {

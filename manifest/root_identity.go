@@ -36,6 +36,9 @@ func (f *Folder) rootMarkerPath() string { return filepath.Join(f.dir, "place") 
 // Here reports whether the folder is the original that Bind identified, and not a copy. It returns true for
 // a folder that was never bound.
 func (f *Folder) Here(h Host) (bool, error) {
+	if err := f.checkPlace(); err != nil {
+		return false, err
+	}
 	if h.Place == nil {
 		return true, nil
 	}

@@ -75,7 +75,7 @@ type seenDocument struct {
 // Seen returns the commit that was last remembered, or the zero value if there is none.
 func (f *Folder) Seen() (Seen, error) {
 	var d seenDocument
-	err := seenFormat.read(f.lastSeenCommitPath(), &d)
+	err := f.readDocument(seenFormat, f.lastSeenCommitPath(), &d)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return Seen{}, nil
@@ -100,7 +100,7 @@ func (f *Folder) Remember(s Seen) error {
 
 // Forget replaces the record of the last seen commit with s, even if a later commit was seen before.
 func (f *Folder) Forget(s Seen) error {
-	return seenFormat.write(f.lastSeenCommitPath(), seenDocument{seenSchema, s})
+	return f.writeDocument(seenFormat, f.lastSeenCommitPath(), seenDocument{seenSchema, s})
 }
 
 // clearSeenCommit forgets the commit that was seen in a store which a new migration is about to fill again.
