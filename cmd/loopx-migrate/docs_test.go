@@ -2,6 +2,7 @@ package main
 
 import (
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,6 +10,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
@@ -112,6 +116,29 @@ func TestNamedPagesExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// go test passes if -run selects nothing, so a renamed test would leave a command that measures nothing.
+func TestManualSelectsTestsThatExist(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	pages, err := filepath.Glob(filepath.Join(fixture.Root(t), "docs", "*.md"))
+	require.NoError(t, err)
+	pages = append(pages, filepath.Join(fixture.Root(t), "CONTRIBUTING.md"))
+	tests := slices.Collect(maps.Keys(findTests(t)))
+	selection := regexp.MustCompile(`go test .*?-run '?([\w|]+)`)
+	notTests := []string{"NAME", "XXX", "Example"}
+	checked := 0
+	for _, page := range pages {
+		for _, found := range selection.FindAllSubmatch(e2e.ContentOf(t, page), -1) {
+			for pattern := range strings.SplitSeq(string(found[1]), "|") {
+				exists := slices.ContainsFunc(tests, regexp.MustCompile(pattern).MatchString)
+				assert.True(t, exists || slices.Contains(notTests, pattern), "%s: -run %s", filepath.Base(page), pattern)
+				checked++
+			}
+		}
+	}
+	assert.Positive(t, checked, "no command was found")
 }
 
 // README's demo runs as written, and its test command is the one that CI runs.
