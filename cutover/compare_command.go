@@ -54,6 +54,9 @@ func compareWithRecordedCopy(
 func (r *run) performCompare(ctx context.Context) error {
 	if r.report == nil { // a resumed command makes no plan
 		report, err := compareWithRecordedCopy(ctx, r.g, r.m, r.request.Parity)
+		if err != nil && r.m.Copied == nil { // the remedy, import, cannot begin while this command is unfinished
+			return errors.Join(err, r.clearIntent())
+		}
 		if err != nil {
 			return err
 		}

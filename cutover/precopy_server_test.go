@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -82,6 +83,37 @@ func TestCompareRefusesACopyThatWasNeverVerified(t *testing.T) {
 	r.interruptCutoverToServer(1)
 
 	r.requireRefusal(cutover.Request{Command: cutover.CommandCompare}, hold.KindRefused, "candidate_missing")
+
+	r.run(requestToServer(r, cutover.CommandImport))
+	r.run(cutover.Request{Command: cutover.CommandCompare})
+}
+
+func TestCommitsThatACutoverCopiesToAServerDoNotCountForItsGate(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newLongServerRig(t)
+	request := requestToServer(r, cutover.CommandCutover)
+	request.Parity.MinimumOperations = 1
+
+	r.requireRefusal(request, hold.KindRefused, "insufficient_evidence")
+
+	assert.NoError(t, r.tryCommit(authority.KindFile), "the journal takes no writes")
+	r.cutoverToServer()
+}
+
+// In 0.11.0, a comparison of such a copy panicked after it had saved its intent.
+func TestResumedCompareOfAnUnfinishedCopyLeadsToImport(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := newLongServerRig(t)
+	r.interruptCutoverToServer(1)
+	digest := authority.DigestOf([]byte("compare"))
+	r.editManifest(func(m *manifest.Manifest) {
+		m.Begin(manifest.Intent{Command: cutover.CommandCompare, OperationID: "panicked", Principal: r.flow.Principal,
+			Fingerprint: digest, PlanDigest: digest, At: r.flow.Now()})
+	})
+
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindRefused, "candidate_missing")
 
 	r.run(requestToServer(r, cutover.CommandImport))
 	r.run(cutover.Request{Command: cutover.CommandCompare})
