@@ -144,7 +144,7 @@ func (r *run) createArm(ctx context.Context, a *arm) (err error) {
 	if err := r.Guard.Copy(a.goalCopy.dir); err != nil {
 		return err
 	}
-	if a.flow, err = r.Flow(a.goalCopy.place, a.goalCopy.registration); err != nil {
+	if a.flow, err = r.openFlow(a.goalCopy); err != nil {
 		return err
 	}
 	a.flow.LoopX = cmp.Or(a.flow.LoopX, r.installed)

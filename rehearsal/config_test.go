@@ -1,7 +1,10 @@
 package rehearsal_test
 
 import (
+	"fmt"
+	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -10,8 +13,11 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -93,6 +99,71 @@ func TestDefaultGuardKeepsCopiesOutOfTheSource(t *testing.T) {
 	s.config.Parent = s.root
 
 	_, err := s.run(t.Context())
+
+	requireReason(t, err, "rehearsal_on_production")
+}
+
+func TestRunRefusesAFlowThatIsNotForTheCopy(t *testing.T) {
+	const production = "rehearsal_on_production"
+	for name, c := range map[string]struct {
+		spoil      func(flow *cutover.Flow, source rehearsal.Config) *cutover.Flow
+		wantReason string
+	}{
+		"nil": {func(*cutover.Flow, rehearsal.Config) *cutover.Flow { return nil }, "usage"},
+		"no Folder": {func(flow *cutover.Flow, _ rehearsal.Config) *cutover.Flow {
+			flow.Folder = nil
+			return flow
+		}, "usage"},
+		"no Stores": {func(flow *cutover.Flow, _ rehearsal.Config) *cutover.Flow {
+			flow.Stores = nil
+			return flow
+		}, "usage"},
+		"the source's Place": {func(flow *cutover.Flow, source rehearsal.Config) *cutover.Flow {
+			flow.Place = source.Place
+			return flow
+		}, production},
+		"the source's Folder": {func(flow *cutover.Flow, source rehearsal.Config) *cutover.Flow {
+			flow.Folder = manifest.Open(source.Place)
+			return flow
+		}, production},
+		"the source's state file": {func(flow *cutover.Flow, source rehearsal.Config) *cutover.Flow {
+			flow.Registration.StateFile = source.Registration.StateFile
+			return flow
+		}, production},
+	} {
+		for _, firstSpoiledCall := range []int32{1, 2} { // the first is for the inspection, the second for an arm
+			t.Run(fmt.Sprint(name, " in call ", firstSpoiledCall), func(t *testing.T) {
+				s := newTestSetup(t, authority.KindSQLite)
+				s.config.Registration.StateFile = filepath.Join(s.root, "goals", goal, "ACTIVE_GOAL_STATE.md")
+				require.NoError(t, os.WriteFile(s.config.Registration.StateFile, []byte("# Goal\n"), 0o600))
+				var calls atomic.Int32
+				s.config.Flow = func(place authority.Place, r fence.Registration) (*cutover.Flow, error) {
+					flow, err := s.newFlow(place, r)
+					if calls.Add(1) >= firstSpoiledCall {
+						flow = c.spoil(flow, s.config)
+					}
+					return flow, err
+				}
+
+				_, err := s.run(t.Context())
+
+				requireReason(t, err, c.wantReason)
+				assert.ErrorContains(t, err, "Config.Flow")
+			})
+		}
+	}
+}
+
+func TestReusedGuardKeepsCopiesOutOfTheNextSource(t *testing.T) {
+	first := newTestSetup(t, authority.KindSQLite)
+	first.config.Parent = first.root
+	second := newTestSetup(t, authority.KindSQLite)
+	second.config.Guard = first.config.Guard
+	second.config.Output = filepath.Join(second.root, "result.json")
+	_, err := first.run(t.Context())
+	requireReason(t, err, "rehearsal_on_production")
+
+	_, err = second.run(t.Context())
 
 	requireReason(t, err, "rehearsal_on_production")
 }

@@ -287,7 +287,7 @@ func (r *run) copySource(ctx context.Context) (err error) {
 // inspectSource inspects the base copy to find its authority, records what is being rehearsed, and builds
 // the workload.
 func (r *run) inspectSource(ctx context.Context) error {
-	flow, err := r.Flow(r.base.place, r.base.registration)
+	flow, err := r.openFlow(r.base)
 	if err != nil {
 		return err
 	}
