@@ -35,9 +35,10 @@ func (e *env) restoreCommand() *command {
 			&cli.BoolFlag{Name: "all", Usage: "every Goal in FILE whose project is at the same place in this home folder"}}, holdFlags(), executeFlags()),
 		Action: e.newMutatingAction(e.restore),
 
-		ActionForAll:       e.restoreAll,
-		ShowsDetailsForAll: true,
-		ReadsStdin:         true,
+		ActionForAll:         e.restoreAll,
+		ShowsDetailsForAll:   true,
+		ReadsStdin:           true,
+		TakesFolderOfBackups: true,
 	}
 }
 
@@ -99,7 +100,7 @@ func (e *env) suggestFolderOfBackups(mistake *cmdline.Error, args []string) {
 		folder = "./" + folder
 	}
 	line, err := cmdline.Read(describeProgram(e.app()), slices.Concat(args[:first], []string{folder}, rest), nil)
-	if err != nil || line.Name() != migrate.Restore && line.Name() != "verify" {
+	if err != nil || !e.rootCommand().find(line.Words).TakesFolderOfBackups {
 		return
 	}
 	mistake.Sentence += ", or give their folder for each Goal's newest backup in it"

@@ -28,8 +28,9 @@ func (e *env) verifyCommand() *command {
 		},
 		Action: e.newAction(e.verify),
 
-		ChangesNoGoal: true,
-		ReadsStdin:    true,
+		ChangesNoGoal:        true,
+		ReadsStdin:           true,
+		TakesFolderOfBackups: true,
 	}
 }
 

@@ -61,6 +61,8 @@ type command struct {
 	ReadsStdin bool
 	// WritesBackup says that --to backup:- takes standard output.
 	WritesBackup bool
+	// TakesFolderOfBackups says that the argument may be a folder, for each Goal's newest backup in it.
+	TakesFolderOfBackups bool
 }
 
 // find returns the command that the first words name, starting below c. It returns c if they name none.
