@@ -9,7 +9,7 @@
 //	outcomes/<key>.json      the outcomes of executed commands
 //	staging/<id>/            the candidate while it is built
 //	retired/<id>/            the source store after a promotion
-//	quarantine/<id>/         stores that an abort or a rollback took out of use
+//	quarantine/<id>/         stores and selectors that were taken out of use
 //	translation/<id>.jsonl   the source's provider revision for every cursor
 //
 // Each document is wrapped with its checksum, as {"body": ..., "sha256": ...} in canonical JSON. It is only

@@ -71,7 +71,8 @@ func (f *Folder) Retained(migration string, through authority.Cursor) string {
 	return filepath.Join(f.dir, "retained", migration, through.String()+".archive.jsonl")
 }
 
-// Quarantine returns the folder for stores that an abort or a rollback took out of use.
+// Quarantine returns the folder for stores that an abort or a rollback took out of use, and for the empty database
+// and the selector of a Goal that was created for SQLite.
 func (f *Folder) Quarantine(migration string) string {
 	return filepath.Join(f.dir, "quarantine", migration)
 }
