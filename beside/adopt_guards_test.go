@@ -2,6 +2,7 @@ package beside_test
 
 import (
 	"database/sql"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -190,7 +191,9 @@ func (g goal) recordAdoption(facts map[string]string) {
 	outcome := outcomes[0]
 	outcome.Command = cutover.CommandAdopt
 	outcome.Facts = facts
-	require.NoError(g, g.Flow.Folder.StoreOutcome(manifest.Command{OperationID: g.TempDir()}, outcome))
+	outcome.OperationID = fmt.Sprint("adoption-", len(outcomes))
+	command := manifest.Command{OperationID: outcome.OperationID, Principal: outcome.Principal, GoalID: outcome.GoalID}
+	require.NoError(g, g.Flow.Folder.StoreOutcome(command, outcome))
 }
 
 // Release 0.8.0 recorded the fence of a copy that was given up, but not its head.

@@ -1,7 +1,9 @@
 package manifest
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -32,6 +34,15 @@ func Open(place authority.Place) *Folder {
 func (f *Folder) checkPlace() error {
 	if f.goal == "" {
 		return errors.New("manifest.Open needs a Place from authority.NewPlace")
+	}
+	return nil
+}
+
+// setGoalID gives a document the folder's Goal if it names none. A document of another Goal could not be read again.
+func (f *Folder) setGoalID(goalID *string) error {
+	*goalID = cmp.Or(*goalID, f.goal)
+	if *goalID != f.goal {
+		return fmt.Errorf("the document's GoalID is %q, but the folder belongs to %q", *goalID, f.goal)
 	}
 	return nil
 }
@@ -182,7 +193,8 @@ func (f *Folder) load(path string) (Snapshot, error) {
 }
 
 // Save durably replaces the manifest old with m, and returns m as it was read back. The caller must hold
-// the operator lock. If another program has changed the file anyway, Save returns ErrStale.
+// the operator lock. If another program has changed the file anyway, Save returns ErrStale. An empty SchemaVersion
+// or GoalID is filled in.
 func (f *Folder) Save(old Snapshot, m *Manifest) (Snapshot, error) {
 	if m == nil {
 		return Snapshot{}, errors.New("Folder.Save needs a manifest")
@@ -194,6 +206,10 @@ func (f *Folder) Save(old Snapshot, m *Manifest) (Snapshot, error) {
 	if now.Digest != old.Digest {
 		return now, ErrStale
 	}
+	if err := f.setGoalID(&m.GoalID); err != nil {
+		return now, err
+	}
+	m.SchemaVersion = cmp.Or(m.SchemaVersion, SchemaVersion)
 	if now.Manifest != nil && now.Manifest.MigrationID != m.MigrationID {
 		closed := filepath.Join(f.dir, "closed", now.Manifest.MigrationID+".json")
 		if err := manifestFormat.write(closed, now.Manifest); err != nil {

@@ -265,3 +265,39 @@ func TestFolderOfTheZeroPlaceIsNeitherReadNorWritten(t *testing.T) {
 	require.NoError(t, err)
 	assert.Empty(t, written, "files were written to the working directory")
 }
+
+func TestOmittedSchemaAndIdentityOfADocumentAreFilledIn(t *testing.T) {
+	f := newFolder(t)
+	grant := GrantChange{Change: Given, Principal: "ana", By: "root", OperationID: "op-1"}
+	outcome := Outcome{Command: "freeze", Fingerprint: authority.DigestOf([]byte("freeze")), ReasonCode: Done}
+
+	saved, err := f.Save(Snapshot{}, &Manifest{MigrationID: "mig-1", Phase: PhasePlanned})
+	require.NoError(t, err)
+	_, err = f.SaveGrants(authority.Digest{}, Grants{}.With(grant))
+	require.NoError(t, err)
+	require.NoError(t, f.StoreOutcome(freezeCommand, outcome))
+
+	assert.Equal(t, "goal", saved.Manifest.GoalID)
+	count, err := f.Verify()
+	assert.NoError(t, err)
+	assert.Equal(t, 2, count, "wrong number of grants and outcomes")
+}
+
+func TestDocumentThatBelongsElsewhereIsNotWritten(t *testing.T) {
+	f := newFolder(t)
+	foreign := newManifest(t, "mig-1", PhasePlanned)
+	foreign.GoalID = "another"
+	foreignCommand := freezeCommand
+	foreignCommand.GoalID = "another"
+	otherOperation := successOf(freezeCommand)
+	otherOperation.OperationID = "another"
+
+	_, err := f.Save(Snapshot{}, foreign)
+	assert.ErrorContains(t, err, "GoalID")
+	_, err = f.SaveGrants(authority.Digest{}, Grants{GoalID: "another"})
+	assert.ErrorContains(t, err, "GoalID")
+	assert.ErrorContains(t, f.StoreOutcome(foreignCommand, successOf(foreignCommand)), "GoalID")
+	assert.ErrorContains(t, f.StoreOutcome(freezeCommand, otherOperation), "another command")
+
+	assert.NoDirExists(t, f.Dir())
+}

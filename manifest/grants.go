@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -136,7 +137,7 @@ func (f *Folder) LoadGrants() (Grants, authority.Digest, error) {
 
 // SaveGrants durably replaces the grants that were read with the digest old, and returns the digest that
 // was read back. The caller must hold the operator lock. If another program has changed the file anyway,
-// SaveGrants returns ErrGrantsStale.
+// SaveGrants returns ErrGrantsStale. An empty SchemaVersion or GoalID is filled in.
 func (f *Folder) SaveGrants(old authority.Digest, g Grants) (authority.Digest, error) {
 	_, now, err := f.LoadGrants()
 	if err != nil {
@@ -148,6 +149,10 @@ func (f *Folder) SaveGrants(old authority.Digest, g Grants) (authority.Digest, e
 	if err := g.validate(); err != nil {
 		return now, err
 	}
+	if err := f.setGoalID(&g.GoalID); err != nil {
+		return now, err
+	}
+	g.SchemaVersion = cmp.Or(g.SchemaVersion, GrantsSchema)
 	if err := grantsFormat.write(f.grantsPath(), g); err != nil {
 		return now, err
 	}

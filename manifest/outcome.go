@@ -99,6 +99,11 @@ func (o *Outcome) validate() error {
 	return nil
 }
 
+// owner returns the fields of the outcome's command from which the file's name is derived.
+func (o *Outcome) owner() Command {
+	return Command{OperationID: o.OperationID, Principal: o.Principal, GoalID: o.GoalID}
+}
+
 // Done is the reason code of success.
 const Done = "done"
 
@@ -121,9 +126,7 @@ func (f *Folder) readOutcome(path string) (*Outcome, error) {
 	tampered := func(format string, args ...any) (*Outcome, error) {
 		return nil, &TamperedError{File: filepath.Base(path), Detail: fmt.Sprintf(format, args...)}
 	}
-	// The file's name is derived from the principal, Goal and operation id, which must therefore match.
-	owner := Command{OperationID: o.OperationID, Principal: o.Principal, GoalID: o.GoalID}
-	if o.GoalID != f.goal || f.outcomePath(owner) != path {
+	if o.GoalID != f.goal || f.outcomePath(o.owner()) != path {
 		return tampered("it is the outcome of something else")
 	}
 	if err := o.validate(); err != nil {
@@ -132,13 +135,21 @@ func (f *Folder) readOutcome(path string) (*Outcome, error) {
 	return &o, nil
 }
 
-// StoreOutcome stores a command's outcome. An existing outcome is never replaced.
+// StoreOutcome stores a command's outcome. An existing outcome is never replaced. If o has no SchemaVersion,
+// OperationID, Principal or GoalID, they are filled in; c needs the folder's GoalID.
 func (f *Folder) StoreOutcome(c Command, o Outcome) error {
 	there, err := f.Outcome(c)
 	if err != nil || there != nil {
 		return err
 	}
-	if err := o.validate(); err != nil {
+	o.SchemaVersion = cmp.Or(o.SchemaVersion, OutcomeSchema)
+	o.OperationID = cmp.Or(o.OperationID, c.OperationID)
+	o.Principal = cmp.Or(o.Principal, c.Principal)
+	err = errors.Join(f.setGoalID(&o.GoalID), o.validate())
+	if err == nil && o.owner().fileKey() != c.fileKey() {
+		err = errors.New("its OperationID, Principal or GoalID is that of another command")
+	}
+	if err != nil {
 		return fmt.Errorf("the outcome of operation %s cannot be stored: %w", c.OperationID, err)
 	}
 	return outcomeFormat.write(f.outcomePath(c), o)
