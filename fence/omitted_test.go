@@ -82,3 +82,20 @@ func TestZeroPlaceIsNamedBeforeAnythingIsWritten(t *testing.T) {
 
 	fixture.Unchanged(t, folder, before)
 }
+
+func TestSelectKeepsTheSelectorIfTheNewOneWouldBeUnreadable(t *testing.T) {
+	place := newPlace(t)
+	require.NoError(t, Select(place, selectionOf(authority.KindFile, journalIdentity)))
+	before := fixture.TreeHash(t, place.Root())
+
+	for name, selection := range map[string]Selection{
+		"tenant for SQLite":  {Provider: authority.KindSQLite, StoreIdentity: sqliteIdentity, TenantID: "acme"},
+		"unknown provider":   {Provider: "sqlite3", StoreIdentity: sqliteIdentity},
+		"malformed identity": {Provider: authority.KindSQLite, StoreIdentity: "shop"},
+		"another Goal":       {Provider: authority.KindSQLite, StoreIdentity: sqliteIdentity, GoalID: "another"},
+	} {
+		assert.ErrorContains(t, Select(place, selection), "would be unreadable", name)
+	}
+
+	fixture.Unchanged(t, place.Root(), before)
+}

@@ -156,7 +156,8 @@ func marshalIndented(v any, indent string) ([]byte, error) {
 }
 
 // Freeze publishes a frozen selector and reads it back. Writing the same one again changes nothing.
-// MigrationID and FenceID are required.
+// MigrationID and FenceID are required. Original must be that of [ReadSelector] before the freeze: its zero value says
+// that there was no selector, and [Restore] then removes the file.
 func Freeze(place authority.Place, f Frozen) error {
 	if f.MigrationID == "" || f.FenceID == "" {
 		return errors.New("fence.Freeze needs Frozen.MigrationID and Frozen.FenceID")
@@ -183,6 +184,9 @@ func Select(place authority.Place, s Selection) error {
 	text, err := SelectionText(s)
 	if err != nil {
 		return err
+	}
+	if view := parseSelector(place.GoalID(), text); view.State != SelectorSelection {
+		return fmt.Errorf("fence.Select: the selector would be unreadable: %s", view.Problem)
 	}
 	return publishSelector(place, text)
 }
