@@ -162,7 +162,7 @@ func (c *comparison) loadHeads(ctx context.Context) {
 			projection, err := s.Head(ctx)
 			s.head.Projection = projection
 			if !c.recordReadError(CheckHead, s, err) {
-				s.normalizeHead()
+				c.normalizeHead(s)
 			}
 			continue
 		}
@@ -171,8 +171,7 @@ func (c *comparison) loadHeads(ctx context.Context) {
 		s.latest = head
 		s.end = head.Cursor
 		if errors.Is(err, authority.ErrMissing) {
-			c.recordDifference(CheckHead, Difference{Code: "arm_empty", Arm: s.Name})
-			c.incomplete = true
+			c.recordEmptyArm(s)
 			continue
 		}
 		if err == nil && c.options.Through != 0 {
@@ -180,18 +179,26 @@ func (c *comparison) loadHeads(ctx context.Context) {
 		}
 		s.head = head
 		if !c.recordReadError(CheckHead, s, err) {
-			s.normalizeHead()
+			c.normalizeHead(s)
 		}
 	}
 }
 
 // normalizeHead converts the head to the form in which it is compared. It checks the read model first,
 // because the form for comparison with Markdown files has fewer fields and no read model.
-func (s *armState) normalizeHead() {
+func (c *comparison) normalizeHead(s *armState) {
 	s.readModelMatches = head.Of(s.head.Projection).Described()
 	if s.Compatible != nil {
 		s.head.Projection = s.Compatible(s.head.Projection)
 	}
+	if len(s.head.Projection) == 0 { // the comparison would skip it
+		c.recordEmptyArm(s)
+	}
+}
+
+func (c *comparison) recordEmptyArm(s *armState) {
+	c.recordDifference(CheckHead, Difference{Code: "arm_empty", Arm: s.Name})
+	c.incomplete = true
 }
 
 // headAt returns the state at a cursor. It stands in for the head of a source that has taken later commits.

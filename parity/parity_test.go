@@ -89,6 +89,20 @@ func TestEmptyArmIsNeverEqual(t *testing.T) {
 	}
 }
 
+func TestArmWithoutAHeadIsNeverEqual(t *testing.T) {
+	journal := history(authority.KindFile, 9)
+	noHead := Arm{Name: "b", Head: func(context.Context) (authority.Canonical, error) { return nil, nil }}
+	reducedToNothing := journal.headOnlyArm("b")
+	reducedToNothing.Compatible = func(authority.Canonical) authority.Canonical { return nil }
+
+	for _, arm := range []Arm{noHead, reducedToNothing} {
+		report, err := Compare(t.Context(), []Arm{journal.arm("a"), arm}, Options{})
+
+		assert.NoError(t, err)
+		requireDifference(t, report, CheckHead, Difference{Code: "arm_empty", Arm: "b"})
+	}
+}
+
 func TestInterruptedComparisonDoesNotQualify(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
