@@ -119,7 +119,7 @@ func (c *Config) validate() error {
 func (c *Config) setDefaults() (err error) {
 	c.Clock = orSystemClock(c.Clock)
 	c.ID = cmp.Or(c.ID, fmt.Sprintf("reh-%016x", rand.Uint64()))
-	given := cmp.Or(c.Guard, &Guard{}) // it may have scanned its paths for an earlier source
+	given := cmp.Or(c.Guard, &Guard{})
 	c.Guard = &Guard{Paths: slices.Clone(given.Paths), Servers: given.Servers}
 	if c.Workload == nil {
 		c.Workload = FromHead(DefaultOperations, c.Clock)

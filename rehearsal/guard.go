@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -27,6 +28,7 @@ type Guard struct {
 	// Servers are the production databases.
 	Servers []Whereabouts
 
+	scannedPaths  []string // Paths at the time of the scan
 	resolvedPaths []string // nil until scanProduction has run
 	inodes        map[inode]string
 }
@@ -54,9 +56,11 @@ func (e *GuardError) refusal() error {
 // scanProduction resolves the production paths, and records the inodes of all files and folders under them.
 // A path that does not exist yet is guarded by its name only.
 func (g *Guard) scanProduction() error {
-	if g.inodes != nil {
+	if g.inodes != nil && slices.Equal(g.scannedPaths, g.Paths) {
 		return nil
 	}
+	g.resolvedPaths = nil
+	g.inodes = nil
 	inodes := map[inode]string{}
 	for _, path := range g.Paths {
 		real, err := resolveSymlinks(path)
@@ -69,6 +73,7 @@ func (g *Guard) scanProduction() error {
 		}
 	}
 	g.inodes = inodes
+	g.scannedPaths = slices.Clone(g.Paths)
 	return nil
 }
 
@@ -173,7 +178,6 @@ func (g *Guard) checkInode(path string, info fs.FileInfo, way, what string) erro
 	if _, seen := g.inodes[inodeOf(path, info)]; !seen {
 		return nil
 	}
-	g.resolvedPaths = nil
 	g.inodes = nil
 	if err := g.scanProduction(); err != nil {
 		return err

@@ -100,6 +100,16 @@ func TestGuardChecksEveryProductionPath(t *testing.T) {
 	requireGuardRefusal(t, newGuard(missing, root).Folder(root), "path")
 }
 
+func TestGuardChecksAPathThatWasAddedAfterItsFirstUse(t *testing.T) {
+	added := t.TempDir()
+	guard := newGuard(t.TempDir())
+	require.NoError(t, guard.Folder(added))
+
+	guard.Paths = append(guard.Paths, added)
+
+	requireGuardRefusal(t, guard.Folder(added), "path")
+}
+
 func TestGuardAllowsAnIndependentCopy(t *testing.T) {
 	root, copied := t.TempDir(), t.TempDir()
 	makeFile(t, root, "journal.json")
