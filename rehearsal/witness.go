@@ -162,13 +162,16 @@ func (w Readers) checkStoreReader(
 	return check, errors.Join(err, view.Close(), s.Close())
 }
 
-// Refusal returns an error unless every check found the arms equal and every planted difference was found.
+// Refusal returns an error unless there are checks, all found the arms equal, and every planted difference was found.
 func (t Testimony) Refusal() error {
 	for _, p := range t.Planted {
 		if !p.Found {
 			return hold.Refuse(hold.KindOther, "witness_unproved",
 				"the difference %q, planted on a copy of %s, was not found: the witness proves nothing", p.Name, p.Arm)
 		}
+	}
+	if len(t.Verdicts) == 0 {
+		return hold.Refuse(hold.KindOther, "witness_unproved", "the witness has compared nothing")
 	}
 	for _, v := range t.Verdicts {
 		if v.Outcome != parity.Equal {

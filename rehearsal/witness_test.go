@@ -56,3 +56,7 @@ func TestWitnessThatMissesAPlantedDifferenceProvesNothing(t *testing.T) {
 
 	requireReason(t, testimony.Refusal(), "witness_unproved")
 }
+
+func TestWitnessThatComparedNothingProvesNothing(t *testing.T) {
+	requireReason(t, rehearsal.Testimony{}.Refusal(), "witness_unproved")
+}
