@@ -85,7 +85,8 @@ func (o Options) environment() (fence.Surroundings, error) {
 type Progress = side.Progress
 
 // Goal is an opened Goal. It holds no lock or connection between calls and need not be closed.
-// Commands on one Goal exclude each other, also across processes.
+// Commands on one Goal exclude each other, also across processes. It remembers the registry's entry and the installed
+// LoopX, so open it again after either has changed.
 type Goal struct {
 	// Flow is the engine. Set its fields before the first command to replace the clock, the stores
 	// or the fence probe.

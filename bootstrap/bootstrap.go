@@ -39,7 +39,8 @@ func (e *DivergedError) Error() string {
 type Watch func(row authority.Row)
 
 // Copy copies the source's remaining rows to the candidate and seals it. Rows that the candidate already
-// has are read and verified again but not rewritten, so an interrupted copy continues where it stopped.
+// has are not rewritten, so an interrupted copy continues where it stopped. Of those, Copy compares only the
+// last state; [Done] compares the whole histories.
 // from is the bookmark of an earlier copy; it is used only if the candidate has reached it. from and watch
 // may be nil.
 //

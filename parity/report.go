@@ -10,7 +10,7 @@ type Verdict string
 
 // The verdicts. Only Qualified is a success.
 const (
-	// Qualified means that every check found the arms equal, and the required coverage was reached.
+	// Qualified means that every check that could be made found the arms equal, and the required coverage was reached.
 	Qualified Verdict = "qualified"
 	// InsufficientEvidence means that no check found a difference, but too little was compared.
 	InsufficientEvidence Verdict = "insufficient_evidence"
