@@ -30,8 +30,8 @@ type Config struct {
 	// SourceServer is the URL of a source in PostgreSQL. If it is empty, the URL from the source's
 	// migration folder is used.
 	SourceServer string
-	// Flow returns the migration engine for a copy, acting as the user who runs the rehearsal. The root package's At
-	// builds one from the two arguments. An engine for other files is refused.
+	// Flow returns the migration engine for a copy, acting as the user who runs the rehearsal; see the example.
+	// Run refuses an engine with another Place or Folder, or with the source's state file.
 	Flow  func(place authority.Place, registration fence.Registration) (*cutover.Flow, error)
 	Clock func() time.Time // nil means time.Now
 	// ID names the rehearsal. The default is a random one.
@@ -46,7 +46,7 @@ type Config struct {
 	Database func(url string) (*sql.DB, error)
 	// NoKV is the workbench for a NoKV arm; nil if there is none.
 	NoKV *Workbench
-	// Guard names production data besides the source's files, which Run guards too. It is required with a Server that
+	// Guard names production data, to which Run adds the source's files. It is required with a Server that
 	// [Servers.Choose] has not started, because only the caller knows the production databases.
 	Guard *Guard
 	// Workload builds the operations that run on every arm, given the source. The default is [FromHead] with
@@ -119,8 +119,7 @@ func (c *Config) validate() error {
 func (c *Config) setDefaults() (err error) {
 	c.Clock = orSystemClock(c.Clock)
 	c.ID = cmp.Or(c.ID, fmt.Sprintf("reh-%016x", rand.Uint64()))
-	given := cmp.Or(c.Guard, &Guard{})
-	c.Guard = &Guard{Paths: slices.Clone(given.Paths), Servers: given.Servers}
+	c.Guard = cmp.Or(c.Guard, &Guard{})
 	if c.Workload == nil {
 		c.Workload = FromHead(DefaultOperations, c.Clock)
 	}

@@ -166,4 +166,5 @@ func TestReusedGuardKeepsCopiesOutOfTheNextSource(t *testing.T) {
 	_, err = second.run(t.Context())
 
 	requireReason(t, err, "rehearsal_on_production")
+	requireReason(t, first.config.Guard.Folder(first.root), "rehearsal_on_production")
 }
