@@ -297,7 +297,7 @@ func TestDocumentThatBelongsElsewhereIsNotWritten(t *testing.T) {
 	_, err = f.SaveGrants(authority.Digest{}, Grants{GoalID: "another"})
 	assert.ErrorContains(t, err, "GoalID")
 	assert.ErrorContains(t, f.StoreOutcome(foreignCommand, successOf(foreignCommand)), "GoalID")
-	assert.ErrorContains(t, f.StoreOutcome(freezeCommand, otherOperation), "another command")
+	assert.ErrorContains(t, f.StoreOutcome(freezeCommand, otherOperation), "the same OperationID")
 
 	assert.NoDirExists(t, f.Dir())
 }

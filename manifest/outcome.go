@@ -147,7 +147,7 @@ func (f *Folder) StoreOutcome(c Command, o Outcome) error {
 	o.Principal = cmp.Or(o.Principal, c.Principal)
 	err = errors.Join(f.setGoalID(&o.GoalID), o.validate())
 	if err == nil && o.owner().fileKey() != c.fileKey() {
-		err = errors.New("its OperationID, Principal or GoalID is that of another command")
+		err = errors.New("it needs a Command with the same OperationID, Principal and GoalID")
 	}
 	if err != nil {
 		return fmt.Errorf("the outcome of operation %s cannot be stored: %w", c.OperationID, err)

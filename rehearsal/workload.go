@@ -102,7 +102,7 @@ func (o Operation) envelope(goal string, revision int64, lease coordination.Rece
 }
 
 // Workload is the list of operations that runs on every arm. Operation i takes place i minutes after
-// Begins. Only [ReadWorkload] validates the operations, so read a workload that was built in Go from its Encode.
+// Begins. To validate one that was built in Go, pass the result of Encode to [ReadWorkload].
 type Workload struct {
 	Name       string
 	Origin     string // built_in, recorded or file
