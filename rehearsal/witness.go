@@ -171,7 +171,8 @@ func (t Testimony) Refusal() error {
 		}
 	}
 	if len(t.Verdicts) == 0 {
-		return hold.Refuse(hold.KindOther, "witness_unproved", "the witness has compared nothing")
+		return hold.Refuse(hold.KindOther, "witness_unproved", "the witness has compared nothing").
+			WithRemedy("give it at least two arms")
 	}
 	for _, v := range t.Verdicts {
 		if v.Outcome != parity.Equal {
