@@ -11,7 +11,7 @@ import (
 
 func TestARehearsalOfAnEarlierReleaseStillVerifies(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"dedd2185", "d93e460b", "11002889", "998e64e6", "7bcad08c", "5a0f1264", "7e91d283"} {
+	for _, release := range released.Commits[4:] { // from 0.5.0
 		t.Run(release, func(t *testing.T) { verifyRehearsalOf(t, release) })
 	}
 }
