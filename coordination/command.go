@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/commandrules"
 )
 
 // CommandSchema is the schema_version of a command's Envelope.
@@ -130,26 +131,10 @@ func (c Command) encode() []byte {
 	return o.Spell()
 }
 
-// parameterRules lists each command's required and optional parameters. Every command but SetHandoffMode
-// also names a Todo.
-var parameterRules = map[Verb]struct{ must, may string }{
-	ClaimWork:      {"expected_todo_revision expected_preconditions lease_ttl_seconds", "write_scopes"},
-	RenewWork:      {"lease_id expected_lease_epoch lease_ttl_seconds", ""},
-	ReleaseWork:    {"", "lease_id expected_lease_epoch"},
-	ReclaimWork:    {"expected_preconditions lease_ttl_seconds", "expected_todo_revision write_scopes"},
-	CompleteWork:   {"no_followup successor_todo_ids", "lease_id expected_lease_epoch evidence"},
-	CreateTodo:     {"set", ""},
-	UpdateTodo:     {"expected_todo_revision set clear", "lease_id expected_lease_epoch"},
-	SupersedeTodo:  {"expected_todo_revision superseded_by", "lease_id expected_lease_epoch"},
-	ArchiveTodo:    {"expected_todo_revision", ""},
-	OverrideClaim:  {"expected_todo_revision reason_code", "new_owner"},
-	SetHandoffMode: {"handoff_mode", ""},
-}
-
 // Takes reports whether member is a required or optional parameter of the command.
 func (v Verb) Takes(member string) bool {
-	rule := parameterRules[v]
-	return slices.Contains(strings.Fields(rule.must+" "+rule.may), member)
+	rule := commandrules.Parameters[string(v)]
+	return slices.Contains(strings.Fields(rule.Required+" "+rule.Optional), member)
 }
 
 // ParseEnvelope parses an envelope, and refuses any member that its command does not take. The error is a
@@ -173,12 +158,12 @@ func ParseEnvelope(text []byte) (Envelope, error) {
 }
 
 func (c *Command) read(f *fieldReader) {
-	c.Type = Verb(f.text("type", func(s string) bool { _, known := parameterRules[Verb(s)]; return known }))
+	c.Type = Verb(f.text("type", func(s string) bool { _, known := commandrules.Parameters[s]; return known }))
 	if c.Type != SetHandoffMode {
 		c.TodoID = f.text("todo_id", todoPattern.MatchString)
 	}
-	rule := parameterRules[c.Type]
-	must, may := strings.Fields(rule.must), strings.Fields(rule.may)
+	rule := commandrules.Parameters[string(c.Type)]
+	must, may := strings.Fields(rule.Required), strings.Fields(rule.Optional)
 	for _, p := range parameters {
 		if slices.Contains(must, p.key) || slices.Contains(may, p.key) && f.has(p.key) {
 			p.read(c, f)

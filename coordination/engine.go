@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/records/revisions"
 )
 
 // DefaultBudget is how many attempts a command gets when other writers keep committing first.
@@ -25,7 +26,7 @@ type Authority struct {
 	// Delegates are the agents that may override a claim with a stated reason.
 	Delegates []string
 
-	revisionCounter revisionCounter
+	revisionCounter revisions.Counter
 }
 
 // Result is the outcome of a command.

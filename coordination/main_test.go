@@ -25,6 +25,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
+// Keep all tests in this external package. A single one inside coordination makes Go compile the engine again.
 func TestMain(m *testing.M) {
 	if os.Getenv(childVariable) != "" {
 		os.Exit(runChild())

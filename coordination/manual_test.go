@@ -1,4 +1,4 @@
-package coordination
+package coordination_test
 
 import (
 	"os"
@@ -9,6 +9,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/coordination"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/commandrules"
 )
 
 // readManualTable returns the names in the cells of the table in a section on workloads, without its head.
@@ -34,14 +37,14 @@ func readManualTable(t *testing.T, heading string) (rows [][][]string) {
 }
 
 func TestManualListsEachCommandWithItsArguments(t *testing.T) {
-	listed := map[Verb][]string{}
+	listed := map[string][]string{}
 	for _, row := range readManualTable(t, "Operations") {
-		listed[Verb(row[0][0])] = slices.Concat(row[1], row[2])
+		listed[row[0][0]] = slices.Concat(row[1], row[2])
 	}
 	isFilledIn := func(name string) bool { return strings.HasPrefix(name, "expected_") || name == "lease_id" }
-	for verb, rule := range parameterRules {
+	for verb, rule := range commandrules.Parameters {
 		assert.Contains(t, listed, verb)
-		written := slices.DeleteFunc(strings.Fields(rule.must+" "+rule.may), isFilledIn)
+		written := slices.DeleteFunc(strings.Fields(rule.Required+" "+rule.Optional), isFilledIn)
 		assert.ElementsMatch(t, written, listed[verb], verb)
 	}
 }
@@ -50,7 +53,7 @@ func TestManualListsEachSettableFieldWithItsValues(t *testing.T) {
 	var listed []string
 	for _, row := range readManualTable(t, "Fields") {
 		listed = append(listed, row[0]...)
-		assert.Subset(t, row[1], allowedValues[row[0][0]], row[0])
+		assert.Subset(t, row[1], commandrules.AllowedValues[row[0][0]], row[0])
 	}
-	assert.ElementsMatch(t, SettableFields(), listed)
+	assert.ElementsMatch(t, coordination.SettableFields(), listed)
 }

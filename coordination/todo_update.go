@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/commandrules"
 )
 
 // The members of a Todo record that an update may set, by type. Only the dedicated commands change the
@@ -23,14 +24,6 @@ var (
 // SettableFields returns the fields of a Todo in a projection head that create_todo and update_todo may set.
 func SettableFields() []string {
 	return slices.Concat(textMembers, listMembers, flagMembers, objectMembers)
-}
-
-// allowedValues lists the values of the members that are enumerations.
-var allowedValues = map[string][]string{
-	"role":   {"agent", "user"},
-	"status": {statusOpen, "blocked", "deferred"},
-	"task_class": {"advancement_task", "continuous_monitor", userGate, "user_action",
-		"blocker"},
 }
 
 // update sets and clears members of a record. It refuses a value of the wrong type, an unknown member,
@@ -65,8 +58,8 @@ func (p *projection) update(o object, change patch) *Refusal {
 // isValidValue reports whether a value has the type that the member requires.
 func isValidValue(key string, value []byte) bool {
 	switch {
-	case allowedValues[key] != nil:
-		return slices.Contains(allowedValues[key], canonical.Text(value))
+	case commandrules.AllowedValues[key] != nil:
+		return slices.Contains(commandrules.AllowedValues[key], canonical.Text(value))
 	case slices.Contains(textMembers, key):
 		return canonical.Text(value) != ""
 	case slices.Contains(listMembers, key):

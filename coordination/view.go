@@ -3,11 +3,13 @@ package coordination
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/records/revisions"
 )
 
 // view is the interface through which commands read and patch a head of either shape. A patched head keeps its shape.
@@ -74,7 +76,10 @@ func (a *Authority) parseHeadView(ctx context.Context, head authority.Head) (vie
 		if err != nil {
 			return nil, err
 		}
-		h.revisions, err = a.revisionCounter.countRevisionsUpTo(ctx, a.Store, head)
+		h.revisions, err = a.revisionCounter.CountUpTo(ctx, a.Store, head)
+		if errors.Is(err, revisions.ErrShortHistory) {
+			return nil, &HeadError{Reason: ReasonHeadCorruption, Path: "cursor", Detail: err.Error()}
+		}
 		return h, err
 	}
 	return nil, &HeadError{Reason: ReasonHeadSchema, Path: "schema_version", Detail: "this tool does not know this kind of head"}

@@ -29,6 +29,7 @@ const (
 		internal/stores/progress internal/stores/downtime `
 	base        = contract + system + leaves
 	formats     = base + " legacy coordination manifest internal/records "
+	rules       = " coordination internal/loopx/commandrules internal/records/revisions "
 	stages      = " fence bootstrap parity export "
 	belowEngine = formats + stages + records + stores + " hold side internal/recovery/transfer/record "
 	engine      = belowEngine + " position cutover goals "
@@ -46,7 +47,7 @@ var layers = []layer{
 
 	// Formats and stores.
 	{"witness", "authority", "a verifier that shared code with the import could not contradict it"},
-	{"coordination workload", contract + "coordination", "LoopX's rules do not depend on where records are kept"},
+	{rules + "workload", contract + rules, "LoopX's rules do not depend on where records are kept"},
 	{"legacy manifest", base, "a format knows no stage"},
 	{"store/storetest", contract + "internal/test/fixture", "the suite for all stores knows none of them"},
 	{"store/legacystore", base + "legacy", "only package legacy interprets Markdown files"},

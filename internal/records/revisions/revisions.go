@@ -1,8 +1,10 @@
-package coordination
+// Package revisions derives the revision of each Todo from a history.
+package revisions
 
 import (
 	"bytes"
 	"context"
+	"errors"
 	"maps"
 	"strings"
 	"sync"
@@ -12,11 +14,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// revisionCounter computes the Todo revisions of a projection head, by counting the transactions that
+// ErrShortHistory reports a store that has fewer transactions than its head claims.
+var ErrShortHistory = errors.New("the history ends before its head")
+
+// Counter computes the Todo revisions of a projection head, by counting the transactions that
 // changed each Todo. A record has no field for a revision, but every transaction names its targets, and
 // the history survives every migration byte for byte. The counts are cached, so that only a process's
 // first command reads the whole history.
-type revisionCounter struct {
+type Counter struct {
 	mu     sync.Mutex
 	cursor authority.Cursor
 	state  authority.Canonical // the projection at cursor
@@ -34,8 +39,12 @@ func scanPageSize(stateBytes int) authority.Cursor {
 	return authority.Cursor(rows)
 }
 
-// countRevisionsUpTo counts the transactions up to a head, and returns a lookup in a snapshot of the counts.
-func (x *revisionCounter) countRevisionsUpTo(ctx context.Context, store authority.Reader, head authority.Head) (func(id string) int64, error) {
+// CountUpTo counts the transactions up to a head, and returns a lookup in a snapshot of the counts.
+func (x *Counter) CountUpTo(
+	ctx context.Context,
+	store authority.Reader,
+	head authority.Head,
+) (func(id string) int64, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.count == nil {
@@ -53,7 +62,7 @@ func (x *revisionCounter) countRevisionsUpTo(ctx context.Context, store authorit
 			x.add(row)
 		}
 		if len(page.Transactions) == 0 {
-			return nil, &HeadError{Reason: ReasonHeadCorruption, Path: "cursor", Detail: "the history ends before its head"}
+			return nil, ErrShortHistory
 		}
 	}
 	counted := maps.Clone(x.count)
@@ -61,7 +70,7 @@ func (x *revisionCounter) countRevisionsUpTo(ctx context.Context, store authorit
 }
 
 // add counts one transaction. The transaction that creates a Todo leaves it at revision 0.
-func (x *revisionCounter) add(row authority.Transaction) {
+func (x *Counter) add(row authority.Transaction) {
 	touched, told := eventTargets(row.Events)
 	if !told || row.Cursor == 1 {
 		touched = changedTodoIDs(x.state, row.Projection)

@@ -1,4 +1,4 @@
-package coordination
+package revisions
 
 import (
 	"context"
@@ -33,7 +33,7 @@ func TestLargeStatesAreCountedInShorterPages(t *testing.T) {
 		history := &endlessHistory{}
 		head := authority.Head{Cursor: 379, Projection: make([]byte, stateBytes)}
 
-		revisionOf, err := new(revisionCounter).countRevisionsUpTo(t.Context(), history, head)
+		revisionOf, err := new(Counter).CountUpTo(t.Context(), history, head)
 
 		require.NoError(t, err)
 		require.EqualValues(t, 378, revisionOf("todo_knead"))
