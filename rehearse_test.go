@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/system/testlimit"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -126,7 +127,7 @@ func buildProgramOfManual(t *testing.T) string {
 	for _, args := range [][]string{
 		{"mod", "init", "example.com/mover"},
 		{"work", "init", ".", fixture.Root(t)},
-		{"build", "-buildvcs=false", "-o", "mover", "."},
+		{"build", "-buildvcs=false", testlimit.LinkerFlag, "-o", "mover", "."},
 	} {
 		command := exec.Command("go", args...)
 		command.Dir = dir
@@ -138,17 +139,12 @@ func buildProgramOfManual(t *testing.T) string {
 
 func TestProgramOfTheManualMovesToPostgreSQLAndBack_Slow(t *testing.T) {
 	path := buildProgramOfManual(t)
-	var out []byte
-	var err error
-	for range 5 { // the program has the default stall limit, which a busy machine can exceed
-		program := exec.Command(path)
-		program.Dir = filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "project")
-		program.Env = append(os.Environ(),
-			"DATABASE_URL="+newInstalledDatabase(t), "HOME="+t.TempDir(), "PATH=/usr/bin:/bin", "LOOPX_REGISTRY=")
-		if out, err = program.CombinedOutput(); !strings.Contains(string(out), "(stall_") {
-			break
-		}
-	}
+	program := exec.Command(path)
+	program.Dir = filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "project")
+	program.Env = append(os.Environ(),
+		"DATABASE_URL="+newInstalledDatabase(t), "HOME="+t.TempDir(), "PATH=/usr/bin:/bin", "LOOPX_REGISTRY=")
+
+	out, err := program.CombinedOutput()
 
 	require.NoError(t, err, "%s", out)
 	assert.Equal(t, "promoted to postgresql\nrolled_back to file\n", string(out))

@@ -10,10 +10,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/stores/downtime"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system/testlimit"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -107,7 +107,7 @@ func (pl planner) chooseStallLimit(ctx context.Context, p *Plan, planTime time.D
 		// Writers are stopped and readers wait, so a generous limit harms nobody, and an undo would waste the stop.
 		limit = max(limit, min(downtime.ReaderPatience, time.Second+(10*planTime).Truncate(time.Second)))
 	}
-	return cmp.Or(pl.r.MaxStall, max(limit, deadline.MinDefaultStall))
+	return cmp.Or(pl.r.MaxStall, testlimit.Extend(limit))
 }
 
 // fitRetryToEstimate gives the retry of a move that failed at its stall limit a limit with room for the estimate.

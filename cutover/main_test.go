@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
-	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // TestMain also serves as the process of startWriterProcess.
@@ -25,6 +24,5 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	fixture.RaiseStallLimit()
 	os.Exit(pgtest.Main(m))
 }

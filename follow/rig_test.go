@@ -23,7 +23,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	fixture.RaiseStallLimit()
 	os.Exit(fixture.Main(m))
 }
 

@@ -9,18 +9,25 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/system/testlimit"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 // built is this program as it is used, and broken is it with the seam that can stop
-// it at any durable effect. Both are what go build makes of the command.
+// it at any durable effect. Both have raised default limits.
 var (
 	built  = sync.OnceValues(func() (string, error) { return build("loopx-migrate") })
 	broken = sync.OnceValues(func() (string, error) { return build("loopx-migrate-broken", "-tags", "faultinject") })
 )
 
+// keepsRealLimits is set in the build that has the tests of real size.
+var keepsRealLimits bool
+
 func build(name string, flags ...string) (string, error) {
+	if !keepsRealLimits {
+		flags = append(flags, testlimit.LinkerFlag)
+	}
 	path := filepath.Join(installed.home, name)
 	argv := append(append([]string{"build"}, flags...), "-o", path, "../cmd/loopx-migrate")
 	if out, err := exec.Command("go", argv...).CombinedOutput(); err != nil {

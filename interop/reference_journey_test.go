@@ -22,6 +22,8 @@ import (
 // These tests type README's commands on a Goal of real size, with real LoopX and no flag that raises a limit or
 // skips a check. REFERENCE_RELEASE names the commit of a release to run instead of this build.
 
+func init() { keepsRealLimits = true }
+
 func newJourney(t *testing.T) *referenceGoal {
 	path := program(t, built)
 	if release := os.Getenv("REFERENCE_RELEASE"); release != "" {

@@ -44,7 +44,7 @@ func TestRehearsalWhileAgentsWork_Slow(t *testing.T) {
 // rehearseWhile repeats the agents' loop until a rehearsal has answered.
 func (j *journey) rehearseWhile(loop func()) clitest.Result {
 	loop() // LoopX is then running when the Goal is copied
-	p := j.Start("loopx-migrate", "--output=json", lockWait, "--loopx-timeout=3m", "rehearse", "--operations=6")
+	p := j.Start("loopx-migrate", "--output=json", lockWait, "rehearse", "--operations=6")
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); loop() {
 		if p.HasEnded() {
 			break

@@ -117,7 +117,7 @@ func (j *journey) undoAfter(try func()) {
 func (j *journey) migrate(words ...string) clitest.Result {
 	j.T.Helper()
 	j.record("loopx-migrate %s", screen.Shell(words))
-	return j.RunJSON(append([]string{"loopx-migrate", "--output=json", lockWait, "--loopx-timeout=3m"}, words...)...)
+	return j.RunJSON(append([]string{"loopx-migrate", "--output=json", lockWait}, words...)...)
 }
 
 // retiredModeNote has commands for after the move.

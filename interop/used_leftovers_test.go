@@ -101,9 +101,8 @@ func TestAllUsedGoalsOfAHome_Slow(t *testing.T) {
 
 	term := openTerminal(owner.In(owner.Home))
 	term.tmux("resize-window", "-y", "300")
-	const limit = " --max-stall 5m" // on a busy machine the default would undo a move now and then
 	screen := term.await("$")
-	for keys := "loopx-migrate cutover --all --to sqlite --confirm" + limit; !strings.HasSuffix(screen, "\n$"); {
+	for keys := "loopx-migrate cutover --all --to sqlite --confirm"; !strings.HasSuffix(screen, "\n$"); {
 		term.tmux("send", keys, "Enter")
 		screen = term.awaitMatch(func(now, before string) bool {
 			return now != before && regexp.MustCompile(`(\[y/N\]|Enter: [a-z_ ]+\]|\n\$)$`).MatchString(now)

@@ -47,16 +47,27 @@ func TestJSONWarnsOfRowsThatAreNotMigrated(t *testing.T) {
 	}
 }
 
-// TestMain raises the default stall limit, so this test runs the program as it is built for users.
 func TestDefaultStallLimit(t *testing.T) {
+	limit := printedStallLimit(t, fixture.ProgramWithRealLimits(t, "loopx-migrate"))
+
+	assert.GreaterOrEqual(t, limit, time.Second)
+	assert.LessOrEqual(t, limit, 7*time.Second, "a slow disk adds at most six seconds")
+}
+
+// The linker ignores a variable that does not exist, so a rename would silently bring back failures under load.
+func TestBuiltProgramOfTheTestsHasARaisedStallLimit(t *testing.T) {
 	t.Parallel()
+	assert.Equal(t, 5*time.Minute, printedStallLimit(t, fixture.Program(t, "loopx-migrate")))
+}
+
+func printedStallLimit(t *testing.T, program string) time.Duration {
+	t.Helper()
 	root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")
 	args := []string{"--runtime-root=" + root, "--goal-id=harbour-crane", "--output=json", "cutover", "--to=sqlite:"}
-	next := e2e.RunProgramJSON(t, fixture.Program(t, "loopx-migrate"), 0, args...).Next.Argv
+	next := e2e.RunProgramJSON(t, program, 0, args...).Next.Argv
 	limit, err := time.ParseDuration(next[slices.Index(next, "--max-stall")+1])
-	if err != nil || limit < time.Second || limit > 7*time.Second { // a slow disk adds up to six seconds
-		t.Errorf("the preview prints %q", next)
-	}
+	require.NoError(t, err, "the preview prints %q", next)
+	return limit
 }
 
 // A cutover that leaves the legacy files waits for the agents, says who has what, and goes on when

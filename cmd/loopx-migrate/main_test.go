@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/system/testlimit"
 	"github.com/loopx-project/loopx-migrate/internal/system/trial"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
-	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/nokvtest"
 )
@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	}
 	switch name := filepath.Base(os.Args[0]); name {
 	case "loopx-migrate":
-		fixture.RaiseStallLimit()
+		testlimit.Raise()
 		os.Args[0] = name // what it prints is to say no path of a test
 		fallthrough
 	case e2e.WithRealLimits:

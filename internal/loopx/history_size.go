@@ -1,10 +1,12 @@
 package loopx
 
 import (
+	"cmp"
 	"os"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/system/testlimit"
 )
 
 // HistorySize is a history's number of commits times the size of its newest state, in bytes. Stores keep deltas, but
@@ -28,6 +30,10 @@ func IsLongJournal(kind authority.Kind, size HistorySize) bool {
 // largeStateFile takes a LoopX command about 6 s to parse or to render on a slow processor.
 const largeStateFile = 2 << 20
 
+func (i *Installation) timeout() time.Duration {
+	return cmp.Or(i.Timeout, testlimit.Extend(DefaultTimeout))
+}
+
 // ForGoal returns an installation whose default timeout suits a Goal's state file, and a history that LoopX has to
 // verify, on a slow and busy machine. A timeout that the user has set stays.
 func (i *Installation) ForGoal(stateFile string, size HistorySize) *Installation {
@@ -35,7 +41,7 @@ func (i *Installation) ForGoal(stateFile string, size HistorySize) *Installation
 		return i
 	}
 	extended := i.clone()
-	extended.Timeout = DefaultTimeout + time.Duration(size/longHistory)*time.Minute
+	extended.Timeout = i.timeout() + time.Duration(size/longHistory)*time.Minute
 	if info, err := os.Stat(stateFile); err == nil {
 		extended.Timeout += time.Duration(info.Size()/largeStateFile) * time.Minute
 	}

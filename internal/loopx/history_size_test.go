@@ -9,9 +9,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 func TestOnlyTheDefaultTimeoutFollowsTheGoalsSize(t *testing.T) {
+	fixture.KeepRealLimits(t)
 	for name, test := range map[string]struct {
 		commits     uint64
 		stateBytes  int

@@ -2,7 +2,6 @@ package loopx
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,7 +91,7 @@ func (i *Installation) findNode(ctx context.Context, search string) (node Node) 
 	if known, is := nodeCache.Load(path); is && isUnchangedFile(known.(cachedNode).file, file) {
 		return known.(cachedNode).node
 	}
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(i.Timeout, DefaultTimeout))
+	ctx, cancel := context.WithTimeout(ctx, i.timeout())
 	defer cancel()
 	for _, as := range i.accountsToTry() {
 		var answered string

@@ -2,7 +2,6 @@ package loopx
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,7 +67,7 @@ func (i *Installation) nodeVersion(ctx context.Context, p Program) Node {
 	if Owner(i.projectDir()) != nil || !isRealNodeBinary(path) {
 		return i.Node(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(i.Timeout, DefaultTimeout))
+	ctx, cancel := context.WithTimeout(ctx, i.timeout())
 	defer cancel()
 	out, err := exec.CommandContext(ctx, path, "--version").Output()
 	if err != nil {

@@ -120,7 +120,7 @@ func (i *Installation) Session(p Program, as *system.Account) (*Session, error) 
 // For returns a copy of the session that runs its commands in the installation's project, with its timeout.
 func (s *Session) For(i *Installation) *Session {
 	in := *s
-	in.timeout = cmp.Or(i.Timeout, DefaultTimeout)
+	in.timeout = i.timeout()
 	in.workDir = i.Dir()
 	if s.as != nil {
 		in.workDir = i.projectDir()

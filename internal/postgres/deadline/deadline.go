@@ -10,10 +10,6 @@ import (
 	"time"
 )
 
-// MinDefaultStall is a lower bound for the stall limit that a cutover chooses when it is given none.
-// It is zero in the programs. Only fixture.RaiseStallLimit sets it, before any test starts.
-var MinDefaultStall time.Duration
-
 // ExtraPatience is added to the short waits for a server's answer and for LoopX's running reads.
 // It is zero in the programs. Only fixture.TolerateBusyMachine sets it, while no other test runs.
 var ExtraPatience time.Duration

@@ -15,7 +15,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
-	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/backuptest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -23,7 +22,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	fixture.RaiseStallLimit()
 	os.Exit(pgtest.Main(m))
 }
 

@@ -12,16 +12,14 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/internal/cli/config"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
-	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
-// WithRealLimits is the name in PATH under which the program under test keeps its default limit for the downtime.
+// WithRealLimits is the name in PATH under which the program under test keeps its default limits.
 const WithRealLimits = "unrelaxed-loopx-migrate"
 
 // Main runs a package's tests with the program under test in PATH, also under the other names. That program is the test
 // binary of package main, which checks its own advice. provide returns its path, and may put it into dir.
 func Main(m *testing.M, provide func(dir string) (string, error), otherNames ...string) int {
-	fixture.RaiseStallLimit()
 	dir, err := os.MkdirTemp("", "loopx-migrate-test-")
 	if err != nil {
 		panic(err)
