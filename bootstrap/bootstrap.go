@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
 
 // Candidate is a store that is still being filled with the source's history.
@@ -55,7 +56,7 @@ func Copy(
 	if source == nil || to == nil {
 		return authority.Lineage{}, errors.New("bootstrap.Copy needs a source and a candidate")
 	}
-	source = injectDefect(source)
+	source = faultio.Substitute(source)
 	have, digest, err := to.Head(ctx)
 	if err != nil {
 		return authority.Lineage{}, err

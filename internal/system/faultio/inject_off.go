@@ -7,6 +7,9 @@ import "time"
 // Enabled reports whether this build obeys LM_FAULT. A release build never does.
 const Enabled = false
 
+// Substitute returns its argument. With the build tag faultinject, a test can replace that with a defective one.
+func Substitute[T any](sound T) T { return sound }
+
 func performEffect(_ op, _ string, effect func() error) error { return effect() }
 
 func performWrite(_ string, data []byte, write func([]byte) (int, error)) (int, error) {

@@ -24,3 +24,14 @@ func Interpose(decide func(Effect) error) {
 	}
 	interposed.Store(&decide)
 }
+
+// Replace, if a test sets it before the program runs, supplies the results of [Substitute].
+var Replace func(sound any) any
+
+// Substitute returns its argument, or the defective one that [Replace] makes of it.
+func Substitute[T any](sound T) T {
+	if Replace == nil {
+		return sound
+	}
+	return Replace(sound).(T)
+}

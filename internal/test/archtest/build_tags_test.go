@@ -12,7 +12,7 @@ import (
 // A file under a tag that nothing builds stops compiling unnoticed.
 func TestEveryBuildTagIsVettedAndLinted(t *testing.T) {
 	words := regexp.MustCompile(`\w+`)
-	builtSeparately := []string{"linux", "unix", "windows", "darwin", "race", "brokenimport"}
+	builtSeparately := []string{"linux", "unix", "windows", "darwin", "race"}
 	sources := tree(t)
 	for file, pattern := range map[string]string{"Makefile": `\nTAGS := .*`, ".golangci.yml": `build-tags: .*`} {
 		text, err := os.ReadFile(filepath.Join(root, file))

@@ -1,29 +1,92 @@
-//go:build brokenimport
+//go:build faultinject
 
-package bootstrap
+package main
 
 import (
 	"bytes"
 	"context"
 	"os"
+	"path/filepath"
 	"slices"
+	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// BrokenEnv is the environment variable that selects a deliberate import defect, in a build with the tag
-// brokenimport.
-const BrokenEnv = "LOOPX_MIGRATE_BROKEN_IMPORT"
+// brokenImports names, for each defect, a check that has to find it.
+var brokenImports = map[string]parity.CheckName{
+	"drops_a_row":          parity.CheckScans,
+	"stops_early":          parity.CheckHead,
+	"swaps_two_rows":       parity.CheckScans,
+	"repeats_a_row":        parity.CheckReceipts,
+	"renames_an_operation": parity.CheckReceipts,
+	"alters_a_receipt":     parity.CheckReceipts,
+	"loses_a_receipt":      parity.CheckReceipts,
+	"alters_an_event":      parity.CheckScans,
+	"keeps_an_old_state":   parity.CheckScans,
+	"turns_a_list_round":   parity.CheckScans,
+}
 
-// injectDefect wraps the source so that it has the defect that BrokenEnv selects. The import's own
-// verification still passes; only a comparison with the real source can detect the defect.
-func injectDefect(source authority.Auditor) authority.Auditor {
-	defect, known := defects[os.Getenv(BrokenEnv)]
-	if !known {
-		return source
+// An import that errs and believes itself ends well each time, and compare finds it each
+// time. The same program without a defect is found in order.
+func TestCompareFindsABrokenImport(t *testing.T) {
+	t.Parallel()
+	root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")
+	for defect, check := range brokenImports {
+		t.Run(defect, func(t *testing.T) {
+			checks := brokenImport(t, root, defect, 4)
+			if !slices.Contains(checks, string(check)) {
+				t.Errorf("found by %v, and not by %s", checks, check)
+			}
+		})
 	}
-	return &brokenSource{source, defect}
+	if checks := brokenImport(t, root, "", 0); len(checks) != 0 {
+		t.Errorf("without a defect: %v", checks)
+	}
+}
+
+// brokenImport copies a journal with a defect, which has to end well, and returns the
+// checks of the comparison that differ.
+func brokenImport(t *testing.T, root, defect string, exit int) (differing []string) {
+	t.Helper()
+	target := "sqlite:" + filepath.Join(t.TempDir(), "copy.sqlite")
+	run := func(want int, words ...string) (answer struct {
+		Facts struct {
+			Report parity.Report `json:"report"`
+		} `json:"facts"`
+		Next struct {
+			Argv []string `json:"argv"`
+		} `json:"next"`
+	}) {
+		t.Helper()
+		clitest.Local(t).With(defectVariable+"="+defect).RunCLI("", words...).Want(t, want).Decode(t, &answer)
+		return answer
+	}
+	globals := []string{"--runtime-root", root, "--goal-id", "harbour-crane", "--output", "json"}
+	preview := run(0, append(globals, "import", "--from", "file:", "--to", target)...)
+	run(0, preview.Next.Argv[1:]...)
+	compared := run(exit, append(globals, "compare", "--left", "file:", "--right", target)...)
+	for _, c := range compared.Facts.Report.Checks {
+		if c.Outcome == parity.Differs || c.Outcome == parity.Failed {
+			differing = append(differing, string(c.Name))
+		}
+	}
+	return differing
+}
+
+// defectVariable selects a defect in the test binary, when that runs as the program.
+const defectVariable = "LM_BROKEN_IMPORT"
+
+// The import's own verification still passes; only a comparison with the real source can detect the defect.
+func init() {
+	if defect, known := defects[os.Getenv(defectVariable)]; known {
+		faultio.Replace = func(source any) any { return &brokenSource{source.(authority.Auditor), defect} }
+	}
 }
 
 // defectCursor is the cursor of the row that a defect affects.
@@ -115,7 +178,7 @@ func cloneRow(row authority.Row) *authority.Row {
 func addMarkerField(list authority.Canonical) authority.Canonical {
 	text, err := canonical.Append(nil, bytes.Replace(list, []byte("[{"), []byte(`[{"zz_broken":true,`), 1))
 	if err != nil {
-		panic("bootstrap: " + err.Error()) // the list has no object, which is true of no fixture
+		panic(err) // the list has no object, which is true of no fixture
 	}
 	return text
 }
