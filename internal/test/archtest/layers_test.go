@@ -119,6 +119,7 @@ var layers = []layer{
 
 	// Test support.
 	{"internal/test/fixture/damagetest", "authority side", "it damages stores through the openers of its test"},
+	{"internal/test/platformtest/crosscheck", "internal/test/fixture/typecheck", "it runs before anything is built"},
 	{"internal/test/... internal/pgtest",
 		system + pgserver + "internal/test/fixture internal/failure/reason internal/postgres/deadline",
 		"expected values must not come from the code under test"},
