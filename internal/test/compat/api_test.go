@@ -15,6 +15,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/typecheck"
 )
 
 const modulePath = "github.com/loopx-project/loopx-migrate"
@@ -22,13 +23,13 @@ const modulePath = "github.com/loopx-project/loopx-migrate"
 // publicAPI loads the packages of a source tree that other modules can import.
 func publicAPI(t *testing.T, tree string) *apidiff.Module {
 	t.Helper()
-	loaded, err := packages.Load(&packages.Config{Dir: tree, Mode: packages.NeedName | packages.NeedTypes}, "./...")
-	if err != nil || len(loaded) == 0 || packages.PrintErrors(loaded) > 0 {
+	loaded, err := typecheck.Load(packages.Config{Dir: tree}, "./...")
+	if err != nil {
 		t.Fatalf("%s does not load: %v", tree, err)
 	}
 	module := &apidiff.Module{Path: modulePath}
 	for _, p := range loaded {
-		if p.Name != "main" && !strings.Contains(p.PkgPath, "/internal/") {
+		if p.Name != "main" && isPublic(p.PkgPath) {
 			module.Packages = append(module.Packages, p.Types)
 		}
 	}
@@ -82,7 +83,7 @@ func TestGoAPIRemains(t *testing.T) {
 	t.Parallel()
 	now := publicAPI(t, fixture.Root(t))
 	for _, commit := range released.Commits[1:] {
-		for _, change := range incompatibleChanges(publicAPI(t, released.Source(t, commit)), now) {
+		for _, change := range incompatibleChanges(releasedAPI(t, commit, now), now) {
 			if change != releasedBreaks[commit] {
 				t.Errorf("since %s: %s", commit, change)
 			}
@@ -92,7 +93,7 @@ func TestGoAPIRemains(t *testing.T) {
 	// cannot check that: it takes an alias to another package for a changed type.
 	first, page := released.Commits[0], read(t, fixture.Root(t)+"/docs/upgrade.md")
 	current := exportedNames(now)
-	for _, name := range exportedNames(publicAPI(t, released.Source(t, first))) {
+	for _, name := range exportedNames(releasedAPI(t, first, now)) {
 		if !slices.Contains(current, name) && !strings.Contains(page, "`"+name+"`") {
 			t.Errorf("%s has %s, which is gone and not in docs/upgrade.md", first, name)
 		}

@@ -105,7 +105,8 @@ func TestAPICheckFollowsMovedInternalTypes(t *testing.T) {
 			import "` + modulePath + `/internal/screen"
 			func Tables(width int) []screen.Table { return nil }`,
 		"internal/screen/screen.go": `package screen
-			type Table struct{ Title string; Rows map[int]*Row }
+			type Table struct{ Title string; Rows map[int]*Row; Size Size }
+			type Size struct{ lines int }
 			func (*Table) Add() {}
 			type Row struct{ Cells []string "json:\"cells\"" }
 			type Unexposed struct{ Width int }`,
@@ -120,7 +121,8 @@ func TestAPICheckFollowsMovedInternalTypes(t *testing.T) {
 		}
 		return publicAPI(t, tree)
 	}
-	then := load(t, strings.NewReplacer())
+	original := load(t, strings.NewReplacer())
+	then := parseAPI(t, formatAPI(original), original) // as a release is recorded
 	for name, test := range map[string]struct{ from, to, want string }{
 		"move only":            {},
 		"added field":          {"Title string", "Title, Note string", ""},
@@ -130,6 +132,8 @@ func TestAPICheckFollowsMovedInternalTypes(t *testing.T) {
 		"retyped nested field": {"Cells []string", "Cells []int", "screen.Row.Cells: changed"},
 		"renamed JSON field":   {"cells", "columns", "screen.Row.Cells: JSON name changed from cells"},
 		"retyped parameter":    {"width int", "width uint", "view.Tables: changed"},
+		"private field":        {"lines int", "rows uint", ""},
+		"incomparable":         {"lines int", "lines []int", "screen.Size: old is comparable"},
 		"another result":       {"[]screen.Table", "[]screen.Row", "view.Tables: changed"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -6,9 +6,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -61,13 +64,53 @@ func fields(t *testing.T, a answer) map[string]string {
 	return found
 }
 
-func (a answer) outcome() string { return fmt.Sprint(a.Exit, " ", a.Status, " ", a.Reason) }
+// shape is the part of an answer that does not vary between runs.
+type shape struct {
+	Exit           int
+	Status, Reason string
+	Fields         map[string]string
+	// Codes are the reason codes that appear anywhere in the answer.
+	Codes []string `json:",omitempty"`
+	// AdvisesEdit is set if the answer advises changing a Todo that Markdown cannot hold.
+	AdvisesEdit bool `json:",omitempty"`
+}
+
+var codeField = regexp.MustCompile(`"(?:reason_)?code": "(\w+)"`)
+
+// collectShapes returns the shapes of a program's answers, by label.
+func collectShapes(t *testing.T, program string, r route) map[string]shape {
+	shapes := map[string]shape{}
+	for label, a := range collectAnswers(t, program, r) {
+		s := shape{Exit: a.Exit, Status: a.Status, Reason: a.Reason, Fields: fields(t, a)}
+		for _, match := range codeField.FindAllSubmatch(a.text, -1) {
+			s.Codes = append(s.Codes, string(match[1]))
+		}
+		slices.Sort(s.Codes)
+		s.Codes = slices.Compact(s.Codes)
+		s.AdvisesEdit = strings.Contains(string(a.text), "explain field_not_expressible")
+		shapes[label] = s
+	}
+	return shapes
+}
+
+func releasedShapes(t *testing.T, commit string, r route) (shapes map[string]shape) {
+	record := recordOf(t, commit, "answers-"+r.source+"-"+r.target+".json", func() string {
+		text, err := json.MarshalIndent(collectShapes(t, released.Program(t, commit, "loopx-migrate"), r), "", "\t")
+		check(t, err)
+		return string(text)
+	})
+	check(t, json.Unmarshal([]byte(record), &shapes))
+	require.NotEmpty(t, shapes, "the record of %s has no answer", commit)
+	return shapes
+}
+
+func (a shape) outcome() string { return fmt.Sprint(a.Exit, " ", a.Status, " ", a.Reason) }
 
 // namesTheNextHoldOf reports whether an earlier answer named a hold that is a note now, and this one
 // names another hold that the earlier one listed too.
-func (a answer) namesTheNextHoldOf(earlier answer) bool {
+func (a shape) namesTheNextHoldOf(earlier shape) bool {
 	return reason.Of(earlier.Reason).Class == reason.Note && a.Exit == earlier.Exit && a.Status == earlier.Status &&
-		strings.Contains(string(earlier.text), `"`+a.Reason+`"`)
+		slices.Contains(earlier.Codes, a.Reason)
 }
 
 func TestAnswersKeepTheirFields(t *testing.T) {
@@ -75,10 +118,10 @@ func TestAnswersKeepTheirFields(t *testing.T) {
 	for _, r := range routes[fixture.Scale(1, 0):3] { // the first route combines the source and target of the others
 		t.Run(r.source+"-"+r.target, func(t *testing.T) {
 			t.Parallel()
-			now := collectAnswers(t, fixture.Program(t, "loopx-migrate"), r)
+			now := collectShapes(t, fixture.Program(t, "loopx-migrate"), r)
 			outcomes, kinds := map[string]string{}, map[string]string{} // of the newest release that has them
 			for _, commit := range slices.Backward(released.Commits) {
-				then := collectAnswers(t, released.Program(t, commit, "loopx-migrate"), r)
+				then := releasedShapes(t, commit, r)
 				for _, label := range slices.Sorted(maps.Keys(then)) {
 					was, is := then[label], now[label]
 					if commit != released.Commits[0] {
@@ -96,8 +139,8 @@ func TestAnswersKeepTheirFields(t *testing.T) {
 						t.Errorf("%s: %s answered %s, now %s", label, commit, was.outcome(), is.outcome())
 						continue
 					}
-					current := fields(t, is)
-					for path, kind := range fields(t, was) {
+					current := is.Fields
+					for path, kind := range was.Fields {
 						// Which commands a refusal proposes is advice, and may be none.
 						advice := strings.HasPrefix(path, ".ways") || strings.HasPrefix(path, ".next")
 						// The first release raised more holds.
@@ -106,7 +149,7 @@ func TestAnswersKeepTheirFields(t *testing.T) {
 						freesOriginals := r.source == "legacy" && label == "prune when rolled back"
 						// A corrected result: earlier releases advised changing a Todo that LoopX refuses to change.
 						neededImpossibleEdit := advice && strings.HasSuffix(path, ".need") && current[path] == "" &&
-							strings.Contains(string(was.text), "explain field_not_expressible")
+							was.AdvisesEdit
 						if neededImpossibleEdit {
 							kinds[label+path] = kind // older releases gave that advice in other words
 						}

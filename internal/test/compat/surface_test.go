@@ -26,7 +26,11 @@ func surface(t *testing.T, tree, program string) []string {
 	check(t, err)
 	path := filepath.Join(t.TempDir(), "overlay.json")
 	check(t, os.WriteFile(path, overlay, 0o600))
-	out, err := exec.Command("go", "run", "-C", tree, "-overlay", path, "./cmd/"+program).CombinedOutput()
+	args := []string{"run", "-C", tree, "-overlay", path}
+	if tree != fixture.Root(t) {
+		args = append(args, released.BuildFlags...)
+	}
+	out, err := exec.Command("go", append(args, "./cmd/"+program)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -50,7 +54,10 @@ func TestCommandsAndFlagsRemain(t *testing.T) {
 	for program, commits := range map[string][]string{"loopx-migrate": released.Commits, "loopx-fleet": released.Commits[1:]} {
 		now := surface(t, fixture.Root(t), program)
 		for _, commit := range commits {
-			requireAll(t, commit, surface(t, released.Source(t, commit), program), now)
+			then := recordOf(t, commit, program+"-flags.txt", func() string {
+				return strings.Join(surface(t, released.Source(t, commit), program), "\n")
+			})
+			requireAll(t, commit, strings.Split(then, "\n"), now)
 		}
 	}
 }
