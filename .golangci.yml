@@ -3,9 +3,9 @@
 version: "2"
 
 run:
-  # With these tags all tests are read; the files they leave out are two short ones.
+  # With these tags all tests are read; the files they leave out are short ones.
   build-tags: [compat, cost, faultinject, installed, interop, leftovers, live, scale, torture]
-  timeout: 0 # CI runs it at the lowest priority, beside the tests
+  timeout: 0 # the first run compiles everything
 
 linters:
   default: none
@@ -26,7 +26,7 @@ linters:
     - bidichk         # source that does not read the way it runs
     - misspell        # operators read our messages
     - dupword         # and the same for words written twice
-    - lll             # the engine and the stages keep to 120 columns
+    # make lint runs lll separately, on new and changed lines only.
 
   settings:
     errcheck:
@@ -53,9 +53,6 @@ linters:
 
   exclusions:
     rules:
-      # Add a package here once it has been reworked.
-      - linters: [lll]
-        path-except: ^(cutover|bootstrap|export|fence|manifest|parity|rehearsal)/
       # A message stays in one piece, so that a search finds it. This matches a line with a long string.
       - linters: [lll]
         source: '^[^"]*("[^"]*"[^"]*)*"[^"]{80,}"'

@@ -1,9 +1,16 @@
-# Everything that a developer or CI runs.
+# For contributors:
 #
-#   make test          the ordinary tests, except the slow ones; needs only Go
+#   make demo          build the program and run its demo; ARGS=--keep leaves Goals to practise on
+#   make test          the ordinary tests; needs only Go. PKG=./cutover and RUN=TestName select some
+#   make lint          format, other systems, the released API, links, the linters
+#   make check         lint, the ordinary and the slow tests, race and crash-short
+#   make golden        rewrite golden files and generated pages; review the difference
+#
+# For maintainers:
+#
+#   make build         both programs in bin/, with the compiler flags of a release
 #   make test-slow     the tests whose names end in _Slow: the ladder, the soak, exhaustive matrices
-#   make test-long     both, with exhaustive repetitions
-#   make check         test, test-slow, lint, race and crash-short
+#   make test-long     the ordinary and the slow tests, with exhaustive repetitions
 #   make compat        compatibility with the released commits (CI: compat-short)
 #   make interop       real LoopX releases, installed into .interop; needs Python 3.11 and npm (CI: interop-short)
 #   make used-goals    the journey of Goals that LoopX has used at random, for SEEDS (default 1-15)
@@ -15,7 +22,7 @@
 #   make restores      2,000 schedules of backups and restores
 #   make fleet         many Goals on five hosts move while agents are killed and the database fails over
 #   make fleet-cost    count the processes of a fleet migration with real LoopX; needs strace
-#   make platforms     build and vet for PLATFORMS, and vet everything for macOS
+#   make platforms     type-check the source for macOS and Windows
 #   make test-windows  the Windows build under Wine (CI: test-windows-short)
 #   make test-arm64    the linux/arm64 demo under qemu-user
 #   make test-install  install from an archive and with go install, and run the demos
@@ -23,7 +30,6 @@
 #   make fuzz          every fuzz target for FUZZTIME each (default 5m)
 #   make bench         the benchmarks that match BENCH; see docs/performance.md
 #   make dist          release archives for SYSTEMS (default all) in dist/; needs Go 1.26.12, or ALLOW_OLD_GO=1
-#   make golden        rewrite golden files and generated pages; review the difference
 #   make pictures      the screenshots in docs/; needs Chromium and PostgreSQL
 
 SHELL := /bin/bash
@@ -34,17 +40,26 @@ GO ?= go
 FUZZTIME ?= 5m
 BENCH ?= .
 TIMEOUT ?= 40m
-# Every build tag but brokenimport and race, which replace files. internal/test/archtest checks the list.
+# Every build tag but race, which replaces a file. internal/test/archtest checks the list.
 TAGS := compat,cost,faultinject,installed,interop,leftovers,live,torture,scale
 
-# The program is pure Go. The tests keep Go's default settings, so that they share their build with go run and go test.
-build dist bench: export CGO_ENABLED := 0
+# All targets share compiled packages, also with other clones, because they have these settings in common.
+export CGO_ENABLED := 0
+RELEASE_GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+# Libraries are compiled once, as for a release. Our own code is compiled many times, and takes half as long without
+# inlining and debug information. The loops over each byte of a history, in authority, keep their inlining.
+MODULE := github.com/loopx-project/loopx-migrate
+export GOFLAGS := $(RELEASE_GOFLAGS) '-gcflags=$(MODULE)/...=-l -dwarf=false' \
+	-gcflags=$(MODULE)/authority/...=-dwarf=false
+# These measure or show what users have.
+build bench real-size fleet pictures: GOFLAGS := $(RELEASE_GOFLAGS)
 # Without this each process that the race detector watches sleeps a second at its
 # end, and the tests start thousands.
 export GORACE := atexit_sleep_ms=0
 # Collecting garbage less often takes a quarter off the tests' processor time. Not for bench,
 # which measures what users have.
-test test-slow test-long crash crash-short compat compat-short interop interop-short platforms vet race torture golden lint: export GOGC := 400
+demo test test-slow test-long crash crash-short compat compat-short interop interop-short platforms vet race torture \
+	golden lint test-windows test-windows-short test-install: export GOGC := 400
 test-long crash compat interop used-goals: export LOOPX_MIGRATE_LONG := 1
 
 # Tools are pinned here and not in go.mod, because their dependencies are not ours.
@@ -55,10 +70,10 @@ export GOLANGCI_LINT_CACHE := $(CURDIR)/.tools/lint-cache
 GOTESTSUM_VERSION := v1.13.0
 export GOTESTSUM := .tools/gotestsum-$(GOTESTSUM_VERSION)/gotestsum
 
-# Many tests wait for servers and processes, so more run at once than there are cores.
+# Many tests wait for servers and processes, so more run at once than there are cores. Too many starve each other.
 # To cache a result, go test reads a log of every file that the tests opened. That can take a quarter of the
 # processor time, and after make crash it exhausts the memory. -count=1 turns it off.
-GOTEST = scripts/gotest.sh -count=1 -timeout $(TIMEOUT) -p 4 -parallel 4
+GOTEST = scripts/gotest.sh -count=1 -timeout $(TIMEOUT) -p 3 -parallel 3
 
 # Test files under a build tag, and test files that contain a text.
 GREP_TESTS := grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir='.?*'
@@ -86,36 +101,43 @@ dist:
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && (cd dist && sha256sum -c --quiet SHA256SUMS) && \
 	tar -xzf dist/loopx-migrate_*_$(HOST).tar.gz -C "$$dir" --strip-components=1 && cd "$$dir" && env -i HOME="$$dir" PATH=/usr/bin:/bin ./loopx-migrate demo | tail -n 3
 
-.PHONY: check dist build platforms vet lint test test-slow test-long compat compat-short crash crash-short race fleet fleet-cost torture restores fuzz bench \
+.PHONY: demo check dist build platforms vet lint test test-slow test-long compat compat-short crash crash-short race fleet fleet-cost torture restores fuzz bench \
 	golden pictures used-goals real-size walks interop interop-short pg-matrix test-windows test-windows-short test-arm64 test-install
 
-check: test test-slow lint race crash-short
+demo:
+	@$(GO) build -o bin/ ./cmd/loopx-migrate
+	@bin/loopx-migrate demo $(ARGS)
+
+check: RUN := .
+check: lint test race crash-short
 
 build:
 	$(GO) build ./...
 	$(GO) build -o bin/ ./cmd/...
 
-# Each takes two minutes of a processor where its libraries were not built yet. On Windows, only the tests of
-# the folders with a file for that system compile. Nothing is run for macOS, so its libraries are not optimized.
-PLATFORMS ?= windows/amd64
+# Only the tests of the folders with a file for Windows compile there.
+CROSSCHECK := $(GO) run ./internal/test/platformtest/crosscheck
+WINDOWS_FOLDERS = $(sort $(dir $(shell find . -name '*_windows.go' -not -path './.*')))
 platforms:
-	@for platform in $(PLATFORMS); do \
-		echo "$$platform"; \
-		export GOOS="$${platform%/*}" GOARCH="$${platform#*/}"; \
-		$(GO) build ./... && $(GO) vet $$(find . -name "*_$$GOOS.go" -not -path './.*' -printf '%h\n' | sort -u) || exit 1; \
-	done
-	GOOS=windows GOARCH=amd64 $(GO) vet -tags faultinject ./internal/system/lockfile
-	GOOS=darwin GOARCH=arm64 $(GO) vet -gcflags='all=-N -l -dwarf=false' -tags $(TAGS) ./...
+	$(CROSSCHECK) -for darwin/arm64 -tests -tags $(TAGS) ./...
+	$(CROSSCHECK) -for windows/amd64 ./...
+	$(CROSSCHECK) -for windows/amd64 -tests $(WINDOWS_FOLDERS)
+	$(CROSSCHECK) -for windows/amd64 -tests -tags faultinject ./internal/system/lockfile
 
 vet:
 	$(GO) vet ./...
 	$(GO) vet -tags $(TAGS) ./...
-	$(GO) vet -tags brokenimport ./bootstrap
 
-# The linter includes go vet, so only the build that it does not read is vetted here.
-lint: $(LINT)
+# Lines that are new or changed since this commit keep to 120 columns.
+WIDTH_SINCE := e2b389a6
+# The cheapest checks come first. Those that are tests also run with the other tests.
+lint: $(LINT) $(GOTESTSUM)
+	@! git ls-files -co --exclude-standard '*.go' ':!*/testdata/*' | xargs gofmt -l | sed 's/$$/: run gofmt/' | grep .
 	$(GO) mod tidy -diff
-	$(GO) vet -tags brokenimport ./bootstrap
+	$(MAKE) --no-print-directory platforms
+	$(LINT) run --enable-only lll --new-from-rev $(WIDTH_SINCE) ./...
+	$(GOTEST) -tags compat -run '^TestGoAPIRemains$$' ./internal/test/compat
+	$(GOTEST) -run '^TestDocumentationLinks$$' ./cmd/loopx-migrate
 	$(LINT) run ./...
 	scripts/check-js.sh
 	scripts/check-python.sh
@@ -129,14 +151,17 @@ $(LINT):
 $(GOTESTSUM):
 	GOBIN="$$PWD/$(@D)" $(GO) install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
 
-# Without -run, fixture.Main leaves out exactly the names that test-slow runs. With -run . both kinds run.
+# Without -run, fixture.Main leaves out exactly the names that test-slow runs. With RUN=. both kinds run.
 # Add the suffix to a test that takes several seconds, unless it is the only test of a guard against data loss.
 # pgstore is named first because its tests run one by one and would otherwise finish last.
 SLOW := _Slow
+COMMA := ,
 OTHER_TARGETS := real LoopX (make interop), earlier releases (make compat), crash points (make crash)
+PKG := ./store/pgstore ./...
+RUN :=
 test: $(GOTESTSUM)
-	$(GOTEST) ./store/pgstore ./...
-	@echo 'Not part of this target: slow tests (make test-slow), $(OTHER_TARGETS).'
+	$(GOTEST) $(if $(RUN),-run '$(value RUN)') $(PKG)
+	@echo 'Not part of this target: $(if $(RUN),,slow tests (make test-slow)$(COMMA) )$(OTHER_TARGETS).'
 
 test-slow: $(GOTESTSUM)
 	$(GOTEST) -run '$(SLOW)$$' $(call with_text,$(SLOW))
@@ -163,8 +188,13 @@ test-windows-short:
 	scripts/test-windows.sh --short
 
 # Long sequential tests leave this run by fixture.SkipIfShort.
+# SQLite's translated C would take half of the time. Its Go driver is watched, as our code is.
+RACE_GOFLAGS := $(RELEASE_GOFLAGS) -gcflags=all=-dwarf=false \
+	'-gcflags=modernc.org/sqlite/lib=-race=false -d=checkptr=0 -dwarf=false' \
+	'-gcflags=modernc.org/libc/...=-race=false -d=checkptr=0 -dwarf=false'
 race: $(GOTESTSUM)
-	CGO_ENABLED=1 $(GOTEST) -race -short -run . $(CONCURRENT)
+	GOFLAGS_WITHOUT_RACE="$$GOFLAGS" GOFLAGS="$(RACE_GOFLAGS)" CGO_ENABLED=1 \
+		$(GOTEST) -race -short -run . $(CONCURRENT)
 
 GOALS ?= 200
 fleet:

@@ -16,6 +16,9 @@ if [[ $toolchain =~ ^go1\.26(\.([0-9]+))? ]] && ((${BASH_REMATCH[2]:-0} < oldest
     exit 1
 fi
 
+# An archive must not inherit the compiler flags of the tests.
+export GOFLAGS=-trimpath
+
 goreleaser=$(scripts/tool.sh goreleaser)
 out=bin/release
 mkdir -p $out/man $out/completions

@@ -28,6 +28,10 @@ prints() {
 for name in loopx-migrate loopx-fleet; do
     tar -xzf clone/dist/"${name}_$number+${commit:0:12}"_*.tar.gz -C archive --strip-components=1
     # What the linker recorded is the judge.
+    if go version -m "archive/$name" | grep -E -- '-(gcflags|tags)='; then
+        echo "$name was built with the flags of the tests"
+        exit 1
+    fi
     go version -m "archive/$name" | awk 'NR == 1 { print "Go", substr($2, 3) } $1 == "dep" { print $2, $3 }' >linked
     while read -r library; do
         grep -qF "======== $library: " archive/THIRD_PARTY_NOTICES.txt || { echo "$name: no notice of $library"; exit 1; }

@@ -53,9 +53,11 @@ if [ -z "$short" ]; then
     export NODE_OPTIONS="--require \"Z:$home/birth.cjs\""
 fi
 
-GOOS=windows GOARCH=amd64 go test -vet=off -c -o "$home/pathname.test.exe" ./internal/system/pathname
-GOOS=windows GOARCH=amd64 go build -tags faultinject -o "$home/loopx-migrate.exe" ./cmd/loopx-migrate
-GOOS=windows GOARCH=amd64 go test -vet=off -c -tags "$tags" -o "$home/platform.test.exe" ./internal/test/platformtest
+# Little of this code runs, so it is compiled once, with one set of tags, and without inlining.
+for_windows() { GOOS=windows GOARCH=amd64 GOFLAGS="${GOFLAGS:-} '-gcflags=all=-l -dwarf=false'" go "$@"; }
+for_windows test -vet=off -c -tags "$tags" -o "$home/pathname.test.exe" ./internal/system/pathname
+for_windows build -tags "$tags" -o "$home/loopx-migrate.exe" ./cmd/loopx-migrate
+for_windows test -vet=off -c -tags "$tags" -o "$home/platform.test.exe" ./internal/test/platformtest
 run_tests() {
     LM_TEST_PROGRAM="Z:$home/loopx-migrate.exe" "${server[@]}" \
         env -C internal/test/platformtest wine "$home/platform.test.exe" -test.v -test.timeout 20m "$@" >"$home/log" 2>&1

@@ -146,12 +146,13 @@ func TestREADMECommands(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	root := fixture.Root(t)
-	const demo, test = "go run ./cmd/loopx-migrate demo", "make test"
+	const demo, test = "make demo", "make test"
 	shown := strings.Join(e2e.CodeBlocks(t, filepath.Join(root, "README.md"), "sh"), "")
 	if !strings.Contains(shown, demo) || !strings.Contains(shown, test) {
 		t.Fatalf("README lacks %q or %q", demo, test)
 	}
-	out := clitest.Local(t).In(root).Run("sh", "-c", demo).OK(t).Stdout
+	outsideMake := clitest.Local(t).In(root).With("MAKEFLAGS=", "MAKELEVEL=")
+	out := outsideMake.Run("sh", "-c", demo).OK(t).Stdout
 	story := regexp.MustCompile(`(?s)232 commits.*is refused.*Receipts .*identical.*original\s+receipt.*Rolled harbour-crane back.*in commit 233.*rehearsal passed.*cutover --all`)
 	if !story.MatchString(out) {
 		t.Errorf("want the demo to match %q:\n%s", story, out)
@@ -161,7 +162,7 @@ func TestREADMECommands(t *testing.T) {
 		t.Errorf("the demo has %d lines, want at most 90", lines)
 	}
 	ci, err := os.ReadFile(filepath.Join(root, ".ci", "run"))
-	if err != nil || !strings.Contains(string(ci), "\n"+test+"\n") {
+	if err != nil || !strings.Contains(string(ci), "\ntimed "+test+" RUN=.\n") {
 		t.Errorf(".ci/run does not run the README's test command: %v", err)
 	}
 }
