@@ -293,6 +293,24 @@ func TestDefectsOfFilesAreNamed(t *testing.T) {
 	}
 }
 
+func TestResumeTimeIsJudgedOnlyInLoopXsOwnSpelling(t *testing.T) {
+	for clock, isJudged := range map[string]bool{
+		"2027-03-01T06:00:00Z":      true,
+		"2027-03-01T06:00:00.250Z":  true,
+		"2027-03-01T06:00:00.000Z":  false,
+		"2027-03-01T06:00:00.25Z":   false,
+		"2027-03-01T07:00:00-01:00": false,
+		"2027-02-30T06:00:00Z":      false,
+		"0999-03-01T06:00:00Z":      false,
+	} {
+		condition := "resume_at:" + clock
+		values, unsure := parseMetadata("<!-- loopx:todo resume_when=" + condition + " -->")
+		if (unsure == nil) != isJudged || isJudged && values["resume_when"].stringOrEmpty() != condition {
+			t.Errorf("%s is read as %v, and %q is left open", condition, values, unsure)
+		}
+	}
+}
+
 // What the plain reader does not know is left out by name on both sides, and a file that
 // mixes generated sections with others is beyond it.
 func TestWhatIsBeyondTheReaderIsNamed(t *testing.T) {

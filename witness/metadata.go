@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 	"unicode/utf8"
 )
 
@@ -124,6 +125,9 @@ func parseMetadataValue(key, kind, token string) (name string, v *value, sure bo
 	case "replan":
 		return key, textIfValid(token, replanWord().MatchString(token)), true
 	case "resume":
+		if isPlainResumeTime(token) {
+			return key, newText(token), true
+		}
 		return key, textIfValid(word, resumeWord().MatchString(word)), !unsure && !strings.HasPrefix(word, "resume_at:")
 	case "repository":
 		return key, newText(token), plainRepository().MatchString(token) && !strings.Contains("/"+token+"/", "/../") && !strings.Contains(token, "//") && !strings.Contains("/"+token+"/", "/./")
@@ -135,6 +139,20 @@ func parseMetadataValue(key, kind, token string) (name string, v *value, sure bo
 	}
 	v, sure = parseList(kind, token)
 	return key, v, sure && !unsure
+}
+
+// isPlainResumeTime reports whether a condition is a time as LoopX writes it: in UTC, and with milliseconds only if
+// they are not zero.
+func isPlainResumeTime(token string) bool {
+	clock, isTime := strings.CutPrefix(token, "resume_at:")
+	at, err := time.Parse(time.RFC3339, clock)
+	if !isTime || err != nil || at.Year() < 1000 {
+		return false
+	}
+	if at.Nanosecond() == 0 {
+		return clock == at.Format("2006-01-02T15:04:05Z")
+	}
+	return clock == at.Format("2006-01-02T15:04:05.000Z")
 }
 
 var (
