@@ -89,12 +89,16 @@ type Checked struct {
 
 // Verify checks a bundle using only its own files. It checks each file's bytes, missing and extra files, the
 // manifests' chains of steps, that the derived documents match the manifest, and that nothing private is included.
-// It reports an invalid bundle as a *BundleError or a *PrivateError.
+// It reports an invalid bundle as a *BundleError or a *PrivateError. If dir is no bundle at all, such as an archive
+// of one, the *BundleError also matches fs.ErrNotExist.
 func Verify(dir string) (Checked, error) {
 	if real, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = real // follow a link to the bundle; a missing folder is reported below
 	}
 	text, index, err := loadIndex(dir)
+	if invalid, is := errors.AsType[*BundleError](err); is && !hasFilesOfBundle(dir) {
+		err = noBundleError{invalid}
+	}
 	if err != nil {
 		return Checked{}, err
 	}
@@ -130,6 +134,20 @@ func Verify(dir string) (Checked, error) {
 		}
 	}
 	return checked, checked.verifyContents(files)
+}
+
+// noBundleError is the error for a path that has neither a valid index nor any other part of a bundle.
+type noBundleError struct{ *BundleError }
+
+// Unwrap returns the fault of the index, and fs.ErrNotExist.
+func (e noBundleError) Unwrap() []error { return []error{e.BundleError, fs.ErrNotExist} }
+
+// hasFilesOfBundle ignores the manifest and the page, whose names are common elsewhere.
+func hasFilesOfBundle(dir string) bool {
+	return slices.ContainsFunc([]string{fileEnvironment, fileRehearsal, fileOutcomes}, func(name string) bool {
+		_, err := os.Lstat(filepath.Join(dir, name))
+		return err == nil
+	})
 }
 
 func loadIndex(dir string) (text []byte, index Index, err error) {

@@ -2,6 +2,7 @@ package view
 
 import (
 	"errors"
+	"io/fs"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
@@ -68,6 +69,9 @@ func classifyEvidenceError(err error) *hold.Refusal {
 	var full *evidence.NotEmptyError
 	var reason string
 	switch {
+	case errors.As(err, &bundle) && errors.Is(err, fs.ErrNotExist):
+		return hold.Refuse(hold.KindRefused, "evidence_unreadable", "the path is not the folder of an evidence bundle").
+			WithRemedy("name the folder that `report --to` has written")
 	case errors.As(err, &bundle):
 		reason = "evidence_altered"
 	case errors.As(err, &private):

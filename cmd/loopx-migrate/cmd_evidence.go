@@ -1,9 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -11,7 +16,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) evidenceCommand() *command {
@@ -29,6 +37,9 @@ func (e *env) evidenceCommand() *command {
 
 func (e *env) evidenceVerify(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
 	checked, err := evidence.Verify(c.Args().First())
+	if _, isInvalid := errors.AsType[*evidence.BundleError](err); isInvalid && errors.Is(err, fs.ErrNotExist) {
+		return e.refusePathWithoutBundle(c.Args().First(), view.Refusal(err))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -45,4 +56,36 @@ func (e *env) evidenceVerify(_ context.Context, c *cli.Context, _ globals) (*ans
 		"rehearsal", string(checked.Rehearsal), "seal", seal))
 	showChecklist(a, checked.Checklist.Items)
 	return a, nil
+}
+
+// refusePathWithoutBundle says what the path names instead, and advises the bundle around it or in it, if there is one.
+func (e *env) refusePathWithoutBundle(path string, refusal *hold.Refusal) (*answer.Answer, error) {
+	var nearby []string
+	switch info, err := os.Stat(path); {
+	case err != nil:
+		refusal.Sentence = "there is no folder " + path
+	case info.IsDir():
+		refusal.Sentence = "the folder " + path + " is not an evidence bundle"
+		entries, _ := os.ReadDir(path) // an unreadable folder shows no bundle
+		for _, entry := range entries {
+			nearby = append(nearby, filepath.Join(path, entry.Name()))
+		}
+	default:
+		refusal.Sentence = path + " is a file, and an evidence bundle is a folder"
+		refusal.Remedy = "if it is an archive, unpack it and name the folder that has index.json"
+		nearby = []string{filepath.Dir(path)}
+	}
+	a := &answer.Answer{}
+	if nearby = slices.DeleteFunc(nearby, func(dir string) bool { return !isBundle(dir) }); len(nearby) == 1 {
+		refusal.Remedy = "name the bundle's folder"
+		verify := cmdline.New("evidence verify", e.typed.Select("seal")...).WithArgument(nearby[0])
+		a.Follow(answer.Way{Argv: verify.Argv(), Need: refusal.Remedy})
+	}
+	return a, refusal
+}
+
+// isBundle reports whether a folder has an index of evidence, whether or not it verifies.
+func isBundle(dir string) bool {
+	index, err := system.ReadFile(filepath.Join(dir, "index.json"))
+	return err == nil && bytes.Contains(index, []byte(`"`+evidence.BundleSchema+`"`))
 }

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
@@ -21,7 +23,13 @@ import (
 // openFolder reads a backup that was unpacked into dir, or into the only folder in it that has a manifest.
 func openFolder(ctx context.Context, dir string) (f *File, err error) {
 	f = &File{Path: dir}
-	if f.folder, err = findUnpackedBackup(dir); err != nil {
+	f.folder, err = findUnpackedBackup(dir)
+	found := cmp.Or(f.folder, dir)
+	if isEvidence(func(name string) bool { return pathname.Exists(filepath.Join(found, name)) }) {
+		verify := screen.Shell([]string{"loopx-migrate", "evidence", "verify", found})
+		return nil, evidenceError("to check it, run `" + verify + "`")
+	}
+	if err != nil {
 		return nil, err
 	}
 	text, err := system.ReadAtMost(filepath.Join(f.folder, manifestName), maxManifest)

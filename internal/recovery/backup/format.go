@@ -93,6 +93,15 @@ func wrongFormatError(cause, remedy string) *hold.Refusal {
 	return hold.Refuse(hold.KindRefused, "backup_form", "%s", cause).WithRemedy(remedy)
 }
 
+// isEvidence reports whether a folder, given by a test for its files, is an evidence bundle. A bundle may have a
+// manifest.json too.
+func isEvidence(has func(name string) bool) bool { return has("index.json") && has("environment.json") }
+
+func evidenceError(remedy string) *hold.Refusal {
+	return hold.Refuse(hold.KindRefused, "backup_invalid", "this is an evidence bundle, and not a backup").
+		WithRemedy(remedy)
+}
+
 // memberVisitor is called for each member of a backup. It need not read the content.
 type memberVisitor func(h *tar.Header, content io.Reader) error
 

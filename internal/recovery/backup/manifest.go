@@ -20,7 +20,8 @@ import (
 
 const (
 	manifestName   = "manifest.json"
-	manifestSchema = "loopx_state_backup_v0"
+	manifestFamily = "loopx_state_backup_"
+	manifestSchema = manifestFamily + "v0"
 	captures       = "authority-captures"
 	stateKey       = "registry_active_state:" // followed by the Goal's id, the manifest's key for the state file
 	rootMember     = "runtime-root"
@@ -113,6 +114,10 @@ func parseManifest(text []byte) (m tarManifest, err error) {
 		} else if err != nil {
 			return m, invalidBackupError("the part loopx_migrate of its manifest cannot be read")
 		}
+	}
+	if !strings.HasPrefix(m.SchemaVersion, manifestFamily) {
+		return m, hold.Refuse(hold.KindRefused, "backup_invalid", "its %s is not that of a LoopX backup", manifestName).
+			WithRemedy(giveBackupFile)
 	}
 	if m.SchemaVersion != manifestSchema {
 		return m, hold.Refuse(hold.KindRefused, "backup_invalid", "the backup has the format %q, which this release does not know", truncateName(m.SchemaVersion)).

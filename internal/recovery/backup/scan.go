@@ -83,6 +83,8 @@ func (f *File) scanMembers(each func(memberVisitor) error) error {
 	switch err := each(s.addMember); {
 	case err != nil:
 		return err
+	case s.hasOnlyEvidence():
+		return evidenceError("to check it, unpack it and give its folder to `evidence verify`")
 	case s.manifestAt == "":
 		return s.noManifestError()
 	case s.otherManifest != "":
@@ -106,6 +108,22 @@ func (f *File) scanMembers(each func(memberVisitor) error) error {
 	f.compareChecksums()
 	f.names = slices.Sorted(maps.Keys(f.members))
 	return f.findGoals()
+}
+
+// hasOnlyEvidence reports whether the members are an evidence bundle. A backup of a project may contain one too.
+func (s *scanner) hasOnlyEvidence() bool {
+	isBundle := func(folder string) bool {
+		return isEvidence(func(name string) bool { return s.members[path.Join(folder, name)] != nil })
+	}
+	if s.manifestAt != "" {
+		return isBundle(path.Dir(s.manifestAt))
+	}
+	for name := range s.members {
+		if isBundle(path.Dir(name)) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *scanner) noManifestError() error {
