@@ -111,6 +111,9 @@ func OfFinding(finding legacy.Finding, id string) Hold {
 	if finding.Code == legacy.CodeStateUnreadable && finding.Key == "not_utf8" {
 		h.Remedy = "save the file as UTF-8"
 	}
+	if finding.Code == legacy.CodeReadingsDiffer && finding.Value != "" {
+		h.Remedy = "put the whole comment on one line, from `<!-- loopx:todo` to `-->`"
+	}
 	if finding.Code == legacy.CodeSectionMissing && finding.Value != "" {
 		h.Local = strconv.Quote(finding.Value) // the user's own heading, shown only on the terminal
 	}

@@ -2,9 +2,11 @@ package legacy
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"unicode/utf8"
 
@@ -280,6 +282,7 @@ func (g *Goal) compareRow(later, old *Row) {
 	if p, title := Priority(Release051, old.Text); p != "" {
 		b["priority"], b["title"] = jsonString(p), jsonString(title)
 	}
+	var differences []Finding
 	for _, name := range head.LegacyContract().Fields {
 		if bytes.Equal(a[name], b[name]) || name == "index" {
 			continue
@@ -294,7 +297,28 @@ func (g *Goal) compareRow(later, old *Row) {
 		if slices.Contains(criticalFields, name) {
 			weight = Blocking
 		}
-		g.addFinding(Finding{Code: CodeReadingsDiffer, Weight: weight, TodoID: later.TodoID, Line: later.Line, Key: name,
-			Detail: "LoopX 0.5.1 and later releases read this field differently"})
+		differences = append(differences, Finding{Code: CodeReadingsDiffer, Weight: weight, TodoID: later.TodoID,
+			Line: later.Line, Key: name, Detail: "LoopX 0.5.1 and later releases read this field differently"})
 	}
+	for _, f := range g.Document.blameWrappedMetadata(old, differences) {
+		g.addFinding(f)
+	}
+}
+
+// blameWrappedMetadata replaces the differences in a row's fields by their cause, if that is a metadata comment that
+// continues on another line. The finding names no Todo, since the id that LoopX derives is nowhere in the file.
+func (d *Document) blameWrappedMetadata(old *Row, differences []Finding) []Finding {
+	if len(differences) == 0 {
+		return nil
+	}
+	for _, part := range old.parts {
+		text := d.lineText(part.line)
+		if _, opensMetadata := metadataBody(text + "-->"); !opensMetadata || strings.Contains(text, "-->") {
+			continue
+		}
+		worst := slices.MaxFunc(differences, func(a, b Finding) int { return cmp.Compare(a.Weight, b.Weight) })
+		const detail = "a Todo's metadata comment does not end on the line where it begins, so LoopX ignores all of it"
+		return []Finding{{Code: CodeReadingsDiffer, Weight: worst.Weight, Line: old.Line, Value: strip(text), Detail: detail}}
+	}
+	return differences
 }

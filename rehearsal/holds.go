@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
@@ -20,14 +21,23 @@ func (a *arm) isEndedBy(h hold.Hold) bool {
 // checkMarkdownHasHead refuses Markdown files from which no head can be built, with the holds that say why.
 func checkMarkdownHasHead(goal *legacy.Goal) error {
 	_, err := goal.Projection()
-	if _, isHeld := errors.AsType[*legacy.HoldError](err); !isHeld {
+	held, isHeld := errors.AsType[*legacy.HoldError](err)
+	if !isHeld {
 		return err
+	}
+	var holds []hold.Hold
+	for _, finding := range held.Holds {
+		h := hold.OfFinding(finding, goal.Files.Goal)
+		if finding.File == "" && finding.Line > 0 {
+			h.Local = strings.TrimSpace(reason.LineRecord(finding.Line) + " of the state file " + h.Local)
+		}
+		holds = append(holds, h)
 	}
 	return &hold.Refusal{
 		Kind:     hold.KindRefused,
 		Reason:   string(authority.ReasonDefect),
 		Sentence: "the Markdown files cannot be migrated as they are",
-		Holds:    hold.OncePerRecord(hold.Inexpressible(err, goal.Files.Goal)),
+		Holds:    hold.OncePerRecord(holds),
 	}
 }
 

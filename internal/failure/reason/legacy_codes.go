@@ -85,7 +85,7 @@ func init() {
 			"Move it into its section."),
 		hold("readings_differ",
 			"LoopX releases read a Todo differently. A note unless id, role, status or claim differ.",
-			"Correct the named field."),
+			"Correct the named field, or put a wrapped metadata comment on one line.").onScreen("correct the named field"),
 		acceptableHold("priority_label_not_ascii",
 			"The priority label may be misread.",
 			"Use ASCII.").
