@@ -264,6 +264,7 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 	goal := legacy.Inspect(live, pl.f.Now())
 	p.Mode = hold.ChangeOfMode(goal)
 	p.Notes = append(p.Notes, previewNotesOnMarkdown(pl.f.Goal(), goal)...)
+	p.Notes = append(p.Notes, pl.f.previewNotesOnStorageTarget()...)
 	if !pl.r.Execute && git.Tracks(ctx, pl.f.Registration.StateFile) {
 		p.Notes = append(p.Notes, clonesNote)
 	}

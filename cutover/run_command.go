@@ -127,6 +127,7 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	}
 	if err == nil && (r.Command == CommandCutover || r.Command == CommandPromote) {
 		result.Notes = append(result.Notes, f.renderStateFileAfterImport(ctx, r, result)...)
+		result.Notes = append(result.Notes, f.dropStorageTargetAfterImport(ctx, r, result)...)
 	}
 	result, err = f.addNextSteps(ctx, r, result, err)
 	f.extendWaitPastLeases(result)

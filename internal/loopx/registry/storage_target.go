@@ -2,6 +2,7 @@ package registry
 
 import (
 	"context"
+	"path/filepath"
 	"time"
 )
 
@@ -24,4 +25,23 @@ func DropStorageTarget(ctx context.Context, path, goal string, wait time.Duratio
 		return err
 	}
 	return Edit(ctx, path, wait, func(r *Registry) { drop(r) })
+}
+
+// creationTarget is the schema of the storage target of a Goal that LoopX created in a store. The older schema only
+// selects a kind of store.
+const creationTarget = "loopx_new_goal_storage_target_v1"
+
+// FindCreationTarget returns the project's registry if its entry says that LoopX created the Goal in a store, and
+// otherwise "". path is that registry, or the machine's.
+func FindCreationTarget(path, goal string) (project string) {
+	r, _ := Read(path) // an unreadable registry says nothing
+	if source := r.Entry(goal).Text("source_registry"); filepath.Base(path) == Global && filepath.IsAbs(source) {
+		path = source
+		r, _ = Read(path)
+	}
+	coordination, _ := ParseObject(r.Entry(goal).Get("coordination")) // a value that is not an object has no keys
+	if target, _ := ParseObject(coordination.Get("storage_target")); target.Text("schema_version") != creationTarget {
+		return ""
+	}
+	return path
 }

@@ -36,3 +36,23 @@ func TestOnlyTheStorageTargetOfThatGoalGoes(t *testing.T) {
 		}
 	}
 }
+
+// The older schema only selects SQLite for a Goal in Markdown files, and LoopX's connect works with it after a move.
+func TestOnlyTheTargetOfACreationIsFound(t *testing.T) {
+	for schema, isFound := range map[string]bool{
+		"loopx_new_goal_storage_target_v1": true,
+		"loopx_new_goal_storage_target_v0": false,
+	} {
+		path := filepath.Join(t.TempDir(), "registry.json")
+		text := `{"goals": [{"id": "shop", "coordination": {"storage_target": {"schema_version": "` + schema + `"}}}]}`
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if found := FindCreationTarget(path, "shop"); (found == path) != isFound {
+			t.Errorf("%s: found %q", schema, found)
+		}
+		if found := FindCreationTarget(path, "other"); found != "" {
+			t.Errorf("%s: found %q for another Goal", schema, found)
+		}
+	}
+}
