@@ -95,6 +95,10 @@ func Sides(m *manifest.Manifest) screen.Table {
 		name  string
 		bound manifest.Binding
 	}{{"source", m.Source}, {"target", m.Target}} {
+		if side.bound.Cursor == 0 && side.bound.LogicalDigest.IsZero() { // the store was never read behind the fence
+			table.Add(side.name, "not recorded", "", "", "", string(side.bound.Identity))
+			continue
+		}
 		digest := ""
 		if !side.bound.LogicalDigest.IsZero() {
 			digest = side.bound.LogicalDigest.String()[:12]

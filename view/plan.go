@@ -60,6 +60,11 @@ func planOverviewTable(p cutover.Plan) screen.Table {
 		title += ": " + wording.Store(from) + " -> " + wording.Store(to)
 	}
 	t := screen.Pairs(title, screen.DataLabel, wording.Data(p), "Tenant", cmp.Or(p.Target.Tenant, p.Source.Tenant), "Principal", p.Principal)
+	if text := wording.Irreversible(p); text != "" {
+		var first screen.Table
+		first.Mark(true, screen.WarningLabel, text)
+		t.Rows = append(first.Rows, t.Rows...)
+	}
 	if p.Target.Copied != 0 {
 		t.Add("Copy", "copied through cursor "+p.Target.Copied.String())
 	}

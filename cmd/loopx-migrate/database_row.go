@@ -29,7 +29,7 @@ func (e *env) showDatabase(a *answer.Answer, flow *cutover.Flow, r cutover.Reque
 	}
 	url, _ := e.commandFormatter().Served()
 	e.outcome.Database = pgurl.Resolve(cmp.Or(r.To.Server, url)).String()
-	insertDatabaseRow(a, e.outcome.Database)
+	insertDatabaseRow(a, wording.Database(e.outcome.Database, result))
 }
 
 func findTenantOfResult(flow *cutover.Flow, r cutover.Request, result cutover.Result) string {
@@ -50,8 +50,8 @@ func findTenantOfResult(flow *cutover.Flow, r cutover.Request, result cutover.Re
 }
 
 // insertDatabaseRow puts the row above a preview's tenant, or above a result's facts.
-func insertDatabaseRow(a *answer.Answer, database string) {
-	added := screen.Pairs("", wording.DatabaseLabel, database)
+func insertDatabaseRow(a *answer.Answer, database cutover.Note) {
+	added := screen.Pairs("", database.Label, database.Text)
 	for i, t := range a.Tables {
 		if at := slices.IndexFunc(t.Rows, func(row screen.Row) bool { return row.Cells[0] == "Tenant" }); at >= 0 {
 			a.Tables[i].Rows = slices.Insert(t.Rows, at, added.Rows...)

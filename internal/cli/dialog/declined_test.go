@@ -159,7 +159,7 @@ func (o *operator) Read(line []byte) (int, error) {
 		if o.onAsked != nil {
 			o.onAsked()
 		}
-	case strings.HasSuffix(shown, "[y/N]"):
+	case strings.HasSuffix(shown, "[y/N]"), strings.HasSuffix(shown, "[Y/n]"):
 		reply = "y\n"
 	}
 	if reply == "" {
@@ -239,6 +239,7 @@ type questionCase struct {
 	typed, question string
 	program         fakeProgram
 	takesText       bool // "n" is no refusal, so that only the end of the input is tried
+	enterAgrees     bool // the question offers a step that changes nothing
 	withAll         bool // the command with --all asks the same
 	// What is changed if every question is agreed to, and if all but this one are. afterNo is empty unless the
 	// question offers something extra.
@@ -278,7 +279,8 @@ var questions = []questionCase{
 	{typed: "cutover", question: "Run pg install now?", withAll: true, afterYes: "pg install, cutover",
 		program: fakeProgram{needsSchema: true}},
 	{typed: "cutover", question: "Rehearse the move", afterYes: "rehearse, cutover", afterNo: "cutover",
-		program: fakeProgram{holds: heldBy(hold.RehearsalMissing)}},
+		enterAgrees: true,
+		program:     fakeProgram{holds: heldBy(hold.RehearsalMissing)}},
 
 	{typed: "hook", question: "Install the hook now?", afterYes: "hook"},
 	{typed: "hook --remove", question: "Remove the hook now?", afterYes: "hook"},
@@ -329,7 +331,11 @@ func (q questionCase) check(t *testing.T, typed string) {
 	} else {
 		try("yes", "y\n", false, q.afterYes)
 		try("no", "n\n", false, q.afterNo)
-		try("Enter", "\n", false, q.afterNo)
+		afterEnter := q.afterNo
+		if q.enterAgrees {
+			afterEnter = q.afterYes
+		}
+		try("Enter", "\n", false, afterEnter)
 	}
 	try("one Ctrl-D", "", false, q.afterNo)
 	try("the end of the input", "", true, "")

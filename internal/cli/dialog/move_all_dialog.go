@@ -283,7 +283,7 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 		}
 	}
 	if database := row.outcome.Database; database != "" {
-		notes = slices.Insert(notes, 0, cutover.Note{Label: wording.DatabaseLabel, Text: database})
+		notes = slices.Insert(notes, 0, wording.Database(database, row.outcome.Result))
 	}
 	if row.Status == goalMoved && row.store == authority.KindLegacy {
 		notes = append(notes, wording.BackupAdvice)
@@ -301,6 +301,9 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 	}
 	notes = slices.Concat(notes, wording.Move{Place: home.Place, Registration: home.Registration, From: row.store, To: b.request.To.Kind,
 		Several: true, Shorten: b.ShortenPath}.Consequences())
+	if text := wording.Irreversible(row.outcome.Plan()); text != "" {
+		notes = slices.Insert(notes, 0, cutover.Note{Label: screen.WarningLabel, Text: text})
+	}
 	if text := wording.Rollback(row.outcome.Plan()); text != "" {
 		notes = append(notes, cutover.Note{Label: "Rollback", Text: text})
 	}

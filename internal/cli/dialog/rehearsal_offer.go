@@ -23,7 +23,7 @@ func (d *Dialog) offerRehearsal(ctx context.Context, s *Command, plan cutover.Pl
 		d.printLine("A frozen Goal cannot be rehearsed. If you rehearsed before the freeze, answer no and add --rehearsal FILE.")
 		return nil, nil
 	}
-	if yes, err := d.prompt.confirm(ctx, "Rehearse the move on a disposable copy first?"); !yes {
+	if yes, err := d.prompt.offer(ctx, "Rehearse the move on a disposable copy first?"); !yes {
 		return nil, err
 	}
 	result := filepath.Join(os.TempDir(), "loopx-rehearsal-"+plan.OperationID+".json")

@@ -27,8 +27,15 @@ type Move struct {
 	Shorten func(path string) string
 }
 
-// DatabaseLabel labels the row that names a PostgreSQL database, its server and the login.
-const DatabaseLabel = "Database"
+// Database is the row that names a PostgreSQL database, its server and the login. After a move to another store, it
+// must not be taken for the Goal's new place.
+func Database(name string, result cutover.Result) cutover.Note {
+	hasMoved := result.Plan == nil && (result.Phase == manifest.PhasePromoted || result.Phase == manifest.PhaseRolledBack)
+	if to := result.Authority(); hasMoved && to != "" && to != authority.KindPostgreSQL {
+		return cutover.Note{Label: "From", Text: "the PostgreSQL database " + name}
+	}
+	return cutover.Note{Label: "Database", Text: name}
+}
 
 // BackupAdvice follows a move from Markdown files, which git or a backup of the project may have covered.
 var BackupAdvice = cutover.Note{

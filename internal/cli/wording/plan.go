@@ -82,11 +82,25 @@ func Changes(p cutover.Plan) string {
 	return ""
 }
 
-// Rollback says how a plan can be reverted, and which earlier rollback it ends.
+// Irreversible says what a plan ends for good, or returns "". It begins the preview.
+func Irreversible(p cutover.Plan) string {
+	if p.Summary.EndsRollbackTo != authority.KindLegacy {
+		return ""
+	}
+	switch p.Command {
+	case cutover.CommandFreeze:
+		return "after promote, " + reversal.DescribeEnd(authority.KindLegacy)
+	case cutover.CommandCutover, cutover.CommandPromote:
+		return "after this move, " + reversal.DescribeEnd(authority.KindLegacy)
+	}
+	return ""
+}
+
+// Rollback says how a plan can be reverted, and which earlier rollback it ends, unless Irreversible says that.
 func Rollback(p cutover.Plan) string {
 	ended := p.Summary.EndsRollbackTo
 	switch {
-	case p.Command == cutover.CommandFreeze && ended != "":
+	case p.Command == cutover.CommandFreeze && ended != "" && ended != authority.KindLegacy:
 		return "abort unfreezes the Goal; after promote, " + reversal.DescribeEnd(ended)
 	case p.Command == cutover.CommandFreeze && p.Source.Kind == authority.KindLegacy:
 		return "abort unfreezes the Goal; after promote and a rollback, agents need LoopX 1.4.2 or earlier"
@@ -94,6 +108,8 @@ func Rollback(p cutover.Plan) string {
 		return "abort unfreezes the Goal"
 	case p.Command != cutover.CommandCutover && p.Command != cutover.CommandPromote:
 		return ""
+	case ended == authority.KindLegacy:
+		return "to " + p.Source.Kind.Called() + " only, and keeps later commits"
 	case ended != "":
 		return "to " + p.Source.Kind.Called() + " only: " + reversal.DescribeEnd(ended)
 	case p.Source.Kind == authority.KindLegacy:

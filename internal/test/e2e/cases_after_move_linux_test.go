@@ -203,6 +203,7 @@ func TestPreviewsAndRefusalsSayWhichRollbackEnds(t *testing.T) {
 		"export --hand-over --to backup:b.tgz"} {
 		user.Expect("loopx-migrate "+command, 0, never)
 	}
+	user.RunCLI("cutover --to file").OK(t).WantMatch(t, "JSON journal\n +Warning +after this move, the Goal "+never)
 	user.Sh("loopx-migrate freeze --to file --yes && loopx-migrate import --yes && loopx-migrate compare --yes")
 	assert.NotContains(t, user.Expect("loopx-migrate cutover --to markdown", 2), "never", "abort keeps that rollback")
 	assert.NotContains(t, user.Expect("loopx-migrate promote --yes", 0, never), "backup:FOLDER")
@@ -211,7 +212,7 @@ func TestPreviewsAndRefusalsSayWhichRollbackEnds(t *testing.T) {
 	user.Sh("loopx-migrate rollback --yes")
 	assert.NotContains(t, user.Expect("loopx-migrate rollback", 3, never), "Nothing has to be done")
 	user.Expect("loopx-migrate cutover --to markdown", 2, never)
-	assert.NotContains(t, user.Sh("loopx-migrate cutover --to file"), "only:", "no rollback is left to end")
+	assert.NotContains(t, user.Sh("loopx-migrate cutover --to file"), " only", "no rollback is left to end")
 }
 
 func TestPreviewDoesNotClaimToEndARollbackThatPruneHasEnded(t *testing.T) {

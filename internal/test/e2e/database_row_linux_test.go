@@ -18,18 +18,22 @@ func TestPreviewsAndResultsNameTheDatabase_Slow(t *testing.T) {
 	m := NewServerUser(t)
 	m.Sh("loopx-migrate pg install --yes")
 	database := fmt.Sprintf("%s at 127.0.0.1:%d, as %s", m.DB.Name, m.DB.Port(), m.role)
-	expectRows := func(user ServerUser, command string, rows int) {
+	expectRows := func(user ServerUser, command string, rows int) string {
 		t.Helper()
 		screen := user.RunCLI(command).OK(t).Unwrapped()
 		assert.Equal(t, rows, strings.Count(screen, "Database "+database), "%s: %s", command, screen)
 		assert.NotContains(t, screen, m.DB.Password(), command)
+		return screen
 	}
 
 	expectRows(m, freezeForAcme+" --yes", 2)
-	for _, command := range []string{"import", "compare", promoteAnyway, "rollback --max-stall 5m"} {
+	for _, command := range []string{"import", "compare", promoteAnyway} {
 		assert.NotContains(t, m.Ask(command).Text, database, "JSON has the row")
 		expectRows(m.withoutURL(), command+" --yes", 2)
 	}
+	assert.NotContains(t, m.Ask("rollback").Text, database, "JSON has the row")
+	rolledBack := expectRows(m.withoutURL(), "rollback --max-stall 5m --yes", 1)
+	assert.Contains(t, rolledBack, "From the PostgreSQL database "+database, "the result must say that the Goal has left")
 	expectRows(m, "cutover --to sqlite --max-stall 5m --yes", 0)
 	expectRows(m, freezeForAcme+" --yes", 2)
 	expectRows(m, "abort --yes", 2)
