@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
@@ -91,6 +92,9 @@ func (g *Goal) markdownTargetError() error {
 	if g.Flow.Folder != nil && reversal.IsMarkdownOutOfReach(g.Flow.Folder) {
 		return refuse(reversal.DescribeEnd(authority.KindLegacy) + ", since its latest migration has no rollback to them")
 	}
+	if loopx.HasImported(g.Flow.Place) {
+		return refuse(loopx.ImportIsFinal)
+	}
 	return refuse("only the `rollback` of a migration from them returns a Goal there")
 }
 
@@ -106,7 +110,8 @@ func (g *Goal) completeTarget(t Target) (Target, error) {
 	}
 	t.Server, t.Tenant = cmp.Or(pgurl.Conceal(t.Server), g.Flow.Server), cmp.Or(t.Tenant, g.Flow.Tenant)
 	if t.Server == "" {
-		return t, hold.Refuse(hold.KindUsage, "store_url_invalid", "no PostgreSQL server is configured: give --to postgres://HOST/DATABASE, or set --postgres")
+		return t, hold.Refuse(hold.KindUsage, "store_url_invalid",
+			"no PostgreSQL server is configured: set LOOPX_MIGRATE_POSTGRES to its URL, which may have a password, or give --to postgres://HOST/DATABASE without one")
 	}
 	return t, checkServer(t.Server)
 }

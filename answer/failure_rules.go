@@ -67,6 +67,16 @@ func rulesThatCorrectTheCommand() []failureRule {
 		{name: "there was no preview",
 			applies: func(f failure) bool { return f.hasReason("plan_required") },
 			step:    previewAgain},
+		{name: "the Goal's state file must be registered first",
+			applies: func(f failure) bool {
+				return f.hasReason("goal_not_registered") && f.answer.Refusal.Remedy != "" && f.Goal != ""
+			},
+			step: func(f failure) Way {
+				return Way{Argv: f.typed().Without("yes").Argv(), Need: f.answer.Refusal.Remedy}
+			}},
+		{name: "a redirection hides the questions",
+			applies: func(f failure) bool { return f.hasReason("terminal_required") && f.answer.Refusal.Remedy != "" },
+			step:    func(f failure) Way { return Way{Argv: f.Words, Need: f.answer.Refusal.Remedy} }},
 		{name: "there is no terminal for questions",
 			applies: func(f failure) bool { return f.hasReason("terminal_required") && f.typed().Has("confirm") },
 			step: func(f failure) Way {

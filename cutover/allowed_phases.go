@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
@@ -46,7 +47,7 @@ func startsMigration(command string, phase manifest.Phase) bool {
 // the migration before m, so its refusal says what became of that rollback.
 func (f *Flow) refuseInPhase(command string, m *manifest.Manifest) error {
 	if command == CommandRollback && m == nil {
-		return cmp.Or(history.ManifestDeleted(f.Folder), wrongPhaseError(command, m))
+		return cmp.Or(history.ManifestDeleted(f.Folder), f.refuseRollbackWithoutMigration())
 	}
 	if command != CommandRollback || m.Phase != manifest.PhaseRolledBack {
 		return wrongPhaseError(command, m)
@@ -60,6 +61,15 @@ func (f *Flow) refuseInPhase(command string, m *manifest.Manifest) error {
 		WithRemedy("to move it to another store, use `cutover`")
 }
 
+func (f *Flow) refuseRollbackWithoutMigration() error {
+	if loopx.HasImported(f.Place) {
+		return hold.Refuse(hold.KindRefused, "wrong_phase", loopx.ImportIsFinal).
+			WithRemedy("`cutover` can move it to another store, but not to the Markdown files")
+	}
+	return hold.Refuse(hold.KindRefused, "wrong_phase", "%s", describePhase(CommandRollback, nil)).
+		WithRemedy("only a migration by loopx-migrate can be rolled back; `cutover` can move the Goal to another store")
+}
+
 // wrongPhaseError says why a command does not apply to migration m, which may be nil.
 func wrongPhaseError(command string, m *manifest.Manifest) error {
 	refusal := hold.Refuse(hold.KindRefused, "wrong_phase", "%s", describePhase(command, m))
@@ -68,8 +78,6 @@ func wrongPhaseError(command string, m *manifest.Manifest) error {
 	switch {
 	case isPromoted && command == CommandAbort && !m.Final():
 		refusal.Remedy = "`rollback` would undo that migration, and return the Goal to " + m.Source.Kind.Called()
-	case m == nil && command == CommandRollback:
-		refusal.Remedy = "there is nothing to undo; only `cutover` can move it to another store"
 	case isClosed && (command == CommandCompare || command == CommandPromote):
 		refusal.Remedy = "to migrate stage by stage, begin with `freeze --to STORE`"
 	case isClosed, isPromoted && command != CommandAbort:

@@ -157,7 +157,8 @@ func (e *env) refuseCopyToPostgres(ctx context.Context, g globals, from, to stri
 func (e *env) resolveStoreURL(g globals, url string) (side.Ref, error) {
 	url, ok := storename.URL(url, g.postgres)
 	if !ok {
-		return side.Ref{}, usageError("store_url_invalid", "no PostgreSQL server is configured: name it as postgres://HOST/DATABASE, or set --postgres")
+		return side.Ref{}, usageError("store_url_invalid",
+			"no PostgreSQL server is configured: set LOOPX_MIGRATE_POSTGRES to its URL, which may have a password, or name it as postgres://HOST/DATABASE without one")
 	}
 	at, err := store.Parse(url)
 	if err != nil {

@@ -73,7 +73,8 @@ func tenantBindingsFromFlag(c *cli.Context, name string) []pgstore.Binding {
 // pgServer returns the server that --postgres names, or a usage error.
 func pgServer(g globals) (pgstore.Server, error) {
 	if g.postgres == "" {
-		return pgstore.Server{}, usageError("server_required", "which server? give --postgres postgres://HOST/DATABASE, without a password")
+		return pgstore.Server{}, usageError("server_required",
+			"no PostgreSQL server is configured: set LOOPX_MIGRATE_POSTGRES to its URL, which may have a password, or give --postgres postgres://HOST/DATABASE without one")
 	}
 	return pgstore.Server{DSN: g.postgres, LockWait: g.lockTimeout}, nil
 }

@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"os"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -24,16 +27,20 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog.Dialog, error) {
 	case c.Bool("execute") || c.IsSet("plan-digest") || c.IsSet("through"):
 		return nil, usageError("flags_exclude", "--execute runs an earlier preview and cannot be combined with --confirm, --yes or --all")
 	case accepting && c.String("reason") == "":
-		return nil, usageError(answer.Unowned, "--accept needs --reason, which is stored in the manifest")
+		return nil, missingReasonError()
 	case c.String("owner") == answer.OwnerToFill || c.String("reason") == answer.ReasonToFill:
 		return nil, unfilledPlaceholdersError()
 	case !accepting && !c.Bool("confirm") && (c.IsSet("owner") || c.IsSet("reason")):
 		return nil, usageError("flag_without_effect", "--owner and --reason go with --accept or --confirm only")
+	case c.Bool("confirm") && e.terminal == nil && screen.Terminal(os.Stdin):
+		const cause = "--confirm asks its questions on standard error, which is redirected"
+		return nil, hold.Refuse(hold.KindUsage, "terminal_required", cause).
+			WithRemedy("leave out the redirection of standard error, such as `2>&1`; `| tee FILE` alone logs the result")
 	case c.Bool("confirm") && e.terminal == nil:
 		return nil, usageError("terminal_required", "--confirm needs a terminal to ask its questions; in a script, use --yes")
 	}
 	o := dialog.Options{Out: e.stdout, Color: g.color, Wait: c.Duration("wait"), Executes: c.Bool("confirm") || c.Bool("yes"),
-		Owner: cmp.Or(c.String("owner"), manifest.Principal()), Reason: cmp.Or(c.String("reason"), "confirmed at the terminal")}
+		Owner: readOwner(c), Reason: cmp.Or(c.String("reason"), "confirmed at the terminal")}
 	beginsMigration := e.declared.BeginsMigration && !c.IsSet("from")
 	if url, _ := storename.URL(c.String("to"), g.postgres); beginsMigration && pgurl.Is(url) {
 		o.Server = pgurl.Conceal(url)
@@ -82,6 +89,13 @@ func (e *env) addStateIfBlocked(ctx context.Context, a *answer.Answer) {
 		own[0].Ends = a.Ways[0].Ends
 		a.Follow(append(own[:1:1], a.Ways[1:]...)...)
 	}
+}
+
+// readOwner returns who accepts the holds. A preview has the same default as --yes, so that it shows the same plan.
+func readOwner(c *cli.Context) string { return cmp.Or(c.String("owner"), manifest.Principal()) }
+
+func missingReasonError() error {
+	return usageError(answer.Unowned, "--accept needs --reason, which is stored in the manifest")
 }
 
 func unfilledPlaceholdersError() error {

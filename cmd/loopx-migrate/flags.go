@@ -28,7 +28,7 @@ func holdFlags() []cli.Flag {
 	return []cli.Flag{
 		detailsFlag(),
 		&cli.StringSliceFlag{Name: "accept", Usage: "accept the holds of a kind, `CODE`, or one by CODE:RECORD; repeatable"},
-		&cli.StringFlag{Name: "owner", Usage: "who accepts it, a `NAME`"},
+		&cli.StringFlag{Name: "owner", Usage: "who accepts it, a `NAME` (default: the system user)"},
 		&cli.StringFlag{Name: "reason", Usage: "`WHY` it is accepted"},
 	}
 }

@@ -34,6 +34,9 @@ func (e *env) newMutatingAction(run func(context.Context, *cli.Context, globals,
 // parseRequest reads and validates the flags of a command that can change something.
 func (e *env) parseRequest(c *cli.Context) (cutover.Request, error) {
 	r, err := request.Read(c.Command.Name, c)
+	for i := range r.Accept {
+		r.Accept[i].Owner = readOwner(c)
+	}
 	if err = cmp.Or(e.checkFlagCombinations(c), err); err == nil && r.OperationID == "" && !r.Execute {
 		r.OperationID, err = e.newOperationID()
 	}
@@ -48,11 +51,11 @@ func (e *env) checkFlagCombinations(c *cli.Context) error {
 		}
 	}
 	if e.isBatch(c) {
-		return nil // the batch has checked the rest, and supplies the owner
+		return nil // the batch has checked the rest
 	}
 	accepting := len(c.StringSlice("accept")) > 0
-	if owned := c.String("owner") != "" && c.String("reason") != ""; accepting && !owned {
-		return usageError(answer.Unowned, "--accept needs --owner and --reason: both are stored in the manifest")
+	if accepting && c.String("reason") == "" {
+		return missingReasonError()
 	}
 	if c.String("owner") == answer.OwnerToFill || c.String("reason") == answer.ReasonToFill {
 		return unfilledPlaceholdersError()

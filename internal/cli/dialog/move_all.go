@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -159,6 +160,8 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 		return true
 	case !s.Position.Live():
 		return true
+	case back && m == nil && loopx.HasImported(flow.Place):
+		row.Sentence = "LoopX's own import cannot be rolled back"
 	case back && (m == nil || m.Phase != manifest.PhasePromoted || m.Final()):
 		row.Sentence = "nothing to roll back"
 	case !back && s.Verdict.Kind == to.Kind && (cutover.Seen{Observation: s.Observation}).Authority().Tenant != storename.ServiceTenant:
