@@ -217,7 +217,8 @@ func (f *Flow) changedByOtherCommand(ctx context.Context, oldState Seen) bool {
 
 // testLoopXCanWrite has the installed LoopX test the Goal, normally by a dry run of a write. It
 // returns nil if LoopX was not run or the result is inconclusive. Of failures, only a missing turn is
-// recorded, since any other may occur only in this user's environment.
+// recorded, since any other may occur only in this user's environment. If LoopX may not be run, it
+// reports what the files alone show.
 func (f *Flow) testLoopXCanWrite(ctx context.Context, seen Seen) *loopx.Report {
 	c, err := f.findLoopX(ctx)
 	if err != nil || c.Release == "" || f.areLocksBusy() {
@@ -225,6 +226,9 @@ func (f *Flow) testLoopXCanWrite(ctx context.Context, seen Seen) *loopx.Report {
 	}
 	if isLoopXHoldAccepted(seen.Snapshot.Manifest, c.Release, loopx.TrialFailed) {
 		return nil
+	}
+	if f.LoopX.SkipCheck {
+		return c.FindFaultInFiles(ctx, seen.Verdict.Kind)
 	}
 	var report *loopx.Report
 	last, unread := c.Recorded(ctx)

@@ -29,6 +29,8 @@ type condition struct {
 	hidden bool
 	// unlisted is a condition that only status itself sees.
 	unlisted bool
+	// inFiles is a hidden or unlisted condition that lists of Goals see without any record.
+	inFiles bool
 	// listed is the code that lists give, with exit status 0, where they see that LoopX lacks a program.
 	listed string
 	says   string // on the screen of status
@@ -134,14 +136,17 @@ var conditions = []condition{
 	{store: "sqlite", name: "damaged registry of the machine", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "registry.global.json", cause: inRuntime("echo '{' > registry.global.json")},
 	{store: "sqlite", name: "no registry of the machine", answer: "yes", cause: inRuntime("rm registry.global.json")},
 	{store: "sqlite", name: "torn event log", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "gives no turn", cause: inRuntime(`cd goals/*; echo '{"a' >> rollout-event-log.jsonl`)},
-	{store: "sqlite", name: "torn run history", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "delete line 1", cause: inRuntime(tearsRuns)},
+	{store: "sqlite", name: "torn run history", hidden: true, inFiles: true, answer: "no", exit: 6, code: checkFailed,
+		says: "delete line 1", cause: inRuntime(tearsRuns)},
 	{store: "sqlite", name: "damaged configuration of the machine", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "gives no turn",
 		cause: inRuntime("mkdir -p machine; echo '{' > machine/configuration.json")},
-	{store: "sqlite", name: "changed receipt", unlisted: true, answer: "no", exit: 6, code: "provider_protocol_violation", says: "its store is damaged", cause: func(s *movedGoal) {
-		s.addTodo().OK(s.t)
-		s.addTodo().OK(s.t)
-		inSQLite(`UPDATE commits SET receipts = '[{"changed":true}]' WHERE cursor = (SELECT max(cursor) - 1 FROM commits)`)(s)
-	}},
+	{store: "sqlite", name: "changed receipt", unlisted: true, inFiles: true, answer: "no", exit: 6,
+		code: "provider_protocol_violation", says: "its store is damaged", cause: func(s *movedGoal) {
+			s.addTodo().OK(s.t)
+			s.addTodo().OK(s.t)
+			inSQLite(`UPDATE commits SET receipts = '[{"changed":true}]'
+				WHERE cursor = (SELECT max(cursor) - 1 FROM commits)`)(s)
+		}},
 	{store: "sqlite", name: "conflict copy", answer: "yes", exit: 6, code: "commits_missing", says: "store has lost commits", cause: (*movedGoal).syncOlderDatabase},
 	{store: "sqlite", name: "invalid NODE_OPTIONS", unlisted: true, answer: "no", code: "node_cannot_open_sqlite", says: "correct or unset NODE_OPTIONS", cause: func(s *movedGoal) {
 		s.ownRuntime()
@@ -166,7 +171,8 @@ var conditions = []condition{
 	}},
 	{store: "legacy", name: "tracked registry", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "git tracks its registry", cause: (*movedGoal).trackRegistry},
 	{store: "legacy", name: "another project deleted", answer: "yes", cause: otherProject(`rm -r "$PWD"`)},
-	{store: "legacy", name: "torn run history", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: inRuntime(tearsRuns)},
+	{store: "legacy", name: "torn run history", hidden: true, inFiles: true, answer: "no", exit: 6, code: checkFailed,
+		cause: inRuntime(tearsRuns)},
 	{store: "legacy", name: "held lock", answer: "no", exit: 6, code: "lock_stuck", says: "keeps the state file locked", cause: func(s *movedGoal) { whileLocked(s.t, s.stateFile()+".lock") }},
 	{store: "legacy", name: "read-only lock", answer: "no", exit: 6, code: "no_permission", cause: func(s *movedGoal) { s.readOnly(s.stateFile() + ".lock") }},
 	{store: "legacy", name: "read-only project", answer: "no", exit: 6, code: "no_permission", cause: func(s *movedGoal) { s.readOnly(filepath.Dir(s.stateFile())) }},
@@ -219,6 +225,11 @@ func TestVerdict(t *testing.T) {
 			s := newMovedGoal(t, c)
 			c.cause(s)
 			before, logs := s.besideStores(), s.logs()
+			for _, r := range reporters {
+				if c.inFiles && (r.name == "status --all" || r.name == "goals") {
+					r.ask(s).want(t, r.name+" before any status", c, r.exit(c))
+				}
+			}
 			screen := s.screen("--goal-id", goalID, "status")
 			if screen.want(t, "the screen of status", c, c.exit); !strings.Contains(strings.Join(strings.Fields(screen.text), " "), c.says) {
 				t.Errorf("status does not say %q:\n%s", c.says, screen.text)

@@ -17,7 +17,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
+	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func allFlag() cli.Flag {
@@ -54,13 +57,25 @@ func (e *env) forSelectedGoals(run batchAction) action {
 		ctx, endLoopX := e.shareLoopX(ctx)
 		defer endLoopX()
 		selected, others, err := e.selectGoals(g.Choice)
-		if err != nil {
+		if err != nil && !e.hasNothingToMigrate(g.Choice, err) {
 			return nil, err
 		}
 		a, err := run(ctx, c, g, selected)
 		e.nameOtherGoals(a, others)
 		return a, err
 	}
+}
+
+// hasNothingToMigrate reports whether cutover --all has failed to select Goals only because LoopX was never used
+// here, as at the first start of a container. Under sudo, or without a home folder, it has looked in the wrong place.
+func (e *env) hasNothingToMigrate(c goals.Choice, err error) bool {
+	around, unknown := e.readSurroundings()
+	isOwnHome := unknown == nil && pathname.Exists(around.Home) && e.getenv("SUDO_USER") == ""
+	if !e.declared.BeginsMigration || !isOwnHome || !isMissingRegistry(c, err) || around.Registry != "" {
+		return false
+	}
+	project, _ := registry.Nearest(around.Folder)
+	return project == "" && len(e.findUnlistedFiles(c)) == 0
 }
 
 func (e *env) showAllStatuses(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
@@ -85,7 +100,11 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, all []disc
 	if err != nil {
 		return nil, err
 	}
-	return d.MoveAll(ctx, r, since, all)
+	a, err := d.MoveAll(ctx, r, since, all)
+	if len(all) == 0 && err == nil {
+		a.Sentence = "No Goal was found, so nothing was changed. If this user's home folder is not the agents', give --runtime-root."
+	}
+	return a, err
 }
 
 // adviseRehearsedGoal advises the typed command for the one Goal that a rehearsal has tried.
@@ -107,7 +126,7 @@ func (e *env) checkAllGoalsStrictly(ctx context.Context, g globals) (*answer.Ans
 	}
 	selected, others, err := discovery.SelectGoalsToMonitor(g.Choice, around)
 	if err != nil {
-		return nil, err
+		return nil, e.blameUnlistedFile(g.Choice, err)
 	}
 	if len(selected) == 0 {
 		a := &answer.Answer{}
@@ -163,10 +182,7 @@ func (e *env) selectGoals(choice goals.Choice) (selected, others []discovery.Fou
 		return nil, nil, err
 	}
 	selected, others, err = discovery.SelectGoals(choice, around)
-	if isMissingRegistry(choice, err) {
-		err = e.explainMissingRegistry(err)
-	}
-	return selected, others, err
+	return selected, others, e.blameUnlistedFile(choice, err)
 }
 
 // otherGoal is a Goal that a command with --all has left alone.
@@ -177,9 +193,10 @@ type otherGoal struct {
 }
 
 // nameOtherGoals lists the Goals that a command has left alone, each with the same command for that Goal,
-// without the global flags in omitted.
+// without the global flags in omitted. It adds the project's state files that no registry lists.
 func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted ...string) {
-	if a == nil || len(others) == 0 {
+	unlisted := e.findUnlistedFilesNearby(e.globals.Choice)
+	if a == nil || len(others)+len(unlisted) == 0 {
 		return
 	}
 	line := e.typed.Without(omitted...).
@@ -206,6 +223,11 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 			other.Argv = slices.Concat(e.program, line.WithGlobal("goal-id", found.ID).WithGlobal(location, path).Argv())
 			table.Add(screen.Shell(other.Argv))
 		}
+		facts = append(facts, other)
+	}
+	for _, file := range unlisted {
+		other := otherGoal{Sentence: e.describeWithAdvice(file)}
+		table.Add(view.Sentence(other.Sentence))
 		facts = append(facts, other)
 	}
 	a.Show(table)

@@ -86,9 +86,11 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 	}
 	found, err := discovery.FindGoals(g.Choice, around)
 	if err != nil || len(found) == 0 {
-		return nil, cmp.Or(err, noGoalFoundError("no backup was written"))
+		return nil, e.blameUnlistedFile(g.Choice, cmp.Or(err, noGoalFoundError("no backup was written")))
 	}
-	return d.ExportAll(ctx, folder, found)
+	a, err := d.ExportAll(ctx, folder, found)
+	e.nameOtherGoals(a, nil)
+	return a, err
 }
 
 // refuseMissingBackupFolder refuses a destination that is no folder. For the name of a backup's file, it advises the

@@ -41,6 +41,7 @@ func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Ans
 	a := &answer.Answer{Status: answer.Done, Sentence: screen.Count(len(found), "Goal") + "."}
 	a.Fact("goals", found)
 	goallist.Show(a, found)
+	e.nameOtherGoals(a, nil)
 	if len(found) == 0 {
 		return a, nil
 	}
@@ -59,6 +60,7 @@ func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Ans
 
 // examineGoals returns the state of each Goal in ids, which belong to set.
 func (e *env) examineGoals(ctx context.Context, g globals, set *goals.Set, ids []string) ([]goals.State, error) {
+	g.installation = installationForList(g.installation)
 	return goals.Look(e.withGoalLocation(ctx, set.Choice), ids, func(id string) (*cutover.Flow, error) {
 		flow, err := e.flowOpener(g, set)(id)
 		if err == nil {

@@ -101,11 +101,8 @@ func (e *env) showAllHistories(ctx context.Context, g globals) (*answer.Answer, 
 		return nil, err
 	}
 	goals, err := discovery.FindGoals(g.Choice, around)
-	if isMissingRegistry(g.Choice, err) {
-		err = e.explainMissingRegistry(err)
-	}
 	if err != nil {
-		return nil, err
+		return nil, e.blameUnlistedFile(g.Choice, err)
 	}
 	all := []goalHistory{}
 	var others []discovery.Found

@@ -50,8 +50,9 @@ func (e *env) status(ctx context.Context, c *cli.Context, g globals) (*answer.An
 		if c.IsSet("every") {
 			return nil, usageError("flag_without_effect", "--every goes with --watch only")
 		}
-		if g.set == nil || c.Bool("strict") { // a plain list of Goals skips LoopX's dry run, to stay fast
-			g.installation = g.installation.With(loopx.DryRunEachGoal)
+		g.installation = g.installation.With(loopx.DryRunEachGoal)
+		if g.set != nil && !c.Bool("strict") && !g.checkLoopX {
+			g.installation = installationForList(g.installation)
 		}
 		if c.Bool("strict") {
 			return e.showStrictStatus(ctx, g)
@@ -71,6 +72,11 @@ func (e *env) status(ctx context.Context, c *cli.Context, g globals) (*answer.An
 		return nil, usageError("flag_value", "--every must be greater than zero")
 	}
 	return e.watchStatus(ctx, g, c.Duration("every"))
+}
+
+// installationForList makes every check of status except those that run LoopX, which would make a list slow.
+func installationForList(installed *loopx.Installation) *loopx.Installation {
+	return installed.With(loopx.DryRunEachGoal).ByTable()
 }
 
 // showStatusOnce examines the Goal once. It returns the status screen, and the error of the Goal's health, if
@@ -115,7 +121,9 @@ func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Stat
 		examine = goal.Check
 	}
 	s, err := examine(ctx)
-	if s.Health.Joined && g.installation.DryRuns == loopx.DryRunEachGoal { // the dry run has applied the owner's decisions
+	isRowOfList := g.set != nil && g.installation.SkipCheck
+	hasDryRun := g.installation.DryRuns == loopx.DryRunEachGoal && !isRowOfList
+	if s.Health.Joined && hasDryRun { // it has applied the owner's decisions
 		for _, line := range gateway.TakeNotices(ctx, goal.Flow.Place) {
 			e.warnAlways(line)
 		}

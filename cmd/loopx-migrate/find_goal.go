@@ -4,22 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io/fs"
-	"os"
-	"path"
 	"runtime"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/goallist"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
-	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 func (e *env) readSurroundings() (fence.Surroundings, error) {
@@ -61,6 +55,7 @@ func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals
 	a.Next = a.Ways[0].Argv
 	a.Fact("goals", found)
 	goallist.Show(a, found)
+	e.nameOtherGoals(a, nil)
 	sentence := fmt.Sprintf("there are %d Goals; choose one with --goal-id", len(several.IDs))
 	if len(several.IDs) > len(found) {
 		sentence += ", from the list that loopx-migrate goals prints"
@@ -72,7 +67,7 @@ func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals
 // one, or nil if none is similar. alone reports that next includes the global flags.
 func (e *env) suggestSimilarGoal(id string) (next []string, alone bool) {
 	set, err := goals.Open(e.globals.Choice, e.readSurroundings)
-	if err != nil {
+	if err != nil || len(e.findUnlistedFiles(e.globals.Choice)) > 0 { // the id of such a file is not mistyped
 		return nil, false
 	}
 	meant := cmdline.Nearest(id, slices.DeleteFunc(set.IDs, func(other string) bool { return other == id }))
@@ -107,41 +102,4 @@ func (e *env) goalIDSuggestions(program cmdline.Command, line []string) cmdline.
 		}
 		return ids
 	}
-}
-
-// adviseOnLoneStateFile says how to continue in a project that has a state file but no registry, as a new clone does.
-// It returns "" in any other folder.
-func (e *env) adviseOnLoneStateFile() string {
-	around, err := e.readSurroundings()
-	if err != nil || around.Registry != "" {
-		return ""
-	}
-	if nearest, _ := registry.Nearest(around.Folder); nearest != "" {
-		return ""
-	}
-	for _, folder := range []string{".loopx", ".codex"} {
-		names, _ := fs.Glob(os.DirFS(around.Folder), folder+"/goals/*/ACTIVE_GOAL_STATE.md") // Glob fails only on a malformed pattern
-		for _, name := range names {
-			state, err := legacy.ReadState(name)
-			if err != nil {
-				continue
-			}
-			id := path.Base(path.Dir(name))
-			found := "this project has the state file of " + id + ", but no registry. "
-			if marks, _ := legacy.Watermarks(state); len(marks) > 0 { // a file with broken markers still has them
-				return found + "The file only displays a store: `restore` a backup here, or `join` the machine that has the Goal"
-			}
-			return found + "Register it with LoopX 1.2.0, since current releases refuse to: `" +
-				screen.Shell([]string{"loopx", "connect", "--goal-id=" + id, "--project=.", "--state-file=" + name}) + "`"
-		}
-	}
-	return ""
-}
-
-// explainMissingRegistry replaces a refusal's advice to go to the project's folder, if this is that folder.
-func (e *env) explainMissingRegistry(refusal error) error {
-	if advice := e.adviseOnLoneStateFile(); advice != "" {
-		return usageError(hold.AsRefusal(refusal).Reason, "%s", advice)
-	}
-	return refusal
 }

@@ -32,17 +32,21 @@ func (e *env) openGoal(g globals) (goal *migrate.Goal, err error) {
 		e.goal = e.configureGoal(g, migrate.At(home, g.options()))
 		return e.goal, nil
 	}
+	if err := e.refuseMoveOfOtherProject(g.Choice); err != nil {
+		return nil, err
+	}
 	o := e.optionsWithLocation(g)
 	goal, err = migrate.Open(o)
 	if err == nil && g.LoopX && goal.Found.Registry == "" {
 		return nil, usageError(goals.RegistryOpen, "--loopx needs --registry: LoopX finds the Goal through it")
 	}
 	if isMissingRegistry(g.Choice, err) {
-		return nil, e.explainMissingRegistry(translateMissingGoalError(g.Choice, err))
+		err = translateMissingGoalError(g.Choice, err)
 	}
 	if err != nil {
-		return nil, err
+		return nil, e.blameUnlistedFile(g.Choice, err)
 	}
+	e.printUnlistedFiles(g, goal.Found.GoalID)
 	e.printGoalLocation(g, goal.Found, goal.Flow.Registration.Project)
 	g.Choice, e.globals.Choice = goal.Found, goal.Found
 	e.goal = e.configureGoal(g, goal)
@@ -59,7 +63,7 @@ func (e *env) openGoalSet(g globals) (*goals.Set, error) {
 		if isMissingRegistry(g.Choice, err) {
 			_, err = g.Registered()
 		}
-		return nil, err
+		return nil, e.blameUnlistedFile(g.Choice, err)
 	}
 	e.printGoalLocation(g, set.Choice, "")
 	return set, nil

@@ -28,8 +28,8 @@ func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*answer.
 	if len(selected) == 0 {
 		a := &answer.Answer{Status: answer.Done, Next: []string{"demo"}, Alone: true,
 			Sentence: "No LoopX Goal was found. Run this in a project, or give --registry."}
-		if advice := e.adviseOnLoneStateFile(); advice != "" {
-			a.Sentence, a.Next = "No LoopX Goal was found: "+advice+".", nil
+		if len(e.findUnlistedFilesNearby(g.Choice)) > 0 {
+			a.Sentence, a.Next = "No registered Goal was found.", nil
 		}
 		e.nameOtherGoals(a, others)
 		return a, nil

@@ -28,7 +28,7 @@ func (e *env) dialogEnv(g globals) *dialog.Env {
 		},
 		IsDefaultGoal: func(choice goals.Choice) bool {
 			goal, err := migrate.Open(e.optionsWithLocation(e.globals))
-			return err == nil && goal.Found == choice
+			return err == nil && goal.Found == choice && len(e.findUnlistedProject(e.globals.Choice)) == 0
 		},
 		SelectGoals: func() (selected, others []discovery.Found, err error) { return e.selectGoals(e.globals.Choice) },
 	}

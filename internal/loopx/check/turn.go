@@ -47,8 +47,8 @@ type quotaPlan struct {
 // checkAgentsGetTurn fails with a noTurnError if LoopX finds the Goal too unhealthy for a turn. The turn is zero if
 // the answer has an unknown form.
 func (c Checker) checkAgentsGetTurn(ctx context.Context, run runner, live manifest.Binding) (loopx.Turn, error) {
-	goal, err := c.goalInProject()
-	if err := cmp.Or(err, c.checkRunHistory()); err != nil {
+	goal, err := c.checkFilesAllowTurn()
+	if err != nil {
 		return loopx.Turn{}, err
 	}
 	turn, err := askAboutTurn(ctx, run, goal)
@@ -61,6 +61,24 @@ func (c Checker) checkAgentsGetTurn(ctx context.Context, run runner, live manife
 	}
 	noTurn.remedy = c.adviseOnTodo(ctx, live, noTurn)
 	return turn, noTurn
+}
+
+// FindFaultInFiles returns the report of a failed check if the files alone show that LoopX would give no turn, and
+// otherwise nil. It does not run LoopX on the Goal.
+func (c Checker) FindFaultInFiles(ctx context.Context, kind authority.Kind) *loopx.Report {
+	if c.Goal.Registration.Path == "" {
+		return nil
+	}
+	if _, err := c.checkFilesAllowTurn(); err != nil {
+		return c.failureReport(ctx, kind, err)
+	}
+	return nil
+}
+
+// checkFilesAllowTurn makes every check for a turn that needs no LoopX. It returns the result of goalInProject.
+func (c Checker) checkFilesAllowTurn() (loopx.Goal, error) {
+	goal, err := c.goalInProject()
+	return goal, cmp.Or(err, c.checkRunHistory())
 }
 
 // goalInProject returns the Goal with the registry that agents use in its project. With the machine's registry,
@@ -77,10 +95,20 @@ func (c Checker) goalInProject() (loopx.Goal, error) {
 	if !pathname.Exists(goal.Registry) {
 		return goal, noTurnError{cause: "the project's registry is missing", remedy: c.adviseOnLostEntry()}
 	}
-	if own, err := registry.Read(goal.Registry); err == nil && own.Entry(goal.Place.GoalID()) == nil {
+	own, err := registry.Read(goal.Registry)
+	if err == nil && own.Entry(goal.Place.GoalID()) == nil {
 		return goal, noTurnError{cause: "the project's registry no longer lists it", remedy: c.adviseOnLostEntry()}
 	}
+	if err != nil && isMalformedJSON(goal.Registry) {
+		return goal, noTurnError{cause: "the project's registry is not valid JSON", remedy: "correct " + goal.Registry}
+	}
 	return goal, nil
+}
+
+// isMalformedJSON is false for a file that this user cannot read, since agents may be able to.
+func isMalformedJSON(path string) bool {
+	text, err := system.ReadFile(path)
+	return err == nil && !json.Valid(bytes.TrimPrefix(text, []byte("\ufeff")))
 }
 
 // askAboutTurn is checkAgentsGetTurn by LoopX's answers alone, so that it also serves for a copy.

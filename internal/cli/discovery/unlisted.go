@@ -1,0 +1,130 @@
+package discovery
+
+import (
+	"cmp"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/legacy"
+)
+
+// UnlistedFile is a state file that no registry lists, as in a new clone of a project.
+type UnlistedFile struct {
+	GoalID  string
+	Project string
+	Name    string // relative to Project, unless the file is outside it
+	// Root is the runtime root that the Goal would get, or "" if this machine has none yet.
+	Root string
+	// ShowsStore says that the file was rendered from a store, and HasStore that Root has a store for this id.
+	ShowsStore, HasStore bool
+}
+
+// FindUnlistedFiles returns the state file that c names, or else those at LoopX's default locations in the enclosing
+// project, if the registries know neither the file nor its Goal's id. It finds none if a registry cannot be read.
+func FindUnlistedFiles(c goals.Choice, around fence.Surroundings) (unlisted []UnlistedFile) {
+	project := findProjectFolder(around)
+	paths := listDefaultStateFiles(project)
+	if c.StateFile != "" {
+		paths = []string{pathname.Resolve(c.StateFile, around.Folder)}
+	}
+	if len(paths) == 0 {
+		return nil
+	}
+	root, registries, err := openKnownRegistries(c, around)
+	if err != nil {
+		return nil
+	}
+	for _, path := range paths {
+		file := UnlistedFile{GoalID: filepath.Base(filepath.Dir(path)), Project: project, Name: path, Root: root}
+		if c.StateFile != "" {
+			file.GoalID = cmp.Or(c.GoalID, file.GoalID)
+		}
+		isKnown := func(r *fence.Registry) bool { return listsGoalOrFile(r, file.GoalID, path) }
+		if c.GoalID != "" && c.GoalID != file.GoalID || slices.ContainsFunc(registries, isKnown) {
+			continue
+		}
+		state, err := legacy.ReadState(path)
+		if err != nil {
+			continue
+		}
+		marks, _ := legacy.Watermarks(state) // a file with broken markers still has them
+		file.ShowsStore = len(marks) > 0
+		file.HasStore = hasWriterFence(root, file.GoalID)
+		if name, err := filepath.Rel(project, path); err == nil && filepath.IsLocal(name) {
+			file.Name = name
+		}
+		unlisted = append(unlisted, file)
+	}
+	return unlisted
+}
+
+// findProjectFolder returns the nearest folder with a registry, a state file or a git repository, and otherwise the
+// working directory. The home folder is not taken for the project of the folders below it.
+func findProjectFolder(around fence.Surroundings) string {
+	for below, folder := "", around.Folder; folder != below; below, folder = folder, filepath.Dir(folder) {
+		if around.Home != "" && pathname.Same(folder, around.Home) {
+			break
+		}
+		has := func(name string) bool { return pathname.Exists(filepath.Join(folder, name)) }
+		if has(".loopx/registry.json") || has(".git") || len(listDefaultStateFiles(folder)) > 0 {
+			return folder
+		}
+	}
+	return around.Folder
+}
+
+func listDefaultStateFiles(project string) (paths []string) {
+	for _, folder := range []string{".loopx", ".codex"} {
+		// Glob fails only on a malformed pattern.
+		names, _ := fs.Glob(os.DirFS(project), folder+"/goals/*/ACTIVE_GOAL_STATE.md")
+		for _, name := range names {
+			paths = append(paths, filepath.Join(project, filepath.FromSlash(name)))
+		}
+	}
+	return paths
+}
+
+// openKnownRegistries opens the registry that was named, the project's and the machine's, as far as they exist. It
+// also returns their runtime root.
+func openKnownRegistries(c goals.Choice, around fence.Surroundings) (root string, all []*fence.Registry, err error) {
+	open := func(path string) error {
+		if path == "" || !pathname.Exists(path) {
+			return nil
+		}
+		r, err := fence.OpenRegistry(path)
+		if err == nil {
+			all = append(all, r)
+			root = cmp.Or(root, r.RuntimeRoot(""))
+		}
+		return err
+	}
+	root = pathname.Resolve(c.RuntimeRoot, around.Folder)
+	named := pathname.Resolve(cmp.Or(c.Registry, around.Registry), around.Folder)
+	nearest, _ := registry.Nearest(around.Folder)
+	if err = cmp.Or(open(named), open(nearest)); err == nil && root == "" {
+		root, err = fence.DefaultRoot(around)
+	}
+	if err == nil && root != "" {
+		err = open(filepath.Join(root, registry.Global))
+	}
+	return root, all, err
+}
+
+func listsGoalOrFile(r *fence.Registry, goal, path string) bool {
+	return slices.ContainsFunc(r.IDs(), func(id string) bool {
+		entry, _ := r.Goal(id) // an ambiguous entry names no file
+		return id == goal || entry.StateFile != "" && pathname.Same(entry.StateFile, path)
+	})
+}
+
+func hasWriterFence(root, goal string) bool {
+	place, err := authority.NewPlace(root, goal)
+	return root != "" && err == nil && pathname.Exists(place.WriterFence())
+}
