@@ -29,7 +29,7 @@ func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*answer.
 		a := &answer.Answer{Status: answer.Done, Next: []string{"demo"}, Alone: true,
 			Sentence: "No LoopX Goal was found. Run this in a project, or give --registry."}
 		if len(e.findUnlistedFilesNearby(g.Choice)) > 0 {
-			a.Sentence, a.Next = "No registered Goal was found.", nil
+			a.Sentence, a.Next = "No LoopX Goal was found in a registry.", nil
 		}
 		e.nameOtherGoals(a, others)
 		return a, nil
