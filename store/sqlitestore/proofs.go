@@ -7,7 +7,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/verify/checksum"
 )
 
@@ -60,7 +59,7 @@ func (p *Proofs) lookUp(ctx context.Context, path string) (lineage authority.Lin
 	size, audited, lineage := p.size, p.sum, p.lineage
 	p.mu.Unlock()
 	mark, err := statDatabase(path)
-	if err != nil || audited.IsZero() || mark.main.size != size || lockfile.Pause(ctx, mark.timeUntilWritesDetectable()) != nil || mark.timeUntilWritesDetectable() > 0 {
+	if err != nil || audited.IsZero() || mark.main.size != size || mark.waitUntilWritesDetectable(ctx) != nil {
 		return lineage, mark, false
 	}
 	lineage.Findings = slices.Clone(lineage.Findings)

@@ -2,7 +2,10 @@ package sqlitestore
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -58,5 +61,22 @@ func TestRecallReadsTheBytesAndTheLog(t *testing.T) {
 		if _, ok := open(t, options).Recall(t.Context()); ok {
 			t.Errorf("%s goes unnoticed", name)
 		}
+	}
+}
+
+// The clock for file times advances in ticks of several milliseconds, and later still on a busy machine.
+func TestProofOfAFileThatWasJustTouchedIsFound(t *testing.T) {
+	path, content := filepath.Join(t.TempDir(), "database"), []byte("the same bytes each time")
+	require.NoError(t, os.WriteFile(path, content, 0o600))
+	mark, err := statDatabase(path)
+	require.NoError(t, err)
+	sum, ok := checksumIfUnchanged(t.Context(), path, mark)
+	require.True(t, ok)
+	proofs := &Proofs{size: int64(len(content)), sum: sum}
+
+	for range 20 {
+		require.NoError(t, os.WriteFile(path, content, 0o600))
+		_, _, found := proofs.lookUp(t.Context(), path)
+		require.True(t, found, "the history would be audited again")
 	}
 }

@@ -71,6 +71,16 @@ func (m databaseStamp) timeUntilWritesDetectable() time.Duration {
 	return wait
 }
 
+// waitUntilWritesDetectable may pause several times, because the clock for file times advances in ticks.
+func (m databaseStamp) waitUntilWritesDetectable(ctx context.Context) error {
+	for wait := m.timeUntilWritesDetectable(); wait > 0; wait = m.timeUntilWritesDetectable() {
+		if err := lockfile.Pause(ctx, wait); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // openSnapshot opens a reader on the database as it is now, without SQLite's locks. It returns nil if the file
 // does not exist or is being written.
 func (s *Store) openSnapshot(ctx context.Context) (*reader, error) {
@@ -78,10 +88,8 @@ func (s *Store) openSnapshot(ctx context.Context) (*reader, error) {
 	if err != nil {
 		return nil, ignoreNotExist(err)
 	}
-	for wait := mark.timeUntilWritesDetectable(); wait > 0; wait = mark.timeUntilWritesDetectable() {
-		if err := lockfile.Pause(ctx, wait); err != nil {
-			return nil, err
-		}
+	if err := mark.waitUntilWritesDetectable(ctx); err != nil {
+		return nil, err
 	}
 	unchanged := &reader{path: s.options.Path, snapshot: true, stamp: mark}
 	if s.detectWrite(unchanged) { // check first, to avoid copying a large database in vain
