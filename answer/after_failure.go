@@ -20,6 +20,7 @@ var Final = reason.Select(func(e reason.Entry) bool { return e.Advice.Step == re
 func (l Lines) After(a *Answer) {
 	chosen := advice.For(a.Refusal)
 	l.trimAdviceAfterUsageError(a)
+	l.dropStepsWithoutEvidence(a)
 	if len(a.Next) == 0 {
 		a.Follow(failure{l, a, chosen}.chooseStep())
 	} else if len(a.Ways) == 0 || !slices.Equal(a.Next, a.Ways[0].Argv) {

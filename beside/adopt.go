@@ -231,7 +231,7 @@ func (a *adoption) compareStoresWithRecords(ctx context.Context) error {
 		a.planDetachFromOwner()
 		return nil
 	}
-	status, err := a.flow.Status(reconcile.Thoroughly(ctx))
+	status, err := a.flow.Status(reconcile.WithoutSecondLook(reconcile.Thoroughly(ctx)))
 	if err != nil {
 		return err
 	}

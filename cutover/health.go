@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
@@ -52,6 +53,7 @@ type Health struct {
 
 	goal      string
 	needsExec bool
+	look      reconcile.SecondLook
 	err       error
 }
 

@@ -1,14 +1,19 @@
 package cutover
 
 import (
+	"cmp"
 	"context"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -23,19 +28,23 @@ func (x examination) findHowAgentsConnect(ctx context.Context) plain.Reach {
 	return x.f.findAgentsReach(ctx)
 }
 
-// findAgentsReach returns the zero value if agents run as another user, because this process cannot see their hook.
+// findAgentsReach returns the zero value if agents run as another user or with another home folder, because this
+// process does not see their hook.
 func (f *Flow) findAgentsReach(ctx context.Context) plain.Reach {
 	if info, err := os.Stat(f.Place.Root()); err == nil {
 		if root, known := system.Of(info); known && root.UID != os.Geteuid() {
 			return plain.Reach{}
 		}
 	}
+	if reconcile.FindHookOfOtherHome(f.Goal()) != "" {
+		return plain.Reach{}
+	}
 	return plain.FindReach(ctx, f.LoopX)
 }
 
 // checkHook reports whether agents depend on a hook that does not work, and updates the health accordingly.
 // It uses the state of the hook's files, and the result of running LoopX (freshReport, which may be nil).
-func (x examination) checkHook(freshReport *loopx.Report) (broken bool) {
+func (x examination) checkHook(ctx context.Context, freshReport *loopx.Report) (broken bool) {
 	h := &x.Health
 	reach := &x.Health.Shared.Reach
 	if !reach.ByHook() || !x.Position.Live() {
@@ -44,6 +53,10 @@ func (x examination) checkHook(freshReport *loopx.Report) (broken bool) {
 	ran := freshReport != nil && freshReport.Plain
 	reach.Seen = ran && freshReport.Passed()
 	lacksProvider := ran && strings.Contains(freshReport.Summary, "local_authority_provider_unavailable")
+	if lacksProvider && os.Getenv(gateway.HookSwitch) == "off" {
+		x.blameLoopXOfShell(gateway.HookSwitch+" switches the hook off in this shell", "unset "+gateway.HookSwitch)
+		return true
+	}
 	if lacksProvider && reach.State == plain.Installed {
 		reach.State = plain.Broken
 		reach.Fault = "LoopX does not load the hook"
@@ -51,6 +64,10 @@ func (x examination) checkHook(freshReport *loopx.Report) (broken bool) {
 	}
 	if reach.State != plain.Broken {
 		return false
+	}
+	if reach.HookedLoopX != "" {
+		x.reportOtherLoopX(ctx)
+		return true
 	}
 	if reach.Seen && !reach.NeedsExec {
 		h.warn(loopx.HookMismatch, "plain loopx may fail once its background process ends: "+reach.Fault+". "+
@@ -66,13 +83,47 @@ func (x examination) checkHook(freshReport *loopx.Report) (broken bool) {
 	if h.err == nil {
 		h.err = hold.Refuse(hold.KindUnproved, loopx.HookMismatch, "%s", cause)
 	}
-	if reach.NeedsExec {
+	if reach.Unfit {
+		x.suggestNextStep(plain.UpgradeLoopX, Request{Command: "status"})
+	} else if reach.NeedsExec {
 		const remedy = "run all of LoopX under `loopx-migrate exec`, and remove the hook with `loopx-migrate hook --remove --confirm`"
 		x.suggestNextStep(remedy, Request{Command: "status"})
 	} else {
 		x.suggestNextStep("", Request{Command: "hook"})
 	}
 	return true
+}
+
+// reportOtherLoopX reports that this command has found another LoopX than the one with the hook. Its faults say nothing
+// about the agents.
+func (x examination) reportOtherLoopX(ctx context.Context) {
+	reach := &x.Health.Shared.Reach
+	reach.Seen = false
+	hooked := filepath.Join(reach.HookedLoopX, "bin")
+	origin := "on PATH"
+	remedy := "put " + hooked + " first on PATH"
+	if x.f.LoopX.Program != "" {
+		origin = "of --loopx or LOOPX_MIGRATE_LOOPX"
+		remedy = "name " + filepath.Join(hooked, "loopx") + " there"
+	}
+	if !reach.Unfit && !reach.NeedsExec {
+		remedy += "; agents that use this command's LoopX instead need the hook in it too"
+	}
+	release := string(x.findLoopXRelease(ctx))
+	cause := "the LoopX " + origin + ", release " + release + ", is not the installation that has the hook"
+	x.blameLoopXOfShell(cause, remedy)
+}
+
+// blameLoopXOfShell makes the status fail without a verdict, because this shell does not run LoopX as agents do.
+func (x examination) blameLoopXOfShell(cause, remedy string) {
+	h := &x.Health
+	isFirstCause := h.err == nil
+	if h.downgradeAnswer(unknown, loopx.HookMismatch, cause) || isFirstCause {
+		x.suggestNextStep(remedy, Request{Command: "status"})
+	}
+	if isFirstCause {
+		h.err = hold.Refuse(hold.KindUnproved, loopx.HookMismatch, "%s", cause).WithRemedy(remedy)
+	}
 }
 
 // checkHookCanLogIn tests the login to PostgreSQL the way the installed hook logs in, and reports whether that fails.
@@ -86,13 +137,16 @@ func (x examination) checkHookCanLogIn(ctx context.Context, freshReport *loopx.R
 	}
 	host, _ := x.f.Folder.LoadHost() // status reports an unreadable host record elsewhere
 	user := plain.CurrentUser()
-	login := user.FindLoginFault(ctx, host.Postgres)
-	if login.Fault == "" || ranThroughHook && !login.PasswordRefused {
+	attempt := user.FindLoginFault(ctx, host.Postgres)
+	if x.checkHookFindsDatabase(attempt, host.Postgres, ranThroughHook) {
+		return true
+	}
+	if attempt.Fault == "" || ranThroughHook && !attempt.PasswordRefused {
 		return false
 	}
-	cause := "the hook cannot connect: " + login.Fault
+	cause := "the hook cannot connect: " + attempt.Fault
 	need := "correct that; the hook gets none of your environment"
-	if url := user.Server(host.Postgres); login.PasswordRefused {
+	if url := user.Server(host.Postgres); attempt.PasswordRefused {
 		prefix, _ := pgurl.PasswordLine(url)
 		cause = "the hook's password is missing or wrong"
 		if role := pgurl.RoleOf(url); role != "" {
@@ -111,6 +165,23 @@ func (x examination) checkHookCanLogIn(ctx context.Context, freshReport *loopx.R
 	return true
 }
 
+// checkHookFindsDatabase reports whether the hook's own URL leads to another database than the Goal's, which this
+// command has read.
+func (x examination) checkHookFindsDatabase(attempt plain.Login, recorded string, ranThroughHook bool) (fails bool) {
+	own := plain.CurrentUser().Server("")
+	if own == "" || attempt.Identity == "" || attempt.Identity == x.seen.Authority().Identity {
+		return false
+	}
+	code := "selected_store_mismatch"
+	if ranThroughHook {
+		code = loopx.CheckFailed
+	}
+	remedy := "the hook connects to " + own + " for all Goals, and this one is at " + cmp.Or(x.f.Server, recorded) +
+		"; correct that with `loopx-migrate hook --postgres URL --confirm`"
+	x.markAgentsGetNoTurn(code, "the hook's URL names another database", remedy, Request{Command: "status"})
+	return true
+}
+
 // checkHookUsesThisServer reports false, and adds a warning, if the hook connects to another PostgreSQL
 // server than this command does. That happens when the operator points the command at a restored copy, for
 // example. Findings on such a server say nothing about the agents.
@@ -126,9 +197,8 @@ func (x examination) checkHookUsesThisServer() bool {
 		return true
 	}
 	h.Warnings = append(h.Warnings, Warning{
-		Summary: "plain loopx connects to another address than this command did. " +
-			"If that is wrong, run `loopx-migrate hook --postgres URL --confirm`",
-		Path: address.Conceal(),
+		Summary: "this command used " + login.NameSource(x.f.Server) + ", and plain loopx connects to another address",
+		Path:    address.Conceal(),
 	})
 	return false
 }

@@ -37,7 +37,7 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 			known = freshReport
 		}
 	}
-	if x.checkHook(freshReport) || x.checkHookCanLogIn(ctx, freshReport) {
+	if x.checkHook(ctx, freshReport) || x.checkHookCanLogIn(ctx, freshReport) {
 		return
 	}
 	if known != nil && x.Position.Live() {

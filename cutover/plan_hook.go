@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -19,7 +20,14 @@ import (
 // target. The hook is not tried where LoopX is not, as in a rehearsal, which must not connect to the hook's server.
 func (pl planner) dropHoldIfHookConnects(ctx context.Context, holds []hold.Hold, target manifest.Binding) []hold.Hold {
 	i := slices.IndexFunc(holds, func(h hold.Hold) bool { return h.Code == "needs_service_runtime" })
-	if i < 0 || pl.f.LoopX == nil || pl.f.LoopX.SkipCheck || pl.f.findAgentsReach(ctx).State != plain.Installed {
+	if i < 0 || pl.f.LoopX == nil || pl.f.LoopX.SkipCheck {
+		return holds
+	}
+	if p, _ := pl.f.LoopX.Find(ctx); p.Path != "" && gateway.CheckLoopX(p.Path) != nil { // the hook would refuse it
+		holds[i].Remedy = plain.UpgradeLoopX
+		return holds
+	}
+	if pl.f.findAgentsReach(ctx).State != plain.Installed {
 		return holds
 	}
 	remedy := pl.tryHookOnTarget(ctx, target)

@@ -21,50 +21,22 @@ func (f *Flow) checkRecordedAddress(ctx context.Context, s *Status) {
 		return
 	}
 	host, err := f.Folder.LoadHost()
-	if err != nil || host.Postgres == "" {
+	if err != nil || host.Postgres == "" || s.Health.look.Err != nil {
 		return
 	}
 	store := manifest.Binding{Identity: selected.StoreIdentity, Tenant: selected.TenantID}
 	askedRecorded := f.Server == "" || pgurl.SameAddress(pgurl.Effective(f.Server), host.Postgres)
 	found := diagnosis.Of(s.Observation.SelectedErr).Condition
 	switch {
-	case askedRecorded && found.Gone():
-		var silent []string
-		if found == diagnosis.NoAnswer {
-			silent = append(silent, host.Postgres)
-		}
-		adviseNewAddress(s, reconcile.FindAtKnownAddress(ctx, f.Goal(), store, silent...))
+	case askedRecorded && found.Gone() && s.Health.look.MovedTo == "":
+		s.Health.warn("", "if the database was renamed or moved, "+reconcile.AdviseRecordingAddress("URL"))
 	case askedRecorded && diagnosis.Of(s.Observation.SelectedErr).IsWrongPassword() && f.Server == "":
 		s.Health.warn("",
 			"if the role was renamed or dropped, run `loopx-migrate adopt --all --postgres URL --confirm` with another")
-	case found.Gone():
-		if identity, _ := f.readIdentityBriefly(ctx, store, host.Postgres); identity == store.Identity {
-			need := "the database answers at " + host.Postgres +
-				"; correct or remove the URL in LOOPX_MIGRATE_POSTGRES, the configuration file or --postgres"
-			replaceFirstStep(s, need)
-		}
 	case !askedRecorded && s.Observation.SelectedErr == nil && s.Observation.Selected == store.Identity:
 		if text := f.describeOutdatedAddress(ctx, store, host.Postgres); text != "" {
 			s.Health.warn("", text)
 		}
-	}
-}
-
-// adviseNewAddress advises for a database that is not at its recorded address. url is where it was found, or "".
-func adviseNewAddress(s *Status, url string) {
-	if url == "" {
-		s.Health.warn("", "if the database was renamed or moved, "+reconcile.AdviseRecordingAddress("URL"))
-		return
-	}
-	need := "the database answers at another address of this host; " + reconcile.AdviseRecordingAddress(url)
-	replaceFirstStep(s, need)
-}
-
-// replaceFirstStep leaves only the first next step, with a new prerequisite. The others assume that the server is lost.
-func replaceFirstStep(s *Status, need string) {
-	if len(s.Next) > 0 {
-		s.Next = s.Next[:1]
-		s.Next[0].Need = need
 	}
 }
 

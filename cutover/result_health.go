@@ -56,6 +56,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 		result.Next = []Way{s.Position.Remedy("", Request{Command: "status", CheckLoopX: true})}
 		return result, err
 	}
+	result, err = f.blameShell(statusCtx, r, s, result, err)
 	if checked.Unusable() && result.Phase == manifest.PhaseRolledBack && statusErr == nil {
 		result.Next = s.Next // the repair of LoopX, and not the migration that was just undone
 	}

@@ -117,6 +117,7 @@ func (f *Flow) buildStatusOnce(ctx context.Context, freshReport *loopx.Report) (
 			Verdict:     seen.Observation.Authority(),
 		}
 		f.examineHealth(ctx, &s, current, freshReport)
+		f.takeSecondLook(ctx, &s, record, seen)
 		err = ctx.Err()
 	}
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
@@ -69,7 +68,7 @@ type Glance struct {
 	Name  string // the store's location as holds name it, relative to the runtime root
 	Asked bool   // the store was queried; false for one that was not found
 	// Err is why the query failed. authority.ErrUnavailable means that the store is unreachable,
-	// authority.ErrMissing that it has no commits, and any other error that it is damaged.
+	// authority.ErrMissing that it has no commits, and an error about its content that it is damaged.
 	Err        error
 	Identity   authority.Identity
 	End        authority.Applied
@@ -104,8 +103,9 @@ func Locate(record Record, seen Sight) Position {
 	case EndB:
 		p.Fence = seen.B.classifyFence()
 	}
-	p.unreachable = (errors.Is(seen.SelectedErr, authority.ErrUnavailable) || diagnosis.IsUnread(seen.SelectedErr)) && !p.selectedStore().Damaged || p.authorityStore().How == HowAway
-	p.cause = cmp.Or(diagnosis.Of(seen.SelectedErr), p.authorityStore().cause)
+	p.unreachable = leavesContentUnknown(seen.SelectedErr) && !p.selectedStore().Damaged ||
+		p.authorityStore().How == HowAway
+	p.cause = cmp.Or(explainUnreadStore(seen.SelectedErr), p.authorityStore().cause)
 	if m != nil {
 		p.Phase, p.freezeRecorded, p.hadNoSelector, p.rollbackPruned = m.Phase, m.Fence != nil, !m.Selector.Present, m.Final()
 		p.setProgressFromManifest(m)
@@ -285,7 +285,7 @@ func newStoreStatus(b manifest.Binding, g Glance) Spot {
 		otherIdentity: g.Asked && g.Err == nil && b.Identity != "" && g.Identity != b.Identity, writable: g.classifyFence() == FenceNone && g.End.Cursor > 0, expectedID: b.Identity, pinned: b.Cursor != 0, lastCursor: g.End.Cursor,
 		lastDigest: g.Mark, diverged: g.Other, actualID: g.Identity, missingCommits: g.Missing}
 	if s.How == HowAway {
-		s.cause = diagnosis.Of(g.Err)
+		s.cause = explainUnreadStore(g.Err)
 	}
 	if s.Where == "" {
 		s.Where = WhereUnasked
@@ -296,7 +296,7 @@ func newStoreStatus(b manifest.Binding, g Glance) Spot {
 // compareWithManifest compares the store with its expected identity and last commit.
 func (g Glance) compareWithManifest(expected manifest.Binding) How {
 	switch {
-	case (errors.Is(g.Err, authority.ErrUnavailable) || diagnosis.IsUnread(g.Err)) && !g.Damaged:
+	case leavesContentUnknown(g.Err) && !g.Damaged:
 		return HowAway
 	case errors.Is(g.Err, authority.ErrMissing):
 		return HowShorter

@@ -221,7 +221,7 @@ func statesOfOtherwiseBlockedGoal() []Row {
 			if p.lacksSelector() {
 				return p.adviseChoosingStore()
 			}
-			return []Way{status.withPrerequisite(cmp.Or(repairs[p.Authority.Reason], "put back the store that the selector names"))}
+			return []Way{status.withPrerequisite(cmp.Or(repairs[p.Authority.Reason], removeCause))}
 		}}}
 }
 
@@ -230,6 +230,9 @@ var repairs = map[string]string{
 	"authority_missing":   "put the runtime root's folder authority back from a backup",
 	"selector_unreadable": "put the selector, provider-*.json in the runtime root's folder authority, back from a backup",
 	"fence_unreadable":    "put the writer fence, in the runtime root's folder authority-transition, back from a backup",
+
+	"selected_store_missing":  "put back the store that the selector names",
+	"selected_store_mismatch": "put back the store that the selector names",
 }
 
 // lacksSelector reports whether LoopX finds a SQLite database, and no selector that says whether to use it.

@@ -71,6 +71,10 @@ func Tonight(goal string, s cutover.Status) Night {
 		n.Notes = append(n.Notes, screen.Clean(formatWarning(w)))
 	}
 	n.idle = n.idle && len(h.Warnings) == 0
+	if r := h.LoopX; h.Answer == "no" && r.Unusable() && r.Reason == h.Reason && r.Path != "" {
+		asked := "This command asked " + r.Path + ". If agents use another LoopX, name it with --loopx."
+		n.Notes = append(n.Notes, screen.Clean(asked))
+	}
 	if h.Answer != "yes" {
 		return n
 	}

@@ -44,7 +44,8 @@ type env struct {
 	// terminal is the input from which replies to questions are read; nil if there is no terminal.
 	terminal io.Reader
 	cache    *sharedCache
-	// registryFrom names the variable or file that set --registry, if one did.
+	// origins names the variable or file that set each global flag which was not typed.
+	origins      map[string]string
 	registryFrom string
 	// goal is the selected Goal; nil until openGoal has opened it.
 	goal *migrate.Goal
@@ -215,6 +216,7 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	}
 	if err != nil {
 		e.outcome.Answer = e.failureAnswer(e.outcome.Answer, args, err)
+		e.nameOriginsOfLocation(e.outcome.Answer)
 	}
 	return e.outcome.Answer
 }

@@ -21,6 +21,9 @@ func (e *env) prepareLogins(c *cli.Context, g globals) {
 			}
 		}
 		login.SetSource(g.postgres, e.findSourceOfGivenURL())
+		if login.SourceOf(g.postgres) == login.Configured {
+			login.SetFile(g.postgres, e.origins["postgres"])
+		}
 	}
 	if g.postgres == "" && e.declared.ReadsWithHookLogin && !c.Bool("hand-over") {
 		e.stores = plain.CurrentUser().WithFallback(e.stores, login.Read)

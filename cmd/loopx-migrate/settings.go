@@ -63,14 +63,13 @@ func (e *env) configuredFlags(program cmdline.Command, given cmdline.Line) (word
 			pgurl.Conceal(s.Value)
 		}
 	}
+	e.origins = map[string]string{}
 	for _, s := range set {
 		if s.Flag == "postgres" {
 			s.Value = pgurl.Conceal(s.Value)
 			err = checkPostgresSetting(s.From, s.Value) // reported last, since a later setting may ask for JSON
 		}
-		if s.Flag == "registry" {
-			e.registryFrom = s.From
-		}
+		e.origins[s.Flag] = s.From
 		i := slices.IndexFunc(program.Flags, func(f cmdline.Flag) bool { return f.Name == s.Flag })
 		if wrong, _ := program.Flags[i].Check(s.Value); wrong != "" {
 			return nil, usageError("flag_value", "%s is %q and %s", s.From, s.Value, wrong)

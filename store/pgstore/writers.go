@@ -100,7 +100,7 @@ func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obst
 		return nil, nil, s.wrapError("glance", err, defaultReadError)
 	}
 	if held == first && held.transaction != "" {
-		return nil, []string{fmt.Sprintf("session %d holds a lock that writers wait for", held.pid)}, nil
+		return nil, []string{fmt.Sprintf("session %d%s", held.pid, capability.LockObstacle)}, nil
 	}
 	agentsLogIn := slices.ContainsFunc(roles, func(r writerRole) bool { return r.login && !r.reader })
 	for _, r := range roles {

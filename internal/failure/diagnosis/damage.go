@@ -56,4 +56,13 @@ func IsUnread(err error) bool {
 	return ofSystem
 }
 
+// IsRefusedQuery reports whether PostgreSQL has failed a query for any other reason than what the store contains: that
+// the Goal is missing, that it is another store, or that its rows are malformed.
+func IsRefusedQuery(err error) bool {
+	storeErr, is := errors.AsType[*authority.Error](err)
+	ofContent := []authority.Reason{authority.ReasonProtocolViolation, authority.ReasonDefect, "store_identity_mismatch"}
+	return is && storeErr.Kind == authority.KindPostgreSQL && storeErr.Class != authority.ClassMissing &&
+		!slices.Contains(ofContent, storeErr.Reason)
+}
+
 var unreadReasons = []authority.Reason{authority.ReasonReadUnavailable, authority.ReasonConnectionUnavailable, authority.ReasonLockTimeout}

@@ -57,6 +57,11 @@ var (
 	TLSFailed = Cause{"the TLS handshake with PostgreSQL failed", "check sslcert, sslkey and sslnegotiation", TLS}
 	NoRoute   = Cause{"PostgreSQL is unreachable: this host has no route to it",
 		"check the network; if the server has only an IPv6 address, use the URL of the provider's pooler", NoAnswer}
+	NoAddress = Cause{
+		What: "the address of the Goal's PostgreSQL server is unknown, because this host has no record of it",
+		Remedy: "put its URL into LOOPX_MIGRATE_POSTGRES, or give it with --postgres. " +
+			"To record it for agents, status and backups, run `loopx-migrate hook --postgres URL --confirm`",
+	}
 )
 
 const (
@@ -219,6 +224,16 @@ func diagnosePostgres(store *authority.Error) Cause {
 		cause.Condition = NoAnswer
 	}
 	return cause
+}
+
+// OfUnrecognized returns an error of PostgreSQL that Of does not recognize, in its own words and without a remedy. It
+// returns the zero value for any other error.
+func OfUnrecognized(err error) Cause {
+	store, is := errors.AsType[*authority.Error](err)
+	if !is || store.Kind != authority.KindPostgreSQL || store.Err == nil || errors.Is(err, context.Canceled) {
+		return Cause{}
+	}
+	return Cause{What: "PostgreSQL could not be read: " + firstError(store.Err).Error()} // the store has redacted it
 }
 
 type networkError interface {

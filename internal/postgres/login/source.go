@@ -1,6 +1,8 @@
 package login
 
 import (
+	"cmp"
+	"os"
 	"sync"
 	"sync/atomic"
 
@@ -23,7 +25,9 @@ const (
 var (
 	// sources maps URLs to their Source. A URL travels to the driver as a string, as it does without its password.
 	sources sync.Map
-	isHook  atomic.Bool
+	// files maps Configured URLs to the setting that has them.
+	files  sync.Map
+	isHook atomic.Bool
 )
 
 // SetSource notes where a URL came from.
@@ -31,6 +35,25 @@ func SetSource(url string, source Source) {
 	if url != "" {
 		sources.Store(url, source)
 	}
+}
+
+// SetFile notes which file has a Configured URL. setting is a phrase such as "postgres in FILE".
+func SetFile(url, setting string) { files.Store(url, setting) }
+
+// NameSource returns the Source of a URL that was given to this process, or a general phrase if that is unknown.
+func NameSource(url string) string { return string(cmp.Or(SourceOf(url), "the given URL")) }
+
+// NameSetting returns the flag, variable or file that gave a URL to this process, as the object of a remedy.
+func NameSetting(url string) string {
+	switch setting, isInFile := files.Load(url); {
+	case SourceOf(url) == Typed:
+		return "--postgres"
+	case SourceOf(url) == Variable:
+		return "LOOPX_MIGRATE_POSTGRES"
+	case isInFile:
+		return setting.(string)
+	}
+	return "that URL"
 }
 
 // ActAsHook declares that this process connects for the hook, whichever URL it uses.
@@ -83,6 +106,10 @@ func advisePassword(url string, source Source) string {
 	switch {
 	case source == Hook:
 		return "put that role's password into ~/.pgpass (mode 0600)"
+	case source == Recorded && os.Getenv("PGPASSWORD") != "":
+		return "correct or unset PGPASSWORD, or " + useOperatorsURL
+	case source == Recorded && os.Getenv("PGPASSFILE") != "":
+		return "check the file in PGPASSFILE, or " + useOperatorsURL
 	case source == Recorded:
 		return useOperatorsURL
 	case !hasPassword:

@@ -55,6 +55,25 @@ func Effective(text string) string {
 	return a.withParameters(added)
 }
 
+// VariablesThatChange returns the names of the variables that give a connection to text a parameter which the recorded
+// URL does not have, in alphabetical order.
+func VariablesThatChange(text, recorded string) (variables []string) {
+	a, errText := Parse(text)
+	effective, _ := Parse(Effective(text)) // it is valid if text is
+	known, errRecorded := Parse(recorded)
+	if errText != nil || errRecorded != nil {
+		return nil
+	}
+	for name := range a.parametersFromEnvironment() {
+		variable := environmentVariables[name]
+		if os.Getenv(variable) != "" && effective.settings[name] != known.settings[name] {
+			variables = append(variables, variable)
+		}
+	}
+	slices.Sort(variables)
+	return variables
+}
+
 // withParameters returns the URL without secrets, with the given parameters added or replaced.
 func (a Address) withParameters(parameters map[string]string) string {
 	if len(parameters) == 0 {

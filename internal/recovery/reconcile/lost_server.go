@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -52,48 +53,31 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 		return nil, err
 	}
 	ownerDecided := Accepts(accepted, reason.ServerLost) || isSwitchingListedServer(g, store)
-	ref := g.Live(store, side.AccessUntouched)
-	given, err := whyGoalCannotBeRead(ctx, g, ref)
-	if given.What == "" || given.Condition.RefusesClient() && !ownerDecided {
+	used := readServer(ctx, g, g.Live(store, side.AccessUntouched))
+	given := used.signOfLoss()
+	if used.url == "" || given.What == "" || given.Condition.RefusesClient() && !ownerDecided || ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	lost := &LostServer{Cause: given.What, Err: err}
-	lost.LostServer = records.LostServer{Identity: store.Identity, Tenant: store.Tenant, URLs: []string{ref.Server}}
-	// A wrong address, role or TLS setting in --postgres must not make a live server look lost.
-	recorded := given
-	if host.Postgres != "" && host.Postgres != pgurl.Effective(ref.Server) {
-		ref.Server = host.Postgres
+	look := takeSecondLook(WithFullWaits(ctx), g, store, used, Symptom{})
+	if err := cmp.Or(ctx.Err(), look.refuseLoss()); err != nil {
+		return nil, err
+	}
+	lost := &LostServer{Cause: given.What, Err: used.err}
+	lost.LostServer = records.LostServer{Identity: store.Identity, Tenant: store.Tenant, URLs: []string{used.url}}
+	if host.Postgres != "" && host.Postgres != pgurl.Effective(used.url) {
 		lost.URLs = append(lost.URLs, host.Postgres)
-		recorded, _ = whyGoalCannotBeRead(ctx, g, ref)
 	}
-	if pgurl.SameAddress(pgurl.Effective(lost.URLs[0]), ref.Server) && explainsRefusal(given, recorded) {
-		recorded = given
-	}
-	notLost := hold.Refuse(hold.KindUnreachable, "selected_store_unreadable", "%s; the server at which this host last used the Goal, %s, ",
-		lost.Cause, host.Postgres)
-	switch {
-	case recorded.What == "":
-		notLost.Sentence += "still answers"
-		notLost.Remedy = "name that server in LOOPX_MIGRATE_POSTGRES or --postgres"
-		return nil, notLost
+	switch recorded := look.recorded.signOfLoss(); {
 	case recorded.Condition.RefusesClient() && !ownerDecided:
-		notLost.Sentence += "refuses this host, and may still have the Goal"
-		notLost.Err = &RefusedError{Tenant: store.Tenant, Cause: recorded}
-		return nil, notLost
+		refusal := hold.Refuse(hold.KindUnreachable, unreadable,
+			"%s; the server at which this host last used the Goal, %s, refuses this host, and may still have the Goal",
+			look.describeInputs(), host.Postgres)
+		refusal.Err = &RefusedError{Tenant: store.Tenant, Cause: recorded}
+		return nil, refusal
 	case recorded.Condition.RefusesClient():
 		lost.refusal = recorded
 	case given.Condition.RefusesClient():
 		lost.refusal = given
-	}
-	var silent []string
-	for i, found := range []diagnosis.Cause{given, recorded}[:len(lost.URLs)] {
-		if found.Condition == diagnosis.NoAnswer {
-			silent = append(silent, lost.URLs[i])
-		}
-	}
-	if url := FindAtKnownAddress(ctx, g, store, silent...); url != "" {
-		notLost.Sentence = lost.Cause + "; the Goal's database answers at " + url
-		return nil, notLost.WithRemedy(AdviseRecordingAddress(url))
 	}
 	lost.Cursor = max(store.Cursor, LastKnownCursor(g, m, store))
 	if seen, err := g.Folder.Seen(); err == nil && seen.Identity == store.Identity {
@@ -169,20 +153,6 @@ func OwnsGoalIn(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool
 	return slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool {
 		return o.Tenant == store.Tenant && o.Facts["leads"] == root.Name && o.Facts[FactOwnsGoal]+o.Facts[manifest.FactPreviousOwner] != ""
 	})
-}
-
-// whyGoalCannotBeRead queries the server at ref. It returns the zero value if the server has the Goal, or if waiting
-// may bring it back.
-func whyGoalCannotBeRead(ctx context.Context, g *side.Goal, ref side.Ref) (diagnosis.Cause, error) {
-	now, err := g.Stores.Glance(ctx, ref)
-	switch found := diagnosis.Of(err); {
-	case ref.Server == "" || ctx.Err() != nil:
-	case found.Condition.Gone(), found.Condition.RefusesClient():
-		return found, err
-	case err == nil && !now.Standby && now.Identity != ref.Identity && now.End.Cursor == 0:
-		return diagnosis.Cause{What: "PostgreSQL answers from another database, which does not have the Goal"}, nil
-	}
-	return diagnosis.Cause{}, err
 }
 
 // CompareWith notes which of the server's known commits are not among the operations of the copy that continues. That

@@ -30,8 +30,7 @@ func CheckOriginalIsGone(ctx context.Context, g *side.Goal, store manifest.Bindi
 	if diagnosis.Of(err).Condition.RefusesClient() { // the environment's password applies only to the new address
 		host, _ := g.Folder.LoadHost() // the caller has read it; recorded may name this process's password file
 		hook := plain.CurrentUser()
-		login := hook.Locate(ctx, host.Postgres, store.Tenant)
-		original = database{identity: login.Identity, place: login.Place, primary: login.Primary}
+		original = databaseOf(hook.Locate(ctx, host.Postgres, store.Tenant))
 		recorded = pgurl.WithSavedPassword(hook.Server(host.Postgres), hook.Home)
 	}
 	if original.place == "" || original.identity != store.Identity {

@@ -44,6 +44,15 @@ func (d database) isSameAs(other database) bool {
 	return d.identity == other.identity && d.place == other.place && hasOnePrimary
 }
 
+// AreTwoDatabases reports whether two of the hook's logins are known to have reached different databases.
+func AreTwoDatabases(first, second plain.Login) bool {
+	return first.Place != "" && second.Place != "" && !databaseOf(first).isSameAs(databaseOf(second))
+}
+
+func databaseOf(reached plain.Login) database {
+	return database{identity: reached.Identity, place: reached.Place, primary: reached.Primary}
+}
+
 func identifyDatabase(ctx context.Context, g *side.Goal, tenant, url string) (found database, err error) {
 	if found.identity, err = ReadIdentityAt(ctx, g, tenant, url); err != nil {
 		return found, err

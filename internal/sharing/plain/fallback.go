@@ -16,8 +16,8 @@ import (
 // refusalLifetime is how long a refused login is not tried again. Servers log each attempt, and some ban the client.
 const refusalLifetime = time.Minute
 
-// WithFallback returns stores that read PostgreSQL with the hook's login if the server refuses their own, as far as
-// the purpose allows. Without a hook it returns stores itself.
+// WithFallback returns stores that read PostgreSQL with the hook's login if they have no URL or the server refuses
+// it, as far as the purpose allows. Without a hook it returns stores itself.
 func (u User) WithFallback(stores side.Stores, purpose login.Purpose) side.Stores {
 	if earlier, is := stores.(*fallbackStores); is && earlier.purpose == purpose || u.Home == "" || !u.Consented() {
 		return stores
@@ -65,7 +65,7 @@ func (f *fallbackStores) chooseFallback(ref side.Ref) string {
 		return ""
 	}
 	known := login.Known{Given: ref.Server, Hook: f.user.Server(""), Home: f.user.Home}
-	if login.SourceOf(ref.Server) == login.Recorded {
+	if ref.Server == "" || login.SourceOf(ref.Server) == login.Recorded {
 		known = login.Known{Recorded: ref.Server, Hook: f.user.Server(ref.Server), Home: f.user.Home}
 	}
 	return known.Choose(f.purpose).Fallback
@@ -91,7 +91,7 @@ func (f *fallbackStores) Open(ctx context.Context, ref side.Ref) (side.History, 
 // findLogin returns the URL to read ref with, and the result of a query with that URL.
 func (f *fallbackStores) findLogin(ctx context.Context, ref side.Ref) (string, authority.Glance, error) {
 	own, err := f.glanceUnlessRefused(ctx, ref)
-	if !diagnosis.Of(err).Condition.RefusesClient() {
+	if ref.Server != "" && !diagnosis.Of(err).Condition.RefusesClient() {
 		return ref.Server, own, err
 	}
 	hooks := ref

@@ -34,8 +34,13 @@ func (u User) TryLogin(ctx context.Context, program, url string) (Login, error) 
 // reaches none.
 func (u User) Locate(ctx context.Context, recorded, tenant string) Login {
 	s, _ := u.readSettings() // without them the attempt fails
-	login, _ := u.runLogin(ctx, s.Program, "--postgres="+u.Server(recorded), "--tenant="+tenant)
+	login, _ := u.LocateWith(ctx, s.Program, u.Server(recorded), tenant)
 	return login
+}
+
+// LocateWith is like TryLogin, and also says which database it has reached.
+func (u User) LocateWith(ctx context.Context, program, url, tenant string) (Login, error) {
+	return u.runLogin(ctx, program, "--postgres="+url, "--tenant="+tenant)
 }
 
 func (u User) runLogin(ctx context.Context, program string, flags ...string) (login Login, err error) {
@@ -56,9 +61,14 @@ func (u User) ReadIdentity(ctx context.Context) authority.Identity {
 	return login.Identity
 }
 
-// recentLogins holds the time of the last successful login for each user and URL, so that a list of Goals
+// recentLogins holds the last successful login for each user and URL, so that a list of Goals
 // connects once.
 var recentLogins sync.Map
+
+type recentLogin struct {
+	Login
+	at time.Time
+}
 
 const loginLifetime = 2 * time.Second
 
@@ -69,12 +79,12 @@ func (u User) FindLoginFault(ctx context.Context, recorded string) Login {
 	url := u.Server(recorded)
 	key := [2]string{u.Home, url}
 	stored, _ := recentLogins.Load(key)
-	if last, _ := stored.(time.Time); url == "" || time.Since(last) < loginLifetime {
-		return Login{}
+	if last, _ := stored.(recentLogin); url == "" || time.Since(last.at) < loginLifetime {
+		return last.Login
 	}
 	login, err := u.TryLogin(ctx, s.Program, url)
 	if err == nil && login.Fault == "" {
-		recentLogins.Store(key, time.Now())
+		recentLogins.Store(key, recentLogin{login, time.Now()})
 	}
 	return login
 }

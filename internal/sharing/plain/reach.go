@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"runtime"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // The states of the hook, as JSON output names them.
@@ -18,6 +21,9 @@ const (
 	Broken    = "broken"
 )
 
+// UpgradeLoopX is the remedy for a release that is [Reach.Unfit].
+const UpgradeLoopX = "upgrade LoopX to 2.0 or later, or put the agents' LoopX first on PATH"
+
 // Reach says how this user's agents reach shared Goals: through the installed hook, through exec, or not at all.
 type Reach struct {
 	// State is the state of the hook. It is empty if there is no LoopX to install it into.
@@ -26,6 +32,10 @@ type Reach struct {
 	// so that agents have to run under "loopx-migrate exec".
 	Fault     string
 	NeedsExec bool
+	// Unfit is set if this release of LoopX cannot work on shared Goals, with the hook or under exec.
+	Unfit bool
+	// HookedLoopX is the folder of another installation that has the hook, if this one is Broken and never had it.
+	HookedLoopX string
 	// UnderExec is set if this process runs under "loopx-migrate exec", whose hook and gateway LoopX then uses.
 	UnderExec bool
 	// Seen is set once LoopX has opened the Goal without exec.
@@ -57,9 +67,32 @@ func FindReach(ctx context.Context, i *loopx.Installation) (r Reach) {
 	default:
 		r.State = Installed
 		if err := u.Check(p); err != nil {
-			_, r.NeedsExec = errors.AsType[*hold.Refusal](err)
+			_, isRefused := errors.AsType[*hold.Refusal](err)
+			r.Unfit = gateway.CheckLoopX(p.Path) != nil
+			r.NeedsExec = isRefused && !r.Unfit
+			r.HookedLoopX = u.findOtherHookedLoopX(p)
 			r.State, r.Fault = Broken, gateway.Explain(err)
 		}
 	}
 	return r
+}
+
+// findOtherHookedLoopX returns the folder of an installation that still has the hook, unless the hook was installed
+// into p too. One that was changed in place is still the agents'.
+func (u User) findOtherHookedLoopX(p loopx.Program) (folder string) {
+	s, _ := u.readSettings() // Check reports settings that cannot be read
+	own := filepath.Dir(filepath.Dir(pathname.Resolve(p.Path, "")))
+	sites := sitePackages(p)
+	for _, pth := range s.Lines {
+		site := filepath.Dir(pth)
+		prefix := filepath.Dir(filepath.Dir(filepath.Dir(site)))
+		isUserSite := slices.ContainsFunc(sites, func(candidate string) bool { return u.userSite(candidate) == site })
+		if pathname.Same(prefix, own) || isUserSite {
+			return ""
+		}
+		if fileHasContent(pth, pthFileContent()) && pathname.Exists(filepath.Join(site, "loopx")) {
+			folder = prefix
+		}
+	}
+	return folder
 }

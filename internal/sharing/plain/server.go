@@ -94,3 +94,12 @@ func WeakerConnection(recorded, given string) string {
 	return "the URL that is recorded for the hook and the service is weaker than this environment's in " + strings.Join(lacks, ", ") +
 		"; give them --postgres '" + strings.ReplaceAll(stronger, "'", "%27") + "' (hook --confirm, gateway)"
 }
+
+// HasOwnLogin reports whether the home folder has a hook or a password file that belongs to this process's user.
+func (u User) HasOwnLogin() bool {
+	if u.Consented() { // its settings name a program to run
+		info, err := os.Stat(u.dir())
+		return err == nil && info.Mode().Perm()&0o022 == 0 && isOwnFile(u.dir()) && isOwnFile(u.path(settingsName))
+	}
+	return isOwnFile(filepath.Join(u.Home, ".pgpass"))
+}

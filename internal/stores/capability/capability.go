@@ -32,9 +32,13 @@ type SchemaChecker interface {
 
 // The beginnings of those obstacles of a RoleLister that have a remedy of their own. They are used in SQL literals.
 const (
-	StandbyObstacle  = "the server is a standby"
-	ReadOnlyObstacle = "default_transaction_read_only is on"
+	StandbyObstacle   = "the server is a standby"
+	ReadOnlyObstacle  = "default_transaction_read_only is on"
+	PrivilegeObstacle = "the role lacks "
 )
+
+// LockObstacle ends a RoleLister's obstacle that names a session.
+const LockObstacle = " holds a lock that writers wait for"
 
 // ReaderObstacle, followed by a role's name, is a RoleLister's obstacle for a role that cannot commit, and shows no
 // sign of ever having been the agents'.

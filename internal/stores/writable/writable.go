@@ -291,13 +291,8 @@ func (c checker) checkPostgres(ctx context.Context, live manifest.Binding) error
 			}
 		}
 		if err == nil && len(roles) == 0 {
-			cause, remedy := strings.Join(obstacles, "; "), restorePrivileges
-			if strings.HasPrefix(cause, capability.StandbyObstacle) {
-				remedy = diagnosis.Standby.Remedy
-			} else if strings.HasPrefix(cause, capability.ReadOnlyObstacle) {
-				remedy = diagnosis.OfAnswer("25006", "").Remedy
-			}
-			c.setObstacle(code, "PostgreSQL refuses writes: "+cause, remedy)
+			cause := strings.Join(obstacles, "; ")
+			c.setObstacle(code, "PostgreSQL refuses writes: "+cause, chooseRemedy(cause))
 			return nil
 		}
 		c.report.Evidence = "PostgreSQL lets these roles commit: " + strings.Join(roles, ", ")
@@ -306,6 +301,22 @@ func (c checker) checkPostgres(ctx context.Context, live manifest.Binding) error
 		}
 		return err
 	})
+}
+
+// chooseRemedy returns the remedy for the obstacles of a capability.RoleLister. Only a missing privilege calls for
+// pg install.
+func chooseRemedy(obstacles string) string {
+	switch {
+	case strings.HasPrefix(obstacles, capability.StandbyObstacle):
+		return diagnosis.Standby.Remedy
+	case strings.HasPrefix(obstacles, capability.ReadOnlyObstacle):
+		return diagnosis.OfAnswer("25006", "").Remedy
+	case strings.HasSuffix(obstacles, capability.LockObstacle):
+		return "have that session end its transaction; pg_stat_activity shows whose it is"
+	case strings.HasPrefix(obstacles, capability.PrivilegeObstacle):
+		return restorePrivileges
+	}
+	return "correct that in PostgreSQL"
 }
 
 // ServerDown reports whether an error shows that PostgreSQL is unavailable to every user on this host. An error

@@ -1,0 +1,210 @@
+package reconcile
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// shellInputs are the inputs of a command that differ from what this host has recorded. Each is empty if it does not.
+type shellInputs struct {
+	url       string
+	variables []string
+	home      string // the home folder that has the agents' login, if HOME is another
+	owner     string // the owner of the runtime root, if this process runs as another user
+}
+
+// addressVariables can lead a connection to another database, or to none.
+var addressVariables = []string{
+	"PGHOST", "PGPORT", "PGDATABASE", "PGUSER", "PGOPTIONS", "PGSERVICE", "PGSERVICEFILE", "PGSSLNEGOTIATION",
+	"PGTARGETSESSIONATTRS",
+}
+
+// listRelevantVariables returns libpq's variables that differ from the recorded URL, and can explain a reply.
+func listRelevantVariables(reply serverReply, recorded string) []string {
+	if reply.hasStore() {
+		return nil
+	}
+	return slices.DeleteFunc(pgurl.VariablesThatChange(reply.url, recorded), func(name string) bool {
+		switch c := reply.cause.Condition; {
+		case name == "PGCONNECT_TIMEOUT":
+			return c != diagnosis.NoAnswer
+		case reply.err == nil, c != "" && c != diagnosis.TLS && c != diagnosis.Login, reply.cause.IsWrongPassword():
+			return !slices.Contains(addressVariables, name)
+		}
+		return false
+	})
+}
+
+// hasOwnPassword reports whether this process logs in at url with another password than that in ~/.pgpass.
+func hasOwnPassword(url string) bool {
+	return pgurl.HasConcealedPassword(url) || os.Getenv("PGPASSWORD") != "" || os.Getenv("PGPASSFILE") != ""
+}
+
+// findOtherOwner returns the name of the runtime root's owner, or "" if that is this process's user or unknown.
+func findOtherOwner(g *side.Goal) string {
+	owner, err := manifest.OwnerOf(g.Place.Root())
+	if err != nil || owner == manifest.Principal() {
+		return ""
+	}
+	return owner
+}
+
+// listHomes returns the folders that may have the agents' login, beginning with HOME. No record names that folder, so
+// the others are the account's own, and those around the runtime root and the project. Each belongs to this user.
+func listHomes(g *side.Goal) (homes []string) {
+	own := plain.CurrentUser()
+	if own.Home != "" {
+		homes = append(homes, own.Home)
+	}
+	if own.Home != "" && own.Consented() {
+		return homes
+	}
+	var candidates []string
+	for _, dir := range []string{g.Place.Root(), g.Registration.Project} {
+		for ; filepath.IsAbs(dir) && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+			candidates = append(candidates, dir)
+		}
+	}
+	if account, err := user.Current(); err == nil {
+		candidates = append(candidates, account.HomeDir)
+	}
+	for _, dir := range candidates {
+		isListed := slices.ContainsFunc(homes, func(home string) bool { return pathname.Same(home, dir) })
+		if !isListed && (plain.User{Home: dir}).HasOwnLogin() {
+			homes = append(homes, dir)
+		}
+	}
+	return homes
+}
+
+// FindHookOfOtherHome returns the home folder around a Goal that has this user's hook, if HOME has none. Otherwise it
+// returns "".
+func FindHookOfOtherHome(g *side.Goal) string {
+	for _, home := range listHomes(g) {
+		inside, err := filepath.Rel(home, g.Place.Root())
+		isAround := err == nil && filepath.IsLocal(inside)
+		if home != plain.CurrentUser().Home && isAround && (plain.User{Home: home}).Consented() {
+			return home
+		}
+	}
+	return ""
+}
+
+// describeInputs returns a clause that names the differing inputs, and then what the command has found with them.
+func (l *SecondLook) describeInputs() string {
+	var clauses []string
+	if l.inputs.owner != "" {
+		clauses = append(clauses,
+			"this command runs as "+manifest.Principal()+", and the Goal belongs to "+l.inputs.owner)
+	}
+	if l.inputs.home != "" {
+		clauses = append(clauses, "HOME is not the folder that has the agents' login")
+	}
+	if l.inputs.url != "" {
+		clauses = append(clauses, login.NameSource(l.inputs.url)+" is not the Goal's recorded URL")
+	}
+	if len(l.inputs.variables) > 0 {
+		clauses = append(clauses,
+			"this shell changes the recorded connection with "+strings.Join(l.inputs.variables, " and "))
+	}
+	if len(clauses) == 0 {
+		return l.finding.What
+	}
+	return strings.Join(clauses, ", and ") + ": " + l.finding.What
+}
+
+// adviseCorrection returns the remedy for the differing inputs.
+func (l *SecondLook) adviseCorrection() string {
+	var steps []string
+	if l.inputs.owner != "" {
+		steps = append(steps, "run this command as "+l.inputs.owner)
+	}
+	if l.inputs.home != "" {
+		steps = append(steps, "set HOME to "+l.inputs.home)
+	}
+	if len(l.inputs.variables) > 0 {
+		steps = append(steps, "unset "+strings.Join(l.inputs.variables, " and "))
+	}
+	if l.inputs.url != "" {
+		steps = append(steps, "correct or remove "+login.NameSetting(l.inputs.url))
+	}
+	remedy := strings.Join(steps, ", and ")
+	// The password may be all that is wrong. Any other remedy of the finding would concern another database or role.
+	isAtRecorded := pgurl.SameAddress(pgurl.Effective(l.used.url), l.recordedURL)
+	switch {
+	case remedy == "":
+		return cmp.Or(l.finding.Remedy, "check this command's connection to PostgreSQL")
+	case l.finding.IsWrongPassword() && isAtRecorded:
+		return remedy + "; or " + l.finding.Remedy
+	case l.inputs.url == "" || l.recordedURL == "":
+		return remedy
+	case l.recorded.hasStore():
+		return remedy + "; the database answers at " + l.recordedURL
+	case l.recorded.cause.IsWrongPassword():
+		return remedy + "; the recorded URL is " + l.recordedURL + ", and needs its password"
+	}
+	return remedy + "; the recorded URL is " + l.recordedURL
+}
+
+// blameShell sets Err.
+func (l *SecondLook) blameShell() {
+	cause := l.describeInputs()
+	switch {
+	case l.foundByHook:
+		cause += ". The Goal's database still answers the hook"
+	case l.found.hasStore() && l.found.url == l.recorded.url:
+		cause += ". The Goal's database still answers at the recorded URL"
+	case l.found.hasStore():
+		cause += ". The Goal's database still answers with the saved password"
+	}
+	hooksRole := pgurl.RoleOf(plain.CurrentUser().Server(l.recordedURL))
+	isRoleRefused := l.recorded.cause.Condition.RefusesClient() && len(l.inputs.variables) == 0 && l.inputs.home == ""
+	l.Err = &login.ShellError{
+		Cause:          cause,
+		Remedy:         l.adviseCorrection(),
+		IsURLTyped:     l.inputs.url != "" && login.SourceOf(l.inputs.url) == login.Typed,
+		OnlyHookLogsIn: l.foundByHook && isRoleRefused && hooksRole != pgurl.RoleOf(l.recordedURL),
+	}
+}
+
+// localReasons are the codes of failures that follow from this host's files alone. Any other may follow from what a
+// command has read in the wrong server, so a new code cannot keep a false cause by being forgotten here.
+var localReasons = []string{
+	"wrong_phase", "nothing_to_resume", "folder_missing", "file_missing", "no_space", "no_permission", "lock_timeout",
+	"record_tampered", "format_newer", "timeout", hold.Denied,
+}
+
+// BlameShell returns a refusal with the same exit status and code, which names the shell's input as its cause. A
+// refusal that does not concern the server keeps its own cause, and names the input after it.
+func BlameShell(r *hold.Refusal, shell *login.ShellError) (blamed *hold.Refusal, concernsServer bool) {
+	store, ofStore := errors.AsType[*authority.Error](r)
+	isLocal := slices.Contains(localReasons, r.Reason) || strings.HasPrefix(r.Reason, "backup_")
+	if ofStore {
+		isLocal = store.Kind != authority.KindPostgreSQL
+	}
+	if isLocal {
+		kept := *r
+		kept.Err = errors.Join(r.Err, shell)
+		return &kept, false
+	}
+	blamed = &hold.Refusal{Kind: r.Kind, Reason: r.Reason, Sentence: shell.Cause, Remedy: shell.Remedy, Err: shell}
+	if diagnosis.Of(r).Condition != "" { // the server's own message
+		blamed.Err = errors.Join(shell, store)
+	}
+	return blamed, true
+}

@@ -1,0 +1,123 @@
+package e2e
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+)
+
+func TestServerThatAnswersWithoutTheShellIsNotGivenUp_Slow(t *testing.T) {
+	t.Parallel()
+	m := NewServerUserInPostgreSQL(t)
+	m.Sh(backUp)
+	restore := strings.Replace(giveUpAcme, "rollback", "restore $HOME/*.tar.gz", 1)
+	refuses := func(variables string, texts ...string) {
+		t.Helper()
+		for _, command := range []string{giveUpAcme, strings.Replace(giveUpAcme, "rollback", "adopt", 1), restore} {
+			m.underCron().Expect(variables+" "+command, 7, texts...)
+		}
+	}
+	closed := pgtest.NewProxy(t, m.DB.Cluster, nil)
+	closed.Close()
+	elsewhere := "LOOPX_MIGRATE_POSTGRES='" + loopbackURL(m.role, closed.Port(), m.DB.Name) + "'"
+
+	t.Log("without a hook or a saved password, the recorded login cannot be tried")
+	refuses("PGREQUIREAUTH=none", "Unset PGREQUIREAUTH")
+	refuses("PGPASSWORD="+m.DB.Password()+" "+elsewhere, "remove LOOPX_MIGRATE_POSTGRES")
+
+	m.addPasswordLine(m.DB.Port(), m.role, m.DB.Password())
+	refuses("PGPASSWORD=old", "still answers", "unset PGPASSWORD")
+	refuses(elsewhere, "still answers", "remove LOOPX_MIGRATE_POSTGRES")
+
+	PointHookAt(t, m.Host, "")
+	refuses("PGREQUIREAUTH=none", "still answers the hook")
+}
+
+func TestGoalLeavesAServerThatAdmitsOnlyTheHook_Slow(t *testing.T) {
+	t.Parallel()
+	m := NewServerUserInPostgreSQL(t)
+	m.connectAgents(t, m.DB.Port())
+	m.DB.Exec(t, "ALTER ROLE "+m.role+" NOLOGIN")
+
+	m.Expect("loopx-migrate rollback", 7, "still answers the hook", "export --to backup:")
+	refused := m.Expect(giveUpAcme, 7, "still answers the hook")
+
+	backup := strings.Index(refused, "export --to backup:last-backup.tar.gz")
+	removal := strings.Index(refused, "hook --remove")
+	restore := strings.Index(refused, "restore last-backup.tar.gz --accept server_lost:acme")
+	require.True(t, 0 < backup && backup < removal && removal < restore, refused)
+	cron := m.underCron()
+	cron.Sh("loopx-migrate export --to backup:last-backup.tar.gz --yes")
+	giveUp := strings.Replace(giveUpAcme, "rollback", "restore last-backup.tar.gz", 1)
+	cron.Expect(giveUp, 7, "still answers the hook")
+	cron.Sh("loopx-migrate hook --remove --yes && " + giveUp)
+	cron.Expect("loopx-migrate status", 0, "SQLite")
+}
+
+func TestReadingCommandsNameAStaleURL_Slow(t *testing.T) {
+	t.Parallel()
+	m := NewServerUserInPostgreSQL(t)
+	m.addPasswordLine(m.DB.Port(), m.role, m.DB.Password())
+	staging := m.address(m.own(t, pgtest.New(t)))
+	stale := m.underCron()
+	stale.Host = stale.With("LOOPX_MIGRATE_POSTGRES=" + staging)
+	stale.Sh("loopx-migrate pg install --yes")
+
+	for _, command := range []string{"status", "status --all", "status --check-loopx", "inspect", "project",
+		"manifest verify", "export --to archive:../a.jsonl", "prune", "freeze --to sqlite", "resume", "abort"} {
+		got := stale.Shell("loopx-migrate " + command)
+		got.WantAbsent(t, "damaged", "restored", "neither read nor write", "adopt", "backup")
+		if got.Exit != 0 {
+			assert.Contains(t, got.Unwrapped(), "LOOPX_MIGRATE_POSTGRES", command)
+		}
+	}
+	typed := m.underCron().Ask("status --postgres " + staging)
+	typed.WantRefusal(t, 6, "selected_store_mismatch")
+	assert.Equal(t, "unknown", typed.Str("facts", "health", "agents_can_work"))
+	m.underCron().Run(typed.Next(t)...).OK(t)
+}
+
+func TestAnotherUserIsNamedBeforeAnyLoss_Slow(t *testing.T) {
+	t.Parallel()
+	m := NewServerUserInPostgreSQL(t).underCron()
+	if m.Sh("id -u") != "0\n" {
+		t.Skip("only root can give files away")
+	}
+	m.Sh("chown 54321 " + m.Root)
+
+	for _, command := range []string{"loopx-migrate status", "loopx-migrate rollback"} {
+		screen := m.Expect(command, 7, "runs as os:root", "this command as os:#54321")
+		assert.NotContains(t, screen, "server_lost")
+	}
+}
+
+func TestSessionThatHoldsALockIsNoMissingPrivilege_Slow(t *testing.T) {
+	t.Parallel()
+	m := NewServerUserInPostgreSQL(t)
+	psql := m.Start(m.DB.Program("psql"), m.DB.DSN(pgtest.Admin), "-c", "BEGIN",
+		"-c", "LOCK loopx_control_plane.authority_heads IN SHARE MODE", "-c", "SELECT pg_sleep(120)")
+	defer m.DB.Exec(t, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "+
+		"WHERE application_name = 'psql' AND datname = current_database()")
+	psql.AwaitText("LOCK TABLE")
+
+	screen := m.Expect("loopx-migrate status", 6, "holds a lock", "end its transaction")
+
+	assert.NotContains(t, screen, "pg install")
+}
+
+func TestCase187CleanUpAfterAMoveToPostgreSQL_Slow(t *testing.T) {
+	t.Parallel()
+	m := NewServerUserInPostgreSQL(t)
+	m.Sh("rm -r " + filepath.Join(m.Root, "authority-transition", "loopx-migrate"))
+
+	screen := m.underCron().Shell("loopx-migrate status").Want(t, 7, "server is unknown", "LOOPX_MIGRATE_POSTGRES")
+
+	screen.WantAbsent(t, "from a backup", "damaged")
+	m.Expect("loopx-migrate status", 0)
+	m.Expect("loopx-migrate rollback", 3, "led_elsewhere")
+}
