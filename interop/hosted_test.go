@@ -163,7 +163,8 @@ func TestHookRefusesWhatExecRefuses_Slow(t *testing.T) {
 		}
 		c.db.Restart(t, "ssl = "+row.ssl)
 		env := strings.Fields(row.variables)
-		c.With(env...).Sh("loopx-migrate hook --yes --postgres " + url)
+		// An installed hook refuses a URL that would stop its agents.
+		c.With(env...).Sh("loopx-migrate hook --remove --yes && loopx-migrate hook --yes --postgres " + url)
 		c.restartLoopX()
 		if row.cause == "" {
 			c.With(env...).Sh("loopx-migrate exec -- " + list)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -12,10 +13,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -35,8 +38,39 @@ func (e *env) openFlows(g globals, all []discovery.Found) (flows []*cutover.Flow
 
 // openFlowsOfHost opens every Goal that can be found. The hook also works on a host without any.
 func (e *env) openFlowsOfHost(g globals) []*cutover.Flow {
-	selected, others, _ := e.selectGoals(g.Choice)
-	return e.openFlows(g, slices.Concat(selected, others))
+	choices := []goals.Choice{g.Choice}
+	if g.Choice != (goals.Choice{}) { // the hook also serves the Goals that the flags leave out
+		choices = append(choices, goals.Choice{})
+	}
+	var all []discovery.Found
+	for _, choice := range choices {
+		selected, others, err := e.selectGoals(choice)
+		all = slices.Concat(all, selected, others)
+		if err != nil && choice == (goals.Choice{}) {
+			all = append(all, e.findGoalsWithoutDefaultRoot()...)
+		}
+	}
+	return e.openFlows(g, all)
+}
+
+// findGoalsWithoutDefaultRoot returns the Goals of the enclosing project and of both of LoopX's runtime roots, for a
+// machine on which LoopX cannot choose between those.
+func (e *env) findGoalsWithoutDefaultRoot() (all []discovery.Found) {
+	around, err := e.readSurroundings()
+	if err != nil {
+		return nil
+	}
+	for _, path := range []string{
+		registry.Enclosing(around.Folder),
+		filepath.Join(around.Home, ".loopx", registry.Global),
+		filepath.Join(around.Home, ".codex", "loopx", registry.Global),
+	} {
+		if pathname.Exists(path) {
+			selected, _, _ := e.selectGoals(goals.Choice{Registry: path}) // LoopX finds no Goal in an unreadable one
+			all = append(all, selected...)
+		}
+	}
+	return all
 }
 
 func listGoals(flows []*cutover.Flow) (all []*side.Goal) {
@@ -158,7 +192,7 @@ func (e *env) followAdoptedDatabase(ctx context.Context, g globals, a *answer.An
 	}
 	undecided := selectFlowsWithMoreToAdopt(ctx, flows)
 	flows = slices.DeleteFunc(slices.Clone(flows), func(f *cutover.Flow) bool { return slices.Contains(undecided, f) })
-	change, err := servertarget.PlanAfterAdoption(ctx, listGoals(flows), hook, g.postgres)
+	change, err := servertarget.PlanWithOwnPasswords(ctx, listGoals(flows), hook, g.postgres)
 	change = e.keepHookForOtherGoals(g, dropAnsweringAddresses(change))
 	if err == nil {
 		err = checkAddressChange(ctx, flows, change, g.postgres)

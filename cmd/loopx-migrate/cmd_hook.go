@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
@@ -48,7 +50,13 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	if remove {
 		notes = append(e.noteGoalsThatNeedHook(g), e.notePasswordsThatStay(g)...)
 	} else if e.typed.Has("postgres") {
-		addresses, notes = e.planAddressesForHook(ctx, g)
+		flows := e.openFlowsOfHost(g)
+		if notes, err = e.previewEffectOfHook(ctx, flows, plan.Postgres); err != nil {
+			return e.refuseHookURL(err)
+		}
+		var warnings []cutover.Note
+		addresses, warnings = planAddressesForHook(ctx, flows, g.postgres)
+		notes = append(notes, warnings...)
 	}
 	a := &answer.Answer{Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
 	if r.Execute && e.asSubcommand != nil && len(notes) > 0 { // the preview above has shown them
@@ -112,19 +120,46 @@ func (e *env) checkInstalledHook(ctx context.Context, g globals, a *answer.Answe
 	return a, nil
 }
 
+// previewEffectOfHook warns of the Goals that would not work through a new URL of the hook. It refuses the URL if one
+// of them works now.
+func (e *env) previewEffectOfHook(ctx context.Context, flows []*cutover.Flow, url string) ([]cutover.Note, error) {
+	var notes []cutover.Note
+	for _, fault := range servertarget.TryHookURL(ctx, listGoals(flows), plain.CurrentUser(), e.executablePath, url) {
+		goals := strings.Join(fault.Goals, ", ")
+		if fault.WorksNow {
+			return nil, hold.Refuse(hold.KindUnreachable, "selected_store_unreadable",
+				"the hook has one URL for all Goals, and that of --postgres would stop the agents of %s: %s",
+				goals, fault.Cause).WithRemedy(fault.Remedy)
+		}
+		text := "agents cannot use " + goals + " through this URL: " + fault.Cause
+		notes = append(notes, cutover.Note{Label: screen.WarningLabel, Text: text})
+	}
+	return notes, ctx.Err()
+}
+
+func (e *env) refuseHookURL(err error) (*answer.Answer, error) {
+	a := &answer.Answer{}
+	a.Follow(answer.Way{Argv: answer.Previewed(e.retry().Argv()), Need: hold.AsRefusal(err).Remedy})
+	return a, err
+}
+
 // planAddressesForHook lets this host's other commands follow the hook, if the database has left its recorded address.
-func (e *env) planAddressesForHook(ctx context.Context, g globals) (servertarget.AddressChange, []cutover.Note) {
-	flows := e.openFlowsOfHost(g)
-	change, _ := planAddressChange(ctx, flows, g.postgres) // the hook's login reports a server that cannot be read
+func planAddressesForHook(
+	ctx context.Context,
+	flows []*cutover.Flow,
+	url string,
+) (servertarget.AddressChange, []cutover.Note) {
+	// The hook's login reports a server that cannot be read.
+	change, _ := servertarget.PlanWithOwnPasswords(ctx, listGoals(flows), plain.CurrentUser(), url)
 	change = dropAnsweringAddresses(change)
 	change.Hook = "" // it gets the URL as it was typed
-	if err := checkAddressChange(ctx, flows, change, g.postgres); err != nil {
+	if err := checkAddressChange(ctx, flows, change, url); err != nil {
 		refusal := hold.AsRefusal(err)
 		text := "backups and other commands keep the old address: " + refusal.Sentence + ". "
 		if refusal.Remedy != "" {
 			text += "First, " + refusal.Remedy + ". "
 		}
-		text += "As an operator, " + reconcile.AdviseRecordingAddress(pgurl.Conceal(g.postgres))
+		text += "As an operator, " + reconcile.AdviseRecordingAddress(pgurl.Conceal(url))
 		return servertarget.AddressChange{}, []cutover.Note{{Label: screen.WarningLabel, Text: text}}
 	}
 	return change, nil
@@ -172,6 +207,9 @@ func (e *env) notePasswordsThatStay(g globals) (notes []cutover.Note) {
 // showHookLogin adds notes to an answer if the hook cannot connect to the selected Goal's server.
 func (e *env) showHookLogin(ctx context.Context, g globals, a *answer.Answer) {
 	if url := e.recordedServer(g); url != "" {
+		if e.typed.Has("postgres") {
+			url = reconcile.LoginAtOldAddress(url, g.postgres)
+		}
 		e.showNotes(a, "", e.servers().TryHookLogin(ctx, url).Notes())
 	}
 }
@@ -200,6 +238,9 @@ func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.
 	program := e.executablePath
 	if linked, err := exec.LookPath("loopx-migrate"); err == nil && filepath.IsAbs(linked) && pathname.Same(pathname.Resolve(linked, ""), pathname.Resolve(e.executablePath, "")) {
 		program = linked
+	}
+	if unfit, is := errors.AsType[*hold.Refusal](gateway.CheckLoopX(p.Path)); is {
+		return plan, "", unfit.WithRemedy(plain.UpgradeLoopX)
 	}
 	plan, err = plain.User{Home: home}.PlanInstall(p, program, postgres)
 	return plan, "Install the hook into LoopX " + string(p.Release), err

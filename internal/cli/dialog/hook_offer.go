@@ -104,7 +104,11 @@ func (d *Dialog) offerHookAfterCommand(ctx context.Context, s *Command, result *
 	}
 	url := serversetup.RecordedURL(flow)
 	if url != "" && (hasInstalled || !d.offeredHook && plain.FindReach(ctx, d.LoopX).State != "") { // LoopX is installed
+		lackedPassword := hasInstalled && d.Servers.TryHookLogin(ctx, url).PasswordRefused
 		ready, err := d.offerHookWithPassword(ctx, s, url)
+		if lackedPassword && !ready && !d.Servers.TryHookLogin(ctx, url).PasswordRefused {
+			result.Tables = nil // they ask for the password that has just been stored
+		}
 		if err != nil {
 			d.printLine("The password was not stored: " + hold.FirstLine(err))
 		}

@@ -84,8 +84,8 @@ func PlanAddressChange(ctx context.Context, goals []*side.Goal, hook plain.User,
 	return planAddresses(ctx, goals, hook, url, func(recorded, _ string) string { return recorded })
 }
 
-// PlanAfterAdoption is like PlanAddressChange, but sends PGPASSWORD to no other server than url's.
-func PlanAfterAdoption(ctx context.Context, goals []*side.Goal, hook plain.User, url string) (AddressChange, error) {
+// PlanWithOwnPasswords is like PlanAddressChange, but sends PGPASSWORD to no other server than url's.
+func PlanWithOwnPasswords(ctx context.Context, goals []*side.Goal, hook plain.User, url string) (AddressChange, error) {
 	return planAddresses(ctx, goals, hook, url, reconcile.LoginAtOldAddress)
 }
 

@@ -1,0 +1,117 @@
+package servertarget
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// HookFault is a reason why some Goals would not work through a URL of the hook.
+type HookFault struct {
+	Goals         []string
+	Cause, Remedy string
+	// WorksNow is set if those Goals work through the installed hook's present URL.
+	WorksNow bool
+}
+
+// TryHookURL returns what would keep the agents of the Goals from working if the hook had this URL. It logs in as the
+// hook does, by starting program, and so sends none of this process's passwords.
+func TryHookURL(ctx context.Context, goals []*side.Goal, hook plain.User, program, url string) (faults []HookFault) {
+	t := hookTrial{hook: hook, program: program, logins: map[string]plain.Login{}}
+	for _, g := range goals {
+		store, isLive := selectedServer(g)
+		if !isLive {
+			continue
+		}
+		host, _ := g.Folder.LoadHost() // status reports an unreadable record
+		present := hook.Server(host.Postgres)
+		fault := t.findFault(ctx, g, store, url)
+		isChange := hook.Consented() && present != "" && present != url
+		if isChange && (fault.Cause != "" || t.areTwoDatabases(ctx, store, present, url)) {
+			fault.WorksNow = t.findFault(ctx, g, store, present).Cause == ""
+		}
+		if fault.WorksNow && fault.Cause == "" {
+			fault.Cause = "it names a copy of the database, and the original still takes their writes"
+			fault.Remedy = "stop or drop the original, once the copy has all its commits"
+		}
+		if fault.Cause != "" {
+			faults = addFault(faults, fault, g.Place.GoalID())
+		}
+	}
+	return faults
+}
+
+// selectedServer returns the Goal's store if agents reach it directly in PostgreSQL.
+func selectedServer(g *side.Goal) (store manifest.Binding, isLive bool) {
+	selected := fence.ReadSelector(g.Place).Selection
+	if selected == nil || selected.TenantID == "" || selected.TenantID == storename.ServiceTenant {
+		return store, false
+	}
+	return side.InServer(g, nil), true
+}
+
+func addFault(faults []HookFault, fault HookFault, goal string) []HookFault {
+	i := slices.IndexFunc(faults, func(f HookFault) bool { return f.Cause == fault.Cause && f.WorksNow == fault.WorksNow })
+	if i < 0 {
+		i = len(faults)
+		faults = append(faults, fault)
+	}
+	faults[i].Goals = append(faults[i].Goals, goal)
+	return faults
+}
+
+type hookTrial struct {
+	hook    plain.User
+	program string
+	logins  map[string]plain.Login // by URL, so that a silent server is waited for once
+}
+
+func (t hookTrial) logIn(ctx context.Context, store manifest.Binding, url string) plain.Login {
+	login, known := t.logins[url]
+	if !known {
+		var err error
+		if login, err = t.hook.LocateWith(ctx, t.program, url, store.Tenant); err != nil {
+			login.Fault = "the trial connection gave no result"
+		}
+		t.logins[url] = login
+	}
+	return login
+}
+
+// findFault returns the zero value if agents could write to a Goal through url.
+func (t hookTrial) findFault(ctx context.Context, g *side.Goal, store manifest.Binding, url string) HookFault {
+	const correctURL = "correct that URL"
+	switch login := t.logIn(ctx, store, url); {
+	case login.PasswordRefused:
+		prefix, _ := pgurl.PasswordLine(url)
+		return HookFault{
+			Cause:  "~/.pgpass has no valid password for it",
+			Remedy: "put the line " + prefix + "PASSWORD into ~/.pgpass (mode 0600)",
+		}
+	case login.Fault != "":
+		return HookFault{Cause: login.Fault, Remedy: correctURL}
+	case login.Identity != store.Identity:
+		return HookFault{Cause: "it names another database", Remedy: correctURL}
+	}
+	there := *g
+	if there.Server = pgurl.WithSavedPassword(url, t.hook.Home); there.Server == "" {
+		return HookFault{} // this process's variables would lead elsewhere
+	}
+	if report, _ := writable.Server(ctx, &there, store); report.Obstacle != nil { // an error shows no obstacle
+		return HookFault{Cause: report.Obstacle.Cause, Remedy: correctURL + ", or what PostgreSQL refuses"}
+	}
+	return HookFault{}
+}
+
+func (t hookTrial) areTwoDatabases(ctx context.Context, store manifest.Binding, first, second string) bool {
+	return !pgurl.Equivalent(first, second) &&
+		reconcile.AreTwoDatabases(t.logIn(ctx, store, first), t.logIn(ctx, store, second))
+}
