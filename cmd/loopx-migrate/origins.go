@@ -1,13 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
@@ -40,10 +44,35 @@ func (e *env) blameShell(ctx context.Context, a *answer.Answer, err error) (*ans
 			a.Follow(answer.Way{Argv: answer.Previewed(e.retry().Argv()), Need: shell.Remedy})
 		}
 	}
-	if shell != nil && (shell.IsURLTyped || shell.OnlyHookLogsIn) {
+	if shell == nil {
+		return a, e.nameInputsOfRollback(err)
+	}
+	if shell.IsURLTyped || shell.OnlyHookLogsIn {
 		e.typed = e.typed.Without("postgres") // from the commands that are printed
 	}
 	return a, err
+}
+
+// nameInputsOfRollback adds to a failed rollback into PostgreSQL which settings differ from the recorded connection.
+// The Goal is in a local store then, so no second look was taken.
+func (e *env) nameInputsOfRollback(err error) error {
+	store, ofStore := errors.AsType[*authority.Error](err)
+	isOfServer := ofStore && store.Kind == authority.KindPostgreSQL
+	if !isOfServer || e.goal == nil || e.typed.Name() != "rollback" || serversetup.RecordedURL(e.goal.Flow) != "" {
+		return err
+	}
+	host, _ := e.goal.Flow.Folder.LoadHost() // without a record, nothing differs from it
+	inputs := pgurl.VariablesThatChange(cmp.Or(e.globals.postgres, host.Postgres), host.Postgres)
+	if origin := e.origins["postgres"]; origin != "" && pgurl.Effective(e.globals.postgres) != host.Postgres {
+		inputs = append(inputs, origin)
+	}
+	if host.Postgres == "" || len(inputs) == 0 {
+		return err
+	}
+	named := *hold.AsRefusal(err)
+	changed := "this shell changes the Goal's recorded connection with " + strings.Join(inputs, " and ")
+	named.Err = errors.Join(errors.New(changed), named.Err)
+	return &named
 }
 
 // needsSecondLook reports whether a failure may follow from what a command has read in the Goal's own server.
