@@ -68,6 +68,11 @@ type RehearsalResult struct {
 // Goal itself is only read. The error is nil only if the rehearsal passed. For one that ran and did not pass, its
 // reason is rehearsal_failed or rehearsal_incomplete, and the report is still returned and written.
 func (g *Goal) Rehearse(ctx context.Context, o RehearsalOptions) (RehearsalResult, error) {
+	result, err := g.rehearse(ctx, o)
+	return result, rehearsalsetup.NameOptions(err)
+}
+
+func (g *Goal) rehearse(ctx context.Context, o RehearsalOptions) (RehearsalResult, error) {
 	source := *g.Flow
 	if g.OnProgress != nil {
 		source.Watch = g.OnProgress

@@ -74,6 +74,9 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 			"To change it after the move, " + c.AdviseOnRetiredMode(projection)
 		p.Notes = append(p.Notes, Note{"Handoff", text})
 	}
+	if files && p.Mode == nil && c.Release.UpdateNeedsLease() && hasHardLeases(projection) {
+		p.Notes = append(p.Notes, updateNeedsLeaseNote)
+	}
 	problem, err := findLoopXProblem(ctx, c, &p, layout, projection, files)
 	pl.addLoopXProblemHold(&p, c.Release, problem)
 	importsFiles := files && projection != nil
@@ -81,6 +84,14 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 		err = pl.forecastTurn(ctx, c, &p, layout, projection)
 	}
 	return p, err
+}
+
+// updateNeedsLeaseNote is for a Goal that keeps its handoff mode. The preview of a change of mode explains the new one.
+var updateNeedsLeaseNote = Note{"Handoff",
+	"in a store, this LoopX refuses `todo update` unless the agent holds the Todo's lease; LoopX 2 does not"}
+
+func hasHardLeases(projection authority.Canonical) bool {
+	return canonical.Text(canonical.Member(projection, "handoff_mode")) == "hard_lease"
 }
 
 // startLoopXEarly starts LoopX's background process, which the check after a move needs. Its start-up then

@@ -50,7 +50,15 @@ func TestRehearsalPassesHarmlessChanges(t *testing.T) {
 	for _, change := range harmlessChanges {
 		c.plant(t, change)
 	}
-	a, report := newInstalledGoal(t, newest).rehearsesWith(t, c.program, "file,postgresql")
+	for _, change := range sideEffectsOfLaterReleases {
+		c.plant(t, change)
+	}
+	a, report := newInstalledGoal(t, newest).rehearsesWith(t, c.program, "file,postgresql", "--strict")
+	for _, note := range []string{"also took the lease", "also archived finished Todos", "changed lease.heartbeat"} {
+		if !strings.Contains(a.Text, note) {
+			t.Errorf("the result has no note %q", note)
+		}
+	}
 	if got := storeChecks(report); a.Exit != 0 || got != allStoreChecks || len(uncheckedStoreCode(report)) > 0 {
 		t.Errorf("exit status %d, passed %s; first %+v, not checked %v", a.Exit, got, report.First, report.NotChecked)
 	}
@@ -64,7 +72,7 @@ func TestRehearsalPassesWithALaterRelease_Slow(t *testing.T) {
 	d := newInstalledGoal(t, newest)
 	d.release, d.path = "2.4.1", withScopes(t)
 	d.addTodo().OK(t)
-	a, report := d.rehearsesWith(t, d.path, "file,postgresql")
+	a, report := d.rehearsesWith(t, d.path, "file,postgresql", "--strict")
 	if got := storeChecks(report); a.Exit != 0 || got != allStoreChecks {
 		t.Errorf("exit status %d, passed %s; first %+v, not checked %v", a.Exit, got, report.First, report.NotChecked)
 	}

@@ -16,17 +16,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// checkout is a private copy of LoopX 2.1.1 whose sources a test may change.
+// checkout is a private copy of LoopX whose sources a test may change.
 type checkout struct{ program, coordination string }
 
 func newCheckout(t *testing.T) checkout {
 	t.Helper()
-	found, err := filepath.Glob(filepath.Join(environmentOf(newest), "lib", "*", "site-packages", "loopx"))
+	return newCheckoutOf(t, newest)
+}
+
+func newCheckoutOf(t *testing.T, release string) checkout {
+	t.Helper()
+	found, err := filepath.Glob(filepath.Join(environmentOf(release), "lib", "*", "site-packages", "loopx"))
 	clitest.Must(t, err)
 	dir := t.TempDir()
 	copyTree(t, found[0], dir) // with their times, so that the bytecode stays valid
 	c := checkout{filepath.Join(dir, "bin", "loopx"), filepath.Join(dir, "loopx", "control_plane", "coordination")}
-	python := filepath.Join(environmentOf(newest), "bin", "python")
+	python := filepath.Join(environmentOf(release), "bin", "python")
 	layFile(t, c.program, []byte("#!"+python+"\nimport sys\nsys.path.insert(0, '"+dir+"')\nfrom loopx.entrypoint import main\nsys.exit(main())\n"))
 	clitest.Must(t, os.Chmod(c.program, 0o700))
 	return c
@@ -152,6 +157,7 @@ func TestRehearsalPassesWithSoundReleases_Slow(t *testing.T) {
 					t.Errorf("want the check loopx_store_retries\n%s", a)
 				}
 				t.Logf("not checked: %v", report.NotChecked)
+				wantEveryCommandChecked(t, report)
 				if got := storeChecks(report); a.Exit != 0 || got != want {
 					t.Errorf("exit status %d, passed %s; first %+v: %s", a.Exit, got, report.First, a.Str("sentence"))
 				}

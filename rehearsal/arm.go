@@ -49,12 +49,17 @@ type arm struct {
 	// beforeWorkload and afterWorkload are copies of the arm for LoopX to run on; nil if LoopX cannot read
 	// the arm.
 	beforeWorkload, afterWorkload *trial
+	// forArchive is another copy from before the workload; nil if LoopX is not to archive on this arm.
+	forArchive *trial
 	// retryAnswer is the status with which LoopX's store code answered a repeated commit.
 	retryAnswer string
 }
 
 // createArms prepares the base copy, and then copies it once for each arm.
 func (r *run) createArms(ctx context.Context) error {
+	if err := r.endShadowCapture(); err != nil {
+		return err
+	}
 	if err := r.prepareMarkdownCopy(ctx); err != nil {
 		return err
 	}
@@ -91,7 +96,7 @@ func (r *run) createArms(ctx context.Context) error {
 		case kind == authority.KindLegacy:
 			return hold.Refuse(hold.KindUsage, "arm_not_possible",
 				"only a Goal in Markdown files has a legacy arm, and this one is in %s", r.kind.Called()).
-				WithRemedy("remove legacy from --arms")
+				WithRemedy("remove legacy from --arms, or rehearse the Goal in Markdown that `demo --keep` leaves")
 		case kind == authority.KindPostgreSQL && r.Server == nil:
 			return hold.Refuse(hold.KindUsage, "server_required",
 				"a postgresql arm needs a server for copies")

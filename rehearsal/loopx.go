@@ -1,16 +1,13 @@
 package rehearsal
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
-	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -30,7 +27,6 @@ const byLoopX = "loopx"
 const (
 	checkHook  = "loopx_hook"  // whether the exec command would accept this LoopX
 	checkReads = "loopx_reads" // compares LoopX's list of Todos with the arm's head
-	checkWorks = "loopx_works" // compares LoopX's writes with the control and with package coordination
 )
 
 // checkLoopXReadsSource has LoopX list the base copy before any arm is created. It refuses a LoopX that
@@ -148,82 +144,6 @@ func (r *run) whyLoopXCannotOpenNewStore(ctx context.Context, kind authority.Kin
 	return problem.Detail
 }
 
-// checkLoopXCommands runs LoopX's read and write commands on a copy of each arm, as agents will after the
-// migration.
-func (r *run) checkLoopXCommands(ctx context.Context) error {
-	if !r.runCommands {
-		return nil
-	}
-	arms := slices.DeleteFunc(r.healthyArms(), func(a *arm) bool { return a.afterWorkload == nil })
-	done := make([]*commandRun, len(arms))
-	err := r.runInParallel("loopx_commands", arms, func(r *run, a *arm) error {
-		return r.runPhase(ctx, a, "loopx", func() (err error) {
-			done[slices.Index(arms, a)], err = r.runCommandsOnArm(ctx, a)
-			return wrapLoopXError(err)
-		})
-	})
-	if err != nil {
-		return err
-	}
-	var onControl *check.Work
-	for i, tried := range done {
-		if tried == nil {
-			continue
-		}
-		reference := onControl
-		switch {
-		case arms[i].role == control:
-			onControl = &tried.work
-			reference = &tried.work // a refusal on the source's kind is the Goal's own policy
-		case reference == nil && r.kind != authority.KindLegacy && tried.work.Refused() != nil:
-			// This release cannot open the source.
-			goal := &side.Goal{Place: arms[i].goalCopy.place, Registration: r.Registration, Stores: r.Stores}
-			goal.Registration.Path = r.LoopX.Registry
-			goal.Registration.StateFile = arms[i].goalCopy.registration.StateFile
-			checker := check.Checker{Program: r.program, Goal: goal}
-			reference = checker.Control(ctx, tried.Session, loopx.Layout{Kind: tried.kind}, tried.before)
-		}
-		r.compareCommandResults(tried, reference)
-	}
-	return ctx.Err()
-}
-
-// commandRun is the result of LoopX's commands on a copy, with the heads before and after them.
-type commandRun struct {
-	*trial
-	work          check.Work
-	before, after authority.Canonical
-}
-
-// runCommandsOnArm runs LoopX's commands on a copy of an arm. It returns nil for Markdown files, where only
-// reads are checked.
-func (r *run) runCommandsOnArm(ctx context.Context, a *arm) (*commandRun, error) {
-	t := *a.afterWorkload
-	t.run = r
-	typed := t // one command on each arm is started exactly as an agent would start it
-	typed.Session = t.Session.AsTyped()
-	if err := typed.checkTodoList(ctx, checkReads); err != nil {
-		return nil, err
-	}
-	if a.kind == authority.KindLegacy {
-		r.noteUnchecked("work of LoopX on arm "+a.name, "its writes are compared in stores only")
-		return nil, nil
-	}
-	before, err := t.loadHead(ctx)
-	if err != nil {
-		return nil, err
-	}
-	work, err := t.Work(ctx, before.Projection)
-	if err != nil {
-		return nil, err
-	}
-	after, err := t.loadHead(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return &commandRun{&t, work, before.Projection, after.Projection}, nil
-}
-
 // checkListAfterRollback has LoopX list a copy of the store that a rollback restored.
 func (r *run) checkListAfterRollback(ctx context.Context, a *arm) error {
 	if reads, err := r.loopxCanRead(ctx, a.goalCopy, r.kind, a.name); !reads {
@@ -273,67 +193,6 @@ func (t *trial) compareTodoList(ctx context.Context, name string, list loopx.Rep
 		}
 	}
 	return nil
-}
-
-// modelTodo is the Todo on which package coordination repeats the commands that LoopX runs on a Todo of its
-// own.
-const modelTodo = syntheticTodoPrefix + "model"
-
-// runReferenceCommands runs the commands of check.Driver through package coordination, as a reference for
-// LoopX's results.
-func (t *trial) runReferenceCommands(ctx context.Context) (err error) {
-	if t.kind == authority.KindLegacy {
-		return nil
-	}
-	store, err := t.run.Stores.Open(ctx, t.run.storeRef(t.at, t.kind, side.AccessWrite))
-	if err != nil {
-		return err
-	}
-	defer side.Closing(store, &err)
-	b := workloadBuilder{w: Workload{Begins: t.run.now()}}
-	b.addCreate(modelTodo, `"role":"agent","task_class":"`+check.Advancement+`"`)
-	lease := `"lease_ttl_seconds":` + strconv.Itoa(check.LeaseSeconds)
-	b.addCommand(check.Agent, coordination.ClaimWork, modelTodo, lease) // a soft claim ignores the lease duration
-	// With soft claims this is refused, without effect.
-	b.addCommand(check.Agent, coordination.RenewWork, modelTodo, lease)
-	b.addCommand(check.Agent, coordination.CompleteWork, modelTodo, `"no_followup":true`)
-	for i := range b.w.Operations { // the workload has already used the default ids
-		b.w.Operations[i].ID = "model-" + strconv.Itoa(i+1)
-	}
-	_, err = (&workloadRunner{store: store, clock: t.run.Clock}).runAll(ctx, b.w)
-	return err
-}
-
-// compareCommandResults compares LoopX's answers with those on the control, and the records that it wrote
-// with those that package coordination wrote.
-func (r *run) compareCommandResults(tried *commandRun, onControl *check.Work) {
-	v := newVerdict(checkWorks, tried.arm)
-	work := tried.work
-	v.Compared = uint64(len(work.Steps))
-	if m := work.Compare(onControl); m != nil {
-		d := parity.Difference{
-			Code:   "loopx_differs",
-			Arm:    tried.arm,
-			Field:  m.Got.Command,
-			Values: map[string]string{"expected": m.Want.Refusal, byLoopX: m.Got.Refusal},
-		}
-		if m.Got.Code == "" { // only the control refused
-			d.Arm = r.arms[0].name
-			d.Values = map[string]string{"expected": "", byLoopX: m.Want.Refusal}
-		}
-		d.Readable = map[string]string{"expected": cmp.Or(d.Values["expected"], "success")}
-		v.addDifference(d)
-	} else if untried := work.Untried(); untried != "" {
-		r.noteUncheckedOnce("ordinary work by LoopX", untried)
-	}
-	if h := head.Of(tried.after); work.Todo != "" {
-		v.compareFields(work.Todo, "", h.Todos.Of(modelTodo), h.Todos.Of(work.Todo),
-			"role", "status", "done", "archive_state", "claimed_by", "completion_continuation", "no_followup")
-		v.compareValue("task_class", work.Class, h.Todos.Of(work.Todo).Text("task_class"))
-		v.compareFields(work.Todo, "lease.", h.Leases.Of(modelTodo), h.Leases.Of(work.Todo),
-			"status", "owner", "version", "lease_epoch", "acquire_ttl_seconds", "write_scopes")
-	}
-	r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
 }
 
 // verdict collects the differences that a check by LoopX finds.

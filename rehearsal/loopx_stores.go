@@ -51,7 +51,7 @@ func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) 
 	if reads, err := r.loopxCanRead(ctx, a.goalCopy, a.kind, a.name); !reads {
 		return err
 	}
-	prepare := func(t *trial) error { return t.runReferenceCommands(ctx) }
+	prepare := func(t *trial) error { return t.addWorkSamples(ctx) }
 	a.afterWorkload, err = r.newTrial(ctx, a.goalCopy, a.kind, a.name, a.name, prepare)
 	if err != nil || a.kind == authority.KindLegacy {
 		return err

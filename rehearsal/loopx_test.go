@@ -13,7 +13,7 @@ import (
 func TestCompareFieldsNamesTheFieldThatLoopXWroteDifferently(t *testing.T) {
 	expected := canonical.MapOf([]byte(`{"role":"agent","status":"done"}`))
 	written := canonical.MapOf([]byte(`{"role":"agent","status":"open"}`))
-	v := newVerdict(checkWorks, "sqlite")
+	v := newVerdict(checkReads, "sqlite")
 
 	v.compareFields("todo_1", "lease.", expected, written, "role", "status")
 

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -68,6 +69,8 @@ type trial struct {
 	at   goalCopy
 	kind authority.Kind
 	arm  string
+	// samples were added to the copy for LoopX's commands to work on.
+	samples commandcheck.Samples
 }
 
 // newTrial duplicates a copy of the Goal and sets up LoopX for it. prepare, if not nil, can change the
@@ -109,8 +112,9 @@ func (t *trial) remove() {
 	}
 }
 
-// register creates a LoopX registry for a copy, from the Goal's entry in the source's registry.
-func (c goalCopy) register(source []byte) (loopx.Goal, error) {
+// register creates a LoopX registry for a copy, from the Goal's entry in the source's registry. It lists check.Agent
+// and any further agents.
+func (c goalCopy) register(source []byte, agents ...string) (loopx.Goal, error) {
 	// LoopX binds this file to the path of the source's runtime root, and would refuse every write to the copy.
 	if err := system.RemoveAll(filepath.Join(c.place.ShadowManagement(), "state.json")); err != nil {
 		return loopx.Goal{}, err
@@ -119,7 +123,7 @@ func (c goalCopy) register(source []byte) (loopx.Goal, error) {
 		Project:   filepath.Join(c.dir, "project"),
 		Place:     c.place,
 		EventLogs: c.registration.EventLogs,
-		Agents:    []string{check.Agent},
+		Agents:    append([]string{check.Agent}, agents...),
 	}
 	return described.Register(source)
 }

@@ -28,7 +28,10 @@ func (r *run) copyForLoopX(ctx context.Context) error {
 		return nil
 	}
 	r.reportActivity("loopx_readers", r.healthyArms()...)
-	return r.makeReaderCopies(ctx, &r.readerCopies)
+	if err := r.makeReaderCopies(ctx, &r.readerCopies); err != nil {
+		return err
+	}
+	return r.makeArchiveCopies(ctx)
 }
 
 // startReadCommands runs LoopX's read commands in the background while the arms and LoopX's store code are checked,

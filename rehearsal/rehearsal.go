@@ -429,8 +429,7 @@ func (r *run) finish(ctx context.Context) error {
 		}
 	}
 	if r.LoopX == nil {
-		r.noteUnchecked("LoopX's commands and store code",
-			"no LoopX or no registry was found, or the checks were switched off")
+		r.noteUnchecked(notchecked.LoopX, "no LoopX or no registry was found, or the checks were switched off")
 	}
 	for _, h := range slices.Sorted(maps.Keys(r.ignoredHolds)) {
 		r.noteUnchecked(notchecked.Hold(h),

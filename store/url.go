@@ -36,7 +36,7 @@ func Parse(text string) (Location, error) {
 	}
 	scheme, path, found := strings.Cut(text, ":")
 	if storename.IsMarkdown(text) {
-		return Location{}, invalidURL("Markdown files cannot be named as a store: `status` compares them with its store")
+		return Location{}, invalidURL("Markdown files cannot be named as a store: `status` compares them with its store, and only a Goal in Markdown, such as the one that `demo --keep` leaves, has a legacy arm in `rehearse`")
 	}
 	if !found && !strings.EqualFold(text, "sqlite") && !strings.EqualFold(text, "file") {
 		return Location{}, invalidURL("unknown store; use sqlite, file, postgres, or a URL such as file:DIR")

@@ -2,6 +2,7 @@ package view
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -34,7 +35,22 @@ func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 		}
 		arms.Add(a.Name, strings.TrimSpace(a.Driver+" "+a.DriverVersion), transactions)
 	}
-	return append([]screen.Table{top, arms, rehearsalDurationsTable(r)}, append(rehearsalVerdictTables(r), skippedChecksTable(r))...)
+	tables := append([]screen.Table{top, arms, rehearsalDurationsTable(r)}, rehearsalVerdictTables(r)...)
+	if commands := commandCoverageTable(r); len(commands.Rows) > 0 {
+		tables = append(tables, commands)
+	}
+	return append(tables, skippedChecksTable(r))
+}
+
+func commandCoverageTable(r *evidence.Rehearsal) screen.Table {
+	table := screen.Table{Title: "commands of LoopX", Head: []string{"command"}}
+	for _, a := range r.Arms {
+		table.Head = append(table.Head, a.Name)
+	}
+	for _, row := range failures.Coverage(r) {
+		table.Mark(slices.Contains(row.States, failures.CommandDiffers), append([]string{row.Command}, row.States...)...)
+	}
+	return table
 }
 
 func yesOrNo(b bool) string {

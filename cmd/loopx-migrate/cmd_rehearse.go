@@ -43,6 +43,7 @@ func (e *env) rehearseCommand() *command {
 			&cli.StringFlag{Name: "out", Category: cmdline.Destination,
 				Usage: "write the result to `FILE`, which must not be there yet"},
 			&cli.BoolFlag{Name: "keep", Usage: "keep the copies and say where they are"},
+			&cli.BoolFlag{Name: "strict", Usage: "for CI: fail unless LoopX's store code and commands were checked"},
 			&cli.BoolFlag{Name: "details", Usage: "show every check and time"},
 			&cli.BoolFlag{Name: "release-leases", Usage: "deprecated: active leases no longer block a rehearsal"},
 		},
@@ -69,13 +70,22 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 	goal.OnProgress = e.progressCallback()
 	gcHeadroom.Store(96 << 20) // each operation leaves several whole states as garbage
 	result, err := goal.Rehearse(ctx, options)
+	err = rehearsalsetup.NameFlags(err)
 	if failed, is := errors.AsType[rehearsalsetup.ServerError](err); is {
 		failed.Remedy = cmp.Or(remedyForRehearsalServer(options.Server, failed.Cause), failed.Remedy)
 	}
 	if result.Report == nil {
 		return cmp.Or(e.offerOtherRehearsal(err), e.heldRehearsalAnswer(hold.AsRefusal(err).Holds)), err
 	}
-	return e.rehearsalAnswer(g, options, result, err)
+	a, err := e.rehearsalAnswer(g, options, result, err)
+	if err != nil {
+		return a, err
+	}
+	if gaps := failures.Gaps(result.Report); c.Bool("strict") && len(gaps) > 0 {
+		return a, e.refuseStrictRehearsal(a, options, gaps)
+	}
+	leadOnFromRehearsal(a, g, options, result.Report)
+	return a, nil
 }
 
 // heldRehearsalAnswer shows the holds for which a rehearsal was refused. It returns nil if there are none.
@@ -96,13 +106,17 @@ func (e *env) rehearsalAnswer(
 	err error,
 ) (*answer.Answer, error) {
 	report, out := result.Report, options.Output
-	a := &answer.Answer{Status: answer.Done, Sentence: "The rehearsal passed: every arm did the same, and the rollback is verified. The source was not changed."}
+	passed := wording.RehearsalPassed(report.Environment.LoopX)
+	a := &answer.Answer{
+		Status:   answer.Done,
+		Sentence: passed + ": every arm did the same, and the rollback is verified. The source was not changed.",
+	}
 	e.outcome.Rehearsal = report
 	a.Fact("rehearsal", report)
 	if len(report.Refused) > 0 {
 		a.Fact("refused_operations", report.Refused)
 	}
-	a.Headline = map[evidence.Result]string{evidence.Passed: "The rehearsal passed. " + report.GoalID + " was not changed.",
+	a.Headline = map[evidence.Result]string{evidence.Passed: passed + ". " + report.GoalID + " was not changed.",
 		evidence.Failed: "The rehearsal failed.", evidence.Incomplete: "The rehearsal is incomplete."}[report.Result]
 	a.Tables = []screen.Table{rehearsalSummary(report, e.details)}
 	if e.details {
@@ -113,12 +127,7 @@ func (e *env) rehearsalAnswer(
 	}
 	paths := screen.Pairs("", "Result", out, "Copies", result.Copies) // on the terminal only: facts carry no path
 	a.Tables[0].Rows = append(a.Tables[0].Rows, paths.Rows...)
-	if report.Result == evidence.Passed && staysInPostgreSQL(report.Plan.SourceKind, options.Arms) {
-		a.Headline += " It is already in PostgreSQL."
-		return a, nil
-	}
 	if report.Result == evidence.Passed {
-		a.Follow(rehearsedCutoverCommand(report, out, g.postgres)...)
 		return a, nil
 	}
 	if report.Result == evidence.Incomplete {
@@ -129,6 +138,15 @@ func (e *env) rehearsalAnswer(
 	}
 	a.Show(rehearsalHolds(report.Holds))
 	return a, err
+}
+
+// leadOnFromRehearsal adds the move that a passed rehearsal has tested to its answer.
+func leadOnFromRehearsal(a *answer.Answer, g globals, options migrate.RehearsalOptions, report *evidence.Rehearsal) {
+	if staysInPostgreSQL(report.Plan.SourceKind, options.Arms) {
+		a.Headline += " It is already in PostgreSQL."
+		return
+	}
+	a.Follow(rehearsedCutoverCommand(report, options.Output, g.postgres)...)
 }
 
 // adviseAfterIncompleteRehearsal adds the retry to the answer, if a remedy is known. It returns the refusal.
@@ -149,11 +167,26 @@ func (e *env) adviseAfterIncompleteRehearsal(
 		return refusal.WithRemedy("report this screen to the maintainers of loopx-migrate; " +
 			"`--keep` leaves the copies for inspection")
 	}
+	e.offerToRehearseAgain(a, options, remedy)
+	return refusal
+}
+
+func (e *env) offerToRehearseAgain(a *answer.Answer, options migrate.RehearsalOptions, remedy string) {
 	if options.Output != "" {
 		remedy += ", and move the result file away"
 	}
 	a.Follow(answer.Way{Argv: e.retry().Argv(), Need: remedy})
-	return refusal
+}
+
+// refuseStrictRehearsal turns the answer of a passed rehearsal into the refusal of --strict. The result stays as it is.
+func (e *env) refuseStrictRehearsal(a *answer.Answer, o migrate.RehearsalOptions, gaps []evidence.NotChecked) error {
+	a.Headline = "The rehearsal is incomplete."
+	a.Fact("unchecked", gaps)
+	if len(gaps) > 1 {
+		a.Show(gapsTable(gaps[1:]))
+	}
+	e.offerToRehearseAgain(a, o, remedyForGap(gaps[0], o.Server))
+	return hold.Refuse(hold.KindRefused, "rehearsal_incomplete", "nothing differs, but %s", describeGap(gaps[0]))
 }
 
 // staysInPostgreSQL reports whether a Goal is in PostgreSQL, and the named arms show no wish to leave it. Its local

@@ -70,16 +70,49 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 		add("Note", weakness)
 	}
 	add("Excused", joinFirstDistinct(noteworthyExceptions(r)))
-	var holds, unchecked []string
+	t.Rows = append(t.Rows, summarizeUnchecked(r).Rows...)
+	return t
+}
+
+// summarizeUnchecked has the rows for what a rehearsal left out. Only --details lists what every rehearsal does.
+func summarizeUnchecked(r *evidence.Rehearsal) screen.Table {
+	var holds, refused, unchecked []string
+	shadow := ""
 	for _, n := range r.NotChecked {
-		if code, is := notchecked.HoldCode(n.What); is {
+		code, isHold := notchecked.HoldCode(n.What)
+		command, isCommand := notchecked.CutCommand(n.What)
+		switch {
+		case isHold:
 			holds = append(holds, describeIgnoredHold(code))
-		} else if !notchecked.IsPlantedDifference(n.What) {
+		case n.What == notchecked.ShadowCapture:
+			shadow = n.Why
+		case isCommand && !notchecked.IsExcused(n.Why):
+			refused = append(refused, command)
+		case isCommand && strings.HasPrefix(command, "task-lease "):
+			unchecked = append(unchecked, "LoopX's commands for leases")
+		case isCommand:
+			unchecked = append(unchecked, "loopx "+command)
+		case !notchecked.IsPlantedDifference(n.What) && n.What != notchecked.OtherCommands:
 			unchecked = append(unchecked, describeUnchecked(n.What))
 		}
 	}
-	add(acceptLaterLabel, joinFirstDistinct(holds))
-	add(notCheckedLabel, joinFirstDistinct(unchecked))
+	warning := ""
+	if len(refused) > 0 && r.Result == evidence.Passed {
+		warning = "these commands of LoopX could not be checked, and --details says why: " + joinFirstDistinct(refused)
+	}
+	return screen.Pairs("", screen.WarningLabel, warning, "Shadow", shadow,
+		acceptLaterLabel, joinFirstDistinct(holds), notCheckedLabel, joinFirstDistinct(unchecked))
+}
+
+func gapsTable(gaps []evidence.NotChecked) screen.Table {
+	const most = 5
+	t := screen.Table{Title: "Also required by --strict, and not checked"}
+	for _, gap := range gaps[:min(most, len(gaps))] {
+		t.Add(gap.What, gap.Why)
+	}
+	if len(gaps) > most {
+		t.Add(fmt.Sprintf("%d more", len(gaps)-most), "--details lists them")
+	}
 	return t
 }
 
@@ -117,6 +150,7 @@ var uncheckedDescriptions = map[string]string{
 	"order of the Todos of arms legacy and file":                 "the order of the Todos",
 	"order of the Todos of arms legacy and sqlite":               "the order of the Todos",
 	"order of the Todos of arms legacy and postgresql":           "the order of the Todos",
+	"work of LoopX on arm file":                                  "LoopX's writes to the journal",
 	"work of LoopX on arm legacy":                                "LoopX's writes to Markdown",
 }
 

@@ -14,11 +14,8 @@ type evidenceRow struct {
 	Class               string // of the state, in the style sheet
 }
 
-func buildEvidenceRows(c evidence.Contents) (rows []evidenceRow) {
-	if c.Checklist == nil {
-		return nil
-	}
-	for _, item := range c.Checklist.Items {
+func buildEvidenceRows(m *manifest.Manifest, items []evidence.ChecklistItem) (rows []evidenceRow) {
+	for _, item := range items {
 		cells := item.Cells()
 		row := evidenceRow{Name: cells[0], State: cells[1], Detail: cells[2], Class: "so"}
 		switch {
@@ -28,7 +25,7 @@ func buildEvidenceRows(c evidence.Contents) (rows []evidenceRow) {
 			row.Class = "no"
 		case item.State == "not_included" && item.Evidence == "rehearsal": // a promotion uses only one that passed
 			row.Class = "dim"
-		case item.State == "missing" && item.Unused == "" && wasOptional(c.Manifest, item.Evidence):
+		case item.State == "missing" && item.Unused == "" && wasOptional(m, item.Evidence):
 			row.Class = "dim"
 			row.Detail = "optional; " + row.Detail
 		}

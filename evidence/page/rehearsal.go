@@ -16,6 +16,8 @@ import (
 type rehearsalDetails struct {
 	*evidence.Rehearsal
 	Checks    []evidence.CheckVerdict // the worst first
+	Parity    []parityRow
+	Commands  []commandRow
 	Plantings plantedTable
 	Plots     []plot
 	// Unrated says that no import took long enough for its rate to be measured.
@@ -47,6 +49,12 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	case evidence.Failed:
 		p.Kind = bad
 	}
+	if r.Environment.LoopX == "" {
+		p.Badge += " without LoopX"
+		if p.Kind == good {
+			p.Kind = needsReview
+		}
+	}
 	var targets []string
 	for _, kind := range r.Plan.Targets {
 		targets = append(targets, storeNameWithArticle(kind))
@@ -70,6 +78,13 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	p.About = fmt.Sprintf("%s, %s UTC, planned at cursor %s", r.RehearsalID, formatTime(r.StartedAt), r.Plan.Cursor)
 	d := &rehearsalDetails{Rehearsal: r, Checks: slices.Clone(r.Verdicts), Plantings: buildPlantedDifferencesTable(r)}
 	slices.SortStableFunc(d.Checks, func(a, b evidence.CheckVerdict) int { return cmp.Compare(verdictSortOrder(a), verdictSortOrder(b)) })
+	d.Parity = buildParityRows(r)
+	d.Commands = buildCommandRows(r)
+	for i, check := range d.Checks { // the table of commands has these notes
+		d.Checks[i].Notes = slices.DeleteFunc(slices.Clone(check.Notes), func(note string) bool {
+			return strings.HasPrefix(note, failures.RanCommand)
+		})
+	}
 	p.Rehearsal = d
 	p.Problems = rehearsalProblems(r)
 	for _, a := range r.Accepted {

@@ -15,9 +15,10 @@ import (
 // view is the data of the page template. The most recent part comes first.
 type view struct {
 	evidence.Contents
-	Style    style
-	Evidence []evidenceRow
-	Parts    []part
+	Style style
+	Parts []part
+	// Attached are the other results in a bundle that has a rehearsal and no promotion.
+	Attached []evidenceRow
 }
 
 // part is the section on one migration or one rehearsal. It begins with what a reader must judge.
@@ -30,6 +31,7 @@ type part struct {
 	Summary, About string
 
 	Facts     []fact
+	Evidence  []evidenceRow // of the promotion; only a migration has it
 	Problems  []problem
 	Refused   []problem // commands that changed nothing
 	Accepted  []accepted
@@ -123,7 +125,7 @@ func formatList(names []string) string {
 
 func buildView(c evidence.Contents) (view, error) {
 	c = sanitize(c)
-	v := view{Contents: c, Style: style(pageStyle), Evidence: buildEvidenceRows(c)}
+	v := view{Contents: c, Style: style(pageStyle)}
 	if c.Manifest != nil {
 		v.Parts = append(v.Parts, buildMigrationSection(c))
 	}
@@ -138,7 +140,24 @@ func buildView(c evidence.Contents) (view, error) {
 			slices.Reverse(v.Parts)
 		}
 	}
+	v.placeEvidence()
 	return v, nil
+}
+
+// placeEvidence gives the table of a promotion's evidence to its migration. Before a promotion, that table would call
+// missing what a rehearsal on the same page has done.
+func (v *view) placeEvidence() {
+	if v.Checklist == nil {
+		return
+	}
+	if v.Rehearsal != nil && (v.Manifest == nil || v.Manifest.Promotion == nil) {
+		others := slices.DeleteFunc(slices.Clone(v.Checklist.Items), func(i evidence.ChecklistItem) bool {
+			return i.Evidence == "rehearsal" || i.State == "missing" && i.Unused == ""
+		})
+		v.Attached = buildEvidenceRows(v.Manifest, others)
+	} else if i := slices.IndexFunc(v.Parts, func(p part) bool { return p.Migration != nil }); i >= 0 {
+		v.Parts[i].Evidence = buildEvidenceRows(v.Manifest, v.Checklist.Items)
+	}
 }
 
 // noteOnUnusedRehearsal returns a sentence if a bundle has both a promotion and a rehearsal that it did not use.

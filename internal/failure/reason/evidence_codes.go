@@ -28,7 +28,7 @@ func init() {
 			"The rehearsal found a difference.",
 			"Do not migrate; read the result."),
 		failure("rehearsal_incomplete", 3,
-			"The rehearsal did not finish, or committed nothing.",
+			"The rehearsal did not finish, committed nothing, or left out a check that `--strict` requires.",
 			"Remove the named cause and repeat it."),
 		failure("rehearsal_unreachable qualification_unreachable workload_unreachable", 7,
 			"The file cannot be read.",

@@ -39,6 +39,6 @@ func URL(text, server string) (string, bool) {
 
 // IsMarkdown reports whether text is an attempt to name the Markdown files, which have no name as a store.
 func IsMarkdown(text string) bool {
-	name := strings.ToLower(text)
+	name := strings.TrimSuffix(strings.ToLower(text), ":")
 	return name == "markdown" || name == "legacy" || strings.HasSuffix(name, ".md") && !strings.Contains(name, ":")
 }

@@ -25,6 +25,8 @@ func (f finding) blame() blame {
 	case f.check.By == "loopx" && hasMarkdown && f.Arm == "":
 		return blame{"not known: LoopX answers differently after the move",
 			"do not migrate yet: check whether a hold that `cutover` previews explains the difference"}
+	case f.command() != "":
+		return blame{"LoopX: this command has the wrong effect", changeLoopX}
 	case f.check.By == "loopx":
 		return blame{"LoopX: one of its commands gave a wrong answer", changeLoopX}
 	case f.Arm == "legacy":

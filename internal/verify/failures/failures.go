@@ -38,6 +38,18 @@ type finding struct {
 
 func (f finding) inStoreCode() bool { return strings.HasPrefix(f.check.Check, StoreChecks) }
 
+// command returns the command of LoopX whose effect differs, or "" for a difference of another check.
+func (f finding) command() string {
+	if !judgesCommands(*f.check) {
+		return ""
+	}
+	command, _, hasField := strings.Cut(f.Field, ": ")
+	if !hasField { // a refusal, or a result of an earlier release
+		return ""
+	}
+	return command
+}
+
 // rank is higher for a more informative difference. Checks of LoopX's store code rank highest, because they know
 // the correct answer and so can name the arm at fault.
 func (f finding) rank() (points int) {
@@ -134,6 +146,8 @@ func (f finding) sharesCauseWith(earlier finding) bool {
 		return sameArms || f.OperationID != "" && f.OperationID == earlier.OperationID && f.Field == earlier.Field // the stores share code
 	case earlier.inStoreCode(): // every command of LoopX goes through its stores
 		return f.check.By == "loopx"
+	case f.command() != "" || earlier.command() != "":
+		return f.command() == earlier.command()
 	case len(f.Values) > 1 && maps.Equal(f.Values, earlier.Values):
 		return true
 	case f.Cursor != 0 && f.Cursor == earlier.Cursor && f.Field != "" && f.Field == earlier.Field:
@@ -168,8 +182,9 @@ func describeFindingGroup(r *evidence.Rehearsal, group []finding) Cause {
 	} else {
 		add("commit", strings.TrimSuffix(f.Cursor.String()+", operation "+operation, ", operation "))
 	}
+	add("command", f.command())
 	add("Todo", f.TodoID)
-	add("field", f.Field)
+	add("field", strings.TrimPrefix(f.Field, f.command()+": "))
 	for _, key := range slices.SortedFunc(maps.Keys(f.Values), compareExpectedFirst) {
 		add(f.valueLabel(key), cmp.Or(shorten(f.Readable[key]), shortDigest(f.Values[key]), "none"))
 	}
@@ -305,7 +320,7 @@ func phaseOfCheck(v evidence.CheckVerdict) string {
 		return "rollback"
 	case v.Check == "loopx_reads_after_rollback":
 		return "loopx_after_rollback"
-	case v.Check == "loopx_reads", v.Check == "loopx_works", v.Check == "loopx_hook":
+	case v.Check == "loopx_reads", judgesCommands(v), v.Check == "loopx_hook":
 		return "loopx"
 	case v.By == "loopx":
 		return "readers"

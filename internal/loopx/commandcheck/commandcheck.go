@@ -1,0 +1,120 @@
+// Package commandcheck runs LoopX's commands that commit on a disposable copy of a Goal, and judges each by its
+// intended effect and by what it must leave alone. All of LoopX's stores share these commands, so a comparison of stores
+// cannot find a fault in them. The head is read with this program's code; LoopX's answer proves nothing.
+package commandcheck
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/parity"
+)
+
+// Peer is the agent to and from whom leases are transferred. The copy's registry must list it beside check.Agent.
+const Peer = check.Agent + "-peer"
+
+// Copy is a disposable copy of a Goal, to which Samples have been added.
+type Copy struct {
+	check.Driver
+	Release loopx.Release
+	Samples Samples
+	// Load reads the copy's head.
+	Load func(context.Context) (head.Head, error)
+	// IsMarkdown says that the Goal is in Markdown files, where a Todo's index is its place in its section.
+	IsMarkdown bool
+}
+
+// Outcome is the result of one command.
+type Outcome struct {
+	// Step has the command as package notchecked names it, and LoopX's refusal.
+	check.Step
+	// Unchecked says why the command was not run, was refused, or could not be judged in full; "" if it was checked.
+	Unchecked string
+	// IsExpected says that the command was not run, or was refused by a rule of the Goal.
+	IsExpected bool
+	// Compared counts the Todos and leases that were judged.
+	Compared uint64
+	// Differences have the key "expected" and the key "loopx" in their values.
+	Differences []parity.Difference
+	// Notes name the changes that were not judged.
+	Notes []string
+}
+
+// noAnswer is the code for a command that ended without a valid answer, as after an unknown flag or a crash.
+const noAnswer = "no_answer"
+
+// runner runs commands on a copy, and keeps its newest head.
+type runner struct {
+	Copy
+	now      head.Head
+	outcomes []Outcome
+}
+
+// command is one of LoopX's commands, with the effect that it must have.
+type command struct {
+	name string
+	args []string
+	// effect is called after the command has run.
+	effect func(observation) effect
+	// mustAnswer makes an invalid answer an error instead of a refusal.
+	mustAnswer bool
+}
+
+// observation is what was seen of a command.
+type observation struct {
+	before, after head.Head
+	began, ended  time.Time
+}
+
+// run runs a command and judges it. A refused command is judged only if it has changed a Todo or a lease.
+func (r *runner) run(ctx context.Context, c command) (Outcome, error) {
+	seen := observation{before: r.now, began: time.Now()}
+	step, err := r.ask(ctx, c)
+	if err != nil {
+		return Outcome{}, err
+	}
+	seen.ended = time.Now()
+	if r.now, err = r.Load(ctx); err != nil {
+		return Outcome{}, err
+	}
+	seen.after = r.now
+	o := Outcome{Step: step}
+	if step.Code == "" || !hasSameRecords(seen.before, seen.after) {
+		judge(&o, seen, c.effect(seen))
+	}
+	if step.Code != "" {
+		o.Unchecked, o.IsExpected = r.explainRefusal(step)
+	}
+	r.outcomes = append(r.outcomes, o)
+	return o, nil
+}
+
+func (r *runner) ask(ctx context.Context, c command) (check.Step, error) {
+	step := check.Step{Command: c.name}
+	reply, err := r.Session.Run(ctx, r.Goal, c.args...)
+	if failure, is := errors.AsType[*loopx.RunError](err); is && failure.Unreadable && !c.mustAnswer {
+		step.Code = noAnswer
+		step.Refusal = noAnswer + ": " + failure.Err.Error()
+		return step, nil
+	}
+	if err != nil {
+		return step, err
+	}
+	step.Code = reply.Code()
+	step.Refusal = r.Refusal(reply)
+	if i := slices.Index(c.args, "--todo-id"); i >= 0 { // the id of an added Todo differs between copies
+		step.Refusal = strings.ReplaceAll(step.Refusal, c.args[i+1], "TODO")
+	}
+	return step, nil
+}
+
+// skip records that a command was not run.
+func (r *runner) skip(name, why string) {
+	r.outcomes = append(r.outcomes, Outcome{Step: check.Step{Command: name}, Unchecked: why, IsExpected: true})
+}

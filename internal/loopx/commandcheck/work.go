@@ -1,0 +1,169 @@
+package commandcheck
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/coordination"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
+)
+
+// The samples that commands work on.
+const (
+	toBlock     = "to_block"
+	toComplete  = "to_complete"
+	toTransfer  = "to_transfer"
+	toSupersede = "to_supersede"
+)
+
+// AddWorkSamples returns a head with the Todos and leases that Work needs.
+func AddWorkSamples(projection authority.Canonical, now time.Time) (authority.Canonical, Samples) {
+	w := newSampleWriter(projection, now)
+	w.addBystanders()
+	addHeld := func(name, owner string, isClaimed bool) {
+		todo := fields{
+			"index":                 w.nextIndex(),
+			"created_by":            Peer,
+			"task_domain":           "rehearsal",
+			"evidence":              "earlier evidence",
+			"required_write_scopes": w.scopes(name),
+			"target_capabilities":   []string{"rehearsal"},
+		}
+		if isClaimed {
+			todo["claimed_by"] = owner
+		}
+		w.addTodo(name, todo)
+		w.addLease(name, owner, nil)
+	}
+	w.addTodo(toBlock, fields{"claimed_by": check.Agent})
+	addHeld(toComplete, check.Agent, true)
+	addHeld(toTransfer, check.Agent, false)
+	addHeld(toSupersede, Peer, true)
+	return w.head.Spell(), w.Samples
+}
+
+// WorkResult is the result of Copy.Work.
+type WorkResult struct {
+	// Basic is the life of a new Todo, in the steps of check.Driver.Work.
+	Basic check.Work
+	// BasicOutcomes are those of Basic, and OtherOutcomes those of the commands on the samples.
+	BasicOutcomes, OtherOutcomes []Outcome
+}
+
+// Work has LoopX run an agent's everyday commands: first on a Todo that it adds, and then on the samples.
+func (c Copy) Work(ctx context.Context) (result WorkResult, err error) {
+	r := &runner{Copy: c}
+	if r.now, err = c.Load(ctx); err != nil {
+		return result, err
+	}
+	if result.Basic, err = r.workOnNewTodo(ctx); err != nil {
+		return result, err
+	}
+	result.BasicOutcomes = r.outcomes
+	r.outcomes = nil
+	err = r.workOnSamples(ctx)
+	result.OtherOutcomes = r.outcomes
+	return result, err
+}
+
+// step is a command that is built only when its turn has come, because it names the lease's newest version.
+type step struct {
+	name  string
+	build func() command
+}
+
+// workOnNewTodo adds, leases, claims, renews and completes a Todo. After a refusal it starts again with the class to
+// which acceptance checks do not apply.
+func (r *runner) workOnNewTodo(ctx context.Context) (work check.Work, err error) {
+	for _, class := range []string{check.Advancement, blocker} {
+		start, before := len(r.outcomes), r.now
+		text := "[P2] " + r.Samples.title(class)
+		todo := func() string { return findNewTodo(before, r.now, text) }
+		isDone, err := r.runSteps(ctx, true, []step{
+			{notchecked.Add, func() command { return r.add(text, class) }},
+			{notchecked.Acquire, func() command { return r.acquire(todo(), nil) }},
+			{notchecked.Claim, func() command { return r.claim(todo()) }},
+			{notchecked.Renew, func() command { return r.renew(todo()) }},
+			{notchecked.Complete, func() command { return r.complete(todo()) }},
+		})
+		if err != nil {
+			return work, err
+		}
+		for _, o := range r.outcomes[start:] {
+			if o.Code != "" || !o.IsExpected {
+				work.Steps = append(work.Steps, o.Step)
+			}
+		}
+		if isDone {
+			work.Todo = todo()
+			work.Class = class
+			break
+		}
+	}
+	return work, nil
+}
+
+func (r *runner) workOnSamples(ctx context.Context) error {
+	id := r.Samples.id
+	for _, steps := range [][]step{
+		{{notchecked.Renew, func() command { return r.renew(id(toComplete)) }}},
+		{{notchecked.Update, func() command { return r.update(id(toComplete)) }}},
+		{{notchecked.Block, func() command { return r.block(id(toBlock)) }}},
+		{{notchecked.CompleteWithNext, func() command { return r.completeWithSuccessor(id(toComplete)) }}},
+		{{notchecked.Transfer, func() command { return r.transfer(id(toTransfer), Peer) }}},
+		{
+			{notchecked.Release, func() command { return r.release(id(toTransfer)) }},
+			{notchecked.Acquire, func() command { return r.acquire(id(toTransfer), r.Samples.scopes(toTransfer)) }},
+		},
+		{{notchecked.TransferClaim, func() command { return r.transferWithClaim(id(toSupersede), check.Agent) }}},
+		{{notchecked.Supersede, func() command { return r.supersede(id(toSupersede)) }}},
+	} {
+		if _, err := r.runSteps(ctx, false, steps); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runSteps runs commands of which each needs the one before it, and reports whether none was refused.
+func (r *runner) runSteps(ctx context.Context, mustAnswer bool, steps []step) (isDone bool, err error) {
+	stoppedBy := ""
+	for _, s := range steps {
+		if why := cmp.Or(r.whyModeForbids(s.name), stoppedBy); why != "" {
+			r.skip(s.name, why)
+			continue
+		}
+		c := s.build()
+		if slices.Contains(c.args, noTodo) {
+			stoppedBy = notchecked.Add + " has added no Todo"
+			r.skip(s.name, stoppedBy)
+			continue
+		}
+		c.name = s.name
+		c.mustAnswer = mustAnswer
+		o, err := r.run(ctx, c)
+		if err != nil {
+			return false, err
+		}
+		stoppedBy = o.Unchecked
+	}
+	return stoppedBy == "", nil
+}
+
+// whyModeForbids says why there is no such command in the Goal's handoff mode, or returns "".
+func (r *runner) whyModeForbids(name string) string {
+	switch mode := handoffMode(r.now); {
+	case mode == coordination.SoftClaim && strings.HasPrefix(name, "task-lease "):
+		return notchecked.ByGoalRule + "the handoff mode soft_claim has no leases"
+	case mode == coordination.LegacyMode && name == notchecked.TransferClaim:
+		return notchecked.ByGoalRule + "the handoff mode legacy does not transfer claims"
+	case mode == coordination.HardLease && name == notchecked.Block && r.Release.UpdateNeedsLease():
+		return notchecked.ByRelease + "in a store, it updates no Todo without a lease"
+	}
+	return ""
+}

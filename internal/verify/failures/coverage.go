@@ -1,0 +1,117 @@
+package failures
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
+	"github.com/loopx-project/loopx-migrate/parity"
+)
+
+// The checks that judge the effects of LoopX's commands. The field of a difference begins with its command and a colon.
+const (
+	CheckWorks        = "loopx_works"
+	CheckArchive      = "loopx_archive"
+	CheckArchiveOrder = "loopx_archive_order" // compares the Todos that remain on two arms
+)
+
+// RanCommand begins a check's note that names a command which LoopX ran, and whose effect was judged.
+const RanCommand = "ran loopx "
+
+func judgesCommands(v evidence.CheckVerdict) bool {
+	return v.Check == CheckWorks || v.Check == CheckArchive || v.Check == CheckArchiveOrder
+}
+
+// The states of a command on an arm.
+const (
+	CommandChecked    = "checked"
+	CommandDiffers    = "differs"
+	CommandNotChecked = "not checked"
+)
+
+// CommandCoverage has the state of a command on each of a rehearsal's arms, in their order.
+type CommandCoverage struct {
+	Command string
+	States  []string
+}
+
+// Coverage lists the commands that a rehearsal has LoopX run. It returns nil for a result that names none, as those of
+// earlier releases.
+func Coverage(r *evidence.Rehearsal) (rows []CommandCoverage) {
+	isRecorded := func(n evidence.NotChecked) bool { return n.What == notchecked.OtherCommands }
+	if !slices.ContainsFunc(r.NotChecked, isRecorded) {
+		return nil
+	}
+	for _, command := range slices.Concat(notchecked.WorkCommands, notchecked.ArchiveCommands) {
+		row := CommandCoverage{Command: command}
+		for _, arm := range r.Arms {
+			row.States = append(row.States, findCommandState(r, command, arm.Name))
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+func findCommandState(r *evidence.Rehearsal, command, arm string) string {
+	isOfCommand := func(d parity.Difference) bool { return d.Field == command || strings.HasPrefix(d.Field, command+": ") }
+	state := CommandNotChecked
+	for _, v := range r.Verdicts {
+		switch {
+		case !judgesCommands(v) || !slices.Contains(v.Arms, arm):
+		case slices.ContainsFunc(v.Differences, isOfCommand):
+			return CommandDiffers
+		case slices.Contains(v.Notes, RanCommand+command):
+			state = CommandChecked
+		}
+	}
+	return state
+}
+
+// wholeStoreCheck matches the entries which say that LoopX's store code, schema or selector was left out.
+var wholeStoreCheck = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^LoopX's .*(store code( on arm [a-z]+)?|schema|selector)$`)
+})
+
+// Gaps lists what a strict rehearsal must have checked, and this one has not.
+func Gaps(r *evidence.Rehearsal) (gaps []evidence.NotChecked) {
+	for _, n := range r.NotChecked {
+		_, isCommand := notchecked.CutCommand(n.What)
+		if wholeStoreCheck().MatchString(n.What) || isCommand && !notchecked.IsExcused(n.Why) {
+			gaps = append(gaps, n)
+		}
+	}
+	if r.Environment.LoopX == "" {
+		return gaps
+	}
+	for _, arm := range r.Arms {
+		if gap, found := findUnexplainedCommand(r, arm); found {
+			gaps = append(gaps, gap)
+		}
+	}
+	return gaps
+}
+
+// findUnexplainedCommand finds a command that was not checked on an arm, and has no entry of its own.
+func findUnexplainedCommand(r *evidence.Rehearsal, arm evidence.RehearsedArm) (_ evidence.NotChecked, found bool) {
+	entry := func(what string) int {
+		return slices.IndexFunc(r.NotChecked, func(n evidence.NotChecked) bool { return n.What == what })
+	}
+	if i := entry(notchecked.Work(arm.Name)); i >= 0 {
+		return r.NotChecked[i], !notchecked.IsExcused(r.NotChecked[i].Why)
+	}
+	required := notchecked.ArchiveCommands
+	if arm.Kind != authority.KindLegacy {
+		required = slices.Concat(notchecked.WorkCommands, required)
+	}
+	for _, command := range required {
+		what := notchecked.Command(command, arm.Name)
+		if entry(what) < 0 && findCommandState(r, command, arm.Name) == CommandNotChecked {
+			return evidence.NotChecked{What: what, Why: "LoopX did not run it"}, true
+		}
+	}
+	return evidence.NotChecked{}, false
+}

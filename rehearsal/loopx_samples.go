@@ -1,0 +1,122 @@
+package rehearsal
+
+import (
+	"context"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// addWorkSamples prepares a copy of a store for LoopX's everyday commands. Its times are those of the system's clock,
+// which LoopX uses whatever Config.Clock is.
+func (t *trial) addWorkSamples(ctx context.Context) error {
+	if t.kind == authority.KindLegacy {
+		return nil
+	}
+	return t.commitSamples(ctx, commandcheck.AddWorkSamples, time.Now())
+}
+
+type sampleAdder func(authority.Canonical, time.Time) (authority.Canonical, commandcheck.Samples)
+
+// commitSamples adds samples to a copy's store in one commit, and registers their second agent.
+func (t *trial) commitSamples(ctx context.Context, add sampleAdder, now time.Time) (err error) {
+	if t.Goal, err = t.at.register(t.run.loopxRegistry, commandcheck.Peer); err != nil {
+		return err
+	}
+	store, err := t.run.Stores.Open(ctx, t.run.storeRef(t.at, t.kind, side.AccessWrite))
+	if err != nil {
+		return err
+	}
+	defer side.Closing(store, &err)
+	before, err := store.Load(ctx)
+	if err != nil {
+		return err
+	}
+	request := authority.CommitRequest{
+		Expected:    before.Revision,
+		OperationID: t.run.ID + "-samples",
+		Events:      canonical.List(),
+		Receipts:    canonical.List(),
+	}
+	request.Projection, t.samples = add(before.Projection, now)
+	_, err = store.Commit(ctx, request)
+	return err
+}
+
+// makeArchiveCopies makes a copy of each arm that LoopX writes to, with the same samples in each.
+func (r *run) makeArchiveCopies(ctx context.Context) error {
+	now := time.Now()
+	for _, a := range r.healthyArms() {
+		var obstacle string
+		prepare := func(t *trial) error { return t.commitSamples(ctx, commandcheck.AddArchiveSamples, now) }
+		switch {
+		case a.kind == authority.KindLegacy && r.program.Release.WritesLegacy():
+			prepare = func(t *trial) (err error) {
+				obstacle, err = t.writeArchiveSamples(now)
+				return err
+			}
+		case a.beforeWorkload == nil:
+			continue
+		}
+		t, err := r.newTrial(ctx, a.goalCopy, a.kind, a.name, "archive-"+a.name, prepare)
+		if err != nil {
+			return err
+		}
+		if obstacle == "" {
+			a.forArchive = t
+			continue
+		}
+		t.remove()
+		r.noteUnchecked(notchecked.Work(a.name), notchecked.ByGoalRule+obstacle)
+	}
+	return nil
+}
+
+// writeArchiveSamples adds samples to a copy's Markdown files, or says why these files cannot be used.
+func (t *trial) writeArchiveSamples(now time.Time) (obstacle string, err error) {
+	if t.Goal, err = t.at.register(t.run.loopxRegistry, commandcheck.Peer); err != nil {
+		return "", err
+	}
+	files, err := t.at.loadFiles()
+	if err != nil {
+		return "", err
+	}
+	goal := legacy.Inspect(files, farFuture)
+	if code := commandcheck.FindMarkdownObstacle(goal); code != "" {
+		return "with " + code + ", LoopX edits other rows of the Markdown files than it lists", nil
+	}
+	projection, err := headAsWritten(files)
+	if err != nil {
+		return "", err
+	}
+	projection = commandcheck.TouchRowsWithoutID(goal, projection, now)
+	projection, t.samples = commandcheck.AddArchiveSamples(projection, now)
+	edited, err := legacy.Return(files, projection, files.Declarations(), farFuture)
+	if err != nil {
+		return "the Markdown files cannot take the Todos that the check adds", nil
+	}
+	return "", t.at.writeFiles(edited)
+}
+
+// commandCopy describes a copy with samples for package commandcheck.
+func (t *trial) commandCopy() commandcheck.Copy {
+	c := commandcheck.Copy{Driver: t.Driver, Release: t.run.program.Release, Samples: t.samples}
+	c.Load = func(ctx context.Context) (head.Head, error) {
+		now, err := t.loadHead(ctx)
+		return head.Of(now.Projection), err
+	}
+	if c.IsMarkdown = t.kind == authority.KindLegacy; c.IsMarkdown {
+		var reader commandcheck.MarkdownReader
+		c.Load = func(context.Context) (head.Head, error) {
+			files, err := t.at.loadFiles()
+			return reader.Read(legacy.Inspect(files, farFuture)), err
+		}
+	}
+	return c
+}
