@@ -153,3 +153,30 @@ func TestProgramOfTheManualMovesToPostgreSQLAndBack_Slow(t *testing.T) {
 	require.NoError(t, err, "%s", out)
 	assert.Equal(t, "promoted to postgresql\nrolled_back to file\n", string(out))
 }
+
+func TestRehearsalErrorsNameTheOptionsOfTheAPI(t *testing.T) {
+	t.Parallel()
+	for want, options := range map[string]migrate.RehearsalOptions{
+		"RehearsalOptions.Output": {Output: filepath.Join(t.TempDir(), "missing", "result.json")},
+		"RehearsalOptions.Server": {Server: "postgres://localhost/unused"},
+		"RehearsalOptions.Arms":   {Arms: []authority.Kind{"sqlight"}},
+	} {
+		_, err := open(t).Rehearse(t.Context(), options)
+
+		var refusal *migrate.Error
+		require.ErrorAs(t, err, &refusal)
+		assert.Contains(t, err.Error(), want)
+		assert.NotContains(t, refusal.Sentence+refusal.Remedy, "--")
+	}
+}
+
+func TestRefusalOfALegacyArmKeepsTheFlagOfAnotherCommand(t *testing.T) {
+	t.Parallel()
+	options := migrate.RehearsalOptions{Arms: []authority.Kind{authority.KindLegacy, migrate.SQLite}}
+
+	_, err := open(t).Rehearse(t.Context(), options)
+
+	var refusal *migrate.Error
+	require.ErrorAs(t, err, &refusal)
+	assert.Regexp(t, "from RehearsalOptions.Arms, .* `demo --keep` leaves", refusal.Remedy)
+}

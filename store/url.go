@@ -36,7 +36,7 @@ func Parse(text string) (Location, error) {
 	}
 	scheme, path, found := strings.Cut(text, ":")
 	if storename.IsMarkdown(text) {
-		return Location{}, invalidURL("Markdown files cannot be named as a store: `status` compares them with its store, and only a Goal in Markdown, such as the one that `demo --keep` leaves, has a legacy arm in `rehearse`")
+		return Location{}, markdownNameError(scheme)
 	}
 	if !found && !strings.EqualFold(text, "sqlite") && !strings.EqualFold(text, "file") {
 		return Location{}, invalidURL("unknown store; use sqlite, file, postgres, or a URL such as file:DIR")
@@ -89,6 +89,16 @@ func parseServerURL(text string) (Location, error) {
 			"the URL holds a password, and a command line is no place for one: put the URL into LOOPX_MIGRATE_POSTGRES, and name the store as postgres")
 	}
 	return Location{Kind: authority.KindPostgreSQL, Server: at.Conceal()}, nil
+}
+
+// markdownNameError refuses a name for Markdown files. Whoever types legacy is looking for the rehearsal's arm.
+func markdownNameError(name string) error {
+	err := invalidURL("Markdown files cannot be named as a store: `status` compares them with its store")
+	if !strings.EqualFold(name, string(authority.KindLegacy)) {
+		return err
+	}
+	return hold.AsRefusal(err).WithRemedy(
+		"name a store; only a Goal in Markdown, such as the one that `demo --keep` leaves, has a legacy arm in `rehearse`")
 }
 
 func invalidURL(sentence string) error {

@@ -31,7 +31,7 @@ func (e *env) rehearseCommand() *command {
 		Usage: "try a migration and its rollback on disposable copies",
 		Description: "The source is only read. Copies that would be production under another name are\n" +
 			"refused. The result is what cutover and promote take as --rehearsal.\n" +
-			"To test a changed LoopX, name its program with --loopx PATH.",
+			"To test a changed LoopX, name its program with --loopx PATH, and add --strict.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "arms", Value: "file,sqlite", Usage: "`KINDS` to rehearse beside the source's own: file, sqlite, postgresql, nokv:WORKBENCH; only a Goal in Markdown also has a legacy arm"},
 			&cli.StringFlag{Name: "server", Usage: "a disposable `URL` for the postgresql arm; without it a private server is started"},

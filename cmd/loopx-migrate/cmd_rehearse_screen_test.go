@@ -181,3 +181,44 @@ func TestRehearsalListsRefusedLinesAndWarnsOfAnUnknownField(t *testing.T) {
 	assert.Regexp(t, `Warning +line 4 names the field "notes"`, got)
 	assert.Equal(t, 1, strings.Count(got, "Warning"), "warnings in\n%s", got)
 }
+
+func TestRehearsalEndsAShadowOnItsCopiesUnlessWritesArePending(t *testing.T) {
+	t.Parallel()
+	b := fixture.NewBakery(t, fixture.BakeryState)
+	place, err := authority.NewPlace(filepath.Join(b.Dir, "runtime"), "bakery")
+	require.NoError(t, err)
+	write := func(dir, name, text string) {
+		require.NoError(t, os.MkdirAll(dir, 0o700))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
+	write(place.ShadowManagement(), "state.json", `{"status": "active"}`)
+	rehearse := []string{"--registry", b.Registry, "rehearse", "--arms=sqlite", "--operations=1"}
+
+	e2e.Run(t, rehearse...).Want(t, 0, "the capture was ended on the copies only")
+	e2e.Run(t, "--registry", b.Registry, "cutover", "--to=sqlite", "--writers-stopped").Want(t, 3, "shadow_capture_active")
+
+	write(filepath.Join(place.ShadowOutbox(), "todos"), "00000001.prepared.json", "{}")
+	e2e.Run(t, rehearse...).Want(t, 3, "shadow_outbox_pending")
+}
+
+func TestStrictRehearsalWithoutLoopXFailsButStoresItsResult(t *testing.T) {
+	t.Parallel()
+	b, out := fixture.NewBakery(t, fixture.BakeryState), filepath.Join(t.TempDir(), "result.json")
+
+	got := e2e.Run(t, "--registry", b.Registry, "--output=json", "rehearse", "--operations=1", "--strict", "--out", out)
+
+	got.Want(t, 3, "rehearsal_incomplete", "ran without LoopX").WantAbsent(t, "The rehearsal passed", `"done"`)
+	text, err := os.ReadFile(out)
+	require.NoError(t, err)
+	stored, err := evidence.DecodeRehearsal(text)
+	require.NoError(t, err)
+	assert.Equal(t, evidence.Passed, stored.Result)
+}
+
+func TestRefusalsOfALegacyArmPointToTheDemo(t *testing.T) {
+	t.Parallel()
+	goal := e2e.GoalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
+	for _, command := range []string{"rehearse --arms legacy,file,sqlite", "compare --left legacy: --right file:"} {
+		e2e.Run(t, e2e.WithArgs(goal, strings.Fields(command)...)...).Want(t, 2, "a Goal in Markdown", "demo --keep")
+	}
+}

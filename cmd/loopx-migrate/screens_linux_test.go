@@ -130,7 +130,8 @@ func TestAThreeArmRehearsalFitsOneScreen_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := e2e.NewManyGoals(t, 1)
-	text := assertShortScreen(l, "rehearse --arms legacy,file,sqlite --operations 1", "The rehearsal passed.")
+	const verdict = "The rehearsal passed without LoopX."
+	text := assertShortScreen(l, "rehearse --arms legacy,file,sqlite --operations 1", verdict)
 	if !regexp.MustCompile(`(?s)Markdown files .*JSON journal .*rollback verified.*SQLite .*rollback verified`).MatchString(text) {
 		t.Errorf("an arm is missing:\n%s", text)
 	}

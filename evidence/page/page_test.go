@@ -274,3 +274,33 @@ func TestPageNamesTheFileThatChanged(t *testing.T) {
 		assertContains(t, "changed", mustRender(t, "changed", c), badge, "the real Goal changed while it was rehearsed</strong><br>STATE.md changed")
 	}
 }
+
+func TestRehearsalPageOpensWithParity(t *testing.T) {
+	c := sample()
+	c.Checklist = &evidence.Checklist{Items: []evidence.ChecklistItem{
+		{Evidence: "rehearsal", State: "passed", Unused: "no promotion has used it"},
+		{Evidence: "comparison", State: "missing", Detail: "none is on record"},
+		{Evidence: "soak", State: "failed", Unused: "no promotion uses a soak"},
+	}}
+	r := c.Rehearsal
+	r.Verdicts = append(r.Verdicts, evidence.CheckVerdict{By: "loopx", Check: "loopx_works", Arms: []string{"sqlite"},
+		Outcome: "equal", Compared: 9, Notes: []string{"ran loopx todo supersede"}})
+	r.NotChecked = append(r.NotChecked, evidence.NotChecked{What: "LoopX's other commands that commit", Why: "handoff"})
+
+	page := mustRender(t, "parity", c)
+
+	if first := page[strings.Index(page, "<h2"):]; !strings.HasPrefix(first, `<h2 id="parity">`) {
+		t.Errorf("the first section is %.40s", first)
+	}
+	assertContains(t, "parity", page, "3\u202f420 lookups", "1 accepted difference", "soak (attached)",
+		`<td data-label="SQLite"><span class="yes">checked</span>`)
+	if strings.Contains(page, "What the promotion had") || strings.Contains(page, "none is on record") {
+		t.Error("the page has the table of a promotion")
+	}
+}
+
+func TestBadgeSaysThatARehearsalRanWithoutLoopX(t *testing.T) {
+	c := sample()
+	c.Rehearsal.Environment.LoopX = ""
+	assertContains(t, "alone", mustRender(t, "alone", c), `<span class="badge open">passed without LoopX</span>`)
+}

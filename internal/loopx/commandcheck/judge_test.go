@@ -1,0 +1,108 @@
+package commandcheck
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+)
+
+const headBefore = `{"goal_id":"g","handoff_mode":"hard_lease",
+	"leases":[{"todo_id":"todo_b","status":"active","version":1}],
+	"todos":[{"todo_id":"todo_a","status":"open","archive_state":"active","note":"private words"},
+		{"todo_id":"todo_b","status":"open","archive_state":"active"},
+		{"todo_id":"todo_c","status":"done","archive_state":"active"}]}`
+
+func parseHead(t *testing.T, edits ...string) head.Head {
+	text, err := canonical.Append(nil, []byte(strings.NewReplacer(edits...).Replace(headBefore)))
+	require.NoError(t, err)
+	return head.Of(text)
+}
+
+func listDifferences(o Outcome) (all []string) {
+	for _, d := range o.Differences {
+		all = append(all, d.TodoID+d.Field)
+	}
+	return all
+}
+
+func TestJudgeAllowsOnlyTheIntendedChange(t *testing.T) {
+	intended := []string{`"todo_a","status":"open"`, `"todo_a","status":"blocked"`}
+	const lease = `{"todo_id":"todo_b","status":"active","version":1}`
+	for name, c := range map[string]struct{ old, new, want string }{
+		"nothing else":       {"-", "-", ""},
+		"an empty list":      {`"note"`, `"excluded_agents":[],"note"`, ""},
+		"an unknown field":   {`"version":1`, `"version":1,"heartbeat":2`, ""},
+		"another field":      {"private words", "other words", "todo_a: note"},
+		"another Todo":       {`"status":"done"`, `"status":"open"`, "todo_c: status"},
+		"another lease":      {`"version":1`, `"version":2`, "todo_b: lease.version"},
+		"a lost lease":       {lease, "", "todo_b: the whole lease"},
+		"a new lease":        {lease, lease + `,{"todo_id":"todo_c"}`, "todo_c: the whole lease"},
+		"the handoff mode":   {"hard_lease", "soft_claim", ": head.handoff_mode"},
+		"no intended change": {intended[0], intended[0], "todo_a: status"},
+	} {
+		var o Outcome
+		seen := observation{before: parseHead(t), after: parseHead(t, c.old, c.new, intended[0], intended[1])}
+
+		judge(&o, seen, effect{todos: map[string]fields{"todo_a": {"status": "blocked"}}})
+
+		assert.Equal(t, c.want, strings.Join(listDifferences(o), ", "), name)
+		assert.Equal(t, name == "an unknown field", len(o.Notes) > 0, name)
+		for _, d := range o.Differences {
+			assert.NotContains(t, d.Values["expected"]+d.Values["loopx"], "words", "a stored value has the Goal's text")
+		}
+	}
+}
+
+func TestOnlyLaterReleasesMayArchiveOnCompletionAndOnlyFinishedTodos(t *testing.T) {
+	for _, c := range []struct {
+		release    loopx.Release
+		status     string
+		isAccepted bool
+	}{{"2.3.0", "done", true}, {"2.2.0", "done", false}, {"2.3.0", "open", false}} {
+		todo := map[string]string{"done": "todo_c", "open": "todo_b"}[c.status]
+		record := `"` + todo + `","status":"` + c.status + `","archive_state":`
+		seen := observation{before: parseHead(t), after: parseHead(t, record+`"active"`, record+`"archive"`)}
+		var o Outcome
+
+		judge(&o, seen, (&runner{Copy: Copy{Release: c.release}}).finishEffect(seen, "todo_a", nil))
+
+		isReported := strings.Contains(strings.Join(listDifferences(o), ","), todo+": archive_state")
+		assert.Equal(t, c.isAccepted, !isReported, "%+v", c)
+	}
+}
+
+func TestARefusalIsExcusedOnlyIfTheHeadHasTheRule(t *testing.T) {
+	for code, edit := range map[string][]string{
+		"goal_acceptance_unbound": {`"goal_id"`, `"goal_acceptance":{"enabled":true},"goal_id"`},
+		"handoff_mode_retired":    {"hard_lease", "legacy"},
+		"write_scope_conflict":    {`"version":1`, `"version":1,"write_scopes":["**"]`},
+	} {
+		r := &runner{Copy: Copy{Samples: Samples{prefix: "todo_sample_"}}, now: parseHead(t)}
+		_, isExcused := r.explainRefusal(check.Step{Code: code})
+		assert.False(t, isExcused, code)
+
+		r.now = parseHead(t, edit...)
+		_, isExcused = r.explainRefusal(check.Step{Code: code})
+		assert.True(t, isExcused, code)
+	}
+}
+
+func TestSamplesLeaveTheGoalsTodosAloneWhateverTheirIDs(t *testing.T) {
+	empty := head.New("g", "hard_lease", canonical.List(), canonical.List())
+	once, _ := AddArchiveSamples(empty, time.Now())
+
+	twice, _ := AddWorkSamples(once, time.Now().Add(time.Hour))
+
+	require.NoError(t, head.Check(twice))
+	for _, todo := range head.Of(once).Todos {
+		assert.Equal(t, string(todo.Text), string(head.Of(twice).Todos.Text(todo.TodoID)))
+	}
+}
