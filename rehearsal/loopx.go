@@ -189,7 +189,7 @@ func (t *trial) compareTodoList(ctx context.Context, name string, list loopx.Rep
 	said := list.Listed()
 	for _, todo := range h.Todos {
 		if record := canonical.MapOf(todo.Text); record.Text("archive_state") != "archive" {
-			v.compareFields(todo.TodoID, "", record, said[todo.TodoID], loopx.ListedFields...)
+			v.compareFields(todo.TodoID, record, said[todo.TodoID], loopx.ListedFields...)
 		}
 	}
 	return nil
@@ -217,16 +217,15 @@ func (v *verdict) compareValue(field, want, got string) {
 	}
 }
 
-// compareFields compares the given fields of two records. It reports each one that differs as prefix plus
-// its name.
-func (v *verdict) compareFields(todo, prefix string, want, got canonical.Map, fields ...string) {
+// compareFields compares the given fields of two records.
+func (v *verdict) compareFields(todo string, want, got canonical.Map, fields ...string) {
 	v.Compared++
 	for _, field := range fields {
 		if !loopx.SameField(want, got, field) {
 			v.addArmDifference(parity.Difference{
 				Code:   "loopx_differs",
 				TodoID: todo,
-				Field:  prefix + field,
+				Field:  field,
 				Values: map[string]string{
 					"expected": jsondiff.Shareable(field, want[field]),
 					byLoopX:    jsondiff.Shareable(field, got[field]),

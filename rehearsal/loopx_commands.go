@@ -70,12 +70,21 @@ func (r *run) runCommandsOnArm(ctx context.Context, a *arm) (_ *commandRun, err 
 		c.work = &work
 	}
 	if a.forArchive != nil {
-		defer a.forArchive.remove()
-		if c.archive, c.remaining, err = a.forArchive.commandCopy().Archive(ctx); err != nil {
-			return nil, err
+		c.archive, c.remaining, err = a.forArchive.archive(ctx)
+	}
+	return c, err
+}
+
+// archive has LoopX archive on a copy, and then removes it.
+func (t *trial) archive(ctx context.Context) ([]commandcheck.Outcome, map[string][]string, error) {
+	defer t.remove()
+	// LoopX may run out of its own time while it first verifies a long journal, and only a read can be repeated.
+	if t.run.needsOwnSession(t.kind) {
+		if _, err := t.List(ctx); err != nil {
+			return nil, nil, err
 		}
 	}
-	return c, nil
+	return t.commandCopy().Archive(ctx)
 }
 
 // reportWork adds a verdict on the everyday commands for each store. Refusals are compared with those on the first,

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
@@ -41,8 +40,8 @@ func (t *trial) commitSamples(ctx context.Context, add sampleAdder, now time.Tim
 	request := authority.CommitRequest{
 		Expected:    before.Revision,
 		OperationID: t.run.ID + "-samples",
-		Events:      canonical.List(),
-		Receipts:    canonical.List(),
+		Events:      []byte(`[{"kind":"rehearsal_samples"}]`),
+		Receipts:    []byte(`[{"kind":"rehearsal_samples"}]`),
 	}
 	request.Projection, t.samples = add(before.Projection, now)
 	_, err = store.Commit(ctx, request)

@@ -185,8 +185,10 @@ func (e *env) refuseStrictRehearsal(a *answer.Answer, o migrate.RehearsalOptions
 	if len(gaps) > 1 {
 		a.Show(gapsTable(gaps[1:]))
 	}
-	e.offerToRehearseAgain(a, o, remedyForGap(gaps[0], o.Server))
-	return hold.Refuse(hold.KindRefused, "rehearsal_incomplete", "nothing differs, but %s", describeGap(gaps[0]))
+	remedy := remedyForGap(gaps[0], o.Server)
+	e.offerToRehearseAgain(a, o, remedy)
+	return hold.Refuse(hold.KindRefused, "rehearsal_incomplete", "nothing differs, but %s", describeGap(gaps[0])).
+		WithRemedy(remedy)
 }
 
 // staysInPostgreSQL reports whether a Goal is in PostgreSQL, and the named arms show no wish to leave it. Its local

@@ -1,6 +1,6 @@
 // Package commandcheck runs LoopX's commands that commit on a disposable copy of a Goal, and judges each by its
-// intended effect and by what it must leave alone. All of LoopX's stores share these commands, so a comparison of stores
-// cannot find a fault in them. The head is read with this program's code; LoopX's answer proves nothing.
+// intended effect and by what it must leave alone. All of LoopX's stores share these commands, so a comparison of
+// stores cannot find a fault in them. The head is read with this program's code; LoopX's answer proves nothing.
 package commandcheck
 
 import (
@@ -45,9 +45,6 @@ type Outcome struct {
 	// Notes name the changes that were not judged.
 	Notes []string
 }
-
-// noAnswer is the code for a command that ended without a valid answer, as after an unknown flag or a crash.
-const noAnswer = "no_answer"
 
 // runner runs commands on a copy, and keeps its newest head.
 type runner struct {
@@ -99,8 +96,8 @@ func (r *runner) ask(ctx context.Context, c command) (check.Step, error) {
 	step := check.Step{Command: c.name}
 	reply, err := r.Session.Run(ctx, r.Goal, c.args...)
 	if failure, is := errors.AsType[*loopx.RunError](err); is && failure.Unreadable && !c.mustAnswer {
-		step.Code = noAnswer
-		step.Refusal = noAnswer + ": " + failure.Err.Error()
+		step.Code = loopx.NotUsable // as after an unknown flag, or a crash
+		step.Refusal = "nothing that can be read: " + failure.Err.Error()
 		return step, nil
 	}
 	if err != nil {
