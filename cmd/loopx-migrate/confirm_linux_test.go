@@ -124,7 +124,8 @@ func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
 	l, db := e2e.NewManyGoals(t, 1), pgtest.New(t)
 	c := l.AtTerminal("cutover --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions)
 	c.TypeAfter("Still needed to move g00", "").TypeAfter("Tenant?", "shop\n").TypeAfter("--details shows them", "").TypeAfter("Run pg install now?", "y\n").
-		TypeAfter("Rehearse the move", "y\n").TypeAfter("The rehearsal passed.", "").TypeAfter("Accept this hold?", "y\n").TypeAfter("Migrate now?", "y\n")
+		TypeAfter("Rehearse the move", "y\n").TypeAfter("The rehearsal passed", "").
+		TypeAfter("Accept this hold?", "y\n").TypeAfter("Migrate now?", "y\n")
 	t.Cleanup(func() {
 		c.Check(os.Remove(filepath.Join(os.TempDir(), regexp.MustCompile(`loopx-rehearsal-\S+`).FindString(c.Read))))
 	})
