@@ -86,9 +86,9 @@ func summarizeUnchecked(r *evidence.Rehearsal) screen.Table {
 			holds = append(holds, describeIgnoredHold(code))
 		case n.What == notchecked.ShadowCapture:
 			shadow = n.Why
-		case isCommand && !notchecked.IsExcused(n.Why):
+		case isCommand && !notchecked.IsExcused(n.Why) && r.Result == evidence.Passed:
 			refused = append(refused, command)
-		case isCommand && strings.HasPrefix(command, "task-lease "):
+		case isCommand && notchecked.IsExcused(n.Why) && strings.HasPrefix(command, "task-lease "):
 			unchecked = append(unchecked, "LoopX's commands for leases")
 		case isCommand:
 			unchecked = append(unchecked, "loopx "+command)
@@ -97,7 +97,7 @@ func summarizeUnchecked(r *evidence.Rehearsal) screen.Table {
 		}
 	}
 	warning := ""
-	if len(refused) > 0 && r.Result == evidence.Passed {
+	if len(refused) > 0 {
 		warning = "these commands of LoopX could not be checked, and --details says why: " + joinFirstDistinct(refused)
 	}
 	return screen.Pairs("", screen.WarningLabel, warning, "Shadow", shadow,
