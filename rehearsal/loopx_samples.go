@@ -2,11 +2,15 @@ package rehearsal
 
 import (
 	"context"
+	"errors"
+	"path/filepath"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -53,7 +57,9 @@ func (r *run) makeArchiveCopies(ctx context.Context) error {
 	now := time.Now()
 	for _, a := range r.healthyArms() {
 		var obstacle string
-		prepare := func(t *trial) error { return t.commitSamples(ctx, commandcheck.AddArchiveSamples, now) }
+		prepare := func(t *trial) error {
+			return errors.Join(t.forgetArchiveAttempts(), t.commitSamples(ctx, commandcheck.AddArchiveSamples, now))
+		}
 		switch {
 		case a.kind == authority.KindLegacy && r.program.Release.WritesLegacy():
 			prepare = func(t *trial) (err error) {
@@ -73,6 +79,23 @@ func (r *run) makeArchiveCopies(ctx context.Context) error {
 		}
 		t.remove()
 		r.noteUnchecked(notchecked.Work(a.name), notchecked.ByGoalRule+obstacle)
+	}
+	return nil
+}
+
+// forgetArchiveAttempts removes, from a copy, LoopX's records of archives that it has not yet shown in the state file.
+// LoopX would refuse another limit until they are finished, and any archive in another store.
+func (t *trial) forgetArchiveAttempts() error {
+	for _, role := range commandcheck.Roles {
+		path := filepath.Join(t.at.place.ShadowManagement(), "archive-"+role+".json")
+		if !pathname.Exists(path) {
+			continue
+		}
+		t.run.noteUncheckedOnce("LoopX's unfinished archive of role "+role,
+			"the copies did without it; finish it before the move, or LoopX will refuse to archive in the new store")
+		if err := system.RemoveAll(path); err != nil {
+			return err
+		}
 	}
 	return nil
 }
