@@ -45,8 +45,7 @@ type env struct {
 	terminal io.Reader
 	cache    *sharedCache
 	// origins names the variable or file that set each global flag which was not typed.
-	origins      map[string]string
-	registryFrom string
+	origins map[string]string
 	// goal is the selected Goal; nil until openGoal has opened it.
 	goal *migrate.Goal
 	// displayRoot is the folder that paths are shown relative to, in a demo.

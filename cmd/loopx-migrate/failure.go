@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
@@ -20,9 +19,6 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 		a.Next, a.Alone = mistaken.Meant, true
 	}
 	a.Refuse(err)
-	if a.Refusal.Reason == "registry_unreadable" && e.registryFrom != "" {
-		a.Refusal.Err = errors.Join(a.Refusal.Err, fmt.Errorf("--registry was set by %s", e.registryFrom))
-	}
 	if reason := a.Refusal.Reason; len(a.Next) == 0 && (reason == "goal_not_found" || reason == "goal_not_registered") {
 		a.Next, a.Alone = e.suggestSimilarGoal(e.globals.GoalID)
 	}

@@ -30,7 +30,8 @@ func (d *Dialog) offerRehearsal(ctx context.Context, s *Command, plan cutover.Pl
 	a := s.Derive(wording.RehearseCommand(plan.Target.Kind, result).Without("server")).Run(ctx)
 	switch {
 	case a.Refusal == nil:
-		d.write("The rehearsal passed. Its result is in " + screen.Clean(result) + "\n")
+		passed := wording.RehearsalPassed(a.Rehearsal.Environment.LoopX)
+		d.write(passed + ". Its result is in " + screen.Clean(result) + "\n")
 		s.addFlags(cmdline.Attached("rehearsal", result))
 	case a.Refusal.Reason == "server_programs_missing", a.Refusal.Reason == "private_server_failed":
 		d.printLine(view.Sentence(a.Refusal.Sentence))
