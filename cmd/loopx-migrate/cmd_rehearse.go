@@ -77,7 +77,7 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 	if result.Report == nil {
 		return cmp.Or(e.offerOtherRehearsal(err), e.heldRehearsalAnswer(hold.AsRefusal(err).Holds)), err
 	}
-	a, err := e.rehearsalAnswer(g, options, result, err)
+	a, err := e.rehearsalAnswer(options, result, err)
 	if err != nil {
 		return a, err
 	}
@@ -100,7 +100,6 @@ func (e *env) heldRehearsalAnswer(holds []hold.Hold) *answer.Answer {
 
 // rehearsalAnswer builds the answer for a rehearsal that has a report. err is the error that came with it.
 func (e *env) rehearsalAnswer(
-	g globals,
 	options migrate.RehearsalOptions,
 	result migrate.RehearsalResult,
 	err error,

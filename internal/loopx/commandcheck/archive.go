@@ -45,7 +45,7 @@ func AddArchiveSamples(projection authority.Canonical, now time.Time) (authority
 			"scope_key":      w.id("decided"),
 		},
 	}))
-	addAnswered := func(name string, minutes time.Duration) {
+	addAnswered := func(name string, minutes int) {
 		todo := fields{"index": w.nextIndex(), "role": "user", "task_class": "user_action", "bound_agent": Peer}
 		w.addTodo(name, w.finishedAt(minutes, todo))
 	}

@@ -128,13 +128,14 @@ func (w *sampleWriter) addLease(name, owner string, changed fields) {
 
 // finishedAt returns the fields of a Todo that was completed some minutes after w.past. The later it was completed,
 // the earlier it was updated, so that the two times give different orders.
-func (w *sampleWriter) finishedAt(minutes time.Duration, changed fields) fields {
+func (w *sampleWriter) finishedAt(minutes int, changed fields) fields {
+	delay := time.Duration(minutes) * time.Minute
 	todo := fields{
 		"status":       "done",
 		"done":         true,
 		"evidence":     "some evidence",
-		"completed_at": formatTime(w.past.Add(minutes * time.Minute)),
-		"updated_at":   formatTime(w.past.Add((30 - minutes) * time.Minute)),
+		"completed_at": formatTime(w.past.Add(delay)),
+		"updated_at":   formatTime(w.past.Add(30*time.Minute - delay)),
 	}
 	maps.Copy(todo, changed)
 	return todo
