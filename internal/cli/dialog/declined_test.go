@@ -20,6 +20,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -60,6 +61,7 @@ func (p *fakeProgram) run(_ context.Context, s *Command) *Outcome {
 		p.executed = append(p.executed, strings.Join(cmdline.New(name, line.Select("free")...).Argv(), " "))
 		p.needsSchema = p.needsSchema && name != "pg install"
 		o.Status, o.Health.Summary = answer.Done, "agents can work"
+		o.Rehearsal = &evidence.Rehearsal{}
 	case name == "prune" && !line.Has("free"):
 		o.Leftovers = p.leftovers
 	case name == "hook" && p.isHookInstalled:

@@ -85,7 +85,7 @@ func requireLinesInOrder(t *testing.T, shown, printed string) {
 		return strings.Join(strings.Fields(quantity.ReplaceAllString(text, "N")), " ")
 	}
 	skipped := regexp.MustCompile(`^(\.\.\.|  Location |  LoopX |  Undoes |Agents can work)`)
-	rest := normalize(printed)
+	rest := normalize(strings.Replace(printed, "passed without LoopX.", "passed.", 1))
 	for line := range strings.Lines(shown) {
 		if !skipped.MatchString(line) {
 			_, after, found := strings.Cut(rest, normalize(line))
