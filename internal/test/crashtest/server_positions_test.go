@@ -37,6 +37,16 @@ func TestCase62RestoredDatabaseIncarnation_Slow(t *testing.T) {
 	anchor := inside(t, seen.Stdout, `"anchor": "`, `"`)
 
 	refused := e2e.RunJSON(t, 3, e2e.WithArgs(empty.Flags(dir, "t1"), "rollback")...)
+	if len(refused.Facts.Holds) > 0 || !strings.Contains(refused.Sentence, "still answers") {
+		t.Errorf("a dump beside the live original: %s %+v", refused.Sentence, refused.Facts.Holds)
+	}
+	loseOriginal := func() (bringBack func()) {
+		empty.Exec(t, "ALTER DATABASE "+c.Name+" RENAME TO "+c.Name+"_lost")
+		return func() { empty.Exec(t, "ALTER DATABASE "+c.Name+"_lost RENAME TO "+c.Name) }
+	}
+	bringBack := loseOriginal()
+	refused = e2e.RunJSON(t, 3, e2e.WithArgs(empty.Flags(dir, "t1"), "rollback")...)
+	bringBack()
 	if h := refused.Facts.Holds[0]; refused.ReasonCode != "target_rewound" || h.Record != "0" || !strings.Contains(h.Detail, "every commit after cursor 2 is lost") {
 		t.Errorf("a dump from before the promotion: %s: %+v", refused.ReasonCode, h)
 	}
@@ -57,7 +67,9 @@ func TestCase62RestoredDatabaseIncarnation_Slow(t *testing.T) {
 		t.Error("something was exported")
 	}
 	// A standby that never had the Goal took over for good. The journal takes it again, as it was retired.
+	bringBack = loseOriginal()
 	followAdviceOnServer(t, empty, empty.Flags(dir, "t1"), "the selected store's rows are gone or short", nil)
+	bringBack()
 	if got := e2e.RunJSON(t, 6, e2e.WithArgs(g, "status")...); got.ReasonCode != "record_outdated" {
 		t.Errorf("the old server still accepts writes, and status says %s", got.ReasonCode)
 	}
