@@ -82,7 +82,8 @@ func (e *env) needsSecondLook(refusal *hold.Refusal) bool {
 	isExamined := e.outcome.Health.Answer != ""
 	isUnexaminable := refusal.Reason == string(pgstore.ReasonDSN) // a variable of libpq can cause this
 	mayConcernServer := onlyReads && !isExamined || isUnexaminable
-	return e.goal != nil && mayConcernServer && !namesStore && refusal.Kind != hold.KindUsage
+	isAboutCopies := e.outcome.Rehearsal != nil
+	return e.goal != nil && !isAboutCopies && mayConcernServer && !namesStore && refusal.Kind != hold.KindUsage
 }
 
 // reasonsAboutLocation are the codes of failures that a wrong registry, runtime root or Goal id can cause.

@@ -66,7 +66,8 @@ func VariablesThatChange(text, recorded string) (variables []string) {
 	}
 	for name := range a.parametersFromEnvironment() {
 		variable := environmentVariables[name]
-		if os.Getenv(variable) != "" && effective.settings[name] != known.settings[name] {
+		isDefaultPort := name == "port" && effective.settings[name] == "5432" && known.settings[name] == ""
+		if os.Getenv(variable) != "" && effective.settings[name] != known.settings[name] && !isDefaultPort {
 			variables = append(variables, variable)
 		}
 	}

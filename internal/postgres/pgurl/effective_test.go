@@ -92,3 +92,13 @@ func TestPasswordLine(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultPortChangesNoConnection(t *testing.T) {
+	const recorded = "postgres://db/shop"
+	for variable, want := range map[string]string{"PGPORT=5432": "", "PGPORT=5433": "PGPORT"} {
+		environment(t, variable)
+		if got := strings.Join(VariablesThatChange(recorded, recorded), " "); got != want {
+			t.Errorf("with %s, the changing variables are %q, want %q", variable, got, want)
+		}
+	}
+}

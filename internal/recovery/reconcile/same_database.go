@@ -101,6 +101,10 @@ func readIdentityAtKnownURL(ctx context.Context, g *side.Goal, tenant, url strin
 	if url == plain.CurrentUser().Server("") {
 		return ReadIdentityAsHook(ctx, g, tenant)
 	}
+	own, _ := g.Folder.LoadHost() // the caller has read it
+	if g.Server != "" && !pgurl.SameAddress(pgurl.Effective(g.Server), own.Postgres) {
+		url = LoginAtOldAddress(url, g.Server) // PGPASSWORD may belong to an unrelated server
+	}
 	return ReadIdentityAt(ctx, g, tenant, url)
 }
 

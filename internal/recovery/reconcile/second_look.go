@@ -3,6 +3,8 @@ package reconcile
 import (
 	"cmp"
 	"context"
+	"os"
+	"regexp"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -224,12 +226,16 @@ func (l *SecondLook) judgeFailure() {
 	}
 }
 
+// readOnlyOption matches default_transaction_read_only, in which PostgreSQL also takes capitals and dashes.
+var readOnlyOption = regexp.MustCompile(`(?i)read[_-]only`)
+
 // compareWithRecorded examines a command that has read a database with the Goal's identity. That may be a copy, and the
 // role or its settings may hide the Goal or keep it from being written.
 func (l *SecondLook) compareWithRecorded(ctx context.Context, symptom Symptom) {
 	l.finding = symptom.Cause
 	changing := pgurl.VariablesThatChange(l.used.url, l.recordedURL)
-	if symptom.Cause.Condition == diagnosis.ReadOnly && !l.used.now.Standby && slices.Contains(changing, "PGOPTIONS") {
+	setsReadOnly := slices.Contains(changing, "PGOPTIONS") && readOnlyOption.MatchString(os.Getenv("PGOPTIONS"))
+	if symptom.Cause.Condition == diagnosis.ReadOnly && !l.used.now.Standby && setsReadOnly {
 		l.inputs = shellInputs{variables: []string{"PGOPTIONS"}}
 		l.blameShell()
 		return

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"os"
 	"os/user"
@@ -12,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
@@ -42,7 +44,8 @@ func listRelevantVariables(reply serverReply, recorded string) []string {
 	return slices.DeleteFunc(pgurl.VariablesThatChange(reply.url, recorded), func(name string) bool {
 		switch c := reply.cause.Condition; {
 		case name == "PGCONNECT_TIMEOUT":
-			return c != diagnosis.NoAnswer
+			_, wasWaitedFor := errors.AsType[*deadline.Error](reply.err)
+			return c != diagnosis.NoAnswer || !wasWaitedFor && !errors.Is(reply.err, context.DeadlineExceeded)
 		case reply.err == nil, c != "" && c != diagnosis.TLS && c != diagnosis.Login, reply.cause.IsWrongPassword():
 			return !slices.Contains(addressVariables, name)
 		}

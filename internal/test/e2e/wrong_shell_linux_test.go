@@ -8,7 +8,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 func TestServerThatAnswersWithoutTheShellIsNotGivenUp_Slow(t *testing.T) {
@@ -120,4 +122,56 @@ func TestCase187CleanUpAfterAMoveToPostgreSQL_Slow(t *testing.T) {
 	screen.WantAbsent(t, "from a backup", "damaged")
 	m.Expect("loopx-migrate status", 0)
 	m.Expect("loopx-migrate rollback", 3, "led_elsewhere")
+}
+
+// recordPort changes the port of a Goal's recorded URL.
+func (m ServerUser) recordPort(t *testing.T, root, goal string, port int) {
+	place, err := authority.NewPlace(root, goal)
+	require.NoError(t, err)
+	host, err := manifest.Open(place).LoadHost()
+	require.NoError(t, err)
+	host.Postgres = loopbackURL(m.role, port, m.DB.Name)
+	require.NoError(t, manifest.Open(place).SaveHost(host))
+}
+
+func TestSecondLookSendsAnotherServersPasswordToNoKnownAddress_Slow(t *testing.T) {
+	t.Parallel()
+	m := NewServerUser(t)
+	m.Host = NewManyGoals(t, 2).With("PGPASSWORD=" + m.DB.Password())
+	root := filepath.Dir(strings.TrimSpace(m.Sh("find ~ -name registry.global.json")))
+	server := " --postgres " + m.address(m.DB)
+	m.Sh("loopx-migrate pg install --yes" + server)
+	for _, goal := range []string{"g00", "g01"} {
+		m.Sh("loopx-migrate cutover --to postgres --tenant acme --writers-stopped --handoff-mode soft_claim --goal-id " +
+			goal + server + waiveAndMove)
+	}
+	port, passwords := startPasswordCollector(t)
+	m.recordPort(t, root, "g01", port)
+	staging := pgtest.NewProxy(t, m.DB.Cluster, nil)
+	staging.Close()
+	stale := m.underCron().With("PGPASSWORD=of-staging",
+		"LOOPX_MIGRATE_POSTGRES="+loopbackURL(m.role, staging.Port(), m.DB.Name))
+
+	stale.Expect("loopx-migrate status --goal-id g00", 7)
+
+	require.NotEmpty(t, passwords, "the neighbour's address was not tried")
+	for len(passwords) > 0 {
+		assert.Empty(t, <-passwords)
+	}
+}
+
+func TestHarmlessVariableIsNotBlamedForARealFault_Slow(t *testing.T) {
+	t.Parallel()
+	m := NewServerUserInPostgreSQL(t).withoutURL()
+	m.DB.Exec(t, "ALTER DATABASE "+m.DB.Name+" SET default_transaction_read_only = on")
+
+	readOnly := m.Expect("PGOPTIONS='-c statement_timeout=1min' loopx-migrate status", 6, "refuses writes")
+	assert.NotContains(t, readOnly, "this shell")
+
+	stopped := pgtest.NewProxy(t, m.DB.Cluster, nil)
+	stopped.Close()
+	m.recordPort(t, m.Root, "harbour-crane", stopped.Port())
+
+	outage := m.Expect("PGCONNECT_TIMEOUT=10 loopx-migrate status", 7, "roll back to the journal")
+	assert.NotContains(t, outage, "PGCONNECT_TIMEOUT")
 }
