@@ -107,7 +107,8 @@ func TestInteropPostgreSQLInOneCommand(t *testing.T) {
 	command, _, _ := strings.Cut(strings.TrimPrefix(firstBlock(t, "docs/postgresql.md", "console", "cutover"), "$ "), "\n")
 	term := openTerminal(c.With(env...))
 	for _, turn := range [][2]string{{"$", command + " --max-stall 5m"}, {"[Enter: default]", ""}, {"pg install now? [y/N]", "y"},
-		{"copy first? [y/N]", "n"}, {"Accept this hold? [y/N]", "y"}, {"Install the hook now? [y/N]", "y"}, {"Migrate now? [y/N]", "y"}} {
+		{"copy first? [Y/n]", "n"}, {"Accept this hold? [y/N]", "y"}, {"Install the hook now? [y/N]", "y"},
+		{"Migrate now? [y/N]", "y"}} {
 		if screen := term.await(turn[0]); strings.Contains(screen, "is not needed here") {
 			t.Errorf("the dialog warns of a flag that nobody has typed:\n%s", screen)
 		}
