@@ -73,7 +73,10 @@ export GOTESTSUM := .tools/gotestsum-$(GOTESTSUM_VERSION)/gotestsum
 # Many tests wait for servers and processes, so more run at once than there are cores. Too many starve each other.
 # To cache a result, go test reads a log of every file that the tests opened. That can take a quarter of the
 # processor time, and after make crash it exhausts the memory. -count=1 turns it off.
-GOTEST = scripts/gotest.sh -count=1 -timeout $(TIMEOUT) -p 3 -parallel 3
+GOTEST = scripts/gotest.sh -count=1 -timeout $(TIMEOUT) -p 3 -parallel $(PARALLEL)
+PARALLEL := 3
+# Nearly all of these tests are in one package, so nothing else runs while they wait.
+interop interop-short: PARALLEL := 4
 
 # Test files under a build tag, and test files that contain a text.
 GREP_TESTS := grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir='.?*'
