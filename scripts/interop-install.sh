@@ -59,19 +59,24 @@ install_failed() { # what, log
     fail 1 "installing $1 failed (log: $2)"
 }
 
+# Most of the tests' time is spent in Python. A distribution's is built with profile-guided optimization, and so is
+# faster than the one that pyenv puts first on PATH.
+python=/usr/bin/python3
+"$python" -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || python=python3
+
 install_loopx() { # folder, version
     have_loopx "$1" "$2" && return
-    command -v python3 >/dev/null 2>&1 || fail 4 "python3 is missing (LoopX $2 needs Python 3.11 or later)"
-    python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
-        fail 4 "python3 is $(python3 -V 2>&1 | cut -d" " -f2), but LoopX $2 needs 3.11 or later"
-    python3 -c 'import venv, ensurepip' >/dev/null 2>&1 ||
+    command -v "$python" >/dev/null 2>&1 || fail 4 "python3 is missing (LoopX $2 needs Python 3.11 or later)"
+    "$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
+        fail 4 "python3 is $("$python" -V 2>&1 | cut -d" " -f2), but LoopX $2 needs 3.11 or later"
+    "$python" -c 'import venv, ensurepip' >/dev/null 2>&1 ||
         fail 4 "python3 lacks the venv or ensurepip module (Debian: python3-venv)"
     log=$1-install.log
     rm -rf -- "$1"
     # Installing pip takes longer than installing LoopX, so the first environment's serves all.
     bare=--without-pip
     [ "$1" != "$venv" ] || bare=
-    python3 -m venv $bare "$1" >"$log" 2>&1 || { tail -n 15 "$log" >&2; fail 1 "python3 -m venv failed"; }
+    "$python" -m venv $bare "$1" >"$log" 2>&1 || { tail -n 15 "$log" >&2; fail 1 "python3 -m venv failed"; }
     "$venv/bin/python" -m pip --python "$1/bin/python" install --disable-pip-version-check --no-input --retries 2 --timeout 30 --only-binary :all: \
         "loopx==$2" >>"$log" 2>&1 || { rm -rf -- "$1"; install_failed "loopx $2 (PyPI)" "$log"; }
     have_loopx "$1" "$2" || fail 1 "loopx was installed, but does not report version $2"
