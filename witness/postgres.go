@@ -6,20 +6,27 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+
+	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// LoopX's only PostgreSQL format, and the schema that holds its tables.
+// LoopX's PostgreSQL formats, and the schema that holds their tables.
 const (
 	postgresV0     = "loopx_postgresql_authority_store_v0"
+	postgresV1     = "loopx_postgresql_authority_store_v1"
 	postgresSchema = "loopx_control_plane"
 )
+
+var postgresFormats = map[string]authority.Format{postgresV0: "postgresql-v0", postgresV1: "postgresql-v1"}
+
+func (h *header) isPostgresV1() bool { return h.format == postgresFormats[postgresV1] }
 
 type postgres struct {
 	db           *sql.DB
 	tenant, goal string
 }
 
-// PostgreSQL returns the history of one Goal of one tenant. The format stores no digests, so its rows are verified
+// PostgreSQL returns the history of one Goal of one tenant. Format v0 stores no digests, so its rows are verified
 // only by their order, their numbering, the head, and the comparison with another store.
 func PostgreSQL(name string, db *sql.DB, tenant, goal string) *History {
 	p := postgres{db, tenant, goal}
@@ -54,13 +61,11 @@ func (p postgresTables) read(ctx context.Context, h *header, visit func(*row) er
 	if err := p.readHeader(ctx, h); err != nil {
 		return err
 	}
-	states, count := cachingParser{}, uint64(0)
+	states, count := postgresStates{}, uint64(0)
 	for {
 		before := count
 		err := p.readChunk(ctx, h, before, &states, func(t *row) error {
-			if count++; t.cursor != count {
-				return t.newDefect("order", "cursor", "it should be %d", count)
-			}
+			count++
 			if t.revision != p.revisionString(h, count) {
 				return t.newDefect("chain", "provider_revision", "it does not go with the cursor")
 			}
@@ -86,42 +91,53 @@ func (p postgresTables) checkRowCount(ctx context.Context, read uint64) error {
 }
 
 // readChunk visits the next rowsPerQuery rows after a cursor.
-func (p postgresTables) readChunk(ctx context.Context, h *header, after uint64, states *cachingParser, visit func(*row) error) error {
+func (p postgresTables) readChunk(
+	ctx context.Context, h *header, after uint64, states *postgresStates, visit func(*row) error,
+) error {
+	v1Columns, v1Join := "null, null, null, null", ""
+	if h.isPostgresV1() {
+		v1Columns = "c.delta::text, c.projection_digest, k.projection::text, k.projection_digest"
+		v1Join = "left join " + p.schema + ".authority_checkpoints k using (tenant_id, goal_id, cursor)"
+	}
 	return forEachRow(ctx, p.db, func(rows *sql.Rows) error {
 		t, err := p.scanRow(rows, h, states)
 		if err != nil {
 			return err
 		}
 		return visit(t)
-	}, fmt.Sprintf(`select c.cursor, c.provider_revision, c.operation_id, c.projection::text,
+	}, fmt.Sprintf(`select c.cursor, c.provider_revision, c.operation_id, c.projection::text, %[2]s,
 	  (select coalesce(json_agg(e.event order by e.event_index), '[]')::text from %[1]s.authority_events e
 	    where e.tenant_id = c.tenant_id and e.goal_id = c.goal_id and e.cursor = c.cursor),
 	  (select coalesce(json_agg(r.receipt order by r.receipt_index), '[]')::text from %[1]s.authority_receipts r
 	    where r.tenant_id = c.tenant_id and r.goal_id = c.goal_id and r.cursor = c.cursor)
-	  from %[1]s.authority_commits c where c.tenant_id = $1 and c.goal_id = $2 and c.cursor > $3
-	  order by c.cursor, c.provider_revision limit $4`, p.schema), p.tenant, p.goal, after, rowsPerQuery)
+	  from (select * from %[1]s.authority_commits where tenant_id = $1 and goal_id = $2 and cursor > $3
+	    order by cursor, provider_revision limit $4) c %[3]s
+	  order by c.cursor, c.provider_revision`, p.schema, v1Columns, v1Join), p.tenant, p.goal, after, rowsPerQuery)
 }
 
 func (p postgresTables) revisionString(h *header, n uint64) string {
 	return h.identity + ":" + strconv.FormatUint(n, 10)
 }
 
-func (p postgresTables) scanRow(rows *sql.Rows, h *header, states *cachingParser) (*row, error) {
+func (p postgresTables) scanRow(rows *sql.Rows, h *header, states *postgresStates) (*row, error) {
 	var revision uint64
-	var projection, events, receipts string
+	var stored storedState
+	var events, receipts string
 	t := &row{}
-	if err := rows.Scan(&t.cursor, &revision, &t.operation, &projection, &events, &receipts); err != nil {
+	err := rows.Scan(&t.cursor, &revision, &t.operation, &stored.projection,
+		&stored.delta, &stored.digest, &stored.checkpoint, &stored.checkpointDigest, &events, &receipts)
+	if err != nil {
 		return nil, err
 	}
 	t.revision = p.revisionString(h, revision)
-	var errs [3]error
-	t.projection, errs[0] = states.parse(projection)
-	t.events, errs[1] = parse(events)
-	t.receipts, errs[2] = parse(receipts)
+	var errs [2]error
+	t.events, errs[0] = parse(events)
+	t.receipts, errs[1] = parse(receipts)
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, t.newDefect("format", "", "%v", err)
 	}
-	return t, nil
+	t.projection, err = states.next(t, stored)
+	return t, err
 }
 
 // readHeader reads the store's metadata and the Goal's head.
@@ -137,10 +153,10 @@ func (p postgresTables) readHeader(ctx context.Context, h *header) error {
 	if err != nil {
 		return err
 	}
-	if schema != postgresV0 {
+	if postgresFormats[schema] == "" {
 		return &Defect{Check: "format", Field: "schema_version", Detail: "it is " + schema}
 	}
-	h.format, h.goal, h.revision = "postgresql-v0", p.goal, p.revisionString(h, revision)
+	h.format, h.goal, h.revision = postgresFormats[schema], p.goal, p.revisionString(h, revision)
 	if h.head, err = parse(projection); err != nil {
 		return &Defect{Check: "format", Field: "head", Detail: err.Error()}
 	}
@@ -149,7 +165,7 @@ func (p postgresTables) readHeader(ctx context.Context, h *header) error {
 
 // makeCopy writes the rows into temporary tables, which only this connection sees.
 func (p postgres) makeCopy(ctx context.Context, h header, rows []*row, edited uint64) (*History, error) {
-	if edited > 0 {
+	if edited > 0 && !h.isPostgresV1() {
 		return nil, errNoDigest
 	}
 	conn, err := p.db.Conn(ctx)
@@ -158,13 +174,16 @@ func (p postgres) makeCopy(ctx context.Context, h header, rows []*row, edited ui
 	}
 	t := postgresTables{conn, "pg_temp", p.tenant, p.goal}
 	close := func() error { return errors.Join(dropCopies(conn), conn.Close()) }
-	if err := t.createAndFill(ctx, h, rows); err != nil {
+	if err := t.createAndFill(ctx, h, rows, edited); err != nil {
 		return nil, errors.Join(err, close())
 	}
 	return &History{Name: "copy of " + h.identity, read: t.read, close: close}, nil
 }
 
-var postgresCopies = []string{"authority_store_metadata", "authority_heads", "authority_commits", "authority_events", "authority_receipts"}
+var postgresCopies = []string{
+	"authority_store_metadata", "authority_heads", "authority_commits",
+	"authority_checkpoints", "authority_events", "authority_receipts",
+}
 
 // dropCopies drops the temporary tables. It ignores cancellation, because the connection returns to its pool.
 func dropCopies(conn *sql.Conn) error {
@@ -176,7 +195,7 @@ func dropCopies(conn *sql.Conn) error {
 	return nil
 }
 
-func (p postgresTables) createAndFill(ctx context.Context, h header, rows []*row) error {
+func (p postgresTables) createAndFill(ctx context.Context, h header, rows []*row, edited uint64) error {
 	put := func(statement string, args ...any) error {
 		_, err := p.db.ExecContext(ctx, statement, args...)
 		return err
@@ -184,7 +203,10 @@ func (p postgresTables) createAndFill(ctx context.Context, h header, rows []*row
 	for _, statement := range []string{
 		"create temp table authority_store_metadata (schema_version text, store_identity text)",
 		"create temp table authority_heads (tenant_id text, goal_id text, provider_revision bigint, cursor bigint, head jsonb)",
-		"create temp table authority_commits (tenant_id text, goal_id text, cursor bigint, provider_revision bigint, operation_id text, projection jsonb)",
+		`create temp table authority_commits (tenant_id text, goal_id text, cursor bigint, provider_revision bigint,
+		  operation_id text, projection jsonb, delta jsonb, projection_digest text)`,
+		`create temp table authority_checkpoints (tenant_id text, goal_id text, cursor bigint,
+		  projection jsonb, projection_digest text)`,
 		"create temp table authority_events (tenant_id text, goal_id text, cursor bigint, event_index integer, event jsonb)",
 		"create temp table authority_receipts (tenant_id text, goal_id text, cursor bigint, receipt_index integer, receipt jsonb)",
 	} {
@@ -192,13 +214,24 @@ func (p postgresTables) createAndFill(ctx context.Context, h header, rows []*row
 			return err
 		}
 	}
+	schema := postgresV0
+	if h.isPostgresV1() {
+		schema = postgresV1
+	}
 	last := rows[len(rows)-1]
 	errs := []error{
-		put("insert into pg_temp.authority_store_metadata values ($1, $2)", postgresV0, h.identity),
+		put("insert into pg_temp.authority_store_metadata values ($1, $2)", schema, h.identity),
 		put("insert into pg_temp.authority_heads values ($1, $2, $3, $3, $4::text::jsonb)", p.tenant, p.goal, len(rows), last.projection.canonical()),
 	}
 	for i, t := range rows {
-		errs = append(errs, put("insert into pg_temp.authority_commits values ($1, $2, $3, $3, $4, $5::text::jsonb)", p.tenant, p.goal, i+1, t.operation, t.projection.canonical()))
+		stored := storedState{projection: new(t.projection.canonical())}
+		if h.isPostgresV1() {
+			stored = encodeV1State(rows, i)
+		}
+		if uint64(i+1) == edited {
+			stored.digest = new(newText("another state").digest())
+		}
+		errs = append(errs, p.insertCommit(ctx, i+1, t.operation, stored))
 		for n, event := range t.events.list {
 			errs = append(errs, put("insert into pg_temp.authority_events values ($1, $2, $3, $4, $5::text::jsonb)", p.tenant, p.goal, i+1, n, event.canonical()))
 		}
@@ -207,4 +240,16 @@ func (p postgresTables) createAndFill(ctx context.Context, h header, rows []*row
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func (p postgresTables) insertCommit(ctx context.Context, cursor int, operation string, s storedState) error {
+	_, err := p.db.ExecContext(ctx,
+		"insert into pg_temp.authority_commits values ($1, $2, $3, $3, $4, $5::text::jsonb, $6::text::jsonb, $7)",
+		p.tenant, p.goal, cursor, operation, s.projection, s.delta, s.digest)
+	if err != nil || s.checkpoint == nil {
+		return err
+	}
+	_, err = p.db.ExecContext(ctx, "insert into pg_temp.authority_checkpoints values ($1, $2, $3, $4::text::jsonb, $5)",
+		p.tenant, p.goal, cursor, s.checkpoint, s.checkpointDigest)
+	return err
 }

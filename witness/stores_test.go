@@ -53,7 +53,7 @@ func (l *liar) Receipt(ctx context.Context, operation string) (authority.Receipt
 // The PostgreSQL dump that LoopX left, and everything planted in it.
 func TestPostgreSQL_Slow(t *testing.T) {
 	db := pgtest.New(t)
-	loadDump(t, db)
+	loadDump(t, db, "postgresql-v0-small")
 	pool, err := pgstore.Server{DSN: db.DSN(pgtest.Admin)}.Database()
 	if err != nil {
 		t.Fatal(err)
@@ -87,10 +87,10 @@ func TestPostgreSQL_Slow(t *testing.T) {
 }
 
 // loadDump plays pg_dump's text: statements, and the data of COPY.
-func loadDump(t testing.TB, db *pgtest.Database) {
+func loadDump(t testing.TB, db *pgtest.Database, name string) {
 	t.Helper()
 	conn := db.Connect(t, pgtest.Admin).PgConn()
-	lines := strings.SplitAfter(string(fixture.Read(t, "postgresql-v0-small", "dump.sql")), "\n")
+	lines := strings.SplitAfter(string(fixture.Read(t, name, "dump.sql")), "\n")
 	var statement strings.Builder
 	for i := 0; i < len(lines); i++ {
 		line := lines[i]
