@@ -1,6 +1,8 @@
 package answer
 
 import (
+	"strings"
+
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
@@ -21,5 +23,6 @@ func Installing(o pgstore.InstallOptions) []string {
 	if o.SameDatabase {
 		line = line.With(cmdline.On("same-database"))
 	}
+	add("store-format", strings.TrimPrefix(string(o.Format), "postgresql-"))
 	return line.Argv()
 }

@@ -25,6 +25,7 @@ func (e *env) pgCommand() *command {
 		Subcommands: []*command{
 			{Name: "install", Usage: "make a database ready for Goals: schema, fence, roles, privileges", Action: e.newMutatingAction(e.pgInstall),
 				Flags: append([]cli.Flag{
+					storeFormatFlag(),
 					&cli.StringSliceFlag{Name: "runtime-role", Usage: "a `ROLE` LoopX connects as (repeatable)"},
 					&cli.StringSliceFlag{Name: "operator-role", Usage: "a `ROLE` this tool connects as (repeatable)"},
 					&cli.GenericFlag{Name: "bind", Value: &bindings{}, Usage: "`ROLE=TENANT`: restrict a role to the tenants it is bound to (repeatable)"},
@@ -89,11 +90,22 @@ func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r cutove
 	}
 	options := pgstore.InstallOptions{Identity: authority.Identity(c.String("identity")), Runtime: c.StringSlice("runtime-role"), Operators: c.StringSlice("operator-role"),
 		Bind: tenantBindingsFromFlag(c, "bind"), Unbind: tenantBindingsFromFlag(c, "unbind"), SameDatabase: c.Bool("same-database")}
+	if options.Format, err = parseStoreFormat(c); err != nil {
+		return nil, err
+	}
 	if options.Identity == "" {
 		if options.Identity, err = pgstore.InstalledIdentity(ctx, server); err != nil {
 			return nil, err
 		}
 	}
+	options.Format, err = pgstore.InstallFormat(ctx, server, options.Format)
+	if _, reason := authority.ReasonOf(err); reason == authority.ReasonFormatUnsupported {
+		return adviseKeepingFormat(options, err)
+	}
+	if err != nil && r.Execute { // a preview with --identity needs no server
+		return nil, err
+	}
+	about := describeInstallation(options)
 	options.Identity = cmp.Or(options.Identity, pgstore.NewIdentity())
 	plan, err := pgstore.InstallPlan(options)
 	if err != nil {
@@ -102,7 +114,7 @@ func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r cutove
 	return e.previewOrExecuteSQL(r, plan, cmdline.Split(answer.Installing(options)), func() error {
 		_, err := pgstore.Install(ctx, server, options)
 		return explainRefusedInstallation(ctx, server, err)
-	}, describeInstallation(options)...)
+	}, about...)
 }
 
 // describeInstallation summarizes what pg install will do, as alternating labels and texts.
@@ -115,6 +127,7 @@ func describeInstallation(o pgstore.InstallOptions) []string {
 		return strings.Join(texts, ", ")
 	}
 	about := []string{"Changes", "creates or updates LoopX's tables and the migration fence in the schema loopx_control_plane; Goals are kept",
+		"Format", describeStoreFormat(o),
 		"Runtime roles", strings.Join(o.Runtime, ", "), "Operator roles", strings.Join(o.Operators, ", "), "Bind", list(o.Bind), "Unbind", list(o.Unbind)}
 	if len(o.Runtime)+len(o.Operators) > 0 {
 		about = append(about, "Privileges", "these roles are created if missing, and their privileges on the schema are replaced")

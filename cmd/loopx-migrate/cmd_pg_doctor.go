@@ -90,7 +90,11 @@ func adviseInstallation(ctx context.Context, server pgstore.Server, o pgstore.Do
 	case o.Runtime == "" && o.Operator != session && slices.ContainsFunc(failed, isFailed("runtime_rights")):
 		o.Runtime = session
 	}
-	step := answer.Way{Argv: answer.Installing(pgstore.InstallOptions{Runtime: []string{o.Runtime}, Operators: []string{o.Operator}})}
+	step := answer.Way{Argv: answer.Installing(pgstore.InstallOptions{
+		Runtime:   []string{o.Runtime},
+		Operators: []string{o.Operator},
+		Format:    serversetup.FormatToInstall(failed),
+	})}
 	if owner := failed[repairable].Role; owner != "" {
 		step.Need = "connect as " + owner + ", the owner of the tables"
 	}

@@ -74,7 +74,7 @@ var examples = map[string]string{
 	"evidence":           "evidence verify evidence",
 	"evidence verify":    "evidence verify evidence",
 	"pg":                 "pg doctor --postgres postgres://db/loopx",
-	"pg install":         "pg install --postgres postgres://db/loopx --runtime-role loopx",
+	"pg install":         "pg install --postgres postgres://db/loopx --store-format v1",
 	"pg doctor":          "pg doctor --postgres postgres://db/loopx",
 	"pg goals":           "pg goals --postgres postgres://db/loopx",
 	"pg trail":           "pg trail --postgres postgres://db/loopx --tenant harbour",

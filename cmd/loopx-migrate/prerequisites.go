@@ -26,7 +26,7 @@ func (e *env) showMissingPrerequisites(ctx context.Context, g globals, r cutover
 	if refusal.Reason == serversetup.NoTenant {
 		add("Tenant", "is a name of your choice for your Goals in this database: --tenant NAME")
 	} else {
-		install := cmdline.New("pg install")
+		install := e.servers().Examine(ctx, r.To.Server).InstallLine()
 		if r.To.Server != g.postgres {
 			install = install.With(cmdline.Attached("postgres", r.To.Server))
 		}
@@ -34,7 +34,8 @@ func (e *env) showMissingPrerequisites(ctx context.Context, g globals, r cutover
 		err = &hold.Refusal{Kind: hold.KindRefused, Reason: serversetup.NotInstalled, Sentence: refusal.Sentence}
 	}
 	if r.To.Tenant == "" && e.asSubcommand == nil { // a plain preview's usage error contacts no server
-		add("Schema", "must be installed once in each database: "+serversetup.InstallCommand(r.To.Server, g.postgres))
+		add("Schema", "must be installed once in a new database: "+
+			serversetup.InstallV1Command(r.To.Server, g.postgres))
 	} else {
 		notes = append(notes, e.servers().Examine(ctx, r.To.Server).Notes(g.postgres)...)
 	}

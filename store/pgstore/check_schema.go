@@ -170,7 +170,7 @@ func (t catalogTable) findAddedConstraints(table string, want loopxTable) (found
 		}
 	}
 	for _, name := range t.Constraints {
-		if !isLoopXConstraint("constraint", name) && !slices.Contains(checkpointConstraints, name) {
+		if !isLoopXConstraint("constraint", name) {
 			add("constraint " + name)
 		}
 	}

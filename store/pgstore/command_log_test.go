@@ -155,7 +155,7 @@ func TestInstallBeginsTheTrail(t *testing.T) {
 	b := newTestDBWithRoles(t, pgtest.New(t))
 	before := strings.Replace(migrateSQL, "    PERFORM loopx_control_plane.loopx_migrate_begun(stands.tenant_id, stands.goal_id, root, called);\n", "", 1)
 	rights, _, _ := strings.Cut(operatorGrants(b.operator), "GRANT SELECT")
-	b.Exec(t, loopxSQL, metadataSQL(testIdentity), bindSQL, before, runtimeGrants(b.operator), rights,
+	b.Exec(t, loopxSQL, metadataSQL(schemaVersion, testIdentity), bindSQL, before, runtimeGrants(b.operator), rights,
 		"GRANT SELECT ON loopx_control_plane.loopx_migrate_quarantine TO "+b.operator, // as every release did
 		"GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA loopx_control_plane TO "+b.operator)
 	s, lead, on := b.newOwnedGoal(t)

@@ -18,16 +18,24 @@ import (
 func TestConformance_Slow(t *testing.T) {
 	// Two databases in turn, so that "another store" is of another identity, and each of LoopX's formats is met.
 	databases := []*testDB{newTestDB(t), newTestDBWithRoles(t, pgtest.New(t))}
-	databases[1].install(t, "postgresql:22222222222222222222222222222222")
-	databases[1].Exec(t, fixture.UpgradePostgreSQL)
-	databases[1].install(t, "postgresql:22222222222222222222222222222222")
-	turn, last := 0, ""
+	databases[1].installV1(t, "postgresql:22222222222222222222222222222222")
+	runConformance(t, databases, 0)
+	if fixture.Long() {
+		t.Run("formats swapped", func(t *testing.T) { runConformance(t, databases, 1) })
+	}
+}
+
+// runConformance runs the suite on a database of format v0 and one of v1. With a shift of 1, each case gets the other.
+func runConformance(t *testing.T, databases []*testDB, shift int) {
+	turn, last := shift, ""
 	storetest.Run(t, storetest.Harness{
 		Kind: authority.KindPostgreSQL,
 		New: func(t testing.TB) authority.Store {
 			turn++
 			if t.Name() != last && strings.Contains(t.Name(), "rewritten") { // rewriteLast writes a row of the older format
 				turn = 0
+			} else if t.Name() != last && strings.Contains(last, "rewritten") {
+				turn += shift
 			}
 			last = t.Name()
 			b := databases[turn%2]
@@ -38,13 +46,13 @@ func TestConformance_Slow(t *testing.T) {
 				store.(*Store).options)
 		},
 		Load: func(t testing.TB, rows iter.Seq[authority.Row]) authority.Store {
-			o := databases[0].candidate(databases[0].operator, freshGoal())
+			o := databases[shift].candidate(databases[shift].operator, freshGoal())
 			c := createCandidate(t, o)
 			load(t, c, rows)
 			if err := c.Seal(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			s := databases[0].store(t, o.GoalID)
+			s := databases[shift].store(t, o.GoalID)
 			g, err := s.Glance(t.Context())
 			if err != nil {
 				t.Fatal(err)

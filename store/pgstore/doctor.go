@@ -57,7 +57,8 @@ type doctor struct {
 	options DoctorOptions
 	conn    *pgx.Conn
 	checks  Checkup
-	tables  []string // LoopX's tables that hold tenant data
+	format  authority.Format // of LoopX's tables; empty if there are none
+	tables  []string         // LoopX's tables that hold tenant data
 	// namedRuntime is the runtime role that the caller gave. options.Runtime defaults to the connecting role.
 	namedRuntime string
 	// halfDemoted are the roles that have a runtime role's privileges on the tables, and can alter fences all the same.
@@ -91,8 +92,19 @@ func (d *doctor) run(ctx context.Context, server Server) error {
 			return err
 		}
 	}
+	d.nameFormatInFixes()
 	_, err = d.conn.Exec(ctx, "ROLLBACK") // or a pooler would have to clean up the open transaction
 	return err
+}
+
+// nameFormatInFixes advises format v1 for a database without LoopX's tables.
+func (d *doctor) nameFormatInFixes() {
+	if d.format != "" {
+		return
+	}
+	for i, c := range d.checks {
+		d.checks[i].Fix = strings.Replace(c.Fix, capability.InstallFix, capability.InstallV1Fix, 1)
+	}
 }
 
 func (d *doctor) addCheck(name string, ok bool, fix, detail string, args ...any) {
@@ -208,12 +220,13 @@ func (d *doctor) checkClock(ctx context.Context) error {
 var tenantTables = []string{"authority_commits", "authority_events", "authority_heads", "authority_receipts"}
 
 func (d *doctor) checkSchema(ctx context.Context) error {
-	later, err := d.queryStrings(ctx, `SELECT relname::text FROM pg_catalog.pg_class
-		WHERE relnamespace = to_regnamespace('loopx_control_plane') AND relname = 'authority_checkpoints'`)
-	if err != nil {
+	if err := d.conn.QueryRow(ctx, tablesFormatQuery).Scan(&d.format); err != nil {
 		return err
 	}
-	d.tables = append(later, tenantTables...)
+	d.tables = tenantTables
+	if d.format == FormatV1 {
+		d.tables = append([]string{checkpointsTable}, tenantTables...)
+	}
 	found, err := d.queryStrings(ctx, `SELECT c.relname::text FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
 		WHERE n.nspname = 'loopx_control_plane' AND c.relkind IN ('r', 'p') AND c.relname = ANY ($1) ORDER BY 1`, append(d.tables, "authority_store_metadata"))
 	if err != nil {

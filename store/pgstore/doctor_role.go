@@ -164,11 +164,16 @@ func (d *doctor) checkFunctionsAndTriggers(ctx context.Context) error {
 		return err
 	}
 	d.addCheck("functions", right == len(want) && len(wrong) == 0, capability.InstallFix, "%d of %d are unchanged, others: %v", right, len(want), wrong)
-	var triggers int64
-	if err := d.conn.QueryRow(ctx, triggersQuery).Scan(&triggers); err != nil {
+	var found triggers
+	if err := d.conn.QueryRow(ctx, triggersQuery).Scan(found.scanTargets()...); err != nil {
 		return err
 	}
-	d.addCheck("triggers", triggers == triggerCount, capability.InstallFix, "there must be %d triggers on four tables, enabled ALWAYS", triggerCount)
+	if found.check() == nil && d.format == FormatV1 && !found.coverCheckpoints {
+		d.addNote("triggers", capability.InstallFix, "LoopX has added "+checkpointsTable+", which has none yet")
+	} else {
+		d.addCheck("triggers", found.check() == nil, capability.InstallFix,
+			"there must be %d triggers, enabled ALWAYS", found.required())
+	}
 	refuses, err := d.queryStrings(ctx, `SELECT t.tgname::text FROM pg_catalog.pg_trigger AS t
 		WHERE t.tgrelid = to_regclass('loopx_control_plane.authority_commits') AND t.tgname = 'loopx_migrate_refuse_lost' AND t.tgenabled = 'A'`)
 	d.addCheck("lost_operations", len(refuses) == 1, capability.InstallFix, "a retry of an operation whose commit was lost is refused: %t", len(refuses) == 1)

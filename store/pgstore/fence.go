@@ -230,31 +230,3 @@ func (s *session) queueFenceUpdate(want Standing, when string) {
 		FROM loopx_control_plane.loopx_migrate_lead($1, $2, $5, $7, $8) AS f WHERE (f.state, f.fence_id) `+when+` ($3, $4)`,
 		s.tenant, s.goal, string(want.State), want.ID, s.lead.Root, s.lead.Name, int64(s.lead.Epoch), s.lead.Step)
 }
-
-// triggerCount is how many of this tool's triggers must exist: on each of four tables one for rows and
-// one for TRUNCATE, the one that makes seals, and the one that guards the fence rows.
-const triggerCount = 10
-
-// requireTriggers queues a check that all of this tool's triggers are in place. Without them a fence is unreliable.
-func (s *session) requireTriggers() {
-	var n int64
-	if s.installed {
-		s.queueScan([]any{&n}, triggersQuery)
-	}
-	s.queueCheck(func() error { return checkTriggers(n) })
-}
-
-const triggersQuery = `SELECT count(*) FROM pg_catalog.pg_trigger AS t
-			JOIN pg_catalog.pg_class AS c ON c.oid = t.tgrelid JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
-			WHERE n.nspname = 'loopx_control_plane' AND t.tgenabled = 'A' AND (t.tgname IN ('loopx_migrate_gate', 'loopx_migrate_gate_all')
-				AND c.relname IN ('authority_heads', 'authority_commits', 'authority_events', 'authority_receipts')
-				OR t.tgname = 'loopx_migrate_seal' AND c.relname = 'authority_heads'
-				OR t.tgname = 'loopx_migrate_guard' AND c.relname = 'loopx_migrate_fences')`
-
-func checkTriggers(n int64) error {
-	if n != triggerCount {
-		return refuse(authority.ClassFailed, ReasonNotInstalled,
-			fmt.Sprintf("%d of %d triggers of loopx-migrate are in place; run pg install", n, triggerCount)).Field("pg_trigger")
-	}
-	return nil
-}

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -53,6 +54,9 @@ type InstallOptions struct {
 	// SameDatabase declares that a database whose location has changed, as after pg_upgrade, is the
 	// original and not a copy.
 	SameDatabase bool
+	// Format is FormatV0 or FormatV1. Existing tables of the other format are refused, and never converted. If it is
+	// empty, existing tables keep their format, and new ones get FormatV0.
+	Format authority.Format
 }
 
 // NewIdentity generates a random identity for a database.
@@ -84,12 +88,19 @@ func InstallPlan(o InstallOptions) (Plan, error) {
 			return plan, wrapStoreError("install", "", err, defaultWriteError)
 		}
 	}
-	plan.SQL = []string{loopxSQL, metadataSQL(o.Identity), bindSQL, trailSQL, migrateSQL, hostsSQL, versionSQL()}
+	schema, err := loopxSchemaScripts(o.Format, o.Identity)
+	if err != nil {
+		return plan, wrapStoreError("install", "", err, defaultWriteError)
+	}
+	plan.SQL = slices.Concat(schema, []string{bindSQL, trailSQL, migrateSQL, hostsSQL, versionSQL()})
 	for _, role := range o.Runtime {
 		plan.SQL = append(plan.SQL, roleSQL(role), runtimeGrants(role))
 	}
 	for _, role := range o.Operators {
 		plan.SQL = append(plan.SQL, roleSQL(role), runtimeGrants(role), operatorGrants(role))
+		if o.Format == FormatV1 {
+			plan.SQL = append(plan.SQL, substituteRole(role, operatorGrantsV1))
+		}
 	}
 	if len(o.Bind)+len(o.Unbind) > 0 {
 		plan.SQL = append(plan.SQL, bindingSQL(o.Bind, o.Unbind))
@@ -107,10 +118,10 @@ func checkRole(name string) error {
 	return refuse(authority.ClassFailed, ReasonDSN, "a role's name must be letters, digits, _, $ and -").Field("role")
 }
 
-func metadataSQL(id authority.Identity) string {
+func metadataSQL(schema string, id authority.Identity) string {
 	return fmt.Sprintf(`INSERT INTO loopx_control_plane.authority_store_metadata (singleton, schema_version, store_identity)
     VALUES (TRUE, '%s', '%s') ON CONFLICT (singleton) DO NOTHING;
-`, schemaVersion, id)
+`, schema, id)
 }
 
 func roleSQL(role string) string {
@@ -202,6 +213,12 @@ func Install(ctx context.Context, server Server, o InstallOptions) (authority.Id
 	err = runAdminTransaction(ctx, server, "install", func(ctx context.Context, conn *pgx.Conn) error {
 		// One installer at a time: two would fail on each other's catalog rows.
 		if _, err := conn.Exec(ctx, "SELECT pg_advisory_xact_lock(5522768808912313930)"); err != nil {
+			return err
+		}
+		if o.Format, err = chooseFormat(ctx, conn, o.Format); err != nil {
+			return err
+		}
+		if plan, err = InstallPlan(o); err != nil {
 			return err
 		}
 		for _, script := range plan.SQL {

@@ -68,11 +68,11 @@ func listGoalsOfAllTenants(ctx context.Context, conn *pgx.Conn) (all []GoalRow, 
 	if err := requireTableOwner(ctx, conn); err != nil {
 		return nil, err
 	}
-	var triggers int64
-	if err := conn.QueryRow(ctx, triggersQuery).Scan(&triggers); err != nil {
+	var found triggers
+	if err := conn.QueryRow(ctx, triggersQuery).Scan(found.scanTargets()...); err != nil {
 		return nil, err
 	}
-	if err := checkTriggers(triggers); err != nil {
+	if err := found.check(); err != nil {
 		return nil, err
 	}
 	var sizes string

@@ -76,10 +76,3 @@ func loopxTablesV1() map[string]loopxTable {
 	}, []string{"cursor"})
 	return tables
 }
-
-// checkpointConstraints are the check constraints and foreign keys that schema v1 adds to those in loopxSQL.
-var checkpointConstraints = []string{
-	"authority_checkpoints_cursor_check",
-	"authority_checkpoints_projection_digest_check",
-	"authority_checkpoints_tenant_id_goal_id_fkey",
-}

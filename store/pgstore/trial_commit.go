@@ -22,12 +22,13 @@ SELECT g.kind, g.name::text FROM pg_catalog.pg_class AS c JOIN (
 	UNION ALL SELECT indrelid, 'constraint', relname FROM pg_catalog.pg_index JOIN pg_catalog.pg_class ON oid = indexrelid WHERE indisunique AND NOT indisprimary
 ) AS g ON g.relation = c.oid
 WHERE c.relnamespace = to_regnamespace('loopx_control_plane')
-	AND c.relname IN ('authority_heads', 'authority_commits', 'authority_events', 'authority_receipts')
+	AND c.relname IN ('authority_heads', 'authority_commits', 'authority_events', 'authority_receipts',
+		'authority_checkpoints')
 ORDER BY 1, 2`
 
 // isLoopXConstraint reports whether a row of guardsQuery is a constraint of LoopX's own schema.
 func isLoopXConstraint(kind, name string) bool {
-	return kind == "constraint" && strings.Contains(loopxSQL, "CONSTRAINT "+name+" ")
+	return kind == "constraint" && strings.Contains(loopxSQL+checkpointsSQL, "CONSTRAINT "+name+" ")
 }
 
 // dryRunCommit repeats the last commit under another id in a transaction that is rolled back. Only that shows
@@ -53,8 +54,11 @@ func (s *Store) dryRunCommit(ctx context.Context, guards []string) (string, erro
 	}
 	err = s.runner.withRolledBackTx(ctx, writeTx, func(in *session) error {
 		in.queue("SET CONSTRAINTS ALL IMMEDIATE")
-		_, err := in.appendCommit(ctx, offered)
-		return err
+		if _, err := in.appendCommit(ctx, offered); err != nil {
+			return err
+		}
+		in.queueTrialCheckpoint(head)
+		return in.flush(ctx)
 	})
 	if class, _ := authority.DraftReason(err); class == authority.ClassConflict { // an agent has just committed
 		return "", nil
@@ -65,4 +69,19 @@ func (s *Store) dryRunCommit(ctx context.Context, guards []string) (string, erro
 		return fmt.Sprintf("a trial commit fails with SQLSTATE %s; somebody has added %s", said.Code, strings.Join(guards, ", ")), nil
 	}
 	return "", s.wrapError("commit", err, defaultWriteError)
+}
+
+// queueTrialCheckpoint writes the next checkpoint early, unless the trial commit after head has one. A guard on that
+// table would otherwise go unnoticed until it stops the Goal.
+func (s *session) queueTrialCheckpoint(head authority.Head) {
+	last := int64(head.Cursor)
+	if s.format != FormatV1 || hasCheckpoint(last+1) {
+		return
+	}
+	next := (last/checkpointInterval+1)*checkpointInterval + 1
+	s.queue(`INSERT INTO loopx_control_plane.authority_checkpoints
+			(tenant_id, goal_id, cursor, projection, projection_digest)
+		SELECT h.tenant_id, h.goal_id, $3::bigint, h.head, $4::text FROM loopx_control_plane.authority_heads AS h
+		WHERE h.tenant_id = $1 AND h.goal_id = $2`,
+		s.tenant, s.goal, next, authority.DigestOf(head.Projection).String())
 }

@@ -63,7 +63,8 @@ WHERE l.granted AND (
 	OR l.mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
 		AND l.database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())
 		AND l.relation IN ('loopx_control_plane.authority_heads'::regclass, 'loopx_control_plane.authority_commits'::regclass,
-			'loopx_control_plane.authority_events'::regclass, 'loopx_control_plane.authority_receipts'::regclass))
+			'loopx_control_plane.authority_events'::regclass, 'loopx_control_plane.authority_receipts'::regclass,
+			to_regclass('loopx_control_plane.authority_checkpoints')))
 ORDER BY 1 LIMIT 1`
 
 // boundRolesQuery lists the roles that are bound to tenants, and whether the given tenant is among them.

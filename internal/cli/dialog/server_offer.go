@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
@@ -32,14 +31,14 @@ func (d *Dialog) prepareServer(ctx context.Context, s *Command, preview *Outcome
 			return preview, nil
 		}
 	}
-	install := s.Derive(cmdline.New("pg install"))
+	install := s.Derive(d.Servers.Examine(ctx, d.Server).InstallLine())
 	install.Line = install.Line.WithGlobal("postgres", d.Server)
 	sql := install.Run(ctx)
 	if !sql.CanExecute() {
 		return sql, nil
 	}
 	d.printNewRows(sql.Tables...)
-	d.printLine("To read the SQL first, or to name separate roles, answer no and run pg install yourself.")
+	d.printLine("To read the SQL first, or to choose the roles or the format, answer no and run pg install yourself.")
 	if err := d.askForConfirmation(ctx, wording.Question(sql.Command)); err != nil {
 		return nil, err
 	}

@@ -88,7 +88,9 @@ func (s *Report) Notes(configured string) (notes []cutover.Note) {
 	if s.Err != nil {
 		add("Server", "could not be examined: "+diagnosis.Describe(s.Err))
 	}
-	if s.lacksSchema() {
+	if FormatToInstall(s.checks) == pgstore.FormatV1 {
+		add("Schema", "is missing or outdated: "+InstallV1Command(s.url, configured))
+	} else if s.lacksSchema() {
 		add("Schema", "is missing or outdated: "+InstallCommand(s.url, configured))
 	}
 	for _, c := range s.checks {
@@ -116,6 +118,26 @@ func InstallCommand(url, configured string) string {
 		line = line.With(cmdline.Separate("postgres", url))
 	}
 	return screen.Shell(append([]string{"loopx-migrate"}, line.Argv()...))
+}
+
+// InstallV1Command is InstallCommand for format v1.
+func InstallV1Command(url, configured string) string {
+	return InstallCommand(url, configured) + " --store-format v1"
+}
+
+// FormatToInstall returns the format that pg install must be given to repair the failed checks, or "" if it needs none.
+func FormatToInstall(checks pgstore.Checkup) authority.Format {
+	for _, c := range checks {
+		if !c.OK && strings.HasPrefix(c.Fix, capability.InstallV1Fix) {
+			return pgstore.FormatV1
+		}
+	}
+	return ""
+}
+
+// InstallLine returns the pg install command that suits the server.
+func (s *Report) InstallLine() cmdline.Line {
+	return cmdline.Split(answer.Installing(pgstore.InstallOptions{Format: FormatToInstall(s.checks)}))
 }
 
 // HookLogin is the result of a trial connection with the settings that the hook's gateway will use.

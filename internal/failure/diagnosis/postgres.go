@@ -46,9 +46,11 @@ var (
 	Standby       = Cause{"the URL names a standby of PostgreSQL, which takes no writes and may lag behind", "give the URL of the primary", ReadOnly}
 	WrongPassword = Cause{"PostgreSQL's " + passwordFault,
 		"correct the password in LOOPX_MIGRATE_POSTGRES, PGPASSWORD or ~/.pgpass", Login}
-	Starting = Cause{"PostgreSQL is starting, stopping or recovering", "wait until PostgreSQL accepts connections", Closed}
-	Empty    = Cause{"this PostgreSQL database has no LoopX tables",
-		"check the database's name in the URL; loopx-migrate pg install prepares a new one", NoSchema}
+	Starting       = Cause{"PostgreSQL is starting, stopping or recovering", "wait until PostgreSQL accepts connections", Closed}
+	ServerDiskFull = Cause{"PostgreSQL's disk is full",
+		"free some space on the server, or raise the storage limit of the provider's plan", ReadOnly}
+	Empty = Cause{"this PostgreSQL database has no LoopX tables",
+		"check the database's name in the URL; loopx-migrate pg install --store-format v1 prepares a new one", NoSchema}
 	BadCertificate = Cause{"PostgreSQL's certificate could not be verified",
 		"check the host name in the URL, and name the provider's CA file with sslrootcert", TLS}
 	NoTLS       = Cause{"PostgreSQL does not offer TLS, which the connection requires", "turn ssl on in the server, or check the host, port and sslmode in the URL", TLS}
@@ -108,7 +110,7 @@ var causesBySQLState = map[string]Cause{
 		"--operator-role for a role that migrates, or --runtime-role for one of agents", Login},
 	"428C9": {"a generated column was added to LoopX's tables, and the installed functions cannot fill it",
 		"as the owner of the tables, run loopx-migrate pg install", ""},
-	"53100": {"PostgreSQL's disk is full", "free some space on the server, or raise the storage limit of the provider's plan", ReadOnly},
+	"53100": ServerDiskFull,
 	"53300": tooManyConnections,
 	"55000": {"PostgreSQL accepts no connections to this database", "set ALLOW_CONNECTIONS for the database", Closed},
 	"55P03": {"another session of PostgreSQL holds a lock", "end the open transaction that pg_stat_activity lists", Busy},

@@ -10,7 +10,7 @@ func init() {
 			"The location holds another store.",
 			"Choose another location or tenant.").alsoExits(5).adviseHelp(),
 		failure("format_unsupported", 3,
-			"The store's format is too old or unknown.",
+			"The store's format is too old or unknown, or differs from `--store-format`.",
 			"Upgrade it with LoopX, or upgrade loopx-migrate."),
 		failure("provider_protocol_violation history_defect store_identity_invalid", 3,
 			"The store is damaged.",

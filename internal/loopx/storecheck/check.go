@@ -132,6 +132,9 @@ func (r *Runner) run(ctx context.Context, s *loopx.Session, store Store, check f
 	if err := c.locateStoreCode(s.Package); err != nil {
 		return c.Result, err
 	}
+	if err := c.checkAdapterKnowsFormat(ctx); err != nil {
+		return c.Result, err
+	}
 	if c.process, err = r.takeProcess(ctx, s); err != nil {
 		return c.Result, err
 	}

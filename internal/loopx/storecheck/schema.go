@@ -1,11 +1,13 @@
 package storecheck
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -30,6 +32,27 @@ func (r *Runner) InstallSchema(ctx context.Context, s *loopx.Session, store Stor
 		c.expect(subject{about: about + ", repeated"}, c.call("installSchema", store.Identity), statusMember("installed"))
 		c.expect(subject{about: about + " with another identity"}, c.call("installSchema", c.foreignIdentity()), statusMember("exception"))
 	})
+}
+
+// checkAdapterKnowsFormat keeps an adapter that names only format v0 away from a database of another format. It
+// would rightly refuse every call, which is no fault of its own.
+func (c *checker) checkAdapterKnowsFormat(ctx context.Context) error {
+	if c.store.Database == nil || c.store.Admin != nil || c.store.GatewayRoot != "" {
+		return nil
+	}
+	const query = "SELECT schema_version FROM loopx_control_plane.authority_store_metadata"
+	var version string
+	if err := c.store.Database.QueryRowContext(ctx, query).Scan(&version); err != nil {
+		return err
+	}
+	code, err := os.ReadFile(c.location.Module)
+	if err != nil {
+		return &UnavailableError{c.Code + " cannot be read"}
+	}
+	if bytes.Contains(code, []byte("loopx_postgresql_authority_store_v0")) && !bytes.Contains(code, []byte(version)) {
+		return &UnavailableError{"it knows only format v0, and the database of --server has v1"}
+	}
+	return nil
 }
 
 // historyColumns are the tables that hold a history, in the order of their foreign keys, with their own columns.
