@@ -3,14 +3,7 @@
 package ledger_test
 
 import (
-	"errors"
-	"fmt"
-	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/riverqueue/river"
 
@@ -22,40 +15,8 @@ import (
 // bouncer starts a real PgBouncer with default settings in front of a site, and returns its port.
 func bouncer(t *testing.T, site *ledgertest.Site, mode string) int {
 	t.Helper()
-	program, err := exec.LookPath("pgbouncer")
-	if err != nil {
-		if program, err = exec.LookPath("/usr/sbin/pgbouncer"); err != nil {
-			t.Skip("PgBouncer is not installed")
-		}
-	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	port, dir, users := free.Addr().(*net.TCPAddr).Port, t.TempDir(), ""
-	for _, who := range []string{"north", ledgertest.Operator, ledgertest.Viewer} {
-		users += fmt.Sprintf("%q %q\n", site.Role(who), site.DB.Password())
-	}
-	ini := fmt.Sprintf("[databases]\n* = host=127.0.0.1 port=%d\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %d\nunix_socket_dir =\n"+
-		"auth_type = scram-sha-256\nauth_file = users\npool_mode = %s\n", site.DB.Port(), port, mode)
-	if os.Getuid() == 0 {
-		ini += "user = nobody\n"
-	}
-	command := exec.CommandContext(t.Context(), program, "ini")
-	command.Dir = dir
-	if err := errors.Join(free.Close(), os.Chmod(dir, 0o755), os.WriteFile(filepath.Join(dir, "users"), []byte(users), 0o644),
-		os.WriteFile(filepath.Join(dir, "ini"), []byte(ini), 0o644), command.Start()); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = command.Wait() }) // it is killed
-	for range 600 {
-		if conn, err := net.Dial("tcp", free.Addr().String()); err == nil && conn.Close() == nil {
-			return port
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	t.Fatal("PgBouncer did not start")
-	return 0
+	roles := []string{site.Role("north"), site.Role(ledgertest.Operator), site.Role(ledgertest.Viewer)}
+	return site.DB.StartPgBouncer(t, mode, roles...)
 }
 
 func TestBehindPgBouncer(t *testing.T) {
