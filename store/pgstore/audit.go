@@ -28,10 +28,7 @@ import (
 func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	a, err := newAudit(from, visit)
 	if err == nil {
-		err = s.runner.withRolledBackTx(ctx, streamingTx, func(in *session) error {
-			in.options.singleFlush = true
-			return a.run(ctx, in)
-		})
+		err = s.runner.withPagedTx(ctx, streamingTx, func(in *session) error { return a.run(ctx, in) })
 	}
 	return a.Lineage, s.wrapError("audit", err, defaultReadError)
 }
@@ -88,8 +85,9 @@ func unsealedError(l *auditRow) *refusal {
 		Field("loopx_migrate_seals").At(uint64(l.cursor)).Operation(l.operation)
 }
 
-// run audits the session's snapshot from the bookmark to the head, in one round trip.
+// run audits the session's snapshot from the bookmark to the head.
 func (a *audit) run(ctx context.Context, s *session) error {
+	a.Lineage.Findings, a.restrictingPolicy = nil, "" // withPagedTx may have begun before
 	a.Lineage.Format, a.head = s.format, s.queueHead()
 	s.queueCheck(func() error {
 		a.Lineage.Identity = s.identity
@@ -154,43 +152,28 @@ func (a *audit) requireEmptyWithoutSeals(ctx context.Context, s *session) error 
 	return refuse(authority.ClassFailed, ReasonUnsealed, "the database has no seals; run pg install").Field("loopx_migrate_seals")
 }
 
-// streamedRow carries a row, or a read error, from the reading goroutine to the verifying one.
-type streamedRow struct {
-	line   *auditRow
-	buffer []byte
-	err    error
-}
-
-// maxRowsInFlight is how many rows may wait to be verified. It bounds the memory used.
-const maxRowsInFlight = 3
-
-// streamAndVerifyRows reads and verifies the rows. A separate goroutine reads them from the connection
-// and hashes the server's text. The caller's goroutine converts them to canonical form and passes them to
+// streamAndVerifyRows reads and verifies the rows. A separate goroutine reads the next page from the connection
+// and hashes the server's text. The caller's goroutine converts the rows to canonical form and passes them to
 // the visitor.
 func (a *audit) streamAndVerifyRows(ctx context.Context, s *session) error {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
-	rows, free := make(chan streamedRow, maxRowsInFlight), make(chan []byte, maxRowsInFlight+2)
-	finished := make(chan struct{})
+	query := pagedQuery{selectFrom: auditRowQuery, after: a.firstCursor() - 1, limit: unlimited, rowsPerPage: pageRows}
+	pages, readErr := make(chan []auditRow), make(chan error, 1)
 	go func() {
-		defer close(finished)
-		defer close(rows)
-		if err := s.streamRows(reading, a.firstCursor(), rows, free); err != nil {
+		defer close(pages)
+		readErr <- s.readAuditRows(reading, query, func(page []auditRow) error {
 			select {
-			case rows <- streamedRow{err: err}:
+			case pages <- page:
+				return nil
 			case <-reading.Done():
+				return reading.Err()
 			}
-		}
+		})
 	}()
-	err := a.verifyRows(rows, free)
-	if err != nil {
-		stop() // closes the connection; the remaining rows are not needed
-	}
-	<-finished
-	if err == nil {
-		err = ctx.Err()
-	}
-	return err
+	err := a.verifyPages(ctx, pages)
+	stop() // after an error, the remaining rows are not needed
+	return cmp.Or(err, <-readErr, ctx.Err())
 }
 
 // firstCursor returns where reading starts: at the bookmark's row or, in format v1, at the last
@@ -203,43 +186,31 @@ func (a *audit) firstCursor() int64 {
 	return from
 }
 
-func (a *audit) verifyRows(rows <-chan streamedRow, free chan<- []byte) error {
-	for row := range rows {
-		if row.err != nil {
-			return row.err
-		}
-		if err := a.verifyRow(row.line); err != nil {
-			return err
-		}
-		select {
-		case free <- row.buffer:
-		default:
+func (a *audit) verifyPages(ctx context.Context, pages <-chan []auditRow) error {
+	for page := range pages {
+		for i := range page {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := a.verifyRow(&page[i]); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// streamRows sends the rows to a channel, starting at the cursor from.
-func (s *session) streamRows(ctx context.Context, from int64, to chan<- streamedRow, free <-chan []byte) error {
-	s.queueQueryWithVisitor(func(values [][]byte) error {
-		p := streamedRow{line: &auditRow{}}
-		select {
-		case p.buffer = <-free:
-		default:
+// readAuditRows passes each decoded page of an auditRowQuery to visit.
+func (s *session) readAuditRows(ctx context.Context, query pagedQuery, visit func([]auditRow) error) error {
+	return s.readPages(ctx, query, func(page []rawRow) error {
+		rows := make([]auditRow, len(page))
+		for i, values := range page {
+			if err := rows[i].scan(s.identity, values); err != nil {
+				return err
+			}
 		}
-		var raw [][]byte
-		raw, p.buffer = copyValues(values, p.buffer)
-		if err := p.line.scan(s.identity, raw); err != nil {
-			return err
-		}
-		select {
-		case to <- p:
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}, auditRowQuery, s.tenant, s.goal, from)
-	return s.flush(ctx)
+		return visit(rows)
+	})
 }
 
 // verifyRow verifies one row and passes it to the visitor. The bookmark's own row is only compared with the bookmark.
@@ -283,7 +254,7 @@ func (a *audit) recordVerifiedRow(l *auditRow) {
 	a.lastOperation = l.operation
 	a.lastWasV1 = l.projection == nil
 	a.headMovedAt = append(a.headMovedAt[:0], l.seal.movedAt...)
-	a.Lineage.Bytes += int64(len(l.projection) + len(l.delta))
+	a.Lineage.Bytes += int64(len(l.projection) + len(l.delta) + len(l.checkpoint))
 	for _, value := range append(l.events[:len(l.events):len(l.events)], l.receipts...) {
 		a.Lineage.Bytes += int64(len(value))
 	}

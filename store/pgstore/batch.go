@@ -71,7 +71,7 @@ func (b *batch) add(c *Candidate, row authority.Row) error {
 // hasRoomForRow reports whether another row of the average size fits. Several copies of several batches are in
 // memory at once, so a large row beyond the limit would cost many times its size.
 func (b *batch) hasRoomForRow() bool {
-	size := b.commits.size + b.events.size + b.receipts.size
+	size := b.checkpoints.size + b.commits.size + b.events.size + b.receipts.size
 	return size+size/b.rows <= batchBytes
 }
 

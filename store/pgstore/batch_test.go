@@ -29,3 +29,18 @@ func TestBatchEndsBeforeARowWouldOverfillIt(t *testing.T) {
 		assert.Equal(t, want, b.rows, "rows with states of %d bytes", stateBytes)
 	}
 }
+
+func TestBatchCountsItsCheckpoints(t *testing.T) {
+	t.Parallel()
+	for stateBytes, want := range map[int]bool{1 << 20: true, 9 << 20: false} {
+		b := newBatch(FormatV1)
+		first := authority.Transaction{
+			Cursor: 1, OperationID: "op", Events: authority.Canonical("[]"), Receipts: authority.Canonical("[]"),
+			Projection: authority.Canonical(`{"note":"` + strings.Repeat("x", stateBytes) + `"}`),
+		}
+
+		require.NoError(t, b.add(&Candidate{format: FormatV1}, authority.Row{Transaction: first}))
+
+		assert.Equal(t, want, b.hasRoomForRow(), "room after a checkpoint of %d bytes", stateBytes)
+	}
+}

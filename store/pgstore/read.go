@@ -34,7 +34,7 @@ func (s *Store) Load(ctx context.Context) (authority.Head, error) {
 
 // withSnapshot runs work on a new read-only snapshot.
 func (s *Store) withSnapshot(ctx context.Context, work func(*session) error) error {
-	return s.runner.withRolledBackTx(ctx, snapshotTx, work)
+	return s.runner.withPagedTx(ctx, snapshotTx, work)
 }
 
 func loadHead(ctx context.Context, s *session) (authority.Head, error) {
@@ -158,7 +158,7 @@ func (s *session) readFullCommit(ctx context.Context, id string) ([]authority.Tr
 	return s.readPage(ctx, int64(found.Cursor-1), 1)
 }
 
-const pageClause = " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor > $3 ORDER BY c.cursor LIMIT $4"
+const fromCommits = " FROM loopx_control_plane.authority_commits AS c"
 
 // readPage reads n commits after a cursor. In format v1 it replays from the preceding checkpoint.
 func (s *session) readPage(ctx context.Context, after, n int64) ([]authority.Transaction, error) {
@@ -167,21 +167,44 @@ func (s *session) readPage(ctx context.Context, after, n int64) ([]authority.Tra
 		from -= after % checkpointInterval
 	}
 	s.states = stateReader{rebuilder: s.states.rebuilder, length: s.states.length}
-	rows, err := s.readCommits(ctx, commitColumns, pageClause, s.tenant, s.goal, from, n+after-from)
-	return rows[min(int(after-from), len(rows)):], err
+	toSkip := after - from
+	query := pagedQuery{
+		selectFrom: "SELECT " + commitColumns + fromCommits, after: from, limit: toSkip + n, rowsPerPage: pageRows,
+	}
+	var found []authority.Transaction
+	err := s.readPages(ctx, query, func(page []rawRow) error {
+		for _, values := range page {
+			t, err := s.decodeCommit(values)
+			if err != nil {
+				return err
+			}
+			if toSkip > 0 {
+				toSkip--
+				continue
+			}
+			found = append(found, t)
+		}
+		return nil
+	})
+	return found, err
+}
+
+// decodeCommit converts the values of commitColumns to canonical form.
+func (s *session) decodeCommit(values rawRow) (authority.Transaction, error) {
+	var r commitRow
+	if err := r.scan(values); err != nil {
+		return authority.Transaction{}, err
+	}
+	return r.toTransaction(s.identity, &s.states)
 }
 
 // readCommits reads the commits that a WHERE clause selects, in canonical form.
 func (s *session) readCommits(ctx context.Context, columns, where string, args ...any) (found []authority.Transaction, err error) {
 	s.queueQueryWithVisitor(func(values [][]byte) error {
-		var r commitRow
-		if err := r.scan(values); err != nil {
-			return err
-		}
-		t, err := r.toTransaction(s.identity, &s.states)
+		t, err := s.decodeCommit(values)
 		found = append(found, t)
 		return err
-	}, "SELECT "+columns+" FROM loopx_control_plane.authority_commits AS c"+where, args...)
+	}, "SELECT "+columns+fromCommits+where, args...)
 	if err := s.flush(ctx); err != nil {
 		return nil, err
 	}

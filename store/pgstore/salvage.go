@@ -23,14 +23,15 @@ func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func
 	}
 	joint := int64(lineage.End.Cursor)
 	a.states.cursor = joint
+	// With one row a page, a row that the server cannot read costs none of those before it.
+	query := pagedQuery{selectFrom: auditRowQuery, after: joint - 1, limit: unlimited, rowsPerPage: 1}
 	return s.wrapError("salvage", s.runner.withRolledBackTx(ctx, streamingTx, func(in *session) error {
-		in.options.singleFlush = true
 		a.seal = initialSeal(in.tenant, in.goal)
-		in.queueQueryWithVisitor(func(values [][]byte) error {
-			l := &auditRow{}
-			if err := l.scan(in.identity, values); err != nil {
-				return err
+		return in.readAuditRows(ctx, query, func(page []auditRow) error {
+			if len(page) == 0 {
+				return nil
 			}
+			l := &page[0]
 			if l.cursor != joint {
 				a.Lineage.Identity = in.identity
 				return a.verifyRow(l)
@@ -40,8 +41,7 @@ func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func
 			}
 			a.seal = append(a.seal[:0], l.seal.seal...)
 			return nil
-		}, auditRowQuery, in.tenant, in.goal, joint)
-		return in.flush(ctx)
+		})
 	}), defaultReadError)
 }
 

@@ -89,8 +89,7 @@ const auditRowColumns = commitColumns + `, timestamptz_send(c.committed_at),
 // small, which would read all seals again for each row.
 const auditRowQuery = "SELECT " + auditRowColumns + ` FROM loopx_control_plane.authority_commits AS c
 	LEFT JOIN LATERAL (SELECT * FROM loopx_control_plane.loopx_migrate_seals AS x
-		WHERE x.tenant_id = c.tenant_id AND x.goal_id = c.goal_id AND x.cursor = c.cursor LIMIT 1) AS s ON TRUE
-	WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor >= $3 ORDER BY c.cursor`
+		WHERE x.tenant_id = c.tenant_id AND x.goal_id = c.goal_id AND x.cursor = c.cursor LIMIT 1) AS s ON TRUE`
 
 // scan decodes the values of auditRowColumns. The row keeps references to raw.
 func (l *auditRow) scan(store authority.Identity, raw [][]byte) error {
@@ -108,28 +107,6 @@ func (l *auditRow) scan(store authority.Identity, raw [][]byte) error {
 		l.projectionSum = sha256.Sum256(slices.Concat(l.delta, l.digest))
 	}
 	return l.seal.scan(raw[3:])
-}
-
-// copyValues copies a row's values into buffer, because the driver overwrites them with the next row.
-func copyValues(raw [][]byte, buffer []byte) ([][]byte, []byte) {
-	size := 0
-	for _, value := range raw {
-		size += len(value)
-	}
-	if cap(buffer) < size {
-		buffer = make([]byte, 0, size)
-	}
-	buffer = buffer[:0]
-	kept := make([][]byte, len(raw))
-	for i, value := range raw {
-		if value == nil {
-			continue
-		}
-		from := len(buffer)
-		buffer = append(buffer, value...)
-		kept[i] = buffer[from:len(buffer):len(buffer)]
-	}
-	return kept, buffer
 }
 
 // verifySeal checks the row against its seal, and the seal against the previous one. The error names the

@@ -184,13 +184,13 @@ func (s *session) finish(ctx context.Context, conn *pgxpool.Conn) {
 const identityLock = "SELECT pg_advisory_xact_lock_shared(5522768808912313929)"
 
 // settingsQuery asks whether the server is a standby, and applies the settings that every transaction
-// needs. It keeps the administrator's statement_timeout if that is shorter.
+// needs. It keeps the administrator's statement_timeout if that is shorter. JIT would compile each page's query anew.
 const settingsQuery = `SELECT pg_is_in_recovery(), set_config('loopx.tenant_id', $1, TRUE), set_config('lock_timeout', $2, TRUE),
 	set_config('loopx_migrate.pass', $3, TRUE), set_config('enable_sort', $4, TRUE), set_config('loopx_migrate.operation', $5, TRUE),
 	set_config('idle_in_transaction_session_timeout', $6, TRUE), set_config('row_security', 'on', TRUE),
 	set_config('statement_timeout', coalesce(least(nullif($7::bigint, 0),
 		nullif(1000 * extract(epoch FROM current_setting('statement_timeout')::interval), 0)::bigint), 0)::text, TRUE),
-	pg_advisory_xact_lock($8::bigint)`
+	set_config('jit', 'off', TRUE), pg_advisory_xact_lock($8::bigint)`
 
 // writerSettings make a COMMIT durable, and let the server notice a host that vanishes in the middle of a request.
 const writerSettings = `, set_config('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'on'), TRUE),
@@ -217,7 +217,7 @@ func (s *session) queueBegin(ctx context.Context) {
 	if s.options.lock {
 		begin, settings = "BEGIN ISOLATION LEVEL READ COMMITTED", settingsQuery+writerSettings
 	} else if s.options.stream {
-		statement = 0 // no time-out: a stream lasts as long as its reader needs, and blocks no writer
+		statement = 0 // no time-out of ours: a page lasts as long as the network needs, and blocks no writer
 	}
 	s.queue(begin)
 	s.queueQueryWithVisitor(func(values [][]byte) error {

@@ -196,7 +196,7 @@ func (v *view) Outline(ctx context.Context, after authority.Cursor, limit int) (
 // readPageWithoutStates reads n commits after a cursor. The server sends an empty object in place of each state.
 func (s *session) readPageWithoutStates(ctx context.Context, after, n int64) ([]authority.Transaction, error) {
 	columns := strings.NewReplacer("c.projection::text", "'{}'::text", v1ColumnsPlaceholder, nullV1Columns).Replace(commitColumns)
-	rows, err := s.readCommits(ctx, columns, pageClause, s.tenant, s.goal, after, n)
+	rows, err := s.readCommits(ctx, columns, rangeClause+orderClause, s.tenant, s.goal, after, n)
 	for i := range rows {
 		rows[i].Projection = nil
 	}
