@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 	"sync"
 	"time"
 
@@ -75,7 +76,8 @@ func (s *Store) checkCommit(ctx context.Context, request authority.CommitRequest
 // pendingCommit is a commit request in canonical form, with the head row that it was checked against.
 type pendingCommit struct {
 	authority.Offer
-	head *headRow
+	head           *headRow
+	uploadedDigest string // see queueStateUpload
 }
 
 // normalizeRequest converts a request to canonical form or refuses it, before any I/O.
@@ -115,11 +117,14 @@ func (s *session) queueConflictCheck(o *pendingCommit, how lockClause) {
 	if how == withHeadLock {
 		s.queue(insertEmptyHeadSQL, s.tenant, s.goal)
 	}
-	state := "NULL::text"
 	if how == withHeadLock && s.format == FormatV1 {
-		state = "head::text" // needed to compute the row's delta
+		// The state is the base of the row's delta. A conflict has no delta, and neither has a checkpoint.
+		revision := o.Expected[strings.LastIndexByte(string(o.Expected), ':')+1:]
+		o.head = s.queueHeadWithState(how, "provider_revision::text = $4 AND cursor % $5 <> 0",
+			revision, checkpointInterval)
+	} else {
+		o.head = s.queueHeadRow("NULL::text", string(how))
 	}
-	o.head = s.queueHeadRow(state, string(how))
 	var known int64
 	s.queueScan([]any{&known}, findOperationQuery, s.tenant, s.goal, o.OperationID)
 	s.queueCheck(func() error { return o.Meets(o.head.toApplied(s.identity), authority.Cursor(known)) })
@@ -150,35 +155,59 @@ func (s *session) appendCommit(ctx context.Context, o *pendingCommit) (authority
 	}
 	s.queueList("authority_events", "event", cursor, o.Events)
 	s.queueList("authority_receipts", "receipt", cursor, o.Receipts)
-	s.queue(`UPDATE loopx_control_plane.authority_heads
-		SET provider_revision = $3, cursor = $4, head = $5::jsonb, updated_at = transaction_timestamp()
-		WHERE tenant_id = $1 AND goal_id = $2 AND provider_revision = $6`,
-		s.tenant, s.goal, revision, cursor, []byte(o.Projection), o.head.revision)
+	s.queueHeadUpdate(cursor, revision, o)
 	if err := s.flush(ctx); err != nil {
 		return authority.Applied{}, err
 	}
+	s.runner.heads.put(goalKey{s.tenant, s.goal}, o.uploadedDigest, o.Projection)
 	return authority.Applied{Cursor: authority.Cursor(cursor), Revision: revisionOf(s.identity, revision)}, nil
+}
+
+// queueStateUpload queues the one statement of a commit that carries its state. $1 to $3 are the tenant, the Goal and
+// the state. The digest for the cache is that of the parameter, since a trigger might store something else.
+func (s *session) queueStateUpload(o *pendingCommit, statement string, args ...any) {
+	args = append([]any{s.tenant, s.goal, []byte(o.Projection)}, args...)
+	s.queueScan([]any{&o.uploadedDigest}, statement+" RETURNING "+digestSQL("$3::jsonb"), args...)
+}
+
+// queueHeadUpdate moves the head to a commit. If queueRow has sent the whole state, the server copies it from there.
+func (s *session) queueHeadUpdate(cursor, revision int64, o *pendingCommit) {
+	const update = `UPDATE loopx_control_plane.authority_heads
+		SET provider_revision = $4, cursor = $5, head = %s, updated_at = transaction_timestamp()
+		WHERE tenant_id = $1 AND goal_id = $2 AND provider_revision = $6`
+	if s.format == FormatV1 && !hasCheckpoint(cursor) {
+		s.queueStateUpload(o, fmt.Sprintf(update, "$3::jsonb"), revision, cursor, o.head.revision)
+		return
+	}
+	table := "authority_commits"
+	if s.format == FormatV1 {
+		table = "authority_checkpoints"
+	}
+	storedState := "(SELECT c.projection FROM loopx_control_plane." + table +
+		" AS c WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor = $3)"
+	s.queue(fmt.Sprintf(update, storedState), s.tenant, s.goal, cursor, revision, cursor, o.head.revision)
 }
 
 // queueRow queues the insert into authority_commits, in the format of the database.
 func (s *session) queueRow(cursor, revision int64, o *pendingCommit) error {
 	if s.format != FormatV1 {
-		s.queue(`INSERT INTO loopx_control_plane.authority_commits (tenant_id, goal_id, cursor, provider_revision, operation_id, projection)
-			VALUES ($1, $2, $3, $4, $5, $6::jsonb)`,
-			s.tenant, s.goal, cursor, revision, o.OperationID, []byte(o.Projection))
+		s.queueStateUpload(o, `INSERT INTO loopx_control_plane.authority_commits
+			(tenant_id, goal_id, projection, cursor, provider_revision, operation_id)
+			VALUES ($1, $2, $3::jsonb, $4, $5, $6)`, cursor, revision, o.OperationID)
 		return nil
 	}
 	var delta []byte
 	digest := authority.DigestOf(o.Projection).String()
 	if hasCheckpoint(cursor) {
-		s.queue(`INSERT INTO loopx_control_plane.authority_checkpoints (tenant_id, goal_id, cursor, projection, projection_digest)
-			VALUES ($1, $2, $3, $4::jsonb, $5)`, s.tenant, s.goal, cursor, []byte(o.Projection), digest)
+		s.queueStateUpload(o, `INSERT INTO loopx_control_plane.authority_checkpoints
+			(tenant_id, goal_id, projection, cursor, projection_digest)
+			VALUES ($1, $2, $3::jsonb, $4, $5)`, cursor, digest)
 	} else {
-		before, err := canonicalObject("authority_heads.head", sentenceHeadObject, o.head.text)
+		err := s.decodeHeadState(o.head)
 		if err != nil {
 			return err
 		}
-		if delta, err = computeDelta(cursor, before, o.Projection); err != nil {
+		if delta, err = computeDelta(cursor, o.head.projection, o.Projection); err != nil {
 			return err
 		}
 	}

@@ -18,7 +18,8 @@ import (
 )
 
 // Pool shares connections among all stores and candidates that name it in their Server. It connects on demand
-// and caches no answers. The zero value is ready for use, and it is safe for concurrent use.
+// and asks the server for every answer, but does not download an unchanged head again.
+// The zero value is ready for use, and it is safe for concurrent use.
 type Pool struct {
 	mu        sync.Mutex
 	endpoints map[endpointKey]*endpoint
@@ -72,6 +73,7 @@ type endpoint struct {
 	dsn         string
 	config      *pgxpool.Config
 	connectWait time.Duration // applies separately to connecting and to the first answer
+	heads       headCache
 
 	mu          sync.Mutex
 	pool        *pgxpool.Pool // made on first use

@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -56,7 +57,8 @@ func (h headRow) toHead(id authority.Identity) (authority.Head, error) {
 // headRow is a row of authority_heads. The zero value means that there is none.
 type headRow struct {
 	cursor, revision int64
-	text             []byte // jsonb as the server prints it
+	text             []byte              // jsonb as the server prints it
+	cached           authority.Canonical // the state that text stands for if it is cacheHit
 	projection       authority.Canonical
 }
 
@@ -75,10 +77,10 @@ func (s *session) readHead(ctx context.Context) (headRow, error) {
 }
 
 func (s *session) queueHead() *headRow {
-	h := s.queueHeadRow("head::text", "")
+	h := s.queueHeadWithState(withoutLock, "TRUE")
 	s.queueCheck(func() (err error) {
 		if h.cursor != 0 {
-			h.projection, err = canonicalObject("authority_heads.head", sentenceHeadObject, h.text)
+			err = s.decodeHeadState(h)
 		}
 		return withRowPosition(err, h.cursor, "")
 	})
@@ -86,9 +88,10 @@ func (s *session) queueHead() *headRow {
 }
 
 // queueHeadRow queues a query of the head's cursor and revision, and of the SQL expression column into headRow.text.
-func (s *session) queueHeadRow(column, locking string) *headRow {
+func (s *session) queueHeadRow(column, locking string, columnArgs ...any) *headRow {
 	h := &headRow{}
-	s.queueScan([]any{&h.cursor, &h.revision, &h.text}, headRowQuery(column, locking), s.tenant, s.goal)
+	args := append([]any{s.tenant, s.goal}, columnArgs...)
+	s.queueScan([]any{&h.cursor, &h.revision, &h.text}, headRowQuery(column, locking), args...)
 	return h
 }
 
@@ -125,7 +128,7 @@ func (s *session) readReceipt(ctx context.Context, operationID string) (authorit
 	return authority.Receipt{Cursor: found.Cursor, Revision: found.Revision, Receipts: found.Receipts}, err
 }
 
-// readOperation reads an operation's commit. In format v1 it omits the state and the events.
+// readOperation reads an operation's commit. It omits the state, and in format v1 also the events.
 func (s *session) readOperation(ctx context.Context, id string) (t authority.Transaction, err error) {
 	if s.format == FormatV1 {
 		receipts := map[string]authority.Receipt{}
@@ -136,7 +139,11 @@ func (s *session) readOperation(ctx context.Context, id string) (t authority.Tra
 		}
 		return authority.Transaction{Cursor: found.Cursor, Revision: found.Revision, OperationID: id, Receipts: found.Receipts}, err
 	}
-	found, err := s.readCommits(ctx, commitColumns, " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.operation_id = $3", s.tenant, s.goal, id)
+	// As in LoopX, a state that is not an object is refused.
+	const stateStandIn = "CASE jsonb_typeof(c.projection) WHEN 'object' THEN '{}' ELSE 'null' END"
+	const where = " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.operation_id = $3"
+	columns := strings.Replace(commitColumns, "c.projection::text", stateStandIn, 1)
+	found, err := s.readCommits(ctx, columns, where, s.tenant, s.goal, id)
 	if err != nil {
 		return t, err
 	}
@@ -152,8 +159,8 @@ func (s *session) readFullCommit(ctx context.Context, id string) ([]authority.Tr
 	if class, _ := authority.DraftReason(err); class == authority.ClassMissing {
 		return nil, nil
 	}
-	if err != nil || s.format != FormatV1 {
-		return []authority.Transaction{found}, err
+	if err != nil {
+		return nil, err
 	}
 	return s.readPage(ctx, int64(found.Cursor-1), 1)
 }
