@@ -3,9 +3,13 @@ package cutover
 import (
 	"errors"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/diskspace"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -18,15 +22,12 @@ func (r *run) explainFullDisk(err error) error {
 	if worded || !hasManifest || !system.DiskFull(err) {
 		return err
 	}
-	size := max(r.m.Source.Bytes, r.m.Target.Bytes)
-	if r.oldVerified != nil {
-		size = max(size, r.oldVerified.Bytes)
-	}
+	size := r.estimateLocalBytes()
 	sentence := "the disk is full"
 	remedy := ""
 	space, unknown := diskspace.Check(side.Nearest(r.f.Folder.Dir()), diskspace.ForMigration(size))
 	switch {
-	case unknown != nil:
+	case unknown != nil, size == 0 && r.m.Source.Tenant != "" && !space.Short():
 	case space.Short():
 		sentence += ": " + space.String()
 	default:
@@ -40,6 +41,37 @@ func (r *run) explainFullDisk(err error) error {
 		Remedy:   remedy,
 		Err:      diskError{err},
 	}
+}
+
+// estimateLocalBytes returns the size of the Goal in a store on this disk, or zero if that is unknown. Its size in a
+// server says nothing about that.
+func (r *run) estimateLocalBytes() (size int64) {
+	for _, store := range []manifest.Binding{r.m.Source, r.m.Target} {
+		if store.Tenant == "" {
+			size = max(size, store.Bytes)
+		}
+	}
+	switch {
+	case r.sizes != nil:
+		return max(size, r.sizes.LocalBytes())
+	case r.oldVerified != nil && !r.oldVerified.Identity.Valid(authority.KindPostgreSQL):
+		return max(size, r.oldVerified.Bytes)
+	}
+	return size
+}
+
+// doubtHealthAfterFullServer withdraws the promise that agents can work. The rows of a failed statement keep their
+// room, and no check short of a commit shows whether any is left.
+func doubtHealthAfterFullServer(s *Status, failure error) {
+	h := &s.Health
+	isInServer := s.Verdict.Kind == authority.KindPostgreSQL
+	if !isInServer || !h.Live || h.Answer == no || diagnosis.Of(failure) != diagnosis.ServerDiskFull {
+		return
+	}
+	h.Answer = yes // so that this doubt replaces a lesser one
+	h.downgradeAnswer(unknown, hold.AsRefusal(failure).Reason,
+		"their commits need room in the server too, and the failed copy keeps its room until VACUUM runs")
+	h.Agents = position.AgentsUnknown
 }
 
 // diskError wraps an error from a full disk and hides its text, which may wrongly advise checking

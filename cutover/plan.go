@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
+	"github.com/loopx-project/loopx-migrate/internal/stores/footprint"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -46,6 +47,7 @@ type Plan struct {
 
 	verifiedFiles *side.Proof        // the result of reading the Markdown files while planning
 	retained      *manifest.Archive  // the history that an earlier rollback to Markdown files archived
+	sizes         *footprint.History // of the verified history; nil unless the move has a server
 	verifiedStore *side.Proof        // the result of verifying the live store while planning
 	pinned        authority.Bookmark // the commit pinned in the live store's history; zero for Markdown files
 	stallLimit    time.Duration      // the longest downtime that a cutover may cause

@@ -285,7 +285,8 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	if err != nil {
 		return p, err
 	}
-	found, err := side.ProveLive(ctx, g, g.Live(m.Target, side.AccessUntouched), onto, pl.r.Through)
+	measured := p.measureSizes(ctx, m.Target, m.Source)
+	found, err := side.ProveLive(measured, g, g.Live(m.Target, side.AccessUntouched), onto, pl.r.Through)
 	if err != nil {
 		return p, err
 	}

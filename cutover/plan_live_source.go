@@ -45,6 +45,7 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	if err := pl.planQuarantineOfRetiredRows(ctx, &p, target); err != nil {
 		return p, err
 	}
+	ctx = p.measureSizes(ctx, source, target)
 	if traits.Files {
 		return pl.planFromMarkdownFiles(ctx, p)
 	}
@@ -158,7 +159,11 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 	if err != nil {
 		return nil, err
 	}
-	room, err := g.Room(target, found.Lineage)
+	local := found.Lineage
+	if source.Kind == authority.KindPostgreSQL && p.sizes != nil {
+		local.Bytes = p.sizes.LocalBytes() // the server may keep every state whole, and the target will not
+	}
+	room, err := g.Room(target, local)
 	if err != nil {
 		return nil, err
 	}

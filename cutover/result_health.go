@@ -41,6 +41,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	}
 	s, statusErr := f.buildStatus(statusCtx, checked)
 	f.applyDamageToHealth(statusCtx, r, &s, err)
+	doubtHealthAfterFullServer(&s, err)
 	h := s.Health
 	// LoopX was not asked about a turn, or did not tell.
 	if result.LoopX != nil && !result.LoopX.Turn.Given && h.Answer == yes {

@@ -162,6 +162,7 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 		planner{f, seen, r}.addDowntime(ctx, &plan)
 	}
 	plan.Summary = planner{f, seen, r}.summarizePlan(plan)
+	plan.Notes = append(plan.Notes, f.previewNotesOnSizes(ctx, plan)...)
 	plan.Notes = append(plan.Notes, f.previewNotesOnAddress(ctx, seen.Snapshot.Manifest, plan)...)
 	result, err := f.buildPreviewResult(r, plan, denied...)
 	result.Phase = seen.Snapshot.Phase()
@@ -340,6 +341,7 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 	if err != nil {
 		return nil, err
 	}
+	run.sizes = plan.sizes
 	run.oldVerified = plan.verifiedStore
 	run.request.MaxStall = cmp.Or(r.MaxStall, plan.stallLimit)
 	run.verifiedFiles = plan.verifiedFiles

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/stores/downtime"
+	"github.com/loopx-project/loopx-migrate/internal/stores/footprint"
 	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -71,6 +72,8 @@ type run struct {
 	oldStoreWritable bool
 	// commitInDoubt says that the run failed on a COMMIT that the server did not answer.
 	commitInDoubt bool
+
+	sizes *footprint.History // from the plan; may be nil
 }
 
 func (f *Flow) newRun(snap manifest.Snapshot, r Request) *run {

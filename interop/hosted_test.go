@@ -118,6 +118,9 @@ func TestInteropPostgreSQLInOneCommand(t *testing.T) {
 	if screen := term.await("$"); strings.Contains(screen, "s3:c") || strings.Contains(screen, "s3%") || !strings.Contains(screen, "Migrated shop to PostgreSQL") {
 		t.Fatal(screen)
 	}
+	if c.db.Text(t, "SELECT to_regclass('loopx_control_plane.authority_checkpoints')::text") == "" {
+		t.Error("the dialog has not installed format v1")
+	}
 	c.Sh(agentWrite())
 	c.Sh("loopx-migrate status")
 	if text := c.Shell("grep -rlF 's3' .loopx ~/.loopx/authority-transition/*/*/host.json ~/.local/state/loopx-migrate/plain/gateway.json | xargs -r grep -E 's3(:|%3A)c'").Text; text != "" {

@@ -42,13 +42,10 @@ func newSharedServer(t testing.TB, format string) *sharedServer {
 	t.Cleanup(func() { clitest.Must(t, cluster.Remove()) })
 	s := &sharedServer{Database: &pgtest.Database{Cluster: &pgtest.Cluster{Cluster: cluster}, Name: "postgres"}}
 	certificate := s.requireTLS(t)
-	if format == "v1" {
-		admin := clitest.Host{T: t, Stdin: fixture.Read(t, "postgresql-v1-fresh", "dump.sql")}
-		admin.Run(s.Program("psql"), "-q", "-v", "ON_ERROR_STOP=1", s.DSN(pgtest.Admin)).OK(t)
-	}
 	operator, agents := s.Role(t, "operator"), s.Role(t, "agents")
 	preview := testHost(t).RunJSON(program(t, built), "--output=json", "--postgres", cluster.URL(s.Name, pgtest.Admin),
-		"pg", "install", "--operator-role", operator, "--runtime-role", agents, "--bind", agents+"=acme")
+		"pg", "install", "--store-format", format,
+		"--operator-role", operator, "--runtime-role", agents, "--bind", agents+"=acme")
 	testHost(t).RunJSON(preview.OK(t).Next(t)...).OK(t)
 	if got := s.Text(t, "SELECT schema_version FROM loopx_control_plane.authority_store_metadata"); !strings.HasSuffix(got, format) {
 		t.Fatalf("the database has the format %s, want %s", got, format)

@@ -34,7 +34,7 @@ func acquireLease(todo, owner string, flags ...string) []string {
 // TestInteropSharingThroughPostgreSQL_Slow: two hosts as the manual sets them up, each with its own agent only.
 func TestInteropSharingThroughPostgreSQL_Slow(t *testing.T) {
 	t.Parallel()
-	s := newSharedServer(t, "v0")
+	s := newSharedServer(t, "v1")
 	w := &twoHosts{T: t, server: s, north: newHost(withAgents(t, "ana"), s), south: newHost(withAgents(t, "ben"), s)}
 	north, south := w.north, w.south
 	north.moveToServer()

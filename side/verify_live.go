@@ -6,6 +6,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/stores/footprint"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -40,6 +41,7 @@ func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding,
 			if onto.Kind == authority.KindLegacy {
 				g.archiveBytes += estimateArchivedSize(found.Head, row)
 			}
+			footprint.Record(ctx, found.Head, row)
 			found.Head = append(found.Head[:0], row.Projection...)
 			return nil
 		})

@@ -291,7 +291,11 @@ func (c crashScenario) prepare(s *crashGoal) *crashGoal {
 	s.t.Helper()
 	if c.server {
 		s.world.database = pgtest.New(s.t)
-		_, err := pgstore.Install(s.t.Context(), pgstore.Server{DSN: s.world.database.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
+		options := pgstore.InstallOptions{Identity: pgstore.NewIdentity()}
+		if c.sampled != fixture.Long() { // each format gets a part of the scenarios, and the long form swaps them
+			options.Format = pgstore.FormatV1
+		}
+		_, err := pgstore.Install(s.t.Context(), pgstore.Server{DSN: s.world.database.DSN(pgtest.Admin)}, options)
 		if err != nil {
 			s.t.Fatal(err)
 		}
