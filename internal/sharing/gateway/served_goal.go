@@ -167,12 +167,13 @@ func (g *servedGoal) Scan(ctx context.Context, after authority.Cursor, limit int
 
 // commit applies a joined host's commit. The commit is abandoned if ctx ends while it waits, but not once it has begun.
 func (g *servedGoal) commit(ctx context.Context, c caller, arguments canonical.Map) (authority.Applied, error) {
-	for deadline := time.Now().Add(min(g.Timeout, callTimeout) / 2); ; {
+	received := time.Now()
+	for deadline := received.Add(min(g.Timeout, callTimeout) / 2); ; {
 		locked, release, err := g.lockForCommit(ctx)
 		if err != nil {
 			return authority.Applied{}, err
 		}
-		applied, err := g.applyCommit(ctx, c, arguments, locked)
+		applied, err := g.applyCommit(ctx, c, arguments, locked, received)
 		release()
 		early, is := errors.AsType[*earlyTakeover](err)
 		if !is {
@@ -186,7 +187,8 @@ func (g *servedGoal) commit(ctx context.Context, c caller, arguments canonical.M
 }
 
 // applyCommit checks and stores a commit. locked says whether LoopX's maintenance lock is held.
-func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canonical.Map, locked bool) (applied authority.Applied, err error) {
+func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canonical.Map, locked bool,
+	received time.Time) (applied authority.Applied, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.Timeout)
 	defer cancel()
 	request, inTrail := parseCommit(arguments), false
@@ -215,6 +217,9 @@ func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canoni
 			return failedCallError("service_file_unusable", "the service cannot write its trail; see its log")
 		}
 		inTrail = true
+		limit := g.commitLimit(len(request.Projection), time.Since(received))
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+		defer cancel()
 		if applied, err = store.Commit(ctx, request); err != nil {
 			return err
 		}

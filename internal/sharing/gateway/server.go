@@ -39,6 +39,7 @@ type Config struct {
 	// Users are the user ids admitted in addition to the gateway's own.
 	Users []int
 	// Timeout limits each of waiting, receiving, querying and answering. Zero is 10 seconds.
+	// A large commit gets longer.
 	Timeout time.Duration
 	// Log receives refusals and failures, never a Goal's content. It may be nil.
 	Log *slog.Logger
@@ -124,6 +125,7 @@ func Serve(ctx context.Context, listener net.Listener, c Config) error {
 
 // handle serves one connection. Its error means that the peer got no answer.
 func (s *server) handle(ctx context.Context, conn net.Conn) error {
+	accepted := time.Now()
 	out := timedWriter{conn, conn, s.Timeout}
 	uid, err := authenticatePeer(conn)
 	if err != nil {
@@ -153,7 +155,11 @@ func (s *server) handle(ctx context.Context, conn net.Conn) error {
 	if err != nil {
 		return s.sendError(out, r, err)
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
+	limit := s.Timeout
+	if r.method == "commit" {
+		limit = s.commitLimit(len(line), time.Since(accepted))
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
 	if r.method == "validations" && r.tenant != ServiceTenant {
 		return s.sendError(out, r, failedCallError("gateway_request_invalid", "only a service carries validation commands"))
@@ -166,6 +172,14 @@ func (s *server) handle(ctx context.Context, conn net.Conn) error {
 		s.offerValidationsAfterCommit(ctx, r)
 	}
 	return err
+}
+
+// commitLimit returns how long the store may take for a commit of that many bytes, whose sender has already waited.
+// The time for its upload is added only as far as the sender still waits for the answer.
+func (s *server) commitLimit(size int, waited time.Duration) time.Duration {
+	const slowestUpload = 128 << 10 // bytes a second
+	upload := time.Duration(size) * time.Second / slowestUpload
+	return max(s.Timeout, min(s.Timeout+upload, commitTimeout-waited))
 }
 
 var errTooLarge = failedCallError("gateway_request_too_large", "the request is larger than %d MiB", maxRequest>>20)
