@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
@@ -32,6 +33,9 @@ func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cut
 	if file != "" && os.IsPathSeparator(file[len(file)-1]) && !pathname.Exists(r.Backup) {
 		return nil, hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the backup, %s, does not exist", file).
 			WithRemedy(backup.MissingFolderRemedy)
+	}
+	if e.asSubcommand != nil && e.parent.typed.Has("yes") {
+		ctx = transfer.WithImmediateExecution(ctx)
 	}
 	a, err := e.runRequest(ctx, g, r)
 	switch {

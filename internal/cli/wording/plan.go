@@ -37,6 +37,9 @@ func Data(p cutover.Plan) string {
 	if s.Commits > 1 {
 		parts = append(parts, screen.Count(s.Commits, "commit"))
 	}
+	if p.Command == "export" && s.Bytes == 0 { // the history has not been read yet
+		return strings.Join(parts, ", ")
+	}
 	return strings.Join(append(parts, screen.Size(cmp.Or(s.Bytes, s.HeadBytes))), ", ")
 }
 

@@ -18,7 +18,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // LeftOut labels the notes of a preview that name what a backup lacks.
@@ -183,7 +182,7 @@ func rewriteLostHandOverFile(ctx context.Context, f *cutover.Flow, r cutover.Req
 	return result, err
 }
 
-// planBackup verifies the authority, and returns the export's source and plan. The backup includes commits made
+// planBackup reads the authority, and returns the export's source and plan. The backup includes commits made
 // after the preview, so the plan is tied to the store but not to a cursor.
 func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source exportSource, p cutover.Plan, err error) {
 	if source, err = findSource(ctx, f, r); err != nil {
@@ -208,22 +207,16 @@ func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source
 		p.Notes, err = previewFileNotes(ctx, f, r, &source)
 		return source, p, err
 	}
-	g := f.Goal()
-	var newest authority.Canonical
-	lineage, err := side.Patiently(ctx, g.Live(source.Store, side.AccessUntouched), func(ref side.Ref) (authority.Lineage, error) {
-		p.Holds = nil
-		return g.Reread(ctx, ref, nil, func(row authority.Row) error {
-			p.Holds, newest = append(p.Holds, hold.UnholdableInSQLite(row)...), append(newest[:0], row.Projection...)
-			return nil
-		})
-	})
+	history, err := surveyHistory(ctx, f, r, source)
 	if err != nil {
 		return source, p, err
 	}
-	state := head.Of(newest)
-	source.Store.Identity, p.Source.Identity = lineage.Identity, lineage.Identity
-	p.Summary = cutover.Summary{Todos: len(state.Todos), Leases: len(state.Leases), Commits: lineage.Transactions, Bytes: lineage.Bytes, HeadBytes: int64(len(newest))}
-	source.noteMissingCommands(f, newest)
+	state := head.Of(history.head)
+	source.Store.Identity, p.Source.Identity = history.identity, history.identity
+	p.Holds = history.holds
+	p.Summary = cutover.Summary{Todos: len(state.Todos), Leases: len(state.Leases), Commits: history.commits,
+		Bytes: history.bytes, HeadBytes: int64(len(history.head))}
+	source.noteMissingCommands(f, history.head)
 	p.Notes, err = previewFileNotes(ctx, f, r, &source)
 	return source, p, err
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
@@ -279,18 +278,6 @@ func writeBackup(ctx context.Context, f *cutover.Flow, r *record.Record, lost []
 	}
 	r.SHA256, err = verifyWrittenBackup(ctx, unpublishedPath(r), r.GoalID)
 	return incomplete, err
-}
-
-func writeHistory(ctx context.Context, f *cutover.Flow, r *record.Record, path string) error {
-	seal, err := side.Patiently(ctx, f.Goal().Live(r.Store, side.AccessUntouched), func(ref side.Ref) (export.Seal, error) {
-		return side.Ask(ctx, f.Stores, ref, func(store side.History, ctx context.Context) (export.Seal, error) {
-			return export.WriteArchive(ctx, path, store)
-		})
-	})
-	if end := seal.Lineage.End; err == nil {
-		r.Store.Cursor, r.Store.Revision, r.Store.LogicalDigest = end.Cursor, end.Revision, seal.Lineage.Logical
-	}
-	return err
 }
 
 // verifyWrittenBackup checks a new file as a restore would. It replaces the reader's reason codes, whose advice
