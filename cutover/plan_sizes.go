@@ -58,7 +58,7 @@ func (f *Flow) previewNotesOnSizes(ctx context.Context, p Plan) []Note {
 	case isTarget:
 		return s.describeArrival(p.clearsTarget)
 	}
-	return []Note{describeTransfer(s.cost().Leave)}
+	return []Note{s.describeTransfer()}
 }
 
 func (s serverSizes) keepsWholeStates() bool { return s.format == "postgresql-v0" }
@@ -70,8 +70,8 @@ func (s serverSizes) cost() footprint.Cost {
 	return s.history.InV1()
 }
 
-func describeTransfer(bytes int64) Note {
-	return Note{"Transfer", "about " + screen.Size(bytes) + " between this host and the server"}
+func (s serverSizes) describeTransfer() Note {
+	return Note{"Transfer", "about " + screen.Size(s.cost().Transfer) + " between this host and the server"}
 }
 
 func (s serverSizes) describeRoom() Note {
@@ -80,11 +80,11 @@ func (s serverSizes) describeRoom() Note {
 }
 
 func (s serverSizes) describeArrival(hasOldCopy bool) []Note {
-	notes := []Note{s.describeRoom(), describeTransfer(s.cost().Enter)}
+	notes := []Note{s.describeRoom(), s.describeTransfer()}
 	if v1 := s.history.InV1(); s.keepsWholeStates() {
 		notes = append(notes, Note{"Format", fmt.Sprintf(
 			"this database has v0. In a new one with --store-format v1: about %s, %s with each commit, and a transfer of %s",
-			screen.Size(v1.Room), screen.Size(v1.Growth), screen.Size(v1.Enter))})
+			screen.Size(v1.Room), screen.Size(v1.Growth), screen.Size(v1.Transfer))})
 	}
 	if hasOldCopy {
 		notes = append(notes, Note{"Quarantine", "needs about " + screen.Size(s.stored) + " more for the old copy"})
@@ -96,7 +96,7 @@ func (s serverSizes) describeArrival(hasOldCopy bool) []Note {
 func (s serverSizes) describeRollback() []Note {
 	quarantine := Note{"Quarantine", "needs about " + screen.Size(s.stored) +
 		" more in the server, for a copy of the Goal's rows; cutover --to sqlite needs none"}
-	notes := []Note{quarantine, describeTransfer(s.cost().Leave)}
+	notes := []Note{quarantine, s.describeTransfer()}
 	return append(notes, s.warnOfTimeout("the rollback copies the Goal's rows", s.stored)...)
 }
 

@@ -72,7 +72,7 @@ func (j *journey) travel() {
 	})
 	j.operations = j.sampleOperations()
 	if j.goesToPostgreSQL() {
-		j.server = newSharedServer(j.T, "v0")
+		j.server = newSharedServer(j.T, []string{"v0", "v1"}[j.seed%2])
 		j.Env = append(j.Env, "PGPASSWORD="+j.server.Password())
 	}
 	j.install(j.judgeRelease, j.judge)

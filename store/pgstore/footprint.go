@@ -14,9 +14,9 @@ var _ capability.FootprintReader = (*Store)(nil)
 // roleTimeoutQuery returns the session's statement_timeout in milliseconds, as it was before this transaction set it.
 const roleTimeoutQuery = `SELECT reset_val::bigint FROM pg_catalog.pg_settings WHERE name = 'statement_timeout'`
 
-// storedBytesQuery adds up one column of a table. pg_column_size reads only the length of a long value. 200 bytes
-// stand for the other columns and the index entries.
-const storedBytesQuery = `SELECT coalesce(sum(200::bigint + pg_column_size(t.%s)), 0)::bigint
+// storedBytesQuery adds up one column of a table. pg_column_size reads only the length of a long value. 500 bytes
+// stand for the other columns, the index entries and a share of the seal.
+const storedBytesQuery = `SELECT coalesce(sum(500::bigint + pg_column_size(t.%s)), 0)::bigint
 	FROM loopx_control_plane.authority_%s AS t WHERE t.tenant_id = $1 AND t.goal_id = $2`
 
 // Footprint returns the database's format, the approximate room of the Goal's rows outside the quarantine, and the

@@ -4,18 +4,17 @@ import "time"
 
 // The constants are fitted to measurements with PostgreSQL 15.
 const (
-	storedPerCommit = 1000 // a commit's row headers, index entries and seal
-	sentPerCommit   = 600
+	storedPerCommit = 1800 // a commit's row headers, index entries and seal
+	sentPerCommit   = 1000
 	copyPerCommit   = 300 * time.Microsecond
 	copyPerByte     = 20 * time.Nanosecond
 )
 
 // Cost is what a history costs in PostgreSQL, in bytes.
 type Cost struct {
-	Room   int64
-	Growth int64 // of the room, with each further commit
-	Enter  int64 // the traffic of a move into the server
-	Leave  int64 // the traffic of a move out of it
+	Room     int64
+	Growth   int64 // of the room, with each further commit
+	Transfer int64 // the traffic of a move into the server, or out of it
 }
 
 // InV0 returns the cost in the format that stores every state whole.
@@ -38,8 +37,7 @@ func (h *History) costOf(states size, nextState int64) Cost {
 		Room:   rows.stored + h.head.stored + storedPerCommit*h.commits,
 		Growth: nextState + h.lists.stored/max(1, h.commits) + storedPerCommit,
 		// A move copies the history, verifies it and compares it. Its checks read the head several times.
-		Enter: 3*pass + 8*h.head.text,
-		Leave: 3*pass + 8*h.head.text,
+		Transfer: 4*pass + 16*h.head.text,
 	}
 }
 

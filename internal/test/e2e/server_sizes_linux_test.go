@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"fmt"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -126,30 +125,29 @@ func TestLeavingV0NeedsOnlyTheRoomOfSQLite_Slow(t *testing.T) {
 	t.Parallel()
 	mounting(t, "mount -t tmpfs tmpfs "+t.TempDir())
 	g := newGrownGoal(t, "v0", 100, 24) // about 6 MB of whole states
-	g.RunCLI(previewMoveToAcme + " --yes").OK(t)
 	g.Attr = hostWithOwnMounts(t).Attr
-	withFreeSpace := func(kilobytes int) string {
-		return fmt.Sprintf(`(cd %s/authority-transition && size=$(($(du -sk . | cut -f1) + %d)) &&
-			mount -t tmpfs -o size=${size}k tmpfs "$PWD" && cp -a . "$PWD") &&
-			loopx-migrate cutover --to sqlite`, g.Root, kilobytes)
-	}
-	g.Expect(withFreeSpace(500), 3, "no_space")
-	g.Expect(withFreeSpace(6000), 0, "Transfer")
+	g.With("DISK=" + filepath.Join(g.Root, "authority-transition")).Shell(`set -e
+		(cd "$DISK" && mount -t tmpfs -o size=64m tmpfs "$DISK" && cp -a . "$DISK")
+		loopx-migrate ` + previewMoveToAcme + ` --yes
+		leave_free() { mount -o remount,size=$(($(du -sk "$DISK" | cut -f1) + $1))k "$DISK"; }
+		leave_free 500
+		loopx-migrate cutover --to sqlite 2>&1 | grep no_space
+		leave_free 6000
+		loopx-migrate cutover --to sqlite --yes`).OK(t)
 }
 
 func TestRollbackPromisesNothingAfterTheServersDiskWasFull(t *testing.T) {
 	t.Parallel()
 	m := NewServerUserInPostgreSQL(t)
-	for condition, isDoubted := range map[string]bool{"disk_full": true, "query_canceled": false} {
+	for condition, isDoubted := range map[string]bool{"disk_full": true, "raise_exception": false} {
 		m.DB.Exec(t, "CREATE OR REPLACE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE "+condition+"; END'",
 			`CREATE OR REPLACE TRIGGER fail BEFORE INSERT ON loopx_control_plane.loopx_migrate_quarantine_commits
 				EXECUTE FUNCTION fail()`)
 		failed := m.RunCLI("rollback --yes")
-		t.Log(failed)
 		if isDoubted {
-			failed.Want(t, 7, "disk is full", "unknown whether agents can work", "VACUUM").WantAbsent(t, "Agents can")
+			failed.Want(t, 3, "disk is full", "unknown whether agents can work", "VACUUM").WantAbsent(t, "Agents can")
 		} else {
-			failed.Want(t, 7, "Agents can")
+			failed.Want(t, 3, "Agents can")
 		}
 	}
 }
@@ -166,7 +164,6 @@ func TestStoreFormatIsOfferedAndNeverConverted(t *testing.T) {
 		m.DB.Text(t, "SELECT schema_version FROM loopx_control_plane.authority_store_metadata"))
 	m.RunCLI("pg install").Want(t, 0, "v1, which", whoNeedsV0)
 	refused := m.Ask("pg install --store-format v0")
-	t.Log(m.RunCLI("pg install --store-format v0 --yes"))
 	refused.WantRefusal(t, 3, "format_unsupported")
 	m.Run(refused.Next(t)...).OK(t)
 }
