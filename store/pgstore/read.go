@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -34,7 +35,7 @@ func (s *Store) Load(ctx context.Context) (authority.Head, error) {
 
 // withSnapshot runs work on a new read-only snapshot.
 func (s *Store) withSnapshot(ctx context.Context, work func(*session) error) error {
-	return s.runner.withRolledBackTx(ctx, snapshotTx, work)
+	return s.runner.withPagedTx(ctx, snapshotTx, work)
 }
 
 func loadHead(ctx context.Context, s *session) (authority.Head, error) {
@@ -56,7 +57,8 @@ func (h headRow) toHead(id authority.Identity) (authority.Head, error) {
 // headRow is a row of authority_heads. The zero value means that there is none.
 type headRow struct {
 	cursor, revision int64
-	text             []byte // jsonb as the server prints it
+	text             []byte              // jsonb as the server prints it
+	cached           authority.Canonical // the state that text stands for if it is cacheHit
 	projection       authority.Canonical
 }
 
@@ -75,10 +77,10 @@ func (s *session) readHead(ctx context.Context) (headRow, error) {
 }
 
 func (s *session) queueHead() *headRow {
-	h := s.queueHeadRow("head::text", "")
+	h := s.queueHeadWithState(withoutLock, "TRUE")
 	s.queueCheck(func() (err error) {
 		if h.cursor != 0 {
-			h.projection, err = canonicalObject("authority_heads.head", sentenceHeadObject, h.text)
+			err = s.decodeHeadState(h)
 		}
 		return withRowPosition(err, h.cursor, "")
 	})
@@ -86,9 +88,10 @@ func (s *session) queueHead() *headRow {
 }
 
 // queueHeadRow queues a query of the head's cursor and revision, and of the SQL expression column into headRow.text.
-func (s *session) queueHeadRow(column, locking string) *headRow {
+func (s *session) queueHeadRow(column, locking string, columnArgs ...any) *headRow {
 	h := &headRow{}
-	s.queueScan([]any{&h.cursor, &h.revision, &h.text}, headRowQuery(column, locking), s.tenant, s.goal)
+	args := append([]any{s.tenant, s.goal}, columnArgs...)
+	s.queueScan([]any{&h.cursor, &h.revision, &h.text}, headRowQuery(column, locking), args...)
 	return h
 }
 
@@ -125,7 +128,7 @@ func (s *session) readReceipt(ctx context.Context, operationID string) (authorit
 	return authority.Receipt{Cursor: found.Cursor, Revision: found.Revision, Receipts: found.Receipts}, err
 }
 
-// readOperation reads an operation's commit. In format v1 it omits the state and the events.
+// readOperation reads an operation's commit. It omits the state, and in format v1 also the events.
 func (s *session) readOperation(ctx context.Context, id string) (t authority.Transaction, err error) {
 	if s.format == FormatV1 {
 		receipts := map[string]authority.Receipt{}
@@ -136,7 +139,11 @@ func (s *session) readOperation(ctx context.Context, id string) (t authority.Tra
 		}
 		return authority.Transaction{Cursor: found.Cursor, Revision: found.Revision, OperationID: id, Receipts: found.Receipts}, err
 	}
-	found, err := s.readCommits(ctx, commitColumns, " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.operation_id = $3", s.tenant, s.goal, id)
+	// As in LoopX, a state that is not an object is refused.
+	const stateStandIn = "CASE jsonb_typeof(c.projection) WHEN 'object' THEN '{}' ELSE 'null' END"
+	const where = " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.operation_id = $3"
+	columns := strings.Replace(commitColumns, "c.projection::text", stateStandIn, 1)
+	found, err := s.readCommits(ctx, columns, where, s.tenant, s.goal, id)
 	if err != nil {
 		return t, err
 	}
@@ -152,13 +159,13 @@ func (s *session) readFullCommit(ctx context.Context, id string) ([]authority.Tr
 	if class, _ := authority.DraftReason(err); class == authority.ClassMissing {
 		return nil, nil
 	}
-	if err != nil || s.format != FormatV1 {
-		return []authority.Transaction{found}, err
+	if err != nil {
+		return nil, err
 	}
 	return s.readPage(ctx, int64(found.Cursor-1), 1)
 }
 
-const pageClause = " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor > $3 ORDER BY c.cursor LIMIT $4"
+const fromCommits = " FROM loopx_control_plane.authority_commits AS c"
 
 // readPage reads n commits after a cursor. In format v1 it replays from the preceding checkpoint.
 func (s *session) readPage(ctx context.Context, after, n int64) ([]authority.Transaction, error) {
@@ -167,21 +174,44 @@ func (s *session) readPage(ctx context.Context, after, n int64) ([]authority.Tra
 		from -= after % checkpointInterval
 	}
 	s.states = stateReader{rebuilder: s.states.rebuilder, length: s.states.length}
-	rows, err := s.readCommits(ctx, commitColumns, pageClause, s.tenant, s.goal, from, n+after-from)
-	return rows[min(int(after-from), len(rows)):], err
+	toSkip := after - from
+	query := pagedQuery{
+		selectFrom: "SELECT " + commitColumns + fromCommits, after: from, limit: toSkip + n, rowsPerPage: pageRows,
+	}
+	var found []authority.Transaction
+	err := s.readPages(ctx, query, func(page []rawRow) error {
+		for _, values := range page {
+			t, err := s.decodeCommit(values)
+			if err != nil {
+				return err
+			}
+			if toSkip > 0 {
+				toSkip--
+				continue
+			}
+			found = append(found, t)
+		}
+		return nil
+	})
+	return found, err
+}
+
+// decodeCommit converts the values of commitColumns to canonical form.
+func (s *session) decodeCommit(values rawRow) (authority.Transaction, error) {
+	var r commitRow
+	if err := r.scan(values); err != nil {
+		return authority.Transaction{}, err
+	}
+	return r.toTransaction(s.identity, &s.states)
 }
 
 // readCommits reads the commits that a WHERE clause selects, in canonical form.
 func (s *session) readCommits(ctx context.Context, columns, where string, args ...any) (found []authority.Transaction, err error) {
 	s.queueQueryWithVisitor(func(values [][]byte) error {
-		var r commitRow
-		if err := r.scan(values); err != nil {
-			return err
-		}
-		t, err := r.toTransaction(s.identity, &s.states)
+		t, err := s.decodeCommit(values)
 		found = append(found, t)
 		return err
-	}, "SELECT "+columns+" FROM loopx_control_plane.authority_commits AS c"+where, args...)
+	}, "SELECT "+columns+fromCommits+where, args...)
 	if err := s.flush(ctx); err != nil {
 		return nil, err
 	}
