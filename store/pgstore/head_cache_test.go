@@ -74,7 +74,7 @@ func TestCachedHeadDoesNotHideAnEdit(t *testing.T) {
 
 // A restored database issues a revision again, for another state.
 func TestDeltaIsNotBasedOnAnotherStateOfTheSameRevision(t *testing.T) {
-	b, goal := newV1DB(t, "postgresql-v1-fresh"), freshGoal()
+	b, goal := newTestDBInV1(t), freshGoal()
 	s := b.store(t, goal)
 	lost := commitState(t, s, authority.Applied{}, `{"a":1,"b":1}`)
 	b.Exec(t, "DELETE FROM loopx_control_plane.authority_heads", "DELETE FROM loopx_control_plane.loopx_migrate_seals")

@@ -19,7 +19,7 @@ import (
 
 func runOnV0AndV1(t *testing.T, test func(*testing.T, *testDB)) {
 	t.Run("v0", func(t *testing.T) { test(t, newTestDB(t)) })
-	t.Run("v1", func(t *testing.T) { test(t, newV1DB(t, "postgresql-v1-fresh")) })
+	t.Run("v1", func(t *testing.T) { test(t, newTestDBInV1(t)) })
 }
 
 // storeAtPort is testDB.store through a proxy.
@@ -137,7 +137,7 @@ func TestAuditFindsAMissingRowBetweenPages(t *testing.T) {
 }
 
 func TestAuditCountsTheBytesOfCheckpoints(t *testing.T) {
-	s := newV1DB(t, "postgresql-v1-fresh").store(t, freshGoal())
+	s := newTestDBInV1(t).store(t, freshGoal())
 	commitState(t, s, authority.Applied{}, `{"note":"`+strings.Repeat("x", 50_000)+`"}`)
 
 	assert.InDelta(t, 50_000, requireAudit(t, s).Bytes, 200)

@@ -66,7 +66,7 @@ func TestBackupFindsAnEditedRowWhileWriting(t *testing.T) {
 	m, _ := changeServerStore(t, db)
 	db.Exec(t, "UPDATE loopx_control_plane.authority_commits SET operation_id = 'edited' WHERE cursor = 2")
 
-	assert.Contains(t, m.requireRefusalWhileWriting(t).Sentence, "not what was sealed")
+	assert.Contains(t, m.requireRefusalWhileWriting(t).Sentence, "edited at commit 2")
 }
 
 func TestBackupHasTheSamePlanWithoutAnAudit(t *testing.T) {
