@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"net"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -159,33 +158,11 @@ func TestFallbackToARoleOfAnotherTenantReportsNoLoss_Slow(t *testing.T) {
 	m.underCron().Expect("loopx-migrate status", 7, "the role "+m.role+" of the Goal's recorded URL")
 }
 
-// startPasswordCollector imitates a server that asks for passwords in clear text, and then hangs up.
-func startPasswordCollector(t *testing.T) (port int, passwords chan string) {
-	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = listener.Close() })
-	passwords = make(chan string, 1000)
-	go func() {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			backend := pgproto3.NewBackend(client, client)
-			_, _ = backend.ReceiveStartupMessage() // after any failure, no password arrives
-			backend.Send(&pgproto3.AuthenticationCleartextPassword{})
-			_ = backend.Flush()
-			reply, _ := backend.Receive()
-			if sent, is := reply.(*pgproto3.PasswordMessage); is {
-				passwords <- sent.Password
-			}
-			_ = client.Close()
-		}
-	}()
-	return listener.Addr().(*net.TCPAddr).Port, passwords
-}
-
 func TestFallbackSendsNoPasswordToAnotherAddress_Slow(t *testing.T) {
 	t.Parallel()
 	m := NewServerUserInPostgreSQL(t)
 	agents := m.connectAgents(t, m.DB.Port())
-	port, passwords := startPasswordCollector(t)
+	port, passwords := pgtest.StartPasswordCollector(t)
 	PointHookAt(t, m.Host, loopbackURL(agents, port, m.DB.Name))
 	cron := m.underCron().With("PGPASSWORD=meant-for-the-recorded-address")
 

@@ -205,7 +205,7 @@ func TestAdoptionSendsTheCopysPasswordToNoOtherServer_Slow(t *testing.T) {
 	m := NewServerUserInPostgreSQL(t).withoutURL()
 	dump := " --postgres " + m.address(m.copyDatabase(t))
 	m.Sh("loopx-migrate pg rotate-identity --yes" + dump)
-	port, passwords := startPasswordCollector(t)
+	port, passwords := pgtest.StartPasswordCollector(t)
 	old := loopbackURL(m.role, port, m.DB.Name)
 	place, err := authority.NewPlace(m.Root, "harbour-crane")
 	require.NoError(t, err)

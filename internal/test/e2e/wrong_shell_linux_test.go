@@ -145,7 +145,7 @@ func TestSecondLookSendsAnotherServersPasswordToNoKnownAddress_Slow(t *testing.T
 		m.Sh("loopx-migrate cutover --to postgres --tenant acme --writers-stopped --handoff-mode soft_claim --goal-id " +
 			goal + server + waiveAndMove)
 	}
-	port, passwords := startPasswordCollector(t)
+	port, passwords := pgtest.StartPasswordCollector(t)
 	m.recordPort(t, root, "g01", port)
 	staging := pgtest.NewProxy(t, m.DB.Cluster, nil)
 	staging.Close()
