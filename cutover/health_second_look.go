@@ -97,7 +97,7 @@ func withUnreadServer(record position.Record, seen position.Sight, shell *login.
 		Verb:   "glance",
 		Class:  authority.ClassUnavailable,
 		Reason: authority.ReasonReadUnavailable,
-		Err:    diagnosis.Cause{What: shell.Cause, Remedy: shell.Remedy},
+		Err:    errors.Join(diagnosis.Cause{What: shell.Cause, Remedy: shell.Remedy}, shell),
 	}
 	a, b := record.Stores(seen.Observation)
 	if a.Tenant != "" {
@@ -106,12 +106,14 @@ func withUnreadServer(record position.Record, seen position.Sight, shell *login.
 	if b.Tenant != "" {
 		seen.B = position.Glance{Name: seen.B.Name, Err: unread}
 	}
-	if seen.Selector.Selection != nil {
+	if selected := seen.Selector.Selection; selected != nil && selected.TenantID != "" {
 		seen.Selected = ""
 		seen.SelectedErr = unread
 	}
 	seen.Server = position.Glance{}
-	seen.Outdated = position.Outdated{}
+	if a.Tenant != "" || b.Tenant != "" { // otherwise only local stores were compared
+		seen.Outdated = position.Outdated{}
+	}
 	return seen
 }
 
@@ -127,6 +129,7 @@ func (f *Flow) blameShell(ctx context.Context, r Request, s Status, result Resul
 		result.Next = s.Position.AfterRefusal(r, blamed).Ways()
 		return result, blamed
 	}
+	result.Health.Summary = strings.TrimSuffix(result.Health.Summary, ": "+shell.Cause)
 	if result.Plan != nil { // it describes another database
 		result = Result{Health: result.Health, Agents: result.Agents}
 	}
@@ -138,15 +141,20 @@ func (f *Flow) findShellError(ctx context.Context, r Request, s Status, err erro
 	refusal := hold.AsRefusal(err)
 	shell, isRefusedLoss := errors.AsType[*login.ShellError](err)
 	cause := diagnosis.Of(err)
+	namesOtherTarget := r.To.Server != "" && (r.To.Server != f.Server || reconcile.IsInServer(f.Goal(), s.Manifest))
 	switch _, isOwnersChoice := errors.AsType[*reconcile.RefusedError](err); {
 	case refusal.Kind == hold.KindInterrupted, refusal.Reason == "timeout":
 		return nil
 	case isRefusedLoss:
 		return shell
-	case isOwnersChoice, r.To.Server != "", r.Command == CommandAdopt && cause.Condition == "":
+	case isOwnersChoice, namesOtherTarget, r.Command == CommandAdopt && cause.Condition == "":
 		return nil // the request names another database on purpose
 	case slices.ContainsFunc(refusal.Holds, func(h hold.Hold) bool { return h.Code == reason.ServerLost }):
 		return nil // the hold was raised after a second look
+	case !f.usesRecordedServer(r, s.Manifest):
+		if refusal.Reason != hold.Outdated && refusal.Reason != hold.RetiredWritten {
+			return nil
+		}
 	case cause.Condition == diagnosis.Login && s.Health.look.Err == nil && s.Position.Live():
 		isOtherRole := func(url string) bool { return pgurl.RoleOf(url) != pgurl.RoleOf(f.Server) }
 		symptom := reconcile.Symptom{Cause: cause, IsAbsentAt: isOtherRole}

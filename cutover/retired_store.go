@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -61,6 +62,9 @@ func (f *Flow) findWritesToRetiredStore(
 	s *Status,
 	sourceErr error,
 ) (trips []side.Trip, err error) {
+	if _, isWrongShell := errors.AsType[*login.ShellError](sourceErr); isWrongShell {
+		return nil, nil
+	}
 	m := s.Manifest
 	if !errors.Is(sourceErr, reconcile.ErrLate) {
 		trips, err = f.Goal().Tripped(ctx, m, false)

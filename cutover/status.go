@@ -87,8 +87,35 @@ func (f *Flow) buildStatusOnce(ctx context.Context, freshReport *loopx.Report) (
 	} else {
 		f.findDamage(ctx, record, &seen)
 	}
+	s, err := f.deriveStatus(ctx, record, seen, freshReport)
+	if s.Nothing {
+		return s, nil
+	}
+	if !reconcile.IsInServer(f.Goal(), record.Manifest) {
+		s, err = f.takeSecondLookAtUnselectedServer(ctx, s, err, record, seen, freshReport)
+	} else if err == nil {
+		f.takeSecondLook(ctx, &s, record, seen)
+	}
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		s.Health = Unexamined(f.Place.GoalID(), err)
+		s.Idle = false
+	}
+	if running != "" { // any other command would only wait for the running one
+		s.Next = []Way{s.Position.Remedy("", Request{Command: "status"})}
+		s.Idle = false
+	}
+	return s, err
+}
+
+// deriveStatus derives the Goal's state from what was observed, and runs the health checks.
+func (f *Flow) deriveStatus(
+	ctx context.Context,
+	record position.Record,
+	seen position.Sight,
+	freshReport *loopx.Report,
+) (s Status, err error) {
 	p := position.Locate(record, seen)
-	s := Status{
+	s = Status{
 		Health:      HealthOf(f.Place.GoalID(), p),
 		Manifest:    record.Manifest,
 		Observation: seen.Observation,
@@ -117,16 +144,6 @@ func (f *Flow) buildStatusOnce(ctx context.Context, freshReport *loopx.Report) (
 			Verdict:     seen.Observation.Authority(),
 		}
 		f.examineHealth(ctx, &s, current, freshReport)
-		f.takeSecondLook(ctx, &s, record, seen)
-		err = ctx.Err()
-	}
-	if err != nil {
-		s.Health = Unexamined(f.Place.GoalID(), err)
-		s.Idle = false
-	}
-	if running != "" { // any other command would only wait for the running one
-		s.Next = []Way{p.Remedy("", Request{Command: "status"})}
-		s.Idle = false
 	}
 	return s, err
 }

@@ -1,17 +1,14 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
@@ -28,6 +25,10 @@ func (e *env) blameShell(ctx context.Context, a *answer.Answer, err error) (*ans
 	shell, isBlamed := errors.AsType[*login.ShellError](err)
 	if !isBlamed && e.needsSecondLook(refusal) {
 		snapshot, _ := e.goal.Flow.Folder.Load() // the selector may still name the server
+		mayConcernRecord := isErrorOfServer(refusal) && !e.typed.Has("to", "arms", "right")
+		if !mayConcernRecord && !reconcile.IsInServer(e.goal.Flow.Goal(), snapshot.Manifest) {
+			return a, err
+		}
 		shell = reconcile.TakeSecondLook(ctx, e.goal.Flow.Goal(), snapshot.Manifest, reconcile.Symptom{}).Err
 		if shell == nil {
 			return a, err
@@ -45,7 +46,7 @@ func (e *env) blameShell(ctx context.Context, a *answer.Answer, err error) (*ans
 		}
 	}
 	if shell == nil {
-		return a, e.nameInputsOfRollback(err)
+		return a, err
 	}
 	if shell.IsURLTyped || shell.OnlyHookLogsIn {
 		e.typed = e.typed.Without("postgres") // from the commands that are printed
@@ -53,26 +54,10 @@ func (e *env) blameShell(ctx context.Context, a *answer.Answer, err error) (*ans
 	return a, err
 }
 
-// nameInputsOfRollback adds to a failed rollback into PostgreSQL which settings differ from the recorded connection.
-// The Goal is in a local store then, so no second look was taken.
-func (e *env) nameInputsOfRollback(err error) error {
-	store, ofStore := errors.AsType[*authority.Error](err)
-	isOfServer := ofStore && store.Kind == authority.KindPostgreSQL
-	if !isOfServer || e.goal == nil || e.typed.Name() != "rollback" || serversetup.RecordedURL(e.goal.Flow) != "" {
-		return err
-	}
-	host, _ := e.goal.Flow.Folder.LoadHost() // without a record, nothing differs from it
-	inputs := pgurl.VariablesThatChange(cmp.Or(e.globals.postgres, host.Postgres), host.Postgres)
-	if origin := e.origins["postgres"]; origin != "" && pgurl.Effective(e.globals.postgres) != host.Postgres {
-		inputs = append(inputs, origin)
-	}
-	if host.Postgres == "" || len(inputs) == 0 {
-		return err
-	}
-	named := *hold.AsRefusal(err)
-	changed := "this shell changes the Goal's recorded connection with " + strings.Join(inputs, " and ")
-	named.Err = errors.Join(errors.New(changed), named.Err)
-	return &named
+// isErrorOfServer reports whether a command has failed to connect to PostgreSQL, or to read it.
+func isErrorOfServer(refusal *hold.Refusal) bool {
+	store, ofStore := errors.AsType[*authority.Error](refusal)
+	return ofStore && store.Kind == authority.KindPostgreSQL || refusal.Reason == string(pgstore.ReasonDSN)
 }
 
 // needsSecondLook reports whether a failure may follow from what a command has read in the Goal's own server.

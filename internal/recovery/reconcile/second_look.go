@@ -33,7 +33,7 @@ type SecondLook struct {
 	Err *login.ShellError
 	// MovedTo is another URL of this host at which the database answers, if it has left the recorded one.
 	MovedTo string
-	// Origin is a warning that names the command's URL, if that is not the recorded one and the finding stands.
+	// Origin is a warning that names the command's URL, if that is not the recorded one. Err includes it.
 	Origin string
 
 	g           *side.Goal
@@ -41,6 +41,8 @@ type SecondLook struct {
 	recordedURL string
 	finding     diagnosis.Cause // what the command found in place of the Goal
 	inputs      shellInputs
+	// isUnselected is set if agents do not use the database, which then need not have any commits.
+	isUnselected bool
 
 	// These are the answers to the command's own login, to the recorded one, and to one that reaches the database.
 	used, recorded, found serverReply
@@ -61,32 +63,44 @@ func WithoutSecondLook(ctx context.Context) context.Context {
 	return context.WithValue(ctx, skipSecondLookKey{}, true)
 }
 
-// TakeSecondLook finds out whether a failure on a Goal in PostgreSQL is due to this shell. It returns the zero value
-// for any other Goal. m may be nil.
-func TakeSecondLook(ctx context.Context, g *side.Goal, m *manifest.Manifest, symptom Symptom) SecondLook {
+// IsInServer reports whether agents need PostgreSQL for the Goal, or will once it is unfrozen. m may be nil.
+func IsInServer(g *side.Goal, m *manifest.Manifest) bool {
+	selected := fence.ReadSelector(g.Place).Selection
+	if selected != nil {
+		return selected.TenantID != ""
+	}
 	store := side.InServer(g, m)
-	isDirect := store.Identity != "" && store.Tenant != storename.ServiceTenant
-	if !isDirect || !dependsOnServer(g, m, store) || ctx.Value(skipSecondLookKey{}) != nil || ctx.Err() != nil {
-		return SecondLook{}
-	}
-	if selected := fence.ReadSelector(g.Place).Selection; selected != nil && selected.TenantID == "" {
-		return SecondLook{} // agents have left the server, and only a clean-up needs it
-	}
-	return takeSecondLook(ctx, g, store, readServer(ctx, g, g.Live(store, side.AccessUntouched)), symptom)
+	return store.Identity != "" && dependsOnServer(g, m, store)
 }
 
-func takeSecondLook(
-	ctx context.Context,
-	g *side.Goal,
-	store manifest.Binding,
-	used serverReply,
-	symptom Symptom,
-) SecondLook {
+// TakeSecondLook finds out whether a finding in PostgreSQL is due to this shell. The Goal may be there, have left it,
+// or be moving into it. It returns the zero value for any other Goal. m may be nil.
+func TakeSecondLook(ctx context.Context, g *side.Goal, m *manifest.Manifest, symptom Symptom) SecondLook {
+	store := side.InServer(g, m)
+	switch {
+	case store.Tenant == "", store.Tenant == storename.ServiceTenant:
+		return SecondLook{}
+	case ctx.Value(skipSecondLookKey{}) != nil, ctx.Err() != nil:
+		return SecondLook{}
+	case !IsInServer(g, m):
+		return lookAtUnselectedServer(ctx, g, m, store, symptom)
+	}
+	l := SecondLook{g: g, store: store}
+	l.examine(ctx, readServer(ctx, g, g.Live(store, side.AccessUntouched)), symptom)
+	return l
+}
+
+// examine compares what the command's own login has found with what this host's records lead to.
+func (l *SecondLook) examine(ctx context.Context, used serverReply, symptom Symptom) {
+	g := l.g
 	host, err := g.Folder.LoadHost()
 	if err != nil || used.url == "" {
-		return SecondLook{}
+		return
 	}
-	l := SecondLook{g: g, store: store, recordedURL: host.Postgres, used: used, recorded: used, finding: used.fault()}
+	l.recordedURL = host.Postgres
+	l.used = used
+	l.recorded = used
+	l.finding = used.fault()
 	known := cmp.Or(host.Postgres, plain.CurrentUser().Server(""))
 	if g.Server != "" && known != "" && pgurl.Effective(g.Server) != pgurl.Effective(known) {
 		l.inputs.url = g.Server
@@ -97,10 +111,9 @@ func takeSecondLook(
 		l.findDatabase(ctx)
 		l.judgeFailure()
 	}
-	if l.Err == nil && l.inputs.url != "" && !pgurl.SameAddress(pgurl.Effective(g.Server), known) {
+	if l.inputs.url != "" && !pgurl.SameAddress(pgurl.Effective(g.Server), known) {
 		l.Origin = "this command used " + login.NameSource(g.Server) + ", which is not the Goal's recorded address"
 	}
-	return l
 }
 
 // findDatabase tries the recorded login, and then those that need nothing from this shell.
@@ -249,7 +262,9 @@ func (l *SecondLook) compareWithRecorded(ctx context.Context, symptom Symptom) {
 	if _, isCopied, _ := l.g.Folder.Root(); isCopied || WasDetached(l.g) {
 		return
 	}
-	if l.findDatabase(ctx); l.found.now.End.Cursor == 0 {
+	l.findDatabase(ctx)
+	hasCommits := l.found.now.End.Cursor > 0
+	if l.found.url == "" || !hasCommits && !l.isUnselected {
 		l.MovedTo = ""
 		return
 	}
@@ -259,7 +274,7 @@ func (l *SecondLook) compareWithRecorded(ctx context.Context, symptom Symptom) {
 		l.finding = diagnosis.Cause{What: "a copy of the Goal's database answers there"}
 	case l.used.now.Standby && !l.found.now.Standby:
 		l.finding = diagnosis.Standby
-	case !seesCommits:
+	case !seesCommits && hasCommits:
 		l.finding = diagnosis.Cause{What: "its role sees none of the Goal's commits"}
 	case symptom.IsAbsentAt == nil || !symptom.IsAbsentAt(l.found.url):
 		return

@@ -30,6 +30,10 @@ type shellInputs struct {
 	owner     string // the owner of the runtime root, if this process runs as another user
 }
 
+func (s shellInputs) isEmpty() bool {
+	return s.url == "" && len(s.variables) == 0 && s.home == "" && s.owner == ""
+}
+
 // addressVariables can lead a connection to another database, or to none.
 var addressVariables = []string{
 	"PGHOST", "PGPORT", "PGDATABASE", "PGUSER", "PGOPTIONS", "PGSERVICE", "PGSERVICEFILE", "PGSSLNEGOTIATION",
@@ -181,7 +185,7 @@ func (l *SecondLook) blameShell() {
 		Cause:          cause,
 		Remedy:         l.adviseCorrection(),
 		IsURLTyped:     l.inputs.url != "" && login.SourceOf(l.inputs.url) == login.Typed,
-		OnlyHookLogsIn: l.foundByHook && isRoleRefused && hooksRole != pgurl.RoleOf(l.recordedURL),
+		OnlyHookLogsIn: l.foundByHook && !l.isUnselected && isRoleRefused && hooksRole != pgurl.RoleOf(l.recordedURL),
 	}
 }
 
