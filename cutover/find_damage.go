@@ -70,11 +70,15 @@ func (f *Flow) shouldVerifyInFull(ctx context.Context, record position.Record, s
 	p := position.Locate(record, seen)
 	m := record.Manifest
 	isMigrating := m != nil && p.Leg != position.LegNone && p.Reached < position.ReachedSettled
+	isDamage := diagnosis.IsDamaged
+	if seen.Selector.Frozen != nil {
+		isDamage = diagnosis.IsDamagedWhileFrozen
+	}
 	switch running := lockfile.Running(f.Folder.OperatorLock()).PID; {
-	case p.A.How == position.HowAway && !diagnosis.IsDamaged(seen.A.Err),
-		p.B.How == position.HowAway && !diagnosis.IsDamaged(seen.B.Err):
+	case p.A.How == position.HowAway && !isDamage(seen.A.Err),
+		p.B.How == position.HowAway && !isDamage(seen.B.Err):
 		return false
-	case diagnosis.IsDamaged(seen.A.Err), diagnosis.IsDamaged(seen.B.Err), p.Incident, reconcile.Suspect(ctx, f.Goal()):
+	case isDamage(seen.A.Err), isDamage(seen.B.Err), p.Incident, reconcile.Suspect(ctx, f.Goal()):
 		return true
 	case running != 0 && running != os.Getpid(), max(seen.A.End.Cursor, seen.B.End.Cursor) > autoVerifyMaxCommits:
 		return false // another command is verifying the stores, or they are too large

@@ -2,6 +2,8 @@ package position
 
 import (
 	"errors"
+	"io/fs"
+	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -13,9 +15,7 @@ const removeCause = "remove the cause of that error"
 
 // leavesContentUnknown reports whether a failed query has shown nothing about what a store contains.
 func leavesContentUnknown(err error) bool {
-	wasNotAsked := err != nil && hold.AsRefusal(err).Kind == hold.KindUsage
-	return errors.Is(err, authority.ErrUnavailable) || diagnosis.IsUnread(err) || diagnosis.IsRefusedQuery(err) ||
-		wasNotAsked
+	return errors.Is(err, authority.ErrUnavailable) || err != nil && !diagnosis.ShowsContent(err)
 }
 
 // explainUnreadStore returns why a store could not be read. An error that is not recognized gets its own words.
@@ -29,6 +29,19 @@ func explainUnreadStore(err error) diagnosis.Cause {
 	}
 	if cause = diagnosis.OfUnrecognized(err); cause.What != "" {
 		cause.Remedy = removeCause
+	} else if !errors.Is(err, authority.ErrUnavailable) {
+		cause = diagnosis.Cause{What: "the store could not be read: " + describeWithoutPath(err), Remedy: removeCause}
 	}
 	return cause
+}
+
+// describeWithoutPath returns an error's own words. A Goal's health contains no absolute path.
+func describeWithoutPath(err error) string {
+	if file, is := errors.AsType[*fs.PathError](err); is {
+		return filepath.Base(file.Path) + ": " + file.Err.Error()
+	}
+	if refusal := hold.AsRefusal(err); refusal.Kind != hold.KindOther {
+		return refusal.Sentence
+	}
+	return hold.FirstLine(err)
 }

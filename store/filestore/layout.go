@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 )
 
 // The schema_version of the two formats.
@@ -280,7 +282,11 @@ func (d *document) checkHeader(o topLevel) (layout, error) {
 		return f, err
 	}
 	if f.header.format = formats[schema]; f.header.format == "" {
-		return f, violation("file authority store schema mismatch").Field("schema_version")
+		mismatch := violation("file authority store schema mismatch").Field("schema_version")
+		if strings.TrimRight(schema, "0123456789")+"0" == schemaV0 { // only the version differs
+			return f, mismatch.Because(diagnosis.ErrOtherFormat)
+		}
+		return f, mismatch
 	}
 	if goal, err := d.readString(o.members["goal_id"]); err != nil || goal != d.goal {
 		return f, firstError(err, violation("file authority store goal mismatch").Field("goal_id"))

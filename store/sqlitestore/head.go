@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
 )
 
@@ -25,9 +26,11 @@ func (s *session) checkMetadata() error {
 	switch user {
 	case 2:
 	case 1:
-		return violation(versionOne).Field("user_version")
-	default:
+		return violation(versionOne).Field("user_version").Because(diagnosis.ErrOtherFormat)
+	case 0: // an empty file, or a database that LoopX did not make
 		return violation(versionUnsupported).Field("user_version")
+	default:
+		return violation(versionUnsupported).Field("user_version").Because(diagnosis.ErrOtherFormat)
 	}
 	var schema, goal, identity any
 	err = s.queryRow([]any{&schema, &goal, &identity},

@@ -56,13 +56,25 @@ func IsUnread(err error) bool {
 	return ofSystem
 }
 
-// IsRefusedQuery reports whether PostgreSQL has failed a query for any other reason than what the store contains: that
-// the Goal is missing, that it is another store, or that its rows are malformed.
-func IsRefusedQuery(err error) bool {
-	storeErr, is := errors.AsType[*authority.Error](err)
-	ofContent := []authority.Reason{authority.ReasonProtocolViolation, authority.ReasonDefect, "store_identity_mismatch"}
-	return is && storeErr.Kind == authority.KindPostgreSQL && storeErr.Class != authority.ClassMissing &&
-		!slices.Contains(ofContent, storeErr.Reason)
+// ErrOtherFormat is the cause of a local store's error if the store names a format of another LoopX release.
+var ErrOtherFormat = errors.New("the format is that of another LoopX release")
+
+// ShowsContent reports whether an error is evidence of what a store contains: that the store or the Goal is missing,
+// that it is another store, or that its data is malformed.
+func ShowsContent(err error) bool {
+	storeErr, ofStore := errors.AsType[*authority.Error](err)
+	switch {
+	case errors.Is(err, authority.ErrMissing):
+		return true
+	case !ofStore:
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	return slices.Contains(contentReasons, storeErr.Reason) && !errors.Is(err, ErrOtherFormat)
+}
+
+var contentReasons = []authority.Reason{
+	authority.ReasonProtocolViolation, authority.ReasonDefect, authority.ReasonRewritten, authority.ReasonFenceHeld,
+	authority.ReasonIdentityInvalid, "store_identity_mismatch",
 }
 
 var unreadReasons = []authority.Reason{authority.ReasonReadUnavailable, authority.ReasonConnectionUnavailable, authority.ReasonLockTimeout}

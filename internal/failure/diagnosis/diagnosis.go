@@ -56,6 +56,11 @@ func diagnoseLocalStore(store *authority.Error) Cause {
 		name = "the SQLite database"
 	}
 	switch {
+	case errors.Is(store, ErrOtherFormat):
+		return Cause{
+			What:   name + " has a format that this release cannot read",
+			Remedy: "if a newer LoopX wrote it, upgrade loopx-migrate; if an older one did, have LoopX upgrade it",
+		}
 	case errors.Is(store, fs.ErrPermission):
 		return Cause{What: "this user has no permission for " + name, Remedy: otherUser}
 	case errors.Is(store, fs.ErrNotExist) && store.Class == authority.ClassMissing:
