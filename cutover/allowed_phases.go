@@ -89,6 +89,9 @@ func wrongPhaseError(command string, m *manifest.Manifest) error {
 }
 
 func describePhase(command string, m *manifest.Manifest) string {
+	if m == nil && (command == CommandCompare || command == CommandPromote) {
+		return "no move has begun"
+	}
 	if m == nil {
 		return "no migration to its present store is recorded"
 	}

@@ -80,6 +80,8 @@ func (x examination) applyLoopXReport(report *loopx.Report) {
 			x.suggestLoopXFix(report, recheck)
 			if loopx.BlamesNode(report) {
 				h.Summary = "agents cannot work on " + h.goal + " with this command's Node.js: " + h.Cause
+			} else if loopx.BlamesEnvironment(report) {
+				h.Summary = "agents cannot work on " + h.goal + " with this command's environment: " + h.Cause
 			}
 		}
 		if h.Agents == position.AgentsWork {

@@ -122,9 +122,9 @@ func (f *Flow) keepFailedCheck(migration, move string, report *loopx.Report) {
 	_ = failed.Store(f.Folder, f.Place.GoalID()) // runLoopXCheck reports a folder that takes no record
 }
 
-// concernsGoal reports whether a check's result is to be recorded. Agents may have another Node.js than this
+// concernsGoal reports whether a check's result is to be recorded. Agents may have another environment than this
 // command, and each later command examines its own.
-func concernsGoal(report *loopx.Report) bool { return !loopx.BlamesNode(report) }
+func concernsGoal(report *loopx.Report) bool { return !loopx.BlamesEnvironment(report) }
 
 // nameCheckedMove returns the history's name of the move that a result ends, or "" if it is only replayed.
 func nameCheckedMove(result Result) string {
@@ -326,11 +326,7 @@ func (f *Flow) checkLoopXAfterMove(ctx context.Context, result Result) (_ Result
 	if why := f.explainFailedCheck(result.LoopX); why != "" {
 		f.keepFailedCheck(result.MigrationID, nameCheckedMove(result), result.LoopX)
 		err = hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "the Goal was moved with all its data, but %s", why)
-		if len(result.Next) == 0 || result.Status == "replayed" {
-			if current, failed := f.readGoalState(context.WithoutCancel(ctx)); failed == nil {
-				result.Next = current.Ways()
-			}
-		}
+		result.Next = f.adviseAfterFailedCheck(context.WithoutCancel(ctx), result)
 	}
 	if err != nil {
 		result.Status = ""
@@ -415,4 +411,18 @@ func (f *Flow) predictLoopXCompatibility(ctx context.Context, p Plan) *loopx.Rep
 		return c.Report(loopx.Compatible, "", c.Release.Untested()+", but worked on a disposable copy")
 	}
 	return c.NotChecked(c.Release.Untested())
+}
+
+// adviseAfterFailedCheck returns the next steps after a move whose check has failed. A rollback does not mend this
+// command's environment.
+func (f *Flow) adviseAfterFailedCheck(ctx context.Context, result Result) []Way {
+	current, err := f.readGoalState(ctx)
+	switch {
+	case err != nil:
+	case loopx.BlamesEnvironment(result.LoopX) && result.LoopX.Remedy != "":
+		return []Way{current.Remedy(result.LoopX.Remedy, Request{Command: "status", CheckLoopX: true})}
+	case len(result.Next) == 0 || result.Status == "replayed":
+		return current.Ways()
+	}
+	return result.Next
 }

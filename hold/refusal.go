@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -208,7 +210,16 @@ func classifyDiskError(err error) *Refusal {
 
 func missingFileError(err error) *Refusal {
 	r := &Refusal{Kind: KindRefused, Reason: "file_missing", Sentence: "this file or folder does not exist", Err: err}
-	if missing, ok := errors.AsType[*fs.PathError](err); ok && strings.Contains(missing.Path, "/~/") {
+	missing, ofPath := errors.AsType[*fs.PathError](err)
+	call, ofCall := errors.AsType[*os.SyscallError](err)
+	switch temp := os.Getenv("TMPDIR"); {
+	case ofCall && call.Syscall == "getwd":
+		r.Sentence = "the current folder was removed"
+		r.Remedy = "change to the project's folder with cd, even if it has the same name"
+	case ofPath && temp != "" && filepath.Clean(missing.Path) == filepath.Clean(temp):
+		r.Sentence = "the folder that TMPDIR names does not exist"
+		r.Remedy = "create that folder, or unset TMPDIR"
+	case ofPath && strings.Contains(missing.Path, "/~/"):
 		r.Remedy = "write $HOME in place of ~, which the shell expands only at the start of a word"
 	}
 	return r

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"regexp"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -24,13 +25,14 @@ type Node struct {
 	as         *system.Account // the account that ran the shim, if not this process's user
 
 	// These say why it has no Version.
-	timedOut, badOptions bool
+	wasNotAsked, badOptions bool
 }
 
 // nodeFromQueryError returns the Node for a version query that failed with err.
 func nodeFromQueryError(ctx context.Context, err error) Node {
 	exit, exited := errors.AsType[*exec.ExitError](err)
-	return Node{timedOut: ctx.Err() != nil, badOptions: exited && os.Getenv("NODE_OPTIONS") != "" &&
+	isAtLimit := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.EAGAIN)
+	return Node{wasNotAsked: ctx.Err() != nil || isAtLimit, badOptions: exited && os.Getenv("NODE_OPTIONS") != "" &&
 		(bytes.Contains(exit.Stderr, []byte("NODE_OPTIONS")) || bytes.Contains(exit.Stderr, []byte("preload")))}
 }
 
@@ -152,7 +154,7 @@ func (i *Installation) NodeProblem(ctx context.Context) *Problem {
 	}
 	const remedy = "; " + nodeRemedy
 	switch node := i.Node(ctx); {
-	case node.timedOut: // a timeout is no evidence of a problem
+	case node.wasNotAsked: // a timeout or a limit of this process is no evidence of a problem
 	case node.Version == "":
 		cause, first := node.describeFailure()
 		return &Problem{NodeTooOld, "LoopX needs Node.js to open SQLite, and " + cause + "; " + first}

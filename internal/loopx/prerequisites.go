@@ -32,7 +32,7 @@ func (i *Installation) Lacks(ctx context.Context, p Program) (cause, remedy stri
 			continue
 		}
 		node := i.nodeVersion(ctx, p)
-		if node.timedOut || node.Version != "" && !Release(node.Version).before(needs.node) {
+		if node.wasNotAsked || node.Version != "" && !Release(node.Version).before(needs.node) {
 			break
 		}
 		found, remedy := node.describeFailure()

@@ -85,6 +85,7 @@ func TestMeant(t *testing.T) {
 		"-v":                                     "unknown_flag: --version",
 		"--verson":                               "unknown_flag: --version",
 		"status --watch=yes":                     "flag_value: status --watch",
+		"cutover –to sqlite —goal-id a":          "stray_argument: cutover --to sqlite --goal-id a",
 		"cutover help":                           "stray_argument: cutover --help",
 		"cutover a-goal":                         "stray_argument: ",
 		"cutover --goal-id a b":                  "stray_argument: ",

@@ -250,6 +250,13 @@ func (r *parser) strayArgumentError(command *Command, value string, at int) *Err
 	e := &Error{Reason: "stray_argument", Sentence: fmt.Sprintf("%s takes no argument %q", command.Name, value)}
 	if value == "help" {
 		e.Meant = r.replaceWord(at, "--help")
+	} else if typographicDash.MatchString(value) {
+		e.Sentence += "; a flag begins with two hyphens, and this is a typographic dash"
+		for _, word := range r.typed {
+			e.Meant = append(e.Meant, typographicDash.ReplaceAllString(word, "--$1"))
+		}
+	} else if command.Name == "import" && backupLike.MatchString(value) {
+		e.Sentence += "; import is a stage of a move, and `restore FILE` reads what export wrote"
 	} else if to := command.findFlag("to"); to != nil && to.Value == storePlaceholder && !r.seen["to"] && storeLike.MatchString(value) {
 		e.Sentence += "; a target is named by --to"
 		e.Meant = r.replaceWord(at, "--to", value)
@@ -322,6 +329,12 @@ func (r *parser) explainOutputAsPath(e *Error, value string, at, used int) *Erro
 
 // goalFlag is the flag that selects a Goal. People often omit it and give the id as an argument.
 const goalFlag = "goal-id"
+
+// typographicDash matches the start of a flag whose hyphens a word processor has replaced.
+var typographicDash = regexp.MustCompile(`^[‐‑–—−]+-?([a-z])`)
+
+// backupLike matches the usual names of the files that export writes.
+var backupLike = regexp.MustCompile(`^(backup|archive):|\.(tar\.gz|tgz|jsonl)$`)
 
 // storeLike matches a store's URL, or just the name of a kind of store.
 var storeLike = regexp.MustCompile(`(?i)^(sqlite|file|nokv|postgres|postgresql)(:|$)`)

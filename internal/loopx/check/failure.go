@@ -44,6 +44,9 @@ func (c Checker) failureReport(ctx context.Context, kind authority.Kind, err err
 	if lacks, remedy := c.Installation.Lacks(ctx, c.Program); lacks != "" {
 		return failed(lacks, remedy)
 	}
+	if cause, remedy := loopx.FindEnvironmentFault(err); cause != "" {
+		return failed(cause, remedy)
+	}
 	if noTurn, is := errors.AsType[noTurnError](err); is {
 		report := failed(c.Name()+" gives no turn: "+noTurn.cause, cmp.Or(noTurn.remedy, "correct what `loopx status` reports"))
 		report.Turn = loopx.Turn{Refusal: report.Summary, Remedy: report.Remedy}

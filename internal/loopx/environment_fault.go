@@ -1,0 +1,30 @@
+package loopx
+
+import (
+	"errors"
+	"os"
+	"syscall"
+)
+
+const (
+	pythonHomeRemedy = "unset PYTHONHOME"
+	limitRemedy      = "raise that limit with ulimit -n"
+)
+
+// FindEnvironmentFault returns the setting of this process that explains why LoopX gave no answer, or empty strings.
+func FindEnvironmentFault(err error) (cause, remedy string) {
+	run, hasRun := errors.AsType[*RunError](err)
+	switch {
+	case errors.Is(err, syscall.EMFILE):
+		return "this shell's limit on open files is too low to run LoopX", limitRemedy
+	case hasRun && run.Unreadable && os.Getenv("PYTHONHOME") != "":
+		return "LoopX gives no answer in this shell, which sets PYTHONHOME", pythonHomeRemedy
+	}
+	return "", ""
+}
+
+// BlamesEnvironment reports whether LoopX is unusable because of this process's environment, which agents need not
+// share.
+func BlamesEnvironment(r *Report) bool {
+	return BlamesNode(r) || r.Unusable() && (r.Remedy == pythonHomeRemedy || r.Remedy == limitRemedy)
+}

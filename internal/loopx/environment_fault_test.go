@@ -1,0 +1,30 @@
+package loopx
+
+import (
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestEnvironmentIsBlamedOnlyIfLoopXGaveNoAnswer(t *testing.T) {
+	for _, c := range []struct {
+		pythonHome string
+		err        error
+		remedy     string
+	}{
+		{"/opt/conda", &RunError{Unreadable: true}, "unset PYTHONHOME"},
+		{"/opt/conda", &RunError{TimedOut: true}, ""},
+		{"", &RunError{Unreadable: true}, ""},
+		{"", &RunError{Err: syscall.EMFILE}, "raise that limit with ulimit -n"},
+	} {
+		t.Setenv("PYTHONHOME", c.pythonHome)
+		_, remedy := FindEnvironmentFault(c.err)
+		assert.Equal(t, c.remedy, remedy, "%+v", c)
+	}
+}
+
+func TestLimitOnOpenFilesIsNoFaultOfNode(t *testing.T) {
+	assert.True(t, nodeFromQueryError(t.Context(), syscall.EMFILE).wasNotAsked)
+	assert.False(t, nodeFromQueryError(t.Context(), syscall.ENOEXEC).wasNotAsked)
+}
