@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -151,4 +152,23 @@ func TestResumedRollbackNeedsTheSyncOfItsLeaseFiles(t *testing.T) {
 	assert.ErrorIs(t, err, syscall.EIO, "the failed sync was not reported")
 	assert.NotEqual(t, manifest.PhaseRolledBack, r.readManifest().Phase,
 		"the rollback finished although a power cut could lose its lease files")
+}
+
+func TestRollbackRefusesAnArchiveThatChangesAtItsRename(t *testing.T) {
+	r := newMigratedMarkdownRig(t)
+	staged := r.stagedArchive()
+	faultio.Interpose(func(e faultio.Effect) error {
+		if strings.HasPrefix(e.Label, staged+" -> ") {
+			damagetest.Edit(t, staged, renameOperationLater)
+		}
+		return e.Do()
+	})
+	defer faultio.Interpose(nil)
+
+	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "archive_differs")
+
+	faultio.Interpose(nil)
+	r.requireAuthority(authority.KindSQLite)
+	r.run(rollbackToMarkdown())
+	r.requireManifestVerifies()
 }

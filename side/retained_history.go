@@ -102,16 +102,17 @@ func (s markdownStore) ensureArchive(ctx context.Context, path string, target Re
 	return s.writeArchive(ctx, path, target)
 }
 
-// installStagedArchive moves the staged archive to path, provided that it still has the bytes that were verified.
+// installStagedArchive moves the staged archive to path, and checks there that it has the bytes that were verified.
 func (s markdownStore) installStagedArchive(ctx context.Context, path string) error {
-	sum, err := checksumFile(ctx, s.stagedArchivePath())
-	if err != nil {
+	if err := atomicfile.Move(s.stagedArchivePath(), path); err != nil {
 		return err
 	}
-	if sum != s.g.stagedArchive.Checksum {
-		return archiveDiffersError()
+	sum, err := checksumFile(ctx, path)
+	if err != nil || sum == s.g.stagedArchive.Checksum {
+		return err
 	}
-	return atomicfile.Move(s.stagedArchivePath(), path)
+	// The next rollback would find the damaged file, and fail too.
+	return errors.Join(archiveDiffersError(), atomicfile.Move(path, s.stagedArchivePath()))
 }
 
 func hasHistoryOf(seal export.Seal, store manifest.Binding) bool {
@@ -150,5 +151,8 @@ func (s markdownStore) retainedArchivePath() string {
 // CompareCandidate is ProveByParity for a candidate that this run has verified as far as earlier, which may be nil.
 func (s markdownStore) CompareCandidate(ctx context.Context, options parity.Options, earlier *Proof) (candidate Proof, report parity.Report, err error) {
 	report, err = compareSourceAndTarget(ctx, s.g, s.m, options, earlier, &candidate)
+	if earlier != nil && s.m.Target.Kind == authority.KindPostgreSQL {
+		candidate.Bytes += earlier.Bytes // a server reports only the rows that were read, from the bookmark's on
+	}
 	return candidate, report, err
 }
