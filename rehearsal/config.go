@@ -103,6 +103,8 @@ func (c *Config) validate() error {
 		omitted = "Config.NoKV, with Name and Config, for a NoKV arm"
 	case c.Server == nil || c.Server.private:
 		return nil
+	case c.Server.URL == "" && !c.needsServer():
+		return nil
 	case c.Server.URL == "":
 		omitted = "Config.Server.URL"
 	case c.Guard == nil:
@@ -115,6 +117,13 @@ func (c *Config) validate() error {
 	return omittedError("a rehearsal", omitted)
 }
 
+// needsServer reports whether an arm or the source is in PostgreSQL.
+func (c *Config) needsServer() bool {
+	source := fence.ReadSelector(c.Place).Selection
+	isInServer := source != nil && source.Provider == authority.KindPostgreSQL
+	return isInServer || slices.Contains(c.Arms, authority.KindPostgreSQL)
+}
+
 // setDefaults fills in the optional fields. It changes nothing that the caller's Config points to.
 func (c *Config) setDefaults() (err error) {
 	c.Clock = orSystemClock(c.Clock)
@@ -125,6 +134,9 @@ func (c *Config) setDefaults() (err error) {
 	}
 	if c.Environment == (evidence.Environment{}) {
 		c.Environment = build.Environment()
+	}
+	if c.Server != nil && c.Server.URL == "" && !c.Server.private { // an empty URL would reach libpq's default server
+		c.Server = nil
 	}
 	if c.Server != nil {
 		c.Server = new(*c.Server)

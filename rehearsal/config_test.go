@@ -32,7 +32,10 @@ func TestRunNamesAnOmittedField(t *testing.T) {
 		"Arms":           func(c *rehearsal.Config) { c.Arms = nil },
 		"NoKV":           func(c *rehearsal.Config) { c.Arms = append(c.Arms, authority.KindNoKV) },
 		"LoopX.Registry": func(c *rehearsal.Config) { c.LoopX = &rehearsal.Program{} },
-		"Server.URL":     func(c *rehearsal.Config) { c.Server = &rehearsal.Server{} },
+		"Server.URL": func(c *rehearsal.Config) {
+			c.Server = &rehearsal.Server{}
+			c.Arms = append(c.Arms, authority.KindPostgreSQL)
+		},
 		"Guard": func(c *rehearsal.Config) {
 			c.Server = &rehearsal.Server{URL: nowhere}
 			c.Guard = nil
@@ -51,6 +54,16 @@ func TestRunNamesAnOmittedField(t *testing.T) {
 			assert.ErrorContains(t, err, "needs Config."+field)
 		})
 	}
+}
+
+func TestLocalArmsNeedNoServerURL(t *testing.T) {
+	fixture.SkipIfShort(t)
+	s := newTestSetup(t, authority.KindSQLite)
+	s.config.Server = &rehearsal.Server{}
+
+	_, err := s.run(t.Context())
+
+	assert.NoError(t, err)
 }
 
 func TestOmittedDependenciesAreNamed(t *testing.T) {
