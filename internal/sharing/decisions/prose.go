@@ -70,9 +70,6 @@ func isPrivate(key, value string) bool {
 }
 
 var (
-	// lineBreak matches Python's line endings other than LF, so that no line is hidden from the filters.
-	lineBreak    = regexp.MustCompile(`\r\n|[\v\f\r\x1c-\x1e\x{85}\x{2028}\x{2029}]`)
-	anyLineBreak = regexp.MustCompile(`\n|` + lineBreak.String())
 	regionMarker = regexp.MustCompile(`^<!-- loopx:todo-region-v0 role=\w+ (begin|end) -->\n?$`)
 	// renderedLine matches a line that LoopX wrote into a Todo section; its input is that line and the next. Any
 	// other line there was typed by a person.
@@ -122,21 +119,56 @@ type droppedLine struct {
 func numberLines(state string) (lines []proseLine) {
 	number := 1
 	for state != "" {
-		end := anyLineBreak.FindStringIndex(state)
-		if end == nil {
+		start, end := findLineBreak(state)
+		if start < 0 {
 			return append(lines, proseLine{number, state})
 		}
-		lines = append(lines, proseLine{number, state[:end[0]] + "\n"})
-		if state[end[0]] == '\n' || state[end[0]] == '\r' {
+		text := state[:end]
+		if state[start] != '\n' {
+			text = state[:start] + "\n"
+		}
+		lines = append(lines, proseLine{number, text})
+		if state[start] == '\n' || state[start] == '\r' {
 			number++
 		}
-		state = state[end[1]:]
+		state = state[end:]
 	}
 	return lines
 }
 
+// lineBreaks are Python's line endings, so that no line is hidden from the filters. CR LF has to precede CR.
+var lineBreaks = []string{"\n", "\r\n", "\r", "\v", "\f", "\x1c", "\x1d", "\x1e", "\u0085", "\u2028", "\u2029"}
+
+var mayStartLineBreak = func() (table [256]bool) {
+	for _, ending := range lineBreaks {
+		table[ending[0]] = true
+	}
+	return table
+}()
+
+// findLineBreak returns the bounds of the first line ending, or -1 twice. Each poll passes the whole state file
+// through it, for which a regular expression is too slow.
+func findLineBreak(text string) (start, end int) {
+	for i := range len(text) {
+		if !mayStartLineBreak[text[i]] {
+			continue
+		}
+		for _, ending := range lineBreaks {
+			if strings.HasPrefix(text[i:], ending) {
+				return i, i + len(ending)
+			}
+		}
+	}
+	return -1, -1
+}
+
 func joinLines(lines []proseLine) string {
+	size := 0
+	for _, line := range lines {
+		size += len(line.text)
+	}
 	var text strings.Builder
+	text.Grow(size)
 	for _, line := range lines {
 		text.WriteString(line.text)
 	}
@@ -232,7 +264,10 @@ func todoRows(state string, readings ...legacy.Reading) (rows []*legacy.Row) {
 func textDigest(pieces []piece, kinds ...pieceKind) string {
 	var texts []string
 	for _, p := range pieces {
-		if text := strings.TrimSpace(lineBreak.ReplaceAllString(p.text, "\n")); text != "" && slices.Contains(kinds, p.kind) {
+		if !slices.Contains(kinds, p.kind) {
+			continue
+		}
+		if text := strings.TrimSpace(joinLines(numberLines(p.text))); text != "" {
 			texts = append(texts, text)
 		}
 	}
