@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -70,13 +70,7 @@ func (f *Flow) checkHasSeenCommits(ctx context.Context, store manifest.Binding, 
 	if lastSeen.Cursor == 0 || reconcile.Traits(g, store.Kind).Files {
 		return nil
 	}
-	ref := g.Live(store, side.AccessUntouched)
-	ref.Marked = lastSeen.Cursor
-	now, err := f.Stores.Glance(ctx, ref)
-	var n authority.Cursor
-	if err == nil {
-		n, _, err = side.Missing(ctx, g, ref, now, lastSeen)
-	}
+	n, now, err := lastseen.Check{Goal: g, Seen: lastSeen}.CountMissing(ctx, g.Live(store, side.AccessUntouched))
 	if err != nil {
 		return err
 	}

@@ -2,9 +2,9 @@ package cutover
 
 import (
 	"os"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -13,8 +13,7 @@ import (
 // command of this very process counts only if it runs migration steps. Otherwise adopt and prune, which read
 // the status while they hold the operator lock, would find themselves.
 func (f *Flow) findRunningCommand() string {
-	holder := lockfile.Running(f.Folder.OperatorLock())
-	name := strings.TrimPrefix(holder.Operation, "loopx-migrate ")
+	holder, name := moment.FindCommand(f.Folder)
 	if holder.PID == os.Getpid() && !runsMigrationSteps(name) {
 		return ""
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -36,15 +37,8 @@ func (g *servedGoal) checkHasLastSeenCommit(ctx context.Context, ref side.Ref) e
 	if err != nil || seen.Cursor == 0 {
 		return err
 	}
-	ref.Marked, ref.Access = seen.Cursor, side.AccessUntouched
-	now, err := g.Stores.Glance(ctx, ref)
-	if err != nil {
-		return err
-	}
-	if now.Mark == "" && ref.Tenant != "" { // the rows have no checksums, or this role cannot read them
-		seen.Mark, seen.Operations = "", nil
-	}
-	missing, _, err := side.Missing(ctx, goal, ref, now, seen)
+	check := lastseen.Check{Goal: goal, Seen: seen, AllowsNoChecksums: ref.Tenant != ""}
+	missing, _, err := check.CountMissing(ctx, ref)
 	if missing > 0 && err == nil {
 		return errCommitsMissing
 	}

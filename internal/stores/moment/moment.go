@@ -73,8 +73,15 @@ func readLastLock(place authority.Place) string {
 	return unlessFollower(lockfile.LastHolder(manifest.Open(place).OperatorLock())).LockID
 }
 
+// FindCommand returns the holder of a Goal's operator lock and the name of its command, or zero values.
+func FindCommand(folder *manifest.Folder) (holder lockfile.Holder, name string) {
+	holder = lockfile.Running(folder.OperatorLock())
+	return holder, nameCommand(holder)
+}
+
 func findRunning(place authority.Place) lockfile.Holder {
-	return unlessFollower(lockfile.Running(manifest.Open(place).OperatorLock()))
+	holder, _ := FindCommand(manifest.Open(place))
+	return unlessFollower(holder)
 }
 
 // unlessFollower ignores import --follow, which takes the operator lock for each batch.
