@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/stores/downtime"
 )
 
 func (e *env) planCommand() *cli.Command {
@@ -179,7 +180,7 @@ func (e *env) showPlan(ctx context.Context, l *ledger.Ledger, name string) error
 		facts.Add("space", fmt.Sprintf("%s in all, the largest store has %s", board.Size(found.Bytes), board.Size(found.Largest)))
 	}
 	if found.Stall != nil {
-		facts.Add("write stall", fmt.Sprintf("up to %d ms in earlier moves of these Goals", *found.Stall))
+		facts.Add("write stall", fmt.Sprintf("up to %d ms, by the previews and earlier moves", *found.Stall))
 	}
 	e.answer.tables = append(e.answer.tables, facts)
 	if p.Phase == fleet.Draft && p.Limits.Waves != "" {
@@ -203,8 +204,38 @@ func (e *env) showPlan(ctx context.Context, l *ledger.Ledger, name string) error
 		}
 		e.answer.tables = append(e.answer.tables, holds)
 	}
+	if p.Phase == fleet.Draft && found.Slow > 0 {
+		if err := e.showGoalsOverLimit(ctx, l, p); err != nil {
+			return err
+		}
+	}
 	e.suggestNextSteps(p, found)
 	return nil
+}
+
+// showGoalsOverLimit names each Goal whose expected stall exceeds the plan's limit, and a limit that fits it.
+func (e *env) showGoalsOverLimit(ctx context.Context, l *ledger.Ledger, p fleet.Plan) error {
+	var items []fleet.Item
+	err := l.View(ctx, p.Name, func(v *ledger.View) (err error) {
+		items, err = v.Open(ctx, nil, fleet.States...)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	table := screen.Table{Head: []string{"over the limit", "expected stall", "limit that fits"}}
+	for _, item := range items {
+		if ms := item.Progress.Expected; ms != nil && *ms > p.Limits.Stall.Milliseconds() {
+			table.Add(item.String(), fmt.Sprint(*ms, " ms"), fittingLimit(*ms))
+		}
+	}
+	e.answer.tables = append(e.answer.tables, table)
+	return nil
+}
+
+// fittingLimit returns a value for --max-stall that has room for an expected stall.
+func fittingLimit(expectedMillis int64) string {
+	return screen.Flag(downtime.LimitFor(time.Duration(expectedMillis) * time.Millisecond))
 }
 
 // suggestNextSteps adds to the answer what the plan is waiting for, and the commands to run next.
@@ -231,7 +262,7 @@ func (e *env) suggestNextSteps(p fleet.Plan, found fleet.Forecast) {
 		e.suggestHoldRemedies(p, found.Holds)
 	case found.Slow > 0:
 		e.answer.sentence = fmt.Sprintf("%s would exceed the limit of the write stall, and so undo the move.", fleet.Goals(found.Slow))
-		e.answer.addNextCommand("plan", p.Name, "--max-stall", screen.Flag((time.Duration(*found.Stall)*2*time.Millisecond).Round(time.Second)+time.Second))
+		e.answer.addNextCommand("plan", p.Name, "--max-stall", fittingLimit(*found.Stall))
 	case p.Limits.Second && p.Approved == "":
 		e.answer.sentence = "Every Goal is ready. An operator who neither made nor changed the plan has to approve it."
 		e.answer.addNextCommand("approve", p.Name, "--digest", p.Digest)

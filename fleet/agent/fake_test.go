@@ -53,6 +53,8 @@ var facts = map[string]string{
 	"loopx_check_failed": `{"state": "promoted", "live": true, "health": {"agents_can_work": "no", "reason_code": "loopx_check_failed"}}`,
 	"loopx_unreachable":  `{"state": "none", "live": true, "health": {"agents_can_work": "unknown", "reason_code": "loopx_unreachable"}}`,
 	"io_error":           `{"state": "promoted", "live": true, "health": {"agents_can_work": "unknown", "reason_code": "io_error"}}`,
+	"estimated":          `{"expected_stall_ms": 1500}`,
+	"stall_too_long":     `{"expected_stall_ms": 2813}`,
 	"unchecked":          `{"loopx": {"status": "not_checked"}}`,
 	"done":               `{"result": {"cursor": "231", "outage_ms": "58"}}`,
 }

@@ -83,6 +83,29 @@ func TestRehearsals(t *testing.T) {
 	}
 }
 
+func TestDraftExpectsTheLongerOfTheEstimateAndAnEarlierStall(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		script        string
+		earlier, want int64
+	}{
+		{"cutover 0 estimated", 58, 1500},
+		{"cutover 0 estimated", 1700, 1700},
+		{"cutover 0 preview", 58, 58}, // an earlier release
+		{"cutover 3 stall_too_long", 58, 2813},
+	} {
+		a, p, _ := newFakeAgent(t, c.script)
+		p.item.Released = nil
+		a.inventory.recordStall("sqlite harbour/crane", &c.earlier)
+
+		require.Equal(t, delayForever, a.processRequest(t.Context(), "r1", 1), "%s is retried", c.script)
+
+		require.Equal(t, fleet.Ready, p.item.Progress.State, c.script)
+		require.Zero(t, p.item.Progress.Exit, c.script)
+		require.Equal(t, &c.want, p.item.Progress.Expected, c.script)
+	}
+}
+
 func TestAnotherGoalsStallIsNoForecast(t *testing.T) {
 	t.Parallel()
 	a, p, _ := newFakeAgent(t, "cutover 0 preview, cutover! 0 done, status 0 live, report 7 away, cutover 0 preview")

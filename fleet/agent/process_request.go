@@ -74,10 +74,20 @@ func outcomeWasReported(known, outcome fleet.Progress) bool {
 func (a *agent) previewUnreleasedRequest(ctx context.Context, g goal, s *savedRequest, item fleet.Item, plan fleet.Plan) time.Duration {
 	answer, line := a.preview(ctx, g, item, plan)
 	state, pause := fleet.Ready, delayForever
-	if line == nil {
+	isOverLimit := answer.Code == "stall_too_long"
+	switch holds := answer.Standing(); {
+	case isOverLimit && len(holds) == 0: // the forecast counts it by its estimate, and the plan cannot start
+		answer = child.Answer{Facts: answer.Facts}
+	case isOverLimit: // the fleet has added a hold of its own
+		answer.Code = holds[0].Code
+		state, pause = fleet.Held, heldRecheckDelay(answer)
+	case line == nil:
 		state, pause = a.classifyRefusedPreview(ctx, g, s, answer)
 	}
 	p := progressFromAnswer(s, state, answer)
+	if estimate := answer.Facts.ExpectedStall; estimate != nil && (p.Expected == nil || *estimate > *p.Expected) {
+		p.Expected = estimate
+	}
 	return a.reportProgress(ctx, &p, pause)
 }
 

@@ -30,6 +30,9 @@ type Facts struct {
 		} `json:"source"`
 		Holds []hold.Hold `json:"holds"`
 	} `json:"plan"`
+	// ExpectedStall is a preview's estimate of the downtime, in milliseconds. Earlier releases give none.
+	ExpectedStall *int64 `json:"expected_stall_ms"`
+
 	Result *struct { // of a command that was executed
 		Cursor string `json:"cursor"`
 		Stall  string `json:"outage_ms"`
