@@ -78,6 +78,20 @@ func TestAnIncompleteBackupIsWrittenAndFails(t *testing.T) {
 	}
 }
 
+func TestAnUncheckedBackupIsNotCalledIncomplete(t *testing.T) {
+	t.Parallel()
+	m, file := newMachineWithShop(t), filepath.Join(t.TempDir(), "shop.tar.gz")
+	write(t, filepath.Join(m.place.Migration(), "host.json"), "")
+
+	err := m.runRequest(exportTo(file))
+
+	expectRefusal(t, err, "record_tampered")
+	require.ErrorContains(t, err, "was written, but its completeness could not be checked")
+	other := newMachine(t, "shop")
+	other.restoreTaking(file)
+	require.Equal(t, shopOperations, other.operations())
+}
+
 func TestAnOperationIDRepeatsOnlyTheSameGoalsBackup(t *testing.T) {
 	t.Parallel()
 	r := migrate.Request{Command: migrate.Export, Backup: t.TempDir(), OperationID: "nightly"}
