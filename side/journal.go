@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/stores/footprint"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -250,9 +251,6 @@ func LongestPrint(row authority.Row) int64 {
 	return int64(2*len(row.Projection) + len(row.Events) + len(row.Receipts) + escaped*len(row.OperationID) + keys)
 }
 
-// journalCheckpointInterval is the number of rows from one whole state to the next, in format v1.
-const journalCheckpointInterval = 64
-
 // boundJournalGrowth is LongestPrint for a given store, with previous as the state before the commit. It counts the
 // deltas of format v1, because whole states would make a large Goal's history be read again to measure it.
 func boundJournalGrowth(onto manifest.Binding, previous authority.Canonical, row authority.Row) int64 {
@@ -261,7 +259,7 @@ func boundJournalGrowth(onto manifest.Binding, previous authority.Canonical, row
 		return LongestPrint(row) + headerKeys
 	}
 	hasDeltas := onto.Kind == authority.KindFile && onto.Format != authority.FormatFileV0
-	if !hasDeltas || row.Cursor%journalCheckpointInterval == 1 {
+	if !hasDeltas || row.Cursor%footprint.CheckpointInterval == 1 {
 		return LongestPrint(row)
 	}
 	delta, err := canonical.Diff(previous, row.Projection)

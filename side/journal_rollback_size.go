@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/stores/footprint"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -92,7 +93,7 @@ func Beside(g *Goal, live manifest.Binding) Ref {
 // estimateCommitSize returns the average journal size of the target's newest commits. It samples
 // fewer commits if the head is large.
 func (g *Goal) estimateCommitSize(ctx context.Context, target History, journal manifest.Binding, head authority.Head) (int64, error) {
-	const period, quick = journalCheckpointInterval, 256 << 10
+	const period, quick = footprint.CheckpointInterval, 256 << 10
 	state := int64(len(head.Projection))
 	rows := min(head.Cursor-1, authority.Cursor(min(period, max(2, quick/state))))
 	page, err := target.Scan(ctx, head.Cursor-rows-1, int(rows)+1)

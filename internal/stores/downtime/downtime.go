@@ -53,8 +53,6 @@ const (
 	flushes = 18
 	// A cutover from Markdown files needs more round trips, because it compares during the downtime.
 	roundTrips, markdownRoundTrips = 7, 10
-
-	checkpointInterval = 64
 )
 
 // LimitFor returns a stall limit with a margin for a downtime. It is in whole seconds, so that repeated previews of a

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/stores/footprint"
 )
 
 // The work of a move is counted in hashes, scans and replays of the Goal's newest state, which are timed on this
@@ -45,7 +46,7 @@ func (m Move) enterTime() time.Duration {
 
 // checkpointTime is for verifying the commits since SQLite's last checkpoint.
 func (m Move) checkpointTime() time.Duration {
-	return time.Duration((m.Commits-1)%checkpointInterval+1) * m.State.Replay
+	return time.Duration((m.Commits-1)%footprint.CheckpointInterval+1) * m.State.Replay
 }
 
 // historyTime is for the commits that the new store takes, or that are read again, during the downtime.
@@ -62,7 +63,7 @@ func (m Move) historyTime() time.Duration {
 	}
 	// A cutover replaces the whole journal to add a commit.
 	const bytesPerRow = 2000
-	journalBytes := m.Commits * (bytesPerRow + m.State.Bytes/checkpointInterval)
+	journalBytes := m.Commits * (bytesPerRow + m.State.Bytes/footprint.CheckpointInterval)
 	return total + m.State.times(4, 20) + time.Duration(journalBytes)*perStoredByte
 }
 

@@ -8,7 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-const checkpointInterval = 64
+// CheckpointInterval is the number of commits from one whole state to the next, in each format that has deltas.
+const CheckpointInterval = 64
 
 // size is the length of some values as JSON text, and as PostgreSQL stores them.
 type size struct{ text, stored int64 }
@@ -45,7 +46,7 @@ func Record(ctx context.Context, previous authority.Canonical, row authority.Row
 	if row.Cursor == 1 { // the history may be read more than once
 		*h = History{}
 	}
-	isCheckpoint := row.Cursor%checkpointInterval == 1
+	isCheckpoint := row.Cursor%CheckpointInterval == 1
 	length := int64(len(row.Projection))
 	if isCheckpoint || length > h.sample.text*5/4 || length < h.sample.text*4/5 {
 		h.sample = sizeOf(row.Projection)
