@@ -57,6 +57,9 @@ func (a *Answer) addPreview(result cutover.Result, details bool) {
 	if shown.Summary.Commits > 0 {
 		a.Fact("summary", shown.Summary)
 	}
+	if shown.Summary.Downtime > 0 {
+		a.Fact("expected_stall_ms", shown.Summary.Downtime.Milliseconds())
+	}
 	a.Show(view.Plan(shown, result.PlanDigest, details)...)
 	a.Sentence = "This was a preview. Nothing was changed."
 }

@@ -120,6 +120,10 @@ func (f *Flow) buildPreviewResult(r Request, plan Plan, extraHolds ...hold.Hold)
 	if err := errors.Join(Held(plan), side.Unqualified(plan.report)); err != nil {
 		return result, err
 	}
+	if err := checkDowntimeMayFit(plan, r.MaxStall); err != nil {
+		result.fittingLimit = plan.fittingLimit
+		return result, err
+	}
 	r.Execute = true
 	r.PlanDigest = digest
 	result.Next = []Way{{Do: r}}

@@ -17,8 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// estimateDowntime applies the model to this move. old is what was verified of the old store.
-func (d direction) estimateDowntime(old *side.Proof) downtime.Estimate {
+// measureMove returns the model's input for this move. old is what was verified of the old store.
+func (d direction) measureMove(old *side.Proof) downtime.Move {
 	m := d.run.m
 	move := downtime.Move{
 		From:        d.fromKind,
@@ -39,19 +39,33 @@ func (d direction) estimateDowntime(old *side.Proof) downtime.Estimate {
 	if d.isRollbackToServer() {
 		move.Uncopied = move.Commits - int(m.Source.Cursor)
 	}
-	return move.Estimate()
+	return move
 }
 
 // checkDowntimeFits refuses the command if its estimated downtime exceeds the stall limit.
 func (r *run) checkDowntimeFits(old *side.Proof) error {
-	r.estimate = r.direction().estimateDowntime(old)
+	r.estimate = r.direction().measureMove(old).Estimate()
 	r.facts["predicted_stall_ms"] = strconv.FormatInt(r.estimate.Busy.Milliseconds(), 10)
 	if limit := r.request.MaxStall; limit != 0 && r.estimate.Busy > limit {
-		return hold.Refuse(hold.KindRefused, "stall_too_long",
-			"the downtime would be about %d ms, which is too long for the limit of %d ms",
-			r.estimate.Busy.Milliseconds(), limit.Milliseconds())
+		return stallTooLongError(r.estimate.Busy, limit)
 	}
 	return nil
+}
+
+// checkDowntimeMayFit refuses a preview whose estimate is far above the typed limit. Nearer to the limit, the
+// execution's own estimate may still fit.
+func checkDowntimeMayFit(p Plan, limit time.Duration) error {
+	freezesLiveGoal := p.Manifest.IsZero() && (p.Command == CommandCutover || p.Command == CommandRollback)
+	if freezesLiveGoal && limit != 0 && p.Summary.Downtime/2 > limit {
+		return stallTooLongError(p.Summary.Downtime, limit)
+	}
+	return nil
+}
+
+func stallTooLongError(estimate, limit time.Duration) error {
+	return hold.Refuse(hold.KindRefused, "stall_too_long",
+		"the downtime would be about %d ms, which is too long for the limit of %d ms",
+		estimate.Milliseconds(), limit.Milliseconds())
 }
 
 // addDowntime adds the estimate to the plan of a cutover or a rollback, and returns a stall limit that fits it.
@@ -62,7 +76,8 @@ func (pl planner) addDowntime(ctx context.Context, p *Plan) time.Duration {
 	}
 	r.timeRoundTrip(ctx)
 	d := r.direction()
-	estimate := d.estimateDowntime(cmp.Or(p.verifiedStore, p.verifiedFiles, &side.Proof{}))
+	estimate := d.measureMove(cmp.Or(p.verifiedStore, p.verifiedFiles, &side.Proof{})).Estimate()
+	p.fittingLimit = estimate.Limit
 	p.Summary.Downtime = estimate.Busy
 	p.Summary.QuietDowntime = estimate.Busy - estimate.Rewrite
 	p.Summary.Flushes = estimate.Flushes

@@ -1,6 +1,7 @@
 package cutover_test
 
 import (
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -61,4 +62,35 @@ func TestCutoverWithoutALimitGetsThatOfItsPlan(t *testing.T) {
 	require.NoError(t, err)
 	assert.Positive(t, planned, "the preview chose no limit")
 	assert.Equal(t, planned.Milliseconds(), r.readManifest().Steps[0].MaxStall, "the move had another limit")
+}
+
+// requireExecutionTooLong executes a plan whose preview was refused, as happens if the machine has become slower since
+// a preview that passed.
+func (r *rig) requireExecutionTooLong(request cutover.Request) {
+	r.Helper()
+	r.ops++
+	operation := fmt.Sprint("op-", r.ops)
+	_, err := r.tryExecute(request, operation, r.previewDigest(request, operation))
+	require.Error(r.T, err)
+	require.Equal(r.T, "stall_too_long", hold.AsRefusal(err).Reason, "wrong reason: %v", err)
+	require.Equal(r.T, hold.KindRefused, hold.AsRefusal(err).Kind, "wrong exit status")
+}
+
+func TestPreviewFarAboveItsLimitIsRefused(t *testing.T) {
+	t.Parallel()
+	r := newTinyRig(t)
+	for _, request := range []cutover.Request{requestToSQLite(cutover.CommandCutover), rollbackRequest()} {
+		hurried := request
+		hurried.MaxStall = time.Millisecond
+		before := r.hashRoot()
+
+		preview, err := r.tryRun(hurried)
+
+		require.Error(t, err)
+		require.Equal(t, "stall_too_long", hold.AsRefusal(err).Reason)
+		require.Empty(t, before.Diff(r.hashRoot()), "the refused %s changed files", request.Command)
+		assert.Equal(t, request.Command, preview.Next[0].Do.Command, "the next step is no retry")
+		assert.Greater(t, preview.Next[0].Do.MaxStall, 3*preview.Plan.Summary.Downtime, "the retry has no margin")
+		r.run(request)
+	}
 }

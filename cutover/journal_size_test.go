@@ -91,7 +91,7 @@ func TestRollbackUpgradesAV0JournalOnRequest_Slow(t *testing.T) {
 	// An attempt that was undone must not obstruct the next one.
 	hurried := upgrade
 	hurried.MaxStall = time.Nanosecond
-	r.requireRefusal(hurried, hold.KindRefused, "stall_too_long")
+	r.requireExecutionTooLong(hurried)
 	r.appendCommits(authority.KindSQLite, "later", 5)
 
 	r.run(upgrade)

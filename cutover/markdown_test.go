@@ -146,7 +146,7 @@ func TestMarkdownCutoverIsRefusedIfItCannotMeetTheStallLimit(t *testing.T) {
 	request := cutoverMarkdown()
 	request.MaxStall = time.Microsecond
 
-	r.requireRefusal(request, hold.KindRefused, "stall_too_long")
+	r.requireExecutionTooLong(request)
 
 	r.requireAuthority(authority.KindLegacy)
 }

@@ -175,7 +175,7 @@ func TestCutoverThatCannotFitCopiesNoRetainedHistory(t *testing.T) {
 	request := cutoverMarkdown()
 	request.MaxStall = time.Microsecond
 
-	r.requireRefusal(request, hold.KindRefused, "stall_too_long")
+	r.requireExecutionTooLong(request)
 
 	assert.Empty(t, r.readManifest().Quarantine, "each retry would leave another copy")
 }

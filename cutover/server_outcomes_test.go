@@ -146,8 +146,8 @@ func TestServerLogsARefusalOnlyIfTheCommandChangedIt_Slow(t *testing.T) {
 	request := requestToServer(r, cutover.CommandCutover)
 	request.MaxStall = time.Nanosecond
 
-	r.requireRefusal(request, hold.KindRefused, "stall_too_long") // leaves a candidate
-	r.requireRefusal(request, hold.KindRefused, "stall_too_long") // changes nothing
+	r.requireExecutionTooLong(request) // leaves a candidate
+	r.requireExecutionTooLong(request) // changes nothing
 
 	r.requireAuthority(authority.KindFile)
 	assert.Equal(t, []string{"cutover stall_too_long"}, r.readServerLog(), "wrong log")

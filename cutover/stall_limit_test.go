@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
+	"github.com/loopx-project/loopx-migrate/internal/stores/downtime"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -81,4 +82,20 @@ func TestRollbackWaitsLongerForAServerThatMustMoveManyRows(t *testing.T) {
 
 		assert.Equal(t, 8*time.Minute, time.Since(begun), "wrong wait for a statement of 45 s")
 	})
+}
+
+func TestPreviewWarnsUpToTwiceItsLimit(t *testing.T) {
+	const estimate = 2 * time.Second
+	p := Plan{Command: CommandCutover, Summary: Summary{Downtime: estimate}}
+	d := direction{run: &run{request: Request{MaxStall: time.Second}}}
+
+	assert.NoError(t, checkDowntimeMayFit(p, 0))
+	assert.NoError(t, checkDowntimeMayFit(p, time.Second))
+	assert.Contains(t, d.describeDowntimeRisk(downtime.Estimate{Busy: estimate}), "does not fit the limit")
+	assert.ErrorContains(t, checkDowntimeMayFit(p, 999*time.Millisecond), "about 2000 ms")
+}
+
+func TestFreezeNamesCutoverOnlyIfThatIsMuchShorter(t *testing.T) {
+	assert.Contains(t, describeStepwiseDowntime(time.Minute, time.Second), "cutover")
+	assert.NotContains(t, describeStepwiseDowntime(2*time.Second, time.Second), "cutover")
 }

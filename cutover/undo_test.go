@@ -79,7 +79,7 @@ func TestCutoverIsUndoneUnlessItMeetsTheStallLimit_Slow(t *testing.T) {
 
 	// The estimate exceeds the limit, so the Goal is not frozen.
 	request.MaxStall = time.Microsecond
-	r.requireRefusal(request, hold.KindRefused, "stall_too_long")
+	r.requireExecutionTooLong(request)
 	r.requireAuthority(authority.KindFile)
 
 	// The limit is reached behind the fence.

@@ -37,6 +37,7 @@
 //	                        that resume finishes any unfinished command, and that the killed one then succeeds
 //	interrupt-at N          like kill-at, but with a Ctrl-C; the command must stop at a safe point
 //	pause-at N, continue    suspend the command at that point and set $PID; resume it and require success
+//	lock GOAL               hold the operator lock of a Goal until the script ends
 //	give-away               make another user the owner of the Goal's files. Needs root
 //	owner loopx-migrate ARGS..., owner next
 //	                        run a command as that user

@@ -52,7 +52,7 @@ var commands = map[string]func(*testscript.TestScript, bool, []string){
 	"kill-at": plainCommand((*script).killAtNthStoreOpen, 1), "survives": plainCommand((*script).checkRecoveryAfterKill, 0), "interrupt-at": plainCommand((*script).interruptAtNthStoreOpen, 1),
 	"pause-at": plainCommand((*script).pauseAtNthStoreOpen, 1), "continue": plainCommand((*script).continuePausedCommand, 0), "give-away": plainCommand((*script).chownToOtherUser, 0),
 	"server": plainCommand((*script).startServer, 0), "loopx": plainCommand((*script).runLoopX, 0), "built": plainCommand((*script).requireCommandExists, 1), "untried": plainCommand((*script).markUnverified, 1),
-	"tested-by": plainCommand((*script).markTestedElsewhere, 1),
+	"tested-by": plainCommand((*script).markTestedElsewhere, 1), "lock": plainCommand((*script).holdOperatorLock, 1),
 }
 
 // negatableCommand adapts a method to a script command that can be negated with "!".

@@ -13,9 +13,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 func TestAllContinuesAfterAKill_Slow(t *testing.T) {
@@ -64,7 +67,15 @@ func TestAllStopsAtAFailureAndSharesTheJournalIdentity(t *testing.T) {
 	t.Parallel()
 	l := e2e.NewManyGoals(t, 3)
 	l.RunCLI(strings.Replace(e2e.MigrateAll, "5m", "1ns", 1)+" --yes").Want(t, 3).
-		WantMatch(t, `Cannot migrate g00: .*stall_too_long`, `1 failed, 2 ready`)
+		WantMatch(t, `stall_too_long`, `3 blocked`, `--max-stall[= ]\d+s`)
+	place, err := authority.NewPlace(filepath.Join(l.Home, ".loopx"), "g00")
+	require.NoError(t, err)
+	require.NoError(t, os.MkdirAll(place.Migration(), 0o700))
+	lock, err := lockfile.AcquireKernel(t.Context(), manifest.Open(place).OperatorLock(), 0, "loopx-migrate prune")
+	require.NoError(t, err)
+	l.RunCLI(e2e.MigrateAll+" --yes --lock-timeout 1ms").Want(t, 7).
+		WantMatch(t, `g00: .*lock_timeout`, `1 failed, 2 ready`)
+	require.NoError(t, lock.Release())
 	l.RunCLI(e2e.MigrateAll+" --yes --output json").OK(t).WantMatch(t, `"done": 3`)
 	l.RunCLI("cutover --all --to file --yes").OK(t).WantMatch(t, `3 done`)
 }

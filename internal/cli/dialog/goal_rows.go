@@ -59,6 +59,9 @@ func (r *goalRow) adviseRetry(retry cmdline.Line) answer.Way {
 			return answer.Way{Argv: r.commandForGoal(next), Ends: first.Ends}
 		}
 	}
+	if limit := r.outcome.NextLine.Select("max-stall"); r.Reason == "stall_too_long" && len(limit) > 0 {
+		return answer.Way{Argv: r.commandForGoal(retry.Without("max-stall").With(limit...))}
+	}
 	return answer.Way{Argv: r.commandForGoal(retry), Need: r.Remedy}
 }
 

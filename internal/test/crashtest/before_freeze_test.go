@@ -94,10 +94,7 @@ func TestLimitThatCannotFitIsRefusedWithARetryThatDoes(t *testing.T) {
 	slowDisk := []string{"LM_SLOW_FLUSH=150ms", "LM_FAULT_MATCH=provider-"} // only the estimate needs them all
 	s := prepareSmallScenario(t, scenarioNamed("cutover"))
 	for _, move := range [][]string{{"cutover", "--to", "sqlite:"}, {"rollback"}} {
-		preview := s.run(slowDisk, append(move, "--max-stall", "100ms")...)
-		assert.Contains(t, fmt.Sprint(preview.Warnings), "does not fit the limit", "the preview does not warn")
-
-		refused := s.exec(slowDisk, preview.Next.Argv)
+		refused := s.run(slowDisk, append(move, "--max-stall", "100ms")...)
 		require.Equal(t, "stall_too_long", refused.ReasonCode, refused.Sentence)
 
 		retry := s.exec(slowDisk, refused.Next.Argv)

@@ -98,7 +98,14 @@ func TestAnAbortedReturnToAServerLeavesItClosed(t *testing.T) {
 			w := replayWalk(t, c.walk)
 			s := w.server("db1")
 			owner := s.owner()
-			w.require(w.run(w.owner, append(c.command, "--to", s.url, "--tenant=harbour", "--accept=needs_service_runtime", "--reason=test", "--yes")...), c.refusal)
+			command := append(c.command, "--to", s.url, "--tenant=harbour", "--accept=needs_service_runtime",
+				"--reason=test", "--operation-id=return")
+			execute := []string{"--yes"}
+			if c.refusal != "" { // --yes would stop at the refused preview
+				digest := w.run(w.owner, command...).ended.Str("facts", "plan_digest")
+				execute = []string{"--plan-digest", digest, "--execute"}
+			}
+			w.require(w.run(w.owner, append(command, execute...)...), c.refusal)
 			s.requireClosedAndOwnedBy(owner)
 
 			w.require(w.perform(w.owner, "abort"))

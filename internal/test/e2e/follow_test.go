@@ -62,6 +62,9 @@ func followedThenMoved(t *testing.T, each time.Duration) {
 		if preview.Reason() == hold.QualificationMissing {
 			preview = Run(t, WithArgs(cutover, "--accept", hold.QualificationMissing, "--owner=ops", "--reason=test")...)
 		}
+		if preview.Reason() == "stall_too_long" {
+			continue
+		}
 		execute := preview.OK(t).Next(t)
 		exit := Run(t, execute[1:]...)
 		if moved = RunJSON(t, exit.Exit, execute[2:]...); exit.Exit == 0 {

@@ -24,8 +24,12 @@ var manualJourneys = map[string]struct {
 	"stages":               {[]string{"rehearsal.md#Run a rehearsal", "migrate.md#Step by step", "migrate.md#Afterwards"}, "sqlite"},
 	"stages to PostgreSQL": {[]string{"migrate.md#Step by step to PostgreSQL", "migrate.md#Afterwards"}, "postgresql"},
 	"rehearsed cutover":    {[]string{"rehearsal.md#Rehearse a move to PostgreSQL"}, "postgresql"},
-	"failed cutover":       {[]string{"! loopx-migrate cutover --to sqlite --max-stall 1ms --yes", "rollback.md#After a failed cutover"}, "file"},
+	"failed cutover":       {[]string{failedCutover, "rollback.md#After a failed cutover"}, "file"},
 }
+
+// failedCutover executes a plan whose preview has refused the limit, so that the execution fails after its copy.
+const failedCutover = `set -- loopx-migrate cutover --to sqlite --max-stall 1ms --operation-id hurried
+! "$@" --execute --plan-digest "$("$@" --output json | sed -n 's/.*"plan_digest": "\([^"]*\)".*/\1/p')"`
 
 func TestPagesOfTheThreeJobs_Slow(t *testing.T) {
 	t.Parallel()

@@ -18,6 +18,11 @@ frozen() { run freeze --to sqlite "$@"; }
 imported() { frozen "$@" && run import; }
 compared() { imported "$@" && run compare; }
 migrated() { run cutover --to sqlite "$@"; }
+# hurried executes a cutover although its preview has refused the limit, so that the execution refuses it too.
+hurried() {
+    set -- loopx-migrate cutover --to sqlite --max-stall 1ns --operation-id hurried "$@"
+    "$@" --execute --plan-digest "$("$@" --output json | sed -n 's/.*"plan_digest": "\([^"]*\)".*/\1/p')"
+}
 in_server() { run pg install && run cutover --to postgres $WAIVED; }
 
 # save FILE keeps a copy, which put_back restores.
