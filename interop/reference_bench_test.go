@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -99,6 +100,34 @@ func BenchmarkReferenceCommands(b *testing.B) {
 		g.growIn(authority.KindFile, referenceCommits())
 		g.measureCommand(readmeRehearsal + " --max-stall 1h" + flags)
 	})
+}
+
+// BenchmarkReferenceSteps prints what freeze announces, and what the commands after it take, beside release 0.12.0.
+func BenchmarkReferenceSteps(b *testing.B) {
+	run := func(b *testing.B, path string) {
+		for b.Loop() {
+			g := newReferenceGoal(b, path)
+			g.growIn(authority.KindSQLite, referenceCommits())
+			g.measureSteps("file")
+			g.measureSteps("sqlite")
+		}
+	}
+	b.Run("now", func(b *testing.B) { run(b, program(b, built)) })
+	b.Run("0.12.0", func(b *testing.B) { run(b, released.Program(b, "e2b389a6", "loopx-migrate")) })
+}
+
+func (g *referenceGoal) measureSteps(target string) {
+	const flags = " --loopx none --yes"
+	frozen := g.Run(g.argv("freeze --to " + target + flags)...).OK(g.T)
+	announced := regexp.MustCompile(`about [^;]*? without pauses`).FindString(frozen.Unwrapped())
+	var total perf.Cost
+	for _, step := range []string{"import", "compare", "promote"} {
+		cost, err := perf.Run(g.Command(g.argv(step + flags)...))
+		clitest.Must(g.T, err)
+		total = perf.Cost{Wall: total.Wall + cost.Wall, CPU: total.CPU + cost.CPU, Peak: max(total.Peak, cost.Peak)}
+	}
+	g.T.Logf("to %-6s announced %q, real %s", target, announced, formatCost(total))
+	g.measurePass(authority.Kind(target))
 }
 
 // benchmarkBothBuilds measures a new Goal with this build, and another with release 0.11.0.
