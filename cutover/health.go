@@ -371,6 +371,7 @@ func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.
 	}
 	x.warnOfWeakerHookConnection()
 	x.checkRollbackJournalSize(ctx)
+	x.noteSlowJournal()
 	return head
 }
 

@@ -1,0 +1,51 @@
+package cutover_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// smallJournalStores scales LoopX's limits down, so that a journal is slow above slowAbove bytes.
+type smallJournalStores struct {
+	side.Stores
+	slowAbove int64
+}
+
+func (s *smallJournalStores) JournalLimit() int64 { return s.slowAbove * 512 / 128 }
+
+func (s *smallJournalStores) Measure(
+	ref side.Ref, size int64, end authority.Applied, newest authority.Canonical,
+) (side.Measure, error) {
+	return s.Stores.Measure(ref, size+s.Stores.JournalLimit()-s.JournalLimit(), end, newest)
+}
+
+func TestSlowJournalIsAnnounced(t *testing.T) {
+	t.Parallel()
+	const warning = "every write is slow"
+	r := newTinyRigAfterCutover(t)
+	r.migrateToJournal()
+	size := r.readJournalSize()
+	stores := &smallJournalStores{r.flow.Stores, size}
+	r.flow.Stores = stores
+	assert.NotContains(t, fmt.Sprint(r.runStatus().Health.Warnings), warning)
+
+	stores.slowAbove = size * 9 / 10
+	isNote := func(w cutover.Warning) bool { return w.NoRemedy && strings.Contains(w.Summary, warning) }
+	assert.True(t, slices.ContainsFunc(r.runStatus().Health.Warnings, isNote), "status has no note")
+
+	r.migrateToSQLite()
+	for _, move := range []cutover.Request{freezeToFile(), rollbackRequest()} {
+		stores.slowAbove = size * 9 / 10
+		assert.Contains(t, r.previewNotes(move), warning, move.Command)
+		stores.slowAbove = size * 11 / 10
+		assert.NotContains(t, r.previewNotes(move), warning, move.Command)
+	}
+}
