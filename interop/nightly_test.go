@@ -33,7 +33,7 @@ func installRecipe(t *testing.T, home, loopx string) (job string) {
 		require.NoError(t, os.Symlink(target, path))
 	}
 	recipe := firstBlock(t, "docs/backup.md", "sh", "crontab")
-	removal := firstBlock(t, "docs/backup.md", "sh", "-delete")
+	removal := firstBlock(t, "docs/backup.md", "sh", "-mtime")
 	recipe = strings.Replace(recipe, "exit $failed", removal+"\nexit $failed", 1)
 	owner := clitest.Host{T: t, Home: home, Dir: home}
 	owner.Stdin = []byte(strings.ReplaceAll(recipe, "/mnt/drive", filepath.Join(home, "drive")))
