@@ -135,7 +135,7 @@ func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s 
 	}
 	if incomplete != nil {
 		cause := hold.AsRefusal(incomplete)
-		refusal := hold.Refuse(cause.Kind, cause.Reason, "the backup was written, but is incomplete: %s", cause.Sentence)
+		refusal := hold.Refuse(cause.Kind, cause.Reason, "%s", describeDoubtfulBackup(incomplete))
 		if cause.Reason == hold.Outdated {
 			refusal.Remedy = cause.Remedy
 		}

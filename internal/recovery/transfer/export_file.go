@@ -258,7 +258,7 @@ func writeBackup(ctx context.Context, f *cutover.Flow, r *record.Record, lost []
 	}
 	seen, _ := f.Folder.Seen() // status reports a damaged file
 	noteMissingWork := func() {
-		if incomplete = f.CheckHasAllWork(ctx, r.Store, seen); incomplete != nil {
+		if incomplete = markIfUnchecked(f.CheckHasAllWork(ctx, r.Store, seen)); incomplete != nil {
 			source.Omitted = append(source.Omitted, hold.AsRefusal(incomplete).Sentence)
 		}
 	}
