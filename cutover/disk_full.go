@@ -3,7 +3,6 @@ package cutover
 import (
 	"errors"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/system"
@@ -54,7 +53,7 @@ func (r *run) estimateLocalBytes() (size int64) {
 	switch {
 	case r.sizes != nil:
 		return max(size, r.sizes.LocalBytes())
-	case r.oldVerified != nil && !r.oldVerified.Identity.Valid(authority.KindPostgreSQL):
+	case r.oldVerified != nil && r.m.Source.Tenant == "" && r.m.Target.Tenant == "":
 		return max(size, r.oldVerified.Bytes)
 	}
 	return size
@@ -64,13 +63,14 @@ func (r *run) estimateLocalBytes() (size int64) {
 // room, and no check short of a commit shows whether any is left.
 func doubtHealthAfterFullServer(s *Status, failure error) {
 	h := &s.Health
-	isInServer := s.Verdict.Kind == authority.KindPostgreSQL
+	selected := s.Observation.Selector.Selection
+	isInServer := selected != nil && selected.TenantID != ""
 	if !isInServer || !h.Live || h.Answer == no || diagnosis.Of(failure) != diagnosis.ServerDiskFull {
 		return
 	}
 	h.Answer = yes // so that this doubt replaces a lesser one
 	h.downgradeAnswer(unknown, hold.AsRefusal(failure).Reason,
-		"their commits need room in the server too, and the failed copy keeps its room until VACUUM runs")
+		"their commits need room in the server too, and the rows of a failed write keep theirs until VACUUM runs")
 	h.Agents = position.AgentsUnknown
 }
 

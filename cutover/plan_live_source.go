@@ -160,7 +160,7 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 		return nil, err
 	}
 	local := found.Lineage
-	if source.Kind == authority.KindPostgreSQL && p.sizes != nil {
+	if source.Tenant != "" && p.sizes != nil {
 		local.Bytes = p.sizes.LocalBytes() // the server may keep every state whole, and the target will not
 	}
 	room, err := g.Room(target, local)

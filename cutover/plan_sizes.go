@@ -15,7 +15,7 @@ import (
 
 // measureSizes returns the context under which verifying the history also measures it, if the move has a server.
 func (p *Plan) measureSizes(ctx context.Context, from, to manifest.Binding) context.Context {
-	if from.Kind == authority.KindPostgreSQL || to.Kind == authority.KindPostgreSQL {
+	if from.Tenant != "" || to.Tenant != "" {
 		ctx, p.sizes = footprint.Measure(ctx)
 	}
 	return ctx
@@ -35,7 +35,7 @@ func (f *Flow) previewNotesOnSizes(ctx context.Context, p Plan) []Note {
 		return nil
 	}
 	server := p.Source
-	isTarget := p.Target.Kind == authority.KindPostgreSQL
+	isTarget := p.Target.Tenant != ""
 	if isTarget {
 		server = p.Target
 	}
@@ -83,7 +83,8 @@ func (s serverSizes) describeArrival(hasOldCopy bool) []Note {
 	notes := []Note{s.describeRoom(), s.describeTransfer()}
 	if v1 := s.history.InV1(); s.keepsWholeStates() {
 		notes = append(notes, Note{"Format", fmt.Sprintf(
-			"this database has v0. In a new one with --store-format v1: about %s, %s with each commit, and a transfer of %s",
+			"this database has v0. "+
+				"In a new one with --store-format v1: about %s, %s with each commit, and a transfer of %s",
 			screen.Size(v1.Room), screen.Size(v1.Growth), screen.Size(v1.Transfer))})
 	}
 	if hasOldCopy {

@@ -37,7 +37,8 @@ func describeStoreFormat(o pgstore.InstallOptions) string {
 	case o.Format == pgstore.FormatV1:
 		return "v1, which stores what each commit changes. The hook and exec work with it. " + whoNeedsV0
 	case o.Identity == "":
-		return "v0, which stores the whole state with every commit; --store-format v1 needs far less room. " + whoNeedsV0
+		return "v0, which stores the whole state with every commit; --store-format v1 needs far less room. " +
+			whoNeedsV0
 	case o.Format == pgstore.FormatV0:
 		return "v0, which stores the whole state with every commit"
 	}

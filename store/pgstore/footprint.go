@@ -27,7 +27,9 @@ func (s *Store) Footprint(ctx context.Context) (
 	var milliseconds int64
 	err = s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error {
 		format, bytes = in.format, 0
-		columns := [][2]string{{"head", "heads"}, {"projection", "commits"}, {"event", "events"}, {"receipt", "receipts"}}
+		columns := [][2]string{
+			{"head", "heads"}, {"projection", "commits"}, {"event", "events"}, {"receipt", "receipts"},
+		}
 		if format == FormatV1 {
 			columns = append(columns, [2]string{"delta", "commits"}, [2]string{"projection", "checkpoints"})
 		}

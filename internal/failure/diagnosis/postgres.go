@@ -46,10 +46,8 @@ var (
 	Standby       = Cause{"the URL names a standby of PostgreSQL, which takes no writes and may lag behind", "give the URL of the primary", ReadOnly}
 	WrongPassword = Cause{"PostgreSQL's " + passwordFault,
 		"correct the password in LOOPX_MIGRATE_POSTGRES, PGPASSWORD or ~/.pgpass", Login}
-	Starting       = Cause{"PostgreSQL is starting, stopping or recovering", "wait until PostgreSQL accepts connections", Closed}
-	ServerDiskFull = Cause{"PostgreSQL's disk is full",
-		"free some space on the server, or raise the storage limit of the provider's plan", ReadOnly}
-	Empty = Cause{"this PostgreSQL database has no LoopX tables",
+	Starting = Cause{"PostgreSQL is starting, stopping or recovering", "wait until PostgreSQL accepts connections", Closed}
+	Empty    = Cause{"this PostgreSQL database has no LoopX tables",
 		"check the database's name in the URL; loopx-migrate pg install --store-format v1 prepares a new one", NoSchema}
 	BadCertificate = Cause{"PostgreSQL's certificate could not be verified",
 		"check the host name in the URL, and name the provider's CA file with sslrootcert", TLS}
@@ -59,6 +57,8 @@ var (
 	TLSFailed = Cause{"the TLS handshake with PostgreSQL failed", "check sslcert, sslkey and sslnegotiation", TLS}
 	NoRoute   = Cause{"PostgreSQL is unreachable: this host has no route to it",
 		"check the network; if the server has only an IPv6 address, use the URL of the provider's pooler", NoAnswer}
+	ServerDiskFull = Cause{"PostgreSQL's disk is full",
+		"free some space on the server, or raise the storage limit of the provider's plan", ReadOnly}
 	NoAddress = Cause{
 		What: "the address of the Goal's PostgreSQL server is unknown, because this host has no record of it",
 		Remedy: "put its URL into LOOPX_MIGRATE_POSTGRES, or give it with --postgres. " +

@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // InstallSchema has LoopX's adapter install its schema in an empty database. It must be able to repeat that, as a
@@ -45,7 +45,7 @@ func (c *checker) checkAdapterKnowsFormat(ctx context.Context) error {
 	if err := c.store.Database.QueryRowContext(ctx, query).Scan(&version); err != nil {
 		return err
 	}
-	code, err := os.ReadFile(c.location.Module)
+	code, err := system.ReadFile(c.location.Module)
 	if err != nil {
 		return &UnavailableError{c.Code + " cannot be read"}
 	}

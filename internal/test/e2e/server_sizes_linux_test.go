@@ -126,7 +126,7 @@ func TestLeavingV0NeedsOnlyTheRoomOfSQLite_Slow(t *testing.T) {
 	mounting(t, "mount -t tmpfs tmpfs "+t.TempDir())
 	g := newGrownGoal(t, "v0", 100, 24) // about 6 MB of whole states
 	g.Attr = hostWithOwnMounts(t).Attr
-	g.With("DISK=" + filepath.Join(g.Root, "authority-transition")).Shell(`set -e
+	g.With("DISK=" + g.Root).Shell(`set -e
 		(cd "$DISK" && mount -t tmpfs -o size=64m tmpfs "$DISK" && cp -a . "$DISK")
 		loopx-migrate ` + previewMoveToAcme + ` --yes
 		leave_free() { mount -o remount,size=$(($(du -sk "$DISK" | cut -f1) + $1))k "$DISK"; }
@@ -140,7 +140,8 @@ func TestRollbackPromisesNothingAfterTheServersDiskWasFull(t *testing.T) {
 	t.Parallel()
 	m := NewServerUserInPostgreSQL(t)
 	for condition, isDoubted := range map[string]bool{"disk_full": true, "raise_exception": false} {
-		m.DB.Exec(t, "CREATE OR REPLACE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE "+condition+"; END'",
+		m.DB.Exec(t,
+			"CREATE OR REPLACE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE "+condition+"; END'",
 			`CREATE OR REPLACE TRIGGER fail BEFORE INSERT ON loopx_control_plane.loopx_migrate_quarantine_commits
 				EXECUTE FUNCTION fail()`)
 		failed := m.RunCLI("rollback --yes")
