@@ -98,7 +98,7 @@ func TestPreviewsGiveTheSizesInTheServer_Slow(t *testing.T) {
 	t.Parallel()
 	var previewOfV0 clitest.Result
 	for _, format := range []string{"v0", "v1"} {
-		g := newGrownGoal(t, format, fixture.Scale(100, fixture.ReferenceTodos), fixture.Scale(24, 100))
+		g := newGrownGoal(t, format, fixture.Scale(100, 300), fixture.Scale(24, 100))
 		var moved, rolledBack clitest.Result
 		room := g.measureGrowth("authority|seals", func() { moved = g.execute(previewMoveToAcme) })
 		wantAboutSize(t, moved, "Room about", room)
