@@ -111,13 +111,15 @@ func TestPreviewsGiveTheSizesInTheServer_Slow(t *testing.T) {
 		commits := map[string]int{"v0": 4, "v1": fixture.Scale(41, 64)}[format] // in v1, past the next checkpoint
 		growth := g.measureGrowth("authority|seals", func() { g.commit(authority.KindPostgreSQL, commits) })
 		wantAboutSize(t, moved, "in the server, and", growth/commits)
-		if fixture.Long() {
-			g.execute("cutover --to sqlite")
-			g.RunCLI("rollback --yes").Want(t, 0, "more with each commit")
-		}
 		quarantine := g.measureGrowth("quarantine_", func() { rolledBack = g.execute("rollback") })
 		wantAboutSize(t, rolledBack, "Quarantine needs about", quarantine)
 		rolledBack.Want(t, 0, "cutover --to sqlite needs none").WantAbsent(t, "statement_timeout")
+		if fixture.Long() && format == "v1" {
+			g.execute(previewMoveToAcme)
+			g.execute("cutover --to sqlite")
+			g.RunCLI("rollback").Want(t, 0, "more with each commit")
+			g.RunCLI(previewMoveToAcme).Want(t, 0, "more for the old copy")
+		}
 	}
 }
 
