@@ -98,7 +98,7 @@ func TestPreviewsGiveTheSizesInTheServer_Slow(t *testing.T) {
 	t.Parallel()
 	var previewOfV0 clitest.Result
 	for _, format := range []string{"v0", "v1"} {
-		g := newGrownGoal(t, format, fixture.Scale(100, fixture.ReferenceTodos), fixture.Scale(24, 100))
+		g := newGrownGoal(t, format, fixture.Scale(100, 300), fixture.Scale(24, 100))
 		var moved, rolledBack clitest.Result
 		room := g.measureGrowth("authority|seals", func() { moved = g.execute(previewMoveToAcme) })
 		wantAboutSize(t, moved, "Room about", room)
@@ -111,13 +111,15 @@ func TestPreviewsGiveTheSizesInTheServer_Slow(t *testing.T) {
 		commits := map[string]int{"v0": 4, "v1": fixture.Scale(41, 64)}[format] // in v1, past the next checkpoint
 		growth := g.measureGrowth("authority|seals", func() { g.commit(authority.KindPostgreSQL, commits) })
 		wantAboutSize(t, moved, "in the server, and", growth/commits)
-		if fixture.Long() {
-			g.execute("cutover --to sqlite")
-			g.RunCLI("rollback --yes").Want(t, 0, "more with each commit")
-		}
 		quarantine := g.measureGrowth("quarantine_", func() { rolledBack = g.execute("rollback") })
 		wantAboutSize(t, rolledBack, "Quarantine needs about", quarantine)
 		rolledBack.Want(t, 0, "cutover --to sqlite needs none").WantAbsent(t, "statement_timeout")
+		if fixture.Long() && format == "v1" {
+			g.execute(previewMoveToAcme)
+			g.execute("cutover --to sqlite")
+			g.RunCLI("rollback").Want(t, 0, "more with each commit")
+			g.RunCLI(previewMoveToAcme).Want(t, 0, "more for the old copy")
+		}
 	}
 }
 
@@ -126,7 +128,7 @@ func TestLeavingV0NeedsOnlyTheRoomOfSQLite_Slow(t *testing.T) {
 	mounting(t, "mount -t tmpfs tmpfs "+t.TempDir())
 	g := newGrownGoal(t, "v0", 100, 24) // about 6 MB of whole states
 	g.Attr = hostWithOwnMounts(t).Attr
-	g.With("DISK=" + filepath.Join(g.Root, "authority-transition")).Shell(`set -e
+	g.With("DISK=" + g.Root).Shell(`set -e
 		(cd "$DISK" && mount -t tmpfs -o size=64m tmpfs "$DISK" && cp -a . "$DISK")
 		loopx-migrate ` + previewMoveToAcme + ` --yes
 		leave_free() { mount -o remount,size=$(($(du -sk "$DISK" | cut -f1) + $1))k "$DISK"; }
@@ -140,7 +142,8 @@ func TestRollbackPromisesNothingAfterTheServersDiskWasFull(t *testing.T) {
 	t.Parallel()
 	m := NewServerUserInPostgreSQL(t)
 	for condition, isDoubted := range map[string]bool{"disk_full": true, "raise_exception": false} {
-		m.DB.Exec(t, "CREATE OR REPLACE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE "+condition+"; END'",
+		m.DB.Exec(t,
+			"CREATE OR REPLACE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE "+condition+"; END'",
 			`CREATE OR REPLACE TRIGGER fail BEFORE INSERT ON loopx_control_plane.loopx_migrate_quarantine_commits
 				EXECUTE FUNCTION fail()`)
 		failed := m.RunCLI("rollback --yes")
