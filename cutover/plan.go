@@ -51,6 +51,7 @@ type Plan struct {
 	verifiedStore *side.Proof        // the result of verifying the live store while planning
 	pinned        authority.Bookmark // the commit pinned in the live store's history; zero for Markdown files
 	stallLimit    time.Duration      // the longest downtime that a cutover may cause
+	fittingLimit  time.Duration      // a stall limit with room for the estimated downtime
 	// clearsTarget says that an earlier attempt left a copy at the target's location, which the command sets aside.
 	clearsTarget bool
 	leasesEnd    time.Time // the latest expiry among the leases that block the plan

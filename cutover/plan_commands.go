@@ -27,6 +27,9 @@ func (pl planner) planFreeze(ctx context.Context) (Plan, error) {
 		return Plan{}, err
 	}
 	p, err := pl.planWithLoopXCheck(ctx)
+	if err == nil {
+		pl.addStepwiseDowntime(ctx, &p)
+	}
 	p.Effects = slices.Concat(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
 	return p, err
 }
@@ -302,6 +305,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	pl.addRollbackEffects(&p, m, onto)
+	pl.warnOfSlowJournal(ctx, &p, onto, found.Longest)
 	if pl.r.MaxStall != 0 {
 		p.Limits = map[string]string{"max_stall_ms": strconv.FormatInt(pl.r.MaxStall.Milliseconds(), 10)}
 	}

@@ -71,6 +71,8 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 		p.Source.Cursor = m.Following.Since
 		p.Source.Revision = m.Following.Revision
 	}
+	target.Identity = p.Target.Identity
+	pl.warnOfSlowJournal(ctx, &p, target, found.Longest)
 	p.Holds, err = pl.migrationHolds(ctx, p, found)
 	return p, err
 }

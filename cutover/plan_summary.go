@@ -31,6 +31,8 @@ type Summary struct {
 	Downtime      time.Duration `json:"-"`
 	QuietDowntime time.Duration `json:"-"`
 	// Flushes is how long the flushes during the downtime take on the Goal's disk, zero if that was not measured.
+	//
+	// Deprecated: Use Downtime, which includes them.
 	Flushes time.Duration `json:"-"`
 	// Supersedes names an earlier migration that cannot be rolled back after this one.
 	Supersedes string `json:"supersedes,omitempty"`

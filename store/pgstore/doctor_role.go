@@ -90,14 +90,23 @@ func (d *doctor) checkMemberships(ctx context.Context, role string) error {
 const grantedFunctionsQuery = `SELECT p.proname::text FROM pg_catalog.pg_proc AS p, aclexplode(p.proacl) AS acl
 	WHERE ` + isRestrictedFunction + ` AND acl.grantor = p.proowner AND pg_get_userbyid(acl.grantee) = $1`
 
+// privilegeSource is PUBLIC or a group through which the role $1 has p.privilege on the table c, or else empty.
+const privilegeSource = `CASE WHEN has_table_privilege('public', c.oid, p.privilege) THEN 'PUBLIC' ELSE coalesce((
+	SELECT min(pg_get_userbyid(m.roleid)::text) FROM pg_catalog.pg_auth_members AS m
+	WHERE pg_get_userbyid(m.member) = $1::name AND pg_has_role(m.member, m.roleid, 'USAGE')
+		AND has_table_privilege(m.roleid, c.oid, p.privilege)), '') END`
+
 func (d *doctor) checkExcessPrivileges(ctx context.Context, role string) error {
-	var excess []string
-	var table, privilege string
-	err := d.forEachRow(ctx, []any{&table, &privilege}, func() {
+	var excess, inheritedFrom []string
+	var table, privilege, source string
+	err := d.forEachRow(ctx, []any{&table, &privilege, &source}, func() {
 		if !strings.Contains(" "+allowedRuntimePrivileges[table]+" ", " "+privilege+" ") {
 			excess = append(excess, privilege+" on "+table)
+			if source != "" && !slices.Contains(inheritedFrom, source) {
+				inheritedFrom = append(inheritedFrom, source)
+			}
 		}
-	}, `SELECT c.relname::text, p.privilege FROM pg_catalog.pg_class AS c
+	}, `SELECT c.relname::text, p.privilege, `+privilegeSource+` FROM pg_catalog.pg_class AS c
 		JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
 		CROSS JOIN unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE', 'TRUNCATE', 'REFERENCES', 'TRIGGER']) AS p (privilege)
 		WHERE n.nspname = 'loopx_control_plane' AND c.relkind IN ('r', 'p') AND has_table_privilege($1, c.oid, p.privilege)`, role)
@@ -114,6 +123,9 @@ func (d *doctor) checkExcessPrivileges(ctx context.Context, role string) error {
 	fix := capability.InstallFix + ", which revokes them"
 	if !d.hasPassed("runtime_memberships") {
 		fix = "REVOKE its memberships first, since pg install leaves inherited privileges"
+	} else if len(inheritedFrom) > 0 {
+		fix = "REVOKE the membership or grant by which it inherits them from " + strings.Join(inheritedFrom, ", ") +
+			"; pg install leaves inherited privileges"
 	}
 	d.addCheck("runtime_privileges", len(excess) == 0, fix, "more than it needs: %s", cmp.Or(strings.Join(excess, ", "), "nothing"))
 	var creates bool

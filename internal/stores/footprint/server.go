@@ -27,7 +27,7 @@ func (h *History) InV1() Cost {
 	if h.commits > 1 {
 		delta = h.deltas.stored / (h.commits - 1)
 	}
-	return h.costOf(h.checkpoints.plus(h.deltas), delta+h.head.stored/checkpointInterval)
+	return h.costOf(h.checkpoints.plus(h.deltas), delta+h.head.stored/CheckpointInterval)
 }
 
 func (h *History) costOf(states size, nextState int64) Cost {
