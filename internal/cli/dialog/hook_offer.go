@@ -131,7 +131,11 @@ func (d *Dialog) offerHookAfterCommand(ctx context.Context, s *Command, result *
 func (d *Dialog) offerHookWithPassword(ctx context.Context, s *Command, url string) (ready bool, err error) {
 	hook := s.Derive(cmdline.New("hook"))
 	hook.Line = hook.Line.Without("postgres") // the hook would use it for every Goal
-	files := hook.Run(ctx)
+	files := &Outcome{Answer: &answer.Answer{}}
+	// The hook command has just run. Without its --postgres, it would take PGPASSWORD for that of the old address.
+	if d.Typed.Name() != "hook" {
+		files = hook.Run(ctx)
+	}
 	if files.Refusal != nil {
 		d.printLine("The hook cannot be installed: " + files.Refusal.Sentence + ".")
 		return false, nil
