@@ -155,6 +155,8 @@ func (f *Flow) findShellError(ctx context.Context, r Request, s Status, err erro
 		if refusal.Reason != hold.Outdated && refusal.Reason != hold.RetiredWritten {
 			return nil
 		}
+	case cause.Condition == diagnosis.ReadOnly && s.Health.look.Err == nil:
+		return reconcile.TakeSecondLook(ctx, f.Goal(), s.Manifest, reconcile.Symptom{Cause: cause}).Err
 	case cause.Condition == diagnosis.Login && s.Health.look.Err == nil && s.Position.Live():
 		isOtherRole := func(url string) bool { return pgurl.RoleOf(url) != pgurl.RoleOf(f.Server) }
 		symptom := reconcile.Symptom{Cause: cause, IsAbsentAt: isOtherRole}

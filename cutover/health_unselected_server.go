@@ -5,7 +5,6 @@ import (
 	"context"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
@@ -28,7 +27,7 @@ func (f *Flow) takeSecondLookAtUnselectedServer(
 	m := record.Manifest
 	failure := cmp.Or(firstErr, first.Health.err)
 	needsServer := isMovingWithServer(m) || canRollBackIntoServer(m)
-	if failure == nil && (!needsServer || isServerAsRecorded(first.Position)) {
+	if failure == nil && (!needsServer || isServerAsRecorded(m, first.Position)) {
 		return first, nil
 	}
 	look := reconcile.TakeSecondLook(ctx, f.Goal(), m, reconcile.Symptom{})
@@ -74,8 +73,8 @@ func canRollBackIntoServer(m *manifest.Manifest) bool {
 	return m.Served() && m.Source.Tenant != "" && m.Phase == manifest.PhasePromoted && !m.Final()
 }
 
-func isServerAsRecorded(p Position) bool {
-	if p.A.Kind == authority.KindPostgreSQL {
+func isServerAsRecorded(m *manifest.Manifest, p Position) bool {
+	if m.Source.Tenant != "" {
 		return p.A.How == position.HowBound
 	}
 	return p.B.How == position.HowBound

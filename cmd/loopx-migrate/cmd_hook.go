@@ -114,7 +114,11 @@ func digestOfHookPlan(plan plain.Plan, addresses servertarget.AddressChange) str
 // checkInstalledHook fails unless LoopX loads the hook, and adds notes to the answer if the hook cannot connect.
 func (e *env) checkInstalledHook(ctx context.Context, g globals, a *answer.Answer) (*answer.Answer, error) {
 	if err := plain.Probe(ctx, g.installation); err != nil {
-		return nil, hold.Refuse(hold.KindUnproved, "loopx_hook_mismatch", "LoopX does not load the hook: %s; use exec", err)
+		if cause, remedy := loopx.FindEnvironmentFault(err); cause != "" {
+			return nil, hold.Refuse(hold.KindUnproved, "loopx_hook_mismatch", "%s", cause).WithRemedy(remedy)
+		}
+		return nil, hold.Refuse(hold.KindUnproved, "loopx_hook_mismatch",
+			"LoopX does not load the hook: %s; use exec", loopx.Explain(err))
 	}
 	e.showHookLogin(ctx, g, a)
 	return a, nil

@@ -2,19 +2,25 @@ package loopx
 
 import (
 	"errors"
+	"io/fs"
 	"os"
+	"slices"
 	"syscall"
 )
 
 const (
 	pythonHomeRemedy = "unset PYTHONHOME"
+	tempRemedy       = "create that folder, or unset TMPDIR"
 	limitRemedy      = "raise that limit with ulimit -n"
 )
 
 // FindEnvironmentFault returns the setting of this process that explains why LoopX gave no answer, or empty strings.
 func FindEnvironmentFault(err error) (cause, remedy string) {
 	run, hasRun := errors.AsType[*RunError](err)
+	file, ofFile := errors.AsType[*fs.PathError](err)
 	switch {
+	case ofFile && file.Path == os.Getenv("TMPDIR") && errors.Is(err, fs.ErrNotExist):
+		return "the folder that TMPDIR names does not exist", tempRemedy
 	case errors.Is(err, syscall.EMFILE):
 		return "this shell's limit on open files is too low to run LoopX", limitRemedy
 	case hasRun && run.Unreadable && os.Getenv("PYTHONHOME") != "":
@@ -26,5 +32,6 @@ func FindEnvironmentFault(err error) (cause, remedy string) {
 // BlamesEnvironment reports whether LoopX is unusable because of this process's environment, which agents need not
 // share.
 func BlamesEnvironment(r *Report) bool {
-	return BlamesNode(r) || r.Unusable() && (r.Remedy == pythonHomeRemedy || r.Remedy == limitRemedy)
+	remedies := []string{pythonHomeRemedy, tempRemedy, limitRemedy}
+	return BlamesNode(r) || r.Unusable() && slices.Contains(remedies, r.Remedy)
 }

@@ -1,6 +1,7 @@
 package loopx
 
 import (
+	"io/fs"
 	"syscall"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 )
 
 func TestEnvironmentIsBlamedOnlyIfLoopXGaveNoAnswer(t *testing.T) {
+	t.Setenv("TMPDIR", "/gone")
 	for _, c := range []struct {
 		pythonHome string
 		err        error
@@ -17,6 +19,8 @@ func TestEnvironmentIsBlamedOnlyIfLoopXGaveNoAnswer(t *testing.T) {
 		{"/opt/conda", &RunError{TimedOut: true}, ""},
 		{"", &RunError{Unreadable: true}, ""},
 		{"", &RunError{Err: syscall.EMFILE}, "raise that limit with ulimit -n"},
+		{"", &fs.PathError{Path: "/gone", Err: fs.ErrNotExist}, "create that folder, or unset TMPDIR"},
+		{"", &fs.PathError{Path: "/other", Err: fs.ErrNotExist}, ""},
 	} {
 		t.Setenv("PYTHONHOME", c.pythonHome)
 		_, remedy := FindEnvironmentFault(c.err)

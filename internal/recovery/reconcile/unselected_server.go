@@ -37,10 +37,11 @@ func lookAtUnselectedServer(
 	}
 	l := SecondLook{g: g, store: store, isUnselected: true}
 	l.examine(ctx, used, symptom)
+	hasStalePassword := l.found.hasStore() && used.cause.IsWrongPassword() && hasOwnPassword(used.url)
 	switch {
 	case l.hasSeenLaterWork(leftAt):
 		return SecondLook{Origin: l.Origin}
-	case l.inputs.isEmpty():
+	case l.inputs.isEmpty() && !hasStalePassword:
 		return SecondLook{}
 	}
 	return SecondLook{Err: l.Err}

@@ -137,7 +137,7 @@ func (u User) Check(p loopx.Program) error {
 func Probe(ctx context.Context, i *loopx.Installation) error {
 	reply, err := i.Run(ctx, loopx.Command{Args: []string{"todo", "list", "--goal-id=loopx-migrate-probe"}, Env: []string{gateway.HookSwitch + "=probe"}})
 	if err != nil {
-		return errors.New(loopx.Explain(err))
+		return err
 	}
 	if reply.Code() != "" {
 		return errors.New("its Python does not run the hook's loader")

@@ -38,6 +38,10 @@ func TestGoalThatHasLeftPostgreSQLGetsASecondLook_Slow(t *testing.T) {
 	stranger.wantURLBlamed(t, "rollback", 7)
 	staging.wantURLBlamed(t, "status", 0)
 
+	m.addPasswordLine(m.DB.Port(), m.role, m.DB.Password())
+	m.Shell("PGPASSWORD=old loopx-migrate status").Want(t, 0, "unset PGPASSWORD").WantAbsent(t, "rollback_given_up")
+	m.Expect("PGOPTIONS='-c default_transaction_read_only=on' loopx-migrate rollback", 7, "Unset PGOPTIONS")
+
 	t.Log("a new move may lead into another database")
 	staging.RunCLI("cutover --to postgres --tenant acme").Want(t, 3, "rehearsal_missing").WantAbsent(t, blamesURL)
 
