@@ -14,9 +14,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // wrongShell is an operator's shell that differs from the agents' in one input.
@@ -32,7 +34,7 @@ type wrongShell struct {
 
 var (
 	callsDataDamaged = regexp.MustCompile(`(?i)damaged|was restored|replaced by|commits? (is|are) (lost|missing)`)
-	advisesHarm      = regexp.MustCompile(`server_lost|target_rewound|commits_missing|from a backup|` +
+	advisesHarm      = regexp.MustCompile(`server_lost|target_rewound|commits_missing|_given_up|from a backup|` +
 		`pg install (with|restores|--)|migrate( --\S+)* (restore|adopt)|hook --(remove|postgres)`)
 	saysAgentsAreStopped = regexp.MustCompile(`(?i)BLOCKED|agents (cannot|can neither|can read)`)
 )
@@ -120,6 +122,7 @@ func (c *customer) listWrongShells(t *testing.T) []wrongShell {
 		recorded("another HOME", "HOME", "HOME="+publicDir(t)),
 		inCI(recorded("an old LoopX", "LoopX", c.pathWith(earlier("1.2.0")))),
 		recorded("a LoopX without the hook", "PATH", c.pathWith(installed.loopx)),
+		location("PYTHONHOME", "/nonexistent"),
 		location("LOOPX_MIGRATE_REGISTRY", "/nonexistent/registry.json"),
 		location("LOOPX_REGISTRY", "/nonexistent/registry.json"),
 		location("LOOPX_MIGRATE_RUNTIME_ROOT", t.TempDir()),
@@ -127,14 +130,15 @@ func (c *customer) listWrongShells(t *testing.T) []wrongShell {
 	}
 }
 
-// checkScreens runs status and the previews in a shell. Whether they may fail is not judged, only what a failure says.
+// checkScreens runs status and the previews in a shell. Whether they may fail is not judged, only what they say.
 func checkScreens(t *testing.T, host clitest.Host, shell wrongShell, isInServer bool) {
 	commands := []string{"status", "rollback"}
 	if fixture.Long() {
 		commands = append(commands, "cutover --to sqlite", "export --to backup:"+t.TempDir(), "hook")
 	}
 	for _, command := range commands {
-		if got := host.With(shell.variables...).Shell("loopx-migrate " + command); got.Exit != 0 {
+		got := host.With(shell.variables...).Shell("loopx-migrate " + command)
+		if got.Exit != 0 || command == "status" {
 			screen := got.Unwrapped()
 			t.Logf("%s, %s: %d\n%s", shell.name, command, got.Exit, got.Text)
 			assert.NotRegexp(t, callsDataDamaged, screen)
@@ -142,7 +146,7 @@ func checkScreens(t *testing.T, host clitest.Host, shell wrongShell, isInServer 
 			if isInServer && shell.hasRecord {
 				assert.NotRegexp(t, saysAgentsAreStopped, screen)
 			}
-			if !strings.Contains(screen, shell.input) {
+			if got.Exit != 0 && !strings.Contains(screen, shell.input) {
 				right := host.Shell("loopx-migrate " + command)
 				assert.Equal(t, right.Exit, got.Exit, "%s fails without naming %s", command, shell.input)
 			}
@@ -150,21 +154,23 @@ func checkScreens(t *testing.T, host clitest.Host, shell wrongShell, isInServer 
 	}
 }
 
-// misleadingAfterLeaving names the shells of a documented limit: a Goal that has left PostgreSQL gets no second look.
-var misleadingAfterLeaving = []string{"an outdated copy", "a role without privileges"}
-
 func TestInteropWrongShellRaisesNoAlarm(t *testing.T) {
 	t.Parallel()
 	c := newCustomerInPostgreSQL(t)
 	shells := slices.DeleteFunc(c.listWrongShells(t), func(s wrongShell) bool { return !s.isInCI && !fixture.Long() })
-	for _, store := range fixture.Scale([]string{"postgres"}, []string{"postgres", "sqlite", "file"}) {
+	// In this order, the Goal has just left PostgreSQL, has left it earlier, and is being copied into it.
+	moves := map[string]string{
+		"sqlite":  "cutover --max-stall 5m --to sqlite",
+		"file":    "cutover --max-stall 5m --to file",
+		"copying": "import --tenant shop --to postgres",
+	}
+	operator := c.With("LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), ""))
+	for _, store := range fixture.Scale([]string{"postgres"}, []string{"postgres", "sqlite", "file", "copying"}) {
 		if store != "postgres" {
-			c.Sh("loopx-migrate cutover --max-stall 5m --yes --to " + store + " && " + agentWrite())
+			operator.Sh("loopx-migrate " + moves[store] + " --yes")
+			c.Sh(agentWrite())
 		}
 		for _, shell := range shells {
-			if store != "postgres" && slices.Contains(misleadingAfterLeaving, shell.name) {
-				continue
-			}
 			t.Run(store+", "+shell.name, func(t *testing.T) {
 				checkScreens(t, c.Host, shell, store == "postgres")
 				if store == "postgres" {
@@ -176,6 +182,23 @@ func TestInteropWrongShellRaisesNoAlarm(t *testing.T) {
 		c.Sh(agentWrite())
 		c.Expect("loopx-migrate status", 0, "agents can work")
 	}
+}
+
+func TestWrongShellRaisesNoAlarmInMarkdown_Slow(t *testing.T) {
+	t.Parallel()
+	c := newCustomerInPostgreSQL(t)
+	shells := c.listWrongShells(t)
+	c.Sh("mkdir ~/blog")
+	blog := c.In(filepath.Join(c.Home, "blog")).With(c.pathWith(earlier("1.2.0")))
+	const write = "loopx todo add --goal-id blog --role agent --text "
+	blog.Sh("loopx --runtime-root ~/.loopx bootstrap --goal-id blog --objective Write && " + write + "Draft")
+
+	for _, shell := range shells {
+		t.Run(shell.name, func(t *testing.T) { checkScreens(t, blog, shell, false) })
+	}
+
+	blog.Sh(write + "Publish")
+	blog.Expect("loopx-migrate status", 0, "Markdown", "agents can work")
 }
 
 // The mirror: a wrong shell hides no real loss for longer than it is wrong.
@@ -249,4 +272,41 @@ func TestMoveWithAnOldLoopXLeadsToItsUpgrade_Slow(t *testing.T) {
 	_, failure, found := strings.Cut(screen, "Cannot migrate")
 	require.True(t, found, screen)
 	assert.NotContains(t, failure, "hook --confirm")
+}
+
+func TestShellThatCannotRunLoopXIsNamedAndNotRecorded_Slow(t *testing.T) {
+	t.Parallel()
+	c := newCustomer(t)
+
+	const move = "PYTHONHOME=/nonexistent loopx-migrate cutover --to file --max-stall 5m --yes"
+	assert.NotContains(t, c.Expect(move, 6, "Unset PYTHONHOME"), "To roll back")
+
+	c.Expect("loopx-migrate status --no-loopx-check", 0, "agents can work")
+}
+
+func TestHookSendsTheNewServersPasswordToNoOther_Slow(t *testing.T) {
+	t.Parallel()
+	c := newCustomerInPostgreSQL(t)
+	url := func(port int) string {
+		return fmt.Sprintf("postgres://%s@127.0.0.1:%d/%s?sslmode=disable", c.role, port, c.db.Name)
+	}
+	oldPort, passwords := pgtest.StartPasswordCollector(t)
+	place, err := authority.NewPlace(filepath.Join(c.Home, ".loopx"), "shop")
+	require.NoError(t, err)
+	host, err := manifest.Open(place).LoadHost()
+	require.NoError(t, err)
+	host.Postgres = url(oldPort)
+	require.NoError(t, manifest.Open(place).SaveHost(host))
+	term := openTerminal(c.With("PGPASSWORD=of-the-new-server"))
+
+	term.await("$")
+	term.tmux("send-keys", "loopx-migrate hook --confirm --postgres '"+url(c.db.Port())+"'; echo ended $?", "Enter")
+	term.await("[y/N]")
+	term.tmux("send-keys", "y", "Enter")
+	term.awaitText("ended 0")
+
+	require.NotEmpty(t, passwords, "the old address was not tried")
+	for len(passwords) > 0 {
+		assert.NotEqual(t, "of-the-new-server", <-passwords)
+	}
 }
