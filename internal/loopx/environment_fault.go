@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"regexp"
 	"slices"
 	"syscall"
 )
@@ -14,6 +15,9 @@ const (
 	limitRemedy      = "raise that limit with ulimit -n"
 )
 
+// failedPythonStart matches the last line of a Python that has not found its standard library.
+var failedPythonStart = regexp.MustCompile(`<no Python frame>|No module named 'encodings'`)
+
 // FindEnvironmentFault returns the setting of this process that explains why LoopX gave no answer, or empty strings.
 func FindEnvironmentFault(err error) (cause, remedy string) {
 	run, hasRun := errors.AsType[*RunError](err)
@@ -23,8 +27,8 @@ func FindEnvironmentFault(err error) (cause, remedy string) {
 		return "the folder that TMPDIR names does not exist", tempRemedy
 	case errors.Is(err, syscall.EMFILE):
 		return "this shell's limit on open files is too low to run LoopX", limitRemedy
-	case hasRun && run.Unreadable && os.Getenv("PYTHONHOME") != "":
-		return "LoopX gives no answer in this shell, which sets PYTHONHOME", pythonHomeRemedy
+	case hasRun && os.Getenv("PYTHONHOME") != "" && failedPythonStart.MatchString(Explain(run)):
+		return "LoopX's Python does not start with this PYTHONHOME", pythonHomeRemedy
 	}
 	return "", ""
 }

@@ -1,6 +1,7 @@
 package loopx
 
 import (
+	"errors"
 	"io/fs"
 	"syscall"
 	"testing"
@@ -8,16 +9,16 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestEnvironmentIsBlamedOnlyIfLoopXGaveNoAnswer(t *testing.T) {
+func TestEnvironmentIsBlamedOnlyOnEvidence(t *testing.T) {
 	t.Setenv("TMPDIR", "/gone")
 	for _, c := range []struct {
 		pythonHome string
 		err        error
 		remedy     string
 	}{
-		{"/opt/conda", &RunError{Unreadable: true}, "unset PYTHONHOME"},
-		{"/opt/conda", &RunError{TimedOut: true}, ""},
-		{"", &RunError{Unreadable: true}, ""},
+		{"/opt/conda", &RunError{Err: errors.New("<no Python frame>")}, "unset PYTHONHOME"},
+		{"/opt/conda", &RunError{Unreadable: true, Err: errors.New("KeyError: todos")}, ""},
+		{"", &RunError{Err: errors.New("<no Python frame>")}, ""},
 		{"", &RunError{Err: syscall.EMFILE}, "raise that limit with ulimit -n"},
 		{"", &fs.PathError{Path: "/gone", Err: fs.ErrNotExist}, "create that folder, or unset TMPDIR"},
 		{"", &fs.PathError{Path: "/other", Err: fs.ErrNotExist}, ""},
