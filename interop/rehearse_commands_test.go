@@ -115,6 +115,26 @@ var commandFaults = [][]commandFault{{
 		`...(command.operation === "renew" ? {lease_epoch: next.lease_epoch + 1} : {}), version: next.version, updated_at:`),
 }}
 
+// blindCommandFaults are model-chosen from LoopX's source alone, without sight of the checks.
+var blindCommandFaults = []commandFault{
+	commandSlip("todo add", "a condition is inverted", addedTodo, "priority",
+		"todo_create.ts", `if (priority.priority === null) {`, `if (priority.priority !== null) {`),
+	commandSlip("todo claim", "the time of the change is forgotten", "todo_.*", "updated_at",
+		"todo_claim.ts", claimedTodo, `claimed_by: authority.owner`),
+	commandSlip("todo update", "the old values win", "todo_sample_to_complete", "note",
+		"todo_update_intent.ts", `{...todo, ...input.patch}`, `{...input.patch, ...todo}`),
+	commandSlip("todo complete", "the evidence becomes the note", addedTodo, "evidence",
+		finishModule, `{evidence: input.evidence}),`, `{note: input.evidence}),`),
+	commandSlip("todo supersede", "the successors' links are swapped", addedTodo, "unblocks_todo_id",
+		"todo_successor_derivation.ts", `=== "complete" ? predecessorId :`, `!== "complete" ? predecessorId :`),
+	commandSlip(archiveAgent, "the order is reversed", "todo_sample_done_.|"+addedTodo, "archive_state",
+		selectModule, `compareTodoPresentation(left, right)`, `compareTodoPresentation(right, left)`),
+	commandSlip("task-lease acquire", "parentheses are missing", "todo_sample_to_transfer", "lease.lease_epoch",
+		"../work_items/task_lease_acquire_decision.ts", `(lease?.lease_epoch ?? 0) + 1`, `lease?.lease_epoch ?? 0 + 1`),
+	commandSlip("task-lease renew", "the length is added to the old expiry", addedTodo, "lease.expires_at",
+		leaseRules, `at.valueOf() + command`, `Date.parse(String(lease.expires_at)) + command`),
+}
+
 // sideEffectsOfLaterReleases imitate what LoopX 2.2 to 2.4 are known to do, and a field that it might add.
 var sideEffectsOfLaterReleases = []storeFault{
 	fault("", "a later release", "", `"`+newest+`"`, `"2.4.1"`).in("../../__init__.py"),
@@ -175,6 +195,12 @@ func TestRehearsalFindsFaultsInLoopXCommands_Slow(t *testing.T) {
 			t.Parallel()
 			isNotRun := func(f commandFault) bool { return strings.Contains(f.command, "--status") } // it needs a lease
 			findsCommandFaults(t, newInstalledGoal(t, "1.4.2"), slices.DeleteFunc(slices.Clone(faults), isNotRun))
+		})
+	}
+	for _, release := range []string{newest, "1.4.2"} {
+		t.Run("blind in "+release, func(t *testing.T) {
+			t.Parallel()
+			findsCommandFaults(t, newInstalledGoal(t, release), blindCommandFaults)
 		})
 	}
 }
