@@ -10,7 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -88,11 +87,16 @@ func (r *run) makeArchiveCopies(ctx context.Context) error {
 func (t *trial) forgetArchiveAttempts() error {
 	for _, role := range commandcheck.Roles {
 		path := filepath.Join(t.at.place.ShadowManagement(), "archive-"+role+".json")
-		if !pathname.Exists(path) {
+		if head.Absent(readJSONMember(path, "attempt")) { // LoopX keeps the file after a finished archive
 			continue
 		}
+		inRoot, err := filepath.Rel(t.at.place.Root(), path)
+		if err != nil {
+			return err
+		}
 		t.run.noteUncheckedOnce("LoopX's unfinished archive of role "+role,
-			"the copies did without it; finish it before the move, or LoopX will refuse to archive in the new store")
+			"LoopX will refuse to archive in a new store until you delete this file in the runtime root: "+
+				filepath.ToSlash(inRoot))
 		if err := system.RemoveAll(path); err != nil {
 			return err
 		}

@@ -17,7 +17,7 @@ func (r *run) endShadowCapture() error {
 		return nil
 	}
 	path := filepath.Join(r.base.place.ShadowManagement(), "state.json")
-	if !isActiveShadow(path) {
+	if canonical.Text(readJSONMember(path, "status")) != "active" { // the arms' migrations report a damaged file
 		return nil
 	}
 	r.noteUnchecked(notchecked.ShadowCapture,
@@ -25,12 +25,15 @@ func (r *run) endShadowCapture() error {
 	return system.RemoveAll(path)
 }
 
-// isActiveShadow is false for a file that cannot be read, which the arms' migrations report.
-func isActiveShadow(stateFile string) bool {
-	text, err := system.ReadFile(stateFile)
+// readJSONMember returns a member of the object in a file, or nil if the file cannot be read.
+func readJSONMember(path, name string) []byte {
+	text, err := system.ReadFile(path)
 	if err != nil {
-		return false
+		return nil
 	}
-	state, err := canonical.Append(nil, text)
-	return err == nil && canonical.Text(canonical.Member(state, "status")) == "active"
+	object, err := canonical.Append(nil, text)
+	if err != nil {
+		return nil
+	}
+	return canonical.Member(object, name)
 }
