@@ -3,6 +3,8 @@
 package interop
 
 import (
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -61,24 +63,26 @@ var commandFaults = [][]commandFault{{
 		leaseRules, newExpiry, `...(command.operation === "renew" ? {} : {`+strings.TrimSuffix(newExpiry, ";")+`)};`),
 	commandSlip("task-lease transfer", "the epoch stays", "todo_sample_to_transfer", "lease.lease_epoch",
 		leaseRules, `lease_epoch: lease.lease_epoch + 1,`, `lease_epoch: lease.lease_epoch,`),
-	commandSlip("todo update", "the write scopes are lost", "todo_sample_to_complete", "required_write_scopes",
+	commandSlip("todo update", "the write scopes are lost", "todo_sample_to_update", "required_write_scopes",
 		"todo_update.ts", updatedTodo, strings.Replace(updatedTodo, "next,", "{...next, required_write_scopes: []},", 1)),
 	commandSlip("todo supersede", "the replacement is not named", "todo_sample_to_supersede", "superseded_by",
 		finishModule, `if (successorIds.length > 0) next.superseded_by = successorIds[0];`, ``),
 	commandSlip("todo complete", "the agent's other leases end", "todo_sample_mine", "lease.status",
 		finishModule, endedLease, endedLease+`...[...projection.leases.values()].filter(l => input.requested_no_followup &&
 			l.todo_id === "todo_sample_mine").map(l => ({kind: "lease_upsert" as const, lease: {...l, status: "released"}})),`),
+	commandSlip(withSuccessor, "the successor inherits its author", addedTodo, "created_by",
+		"todo_successor_derivation.ts", `"created_by", actor)`, `"created_by", predecessor.created_by)`),
 }, {
 	commandSlip(archiveAgent, "the limit is ignored", "todo_sample_done_.", "archive_state",
 		selectModule, `Math.max(0, completed.length - maxActiveDone),`, `completed.length,`),
 	commandSlip("todo claim", "the note is overwritten", addedTodo, "note",
 		"todo_claim.ts", claimedTodo, `note: "claimed", `+claimedTodo),
-	commandSlip("task-lease acquire", "an earlier epoch is used again", "todo_sample_to_transfer", "lease.lease_epoch",
+	commandSlip("task-lease acquire", "an earlier epoch is used again", "todo_sample_to_acquire", "lease.lease_epoch",
 		"../work_items/task_lease_acquire_decision.ts", `lease_epoch: (lease?.lease_epoch ?? 0) + 1,`, `lease_epoch: 1,`),
-	commandSlip("task-lease release", "the write scopes are lost", "todo_sample_to_transfer", "lease.write_scopes",
+	commandSlip("task-lease release", "the write scopes are lost", "todo_sample_to_release", "lease.write_scopes",
 		leaseRules, releaseStatement,
 		strings.Replace(releaseStatement, "(lease, at)", "({...lease, write_scopes: []}, at)", 1)),
-	commandSlip(withClaim, "the claim stays", "todo_sample_to_supersede", "claimed_by",
+	commandSlip(withClaim, "the claim stays", "todo_sample_to_hand_over", "claimed_by",
 		"task_lease_lifecycle.ts", `as const, todo: claim.todo}`, `as const, todo: todo!}`),
 	commandSlip(withSuccessor, "the successor is not linked", addedTodo, "unblocks_todo_id",
 		"todo_successor_derivation.ts", `command === "complete" ? predecessorId :`, `command === "complete" ? null :`),
@@ -99,9 +103,11 @@ var commandFaults = [][]commandFault{{
 		strings.Replace(createdTodo, "}],", `}, {kind: "lease_remove", todo_id: "todo_sample_expired"}],`, 1)),
 	commandSlip("task-lease transfer", "the length is taken for minutes", "todo_sample_to_transfer", "lease.expires_at",
 		leaseRules, `command.ttl_seconds! * 1000`, `command.ttl_seconds! * (command.operation === "renew" ? 1 : 60) * 1000`),
-	commandSlip("todo update", "the title stays", "todo_sample_to_complete", "title",
+	commandSlip("todo update", "the title stays", "todo_sample_to_update", "title",
 		"todo_update_intent.ts", `Object.assign(next, priorityUpdate);`,
 		`Object.assign(next, priorityUpdate, {title: todo.title});`),
+	commandSlip("task-lease release", "the time of the change stays", "todo_sample_to_release", "lease.updated_at",
+		leaseRules, `released_at: utcIsoformat(at), updated_at: utcIsoformat(at)`, `released_at: utcIsoformat(at)`),
 }, {
 	commandSlip(archiveAgent, "the last change counts for the completion", "todo_sample_done_.", "archive_state",
 		"todo_presentation.ts", `return typeof value.completed_at === "string"`, `return false`),
@@ -113,15 +119,21 @@ var commandFaults = [][]commandFault{{
 	commandSlip("task-lease renew", "the epoch rises", addedTodo, "lease.lease_epoch",
 		leaseRules, `version: next.version, updated_at:`,
 		`...(command.operation === "renew" ? {lease_epoch: next.lease_epoch + 1} : {}), version: next.version, updated_at:`),
+	commandSlip("task-lease release", "the time of release is wrong", "todo_sample_to_release", "lease.released_at",
+		leaseRules, `released_at: utcIsoformat(at),`, `released_at: lease.acquired_at,`),
+	commandSlip("task-lease acquire", "a new lease has a time of release", addedTodo, "lease.released_at",
+		"../work_items/task_lease_acquire_decision.ts", `acquired_at: at,`, `acquired_at: at, released_at: at,`),
+	commandSlip(withClaim, "the new owner counts as the actor", "todo_sample_to_hand_over", "last_actor_agent_id",
+		"lease_claim_transfer.ts", `last_actor_agent_id: owner`, `last_actor_agent_id: target`),
 }}
 
 // blindCommandFaults are model-chosen from LoopX's source alone, without sight of the checks.
 var blindCommandFaults = []commandFault{
 	commandSlip("todo add", "a condition is inverted", addedTodo, "priority",
 		"todo_create.ts", `if (priority.priority === null) {`, `if (priority.priority !== null) {`),
-	commandSlip("todo claim", "the time of the change is forgotten", "todo_.*", "updated_at",
+	commandSlip("todo claim", "the time of the change is forgotten", "todo_sample_to_claim", "updated_at",
 		"todo_claim.ts", claimedTodo, `claimed_by: authority.owner`),
-	commandSlip("todo update", "the old values win", "todo_sample_to_complete", "note",
+	commandSlip("todo update", "the old values win", "todo_sample_to_update", "note",
 		"todo_update_intent.ts", `{...todo, ...input.patch}`, `{...input.patch, ...todo}`),
 	commandSlip("todo complete", "the evidence becomes the note", addedTodo, "evidence",
 		finishModule, `{evidence: input.evidence}),`, `{note: input.evidence}),`),
@@ -129,7 +141,7 @@ var blindCommandFaults = []commandFault{
 		"todo_successor_derivation.ts", `=== "complete" ? predecessorId :`, `!== "complete" ? predecessorId :`),
 	commandSlip(archiveAgent, "the order is reversed", "todo_sample_done_.|"+addedTodo, "archive_state",
 		selectModule, `compareTodoPresentation(left, right)`, `compareTodoPresentation(right, left)`),
-	commandSlip("task-lease acquire", "parentheses are missing", "todo_sample_to_transfer", "lease.lease_epoch",
+	commandSlip("task-lease acquire", "parentheses are missing", "todo_sample_to_acquire", "lease.lease_epoch",
 		"../work_items/task_lease_acquire_decision.ts", `(lease?.lease_epoch ?? 0) + 1`, `lease?.lease_epoch ?? 0 + 1`),
 	commandSlip("task-lease renew", "the length is added to the old expiry", addedTodo, "lease.expires_at",
 		leaseRules, `at.valueOf() + command`, `Date.parse(String(lease.expires_at)) + command`),
@@ -242,6 +254,61 @@ func wantEveryCommandChecked(t *testing.T, report *evidence.Rehearsal) {
 			assert.Regexp(t, "^(the Goal's rules|this release): ", n.Why, n.What)
 		}
 	}
+}
+
+// TestRehearsalPassesWithSoundReleases_Slow has the mode hard_lease.
+func TestRehearsalPassesInOtherHandoffModes_Slow(t *testing.T) {
+	t.Parallel()
+	for release := range strings.FieldsSeq("1.1.0 1.2.0 1.2.4 1.3.0 1.4.2 2.0.0 2.1.1") {
+		if !available(release) {
+			continue
+		}
+		for _, mode := range []string{"soft_claim", "legacy"} {
+			t.Run(release+"/"+mode, func(t *testing.T) {
+				t.Parallel()
+				d := newInstalledGoal(t, min(release, "1.2.0"))
+				// The mode legacy survives only a move between stores, and earlier releases open no new journal.
+				if mode == "legacy" && release > "1.2.0" {
+					d.execute(cutoverTo("sqlite:", "--writers-stopped", "--no-loopx-check")...).OK(t)
+				}
+				d.ask("handoff-mode", "set", "--mode", mode).OK(t)
+				d.install(release)
+
+				a, report := d.rehearsesWith(t, d.path, "")
+
+				a.OK(t)
+				assert.Contains(t, checked(report, "loopx_works"), "sqlite")
+				wantEveryCommandChecked(t, report)
+			})
+		}
+	}
+}
+
+func TestUnfinishedArchiveIsNotedAndItsRemedyWorksAfterTheMove_Slow(t *testing.T) {
+	t.Parallel()
+	archive := func(role string) []string {
+		return []string{"todo", "archive-completed", "--role", role, "--max-active-done", "0", "--execute"}
+	}
+	d, c := newInstalledGoal(t, newest), newCheckout(t)
+	c.plant(t, fault("", "it ends before its last step", "", `and response.get("moved_count", 0) > 0`, `and False`).
+		in("../todos/provider_terminal_lifecycle.py"))
+	d.works("sqlite_v0")
+	d.ask(archive("user")...).OK(t)
+	testHost(t).RunJSON(d.releaseArgv(c.program, archive("agent")...)...).OK(t)
+	clear(d.todos)
+
+	a, _ := d.rehearsesWith(t, d.path, "file", "--strict")
+
+	a.Want(t, 0, "unfinished archive of role agent").WantAbsent(t, "unfinished archive of role user")
+	d.move(cutoverTo("file:")...)
+	d.works("file_v0")
+	d.ask(archive("user")...).OK(t)
+	assert.Contains(t, d.ask(archive("agent")...).Text, "archive attempt belongs to a different authority store")
+
+	record := regexp.MustCompile(`\S+/archive-agent\.json`).FindString(a.Text)
+	require.NoError(t, os.Remove(filepath.Join(d.runtime(), record)))
+
+	assert.Regexp(t, `"moved_count": ?1\b`, d.ask(archive("agent")...).OK(t).Text)
 }
 
 func TestStrictRehearsalFailsIfEveryStoreRefusesACommand_Slow(t *testing.T) {

@@ -78,6 +78,17 @@ func TestRehearsalPassesWithALaterRelease_Slow(t *testing.T) {
 	}
 }
 
+func TestRehearsalPassesWithTheImitationOfALaterRelease_Slow(t *testing.T) {
+	t.Parallel()
+	d := markdownScene(t)
+	d.addDoneRows(12) // the next completion archives
+
+	a, report := d.rehearsesWith(t, laterLoopX(t), "", "--strict")
+
+	a.Want(t, 0, "also archived finished Todos")
+	wantEveryCommandChecked(t, report)
+}
+
 func TestRehearsalInstallsNothingInAGivenServer_Slow(t *testing.T) {
 	t.Parallel()
 	d, c, s := newInstalledGoal(t, newest), newCheckout(t), newSharedServer(t, "v0")

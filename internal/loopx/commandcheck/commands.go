@@ -61,9 +61,9 @@ func merge(all ...fields) fields {
 	return merged
 }
 
-// touched returns the fields that every change of a Todo sets.
+// touched returns the fields that every change of a Todo sets. Not every command records its agent.
 func touched(seen observation) fields {
-	return fields{"updated_at": seen.timeAfter(0), "last_actor_agent_id": anyValue{}}
+	return fields{"updated_at": seen.timeAfter(0), "last_actor_agent_id": optional{check.Agent}}
 }
 
 // touchedByHolder is touched for a command that records its agent.
@@ -82,8 +82,14 @@ func newTodo(seen observation, wording fields, class string) fields {
 		"schema_version": anyValue{},
 		"source_section": anyValue{},
 		"index":          anyValue{},
-		"created_by":     anyValue{},
+		"created_by":     optional{check.Agent},
 	})
+}
+
+// newSuccessor is newTodo for the Todo that follows the one with the given id.
+func (r *runner) newSuccessor(seen observation, id, text string) fields {
+	todo := newTodo(seen, successorWording(text), r.Samples.class)
+	return merge(todo, touchedByHolder(seen, id), fields{"created_by": holderOf(seen.before, id)})
 }
 
 func (r *runner) add(text, class string) command {
@@ -160,7 +166,7 @@ func (r *runner) acquire(id string, scopes []string) command {
 			"acquired_at":         seen.timeAfter(0),
 			"updated_at":          seen.timeAfter(0),
 			"expires_at":          seen.timeAfter(acquiredFor),
-			"released_at":         anyValue{},
+			"released_at":         absent,
 		}
 		if len(scopes) > 0 {
 			lease["write_scopes"] = scopes
@@ -224,14 +230,14 @@ func (r *runner) transferWithClaim(id, to string) command {
 		args: append(ofLease.args, "--transfer-claim"),
 		effect: func(seen observation) effect {
 			want := ofLease.effect(seen)
-			want.todos = map[string]fields{id: merge(touched(seen), fields{"claimed_by": to})}
+			want.todos = map[string]fields{id: merge(touchedByHolder(seen, id), fields{"claimed_by": to})}
 			return want
 		},
 	}
 }
 
 func released(seen observation) fields {
-	return fields{"status": "released", "updated_at": seen.timeAfter(0), "released_at": anyValue{}}
+	return fields{"status": "released", "updated_at": seen.timeAfter(0), "released_at": seen.timeAfter(0)}
 }
 
 func (r *runner) release(id string) command {
@@ -293,7 +299,7 @@ func (r *runner) completeWithSuccessor(id string) command {
 				"completion_continuation": "successor",
 			})
 			link := fields{"unblocks_todo_id": id, "claimed_by": Peer}
-			want.todos[next] = merge(newTodo(seen, successorWording(text), r.Samples.class), link)
+			want.todos[next] = merge(r.newSuccessor(seen, id, text), link)
 			return want
 		},
 	}
@@ -314,7 +320,7 @@ func (r *runner) supersede(id string) command {
 				"successor_todo_ids":      []string{next},
 				"completion_continuation": "active_goal",
 			})
-			want.todos[next] = newTodo(seen, successorWording(text), r.Samples.class)
+			want.todos[next] = r.newSuccessor(seen, id, text)
 			return want
 		},
 	}
@@ -331,7 +337,7 @@ func (r *runner) finishEffect(seen observation, id string, own fields) effect {
 	})
 	want := effect{todos: map[string]fields{id: todo}}
 	if seen.before.Leases.Of(id).Text("status") == "active" {
-		want.leases = map[string]fields{id: released(seen)}
+		want.leases = map[string]fields{id: merge(released(seen), fields{"released_at": optional{seen.timeAfter(0)}})}
 	}
 	if r.Release.ArchivesOnCompletion() {
 		allowArchiving(&want, seen, id)

@@ -33,6 +33,9 @@ type anyValue struct{}
 // optional is for a field that may be absent, but must otherwise have the value.
 type optional struct{ value any }
 
+// absent is for a field that a command must remove.
+var absent = optional{nil}
+
 // timeRange is for a time that LoopX takes from its clock.
 type timeRange struct{ from, to time.Time }
 

@@ -13,12 +13,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 )
 
-// The samples that commands work on.
+// The samples that commands work on. Each command has its own: after another command, a record's times would be too
+// recent to show that they were left as they were.
 const (
+	toClaim     = "to_claim"
+	toUpdate    = "to_update"
 	toBlock     = "to_block"
 	toComplete  = "to_complete"
-	toTransfer  = "to_transfer"
 	toSupersede = "to_supersede"
+	toAcquire   = "to_acquire"
+	toRenew     = "to_renew"
+	toTransfer  = "to_transfer"
+	toHandOver  = "to_hand_over"
+	toRelease   = "to_release"
 )
 
 // AddWorkSamples returns a head with the Todos and leases that Work needs.
@@ -41,9 +48,20 @@ func AddWorkSamples(projection authority.Canonical, now time.Time) (authority.Ca
 		w.addLease(name, owner, nil)
 	}
 	w.addTodo(toBlock, fields{"claimed_by": check.Agent})
+	addHeld(toClaim, check.Agent, false)
+	addHeld(toUpdate, check.Agent, true)
 	addHeld(toComplete, check.Agent, true)
-	addHeld(toTransfer, check.Agent, false)
 	addHeld(toSupersede, Peer, true)
+	addHeld(toRenew, check.Agent, true)
+	addHeld(toTransfer, check.Agent, false)
+	addHeld(toHandOver, Peer, true)
+	addHeld(toRelease, check.Agent, true)
+	w.addTodo(toAcquire, nil)
+	w.addLease(toAcquire, Peer, fields{
+		"status":       "released",
+		"released_at":  formatTime(w.past),
+		"write_scopes": w.scopes("earlier"),
+	})
 	return w.head.Spell(), w.Samples
 }
 
@@ -110,20 +128,19 @@ func (r *runner) workOnNewTodo(ctx context.Context) (work check.Work, err error)
 
 func (r *runner) workOnSamples(ctx context.Context) error {
 	id := r.Samples.id
-	for _, steps := range [][]step{
-		{{notchecked.Renew, func() command { return r.renew(id(toComplete)) }}},
-		{{notchecked.Update, func() command { return r.update(id(toComplete)) }}},
-		{{notchecked.Block, func() command { return r.block(id(toBlock)) }}},
-		{{notchecked.CompleteWithNext, func() command { return r.completeWithSuccessor(id(toComplete)) }}},
-		{{notchecked.Transfer, func() command { return r.transfer(id(toTransfer), Peer) }}},
-		{
-			{notchecked.Release, func() command { return r.release(id(toTransfer)) }},
-			{notchecked.Acquire, func() command { return r.acquire(id(toTransfer), r.Samples.scopes(toTransfer)) }},
-		},
-		{{notchecked.TransferClaim, func() command { return r.transferWithClaim(id(toSupersede), check.Agent) }}},
-		{{notchecked.Supersede, func() command { return r.supersede(id(toSupersede)) }}},
+	for _, s := range []step{
+		{notchecked.Claim, func() command { return r.claim(id(toClaim)) }},
+		{notchecked.Renew, func() command { return r.renew(id(toRenew)) }},
+		{notchecked.Update, func() command { return r.update(id(toUpdate)) }},
+		{notchecked.Block, func() command { return r.block(id(toBlock)) }},
+		{notchecked.CompleteWithNext, func() command { return r.completeWithSuccessor(id(toComplete)) }},
+		{notchecked.Transfer, func() command { return r.transfer(id(toTransfer), Peer) }},
+		{notchecked.Release, func() command { return r.release(id(toRelease)) }},
+		{notchecked.Acquire, func() command { return r.acquire(id(toAcquire), r.Samples.scopes(toAcquire)) }},
+		{notchecked.TransferClaim, func() command { return r.transferWithClaim(id(toHandOver), check.Agent) }},
+		{notchecked.Supersede, func() command { return r.supersede(id(toSupersede)) }},
 	} {
-		if _, err := r.runSteps(ctx, false, steps); err != nil {
+		if _, err := r.runSteps(ctx, false, []step{s}); err != nil {
 			return err
 		}
 	}
