@@ -164,10 +164,19 @@ func (s *session) appendCommit(ctx context.Context, o *pendingCommit) (authority
 }
 
 // queueStateUpload queues the one statement of a commit that carries its state. $1 to $3 are the tenant, the Goal and
-// the state. The digest for the cache is that of the parameter, since a trigger might store something else.
-func (s *session) queueStateUpload(o *pendingCommit, statement string, args ...any) {
+// the state. The head and the cache rely on what it stores in column, so it refuses a state that a trigger has changed.
+func (s *session) queueStateUpload(o *pendingCommit, column, statement string, args ...any) {
 	args = append([]any{s.tenant, s.goal, []byte(o.Projection)}, args...)
-	s.queueScan([]any{&o.uploadedDigest}, statement+" RETURNING "+digestSQL("$3::jsonb"), args...)
+	statement += " RETURNING " + digestSQL("$3::jsonb") + ", " + column + " IS DISTINCT FROM $3::jsonb"
+	var wasChanged bool
+	s.queueScan([]any{&o.uploadedDigest, &wasChanged}, statement, args...)
+	s.queueCheck(func() error {
+		if !wasChanged {
+			return nil
+		}
+		return refuse(authority.ClassFailed, authority.ReasonTransactionFailed,
+			sentenceTransaction+": a trigger in the database changes the state").Operation(o.OperationID)
+	})
 }
 
 // queueHeadUpdate moves the head to a commit. If queueRow has sent the whole state, the server copies it from there.
@@ -176,7 +185,7 @@ func (s *session) queueHeadUpdate(cursor, revision int64, o *pendingCommit) {
 		SET provider_revision = $4, cursor = $5, head = %s, updated_at = transaction_timestamp()
 		WHERE tenant_id = $1 AND goal_id = $2 AND provider_revision = $6`
 	if s.format == FormatV1 && !hasCheckpoint(cursor) {
-		s.queueStateUpload(o, fmt.Sprintf(update, "$3::jsonb"), revision, cursor, o.head.revision)
+		s.queueStateUpload(o, "head", fmt.Sprintf(update, "$3::jsonb"), revision, cursor, o.head.revision)
 		return
 	}
 	table := "authority_commits"
@@ -191,7 +200,7 @@ func (s *session) queueHeadUpdate(cursor, revision int64, o *pendingCommit) {
 // queueRow queues the insert into authority_commits, in the format of the database.
 func (s *session) queueRow(cursor, revision int64, o *pendingCommit) error {
 	if s.format != FormatV1 {
-		s.queueStateUpload(o, `INSERT INTO loopx_control_plane.authority_commits
+		s.queueStateUpload(o, "projection", `INSERT INTO loopx_control_plane.authority_commits
 			(tenant_id, goal_id, projection, cursor, provider_revision, operation_id)
 			VALUES ($1, $2, $3::jsonb, $4, $5, $6)`, cursor, revision, o.OperationID)
 		return nil
@@ -199,7 +208,7 @@ func (s *session) queueRow(cursor, revision int64, o *pendingCommit) error {
 	var delta []byte
 	digest := authority.DigestOf(o.Projection).String()
 	if hasCheckpoint(cursor) {
-		s.queueStateUpload(o, `INSERT INTO loopx_control_plane.authority_checkpoints
+		s.queueStateUpload(o, "projection", `INSERT INTO loopx_control_plane.authority_checkpoints
 			(tenant_id, goal_id, projection, cursor, projection_digest)
 			VALUES ($1, $2, $3::jsonb, $4, $5)`, cursor, digest)
 	} else {

@@ -85,6 +85,21 @@ func TestDeltaIsNotBasedOnAnotherStateOfTheSameRevision(t *testing.T) {
 	assert.Equal(t, authority.DigestOf([]byte(`{"a":1,"b":2}`)), requireAudit(t, b.store(t, goal)).End.StateDigest)
 }
 
+func TestStateThatATriggerChangesDoesNotBecomeTheHead(t *testing.T) {
+	b := newTestDB(t)
+	s := b.store(t, freshGoal())
+	head := commitState(t, s, authority.Applied{}, `{"n":1}`)
+	b.Exec(t, `CREATE FUNCTION blank() RETURNS trigger LANGUAGE plpgsql
+		AS $$ BEGIN NEW.projection := '{}'; RETURN NEW; END $$`,
+		`CREATE TRIGGER blank BEFORE INSERT ON loopx_control_plane.authority_commits
+		FOR EACH ROW EXECUTE FUNCTION blank()`)
+
+	_, err := s.Commit(t.Context(), newCommitRequest(head, "op-2"))
+
+	requireReason(t, "commit", err, authority.ClassFailed, authority.ReasonTransactionFailed)
+	requireHeadState(t, s, `{"n":1}`)
+}
+
 func TestHeadCacheKeepsTwoOfTheLargestStates(t *testing.T) {
 	var cache headCache
 	state := make([]byte, 16<<20)

@@ -12,7 +12,7 @@ import (
 // A server's statement_timeout also runs while the client is not reading. So a history is read in pages, each by a
 // statement of its own, and a page is received completely before any of its rows is verified.
 const (
-	pageBytes = 4 << 20 // a page ends with the row at which its states reach this size
+	pageBytes = 4 << 20 // a page ends with the row at which its states, events and receipts reach this size
 	pageRows  = 512
 	unlimited = math.MaxInt64
 )
@@ -26,11 +26,20 @@ var stateBytesByFormat = map[authority.Format]string{
 		WHERE k.tenant_id = c.tenant_id AND k.goal_id = c.goal_id AND k.cursor = c.cursor)) #> '{}')`,
 }
 
+// listBytes is the same for the row's events and receipts.
+const listBytes = `(SELECT coalesce(sum(pg_column_size(e.event #> '{}')), 0)
+	FROM loopx_control_plane.authority_events AS e
+	WHERE e.tenant_id = c.tenant_id AND e.goal_id = c.goal_id AND e.cursor = c.cursor)
+	+ (SELECT coalesce(sum(pg_column_size(x.receipt #> '{}')), 0)
+	FROM loopx_control_plane.authority_receipts AS x
+	WHERE x.tenant_id = c.tenant_id AND x.goal_id = c.goal_id AND x.cursor = c.cursor)`
+
 // pageEndQuery returns the last cursor of a page, or $7 if no page follows. It leaves that in a setting of the
 // transaction, so that the page's query can be sent in the same round trip.
 func pageEndQuery(format authority.Format) string {
+	rowBytes := stateBytesByFormat[format] + " + " + listBytes
 	return `SELECT set_config('loopx_migrate.page_end', coalesce((SELECT r.cursor - 1 FROM (
-		SELECT c.cursor, sum(` + stateBytesByFormat[format] + `) OVER earlier AS bytes, count(*) OVER earlier AS n
+		SELECT c.cursor, sum(` + rowBytes + `) OVER earlier AS bytes, count(*) OVER earlier AS n
 		FROM loopx_control_plane.authority_commits AS c` + rangeClause + `
 		WINDOW earlier AS (ORDER BY c.cursor ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING)` + orderClause + `
 	) AS r WHERE r.bytes >= $5 OR r.n >= $6 ORDER BY r.cursor LIMIT 1), $7)::text, TRUE)::bigint`

@@ -98,6 +98,24 @@ func TestHistoryIsReadOnceInBoundedPages(t *testing.T) {
 	})
 }
 
+func TestPagesCountEventsAndReceipts(t *testing.T) {
+	b, network := newTestDB(t), &pgtest.Network{}
+	s := b.storeAtPort(t, freshGoal(), network.Start(t, b.Cluster))
+	list := []byte(`[{"note":"` + strings.Repeat("x", 1<<20) + `"}]`)
+	var head authority.Applied
+	for i := range 3 {
+		request := newCommitRequest(head, strconv.Itoa(i))
+		request.Events, request.Receipts = list, list
+		var err error
+		head, err = s.Commit(t.Context(), request)
+		require.NoError(t, err)
+	}
+
+	requireAudit(t, s)
+
+	assert.Less(t, network.LargestAnswer.Load(), int64(5<<20))
+}
+
 func TestPagesShareOneSnapshotThroughPgBouncer(t *testing.T) {
 	runOnV0AndV1(t, func(t *testing.T, b *testDB) {
 		goal, port := freshGoal(), b.StartPgBouncer(t, "transaction", b.operator)
