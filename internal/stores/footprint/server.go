@@ -2,7 +2,7 @@ package footprint
 
 import "time"
 
-// The constants are fitted to measurements with PostgreSQL 15.
+// The sizes are fitted to measurements with PostgreSQL 15. The speed of a copy is a cautious assumption.
 const (
 	storedPerCommit = 1800 // a commit's row headers, index entries and seal
 	sentPerCommit   = 1000
