@@ -279,6 +279,7 @@ func (pl planner) addLoopXProblemHold(p *Plan, release loopx.Release, problem *l
 		Code:       problem.Code,
 		Record:     loopXHoldSubject(problem.Code, release, p.GoalID),
 		Detail:     problem.Detail,
+		Remedy:     problem.Remedy(),
 		Acceptable: true,
 	})
 	asksForAttestation := slices.ContainsFunc(p.Holds, func(h hold.Hold) bool { return h.Code == hold.WritersRunning })

@@ -282,6 +282,9 @@ func TestShellThatCannotRunLoopXIsNamedAndNotRecorded_Slow(t *testing.T) {
 	assert.NotContains(t, c.Expect(move, 6, "Unset PYTHONHOME"), "To roll back")
 
 	c.Expect("loopx-migrate status --no-loopx-check", 0, "agents can work")
+
+	const preview = "NODE_OPTIONS=--mistyped loopx-migrate cutover --to sqlite"
+	assert.NotRegexp(t, "(?i)upgrade", c.Expect(preview, 3, "Correct or unset NODE_OPTIONS"))
 }
 
 func TestHookSendsTheNewServersPasswordToNoOther_Slow(t *testing.T) {

@@ -48,6 +48,22 @@ const (
 	nodeOptionsRemedy = "correct or unset NODE_OPTIONS"
 )
 
+// Remedy returns the remedy of a problem to which that of its reason code does not apply, or "".
+func (p Problem) Remedy() string {
+	if p == badNodeOptions {
+		return nodeOptionsRemedy
+	}
+	return ""
+}
+
+var badNodeOptions = Node{badOptions: true}.toProblem()
+
+// toProblem explains why a Node.js without a version cannot open SQLite.
+func (n Node) toProblem() Problem {
+	cause, remedy := n.describeFailure()
+	return Problem{NodeTooOld, "LoopX needs Node.js to open SQLite, and " + cause + "; " + remedy}
+}
+
 // BlamesNode reports whether LoopX is unusable with the Node.js of this process's environment. Agents may have
 // another one, as they often do if this process was started by cron.
 func BlamesNode(r *Report) bool {
@@ -156,8 +172,7 @@ func (i *Installation) NodeProblem(ctx context.Context) *Problem {
 	switch node := i.Node(ctx); {
 	case node.wasNotAsked: // a timeout or a limit of this process is no evidence of a problem
 	case node.Version == "":
-		cause, first := node.describeFailure()
-		return &Problem{NodeTooOld, "LoopX needs Node.js to open SQLite, and " + cause + "; " + first}
+		return new(node.toProblem())
 	case !i.AdmitsSQLite(node.SQLite):
 		return &Problem{NodeTooOld, fmt.Sprintf("LoopX cannot open SQLite with Node.js %s (SQLite library: %s)%s", node.Version, node.SQLite, remedy)}
 	}
