@@ -169,7 +169,9 @@ func TestAGoalMovesAndComesBack_Slow(t *testing.T) {
 		t.Errorf("%+v, and the Goal is in %s", p, s.authority())
 	}
 	again := s.ask(fleet.Plan{Name: "autumn", Target: "sqlite"})
-	if q := s.await(again, fleet.Ready); q.Expected == nil || *q.Expected < stall || requestFolder(filepath.Join(s.settings.Folder, "requests")).longestStalls()["sqlite harbour/"+fixture.HistoryGoal] != stall {
+	q := s.await(again, fleet.Ready)
+	recorded := requestFolder(filepath.Join(s.settings.Folder, "requests")).longestStalls()
+	if q.Expected == nil || *q.Expected < stall || recorded["sqlite harbour/"+fixture.HistoryGoal] != stall {
 		t.Errorf("%+v, after a move with a write stall of %d ms", q, stall)
 	}
 	var connections int
