@@ -74,6 +74,10 @@ linters:
       - linters: [dupword]
         path: store/pgstore/
         source: 'READ'
+      # SQL selects one null for each column that format v0 lacks.
+      - linters: [dupword]
+        path: witness/postgres\.go
+        source: '"null, null'
       # Lists of effects name the same one twice in a row.
       - linters: [dupword]
         path: _test\.go|^internal/test/(e2e|crashtest)/
