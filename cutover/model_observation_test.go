@@ -225,7 +225,7 @@ func (m *model) observeStore(s modelState, name string) position.Glance {
 	case faultDeleted:
 		return position.Glance{Where: position.WhereNowhere}
 	case faultDamaged:
-		glance.Err = errors.New("it is torn")
+		glance.Err = &authority.Error{Class: authority.ClassFailed, Reason: authority.ReasonProtocolViolation}
 	case faultUnreachable:
 		glance.Err = authority.ErrUnavailable
 	case faultRewound:
