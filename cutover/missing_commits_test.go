@@ -295,6 +295,7 @@ func TestAdoptRecoversFromAFailoverToALaggingStandby_Slow(t *testing.T) {
 		r.run(rollbackRequest())
 		r.appendCommits(authority.KindFile, "home", 1)
 
+		r.loseOriginal(databases[rolledBack])
 		r.flow.Server = databases[rolledBack].On(standby).DSN(pgtest.Admin)
 
 		r.requireAdoptionRepairs("restored", "record_outdated")

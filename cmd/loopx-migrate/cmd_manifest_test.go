@@ -292,25 +292,33 @@ func TestManifestVerifyAfterATrialDatabaseWasDropped(t *testing.T) {
 	url := db.Cluster.URL(db.Name, pgtest.Admin)
 	l := e2e.NewManyGoals(t, 1)
 	l.Host = l.With("LOOPX_MIGRATE_POSTGRES="+url, "LOOPX_MIGRATE_TENANT=trial")
-	dropped := l
-	dropped.Host = l.With("LOOPX_MIGRATE_POSTGRES=" + db.Cluster.URL("dropped", pgtest.Admin))
+	spare := pgtest.New(t)
+	hideDatabase := func() (undo func()) {
+		spare.Exec(t, "ALTER DATABASE "+db.Name+" RENAME TO hidden_"+db.Name)
+		return func() { spare.Exec(t, "ALTER DATABASE hidden_"+db.Name+" RENAME TO "+db.Name) }
+	}
 	l.RunCLI("pg install --yes").OK(t)
 	l.RunCLI("cutover --to postgres --writers-stopped --handoff-mode soft_claim --max-stall 5m --yes" +
 		" --accept rehearsal_missing --accept needs_service_runtime --owner me --reason trial").OK(t)
 	const hint = "ignore this if you have dropped it"
-	if got := dropped.RunCLI("manifest verify"); got.Exit == 0 || strings.Contains(got.Unwrapped(), hint) {
+	unhide := hideDatabase()
+	if got := l.RunCLI("manifest verify"); got.Exit == 0 || strings.Contains(got.Unwrapped(), hint) {
 		t.Errorf("the Goal is still in that database:\n%s", got)
 	}
+	unhide()
 	l.RunCLI(rollBackToMarkdown).OK(t)
 	l.RunCLI("manifest verify").OK(t)
+	mistyped := l.With("LOOPX_MIGRATE_POSTGRES=" + db.Cluster.URL("mistyped", pgtest.Admin))
+	mistyped.RunCLI("manifest verify").Want(t, 7, "still answers at the recorded URL")
 
-	dropped.RunCLI("manifest verify").Want(t, 7).WantMatch(t, hint, "target +unknown", "archive +yes")
-	if page := reportPage(dropped); !strings.Contains(page, "Whether the target (PostgreSQL) matches the manifest") {
+	defer hideDatabase()()
+	l.RunCLI("manifest verify").Want(t, 7).WantMatch(t, hint, "target +unknown", "archive +yes")
+	if page := reportPage(l); !strings.Contains(page, "Whether the target (PostgreSQL) matches the manifest") {
 		t.Error("the page does not list the target as not checked")
 	}
 
 	removeAll(t, l.Leaves(1, "retained")...)
-	dropped.RunCLI("manifest verify").Want(t, 3).WantMatch(t, "the archive of the receipts .* it is gone")
+	l.RunCLI("manifest verify").Want(t, 3).WantMatch(t, "the archive of the receipts .* it is gone")
 }
 
 func TestManifestVerifyDoesNotTakeAMissingStoreForDamage(t *testing.T) {
