@@ -101,10 +101,10 @@ func withUnreadServer(record position.Record, seen position.Sight, shell *login.
 	}
 	a, b := record.Stores(seen.Observation)
 	if a.Tenant != "" {
-		seen.A = position.Glance{Name: seen.A.Name, Err: unread}
+		seen.A = position.Glance{Where: position.WhereHome, Name: seen.A.Name, Err: unread}
 	}
 	if b.Tenant != "" {
-		seen.B = position.Glance{Name: seen.B.Name, Err: unread}
+		seen.B = position.Glance{Where: position.WhereHome, Name: seen.B.Name, Err: unread}
 	}
 	if selected := seen.Selector.Selection; selected != nil && selected.TenantID != "" {
 		seen.Selected = ""
