@@ -15,10 +15,14 @@ export WINEPREFIX=$home/prefix WINEDEBUG=-all WINEDLLOVERRIDES='mscoree,mshtml,w
 unset TMPDIR # a Unix path, which Windows programs would take for theirs
 mkdir -p "$home"
 
-if ! command -v wine >/dev/null || ! command -v x86_64-w64-mingw32-ld >/dev/null; then
+# Debian packages Wine's preloader separately. Without it, one process in several thousand cannot start ("Internal
+# error"), because Linux has randomly placed its heap on an address that Windows programs need.
+lacks_preloader() { [ -e /usr/lib/wine/wine64 ] && [ ! -e /usr/lib/wine/wine64-preloader ]; }
+if ! command -v wine >/dev/null || ! command -v x86_64-w64-mingw32-ld >/dev/null || lacks_preloader; then
     sudo=$([ "$(id -u)" = 0 ] || echo sudo)
     $sudo apt-get update -qq
-    $sudo apt-get install -y -qq --no-install-recommends wine wine64 binutils-mingw-w64-x86-64 >/dev/null
+    $sudo apt-get install -y -qq --no-install-recommends wine wine64 wine64-preloader \
+        binutils-mingw-w64-x86-64 >/dev/null
 fi
 trap 'wineserver -k || true' EXIT # ends the processes of this prefix only
 
