@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/demo"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
 // A legacy Goal is rehearsed, moves to PostgreSQL under an approval, and comes back by the commands that are printed.
@@ -22,6 +23,14 @@ func TestALegacyGoalRehearsedAndRolledBack(t *testing.T) {
 	target, err := migration.Server(t.Context())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, target.Remove()) }()
+	server := pgstore.Server{DSN: target.URL("postgres", "loopx_admin")}
+	db, err := server.Database()
+	require.NoError(t, err)
+	_, err = db.ExecContext(t.Context(), "DROP SCHEMA loopx_control_plane CASCADE") // a private server has v0
+	require.NoError(t, errors.Join(err, db.Close()))
+	inV1 := pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Format: pgstore.FormatV1}
+	_, err = pgstore.Install(t.Context(), server, inV1)
+	require.NoError(t, err)
 	north := o.site.Hosts[0]
 	north.Registries = []string{filepath.Join(fixture.Copy(t, "legacy/soft"), "project", ".loopx", "registry.json")}
 	north.Flags = []string{"--postgres=" + target.URL("postgres", "loopx_admin"), "--tenant=harbour"}
