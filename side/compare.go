@@ -14,7 +14,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/verify/checksum"
 	"github.com/loopx-project/loopx-migrate/internal/verify/commitdiff"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -191,18 +190,5 @@ func fileHasher(ref Ref) func(context.Context) (authority.Digest, error) {
 	if ref.Access != AccessUntouched || ref.Moving || ref.Path == "" {
 		return nil
 	}
-	return func(ctx context.Context) (authority.Digest, error) { return checksumFile(ctx, ref.Path) }
-}
-
-func checksumFile(ctx context.Context, path string) (_ authority.Digest, err error) {
-	file, err := system.Open(path)
-	if err != nil {
-		return authority.Digest{}, err
-	}
-	defer Closing(file, &err)
-	info, err := file.Stat()
-	if err != nil {
-		return authority.Digest{}, err
-	}
-	return checksum.Of(ctx, file, info.Size())
+	return func(ctx context.Context) (authority.Digest, error) { return checksum.OfFile(ctx, ref.Path) }
 }

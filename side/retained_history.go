@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/verify/checksum"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
@@ -107,7 +108,7 @@ func (s markdownStore) installStagedArchive(ctx context.Context, path string) er
 	if err := atomicfile.Move(s.stagedArchivePath(), path); err != nil {
 		return err
 	}
-	sum, err := checksumFile(ctx, path)
+	sum, err := checksum.OfFile(ctx, path)
 	if err != nil || sum == s.g.stagedArchive.Checksum {
 		return err
 	}

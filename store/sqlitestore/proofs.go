@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/verify/checksum"
 )
 
@@ -25,12 +24,8 @@ func checksumIfUnchanged(ctx context.Context, path string, mark databaseStamp) (
 	if mark.hasLog() {
 		return sum, false
 	}
-	file, err := system.Open(path)
+	sum, err := checksum.OfFile(ctx, path)
 	if err != nil {
-		return sum, false
-	}
-	defer file.Close()
-	if sum, err = checksum.Of(ctx, file, mark.main.size); err != nil {
 		return sum, false
 	}
 	now, err := statDatabase(path)

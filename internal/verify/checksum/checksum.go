@@ -1,5 +1,6 @@
-// Package checksum detects whether data has changed since this process last read it, several times faster than
-// SHA-256.
+// Package checksum decides whether bytes are those that this process has already verified, several times faster than
+// SHA-256. Code that keeps the result of a verification keeps this checksum with it, and reuses the result only for
+// bytes with the same checksum.
 //
 // Each block gets a GMAC tag under a random key, and the tags are hashed. The key and the tags never leave the
 // process, so nobody can construct a collision. Checksums of different processes are not comparable.
@@ -12,9 +13,12 @@ import (
 	"crypto/cipher"
 	"crypto/rand"
 	"crypto/sha256"
+	"errors"
 	"hash"
 	"io"
 	"sync"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 const blockSize = 64 << 10
@@ -96,6 +100,20 @@ func Of(ctx context.Context, r io.ReaderAt, size int64) ([sha256.Size]byte, erro
 	read(1, blocks/2, blocks)
 	first.Wait()
 	return sha256.Sum256(append(tags[0], tags[1]...)), cmp.Or(errs[:]...)
+}
+
+// OfFile returns the checksum of a whole file.
+func OfFile(ctx context.Context, path string) (sum [sha256.Size]byte, err error) {
+	file, err := system.Open(path)
+	if err != nil {
+		return sum, err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	info, err := file.Stat()
+	if err != nil {
+		return sum, err
+	}
+	return Of(ctx, file, info.Size())
 }
 
 type skipChecksumKey struct{}
