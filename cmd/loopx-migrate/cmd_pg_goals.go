@@ -40,6 +40,9 @@ func (e *env) pgGoals(ctx context.Context, _ *cli.Context, g globals) (*answer.A
 	}
 	rows, err := pgstore.Goals(ctx, server)
 	if err != nil {
+		if refusal := hold.AsRefusal(err); refusal.Reason == string(pgstore.ReasonNotInstalled) {
+			err = refusal.WithRemedy("run pg install as the database's owner, with --store-format v1 if it is new")
+		}
 		return nil, err
 	}
 	found, table := view.ServerGoals(rows)
