@@ -22,7 +22,7 @@ import (
 )
 
 // referenceGoal is a Goal of real size, whose owner has a private LoopX and a database. REFERENCE_TODOS and
-// REFERENCE_COMMITS change its size.
+// REFERENCE_COMMITS change its size, and REFERENCE_FORMAT=v1 the format of the database.
 type referenceGoal struct {
 	clitest.Host
 	fixture.Bakery
@@ -64,7 +64,11 @@ func newGeneratedGoal(t testing.TB, program string, todos int) *referenceGoal {
 func (g *referenceGoal) addDatabase() {
 	g.db = pgtest.Own(g.T).Database(g.T)
 	g.Host = g.With("LOOPX_MIGRATE_POSTGRES=" + g.db.DSN(pgtest.Admin))
-	g.setUp("pg install")
+	if format := os.Getenv("REFERENCE_FORMAT"); format != "" {
+		g.setUp("pg install --store-format " + format)
+	} else {
+		g.setUp("pg install")
+	}
 }
 
 func (g *referenceGoal) argv(command string) []string {

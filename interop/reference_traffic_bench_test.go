@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -30,8 +32,8 @@ func BenchmarkReferenceTraffic(b *testing.B) {
 			g.addTodoOverSlowUplink()
 			g.db.Exec(b, "ALTER DATABASE "+g.db.Name+" SET statement_timeout = '2s'")
 			g.measureBackup()
-			g.logTraffic("verify", func() { g.Run(g.argv("verify postgres --tenant acme --loopx none")...).OK(b) })
-			g.logTraffic("cutover to SQLite", func() { g.setUp("cutover --to sqlite") })
+			g.measureTraffic("verify", "verify postgres --tenant acme")
+			g.measureTraffic("cutover to SQLite", "cutover --to sqlite --max-stall 1h --yes")
 		})
 		b.Run(format+"/0.12.0", func(b *testing.B) {
 			g := newMeteredGoal(b, released.Program(b, "e2b389a6", "loopx-migrate"), format)
@@ -73,6 +75,23 @@ func (g *meteredGoal) logTraffic(name string, work func()) {
 	g.T.Logf("%-17s %8d kB sent, %8d kB received", name, g.network.Sent.Load()/1000, g.network.Received.Load()/1000)
 }
 
+var sizeRows = regexp.MustCompile(`(?m)^ +(Room|Transfer|Format) .*`)
+
+// measureTraffic logs the sizes that a command announces, its cost and its traffic.
+func (g *meteredGoal) measureTraffic(name, command string) {
+	var screens strings.Builder
+	process := g.Command(g.argv(command + " --loopx none")...)
+	process.Stdout = &screens
+	g.logTraffic(name, func() {
+		cost, err := perf.Run(process)
+		clitest.Must(g.T, err)
+		g.T.Logf("%-17s %s", name, formatCost(cost))
+	})
+	for _, row := range sizeRows.FindAllString(screens.String(), -1) {
+		g.T.Log(row)
+	}
+}
+
 func (g *meteredGoal) measureCutover() {
 	source := g.ref(authority.KindSQLite)
 	head, err := side.Ask(g.T.Context(), store.Opener{}, source, side.History.Load)
@@ -81,14 +100,14 @@ func (g *meteredGoal) measureCutover() {
 	clitest.Must(g.T, err)
 	const databaseSize = "pg_database_size(current_database())"
 	before := g.db.Text(g.T, "SELECT "+databaseSize)
-	g.logTraffic("cutover", func() { g.setUp(toServer + unrehearsed) })
+	g.measureTraffic("cutover", toServer+unrehearsed+" --max-stall 1h --yes")
 	growth := g.db.Text(g.T, fmt.Sprintf("SELECT (%s - %s) / 1000", databaseSize, before))
 	g.T.Logf("%d commits, a state of %d kB; %d kB in SQLite, %s kB in PostgreSQL",
 		head.Cursor, len(head.Projection)/1000, file.Size()/1000, growth)
 }
 
 func (g *meteredGoal) measureBackup() {
-	g.logTraffic("backup", func() { g.setUp("export --to backup:" + filepath.Join(g.Home, "goal.tar.gz")) })
+	g.measureTraffic("backup", "export --yes --to backup:"+filepath.Join(g.Home, "goal.tar.gz"))
 }
 
 const addReferenceTodo = "todo add --role agent --text "

@@ -4,10 +4,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
-	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
 )
 
 // The endings are those of Python's str.splitlines. An editor counts only CR and LF.
@@ -23,26 +19,4 @@ func TestEveryLineEndingEndsALine(t *testing.T) {
 	for _, similar := range []string{"\t", "\x1f", "\x85", "\u00a0", "\u2027", "\u0145", "\xc2", "\xe2\x80"} {
 		assert.Equal(t, []proseLine{{1, "a" + similar}}, numberLines("a"+similar), "%q", similar)
 	}
-}
-
-// BenchmarkIdlePoll measures each side's work on the reference Goal's state file when nothing has changed.
-func BenchmarkIdlePoll(b *testing.B) {
-	state := fixture.ReferenceState(fixture.ReferenceTodos)
-	measure := func(side string, poll func()) {
-		b.Run(side, func(b *testing.B) {
-			cost, _ := perf.Measure(func() error {
-				for b.Loop() {
-					poll()
-				}
-				return nil
-			})
-			b.ReportMetric(float64(cost.CPU.Milliseconds())/float64(b.N), "cpu-ms/op")
-		})
-	}
-	measure("service", func() { require.NotEmpty(b, new(Set).extractSharedProse(state, false)) })
-	measure("joined host", func() {
-		pieces, err := splitStateFile(state)
-		require.NoError(b, err)
-		textDigest(pieces, ownersText)
-	})
 }
