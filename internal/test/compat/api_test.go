@@ -38,6 +38,7 @@ func publicAPI(t *testing.T, tree string) *apidiff.Module {
 
 // incompatibleChanges lists the incompatible changes. It adds JSON names, which apidiff ignores.
 func incompatibleChanges(then, now *apidiff.Module) (found []string) {
+	defer useReleasedTypeNames(then, now)()
 	for _, change := range slices.Concat(apidiff.ModuleChanges(then, now).Changes, internalTypeChanges(then, now)) {
 		if !change.Compatible && !isInternalMove(change.Message) {
 			found = append(found, strings.ReplaceAll(strings.TrimPrefix(change.Message, "./"), modulePath+"/", ""))
@@ -89,8 +90,7 @@ func TestGoAPIRemains(t *testing.T) {
 			}
 		}
 	}
-	// Every name of the first release exists, or the manual gives its replacement. apidiff
-	// cannot check that: it takes an alias to another package for a changed type.
+	// Every name of the first release exists, or the manual gives its replacement.
 	first, page := released.Commits[0], read(t, fixture.Root(t)+"/docs/upgrade.md")
 	current := exportedNames(now)
 	for _, name := range exportedNames(releasedAPI(t, first, now)) {

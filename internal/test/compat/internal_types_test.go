@@ -111,17 +111,7 @@ func TestAPICheckFollowsMovedInternalTypes(t *testing.T) {
 			type Row struct{ Cells []string "json:\"cells\"" }
 			type Unexposed struct{ Width int }`,
 	}
-	load := func(t *testing.T, edit *strings.Replacer) *apidiff.Module {
-		t.Helper()
-		tree := t.TempDir()
-		for name, text := range files {
-			path := filepath.Join(tree, edit.Replace(name))
-			require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
-			require.NoError(t, os.WriteFile(path, []byte(edit.Replace(text)), 0o600))
-		}
-		return publicAPI(t, tree)
-	}
-	original := load(t, strings.NewReplacer())
+	original := loadEditedAPI(t, files, strings.NewReplacer())
 	then := parseAPI(t, formatAPI(original), original) // as a release is recorded
 	for name, test := range map[string]struct{ from, to, want string }{
 		"move only":            {},
@@ -137,7 +127,7 @@ func TestAPICheckFollowsMovedInternalTypes(t *testing.T) {
 		"another result":       {"[]screen.Table", "[]screen.Row", "view.Tables: changed"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			now := load(t, strings.NewReplacer("internal/screen", "internal/cli/screen", test.from, test.to))
+			now := loadEditedAPI(t, files, strings.NewReplacer("internal/screen", "internal/cli/screen", test.from, test.to))
 			found := incompatibleChanges(then, now)
 			if test.want == "" {
 				require.Empty(t, found)
@@ -147,4 +137,16 @@ func TestAPICheckFollowsMovedInternalTypes(t *testing.T) {
 			require.Contains(t, found[0], test.want)
 		})
 	}
+}
+
+// loadEditedAPI returns the API of a module with these files, after an edit of their names and texts.
+func loadEditedAPI(t *testing.T, files map[string]string, edit *strings.Replacer) *apidiff.Module {
+	t.Helper()
+	tree := t.TempDir()
+	for name, text := range files {
+		path := filepath.Join(tree, edit.Replace(name))
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		require.NoError(t, os.WriteFile(path, []byte(edit.Replace(text)), 0o600))
+	}
+	return publicAPI(t, tree)
 }
