@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/grants"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -50,4 +51,30 @@ func (f *Flow) Permitted(ctx context.Context, r Request) error {
 	}
 	_, _, err = op.replayOutcome(ctx)
 	return err
+}
+
+// Grants reads who holds a grant and changes nothing.
+func (f *Flow) Grants() (GrantList, error) { return grants.Read(f.env()) }
+
+// ChangeGrants previews or executes grant or revoke. Any holder of a grant may run both, since a
+// holder may run every other command too. The grant of the runtime root's owner cannot be revoked.
+// The only effect is one atomic replacement of grants.json.
+func (f *Flow) ChangeGrants(ctx context.Context, r Request) (Result, error) {
+	return f.Once(ctx, r, Deed{
+		Plan: func(context.Context) (Plan, error) {
+			p := f.newBarePlan(r)
+			p.Principal = r.Principal
+			p.Source.Place = Target{Path: f.Place.Root()}.Place() // another project may have a Goal with this id
+			var err error
+			p.Grants, p.Effects, err = grants.Plan(f.env(), r)
+			return p, err
+		},
+		Found: func(_ context.Context, op Operation) (*Result, error) {
+			return foundResult(grants.Find(f.env(), r, op.Fingerprint))
+		},
+		Do: func(_ context.Context, op Operation) (Result, error) {
+			facts, err := grants.Apply(f.env(), r, op.Fingerprint)
+			return Result{Facts: facts}, err
+		},
+	})
 }

@@ -6,25 +6,13 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
-
-// Between an interruption and its resume, the selector may be lost, or replaced by LoopX's own migration. It then
-// no longer shows how far the steps have come.
-
-// isSelectorLost reports whether the selector is missing or unreadable.
-func isSelectorLost(v fence.SelectorView) bool {
-	return v.State != fence.SelectorSelection && v.State != fence.SelectorFrozen
-}
-
-// isSelectorLostOrReverted also counts the selector from before the migration, which a backup may bring back.
-func isSelectorLostOrReverted(v fence.SelectorView, m *manifest.Manifest) bool {
-	return isSelectorLost(v) || isOriginalSelector(v, m)
-}
 
 // isPromotionSuperseded reports whether another program's selector, or another store, has taken the place of a target
 // that an interrupted run published. A source without new commits does not supersede a target that is still there.
@@ -34,7 +22,7 @@ func (d direction) isPromotionSuperseded(ctx context.Context) (bool, error) {
 	if !records.PromotionAwaitsVerification(m) {
 		return false, nil
 	}
-	if selector := fence.ReadSelector(g.Place); !isSelectorLostOrReverted(selector, m) {
+	if selector := fence.ReadSelector(g.Place); !observe.IsSelectorLostOrReverted(selector, m) {
 		return !selectorNamesTarget(selector, m), nil
 	}
 	now, err := g.Observe(ctx)
@@ -42,7 +30,7 @@ func (d direction) isPromotionSuperseded(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	target := g.Stands(ctx, m, side.Target)
-	if isTransient(target.Err) {
+	if observe.IsTransient(target.Err) {
 		return false, target.Err
 	}
 	if d.from.Traits().Files || !slices.Contains(target.At, side.OwnPlace) || target.End.Cursor == 0 {
@@ -62,7 +50,7 @@ func (f *Flow) findUnrecordedPublication(ctx context.Context, m *manifest.Manife
 	if m.Intent == nil || isFrozenByMigration(fence.ReadSelector(f.Place), m) {
 		return false, nil
 	}
-	record, seen, err := f.observeGoal(ctx)
+	record, seen, err := f.env().Observe(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -82,7 +70,7 @@ func (e unknownPublicationError) Unwrap() error { return e.error }
 func (d direction) selectorNamesThirdStore(v fence.SelectorView) bool {
 	m := d.run.m
 	return m.Fence != nil && v.State == fence.SelectorSelection &&
-		!selectorNamesTarget(v, m) && !isOriginalSelector(v, m) && !d.selectorNamesOldStore(v)
+		!selectorNamesTarget(v, m) && !observe.IsOriginalSelector(v, m) && !d.selectorNamesOldStore(v)
 }
 
 // checkNoThirdStoreIsLive refuses to resume steps that would replace the selector of a third store in which agents

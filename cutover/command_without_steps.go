@@ -137,3 +137,11 @@ func (f *Flow) PreviewCopy(r Request, plan Plan) (Result, error) {
 	result.Phase = ""
 	return result, err
 }
+
+// foundResult returns the result of an earlier run that has left these facts, or nil if there are none.
+func foundResult(facts map[string]string, err error) (*Result, error) {
+	if facts == nil {
+		return nil, err
+	}
+	return &Result{Facts: facts}, err
+}

@@ -2,12 +2,11 @@ package cutover
 
 import (
 	"context"
-	"strconv"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statefile"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -28,14 +27,10 @@ func previewNotesOnCopies(goal *legacy.Goal) []Note {
 	if len(copies) == 0 {
 		return nil
 	}
-	return []Note{{stateFileLabel, "LoopX would not update " + describeCopies(copies) +
+	return []Note{{stateFileLabel, "LoopX would not update " + statefile.DescribeCopies(copies) +
 		", below prose or an altered heading. The migration moves such rows into LoopX's sections. " +
 		"Headings and sentences stay where they are, without those rows. " +
 		"Indented lines below a row are part of its text, and lose their layout"}}
-}
-
-func describeCopies(copies []legacy.Copy) string {
-	return screen.Count(len(copies), "row") + " from line " + strconv.Itoa(copies[0].Line)
 }
 
 // renderStateFileAfterImport removes the copies from the state file after a migration from Markdown. It runs when the
@@ -71,33 +66,20 @@ func (f *Flow) removeImportedCopies(ctx context.Context, r Request, result Resul
 	if result.Status == "replayed" && authority.DigestOf(state) != m.Kept.State {
 		return "", nil
 	}
-	head, err := f.loadHead(ctx, side.Beside(f.Goal(), m.Target))
+	head, err := f.env().LoadHead(ctx, side.Beside(f.Goal(), m.Target))
 	if err != nil {
 		return "", err
 	}
 	if _, copies := legacy.RemoveCopies(state, head.Projection); len(copies) == 0 {
 		return "", nil
 	}
-	d, err := renderStateFile(ctx, f)
+	d, err := statefile.Render(ctx, f.env())
 	if err != nil {
 		return "", err
 	}
-	if stray := side.StrayWork(ctx, f.Goal(), m.Target, d.head); len(stray) > 0 { // no preview has shown it
+	if stray := side.StrayWork(ctx, f.Goal(), m.Target, d.Head); len(stray) > 0 { // no preview has shown it
 		return "", hold.Refuse(hold.KindRefused, side.WorkOutside, "%s", stray[0].Detail)
 	}
 	done, err := executeStateFileUpdate(ctx, f, r, d)
 	return done.Facts["kept"], err
-}
-
-// planRemovalOfCopies adds the copies to a plan of project. Their values are in notes, because a plan must not contain
-// Todo text.
-func planRemovalOfCopies(p *Plan, copies []legacy.Copy) {
-	p.Effects = append(p.Effects, "remove "+describeCopies(copies)+
-		", which LoopX does not update; the sections show these Todos, each on one line")
-	for _, c := range copies {
-		if len(c.Differences) > 0 {
-			text := c.TodoID + " in line " + strconv.Itoa(c.Line) + ": " + strings.Join(c.Differences, "; ")
-			p.Notes = append(p.Notes, Note{screen.DiffersLabel, text})
-		}
-	}
 }

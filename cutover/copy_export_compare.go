@@ -1,18 +1,11 @@
 package cutover
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"io/fs"
-	"os"
-	"strconv"
-	"sync/atomic"
 
-	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/bootstrap"
-	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storecopy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -53,70 +46,11 @@ func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Res
 	if err := errors.Join(Held(plan), SamePlan(plan, r)); err != nil {
 		return Result{}, err
 	}
-	g := f.Goal()
-	source, err := g.Prove(ctx, from, nil, authority.Bookmark{})
-	if err != nil {
+	copied, err := storecopy.ToStore(ctx, f.Goal(), from, to)
+	if copied.Facts == nil {
 		return Result{}, err
 	}
-	result := Result{
-		Command:     r.Command,
-		Status:      "done",
-		OperationID: r.OperationID,
-		Facts: map[string]string{
-			"copied_through": source.End.Cursor.String(),
-			"logical_digest": source.Logical.String(),
-			"store_identity": string(to.Identity),
-		},
-	}
-	there, err := g.Prove(ctx, to, nil, authority.Bookmark{})
-	if err == nil && there.Identity == to.Identity && bootstrap.Done(source.Lineage, there.Lineage) == nil {
-		result.Status = "replayed"
-		return result, nil
-	}
-	return result, copyAndVerify(ctx, *g, from, to)
-}
-
-// copyAndVerify copies a history and verifies the copy. It reports a failure after the first write
-// as copy_unfinished.
-func copyAndVerify(ctx context.Context, g side.Goal, from, to side.Ref) error {
-	var written atomic.Bool
-	caller := g
-	g.Watch = func(p side.Progress) { written.Store(true); caller.Tell(p) }
-	copied, err := g.CopyInto(ctx, side.Rows{From: from}, to)
-	// A target with another history is refused before a row is added to it.
-	if _, foreign := errors.AsType[*bootstrap.DivergedError](err); foreign || err != nil && !written.Load() {
-		return err
-	}
-	if err != nil {
-		return unfinishedCopyError(err, "the copy in "+to.Kind.Called()+" is incomplete and must not be used")
-	}
-	verified, err := g.Prove(ctx, to, nil, authority.Bookmark{})
-	if err == nil {
-		err = bootstrap.Done(copied, verified.Lineage)
-	}
-	return unfinishedCopyError(err, "the copy in "+to.Kind.Called()+" was written but is not verified")
-}
-
-// unfinishedCopyError wraps the error of a copy that failed after it wrote to the target. leftoverText tells
-// the user what remains there. An interruption keeps its exit status.
-func unfinishedCopyError(err error, leftoverText string) error {
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, context.Canceled):
-		return &hold.Refusal{
-			Kind:     hold.KindInterrupted,
-			Reason:   "interrupted",
-			Sentence: "stopped: " + leftoverText,
-			Err:      err,
-		}
-	}
-	return &hold.Refusal{
-		Kind:     hold.KindUnproved,
-		Reason:   "copy_unfinished",
-		Sentence: hold.AsRefusal(err).Sentence + "; " + leftoverText,
-		Err:      err,
-	}
+	return newResult(r, copied.Status, copied.Facts), err
 }
 
 // planStandaloneCopy plans a copy outside any migration, and records the source's newest commit in the plan.
@@ -172,65 +106,13 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 	if err := SamePlan(plan, r); err != nil {
 		return Result{}, err
 	}
-	status := "done"
-	seal := export.Seal{}
-	_, before := os.Lstat(path)
-	err = f.Goal().With(ctx, from, func(store side.History) error {
-		seal, err = export.WriteArchive(ctx, path, pinnedSource{store, plan.Source.Cursor})
-		return err
-	})
-	if errors.Is(err, fs.ErrExist) {
-		status = "replayed"
-		seal, err = export.ProveArchive(ctx, path)
-		end := seal.Lineage.End
-		isPlanned := end.Revision == plan.Source.Revision &&
-			end.Cursor == plan.Source.Cursor &&
-			seal.Lineage.Logical == plan.Source.Logical
-		if err == nil && !isPlanned {
-			err = hold.Refuse(hold.KindConflict, "archive_exists",
-				"there is already another archive; nothing is ever overwritten")
-		}
-	} else if _, after := os.Lstat(path); before != nil && after == nil {
-		err = unfinishedCopyError(err, "the archive was written but is not verified")
-	}
+	pin := plan.Source
+	pinned := manifest.Binding{Cursor: pin.Cursor, Revision: pin.Revision, LogicalDigest: pin.Logical}
+	written, err := storecopy.ToArchive(ctx, f.Goal(), from, path, pinned)
 	if err != nil {
 		return Result{}, err
 	}
-	info, err := os.Stat(path)
-	if err != nil {
-		return Result{}, err
-	}
-	return Result{
-		Command:     r.Command,
-		Status:      status,
-		OperationID: r.OperationID,
-		Facts: map[string]string{
-			"archive_sha256": seal.SHA256.String(),
-			"cursor":         seal.Lineage.End.Cursor.String(),
-			"logical_digest": seal.Lineage.Logical.String(),
-			"bytes":          strconv.FormatInt(info.Size(), 10),
-		},
-	}, nil
-}
-
-// pinnedSource presents a store as if its history ended at the commit that a plan pinned.
-type pinnedSource struct {
-	side.History
-	through authority.Cursor
-}
-
-func (s pinnedSource) Load(ctx context.Context) (authority.Head, error) {
-	head, err := s.History.Load(ctx)
-	if err != nil || head.Cursor == s.through {
-		return head, err
-	}
-	page, err := s.Scan(ctx, s.through-1, 1)
-	if err != nil || len(page.Transactions) == 0 {
-		changed := hold.Refuse(hold.KindConflict, "plan_changed", "the history no longer has cursor %s", s.through)
-		return head, cmp.Or(err, error(changed))
-	}
-	pinned := page.Transactions[0]
-	return authority.Head{Cursor: pinned.Cursor, Revision: pinned.Revision, Projection: pinned.Projection}, nil
+	return newResult(r, written.Status, written.Facts), nil
 }
 
 // CompareAlone compares two stores outside any migration, and records nothing.

@@ -5,6 +5,8 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/health"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -103,4 +105,16 @@ func NextFreeze(source authority.Kind) []string {
 		flags = []string{"--to", "sqlite:"}
 	}
 	return append([]string{CommandFreeze}, flags...)
+}
+
+// LoopXStatus says whether the installed LoopX can work on the Goal, from the table of releases and
+// the latest recorded check. It returns nil while the Goal has no authority.
+//
+// Deprecated: use Health.LoopX of [Flow.Status].
+func (f *Flow) LoopXStatus(ctx context.Context) (*loopx.Report, error) {
+	seen, err := f.Look(ctx)
+	if err != nil || f.LoopX == nil {
+		return nil, ctx.Err() // a damaged manifest is left for Status to report
+	}
+	return health.LookUpLoopXCompatibility(ctx, f.env(), seen, nil), ctx.Err()
 }

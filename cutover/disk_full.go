@@ -4,11 +4,9 @@ import (
 	"errors"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/diskspace"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -57,21 +55,6 @@ func (r *run) estimateLocalBytes() (size int64) {
 		return max(size, r.oldVerified.Bytes)
 	}
 	return size
-}
-
-// doubtHealthAfterFullServer withdraws the promise that agents can work. The rows of a failed statement keep their
-// room, and no check short of a commit shows whether any is left.
-func doubtHealthAfterFullServer(s *Status, failure error) {
-	h := &s.Health
-	selected := s.Observation.Selector.Selection
-	isInServer := selected != nil && selected.TenantID != ""
-	if !isInServer || !h.Live || h.Answer == no || diagnosis.Of(failure) != diagnosis.ServerDiskFull {
-		return
-	}
-	h.Answer = yes // so that this doubt replaces a lesser one
-	h.downgradeAnswer(unknown, hold.AsRefusal(failure).Reason,
-		"their commits need room in the server too, and the rows of a failed write keep theirs until VACUUM runs")
-	h.Agents = position.AgentsUnknown
 }
 
 // diskError wraps an error from a full disk and hides its text, which may wrongly advise checking

@@ -1,5 +1,5 @@
-// Package cutover moves a Goal from one store to another, rolls such a migration back, and reports
-// whether agents can work. Read docs/concepts.md first, then step_table.go (the steps), sequencer.go
+// Package cutover moves a Goal from one store to another, and rolls such a migration back. It consists
+// of the planner and the engine. Read docs/concepts.md first, then step_table.go (the steps), sequencer.go
 // (how they run), undo.go and run_command.go.
 //
 // # Terms
@@ -22,6 +22,11 @@
 // The intent is the manifest's entry for a command that has begun and not finished. The outcome is
 // a command's stored result, which a retry gets again. The operator lock admits one loopx-migrate
 // command to a Goal at a time; LoopX's locks keep agents from writing.
+//
+// # The planner
+//
+// The planner (plan.go and plan_*.go) reads the Goal and returns a [Plan]: the two stores, the pinned commit,
+// the effects, and the holds that block the command. [Flow.Inspect] lists such holds without a command.
 //
 // # The steps
 //
@@ -76,7 +81,7 @@
 // returns it to the old store.
 //
 // The manifest and the selector may have been put back from a backup. No command therefore begins while
-// another store has later work than the one that it would continue with (outdated_store.go).
+// another store has later work than the one that it would continue with (checkOwnedAndConsistent).
 //
 // # The command protocol
 //
@@ -84,6 +89,19 @@
 // return the operation's stored outcome, if any; take the operator lock; plan again and require the
 // previewed digest; save the intent; run the steps; record the completion in the manifest; store
 // the outcome. [Flow.Once] gives other commands the same protocol without the intent and the steps.
+//
+// # What Flow delegates
+//
+// [Flow] is also the entry to work that moves no Goal. Packages under internal/goal do that work, and none of
+// them calls back into the engine. For their commands, this package adds the plan and the protocol.
+//
+//	package     methods of Flow
+//	observe     Look, InStore, StuckLocks
+//	health      Status, Check, CheckLoopX, CheckHasAllWork; the health that Conclude adds to a result
+//	statefile   Display, Project
+//	grants      Grants, ChangeGrants
+//	headchange  ChangeHead
+//	storecopy   CopyAlone, ExportArchive
 //
 // # Other code that switches stores
 //

@@ -10,6 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statefile"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -68,7 +70,7 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 	if err != nil { // the target has passed; only the retired source failed verification
 		return d.finishPromotionWithoutSource(err)
 	}
-	if err := d.run.f.installImportedValidations(d.run.m); err != nil {
+	if err := statefile.InstallImportedValidations(d.run.f.env(), d.run.m); err != nil {
 		return err
 	}
 	d.run.m.Translation = &manifest.Revisions{
@@ -139,7 +141,7 @@ func (d direction) verifyRetiredSource(ctx context.Context) ([]byte, error) {
 // selector again and fences that store, so that the operator can abort or adopt. If the verification was only
 // interrupted or could not reach the store, it returns that error and freezes nothing.
 func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
-	if isTransient(found) {
+	if observe.IsTransient(found) {
 		return found
 	}
 	// A rollback has already let agents write to the source, but has noted that only in memory
@@ -215,7 +217,7 @@ func (d direction) finishSupersededPromotion(row string) error {
 // records an incident. The target stays the authority, since it is verified to have the whole
 // history.
 func (d direction) finishPromotionWithoutSource(found error) error {
-	if isTransient(found) {
+	if observe.IsTransient(found) {
 		return found
 	}
 	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
@@ -240,7 +242,7 @@ func (d direction) finishRollback(ctx context.Context) error {
 	if v := now.Authority(); v.Blocked || v.Kind != d.run.m.Source.Kind {
 		refusal := hold.Refuse(hold.KindUnproved, "authority_not_restored",
 			"the rollback did not make the source the authority: the state is %q", v.Row)
-		return preferReadError(now, refusal)
+		return observe.PreferReadError(now, refusal)
 	}
 	inPlace, err := d.to.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {
@@ -290,7 +292,7 @@ func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref
 	live.Moving = true
 	report, err := d.run.f.compareArms(ctx, options, live, aside)
 	switch {
-	case err != nil && !isTransient(err): // the server has just passed verification, so do not freeze the Goal
+	case err != nil && !observe.IsTransient(err): // the server has just passed verification, so do not freeze the Goal
 		d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
 			Code:   "set_aside_unreadable",
 			Detail: string(aside.Kind) + ": " + hold.AsRefusal(err).Reason,

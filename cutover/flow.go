@@ -7,7 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -75,6 +75,10 @@ type Result struct {
 	fittingLimit   time.Duration // after a failure, a stall limit with room for the move; zero if unknown
 }
 
+func newResult(r Request, status string, facts map[string]string) Result {
+	return Result{Command: r.Command, Status: status, OperationID: r.OperationID, Facts: facts}
+}
+
 // Downtime is how long a finished move kept agents from writing; zero for any other result.
 func (r Result) Downtime() time.Duration {
 	ms, _ := strconv.Atoi(r.Facts["outage_ms"]) // absent unless the Goal moved
@@ -86,88 +90,37 @@ func (r Result) Downtime() time.Duration {
 func (r Result) Authority() authority.Kind { return authority.Kind(r.Facts["authority"]) }
 
 // Now returns the current time as the manifest stores it: in UTC, to the millisecond.
-func (f *Flow) Now() time.Time { return f.clock()().UTC().Truncate(time.Millisecond) }
-
-func (f *Flow) clock() func() time.Time {
-	if f.Clock == nil {
-		return time.Now
-	}
-	return f.Clock
-}
+func (f *Flow) Now() time.Time { return f.env().Now() }
 
 // Goal returns the Goal's locations and stores, in the form that package side works with.
-func (f *Flow) Goal() *side.Goal {
-	return &side.Goal{
+func (f *Flow) Goal() *side.Goal { return f.env().Goal() }
+
+// Look reads the Goal's current state. It changes nothing.
+func (f *Flow) Look(ctx context.Context) (Seen, error) { return f.env().ReadAuthority(ctx) }
+
+// Recordless returns a refusal if the Goal is frozen and the manifest of the migration that froze it is
+// missing. Without that manifest, the migration cannot be finished or undone safely. m is the Goal's current
+// manifest, and may be nil.
+func (f *Flow) Recordless(m *manifest.Manifest) error { return f.env().CheckFrozenHasManifest(m) }
+
+// InStore reports whether the authority is a journal or a database. It is false for Markdown files
+// and when there is no authority.
+func (f *Flow) InStore(seen Seen) bool { return f.env().InStore(seen) }
+
+// env returns the Flow's current settings for the packages under internal/goal.
+func (f *Flow) env() *observe.Env {
+	return &observe.Env{
 		Place:        f.Place,
 		Folder:       f.Folder,
 		Stores:       f.Stores,
 		Registration: f.Registration,
 		Server:       f.Server,
 		Tenant:       f.Tenant,
-		Clock:        f.clock(),
+		Clock:        f.Clock,
 		Watch:        f.Watch,
+		Principal:    f.Principal,
+		Actor:        f.Actor,
+		LockWait:     f.LockWait,
+		LoopX:        f.LoopX,
 	}
-}
-
-// Seen is the Goal's state at one moment: its manifest, its selector and fences, and which store
-// they make the authority.
-type Seen struct {
-	Snapshot    manifest.Snapshot
-	closedIDs   []string // ids of earlier migrations
-	Observation fence.Observation
-	Verdict     fence.Verdict
-}
-
-// Look reads the Goal's current state. It changes nothing.
-func (f *Flow) Look(ctx context.Context) (Seen, error) {
-	snap, err := f.Folder.Load()
-	if err != nil {
-		return Seen{}, err
-	}
-	closed, err := f.Folder.Closed()
-	if err != nil {
-		return Seen{}, err
-	}
-	o, err := f.Goal().Observe(ctx)
-	return Seen{Snapshot: snap, closedIDs: closed, Observation: o, Verdict: o.Authority()}, err
-}
-
-// Authority identifies the store that takes writes, in the form that the manifest records.
-func (seen Seen) Authority() manifest.Binding {
-	live := manifest.Binding{Kind: seen.Verdict.Kind, Identity: seen.Verdict.Identity}
-	if s := seen.Observation.Selector.Selection; s != nil {
-		live.Tenant = s.TenantID
-	}
-	return live
-}
-
-// Recordless returns a refusal if the Goal is frozen and the manifest of the migration that froze it is
-// missing. Without that manifest, the migration cannot be finished or undone safely. m is the Goal's current
-// manifest, and may be nil.
-func (f *Flow) Recordless(m *manifest.Manifest) error {
-	v := fence.ReadSelector(f.Place)
-	if v.State != fence.SelectorFrozen || m != nil && m.MigrationID == v.Frozen.MigrationID {
-		return nil
-	}
-	return hold.Refuse(hold.KindUnproved, "record_missing",
-		"the Goal is frozen by migration %s, whose manifest is missing from %s",
-		v.Frozen.MigrationID, f.Place.Rel(f.Folder.Dir()))
-}
-
-// authorityTraits returns the traits of the store that is the authority.
-func (f *Flow) authorityTraits(seen Seen) side.Traits {
-	return f.Goal().Store(&manifest.Manifest{Source: seen.Authority()}, side.Source).Traits()
-}
-
-// InStore reports whether the authority is a journal or a database. It is false for Markdown files
-// and when there is no authority.
-func (f *Flow) InStore(seen Seen) bool {
-	return !seen.Verdict.Blocked && !f.authorityTraits(seen).Files
-}
-
-// loadHead reads the head of a store that agents may be writing to.
-func (f *Flow) loadHead(ctx context.Context, ref side.Ref) (authority.Head, error) {
-	return side.Patiently(ctx, ref, func(ref side.Ref) (authority.Head, error) {
-		return side.Ask(ctx, f.Stores, ref, side.History.Load)
-	})
 }

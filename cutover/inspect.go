@@ -2,7 +2,6 @@ package cutover
 
 import (
 	"context"
-	"path/filepath"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -57,7 +56,7 @@ func (f *Flow) inspectOnce(ctx context.Context) (Inspection, error) {
 	if err != nil {
 		return Inspection{}, err
 	}
-	record, sight, err := f.observeGoal(ctx)
+	record, sight, err := f.env().Observe(ctx)
 	if err != nil {
 		return Inspection{}, err
 	}
@@ -78,7 +77,7 @@ func (f *Flow) inspectOnce(ctx context.Context) (Inspection, error) {
 			inspection.Holds = append(inspection.Holds, holds...)
 		}
 	}
-	if inspection.Nothing, err = f.isUnknownGoal(seen.Observation); err != nil {
+	if inspection.Nothing, err = f.env().IsUnknownGoal(seen.Observation); err != nil {
 		return inspection, err
 	}
 	if err := f.inspectMarkdownFiles(seen, &inspection); err != nil {
@@ -138,24 +137,6 @@ func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
 	return nil
 }
 
-// isUnknownGoal reports whether only the Goal's id is known: no registry or flag locates the Goal, and the
-// runtime root has none of its files. The id may be mistyped, or the Goal may be in Markdown files whose
-// location was not given. The two cases cannot be told apart.
-func (f *Flow) isUnknownGoal(o fence.Observation) (bool, error) {
-	isLocated := f.Registration.Path != "" || f.Registration.StateFile != ""
-	hasStore := o.Journal || o.Database
-	hasSelectorOrFence := o.Selector.State != fence.SelectorAbsent || o.WriterFence.State != fence.WriterFenceAbsent
-	if isLocated || hasStore || hasSelectorOrFence {
-		return false, nil
-	}
-	for _, path := range []string{filepath.Dir(f.Place.LeaseDir()), f.Place.ShadowOutbox(), f.Folder.Dir()} {
-		if there, err := side.Exists(path); there || err != nil {
-			return false, err
-		}
-	}
-	return true, nil
-}
-
 // inspectMarkdownFiles reads the Markdown files if they are the authority and their location is
 // known, and adds the holds that they would cause.
 func (f *Flow) inspectMarkdownFiles(seen Seen, found *Inspection) error {
@@ -166,7 +147,7 @@ func (f *Flow) inspectMarkdownFiles(seen Seen, found *Inspection) error {
 	if err != nil {
 		return err
 	}
-	files.Mode = f.suggestedMigration(seen.Authority()).HandoffMode
+	files.Mode = f.env().SuggestedMigration(seen.Authority()).HandoffMode
 	found.Legacy = legacy.Inspect(files, f.Now())
 	holds, err := planner{f: f, seen: seen}.markdownHolds(found.Legacy)
 	if err != nil {

@@ -9,16 +9,13 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statefile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/validation"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-const (
-	validationMissing = reason.ValidationMissing
-	validationOffered = "validation_offered"
-)
+const validationOffered = "validation_offered"
 
 // validationHoldSubject returns the name by which --accept refers to a validation command that another host
 // offers. The name is a prefix of the command's digest, long enough that no host can craft two commands with
@@ -59,17 +56,12 @@ func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers 
 // alreadyInstalledValidationCommands reports whether r repeats an execution that has already installed every
 // validation command that it accepted.
 func (f *Flow) alreadyInstalledValidationCommands(r Request) bool {
-	plan := Plan{
-		SchemaVersion: PlanSchema,
-		Command:       r.Command,
-		GoalID:        f.Place.GoalID(),
-		OperationID:   r.OperationID,
-		Accepted:      r.Accept,
-	}
+	plan := f.newBarePlan(r)
+	plan.Accepted = r.Accept
 	if !r.Execute || len(r.Accept) == 0 || SamePlan(plan, r) != nil {
 		return false
 	}
-	installed, _ := validation.Installed(f.Place, f.Registration.StateFile) // renderStateFile reports this error
+	installed, _ := validation.Installed(f.Place, f.Registration.StateFile) // Render reports this error
 	subjects := map[string]bool{}
 	for digest := range installed {
 		subjects[validationHoldSubject(digest)] = true
@@ -81,15 +73,10 @@ func (f *Flow) alreadyInstalledValidationCommands(r Request) bool {
 // returns no error, because the installation itself has succeeded. If the file stays out of date, the next
 // project or status command says why.
 func (f *Flow) updateStateFileAfterInstall(ctx context.Context, r Request, status string, installed int) Result {
-	result := Result{
-		Command:     r.Command,
-		Status:      status,
-		OperationID: r.OperationID,
-		Facts:       map[string]string{"display": "stale"},
-	}
-	if d, err := renderStateFile(ctx, f); err == nil && !d.after.Changed {
-		result.Facts = stateFileUpdateFacts(d)
-	} else if err == nil && !d.rebuilt && len(d.after.Vanished) == 0 {
+	result := newResult(r, status, map[string]string{"display": "stale"})
+	if d, err := statefile.Render(ctx, f.env()); err == nil && !d.After.Changed {
+		result.Facts = statefile.Facts(d)
+	} else if err == nil && !d.Rebuilt && len(d.After.Vanished) == 0 {
 		if written, err := executeStateFileUpdate(ctx, f, r, d); err == nil {
 			result = written
 		}
@@ -104,7 +91,7 @@ func (f *Flow) planInstallValidationCommands(
 	r Request,
 	offers []sharedgoal.Offer,
 ) (plan Plan, chosen []sharedgoal.Offer, err error) {
-	plan = Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID}
+	plan = f.newBarePlan(r)
 	for _, offer := range offers {
 		plan.Holds = append(plan.Holds, hold.Hold{
 			Code:       validationOffered,

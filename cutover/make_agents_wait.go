@@ -59,7 +59,7 @@ func (d direction) testsFreezeWithLoopX() bool {
 }
 
 func (f *Flow) loopXObeysSelector() bool {
-	r := f.loopXOfProject().Found()
+	r := f.env().LoopXOfProject().Found()
 	return (r.Known() || r.Read()) && !r.IgnoresSelector()
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -21,7 +22,7 @@ func (op Operation) findCompletionInManifests(seen Seen) (manifest.Snapshot, err
 	if m := seen.Snapshot.Manifest; m != nil && m.StepOf(op.Principal, op.OperationID) != nil {
 		return seen.Snapshot, nil
 	}
-	for _, id := range seen.closedIDs {
+	for _, id := range observe.ClosedMigrationIDs(seen) {
 		snap, err := op.f.Folder.LoadClosed(id)
 		if err != nil || snap.Manifest != nil && snap.Manifest.StepOf(op.Principal, op.OperationID) != nil {
 			return snap, err

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/stores/footprint"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -129,16 +130,16 @@ func Held(p Plan) error {
 	return r
 }
 
+// newBarePlan returns a plan that names only the Goal and the operation.
+func (f *Flow) newBarePlan(r Request) Plan {
+	return Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID}
+}
+
 // newPlan returns a plan with the ids and both stores filled in, from the current manifest or, for
 // a new migration, from the request.
 func (pl planner) newPlan() Plan {
-	p := Plan{
-		SchemaVersion: PlanSchema,
-		Command:       pl.r.Command,
-		GoalID:        pl.f.Place.GoalID(),
-		OperationID:   pl.r.OperationID,
-		Phase:         pl.seen.Snapshot.Phase(),
-	}
+	p := pl.f.newBarePlan(pl.r)
+	p.Phase = pl.seen.Snapshot.Phase()
 	if m := pl.seen.Snapshot.Manifest; m != nil && !startsMigration(pl.r.Command, m.Phase) {
 		bound := pl.seen.Snapshot.Bound()
 		p.MigrationID = m.MigrationID
@@ -182,7 +183,8 @@ func (pl planner) newMigrationID(operationID string) string {
 		return fenceid.Migration + "-" + sum.String()[:16]
 	}
 	id := mint(operationID)
-	if m := pl.seen.Snapshot.Manifest; slices.Contains(pl.seen.closedIDs, id) || m != nil && m.MigrationID == id {
+	if m := pl.seen.Snapshot.Manifest; slices.Contains(observe.ClosedMigrationIDs(pl.seen), id) || m != nil &&
+		m.MigrationID == id {
 		return mint(operationID + "\n" + pl.f.Principal)
 	}
 	return id

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -217,7 +218,7 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 		// A rollback to Markdown files counts as published once it has restored the selector, even if it has
 		// not yet lifted the writer fence.
 		lifting := source.Files && m.Phase == manifest.PhaseExported &&
-			isOriginalSelector(pl.seen.Observation.Selector, m) && v.Reason == "authority_missing"
+			observe.IsOriginalSelector(pl.seen.Observation.Selector, m) && v.Reason == "authority_missing"
 		restored := !v.Blocked && v.Kind == m.Source.Kind || lifting
 		return p, refuseIfPublished(restored, "already_restored",
 			"the rollback has already returned it to "+m.Source.Kind.Called())
@@ -264,7 +265,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	if m.Promotion != nil {
 		p.Notes = append(p.Notes, Note{Label: screen.UndoesLabel, Text: "the migration of " + formatMigrationDate(m)})
 	}
-	installed, err := pl.f.findLoopX(ctx)
+	installed, err := pl.f.env().FindLoopX(ctx)
 	if err != nil {
 		return p, err
 	}
@@ -329,7 +330,7 @@ func (pl planner) targetNotAuthorityError() error {
 	if unusable := pl.seen.Observation.SelectedErr; diagnosis.IsDamaged(unusable) {
 		return hold.Refuse(hold.KindUnproved, "target_not_authority", "%s", diagnosis.Describe(unusable))
 	}
-	return preferReadError(pl.seen.Observation, hold.Refuse(hold.KindUnproved, "target_not_authority",
+	return observe.PreferReadError(pl.seen.Observation, hold.Refuse(hold.KindUnproved, "target_not_authority",
 		"LoopX does not use the store that the Goal was migrated to: %s",
 		cmp.Or(pl.seen.Verdict.Detail, "the Goal is in "+pl.seen.Verdict.Kind.Called()+" now")))
 }
@@ -420,14 +421,6 @@ func selectorForTarget(m *manifest.Manifest) fence.Selection {
 // selectorNamesTarget reports whether the selector names a migration's target.
 func selectorNamesTarget(v fence.SelectorView, m *manifest.Manifest) bool {
 	return v.State == fence.SelectorSelection && v.Selection.StoreIdentity == m.Target.Identity
-}
-
-// isOriginalSelector reports whether the selector is what it was before the migration.
-func isOriginalSelector(v fence.SelectorView, m *manifest.Manifest) bool {
-	if m.Selector.Present {
-		return string(v.Text) == m.Selector.Text
-	}
-	return v.State == fence.SelectorAbsent
 }
 
 // selectorChangedError is the refusal to overwrite a selector that another program has changed:

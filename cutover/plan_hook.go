@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
@@ -27,7 +28,7 @@ func (pl planner) dropHoldIfHookConnects(ctx context.Context, holds []hold.Hold,
 		holds[i].Remedy = plain.UpgradeLoopX
 		return holds
 	}
-	if pl.f.findAgentsReach(ctx).State != plain.Installed {
+	if health.FindAgentsReach(ctx, pl.f.env()).State != plain.Installed {
 		return holds
 	}
 	remedy := pl.tryHookOnTarget(ctx, target)

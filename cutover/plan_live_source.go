@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system/git"
@@ -99,7 +100,7 @@ func checkSupportedMove(seen Seen, p Plan) error {
 	case seen.Verdict.Blocked:
 		refusal := hold.Refuse(hold.KindUnproved, seen.Verdict.Reason,
 			"LoopX has no store to use: %s", seen.Verdict.Detail)
-		return preferReadError(seen.Observation, refusal)
+		return observe.PreferReadError(seen.Observation, refusal)
 	case !canonical.ValidID(p.GoalID):
 		return hold.Refuse(hold.KindUsage, "goal_id_not_one_segment",
 			"the Goal id %q begins or ends with white space, which no store accepts; correct it in the registry", p.GoalID)
@@ -359,7 +360,7 @@ func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 		return holds, nil
 	}
 	earlier := []*manifest.Manifest{pl.seen.Snapshot.Manifest}
-	for _, closed := range pl.seen.closedIDs {
+	for _, closed := range observe.ClosedMigrationIDs(pl.seen) {
 		snap, err := pl.f.Folder.LoadClosed(closed)
 		if err != nil {
 			return nil, err

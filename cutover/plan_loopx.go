@@ -11,35 +11,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// loopXOfProject returns the LoopX installation that a command would use if it ran in the Goal's project
-// folder.
-func (f *Flow) loopXOfProject() *loopx.Installation { return f.LoopX.In(f.Registration.Project) }
-
-// findLoopX locates the installed LoopX and returns a checker for it. The checker's Release is
-// empty if LoopX is not installed.
-func (f *Flow) findLoopX(ctx context.Context) (check.Checker, error) {
-	program, err := f.loopXOfProject().Find(ctx)
-	if err != nil && ctx.Err() == nil {
-		err = &hold.Refusal{
-			Kind:     hold.KindRefused,
-			Reason:   loopx.NotUsable,
-			Err:      err,
-			Sentence: "the program that --loopx names cannot be used: " + hold.FirstLine(err),
-		}
-	}
-	return check.Checker{Program: program, Installation: f.loopXOfProject(), Goal: f.Goal()}, err
-}
-
 // planWithLoopXCheck is planFromLiveSource for a freeze or a cutover. It adds a hold if the
 // installed LoopX could not use the target.
 func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
-	c, err := pl.f.findLoopX(ctx)
+	c, err := pl.f.env().FindLoopX(ctx)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -47,7 +29,7 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 		return pl.planFromLiveSource(ctx)
 	}
 	unattested := pl
-	files := pl.f.authorityTraits(pl.seen).Files
+	files := pl.f.env().AuthorityTraits(pl.seen).Files
 	defer c.AskAhead(ctx, pl.r.To.Kind)()
 	pl.startLoopXEarly(ctx, c, pl.r.To.Kind)
 	if c.Release.IgnoresSelector() && !files {
@@ -114,7 +96,7 @@ func (pl planner) planImportFromLiveSource(ctx context.Context) (Plan, error) {
 	if err != nil || !slices.ContainsFunc(p.Holds, isUnknownFieldsHold) {
 		return p, err
 	}
-	c, err := pl.f.findLoopX(ctx)
+	c, err := pl.f.env().FindLoopX(ctx)
 	if err != nil || c.Release == "" {
 		return p, err
 	}
@@ -143,7 +125,7 @@ func (f *Flow) dropHoldIfLoopXReadsFields(ctx context.Context, inspection *Inspe
 	if live < 0 || !slices.ContainsFunc(inspection.Holds, isUnknownFieldsHold) {
 		return nil
 	}
-	c, err := f.findLoopX(ctx)
+	c, err := f.env().FindLoopX(ctx)
 	if err != nil || c.Release == "" {
 		return err
 	}
@@ -174,14 +156,14 @@ func (pl planner) loadLiveHead(ctx context.Context, p Plan) (authority.Canonical
 }
 
 func (f *Flow) loadHeadState(ctx context.Context, ref side.Ref) (authority.Canonical, error) {
-	h, err := f.loadHead(ctx, ref)
+	h, err := f.env().LoadHead(ctx, ref)
 	return h.Projection, err
 }
 
 // addPromotionLoopXHolds checks the installed LoopX again for promote, since it may have been
 // replaced after the freeze.
 func (pl planner) addPromotionLoopXHolds(ctx context.Context, p *Plan, source side.Ref) error {
-	c, err := pl.f.findLoopX(ctx)
+	c, err := pl.f.env().FindLoopX(ctx)
 	if err != nil || c.Release == "" {
 		return err
 	}
@@ -196,7 +178,7 @@ func (pl planner) addPromotionLoopXHolds(ctx context.Context, p *Plan, source si
 		Fence:    pl.seen.Observation.WriterFence.Schema,
 	}
 	problem, err := findLoopXProblem(ctx, c, p, layout, projection, pl.f.Goal().Store(m, side.Source).Traits().Files)
-	if problem != nil && !isLoopXHoldAccepted(m, c.Release, problem.Code) {
+	if problem != nil && !observe.IsLoopXHoldAccepted(m, c.Release, problem.Code) {
 		pl.addLoopXProblemHold(p, c.Release, problem)
 	}
 	return err
@@ -277,7 +259,7 @@ func (pl planner) addLoopXProblemHold(p *Plan, release loopx.Release, problem *l
 	}
 	p.Holds = append(p.Holds, hold.Hold{
 		Code:       problem.Code,
-		Record:     loopXHoldSubject(problem.Code, release, p.GoalID),
+		Record:     observe.LoopXHoldSubject(problem.Code, release, p.GoalID),
 		Detail:     problem.Detail,
 		Remedy:     problem.Remedy(),
 		Acceptable: true,
@@ -294,25 +276,6 @@ func (pl planner) addLoopXProblemHold(p *Plan, release loopx.Release, problem *l
 		p.Holds = append(p.Holds, h)
 	}
 	hold.Sort(p.Holds)
-}
-
-// loopXHoldSubject returns the RECORD in "--accept CODE:RECORD" for a hold about LoopX. It is normally the
-// LoopX release, so that accepting one release accepts no other. The hold about read-only Markdown files uses
-// the Goal id instead, because operators' existing scripts pass that value.
-func loopXHoldSubject(code string, release loopx.Release, goal string) string {
-	if code == loopx.LegacyReadOnly {
-		return goal
-	}
-	return string(release)
-}
-
-// isLoopXHoldAccepted reports whether the operator accepted a hold about a LoopX release during migration m.
-// Once a rollback has begun, only the rollback's own acceptances count.
-func isLoopXHoldAccepted(m *manifest.Manifest, release loopx.Release, code string) bool {
-	return m != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
-		counts := m.Rollback == nil || a.OperationID == m.Rollback.OperationID
-		return a.Hold == code && a.Record == loopXHoldSubject(code, release, m.GoalID) && counts
-	})
 }
 
 // sourceAfterRollback describes the source as a rollback will restore it. If the installed LoopX
@@ -332,7 +295,7 @@ func sourceAfterRollback(m *manifest.Manifest, r Request, release loopx.Release)
 // chooseStoreFileFormats records in the manifest which file formats the command will write, so that
 // a resumed command writes the same ones even if LoopX was replaced.
 func (r *run) chooseStoreFileFormats() {
-	release := r.f.loopXOfProject().Found()
+	release := r.f.env().LoopXOfProject().Found()
 	intent := r.m.Intent
 	switch {
 	case release == "" || intentGivesUpTarget(r.m):

@@ -2,14 +2,19 @@ package cutover
 
 import (
 	"cmp"
+	"context"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
@@ -106,4 +111,56 @@ func (pl planner) locateFinding(f legacy.Finding) string {
 		return at.StateFile + ":" + strconv.Itoa(f.Line)
 	}
 	return at.StateFile
+}
+
+// A store takes values that Markdown cannot hold, such as a note of two lines. One such value stops all updates of the
+// state file, and holds a rollback to Markdown. This file has the advice for both.
+
+// addValueRepairs adds to the plan of a rollback how to replace the values that block it.
+func (pl planner) addValueRepairs(ctx context.Context, p *Plan, at authority.Head) {
+	var blocking []*hold.Hold
+	fields := map[string][]string{}
+	for i, h := range p.Holds {
+		if reason.Of(h.Code).OfValue && !h.Acceptable && h.Remedy == "" {
+			todo, field, _ := strings.Cut(h.Record, ".")
+			fields[todo] = append(fields[todo], field)
+			blocking = append(blocking, &p.Holds[i])
+		}
+	}
+	if blocking == nil {
+		return
+	}
+	advisor := pl.f.env().FindRepairAdvisor(ctx)
+	byTodo := advisor.AdviseOnValues(ctx, at, fields, pl.f.Now())
+	var commands []string
+	for _, todo := range slices.Sorted(maps.Keys(byTodo)) {
+		commands = append(commands, byTodo[todo].Commands...)
+	}
+	for _, command := range commands {
+		p.Notes = append(p.Notes, Note{screen.RepairLabel, command})
+	}
+	remedy := "have the Todo finished, after which the hold can be accepted"
+	if commands != nil {
+		remedy = "run the listed commands with " + advisor.NameForRepairs() + ", or " + remedy + ". " +
+			check.DescribePlaceholders(commands)
+	} else if len(byTodo) > 0 {
+		remedy = "preview again once the leases have ended, or " + remedy
+	}
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(fields)), func(todo string) bool {
+		_, isAdvised := byTodo[todo]
+		return isAdvised
+	})
+	const named = 10 // each hold repeats the list
+	if more := len(others) - named; more > 0 {
+		others = append(others[:named], "and "+strconv.Itoa(more)+" more")
+	}
+	if len(others) > 0 {
+		remedy += ". No command of " + advisor.NameForRepairs() + " is known to change " + strings.Join(others, ", ")
+	}
+	for _, h := range blocking {
+		h.Remedy = remedy
+		if h.Code == reason.ValidationMissing {
+			h.Remedy = "copy the command from the host that added it, or " + remedy
+		}
+	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -99,7 +100,7 @@ func (pl planner) checkServerOfSource(ctx context.Context, source manifest.Bindi
 	}
 	_, err := side.Ask(ctx, pl.f.Stores, pl.f.Goal().Live(source, side.AccessUntouched), side.History.Load)
 	switch {
-	case isOtherDatabase(err):
+	case observe.IsOtherDatabase(err):
 		refusal := *hold.AsRefusal(err)
 		refusal.Sentence = "this database is not the one that the Goal was migrated from; run rollback with that one's URL in --postgres, or adopt if its identity was rotated"
 		return &refusal

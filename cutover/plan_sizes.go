@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/internal/stores/footprint"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -112,4 +113,23 @@ func (s serverSizes) warnOfTimeout(action string, room int64) []Note {
 	return []Note{{screen.WarningLabel, fmt.Sprintf(
 		"%s in one statement of about %s, and this role's statement_timeout is %s; raise it first",
 		action, screen.Duration(needed.Round(10*time.Millisecond)), screen.Duration(s.statementTimeout))}}
+}
+
+// warnOfSlowJournal adds a warning to the preview of a move that ends in a journal above that size. sizeBound is an
+// upper bound on the size of the commits that onto lacks.
+func (pl planner) warnOfSlowJournal(ctx context.Context, p *Plan, onto manifest.Binding, sizeBound int64) {
+	if pl.r.Execute || !health.IsJournal(pl.f.env(), onto) {
+		return
+	}
+	limit := health.CachedJournalLimit(pl.f.env())
+	if onto.Bytes <= limit {
+		g := pl.f.Goal()
+		onto.Bytes += pl.f.Stores.JournalLimit() - limit // so that TooLong applies the lower limit
+		// The plan has just verified this history, and a failed second read must not block the move.
+		holds, _ := g.TooLong(ctx, g.Live(pl.seen.Authority(), side.AccessUntouched), onto, sizeBound)
+		if len(holds) == 0 {
+			return
+		}
+	}
+	p.Notes = append(p.Notes, Note{screen.WarningLabel, "the journal will be " + health.SlowJournalEffect})
 }

@@ -61,7 +61,7 @@ func (pl planner) describeRehearsedLoopX() string {
 	if rehearsed == nil {
 		return ""
 	}
-	switch installed := string(pl.f.loopXOfProject().Found()); {
+	switch installed := string(pl.f.env().LoopXOfProject().Found()); {
 	case rehearsed.LoopX == "":
 		return "ran without LoopX, so it does not show that LoopX can use the new store"
 	case installed != "" && installed != rehearsed.LoopX:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -23,7 +24,7 @@ func (pl planner) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewe
 		return nil
 	}
 	earlier := map[findingText]manifest.Accepted{}
-	for _, id := range pl.seen.closedIDs {
+	for _, id := range observe.ClosedMigrationIDs(pl.seen) {
 		if closed, err := pl.f.Folder.LoadClosed(id); err == nil {
 			pl.indexAcceptancesByText(earlier, closed.Manifest)
 		}

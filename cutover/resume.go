@@ -60,7 +60,7 @@ func (f *Flow) planResume(ctx context.Context, r Request) (Plan, error) {
 		p.Effects = []string{"finish " + m.Intent.Command + ", begun by operation " + m.Intent.OperationID}
 		return p, f.useRecordedStateFile(seen, r)
 	}
-	current, err := f.readGoalState(ctx)
+	current, err := f.env().ReadState(ctx)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -83,7 +83,7 @@ func (f *Flow) executeResume(ctx context.Context, r Request) (Result, error) {
 		return Result{}, err
 	}
 	if snap.Manifest == nil { // only a leftover fence is repaired without a manifest
-		current, err := f.readGoalState(ctx)
+		current, err := f.env().ReadState(ctx)
 		if err != nil {
 			return Result{}, err
 		}

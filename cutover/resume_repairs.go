@@ -63,7 +63,7 @@ func (r *run) repairInconsistency(ctx context.Context) error {
 	if err := r.takeLoopXLocks(ctx); err != nil {
 		return err
 	}
-	current, err := r.f.readGoalState(ctx)
+	current, err := r.f.env().ReadState(ctx)
 	if err != nil {
 		return err
 	}
@@ -254,7 +254,7 @@ func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Deed, 
 	if r.Command != CommandAbort {
 		return nil, nil
 	}
-	p, err := f.readGoalState(ctx)
+	p, err := f.env().ReadState(ctx)
 	if err != nil {
 		return nil, err
 	}

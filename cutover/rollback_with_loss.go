@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -132,4 +134,23 @@ func (f *Flow) renderStateFileIfSaved(ctx context.Context, r Request, result Res
 	if err == nil && len(preview.Next) > 0 && preview.Next[0].Do.Execute {
 		_, _ = f.Project(ctx, preview.Next[0].Do)
 	}
+}
+
+// refuseAvoidableCommitLoss refuses an abort that would lose commits which adopt could keep. These are
+// commits that agents made in the new store after it was published. The abort is allowed if the operator has
+// accepted the loss.
+func (pl planner) refuseAvoidableCommitLoss(ctx context.Context, lastCursor string) error {
+	if slices.ContainsFunc(pl.r.Accept, func(one manifest.Accepted) bool { return one.Hold == hold.CommitsLost }) {
+		return nil
+	}
+	record, seen, err := pl.f.env().Observe(ctx)
+	if err != nil {
+		return err
+	}
+	pl.f.env().FindDamage(ctx, record, &seen)
+	if p := position.Locate(record, seen); !p.Incident || seen.Repair == "" {
+		return nil
+	}
+	return hold.Refuse(hold.KindUnproved, "incident",
+		"an abort would lose the commits since the publication, through cursor %s; adopt keeps them", lastCursor)
 }

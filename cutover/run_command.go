@@ -10,6 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/goal/health"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
@@ -442,7 +444,7 @@ func (f *Flow) checkAuthorityUnchanged(ctx context.Context, before Seen) error {
 		!bytes.Equal(seen.Observation.Selector.Text, before.Observation.Selector.Text) {
 		changed := hold.Refuse(hold.KindConflict, "authority_changed",
 			"the authority was %q and is now %q", before.Verdict.Row, seen.Verdict.Row)
-		return preferReadError(seen.Observation, preferReadError(before.Observation, changed))
+		return observe.PreferReadError(seen.Observation, observe.PreferReadError(before.Observation, changed))
 	}
 	return nil
 }
@@ -492,8 +494,8 @@ func (f *Flow) checkCommandMayBegin(r Request, seen Seen) error {
 	if allowedInPhase(r.Command, seen.Snapshot.Phase()) || r.Command == CommandAbort && undoable {
 		return f.useRecordedStateFile(seen, r)
 	}
-	if unknown, _ := f.isUnknownGoal(seen.Observation); unknown && m == nil {
-		return goalNotFoundError()
+	if unknown, _ := f.env().IsUnknownGoal(seen.Observation); unknown && m == nil {
+		return health.GoalNotFoundError()
 	}
 	return f.refuseInPhase(r.Command, m)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
@@ -327,7 +328,7 @@ func (d direction) selectorNamesNewStore(ctx context.Context) bool {
 	if !d.rollback {
 		return selectorNamesTarget(v, d.run.m)
 	}
-	if d.run.m.Rollback == nil || d.run.m.Phase != manifest.PhaseExported || !isOriginalSelector(v, d.run.m) {
+	if d.run.m.Rollback == nil || d.run.m.Phase != manifest.PhaseExported || !observe.IsOriginalSelector(v, d.run.m) {
 		return false
 	}
 	target := d.run.g.Stands(ctx, d.run.m, side.Target)

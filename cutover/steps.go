@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -408,7 +409,7 @@ func (d direction) retireOldStore(ctx context.Context) error {
 	}
 	d.run.g.Tell(side.Progress{Act: "verify", Arm: string(inPlace.Kind)})
 	err = d.run.g.EndsAsBound(ctx, inPlace, verified)
-	isOtherServer := inPlace.Tenant != "" && isOtherDatabase(err)
+	isOtherServer := inPlace.Tenant != "" && observe.IsOtherDatabase(err)
 	if err == nil || diagnosis.IsUnread(err) || isOtherServer {
 		return err
 	}
@@ -460,7 +461,7 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 		return d.finishSupersededPromotion(v.Row)
 	}
 	if v.Blocked || v.Kind != d.run.m.Target.Kind || v.Identity != d.run.m.Target.Identity {
-		return preferReadError(now, hold.Refuse(hold.KindUnproved, "authority_not_published",
+		return observe.PreferReadError(now, hold.Refuse(hold.KindUnproved, "authority_not_published",
 			"publishing the selector did not make the target the authority: the state is %q", v.Row))
 	}
 	if d.run.m.Promotion == nil { // otherwise an interrupted run has already done this

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -40,7 +41,7 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err erro
 	// Never overwrite a selector that another program wrote. A missing or unreadable selector names no
 	// third store, so it may be replaced once the old store is verified.
 	isOwn := isFrozenByMigration(v, r.m) || d.selectorNamesOldStore(v) || sourcePublished
-	if !isOwn && !isSelectorLost(v) {
+	if !isOwn && !observe.IsSelectorLost(v) {
 		return selectorChangedError(v)
 	}
 	bounded := r.timer.contextForUndo(ctx)
@@ -114,7 +115,7 @@ func (d direction) restoreOldStore(ctx context.Context) error {
 		if err == nil {
 			err = r.g.EndsAsBound(ctx, inPlace, bound)
 		}
-		if err == nil || isTransient(err) {
+		if err == nil || observe.IsTransient(err) {
 			return err
 		}
 	}
@@ -138,7 +139,7 @@ func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
 	loopXWouldUse := d.to.Traits().Bare && !d.run.m.Target.Elsewhere && !d.run.m.Selector.Present
 	unusable := refusal.Kind == hold.KindUnreachable ||
 		refusal.Reason == "loopx_migrate_not_installed" ||
-		d.to.Traits().Fixed && isOtherDatabase(err)
+		d.to.Traits().Fixed && observe.IsOtherDatabase(err)
 	mayStay := unusable && !loopXWouldUse && d.run.m.Promotion == nil
 	if err == nil || !foreign && !mayStay {
 		return err
@@ -279,7 +280,7 @@ func (d direction) selectorNamesOldStore(v fence.SelectorView) bool {
 	}
 	source := d.run.m.Source // restoreSourceSelector may have named the source explicitly
 	namesSource := v.State == fence.SelectorSelection && v.Selection.StoreIdentity == source.Identity
-	return isOriginalSelector(v, d.run.m) || namesSource
+	return observe.IsOriginalSelector(v, d.run.m) || namesSource
 }
 
 // finishUndo finishes an interrupted undo. It returns a refusal even on success, because the
@@ -336,7 +337,7 @@ func (r *run) performAbort(ctx context.Context) error {
 	if v := now.Authority(); d.recordedFenceID() != "" && (v.Blocked || v.Kind != old) {
 		refusal := hold.Refuse(hold.KindUnproved, "authority_not_restored",
 			"the abort did not make the old store the authority: the state is %q", v.Row)
-		return preferReadError(now, refusal)
+		return observe.PreferReadError(now, refusal)
 	}
 	r.facts["authority"] = string(old)
 	if d.rollback {

@@ -1,27 +1,10 @@
 package cutover
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"path/filepath"
-	"slices"
 
-	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/coordination"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/records/history"
-	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
-	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
-	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/goal/headchange"
 )
-
-// headChangeActor is the actor in the receipts of upgrade-head and rebind. The real user is named only in the
-// outcome, because receipts are part of the history and are copied and exported with it.
-var headChangeActor = coordination.Actor{AgentID: "loopx-migrate", DeviceID: "operator"}
 
 // ChangeHead previews or executes upgrade-head or rebind on the authority. It commits the change and its
 // receipt in one transaction, and builds the result from that receipt. After a crash, a retry finds the
@@ -29,295 +12,42 @@ var headChangeActor = coordination.Actor{AgentID: "loopx-migrate", DeviceID: "op
 func (f *Flow) ChangeHead(ctx context.Context, r Request) (Result, error) {
 	return f.Once(ctx, r, Deed{
 		Plan: func(ctx context.Context) (Plan, error) {
-			c, err := planHeadChange(ctx, f, r)
-			return c.plan, err
+			p, _, err := f.planHeadChange(ctx, r)
+			return p, err
 		},
 		Found: func(ctx context.Context, op Operation) (*Result, error) {
-			receipt, found, err := findHeadChangeReceipt(ctx, f, headChangeOperationID(op))
-			if err != nil || !found {
-				return nil, err
-			}
-			return &Result{Facts: factsFromReceipt(receipt)}, nil
+			return foundResult(headchange.Find(ctx, f.env(), headchange.OperationID(op.Command, op.Fingerprint)))
 		},
 		Do: func(ctx context.Context, op Operation) (Result, error) {
-			return executeHeadChange(ctx, f, r, op)
+			replan := func() (headchange.Change, error) {
+				p, c, err := f.planHeadChange(ctx, r)
+				if err != nil {
+					return c, err
+				}
+				return c, SamePlan(p, r)
+			}
+			facts, err := headchange.Apply(ctx, f.env(), headchange.OperationID(op.Command, op.Fingerprint), replan)
+			return Result{Facts: facts}, err
 		},
 	})
 }
 
-// executeHeadChange commits the transaction under LoopX's maintenance lock, which keeps agents from
-// writing. A journal takes its own file lock itself.
-func executeHeadChange(ctx context.Context, f *Flow, r Request, op Operation) (result Result, err error) {
-	if err := atomicfile.MkdirAll(filepath.Dir(f.Place.MaintenanceLock()), 0o700); err != nil {
-		return Result{}, err
-	}
-	lock, err := lockfile.AcquireMarker(ctx, f.Place.MaintenanceLock(), f.LockWait)
-	if err != nil {
-		return Result{}, err
-	}
-	defer func() { err = errors.Join(err, lock.Release()) }()
-	c, err := planHeadChange(ctx, f, r)
-	if err == nil {
-		err = SamePlan(c.plan, r) // the head may have changed while waiting for the lock
-	}
-	if err != nil {
-		return Result{}, err
-	}
-	receipt, err := commitHeadChange(ctx, f, c, headChangeOperationID(op))
-	return Result{Facts: factsFromReceipt(receipt)}, err
-}
-
-// headChange is a planned upgrade-head or rebind transaction.
-type headChange struct {
-	plan  Plan
-	ref   side.Ref // the authority, with write access
-	apply func(context.Context, *coordination.Authority, string) coordination.Result
-}
-
-// planHeadChange plans upgrade-head or rebind. It verifies the authority, records its head in the plan, and
-// checks that package coordination would accept the change. It writes nothing.
-func planHeadChange(ctx context.Context, f *Flow, r Request) (headChange, error) {
+func (f *Flow) planHeadChange(ctx context.Context, r Request) (p Plan, c headchange.Change, err error) {
 	seen, err := f.Look(ctx)
 	if err != nil {
-		return headChange{}, err
+		return p, c, err
 	}
 	if err := Unfinished(seen.Snapshot.Manifest); err != nil {
-		return headChange{}, err
+		return p, c, err
 	}
-	switch v := seen.Verdict; {
-	case v.Blocked:
-		refusal := hold.Refuse(hold.KindUnproved, v.Reason, "no store is the authority now: %s", v.Detail)
-		return headChange{}, preferReadError(seen.Observation, refusal)
-	case !f.InStore(seen):
-		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority",
-			"the Goal is in Markdown files; this command needs a journal or a database").
-			WithRemedy("migrate the Goal with cutover first")
-	}
-	ref := f.Goal().Live(seen.Authority(), side.AccessUntouched)
-	found, err := f.Goal().Prove(ctx, ref, nil, authority.Bookmark{})
-	if err != nil {
-		return headChange{}, err
-	}
-	if found.End.Cursor == 0 {
-		return headChange{}, authority.Missing()
-	}
-	head := found.Newest()
-	ref.Access = side.AccessWrite
-	c := headChange{
-		ref: ref,
-		plan: Plan{
-			SchemaVersion: PlanSchema,
-			Command:       r.Command,
-			GoalID:        f.Place.GoalID(),
-			OperationID:   r.OperationID,
-			Phase:         seen.Snapshot.Phase(),
-			Source: PlanSide{
-				Kind:     ref.Kind,
-				Identity: found.Identity,
-				Tenant:   ref.Tenant,
-				Cursor:   head.Cursor,
-				Revision: head.Revision,
-				Logical:  found.Logical,
-				Place:    Target{Path: f.Place.Root()}.Place(),
-			},
-		},
-	}
-	if r.Command == CommandUpgradeHead {
-		return planUpgradeHead(f, c, head, r)
-	}
-	return planRebindHeadToStore(f, c, head, seen)
-}
-
-// planUpgradeHead plans the upgrade of a head from schema v0 to v1, which names its store. The
-// operator must give that store's identity: it is never taken from whichever store happens to hold
-// the head.
-func planUpgradeHead(f *Flow, c headChange, head authority.Head, r Request) (headChange, error) {
-	if r.Store != c.plan.Source.Identity {
-		return c, hold.Refuse(hold.KindRefused, string(coordination.ReasonLineage),
-			"--store-identity names %s, and the authority is %s", r.Store, c.plan.Source.Identity)
-	}
-	request := coordination.UpgradeRequest{Actor: headChangeActor, GoalID: f.Place.GoalID(), Store: r.Store}
-	c.apply = func(ctx context.Context, a *coordination.Authority, operation string) coordination.Result {
-		request.OperationID = operation
-		return a.Upgrade(ctx, request)
-	}
-	request.OperationID = previewOperationID
-	if _, err := coordination.UpgradeHead(head.Projection, request, f.Now()); err != nil {
-		return c, classifyHeadChangeError(err)
-	}
-	c.plan.Effects = []string{"rebuild the history of claims from the receipts and compare it with the current claims",
-		"commit the head in schema v1, bound to " + string(r.Store) + ", as one transaction with its receipt"}
-	return c, nil
-}
-
-// planRebindHeadToStore plans the transaction that makes a migrated head name the store that now holds it.
-func planRebindHeadToStore(f *Flow, c headChange, head authority.Head, seen Seen) (headChange, error) {
-	m := seen.Snapshot.Manifest
-	identity := c.plan.Source.Identity
-	switch {
-	case m == nil:
-		return c, history.ManifestMissing(f.Folder)
-	case m.Phase == manifest.PhasePromoted && m.Target.Identity == identity,
-		m.Phase == manifest.PhaseRolledBack && m.Source.Identity == identity:
-	default:
-		return c, hold.Refuse(hold.KindRefused, "wrong_phase",
-			"the phase is %s, and migration %s has not made %s the authority", m.Phase, m.MigrationID, identity).
-			WithRemedy("finish that migration first")
-	}
-	request := coordination.RebindRequest{
-		Actor:          headChangeActor,
-		GoalID:         f.Place.GoalID(),
-		Store:          identity,
-		MigrationID:    m.MigrationID,
-		ManifestDigest: seen.Snapshot.Digest,
-	}
-	c.apply = func(ctx context.Context, a *coordination.Authority, operation string) coordination.Result {
-		request.OperationID = operation
-		return a.Rebind(ctx, request)
-	}
-	request.OperationID = previewOperationID
-	if _, err := coordination.Rebind(head.Projection, request, f.Now()); err != nil {
-		return c, classifyHeadChangeError(err)
-	}
-	c.plan.MigrationID = m.MigrationID
-	c.plan.Manifest = seen.Snapshot.Digest
-	c.plan.Effects = []string{
-		"commit the head bound to " + string(identity) +
-			" as one transaction, with a receipt that names migration " + m.MigrationID + " and its manifest",
-		"from then on agents may work on this Goal in this store",
-	}
-	return c, nil
-}
-
-// previewOperationID is a placeholder for the operation id while a head change is only planned.
-const previewOperationID = "loopx-migrate:preview"
-
-// headChangeOperationID returns the operation id under which a head change is committed to the store. A store
-// has no fields for the user or the request's fingerprint, so both are hashed into the id.
-func headChangeOperationID(op Operation) string {
-	var text []byte
-	for _, part := range []string{op.Principal, op.GoalID, op.OperationID, op.Fingerprint.String()} {
-		text = fmt.Appendf(text, "%d:%s", len(part), part)
-	}
-	return "loopx-migrate:" + op.Kind + ":" + authority.DigestOf(text).String()[:32]
-}
-
-// findHeadChangeReceipt looks in the authority for the receipt of an earlier attempt at the
-// operation.
-func findHeadChangeReceipt(
-	ctx context.Context,
-	f *Flow,
-	operation string,
-) (receipt coordination.Receipt, found bool, err error) {
-	seen, err := f.Look(ctx)
-	if err != nil || !f.InStore(seen) {
-		return receipt, false, err // planning will report why there is no store
-	}
-	store, err := f.Stores.Open(ctx, f.Goal().Live(seen.Authority(), side.AccessUntouched))
-	if err != nil {
-		return receipt, false, err
-	}
-	defer side.Closing(store, &err)
-	stored, err := store.Receipt(ctx, operation)
-	if errors.Is(err, authority.ErrMissing) {
-		return receipt, false, nil
-	}
-	if err != nil {
-		return receipt, false, err
-	}
-	receipts := slices.Collect(canonical.Elements(stored.Receipts))
-	if len(receipts) != 1 {
-		return receipt, false, hold.Refuse(hold.KindUnproved, "receipt_malformed",
-			"the transaction of this operation has %d receipts", len(receipts))
-	}
-	receipt, err = coordination.ParseReceipt(receipts[0])
-	return receipt, err == nil, err
-}
-
-func commitHeadChange(
-	ctx context.Context,
-	f *Flow,
-	c headChange,
-	operation string,
-) (receipt coordination.Receipt, err error) {
-	store, err := f.Stores.Open(ctx, c.ref)
-	if err != nil {
-		return receipt, err
-	}
-	defer side.Closing(store, &err)
-	applied := c.apply(ctx, &coordination.Authority{Store: store, Clock: f.Clock}, operation)
-	if applied.Refusal == nil {
-		return applied.Receipt, nil
-	}
-	return receipt, classifyHeadChangeError(errors.Join(applied.Refusal, applied.Err))
-}
-
-// classifyHeadChangeError converts an error of package coordination. A rejected head or request
-// becomes a final refusal. An unreachable store or an unknown result does not, so the command can
-// be retried.
-func classifyHeadChangeError(err error) error {
-	var refusal *coordination.Refusal
-	var head *coordination.HeadError
-	switch {
-	case errors.As(err, &head):
-		return &hold.Refusal{
-			Kind:     hold.KindRefused,
-			Reason:   string(head.Reason),
-			Sentence: "the Goal's newest state (its head) does not allow this change",
-			Err:      err,
-		}
-	case !errors.As(err, &refusal):
-		return err
-	}
-	result := &hold.Refusal{Reason: string(refusal.Reason), Sentence: "the command is refused", Err: err}
-	switch refusal.Outcome {
-	case coordination.Rejected:
-		result.Kind = hold.KindRefused
-		result.Sentence = cmp.Or(refusal.Detail, result.Sentence)
-	case coordination.Conflict:
-		result.Kind = hold.KindConflict
-	default:
-		return classifyHeadCommitFailure(result, refusal)
-	}
-	return result
-}
-
-// classifyHeadCommitFailure classifies a failure that is neither a rejection nor a conflict: as a
-// store's error, an invalid head, or a commit whose result is unknown.
-func classifyHeadCommitFailure(result *hold.Refusal, refusal *coordination.Refusal) error {
-	var store *authority.Error
-	invalidHead := []coordination.Reason{
-		coordination.ReasonHeadCorruption,
-		coordination.ReasonHeadSchema,
-		coordination.ReasonHeadMigration,
-	}
-	switch {
-	case errors.As(result.Err, &store) && refusal.Reason != coordination.ReasonUnproved:
-		return store
-	case slices.Contains(invalidHead, refusal.Reason):
-		result.Kind = hold.KindRefused
-	default:
-		result.Kind = hold.KindUnproved
-		result.Sentence = "it is not known whether the transaction was committed; run the same command again to find out"
-	}
-	return result
-}
-
-func factsFromReceipt(r coordination.Receipt) map[string]string {
-	facts := map[string]string{
-		"transaction_operation_id":    r.OperationID,
-		"accepted_authority_revision": fmt.Sprint(r.AuthorityRevision),
-		"store_binding":               string(r.Binding),
-		"previous_store_binding":      string(r.PreviousBinding),
-		"previous_schema_version":     r.PreviousSchema,
-		"migration_id":                r.MigrationID,
-		"manifest_digest":             r.ManifestDigest,
-		"receipt_sha256":              authority.DigestOf(r.Canonical()).String(),
-	}
-	for name, value := range facts {
-		if value == "" {
-			delete(facts, name)
-		}
-	}
-	return facts
+	c, err = headchange.Plan(ctx, f.env(), seen, r)
+	p = f.newBarePlan(r)
+	p.Phase = seen.Snapshot.Phase()
+	p.MigrationID = c.MigrationID
+	p.Manifest = c.Manifest
+	p.Effects = c.Effects
+	p.Source = newPlanSide(c.Store)
+	p.Source.Logical = c.Store.LogicalDigest
+	p.Source.Place = Target{Path: f.Place.Root()}.Place()
+	return p, c, err
 }

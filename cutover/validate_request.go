@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"regexp"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -13,7 +14,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/writer"
 )
 
@@ -112,4 +117,45 @@ func (s simulatedWriter) Probe(ctx context.Context) (manifest.Probe, error) {
 	probe.Refused = true
 	probe.Answer = refusal.Reason
 	return probe, nil
+}
+
+// checkOwnedAndConsistent refuses a command unless this runtime root owns the Goal and the manifest
+// and the stores agree on its history.
+func (f *Flow) checkOwnedAndConsistent(ctx context.Context, r Request) error {
+	if err := side.Leads(ctx, f.Goal(), movingCommands[r.Command]); err != nil {
+		return err
+	}
+	p, err := f.env().ReadState(ctx)
+	if err != nil {
+		return err
+	}
+	return p.Refusal(r)
+}
+
+// checkNoOpenRestoreOrHandOver refuses a command that could unfence or move a store while a restore
+// or a hand-over is open.
+func (f *Flow) checkNoOpenRestoreOrHandOver(r Request) error {
+	allowed := []string{"restore", "export", CommandResume, CommandAbort, CommandGrant, CommandRevoke}
+	if !r.WithoutRecord && slices.Contains(allowed, r.Command) {
+		return nil
+	}
+	open, err := record.Open(f.Folder)
+	if open == nil {
+		return err
+	}
+	isPlainAdopt := r.Command == CommandAdopt && r.To.Kind == "" && !r.Detach && !r.TakeLead
+	if isPlainAdopt && open.State == record.HandedOver {
+		return nil // adopt may close a server that was given up, and refuses anything else itself
+	}
+	return open.Refusal()
+}
+
+// refuseIfStillRunning refuses a preview if the manifest's unfinished command was not interrupted, but is running.
+func (f *Flow) refuseIfStillRunning() error {
+	running := f.env().FindRunningCommand()
+	if !observe.RunsMigrationSteps(running) {
+		return nil
+	}
+	return hold.Refuse(hold.KindUnreachable, "lock_timeout", "the command %s is running on this Goal, as process %d",
+		running, lockfile.Running(f.Folder.OperatorLock()).PID)
 }

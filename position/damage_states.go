@@ -1,6 +1,9 @@
 package position
 
-import "github.com/loopx-project/loopx-migrate/hold"
+import (
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
+)
 
 // Repair says how much of a damaged Goal adopt can rebuild from its copies. It is empty if the
 // copies were not verified, or if no commit verifies.
@@ -39,7 +42,7 @@ func (p Position) damagedStore() Spot {
 // statesOfDamagedStore returns the state in which a store does not verify although it is the
 // authority, or would become the authority again after an abort.
 func statesOfDamagedStore() []Row {
-	return []Row{{ID: "store_damaged", Name: "a store does not verify",
+	return []Row{{ID: statename.StoreDamaged, Name: "a store does not verify",
 		Means:   "{damaged} is damaged: it does not verify, or is not the history that was recorded",
 		Ways:    "`adopt` rebuilds it from the commits that verify; or restore it, then `status`",
 		applies: func(p Position) bool { return p.damagedStore().Damaged },

@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
 )
 
 // statesOfManifestProblems returns the states in which the manifest is missing, unreadable or does
@@ -28,7 +29,7 @@ func statesOfManifestProblems() []Row {
 				}
 				return []Way{status.withPrerequisite("restore the migration folder from a backup")}
 			}},
-		{ID: "authority_unreachable", Name: "the authority is away",
+		{ID: statename.AuthorityUnreachable, Name: "the authority is away",
 			Means:   "{unreachable}",
 			Ways:    "make it reachable, then `status` or `resume`; `rollback` gives up a lost server",
 			applies: func(p Position) bool { return p.unreachable },

@@ -1,6 +1,9 @@
 package position
 
-import "github.com/loopx-project/loopx-migrate/authority"
+import (
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
+)
 
 const commandRestore = "restore"
 
@@ -8,7 +11,7 @@ const commandRestore = "restore"
 // hand-over is unfinished. The values of Position.transfer are defined in internal/recovery/transfer/record.
 func statesOfRestoreOrHandOver() []Row {
 	return []Row{
-		{ID: "restore_interrupted", Name: "restore interrupted",
+		{ID: statename.RestoreInterrupted, Name: "restore interrupted",
 			Means:     "a restore from a backup was interrupted",
 			Ways:      "`resume`",
 			applies:   func(p Position) bool { return p.transfer == "restoring" },
@@ -27,7 +30,7 @@ func statesOfRestoreOrHandOver() []Row {
 			nextSteps: func(p Position) []Way {
 				return []Way{newNextStep(CommandAbort, p.A.Kind).withPrerequisite("make sure that no other machine has the Goal; to move it back from one, use restore")}
 			}},
-		{ID: "hand_over_interrupted", Name: "hand-over interrupted",
+		{ID: statename.HandOverInterrupted, Name: "hand-over interrupted",
 			Means:   "a hand-over, or its abort, was interrupted",
 			Ways:    "`resume` or `abort`",
 			applies: func(p Position) bool { return p.transfer != "" },

@@ -1,6 +1,9 @@
 package position
 
-import "github.com/loopx-project/loopx-migrate/hold"
+import (
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
+)
 
 // statesOfLiveGoal returns the states in which the Goal takes writes and no migration or rollback
 // is in progress.
@@ -16,7 +19,7 @@ func statesOfLiveGoal() []Row {
 		return w
 	}
 	return []Row{
-		{ID: "not_migrated", Name: "live, never migrated",
+		{ID: statename.NotMigrated, Name: "live, never migrated",
 			Means: "no migration to or from this store is recorded",
 			Ways:  "`cutover` or `freeze`",
 			applies: func(p Position) bool {

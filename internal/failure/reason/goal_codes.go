@@ -47,3 +47,17 @@ func init() {
 			curedBy("move the other state file away, or name it in the registry"),
 	)
 }
+
+// Codes that decide what status reports.
+const (
+	FenceUnreadable         = "fence_unreadable"
+	FileTooLarge            = "file_too_large"
+	GoalFrozen              = "goal_frozen"
+	NoPermission            = "no_permission"
+	SectionMissing          = "section_missing"
+	SelectedStoreUnreadable = "selected_store_unreadable"
+	SelectorUnreadable      = "selector_unreadable"
+	StoreIdentityMismatch   = "store_identity_mismatch"
+	Timeout                 = "timeout"
+	TwoStateFiles           = "two_state_files"
+)

@@ -24,7 +24,7 @@ const (
 
 func TestTheLineKnowsNoKinds(t *testing.T) {
 	for _, p := range packages(t) {
-		if matches(p.name, mayCompareKinds) {
+		if matches(p.name, mayCompareKinds) && !matches(p.name, goal) {
 			continue
 		}
 		for _, file := range p.files {
@@ -65,7 +65,7 @@ var stepsMadeElsewhere = map[string]string{
 	"beside.noCopyLeftError":            "the steps depend on the copies that adopt has searched for",
 	"cutover.buildPreviewResult":        "the step executes its own preview",
 	"cutover.installValidationCommands": "the step repeats its own preview, and accepts each offer",
-	"cutover.choicesForReturnedServer":  "a server that was given up is no part of the Goal's state",
+	"health.choicesForReturnedServer":   "a server that was given up is no part of the Goal's state",
 	"transfer.Resume":                   "a restore or hand-over has its own sequencer",
 	"transfer.adoptServerCommand":       "the step names the server of a Goal that is being restored",
 	"transfer.adviseOtherBackups":       "the steps name other backup files",

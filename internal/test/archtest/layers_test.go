@@ -8,6 +8,7 @@ type layer struct{ packages, mayImport, reason string }
 const (
 	cli      = " internal/cli/... "
 	failure  = " internal/failure/... "
+	goal     = " internal/goal/... "
 	loopx    = " internal/loopx/... "
 	postgres = " internal/postgres/... "
 	records  = " internal/records/... "
@@ -26,7 +27,7 @@ const (
 		internal/postgres/pgurl internal/postgres/deadline internal/records/fenceid internal/records/versioned
 		internal/stores/capability internal/stores/storename internal/verify/checksum internal/verify/jsondiff
 		internal/verify/commitdiff internal/verify/notchecked internal/postgres/login internal/verify/digestcache
-		internal/stores/progress internal/stores/downtime internal/stores/footprint `
+		internal/stores/progress internal/stores/downtime internal/stores/footprint internal/goal/statename `
 	base        = contract + system + leaves
 	formats     = base + " legacy coordination manifest internal/records "
 	rules       = " coordination internal/loopx/commandrules internal/records/revisions "
@@ -61,8 +62,10 @@ var layers = []layer{
 	{"position" + failure, contract + leaves + failure + "internal/records manifest fence parity hold position",
 		"they judge the facts that they are given"},
 	{"side writer" + stores, belowEngine, "they act on one store, and do not know the order of the steps"},
-	{"cutover", engine + failure + loopx + sharing + "internal/recovery/reconcile internal/cli/request evidence writer",
-		"it puts the stages in order"},
+	{goal, belowEngine + goal + failure + loopx + sharing + "position goals internal/recovery/reconcile",
+		"the engine delegates to them, and they do not know its steps"},
+	{"cutover", engine + goal + failure + loopx + sharing + `internal/recovery/reconcile internal/cli/request evidence
+		writer`, "it puts the stages in order"},
 	{"follow goals", engine, "they ask the engine, and move no authority"},
 
 	// What the engine uses, and what runs under its protocol.

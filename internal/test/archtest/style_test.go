@@ -82,7 +82,7 @@ var cutSentence = regexp.MustCompile(`.*[^.] " ?\+\n\s*"`)
 // People search the source for the sentence that they have read.
 func TestEngineMessagesStayInOnePiece(t *testing.T) {
 	for _, s := range tree(t) {
-		if s.isTest() || !matches(filepath.Dir(s.path), "cutover manifest rehearsal"+stages) {
+		if s.isTest() || !matches(filepath.Dir(s.path), "cutover manifest rehearsal"+goal+stages) {
 			continue
 		}
 		for _, cut := range cutSentence.FindAll(s.text, -1) {

@@ -1,0 +1,165 @@
+package cutover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/ending"
+	"github.com/loopx-project/loopx-migrate/internal/goal/health"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// finalStatusTimeout limits how long Conclude examines the Goal after the command was interrupted
+// or timed out.
+const finalStatusTimeout = 4 * time.Second
+
+// Conclude completes the result of a command with the Goal's health and, after a failure, with what
+// the command changed. migrate.Goal calls it. It also works after ctx has ended.
+func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error) (Result, error) {
+	isPreview := err == nil && result.Plan != nil
+	isUsageError := err != nil && hold.AsRefusal(err).Kind == hold.KindUsage
+	if isPreview || isUsageError {
+		return result, err
+	}
+	statusCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(finalStatusTimeout, stop) })()
+	checked := result.LoopX
+	if result.Plan != nil {
+		checked = nil // a preview's report describes the planned store, not the current one
+	}
+	s, statusErr := health.ExamineAfterCommand(statusCtx, f.env(), r, checked, err)
+	h := s.Health
+	// LoopX was not asked about a turn, or did not tell.
+	if result.LoopX != nil && !result.LoopX.Turn.Given && h.Answer == health.Yes {
+		h.Summary = health.SummarizeWithoutTurn(h)
+	}
+	result.Health = &h
+	result.Agents = h.Agents
+	if err == nil {
+		return withStatusSteps(r, result, s), nil
+	}
+	h.Summary = health.SummarizeAfterFailure(s, h, hold.AsRefusal(err))
+	if _, done := errors.AsType[stoppedCheckError](err); done {
+		result.Next = []Way{s.Position.Remedy("", Request{Command: "status", CheckLoopX: true})}
+		return result, err
+	}
+	result, err = f.blameShell(statusCtx, r, s, result, err)
+	if checked.Unusable() && result.Phase == manifest.PhaseRolledBack && statusErr == nil {
+		result.Next = s.Next // the repair of LoopX, and not the migration that was just undone
+	}
+	if r.Follow && result.Facts["copied_through"] != "" {
+		result.Effect = "the copy made so far is kept"
+	} else if result.begunOperation != "" {
+		r.OperationID = result.begunOperation
+		result.Effect = cmp.Or(ending.Effect(r, s.Manifest, s.Position), result.Effect)
+		if _, runsSteps := migrationCommands()[r.Command]; statusErr != nil || !runsSteps {
+			unfinished := "the " + position.Noun(r.Command) + " did not finish, and may have changed something"
+			result.Effect = cmp.Or(result.Effect, unfinished)
+		}
+	}
+	// A signal can make the command fail with an unrelated error, so report any error after a signal as an
+	// interruption. Keep the original error if the operator has to act: the Goal is unwritable, a command is
+	// unfinished, or LoopX cannot use the Goal.
+	stopped := hold.AsRefusal(err).Kind == hold.KindInterrupted ||
+		s.Position.Live() && s.Position.Walk == position.WalkStanding
+	if errors.Is(ctx.Err(), context.Canceled) && stopped && !result.LoopX.Unusable() {
+		err = &hold.Refusal{
+			Kind:     hold.KindInterrupted,
+			Reason:   "interrupted",
+			Err:      errors.Join(err, ctx.Err()),
+			Sentence: "stopped: " + cmp.Or(result.Effect, "nothing was changed"),
+		}
+	}
+	return result, err
+}
+
+// withStatusSteps gives a successful result the status's next steps if the Goal is otherwise idle and has a problem
+// that stops agents. Otherwise the command's own suggestion stays: the next step of an open migration, or a rollback
+// after a finished one.
+func withStatusSteps(r Request, result Result, s Status) Result {
+	isIdleButStopped := !s.Idle && s.Position.Row().Idle && result.Health.Answer == health.No
+	if result.Idle && isIdleButStopped {
+		result.Next = s.Next
+		result.Idle = false
+	} else if health.MayShowGivenUpWork(r, *result.Health) {
+		const remedy = "copy the state file, if you want to repeat the work that only it shows"
+		result.Next = []Way{s.Position.Remedy(remedy, Request{Command: CommandProject})}
+		result.Idle = false
+	}
+	return result
+}
+
+// addNextSteps fills in the result's next commands, unless it already has some. Package position chooses them
+// from the Goal's current state and the reason for any refusal. After a successful execution, addNextSteps
+// also records the newest commit, so that a later loss of commits is noticed.
+func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err error) (Result, error) {
+	if len(result.Next) > 0 {
+		return result, err
+	}
+	ending := &hold.Refusal{Reason: manifest.Done}
+	if result.Status == "replayed" {
+		ending.Reason = position.ReasonReplayed
+	} else if err != nil {
+		ending = hold.AsRefusal(err)
+	}
+	succeeded := ending.Reason == manifest.Done
+	record, seen, failed := f.env().Observe(context.WithoutCancel(ctx))
+	if failed != nil {
+		return result, err // the result is valid without next commands
+	}
+	// The Goal's state is that command's work in progress.
+	if ending.Reason == "lock_timeout" && f.env().FindRunningCommand() != "" {
+		p := position.Locate(record, seen)
+		retry := p.Remedy("wait until that process has finished", r)
+		retry.Ends = r.To.Kind
+		result.Agents = p.Agents()
+		result.Next = []Way{retry}
+		return result, err
+	}
+	executed := ""
+	if r.Execute && result.Status != "replayed" {
+		executed = r.Command
+	}
+	f.env().FindDamageAfterCommand(ctx, executed, err, record, &seen)
+	p := position.Locate(record, seen)
+	if newest := p.Newest(); r.Execute && succeeded && newest.Cursor != 0 {
+		// If this fails, a later loss of commits may go unnoticed.
+		_ = side.Remember(context.WithoutCancel(ctx), f.Goal(), newest)
+	}
+	// A rollback from a lost server runs as an adoption.
+	adopted := r.Command == CommandAdopt || r.Command == CommandRollback
+	// Do not urge a migration after adopt.
+	idle := p.Row().Idle || adopted && p.Live() && p.Record == position.RecordNone
+	result.Agents = p.Agents()
+	result.Next = p.AfterRefusal(r, ending).Ways()
+	result.Idle = succeeded && idle
+	return result, err
+}
+
+// blameShell corrects the result and the error of a command that has failed because of this shell. s is the Goal's
+// status after the command.
+func (f *Flow) blameShell(ctx context.Context, r Request, s Status, result Result, err error) (Result, error) {
+	shell := health.FindShellError(ctx, f.env(), r, s, err)
+	if shell == nil {
+		return result, err
+	}
+	blamed, concernsServer := reconcile.BlameShell(hold.AsRefusal(err), shell)
+	if !concernsServer {
+		result.Next = s.Position.AfterRefusal(r, blamed).Ways()
+		return result, blamed
+	}
+	result.Health.Summary = strings.TrimSuffix(result.Health.Summary, ": "+shell.Cause)
+	if result.Plan != nil { // it describes another database
+		result = Result{Health: result.Health, Agents: result.Agents}
+	}
+	result.Next = health.AdviseCorrectingShell(f.env(), r, s, shell)
+	return result, blamed
+}

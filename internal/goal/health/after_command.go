@@ -1,0 +1,114 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// ExamineAfterCommand returns the status after a command, which may have failed. checked is the result of that
+// command's LoopX check, or nil.
+func ExamineAfterCommand(
+	ctx context.Context,
+	env *observe.Env,
+	r position.Request,
+	checked *loopx.Report,
+	failure error,
+) (Status, error) {
+	s, err := buildStatus(ctx, env, checked)
+	applyDamageToHealth(ctx, env, r, &s, failure)
+	doubtHealthAfterFullServer(&s, failure)
+	return s, err
+}
+
+// SummarizeWithoutTurn words the answer "yes" so that it promises writes, but no turn.
+func SummarizeWithoutTurn(h Health) string { return "agents can write to " + h.describeGoal() }
+
+// applyDamageToHealth corrects the health after a command has met damage in the authority. The quick checks at the
+// end of a command read only the head.
+func applyDamageToHealth(ctx context.Context, env *observe.Env, r position.Request, s *Status, failure error) {
+	h := &s.Health
+	damage, _ := errors.AsType[*authority.Error](failure)
+	if !diagnosis.IsDamaged(failure) || damage.Kind != s.Verdict.Kind || !h.Live || h.Answer == No {
+		return
+	}
+	live := observe.Seen{Observation: s.Observation, Verdict: s.Observation.Authority()}.Authority()
+	var report writable.Report
+	if head, err := env.LoadHead(ctx, side.Beside(env.Goal(), live)); err == nil {
+		report, _ = writable.Check(ctx, env.Goal(), live, head) // after an error, nothing more is known
+	}
+	isMove := slices.Contains(observe.MigrationCommands, r.Command)
+	switch {
+	case report.Obstacle != nil:
+		examination{Status: s, env: env}.markWritesBlocked(*report.Obstacle)
+	case isMove || r.Command == "export": // any other command may have read a second store of that kind
+		h.Answer = Yes // so that this doubt replaces a lesser one
+		h.downgradeAnswer(Unknown, writable.Damaged().Code, writable.Damaged().Cause)
+	}
+}
+
+// SummarizeAfterFailure words the Goal's health so that it neither repeats the failure's cause nor reads as a
+// second one.
+func SummarizeAfterFailure(s Status, h Health, failure *hold.Refusal) string {
+	onlyLacksLoopX := h.LoopX != nil && h.LoopX.Version == "" && h.Cause == h.LoopX.Doubt
+	switch {
+	case s.Nothing:
+		return "the Goal's state is unknown"
+	case h.Answer == Unknown && h.Live && onlyLacksLoopX:
+		return "the Goal is in " + s.Position.Leading().Kind.Called() +
+			" and is not frozen (not checked with LoopX: " + h.Cause + ")"
+	case h.Reason == statename.FenceLost && h.Agents == position.AgentsWork:
+		return "agents can write to " + h.goal + ", but its migration is not closed"
+	case h.Answer == No && h.Reason == failure.Reason && len(failure.Holds) > 0:
+		return "agents cannot work on " + h.goal
+	case failure.Reason == loopx.CheckFailed && strings.HasSuffix(failure.Sentence, h.Cause):
+		return strings.TrimSuffix(h.Summary, ": "+h.Cause)
+	}
+	return h.Summary
+}
+
+// MayShowGivenUpWork reports whether a command has accepted a loss of commits, and the state file shows work that the
+// authority lacks.
+func MayShowGivenUpWork(r position.Request, h Health) bool {
+	losses := []string{
+		hold.CommitsMissing,
+		hold.OtherCommits,
+		hold.CommitsLost,
+		hold.TargetRewound,
+		reason.ServerLost,
+	}
+	acceptsLoss := slices.ContainsFunc(r.Accept, func(a manifest.Accepted) bool {
+		return slices.Contains(losses, a.Hold)
+	})
+	return acceptsLoss && slices.ContainsFunc(h.Display.Remarks, func(remark hold.Hold) bool {
+		return remark.Code == side.WorkOutside || remark.Code == hold.CommitsMissing
+	})
+}
+
+// doubtHealthAfterFullServer withdraws the promise that agents can work. The rows of a failed statement keep their
+// room, and no check short of a commit shows whether any is left.
+func doubtHealthAfterFullServer(s *Status, failure error) {
+	h := &s.Health
+	selected := s.Observation.Selector.Selection
+	isInServer := selected != nil && selected.TenantID != ""
+	if !isInServer || !h.Live || h.Answer == No || diagnosis.Of(failure) != diagnosis.ServerDiskFull {
+		return
+	}
+	h.Answer = Yes // so that this doubt replaces a lesser one
+	h.downgradeAnswer(Unknown, hold.AsRefusal(failure).Reason,
+		"their commits need room in the server too, and the rows of a failed write keep theirs until VACUUM runs")
+	h.Agents = position.AgentsUnknown
+}

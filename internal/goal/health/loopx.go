@@ -1,0 +1,133 @@
+package health
+
+import (
+	"context"
+	"os"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/position"
+)
+
+// checkLoopXCanUseGoal examines whether the project's LoopX can use the Goal. freshReport is the result of a
+// check that the caller has just run, or nil. It takes precedence over the result of an earlier, saved check.
+func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.Head, freshReport *loopx.Report) {
+	h := &x.Health
+	if x.env.LoopX == nil {
+		return
+	}
+	known := LookUpLoopXCompatibility(ctx, x.env, x.seen, head.Projection)
+	needsDryRun := freshReport == nil && x.runsLoopXDryRun() && h.Answer == Yes
+	if needsDryRun && !isLoopXKnownIncompatible(known) {
+		freshReport = testLoopXCanWrite(ctx, x.env, x.seen)
+	}
+	defer x.reportRefusedTurn(ctx, freshReport) // any other finding comes first
+	worksNow := freshReport != nil && freshReport.Status != loopx.NotChecked && !freshReport.Unusable()
+	if known != nil && known.Remedy != "" && worksNow {
+		h.warn(known.Reason, "agents can work only until LoopX's background process ends: "+known.Summary)
+	}
+	h.LoopX = known
+	if freshReport != nil {
+		h.LoopX = freshReport
+		if freshReport.Tells() {
+			known = freshReport
+		}
+	}
+	if x.checkHook(ctx, freshReport) || x.checkHookCanLogIn(ctx, freshReport) {
+		return
+	}
+	if known != nil && x.Position.Live() {
+		x.applyLoopXReport(known)
+	}
+}
+
+// applyLoopXReport records a report's findings in the health of a live Goal.
+func (x examination) applyLoopXReport(report *loopx.Report) {
+	h := &x.Health
+	recheck := position.Request{Command: "status", CheckLoopX: true}
+	switch {
+	case report.Status == loopx.Compatible || report.Status == loopx.Checked:
+		h.Evidence = append(h.Evidence, report.Summary)
+	case h.Display.Elsewhere != "" && report.Reason == loopx.LegacyReadOnly && h.Answer == Unknown:
+		// LoopX's problem is only a symptom of the missing store.
+		h.Answer = ""
+		h.downgradeAnswer(No, h.Reason, h.Cause)
+	case report.TimedOut:
+		if h.downgradeAnswer(Unknown, report.Reason, report.Doubt) && h.err == nil {
+			h.err = hold.Refuse(hold.KindUnproved, report.Reason, "%s", report.Doubt)
+			const remedy = "allow more time with --loopx-timeout, or wait until the machine is less busy"
+			x.suggestNextStep(remedy, position.Request{Command: "status"})
+		}
+	case report.Status == loopx.NotChecked:
+		decides := report.Doubt != "" && h.downgradeAnswer(Unknown, report.Reason, report.Doubt)
+		if decides && report.Version != "" && h.err == nil {
+			if report.Reason == legacy.CodeStateUnreadable {
+				recheck = position.Request{Command: "inspect"}
+			}
+			x.suggestNextStep("", recheck)
+		}
+	case report.Status == loopx.Failed:
+		if h.err == nil {
+			h.err = hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "%s", report.Summary)
+		}
+		fallthrough
+	default:
+		if h.downgradeAnswer(No, report.Reason, report.Summary) {
+			x.suggestLoopXFix(report, recheck)
+			if loopx.BlamesNode(report) {
+				h.Summary = "agents cannot work on " + h.goal + " with this command's Node.js: " + h.Cause
+			} else if loopx.BlamesEnvironment(report) {
+				h.Summary = "agents cannot work on " + h.goal + " with this command's environment: " + h.Cause
+			}
+		}
+		if h.Agents == position.AgentsWork {
+			h.Agents = position.AgentsUnknown // agents may use another installation
+		}
+	}
+}
+
+// isLoopXKnownIncompatible reports whether the installed LoopX is already known to be unable to use
+// the Goal, so that it need not be run.
+func isLoopXKnownIncompatible(known *loopx.Report) bool {
+	return known.Unusable() && loopx.IsProblem(known.Reason)
+}
+
+// suggestLoopXFix names the next step for a LoopX that cannot work on the Goal.
+func (x examination) suggestLoopXFix(report *loopx.Report, recheck position.Request) {
+	steps := x.Position.Ways()
+	if report.Reason == loopx.LegacyReadOnly || report.Reason == loopx.JournalOutdated {
+		x.Next = steps // suggest the usual migration, which solves these problems
+		return
+	}
+	if report.Reason == loopx.ShadowMoved { // every installation refuses this Goal, in any store
+		if h := &x.Health; h.err == nil && x.runsLoopXDryRun() {
+			h.err = hold.Refuse(hold.KindUnproved, loopx.ShadowMoved, "%s", report.Summary)
+		}
+		x.suggestNextStep("move that state.json out of the runtime root", position.Request{Command: "status"})
+		return
+	}
+	if report.Remedy != "" { // suggest only the remedy: a rollback would not help
+		x.suggestNextStep(report.Remedy, position.Request{Command: "status"})
+		return
+	}
+	need := "repair or upgrade LoopX"
+	if report.Reason == loopx.CheckFailed {
+		need = "correct what LoopX reports, or repair its installation"
+	}
+	switch reach := x.Health.Shared.Reach; {
+	case !report.Plain:
+	case reach.UnderExec && !gateway.Serves(os.Environ()):
+		need = "leave the environment of the exec that has ended, and start a new one"
+	case reach.ByHook() && !x.Health.Joined:
+		need = "correct what LoopX reports; the hook takes passwords only from ~/.pgpass"
+	}
+	x.suggestNextStep(need, recheck)
+	i := slices.IndexFunc(steps, func(w position.Way) bool { return w.Do.Command == position.CommandRollback })
+	if i >= 0 && len(x.Next) == 1 {
+		x.Next = append(x.Next, steps[i])
+	}
+}

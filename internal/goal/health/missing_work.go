@@ -1,0 +1,111 @@
+package health
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statefile"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// CheckHasAllWork returns commits_missing or record_outdated if the Goal's store may lack work, by the signs that
+// [Examine] uses. Any other error means that this could not be found out.
+//
+// store is the store that the caller has read, and its Cursor the last commit read, or zero for all. lastSeen is what
+// Folder.Seen returned before that, since agents may have committed meanwhile.
+func CheckHasAllWork(ctx context.Context, env *observe.Env, store manifest.Binding, lastSeen manifest.Seen) error {
+	if err := checkHasSeenCommits(ctx, env, store, lastSeen); err != nil {
+		return err
+	}
+	// A move, a restore and a hand-over compare the stores themselves, and leave them in between for a while.
+	if transfer, err := env.RestoreOrHandOverState(); transfer != "" || err != nil {
+		return err
+	}
+	if observe.RunsMigrationSteps(env.FindRunningCommand()) {
+		return nil
+	}
+	record, seen, err := env.Observe(reconcile.WithBriefWaits(ctx))
+	if err != nil {
+		return err
+	}
+	if store.Cursor != 0 && store.Kind == seen.Outdated.Kind { // the caller has copied the store with the later work
+		return nil
+	}
+	if missing := findMissingWork(record, seen, hold.KindUnproved); missing != nil {
+		return missing
+	}
+	shown, _ := statefile.Compare(ctx, env) // an unreadable state file is no sign of a loss
+	isLoss := func(remark hold.Hold) bool { return remark.Code == hold.CommitsMissing }
+	if shown != nil && slices.ContainsFunc(shown.Remarks, isLoss) {
+		return missingCommitsError("commits that the state file shows")
+	}
+	return nil
+}
+
+// findMissingWork returns a refusal if an observation shows that the authority may lack work, or nil.
+func findMissingWork(record position.Record, seen position.Sight, kind hold.Kind) *hold.Refusal {
+	const remedy = "stop the agents, and let `adopt` compare the stores"
+	obstacle := hold.AsRefusal(position.Locate(record, seen).Refusal(position.Request{Command: position.CommandCutover}))
+	selected := seen.Selector.Selection
+	isLocal := selected == nil || selected.TenantID == ""
+	switch {
+	case obstacle.Reason == hold.CommitsMissing:
+		return obstacle
+	// A server that disagrees with this root's records still has its commits, but may have more than a local store.
+	case obstacle.Reason == hold.Outdated && (isLocal || seen.Outdated.Cause != ""):
+		return hold.Refuse(kind, hold.Outdated, "%s", obstacle.Sentence).WithRemedy(remedy)
+	}
+	return nil
+}
+
+// checkHasSeenCommits returns an error if a store, up to its Cursor, lacks commits that this host has seen.
+func checkHasSeenCommits(ctx context.Context, env *observe.Env, store manifest.Binding, lastSeen manifest.Seen) error {
+	g := env.Goal()
+	if lastSeen.Cursor == 0 || reconcile.Traits(g, store.Kind).Files {
+		return nil
+	}
+	n, now, err := lastseen.Check{Goal: g, Seen: lastSeen}.CountMissing(ctx, g.Live(store, side.AccessUntouched))
+	if err != nil {
+		return err
+	}
+	if store.Cursor != 0 && lastSeen.Identity == now.Identity { // a standby may have caught up since
+		n = max(n, lastSeen.Cursor-min(lastSeen.Cursor, store.Cursor))
+	}
+	if n == 0 {
+		return nil
+	}
+	missing := missingCommitsError("at least " + screen.Count(n, "commit") + " that this host has seen")
+	if now.Standby {
+		missing.Sentence += "; " + diagnosis.Standby.What
+		missing.Err = diagnosis.ErrStandby
+	}
+	return missing
+}
+
+func missingCommitsError(commits string) *hold.Refusal {
+	return hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "the store lacks %s", commits)
+}
+
+// RefuseIfWorkIsMissing keeps project from replacing what may be the last trace of that work. It does not refuse a
+// loss that only the state file shows, because project is how the owner accepts that.
+func RefuseIfWorkIsMissing(ctx context.Context, env *observe.Env) (next []position.Way, err error) {
+	record, seen, err := env.Observe(reconcile.WithBriefWaits(ctx))
+	if err != nil {
+		return nil, err
+	}
+	if observe.RunsMigrationSteps(env.FindRunningCommand()) {
+		observe.IgnoreStoresBeingMoved(record, &seen)
+	}
+	if missing := findMissingWork(record, seen, hold.KindRefused); missing != nil {
+		return position.Locate(record, seen).Ways(), missing
+	}
+	return nil, nil
+}

@@ -1,0 +1,102 @@
+package health
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/position"
+)
+
+// checkSharedGoal runs the health checks for a shared Goal. On a joined host, the selector names PostgreSQL
+// although the host talks to a service. A failure to read the store is therefore reported as a problem with
+// the service, the network or this host's token. On any other host, the function calls checkJoinedHosts.
+func (x examination) checkSharedGoal() {
+	h := &x.Health
+	if h.Joined = gateway.Joined(x.env.Place); !h.Joined {
+		x.checkJoinedHosts()
+		return
+	}
+	if x.seen.Observation.SelectedErr == nil {
+		if x.State == hold.CommitsMissing {
+			h.Summary = "the service has lost commits of " + h.goal +
+				" that this host has seen; agents may hold receipts or leases from them"
+			x.suggestNextStep("restore the newer store on the serving host", position.Request{Command: "status"})
+			x.Next = append(x.Next, x.Position.Remedy("", position.Request{Command: position.CommandAdopt}))
+		}
+		return
+	}
+	// This user cannot read the token, but the agents' user may.
+	if errors.Is(x.seen.Observation.SelectedErr, fs.ErrPermission) {
+		h.Answer = ""
+		h.Live = false
+		h.Agents = position.AgentsUnknown
+		h.err = nil
+		h.markUnexamined("the service", x.seen.Observation.SelectedErr)
+		x.suggestNextStep("switch to the user that agents run as", position.Request{Command: "status"})
+		return
+	}
+	refusal := hold.AsRefusal(x.seen.Observation.SelectedErr)
+	cause := refusal.Sentence
+	if answer, is := errors.AsType[*authority.Error](x.seen.Observation.SelectedErr); is {
+		cause = cmp.Or(answer.Detail, cause)
+	}
+	const again = "get a new invitation from the serving host, and run loopx-migrate join"
+	remedies := map[string]string{
+		"gateway_unreachable":   "start loopx-migrate gateway --listen on the serving host, or restore the network",
+		"goal_frozen":           "wait for the migration on the serving host",
+		"token_refused":         again,
+		"service_file_unusable": again,
+		"handed_over":           "get an invitation from the machine that restored the Goal, and run loopx-migrate join",
+		"certificate_mismatch":  "find out why the service's key has changed; then " + again,
+	}
+	h.Answer = No
+	h.Reason = refusal.Reason
+	h.Live = false
+	h.Agents = position.AgentsNothing
+	h.Summary = "agents cannot work on " + h.goal + ": " + cause
+	h.err = hold.Refuse(max(refusal.Kind, hold.KindUnproved), refusal.Reason, "%s", cause)
+	status := screen.PortableGoalCommand(h.goal, "status")
+	remedy := cmp.Or(remedies[refusal.Reason], "run "+status+" on the serving host, and follow its advice")
+	x.suggestNextStep(remedy, position.Request{Command: "status"})
+	if refusal.Reason != reason.GoalFrozen {
+		x.Next = append(x.Next, x.Position.Remedy("", position.Request{Command: "leave"}))
+	}
+}
+
+// checkJoinedHosts warns, on the host that serves a shared Goal, of problems that stop the other
+// hosts' agents.
+func (x examination) checkJoinedHosts() {
+	h := &x.Health
+	if !h.Live {
+		return
+	}
+	members, err := gateway.Members(x.env.Place)
+	if err != nil && !errors.Is(err, fs.ErrPermission) {
+		h.warn(hold.AsRefusal(err).Reason, "the service's hosts cannot be listed: "+hold.AsRefusal(err).Sentence)
+	}
+	var lockedOut []string
+	for _, m := range members {
+		if m.LockedOut {
+			lockedOut = append(lockedOut, m.Name)
+		}
+	}
+	hasHosts := slices.ContainsFunc(members, gateway.Member.HasAccess)
+	if hasHosts && gateway.ServiceState(x.env.Place.Root()) == gateway.ServiceStopped {
+		h.warn("gateway_unreachable",
+			"the service is not running, so no other host can work; start it with loopx-migrate gateway --listen")
+		x.Idle = false
+	}
+	if lockedOut != nil {
+		h.warn("certificate_mismatch", "the service's key has changed, which locks out "+strings.Join(lockedOut, ", ")+
+			"; restart it with the previous key, or revoke each host and invite it again")
+		x.Idle = false
+	}
+}

@@ -1,0 +1,197 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Status is the state of a Goal. Health says whether agents can work; the rest describes the migration.
+type Status struct {
+	Health      Health
+	Manifest    *manifest.Manifest
+	Observation fence.Observation
+	Position    position.Position
+	Verdict     fence.Verdict // which store is the authority, and why
+	State       string        // the Goal's state in one word
+	// Tripped lists the retired stores that were written to after their retirement.
+	Tripped []side.Trip
+	// Nothing is set if no file of the Goal was found: its id may be mistyped.
+	Nothing bool
+	// Next lists the possible next commands, best first. Idle is set if all of them are optional.
+	Next []position.Way
+	Idle bool
+}
+
+// Examine examines the Goal at one moment, and changes nothing. If it returns an error, Health.Answer is "unknown".
+func Examine(ctx context.Context, env *observe.Env) (Status, error) {
+	return examineAtOneMoment(ctx, env, func(ctx context.Context) (s Status, err error) {
+		defer askGivenUpServers(ctx, env)(&s)
+		defer checkRecordedAddress(ctx, env, &s)
+		return buildStatus(ctx, env, nil)
+	})
+}
+
+// ExamineWithLoopX runs [CheckLoopX], including LoopX's dry run of a write, and then returns the status.
+// A failed check is reported in Health, not as an error.
+func ExamineWithLoopX(ctx context.Context, env *observe.Env) (Status, error) {
+	return examineAtOneMoment(ctx, env, func(ctx context.Context) (s Status, err error) {
+		defer askGivenUpServers(ctx, env)(&s)
+		defer checkRecordedAddress(ctx, env, &s)
+		asking := *env
+		asking.LoopX = env.LoopX.With(loopx.DryRunEachGoal)
+		checked, err := CheckLoopX(ctx, &asking)
+		if checked == nil && err != nil {
+			return Status{Health: Unexamined(env.Place.GoalID(), err)}, err
+		}
+		return buildStatus(ctx, env, checked)
+	})
+}
+
+func examineAtOneMoment(ctx context.Context, env *observe.Env, examine func(context.Context) (Status, error)) (Status,
+	error) {
+	s, err := moment.Read(ctx, env.Place, moment.BriefWait, examine)
+	if s.Health.Answer == "" {
+		s.Health = Unexamined(env.Place.GoalID(), err)
+	}
+	return s, err
+}
+
+func buildStatus(ctx context.Context, env *observe.Env, freshReport *loopx.Report) (Status, error) {
+	return examineAtOneMoment(ctx, env, func(ctx context.Context) (Status, error) {
+		return buildStatusOnce(ctx, env, freshReport)
+	})
+}
+
+func buildStatusOnce(ctx context.Context, env *observe.Env, freshReport *loopx.Report) (Status, error) {
+	running := env.FindRunningCommand()
+	record, seen, err := env.Observe(ctx)
+	if err != nil {
+		return Status{Health: Unexamined(env.Place.GoalID(), err)}, err
+	}
+	if running = cmp.Or(env.FindRunningCommand(), running); observe.RunsMigrationSteps(running) {
+		observe.IgnoreStoresBeingMoved(record, &seen)
+	} else {
+		env.FindDamage(ctx, record, &seen)
+	}
+	s, err := deriveStatus(ctx, env, record, seen, freshReport)
+	if s.Nothing {
+		return s, nil
+	}
+	if !reconcile.IsInServer(env.Goal(), record.Manifest) {
+		s, err = takeSecondLookAtUnselectedServer(ctx, env, s, err, record, seen, freshReport)
+	} else if err == nil {
+		takeSecondLook(ctx, env, &s, record, seen)
+	}
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		s.Health = Unexamined(env.Place.GoalID(), err)
+		s.Idle = false
+	}
+	if running != "" { // any other command would only wait for the running one
+		s.Next = []position.Way{s.Position.Remedy("", position.Request{Command: "status"})}
+		s.Idle = false
+	}
+	return s, err
+}
+
+// deriveStatus derives the Goal's state from what was observed, and runs the health checks.
+func deriveStatus(
+	ctx context.Context,
+	env *observe.Env,
+	record position.Record,
+	seen position.Sight,
+	freshReport *loopx.Report,
+) (s Status, err error) {
+	p := position.Locate(record, seen)
+	s = Status{
+		Health:      FromState(env.Place.GoalID(), p),
+		Manifest:    record.Manifest,
+		Observation: seen.Observation,
+		Position:    p,
+		Verdict:     p.Authority,
+		State:       p.State(),
+		Next:        p.Ways(),
+		Idle:        p.Row().Idle,
+	}
+	if s.Nothing, err = env.IsUnknownGoal(seen.Observation); s.Nothing {
+		s.Next = nil
+		s.Idle = false
+		s.Health = Unexamined(env.Place.GoalID(), GoalNotFoundError())
+		s.Health.err = GoalNotFoundError()
+		return s, nil
+	}
+	if err == nil {
+		s.Tripped, err = findWritesToRetiredStore(ctx, env, &s, seen.A.Err)
+		// The store with later work is no stray file.
+		s.Tripped = slices.DeleteFunc(s.Tripped, func(t side.Trip) bool { return t.Where == seen.Outdated.Where })
+	}
+	if err == nil {
+		current := observe.Seen{
+			Snapshot:    manifest.Snapshot{Manifest: record.Manifest},
+			Observation: seen.Observation,
+			Verdict:     seen.Observation.Authority(),
+		}
+		examineHealth(ctx, env, &s, current, freshReport)
+	}
+	return s, err
+}
+
+// GoalNotFoundError returns the refusal for a Goal of which no file was found.
+func GoalNotFoundError() error {
+	return hold.Refuse(hold.KindRefused, "goal_not_found",
+		"the runtime root has no Goal with this id")
+}
+
+// findWritesToRetiredStore looks for commits that were added to the source after it was fenced or retired.
+// Agents do not use that store, so a failure to read it is only a warning. sourceErr is from the source's last query.
+func findWritesToRetiredStore(
+	ctx context.Context,
+	env *observe.Env,
+	s *Status,
+	sourceErr error,
+) (trips []side.Trip, err error) {
+	if _, isWrongShell := errors.AsType[*login.ShellError](sourceErr); isWrongShell {
+		return nil, nil
+	}
+	m := s.Manifest
+	if !errors.Is(sourceErr, reconcile.ErrLate) {
+		trips, err = env.Goal().Tripped(ctx, m, false)
+	} else if m.Served() && m.Source.Tenant != "" {
+		err = sourceErr
+	}
+	if ctx.Err() != nil || !diagnosis.IsUnread(err) && !observe.IsOtherDatabase(err) {
+		return trips, err
+	}
+	remedy := ""
+	if m.Source.Tenant != "" && m.Phase == manifest.PhasePromoted {
+		remedy = ". If that database has moved, " + reconcile.AdviseRecordingAddress("URL") +
+			"; if it is gone for good, run " +
+			screen.GoalCommand(ctx, env.Place.GoalID(), "prune --accept rollback_given_up --reason WHY --confirm")
+	}
+	switch {
+	case m.Final():
+	case errors.Is(err, reconcile.ErrLate):
+		s.Health.warn(string(authority.ReasonReadUnavailable),
+			"it is unknown whether a rollback is possible: the server that the Goal was migrated from did not answer within a second"+remedy)
+	default:
+		s.Health.warn("retired_store_lost",
+			"the store that the Goal was migrated from cannot be read, so a rollback is not possible now: "+
+				hold.AsRefusal(err).Sentence+remedy)
+	}
+	return nil, nil
+}

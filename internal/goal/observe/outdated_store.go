@@ -1,0 +1,188 @@
+package observe
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// One rule keeps commands from opening an outdated store: the store that agents use, or that resume or abort would
+// give them, must have the work of every other store that LoopX could use. Each observation of a Goal applies it. While
+// it is broken, status fails, checkOwnedAndConsistent refuses, and adopt chooses among the copies.
+
+// storeComparison applies that rule to one observation.
+type storeComparison struct {
+	g     *side.Goal
+	m     *manifest.Manifest // may be nil
+	ends  *manifest.Manifest // its source and target are the stores A and B of the observation
+	seen  position.Sight
+	state position.Position
+}
+
+// findOutdatedStore returns the zero value if the rule holds.
+func (c storeComparison) findOutdatedStore(ctx context.Context) (position.Outdated, error) {
+	end := c.state.Continues()
+	if end == position.EndNone {
+		return position.Outdated{}, nil
+	}
+	later, err := c.findWorkMissingFrom(ctx, end)
+	if later != nil && end == position.EndA && c.resumeSelectsTarget() {
+		end = position.EndB
+		later, err = c.findWorkMissingFrom(ctx, end)
+	}
+	if later != nil {
+		return c.describeLaterWork(*later, end), nil
+	}
+	return position.Outdated{Cause: c.describeMoveThatManifestLacks()}, err
+}
+
+// resumeSelectsTarget reports whether the source is back only because an interrupted promotion has lost its selector.
+func (c storeComparison) resumeSelectsTarget() bool {
+	if c.m == nil || c.m.Intent == nil || !records.PromotionAwaitsVerification(c.m) {
+		return false
+	}
+	return IsSelectorLostOrReverted(c.seen.Selector, c.m) && !reconcile.Traits(c.g, c.m.Source.Kind).Files
+}
+
+// describeMoveThatManifestLacks names a move that resume or abort would repeat or undo. It returns "" if agents
+// use that move's new store, and resume has only the manifest to bring up to date.
+func (c storeComparison) describeMoveThatManifestLacks() string {
+	if c.m == nil {
+		return ""
+	}
+	// These signs cost nothing, so a healthy Goal's outcomes are not read.
+	isRollingBack := c.m.Intent != nil && c.m.Intent.Command == position.CommandRollback
+	hasTargetAside := c.seen.B.Where == position.WhereAside || c.seen.B.Where == position.WhereTwo
+	hasSourceTwice := c.seen.A.Where == position.WhereTwo
+
+	source, target := c.m.Source.Kind.Called(), c.m.Target.Kind.Called()
+	isBackInSource := c.state.Leads == position.EndA && (!isRollingBack || c.m.Phase == manifest.PhaseExported)
+	switch {
+	case (isRollingBack || hasTargetAside) && !isBackInSource && reconcile.PredatesRollback(c.g, c.m):
+		return "the rollback to " + source + " was finished, and older files were put back"
+	case hasSourceTwice && c.state.Leads != position.EndB && reconcile.PredatesPromotion(c.g, c.m):
+		return "the move to " + target + " was finished, and older files were put back"
+	case hasSourceTwice && c.state.Leads == position.EndA && c.m.Phase == manifest.PhaseVerified:
+		return "the unfinished move to " + target + " had retired " + source +
+			", and the Goal is there again: LoopX moved it, or older files were put back"
+	}
+	return ""
+}
+
+func (c storeComparison) selectEnd(end position.End) (side.Store, position.Glance) {
+	if end == position.EndB {
+		return c.g.Store(c.ends, side.Target), c.seen.B
+	}
+	return c.g.Store(c.ends, side.Source), c.seen.A
+}
+
+func (c storeComparison) findWorkMissingFrom(ctx context.Context, end position.End) (*reconcile.LaterWork, error) {
+	store, now := c.selectEnd(end)
+	others := slices.Concat(reconcile.ListLocalStores(c.g, c.m), c.listOpenServers())
+	switch {
+	case store.Traits().Files:
+		return c.findWorkMissingFromMarkdown(ctx, others), nil
+	case !now.Asked || now.Err != nil:
+		return nil, nil // the store's own fault is reported, and no command opens it
+	case now.End.Cursor == 0 && c.state.Mends() == position.MendFence: // its rows are in the server's quarantine
+		return reconcile.FindWorkAfter(ctx, c.g, 0, "", others), nil
+	case now.End.Cursor == 0:
+		return nil, nil
+	}
+	base, err := c.locate(store, now)
+	if err != nil {
+		return nil, err
+	}
+	return reconcile.FindLaterWork(ctx, c.g, base, others)
+}
+
+// locate prefers the default location if agents use it, since a backup may have left the store in two places.
+func (c storeComparison) locate(store side.Store, now position.Glance) (side.Ref, error) {
+	ref, err := store.Ref(side.OwnPlace, side.AccessUntouched)
+	if err != nil {
+		return ref, err
+	}
+	if now.Where != position.WhereHome && c.state.Authority.Kind != ref.Kind {
+		return store.Now(side.AccessUntouched)
+	}
+	ref = side.Beside(c.g, manifest.Binding{Kind: ref.Kind, Tenant: ref.Tenant})
+	ref.Proved = now.End.Cursor
+	return ref, nil
+}
+
+// findWorkMissingFromMarkdown relies on the cursor at which the files were imported or written back. Without a
+// migration, a store beside them is unrelated.
+func (c storeComparison) findWorkMissingFromMarkdown(ctx context.Context, others []side.Ref) *reconcile.LaterWork {
+	const imported = 1
+	switch {
+	case c.state.Selector == position.SelectorForeign:
+		return reconcile.FindWorkAfter(ctx, c.g, imported, "", others)
+	case c.m != c.ends || c.m.Phase.Closed() || c.m.Fence == nil:
+		return nil
+	case c.state.Leads == position.EndA && reconcile.PredatesRollback(c.g, c.m):
+		return nil // that rollback wrote the target's work into the files
+	}
+	return reconcile.FindWorkAfter(ctx, c.g, max(imported, c.seen.A.End.Cursor), c.m.Target.Identity, others)
+}
+
+// listOpenServers returns the server if it takes writes and no other runtime root owns the Goal there. It has already
+// been asked, so a healthy Goal needs no further connection.
+func (c storeComparison) listOpenServers() (servers []side.Ref) {
+	add := func(b manifest.Binding, now position.Glance) {
+		isOwn := now.Lead != "" && now.Lead == c.seen.Root.ID || now.Lead == "" && now.Identity == b.Identity
+		if b.Tenant != "" && isOwn && now.Err == nil && now.Fence == "" && now.End.Cursor > 0 {
+			servers = append(servers, c.g.Live(b, side.AccessUntouched))
+		}
+	}
+	add(c.ends.Source, c.seen.A)
+	add(c.ends.Target, c.seen.B)
+	add(manifest.Binding{Kind: c.seen.Join.Kind, Tenant: c.seen.Join.Tenant}, c.seen.Server)
+	return servers
+}
+
+func (c storeComparison) describeLaterWork(later reconcile.LaterWork, end position.End) position.Outdated {
+	var found position.Outdated
+	name := later.Ref.Kind.Called()
+	if reconcile.InPlace(c.g, later.Ref) {
+		found.Kind = later.Ref.Kind
+		found.Where = c.g.Where(later.Ref)
+	} else if later.Ref.Path != "" {
+		name = "the quarantined copy"
+	}
+	outdated := c.ends.Source.Kind
+	if end == position.EndB {
+		outdated = c.ends.Target.Kind
+	}
+	found.Cause = fmt.Sprintf("%s has work that is not in %s: %s after cursor %s",
+		name, outdated.Called(), screen.Count(later.Commits, "commit"), later.After)
+	return found
+}
+
+// Between an interruption and its resume, the selector may be lost, or replaced by LoopX's own migration. It then
+// no longer shows how far the steps have come.
+
+// IsSelectorLost reports whether the selector is missing or unreadable.
+func IsSelectorLost(v fence.SelectorView) bool {
+	return v.State != fence.SelectorSelection && v.State != fence.SelectorFrozen
+}
+
+// IsSelectorLostOrReverted also counts the selector from before the migration, which a backup may bring back.
+func IsSelectorLostOrReverted(v fence.SelectorView, m *manifest.Manifest) bool {
+	return IsSelectorLost(v) || IsOriginalSelector(v, m)
+}
+
+// IsOriginalSelector reports whether the selector is what it was before the migration.
+func IsOriginalSelector(v fence.SelectorView, m *manifest.Manifest) bool {
+	if m.Selector.Present {
+		return string(v.Text) == m.Selector.Text
+	}
+	return v.State == fence.SelectorAbsent
+}
