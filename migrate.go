@@ -33,6 +33,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/build"
+	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
@@ -41,7 +42,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
-	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -207,10 +207,7 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 		}
 		return s, err
 	}
-	s, err := moment.Read(reconcile.WithBriefWaits(ctx), flow.Place, moment.BriefWait, examineAndRecord)
-	if s.Health.Answer == "" {
-		s.Health = cutover.Unexamined(flow.Place.GoalID(), err)
-	}
+	s, err := health.AtOneMoment(reconcile.WithBriefWaits(ctx), flow.Place, examineAndRecord)
 	return s, asAPIError(err)
 }
 

@@ -38,9 +38,9 @@ type Status struct {
 	Idle bool
 }
 
-// Examine examines the Goal at one moment, and changes nothing. If it returns an error, Health.Answer is "unknown".
+// Examine returns the Goal's status at one moment, and changes nothing. After an error, Health.Answer is "unknown".
 func Examine(ctx context.Context, env *observe.Env) (Status, error) {
-	return examineAtOneMoment(ctx, env, func(ctx context.Context) (s Status, err error) {
+	return AtOneMoment(ctx, env.Place, func(ctx context.Context) (s Status, err error) {
 		defer askGivenUpServers(ctx, env)(&s)
 		defer checkRecordedAddress(ctx, env, &s)
 		return buildStatus(ctx, env, nil)
@@ -50,7 +50,7 @@ func Examine(ctx context.Context, env *observe.Env) (Status, error) {
 // ExamineWithLoopX runs [CheckLoopX], including LoopX's dry run of a write, and then returns the status.
 // A failed check is reported in Health, not as an error.
 func ExamineWithLoopX(ctx context.Context, env *observe.Env) (Status, error) {
-	return examineAtOneMoment(ctx, env, func(ctx context.Context) (s Status, err error) {
+	return AtOneMoment(ctx, env.Place, func(ctx context.Context) (s Status, err error) {
 		defer askGivenUpServers(ctx, env)(&s)
 		defer checkRecordedAddress(ctx, env, &s)
 		asking := *env
@@ -63,17 +63,22 @@ func ExamineWithLoopX(ctx context.Context, env *observe.Env) (Status, error) {
 	})
 }
 
-func examineAtOneMoment(ctx context.Context, env *observe.Env, examine func(context.Context) (Status, error)) (Status,
-	error) {
-	s, err := moment.Read(ctx, env.Place, moment.BriefWait, examine)
+// AtOneMoment repeats examine if a command changes the Goal meanwhile. If no examination gives an answer, the
+// health is [Unexamined].
+func AtOneMoment(
+	ctx context.Context,
+	place authority.Place,
+	examine func(context.Context) (Status, error),
+) (Status, error) {
+	s, err := moment.Read(ctx, place, moment.BriefWait, examine)
 	if s.Health.Answer == "" {
-		s.Health = Unexamined(env.Place.GoalID(), err)
+		s.Health = Unexamined(place.GoalID(), err)
 	}
 	return s, err
 }
 
 func buildStatus(ctx context.Context, env *observe.Env, freshReport *loopx.Report) (Status, error) {
-	return examineAtOneMoment(ctx, env, func(ctx context.Context) (Status, error) {
+	return AtOneMoment(ctx, env.Place, func(ctx context.Context) (Status, error) {
 		return buildStatusOnce(ctx, env, freshReport)
 	})
 }
