@@ -231,7 +231,7 @@ fuzz:
 
 bench:
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -timeout 60m $(call with_text,func Benchmark)
-	@if [ -x .interop/loopx/bin/loopx ]; then $(GO) test -tags interop -run '^$$' -bench '$(BENCH)' -timeout 60m ./interop; \
+	@if [ -x .interop/loopx/bin/loopx ]; then $(GO) test -tags interop -run '^$$' -bench '$(BENCH)' -timeout 60m ./internal/test/interop; \
 	else echo 'bench: LoopX is not installed (make interop), so nothing is measured beside it'; fi
 
 # Only the files that read the flag -update are run: the other crash tests of their packages take hours.
@@ -248,11 +248,11 @@ interop interop-short: $(GOTESTSUM)
 SEEDS ?= 1-15
 used-goals:
 	scripts/interop-install.sh >/dev/null
-	USED_SEEDS=$(SEEDS) $(GO) test -vet=off -count=1 -timeout 0 -tags interop -v -run '^TestUsedGoals$$' ./interop
+	USED_SEEDS=$(SEEDS) $(GO) test -vet=off -count=1 -timeout 0 -tags interop -v -run '^TestUsedGoals$$' ./internal/test/interop
 
 real-size:
 	scripts/interop-install.sh >/dev/null
-	$(GO) test -vet=off -count=1 -timeout 0 -tags interop,scale -v -run '^TestReference' ./interop
+	$(GO) test -vet=off -count=1 -timeout 0 -tags interop,scale -v -run '^TestReference' ./internal/test/interop
 
 walks:
 	WALK_SEEDS=$(SEEDS) WALK='$(WALK)' $(GO) test -vet=off -count=1 -timeout 0 -tags faultinject -v -run '^TestRandomWalks$$' ./internal/test/crashtest

@@ -126,5 +126,5 @@ var layers = []layer{
 	{"internal/test/... internal/pgtest",
 		system + pgserver + "internal/test/fixture internal/failure/reason internal/postgres/deadline",
 		"expected values must not come from the code under test"},
-	{"bench interop scripts/... testdata/fixtures", "", "they hold only tests, build tools or data"},
+	{"scripts/... testdata/fixtures", "", "they hold only build tools or data"},
 }

@@ -57,6 +57,7 @@ func TestAPICheckFollowsAliasesToOtherPackages(t *testing.T) {
 	files := map[string]string{
 		"go.mod":           "module " + modulePath + "\ngo 1.26\n",
 		"engine/engine.go": "package engine" + declarations,
+		"bench/doc.go":     "package bench",
 		"view/view.go": `package view
 			import "` + modulePath + `/engine"
 			func Print(engine.Status) {}`,
@@ -69,17 +70,19 @@ func TestAPICheckFollowsAliasesToOtherPackages(t *testing.T) {
 		type Status = health.Report
 		type Size = health.Size`
 	for name, test := range map[string]struct{ from, to, want string }{
-		"move only":          {},
-		"added field":        {"Size Size", "Size, Limit Size", ""},
-		"removed field":      {"; Size Size", "", "Status.Size: removed"},
-		"retyped field":      {"State string", "State int", "Status.State: changed"},
-		"renamed JSON field": {"state", "phase", "Status.State: JSON name changed"},
-		"removed method":     {"Err()", "err()", "Status.Err: removed"},
-		"retyped method":     {"Err()", "Err(int)", "Status.Err: changed"},
-		"incomparable":       {"lines int", "lines []int", "Size: old is comparable"},
-		"removed alias":      {"type Size = health.Size", "", "engine.Size: removed"},
-		"copy, not alias":    {"Size = health", "Size health", "Status.Size: changed"},
-		"another parameter":  {"engine.Status", "engine.Size", "view.Print: changed"},
+		"move only":           {},
+		"added field":         {"Size Size", "Size, Limit Size", ""},
+		"removed field":       {"; Size Size", "", "Status.Size: removed"},
+		"retyped field":       {"State string", "State int", "Status.State: changed"},
+		"renamed JSON field":  {"state", "phase", "Status.State: JSON name changed"},
+		"removed method":      {"Err()", "err()", "Status.Err: removed"},
+		"retyped method":      {"Err()", "Err(int)", "Status.Err: changed"},
+		"incomparable":        {"lines int", "lines []int", "Size: old is comparable"},
+		"removed alias":       {"type Size = health.Size", "", "engine.Size: removed"},
+		"copy, not alias":     {"Size = health", "Size health", "Status.Size: changed"},
+		"removed package":     {"view", "screen", "package view: removed"},
+		"package without API": {"bench", "speed", ""},
+		"another parameter":   {"engine.Status", "engine.Size", "view.Print: changed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			found := incompatibleChanges(then, loadEditedAPI(t, files, strings.NewReplacer(test.from, test.to)))

@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"go/token"
 	"go/types"
 	"reflect"
 	"slices"
@@ -38,6 +39,7 @@ func publicAPI(t *testing.T, tree string) *apidiff.Module {
 
 // incompatibleChanges lists the incompatible changes. It adds JSON names, which apidiff ignores.
 func incompatibleChanges(then, now *apidiff.Module) (found []string) {
+	then = &apidiff.Module{Path: then.Path, Packages: slices.DeleteFunc(slices.Clone(then.Packages), exportsNothing)}
 	defer useReleasedTypeNames(then, now)()
 	for _, change := range slices.Concat(apidiff.ModuleChanges(then, now).Changes, internalTypeChanges(then, now)) {
 		if !change.Compatible && !isInternalMove(change.Message) {
@@ -53,6 +55,8 @@ func incompatibleChanges(then, now *apidiff.Module) (found []string) {
 	slices.Sort(found)
 	return found
 }
+
+func exportsNothing(p *types.Package) bool { return !slices.ContainsFunc(p.Scope().Names(), token.IsExported) }
 
 func jsonNames(module *apidiff.Module) map[string]string {
 	names := map[string]string{}

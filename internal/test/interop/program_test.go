@@ -29,7 +29,7 @@ func build(name string, flags ...string) (string, error) {
 		flags = append(flags, testlimit.LinkerFlag)
 	}
 	path := filepath.Join(installed.home, name)
-	argv := append(append([]string{"build"}, flags...), "-o", path, "../cmd/loopx-migrate")
+	argv := append(append([]string{"build"}, flags...), "-o", path, "../../../cmd/loopx-migrate")
 	if out, err := exec.Command("go", argv...).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("go %v: %w: %s", argv, err, out)
 	}

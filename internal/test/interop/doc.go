@@ -8,5 +8,5 @@
 //
 // The two benchmarks compare the speed of both programs on one history in one run:
 //
-//	go test -tags interop -run '^$' -bench Interop -benchtime 1x -timeout 60m ./interop
+//	go test -tags interop -run '^$' -bench Interop -benchtime 1x -timeout 60m ./internal/test/interop
 package interop

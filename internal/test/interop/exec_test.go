@@ -75,7 +75,7 @@ func awaitGateways(t *testing.T, home string, n int) {
 // hookCall prints what a method of the hook's store answers.
 func hookCall(t *testing.T, address string, selector []byte, method string) []string {
 	t.Helper()
-	hook, err := filepath.Abs("../internal/sharing/gateway/hook.cjs")
+	hook, err := filepath.Abs("../../sharing/gateway/hook.cjs")
 	clitest.Must(t, err)
 	return []string{"env", "LOOPX_MIGRATE_GATEWAY=" + address, "node", "-e", fmt.Sprintf(
 		`const store = require(%q).openStore("/", %s);

@@ -14,7 +14,7 @@ import (
 func TestFlushesInTheStall(t *testing.T) {
 	selector := regexp.MustCompile("`(create|rename|remove) authority/provider-")
 	for _, command := range []string{"cutover", "rollback"} {
-		text, err := os.ReadFile(filepath.Join("..", "testdata", "crash", command+".md"))
+		text, err := os.ReadFile(filepath.Join("..", "..", "..", "testdata", "crash", command+".md"))
 		require.NoError(t, err)
 		_, effects, _ := strings.Cut(string(text), "## All effects")
 		changes := selector.FindAllStringIndex(effects, -1)

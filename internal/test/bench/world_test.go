@@ -41,10 +41,10 @@ func TestMain(m *testing.M) {
 // it can be made to wait.
 var (
 	released = sync.OnceValues(func() (string, error) {
-		return build("loopx-migrate", "../cmd/loopx-migrate", "-trimpath", "-ldflags", "-s -w")
+		return build("loopx-migrate", "../../../cmd/loopx-migrate", "-trimpath", "-ldflags", "-s -w")
 	})
 	broken = sync.OnceValues(func() (string, error) {
-		return build("loopx-migrate-broken", "../cmd/loopx-migrate", "-tags", "faultinject")
+		return build("loopx-migrate-broken", "../../../cmd/loopx-migrate", "-tags", "faultinject")
 	})
 )
 

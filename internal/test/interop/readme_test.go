@@ -151,7 +151,7 @@ func (o oldProjects) answerTwice(command string, afterwards func(terminal)) stri
 
 // firstBlock is the first code block of a language in a page that contains a text.
 func firstBlock(t testing.TB, page, language, containing string) string {
-	text, err := os.ReadFile(filepath.Join("..", page))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", page))
 	clitest.Must(t, err)
 	for block := range strings.SplitSeq(string(text), "```") {
 		if body, is := strings.CutPrefix(block, language+"\n"); is && strings.Contains(body, containing) {
@@ -173,7 +173,7 @@ func isExcerpt(shown, screen string) bool {
 func TestREADMEOpening(t *testing.T) {
 	t.Parallel()
 	o := workForAnAfternoon(t)
-	readme, err := os.ReadFile(filepath.Join("..", "README.md"))
+	readme, err := os.ReadFile(filepath.Join("..", "..", "..", "README.md"))
 	clitest.Must(t, err)
 	loopxError := regexp.MustCompile("Canonical [^`]+").FindString(string(readme))
 	if loopxError == "" {

@@ -42,7 +42,7 @@ func newTeam(t *testing.T) (desk, laptop user) {
 // invite, join in a clone, work, hand over, join back, leave. With -v it prints the screens.
 func TestInteropSharingByTheManual(t *testing.T) {
 	t.Parallel()
-	manual, err := os.ReadFile(filepath.Join("..", "docs", "shared-goals.md"))
+	manual, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "shared-goals.md"))
 	clitest.Must(t, err)
 	desk, laptop := newTeam(t)
 	private, _ := privateLoopX(t) // join installs the hook into it

@@ -29,7 +29,7 @@ func (c *customer) quoteManual(language, containing string) string {
 
 // addManualsPasswordLine adds the line that the page gives for a database to ~/.pgpass.
 func (c *customer) addManualsPasswordLine(database, password string) {
-	page, err := os.ReadFile(filepath.Join("..", postgresPage))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", postgresPage))
 	require.NoError(c.T, err)
 	line := regexp.MustCompile("`db.example(:[^:]+:" + database + ":[^:]+:)PASSWORD`").FindSubmatch(page)
 	require.NotNil(c.T, line, "the page gives no line for the database %s", database)

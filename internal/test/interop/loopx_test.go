@@ -53,7 +53,7 @@ func TestMain(m *testing.M) {
 func prepare() error {
 	folder := os.Getenv("LOOPX_MIGRATE_INTEROP")
 	if folder == "" {
-		folder = filepath.Join("..", ".interop")
+		folder = filepath.Join("..", "..", "..", ".interop")
 	}
 	folder, err := filepath.Abs(folder)
 	if err != nil {

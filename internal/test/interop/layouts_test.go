@@ -85,7 +85,8 @@ func TestResolverAgreesWithLoopX(t *testing.T) {
 	text, err := json.Marshal(layouts)
 	clitest.Must(t, err)
 	layFile(t, list, text)
-	theirs := testHost(t).RunJSON(filepath.Join(filepath.Dir(installed.loopx), "python"), filepath.Join(fixture.Root(t), "interop/testdata/locate.py"), list)
+	locate := filepath.Join(fixture.Root(t), "internal/test/interop/testdata/locate.py")
+	theirs := testHost(t).RunJSON(filepath.Join(filepath.Dir(installed.loopx), "python"), locate, list)
 	var same, refused, migrated int
 	for i, l := range layouts {
 		seed := strconv.Itoa(i)
