@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -121,7 +121,7 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 	if rest["closed_tenant"] != "" {
 		a.Sentence = "Closed the second copy of " + cmp.Or(l.Goal, "the Goal") + "; its rows are in that database's quarantine."
 	}
-	if through := result.Facts["copied_through"]; r.Follow && through != "" {
+	if through := result.Facts["copied_through"]; r.Follow && fact.HasCopied(result.Facts) {
 		a.Sentence = fmt.Sprintf("Stopped. The copy is verified through cursor %s, %s behind the source. Run the same command to continue.", through, rest["behind"])
 	}
 	if result.Status == "replayed" {
@@ -153,7 +153,7 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 // migrationSummary describes a finished migration or rollback, and deletes from facts the entries
 // that it covers.
 func migrationSummary(facts map[string]string, downtime time.Duration) screen.Table {
-	commits, _ := authority.ParseCursor(facts["cursor"]) // every migration and rollback records the cursor
+	commits := fact.Cursor(facts) // every migration and rollback records the cursor
 	data := screen.Count(commits, "commit") + " verified"
 	if later := facts["exported_transactions"]; later != "" {
 		data += ", " + later + " made since the migration"

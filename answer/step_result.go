@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -26,14 +27,14 @@ func (l Lines) describeFinishedMigrationStep(command string, phase manifest.Phas
 	goal := cmp.Or(l.Goal, "the Goal")
 	steps := []string{cutover.CommandFreeze, cutover.CommandImport, cutover.CommandCompare, cutover.CommandAbort, cutover.CommandResume}
 	switch {
-	case !slices.Contains(steps, command) || facts["outage_ms"] != "":
-	case phase == manifest.PhaseAborted && authority.Kind(facts["authority"]).Called() != "":
+	case !slices.Contains(steps, command) || fact.HasMoved(facts):
+	case phase == manifest.PhaseAborted && fact.Authority(facts).Called() != "":
 		return "Aborted the migration; " + goal + " stays in " + authority.Kind(take("authority")).Called() + "."
 	case command == cutover.CommandAbort && phase == manifest.PhasePromoted:
 		return "Aborted the rollback of " + goal + "."
-	case facts["copied_through"] != "":
+	case fact.HasCopied(facts):
 		return "Copied " + goal + " through cursor " + take("copied_through") + "."
-	case facts["cursor"] == "":
+	case !fact.HasCursor(facts):
 	case phase == manifest.PhaseFrozen:
 		return "Froze " + goal + " at cursor " + take("cursor") + "."
 	case phase == manifest.PhaseVerified || command == cutover.CommandCompare:

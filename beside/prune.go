@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -104,7 +105,7 @@ func (p *pruning) resumeAfterKill(ctx context.Context, op cutover.Operation) (*c
 	if step.Fingerprint != op.Fingerprint {
 		return nil, hold.Refuse(hold.KindConflict, "operation_identity_mismatch", "the operation id %s was already used for a different %s", op.OperationID, step.Command)
 	}
-	p.req.Free = strings.Fields(step.Facts["removed"])
+	p.req.Free = fact.Pruned(step.Facts)
 	if err := p.selectLeftovers(ctx); err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/ending"
 	"github.com/loopx-project/loopx-migrate/internal/goal/health"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -55,7 +56,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	if checked.Unusable() && result.Phase == manifest.PhaseRolledBack && statusErr == nil {
 		result.Next = s.Next // the repair of LoopX, and not the migration that was just undone
 	}
-	if r.Follow && result.Facts["copied_through"] != "" {
+	if r.Follow && fact.HasCopied(result.Facts) {
 		result.Effect = "the copy made so far is kept"
 	} else if result.begunOperation != "" {
 		r.OperationID = result.begunOperation

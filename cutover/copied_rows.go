@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/goal/statefile"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -81,5 +82,5 @@ func (f *Flow) removeImportedCopies(ctx context.Context, r Request, result Resul
 		return "", hold.Refuse(hold.KindRefused, side.WorkOutside, "%s", stray[0].Detail)
 	}
 	done, err := executeStateFileUpdate(ctx, f, r, d)
-	return done.Facts["kept"], err
+	return fact.StateFileBackup(done.Facts), err
 }

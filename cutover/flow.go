@@ -2,13 +2,13 @@ package cutover
 
 import (
 	"context"
-	"strconv"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -81,13 +81,13 @@ func newResult(r Request, status string, facts map[string]string) Result {
 
 // Downtime is how long a finished move kept agents from writing; zero for any other result.
 func (r Result) Downtime() time.Duration {
-	ms, _ := strconv.Atoi(r.Facts["outage_ms"]) // absent unless the Goal moved
-	return time.Duration(ms) * time.Millisecond
+	downtime, _ := fact.Downtime(r.Facts)
+	return downtime
 }
 
 // Authority is the kind of store that holds the Goal after the command; empty if the result names
 // none.
-func (r Result) Authority() authority.Kind { return authority.Kind(r.Facts["authority"]) }
+func (r Result) Authority() authority.Kind { return fact.Authority(r.Facts) }
 
 // Now returns the current time as the manifest stores it: in UTC, to the millisecond.
 func (f *Flow) Now() time.Time { return f.env().Now() }

@@ -1,12 +1,12 @@
 package cutover
 
 import (
-	"cmp"
 	"context"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -39,9 +39,9 @@ func (op Operation) checkStoreNotReplaced(ctx context.Context, m *manifest.Manif
 // storesOfOutcome returns the stores that an outcome refers to, leaving out those that are not expected at
 // their default locations.
 func (op Operation) storesOfOutcome(m *manifest.Manifest, facts map[string]string) []manifest.Binding {
-	if id := cmp.Or(facts["store_identity"], facts["store_binding"]); id != "" {
-		kind, _, _ := strings.Cut(id, ":")
-		return []manifest.Binding{{Kind: authority.Kind(kind), Identity: authority.Identity(id)}}
+	if id := fact.StoreIdentity(facts); id != "" {
+		kind, _, _ := strings.Cut(string(id), ":")
+		return []manifest.Binding{{Kind: authority.Kind(kind), Identity: id}}
 	}
 	if m == nil {
 		return nil
@@ -51,8 +51,8 @@ func (op Operation) storesOfOutcome(m *manifest.Manifest, facts map[string]strin
 		// Leave out a local target unless the outcome names it as the authority. Until then it is kept in the
 		// migration folder, and an unrelated store may be at its default location.
 		counts := b.Kind == m.Source.Kind || b.Tenant != ""
-		if live := facts["authority"]; live != "" {
-			counts = live == string(b.Kind)
+		if live := fact.Authority(facts); live != "" {
+			counts = live == b.Kind
 		}
 		if counts && b.Identity != "" {
 			named = append(named, b)

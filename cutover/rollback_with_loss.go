@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -126,7 +127,7 @@ func (r *run) quarantineReplacementOfTarget(ctx context.Context) error {
 // renderStateFileIfSaved shows the authority's Todos in the state file after a command that has given up commits, and
 // has saved the file that showed them. If that fails, the result and status print the command that updates the file.
 func (f *Flow) renderStateFileIfSaved(ctx context.Context, r Request, result Result) {
-	if result.Facts["saved_state_file"] == "" {
+	if !fact.HasSavedStateFile(result.Facts) {
 		return
 	}
 	id := "project-" + authority.DigestOf([]byte(r.OperationID)).String()[:16] // the command's own id has an outcome

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -24,7 +25,7 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err erro
 	d := r.direction()
 	defer func() {
 		// Unlock first, so that writers do not wait while the new store is read.
-		if err == nil && r.facts["left_behind"] == "" {
+		if err == nil && !fact.HasLeftCopyBehind(r.facts) {
 			err = errors.Join(r.releaseLoopXLocks(), side.List(ctx, r.g, r.m, d.to, newStorePlace))
 		}
 	}()

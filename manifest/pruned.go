@@ -2,7 +2,8 @@ package manifest
 
 import (
 	"slices"
-	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 )
 
 // A prune of the current migration's files is recorded as an ordinary step, so the manifest needs no extra
@@ -13,7 +14,7 @@ const commandPrune = "prune"
 // nil.
 func (m *Manifest) Pruned(folder string) *Step {
 	for i, s := range slices.Backward(m.Steps) {
-		if s.Command == commandPrune && slices.Contains(strings.Fields(s.Facts["removed"]), folder+"/"+m.MigrationID) {
+		if s.Command == commandPrune && slices.Contains(fact.Pruned(s.Facts), folder+"/"+m.MigrationID) {
 			return &m.Steps[i]
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
 
@@ -124,6 +125,6 @@ func (f *Folder) Supersedes(root Place, other string) bool {
 	}
 	outcomes, _ := f.Outcomes() // Verify reports those that cannot be read
 	return slices.ContainsFunc(outcomes, func(o Outcome) bool {
-		return o.Facts[FactPreviousOwner] == other && o.Facts["leads"] == root.Name
+		return fact.PreviousOwner(o.Facts) == other && fact.OwningRoot(o.Facts) == root.Name
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
@@ -84,7 +85,7 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 	if err == nil && r.To.Kind == "" && !r.Detach {
 		e.followAdoptedDatabase(ctx, g, a, []*cutover.Flow{goal.Flow})
 	}
-	if a.Status == answer.Done && result.Facts["closed_tenant"] == "" {
+	if a.Status == answer.Done && !fact.HasClosedServerCopy(result.Facts) {
 		a.Sentence = "The Goal continues from its current state. Run status before you start agents."
 		if r.To.Kind != "" {
 			a.Sentence = "This host has joined the Goal. Its agents need loopx-migrate hook or exec."

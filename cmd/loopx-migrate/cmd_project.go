@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 )
 
 func (e *env) projectCommand() *command {
@@ -35,17 +36,17 @@ func (e *env) runProjectCommand(ctx context.Context, _ *cli.Context, g globals, 
 	switch a.Status {
 	case answer.Done:
 		a.Sentence = "The state file is up to date, and was read back."
-		if facts := e.outcome.Result.Facts; facts["validation_installed"] != "" {
-			if facts["display"] != "current" {
+		if facts := e.outcome.Result.Facts; fact.HasInstalledValidations(facts) {
+			if fact.Display(facts) != fact.DisplayCurrent {
 				a.Sentence = "The state file is not updated yet; " + screen.GoalCommand(ctx, e.globals.GoalID, "project") + " says why."
 			}
 			a.Sentence = "The accepted commands are installed. " + a.Sentence
-		} else if facts["display"] == "stale" {
+		} else if fact.Display(facts) == fact.DisplayStale {
 			a.Sentence = "The state file is repaired, and shows cursor " + facts["cursor"] + "; it cannot show later commits."
 		}
 	case "nothing_to_do", "replayed":
 		a.Sentence = "The state file is already up to date. Nothing was changed."
-		if facts := e.outcome.Result.Facts; facts["validation_installed"] != "" {
+		if facts := e.outcome.Result.Facts; fact.HasInstalledValidations(facts) {
 			a.Sentence = "The accepted commands are installed already. Nothing was changed."
 		}
 	}

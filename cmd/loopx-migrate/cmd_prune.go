@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/leftovers"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 )
 
 func (e *env) pruneCommand() *command {
@@ -75,7 +76,7 @@ func (e *env) pruneNamedLeftovers(ctx context.Context, g globals, r cutover.Requ
 	facts := e.outcome.Result.Facts
 	freed, _ := strconv.ParseInt(facts["freed_bytes"], 10, 64)
 	a.Headline = "Freed " + screen.Size(freed) + "."
-	if facts["rollback"] != "" {
+	if fact.HasEndedRollback(facts) {
 		a.Headline += " The migration is final, and " + e.goal.Flow.Place.GoalID() + " cannot be rolled back."
 	}
 	if !e.details {

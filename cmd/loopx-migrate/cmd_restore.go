@@ -67,13 +67,13 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	}
 	switch {
 	case a.Status != answer.Done:
-	case result.Facts[transfer.FactParts] != "":
+	case transfer.ReplacedNoPart(result):
 		a.Sentence = "No part of " + id + " was missing, and none was replaced. The backup's other versions are in the quarantine."
-	case result.Facts[transfer.FactStore] != "" && result.Facts[transfer.FactNotRestored] != "":
+	case transfer.KeptHistory(result) && transfer.IsPartial(result):
 		a.Sentence = "Restored only some of what " + id + " lacked. Its history was not changed."
-	case result.Facts[transfer.FactStore] != "" && len(others) > 0:
+	case transfer.KeptHistory(result) && len(others) > 0:
 		a.Sentence = "Restored parts of " + id + "; those that differed are listed. Its history was not changed."
-	case result.Facts[transfer.FactStore] != "":
+	case transfer.KeptHistory(result):
 		a.Sentence = "Restored what " + id + " lacked. Its history was not changed."
 	default:
 		a.Sentence = "Restored " + id + " to SQLite."

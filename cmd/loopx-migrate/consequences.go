@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -28,7 +29,7 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 	case p != nil && wording.Moves(p.Command) && wording.Stepwise(*p):
 		at, move.Rollback = 0, p.Command == cutover.CommandRollback
 		move.From, move.To = wording.Direction(*p)
-	case p == nil && result.Status == answer.Done && result.Facts["outage_ms"] != "":
+	case p == nil && result.Status == answer.Done && fact.HasMoved(result.Facts):
 		snap, err := flow.Folder.Load()
 		if err != nil || snap.Manifest == nil {
 			return // the Goal's health reports this error

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/records/versioned"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
@@ -244,7 +245,7 @@ func (env *Env) hasHandedOverSinceTakeover(from string) bool {
 	outcomes, _ := env.Folder.Outcomes() // manifest verify reports those that cannot be read
 	var tookOver time.Time
 	for _, o := range outcomes {
-		if o.Facts[manifest.FactPreviousOwner] == from {
+		if fact.PreviousOwner(o.Facts) == from {
 			tookOver = o.At
 		}
 	}

@@ -2,10 +2,10 @@ package history
 
 import (
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -108,9 +108,9 @@ func attemptOfOutcome(o manifest.Outcome) (Attempt, bool) {
 		return a, a.Action == Migration || a.Action == Rollback
 	}
 	a.Result = Done
-	a.To = authority.Kind(o.Facts["authority"])
-	if millis, err := strconv.ParseInt(o.Facts["outage_ms"], 10, 64); err == nil {
-		a.DowntimeMillis = &millis
+	a.To = fact.Authority(o.Facts)
+	if downtime, found := fact.Downtime(o.Facts); found {
+		a.DowntimeMillis = new(downtime.Milliseconds())
 	}
 	keptStore := o.Command == "restore" && a.To == ""
 	return a, a.Action != "" && o.Command != "freeze" && !keptStore

@@ -3,7 +3,7 @@ package reconcile
 import (
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -42,7 +42,7 @@ func findUnrecordedArchive(g *side.Goal, m *manifest.Manifest) *manifest.Archive
 	if rollback == nil {
 		return nil
 	}
-	cursor, _ := authority.ParseCursor(rollback.Facts["cursor"]) // no archive has the cursor 0
+	cursor := fact.Cursor(rollback.Facts) // no archive has the cursor 0
 	if path := g.Folder.Retained(m.MigrationID, cursor); pathname.Exists(path) {
 		return &manifest.Archive{Where: g.Place.Rel(path)}
 	}

@@ -74,7 +74,7 @@ func isGivenUpWithoutHead(g *side.Goal, now authority.Glance) bool {
 	quarantined := now.End.Cursor == 0
 	outcomes, _ := g.Folder.Outcomes() // an unreadable outcome is no evidence
 	if quarantined && slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool {
-		return o.Facts[FactGivenUpFence] == now.Fence && o.Facts[FactGivenUpCopies] == ""
+		return givesUpByFenceAlone(o, now.Fence)
 	}) {
 		return true
 	}
@@ -187,4 +187,8 @@ func AddToHoldForLoss(holds []hold.Hold, clause string) bool {
 		}
 	}
 	return false
+}
+
+func givesUpByFenceAlone(o manifest.Outcome, fenceID string) bool {
+	return o.Facts[FactGivenUpFence] == fenceID && o.Facts[FactGivenUpCopies] == ""
 }

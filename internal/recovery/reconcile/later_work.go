@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
@@ -157,9 +158,9 @@ func wasLeftByAdoption(g *side.Goal, ref side.Ref, preferred authority.Kind) boo
 	outcomes, _ := g.Folder.Outcomes() // an unreadable outcome is no evidence
 	var last manifest.Outcome
 	for _, o := range outcomes {
-		if o.Exit == 0 && o.Command == "adopt" && o.Facts["authority"] != "" && o.At.After(last.At) {
+		if o.Exit == 0 && o.Command == "adopt" && fact.Authority(o.Facts) != "" && o.At.After(last.At) {
 			last = o
 		}
 	}
-	return last.Facts["authority"] == string(preferred) && last.At.After(file.ModTime())
+	return fact.Authority(last.Facts) == preferred && last.At.After(file.ModTime())
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -21,6 +22,8 @@ import (
 
 // FactOwnsGoal is set in the outcome of an adoption that made this runtime root the Goal's owner.
 const FactOwnsGoal = "owner"
+
+func recordsOwnership(o manifest.Outcome) bool { return o.Facts[FactOwnsGoal] != "" }
 
 // LostServer is a PostgreSQL server that the Goal depends on, and that is unreachable, refuses this host or no
 // longer has the Goal.
@@ -152,7 +155,8 @@ func OwnsGoalIn(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool
 	}
 	outcomes, _ := g.Folder.Outcomes() // an unreadable outcome is no evidence
 	return slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool {
-		return o.Tenant == store.Tenant && o.Facts["leads"] == root.Name && o.Facts[FactOwnsGoal]+o.Facts[manifest.FactPreviousOwner] != ""
+		isOwner := recordsOwnership(o) || fact.PreviousOwner(o.Facts) != ""
+		return o.Tenant == store.Tenant && fact.OwningRoot(o.Facts) == root.Name && isOwner
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -82,6 +83,8 @@ func hasLostGoal(ctx context.Context, g *side.Goal, tenant, url string) bool {
 // FactDetached is set in the outcome of adopt --detach.
 const FactDetached = "detached"
 
+func isDetachment(o manifest.Outcome) bool { return o.Facts[FactDetached] != "" }
+
 // WasDetached reports whether this runtime root got its present id from adopt --detach.
 func WasDetached(g *side.Goal) bool {
 	root, copied, err := g.Folder.Root()
@@ -91,7 +94,7 @@ func WasDetached(g *side.Goal) bool {
 	snap, _ := g.Folder.Load() // what cannot be read is no evidence
 	outcomes, _ := g.Folder.Outcomes()
 	return slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool {
-		return o.Facts["leads"] == root.Name && (o.Facts[FactDetached] != "" || isOlderDetachment(o, snap.Manifest))
+		return fact.OwningRoot(o.Facts) == root.Name && (isDetachment(o) || isOlderDetachment(o, snap.Manifest))
 	})
 }
 
@@ -101,7 +104,7 @@ func isOlderDetachment(o manifest.Outcome, m *manifest.Manifest) bool {
 	acceptsOwner := func(a manifest.Accepted) bool {
 		return a.OperationID == o.OperationID && a.Hold == hold.LedElsewhere
 	}
-	isLocal := o.Tenant == "" && o.Facts[manifest.FactPreviousOwner] == ""
+	isLocal := o.Tenant == "" && fact.PreviousOwner(o.Facts) == ""
 	return isLocal && m != nil && slices.ContainsFunc(m.Accepted, acceptsOwner)
 }
 

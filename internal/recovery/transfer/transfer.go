@@ -203,3 +203,12 @@ func changeServerStore[T any](ctx context.Context, g *side.Goal, store side.Stor
 }
 
 func newNote(label, text string) cutover.Note { return cutover.Note{Label: label, Text: text} }
+
+// ReplacedNoPart reports whether a restore has only put other versions into the quarantine.
+func ReplacedNoPart(r cutover.Result) bool { return r.Facts[FactParts] != "" }
+
+// KeptHistory reports whether a restore has left the Goal's store as it was.
+func KeptHistory(r cutover.Result) bool { return r.Facts[FactStore] != "" }
+
+// IsPartial reports whether a restore has left out something that the Goal lacks.
+func IsPartial(r cutover.Result) bool { return r.Facts[FactNotRestored] != "" }

@@ -27,7 +27,8 @@ const (
 		internal/postgres/pgurl internal/postgres/deadline internal/records/fenceid internal/records/versioned
 		internal/stores/capability internal/stores/storename internal/verify/checksum internal/verify/jsondiff
 		internal/verify/commitdiff internal/verify/notchecked internal/postgres/login internal/verify/digestcache
-		internal/stores/progress internal/stores/downtime internal/stores/footprint internal/goal/statename `
+		internal/stores/progress internal/stores/downtime internal/stores/footprint internal/goal/statename
+		internal/records/fact `
 	base        = contract + system + leaves
 	formats     = base + " legacy coordination manifest internal/records "
 	rules       = " coordination internal/loopx/commandrules internal/records/revisions "
