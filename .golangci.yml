@@ -65,10 +65,10 @@ linters:
         source: 'err(or)? [!=]= io\.EOF'
       # It has failed the test by then; what it returns is for those who look further.
       - linters: [errcheck]
-        source: '(requireRefusal|requireRefusalWithoutChange|requireReason|r\.refused)\('
+        source: '([rR]equireRefusal|[rR]equireRefusalWithoutChange|requireReason|r\.refused)\('
       # What a test read through a handle has been checked; closing it decides nothing.
       - linters: [errcheck]
-        path: _test\.go|^internal/test/(e2e|crashtest)/
+        path: _test\.go|^internal/test/(e2e|crashtest|rig)/
         source: 'Close\('
       # SQL says READ COMMITTED READ ONLY.
       - linters: [dupword]
@@ -80,10 +80,10 @@ linters:
         source: '"null, null'
       # Lists of effects name the same one twice in a row.
       - linters: [dupword]
-        path: _test\.go|^internal/test/(e2e|crashtest)/
+        path: _test\.go|^internal/test/(e2e|crashtest|rig)/
       # A fake's or a script's parameter may have one value today.
       - linters: [unparam]
-        path: _test\.go|^internal/test/(e2e|crashtest)/
+        path: _test\.go|^internal/test/(e2e|crashtest|rig)/
       # It walks every kind of wrapper itself, which errors.As would hide from it.
       - linters: [errorlint]
         path: store/pgstore/redact_test.go

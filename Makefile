@@ -92,7 +92,7 @@ tests_in = $(shell grep -hoE '^func Test[A-Za-z0-9_]+' $(1) /dev/null | sed 's/^
 tests_with_tag = $(call tests_in,$(call files_with_tag,$(1)))
 
 # The packages whose tests run under the race detector.
-CONCURRENT := ./cmd/... ./internal/cli/dialog ./internal/test/e2e ./internal/test/crashtest \
+CONCURRENT := ./cmd/... ./internal/cli/dialog ./internal/test/e2e ./internal/test/crashtest ./internal/goal/... \
 	./cutover ./fleet/agent ./fleet/control ./fleet/ledger ./internal/sharing/gateway ./internal/loopx/check \
 	./authority/canonical ./bootstrap ./fence ./internal/system/lockfile ./internal/system/faultio ./parity ./rehearsal ./store/filestore ./store/sqlitestore ./store/pgstore ./store/storetest
 
@@ -265,7 +265,7 @@ pg-matrix:
 		programs=$$(scripts/pg-install.sh $$version) || exit $$?; \
 		echo "PostgreSQL $$version"; \
 		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run . ./store/pgstore; \
-		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run 'PostgreSQL|Server' ./cutover; \
+		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run 'PostgreSQL|Server' ./cutover ./internal/goal/...; \
 	done
 	LOOPX_MIGRATE_REQUIRE_PG=1 $(GO) test -count=1 -tags scale -run TestAnEarlierProgramInACopy ./internal/test/e2e
 

@@ -118,7 +118,7 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 		a.authorityChanged = true
 		delete(rest, "authority")
 	}
-	if rest["closed_tenant"] != "" {
+	if fact.HasClosedServerCopy(rest) {
 		a.Sentence = "Closed the second copy of " + cmp.Or(l.Goal, "the Goal") + "; its rows are in that database's quarantine."
 	}
 	if through := result.Facts["copied_through"]; r.Follow && fact.HasCopied(result.Facts) {

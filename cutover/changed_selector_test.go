@@ -15,61 +15,62 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // In these tests the selector is lost or replaced between an interruption and its resume.
 
 // killBeforePromotionIsRecorded kills a move just after its target has begun to take writes.
-func (r *rig) killBeforePromotionIsRecorded(move cutover.Request) {
+func killBeforePromotionIsRecorded(r *rig.Rig, move cutover.Request) {
 	r.Helper()
-	before := fence.ReadSelector(r.flow.Place).Text
-	r.flow.Clock = func() time.Time {
-		if now := fence.ReadSelector(r.flow.Place); now.Selection != nil && !slices.Equal(now.Text, before) {
-			panic(killSignal{})
+	before := fence.ReadSelector(r.Flow.Place).Text
+	r.Flow.Clock = func() time.Time {
+		if now := fence.ReadSelector(r.Flow.Place); now.Selection != nil && !slices.Equal(now.Text, before) {
+			panic(rig.KillSignal{})
 		}
 		return time.Now()
 	}
-	r.runUntilKilled(func() { r.run(move) })
-	r.flow.Clock = time.Now
+	r.RunUntilKilled(func() { r.Run(move) })
+	r.Flow.Clock = time.Now
 }
 
 // interruptFinalVerification interrupts a move once the manifest records its promotion.
-func (r *rig) interruptFinalVerification(move cutover.Request) {
+func interruptFinalVerification(r *rig.Rig, move cutover.Request) {
 	r.Helper()
-	stop := r.beforeEachOpen(func(side.Ref) error {
-		if m := r.readManifest(); m != nil && m.Promotion != nil && !m.Promotion.FullReread {
+	stop := r.BeforeEachOpen(func(side.Ref) error {
+		if m := r.ReadManifest(); m != nil && m.Promotion != nil && !m.Promotion.FullReread {
 			return context.Canceled
 		}
 		return nil
 	})
-	r.requireRefusal(move, hold.KindInterrupted, "interrupted")
+	r.RequireRefusal(move, hold.KindInterrupted, "interrupted")
 	stop()
 }
 
-var interruptsAfterPublication = map[string]func(*rig, cutover.Request){
-	"unrecorded": (*rig).killBeforePromotionIsRecorded,
-	"recorded":   (*rig).interruptFinalVerification,
+var interruptsAfterPublication = map[string]func(*rig.Rig, cutover.Request){
+	"unrecorded": killBeforePromotionIsRecorded,
+	"recorded":   interruptFinalVerification,
 }
 
 // interruptPublishedRollback interrupts a rollback to a journal in its final verification.
-func (r *rig) interruptPublishedRollback() {
+func interruptPublishedRollback(r *rig.Rig) {
 	r.Helper()
-	stop := r.interruptAtOpen(r.flow.Place.Journal(), side.AccessUntouched)
-	r.requireRefusal(rollbackRequest(), hold.KindInterrupted, "interrupted")
+	stop := r.InterruptAtOpen(r.Flow.Place.Journal(), side.AccessUntouched)
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindInterrupted, "interrupted")
 	stop()
 }
 
 // promotingMove prepares a Goal, and returns the command that publishes its target.
-type promotingMove func(*testing.T) (*rig, cutover.Request)
+type promotingMove func(*testing.T) (*rig.Rig, cutover.Request)
 
-func prepareCutover(t *testing.T) (*rig, cutover.Request) {
-	return newTinyRig(t), cutoverTo(authority.KindSQLite)
+func prepareCutover(t *testing.T) (*rig.Rig, cutover.Request) {
+	return rig.NewTiny(t), rig.CutoverTo(authority.KindSQLite)
 }
 
-func preparePromote(t *testing.T) (*rig, cutover.Request) {
-	r := newTinyRig(t)
-	r.runThroughCompare(authority.KindSQLite)
+func preparePromote(t *testing.T) (*rig.Rig, cutover.Request) {
+	r := rig.NewTiny(t)
+	r.RunThroughCompare(authority.KindSQLite)
 	return r, cutover.Request{Command: cutover.CommandPromote}
 }
 
@@ -79,36 +80,36 @@ func TestResumeKeepsTheTargetsCommitsWhenTheSelectorIsLost(t *testing.T) {
 	for name, prepare := range map[string]promotingMove{
 		"cutover": prepareCutover,
 		"promote": preparePromote,
-		"from Markdown": func(t *testing.T) (*rig, cutover.Request) {
-			return newMarkdownRig(t).rig, cutoverMarkdown()
+		"from Markdown": func(t *testing.T) (*rig.Rig, cutover.Request) {
+			return rig.NewMarkdown(t).Rig, rig.CutoverMarkdown()
 		},
-		"from Markdown to a journal": func(t *testing.T) (*rig, cutover.Request) {
-			move := cutoverMarkdown()
+		"from Markdown to a journal": func(t *testing.T) (*rig.Rig, cutover.Request) {
+			move := rig.CutoverMarkdown()
 			move.To.Kind = authority.KindFile
-			return newMarkdownRig(t).rig, move
+			return rig.NewMarkdown(t).Rig, move
 		},
-		"to a journal": func(t *testing.T) (*rig, cutover.Request) {
-			return newTinyRigAfterCutover(t), cutoverTo(authority.KindFile)
+		"to a journal": func(t *testing.T) (*rig.Rig, cutover.Request) {
+			return rig.NewTinyAfterCutover(t), rig.CutoverTo(authority.KindFile)
 		},
-		"to PostgreSQL": func(t *testing.T) (*rig, cutover.Request) {
-			r := newTinyRig(t)
-			r.addServer()
-			return r, requestToServer(r, cutover.CommandCutover)
+		"to PostgreSQL": func(t *testing.T) (*rig.Rig, cutover.Request) {
+			r := rig.NewTiny(t)
+			r.AddServer()
+			return r, rig.RequestToServer(r, cutover.CommandCutover)
 		},
 	} {
 		for when, interrupt := range interruptsAfterPublication {
 			t.Run(name+", "+when, func(t *testing.T) {
 				r, move := prepare(t)
 				interrupt(r, move)
-				target := r.readManifest().Target.Kind
-				r.appendCommits(target, "later", 1)
-				commits := r.listCommits(target)
-				require.NoError(t, os.Remove(r.flow.Place.Selector()))
+				target := r.ReadManifest().Target.Kind
+				r.AppendCommits(target, "later", 1)
+				commits := r.ListCommits(target)
+				require.NoError(t, os.Remove(r.Flow.Place.Selector()))
 
-				r.run(cutover.Request{Command: cutover.CommandResume})
+				r.Run(cutover.Request{Command: cutover.CommandResume})
 
-				r.requireSelectorState(fence.SelectorSelection)
-				r.requireWritableWith(target, commits)
+				r.RequireSelectorState(fence.SelectorSelection)
+				r.RequireWritableWith(target, commits)
 			})
 		}
 	}
@@ -117,22 +118,22 @@ func TestResumeKeepsTheTargetsCommitsWhenTheSelectorIsLost(t *testing.T) {
 func TestResumeKeepsTheTargetsCommitsWhenTheOldSelectorIsPutBack(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	for target, newSource := range map[authority.Kind]func(*testing.T) *rig{
-		authority.KindFile:   newTinyRigAfterCutover,
-		authority.KindSQLite: newTinyRigOnServer,
+	for target, newSource := range map[authority.Kind]func(*testing.T) *rig.Rig{
+		authority.KindFile:   rig.NewTinyAfterCutover,
+		authority.KindSQLite: rig.NewTinyOnServer,
 	} {
 		for when, interrupt := range interruptsAfterPublication {
 			t.Run(string(target)+", "+when, func(t *testing.T) {
 				r := newSource(t)
-				restoreSelector := r.backUpFile(r.flow.Place.Selector())
-				interrupt(r, cutoverTo(target))
-				r.appendCommits(target, "later", 1)
-				commits := r.listCommits(target)
+				restoreSelector := r.BackUpFile(r.Flow.Place.Selector())
+				interrupt(r, rig.CutoverTo(target))
+				r.AppendCommits(target, "later", 1)
+				commits := r.ListCommits(target)
 				restoreSelector()
 
-				r.run(cutover.Request{Command: cutover.CommandResume})
+				r.Run(cutover.Request{Command: cutover.CommandResume})
 
-				r.requireWritableWith(target, commits)
+				r.RequireWritableWith(target, commits)
 			})
 		}
 	}
@@ -142,19 +143,19 @@ func TestResumeDoesNotLeaveARestoredSourceThatHasNewCommits(t *testing.T) {
 	t.Parallel()
 	for when, interrupt := range interruptsAfterPublication {
 		t.Run(when, func(t *testing.T) {
-			r := newTinyRigAfterCutover(t)
-			restoreSelector := r.backUpFile(r.flow.Place.Selector())
-			restoreSource := r.backUpFile(r.flow.Place.Database())
-			interrupt(r, cutoverTo(authority.KindFile))
-			r.appendCommits(authority.KindFile, "earlier", 1)
+			r := rig.NewTinyAfterCutover(t)
+			restoreSelector := r.BackUpFile(r.Flow.Place.Selector())
+			restoreSource := r.BackUpFile(r.Flow.Place.Database())
+			interrupt(r, rig.CutoverTo(authority.KindFile))
+			r.AppendCommits(authority.KindFile, "earlier", 1)
 			restoreSelector()
 			restoreSource()
-			r.appendCommits(authority.KindSQLite, "later", 1)
-			selector := r.readText(r.flow.Place.Selector())
+			r.AppendCommits(authority.KindSQLite, "later", 1)
+			selector := r.ReadText(r.Flow.Place.Selector())
 
-			_, _ = r.tryRun(cutover.Request{Command: cutover.CommandResume}) // it may refuse
+			_, _ = r.TryRun(cutover.Request{Command: cutover.CommandResume}) // it may refuse
 
-			r.requireFileText(r.flow.Place.Selector(), selector)
+			r.RequireFileText(r.Flow.Place.Selector(), selector)
 		})
 	}
 }
@@ -162,91 +163,91 @@ func TestResumeDoesNotLeaveARestoredSourceThatHasNewCommits(t *testing.T) {
 func TestResumeDoesNotGiveUpAnUnreachableTargetForARestoredSource(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	restoreSource := r.backUpFile(r.flow.Place.Journal())
-	r.interruptFinalVerification(requestToServer(r, cutover.CommandCutover))
+	r := rig.NewTiny(t)
+	r.AddServer()
+	restoreSource := r.BackUpFile(r.Flow.Place.Journal())
+	interruptFinalVerification(r, rig.RequestToServer(r, cutover.CommandCutover))
 	restoreSource()
-	require.NoError(t, os.Remove(r.flow.Place.Selector()))
-	r.flow.Server = "postgres:///loopx?host=" + t.TempDir()
+	require.NoError(t, os.Remove(r.Flow.Place.Selector()))
+	r.Flow.Server = "postgres:///loopx?host=" + t.TempDir()
 
-	_, err := r.tryRun(cutover.Request{Command: cutover.CommandResume})
+	_, err := r.TryRun(cutover.Request{Command: cutover.CommandResume})
 
 	require.ErrorIs(t, err, authority.ErrUnavailable)
-	assert.False(t, r.readManifest().Promotion.FullReread, "the promotion was finished")
+	assert.False(t, r.ReadManifest().Promotion.FullReread, "the promotion was finished")
 }
 
 func TestResumedPromotionLeavesASelectorAloneWhoseStoreIsMissing(t *testing.T) {
 	t.Parallel()
 	r, move := prepareCutover(t)
-	r.interruptFinalVerification(move)
-	selector := r.selectAnotherStore()
+	interruptFinalVerification(r, move)
+	selector := selectAnotherStore(r)
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "authority_not_published")
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "authority_not_published")
 
-	r.requireFileText(r.flow.Place.Selector(), selector)
+	r.RequireFileText(r.Flow.Place.Selector(), selector)
 }
 
 func TestFailedResumeDoesNotUndoAPromotionWhoseSelectorIsLost(t *testing.T) {
 	t.Parallel()
 	r, move := prepareCutover(t)
-	r.interruptFinalVerification(move)
-	r.appendCommits(authority.KindSQLite, "later", 1)
-	require.NoError(t, os.Remove(r.flow.Place.Selector()))
-	require.NoError(t, os.Mkdir(r.flow.Place.Selector(), 0o700))
+	interruptFinalVerification(r, move)
+	r.AppendCommits(authority.KindSQLite, "later", 1)
+	require.NoError(t, os.Remove(r.Flow.Place.Selector()))
+	require.NoError(t, os.Mkdir(r.Flow.Place.Selector(), 0o700))
 
-	_, err := r.tryRun(cutover.Request{Command: cutover.CommandResume})
+	_, err := r.TryRun(cutover.Request{Command: cutover.CommandResume})
 
 	require.Error(t, err, "a selector was published in place of a folder")
-	r.requireNoFile(r.flow.Place.Journal())
-	require.NoError(t, os.Remove(r.flow.Place.Selector()))
-	r.run(cutover.Request{Command: cutover.CommandResume})
-	r.requireReceipt(authority.KindSQLite, "later-0")
+	r.RequireNoFile(r.Flow.Place.Journal())
+	require.NoError(t, os.Remove(r.Flow.Place.Selector()))
+	r.Run(cutover.Request{Command: cutover.CommandResume})
+	r.RequireReceipt(authority.KindSQLite, "later-0")
 }
 
 func TestAbortIsHeldByTheCommitsOfAnUnrecordedPromotion(t *testing.T) {
 	t.Parallel()
 	r, move := prepareCutover(t)
-	r.killBeforePromotionIsRecorded(move)
-	r.appendCommits(authority.KindSQLite, "later", 1)
-	require.NoError(t, os.Remove(r.flow.Place.Selector()))
+	killBeforePromotionIsRecorded(r, move)
+	r.AppendCommits(authority.KindSQLite, "later", 1)
+	require.NoError(t, os.Remove(r.Flow.Place.Selector()))
 
-	r.requireRefusalWithoutChange(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, hold.CommitsLost)
+	r.RequireRefusalWithoutChange(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, hold.CommitsLost)
 }
 
 func TestAbortIsHeldByTheCommitsOfAnUnrecordedRollback(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.interruptPublishedRollback()
-	r.appendCommits(authority.KindFile, "later", 1)
-	writeFile(t, r.flow.Place.Selector(), []byte("damaged"))
+	r := rig.NewTinyAfterCutover(t)
+	interruptPublishedRollback(r)
+	r.AppendCommits(authority.KindFile, "later", 1)
+	rig.WriteFile(t, r.Flow.Place.Selector(), []byte("damaged"))
 
-	r.requireRefusalWithoutChange(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, hold.CommitsLost)
+	r.RequireRefusalWithoutChange(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, hold.CommitsLost)
 
-	r.run(cutover.Request{Command: cutover.CommandResume})
-	r.requireReceipt(authority.KindFile, "later-0")
+	r.Run(cutover.Request{Command: cutover.CommandResume})
+	r.RequireReceipt(authority.KindFile, "later-0")
 }
 
 func TestAbortUndoesAnUnrecordedPromotionWithoutCommits(t *testing.T) {
 	t.Parallel()
 	r, move := prepareCutover(t)
-	commits := r.listCommits(authority.KindFile)
-	r.killBeforePromotionIsRecorded(move)
-	require.NoError(t, os.Remove(r.flow.Place.Selector()))
+	commits := r.ListCommits(authority.KindFile)
+	killBeforePromotionIsRecorded(r, move)
+	require.NoError(t, os.Remove(r.Flow.Place.Selector()))
 
-	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
 
-	r.requireWritableWith(authority.KindFile, commits)
+	r.RequireWritableWith(authority.KindFile, commits)
 }
 
 // selectCopyOfRetiredJournal moves the Goal back to a journal, as LoopX's own migration would.
-func (r *rig) selectCopyOfRetiredJournal() {
+func selectCopyOfRetiredJournal(r *rig.Rig) {
 	r.Helper()
-	writeFile(r.T, r.flow.Place.Journal(), []byte(r.readText(r.retiredJournalPath())))
-	err := fence.Select(r.flow.Place, fence.Selection{
+	rig.WriteFile(r.T, r.Flow.Place.Journal(), []byte(r.ReadText(r.RetiredJournalPath())))
+	err := fence.Select(r.Flow.Place, fence.Selection{
 		Provider:      authority.KindFile,
-		GoalID:        goal,
-		StoreIdentity: r.readIdentity(authority.KindFile),
+		GoalID:        rig.Goal,
+		StoreIdentity: r.ReadIdentity(authority.KindFile),
 	})
 	require.NoError(r.T, err)
 }
@@ -256,17 +257,17 @@ func TestResumeLeavesAStoreAloneThatWasSelectedAfterThePromotion(t *testing.T) {
 	for name, prepare := range map[string]promotingMove{"cutover": prepareCutover, "promote": preparePromote} {
 		t.Run(name, func(t *testing.T) {
 			r, move := prepare(t)
-			r.interruptFinalVerification(move)
-			r.selectCopyOfRetiredJournal()
-			r.appendCommits(authority.KindFile, "later", 1)
-			selector := r.readText(r.flow.Place.Selector())
-			journal := r.readText(r.flow.Place.Journal())
+			interruptFinalVerification(r, move)
+			selectCopyOfRetiredJournal(r)
+			r.AppendCommits(authority.KindFile, "later", 1)
+			selector := r.ReadText(r.Flow.Place.Selector())
+			journal := r.ReadText(r.Flow.Place.Journal())
 
-			r.run(cutover.Request{Command: cutover.CommandResume})
+			r.Run(cutover.Request{Command: cutover.CommandResume})
 
-			assert.Equal(t, "authority_moved_on", r.requireSoleIncident().Code, "wrong incident")
-			r.requireFileText(r.flow.Place.Selector(), selector)
-			r.requireFileText(r.flow.Place.Journal(), journal)
+			assert.Equal(t, "authority_moved_on", r.RequireSoleIncident().Code, "wrong incident")
+			r.RequireFileText(r.Flow.Place.Selector(), selector)
+			r.RequireFileText(r.Flow.Place.Journal(), journal)
 		})
 	}
 }
@@ -274,37 +275,37 @@ func TestResumeLeavesAStoreAloneThatWasSelectedAfterThePromotion(t *testing.T) {
 func TestResumeDoesNotRetireAJournalThatWasPutBackAfterThePromotion(t *testing.T) {
 	t.Parallel()
 	r, move := prepareCutover(t)
-	r.interruptFinalVerification(move)
-	require.NoError(t, os.Rename(r.retiredJournalPath(), r.flow.Place.Journal()))
-	require.NoError(t, os.Remove(r.flow.Place.Database()))
-	require.NoError(t, os.Remove(r.flow.Place.Selector()))
-	journal := r.readText(r.flow.Place.Journal())
+	interruptFinalVerification(r, move)
+	require.NoError(t, os.Rename(r.RetiredJournalPath(), r.Flow.Place.Journal()))
+	require.NoError(t, os.Remove(r.Flow.Place.Database()))
+	require.NoError(t, os.Remove(r.Flow.Place.Selector()))
+	journal := r.ReadText(r.Flow.Place.Journal())
 
-	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.Run(cutover.Request{Command: cutover.CommandResume})
 
-	r.requireSelectorState(fence.SelectorAbsent)
-	r.requireFileText(r.flow.Place.Journal(), journal)
+	r.RequireSelectorState(fence.SelectorAbsent)
+	r.RequireFileText(r.Flow.Place.Journal(), journal)
 }
 
 func TestResumedRollbackLeavesTheSelectorOfAThirdStoreAlone(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.interruptPublishedRollback()
-	other := newTinyRig(t)
-	other.ops = 100 // the database's identity depends on the operation id
-	other.cutoverAndRequireSQLite()
-	other.appendCommits(authority.KindSQLite, "third", 1)
-	selector := other.readText(other.flow.Place.Selector())
-	writeFile(t, r.flow.Place.Database(), []byte(other.readText(other.flow.Place.Database())))
-	writeFile(t, r.flow.Place.Selector(), []byte(selector))
+	r := rig.NewTinyAfterCutover(t)
+	interruptPublishedRollback(r)
+	other := rig.NewTiny(t)
+	other.Ops = 100 // the database's identity depends on the operation id
+	other.CutoverAndRequireSQLite()
+	other.AppendCommits(authority.KindSQLite, "third", 1)
+	selector := other.ReadText(other.Flow.Place.Selector())
+	rig.WriteFile(t, r.Flow.Place.Database(), []byte(other.ReadText(other.Flow.Place.Database())))
+	rig.WriteFile(t, r.Flow.Place.Selector(), []byte(selector))
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "selector_changed")
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "selector_changed")
 
-	r.requireFileText(r.flow.Place.Selector(), selector)
+	r.RequireFileText(r.Flow.Place.Selector(), selector)
 
 	// An abort changes no store, so it can be resumed.
-	r.killAsSoonAs(r.hasBegun(cutover.CommandAbort), cutover.Request{Command: cutover.CommandAbort})
-	r.run(cutover.Request{Command: cutover.CommandResume})
-	r.requireReceipt(authority.KindSQLite, "third-0")
+	r.KillAsSoonAs(r.HasBegun(cutover.CommandAbort), cutover.Request{Command: cutover.CommandAbort})
+	r.Run(cutover.Request{Command: cutover.CommandResume})
+	r.RequireReceipt(authority.KindSQLite, "third-0")
 }

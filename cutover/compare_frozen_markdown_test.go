@@ -11,13 +11,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 )
 
-func newImportedMarkdownRig(t *testing.T) *markdownRig {
+func newImportedMarkdownRig(t *testing.T) *rig.MarkdownRig {
 	t.Helper()
-	r := newMarkdownRig(t)
-	r.run(freezeMarkdown())
-	r.run(cutover.Request{Command: cutover.CommandImport})
+	r := rig.NewMarkdown(t)
+	r.Run(rig.FreezeMarkdown())
+	r.Run(cutover.Request{Command: cutover.CommandImport})
 	return r
 }
 
@@ -26,42 +27,42 @@ func TestCompareFindsEditsOfFrozenMarkdown(t *testing.T) {
 	r := newImportedMarkdownRig(t)
 	for name, edit := range map[string]struct{ file, from, to, shown string }{
 		"changed text": {
-			file:  r.statePath(),
+			file:  r.StatePath(),
 			from:  "Implement the parser",
 			to:    "Secretly parse",
 			shown: `+  "text": "[P0] Secretly parse"`,
 		},
 		"changed claim": {
-			file:  r.statePath(),
+			file:  r.StatePath(),
 			from:  "claimed_by=alice",
 			to:    "claimed_by=carol",
 			shown: `+  "claimed_by": "carol"`,
 		},
 		"added Todo": {
-			file:  r.statePath(),
+			file:  r.StatePath(),
 			from:  "- [-] ",
 			to:    "- [ ] Secretly sweep\n- [-] ",
 			shown: "@@ -0,0 +1,",
 		},
 		"invalid UTF-8": {
-			file:  r.statePath(),
+			file:  r.StatePath(),
 			from:  "- [-] ",
 			to:    "- [-] \xff",
 			shown: "state_file_unreadable",
 		},
 		"changed lease": {
-			file:  r.leasePath(leasedTodoID),
+			file:  r.LeasePath(rig.LeasedTodoID),
 			from:  "2026-11-30T16:00:00Z",
 			to:    "2026-11-30T16:00:01Z",
 			shown: "@@ leases[todo_fce99541009e]",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := r.in(t)
-			t.Cleanup(r.backUpFile(edit.file))
-			r.editFile(edit.file, edit.from, edit.to)
+			r := r.In(t)
+			t.Cleanup(r.BackUpFile(edit.file))
+			r.EditFile(edit.file, edit.from, edit.to)
 
-			result, err := r.tryRun(cutover.Request{Command: cutover.CommandCompare})
+			result, err := r.TryRun(cutover.Request{Command: cutover.CommandCompare})
 
 			require.ErrorContains(t, err, "changed after the freeze", "the edit was not reported")
 			assert.Equal(t, hold.KindDiffers, hold.AsRefusal(err).Kind, "wrong exit status")
@@ -73,16 +74,16 @@ func TestCompareFindsEditsOfFrozenMarkdown(t *testing.T) {
 	}
 
 	// Once the edits are reverted, the failed comparisons do not block the migration.
-	r.runEach(cutover.CommandCompare, cutover.CommandPromote)
-	r.requireAuthority(authority.KindSQLite)
+	r.RunEach(cutover.CommandCompare, cutover.CommandPromote)
+	r.RequireAuthority(authority.KindSQLite)
 }
 
 func TestCompareAllowsNewProseInFrozenMarkdown(t *testing.T) {
 	t.Parallel()
 	r := newImportedMarkdownRig(t)
-	r.editFile(r.statePath(), "## Objective\n", "## Objective\n\nA remark.\n")
+	r.EditFile(r.StatePath(), "## Objective\n", "## Objective\n\nA remark.\n")
 
-	_, err := r.tryRun(cutover.Request{Command: cutover.CommandCompare})
+	_, err := r.TryRun(cutover.Request{Command: cutover.CommandCompare})
 
 	assert.NoError(t, err, "prose counts as a difference")
 }
@@ -90,22 +91,22 @@ func TestCompareAllowsNewProseInFrozenMarkdown(t *testing.T) {
 func TestResumedCompareFindsAnEditOfFrozenMarkdown(t *testing.T) {
 	t.Parallel()
 	r := newImportedMarkdownRig(t)
-	r.killAsSoonAs(r.hasBegun(cutover.CommandCompare), cutover.Request{Command: cutover.CommandCompare})
-	r.editFile(r.statePath(), "claimed_by=alice", "claimed_by=carol")
+	r.KillAsSoonAs(r.HasBegun(cutover.CommandCompare), cutover.Request{Command: cutover.CommandCompare})
+	r.EditFile(r.StatePath(), "claimed_by=alice", "claimed_by=carol")
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindDiffers, "parity_differs")
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindDiffers, "parity_differs")
 }
 
 func TestPromoteNamesTheRecordThatWasEdited(t *testing.T) {
 	t.Parallel()
 	r := newImportedMarkdownRig(t)
-	r.run(cutover.Request{Command: cutover.CommandCompare})
-	r.editFile(r.leasePath(leasedTodoID), "2026-11-30T16:00:00Z", "2026-11-30T16:00:01Z")
+	r.Run(cutover.Request{Command: cutover.CommandCompare})
+	r.EditFile(r.LeasePath(rig.LeasedTodoID), "2026-11-30T16:00:00Z", "2026-11-30T16:00:01Z")
 
-	refusal := r.requireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindRefused, "source_written")
+	refusal := r.RequireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindRefused, "source_written")
 
 	require.Len(t, refusal.Holds, 1, "wrong number of holds")
-	assert.Contains(t, refusal.Holds[0].Detail, leasedTodoID, "the edited lease is not named")
+	assert.Contains(t, refusal.Holds[0].Detail, rig.LeasedTodoID, "the edited lease is not named")
 	assert.NotContains(t, refusal.Holds[0].Detail, "(operation", "an edit is described as a commit")
 }
 
@@ -113,17 +114,17 @@ func TestPromoteAllowsOnlyProseToChangeAfterCompare(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newImportedMarkdownRig(t)
-	r.run(cutover.Request{Command: cutover.CommandCompare})
+	r.Run(cutover.Request{Command: cutover.CommandCompare})
 	promote := cutover.Request{Command: cutover.CommandPromote}
-	r.typeProse()
-	restoreTodo := r.backUpFile(r.statePath())
+	r.TypeProse()
+	restoreTodo := r.BackUpFile(r.StatePath())
 
-	r.rewordTodo()
-	r.requireRefusal(promote, hold.KindRefused, "source_written")
+	r.RewordTodo()
+	r.RequireRefusal(promote, hold.KindRefused, "source_written")
 
 	restoreTodo()
-	r.run(promote)
+	r.Run(promote)
 
-	r.requireAuthority(authority.KindSQLite)
-	assert.Contains(t, r.readStateFile(), typedProse, "the prose was lost")
+	r.RequireAuthority(authority.KindSQLite)
+	assert.Contains(t, r.ReadStateFile(), rig.TypedProse, "the prose was lost")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -22,9 +23,9 @@ func stateFileAt(cursor authority.Cursor) manifest.Consumer {
 }
 
 // scanOperationsAfter returns what a consumer reads when it continues from its cursor.
-func (r *markdownRig) scanOperationsAfter(kind authority.Kind, cursor authority.Cursor) (operations []string) {
+func scanOperationsAfter(r *rig.MarkdownRig, kind authority.Kind, cursor authority.Cursor) (operations []string) {
 	r.Helper()
-	store := r.openStore(kind, side.AccessUntouched)
+	store := r.OpenStore(kind, side.AccessUntouched)
 	page, err := store.Scan(r.Context(), cursor, 100)
 	require.NoError(r.T, err)
 	require.NoError(r.T, store.Close())
@@ -34,15 +35,15 @@ func (r *markdownRig) scanOperationsAfter(kind authority.Kind, cursor authority.
 	return operations
 }
 
-func (r *markdownRig) assertConsumersAtFreeze(want ...manifest.Consumer) {
+func assertConsumersAtFreeze(r *rig.MarkdownRig, want ...manifest.Consumer) {
 	r.Helper()
-	assert.Equal(r.T, want, r.readManifest().Fence.Consumers, "the freeze recorded wrong cursors")
+	assert.Equal(r.T, want, r.ReadManifest().Fence.Consumers, "the freeze recorded wrong cursors")
 }
 
-func (r *markdownRig) assertConsumersAtFreezeAndPromotion(want ...manifest.Consumer) {
+func assertConsumersAtFreezeAndPromotion(r *rig.MarkdownRig, want ...manifest.Consumer) {
 	r.Helper()
-	r.assertConsumersAtFreeze(want...)
-	assert.Equal(r.T, want, r.readManifest().Promotion.Consumers, "the promotion recorded wrong cursors")
+	assertConsumersAtFreeze(r, want...)
+	assert.Equal(r.T, want, r.ReadManifest().Promotion.Consumers, "the promotion recorded wrong cursors")
 }
 
 func TestConsumersKeepTheirCursorsAcrossMigrations_Slow(t *testing.T) {
@@ -54,29 +55,29 @@ func TestConsumersKeepTheirCursorsAcrossMigrations_Slow(t *testing.T) {
 {"goal_id":"a"}
 `
 	runHistory := manifest.Consumer{Name: side.RunHistory, Cursor: 2}
-	r := newMarkdownRig(t)
+	r := rig.NewMarkdown(t)
 
-	r.migrateToSQLite()
+	r.MigrateToSQLite()
 
-	r.assertConsumersAtFreezeAndPromotion(stateFileAt(1))
+	assertConsumersAtFreezeAndPromotion(r, stateFileAt(1))
 
 	// Both consumers fall behind. That holds no move to a journal, from which LoopX can update them.
-	r.runProject()
-	r.changeTodos(authority.KindSQLite, "unseen", 3)
-	index := filepath.Join(r.flow.Place.Root(), "goals", markdownGoal, "runs", "index.jsonl")
+	r.RunProject()
+	r.ChangeTodos(authority.KindSQLite, "unseen", 3)
+	index := filepath.Join(r.Flow.Place.Root(), "goals", rig.MarkdownGoal, "runs", "index.jsonl")
 	require.NoError(t, os.MkdirAll(filepath.Dir(index), 0o700))
-	writeFile(t, index, []byte(runs))
-	unread := r.scanOperationsAfter(authority.KindSQLite, 2)
+	rig.WriteFile(t, index, []byte(runs))
+	unread := scanOperationsAfter(r, authority.KindSQLite, 2)
 	require.Len(t, unread, 2, "wrong number of commits after the consumer's cursor")
 
-	r.migrateToJournal()
+	r.MigrateToJournal()
 
-	r.assertConsumersAtFreezeAndPromotion(stateFileAt(1), runHistory)
-	assert.Equal(t, unread, r.scanOperationsAfter(authority.KindFile, 2), "the consumer would read other commits")
+	assertConsumersAtFreezeAndPromotion(r, stateFileAt(1), runHistory)
+	assert.Equal(t, unread, scanOperationsAfter(r, authority.KindFile, 2), "the consumer would read other commits")
 
 	// LoopX cannot update the state file from a server, so it must catch up first.
-	r.addServer()
-	refused, err := r.tryRun(requestToServer(r.rig, cutover.CommandFreeze))
+	r.AddServer()
+	refused, err := r.TryRun(rig.RequestToServer(r.Rig, cutover.CommandFreeze))
 
 	holds := hold.Standing(hold.AsRefusal(err).Holds)
 	require.Len(t, holds, 1, "wrong number of holds")
@@ -87,38 +88,38 @@ func TestConsumersKeepTheirCursorsAcrossMigrations_Slow(t *testing.T) {
 	assert.Equal(t, cutover.CommandFreeze, refused.Next[0].Do.Command, "wrong first suggestion")
 	assert.Equal(t, beside.CommandProject, refused.Next[1].Do.Command, "wrong second suggestion")
 
-	r.runProject()
-	r.migrateToServer()
+	r.RunProject()
+	r.MigrateToServer()
 
-	r.assertConsumersAtFreezeAndPromotion(stateFileAt(4), runHistory)
+	assertConsumersAtFreezeAndPromotion(r, stateFileAt(4), runHistory)
 }
 
 // The freeze closes the manifest that records the import.
 func TestUnwrittenStateFileKeepsTheCursorOfItsImport(t *testing.T) {
-	r := newPromotedMarkdownRig(t)
-	r.changeTodos(authority.KindSQLite, "unseen", 1)
+	r := rig.NewPromotedMarkdown(t)
+	r.ChangeTodos(authority.KindSQLite, "unseen", 1)
 
-	r.run(freezeToFile())
+	r.Run(rig.FreezeToFile())
 
-	r.assertConsumersAtFreeze(stateFileAt(1))
+	assertConsumersAtFreeze(r, stateFileAt(1))
 }
 
 // The search through earlier migrations grows with their number, so it must be over when agents start to wait.
 func TestConsumersOfAQuietGoalAreReadBeforeTheFreeze_Slow(t *testing.T) {
-	r := newPromotedMarkdownRig(t)
-	r.duringStall(func() error { return os.RemoveAll(filepath.Join(r.flow.Folder.Dir(), "closed")) })
+	r := rig.NewPromotedMarkdown(t)
+	r.DuringStall(func() error { return os.RemoveAll(filepath.Join(r.Flow.Folder.Dir(), "closed")) })
 
-	r.run(cutoverTo(authority.KindFile))
+	r.Run(rig.CutoverTo(authority.KindFile))
 
-	r.assertConsumersAtFreeze(stateFileAt(1))
+	assertConsumersAtFreeze(r, stateFileAt(1))
 }
 
 func TestConsumersAreReadAgainAfterALateCommit(t *testing.T) {
-	r := newPromotedMarkdownRig(t)
+	r := rig.NewPromotedMarkdown(t)
 	// The commit changes no Todo, so the state file stays current.
-	r.asSoonAs(r.hasBegun(cutover.CommandCutover), func() { r.appendCommits(authority.KindSQLite, "late", 1) })
+	r.AsSoonAs(r.HasBegun(cutover.CommandCutover), func() { r.AppendCommits(authority.KindSQLite, "late", 1) })
 
-	r.run(cutoverTo(authority.KindFile))
+	r.Run(rig.CutoverTo(authority.KindFile))
 
-	r.assertConsumersAtFreeze(stateFileAt(2))
+	assertConsumersAtFreeze(r, stateFileAt(2))
 }

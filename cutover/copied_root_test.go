@@ -11,230 +11,231 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // cloneDisk returns a copy of the runtime root that cannot tell that it is a copy.
-func (r *rig) cloneDisk() *rig {
+func cloneDisk(r *rig.Rig) *rig.Rig {
 	r.Helper()
-	clone := r.copyRoot()
-	fixture.SamePlace(r, clone.flow.Place.Root())
+	clone := r.CopyRoot()
+	fixture.SamePlace(r, clone.Flow.Place.Root())
 	return clone
 }
 
 // requireEachRefused fails unless each request is refused for that reason, and the runtime root stays as it was.
-func (r *rig) requireEachRefused(reason string, requests ...cutover.Request) {
+func requireEachRefused(r *rig.Rig, reason string, requests ...cutover.Request) {
 	r.Helper()
-	before := r.hashRoot()
+	before := r.HashRoot()
 	for _, request := range requests {
-		r.requireRefusal(request, hold.KindRefused, reason)
+		r.RequireRefusal(request, hold.KindRefused, reason)
 	}
-	require.Empty(r.T, before.Diff(r.hashRoot()), "a refused command changed the runtime root")
+	require.Empty(r.T, before.Diff(r.HashRoot()), "a refused command changed the runtime root")
 }
 
 // requireOwnedElsewhere tries every command that could change the Goal in the server.
-func (r *rig) requireOwnedElsewhere() {
+func requireOwnedElsewhere(r *rig.Rig) {
 	r.Helper()
-	r.requireEachRefused("led_elsewhere",
+	requireEachRefused(r, "led_elsewhere",
 		cutover.Request{Command: cutover.CommandAbort},
-		rollbackRequest(),
-		promoteWithoutRehearsal(),
+		rig.RollbackRequest(),
+		rig.PromoteWithoutRehearsal(),
 		cutover.Request{Command: cutover.CommandImport},
 		cutover.Request{Command: cutover.CommandResume},
-		requestToServer(r, cutover.CommandFreeze),
-		requestToServer(r, cutover.CommandCutover),
+		rig.RequestToServer(r, cutover.CommandFreeze),
+		rig.RequestToServer(r, cutover.CommandCutover),
 	)
 }
 
 // acceptOtherOwner accepts that the runtime root named in this rig's migration folder owns the Goal.
-func (r *rig) acceptOtherOwner() []manifest.Accepted {
+func acceptOtherOwner(r *rig.Rig) []manifest.Accepted {
 	r.Helper()
-	root, _, err := r.flow.Folder.Root()
+	root, _, err := r.Flow.Folder.Root()
 	require.NoError(r.T, err)
 	return []manifest.Accepted{{Hold: hold.LedElsewhere, Record: root.ID, Owner: "ops", Reason: "known"}}
 }
 
 // runAfterRefusal expects a hold to stop the request, and runs the command that the refusal prints.
-func (r *rig) runAfterRefusal(request cutover.Request) {
+func runAfterRefusal(r *rig.Rig, request cutover.Request) {
 	r.Helper()
-	preview, err := r.tryRun(request)
+	preview, err := r.TryRun(request)
 	require.Error(r.T, err, "%s ran although it accepted no hold", request.Command)
 	require.NotEmpty(r.T, preview.Next, "the refusal prints no command: %v", err)
-	r.run(preview.Next[0].Do)
+	r.Run(preview.Next[0].Do)
 }
 
 func TestCopiedRootCannotChangeTheServer(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	r.runThroughCompareOnServer()
-	compared := r.copyRoot()
+	r := rig.NewTiny(t)
+	r.AddServer()
+	r.RunThroughCompareOnServer()
+	compared := r.CopyRoot()
 
-	compared.requireOwnedElsewhere() // the original has not continued yet
+	requireOwnedElsewhere(compared) // the original has not continued yet
 
-	r.run(promoteWithoutRehearsal())
-	promoted := r.copyRoot()
-	r.appendCommits(authority.KindPostgreSQL, "live", 3)
+	r.Run(rig.PromoteWithoutRehearsal())
+	promoted := r.CopyRoot()
+	r.AppendCommits(authority.KindPostgreSQL, "live", 3)
 
-	r.assertServerUnchangedBy(func() {
-		compared.requireOwnedElsewhere()
-		promoted.requireOwnedElsewhere()
+	r.AssertServerUnchangedBy(func() {
+		requireOwnedElsewhere(compared)
+		requireOwnedElsewhere(promoted)
 	})
-	r.requireAuthority(authority.KindPostgreSQL)
-	r.appendCommits(authority.KindPostgreSQL, "after-the-copies", 1)
+	r.RequireAuthority(authority.KindPostgreSQL)
+	r.AppendCommits(authority.KindPostgreSQL, "after-the-copies", 1)
 }
 
 func TestRootCopiedBeforeTheComparisonCannotChangeTheServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	r.run(requestToServer(r, cutover.CommandFreeze))
-	frozen := r.copyRoot()
-	r.run(cutover.Request{Command: cutover.CommandImport})
-	imported := r.copyRoot()
-	r.run(cutover.Request{Command: cutover.CommandCompare})
-	r.run(promoteWithoutRehearsal())
-	r.appendCommits(authority.KindPostgreSQL, "live", 3)
+	r := rig.NewTiny(t)
+	r.AddServer()
+	r.Run(rig.RequestToServer(r, cutover.CommandFreeze))
+	frozen := r.CopyRoot()
+	r.Run(cutover.Request{Command: cutover.CommandImport})
+	imported := r.CopyRoot()
+	r.Run(cutover.Request{Command: cutover.CommandCompare})
+	r.Run(rig.PromoteWithoutRehearsal())
+	r.AppendCommits(authority.KindPostgreSQL, "live", 3)
 
-	r.assertServerUnchangedBy(func() {
-		frozen.requireOwnedElsewhere()
-		imported.requireOwnedElsewhere()
+	r.AssertServerUnchangedBy(func() {
+		requireOwnedElsewhere(frozen)
+		requireOwnedElsewhere(imported)
 	})
 
-	r.requireAuthority(authority.KindPostgreSQL)
-	r.appendCommits(authority.KindPostgreSQL, "after-the-copies", 1)
+	r.RequireAuthority(authority.KindPostgreSQL)
+	r.AppendCommits(authority.KindPostgreSQL, "after-the-copies", 1)
 }
 
 func TestCopiedRootCannotChangeTheServerDuringOrAfterARollback_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigOnServer(t)
-	promoted := r.copyRoot()
-	r.appendCommits(authority.KindPostgreSQL, "live", 4)
-	r.killBehindFence(rollbackRequest())
-	fenced := r.copyRoot()
+	r := rig.NewTinyOnServer(t)
+	promoted := r.CopyRoot()
+	r.AppendCommits(authority.KindPostgreSQL, "live", 4)
+	r.KillBehindFence(rig.RollbackRequest())
+	fenced := r.CopyRoot()
 
-	fenced.requireOwnedElsewhere()
+	requireOwnedElsewhere(fenced)
 
-	r.run(cutover.Request{Command: cutover.CommandResume})
-	r.requireAuthority(authority.KindFile)
-	rolledBack := r.copyRoot()
-	r.appendCommits(authority.KindFile, "home", 1)
-	before := r.describeServer()
+	r.Run(cutover.Request{Command: cutover.CommandResume})
+	r.RequireAuthority(authority.KindFile)
+	rolledBack := r.CopyRoot()
+	r.AppendCommits(authority.KindFile, "home", 1)
+	before := r.DescribeServer()
 	require.NotContains(t, before, "Open:true", "the rollback left the server open")
 
-	promoted.requireOwnedElsewhere()
-	fenced.requireOwnedElsewhere()
-	rolledBack.requireEachRefused("led_elsewhere",
-		requestToServer(r, cutover.CommandFreeze), requestToServer(r, cutover.CommandCutover))
+	requireOwnedElsewhere(promoted)
+	requireOwnedElsewhere(fenced)
+	requireEachRefused(rolledBack, "led_elsewhere",
+		rig.RequestToServer(r, cutover.CommandFreeze), rig.RequestToServer(r, cutover.CommandCutover))
 
-	assert.Equal(t, before, r.describeServer(), "a copy changed the server")
-	r.appendCommits(authority.KindFile, "home-again", 1)
+	assert.Equal(t, before, r.DescribeServer(), "a copy changed the server")
+	r.AppendCommits(authority.KindFile, "home-again", 1)
 }
 
 // The server recognises a clone once the original has taken a step there that the clone's manifest lacks.
 func TestServerRefusesAnOutdatedClone_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	r.runThroughCompareOnServer()
-	compared := r.cloneDisk()
-	r.run(promoteWithoutRehearsal())
-	promoted := r.cloneDisk()
-	r.appendCommits(authority.KindPostgreSQL, "live", 3)
+	r := rig.NewTiny(t)
+	r.AddServer()
+	r.RunThroughCompareOnServer()
+	compared := cloneDisk(r)
+	r.Run(rig.PromoteWithoutRehearsal())
+	promoted := cloneDisk(r)
+	r.AppendCommits(authority.KindPostgreSQL, "live", 3)
 
-	r.assertServerUnchangedBy(func() {
-		compared.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "record_outdated")
+	r.AssertServerUnchangedBy(func() {
+		compared.RequireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "record_outdated")
 	})
 
-	r.run(rollbackRequest())
-	r.cutoverToServer()
-	r.appendCommits(authority.KindPostgreSQL, "live-again", 3)
+	r.Run(rig.RollbackRequest())
+	r.CutoverToServer()
+	r.AppendCommits(authority.KindPostgreSQL, "live-again", 3)
 
-	r.assertServerUnchangedBy(func() {
-		promoted.requireRefusal(rollbackRequest(), hold.KindRefused, "record_outdated")
+	r.AssertServerUnchangedBy(func() {
+		promoted.RequireRefusal(rig.RollbackRequest(), hold.KindRefused, "record_outdated")
 	})
-	r.requireAuthority(authority.KindPostgreSQL)
-	r.appendCommits(authority.KindPostgreSQL, "after-the-clones", 1)
+	r.RequireAuthority(authority.KindPostgreSQL)
+	r.AppendCommits(authority.KindPostgreSQL, "after-the-clones", 1)
 }
 
 func TestServerRefusesAnOutdatedCloneOfAnIdleGoal_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	r.runThroughCompareOnServer()
-	clone := r.cloneDisk()
-	r.run(promoteWithoutRehearsal())
+	r := rig.NewTiny(t)
+	r.AddServer()
+	r.RunThroughCompareOnServer()
+	clone := cloneDisk(r)
+	r.Run(rig.PromoteWithoutRehearsal())
 
-	r.assertServerUnchangedBy(func() {
-		clone.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "record_outdated")
+	r.AssertServerUnchangedBy(func() {
+		clone.RequireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "record_outdated")
 	})
 
-	r.requireAuthority(authority.KindPostgreSQL)
-	r.appendCommits(authority.KindPostgreSQL, "live", 1)
+	r.RequireAuthority(authority.KindPostgreSQL)
+	r.AppendCommits(authority.KindPostgreSQL, "live", 1)
 }
 
 func TestDetachedCopyAndItsOriginalContinueIndependently_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	r.runThroughCompareOnServer()
-	staging := r.copyRoot()
+	r := rig.NewTiny(t)
+	r.AddServer()
+	r.RunThroughCompareOnServer()
+	staging := r.CopyRoot()
 
-	staging.run(cutover.Request{Command: cutover.CommandAdopt, Detach: true, Accept: r.acceptOtherOwner()})
+	staging.Run(cutover.Request{Command: cutover.CommandAdopt, Detach: true, Accept: acceptOtherOwner(r)})
 
-	r.assertServerUnchangedBy(func() { staging.run(cutover.Request{Command: cutover.CommandAbort}) })
-	staging.requireAuthority(authority.KindFile)
-	staging.appendCommits(authority.KindFile, "staging", 2)
+	r.AssertServerUnchangedBy(func() { staging.Run(cutover.Request{Command: cutover.CommandAbort}) })
+	staging.RequireAuthority(authority.KindFile)
+	staging.AppendCommits(authority.KindFile, "staging", 2)
 
-	r.run(promoteWithoutRehearsal())
-	r.requireAuthority(authority.KindPostgreSQL)
-	r.appendCommits(authority.KindPostgreSQL, "live", 2)
-	r.run(rollbackRequest())
-	r.requireAuthority(authority.KindFile)
+	r.Run(rig.PromoteWithoutRehearsal())
+	r.RequireAuthority(authority.KindPostgreSQL)
+	r.AppendCommits(authority.KindPostgreSQL, "live", 2)
+	r.Run(rig.RollbackRequest())
+	r.RequireAuthority(authority.KindFile)
 }
 
 // The wrong backup is restored. It has the same identity and as many commits, but different ones.
 func TestDatabaseFromACopiedRootMustBeAdopted(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.run(freezeToSQLite())
-	r.run(cutover.Request{Command: cutover.CommandImport})
-	staging := r.copyRoot()
-	for _, root := range []*rig{r, staging} {
-		root.run(cutover.Request{Command: cutover.CommandCompare})
-		root.run(cutover.Request{Command: cutover.CommandPromote})
+	r := rig.NewTiny(t)
+	r.Run(rig.FreezeToSQLite())
+	r.Run(cutover.Request{Command: cutover.CommandImport})
+	staging := r.CopyRoot()
+	for _, root := range []*rig.Rig{r, staging} {
+		root.Run(cutover.Request{Command: cutover.CommandCompare})
+		root.Run(cutover.Request{Command: cutover.CommandPromote})
 	}
-	r.appendCommits(authority.KindSQLite, "production", 2)
-	staging.appendCommits(authority.KindSQLite, "staging", 2)
-	require.NoError(t, r.flow.Folder.Remember(r.peekAtStatus().Position.Newest()))
+	r.AppendCommits(authority.KindSQLite, "production", 2)
+	staging.AppendCommits(authority.KindSQLite, "staging", 2)
+	require.NoError(t, r.Flow.Folder.Remember(r.PeekAtStatus().Position.Newest()))
 
-	require.NoError(t, os.Rename(staging.flow.Place.Database(), r.flow.Place.Database()))
+	require.NoError(t, os.Rename(staging.Flow.Place.Database(), r.Flow.Place.Database()))
 
-	status := r.peekAtStatus()
+	status := r.PeekAtStatus()
 	assert.False(t, status.Position.Live(), "status calls the Goal live")
 	assert.Equal(t, "the selected store's identity changed", status.Position.Row().Name, "wrong diagnosis")
-	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "selected_store_mismatch")
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "selected_store_mismatch")
 
-	r.runAfterRefusal(status.Next[0].Do)
-	r.run(rollbackRequest())
-	r.requireAuthority(authority.KindFile)
+	runAfterRefusal(r, status.Next[0].Do)
+	r.Run(rig.RollbackRequest())
+	r.RequireAuthority(authority.KindFile)
 }
 
 func TestCommandPreviewedInACopyIsRefusedInTheOriginal(t *testing.T) {
 	fixture.SkipIfShort(t)
-	r := newTinyRig(t)
-	r.migrateToSQLite()
-	plan := r.copyRoot().previewDigest(rollbackRequest(), "op-back")
+	r := rig.NewTiny(t)
+	r.MigrateToSQLite()
+	plan := r.CopyRoot().PreviewDigest(rig.RollbackRequest(), "op-back")
 
-	_, err := r.tryExecute(rollbackRequest(), "op-back", plan)
+	_, err := r.TryExecute(rig.RollbackRequest(), "op-back", plan)
 
 	assert.Equal(t, "plan_changed", hold.AsRefusal(err).Reason, "wrong result: %v", err)
-	r.requireAuthority(authority.KindSQLite)
+	r.RequireAuthority(authority.KindSQLite)
 }

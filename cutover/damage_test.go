@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -26,7 +27,7 @@ import (
 type damageCase struct {
 	name     string
 	from, to authority.Kind
-	damage   damageFunc
+	damage   rig.DamageFunc
 }
 
 var damageCases = []damageCase{
@@ -37,42 +38,42 @@ var damageCases = []damageCase{
 }
 
 // runDamageCases runs each case on a Goal of seven commits in the case's source.
-func runDamageCases(t *testing.T, cases []damageCase, test func(*rig, damageCase)) {
+func runDamageCases(t *testing.T, cases []damageCase, test func(*rig.Rig, damageCase)) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			r := newTinyRigStoredIn(t, c.from)
-			r.appendCommits(c.from, "before", 3)
+			r.AppendCommits(c.from, "before", 3)
 			test(r, c)
 		})
 	}
 }
 
 // newTinyRigStoredIn is a Goal of four commits in a journal or in SQLite.
-func newTinyRigStoredIn(t *testing.T, kind authority.Kind) *rig {
+func newTinyRigStoredIn(t *testing.T, kind authority.Kind) *rig.Rig {
 	t.Helper()
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 	if kind != authority.KindFile {
-		r.run(cutoverTo(kind))
+		r.Run(rig.CutoverTo(kind))
 	}
 	return r
 }
 
 // repairAsStatusAdvises runs up to three commands that status prints, until the Goal is live and has no damaged
 // copy. Each must succeed. It returns the commands, each with the holds that it had to accept.
-func (r *rig) repairAsStatusAdvises() string {
+func repairAsStatusAdvises(r *rig.Rig) string {
 	r.Helper()
 	var ran []string
 	for {
-		status := r.runStatus()
+		status := r.RunStatus()
 		hasDamagedCopy := status.State == "planned" && status.Position.B.Damaged
 		if status.Position.Live() && !hasDamagedCopy {
 			return strings.Join(ran, "; ")
 		}
 		require.Less(r.T, len(ran), 3, "%q did not repair the Goal: %s", ran, status.Position.Means())
 
-		request := r.requireUnattendedStep(status)
-		holds, err := r.tryRunAcceptingHolds(request)
+		request := r.RequireUnattendedStep(status)
+		holds, err := r.TryRunAcceptingHolds(request)
 		words := append([]string{request.Command}, holds...)
 		ran = append(ran, strings.Join(words, " "))
 		require.NoError(r.T, err, "the last of %q, printed for %s, failed", ran, status.Position.Row().ID)
@@ -81,36 +82,36 @@ func (r *rig) repairAsStatusAdvises() string {
 
 // requireRepairedBy fails unless status prints these commands, and they lead to a writable store of that kind
 // with exactly these commits.
-func (r *rig) requireRepairedBy(commands string, kind authority.Kind, commits []string) {
+func requireRepairedBy(r *rig.Rig, commands string, kind authority.Kind, commits []string) {
 	r.Helper()
-	if found := r.runStatus().Position; found.A.Damaged {
+	if found := r.RunStatus().Position; found.A.Damaged {
 		assert.False(r.T, found.Complete(), "status calls a damaged store intact")
 	}
 
-	ran := r.repairAsStatusAdvises()
+	ran := repairAsStatusAdvises(r)
 
 	assert.Equal(r.T, commands, ran, "status printed the wrong commands")
-	r.requireAuthority(kind)
-	assert.Equal(r.T, commits, r.listCommits(kind), "the repaired store has other commits")
-	r.appendCommits(kind, fmt.Sprint("recovered", len(commits)), 1)
+	r.RequireAuthority(kind)
+	assert.Equal(r.T, commits, r.ListCommits(kind), "the repaired store has other commits")
+	r.AppendCommits(kind, fmt.Sprint("recovered", len(commits)), 1)
 }
 
 // damageAfterPublication runs a move whose new store takes two commits and is then damaged, just before the final
 // verification. It returns the commits as they were before the damage.
-func (r *rig) damageAfterPublication(move cutover.Request, kind authority.Kind, damage func()) (commits []string) {
+func damageAfterPublication(r *rig.Rig, move cutover.Request, kind authority.Kind, damage func()) (commits []string) {
 	r.Helper()
-	r.afterPublication(kind, func() {
-		r.appendCommits(kind, "published", 2)
-		commits = r.listCommits(kind)
+	r.AfterPublication(kind, func() {
+		r.AppendCommits(kind, "published", 2)
+		commits = r.ListCommits(kind)
 		damage()
 	})
 
-	_, err := r.tryRun(move)
+	_, err := r.TryRun(move)
 
 	require.Equal(r.T, hold.KindUnproved, hold.AsRefusal(err).Kind, "%s missed the damage: %v", move.Command, err)
 	// Undoing the move would lose the two commits.
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "incident")
-	r.requireSelectorState(fence.SelectorFrozen)
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "incident")
+	r.RequireSelectorState(fence.SelectorFrozen)
 	return commits
 }
 
@@ -126,18 +127,19 @@ func TestCommitsSincePublicationSurviveADamagedTarget_Slow(t *testing.T) {
 	runDamageCases(t, damageCases[1:], testDamagedTarget)
 }
 
-func testDamagedTarget(r *rig, c damageCase) {
-	target := r.storeRef(c.to)
-	commits := r.damageAfterPublication(cutoverTo(c.to), c.to, func() { r.damageRow(c.damage, target, damagedRow) })
-	r.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "incident")
-	damaged := r.readText(target.Path)
+func testDamagedTarget(r *rig.Rig, c damageCase) {
+	target := r.StoreRef(c.to)
+	commits := damageAfterPublication(r, rig.CutoverTo(c.to), c.to,
+		func() { r.DamageRow(c.damage, target, rig.DamagedRow) })
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "incident")
+	damaged := r.ReadText(target.Path)
 
-	r.requireRepairedBy("adopt store_damaged", c.to, commits)
+	requireRepairedBy(r, "adopt store_damaged", c.to, commits)
 
-	paths, err := filepath.Glob(filepath.Join(r.flow.Folder.Quarantine("adopt-*"), filepath.Base(target.Path)))
+	paths, err := filepath.Glob(filepath.Join(r.Flow.Folder.Quarantine("adopt-*"), filepath.Base(target.Path)))
 	require.NoError(r.T, err)
 	require.Len(r.T, paths, 1, "the damaged store was not quarantined once")
-	quarantined := r.readText(paths[0])
+	quarantined := r.ReadText(paths[0])
 	if c.to == authority.KindFile {
 		assert.Equal(r.T, damaged, quarantined, "the quarantined journal was changed")
 	}
@@ -146,15 +148,15 @@ func testDamagedTarget(r *rig, c damageCase) {
 func TestCommitsSincePublicationSurviveADamagedRollback_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	runDamageCases(t, damageCases, func(r *rig, c damageCase) {
-		r.run(cutoverTo(c.to))
-		r.appendCommits(c.to, "moved", 1)
+	runDamageCases(t, damageCases, func(r *rig.Rig, c damageCase) {
+		r.Run(rig.CutoverTo(c.to))
+		r.AppendCommits(c.to, "moved", 1)
 
-		commits := r.damageAfterPublication(rollbackRequest(), c.from, func() {
-			r.damageRow(c.damage, r.storeRef(c.from), damagedRow)
+		commits := damageAfterPublication(r, rig.RollbackRequest(), c.from, func() {
+			r.DamageRow(c.damage, r.StoreRef(c.from), rig.DamagedRow)
 		})
 
-		r.requireRepairedBy("adopt store_damaged", c.from, commits)
+		requireRepairedBy(r, "adopt store_damaged", c.from, commits)
 	})
 }
 
@@ -162,15 +164,15 @@ func TestCommitsSincePublicationSurviveADamagedRollback_Slow(t *testing.T) {
 func TestCommitsSincePublicationSurviveADamagedImport(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	request := cutoverTo(authority.KindSQLite)
+	r := rig.NewMarkdown(t)
+	request := rig.CutoverTo(authority.KindSQLite)
 	request.WritersStopped = true
 
-	commits := r.damageAfterPublication(request, authority.KindSQLite, func() {
-		r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 1)
+	commits := damageAfterPublication(r.Rig, request, authority.KindSQLite, func() {
+		r.DamageRow(damagetest.Byte, r.StoreRef(authority.KindSQLite), 1)
 	})
 
-	r.requireRepairedBy("adopt store_damaged", authority.KindSQLite, commits)
+	requireRepairedBy(r.Rig, "adopt store_damaged", authority.KindSQLite, commits)
 }
 
 func TestDamagedFrozenSourceIsRebuiltFromItsCopy(t *testing.T) {
@@ -185,23 +187,24 @@ func TestDamagedFrozenSourceIsRebuiltFromItsCopy_Slow(t *testing.T) {
 	runDamageCases(t, damageCases[1:], testDamagedFrozenSource)
 }
 
-func testDamagedFrozenSource(r *rig, c damageCase) {
-	commits := r.listCommits(c.from)
-	before, err := r.flow.Goal().Prove(r.Context(), r.storeRef(c.from), nil, authority.Bookmark{})
+func testDamagedFrozenSource(r *rig.Rig, c damageCase) {
+	commits := r.ListCommits(c.from)
+	before, err := r.Flow.Goal().Prove(r.Context(), r.StoreRef(c.from), nil, authority.Bookmark{})
 	require.NoError(r.T, err)
-	r.runThroughCompare(c.to)
-	r.damageRow(c.damage, r.storeRef(c.from), damagedRow)
+	r.RunThroughCompare(c.to)
+	r.DamageRow(c.damage, r.StoreRef(c.from), rig.DamagedRow)
 
-	refused, err := r.tryRun(cutover.Request{Command: cutover.CommandPromote})
+	refused, err := r.TryRun(cutover.Request{Command: cutover.CommandPromote})
 
 	require.Error(r.T, err, "promote missed the damage")
-	assert.Equal(r.T, formatNextSteps(r.runStatus().Next), formatNextSteps(refused.Next), "promote and status disagree")
+	assert.Equal(r.T, rig.FormatNextSteps(r.RunStatus().Next), rig.FormatNextSteps(refused.Next),
+		"promote and status disagree")
 
 	// An abort cannot finish, and must not block the repair.
-	_, _ = r.tryRun(cutover.Request{Command: cutover.CommandAbort})
-	r.requireRepairedBy("adopt store_damaged", c.from, commits)
+	_, _ = r.TryRun(cutover.Request{Command: cutover.CommandAbort})
+	requireRepairedBy(r, "adopt store_damaged", c.from, commits)
 
-	after, err := r.flow.Goal().Prove(r.Context(), r.storeRef(c.from), nil, before.End)
+	after, err := r.Flow.Goal().Prove(r.Context(), r.StoreRef(c.from), nil, before.End)
 	require.NoError(r.T, err, "the rebuilt store does not continue the old history")
 	assert.Equal(r.T, before.Format, after.Format, "the rebuilt store has another format")
 	assert.Equal(r.T, before.Identity, after.Identity, "the rebuilt store has another identity")
@@ -210,34 +213,34 @@ func testDamagedFrozenSource(r *rig, c damageCase) {
 func TestStatusAdvisesAbortForADamagedCopy_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	runDamageCases(t, damageCases, func(r *rig, c damageCase) {
+	runDamageCases(t, damageCases, func(r *rig.Rig, c damageCase) {
 		// The source is frozen.
-		commits := r.listCommits(c.from)
-		r.runThroughCompare(c.to)
-		r.damageRow(c.damage, r.stagedRef(), damagedRow)
-		r.requireRepairedBy("abort", c.from, commits)
+		commits := r.ListCommits(c.from)
+		r.RunThroughCompare(c.to)
+		r.DamageRow(c.damage, r.StagedRef(), rig.DamagedRow)
+		requireRepairedBy(r, "abort", c.from, commits)
 
 		// The source is live.
-		commits = r.listCommits(c.from)
-		r.run(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: c.to}})
-		r.damageRow(c.damage, r.stagedRef(), damagedRow)
-		r.requireRepairedBy("abort", c.from, commits)
+		commits = r.ListCommits(c.from)
+		r.Run(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: c.to}})
+		r.DamageRow(c.damage, r.StagedRef(), rig.DamagedRow)
+		requireRepairedBy(r, "abort", c.from, commits)
 	})
 }
 
 // killCutoverOnceInstalled ends a cutover to SQLite when the database is in place, but not yet published.
-func (r *rig) killCutoverOnceInstalled() {
+func killCutoverOnceInstalled(r *rig.Rig) {
 	r.Helper()
-	r.flow.Watch = func(side.Progress) {
-		if installed, _ := side.Exists(r.flow.Place.Database()); installed {
-			panic(killSignal{})
+	r.Flow.Watch = func(side.Progress) {
+		if installed, _ := side.Exists(r.Flow.Place.Database()); installed {
+			panic(rig.KillSignal{})
 		}
 	}
-	r.runUntilKilled(func() { _, _ = r.tryRun(cutoverTo(authority.KindSQLite)) })
-	r.flow.Watch = nil
+	r.RunUntilKilled(func() { _, _ = r.TryRun(rig.CutoverTo(authority.KindSQLite)) })
+	r.Flow.Watch = nil
 
 	// The marker locks name this process, which keeps running, so nothing would take them over.
-	err := filepath.WalkDir(r.flow.Place.Root(), func(path string, _ fs.DirEntry, err error) error {
+	err := filepath.WalkDir(r.Flow.Place.Root(), func(path string, _ fs.DirEntry, err error) error {
 		if strings.HasSuffix(path, ".ts-effect.lock") {
 			return os.Remove(path)
 		}
@@ -247,28 +250,28 @@ func (r *rig) killCutoverOnceInstalled() {
 }
 
 func TestResumedCutoverVerifiesItsCopy(t *testing.T) {
-	r := newTinyRig(t)
-	commits := r.listCommits(authority.KindFile)
-	r.killCutoverOnceInstalled()
-	r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 2)
+	r := rig.NewTiny(t)
+	commits := r.ListCommits(authority.KindFile)
+	killCutoverOnceInstalled(r)
+	r.DamageRow(damagetest.Byte, r.StoreRef(authority.KindSQLite), 2)
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "store_not_as_bound")
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "store_not_as_bound")
 
-	assert.Nil(t, r.readManifest().Promotion, "the damaged copy was published")
-	r.requireRepairedBy("abort", authority.KindFile, commits)
+	assert.Nil(t, r.ReadManifest().Promotion, "the damaged copy was published")
+	requireRepairedBy(r, "abort", authority.KindFile, commits)
 }
 
 // Each store has the row that is damaged in the other, and only the live one has the newest commits.
 func TestTwoDamagedStoresFillEachOthersGaps(t *testing.T) {
-	r := newTinyRig(t)
-	r.run(requestToSQLite(cutover.CommandImport))
-	r.appendCommits(authority.KindFile, "since", 2)
-	commits := r.listCommits(authority.KindFile)
+	r := rig.NewTiny(t)
+	r.Run(rig.RequestToSQLite(cutover.CommandImport))
+	r.AppendCommits(authority.KindFile, "since", 2)
+	commits := r.ListCommits(authority.KindFile)
 
-	r.damageRow(damagetest.Byte, r.storeRef(authority.KindFile), 2)
-	r.damageRow(damagetest.Byte, r.stagedRef(), 4)
+	r.DamageRow(damagetest.Byte, r.StoreRef(authority.KindFile), 2)
+	r.DamageRow(damagetest.Byte, r.StagedRef(), 4)
 
-	r.requireRepairedBy("adopt store_damaged", authority.KindFile, commits)
+	requireRepairedBy(r, "adopt store_damaged", authority.KindFile, commits)
 }
 
 func TestOnlyCommitsThatVerifyNowhereAreLost(t *testing.T) {
@@ -282,11 +285,11 @@ func TestOnlyCommitsThatVerifyNowhereAreLost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newTinyRigStoredIn(t, c.from)
 
-			commits := r.damageAfterPublication(cutoverTo(c.to), c.to, func() {
-				r.damageRow(damagetest.Byte, r.storeRef(c.to), lastRow)
+			commits := damageAfterPublication(r, rig.CutoverTo(c.to), c.to, func() {
+				r.DamageRow(damagetest.Byte, r.StoreRef(c.to), lastRow)
 			})
 
-			r.requireRepairedBy("adopt store_damaged commits_lost", c.to, commits[:lastRow-1])
+			requireRepairedBy(r, "adopt store_damaged commits_lost", c.to, commits[:lastRow-1])
 		})
 	}
 }
@@ -296,16 +299,16 @@ func TestDamagedDatabaseWithoutAnotherCopyIsKept(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newTinyRigStoredIn(t, authority.KindSQLite)
-	r.appendCommits(authority.KindSQLite, "later", 3)
-	r.run(freezeToFile())
-	r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), damagedRow)
-	assert.Contains(t, r.runStatus().Next[0].Need, "backup", "the first advice is not to restore a backup")
+	r.AppendCommits(authority.KindSQLite, "later", 3)
+	r.Run(rig.FreezeToFile())
+	r.DamageRow(damagetest.Byte, r.StoreRef(authority.KindSQLite), rig.DamagedRow)
+	assert.Contains(t, r.RunStatus().Next[0].Need, "backup", "the first advice is not to restore a backup")
 
-	ran := r.repairAsStatusAdvises()
+	ran := repairAsStatusAdvises(r)
 
 	assert.Equal(t, "adopt store_damaged", ran, "status printed the wrong commands")
-	assert.Equal(t, authority.Cursor(7), r.readHead(authority.KindSQLite).Cursor, "the head moved")
-	assert.NoError(t, r.tryCommit(authority.KindSQLite), "the database takes no writes")
+	assert.Equal(t, authority.Cursor(7), r.ReadHead(authority.KindSQLite).Cursor, "the head moved")
+	assert.NoError(t, r.TryCommit(authority.KindSQLite), "the database takes no writes")
 }
 
 // Status does not usually read a live Goal in full.
@@ -313,21 +316,21 @@ func TestStatusChecksForDamageOnceACommandHasFoundSome(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newTinyRigStoredIn(t, authority.KindSQLite)
-	r.appendCommits(authority.KindSQLite, "later", 2)
-	commits := r.listCommits(authority.KindSQLite)
-	rollback := r.previewRequest(rollbackRequest(), "back")
-	restoreDatabase := r.backUpFile(r.flow.Place.Database())
+	r.AppendCommits(authority.KindSQLite, "later", 2)
+	commits := r.ListCommits(authority.KindSQLite)
+	rollback := r.PreviewRequest(rig.RollbackRequest(), "back")
+	restoreDatabase := r.BackUpFile(r.Flow.Place.Database())
 
-	r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 2)
-	r.requireOutcome(rollback, hold.KindRefused, "provider_protocol_violation")
-	require.Equal(t, "store_damaged", r.runStatus().Position.Row().ID, "status missed the damage")
+	r.DamageRow(damagetest.Byte, r.StoreRef(authority.KindSQLite), 2)
+	r.RequireOutcome(rollback, hold.KindRefused, "provider_protocol_violation")
+	require.Equal(t, "store_damaged", r.RunStatus().Position.Row().ID, "status missed the damage")
 
 	restoreDatabase()
-	require.Equal(t, "migrated", r.runStatus().Position.Row().ID, "status missed the restore")
+	require.Equal(t, "migrated", r.RunStatus().Position.Row().ID, "status missed the restore")
 
-	r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 2)
-	r.requireRepairedBy("adopt store_damaged", authority.KindSQLite, commits)
-	r.run(rollbackRequest())
+	r.DamageRow(damagetest.Byte, r.StoreRef(authority.KindSQLite), 2)
+	requireRepairedBy(r, "adopt store_damaged", authority.KindSQLite, commits)
+	r.Run(rig.RollbackRequest())
 }
 
 // flipRandomBit may hit any non-zero byte of a file, including one that frames the rows.
@@ -356,15 +359,15 @@ func TestFlippedBitInAFrozenSourceLosesNoCommit_Slow(t *testing.T) {
 				from, to = to, from
 			}
 			r := newTinyRigStoredIn(t, from)
-			r.appendCommits(from, "before", 2)
-			commits := r.listCommits(from)
-			r.runThroughCompare(to)
-			flipRandomBit(t, r.storeRef(from).Path, seed)
+			r.AppendCommits(from, "before", 2)
+			commits := r.ListCommits(from)
+			r.RunThroughCompare(to)
+			flipRandomBit(t, r.StoreRef(from).Path, seed)
 
-			r.repairAsStatusAdvises()
+			repairAsStatusAdvises(r)
 
-			live := r.runStatus().Verdict.Kind
-			assert.Equal(t, commits, r.listCommits(live), "the %s store has other commits", live)
+			live := r.RunStatus().Verdict.Kind
+			assert.Equal(t, commits, r.ListCommits(live), "the %s store has other commits", live)
 		})
 	}
 }
@@ -372,23 +375,23 @@ func TestFlippedBitInAFrozenSourceLosesNoCommit_Slow(t *testing.T) {
 func TestDamageDuringAPostgreSQLMigrationLosesNoCommit_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	setUp := func(t *testing.T) *rig {
-		r := newTinyRig(t)
-		r.addServer()
-		r.appendCommits(authority.KindFile, "before", 3)
+	setUp := func(t *testing.T) *rig.Rig {
+		r := rig.NewTiny(t)
+		r.AddServer()
+		r.AppendCommits(authority.KindFile, "before", 3)
 		return r
 	}
 
 	t.Run("published target", func(t *testing.T) {
 		t.Parallel()
 		r := setUp(t)
-		request := requestToServer(r, cutover.CommandCutover)
+		request := rig.RequestToServer(r, cutover.CommandCutover)
 
-		commits := r.damageAfterPublication(request, authority.KindPostgreSQL, func() { r.damageServerRow(damagedRow) })
+		commits := damageAfterPublication(r, request, authority.KindPostgreSQL, func() { r.DamageServerRow(rig.DamagedRow) })
 
-		r.requireRepairedBy("adopt store_damaged", authority.KindFile, commits)
-		binding := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: tenant}
-		server, err := r.flow.Stores.Glance(t.Context(), r.flow.Goal().Live(binding, side.AccessUntouched))
+		requireRepairedBy(r, "adopt store_damaged", authority.KindFile, commits)
+		binding := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: rig.Tenant}
+		server, err := r.Flow.Stores.Glance(t.Context(), r.Flow.Goal().Live(binding, side.AccessUntouched))
 		require.NoError(t, err)
 		assert.False(t, server.Open, "the damaged server takes writes")
 	})
@@ -396,36 +399,36 @@ func TestDamageDuringAPostgreSQLMigrationLosesNoCommit_Slow(t *testing.T) {
 	t.Run("copy", func(t *testing.T) {
 		t.Parallel()
 		r := setUp(t)
-		commits := r.listCommits(authority.KindFile)
-		r.runThroughCompareOnServer()
+		commits := r.ListCommits(authority.KindFile)
+		r.RunThroughCompareOnServer()
 
-		r.damageServerRow(damagedRow)
+		r.DamageServerRow(rig.DamagedRow)
 
-		r.requireRepairedBy("abort", authority.KindFile, commits)
+		requireRepairedBy(r, "abort", authority.KindFile, commits)
 	})
 
 	t.Run("frozen journal", func(t *testing.T) {
 		t.Parallel()
 		r := setUp(t)
-		commits := r.listCommits(authority.KindFile)
-		r.runThroughCompareOnServer()
+		commits := r.ListCommits(authority.KindFile)
+		r.RunThroughCompareOnServer()
 
-		r.damageRow(damagetest.Byte, r.storeRef(authority.KindFile), damagedRow)
+		r.DamageRow(damagetest.Byte, r.StoreRef(authority.KindFile), rig.DamagedRow)
 
-		r.requireRepairedBy("adopt store_damaged", authority.KindFile, commits)
+		requireRepairedBy(r, "adopt store_damaged", authority.KindFile, commits)
 	})
 
 	t.Run("frozen server", func(t *testing.T) {
 		t.Parallel()
 		r := setUp(t)
-		r.migrateToServer()
-		r.appendCommits(authority.KindPostgreSQL, "moved", 2)
-		commits := r.listCommits(authority.KindPostgreSQL)
-		r.runThroughCompare(authority.KindSQLite)
+		r.MigrateToServer()
+		r.AppendCommits(authority.KindPostgreSQL, "moved", 2)
+		commits := r.ListCommits(authority.KindPostgreSQL)
+		r.RunThroughCompare(authority.KindSQLite)
 
-		r.damageServerRow(8)
+		r.DamageServerRow(8)
 
-		r.requireRepairedBy("adopt store_damaged", authority.KindSQLite, commits)
+		requireRepairedBy(r, "adopt store_damaged", authority.KindSQLite, commits)
 	})
 }
 
@@ -433,17 +436,17 @@ func TestDamageDuringAPostgreSQLMigrationLosesNoCommit_Slow(t *testing.T) {
 func TestRebuiltDatabaseIsFoundAfterAKill(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.migrateToSQLite()
-	r.appendCommits(authority.KindSQLite, "late", 2)
-	commits := r.listCommits(authority.KindSQLite)
-	database := r.flow.Place.Database()
-	verified := filepath.Join(r.flow.Folder.Quarantine("adopt-1"), "verified")
+	r := rig.NewTiny(t)
+	r.MigrateToSQLite()
+	r.AppendCommits(authority.KindSQLite, "late", 2)
+	commits := r.ListCommits(authority.KindSQLite)
+	database := r.Flow.Place.Database()
+	verified := filepath.Join(r.Flow.Folder.Quarantine("adopt-1"), "verified")
 	require.NoError(t, os.MkdirAll(verified, 0o700))
 	require.NoError(t, os.Rename(database, filepath.Join(verified, filepath.Base(database))))
-	require.NoError(t, r.flow.Folder.BeginAdoption())
+	require.NoError(t, r.Flow.Folder.BeginAdoption())
 
-	r.repairAsStatusAdvises()
+	repairAsStatusAdvises(r)
 
-	assert.Equal(t, commits, r.listCommits(authority.KindSQLite), "the database has other commits")
+	assert.Equal(t, commits, r.ListCommits(authority.KindSQLite), "the database has other commits")
 }

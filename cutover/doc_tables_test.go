@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
@@ -34,8 +35,8 @@ func TestDocumentedStatesMatchTheCode(t *testing.T) {
 
 func TestDocumentedStepsMatchTheCode(t *testing.T) {
 	commandsEndingAt := map[string][]string{}
-	for _, end := range commandEnds {
-		commandsEndingAt[end.after] = append(commandsEndingAt[end.after], "`"+end.command+"`")
+	for _, end := range rig.CommandEnds {
+		commandsEndingAt[end.After] = append(commandsEndingAt[end.After], "`"+end.Command+"`")
 	}
 
 	var table strings.Builder

@@ -14,63 +14,64 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func TestProgressLineSaysFrozenWhileTheGoalIs(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	line := view.Progress{Command: cutover.CommandCutover, Look: fence.Looks(r.flow.Place)}
+	r := rig.NewTiny(t)
+	line := view.Progress{Command: cutover.CommandCutover, Look: fence.Looks(r.Flow.Place)}
 	var shown atomic.Value
-	r.flow.Watch = func(p side.Progress) { shown.Store(line.Sign(p).State) }
-	r.duringStall(func() error {
+	r.Flow.Watch = func(p side.Progress) { shown.Store(line.Sign(p).State) }
+	r.DuringStall(func() error {
 		assert.Equal(t, "Goal is FROZEN", shown.Load(), "wrong line during the downtime")
 		return nil
 	})
-	r.afterPublication(authority.KindSQLite, func() {
+	r.AfterPublication(authority.KindSQLite, func() {
 		assert.Equal(t, "Goal is LIVE", shown.Load(), "wrong line after the downtime")
 	})
 
-	r.cutoverAndRequireSQLite()
+	r.CutoverAndRequireSQLite()
 }
 
 func TestRollbackIsUndoneAtItsStallLimit_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.flow.Probes = func(authority.Kind) fence.Prober { return hangingProber{} }
-	request := rollbackRequest()
+	r := rig.NewTinyAfterCutover(t)
+	r.Flow.Probes = func(authority.Kind) fence.Prober { return rig.HangingProber{} }
+	request := rig.RollbackRequest()
 	request.MaxStall = 3 * time.Second
 
-	r.requireRefusal(request, hold.KindRefused, "stall_exceeded")
+	r.RequireRefusal(request, hold.KindRefused, "stall_exceeded")
 
-	require.NoError(t, r.tryCommit(authority.KindSQLite), "the target is not writable after the undo")
+	require.NoError(t, r.TryCommit(authority.KindSQLite), "the target is not writable after the undo")
 }
 
 func TestCutoverWithoutALimitGetsThatOfItsPlan(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	request := requestToSQLite(cutover.CommandCutover)
+	r := rig.NewTiny(t)
+	request := rig.RequestToSQLite(cutover.CommandCutover)
 	request.MaxStall = 0
-	execute := r.previewRequest(request, "op")
+	execute := r.PreviewRequest(request, "op")
 	planned := execute.MaxStall
 	execute.MaxStall = 0
 
-	_, err := r.tryDispatch(execute)
+	_, err := r.TryDispatch(execute)
 
 	require.NoError(t, err)
 	assert.Positive(t, planned, "the preview chose no limit")
-	assert.Equal(t, planned.Milliseconds(), r.readManifest().Steps[0].MaxStall, "the move had another limit")
+	assert.Equal(t, planned.Milliseconds(), r.ReadManifest().Steps[0].MaxStall, "the move had another limit")
 }
 
 // requireExecutionTooLong executes a plan whose preview was refused, as happens if the machine has become slower since
 // a preview that passed.
-func (r *rig) requireExecutionTooLong(request cutover.Request) {
+func requireExecutionTooLong(r *rig.Rig, request cutover.Request) {
 	r.Helper()
-	r.ops++
-	operation := fmt.Sprint("op-", r.ops)
-	_, err := r.tryExecute(request, operation, r.previewDigest(request, operation))
+	r.Ops++
+	operation := fmt.Sprint("op-", r.Ops)
+	_, err := r.TryExecute(request, operation, r.PreviewDigest(request, operation))
 	require.Error(r.T, err)
 	require.Equal(r.T, "stall_too_long", hold.AsRefusal(err).Reason, "wrong reason: %v", err)
 	require.Equal(r.T, hold.KindRefused, hold.AsRefusal(err).Kind, "wrong exit status")
@@ -78,19 +79,19 @@ func (r *rig) requireExecutionTooLong(request cutover.Request) {
 
 func TestPreviewFarAboveItsLimitIsRefused(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	for _, request := range []cutover.Request{requestToSQLite(cutover.CommandCutover), rollbackRequest()} {
+	r := rig.NewTiny(t)
+	for _, request := range []cutover.Request{rig.RequestToSQLite(cutover.CommandCutover), rig.RollbackRequest()} {
 		hurried := request
 		hurried.MaxStall = time.Millisecond
-		before := r.hashRoot()
+		before := r.HashRoot()
 
-		preview, err := r.tryRun(hurried)
+		preview, err := r.TryRun(hurried)
 
 		require.Error(t, err)
 		require.Equal(t, "stall_too_long", hold.AsRefusal(err).Reason)
-		require.Empty(t, before.Diff(r.hashRoot()), "the refused %s changed files", request.Command)
+		require.Empty(t, before.Diff(r.HashRoot()), "the refused %s changed files", request.Command)
 		assert.Equal(t, request.Command, preview.Next[0].Do.Command, "the next step is no retry")
 		assert.Greater(t, preview.Next[0].Do.MaxStall, 3*preview.Plan.Summary.Downtime, "the retry has no margin")
-		r.run(request)
+		r.Run(request)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -28,17 +29,17 @@ func (p fixedAnswerProber) Probe(context.Context) (manifest.Probe, error) {
 }
 
 func TestWriteRefusedForAnotherReasonProvesNoFence(t *testing.T) {
-	for _, request := range []cutover.Request{freezeToSQLite(), cutoverTo(authority.KindSQLite)} {
+	for _, request := range []cutover.Request{rig.FreezeToSQLite(), rig.CutoverTo(authority.KindSQLite)} {
 		t.Run(request.Command, func(t *testing.T) {
-			r := newTinyRig(t)
-			r.flow.Probes = func(authority.Kind) fence.Prober {
+			r := rig.NewTiny(t)
+			r.Flow.Probes = func(authority.Kind) fence.Prober {
 				return fixedAnswerProber{refused: true, answer: "goal_not_registered"}
 			}
 
-			r.requireRefusal(request, hold.KindUnproved, "probe_inconclusive")
+			r.RequireRefusal(request, hold.KindUnproved, "probe_inconclusive")
 
-			r.requireAuthority(authority.KindFile)
-			assert.NoError(t, r.tryCommit(authority.KindFile), "the source is not writable")
+			r.RequireAuthority(authority.KindFile)
+			assert.NoError(t, r.TryCommit(authority.KindFile), "the source is not writable")
 		})
 	}
 }
@@ -46,21 +47,21 @@ func TestWriteRefusedForAnotherReasonProvesNoFence(t *testing.T) {
 func TestIncidentOfAnEarlierFreezeDoesNotStopAResumedPromotion(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	probes := r.flow.Probes
-	r.flow.Probes = func(authority.Kind) fence.Prober { return fixedAnswerProber{answer: "written"} }
-	r.requireRefusal(freezeToSQLite(), hold.KindUnproved, "fence_does_not_hold")
-	r.flow.Probes = probes
-	require.NotEmpty(t, r.readManifest().Incidents, "the write through the fence was not recorded")
+	r := rig.NewTiny(t)
+	probes := r.Flow.Probes
+	r.Flow.Probes = func(authority.Kind) fence.Prober { return fixedAnswerProber{answer: "written"} }
+	r.RequireRefusal(rig.FreezeToSQLite(), hold.KindUnproved, "fence_does_not_hold")
+	r.Flow.Probes = probes
+	require.NotEmpty(t, r.ReadManifest().Incidents, "the write through the fence was not recorded")
 
-	r.runThroughCompare(authority.KindSQLite)
-	stopInterrupting := r.interruptAtOpen(r.flow.Place.Database(), side.AccessLive)
-	r.requireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindInterrupted, "interrupted")
+	r.RunThroughCompare(authority.KindSQLite)
+	stopInterrupting := r.InterruptAtOpen(r.Flow.Place.Database(), side.AccessLive)
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindInterrupted, "interrupted")
 	stopInterrupting()
 
-	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.Run(cutover.Request{Command: cutover.CommandResume})
 
-	r.requireAuthority(authority.KindSQLite)
+	r.RequireAuthority(authority.KindSQLite)
 }
 
 // fencedOpenHookStores replaces the first store that is opened for writing with its own fence engaged.
@@ -88,21 +89,21 @@ func (s *fencedOpenHookStores) Open(ctx context.Context, ref side.Ref) (side.His
 func TestCutoverIsUndoneWhenTheFenceInsideTheSourceLetsACommitThrough(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
+	r := rig.NewTinyAfterCutover(t)
 	liftFence := func(store side.History, id string) side.History {
 		assert.NoError(t, store.(side.Fencer).LiftFence(t.Context(), id))
 		return store
 	}
-	r.flow.Stores = &fencedOpenHookStores{Stores: r.flow.Stores, replace: liftFence}
+	r.Flow.Stores = &fencedOpenHookStores{Stores: r.Flow.Stores, replace: liftFence}
 
-	r.requireRefusal(cutoverTo(authority.KindFile), hold.KindUnproved, "fence_does_not_hold")
+	r.RequireRefusal(rig.CutoverTo(authority.KindFile), hold.KindUnproved, "fence_does_not_hold")
 
-	r.requireNoFile(r.flow.Place.Journal())
-	incident := r.requireSoleIncident()
+	r.RequireNoFile(r.Flow.Place.Journal())
+	incident := r.RequireSoleIncident()
 	assert.Equal(t, "fence_does_not_hold", incident.Code, "wrong incident")
-	assert.EqualValues(t, r.rows+1, incident.Cursor, "the incident names the wrong commit")
-	r.requireAuthority(authority.KindSQLite)
-	assert.NoError(t, r.tryCommit(authority.KindSQLite), "the source is not writable")
+	assert.EqualValues(t, r.Rows+1, incident.Cursor, "the incident names the wrong commit")
+	r.RequireAuthority(authority.KindSQLite)
+	assert.NoError(t, r.TryCommit(authority.KindSQLite), "the source is not writable")
 }
 
 // failingCommitStore fails every commit with err.
@@ -118,17 +119,17 @@ func (s failingCommitStore) Commit(context.Context, authority.CommitRequest) (au
 func TestCommitThatFailsForAnotherReasonProvesNoFence(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	commits := r.listCommits(authority.KindSQLite)
+	r := rig.NewTinyAfterCutover(t)
+	commits := r.ListCommits(authority.KindSQLite)
 	errDriver := errors.New("the driver failed")
 	failCommits := func(store side.History, _ string) side.History {
 		return failingCommitStore{History: store, err: errDriver}
 	}
-	r.flow.Stores = &fencedOpenHookStores{Stores: r.flow.Stores, replace: failCommits}
+	r.Flow.Stores = &fencedOpenHookStores{Stores: r.Flow.Stores, replace: failCommits}
 
-	_, err := r.tryRun(cutoverTo(authority.KindFile))
+	_, err := r.TryRun(rig.CutoverTo(authority.KindFile))
 
 	require.ErrorIs(t, err, errDriver, "the cutover did not report the commit's error")
-	r.requireNoFile(r.flow.Place.Journal())
-	r.requireWritableWith(authority.KindSQLite, commits)
+	r.RequireNoFile(r.Flow.Place.Journal())
+	r.RequireWritableWith(authority.KindSQLite, commits)
 }

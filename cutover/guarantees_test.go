@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -21,15 +22,15 @@ import (
 
 func TestFreezeWaitsForLoopXsLocks(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	freeze := r.previewRequest(freezeToSQLite(), "op-freeze")
-	r.flow.LockWait = time.Millisecond
-	defer r.holdLoopXLocks()()
+	r := rig.NewTiny(t)
+	freeze := r.PreviewRequest(rig.FreezeToSQLite(), "op-freeze")
+	r.Flow.LockWait = time.Millisecond
+	defer r.HoldLoopXLocks()()
 
-	_, err := r.tryDispatch(freeze)
+	_, err := r.TryDispatch(freeze)
 
-	assertErrorReason(t, err, "lock_timeout")
-	assert.False(t, r.isFrozen(), "the Goal was frozen under a writer")
+	rig.AssertErrorReason(t, err, "lock_timeout")
+	assert.False(t, r.IsFrozen(), "the Goal was frozen under a writer")
 }
 
 // unstoppableWriter is a test writer that ignores the freeze.
@@ -41,62 +42,62 @@ func (unstoppableWriter) Probe(context.Context) (manifest.Probe, error) {
 
 func TestFreezeIsUndoneIfItsTestWriteSucceeds(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.flow.Probes = func(authority.Kind) fence.Prober { return unstoppableWriter{} }
+	r := rig.NewTiny(t)
+	r.Flow.Probes = func(authority.Kind) fence.Prober { return unstoppableWriter{} }
 
-	r.requireRefusal(freezeToSQLite(), hold.KindUnproved, "fence_does_not_hold")
+	r.RequireRefusal(rig.FreezeToSQLite(), hold.KindUnproved, "fence_does_not_hold")
 
-	r.requireAuthority(authority.KindFile)
+	r.RequireAuthority(authority.KindFile)
 }
 
 func TestPromoteNeedsAComparison(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.run(freezeToSQLite())
-	r.run(cutover.Request{Command: cutover.CommandImport})
+	r := rig.NewTiny(t)
+	r.Run(rig.FreezeToSQLite())
+	r.Run(cutover.Request{Command: cutover.CommandImport})
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindRefused, "wrong_phase")
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindRefused, "wrong_phase")
 }
 
 func TestResumeFinishesAKilledPromote(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.runThroughCompare(authority.KindSQLite)
-	r.killAsSoonAs(r.hasBegun(cutover.CommandPromote), cutover.Request{Command: cutover.CommandPromote})
+	r := rig.NewTiny(t)
+	r.RunThroughCompare(authority.KindSQLite)
+	r.KillAsSoonAs(r.HasBegun(cutover.CommandPromote), cutover.Request{Command: cutover.CommandPromote})
 
-	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.Run(cutover.Request{Command: cutover.CommandResume})
 
-	r.requireAuthority(authority.KindSQLite)
+	r.RequireAuthority(authority.KindSQLite)
 }
 
 func TestAbortKeepsTheCopyInTheQuarantine(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.runThroughCompare(authority.KindSQLite)
-	staged := r.stagedRef().Path
+	r := rig.NewTiny(t)
+	r.RunThroughCompare(authority.KindSQLite)
+	staged := r.StagedRef().Path
 
-	kept := r.run(cutover.Request{Command: cutover.CommandAbort}).Facts["quarantine"]
+	kept := r.Run(cutover.Request{Command: cutover.CommandAbort}).Facts["quarantine"]
 
-	assert.FileExists(t, filepath.Join(r.flow.Place.Root(), kept))
-	r.requireNoFile(staged)
-	r.requireManifestVerifies()
+	assert.FileExists(t, filepath.Join(r.Flow.Place.Root(), kept))
+	r.RequireNoFile(staged)
+	r.RequireManifestVerifies()
 }
 
 func TestStatusFailsForAJournalThatWasPutBack(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
+	r := rig.NewTinyAfterCutover(t)
 
-	writeFile(t, r.flow.Place.Journal(), []byte(r.readText(r.retiredJournalPath())))
+	rig.WriteFile(t, r.Flow.Place.Journal(), []byte(r.ReadText(r.RetiredJournalPath())))
 
-	assertErrorReason(t, r.readHealth().Err(), hold.RetiredWritten)
+	rig.AssertErrorReason(t, r.ReadHealth().Err(), hold.RetiredWritten)
 }
 
 func TestRollbackFencesTheTargetAgainstWritersThatIgnoreTheSelector(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	head := r.readHead(authority.KindSQLite)
-	r.killBehindFence(rollbackRequest())
-	target := r.openStore(authority.KindSQLite, side.AccessWrite)
+	r := rig.NewTinyAfterCutover(t)
+	head := r.ReadHead(authority.KindSQLite)
+	r.KillBehindFence(rig.RollbackRequest())
+	target := r.OpenStore(authority.KindSQLite, side.AccessWrite)
 	defer target.Close()
 
 	_, err := target.Commit(t.Context(), authority.CommitRequest{
@@ -112,14 +113,14 @@ func TestRollbackFencesTheTargetAgainstWritersThatIgnoreTheSelector(t *testing.T
 
 func TestSoundStoreWithAnotherHistoryDoesNotMatchTheManifest(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	recorded, err := r.flow.Folder.Load()
+	r := rig.NewTinyAfterCutover(t)
+	recorded, err := r.Flow.Folder.Load()
 	require.NoError(t, err)
 	recorded.Manifest.Target.LogicalDigest[0]++
-	_, err = r.flow.Folder.Save(recorded, recorded.Manifest)
+	_, err = r.Flow.Folder.Save(recorded, recorded.Manifest)
 	require.NoError(t, err)
 
-	proof, err := r.flow.Goal().ProveRecord(t.Context())
+	proof, err := r.Flow.Goal().ProveRecord(t.Context())
 
 	require.NoError(t, err)
 	assert.Empty(t, proof.Sides[0].Problem, "the source is unchanged")

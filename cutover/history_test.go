@@ -12,12 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 )
 
 // assertHistory compares the Goal's history with lines such as "migration file>sqlite done downtime".
-func (r *rig) assertHistory(want ...string) {
+func assertHistory(r *rig.Rig, want ...string) {
 	r.Helper()
-	records, err := history.Read(r.flow.Folder)
+	records, err := history.Read(r.Flow.Folder)
 	require.NoError(r.T, err)
 	var got []string
 	for _, a := range records.Attempts(time.Now()) {
@@ -40,20 +41,20 @@ func (r *rig) assertHistory(want ...string) {
 }
 
 func TestHistoryHasAKilledMoveAfterAFinishedOne(t *testing.T) {
-	r := newTinyRigAfterCutover(t)
-	r.assertHistory("migration file>sqlite done downtime can-roll-back")
+	r := rig.NewTinyAfterCutover(t)
+	assertHistory(r, "migration file>sqlite done downtime can-roll-back")
 
-	r.killBehindFence(cutoverTo(authority.KindFile))
-	r.assertHistory("migration file>sqlite done downtime", "migration sqlite>file unfinished downtime frozen")
+	r.KillBehindFence(rig.CutoverTo(authority.KindFile))
+	assertHistory(r, "migration file>sqlite done downtime", "migration sqlite>file unfinished downtime frozen")
 
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	r.assertHistory(
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
+	assertHistory(r,
 		"migration file>sqlite done downtime can-roll-back",
 		"migration sqlite>file aborted (interrupted) downtime",
 	)
 
-	r.run(rollbackRequest())
-	r.assertHistory(
+	r.Run(rig.RollbackRequest())
+	assertHistory(r,
 		"migration file>sqlite done downtime",
 		"migration sqlite>file aborted (interrupted) downtime",
 		"rollback sqlite>file done downtime",
@@ -61,56 +62,56 @@ func TestHistoryHasAKilledMoveAfterAFinishedOne(t *testing.T) {
 }
 
 func TestHistoryHasAKilledRollback(t *testing.T) {
-	r := newTinyRigAfterCutover(t)
+	r := rig.NewTinyAfterCutover(t)
 
-	r.killBehindFence(rollbackRequest())
-	r.assertHistory("migration file>sqlite done downtime", "rollback sqlite>file unfinished downtime frozen")
+	r.KillBehindFence(rig.RollbackRequest())
+	assertHistory(r, "migration file>sqlite done downtime", "rollback sqlite>file unfinished downtime frozen")
 
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	r.assertHistory(
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
+	assertHistory(r,
 		"migration file>sqlite done downtime can-roll-back",
 		"rollback sqlite>file aborted (interrupted) downtime",
 	)
 }
 
 func TestHistoryCountsAResumedMoveOnce(t *testing.T) {
-	r := newTinyRig(t)
-	r.killBehindFence(cutoverTo(authority.KindSQLite))
+	r := rig.NewTiny(t)
+	r.KillBehindFence(rig.CutoverTo(authority.KindSQLite))
 
-	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.Run(cutover.Request{Command: cutover.CommandResume})
 
-	r.assertHistory("migration file>sqlite done (interrupted) downtime can-roll-back")
+	assertHistory(r, "migration file>sqlite done (interrupted) downtime can-roll-back")
 }
 
 func TestHistoryCountsTheStagesOfAMoveAsOneAttempt(t *testing.T) {
-	r := newTinyRig(t)
-	r.run(freezeToSQLite())
-	r.assertHistory("migration file>sqlite unfinished downtime frozen")
-	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r := rig.NewTiny(t)
+	r.Run(rig.FreezeToSQLite())
+	assertHistory(r, "migration file>sqlite unfinished downtime frozen")
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
 
-	r.migrateStepwiseTo(authority.KindSQLite)
+	r.MigrateStepwiseTo(authority.KindSQLite)
 
-	r.assertHistory("migration file>sqlite aborted downtime", "migration file>sqlite done downtime can-roll-back")
+	assertHistory(r, "migration file>sqlite aborted downtime", "migration file>sqlite done downtime can-roll-back")
 }
 
 func TestHistoryHasARefusedMove(t *testing.T) {
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 
-	_, err := r.tryExecute(cutoverTo(authority.KindSQLite), "op-stale", "sha256:"+authority.Digest{}.String())
+	_, err := r.TryExecute(rig.CutoverTo(authority.KindSQLite), "op-stale", "sha256:"+authority.Digest{}.String())
 
-	assertErrorKind(t, err, hold.KindConflict)
-	r.assertHistory("migration > refused (plan_changed)")
+	rig.AssertErrorKind(t, err, hold.KindConflict)
+	assertHistory(r, "migration > refused (plan_changed)")
 }
 
 func TestRepeatedCutoverRecordsItsRehearsal(t *testing.T) {
-	r := newRig(t, "goal-file-v1")
-	request := cutoverTo(authority.KindSQLite)
-	request.Demand.Rehearsed = r.newPassedRehearsal(authority.KindSQLite)
-	execute := r.previewRequest(request, "op-killed")
-	r.killAtProbe(func() { _, _ = r.flow.Run(t.Context(), execute) })
+	r := rig.New(t, "goal-file-v1")
+	request := rig.CutoverTo(authority.KindSQLite)
+	request.Demand.Rehearsed = newPassedRehearsal(r, authority.KindSQLite)
+	execute := r.PreviewRequest(request, "op-killed")
+	r.KillAtProbe(func() { _, _ = r.Flow.Run(t.Context(), execute) })
 
-	_, err := r.flow.Run(t.Context(), execute)
+	_, err := r.Flow.Run(t.Context(), execute)
 
 	require.NoError(t, err)
-	assert.Equal(t, request.Demand.Rehearsed.Digest.String(), r.readLastEvidence("rehearsal"))
+	assert.Equal(t, request.Demand.Rehearsed.Digest.String(), readLastEvidence(r, "rehearsal"))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -22,286 +23,287 @@ import (
 // These tests change a store or the selector while a command runs.
 
 // selectAnotherStore publishes a selector as LoopX's own migration would, and returns its text.
-func (r *rig) selectAnotherStore() string {
+func selectAnotherStore(r *rig.Rig) string {
 	r.Helper()
-	err := fence.Select(r.flow.Place, fence.Selection{
+	err := fence.Select(r.Flow.Place, fence.Selection{
 		Provider:      authority.KindSQLite,
-		GoalID:        r.flow.Place.GoalID(),
+		GoalID:        r.Flow.Place.GoalID(),
 		StoreIdentity: "sqlite:0123456789abcdef0123456789abcdef",
 	})
 	require.NoError(r.T, err)
-	return r.readText(r.flow.Place.Selector())
+	return r.ReadText(r.Flow.Place.Selector())
 }
 
 // rewriteAfterPublication changes a commit of the new store before its final verification. The store stays
 // consistent and keeps its length, so only the digest shows that it has another history.
-func (r *rig) rewriteAfterPublication(kind authority.Kind) {
-	r.afterPublication(kind, func() { r.damageRow(damagetest.Rewrite, r.storeRef(kind), 2) })
+func rewriteAfterPublication(r *rig.Rig, kind authority.Kind) {
+	r.AfterPublication(kind, func() { r.DamageRow(damagetest.Rewrite, r.StoreRef(kind), 2) })
 }
 
 // isExportedWithSelector reports whether a rollback has finished its export, and the selector is in that state.
-func (r *rig) isExportedWithSelector(state fence.SelectorState) bool {
-	return r.isInPhase(manifest.PhaseExported)() && fence.ReadSelector(r.flow.Place).State == state
+func isExportedWithSelector(r *rig.Rig, state fence.SelectorState) bool {
+	return r.IsInPhase(manifest.PhaseExported)() && fence.ReadSelector(r.Flow.Place).State == state
 }
 
 func TestFreezeStopsWhenTheAuthorityChangesWhileItPlans(t *testing.T) {
-	r := newTinyRig(t)
-	freeze := r.previewRequest(freezeToSQLite(), "freeze")
+	r := rig.NewTiny(t)
+	freeze := r.PreviewRequest(rig.FreezeToSQLite(), "freeze")
 	var selector string
 	isJournal := func(ref side.Ref) bool { return ref.Kind == authority.KindFile }
-	r.beforeFirstOpen(isJournal, func() { selector = r.selectAnotherStore() })
+	r.BeforeFirstOpen(isJournal, func() { selector = selectAnotherStore(r) })
 
-	r.requireOutcome(freeze, hold.KindConflict, "authority_changed")
+	r.RequireOutcome(freeze, hold.KindConflict, "authority_changed")
 
-	r.requireFileText(r.flow.Place.Selector(), selector)
-	assert.Nil(t, r.readManifest(), "the refused freeze left a manifest")
+	r.RequireFileText(r.Flow.Place.Selector(), selector)
+	assert.Nil(t, r.ReadManifest(), "the refused freeze left a manifest")
 }
 
 func TestUndoLeavesAnotherProgramsSelectorAlone(t *testing.T) {
-	r := newTinyRig(t)
-	journal := r.readText(r.flow.Place.Journal())
+	r := rig.NewTiny(t)
+	journal := r.ReadText(r.Flow.Place.Journal())
 	var selector string
-	r.duringStall(func() error {
-		selector = r.selectAnotherStore()
+	r.DuringStall(func() error {
+		selector = selectAnotherStore(r)
 		return errors.New("no process")
 	})
 
-	_, err := r.tryRun(cutoverTo(authority.KindSQLite))
+	_, err := r.TryRun(rig.CutoverTo(authority.KindSQLite))
 
-	assertErrorKind(t, err, hold.KindUnproved)
-	r.requireFileText(r.flow.Place.Selector(), selector)
-	r.requireFileText(r.flow.Place.Journal(), journal)
+	rig.AssertErrorKind(t, err, hold.KindUnproved)
+	r.RequireFileText(r.Flow.Place.Selector(), selector)
+	r.RequireFileText(r.Flow.Place.Journal(), journal)
 }
 
 func TestCutoverIsUndoneWhenAHoldArisesDuringThePrecopy(t *testing.T) {
-	r := newTinyRig(t)
-	causeHold := sync.OnceFunc(r.commitForeignBinding)
-	r.flow.Watch = func(p side.Progress) {
+	r := rig.NewTiny(t)
+	causeHold := sync.OnceFunc(r.CommitForeignBinding)
+	r.Flow.Watch = func(p side.Progress) {
 		if p.Act == "copy" {
 			causeHold()
 		}
 	}
 
-	r.requireRefusal(requestToSQLite(cutover.CommandCutover), hold.KindRefused, "store_binding")
+	r.RequireRefusal(rig.RequestToSQLite(cutover.CommandCutover), hold.KindRefused, "store_binding")
 
-	r.requireAuthority(authority.KindFile)
-	assert.NoError(t, r.tryCommit(authority.KindFile), "the source is not writable")
+	r.RequireAuthority(authority.KindFile)
+	assert.NoError(t, r.TryCommit(authority.KindFile), "the source is not writable")
 }
 
 func TestJournalThatReappearsIsNotOverwritten(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 	const written = "what a program without locks wrote"
-	journal := r.flow.Place.Journal()
-	r.flow.Watch = func(side.Progress) {
+	journal := r.Flow.Place.Journal()
+	r.Flow.Watch = func(side.Progress) {
 		if exists, _ := side.Exists(journal); !exists {
 			assert.NoError(t, os.WriteFile(journal, []byte(written), 0o600))
 		}
 	}
 
-	r.requireRefusal(cutoverTo(authority.KindSQLite), hold.KindUnproved, "both_places_taken")
+	r.RequireRefusal(rig.CutoverTo(authority.KindSQLite), hold.KindUnproved, "both_places_taken")
 
-	r.requireSelectorState(fence.SelectorFrozen)
-	r.requireFileText(journal, written)
+	r.RequireSelectorState(fence.SelectorFrozen)
+	r.RequireFileText(journal, written)
 }
 
 func TestPublishedTargetWithAnotherHistoryIsFrozenAgain(t *testing.T) {
-	r := newTinyRig(t)
-	r.rewriteAfterPublication(authority.KindSQLite)
+	r := rig.NewTiny(t)
+	rewriteAfterPublication(r, authority.KindSQLite)
 
-	r.requireRefusal(cutoverTo(authority.KindSQLite), hold.KindUnproved, "incident")
+	r.RequireRefusal(rig.CutoverTo(authority.KindSQLite), hold.KindUnproved, "incident")
 
-	assert.Equal(t, "reread_differs", r.requireSoleIncident().Code, "wrong incident")
-	r.requireSelectorState(fence.SelectorFrozen)
+	assert.Equal(t, "reread_differs", r.RequireSoleIncident().Code, "wrong incident")
+	r.RequireSelectorState(fence.SelectorFrozen)
 
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	r.requireAuthority(authority.KindFile)
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
+	r.RequireAuthority(authority.KindFile)
 }
 
 func TestPromoteDoesNotPublishAStoreAgainThatWasFoundToDiffer(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	commits := r.listCommits(authority.KindFile)
-	r.runThroughCompare(authority.KindSQLite)
-	r.rewriteAfterPublication(authority.KindSQLite)
-	promote := r.previewRequest(cutover.Request{Command: cutover.CommandPromote}, "promote")
-	r.requireOutcome(promote, hold.KindUnproved, "incident")
+	r := rig.NewTiny(t)
+	commits := r.ListCommits(authority.KindFile)
+	r.RunThroughCompare(authority.KindSQLite)
+	rewriteAfterPublication(r, authority.KindSQLite)
+	promote := r.PreviewRequest(cutover.Request{Command: cutover.CommandPromote}, "promote")
+	r.RequireOutcome(promote, hold.KindUnproved, "incident")
 
-	r.flow.Watch = func(side.Progress) { assert.True(t, r.isFrozen(), "the retry unfroze the Goal") }
-	r.requireOutcome(promote, hold.KindUnproved, "incident")
-	r.flow.Watch = nil
-	assert.Len(t, r.readManifest().Incidents, 1, "the incident must be recorded once")
+	r.Flow.Watch = func(side.Progress) { assert.True(t, r.IsFrozen(), "the retry unfroze the Goal") }
+	r.RequireOutcome(promote, hold.KindUnproved, "incident")
+	r.Flow.Watch = nil
+	assert.Len(t, r.ReadManifest().Incidents, 1, "the incident must be recorded once")
 
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	r.requireWritableWith(authority.KindFile, commits)
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
+	r.RequireWritableWith(authority.KindFile, commits)
 }
 
 // A journal has no fence of its own, so a writer with an open handle can still commit to it.
 func TestAbortKeepsAStoreThatTakesACommitAfterThePlan(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.rewriteAfterPublication(authority.KindFile)
-	r.requireRefusal(cutoverTo(authority.KindFile), hold.KindUnproved, "incident")
-	r.killAsSoonAs(r.hasBegun(cutover.CommandAbort), cutover.Request{Command: cutover.CommandAbort})
-	r.commitIgnoringFence(r.flow.Place.Journal())
-	written := r.readText(r.flow.Place.Journal())
+	r := rig.NewTinyAfterCutover(t)
+	rewriteAfterPublication(r, authority.KindFile)
+	r.RequireRefusal(rig.CutoverTo(authority.KindFile), hold.KindUnproved, "incident")
+	r.KillAsSoonAs(r.HasBegun(cutover.CommandAbort), cutover.Request{Command: cutover.CommandAbort})
+	r.CommitIgnoringFence(r.Flow.Place.Journal())
+	written := r.ReadText(r.Flow.Place.Journal())
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, hold.CommitsLost)
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, hold.CommitsLost)
 
-	r.requireFileText(r.flow.Place.Journal(), written)
-	r.requireSelectorState(fence.SelectorFrozen)
+	r.RequireFileText(r.Flow.Place.Journal(), written)
+	r.RequireSelectorState(fence.SelectorFrozen)
 }
 
 func TestRollbackRefusesARetiredStoreThatIsWrittenAfterThePlan(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.appendCommits(authority.KindSQLite, "later", 2)
-	commits := r.listCommits(authority.KindSQLite)
+	r := rig.NewTinyAfterCutover(t)
+	r.AppendCommits(authority.KindSQLite, "later", 2)
+	commits := r.ListCommits(authority.KindSQLite)
 	var written string
-	r.asSoonAs(r.hasBegun(cutover.CommandRollback), func() {
-		r.commitIgnoringFence(r.retiredJournalPath())
-		written = r.readText(r.retiredJournalPath())
+	r.AsSoonAs(r.HasBegun(cutover.CommandRollback), func() {
+		r.CommitIgnoringFence(r.RetiredJournalPath())
+		written = r.ReadText(r.RetiredJournalPath())
 	})
 
-	r.requireRefusal(rollbackRequest(), hold.KindUnproved, hold.RetiredWritten)
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, hold.RetiredWritten)
 
-	r.requireFileText(r.retiredJournalPath(), written)
-	r.requireNoFile(r.flow.Place.Journal())
-	assert.Equal(t, commits, r.listCommits(authority.KindSQLite), "the target's history changed")
-	assert.NoError(t, r.tryCommit(authority.KindSQLite), "the target is not writable")
+	r.RequireFileText(r.RetiredJournalPath(), written)
+	r.RequireNoFile(r.Flow.Place.Journal())
+	assert.Equal(t, commits, r.ListCommits(authority.KindSQLite), "the target's history changed")
+	assert.NoError(t, r.TryCommit(authority.KindSQLite), "the target is not writable")
 }
 
 func TestRollbackLeavesAChangedSelectorAlone(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
+	r := rig.NewTinyAfterCutover(t)
 	var selector string
-	r.afterPrecopy(func() { selector = r.selectAnotherStore() })
+	r.AfterPrecopy(func() { selector = selectAnotherStore(r) })
 
-	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "selector_changed")
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "selector_changed")
 
-	r.requireFileText(r.flow.Place.Selector(), selector)
-	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "target_not_authority")
+	r.RequireFileText(r.Flow.Place.Selector(), selector)
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "target_not_authority")
 }
 
 func TestRollbackStopsWhenTheTargetLosesACommitBeforeTheExport(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.appendCommits(authority.KindSQLite, "kept", 1)
-	restoreOlder := r.backUpFile(r.flow.Place.Database())
-	r.appendCommits(authority.KindSQLite, "gone", 1)
-	stop := r.beforeExportOpen(exportUse{writing: true}, 0, func(string) error {
+	r := rig.NewTinyAfterCutover(t)
+	r.AppendCommits(authority.KindSQLite, "kept", 1)
+	restoreOlder := r.BackUpFile(r.Flow.Place.Database())
+	r.AppendCommits(authority.KindSQLite, "gone", 1)
+	stop := r.BeforeExportOpen(rig.ExportUse{Writing: true}, 0, func(string) error {
 		restoreOlder()
 		return nil
 	})
 
-	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "export_short")
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "export_short")
 	stop()
 
-	r.requireSelectorState(fence.SelectorSelection)
+	r.RequireSelectorState(fence.SelectorSelection)
 }
 
 // The changed commit arrived after the comparison, so only the digest behind the fence covers it.
 func TestRollbackCopyWithOtherContentIsNotPublished(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.afterPrecopy(func() { r.appendCommits(authority.KindSQLite, "late", 1) })
-	stop := r.beforeExportOpen(exportUse{fenced: true}, 0, func(path string) error {
-		export := r.storeRef(authority.KindFile)
+	r := rig.NewTinyAfterCutover(t)
+	r.AfterPrecopy(func() { r.AppendCommits(authority.KindSQLite, "late", 1) })
+	stop := r.BeforeExportOpen(rig.ExportUse{Fenced: true}, 0, func(path string) error {
+		export := r.StoreRef(authority.KindFile)
 		export.Path = path
-		r.damageRow(damagetest.Rewrite, export, r.rows+1)
+		r.DamageRow(damagetest.Rewrite, export, r.Rows+1)
 		return nil
 	})
 
-	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "export_differs")
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "export_differs")
 	stop()
 
-	r.requireReceipt(authority.KindSQLite, "late-0")
+	r.RequireReceipt(authority.KindSQLite, "late-0")
 }
 
 // A resumed rollback has no comparison from before the fence to rely on.
 func TestResumedRollbackPublishesNoCopyWithOtherContent(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.appendCommits(authority.KindSQLite, "later", 2)
-	commits := r.listCommits(authority.KindSQLite)
-	r.killBehindFence(rollbackRequest())
-	export, err := r.flow.Goal().Store(r.readManifest(), side.Source).Ref(side.Staged, side.AccessUntouched)
+	r := rig.NewTinyAfterCutover(t)
+	r.AppendCommits(authority.KindSQLite, "later", 2)
+	commits := r.ListCommits(authority.KindSQLite)
+	r.KillBehindFence(rig.RollbackRequest())
+	export, err := r.Flow.Goal().Store(r.ReadManifest(), side.Source).Ref(side.Staged, side.AccessUntouched)
 	require.NoError(t, err)
-	r.damageRow(damagetest.Rewrite, export, r.rows+1)
+	r.DamageRow(damagetest.Rewrite, export, r.Rows+1)
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "export_differs")
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "export_differs")
 
-	r.requireNoFile(r.flow.Place.Journal())
-	r.requireWritableWith(authority.KindSQLite, commits)
+	r.RequireNoFile(r.Flow.Place.Journal())
+	r.RequireWritableWith(authority.KindSQLite, commits)
 }
 
 func TestRollbackStaysOpenWhenAnotherStoreIsSelectedAfterIt(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
+	r := rig.NewTinyAfterCutover(t)
 	var selector string
-	isSourcePublished := func() bool { return r.isExportedWithSelector(fence.SelectorAbsent) }
-	r.asSoonAs(isSourcePublished, func() { selector = r.selectAnotherStore() })
+	isSourcePublished := func() bool { return isExportedWithSelector(r, fence.SelectorAbsent) }
+	r.AsSoonAs(isSourcePublished, func() { selector = selectAnotherStore(r) })
 
-	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "authority_not_restored")
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "authority_not_restored")
 
-	r.requireFileText(r.flow.Place.Selector(), selector)
-	assert.Equal(t, manifest.PhaseExported, r.readManifest().Phase, "the rollback did not stay open")
+	r.RequireFileText(r.Flow.Place.Selector(), selector)
+	assert.Equal(t, manifest.PhaseExported, r.ReadManifest().Phase, "the rollback did not stay open")
 }
 
 // Only the digests of the last commits are compared while writers wait for a rollback into PostgreSQL.
 func TestRollbackIntoPostgreSQLIsFrozenWhenTheFullComparisonDiffers(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	r.cutoverToServer()
-	r.run(cutoverTo(authority.KindSQLite))
-	r.appendCommits(authority.KindSQLite, "later", 2)
+	r := rig.NewTiny(t)
+	r.AddServer()
+	r.CutoverToServer()
+	r.Run(rig.CutoverTo(authority.KindSQLite))
+	r.AppendCommits(authority.KindSQLite, "later", 2)
 	var opened side.Ref
 	isFullComparison := func(ref side.Ref) bool {
 		opened = ref
-		isSetAside := ref.Kind == authority.KindSQLite && ref.Path != r.flow.Place.Database()
-		return isSetAside && r.isExportedWithSelector(fence.SelectorSelection)
+		isSetAside := ref.Kind == authority.KindSQLite && ref.Path != r.Flow.Place.Database()
+		return isSetAside && isExportedWithSelector(r, fence.SelectorSelection)
 	}
-	r.beforeFirstOpen(isFullComparison, func() { r.damageRow(damagetest.Rewrite, opened, r.rows+1) })
+	r.BeforeFirstOpen(isFullComparison, func() { r.DamageRow(damagetest.Rewrite, opened, r.Rows+1) })
 
-	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "incident")
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "incident")
 
-	r.requireSelectorState(fence.SelectorFrozen)
-	assert.Equal(t, "export_differs", r.requireSoleIncident().Code, "wrong incident")
+	r.RequireSelectorState(fence.SelectorFrozen)
+	assert.Equal(t, "export_differs", r.RequireSoleIncident().Code, "wrong incident")
 }
 
 func TestCutoverDoesNotFreezeWhenTheJournalsFolderGetsAnotherIdentity(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	commits := r.listCommits(authority.KindSQLite)
-	identityFile := r.flow.Place.StoreIdentity()
-	r.asSoonAs(r.hasBegun(cutover.CommandCutover), func() { writeFile(t, identityFile, []byte(anotherFileIdentity)) })
+	r := rig.NewTinyAfterCutover(t)
+	commits := r.ListCommits(authority.KindSQLite)
+	identityFile := r.Flow.Place.StoreIdentity()
+	r.AsSoonAs(r.HasBegun(cutover.CommandCutover),
+		func() { rig.WriteFile(t, identityFile, []byte(rig.AnotherFileIdentity)) })
 
-	_, err := r.tryRun(cutoverTo(authority.KindFile))
+	_, err := r.TryRun(rig.CutoverTo(authority.KindFile))
 
 	require.Error(t, err, "the cutover succeeded")
-	r.assertUndoneCommands("cutover " + string(authority.ReasonForeignStore))
-	r.requireFileText(identityFile, anotherFileIdentity)
-	r.requireWritableWith(authority.KindSQLite, commits)
+	r.AssertUndoneCommands("cutover " + string(authority.ReasonForeignStore))
+	r.RequireFileText(identityFile, rig.AnotherFileIdentity)
+	r.RequireWritableWith(authority.KindSQLite, commits)
 }
 
 func TestImportRefusesAFrozenSourceThatIsWrittenAfterThePlan(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.run(freezeToSQLite())
-	r.asSoonAs(r.hasBegun(cutover.CommandImport), func() { r.commitIgnoringFence(r.flow.Place.Journal()) })
+	r := rig.NewTiny(t)
+	r.Run(rig.FreezeToSQLite())
+	r.AsSoonAs(r.HasBegun(cutover.CommandImport), func() { r.CommitIgnoringFence(r.Flow.Place.Journal()) })
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandImport}, hold.KindUnproved, "source_moved_while_frozen")
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandImport}, hold.KindUnproved, "source_moved_while_frozen")
 
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	r.requireReceipt(authority.KindFile, "rogue-1")
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
+	r.RequireReceipt(authority.KindFile, "rogue-1")
 }

@@ -12,12 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-func (r *rig) readJournalSize() int64 {
+func readJournalSize(r *rig.Rig) int64 {
 	r.Helper()
-	info, err := os.Stat(r.flow.Place.Journal())
+	info, err := os.Stat(r.Flow.Place.Journal())
 	require.NoError(r.T, err)
 	return info.Size()
 }
@@ -36,23 +37,23 @@ func (s nearlyFullJournalStores) Measure(
 func TestMoveRefusesAJournalThatWouldBeTooLargeToRead_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFullRig(t, "goal-file-v1")
-	r.migrateToSQLite()
-	stores := r.flow.Stores
-	r.flow.Stores = nearlyFullJournalStores{stores}
+	r := rig.NewFull(t, "goal-file-v1")
+	r.MigrateToSQLite()
+	stores := r.Flow.Stores
+	r.Flow.Stores = nearlyFullJournalStores{stores}
 
-	r.requireRefusal(freezeToFile(), hold.KindRefused, "journal_too_large")
+	r.RequireRefusal(rig.FreezeToFile(), hold.KindRefused, "journal_too_large")
 
-	r.appendCommits(authority.KindSQLite, "few", 1)
-	_, err := r.flow.Run(t.Context(), rollbackRequest())
+	r.AppendCommits(authority.KindSQLite, "few", 1)
+	_, err := r.Flow.Run(t.Context(), rig.RollbackRequest())
 	assert.NoError(t, err, "the preview refuses a rollback of one small commit")
 
-	r.appendCommits(authority.KindSQLite, "more", 80)
-	r.requireRefusal(rollbackRequest(), hold.KindRefused, "journal_too_large")
-	r.requireAuthority(authority.KindSQLite)
+	r.AppendCommits(authority.KindSQLite, "more", 80)
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindRefused, "journal_too_large")
+	r.RequireAuthority(authority.KindSQLite)
 
-	r.flow.Stores = stores
-	r.run(rollbackRequest())
+	r.Flow.Stores = stores
+	r.Run(rig.RollbackRequest())
 }
 
 func TestEstimatedRoomForARollbackMatchesTheJournalsGrowth_Slow(t *testing.T) {
@@ -64,16 +65,16 @@ func TestEstimatedRoomForARollbackMatchesTheJournalsGrowth_Slow(t *testing.T) {
 	)
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, name)
-			sizeBefore := r.readJournalSize()
-			r.migrateToSQLite()
-			r.appendCommits(authority.KindSQLite, "since", commits)
+			r := rig.New(t, name)
+			sizeBefore := readJournalSize(r)
+			r.MigrateToSQLite()
+			r.AppendCommits(authority.KindSQLite, "since", commits)
 
-			room, err := side.BackRoom(t.Context(), r.flow.Goal(), r.readManifest())
+			room, err := side.BackRoom(t.Context(), r.Flow.Goal(), r.ReadManifest())
 			require.NoError(t, err)
 
-			r.run(rollbackRequest())
-			sizeAfter := r.readJournalSize()
+			r.Run(rig.RollbackRequest())
+			sizeAfter := readJournalSize(r)
 			bytesPerCommit := (sizeAfter - sizeBefore) / commits
 			want := (journalLimit - sizeAfter) / bytesPerCommit
 			assert.InEpsilon(t, want, room.Commits, 0.1, "wrong estimate of the commits that still fit")
@@ -84,23 +85,23 @@ func TestEstimatedRoomForARollbackMatchesTheJournalsGrowth_Slow(t *testing.T) {
 func TestRollbackUpgradesAV0JournalOnRequest_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRigWithRows(t, "goal-file-v0", 70)
-	sizeInV0 := r.readJournalSize()
-	r.migrateToSQLite()
+	r := rig.NewWithRows(t, "goal-file-v0", 70)
+	sizeInV0 := readJournalSize(r)
+	r.MigrateToSQLite()
 	upgrade := cutover.Request{Command: cutover.CommandRollback, UpgradeJournal: true}
 	// An attempt that was undone must not obstruct the next one.
 	hurried := upgrade
 	hurried.MaxStall = time.Nanosecond
-	r.requireExecutionTooLong(hurried)
-	r.appendCommits(authority.KindSQLite, "later", 5)
+	requireExecutionTooLong(r, hurried)
+	r.AppendCommits(authority.KindSQLite, "later", 5)
 
-	r.run(upgrade)
+	r.Run(upgrade)
 
-	r.requireFixtureReceipts(authority.KindFile, "goal-file-v0")
-	r.requireManifestVerifies()
-	assert.LessOrEqual(t, r.readJournalSize(), sizeInV0/4, "the journal is too large for format v1")
+	r.RequireFixtureReceipts(authority.KindFile, "goal-file-v0")
+	r.RequireManifestVerifies()
+	assert.LessOrEqual(t, readJournalSize(r), sizeInV0/4, "the journal is too large for format v1")
 
 	// Nothing is left to upgrade.
-	r.migrateToSQLite()
-	r.requireRefusal(upgrade, hold.KindUsage, "flag_without_effect")
+	r.MigrateToSQLite()
+	r.RequireRefusal(upgrade, hold.KindUsage, "flag_without_effect")
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -25,21 +26,21 @@ import (
 type leaseEpochs map[string]float64
 
 // grantLeases leases one Todo three more times, and another for the first time. It returns their epochs.
-func (r *rig) grantLeases(kind authority.Kind) leaseEpochs {
+func grantLeases(r *rig.Rig, kind authority.Kind) leaseEpochs {
 	r.Helper()
-	history := r.openStore(kind, side.AccessWrite)
+	history := r.OpenStore(kind, side.AccessWrite)
 	head, err := history.Load(r.Context())
 	require.NoError(r.T, err)
-	var decoded decodedHead
+	var decoded rig.DecodedHead
 	require.NoError(r.T, json.Unmarshal(head.Projection, &decoded))
-	leases := decoded.records("leases")
+	leases := decoded.Records("leases")
 
 	leasedBefore := slices.Sorted(maps.Keys(leases))[0]
 	epoch := leases[leasedBefore]["lease_epoch"].(float64) + 3
 	leases[leasedBefore]["lease_epoch"] = epoch
 
 	var neverLeased string
-	for id, todo := range decoded.records("todos") {
+	for id, todo := range decoded.Records("todos") {
 		if leases[id] == nil && todo["archive_state"] != "archive" {
 			neverLeased = max(neverLeased, id)
 		}
@@ -76,11 +77,11 @@ func replaceLeases(t *testing.T, projection []byte, leases map[string]map[string
 }
 
 // assertEpochsAtLeast fails unless the next lease of each Todo gets an epoch that no earlier lease had.
-func (r *rig) assertEpochsAtLeast(kind authority.Kind, granted leaseEpochs) {
+func assertEpochsAtLeast(r *rig.Rig, kind authority.Kind, granted leaseEpochs) {
 	r.Helper()
-	var head decodedHead
-	require.NoError(r.T, json.Unmarshal(r.readHead(kind).Projection, &head))
-	leases := head.records("leases")
+	var head rig.DecodedHead
+	require.NoError(r.T, json.Unmarshal(r.ReadHead(kind).Projection, &head))
+	leases := head.Records("leases")
 	for todo, epoch := range granted {
 		require.Contains(r.T, leases, todo, "a Todo's epoch was forgotten")
 		assert.GreaterOrEqual(r.T, leases[todo]["lease_epoch"], epoch, "the epoch of %s fell", todo)
@@ -104,42 +105,42 @@ func (c lostSealAnswerCandidate) Seal(ctx context.Context) error {
 func TestRollbackOfARewoundTargetKeepsTheEpochsThatStatusSaw_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFullRig(t, "goal-file-v1")
-	r.run(requestToSQLite(cutover.CommandImport))
-	backup := r.readText(r.stagedRef().Path)
-	r.appendCommits(authority.KindFile, "more", 2)
-	r.migrateToSQLite()
-	granted := r.grantLeases(authority.KindSQLite)
-	newest := r.peekAtStatus().Position.Newest()
-	require.NoError(t, side.Remember(t.Context(), r.flow.Goal(), newest))
+	r := rig.NewFull(t, "goal-file-v1")
+	r.Run(rig.RequestToSQLite(cutover.CommandImport))
+	backup := r.ReadText(r.StagedRef().Path)
+	r.AppendCommits(authority.KindFile, "more", 2)
+	r.MigrateToSQLite()
+	granted := grantLeases(r, authority.KindSQLite)
+	newest := r.PeekAtStatus().Position.Newest()
+	require.NoError(t, side.Remember(t.Context(), r.Flow.Goal(), newest))
 
 	// A later status finds one more commit, but cannot read the leases.
-	stopInterrupting := r.interruptAtOpen(r.flow.Place.Database(), side.AccessUntouched)
+	stopInterrupting := r.InterruptAtOpen(r.Flow.Place.Database(), side.AccessUntouched)
 	newest.Cursor++
-	require.NoError(t, side.Remember(t.Context(), r.flow.Goal(), newest))
+	require.NoError(t, side.Remember(t.Context(), r.Flow.Goal(), newest))
 	stopInterrupting()
-	writeFile(t, r.flow.Place.Database(), []byte(backup))
+	rig.WriteFile(t, r.Flow.Place.Database(), []byte(backup))
 
-	r.run(cutover.Request{
+	r.Run(cutover.Request{
 		Command: cutover.CommandRollback,
 		Accept:  []manifest.Accepted{{Hold: hold.TargetRewound, Record: "231", Owner: "ops", Reason: "no newer backup"}},
 	})
 
-	r.requireAuthority(authority.KindFile)
-	r.assertEpochsAtLeast(authority.KindFile, granted)
-	r.appendCommits(authority.KindFile, "later", 1)
+	r.RequireAuthority(authority.KindFile)
+	assertEpochsAtLeast(r, authority.KindFile, granted)
+	r.AppendCommits(authority.KindFile, "later", 1)
 }
 
 // failRollbackAfterLeases runs a rollback whose published journal is replaced by an older one. That journal
 // grants leases before it fails verification.
-func (r *rig) failRollbackAfterLeases(restoreJournal func()) (granted leaseEpochs) {
+func failRollbackAfterLeases(r *rig.Rig, restoreJournal func()) (granted leaseEpochs) {
 	r.Helper()
-	r.beforeJournalReread(fence.SelectorAbsent, func() {
+	r.BeforeJournalReread(fence.SelectorAbsent, func() {
 		restoreJournal()
-		r.commitIgnoringFence(r.flow.Place.Journal())
-		granted = r.grantLeases(authority.KindFile)
+		r.CommitIgnoringFence(r.Flow.Place.Journal())
+		granted = grantLeases(r, authority.KindFile)
 	})
-	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "incident")
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "incident")
 	require.Len(r.T, granted, 2, "the published journal was not read")
 	return granted
 }
@@ -153,39 +154,39 @@ func TestAbortKeepsTheEpochsOfCommitsThatItGivesUp_Slow(t *testing.T) {
 	}
 
 	t.Run("SQLite", func(t *testing.T) {
-		r := newFullRig(t, "goal-file-v1")
-		restoreJournal := r.backUpFile(r.flow.Place.Journal())
-		r.migrateToSQLite()
-		r.appendCommits(authority.KindSQLite, "kept", 1)
-		granted := r.failRollbackAfterLeases(restoreJournal)
+		r := rig.NewFull(t, "goal-file-v1")
+		restoreJournal := r.BackUpFile(r.Flow.Place.Journal())
+		r.MigrateToSQLite()
+		r.AppendCommits(authority.KindSQLite, "kept", 1)
+		granted := failRollbackAfterLeases(r, restoreJournal)
 
-		r.run(abort)
+		r.Run(abort)
 
-		r.requireAuthority(authority.KindSQLite)
-		r.requireSelectorState(fence.SelectorSelection)
-		r.assertEpochsAtLeast(authority.KindSQLite, granted)
-		r.appendCommits(authority.KindSQLite, "later", 1)
+		r.RequireAuthority(authority.KindSQLite)
+		r.RequireSelectorState(fence.SelectorSelection)
+		assertEpochsAtLeast(r, authority.KindSQLite, granted)
+		r.AppendCommits(authority.KindSQLite, "later", 1)
 	})
 
 	t.Run("PostgreSQL, resumed", func(t *testing.T) {
-		r := newFullRig(t, "goal-file-v1")
-		restoreJournal := r.backUpFile(r.flow.Place.Journal())
-		r.addServer()
-		r.migrateToServer()
-		r.appendCommits(authority.KindPostgreSQL, "kept", 1)
-		granted := r.failRollbackAfterLeases(restoreJournal)
+		r := rig.NewFull(t, "goal-file-v1")
+		restoreJournal := r.BackUpFile(r.Flow.Place.Journal())
+		r.AddServer()
+		r.MigrateToServer()
+		r.AppendCommits(authority.KindPostgreSQL, "kept", 1)
+		granted := failRollbackAfterLeases(r, restoreJournal)
 
 		// The abort stops when the server has the epochs, and has not yet opened the Goal.
-		stores := r.flow.Stores
-		r.flow.Stores = lostSealAnswerStores{stores}
-		_, err := r.tryRun(abort)
+		stores := r.Flow.Stores
+		r.Flow.Stores = lostSealAnswerStores{stores}
+		_, err := r.TryRun(abort)
 		require.Error(t, err, "the abort succeeded without the server's answer")
-		r.flow.Stores = stores
-		r.run(cutover.Request{Command: cutover.CommandResume})
+		r.Flow.Stores = stores
+		r.Run(cutover.Request{Command: cutover.CommandResume})
 
-		r.requireAuthority(authority.KindPostgreSQL)
-		r.requireSelectorState(fence.SelectorSelection)
-		r.assertEpochsAtLeast(authority.KindPostgreSQL, granted)
-		r.appendCommits(authority.KindPostgreSQL, "later", 1)
+		r.RequireAuthority(authority.KindPostgreSQL)
+		r.RequireSelectorState(fence.SelectorSelection)
+		assertEpochsAtLeast(r, authority.KindPostgreSQL, granted)
+		r.AppendCommits(authority.KindPostgreSQL, "later", 1)
 	})
 }

@@ -12,17 +12,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // fenceMigratedTarget engages the fence inside the store that the Goal has moved to.
-func (r *rig) fenceMigratedTarget(fenceID string) {
+func fenceMigratedTarget(r *rig.Rig, fenceID string) {
 	r.Helper()
-	target, err := r.flow.Goal().Store(r.readManifest(), side.Target).Ref(side.OwnPlace, side.AccessWrite)
+	target, err := r.Flow.Goal().Store(r.ReadManifest(), side.Target).Ref(side.OwnPlace, side.AccessWrite)
 	require.NoError(r.T, err)
-	head := r.readHead(target.Kind)
+	head := r.ReadHead(target.Kind)
 	last := authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
-	err = r.flow.Goal().With(r.Context(), target, func(s side.History) error {
+	err = r.Flow.Goal().With(r.Context(), target, func(s side.History) error {
 		return s.(side.Fencer).EngageFence(r.Context(), fenceID, last)
 	})
 	require.NoError(r.T, err)
@@ -30,26 +31,26 @@ func (r *rig) fenceMigratedTarget(fenceID string) {
 
 func TestStatusReportsAnAbandonedLock(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 	lock := fmt.Appendf(nil, `{"pid":%d,"token":"loopx-migrate:%[1]d:x"}`, os.Getpid())
-	writeFile(t, r.flow.Place.Journal()+".ts-effect.lock", lock)
+	rig.WriteFile(t, r.Flow.Place.Journal()+".ts-effect.lock", lock)
 
-	err := r.runStatus().Health.Err()
+	err := r.RunStatus().Health.Err()
 
-	assertErrorKind(t, err, hold.KindUnproved)
-	assertErrorReason(t, err, "lock_stuck")
+	rig.AssertErrorKind(t, err, hold.KindUnproved)
+	rig.AssertErrorReason(t, err, "lock_stuck")
 }
 
 func TestStatusReportsAnotherProgramsFence(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.fenceMigratedTarget("dba")
+	r := rig.NewTinyAfterCutover(t)
+	fenceMigratedTarget(r, "dba")
 
-	err := r.runStatus().Health.Err()
+	err := r.RunStatus().Health.Err()
 
-	assertErrorKind(t, err, hold.KindUnproved)
-	assertErrorReason(t, err, "authority_closed")
+	rig.AssertErrorKind(t, err, hold.KindUnproved)
+	rig.AssertErrorReason(t, err, "authority_closed")
 }
 
 func TestLeftoverFenceInSQLiteIsLiftedWithoutAManifest(t *testing.T) {
@@ -57,13 +58,13 @@ func TestLeftoverFenceInSQLiteIsLiftedWithoutAManifest(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{cutover.CommandResume, cutover.CommandAbort} {
 		t.Run(command, func(t *testing.T) {
-			r := newTinyRigAfterCutover(t)
-			r.fenceMigratedTarget("loopx-migrate:lost")
-			require.NoError(t, os.RemoveAll(r.flow.Folder.Dir()))
+			r := rig.NewTinyAfterCutover(t)
+			fenceMigratedTarget(r, "loopx-migrate:lost")
+			require.NoError(t, os.RemoveAll(r.Flow.Folder.Dir()))
 
-			r.run(cutover.Request{Command: command})
+			r.Run(cutover.Request{Command: command})
 
-			assert.NoError(t, r.tryCommit(authority.KindSQLite), "the database is still fenced")
+			assert.NoError(t, r.TryCommit(authority.KindSQLite), "the database is still fenced")
 		})
 	}
 }
@@ -74,15 +75,15 @@ func TestLeftoverFenceInPostgreSQLIsLifted_Slow(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{cutover.CommandResume, cutover.CommandAbort} {
 		t.Run(command, func(t *testing.T) {
-			r := newTinyRig(t)
-			r.migrateStepwiseTo(authority.KindPostgreSQL)
-			r.fenceMigratedTarget("loopx-migrate:lost")
+			r := rig.NewTiny(t)
+			r.MigrateStepwiseTo(authority.KindPostgreSQL)
+			fenceMigratedTarget(r, "loopx-migrate:lost")
 
-			r.run(cutover.Request{Command: command})
+			r.Run(cutover.Request{Command: command})
 
 			// The Goal takes commits, and can still be rolled back.
-			r.appendCommits(authority.KindPostgreSQL, "after", 1)
-			r.run(rollbackRequest())
+			r.AppendCommits(authority.KindPostgreSQL, "after", 1)
+			r.Run(rig.RollbackRequest())
 		})
 	}
 }

@@ -17,13 +17,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // requireHoldSaying fails unless the command has a hold with that code, whose detail contains the text.
-func (r *rig) requireHoldSaying(request cutover.Request, code, text string) {
+func requireHoldSaying(r *rig.Rig, request cutover.Request, code, text string) {
 	r.Helper()
-	_, err := r.tryRun(request)
+	_, err := r.TryRun(request)
 	require.Error(r.T, err, "%s was not held", request.Command)
 	found := requireHoldWithCode(r.T, hold.AsRefusal(err).Holds, code)
 	require.Contains(r.T, found.Detail, text, "wrong explanation of %s", code)
@@ -32,31 +33,31 @@ func (r *rig) requireHoldSaying(request cutover.Request, code, text string) {
 func TestMovesOfMarkdownFollowTheInstalledLoopX_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	r.installLoopX("1.1.0", "")
-	r.killBehindFence(cutoverMarkdown())
-	r.flow.LoopX = nil
+	r := rig.NewMarkdown(t)
+	r.InstallLoopX("1.1.0", "")
+	r.KillBehindFence(rig.CutoverMarkdown())
+	r.Flow.LoopX = nil
 
-	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.Run(cutover.Request{Command: cutover.CommandResume})
 
 	t.Run("resume keeps the formats of the plan", func(t *testing.T) {
-		readModel := canonical.Member(r.in(t).readHead(authority.KindSQLite).Projection, "todo_read_model")
+		readModel := canonical.Member(r.In(t).ReadHead(authority.KindSQLite).Projection, "todo_read_model")
 		fields := canonical.Texts(canonical.Member(readModel, "contract_fields"))
-		schema := fence.ReadWriterFence(r.flow.Place).Schema
+		schema := fence.ReadWriterFence(r.Flow.Place).Schema
 
 		assert.Len(t, fields, 66, "the Todo fields are not those of LoopX 1.1.0")
 		assert.Equal(t, "loopx_legacy_coordination_writer_fence_v0", schema, "the fence is not that of LoopX 1.1.0")
 	})
 
 	t.Run("rollback needs a LoopX that writes Markdown", func(t *testing.T) {
-		r := r.in(t)
+		r := r.In(t)
 
-		r.installLoopX("2.2.0", "")
-		r.requireHoldSaying(rollbackRequest(), loopx.LegacyReadOnly, "LoopX 2.2.0 neither reads nor writes")
+		r.InstallLoopX("2.2.0", "")
+		requireHoldSaying(r.Rig, rig.RollbackRequest(), loopx.LegacyReadOnly, "LoopX 2.2.0 neither reads nor writes")
 
-		r.installLoopX("1.4.2", "")
-		r.run(rollbackRequest())
-		r.requireAuthority(authority.KindLegacy)
+		r.InstallLoopX("1.4.2", "")
+		r.Run(rig.RollbackRequest())
+		r.RequireAuthority(authority.KindLegacy)
 	})
 }
 
@@ -69,18 +70,18 @@ func TestJournalReturnsInTheInstalledFormat_Slow(t *testing.T) {
 		"older release": {fixture: "promoted-1.2.4", release: "1.2.0", format: "v0"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newFullRig(t, tc.fixture)
-			revision := r.readHead(authority.KindFile).Revision
-			r.run(cutoverAccepting())
-			r.installLoopX(tc.release, "")
-			r.killBehindFence(rollbackRequest())
-			r.flow.LoopX = nil // resume must take the format from the plan
+			r := rig.NewFull(t, tc.fixture)
+			revision := r.ReadHead(authority.KindFile).Revision
+			r.Run(rig.CutoverAccepting())
+			r.InstallLoopX(tc.release, "")
+			r.KillBehindFence(rig.RollbackRequest())
+			r.Flow.LoopX = nil // resume must take the format from the plan
 
-			r.run(cutover.Request{Command: cutover.CommandResume})
+			r.Run(cutover.Request{Command: cutover.CommandResume})
 
-			journal := r.readText(r.flow.Place.Journal())
+			journal := r.ReadText(r.Flow.Place.Journal())
 			assert.Contains(t, journal, "loopx_file_authority_store_"+tc.format, "wrong format")
-			assert.Equal(t, revision, r.readHead(authority.KindFile).Revision, "the revision changed")
+			assert.Equal(t, revision, r.ReadHead(authority.KindFile).Revision, "the revision changed")
 		})
 	}
 }
@@ -88,24 +89,24 @@ func TestJournalReturnsInTheInstalledFormat_Slow(t *testing.T) {
 func TestPromoteIsHeldWhenLoopXWasDowngradedAfterTheFreeze(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	r.installLoopX("2.1.1", "")
-	r.run(freezeMarkdown())
-	r.runEach(cutover.CommandImport, cutover.CommandCompare)
+	r := rig.NewMarkdown(t)
+	r.InstallLoopX("2.1.1", "")
+	r.Run(rig.FreezeMarkdown())
+	r.RunEach(cutover.CommandImport, cutover.CommandCompare)
 
-	r.installLoopX("1.3.0", "")
+	r.InstallLoopX("1.3.0", "")
 
-	r.requireHoldSaying(cutover.Request{Command: cutover.CommandPromote}, loopx.TooOld, "upgrade LoopX to 1.4.0")
+	requireHoldSaying(r.Rig, cutover.Request{Command: cutover.CommandPromote}, loopx.TooOld, "upgrade LoopX to 1.4.0")
 }
 
 func TestUnsuitableNodeHoldsTheMoveUntilAccepted(t *testing.T) {
 	t.Parallel()
-	r := newFullRig(t, "promoted-1.2.4")
-	r.installLoopX("2.1.1", "exit 1")
-	r.flow.LoopX.AdmitsSQLite = func(string) bool { return false }
+	r := rig.NewFull(t, "promoted-1.2.4")
+	r.InstallLoopX("2.1.1", "exit 1")
+	r.Flow.LoopX.AdmitsSQLite = func(string) bool { return false }
 
-	r.requireHoldSaying(cutoverAccepting(), loopx.NodeTooOld, "Node.js")
-	report := r.run(cutoverAccepting(loopx.NodeTooOld)).LoopX
+	requireHoldSaying(r, rig.CutoverAccepting(), loopx.NodeTooOld, "Node.js")
+	report := r.Run(rig.CutoverAccepting(loopx.NodeTooOld)).LoopX
 
 	assert.Equal(t, loopx.NotChecked, report.Status, "LoopX was checked although it cannot open the store")
 	assert.Contains(t, report.Summary, "was accepted", "the report does not say why the check was skipped")
@@ -113,29 +114,29 @@ func TestUnsuitableNodeHoldsTheMoveUntilAccepted(t *testing.T) {
 
 func TestCheckThatFailsForThisCommandsNodeIsNotRecorded(t *testing.T) {
 	t.Parallel()
-	r := newRegisteredRig(t)
-	r.run(cutoverAccepting())
-	r.installLoopX("2.1.1", r.scriptListingHead(authority.KindSQLite))
-	_, err := r.flow.CheckLoopX(t.Context())
+	r := rig.NewRegistered(t)
+	r.Run(rig.CutoverAccepting())
+	r.InstallLoopX("2.1.1", r.ScriptListingHead(authority.KindSQLite))
+	_, err := r.Flow.CheckLoopX(t.Context())
 	require.NoError(t, err)
-	record := filepath.Join(r.flow.Folder.Dir(), "loopx-check.json")
-	passed := r.readText(record)
-	r.flow.LoopX.AdmitsSQLite = func(string) bool { return false }
+	record := filepath.Join(r.Flow.Folder.Dir(), "loopx-check.json")
+	passed := r.ReadText(record)
+	r.Flow.LoopX.AdmitsSQLite = func(string) bool { return false }
 
-	_, err = r.flow.CheckLoopX(t.Context())
+	_, err = r.Flow.CheckLoopX(t.Context())
 
 	require.ErrorContains(t, err, "Node.js", "the check has not failed")
-	assert.Zero(t, r.countFailedChecks(), "the history has a failed check")
-	r.requireFileText(record, passed)
+	assert.Zero(t, r.CountFailedChecks(), "the history has a failed check")
+	r.RequireFileText(record, passed)
 }
 
 func TestCutoverSuggestsRollbackWhenLoopXStillReadsMarkdown(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	r.installLoopX("2.1.1", `echo '{"ok":true,"todos":[]}'`)
+	r := rig.NewMarkdown(t)
+	r.InstallLoopX("2.1.1", `echo '{"ok":true,"todos":[]}'`)
 
-	r.assertCutoverFailsItsCheck("Markdown files instead of the store")
+	assertCutoverFailsItsCheck(r, "Markdown files instead of the store")
 }
 
 func TestCutoverSuggestsRollbackWhenLoopXFails_Slow(t *testing.T) {
@@ -148,22 +149,22 @@ func TestCutoverSuggestsRollbackWhenLoopXFails_Slow(t *testing.T) {
 	}{
 		"timeout": {script: "sleep 600", timeout: 50 * time.Millisecond, cause: "did not answer within 50ms"},
 		"crash":   {script: "echo ImportError: yaml >&2; exit 1", cause: "ImportError: yaml"},
-		"refusal": {script: scriptRefusingWith("store_locked"), cause: "store_locked"},
+		"refusal": {script: rig.ScriptRefusingWith("store_locked"), cause: "store_locked"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newMarkdownRig(t)
-			r.installLoopX("2.1.1", tc.script)
-			r.flow.LoopX.Timeout = tc.timeout
+			r := rig.NewMarkdown(t)
+			r.InstallLoopX("2.1.1", tc.script)
+			r.Flow.LoopX.Timeout = tc.timeout
 
-			r.assertCutoverFailsItsCheck(tc.cause)
+			assertCutoverFailsItsCheck(r, tc.cause)
 		})
 	}
 }
 
 // assertCutoverFailsItsCheck runs a cutover that moves the Goal and then finds that LoopX cannot use it.
-func (r *markdownRig) assertCutoverFailsItsCheck(cause string) {
+func assertCutoverFailsItsCheck(r *rig.MarkdownRig, cause string) {
 	r.Helper()
-	result, err := r.tryRun(cutoverMarkdown())
+	result, err := r.TryRun(rig.CutoverMarkdown())
 
 	require.ErrorContains(r.T, err, cause, "the cause is not reported")
 	assert.Equal(r.T, loopx.CheckFailed, hold.AsRefusal(err).Reason, "wrong reason")
@@ -171,13 +172,13 @@ func (r *markdownRig) assertCutoverFailsItsCheck(cause string) {
 	assert.False(r.T, result.Idle, "the result says that nothing is left to do")
 	require.NotEmpty(r.T, result.Next, "no command is suggested")
 	assert.Equal(r.T, cutover.CommandRollback, result.Next[0].Do.Command, "another command is suggested")
-	r.requireAuthority(authority.KindSQLite)
+	r.RequireAuthority(authority.KindSQLite)
 }
 
 // commitUnknownTodoField commits a head of a future LoopX to the journal, and returns it.
-func (r *rig) commitUnknownTodoField() string {
+func commitUnknownTodoField(r *rig.Rig) string {
 	r.Helper()
-	current := r.readHead(authority.KindFile)
+	current := r.ReadHead(authority.KindFile)
 	head := heads.Of(bytes.Replace(current.Projection,
 		[]byte(`"updated_at","superseded_by"`), []byte(`"updated_at","reviewers","superseded_by"`), 1))
 	todo := canonical.MapOf(head.Todos[0].Text)
@@ -185,7 +186,7 @@ func (r *rig) commitUnknownTodoField() string {
 	head.Todos[0].Text = todo.Spell()
 	projection := head.Spell()
 
-	journal := r.openStore(authority.KindFile, side.AccessWrite)
+	journal := r.OpenStore(authority.KindFile, side.AccessWrite)
 	_, err := journal.Commit(r.Context(), authority.CommitRequest{
 		Expected:    current.Revision,
 		OperationID: "newer",
@@ -201,26 +202,26 @@ func (r *rig) commitUnknownTodoField() string {
 func TestUnknownTodoFieldHoldsTheMove(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFullRig(t, "promoted-1.2.4")
-	r.commitUnknownTodoField()
+	r := rig.NewFull(t, "promoted-1.2.4")
+	commitUnknownTodoField(r)
 
-	r.installLoopX("2.1.1", "")
-	r.requireHoldSaying(cutoverAccepting("contract_unknown"), loopx.TooOld, "reviewers")
+	r.InstallLoopX("2.1.1", "")
+	requireHoldSaying(r, rig.CutoverAccepting("contract_unknown"), loopx.TooOld, "reviewers")
 
-	r.installLoopX("2.4.0", "")
-	r.requireHoldSaying(cutoverAccepting(), "contract_unknown", "newer LoopX")
+	r.InstallLoopX("2.4.0", "")
+	requireHoldSaying(r, rig.CutoverAccepting(), "contract_unknown", "newer LoopX")
 }
 
 func TestUnknownTodoFieldSurvivesMigrationAndRollback_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFullRig(t, "promoted-1.2.4")
-	want := r.commitUnknownTodoField()
-	r.installLoopX("2.4.0", "")
+	r := rig.NewFull(t, "promoted-1.2.4")
+	want := commitUnknownTodoField(r)
+	r.InstallLoopX("2.4.0", "")
 
-	r.run(cutoverAccepting("contract_unknown"))
-	assert.Equal(t, want, string(r.readHead(authority.KindSQLite).Projection), "the migration changed the head")
+	r.Run(rig.CutoverAccepting("contract_unknown"))
+	assert.Equal(t, want, string(r.ReadHead(authority.KindSQLite).Projection), "the migration changed the head")
 
-	r.run(rollbackRequest())
-	assert.Equal(t, want, string(r.readHead(authority.KindFile).Projection), "the rollback changed the head")
+	r.Run(rig.RollbackRequest())
+	assert.Equal(t, want, string(r.ReadHead(authority.KindFile).Projection), "the rollback changed the head")
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -26,7 +27,7 @@ import (
 // They cannot run in parallel, because faultio.Interpose affects the whole process.
 
 // loseNextChange makes the next replacement or removal of a file succeed without an effect on it.
-func (r *rig) loseNextChange(path string) {
+func loseNextChange(r *rig.Rig, path string) {
 	lost := false
 	faultio.Interpose(func(e faultio.Effect) error {
 		from, replaces := strings.CutSuffix(e.Label, " -> "+path)
@@ -48,72 +49,72 @@ func (r *rig) loseNextChange(path string) {
 }
 
 func TestFreezeIsUndoneWhenTheFrozenSelectorIsLost(t *testing.T) {
-	r := newTinyRig(t)
-	commits := r.listCommits(authority.KindFile)
-	r.loseNextChange(r.flow.Place.Selector())
+	r := rig.NewTiny(t)
+	commits := r.ListCommits(authority.KindFile)
+	loseNextChange(r, r.Flow.Place.Selector())
 
-	_, err := r.tryRun(freezeToSQLite())
+	_, err := r.TryRun(rig.FreezeToSQLite())
 
 	require.ErrorContains(t, err, "publish selector", "the lost write was not reported")
-	r.requireWritableWith(authority.KindFile, commits)
+	r.RequireWritableWith(authority.KindFile, commits)
 }
 
 func TestFreezeIsUndoneWhenTheWriterFenceIsLost(t *testing.T) {
-	r := newMarkdownRig(t)
-	r.loseNextChange(r.flow.Place.WriterFence())
+	r := rig.NewMarkdown(t)
+	loseNextChange(r.Rig, r.Flow.Place.WriterFence())
 
-	_, err := r.tryRun(freezeMarkdown())
+	_, err := r.TryRun(rig.FreezeMarkdown())
 
 	require.ErrorContains(t, err, "engage the writer fence", "the lost write was not reported")
-	r.requireMarkdownAuthority()
+	r.RequireMarkdownAuthority()
 }
 
 // Without the writer fence, a LoopX that ignores the selector would write to a Goal that is still frozen.
 func TestAbortKeepsTheWriterFenceWhileTheFrozenSelectorIsStillThere(t *testing.T) {
-	r := newMarkdownRig(t)
-	r.run(freezeMarkdown())
-	writerFence := r.readText(r.flow.Place.WriterFence())
-	r.loseNextChange(r.flow.Place.Selector())
+	r := rig.NewMarkdown(t)
+	r.Run(rig.FreezeMarkdown())
+	writerFence := r.ReadText(r.Flow.Place.WriterFence())
+	loseNextChange(r.Rig, r.Flow.Place.Selector())
 
-	_, err := r.tryRun(cutover.Request{Command: cutover.CommandAbort})
+	_, err := r.TryRun(cutover.Request{Command: cutover.CommandAbort})
 
 	require.ErrorContains(t, err, "remove selector", "the lost removal was not reported")
-	r.requireSelectorState(fence.SelectorFrozen)
-	r.requireFileText(r.flow.Place.WriterFence(), writerFence)
+	r.RequireSelectorState(fence.SelectorFrozen)
+	r.RequireFileText(r.Flow.Place.WriterFence(), writerFence)
 
-	r.run(cutover.Request{Command: cutover.CommandResume})
-	r.requireMarkdownAuthority()
+	r.Run(cutover.Request{Command: cutover.CommandResume})
+	r.RequireMarkdownAuthority()
 }
 
 func TestRollbackIsUndoneWhenTheNewStateFileIsLost(t *testing.T) {
-	r := newMigratedMarkdownRig(t)
-	commits := r.listCommits(authority.KindSQLite)
-	r.loseNextChange(r.statePath())
+	r := rig.NewMigratedMarkdown(t)
+	commits := r.ListCommits(authority.KindSQLite)
+	loseNextChange(r.Rig, r.StatePath())
 
-	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "read_back_differs")
+	r.RequireRefusal(rig.RollbackToMarkdown(), hold.KindUnproved, "read_back_differs")
 
-	r.requireWritableWith(authority.KindSQLite, commits)
+	r.RequireWritableWith(authority.KindSQLite, commits)
 }
 
 func TestProjectFailsWhenTheNewStateFileIsLost(t *testing.T) {
-	r := newMigratedMarkdownRig(t)
-	request, err := r.previewProject()
+	r := rig.NewMigratedMarkdown(t)
+	request, err := r.PreviewProject()
 	require.NoError(t, err)
-	r.loseNextChange(r.statePath())
+	loseNextChange(r.Rig, r.StatePath())
 
-	_, err = beside.Project(t.Context(), r.flow, request)
+	_, err = beside.Project(t.Context(), r.Flow, request)
 
 	assert.Equal(t, "read_back_differs", hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
 }
 
 func TestExportPublishesNoArchiveThatReadsBackAsAnother(t *testing.T) {
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 	folder := t.TempDir()
 	older := filepath.Join(folder, "older")
 	newer := filepath.Join(folder, "newer")
-	_, err := r.tryExportArchive(older)
+	_, err := r.TryExportArchive(older)
 	require.NoError(t, err)
-	r.appendCommits(authority.KindFile, "later", 1)
+	r.AppendCommits(authority.KindFile, "later", 1)
 	faultio.Interpose(func(e faultio.Effect) error {
 		if err := e.Do(); err != nil {
 			return err
@@ -125,38 +126,38 @@ func TestExportPublishesNoArchiveThatReadsBackAsAnother(t *testing.T) {
 	})
 	defer faultio.Interpose(nil)
 
-	_, err = r.tryExportArchive(newer)
+	_, err = r.TryExportArchive(newer)
 
 	assert.ErrorContains(t, err, "read back", "the replaced archive was not reported")
-	r.requireNoFile(newer)
+	r.RequireNoFile(newer)
 }
 
 func TestResumedRollbackNeedsTheSyncOfItsLeaseFiles(t *testing.T) {
-	r := newMigratedMarkdownRig(t)
-	r.changeTodos(authority.KindSQLite, "leases", 8)
+	r := rig.NewMigratedMarkdown(t)
+	r.ChangeTodos(authority.KindSQLite, "leases", 8)
 	syncSkipped := false
 	var syncError error
 	faultio.Interpose(func(e faultio.Effect) error {
-		if e.Kind == "syncdir" && e.Label == r.flow.Place.LeaseDir() {
+		if e.Kind == "syncdir" && e.Label == r.Flow.Place.LeaseDir() {
 			syncSkipped = true
 			return syncError
 		}
 		return e.Do()
 	})
 	defer faultio.Interpose(nil)
-	r.killAsSoonAs(func() bool { return syncSkipped }, rollbackToMarkdown())
+	r.KillAsSoonAs(func() bool { return syncSkipped }, rig.RollbackToMarkdown())
 	syncError = syscall.EIO
 
-	_, err := r.tryRun(cutover.Request{Command: cutover.CommandResume})
+	_, err := r.TryRun(cutover.Request{Command: cutover.CommandResume})
 
 	assert.ErrorIs(t, err, syscall.EIO, "the failed sync was not reported")
-	assert.NotEqual(t, manifest.PhaseRolledBack, r.readManifest().Phase,
+	assert.NotEqual(t, manifest.PhaseRolledBack, r.ReadManifest().Phase,
 		"the rollback finished although a power cut could lose its lease files")
 }
 
 func TestRollbackRefusesAnArchiveThatChangesAtItsRename(t *testing.T) {
-	r := newMigratedMarkdownRig(t)
-	staged := r.stagedArchive()
+	r := rig.NewMigratedMarkdown(t)
+	staged := stagedArchive(r)
 	faultio.Interpose(func(e faultio.Effect) error {
 		if strings.HasPrefix(e.Label, staged+" -> ") {
 			damagetest.Edit(t, staged, renameOperationLater)
@@ -165,10 +166,10 @@ func TestRollbackRefusesAnArchiveThatChangesAtItsRename(t *testing.T) {
 	})
 	defer faultio.Interpose(nil)
 
-	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "archive_differs")
+	r.RequireRefusal(rig.RollbackToMarkdown(), hold.KindUnproved, "archive_differs")
 
 	faultio.Interpose(nil)
-	r.requireAuthority(authority.KindSQLite)
-	r.run(rollbackToMarkdown())
-	r.requireManifestVerifies()
+	r.RequireAuthority(authority.KindSQLite)
+	r.Run(rig.RollbackToMarkdown())
+	r.RequireManifestVerifies()
 }

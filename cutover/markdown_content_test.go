@@ -12,41 +12,42 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 )
 
 // newMarkdownCaseRig is a Goal of testdata/cases.
-func newMarkdownCaseRig(t *testing.T, name, goalID string) *markdownRig {
+func newMarkdownCaseRig(t *testing.T, name, goalID string) *rig.MarkdownRig {
 	t.Helper()
-	r := newMarkdownRig(t)
-	r.dir = fixture.Case(t, name)
-	require.NoError(t, os.MkdirAll(filepath.Join(r.dir, "runtime"), 0o700))
-	r.useGoal(goalID)
+	r := rig.NewMarkdown(t)
+	r.Dir = fixture.Case(t, name)
+	require.NoError(t, os.MkdirAll(filepath.Join(r.Dir, "runtime"), 0o700))
+	r.UseGoal(goalID)
 	return r
 }
 
 func TestMigrationKeepsTheTodosOfASecondSection(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
+	r := rig.NewMarkdown(t)
 
-	r.assertEveryTodoMigrates(r.readStateFile() + "\n## Codex Todo\n\n" + furtherTodo)
+	assertEveryTodoMigrates(r, r.ReadStateFile()+"\n## Codex Todo\n\n"+rig.FurtherTodo)
 }
 
 func TestMigrationKeepsTheTodosOfAFileWithCRLF_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
+	r := rig.NewMarkdown(t)
 
-	r.assertEveryTodoMigrates(strings.ReplaceAll(r.readStateFile(), "\n", "\r\n"))
+	assertEveryTodoMigrates(r, strings.ReplaceAll(r.ReadStateFile(), "\n", "\r\n"))
 }
 
 // assertEveryTodoMigrates migrates the Goal with this text as its state file.
-func (r *markdownRig) assertEveryTodoMigrates(state string) {
+func assertEveryTodoMigrates(r *rig.MarkdownRig, state string) {
 	r.Helper()
-	writeFile(r.T, r.statePath(), []byte(state))
+	rig.WriteFile(r.T, r.StatePath(), []byte(state))
 
-	r.freezeAcceptingHolds()
-	head := r.finishMigration()
+	r.FreezeAcceptingHolds()
+	head := r.FinishMigration()
 
 	for _, match := range regexp.MustCompile(`todo_id=(\w+)`).FindAllStringSubmatch(state, -1) {
 		assert.Contains(r.T, head, `"todo_id":"`+match[1]+`"`, "a Todo was lost")
@@ -56,8 +57,8 @@ func (r *markdownRig) assertEveryTodoMigrates(state string) {
 func TestMigrationKeepsAnArchivedRevocation(t *testing.T) {
 	r := newMarkdownCaseRig(t, "12-archived-revocation-must-travel", "revoke-goal")
 
-	r.freezeAcceptingHolds()
-	head := r.finishMigration()
+	r.FreezeAcceptingHolds()
+	head := r.FinishMigration()
 
 	assert.Equal(t, 3, strings.Count(head, `"schema_version":"todo_item_v0"`), "wrong number of Todos")
 	assert.Equal(t, 1, strings.Count(head, `"decision_outcome":"reject"`), "wrong number of revocations")
@@ -67,8 +68,8 @@ func TestMigrationKeepsAnArchivedRevocation(t *testing.T) {
 func TestMigrationDoesNotShortenLongTodos(t *testing.T) {
 	r := newMarkdownCaseRig(t, "17-text-longer-than-500", "long-goal")
 
-	r.freezeAcceptingHolds()
-	head := r.finishMigration()
+	r.FreezeAcceptingHolds()
+	head := r.FinishMigration()
 
 	assert.NotContains(t, head, "…", "a text was shortened")
 	assert.GreaterOrEqual(t, utf8.RuneCountInString(head), 1400, "the head is too short for the texts")
@@ -78,9 +79,9 @@ func TestMetadataThatLoopXDropsHoldsTheFreezeUntilAccepted(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newMarkdownCaseRig(t, "14-unknown-and-invalid-metadata", "meta-goal")
-	r.requireHeld(freezeMarkdown())
+	requireHeld(r, rig.FreezeMarkdown())
 
-	accepted := r.freezeAcceptingHolds()
+	accepted := r.FreezeAcceptingHolds()
 
 	assert.Subset(t, accepted, []string{
 		"metadata_key_unknown todo_x_new.future_field",
@@ -93,10 +94,10 @@ func TestUnknownMetadataSurvivesMigrationAndRollback_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newMarkdownCaseRig(t, "14-unknown-and-invalid-metadata", "meta-goal")
-	r.freezeAcceptingHolds()
-	r.finishMigration()
+	r.FreezeAcceptingHolds()
+	r.FinishMigration()
 
-	r.run(rollbackOfImportOnly("meta-goal"))
+	r.Run(rig.RollbackOfImportOnly("meta-goal"))
 
-	assert.Contains(t, r.readText(r.flow.Registration.StateFile), "future_field=abc", "the unknown token was lost")
+	assert.Contains(t, r.ReadText(r.Flow.Registration.StateFile), "future_field=abc", "the unknown token was lost")
 }

@@ -15,23 +15,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // listFreezeHolds returns the holds of a freeze that must be refused, each as a line "code record".
-func (r *markdownRig) listFreezeHolds() string {
+func listFreezeHolds(r *rig.MarkdownRig) string {
 	r.Helper()
 	var lines strings.Builder
-	for _, h := range r.requireHeld(freezeMarkdown()) {
+	for _, h := range requireHeld(r, rig.FreezeMarkdown()) {
 		lines.WriteString(h.Code + " " + h.Record + "\n")
 	}
 	return lines.String()
 }
 
 // requireHeld returns the holds of a command that must be refused.
-func (r *markdownRig) requireHeld(request cutover.Request) []hold.Hold {
+func requireHeld(r *rig.MarkdownRig, request cutover.Request) []hold.Hold {
 	r.Helper()
-	_, err := r.tryRun(request)
+	_, err := r.TryRun(request)
 	require.Error(r.T, err, "%s was not held", request.Command)
 	refusal := hold.AsRefusal(err)
 	require.Equal(r.T, hold.KindRefused, refusal.Kind, "wrong exit status for: %v", err)
@@ -39,53 +40,53 @@ func (r *markdownRig) requireHeld(request cutover.Request) []hold.Hold {
 }
 
 func TestMarkdownFreezeNeedsStoppedWriters(t *testing.T) {
-	r := newMarkdownRig(t)
-	request := freezeMarkdown()
+	r := rig.NewMarkdown(t)
+	request := rig.FreezeMarkdown()
 	request.WritersStopped = false
 
-	r.requireRefusalWithoutChange(request, hold.KindRefused, "writers_not_stopped")
+	r.RequireRefusalWithoutChange(request, hold.KindRefused, "writers_not_stopped")
 }
 
 func TestMarkdownImportNeedsAFreeze(t *testing.T) {
-	r := newMarkdownRig(t)
+	r := rig.NewMarkdown(t)
 
-	r.requireRefusalWithoutChange(requestToSQLite(cutover.CommandImport), hold.KindRefused, "source_not_frozen")
+	r.RequireRefusalWithoutChange(rig.RequestToSQLite(cutover.CommandImport), hold.KindRefused, "source_not_frozen")
 }
 
 func TestActiveLeaseHoldsTheFreezeWithoutRevealingItsKey(t *testing.T) {
-	r := newMarkdownRig(t)
-	r.takeLease()
+	r := rig.NewMarkdown(t)
+	r.TakeLease()
 
-	holds := r.requireRefusalWithoutChange(freezeMarkdown(), hold.KindRefused, "lease_active").Holds
+	holds := r.RequireRefusalWithoutChange(rig.FreezeMarkdown(), hold.KindRefused, "lease_active").Holds
 
 	require.Len(t, holds, 1, "wrong number of holds")
-	assert.Equal(t, leasedTodoID, holds[0].Record, "the hold names another Todo")
+	assert.Equal(t, rig.LeasedTodoID, holds[0].Record, "the hold names another Todo")
 	assert.Contains(t, holds[0].Detail, "owner alice, key sha256:fcf51793af01, expires 2099", "wrong description")
 	assert.NotContains(t, holds[0].Detail, "small-run-1", "the lease's key is revealed")
 }
 
 func TestLeaseTakenAfterThePreviewHoldsTheFreeze(t *testing.T) {
-	r := newMarkdownRig(t)
-	request := r.previewRequest(freezeMarkdown(), "op-late")
-	r.takeLease()
+	r := rig.NewMarkdown(t)
+	request := r.PreviewRequest(rig.FreezeMarkdown(), "op-late")
+	r.TakeLease()
 
-	_, err := r.flow.Run(t.Context(), request)
+	_, err := r.Flow.Run(t.Context(), request)
 
 	assert.Equal(t, "lease_active", hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
-	r.requireAuthority(authority.KindLegacy)
-	assert.Nil(t, r.readManifest(), "the refused freeze left a manifest")
+	r.RequireAuthority(authority.KindLegacy)
+	assert.Nil(t, r.ReadManifest(), "the refused freeze left a manifest")
 }
 
 func TestActiveLeaseHoldsTheFreezeWhetherOrNotWritersHaveStopped(t *testing.T) {
 	r := newMarkdownCaseRig(t, "23-lease-expired-but-active-status", "exp-goal")
-	before := fixture.TreeHash(t, r.dir)
+	before := fixture.TreeHash(t, r.Dir)
 	for name, stopped := range map[string]bool{"writers running": false, "writers stopped": true} {
 		t.Run(name, func(t *testing.T) {
-			request := freezeMarkdown()
+			request := rig.FreezeMarkdown()
 			request.WritersStopped = stopped
 
 			var holds string
-			for _, h := range r.in(t).requireHeld(request) {
+			for _, h := range requireHeld(r.In(t), request) {
 				holds += h.Code + " " + h.Record + ": " + h.Detail + "\n"
 			}
 
@@ -93,19 +94,19 @@ func TestActiveLeaseHoldsTheFreezeWhetherOrNotWritersHaveStopped(t *testing.T) {
 				assert.Contains(t, holds, want, "the lease is not fully described")
 			}
 			assert.Equal(t, !stopped, strings.Contains(holds, "writers_not_stopped"), "wrong holds:\n%s", holds)
-			fixture.Unchanged(t, r.dir, before)
+			fixture.Unchanged(t, r.Dir, before)
 		})
 	}
 }
 
 func TestInvalidLeaseFilesHoldTheFreeze(t *testing.T) {
 	r := newMarkdownCaseRig(t, "25-lease-folder-with-strangers", "dir-goal")
-	link := filepath.Join(r.flow.Place.LeaseDir(), "todo_dr_link.json")
+	link := filepath.Join(r.Flow.Place.LeaseDir(), "todo_dr_link.json")
 	if err := os.Symlink("/nowhere/lease.json", link); err != nil {
 		require.ErrorIs(t, err, os.ErrExist)
 	}
 
-	holds := r.listFreezeHolds()
+	holds := listFreezeHolds(r)
 
 	assert.Contains(t, holds, "lease_todo_differs todo_dr_wrong", "the lease of another Todo was accepted")
 	assert.Contains(t, holds, "lease_malformed todo_dr_bad", "the malformed lease was accepted")
@@ -117,37 +118,37 @@ func TestInvalidLeaseFilesHoldTheFreeze(t *testing.T) {
 func TestShadowOutboxHoldsTheFreezeUntilItIsDrained(t *testing.T) {
 	r := newMarkdownCaseRig(t, "35-shadow-capture-still-open", "out-goal")
 
-	holds := r.listFreezeHolds()
+	holds := listFreezeHolds(r)
 
 	assert.Contains(t, holds, "shadow_outbox_pending todos/00000001.prepared.json", "the prepared entry is not named")
 	assert.Contains(t, holds, "00000002.committed.json", "the committed entry is not named")
 
-	require.NoError(t, os.RemoveAll(filepath.Join(r.dir, "runtime", "authority-shadow")))
-	_, err := r.tryRun(freezeMarkdown())
+	require.NoError(t, os.RemoveAll(filepath.Join(r.Dir, "runtime", "authority-shadow")))
+	_, err := r.TryRun(rig.FreezeMarkdown())
 
 	assert.NotContains(t, hold.AsRefusal(err).Reason, "shadow", "the drained outbox still holds the freeze")
 }
 
 func TestTraceOfAnOldLoopXHoldsEveryFreezeUntilANewerOneWrites(t *testing.T) {
 	const code = "loopx_0_5_1_seen"
-	r := newMarkdownRig(t)
-	lock := r.statePath() + ".lock"
-	oldHolder := fixture.Read(t, "legacy", "small", "project", ".codex", "goals", markdownGoal, filepath.Base(lock))
-	writeFile(t, lock, oldHolder)
+	r := rig.NewMarkdown(t)
+	lock := r.StatePath() + ".lock"
+	oldHolder := fixture.Read(t, "legacy", "small", "project", ".codex", "goals", rig.MarkdownGoal, filepath.Base(lock))
+	rig.WriteFile(t, lock, oldHolder)
 	freezeAndAbort := func() {
-		request := freezeMarkdown()
-		request.Accept = []manifest.Accepted{knownHold(code, markdownGoal)}
-		r.run(request)
-		r.run(cutover.Request{Command: cutover.CommandAbort})
+		request := rig.FreezeMarkdown()
+		request.Accept = []manifest.Accepted{rig.KnownHold(code, rig.MarkdownGoal)}
+		r.Run(request)
+		r.Run(cutover.Request{Command: cutover.CommandAbort})
 	}
 
-	r.requireRefusal(freezeMarkdown(), hold.KindRefused, code)
+	r.RequireRefusal(rig.FreezeMarkdown(), hold.KindRefused, code)
 
 	// A freeze overwrites the lock, so that only the manifest has the trace.
 	freezeAndAbort()
-	require.NotContains(t, r.readText(lock), string(oldHolder), "the lock was not overwritten")
-	r.requireRefusal(freezeMarkdown(), hold.KindRefused, code)
-	inspection, err := r.flow.Inspect(t.Context())
+	require.NotContains(t, r.ReadText(lock), string(oldHolder), "the lock was not overwritten")
+	r.RequireRefusal(rig.FreezeMarkdown(), hold.KindRefused, code)
+	inspection, err := r.Flow.Inspect(t.Context())
 	require.NoError(t, err)
 	require.Len(t, inspection.Holds, 1, "wrong number of holds after the abort")
 	assert.Equal(t, code, inspection.Holds[0].Code, "inspect reports another hold")
@@ -155,29 +156,29 @@ func TestTraceOfAnOldLoopXHoldsEveryFreezeUntilANewerOneWrites(t *testing.T) {
 
 	// The trace also outlasts that manifest.
 	freezeAndAbort()
-	r.requireRefusal(freezeMarkdown(), hold.KindRefused, code)
+	r.RequireRefusal(rig.FreezeMarkdown(), hold.KindRefused, code)
 
 	// Newer releases record their host.
-	writeFile(t, lock, bytes.Replace(oldHolder, []byte(`"pid":`), []byte(`"host":"h","pid":`), 1))
-	inspection, err = r.flow.Inspect(t.Context())
+	rig.WriteFile(t, lock, bytes.Replace(oldHolder, []byte(`"pid":`), []byte(`"host":"h","pid":`), 1))
+	inspection, err = r.Flow.Inspect(t.Context())
 	require.NoError(t, err)
 	assert.Empty(t, inspection.Holds, "the hold remains after a newer LoopX has written")
-	r.run(freezeMarkdown())
+	r.Run(rig.FreezeMarkdown())
 }
 
 // A file at a store's default location would become the authority after a rollback to Markdown.
 func TestStrayJournalHoldsTheFreezeOfMarkdown(t *testing.T) {
-	r := newMarkdownRig(t)
-	require.NoError(t, os.MkdirAll(r.flow.Place.FileDir(), 0o700))
-	writeFile(t, r.flow.Place.Journal(), []byte("{}"))
+	r := rig.NewMarkdown(t)
+	require.NoError(t, os.MkdirAll(r.Flow.Place.FileDir(), 0o700))
+	rig.WriteFile(t, r.Flow.Place.Journal(), []byte("{}"))
 
-	r.requireRefusal(freezeMarkdown(), hold.KindRefused, "journal_not_authority")
+	r.RequireRefusal(rig.FreezeMarkdown(), hold.KindRefused, "journal_not_authority")
 }
 
 func TestDamagedStateFileHoldsTheFreeze(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	intact := newMarkdownRig(t).readStateFile()
+	intact := rig.NewMarkdown(t).ReadStateFile()
 	for name, tc := range map[string]struct {
 		state      string
 		code       string
@@ -190,7 +191,7 @@ func TestDamagedStateFileHoldsTheFreeze(t *testing.T) {
 			acceptable: true, // it looks like a Goal that never had a Todo
 		},
 		"duplicate id": {
-			state: strings.Replace(intact, "todo_846ffcda7abf", leasedTodoID, 1),
+			state: strings.Replace(intact, "todo_846ffcda7abf", rig.LeasedTodoID, 1),
 			code:  "todo_id_twice",
 		},
 		"heading in a code block": {
@@ -199,15 +200,15 @@ func TestDamagedStateFileHoldsTheFreeze(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newMarkdownRig(t)
-			writeFile(t, r.statePath(), []byte(tc.state))
-			before := fixture.TreeHash(t, r.dir)
+			r := rig.NewMarkdown(t)
+			rig.WriteFile(t, r.StatePath(), []byte(tc.state))
+			before := fixture.TreeHash(t, r.Dir)
 
-			found := requireHoldWithCode(t, r.requireHeld(freezeMarkdown()), tc.code)
+			found := requireHoldWithCode(t, requireHeld(r, rig.FreezeMarkdown()), tc.code)
 
 			assert.NotEmpty(t, found.Record, "the hold names no record")
 			assert.Equal(t, tc.acceptable, found.Acceptable, "wrong answer to whether the hold can be accepted")
-			fixture.Unchanged(t, r.dir, before)
+			fixture.Unchanged(t, r.Dir, before)
 		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -20,93 +21,93 @@ import (
 // These tests write the Markdown files as an editor or LoopX 0.5 does, without a lock and despite a fence.
 
 func TestCutoverIsUndoneWhenMarkdownChangesJustBeforePublication(t *testing.T) {
-	r := newMarkdownRig(t)
-	r.asSoonAs(r.isInPhase(manifest.PhaseVerified), r.typeTodo)
+	r := rig.NewMarkdown(t)
+	r.AsSoonAs(r.IsInPhase(manifest.PhaseVerified), r.TypeTodo)
 
-	r.requireRefusal(cutoverMarkdown(), hold.KindUnproved, "source_moved_while_frozen")
+	r.RequireRefusal(rig.CutoverMarkdown(), hold.KindUnproved, "source_moved_while_frozen")
 
-	r.requireMarkdownAuthority()
-	assert.Contains(t, r.readStateFile(), typedTodo, "the new Todo was lost")
+	r.RequireMarkdownAuthority()
+	assert.Contains(t, r.ReadStateFile(), rig.TypedTodo, "the new Todo was lost")
 }
 
 func TestResumedFreezeIsUndoneWhenMarkdownChangedBehindTheWriterFence(t *testing.T) {
-	r := newMarkdownRig(t)
-	r.killBehindFence(freezeMarkdown())
-	r.typeTodo()
+	r := rig.NewMarkdown(t)
+	r.KillBehindFence(rig.FreezeMarkdown())
+	r.TypeTodo()
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "source_moved_while_frozen")
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "source_moved_while_frozen")
 
-	r.requireMarkdownAuthority()
-	assert.Contains(t, r.readStateFile(), typedTodo, "the new Todo was lost")
+	r.RequireMarkdownAuthority()
+	assert.Contains(t, r.ReadStateFile(), rig.TypedTodo, "the new Todo was lost")
 }
 
 func TestResumedFreezeIsUndoneWhenALeaseWasTakenBeforeTheWriterFence(t *testing.T) {
-	r := newMarkdownRig(t)
-	r.killAsSoonAs(r.isFrozen, freezeMarkdown())
-	r.requireNoFile(r.flow.Place.WriterFence())
-	r.takeLease()
-	lease := r.readText(r.leasePath(leasedTodoID))
+	r := rig.NewMarkdown(t)
+	r.KillAsSoonAs(r.IsFrozen, rig.FreezeMarkdown())
+	r.RequireNoFile(r.Flow.Place.WriterFence())
+	r.TakeLease()
+	lease := r.ReadText(r.LeasePath(rig.LeasedTodoID))
 
-	refusal := r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "lease_active")
+	refusal := r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "lease_active")
 
 	assert.Len(t, refusal.Holds, 1, "wrong number of holds")
-	r.requireMarkdownAuthority()
-	r.requireFileText(r.leasePath(leasedTodoID), lease)
+	r.RequireMarkdownAuthority()
+	r.RequireFileText(r.LeasePath(rig.LeasedTodoID), lease)
 }
 
 func TestRollbackToMarkdownIsHeldByWorkThatItWouldOverwrite(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
-	for name, edit := range map[string]func(){"added Todo": r.typeTodo, "changed Todo": r.rewordTodo} {
+	r := rig.NewMigratedMarkdown(t)
+	for name, edit := range map[string]func(){"added Todo": r.TypeTodo, "changed Todo": r.RewordTodo} {
 		t.Run(name, func(t *testing.T) {
-			r := r.in(t)
-			t.Cleanup(r.backUpFile(r.statePath()))
+			r := r.In(t)
+			t.Cleanup(r.BackUpFile(r.StatePath()))
 			edit()
-			edited := r.readStateFile()
+			edited := r.ReadStateFile()
 
-			r.requireRefusalWithoutChange(rollbackToMarkdown(), hold.KindRefused, "state_file_edited")
+			r.RequireRefusalWithoutChange(rig.RollbackToMarkdown(), hold.KindRefused, "state_file_edited")
 
-			r.requireFileText(r.statePath(), edited)
+			r.RequireFileText(r.StatePath(), edited)
 		})
 	}
 
 	t.Run("folder named like a lease, even if accepted", func(t *testing.T) {
-		r := r.in(t)
-		folder := r.leasePath("todo_cb537be46f07")
+		r := r.In(t)
+		folder := r.LeasePath("todo_cb537be46f07")
 		require.NoError(t, os.Mkdir(folder, 0o700))
-		defer r.removeFiles(folder)
-		request := rollbackToMarkdown(knownHold("lease_files_written", ""))
+		defer r.RemoveFiles(folder)
+		request := rig.RollbackToMarkdown(rig.KnownHold("lease_files_written", ""))
 
-		r.requireRefusalWithoutChange(request, hold.KindUsage, "hold_not_acceptable")
+		r.RequireRefusalWithoutChange(request, hold.KindUsage, "hold_not_acceptable")
 	})
 }
 
 func TestRollbackToMarkdownIsUndoneWhenATodoIsTypedAfterThePlan(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
-	commits := r.listCommits(authority.KindSQLite)
-	r.asSoonAs(r.isFrozen, r.typeTodo)
+	r := rig.NewMigratedMarkdown(t)
+	commits := r.ListCommits(authority.KindSQLite)
+	r.AsSoonAs(r.IsFrozen, r.TypeTodo)
 
-	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "state_file_edited")
+	r.RequireRefusal(rig.RollbackToMarkdown(), hold.KindUnproved, "state_file_edited")
 
-	assert.Contains(t, r.readStateFile(), typedTodo, "the new Todo was lost")
-	r.requireWritableWith(authority.KindSQLite, commits)
+	assert.Contains(t, r.ReadStateFile(), rig.TypedTodo, "the new Todo was lost")
+	r.RequireWritableWith(authority.KindSQLite, commits)
 }
 
 func TestRollbackKeepsProseTypedAfterTheMarkdownWasRendered(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
-	isFrozenMarkdown := func(ref side.Ref) bool { return ref.Kind == authority.KindLegacy && r.isFrozen() }
-	r.beforeFirstOpen(isFrozenMarkdown, r.typeProse)
+	r := rig.NewMigratedMarkdown(t)
+	isFrozenMarkdown := func(ref side.Ref) bool { return ref.Kind == authority.KindLegacy && r.IsFrozen() }
+	r.BeforeFirstOpen(isFrozenMarkdown, r.TypeProse)
 
-	r.run(rollbackToMarkdown())
+	r.Run(rig.RollbackToMarkdown())
 
-	r.requireMarkdownAuthority()
-	assert.Contains(t, r.readStateFile(), typedProse, "the prose was lost")
-	assert.Contains(t, r.readStateFile(), "Implement the parser, part 1", "the store's last commit was lost")
+	r.RequireMarkdownAuthority()
+	assert.Contains(t, r.ReadStateFile(), rig.TypedProse, "the prose was lost")
+	assert.Contains(t, r.ReadStateFile(), "Implement the parser, part 1", "the store's last commit was lost")
 }
 
 func TestResumeSavesProseTypedAfterARollbackWasKilled(t *testing.T) {
@@ -122,68 +123,68 @@ func TestAbortSavesProseTypedAfterARollbackWasKilled_Slow(t *testing.T) {
 }
 
 func assertProseIsSavedAfterKilledRollback(t *testing.T, command string) {
-	r := newMigratedMarkdownRig(t)
-	original := r.readStateFile()
-	r.killAsSoonAs(func() bool { return r.readStateFile() != original }, rollbackToMarkdown())
-	r.typeProse()
-	edited := r.readStateFile()
+	r := rig.NewMigratedMarkdown(t)
+	original := r.ReadStateFile()
+	r.KillAsSoonAs(func() bool { return r.ReadStateFile() != original }, rig.RollbackToMarkdown())
+	r.TypeProse()
+	edited := r.ReadStateFile()
 
-	r.run(cutover.Request{Command: command})
+	r.Run(cutover.Request{Command: command})
 
-	incidents := r.readManifest().Incidents
+	incidents := r.ReadManifest().Incidents
 	require.Len(t, incidents, 1, "wrong number of incidents")
 	require.Equal(t, "state_file_edited", incidents[0].Code, "another incident was recorded")
 	_, where, _ := strings.Cut(incidents[0].Detail, " is in ")
-	assert.Equal(t, edited, string(r.readSavedFiles(where).Files.State), "the saved copy is not the edited file")
+	assert.Equal(t, edited, string(r.ReadSavedFiles(where).Files.State), "the saved copy is not the edited file")
 }
 
 // The archive is from before the kill, and the commit leaves the state as it was: only the cursor shows it.
 func TestResumedRollbackIsUndoneWhenTheTargetTookACommit(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
+	r := rig.NewMigratedMarkdown(t)
 	resume := cutover.Request{Command: cutover.CommandResume}
 	isArchived := func() bool {
-		m := r.readManifest()
+		m := r.ReadManifest()
 		return m.Phase == manifest.PhaseTargetFenced &&
-			pathname.Exists(r.flow.Folder.Retained(m.MigrationID, m.Rollback.RolledBackFrom.Cursor))
+			pathname.Exists(r.Flow.Folder.Retained(m.MigrationID, m.Rollback.RolledBackFrom.Cursor))
 	}
 	// Only a resumed rollback saves the target's last commit before it writes the archive.
-	r.killBehindFence(rollbackToMarkdown())
-	r.killAsSoonAs(isArchived, resume)
+	r.KillBehindFence(rig.RollbackToMarkdown())
+	r.KillAsSoonAs(isArchived, resume)
 
-	store := r.openSQLite(side.AccessWrite)
-	require.NoError(t, store.(side.Fencer).LiftFence(t.Context(), r.readManifest().Rollback.FenceID))
-	r.commitTodoChanges(store, "unfenced", 1)
+	store := r.OpenSQLite(side.AccessWrite)
+	require.NoError(t, store.(side.Fencer).LiftFence(t.Context(), r.ReadManifest().Rollback.FenceID))
+	r.CommitTodoChanges(store, "unfenced", 1)
 	require.NoError(t, store.Close())
-	commits := r.listCommits(authority.KindSQLite)
+	commits := r.ListCommits(authority.KindSQLite)
 
-	r.requireRefusal(resume, hold.KindUnproved, "read_back_differs")
+	r.RequireRefusal(resume, hold.KindUnproved, "read_back_differs")
 
-	r.requireWritableWith(authority.KindSQLite, commits)
+	r.RequireWritableWith(authority.KindSQLite, commits)
 }
 
 func TestCutoverDoesNotFreezeWhenALeaseIsTakenAfterThePlan(t *testing.T) {
 	t.Parallel()
-	r := newMarkdownRig(t)
-	r.beforeFreeze(r.takeLease)
+	r := rig.NewMarkdown(t)
+	beforeFreeze(r.Rig, r.TakeLease)
 
-	r.requireRefusal(cutoverMarkdown(), hold.KindRefused, "lease_active")
+	r.RequireRefusal(rig.CutoverMarkdown(), hold.KindRefused, "lease_active")
 
-	r.assertUndoneCommands("cutover lease_active")
-	r.requireMarkdownAuthority()
+	r.AssertUndoneCommands("cutover lease_active")
+	r.RequireMarkdownAuthority()
 }
 
 func TestRollbackIsUndoneWhenATodoIsTypedAfterTheMarkdownWasRendered(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
-	commits := r.listCommits(authority.KindSQLite)
-	isFrozenMarkdown := func(ref side.Ref) bool { return ref.Kind == authority.KindLegacy && r.isFrozen() }
-	r.beforeFirstOpen(isFrozenMarkdown, r.typeTodo)
+	r := rig.NewMigratedMarkdown(t)
+	commits := r.ListCommits(authority.KindSQLite)
+	isFrozenMarkdown := func(ref side.Ref) bool { return ref.Kind == authority.KindLegacy && r.IsFrozen() }
+	r.BeforeFirstOpen(isFrozenMarkdown, r.TypeTodo)
 
-	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "state_file_edited")
+	r.RequireRefusal(rig.RollbackToMarkdown(), hold.KindUnproved, "state_file_edited")
 
-	assert.Contains(t, r.readStateFile(), typedTodo, "the new Todo was lost")
-	r.requireWritableWith(authority.KindSQLite, commits)
+	assert.Contains(t, r.ReadStateFile(), rig.TypedTodo, "the new Todo was lost")
+	r.RequireWritableWith(authority.KindSQLite, commits)
 }

@@ -12,10 +12,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 )
 
 func freezeMarkdownToJournal() cutover.Request {
-	request := freezeMarkdown()
+	request := rig.FreezeMarkdown()
 	request.To = cutover.Target{Kind: authority.KindFile}
 	return request
 }
@@ -23,47 +24,47 @@ func freezeMarkdownToJournal() cutover.Request {
 func TestRoundTripsBetweenMarkdownAndAJournalLoseNothing_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
+	r := rig.NewMarkdown(t)
 	earlier := []string{}
 	for round := range 2 {
-		r.run(freezeMarkdownToJournal())
-		r.runEach(cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote)
-		r.requireJournalSelected()
-		head := r.changeTodos(authority.KindFile, fmt.Sprint("round", round), 40)
+		r.Run(freezeMarkdownToJournal())
+		r.RunEach(cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote)
+		r.RequireJournalSelected()
+		head := r.ChangeTodos(authority.KindFile, fmt.Sprint("round", round), 40)
 
-		operations := r.listOperations(authority.KindFile)
+		operations := r.ListOperations(authority.KindFile)
 		require.Len(t, operations, len(earlier)+41, "the history did not grow by the import and 40 commits")
 		require.Equal(t, earlier, operations[:len(earlier)], "the earlier history was lost")
 		earlier = operations
-		r.requireManifestVerifies()
+		r.RequireManifestVerifies()
 
-		r.run(rollbackToMarkdown())
+		r.Run(rig.RollbackToMarkdown())
 
-		r.requireMarkdownAuthority()
-		r.requireNoFile(r.flow.Place.Journal())
-		r.assertMarkdownMatches(head.Projection)
-		r.requireManifestVerifies()
+		r.RequireMarkdownAuthority()
+		r.RequireNoFile(r.Flow.Place.Journal())
+		r.AssertMarkdownMatches(head.Projection)
+		r.RequireManifestVerifies()
 	}
 }
 
 func TestUndoneMovesFromMarkdownToAJournalLeaveNothingBehind_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	request := cutoverTo(authority.KindFile)
+	r := rig.NewMarkdown(t)
+	request := rig.CutoverTo(authority.KindFile)
 	request.WritersStopped = true
 
-	r.failTwoCutovers(request)
-	r.run(freezeMarkdownToJournal())
-	r.runEach(cutover.CommandImport, cutover.CommandCompare, cutover.CommandAbort)
+	r.FailTwoCutovers(request)
+	r.Run(freezeMarkdownToJournal())
+	r.RunEach(cutover.CommandImport, cutover.CommandCompare, cutover.CommandAbort)
 
-	r.requireMarkdownAuthority()
-	r.requireNoFile(r.flow.Place.Journal())
+	r.RequireMarkdownAuthority()
+	r.RequireNoFile(r.Flow.Place.Journal())
 
-	r.run(request)
+	r.Run(request)
 
-	r.requireJournalSelected()
-	head := r.readHead(authority.KindFile)
+	r.RequireJournalSelected()
+	head := r.ReadHead(authority.KindFile)
 	assert.Equal(t, authority.Cursor(1), head.Cursor, "the journal has more than the import")
 	assert.Contains(t, string(head.Projection), "Wait for the the the", "an earlier attempt's copy was promoted")
 }
@@ -73,39 +74,39 @@ func TestUndoneMovesFromMarkdownToAJournalLeaveNothingBehind_Slow(t *testing.T) 
 func TestRollbackToMarkdownIsUndoneWhenTheFencedJournalTakesACommit(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	r.run(freezeMarkdownToJournal())
-	r.runEach(cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote)
-	r.changeTodos(authority.KindFile, "a", 2)
-	state := r.readStateFile()
-	longerJournal := r.buildJournalWithExtraCommit()
-	stores := r.flow.Stores
-	r.flow.Stores = viewHookStores{
+	r := rig.NewMarkdown(t)
+	r.Run(freezeMarkdownToJournal())
+	r.RunEach(cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote)
+	r.ChangeTodos(authority.KindFile, "a", 2)
+	state := r.ReadStateFile()
+	longerJournal := buildJournalWithExtraCommit(r)
+	stores := r.Flow.Stores
+	r.Flow.Stores = rig.ViewHookStores{
 		Stores:  stores,
-		journal: r.flow.Place.Journal(),
-		write:   func() { assert.NoError(t, os.WriteFile(r.flow.Place.Journal(), longerJournal, 0o600)) },
-		done:    new(bool),
+		Journal: r.Flow.Place.Journal(),
+		Write:   func() { assert.NoError(t, os.WriteFile(r.Flow.Place.Journal(), longerJournal, 0o600)) },
+		Done:    new(bool),
 	}
 
-	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "target_moved_while_frozen")
+	r.RequireRefusal(rig.RollbackToMarkdown(), hold.KindUnproved, "target_moved_while_frozen")
 
-	r.flow.Stores = stores
-	r.requireJournalSelected()
-	operations := r.listOperations(authority.KindFile)
+	r.Flow.Stores = stores
+	r.RequireJournalSelected()
+	operations := r.ListOperations(authority.KindFile)
 	require.Len(t, operations, 4, "wrong number of commits in the journal")
 	assert.Equal(t, "rogue-1", operations[3], "the late commit was lost")
-	r.requireFileText(r.statePath(), state)
+	r.RequireFileText(r.StatePath(), state)
 
-	r.run(rollbackToMarkdown())
-	r.requireAuthority(authority.KindLegacy)
+	r.Run(rig.RollbackToMarkdown())
+	r.RequireAuthority(authority.KindLegacy)
 }
 
 // buildJournalWithExtraCommit returns the journal's text after one more commit, and leaves the file as it was.
-func (r *markdownRig) buildJournalWithExtraCommit() []byte {
+func buildJournalWithExtraCommit(r *rig.MarkdownRig) []byte {
 	r.Helper()
-	journal := r.flow.Place.Journal()
-	restore := r.backUpFile(journal)
+	journal := r.Flow.Place.Journal()
+	restore := r.BackUpFile(journal)
 	defer restore()
-	r.commitIgnoringFence(journal)
-	return r.readFile(journal)
+	r.CommitIgnoringFence(journal)
+	return r.ReadFile(journal)
 }

@@ -12,21 +12,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 func freezeWithHandoffMode(mode string) cutover.Request {
-	request := freezeMarkdown()
+	request := rig.FreezeMarkdown()
 	request.HandoffMode = mode
 	return request
 }
 
 // newLegacyModeRig is a Goal with the handoff mode that LoopX gives to every new one.
-func newLegacyModeRig(t *testing.T) *markdownRig {
+func newLegacyModeRig(t *testing.T) *rig.MarkdownRig {
 	t.Helper()
-	r := newMarkdownRig(t)
-	r.editFile(r.statePath(), "handoff_mode: hard_lease\n", "")
+	r := rig.NewMarkdown(t)
+	r.EditFile(r.StatePath(), "handoff_mode: hard_lease\n", "")
 	return r
 }
 
@@ -36,7 +37,7 @@ func TestHardLeaseIsSuggestedForAGoalInLegacyMode(t *testing.T) {
 	r := newLegacyModeRig(t)
 
 	t.Run("by freeze", func(t *testing.T) {
-		result, err := r.in(t).tryRun(freezeMarkdown())
+		result, err := r.In(t).TryRun(rig.FreezeMarkdown())
 
 		assert.Equal(t, hold.ModeUnsaid, hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
 		require.NotEmpty(t, result.Next, "no command is suggested")
@@ -45,7 +46,7 @@ func TestHardLeaseIsSuggestedForAGoalInLegacyMode(t *testing.T) {
 	})
 
 	t.Run("by inspect", func(t *testing.T) {
-		inspection, err := r.flow.Inspect(t.Context())
+		inspection, err := r.Flow.Inspect(t.Context())
 
 		require.NoError(t, err)
 		assert.Empty(t, hold.Standing(inspection.Holds), "the Goal is reported as held")
@@ -58,12 +59,12 @@ func TestChosenHandoffModeAppliesOnlyToTheStore_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newLegacyModeRig(t)
-	original := r.readStateFile()
+	original := r.ReadStateFile()
 	migrateInMode := func(mode string) (head string) {
-		r.run(freezeWithHandoffMode(mode))
-		head = r.finishMigration()
+		r.Run(freezeWithHandoffMode(mode))
+		head = r.FinishMigration()
 
-		assert.Equal(t, &manifest.Mode{From: "legacy", To: mode}, r.readManifest().Mode, "wrong mode in the manifest")
+		assert.Equal(t, &manifest.Mode{From: "legacy", To: mode}, r.ReadManifest().Mode, "wrong mode in the manifest")
 		assert.Contains(t, head, `"handoff_mode":"`+mode+`"`, "wrong mode in the head")
 		assert.Contains(t, head, `"claimed_by":"bob"`, "a claim was lost in mode %s", mode)
 		return head
@@ -71,23 +72,23 @@ func TestChosenHandoffModeAppliesOnlyToTheStore_Slow(t *testing.T) {
 
 	head := migrateInMode("hard_lease")
 	source := strings.Replace(head, `"handoff_mode":"hard_lease"`, `"handoff_mode":"legacy"`, 1)
-	assert.Contains(t, r.readImportReceipt(), `"source_projection_sha256":"`+fixture.SHA256([]byte(source))+`"`,
+	assert.Contains(t, readImportReceipt(r), `"source_projection_sha256":"`+fixture.SHA256([]byte(source))+`"`,
 		"the head differs from the source in more than its mode")
 
-	r.run(rollbackOfImportOnly(markdownGoal))
-	r.requireAuthority(authority.KindLegacy)
-	r.requireFileText(r.statePath(), original)
+	r.Run(rig.RollbackOfImportOnly(rig.MarkdownGoal))
+	r.RequireAuthority(authority.KindLegacy)
+	r.RequireFileText(r.StatePath(), original)
 
 	migrateInMode("soft_claim")
 
-	r.run(rollbackToMarkdown())
-	r.requireAuthority(authority.KindLegacy)
-	r.requireFileText(r.statePath(), original)
+	r.Run(rig.RollbackToMarkdown())
+	r.RequireAuthority(authority.KindLegacy)
+	r.RequireFileText(r.StatePath(), original)
 }
 
-func (r *markdownRig) readImportReceipt() string {
+func readImportReceipt(r *rig.MarkdownRig) string {
 	r.Helper()
-	store := r.openSQLite(side.AccessUntouched)
+	store := r.OpenSQLite(side.AccessUntouched)
 	defer store.Close()
 	page, err := store.Scan(r.Context(), 0, 1)
 	require.NoError(r.T, err)
@@ -98,23 +99,23 @@ func (r *markdownRig) readImportReceipt() string {
 func TestRollbackDropsALaterHandoffModeOnlyIfAccepted_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newPromotedMarkdownRig(t)
-	store := r.openSQLite(side.AccessWrite)
-	r.commitHeadChange(store, "mode", func(h decodedHead) { h["handoff_mode"] = "soft_claim" })
+	r := rig.NewPromotedMarkdown(t)
+	store := r.OpenSQLite(side.AccessWrite)
+	r.CommitHeadChange(store, "mode", func(h rig.DecodedHead) { h["handoff_mode"] = "soft_claim" })
 	require.NoError(t, store.Close())
 
-	r.requireRefusal(rollbackToMarkdown(), hold.KindRefused, "handoff_mode_differs")
-	r.run(rollbackToMarkdown(knownHold("handoff_mode_differs", markdownGoal+".handoff_mode")))
+	r.RequireRefusal(rig.RollbackToMarkdown(), hold.KindRefused, "handoff_mode_differs")
+	r.Run(rig.RollbackToMarkdown(rig.KnownHold("handoff_mode_differs", rig.MarkdownGoal+".handoff_mode")))
 
-	assert.Contains(t, r.readStateFile(), "\nhandoff_mode: hard_lease\n", "the state file's mode changed")
+	assert.Contains(t, r.ReadStateFile(), "\nhandoff_mode: hard_lease\n", "the state file's mode changed")
 }
 
 // LoopX's own import has this rule and the next.
 func TestHardLeaseModeNeedsRegisteredClaimOwners(t *testing.T) {
 	r := newLegacyModeRig(t)
-	r.flow.Registration.Agents = []string{"bob"} // whose Todo is done
+	r.Flow.Registration.Agents = []string{"bob"} // whose Todo is done
 
-	refusal := r.requireRefusal(freezeWithHandoffMode("hard_lease"), hold.KindRefused, "claim_owner_not_registered")
+	refusal := r.RequireRefusal(freezeWithHandoffMode("hard_lease"), hold.KindRefused, "claim_owner_not_registered")
 
 	require.Len(t, refusal.Holds, 1, "wrong number of holds")
 	assert.Contains(t, refusal.Holds[0].Detail, "alice claimed", "the owner is not named")
@@ -122,20 +123,20 @@ func TestHardLeaseModeNeedsRegisteredClaimOwners(t *testing.T) {
 
 func TestUnreleasedLeaseNeedsHardLeaseMode(t *testing.T) {
 	r := newLegacyModeRig(t)
-	r.editFile(r.leasePath(leasedTodoID), `"status": "released"`, `"status": "active"`)
+	r.EditFile(r.LeasePath(rig.LeasedTodoID), `"status": "released"`, `"status": "active"`)
 
-	r.requireRefusal(freezeWithHandoffMode("soft_claim"), hold.KindRefused, "lease_in_soft_claim")
+	r.RequireRefusal(freezeWithHandoffMode("soft_claim"), hold.KindRefused, "lease_in_soft_claim")
 
-	r.run(freezeWithHandoffMode("hard_lease"))
-	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.Run(freezeWithHandoffMode("hard_lease"))
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
 }
 
 func TestHandoffModeCannotBeChosenForAJournal(t *testing.T) {
-	r := newTinyRig(t)
-	request := freezeToSQLite()
+	r := rig.NewTiny(t)
+	request := rig.FreezeToSQLite()
 	request.HandoffMode = "hard_lease"
 
-	_, err := r.tryRun(request)
+	_, err := r.TryRun(request)
 
 	assert.Equal(t, "flag_without_effect", hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
 }
@@ -148,7 +149,7 @@ func TestPreviewSaysIfTheRehearsalHadAnotherHandoffMode(t *testing.T) {
 		request.Command = cutover.CommandCutover
 		request.Demand.Rehearsed = &hold.Rehearsed{HandoffMode: rehearsedMode, LoopX: "2.1.1"}
 
-		preview, _ := r.flow.Run(t.Context(), request) // the rehearsal is outdated in other ways
+		preview, _ := r.Flow.Run(t.Context(), request) // the rehearsal is outdated in other ways
 
 		require.NotNil(t, preview.Plan)
 		assert.Equal(t, isNoted, slices.ContainsFunc(preview.Plan.Notes, func(n cutover.Note) bool {

@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -24,17 +25,17 @@ import (
 func TestMigrationFromMarkdownImportsAsLoopXDoes(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	original := r.readFile(r.statePath())
+	r := rig.NewMarkdown(t)
+	original := r.ReadFile(r.StatePath())
 
-	r.migrateToSQLite()
+	r.MigrateToSQLite()
 
-	fenceText := r.readFile(r.flow.Place.WriterFence())
+	fenceText := r.ReadFile(r.Flow.Place.WriterFence())
 	var writerFence struct {
 		Plan string `json:"import_plan_sha256"`
 	}
 	require.NoError(t, json.Unmarshal(fenceText, &writerFence))
-	store := r.openSQLite(side.AccessUntouched)
+	store := r.OpenSQLite(side.AccessUntouched)
 	defer store.Close()
 	page, err := store.Scan(t.Context(), 0, 5)
 	require.NoError(t, err)
@@ -66,7 +67,7 @@ func TestMigrationFromMarkdownImportsAsLoopXDoes(t *testing.T) {
 	})
 
 	t.Run("the head has every Todo and lease", func(t *testing.T) {
-		source := legacy.Inspect(legacy.Files{Goal: markdownGoal, State: original}, r.flow.Clock())
+		source := legacy.Inspect(legacy.Files{Goal: rig.MarkdownGoal, State: original}, r.Flow.Clock())
 		head := string(imported.Projection)
 
 		assert.Len(t, source.Listing.Rows, 6, "wrong number of Todos in the state file")
@@ -75,25 +76,25 @@ func TestMigrationFromMarkdownImportsAsLoopXDoes(t *testing.T) {
 	})
 
 	t.Run("the state file is unchanged and saved", func(t *testing.T) {
-		r := r.in(t)
+		r := r.In(t)
 
-		r.requireFileText(r.statePath(), string(original))
-		assert.NotNil(t, r.readManifest().Kept, "the manifest names no copy of the files")
+		r.RequireFileText(r.StatePath(), string(original))
+		assert.NotNil(t, r.ReadManifest().Kept, "the manifest names no copy of the files")
 	})
 
 	t.Run("the manifest records who said that writers had stopped", func(t *testing.T) {
-		accepted := r.in(t).readManifest().Accepted
+		accepted := r.In(t).ReadManifest().Accepted
 
 		require.Len(t, accepted, 1, "wrong number of accepted holds")
 		assert.Equal(t, "writers_not_stopped", accepted[0].Hold, "another hold was accepted")
-		assert.Equal(t, r.flow.Principal, accepted[0].Owner, "the owner is not the operator")
+		assert.Equal(t, r.Flow.Principal, accepted[0].Owner, "the owner is not the operator")
 	})
 }
 
 func TestAbortLeavesMarkdownAsItWas(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	newMarkdownRig(t).assertAbortRestoresMarkdownAfter(cutover.CommandImport)
+	assertAbortRestoresMarkdownAfter(rig.NewMarkdown(t), cutover.CommandImport)
 }
 
 func TestMarkdownCanMigrateAfterAnAbort_Slow(t *testing.T) {
@@ -104,37 +105,37 @@ func TestMarkdownCanMigrateAfterAnAbort_Slow(t *testing.T) {
 		"after compare": {cutover.CommandImport, cutover.CommandCompare},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newMarkdownRig(t)
-			r.assertAbortRestoresMarkdownAfter(commands...)
+			r := rig.NewMarkdown(t)
+			assertAbortRestoresMarkdownAfter(r, commands...)
 
-			r.migrateToSQLite()
+			r.MigrateToSQLite()
 		})
 	}
 }
 
 // assertAbortRestoresMarkdownAfter freezes the Goal, runs the commands and aborts.
-func (r *markdownRig) assertAbortRestoresMarkdownAfter(commands ...string) {
+func assertAbortRestoresMarkdownAfter(r *rig.MarkdownRig, commands ...string) {
 	r.Helper()
-	folder := filepath.Join(r.dir, "project", ".codex")
+	folder := filepath.Join(r.Dir, "project", ".codex")
 	before := fixture.TreeHash(r.T, folder)
-	r.run(freezeMarkdown())
-	r.runEach(commands...)
+	r.Run(rig.FreezeMarkdown())
+	r.RunEach(commands...)
 
-	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
 
-	r.requireMarkdownAuthority()
-	r.removeFiles(r.statePath() + ".lock")
+	r.RequireMarkdownAuthority()
+	r.RemoveFiles(r.StatePath() + ".lock")
 	fixture.Unchanged(r.T, folder, before)
 }
 
 func TestAbortDoesNotLiftAForeignWriterFence(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	r.run(freezeMarkdown())
-	r.editFile(r.flow.Place.WriterFence(), `"op-1"`, `"op-2"`)
+	r := rig.NewMarkdown(t)
+	r.Run(rig.FreezeMarkdown())
+	r.EditFile(r.Flow.Place.WriterFence(), `"op-1"`, `"op-2"`)
 
-	_, err := r.tryRun(cutover.Request{Command: cutover.CommandAbort})
+	_, err := r.TryRun(cutover.Request{Command: cutover.CommandAbort})
 
 	assert.ErrorIs(t, err, fence.ErrForeignFence, "abort took the fence for its own")
 }
@@ -142,49 +143,49 @@ func TestAbortDoesNotLiftAForeignWriterFence(t *testing.T) {
 func TestMarkdownCutoverIsRefusedIfItCannotMeetTheStallLimit(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	request := cutoverMarkdown()
+	r := rig.NewMarkdown(t)
+	request := rig.CutoverMarkdown()
 	request.MaxStall = time.Microsecond
 
-	r.requireExecutionTooLong(request)
+	requireExecutionTooLong(r.Rig, request)
 
-	r.requireAuthority(authority.KindLegacy)
+	r.RequireAuthority(authority.KindLegacy)
 }
 
 func TestMarkdownCutoverIsUndoneAtTheStallLimit_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	working := r.flow.Probes
-	r.flow.Probes = func(authority.Kind) fence.Prober { return hangingProber{} }
-	request := cutoverMarkdown()
+	r := rig.NewMarkdown(t)
+	working := r.Flow.Probes
+	r.Flow.Probes = func(authority.Kind) fence.Prober { return rig.HangingProber{} }
+	request := rig.CutoverMarkdown()
 	request.MaxStall = 3 * time.Second
 
-	r.requireRefusal(request, hold.KindRefused, "stall_exceeded")
-	r.requireMarkdownAuthority()
+	r.RequireRefusal(request, hold.KindRefused, "stall_exceeded")
+	r.RequireMarkdownAuthority()
 
-	r.flow.Probes = working
-	r.run(cutoverMarkdown())
-	r.requireVerifiedCutover()
+	r.Flow.Probes = working
+	r.Run(rig.CutoverMarkdown())
+	requireVerifiedCutover(r)
 }
 
 func TestFailedMarkdownCutoversDoNotBlockTheNext(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	request := cutoverMarkdown()
+	r := rig.NewMarkdown(t)
+	request := rig.CutoverMarkdown()
 	request.MaxStall = time.Minute
-	r.failTwoCutovers(request)
+	r.FailTwoCutovers(request)
 
-	r.run(request)
+	r.Run(request)
 
-	r.requireVerifiedCutover()
+	requireVerifiedCutover(r)
 }
 
-func (r *markdownRig) requireVerifiedCutover() {
+func requireVerifiedCutover(r *rig.MarkdownRig) {
 	r.Helper()
-	r.requireAuthority(authority.KindSQLite)
-	m := r.readManifest()
+	r.RequireAuthority(authority.KindSQLite)
+	m := r.ReadManifest()
 	require.Len(r.T, m.Verdicts, 1, "wrong number of comparisons in the manifest")
 	require.True(r.T, m.Verdicts[0].Passed, "the comparison did not pass")
 	require.True(r.T, m.Promotion.FullReread, "the promoted store was not verified")

@@ -11,21 +11,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 )
 
 // startMarkdownWriter starts a process that writes "todos" or "leases". They take different kinds of lock.
-func (r *markdownRig) startMarkdownWriter(kind string) (answers string, stop func()) {
+func startMarkdownWriter(r *rig.MarkdownRig, kind string) (answers string, stop func()) {
 	r.Helper()
 	return startWriterProcess(r.T,
-		"LM_FILES_WRITER="+kind, "LM_FILES_ROOT="+r.flow.Place.Root(), "LM_FILES_STATE="+r.statePath())
+		"LM_FILES_WRITER="+kind, "LM_FILES_ROOT="+r.Flow.Place.Root(), "LM_FILES_STATE="+r.StatePath())
 }
 
 // freezeDespiteWriters retries the freeze, which gives up if the files change while it reads them.
-func (r *markdownRig) freezeDespiteWriters() {
+func freezeDespiteWriters(r *rig.MarkdownRig) {
 	r.Helper()
 	deadline := time.Now().Add(5 * time.Minute)
 	for {
-		_, err := r.tryRun(freezeMarkdown())
+		_, err := r.TryRun(rig.FreezeMarkdown())
 		if err == nil {
 			return
 		}
@@ -35,18 +36,18 @@ func (r *markdownRig) freezeDespiteWriters() {
 }
 
 func TestImportHasExactlyTheAcknowledgedChangesOfMarkdownWriters(t *testing.T) {
-	r := newMarkdownRig(t)
-	r.flow.LockWait = 30 * time.Second
-	r.skipsRootHash = true
-	todoAnswers, stopTodoWriter := r.startMarkdownWriter("todos")
-	leaseAnswers, stopLeaseWriter := r.startMarkdownWriter("leases")
-	r.waitForWriterAnswer(todoAnswers, "applied")
-	r.waitForWriterAnswer(leaseAnswers, "applied")
+	r := rig.NewMarkdown(t)
+	r.Flow.LockWait = 30 * time.Second
+	r.SkipsRootHash = true
+	todoAnswers, stopTodoWriter := startMarkdownWriter(r, "todos")
+	leaseAnswers, stopLeaseWriter := startMarkdownWriter(r, "leases")
+	waitForWriterAnswer(r.Rig, todoAnswers, "applied")
+	waitForWriterAnswer(r.Rig, leaseAnswers, "applied")
 
-	r.freezeDespiteWriters()
-	r.waitForWriterAnswer(todoAnswers, "refused")
-	r.waitForWriterAnswer(leaseAnswers, "refused")
-	head := r.finishMigration()
+	freezeDespiteWriters(r)
+	waitForWriterAnswer(r.Rig, todoAnswers, "refused")
+	waitForWriterAnswer(r.Rig, leaseAnswers, "refused")
+	head := r.FinishMigration()
 	stopTodoWriter()
 	stopLeaseWriter()
 

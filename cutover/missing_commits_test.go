@@ -13,15 +13,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
 // requireAdoptionRepairs fails unless status fails with that diagnosis and advises adopt, and adopt makes the Goal
 // live with exactly these holds.
-func (r *rig) requireAdoptionRepairs(diagnosis string, holds ...string) {
+func requireAdoptionRepairs(r *rig.Rig, diagnosis string, holds ...string) {
 	r.Helper()
-	status := r.runStatus()
+	status := r.RunStatus()
 	require.Equal(r.T, hold.KindUnproved, status.Position.Exit(), "wrong exit status for: %s", status.Position.Means())
 	require.Contains(r.T, status.Position.Means(), diagnosis, "wrong diagnosis")
 	var advised []string
@@ -30,11 +31,11 @@ func (r *rig) requireAdoptionRepairs(diagnosis string, holds ...string) {
 	}
 	require.Contains(r.T, advised, cutover.CommandAdopt, "status does not advise adopt")
 
-	accepted, err := r.tryRunAcceptingHolds(cutover.Request{Command: cutover.CommandAdopt})
+	accepted, err := r.TryRunAcceptingHolds(cutover.Request{Command: cutover.CommandAdopt})
 
 	require.NoError(r.T, err, "adopt failed")
 	require.Equal(r.T, holds, accepted, "adopt has the wrong holds")
-	after := r.runStatus().Position
+	after := r.RunStatus().Position
 	require.True(r.T, after.Live(), "the Goal is not live after adopt: %s", after.Means())
 }
 
@@ -82,24 +83,24 @@ var rewoundStoreCases = []rewoundStoreCase{
 }
 
 func (c rewoundStoreCase) run(t *testing.T) {
-	r := newTinyRig(t)
-	r.migrateToSQLite()
-	move := rollbackRequest()
+	r := rig.NewTiny(t)
+	r.MigrateToSQLite()
+	move := rig.RollbackRequest()
 	if c.kind == authority.KindFile {
-		r.run(rollbackRequest())
-		move = freezeToSQLite()
+		r.Run(rig.RollbackRequest())
+		move = rig.FreezeToSQLite()
 	}
-	r.appendCommits(c.kind, "kept", 1)
-	restore := r.backUpFile(r.storeRef(c.kind).Path)
-	r.appendCommits(c.kind, "lost", 3)
-	r.runStatus()
+	r.AppendCommits(c.kind, "kept", 1)
+	restore := r.BackUpFile(r.StoreRef(c.kind).Path)
+	r.AppendCommits(c.kind, "lost", 3)
+	r.RunStatus()
 
 	restore()
-	r.appendCommits(c.kind, "since", c.newCommits)
+	r.AppendCommits(c.kind, "since", c.newCommits)
 
-	r.requireRefusal(move, hold.KindUnproved, c.refusal)
-	r.requireAdoptionRepairs(c.diagnosis, c.hold)
-	r.run(move)
+	r.RequireRefusal(move, hold.KindUnproved, c.refusal)
+	requireAdoptionRepairs(r, c.diagnosis, c.hold)
+	r.Run(move)
 }
 
 func TestStoreWithMissingCommitsMovesOnlyAfterAdoption(t *testing.T) {
@@ -121,64 +122,64 @@ func TestStoreWithMissingCommitsMovesOnlyAfterAdoption_Slow(t *testing.T) {
 func TestOldJournalRestoredAfterARollbackLosesNoCommit(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	restoreJournal := r.backUpFile(r.flow.Place.Journal())
-	r.migrateToSQLite()
-	r.appendCommits(authority.KindSQLite, "later", 3)
-	r.run(rollbackRequest())
+	r := rig.NewTiny(t)
+	restoreJournal := r.BackUpFile(r.Flow.Place.Journal())
+	r.MigrateToSQLite()
+	r.AppendCommits(authority.KindSQLite, "later", 3)
+	r.Run(rig.RollbackRequest())
 	restoreJournal()
 
 	t.Run("a new migration is refused", func(t *testing.T) {
-		r.in(t).requireRefusal(freezeToSQLite(), hold.KindUnproved, "commits_missing")
+		r.In(t).RequireRefusal(rig.FreezeToSQLite(), hold.KindUnproved, "commits_missing")
 	})
 
 	t.Run("adopt does not ignore an unreadable database", func(t *testing.T) {
-		r := r.in(t)
-		require.NoError(t, fence.Select(r.flow.Place, fence.Selection{
+		r := r.In(t)
+		require.NoError(t, fence.Select(r.Flow.Place, fence.Selection{
 			Provider:      authority.KindFile,
-			GoalID:        goal,
-			StoreIdentity: r.readManifest().Source.Identity,
+			GoalID:        rig.Goal,
+			StoreIdentity: r.ReadManifest().Source.Identity,
 		}))
-		writeFile(t, r.flow.Place.Database(), []byte("a damaged database"))
+		rig.WriteFile(t, r.Flow.Place.Database(), []byte("a damaged database"))
 		t.Cleanup(func() {
-			assert.NoError(t, os.Remove(r.flow.Place.Database()))
-			assert.NoError(t, fence.Restore(r.flow.Place, manifest.Selector{}))
+			assert.NoError(t, os.Remove(r.Flow.Place.Database()))
+			assert.NoError(t, fence.Restore(r.Flow.Place, manifest.Selector{}))
 		})
 
-		refusal := r.requireRefusal(cutover.Request{Command: cutover.CommandAdopt}, hold.KindRefused, "store_damaged")
+		refusal := r.RequireRefusal(cutover.Request{Command: cutover.CommandAdopt}, hold.KindRefused, "store_damaged")
 
 		assert.Contains(t, refusal.Holds[0].Detail, "newer commits", "the hold does not name the risk")
 	})
 
 	t.Run("adopt returns to the quarantined target", func(t *testing.T) {
-		r := r.in(t)
+		r := r.In(t)
 
-		r.requireAdoptionRepairs("lacks commits", "record_outdated")
+		requireAdoptionRepairs(r, "lacks commits", "record_outdated")
 
-		r.requireReceipt(authority.KindSQLite, "later-2")
-		r.run(cutoverTo(authority.KindFile))
+		r.RequireReceipt(authority.KindSQLite, "later-2")
+		r.Run(rig.CutoverTo(authority.KindFile))
 	})
 }
 
 func TestDamagedSeenFileBlocksRollbackUntilAdoption_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	for name, migrate := range map[string]func(*rig){
-		"SQLite": (*rig).migrateToSQLite,
-		"PostgreSQL": func(r *rig) {
-			r.addServer()
-			r.cutoverToServer()
+	for name, migrate := range map[string]func(*rig.Rig){
+		"SQLite": (*rig.Rig).MigrateToSQLite,
+		"PostgreSQL": func(r *rig.Rig) {
+			r.AddServer()
+			r.CutoverToServer()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newTinyRig(t)
+			r := rig.NewTiny(t)
 			migrate(r)
 
-			require.NoError(t, os.Truncate(r.migrationFile("seen.json"), 20))
+			require.NoError(t, os.Truncate(r.MigrationFile("seen.json"), 20))
 
-			r.requireRefusal(rollbackRequest(), hold.KindUnproved, "seen_unreadable")
-			r.requireAdoptionRepairs("seen.json", "seen_unreadable")
-			r.run(rollbackRequest())
+			r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "seen_unreadable")
+			requireAdoptionRepairs(r, "seen.json", "seen_unreadable")
+			r.Run(rig.RollbackRequest())
 		})
 	}
 }
@@ -186,74 +187,74 @@ func TestDamagedSeenFileBlocksRollbackUntilAdoption_Slow(t *testing.T) {
 func TestMigrationFolderRestoredAfterARollbackLosesNoCommit(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.runThroughCompare(authority.KindSQLite)
-	restoreManifest := r.backUpFile(r.migrationFile("manifest.json"))
-	restoreCandidate := r.backUpFile(r.stagedRef().Path)
-	r.run(cutover.Request{Command: cutover.CommandPromote})
-	r.appendCommits(authority.KindSQLite, "later", 1)
-	r.run(rollbackRequest())
+	r := rig.NewTiny(t)
+	r.RunThroughCompare(authority.KindSQLite)
+	restoreManifest := r.BackUpFile(r.MigrationFile("manifest.json"))
+	restoreCandidate := r.BackUpFile(r.StagedRef().Path)
+	r.Run(cutover.Request{Command: cutover.CommandPromote})
+	r.AppendCommits(authority.KindSQLite, "later", 1)
+	r.Run(rig.RollbackRequest())
 
 	restoreManifest()
 	restoreCandidate()
 
-	advice := r.runStatus().Next[0]
+	advice := r.RunStatus().Next[0]
 	assert.Empty(t, advice.Need, "the recovery needs a person")
-	r.run(advice.Do)
-	r.migrateToSQLite()
-	r.requireReceipt(authority.KindSQLite, "later-0")
+	r.Run(advice.Do)
+	r.MigrateToSQLite()
+	r.RequireReceipt(authority.KindSQLite, "later-0")
 }
 
 func TestRollbackWorksAfterAnAbortedMoveOutOfTheServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	r.cutoverToServer()
-	r.run(freezeToSQLite())
-	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r := rig.NewTiny(t)
+	r.AddServer()
+	r.CutoverToServer()
+	r.Run(rig.FreezeToSQLite())
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
 
-	r.run(rollbackRequest())
+	r.Run(rig.RollbackRequest())
 
-	r.requireAuthority(authority.KindFile)
+	r.RequireAuthority(authority.KindFile)
 }
 
 func TestRotatedIdentityDoesNotHideMissingCommits_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 	db := pgtest.New(t)
-	r.installSchema(db)
-	r.cutoverToServer()
-	r.disconnect()
+	r.InstallSchema(db)
+	r.CutoverToServer()
+	r.Disconnect()
 	dump, drop := db.Copy(t)
 	t.Cleanup(drop)
-	r.appendCommits(authority.KindPostgreSQL, "lost", 2)
-	r.runStatus()
+	r.AppendCommits(authority.KindPostgreSQL, "lost", 2)
+	r.RunStatus()
 
-	r.loseOriginal(db)
-	r.flow.Server = dump.DSN(pgtest.Admin)
-	server := pgstore.Server{DSN: r.flow.Server}
-	err := pgstore.RotateIdentity(t.Context(), server, r.readManifest().Target.Identity, pgstore.NewIdentity())
+	r.LoseOriginal(db)
+	r.Flow.Server = dump.DSN(pgtest.Admin)
+	server := pgstore.Server{DSN: r.Flow.Server}
+	err := pgstore.RotateIdentity(t.Context(), server, r.ReadManifest().Target.Identity, pgstore.NewIdentity())
 	require.NoError(t, err)
 
-	r.requireAdoptionRepairs("identity", hold.IdentityRotated, "commits_missing")
-	r.run(rollbackRequest())
+	requireAdoptionRepairs(r, "identity", hold.IdentityRotated, "commits_missing")
+	r.Run(rig.RollbackRequest())
 }
 
 // A host that saw the first migration finds the same commits under other seals.
 func TestSecondMigrationIsNotMistakenForALoss_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	r.cutoverToServer()
-	restoreSeenFile := r.backUpFile(r.migrationFile("seen.json"))
-	r.run(rollbackRequest())
-	r.cutoverToServer()
+	r := rig.NewTiny(t)
+	r.AddServer()
+	r.CutoverToServer()
+	restoreSeenFile := r.BackUpFile(r.MigrationFile("seen.json"))
+	r.Run(rig.RollbackRequest())
+	r.CutoverToServer()
 	restoreSeenFile()
 
-	found := r.runStatus().Position
+	found := r.RunStatus().Position
 
 	assert.True(t, found.Live(), "false alarm: %s", found.Means())
 }
@@ -262,45 +263,45 @@ func TestAdoptRecoversFromAFailoverToALaggingStandby_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	primary := pgtest.Own(t)
-	busy := newTinyRig(t)
-	rolledBack := newTinyRig(t)
-	databases := map[*rig]*pgtest.Database{busy: primary.Database(t), rolledBack: primary.Database(t)}
+	busy := rig.NewTiny(t)
+	rolledBack := rig.NewTiny(t)
+	databases := map[*rig.Rig]*pgtest.Database{busy: primary.Database(t), rolledBack: primary.Database(t)}
 	standby := primary.Standby(t)
 	for r, db := range databases {
-		r.installSchema(db)
-		r.cutoverToServer()
+		r.InstallSchema(db)
+		r.CutoverToServer()
 	}
 	standby.Promote(t) // it misses whatever the primary does from here on
 	primary.WaitForNobody(t)
 
 	t.Run("the standby missed commits", func(t *testing.T) {
-		r := busy.in(t)
-		r.appendCommits(authority.KindPostgreSQL, "lost", 3)
-		r.runStatus()
+		r := busy.In(t)
+		r.AppendCommits(authority.KindPostgreSQL, "lost", 3)
+		r.RunStatus()
 
-		r.loseOriginal(databases[busy])
+		r.LoseOriginal(databases[busy])
 		db := databases[busy].On(standby)
-		r.flow.Server = db.DSN(pgtest.Admin)
-		r.appendCommits(authority.KindPostgreSQL, "since", 5)
+		r.Flow.Server = db.DSN(pgtest.Admin)
+		r.AppendCommits(authority.KindPostgreSQL, "since", 5)
 
-		r.requireRefusal(rollbackRequest(), hold.KindUnproved, "commits_missing")
-		r.requireAdoptionRepairs("at least 3 are missing, up to cursor 7", "commits_missing")
+		r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "commits_missing")
+		requireAdoptionRepairs(r, "at least 3 are missing, up to cursor 7", "commits_missing")
 		reserved := db.Text(t, "SELECT count(*)::text FROM loopx_control_plane.loopx_migrate_lost")
 		assert.Equal(t, "3", reserved, "the lost operations are not reserved")
-		r.run(rollbackRequest())
+		r.Run(rig.RollbackRequest())
 	})
 
 	t.Run("the standby missed a rollback", func(t *testing.T) {
-		r := rolledBack.in(t)
-		r.run(rollbackRequest())
-		r.appendCommits(authority.KindFile, "home", 1)
+		r := rolledBack.In(t)
+		r.Run(rig.RollbackRequest())
+		r.AppendCommits(authority.KindFile, "home", 1)
 
-		r.loseOriginal(databases[rolledBack])
-		r.flow.Server = databases[rolledBack].On(standby).DSN(pgtest.Admin)
+		r.LoseOriginal(databases[rolledBack])
+		r.Flow.Server = databases[rolledBack].On(standby).DSN(pgtest.Admin)
 
-		r.requireAdoptionRepairs("restored", "record_outdated")
-		r.requireAuthority(authority.KindFile)
-		r.assertOnlyWritableStoreHas([]string{"home-0"})
-		r.cutoverToServer()
+		requireAdoptionRepairs(r, "restored", "record_outdated")
+		r.RequireAuthority(authority.KindFile)
+		r.AssertOnlyWritableStoreHas([]string{"home-0"})
+		r.CutoverToServer()
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 )
 
 // maxRecoveryCommands is the most commands that an operator may need to make any Goal writable again.
@@ -36,7 +37,7 @@ func (m *model) checkInvariants(s modelState) {
 		m.checkAdvice(s, diagnosis, next)
 	}
 	if m.countRecoveryCommands(s, maxRecoveryCommands) > maxRecoveryCommands {
-		m.addViolation(s, "%s: the advice does not recover the Goal: %s", row.Name, formatNextSteps(advice))
+		m.addViolation(s, "%s: the advice does not recover the Goal: %s", row.Name, rig.FormatNextSteps(advice))
 	}
 }
 
@@ -52,7 +53,7 @@ func (m *model) checkAdvice(s modelState, diagnosis cutover.Position, next cutov
 	}
 
 	row := diagnosis.Row()
-	label := row.Name + ": " + formatNextSteps([]cutover.Way{next})
+	label := row.Name + ": " + rig.FormatNextSteps([]cutover.Way{next})
 	after, ok := m.followAdvice(s, next)
 	if !ok {
 		m.addViolation(s, "%s: the command is refused", label)

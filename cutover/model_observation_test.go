@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -29,7 +30,7 @@ func (p modelPair) identity(name string) authority.Identity {
 
 func (p modelPair) tenant(name string) string {
 	if p.isServer(name) {
-		return tenant
+		return rig.Tenant
 	}
 	return ""
 }
@@ -55,7 +56,7 @@ func (m *model) selectorOf(name string) fence.SelectorView {
 	}
 	selection := fence.Selection{
 		Provider:      m.kind(name),
-		GoalID:        goal,
+		GoalID:        rig.Goal,
 		StoreIdentity: m.identity(name),
 		TenantID:      m.tenant(name),
 	}
@@ -92,7 +93,7 @@ func (m *model) observeManifest(s modelState) position.Record {
 	from := s.manifest
 	to := &manifest.Manifest{
 		MigrationID: modelMigrationID,
-		GoalID:      goal,
+		GoalID:      rig.Goal,
 		Phase:       from.phase,
 		Source:      m.binding(storeA, from.pinnedA),
 		Target:      m.binding(storeB, from.pinnedB),

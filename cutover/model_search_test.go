@@ -3,6 +3,7 @@ package cutover_test
 import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -94,7 +95,7 @@ var modelRequests = []cutover.Request{
 func (m *model) enqueueCommands(s modelState) {
 	for _, request := range modelRequests {
 		m.execute(s, request, func(after modelState) {
-			m.enqueue(s, formatNextSteps([]cutover.Way{{Do: request}}), after)
+			m.enqueue(s, rig.FormatNextSteps([]cutover.Way{{Do: request}}), after)
 		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -71,9 +72,9 @@ func (m *model) newRun(s *modelState, command string) modelRun {
 // if the command's last step is missing from the table.
 func (r modelRun) findPendingStep() (name string, finished bool) {
 	last := cutover.StepSettled
-	for _, end := range commandEnds {
-		if end.command == r.command {
-			last = end.after
+	for _, end := range rig.CommandEnds {
+		if end.Command == r.command {
+			last = end.After
 		}
 	}
 

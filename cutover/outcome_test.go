@@ -3,9 +3,6 @@ package cutover_test
 import (
 	"cmp"
 	"os"
-	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -17,43 +14,28 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // previewPinnedFreeze returns a freeze that pins the last commit, and the digest of its plan.
-func (r *rig) previewPinnedFreeze(operation string) (freeze cutover.Request, plan string) {
+func previewPinnedFreeze(r *rig.Rig, operation string) (freeze cutover.Request, plan string) {
 	r.Helper()
-	freeze = freezeToSQLite()
-	plan = r.previewRequest(freeze, operation).PlanDigest
-	freeze.Through = authority.Cursor(r.rows)
+	freeze = rig.FreezeToSQLite()
+	plan = r.PreviewRequest(freeze, operation).PlanDigest
+	freeze.Through = authority.Cursor(r.Rows)
 	return freeze, plan
-}
-
-// findOutcomeFile returns the path of an operation's stored outcome.
-func (r *rig) findOutcomeFile(operation string) string {
-	r.Helper()
-	paths := slices.DeleteFunc(r.listOutcomeFiles(), func(path string) bool {
-		return !strings.Contains(r.readText(path), strconv.Quote(operation))
-	})
-	require.Len(r.T, paths, 1, "%s must have one stored outcome", operation)
-	return paths[0]
-}
-
-// loseOutcome leaves an operation as if it had been killed just before it stored its outcome.
-func (r *rig) loseOutcome(operation string) {
-	r.Helper()
-	require.NoError(r.T, os.Remove(r.findOutcomeFile(operation)))
 }
 
 func TestFinalRefusalIsStoredAndReplayed(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	freezeAndImport := func(r *rig) {
-		r.run(freezeToSQLite())
-		r.run(cutover.Request{Command: cutover.CommandImport})
+	freezeAndImport := func(r *rig.Rig) {
+		r.Run(rig.FreezeToSQLite())
+		r.Run(cutover.Request{Command: cutover.CommandImport})
 	}
 	for name, test := range map[string]struct {
-		prepare    func(r *rig)
+		prepare    func(r *rig.Rig)
 		request    cutover.Request
 		previewed  bool // otherwise the request carries the digest of another plan
 		wantKind   hold.Kind
@@ -73,8 +55,8 @@ func TestFinalRefusalIsStoredAndReplayed(t *testing.T) {
 			wantNext:   "status",
 		},
 		"hold": {
-			prepare:    (*rig).commitForeignBinding,
-			request:    freezeToSQLite(),
+			prepare:    (*rig.Rig).CommitForeignBinding,
+			request:    rig.FreezeToSQLite(),
 			previewed:  true,
 			wantKind:   hold.KindRefused,
 			wantReason: "store_binding",
@@ -92,9 +74,9 @@ func TestFinalRefusalIsStoredAndReplayed(t *testing.T) {
 			wantNext:   cutover.CommandCompare,
 		},
 		"stores differ": {
-			prepare: func(r *rig) {
+			prepare: func(r *rig.Rig) {
 				freezeAndImport(r)
-				r.commitIgnoringFence(r.flow.Place.Journal())
+				r.CommitIgnoringFence(r.Flow.Place.Journal())
 			},
 			request:    cutover.Request{Command: cutover.CommandCompare},
 			previewed:  true,
@@ -103,7 +85,7 @@ func TestFinalRefusalIsStoredAndReplayed(t *testing.T) {
 			wantNext:   cutover.CommandCompare,
 		},
 		"freeze with another plan": {
-			request:    freezeToSQLite(),
+			request:    rig.FreezeToSQLite(),
 			wantKind:   hold.KindConflict,
 			wantReason: "plan_changed",
 			wantNext:   cutover.CommandFreeze,
@@ -116,29 +98,29 @@ func TestFinalRefusalIsStoredAndReplayed(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newTinyRig(t)
+			r := rig.NewTiny(t)
 			if test.prepare != nil {
 				test.prepare(r)
 			}
-			plan := otherPlanDigest
+			plan := rig.OtherPlanDigest
 			if test.previewed {
-				plan = r.previewDigest(test.request, "op-refused")
+				plan = r.PreviewDigest(test.request, "op-refused")
 			}
-			stored := len(r.listOutcomeFiles())
+			stored := len(r.ListOutcomeFiles())
 
-			_, err := r.tryExecute(test.request, "op-refused", plan)
+			_, err := r.TryExecute(test.request, "op-refused", plan)
 
 			first := hold.AsRefusal(err)
-			assertErrorKind(t, err, test.wantKind)
-			assertErrorReason(t, err, test.wantReason)
-			require.Len(t, r.listOutcomeFiles(), stored+1, "the refusal was not stored")
-			before := r.hashRoot()
+			rig.AssertErrorKind(t, err, test.wantKind)
+			rig.AssertErrorReason(t, err, test.wantReason)
+			require.Len(t, r.ListOutcomeFiles(), stored+1, "the refusal was not stored")
+			before := r.HashRoot()
 
-			result, err := r.tryExecute(test.request, "op-refused", plan)
+			result, err := r.TryExecute(test.request, "op-refused", plan)
 
 			replayed := hold.AsRefusal(err)
-			assertErrorKind(t, err, test.wantKind)
-			assertErrorReason(t, err, test.wantReason)
+			rig.AssertErrorKind(t, err, test.wantKind)
+			rig.AssertErrorReason(t, err, test.wantReason)
 			assert.Equal(t, first.Sentence, replayed.Sentence, "the replay has another message")
 			assert.Len(t, replayed.Holds, len(first.Holds), "the replay has other holds")
 			assert.Equal(t, "replayed", result.Status, "the retry was not replayed")
@@ -146,153 +128,153 @@ func TestFinalRefusalIsStoredAndReplayed(t *testing.T) {
 			assert.NotEmpty(t, result.Observed["authority"], "the replay omits the current authority")
 			require.NotEmpty(t, result.Next, "the replay suggests no command")
 			assert.Equal(t, test.wantNext, result.Next[0].Do.Command, "the replay suggests the wrong command")
-			assert.Empty(t, before.Diff(r.hashRoot()), "the replay changed files")
+			assert.Empty(t, before.Diff(r.HashRoot()), "the replay changed files")
 		})
 	}
 }
 
 func TestUsageErrorIsNotStoredAsAnOutcome(t *testing.T) {
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 
-	_, err := r.tryExecute(freezeToSQLite(), "", "")
+	_, err := r.TryExecute(rig.FreezeToSQLite(), "", "")
 
-	assertErrorKind(t, err, hold.KindUsage)
-	assertErrorReason(t, err, "plan_required")
-	assert.Empty(t, r.listOutcomeFiles(), "the error was stored")
+	rig.AssertErrorKind(t, err, hold.KindUsage)
+	rig.AssertErrorReason(t, err, "plan_required")
+	assert.Empty(t, r.ListOutcomeFiles(), "the error was stored")
 }
 
 func TestLockTimeoutIsNotStoredAsAnOutcome(t *testing.T) {
-	r := newTinyRig(t)
-	plan := r.previewDigest(freezeToSQLite(), "op-locked")
-	require.NoError(t, os.MkdirAll(r.flow.Folder.Dir(), 0o700))
-	lock, err := lockfile.AcquireKernel(t.Context(), r.flow.Folder.OperatorLock(), 0, "test")
+	r := rig.NewTiny(t)
+	plan := r.PreviewDigest(rig.FreezeToSQLite(), "op-locked")
+	require.NoError(t, os.MkdirAll(r.Flow.Folder.Dir(), 0o700))
+	lock, err := lockfile.AcquireKernel(t.Context(), r.Flow.Folder.OperatorLock(), 0, "test")
 	require.NoError(t, err)
 	defer func() { assert.NoError(t, lock.Release()) }()
-	r.flow.LockWait = time.Nanosecond
+	r.Flow.LockWait = time.Nanosecond
 
-	_, err = r.tryExecute(freezeToSQLite(), "op-locked", plan)
+	_, err = r.TryExecute(rig.FreezeToSQLite(), "op-locked", plan)
 
-	assertErrorKind(t, err, hold.KindUnreachable)
-	assertErrorReason(t, err, "lock_timeout")
-	assert.Empty(t, r.listOutcomeFiles(), "the timeout was stored")
+	rig.AssertErrorKind(t, err, hold.KindUnreachable)
+	rig.AssertErrorReason(t, err, "lock_timeout")
+	assert.Empty(t, r.ListOutcomeFiles(), "the timeout was stored")
 }
 
 func TestFailedRetryOfAKilledCommandIsNotStoredAsAnOutcome(t *testing.T) {
-	r := newTinyRig(t)
-	freeze, plan := r.previewPinnedFreeze("op-killed")
-	r.killAtProbe(func() { _, _ = r.tryExecute(freeze, "op-killed", plan) })
-	intent := r.readManifest().Intent
+	r := rig.NewTiny(t)
+	freeze, plan := previewPinnedFreeze(r, "op-killed")
+	r.KillAtProbe(func() { _, _ = r.TryExecute(freeze, "op-killed", plan) })
+	intent := r.ReadManifest().Intent
 	require.NotNil(t, intent, "the killed freeze left no intent")
 	require.Equal(t, "op-killed", intent.OperationID, "the intent belongs to another operation")
-	require.NoError(t, os.Remove(r.flow.Place.Journal()))
+	require.NoError(t, os.Remove(r.Flow.Place.Journal()))
 
-	_, err := r.tryExecute(freeze, "op-killed", "sha256:"+intent.PlanDigest.String())
+	_, err := r.TryExecute(freeze, "op-killed", "sha256:"+intent.PlanDigest.String())
 
-	assertErrorKind(t, err, hold.KindUnproved)
-	assert.Empty(t, r.listOutcomeFiles(), "the failure was stored")
+	rig.AssertErrorKind(t, err, hold.KindUnproved)
+	assert.Empty(t, r.ListOutcomeFiles(), "the failure was stored")
 }
 
 func TestOperationIDOfAnotherCommandIsRefused(t *testing.T) {
-	r := newTinyRig(t)
-	r.run(freezeToSQLite()) // as op-1
-	require.Len(t, r.listOutcomeFiles(), 1, "the freeze must store one outcome")
-	r.loseOutcome("op-1")
+	r := rig.NewTiny(t)
+	r.Run(rig.FreezeToSQLite()) // as op-1
+	require.Len(t, r.ListOutcomeFiles(), 1, "the freeze must store one outcome")
+	r.LoseOutcome("op-1")
 
-	_, err := r.tryExecute(cutover.Request{Command: cutover.CommandImport}, "op-1", otherPlanDigest)
+	_, err := r.TryExecute(cutover.Request{Command: cutover.CommandImport}, "op-1", rig.OtherPlanDigest)
 
-	assertErrorKind(t, err, hold.KindConflict)
-	assertErrorReason(t, err, "operation_identity_mismatch")
+	rig.AssertErrorKind(t, err, hold.KindConflict)
+	rig.AssertErrorReason(t, err, "operation_identity_mismatch")
 }
 
 func TestOperationIDThatIsAPathIsRefused(t *testing.T) {
-	r := newTinyRig(t)
-	r.run(freezeToSQLite())
+	r := rig.NewTiny(t)
+	r.Run(rig.FreezeToSQLite())
 
-	_, err := r.tryExecute(cutover.Request{Command: cutover.CommandImport}, "../x", "sha256:0")
+	_, err := r.TryExecute(cutover.Request{Command: cutover.CommandImport}, "../x", "sha256:0")
 
-	assertErrorKind(t, err, hold.KindUsage)
-	assertErrorReason(t, err, "operation_id_invalid")
+	rig.AssertErrorKind(t, err, hold.KindUsage)
+	rig.AssertErrorReason(t, err, "operation_id_invalid")
 }
 
 func TestPlanIsBoundToItsPinnedCommitWhileTheSourceGrows(t *testing.T) {
-	r := newRigWithRows(t, "goal-file-v1", 70)
-	freeze, plan := r.previewPinnedFreeze("op-freeze")
+	r := rig.NewWithRows(t, "goal-file-v1", 70)
+	freeze, plan := previewPinnedFreeze(r, "op-freeze")
 	otherPin := freeze
 	otherPin.Through--
-	r.appendCommits(authority.KindFile, "late", 1)
+	r.AppendCommits(authority.KindFile, "late", 1)
 
-	_, err := r.tryExecute(otherPin, "op-other", plan)
-	assertErrorReason(t, err, "plan_changed")
+	_, err := r.TryExecute(otherPin, "op-other", plan)
+	rig.AssertErrorReason(t, err, "plan_changed")
 
-	result, err := r.tryExecute(freeze, "op-freeze", plan)
+	result, err := r.TryExecute(freeze, "op-freeze", plan)
 	require.NoError(t, err, "a later commit invalidated the plan")
 	require.Equal(t, "71", result.Facts["cursor"], "the freeze does not include the later commit")
-	before := r.hashRoot()
+	before := r.HashRoot()
 
 	t.Run("a retry is replayed", func(t *testing.T) {
-		r := r.in(t)
+		r := r.In(t)
 		for range 3 {
-			retry, err := r.tryExecute(freeze, "op-freeze", plan)
+			retry, err := r.TryExecute(freeze, "op-freeze", plan)
 
 			require.NoError(t, err, "the retry failed")
 			assert.Equal(t, "replayed", retry.Status, "the retry was not replayed")
 			assert.Equal(t, "71", retry.Facts["cursor"], "the replay names another commit")
 		}
-		assert.Empty(t, before.Diff(r.hashRoot()), "a replay changed files")
+		assert.Empty(t, before.Diff(r.HashRoot()), "a replay changed files")
 	})
 
 	t.Run("a retry that pins another commit is refused", func(t *testing.T) {
-		r := r.in(t)
+		r := r.In(t)
 
-		_, err := r.tryExecute(otherPin, "op-freeze", plan)
+		_, err := r.TryExecute(otherPin, "op-freeze", plan)
 
-		assertErrorReason(t, err, "operation_identity_mismatch")
-		assert.Empty(t, before.Diff(r.hashRoot()), "the refusal changed files")
+		rig.AssertErrorReason(t, err, "operation_identity_mismatch")
+		assert.Empty(t, before.Diff(r.HashRoot()), "the refusal changed files")
 	})
 }
 
 func TestLostOutcomeIsRecoveredFromAnEarlierManifest(t *testing.T) {
-	r := newTinyRig(t)
-	freeze, plan := r.previewPinnedFreeze("op-early")
-	first, err := r.tryExecute(freeze, "op-early", plan)
+	r := rig.NewTiny(t)
+	freeze, plan := previewPinnedFreeze(r, "op-early")
+	first, err := r.TryExecute(freeze, "op-early", plan)
 	require.NoError(t, err)
-	r.loseOutcome("op-early")
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	r.run(freezeToSQLite())
-	current := r.readManifestDigest()
+	r.LoseOutcome("op-early")
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
+	r.Run(rig.FreezeToSQLite())
+	current := r.ReadManifestDigest()
 
-	retry, err := r.tryExecute(freeze, "op-early", plan)
+	retry, err := r.TryExecute(freeze, "op-early", plan)
 
 	require.NoError(t, err, "the retry failed")
 	assert.Equal(t, first.MigrationID, retry.MigrationID, "the retry names another migration")
 	assert.Equal(t, manifest.PhaseFrozen, retry.Phase, "the retry names another phase")
 	assert.Equal(t, first.Facts["logical_digest"], retry.Facts["logical_digest"], "the retry names another history")
-	assert.Equal(t, current, r.readManifestDigest(), "the retry changed the current manifest")
+	assert.Equal(t, current, r.ReadManifestDigest(), "the retry changed the current manifest")
 
-	retry, err = r.tryExecute(freeze, "op-early", plan)
+	retry, err = r.TryExecute(freeze, "op-early", plan)
 
 	require.NoError(t, err, "the second retry failed")
 	assert.Equal(t, "replayed", retry.Status, "the recovered outcome was not stored")
 }
 
 // forgeImportOutcome stores the success of an import that never ran.
-func (r *rig) forgeImportOutcome(operation, plan, migrationID string) {
+func forgeImportOutcome(r *rig.Rig, operation, plan, migrationID string) {
 	r.Helper()
 	command := manifest.Command{
 		Kind:        cutover.CommandImport,
 		OperationID: operation,
-		Principal:   r.flow.Principal,
-		GoalID:      goal,
+		Principal:   r.Flow.Principal,
+		GoalID:      rig.Goal,
 		Arguments:   map[string]string{"plan": plan, "place": "", "parity": "", "to": "", "tenant": "", "through": "0"},
 	}
 	fingerprint, err := command.Fingerprint()
 	require.NoError(r.T, err)
-	err = r.flow.Folder.StoreOutcome(command, manifest.Outcome{
+	err = r.Flow.Folder.StoreOutcome(command, manifest.Outcome{
 		SchemaVersion: manifest.OutcomeSchema,
 		Command:       cutover.CommandImport,
 		OperationID:   operation,
-		GoalID:        goal,
-		Principal:     r.flow.Principal,
+		GoalID:        rig.Goal,
+		Principal:     r.Flow.Principal,
 		Fingerprint:   fingerprint,
 		MigrationID:   migrationID,
 		ReasonCode:    manifest.Done,
@@ -311,22 +293,22 @@ func TestForgedOrDamagedOutcomeIsRefused(t *testing.T) {
 		"folder instead of a file": {damage: tryReplaceFileWithFolder},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newTinyRig(t)
-			r.run(freezeToSQLite())
+			r := rig.NewTiny(t)
+			r.Run(rig.FreezeToSQLite())
 			request := cutover.Request{Command: cutover.CommandImport}
-			plan := r.previewDigest(request, "op-forged")
-			r.forgeImportOutcome("op-forged", plan, cmp.Or(test.migrationID, r.readManifest().MigrationID))
+			plan := r.PreviewDigest(request, "op-forged")
+			forgeImportOutcome(r, "op-forged", plan, cmp.Or(test.migrationID, r.ReadManifest().MigrationID))
 			if test.damage != nil {
-				require.NoError(t, test.damage(r.findOutcomeFile("op-forged")))
+				require.NoError(t, test.damage(r.FindOutcomeFile("op-forged")))
 			}
-			before := r.hashRoot()
+			before := r.HashRoot()
 
-			result, err := r.tryExecute(request, "op-forged", plan)
+			result, err := r.TryExecute(request, "op-forged", plan)
 
 			wantKinds := []hold.Kind{hold.KindUnproved, hold.KindUnreachable}
 			assert.Contains(t, wantKinds, hold.AsRefusal(err).Kind, "wrong kind of error: %v", err)
 			assert.Empty(t, result.Status, "the outcome was used")
-			assert.Empty(t, before.Diff(r.hashRoot()), "the refusal changed files")
+			assert.Empty(t, before.Diff(r.HashRoot()), "the refusal changed files")
 		})
 	}
 }

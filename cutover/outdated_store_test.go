@@ -12,118 +12,119 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 func abortRequest() cutover.Request  { return cutover.Request{Command: cutover.CommandAbort} }
 func resumeRequest() cutover.Request { return cutover.Request{Command: cutover.CommandResume} }
 
-func (r *rig) requireState(id string) {
+func requireState(r *rig.Rig, id string) {
 	r.Helper()
-	state := r.peekAtStatus().Position
+	state := r.PeekAtStatus().Position
 	require.Equal(r.T, id, state.Row().ID, "wrong state: %s", state.Means())
 }
 
-func (r *rig) adoptWithHolds(want string) {
+func adoptWithHolds(r *rig.Rig, want string) {
 	r.Helper()
-	execute, holds := r.previewAdoption()
+	execute, holds := r.PreviewAdoption()
 	require.Equal(r.T, want, holds, "adopt has the wrong holds")
-	_, err := r.tryDispatch(execute)
+	_, err := r.TryDispatch(execute)
 	require.NoError(r.T, err)
 }
 
 // moveToSQLiteAsLoopXDoes leaves the journal behind, and no migration folder.
-func (r *rig) moveToSQLiteAsLoopXDoes() {
+func moveToSQLiteAsLoopXDoes(r *rig.Rig) {
 	r.Helper()
-	restoreJournal := r.backUpFile(r.flow.Place.Journal())
-	r.cutoverAndRequireSQLite()
+	restoreJournal := r.BackUpFile(r.Flow.Place.Journal())
+	r.CutoverAndRequireSQLite()
 	restoreJournal()
-	require.NoError(r.T, os.RemoveAll(r.flow.Folder.Dir()))
+	require.NoError(r.T, os.RemoveAll(r.Flow.Folder.Dir()))
 }
 
-func newRigWithLeftoverJournal(t *testing.T) *rig {
+func newRigWithLeftoverJournal(t *testing.T) *rig.Rig {
 	t.Helper()
-	r := newTinyRig(t)
-	r.moveToSQLiteAsLoopXDoes()
+	r := rig.NewTiny(t)
+	moveToSQLiteAsLoopXDoes(r)
 	return r
 }
 
 func TestLeftoverPrefixRaisesNoAlarmAndIsNotReadInFull(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
-		r := newRig(t, name)
-		r.moveToSQLiteAsLoopXDoes()
-		r.appendCommits(authority.KindSQLite, "later", 2)
-		r.beforeEachOpen(func(ref side.Ref) error {
+		r := rig.New(t, name)
+		moveToSQLiteAsLoopXDoes(r)
+		r.AppendCommits(authority.KindSQLite, "later", 2)
+		r.BeforeEachOpen(func(ref side.Ref) error {
 			assert.NotEqual(t, authority.KindFile, ref.Kind, "%s was opened", name)
 			return nil
 		})
 
-		require.NoError(t, r.readHealth().Err())
+		require.NoError(t, r.ReadHealth().Err())
 	}
 }
 
 func TestRetryOfTheLastOperationDoesNotHideEarlierOnes(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.moveToJournalAsLoopXDoes()
-	r.appendCommits(authority.KindSQLite, "earlier", 1)
-	r.appendCommits(authority.KindSQLite, "retried", 1)
-	r.appendCommits(authority.KindFile, "retried", 1)
+	r := rig.NewTinyAfterCutover(t)
+	moveToJournalAsLoopXDoes(r)
+	r.AppendCommits(authority.KindSQLite, "earlier", 1)
+	r.AppendCommits(authority.KindSQLite, "retried", 1)
+	r.AppendCommits(authority.KindFile, "retried", 1)
 
-	r.requireState("store_outdated")
+	requireState(r, "store_outdated")
 }
 
 func TestUnrelatedStoreRaisesNoAlarm(t *testing.T) {
 	t.Parallel()
 	r := newRigWithLeftoverJournal(t)
-	require.NoError(t, os.Remove(r.flow.Place.Journal()))
-	fixture.FileV0(t, r.flow.Place.FileDir(), goal, fixture.History(8, 9, 3, 20))
+	require.NoError(t, os.Remove(r.Flow.Place.Journal()))
+	fixture.FileV0(t, r.Flow.Place.FileDir(), rig.Goal, fixture.History(8, 9, 3, 20))
 
-	require.NoError(t, r.readHealth().Err())
+	require.NoError(t, r.ReadHealth().Err())
 
-	r.requireRefusal(freezeToFile(), hold.KindRefused, "target_in_the_way")
+	r.RequireRefusal(rig.FreezeToFile(), hold.KindRefused, "target_in_the_way")
 }
 
 func TestCommitThatLeavesTheHeadUnchangedIsLaterWork(t *testing.T) {
 	t.Parallel()
 	r := newRigWithLeftoverJournal(t)
-	require.NoError(t, r.tryCommit(authority.KindSQLite))
-	r.commitIgnoringFence(r.flow.Place.Journal())
+	require.NoError(t, r.TryCommit(authority.KindSQLite))
+	r.CommitIgnoringFence(r.Flow.Place.Journal())
 
-	r.requireState("store_outdated")
+	requireState(r, "store_outdated")
 }
 
 func TestStoreThatWasGivenUpRaisesNoAlarmUntilItIsWritten(t *testing.T) {
 	t.Parallel()
 	r := newRigWithLeftoverJournal(t)
-	journal := r.flow.Place.Journal()
-	r.appendCommits(authority.KindSQLite, "kept", 1)
-	r.appendCommits(authority.KindFile, "dropped", 2)
-	restoreJournal := r.backUpFile(journal)
+	journal := r.Flow.Place.Journal()
+	r.AppendCommits(authority.KindSQLite, "kept", 1)
+	r.AppendCommits(authority.KindFile, "dropped", 2)
+	restoreJournal := r.BackUpFile(journal)
 
-	r.adoptWithHolds(hold.OtherCommits)
-	r.requireNoFile(journal)
+	adoptWithHolds(r, hold.OtherCommits)
+	r.RequireNoFile(journal)
 
 	restoreJournal() // where release 0.10.0 left it
 	require.NoError(t, os.Chtimes(journal, time.Time{}, time.Now().Add(-time.Hour)))
-	require.NoError(t, r.readHealth().Err())
+	require.NoError(t, r.ReadHealth().Err())
 
 	require.NoError(t, os.Chtimes(journal, time.Time{}, time.Now().Add(time.Hour)))
-	r.requireState("store_outdated")
+	requireState(r, "store_outdated")
 }
 
 func TestUnreadableStrayFileDoesNotBlockAbort(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	commits := r.listCommits(authority.KindSQLite)
-	r.runThroughCompare(authority.KindFile)
-	writeFile(t, r.flow.Place.Journal(), []byte("no journal"))
+	r := rig.NewTinyAfterCutover(t)
+	commits := r.ListCommits(authority.KindSQLite)
+	r.RunThroughCompare(authority.KindFile)
+	rig.WriteFile(t, r.Flow.Place.Journal(), []byte("no journal"))
 
-	r.run(abortRequest())
+	r.Run(abortRequest())
 
-	assert.Equal(t, commits, r.listCommits(authority.KindSQLite), "the source has changed")
-	assert.NoError(t, r.tryCommit(authority.KindSQLite), "the source is still fenced")
+	assert.Equal(t, commits, r.ListCommits(authority.KindSQLite), "the source has changed")
+	assert.NoError(t, r.TryCommit(authority.KindSQLite), "the source is still fenced")
 }
 
 func TestAbortWithoutManifestDoesNotOpenAnOutdatedStore(t *testing.T) {
@@ -132,11 +133,11 @@ func TestAbortWithoutManifestDoesNotOpenAnOutdatedStore(t *testing.T) {
 		r := newPutBackRig(t, putBackCase{
 			source: source, target: authority.KindSQLite, move: cutover.CommandCutover, moment: "frozen", thing: "root",
 		})
-		require.NoError(t, os.RemoveAll(r.flow.Folder.Dir()))
+		require.NoError(t, os.RemoveAll(r.Flow.Folder.Dir()))
 		abort := abortRequest()
 		abort.WithoutRecord = true
 
-		r.requireRefusal(abort, hold.KindRefused, hold.Outdated)
+		r.RequireRefusal(abort, hold.KindRefused, hold.Outdated)
 
 		r.requireRecovery(r.askStatus())
 	}
@@ -144,33 +145,33 @@ func TestAbortWithoutManifestDoesNotOpenAnOutdatedStore(t *testing.T) {
 
 func TestCommitsInTheQuarantineOutliveABackupFromTheFreeze(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.runThroughCompare(authority.KindSQLite)
-	backup := r.backUpRoot()
-	r.run(cutover.Request{Command: cutover.CommandPromote})
-	r.appendCommits(authority.KindSQLite, "later", 1)
-	r.run(rollbackRequest())
-	r.copyBack(backup, r.flow.Place.Root())
+	r := rig.NewTiny(t)
+	r.RunThroughCompare(authority.KindSQLite)
+	backup := backUpRoot(r)
+	r.Run(cutover.Request{Command: cutover.CommandPromote})
+	r.AppendCommits(authority.KindSQLite, "later", 1)
+	r.Run(rig.RollbackRequest())
+	copyBack(r, backup, r.Flow.Place.Root())
 
-	r.requireRefusalWithoutChange(abortRequest(), hold.KindRefused, hold.Outdated)
+	r.RequireRefusalWithoutChange(abortRequest(), hold.KindRefused, hold.Outdated)
 
-	r.adoptWithHolds(hold.Outdated)
-	r.requireReceipt(authority.KindSQLite, "later-0")
+	adoptWithHolds(r, hold.Outdated)
+	r.RequireReceipt(authority.KindSQLite, "later-0")
 }
 
 func TestResumeReplacesTheOldSelectorAndKeepsTheRollback_Slow(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigOnServer(t)
-	restoreSelector := r.backUpFile(r.flow.Place.Selector())
-	r.cutoverAndRequireSQLite()
-	r.appendCommits(authority.KindSQLite, "later", 1)
+	r := rig.NewTinyOnServer(t)
+	restoreSelector := r.BackUpFile(r.Flow.Place.Selector())
+	r.CutoverAndRequireSQLite()
+	r.AppendCommits(authority.KindSQLite, "later", 1)
 	restoreSelector()
-	r.requireState("selector_lost")
+	requireState(r, "selector_lost")
 
-	r.run(resumeRequest())
+	r.Run(resumeRequest())
 
-	r.assertOnlyWritableStoreHas([]string{"later-0"})
-	assertExportedCount(t, 2, r.run(rollbackRequest()))
+	r.AssertOnlyWritableStoreHas([]string{"later-0"})
+	rig.AssertExportedCount(t, 2, r.Run(rig.RollbackRequest()))
 }
 
 func TestOldSelectorWithoutTheTargetEndsAtAHold_Slow(t *testing.T) {
@@ -179,143 +180,143 @@ func TestOldSelectorWithoutTheTargetEndsAtAHold_Slow(t *testing.T) {
 		source: authority.KindPostgreSQL, target: authority.KindSQLite,
 		move: cutover.CommandCutover, moment: "before", thing: "selector",
 	})
-	require.NoError(t, os.Remove(r.flow.Place.Database()))
+	require.NoError(t, os.Remove(r.Flow.Place.Database()))
 
-	r.requireRefusal(resumeRequest(), hold.KindUnproved, "store_not_as_bound")
+	r.RequireRefusal(resumeRequest(), hold.KindUnproved, "store_not_as_bound")
 
-	assert.Equal(t, cutover.CommandAdopt, r.requireUnattendedStep(r.peekAtStatus()).Command, "wrong advice")
-	r.adoptWithHolds(hold.CommitsMissing)
-	r.requireAuthority(authority.KindPostgreSQL)
+	assert.Equal(t, cutover.CommandAdopt, r.RequireUnattendedStep(r.PeekAtStatus()).Command, "wrong advice")
+	adoptWithHolds(r.Rig, hold.CommitsMissing)
+	r.RequireAuthority(authority.KindPostgreSQL)
 }
 
 func TestSelectorFromAnEarlierMigrationDoesNotOpenItsEmptiedServer_Slow(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigOnServer(t)
-	restoreSelector := r.backUpFile(r.flow.Place.Selector())
-	r.run(rollbackRequest())
-	r.cutoverAndRequireSQLite()
-	r.appendCommits(authority.KindSQLite, "later", 1)
+	r := rig.NewTinyOnServer(t)
+	restoreSelector := r.BackUpFile(r.Flow.Place.Selector())
+	r.Run(rig.RollbackRequest())
+	r.CutoverAndRequireSQLite()
+	r.AppendCommits(authority.KindSQLite, "later", 1)
 	restoreSelector()
 
-	r.requireRefusal(abortRequest(), hold.KindRefused, hold.Outdated)
+	r.RequireRefusal(abortRequest(), hold.KindRefused, hold.Outdated)
 
-	r.recoverFromRestore()
-	r.assertOnlyWritableStoreHas([]string{"later-0"})
+	recoverFromRestore(r)
+	r.AssertOnlyWritableStoreHas([]string{"later-0"})
 }
 
 func TestLiftingALeftoverFenceLeavesTheRetiredServerFenced_Slow(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigThatLeftServer(t)
-	r.fenceMigratedTarget("loopx-migrate:lost")
+	r := rig.NewTinyThatLeftServer(t)
+	fenceMigratedTarget(r, "loopx-migrate:lost")
 
-	r.run(resumeRequest())
+	r.Run(resumeRequest())
 
-	r.assertOnlyWritableStoreHas([]string{"later-1"})
+	r.AssertOnlyWritableStoreHas([]string{"later-1"})
 }
 
 func TestResumeLiftsAWriterFenceThatWasPutBackAfterTheRollback(t *testing.T) {
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
-	restoreFence := r.backUpFile(r.flow.Place.WriterFence())
-	r.run(rollbackToMarkdown())
+	r := rig.NewMigratedMarkdown(t)
+	restoreFence := r.BackUpFile(r.Flow.Place.WriterFence())
+	r.Run(rig.RollbackToMarkdown())
 	restoreFence()
 
-	r.run(resumeRequest())
+	r.Run(resumeRequest())
 
-	r.requireMarkdownAuthority()
+	r.RequireMarkdownAuthority()
 }
 
 func TestResumeDoesNotReturnToMarkdownFilesWhoseFenceWasDeleted(t *testing.T) {
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
-	r.removeFiles(r.flow.Place.WriterFence(), r.flow.Place.Selector())
+	r := rig.NewMigratedMarkdown(t)
+	r.RemoveFiles(r.Flow.Place.WriterFence(), r.Flow.Place.Selector())
 
-	r.requireRefusalWithoutChange(resumeRequest(), hold.KindRefused, hold.Outdated)
+	r.RequireRefusalWithoutChange(resumeRequest(), hold.KindRefused, hold.Outdated)
 
-	_, holds := r.previewAdoption()
+	_, holds := r.PreviewAdoption()
 	assert.Contains(t, holds, hold.OtherCommits, "adopt names no loss")
 }
 
 // newRigKilledInStepTen has a commit in PostgreSQL, and neither a selector nor a manifest that leads there.
-func newRigKilledInStepTen(t *testing.T) *rig {
+func newRigKilledInStepTen(t *testing.T) *rig.Rig {
 	t.Helper()
-	r := newTinyRig(t)
-	r.addServer()
-	r.killBeforePromotionIsRecorded(requestToServer(r, cutover.CommandCutover))
-	r.appendCommits(authority.KindPostgreSQL, "later", 1)
-	require.NoError(t, os.Remove(r.flow.Place.Selector()))
+	r := rig.NewTiny(t)
+	r.AddServer()
+	killBeforePromotionIsRecorded(r, rig.RequestToServer(r, cutover.CommandCutover))
+	r.AppendCommits(authority.KindPostgreSQL, "later", 1)
+	require.NoError(t, os.Remove(r.Flow.Place.Selector()))
 	return r
 }
 
-func (r *rig) cutOffServer() (reconnect func()) {
-	server := r.flow.Server
-	r.flow.Server = "postgres:///loopx?host=" + r.TempDir()
-	return func() { r.flow.Server = server }
+func cutOffServer(r *rig.Rig) (reconnect func()) {
+	server := r.Flow.Server
+	r.Flow.Server = "postgres:///loopx?host=" + r.TempDir()
+	return func() { r.Flow.Server = server }
 }
 
 func TestUnreachableServerThatMayHaveBeenSelectedNeedsAHold_Slow(t *testing.T) {
 	t.Parallel()
 	r := newRigKilledInStepTen(t)
-	reconnect := r.cutOffServer()
-	r.requireState("publication_unknown")
+	reconnect := cutOffServer(r)
+	requireState(r, "publication_unknown")
 
-	_, err := r.tryRun(resumeRequest())
+	_, err := r.TryRun(resumeRequest())
 	require.ErrorIs(t, err, authority.ErrUnavailable)
-	r.requireRefusalWithoutChange(abortRequest(), hold.KindRefused, hold.CommitsLost)
+	r.RequireRefusalWithoutChange(abortRequest(), hold.KindRefused, hold.CommitsLost)
 
-	_, err = r.tryRunAcceptingHolds(abortRequest())
+	_, err = r.TryRunAcceptingHolds(abortRequest())
 	require.NoError(t, err)
-	r.requireAuthority(authority.KindFile)
+	r.RequireAuthority(authority.KindFile)
 	reconnect()
-	r.requireState("restore_detected")
+	requireState(r, "restore_detected")
 }
 
 func TestUnreachableServerThatWasNeverSelectedNeedsNoHold_Slow(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.addServer()
-	r.runThroughCompareOnServer()
-	r.killAsSoonAs(r.hasBegun(cutover.CommandPromote), promoteWithoutRehearsal())
-	require.NoError(t, os.Remove(r.flow.Place.Selector()))
-	r.cutOffServer()
+	r := rig.NewTinyAfterCutover(t)
+	r.AddServer()
+	r.RunThroughCompareOnServer()
+	r.KillAsSoonAs(r.HasBegun(cutover.CommandPromote), rig.PromoteWithoutRehearsal())
+	require.NoError(t, os.Remove(r.Flow.Place.Selector()))
+	cutOffServer(r)
 
-	r.run(abortRequest())
+	r.Run(abortRequest())
 
-	r.requireAuthority(authority.KindSQLite)
+	r.RequireAuthority(authority.KindSQLite)
 }
 
 func TestAbortThatAcceptsTheLossClosesTheServer_Slow(t *testing.T) {
 	t.Parallel()
 	r := newRigKilledInStepTen(t)
 
-	codes, err := r.tryRunAcceptingHolds(abortRequest())
+	codes, err := r.TryRunAcceptingHolds(abortRequest())
 
 	require.NoError(t, err)
 	assert.Equal(t, []string{hold.CommitsLost}, codes, "wrong holds")
-	require.NoError(t, r.readHealth().Err())
-	r.assertOnlyWritableStoreHas(nil)
+	require.NoError(t, r.ReadHealth().Err())
+	r.AssertOnlyWritableStoreHas(nil)
 }
 
 func TestJournalThatLoopXReturnedToIsNoStrayFile(t *testing.T) {
 	t.Parallel()
 	r, move := prepareCutover(t)
-	r.killBeforePromotionIsRecorded(move)
-	r.moveToJournalAsLoopXDoes()
-	r.appendCommits(authority.KindFile, "later", 1)
+	killBeforePromotionIsRecorded(r, move)
+	moveToJournalAsLoopXDoes(r)
+	r.AppendCommits(authority.KindFile, "later", 1)
 
-	refusal := r.requireRefusalWithoutChange(resumeRequest(), hold.KindRefused, hold.Outdated)
+	refusal := r.RequireRefusalWithoutChange(resumeRequest(), hold.KindRefused, hold.Outdated)
 
 	assert.Contains(t, refusal.Sentence, "LoopX moved it", "wrong cause")
-	r.recoverFromRestore()
-	r.requireReceipt(authority.KindFile, "later-0")
+	recoverFromRestore(r)
+	r.RequireReceipt(authority.KindFile, "later-0")
 }
 
 func TestAbortDoesNotCallAnUnverifiedPromotionComplete(t *testing.T) {
 	t.Parallel()
 	r, move := prepareCutover(t)
-	r.interruptFinalVerification(move)
+	interruptFinalVerification(r, move)
 
-	refusal := r.requireRefusal(abortRequest(), hold.KindRefused, "wrong_phase")
+	refusal := r.RequireRefusal(abortRequest(), hold.KindRefused, "wrong_phase")
 
 	assert.Contains(t, refusal.Sentence, "final verification is unfinished", "wrong cause")
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 )
 
 // Parts of a LoopX script that answers "quota plan". readsGoalID must come first.
@@ -38,7 +39,7 @@ func TestPreviewForecastsTheTurn(t *testing.T) {
 		"lost by the move":    {before: givesTurn, after: givesNoTurn, wantHold: true},
 		"lost behind a gate":  {before: waitsAtGate, after: givesNoTurn, wantHold: true},
 		"already lost":        {before: givesNoTurn, after: givesNoTurn, wantNote: true},
-		"Markdown unreadable": {before: refusesAll, after: givesNoTurn, wantNote: true},
+		"Markdown unreadable": {before: rig.RefusesAll, after: givesNoTurn, wantNote: true},
 	} {
 		t.Run(name, func(t *testing.T) { assertTurnForecast(t, tc) })
 	}
@@ -51,21 +52,21 @@ func TestPreviewIsNotHeldWhenTheForecastTimesOut_Slow(t *testing.T) {
 }
 
 func assertTurnForecast(t *testing.T, tc turnForecast) {
-	r := newMarkdownRig(t)
+	r := rig.NewMarkdown(t)
 	script := readsGoalID + `if [ -d "$4/authority" ]; then ` + tc.after + `; else ` + tc.before + `; fi`
-	commands := r.installRecordingLoopX("2.1.1", script)
-	r.flow.LoopX.Timeout = tc.timeout
-	request := cutoverMarkdown()
+	commands := r.InstallRecordingLoopX("2.1.1", script)
+	r.Flow.LoopX.Timeout = tc.timeout
+	request := rig.CutoverMarkdown()
 	request.OperationID = "preview"
-	original := fixture.TreeHash(t, r.dir)
+	original := fixture.TreeHash(t, r.Dir)
 
-	preview, err := r.flow.Run(t.Context(), request)
+	preview, err := r.Flow.Run(t.Context(), request)
 
 	require.NotNil(t, preview.Plan, "there is no plan: %v", err)
 	if tc.wantHold {
 		found := requireHoldWithCode(t, preview.Plan.Holds, "loopx_no_turn")
 		assert.True(t, found.Acceptable, "the hold cannot be accepted")
-		assert.Equal(t, leasedTodoID, found.Record, "the hold names another Todo")
+		assert.Equal(t, rig.LeasedTodoID, found.Record, "the hold names another Todo")
 		assert.Contains(t, found.Detail, "excludes a stranger", "LoopX's reason is not shown")
 	} else {
 		for _, h := range preview.Plan.Holds {
@@ -75,13 +76,13 @@ func assertTurnForecast(t *testing.T, tc turnForecast) {
 	notes := fmt.Sprint(preview.Plan.Notes)
 	assert.Equal(t, tc.wantNote, strings.Contains(notes, "Mend line "), "wrong notes: %s", notes)
 
-	fixture.Unchanged(t, r.dir, original)
+	fixture.Unchanged(t, r.Dir, original)
 	asked := commands()
-	assert.NotContains(t, asked, r.dir, "LoopX ran on the Goal instead of a copy")
+	assert.NotContains(t, asked, r.Dir, "LoopX ran on the Goal instead of a copy")
 	assert.NotContains(t, asked, "todo add", "LoopX was asked to write")
 
-	r.flow.LoopX.SkipCheck = true
-	_, _ = r.flow.Run(t.Context(), request) // only the commands matter
+	r.Flow.LoopX.SkipCheck = true
+	_, _ = r.Flow.Run(t.Context(), request) // only the commands matter
 	assert.Equal(t, asked, commands(), "LoopX ran despite --no-loopx-check")
 }
 
@@ -89,22 +90,22 @@ func TestFleetForecastsTheTurnOnlyInPreviews(t *testing.T) {
 	t.Parallel()
 	for name, inFleet := range map[string]bool{"one Goal": false, "fleet": true} {
 		t.Run(name, func(t *testing.T) {
-			r := newMarkdownRig(t)
-			commands := r.installRecordingLoopX("2.1.1", readsGoalID+givesTurn)
+			r := rig.NewMarkdown(t)
+			commands := r.InstallRecordingLoopX("2.1.1", readsGoalID+givesTurn)
 			countForecasts := func() int { return strings.Count(commands(), "quota plan") }
-			r.flow.LoopX.DryRuns = loopx.DryRunAfterMove
+			r.Flow.LoopX.DryRuns = loopx.DryRunAfterMove
 			if inFleet {
-				r.flow.LoopX = r.flow.LoopX.ForFleet()
+				r.Flow.LoopX = r.Flow.LoopX.ForFleet()
 			}
 
-			inspection, err := r.flow.Inspect(t.Context())
+			inspection, err := r.Flow.Inspect(t.Context())
 			require.NoError(t, err)
-			require.NoError(t, r.flow.Foresee(t.Context(), &inspection))
+			require.NoError(t, r.Flow.Foresee(t.Context(), &inspection))
 
 			byInspect := countForecasts()
 			assert.Equal(t, inFleet, byInspect == 0, "inspect made %d forecasts", byInspect)
 
-			r.previewDigest(cutoverMarkdown(), "preview")
+			r.PreviewDigest(rig.CutoverMarkdown(), "preview")
 
 			assert.Equal(t, byInspect+1, countForecasts(), "the preview did not make exactly one forecast")
 		})
@@ -113,21 +114,21 @@ func TestFleetForecastsTheTurnOnlyInPreviews(t *testing.T) {
 
 func TestListsRememberARefusedTurnUntilItIsRepaired(t *testing.T) {
 	t.Parallel()
-	const acceptsDryRuns = `case "$*" in *--dry-run*) exec ` + acceptsAll + `;; esac; `
-	r := newRegisteredRig(t)
-	r.installRecordingLoopX("2.1.1", readsGoalID+acceptsDryRuns+scriptUntilRepaired(givesNoTurn, givesTurn))
+	const acceptsDryRuns = `case "$*" in *--dry-run*) exec ` + rig.AcceptsAll + `;; esac; `
+	r := rig.NewRegistered(t)
+	r.InstallRecordingLoopX("2.1.1", readsGoalID+acceptsDryRuns+rig.ScriptUntilRepaired(givesNoTurn, givesTurn))
 
-	assert.Error(t, r.readHealth().Err(), "status succeeds although LoopX gives no turn")
+	assert.Error(t, r.ReadHealth().Err(), "status succeeds although LoopX gives no turn")
 
-	r.flow.LoopX.DryRuns = loopx.DryRunAfterMove // as in a list
-	listed := r.readHealth()
+	r.Flow.LoopX.DryRuns = loopx.DryRunAfterMove // as in a list
+	listed := r.ReadHealth()
 	assert.Equal(t, "no", listed.Answer, "the list forgot the refusal")
 	assert.NoError(t, listed.Err(), "the list fails on an earlier finding")
 	assert.Regexp(t, "^as of 20", listed.Cause, "the finding has no date")
-	assert.Equal(t, "status", r.runStatus().Next[0].Do.Command, "the list does not suggest a new check")
+	assert.Equal(t, "status", r.RunStatus().Next[0].Do.Command, "the list does not suggest a new check")
 
-	r.repairLoopX()
-	r.flow.LoopX.DryRuns = loopx.DryRunEachGoal
-	assert.Equal(t, "yes", r.readHealth().Answer, "status ignored the repair")
-	assert.Equal(t, "yes", r.readListedHealth().Answer, "the list still shows the refusal")
+	r.RepairLoopX()
+	r.Flow.LoopX.DryRuns = loopx.DryRunEachGoal
+	assert.Equal(t, "yes", r.ReadHealth().Answer, "status ignored the repair")
+	assert.Equal(t, "yes", r.ReadListedHealth().Answer, "the list still shows the refusal")
 }

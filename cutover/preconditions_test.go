@@ -1,7 +1,6 @@
 package cutover_test
 
 import (
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -16,117 +15,118 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // These tests cover what a command refuses before its first change.
 
-func (r *rig) editManifest(edit func(*manifest.Manifest)) {
+func editManifest(r *rig.Rig, edit func(*manifest.Manifest)) {
 	r.Helper()
-	snapshot, err := r.flow.Folder.Load()
+	snapshot, err := r.Flow.Folder.Load()
 	require.NoError(r.T, err)
 	edit(snapshot.Manifest)
-	_, err = r.flow.Folder.Save(snapshot, snapshot.Manifest)
+	_, err = r.Flow.Folder.Save(snapshot, snapshot.Manifest)
 	require.NoError(r.T, err)
 }
 
 func TestPromoteOverwritesNothingThatAppearedAtTheTargetsLocation(t *testing.T) {
-	r := newTinyRig(t)
-	r.runThroughCompare(authority.KindSQLite)
+	r := rig.NewTiny(t)
+	r.RunThroughCompare(authority.KindSQLite)
 	promote := cutover.Request{Command: cutover.CommandPromote}
-	database := r.flow.Place.Database()
+	database := r.Flow.Place.Database()
 	require.NoError(t, os.MkdirAll(filepath.Dir(database), 0o700))
 
-	writeFile(t, database, []byte("somebody's file"))
-	r.requireRefusalWithoutChange(promote, hold.KindRefused, "target_in_the_way")
+	rig.WriteFile(t, database, []byte("somebody's file"))
+	r.RequireRefusalWithoutChange(promote, hold.KindRefused, "target_in_the_way")
 
 	require.NoError(t, os.Remove(database))
-	r.run(promote)
+	r.Run(promote)
 }
 
 func TestCutoverRefusesAJournalFolderWhoseIdentityChangedAfterThePrecopy(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.run(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindFile}})
+	r := rig.NewTinyAfterCutover(t)
+	r.Run(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindFile}})
 
-	writeFile(t, r.flow.Place.StoreIdentity(), []byte(anotherFileIdentity))
+	rig.WriteFile(t, r.Flow.Place.StoreIdentity(), []byte(rig.AnotherFileIdentity))
 
-	r.requireRefusalWithoutChange(cutoverTo(authority.KindFile), hold.KindConflict, "target_identity_changed")
-	assert.NoError(t, r.tryCommit(authority.KindSQLite), "the source is not writable")
+	r.RequireRefusalWithoutChange(rig.CutoverTo(authority.KindFile), hold.KindConflict, "target_identity_changed")
+	assert.NoError(t, r.TryCommit(authority.KindSQLite), "the source is not writable")
 }
 
 func TestPromoteRefusesAJournalFolderWhoseIdentityChangedAfterTheComparison(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.runThroughCompare(authority.KindFile)
+	r := rig.NewTinyAfterCutover(t)
+	r.RunThroughCompare(authority.KindFile)
 	promote := cutover.Request{Command: cutover.CommandPromote}
 
-	writeFile(t, r.flow.Place.StoreIdentity(), []byte(anotherFileIdentity))
+	rig.WriteFile(t, r.Flow.Place.StoreIdentity(), []byte(rig.AnotherFileIdentity))
 
-	r.requireRefusalWithoutChange(promote, hold.KindRefused, "target_in_the_way")
+	r.RequireRefusalWithoutChange(promote, hold.KindRefused, "target_in_the_way")
 }
 
 func TestPromoteNeedsARefusedWriteOnRecord(t *testing.T) {
-	r := newTinyRig(t)
-	r.runThroughCompare(authority.KindSQLite)
+	r := rig.NewTiny(t)
+	r.RunThroughCompare(authority.KindSQLite)
 	promote := cutover.Request{Command: cutover.CommandPromote}
 
-	r.editManifest(func(m *manifest.Manifest) { m.Fence.Probes[0].Refused = false })
+	editManifest(r, func(m *manifest.Manifest) { m.Fence.Probes[0].Refused = false })
 
-	r.requireRefusalWithoutChange(promote, hold.KindRefused, "fence_not_probed")
+	r.RequireRefusalWithoutChange(promote, hold.KindRefused, "fence_not_probed")
 }
 
 func TestPromoteRefusesATargetOutsideTheRuntimeRoot(t *testing.T) {
-	r := newTinyRig(t)
-	r.runThroughCompare(authority.KindSQLite)
+	r := rig.NewTiny(t)
+	r.RunThroughCompare(authority.KindSQLite)
 	promote := cutover.Request{Command: cutover.CommandPromote}
 
-	r.editManifest(func(m *manifest.Manifest) { m.Target.Elsewhere = true }) // freeze admits no such target
+	editManifest(r, func(m *manifest.Manifest) { m.Target.Elsewhere = true }) // freeze admits no such target
 
-	r.requireRefusalWithoutChange(promote, hold.KindRefused, "target_not_promotable")
+	r.RequireRefusalWithoutChange(promote, hold.KindRefused, "target_not_promotable")
 }
 
 func TestOpenMigrationRefusesAnotherTarget(t *testing.T) {
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 	importInto := func(name string) cutover.Request {
-		request := requestToSQLite(cutover.CommandImport)
+		request := rig.RequestToSQLite(cutover.CommandImport)
 		request.To.Path = filepath.Join(t.TempDir(), name)
 		return request
 	}
-	r.run(importInto("a.sqlite"))
+	r.Run(importInto("a.sqlite"))
 
-	r.requireRefusal(freezeToSQLite(), hold.KindRefused, "target_differs")
-	r.requireRefusal(importInto("b.sqlite"), hold.KindRefused, "target_differs")
+	r.RequireRefusal(rig.FreezeToSQLite(), hold.KindRefused, "target_differs")
+	r.RequireRefusal(importInto("b.sqlite"), hold.KindRefused, "target_differs")
 }
 
 func TestFreezeRefusesAnUnreadableOutbox(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	loop := filepath.Join(r.flow.Place.ShadowOutbox(), "todos")
+	r := rig.NewTiny(t)
+	loop := filepath.Join(r.Flow.Place.ShadowOutbox(), "todos")
 	require.NoError(t, os.MkdirAll(filepath.Dir(loop), 0o700))
 	require.NoError(t, os.Symlink("todos", loop))
-	r.skipsRootHash = true // keeps the rig from hashing the tree, which the loop would fail
+	r.SkipsRootHash = true // keeps the rig from hashing the tree, which the loop would fail
 
-	r.requireRefusal(freezeToSQLite(), hold.KindUnproved, "surroundings_unreadable")
+	r.RequireRefusal(rig.FreezeToSQLite(), hold.KindUnproved, "surroundings_unreadable")
 
-	r.requireSelectorState(fence.SelectorAbsent)
+	r.RequireSelectorState(fence.SelectorAbsent)
 }
 
 func TestMoveRefusesALoopXThatCannotBeRun(t *testing.T) {
-	r := newTinyRig(t)
-	r.flow.LoopX = &loopx.Installation{Program: filepath.Join(t.TempDir(), "loopx")}
+	r := rig.NewTiny(t)
+	r.Flow.LoopX = &loopx.Installation{Program: filepath.Join(t.TempDir(), "loopx")}
 
-	r.requireRefusalWithoutChange(cutoverTo(authority.KindSQLite), hold.KindRefused, loopx.NotUsable)
+	r.RequireRefusalWithoutChange(rig.CutoverTo(authority.KindSQLite), hold.KindRefused, loopx.NotUsable)
 }
 
 func TestLoopXThatIgnoresTheFreezeMustBeStopped(t *testing.T) {
-	r := newTinyRig(t)
-	r.installLoopX("0.5.1", "")
-	request := cutoverTo(authority.KindSQLite)
-	preview, err := r.tryRun(request)
+	r := rig.NewTiny(t)
+	r.InstallLoopX("0.5.1", "")
+	request := rig.CutoverTo(authority.KindSQLite)
+	preview, err := r.TryRun(request)
 	require.NotNil(t, preview.Plan, "the preview has no plan: %v", err)
 	for _, h := range preview.Plan.Holds {
 		if h.Acceptable {
@@ -134,13 +134,13 @@ func TestLoopXThatIgnoresTheFreezeMustBeStopped(t *testing.T) {
 		}
 	}
 
-	r.requireRefusalWithoutChange(request, hold.KindRefused, hold.WritersRunning)
+	r.RequireRefusalWithoutChange(request, hold.KindRefused, hold.WritersRunning)
 
 	request.WritersStopped = true
-	r.run(request)
+	r.Run(request)
 
 	var recorded []string
-	for _, accepted := range r.readManifest().Accepted {
+	for _, accepted := range r.ReadManifest().Accepted {
 		recorded = append(recorded, accepted.Hold)
 	}
 	assert.Contains(t, recorded, hold.WritersRunning, "the manifest does not record that the writers were stopped")
@@ -154,119 +154,89 @@ func (unsuitableDiskStores) Suits(string) error {
 }
 
 func TestMoveRefusesAnUnsuitableFileSystem(t *testing.T) {
-	r := newTinyRig(t)
-	r.flow.Stores = unsuitableDiskStores{r.flow.Stores}
+	r := rig.NewTiny(t)
+	r.Flow.Stores = unsuitableDiskStores{r.Flow.Stores}
 
-	r.requireRefusalWithoutChange(cutoverTo(authority.KindSQLite), hold.KindRefused, "file_system_unsuitable")
-}
-
-// wrappingStores wraps each store that it opens.
-type wrappingStores struct {
-	side.Stores
-	wrap func(side.History) side.History
-}
-
-func (s wrappingStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	store, err := s.Stores.Open(ctx, ref)
-	if err != nil {
-		return nil, err
-	}
-	return s.wrap(store), nil
+	r.RequireRefusalWithoutChange(rig.CutoverTo(authority.KindSQLite), hold.KindRefused, "file_system_unsuitable")
 }
 
 func TestMoveRefusesASourceDatabaseThatCannotBeFenced(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	commits := r.listCommits(authority.KindSQLite)
-	stores := r.flow.Stores
+	r := rig.NewTinyAfterCutover(t)
+	commits := r.ListCommits(authority.KindSQLite)
+	stores := r.Flow.Stores
 	hideFencer := func(s side.History) side.History { return struct{ side.History }{s} }
-	r.flow.Stores = wrappingStores{Stores: stores, wrap: hideFencer}
+	r.Flow.Stores = rig.WrappingStores{Stores: stores, Wrap: hideFencer}
 
-	_, err := r.tryRun(cutoverTo(authority.KindFile))
+	_, err := r.TryRun(rig.CutoverTo(authority.KindFile))
 
-	assertErrorReason(t, err, "store_cannot_be_fenced")
-	r.requireNoFile(r.flow.Place.Journal())
+	rig.AssertErrorReason(t, err, "store_cannot_be_fenced")
+	r.RequireNoFile(r.Flow.Place.Journal())
 
-	r.flow.Stores = stores
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	r.requireWritableWith(authority.KindSQLite, commits)
+	r.Flow.Stores = stores
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
+	r.RequireWritableWith(authority.KindSQLite, commits)
 }
 
 func TestMoveRefusesASourceThatWasRestoredToBeforeThePlan(t *testing.T) {
-	r := newTinyRig(t)
-	restoreOlder := r.backUpFile(r.flow.Place.Journal())
-	r.appendCommits(authority.KindFile, "later", 1)
-	request := r.previewRequest(cutoverTo(authority.KindSQLite), "cutover")
+	r := rig.NewTiny(t)
+	restoreOlder := r.BackUpFile(r.Flow.Place.Journal())
+	r.AppendCommits(authority.KindFile, "later", 1)
+	request := r.PreviewRequest(rig.CutoverTo(authority.KindSQLite), "cutover")
 	restoreOlder()
-	commits := r.listCommits(authority.KindFile)
+	commits := r.ListCommits(authority.KindFile)
 
-	_, err := r.flow.Run(t.Context(), request)
+	_, err := r.Flow.Run(t.Context(), request)
 
-	assertErrorReason(t, err, "plan_changed")
+	rig.AssertErrorReason(t, err, "plan_changed")
 	assert.Contains(t, hold.AsRefusal(err).Sentence, "ends at cursor 4", "the message omits the end of the history")
-	r.requireWritableWith(authority.KindFile, commits)
+	r.RequireWritableWith(authority.KindFile, commits)
 }
 
 func TestMoveToSQLiteRefusesACommitThatItCannotHold(t *testing.T) {
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 	const loneSurrogate = "\xed\xa0\x80"
-	r.commitJournalProjection("lone-"+loneSurrogate, r.readHead(authority.KindFile).Projection)
-	request := cutoverTo(authority.KindSQLite)
+	r.CommitJournalProjection("lone-"+loneSurrogate, r.ReadHead(authority.KindFile).Projection)
+	request := rig.CutoverTo(authority.KindSQLite)
 
-	refusal := r.requireRefusalWithoutChange(request, hold.KindRefused, "operation_id_not_unicode")
+	refusal := r.RequireRefusalWithoutChange(request, hold.KindRefused, "operation_id_not_unicode")
 
 	require.Len(t, refusal.Holds, 1, "wrong number of holds")
-	assert.EqualValues(t, r.rows+1, refusal.Holds[0].Cursor, "the hold names the wrong commit")
-}
-
-// commitJournalProjection commits a head without events or receipts.
-func (r *rig) commitJournalProjection(operation string, projection []byte) {
-	r.Helper()
-	revision := r.readHead(authority.KindFile).Revision
-	journal := r.openStore(authority.KindFile, side.AccessWrite)
-	_, err := journal.Commit(r.Context(), authority.CommitRequest{
-		Expected:    revision,
-		OperationID: operation,
-		Events:      []byte("[]"),
-		Projection:  projection,
-		Receipts:    []byte("[]"),
-	})
-	require.NoError(r.T, err)
-	require.NoError(r.T, journal.Close())
+	assert.EqualValues(t, r.Rows+1, refusal.Holds[0].Cursor, "the hold names the wrong commit")
 }
 
 func TestDetachAndTakeTheLeadExcludeEachOther(t *testing.T) {
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 	adopt := cutover.Request{Command: cutover.CommandAdopt, Detach: true, TakeLead: true}
 
-	r.requireRefusalWithoutChange(adopt, hold.KindUsage, "flags_exclude")
+	r.RequireRefusalWithoutChange(adopt, hold.KindUsage, "flags_exclude")
 }
 
 func TestExportDoesNotTakeAnotherArchiveForItsOwn(t *testing.T) {
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 	path := filepath.Join(t.TempDir(), "archive.ndjson")
-	_, err := r.tryExportArchive(path)
+	_, err := r.TryExportArchive(path)
 	require.NoError(t, err)
-	first := r.readText(path)
-	r.appendCommits(authority.KindFile, "later", 1)
+	first := r.ReadText(path)
+	r.AppendCommits(authority.KindFile, "later", 1)
 
-	_, err = r.tryExportArchive(path)
+	_, err = r.TryExportArchive(path)
 
-	assertErrorReason(t, err, "archive_exists")
-	r.requireFileText(path, first)
+	rig.AssertErrorReason(t, err, "archive_exists")
+	r.RequireFileText(path, first)
 }
 
 func TestRefusedCopyWritesNothing(t *testing.T) {
-	r := newTinyRigAfterCutover(t)
-	live := r.storeRef(authority.KindSQLite)
+	r := rig.NewTinyAfterCutover(t)
+	live := r.StoreRef(authority.KindSQLite)
 	empty := side.Ref{
 		Kind:     authority.KindSQLite,
-		Goal:     goal,
+		Goal:     rig.Goal,
 		Path:     filepath.Join(t.TempDir(), "empty.sqlite"),
 		Identity: "sqlite:0123456789abcdef0123456789abcdef",
 	}
-	candidate, err := r.flow.Stores.Candidate(t.Context(), empty)
+	candidate, err := r.Flow.Stores.Candidate(t.Context(), empty)
 	require.NoError(t, err)
 	require.NoError(t, candidate.Seal(t.Context()))
 	require.NoError(t, candidate.Close())
@@ -283,12 +253,12 @@ func TestRefusedCopyWritesNothing(t *testing.T) {
 		t.Run(reason, func(t *testing.T) {
 			folder := t.TempDir()
 			before := fixture.TreeHash(t, folder)
-			to := side.Ref{Kind: test.to, Goal: goal, Path: filepath.Join(folder, "copy")}
+			to := side.Ref{Kind: test.to, Goal: rig.Goal, Path: filepath.Join(folder, "copy")}
 			request := cutover.Request{Command: cutover.CommandImport, OperationID: "copy", Execute: test.execute}
 
-			_, err := r.flow.CopyAlone(t.Context(), request, test.from, to)
+			_, err := r.Flow.CopyAlone(t.Context(), request, test.from, to)
 
-			assertErrorReason(t, err, reason)
+			rig.AssertErrorReason(t, err, reason)
 			assert.Empty(t, before.Diff(fixture.TreeHash(t, folder)), "the refused copy wrote files")
 		})
 	}

@@ -12,15 +12,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // newLongServerRig returns a journal that has grown past reportedCursor, and an empty server.
-func newLongServerRig(t *testing.T) *rig {
-	r := newTinyRig(t)
-	r.addServer()
-	r.appendCommits(authority.KindFile, "filler", reportedCursor)
+func newLongServerRig(t *testing.T) *rig.Rig {
+	r := rig.NewTiny(t)
+	r.AddServer()
+	r.AppendCommits(authority.KindFile, "filler", reportedCursor)
 	return r
 }
 
@@ -30,13 +31,13 @@ func isReadOfServer(p side.Progress) bool {
 
 // interruptCutoverToServer stops a cutover in its nth walk through the server's commits. The first verifies them, and
 // the second compares them.
-func (r *rig) interruptCutoverToServer(n int64) {
+func interruptCutoverToServer(r *rig.Rig, n int64) {
 	r.Helper()
-	request := r.previewRequest(requestToServer(r, cutover.CommandCutover), "interrupted")
+	request := r.PreviewRequest(rig.RequestToServer(r, cutover.CommandCutover), "interrupted")
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	var walks atomic.Int64
-	flow := *r.flow
+	flow := *r.Flow
 	flow.Watch = func(p side.Progress) {
 		if isReadOfServer(p) && walks.Add(1) == n {
 			cancel()
@@ -51,16 +52,16 @@ func TestCutoverVerifiesItsCopyInAServerWhileComparingIt(t *testing.T) {
 	t.Parallel()
 	r := newLongServerRig(t)
 	var separateReads atomic.Int64
-	r.flow.Watch = func(p side.Progress) {
+	r.Flow.Watch = func(p side.Progress) {
 		if isReadOfServer(p) && !p.Beside {
 			separateReads.Add(1)
 		}
 	}
 
-	r.cutoverToServer()
+	r.CutoverToServer()
 
 	assert.EqualValues(t, 1, separateReads.Load(), "only the check after the promotion needs another read")
-	assert.True(t, r.readManifest().Verdicts[0].Passed, "no comparison was recorded")
+	assert.True(t, r.ReadManifest().Verdicts[0].Passed, "no comparison was recorded")
 }
 
 func TestInterruptedComparisonKeepsTheRecordOfAVerifiedCopy(t *testing.T) {
@@ -68,37 +69,37 @@ func TestInterruptedComparisonKeepsTheRecordOfAVerifiedCopy(t *testing.T) {
 	t.Parallel()
 	r := newLongServerRig(t)
 
-	r.interruptCutoverToServer(2)
+	interruptCutoverToServer(r, 2)
 
-	assert.NotNil(t, r.readManifest().Copied, "the copy is not recorded")
-	assert.Empty(t, r.readManifest().Verdicts, "an unfinished comparison has a verdict")
-	r.run(cutover.Request{Command: cutover.CommandCompare})
-	r.cutoverToServer()
+	assert.NotNil(t, r.ReadManifest().Copied, "the copy is not recorded")
+	assert.Empty(t, r.ReadManifest().Verdicts, "an unfinished comparison has a verdict")
+	r.Run(cutover.Request{Command: cutover.CommandCompare})
+	r.CutoverToServer()
 }
 
 func TestCompareRefusesACopyThatWasNeverVerified(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newLongServerRig(t)
-	r.interruptCutoverToServer(1)
+	interruptCutoverToServer(r, 1)
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandCompare}, hold.KindRefused, "candidate_missing")
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandCompare}, hold.KindRefused, "candidate_missing")
 
-	r.run(requestToServer(r, cutover.CommandImport))
-	r.run(cutover.Request{Command: cutover.CommandCompare})
+	r.Run(rig.RequestToServer(r, cutover.CommandImport))
+	r.Run(cutover.Request{Command: cutover.CommandCompare})
 }
 
 func TestCommitsThatACutoverCopiesToAServerDoNotCountForItsGate(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newLongServerRig(t)
-	request := requestToServer(r, cutover.CommandCutover)
+	request := rig.RequestToServer(r, cutover.CommandCutover)
 	request.Parity.MinimumOperations = 1
 
-	r.requireRefusal(request, hold.KindRefused, "insufficient_evidence")
+	r.RequireRefusal(request, hold.KindRefused, "insufficient_evidence")
 
-	assert.NoError(t, r.tryCommit(authority.KindFile), "the journal takes no writes")
-	r.cutoverToServer()
+	assert.NoError(t, r.TryCommit(authority.KindFile), "the journal takes no writes")
+	r.CutoverToServer()
 }
 
 // In 0.11.0, a comparison of such a copy panicked after it had saved its intent.
@@ -106,15 +107,15 @@ func TestResumedCompareOfAnUnfinishedCopyLeadsToImport(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newLongServerRig(t)
-	r.interruptCutoverToServer(1)
+	interruptCutoverToServer(r, 1)
 	digest := authority.DigestOf([]byte("compare"))
-	r.editManifest(func(m *manifest.Manifest) {
-		m.Begin(manifest.Intent{Command: cutover.CommandCompare, OperationID: "panicked", Principal: r.flow.Principal,
-			Fingerprint: digest, PlanDigest: digest, At: r.flow.Now()})
+	editManifest(r, func(m *manifest.Manifest) {
+		m.Begin(manifest.Intent{Command: cutover.CommandCompare, OperationID: "panicked", Principal: r.Flow.Principal,
+			Fingerprint: digest, PlanDigest: digest, At: r.Flow.Now()})
 	})
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindRefused, "candidate_missing")
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindRefused, "candidate_missing")
 
-	r.run(requestToServer(r, cutover.CommandImport))
-	r.run(cutover.Request{Command: cutover.CommandCompare})
+	r.Run(rig.RequestToServer(r, cutover.CommandImport))
+	r.Run(cutover.Request{Command: cutover.CommandCompare})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -87,31 +88,31 @@ func TestRollbackReadsOnlyTheTailBehindTheFence_Slow(t *testing.T) {
 		"SQLite to journal":     {source: authority.KindSQLite, target: authority.KindFile},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, "goal-file-v1")
+			r := rig.New(t, "goal-file-v1")
 			if test.source == authority.KindSQLite {
-				r.migrateToSQLite()
+				r.MigrateToSQLite()
 			}
-			r.migrateStepwiseTo(test.target)
-			r.appendCommits(test.target, "before", 3)
+			r.MigrateStepwiseTo(test.target)
+			r.AppendCommits(test.target, "before", 3)
 			recorder := &rereadRecorder{
-				Stores:   r.flow.Stores,
-				place:    r.flow.Place,
+				Stores:   r.Flow.Stores,
+				place:    r.Flow.Place,
 				target:   test.target,
-				verified: authority.Cursor(r.rows + 3),
+				verified: authority.Cursor(r.Rows + 3),
 			}
-			r.flow.Stores = recorder
-			hasTail := r.afterPrecopy(func() { r.appendCommits(test.target, "late", 2) })
+			r.Flow.Stores = recorder
+			hasTail := r.AfterPrecopy(func() { r.AppendCommits(test.target, "late", 2) })
 
-			result := r.run(rollbackRequest())
+			result := r.Run(rig.RollbackRequest())
 
 			require.True(t, hasTail(), "the rollback made no pre-copy")
-			assertExportedCount(t, 5, result)
+			rig.AssertExportedCount(t, 5, result)
 			assert.Empty(t, recorder.rereads, "more than the tail was read behind the fence")
-			r.requireFixtureReceipts(test.source, "goal-file-v1")
+			r.RequireFixtureReceipts(test.source, "goal-file-v1")
 			for _, operation := range []string{"before-2", "late-0", "late-1"} {
-				r.requireReceipt(test.source, operation)
+				r.RequireReceipt(test.source, operation)
 			}
-			r.requireManifestVerifies()
+			r.RequireManifestVerifies()
 		})
 	}
 }
@@ -119,47 +120,47 @@ func TestRollbackReadsOnlyTheTailBehindTheFence_Slow(t *testing.T) {
 func TestRollbackKeepsCommitsThatArriveBetweenVerificationAndPrecopy(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRigAfterCutover(t, "goal-file-v1")
-	r.appendCommits(authority.KindSQLite, "before", 1)
-	stop := r.commitBeforeExport("meanwhile", 2)
+	r := rig.NewAfterCutover(t, "goal-file-v1")
+	r.AppendCommits(authority.KindSQLite, "before", 1)
+	stop := r.CommitBeforeExport("meanwhile", 2)
 
-	result := r.run(rollbackRequest())
+	result := r.Run(rig.RollbackRequest())
 	stop()
 
-	assertExportedCount(t, 3, result)
-	r.requireAuthority(authority.KindFile)
-	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
+	rig.AssertExportedCount(t, 3, result)
+	r.RequireAuthority(authority.KindFile)
+	r.RequireFixtureReceipts(authority.KindFile, "goal-file-v1")
 }
 
 // requireRetriedRollbackKeepsEveryCommit checks the state after an undone rollback: SQLite takes another commit,
 // and a new rollback exports it together with the earlier ones.
-func (r *rig) requireRetriedRollbackKeepsEveryCommit(earlier int) {
+func requireRetriedRollbackKeepsEveryCommit(r *rig.Rig, earlier int) {
 	r.Helper()
-	r.requireAuthority(authority.KindSQLite)
-	r.appendCommits(authority.KindSQLite, "free", 1)
+	r.RequireAuthority(authority.KindSQLite)
+	r.AppendCommits(authority.KindSQLite, "free", 1)
 
-	result := r.run(rollbackRequest())
+	result := r.Run(rig.RollbackRequest())
 
-	assertExportedCount(r.T, earlier+1, result)
-	r.requireReceipt(authority.KindFile, "free-0")
+	rig.AssertExportedCount(r.T, earlier+1, result)
+	r.RequireReceipt(authority.KindFile, "free-0")
 }
 
 func TestRollbackIsUndoneWhenItsExportGainsACommitBehindTheFence_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRigAfterCutover(t, "goal-file-v1")
-	r.appendCommits(authority.KindSQLite, "after", 2)
-	stopCommitting := r.commitBeforeExport("late", 1)
-	stopDamaging := r.beforeExportOpen(exportUse{fenced: true}, 0, func(path string) error {
-		r.commitIgnoringFence(path)
+	r := rig.NewAfterCutover(t, "goal-file-v1")
+	r.AppendCommits(authority.KindSQLite, "after", 2)
+	stopCommitting := r.CommitBeforeExport("late", 1)
+	stopDamaging := r.BeforeExportOpen(rig.ExportUse{Fenced: true}, 0, func(path string) error {
+		r.CommitIgnoringFence(path)
 		return nil
 	})
 
-	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "export_differs")
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "export_differs")
 	stopDamaging()
 	stopCommitting()
 
-	r.requireRetriedRollbackKeepsEveryCommit(3)
+	requireRetriedRollbackKeepsEveryCommit(r, 3)
 }
 
 func TestRollbackIsUndoneWhenItsPrecopyLosesCommits(t *testing.T) {
@@ -173,21 +174,21 @@ func TestRollbackIsUndoneWhenItsPrecopyLosesCommits(t *testing.T) {
 		"before the comparison":   {earlierReads: 2, wantReason: "export_differs"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, "goal-file-v1")
-			older := r.readText(r.flow.Place.Journal())
-			r.migrateToSQLite()
-			r.appendCommits(authority.KindSQLite, "after", 2)
-			requireExportWritten := r.beforeExportOpen(exportUse{writing: true}, 0, func(string) error { return nil })
-			stopDamaging := r.beforeExportOpen(exportUse{}, test.earlierReads, func(path string) error {
+			r := rig.New(t, "goal-file-v1")
+			older := r.ReadText(r.Flow.Place.Journal())
+			r.MigrateToSQLite()
+			r.AppendCommits(authority.KindSQLite, "after", 2)
+			requireExportWritten := r.BeforeExportOpen(rig.ExportUse{Writing: true}, 0, func(string) error { return nil })
+			stopDamaging := r.BeforeExportOpen(rig.ExportUse{}, test.earlierReads, func(path string) error {
 				assert.NoError(t, os.WriteFile(path, []byte(older), 0o600))
 				return nil
 			})
 
-			r.requireRefusal(rollbackRequest(), hold.KindUnproved, test.wantReason)
+			r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, test.wantReason)
 			stopDamaging()
 			requireExportWritten()
 
-			r.requireRetriedRollbackKeepsEveryCommit(2)
+			requireRetriedRollbackKeepsEveryCommit(r, 2)
 		})
 	}
 }

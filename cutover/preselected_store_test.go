@@ -17,51 +17,54 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // newPreselectedRig returns a Goal in Markdown files, with an empty database and its selector beside them.
-func newPreselectedRig(t *testing.T) *markdownRig {
+func newPreselectedRig(t *testing.T) *rig.MarkdownRig {
 	t.Helper()
-	r := newMarkdownRig(t)
-	r.preselectSQLite()
+	r := rig.NewMarkdown(t)
+	preselectSQLite(r)
 	return r
 }
 
-func (r *markdownRig) preselectSQLite() {
+func preselectSQLite(r *rig.MarkdownRig) {
 	r.Helper()
-	damagetest.PreselectSQLite(r.T, r.flow.Stores, r.flow.Place)
+	damagetest.PreselectSQLite(r.T, r.Flow.Stores, r.Flow.Place)
 }
 
 // readQuarantinedVersions returns the content of each quarantined file that was preselected at a path.
-func (r *markdownRig) readQuarantinedVersions(path string) (texts []string) {
+func readQuarantinedVersions(r *rig.MarkdownRig, path string) (texts []string) {
 	r.Helper()
-	found, err := filepath.Glob(filepath.Join(r.flow.Folder.Dir(), "quarantine", "*", "preselected-*"+filepath.Base(path)))
+	found, err := filepath.Glob(filepath.Join(r.Flow.Folder.Dir(), "quarantine", "*", "preselected-*"+filepath.Base(path)))
 	require.NoError(r.T, err)
 	for _, file := range found {
-		texts = append(texts, r.readText(file))
+		texts = append(texts, r.ReadText(file))
 	}
 	return texts
 }
 
-func (r *markdownRig) commitToPreselectedDatabase() {
+func commitToPreselectedDatabase(r *rig.MarkdownRig) {
 	r.Helper()
-	store := r.openSQLite(side.AccessWrite)
-	_, err := store.Commit(r.Context(), plainCommitRequest(authority.Head{Projection: []byte(`{"todos":[]}`)}, "first"))
+	store := r.OpenSQLite(side.AccessWrite)
+	_, err := store.Commit(r.Context(),
+		rig.PlainCommitRequest(authority.Head{Projection: []byte(`{"todos":[]}`)}, "first"))
 	require.NoError(r.T, err)
 	require.NoError(r.T, store.Close())
 }
 
-func (r *markdownRig) selectOtherStore(provider string) {
+func selectOtherStore(r *rig.MarkdownRig, provider string) {
 	r.Helper()
-	writeFile(r.T, r.flow.Place.Selector(), []byte(`{"schema_version":"loopx_local_authority_provider_v0","provider":"`+
-		provider+`","goal_id":"demo-small","store_identity":"`+provider+":"+strings.Repeat("7", 32)+`"}`))
+	rig.WriteFile(r.T, r.Flow.Place.Selector(),
+		[]byte(`{"schema_version":"loopx_local_authority_provider_v0","provider":"`+
+			provider+`","goal_id":"demo-small","store_identity":"`+provider+":"+strings.Repeat("7", 32)+`"}`))
 }
 
 func cutoverMarkdownToJournal() cutover.Request {
-	request := cutoverMarkdown()
+	request := rig.CutoverMarkdown()
 	request.To.Kind = authority.KindFile
 	return request
 }
@@ -72,39 +75,39 @@ func TestCutoverQuarantinesAPreselectedStoreAndRollbackLeavesItThere(t *testing.
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
 			r := newPreselectedRig(t)
-			selector := r.readText(r.flow.Place.Selector())
-			request := cutoverMarkdown()
+			selector := r.ReadText(r.Flow.Place.Selector())
+			request := rig.CutoverMarkdown()
 			request.To.Kind = kind
 			if kind == authority.KindPostgreSQL {
-				r.addServer()
-				request = requestToServer(r.rig, cutover.CommandCutover)
+				r.AddServer()
+				request = rig.RequestToServer(r.Rig, cutover.CommandCutover)
 				request.WritersStopped = true
 			}
 
-			r.run(request)
+			r.Run(request)
 
-			r.requireAuthority(kind)
-			assert.Equal(t, []string{selector}, r.readQuarantinedVersions(r.flow.Place.Selector()))
-			assert.Len(t, r.readQuarantinedVersions(r.flow.Place.Database()), 1, "the database was not kept")
+			r.RequireAuthority(kind)
+			assert.Equal(t, []string{selector}, readQuarantinedVersions(r, r.Flow.Place.Selector()))
+			assert.Len(t, readQuarantinedVersions(r, r.Flow.Place.Database()), 1, "the database was not kept")
 
-			r.run(rollbackOfImportOnly(markdownGoal))
-			r.requireMarkdownAuthority()
+			r.Run(rig.RollbackOfImportOnly(rig.MarkdownGoal))
+			r.RequireMarkdownAuthority()
 
-			r.preselectSQLite()
-			assert.Equal(t, "on_source", r.peekAtStatus().Position.Row().ID, "status mistakes the new database")
-			r.run(request)
-			r.requireAuthority(kind)
-			r.requireManifestVerifies()
+			preselectSQLite(r)
+			assert.Equal(t, "on_source", r.PeekAtStatus().Position.Row().ID, "status mistakes the new database")
+			r.Run(request)
+			r.RequireAuthority(kind)
+			r.RequireManifestVerifies()
 		})
 	}
 }
 
 func TestPreviewNamesWhatItWillQuarantine(t *testing.T) {
-	r := newMarkdownRig(t)
+	r := rig.NewMarkdown(t)
 	readNotes := func() (texts []string) {
-		request := freezeMarkdown()
+		request := rig.FreezeMarkdown()
 		request.OperationID = "look"
-		preview, err := r.tryDispatch(request)
+		preview, err := r.TryDispatch(request)
 		require.NoError(t, err)
 		for _, note := range preview.Plan.Notes {
 			if note.Label == "Quarantine" {
@@ -115,20 +118,20 @@ func TestPreviewNamesWhatItWillQuarantine(t *testing.T) {
 	}
 	assert.Empty(t, readNotes(), "there is nothing to quarantine")
 
-	r.preselectSQLite()
+	preselectSQLite(r)
 	assert.Equal(t, []string{"the empty SQLite database beside the Markdown files, and its selector"}, readNotes())
 
-	r.removeFiles(r.flow.Place.Selector())
+	r.RemoveFiles(r.Flow.Place.Selector())
 	assert.Equal(t, []string{"the empty SQLite database beside the Markdown files"}, readNotes())
 }
 
 func TestPlanIsBoundToThePreselectedStore(t *testing.T) {
 	r := newPreselectedRig(t)
-	execute := r.previewRequest(freezeMarkdown(), "op")
-	r.removeFiles(r.flow.Place.Selector(), r.flow.Place.Database())
-	r.preselectSQLite()
+	execute := r.PreviewRequest(rig.FreezeMarkdown(), "op")
+	r.RemoveFiles(r.Flow.Place.Selector(), r.Flow.Place.Database())
+	preselectSQLite(r)
 
-	_, err := r.tryDispatch(execute)
+	_, err := r.TryDispatch(execute)
 
 	require.Error(t, err)
 	assert.Equal(t, "plan_changed", hold.AsRefusal(err).Reason)
@@ -136,52 +139,52 @@ func TestPlanIsBoundToThePreselectedStore(t *testing.T) {
 
 func TestAbortLeavesAPreselectedStoreInQuarantine(t *testing.T) {
 	r := newPreselectedRig(t)
-	r.run(freezeMarkdown())
+	r.Run(rig.FreezeMarkdown())
 
-	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
 
-	r.requireMarkdownAuthority()
-	r.preselectSQLite()
-	r.migrateToSQLite()
+	r.RequireMarkdownAuthority()
+	preselectSQLite(r)
+	r.MigrateToSQLite()
 }
 
 func TestEachAttemptOfOneMigrationKeepsItsPreselectedStore(t *testing.T) {
 	r := newPreselectedRig(t)
-	r.asSoonAs(r.isInPhase(manifest.PhaseVerified), r.typeTodo)
-	r.requireRefusal(cutoverMarkdown(), hold.KindUnproved, "source_moved_while_frozen")
-	r.requireMarkdownAuthority()
-	r.preselectSQLite()
+	r.AsSoonAs(r.IsInPhase(manifest.PhaseVerified), r.TypeTodo)
+	r.RequireRefusal(rig.CutoverMarkdown(), hold.KindUnproved, "source_moved_while_frozen")
+	r.RequireMarkdownAuthority()
+	preselectSQLite(r)
 
-	r.run(cutoverMarkdown())
+	r.Run(rig.CutoverMarkdown())
 
-	assert.Len(t, r.readQuarantinedVersions(r.flow.Place.Database()), 2, "a database was not kept")
+	assert.Len(t, readQuarantinedVersions(r, r.Flow.Place.Database()), 2, "a database was not kept")
 }
 
 // unfitPreselections are the changes after which a preselected store must stay where it is.
 var unfitPreselections = map[string]struct {
-	change     func(*markdownRig)
+	change     func(*rig.MarkdownRig)
 	code, says string
 }{
-	"one commit": {(*markdownRig).commitToPreselectedDatabase, "database_not_authority", "has 1 commit"},
-	"one commit and no head": {func(r *markdownRig) {
-		r.commitToPreselectedDatabase()
-		db, err := sql.Open("sqlite", r.flow.Place.Database())
+	"one commit": {commitToPreselectedDatabase, "database_not_authority", "has 1 commit"},
+	"one commit and no head": {func(r *rig.MarkdownRig) {
+		commitToPreselectedDatabase(r)
+		db, err := sql.Open("sqlite", r.Flow.Place.Database())
 		require.NoError(r.T, err)
 		_, err = db.Exec("DELETE FROM head")
 		require.NoError(r.T, err)
 		require.NoError(r.T, db.Close())
 	}, "database_not_authority", "cannot be read"},
-	"not a database": {func(r *markdownRig) {
-		writeFile(r.T, r.flow.Place.Database(), []byte(strings.Repeat("text", 1024)))
+	"not a database": {func(r *rig.MarkdownRig) {
+		rig.WriteFile(r.T, r.Flow.Place.Database(), []byte(strings.Repeat("text", 1024)))
 	}, "database_not_authority", "cannot be read"},
-	"truncated database": {func(r *markdownRig) {
-		require.NoError(r.T, os.Truncate(r.flow.Place.Database(), 0))
+	"truncated database": {func(r *rig.MarkdownRig) {
+		require.NoError(r.T, os.Truncate(r.Flow.Place.Database(), 0))
 	}, "database_not_authority", "cannot be read"},
-	"selector of another database": {func(r *markdownRig) { r.selectOtherStore("sqlite") },
+	"selector of another database": {func(r *rig.MarkdownRig) { selectOtherStore(r, "sqlite") },
 		"provider_preselected", "names the store sqlite:7777"},
-	"selector of a journal": {func(r *markdownRig) { r.selectOtherStore("file") },
+	"selector of a journal": {func(r *rig.MarkdownRig) { selectOtherStore(r, "file") },
 		"provider_preselected", "names the store file:7777"},
-	"selector without a database": {func(r *markdownRig) { r.removeFiles(r.flow.Place.Database()) },
+	"selector without a database": {func(r *rig.MarkdownRig) { r.RemoveFiles(r.Flow.Place.Database()) },
 		"provider_preselected", "is not an empty SQLite database"},
 }
 
@@ -191,8 +194,8 @@ func TestUnfitPreselectionHoldsThePreview(t *testing.T) {
 			r := newPreselectedRig(t)
 			tc.change(r)
 
-			r.requireRefusalWithoutChange(cutoverMarkdown(), hold.KindRefused, tc.code)
-			refusal := r.requireRefusalWithoutChange(cutoverMarkdownToJournal(), hold.KindRefused, tc.code)
+			r.RequireRefusalWithoutChange(rig.CutoverMarkdown(), hold.KindRefused, tc.code)
+			refusal := r.RequireRefusalWithoutChange(cutoverMarkdownToJournal(), hold.KindRefused, tc.code)
 
 			require.Len(t, refusal.Holds, 1, "one cause has several holds")
 			assert.Contains(t, refusal.Holds[0].Detail, tc.says)
@@ -207,58 +210,58 @@ func TestPreselectionThatBecomesUnfitAfterThePlanStaysInPlace(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newPreselectedRig(t)
-			r.asSoonAs(r.hasBegun(cutover.CommandCutover), func() { tc.change(r) })
+			r.AsSoonAs(r.HasBegun(cutover.CommandCutover), func() { tc.change(r) })
 
-			r.requireRefusal(cutoverMarkdownToJournal(), hold.KindRefused, tc.code)
+			r.RequireRefusal(cutoverMarkdownToJournal(), hold.KindRefused, tc.code)
 
-			r.requireAuthority(authority.KindLegacy)
-			assert.FileExists(t, r.flow.Place.Selector())
-			assert.Empty(t, r.readQuarantinedVersions(r.flow.Place.Database()), "the database was moved")
-			assert.Nil(t, r.readManifest().Intent, "the cutover was left unfinished")
+			r.RequireAuthority(authority.KindLegacy)
+			assert.FileExists(t, r.Flow.Place.Selector())
+			assert.Empty(t, readQuarantinedVersions(r, r.Flow.Place.Database()), "the database was moved")
+			assert.Nil(t, r.ReadManifest().Intent, "the cutover was left unfinished")
 		})
 	}
 }
 
 func TestResumeQuarantinesAStoreThatWasPreselectedAfterTheKill(t *testing.T) {
-	r := newMarkdownRig(t)
-	r.killBeforeTheFrozenSelector()
-	r.preselectSQLite()
+	r := rig.NewMarkdown(t)
+	killBeforeTheFrozenSelector(r)
+	preselectSQLite(r)
 
-	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.Run(cutover.Request{Command: cutover.CommandResume})
 
-	r.requireSelectorState(fence.SelectorFrozen)
-	r.requireNoFile(r.flow.Place.Database())
+	r.RequireSelectorState(fence.SelectorFrozen)
+	r.RequireNoFile(r.Flow.Place.Database())
 }
 
 func TestResumeKeepsTheSelectorOfADatabaseThatTookACommitAfterTheKill(t *testing.T) {
-	r := newMarkdownRig(t)
-	r.killBeforeTheFrozenSelector()
-	r.preselectSQLite()
-	r.commitToPreselectedDatabase()
-	selector := r.readText(r.flow.Place.Selector())
+	r := rig.NewMarkdown(t)
+	killBeforeTheFrozenSelector(r)
+	preselectSQLite(r)
+	commitToPreselectedDatabase(r)
+	selector := r.ReadText(r.Flow.Place.Selector())
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "selector_changed")
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "selector_changed")
 
-	r.requireFileText(r.flow.Place.Selector(), selector)
+	r.RequireFileText(r.Flow.Place.Selector(), selector)
 }
 
 // killBeforeTheFrozenSelector leaves what a freeze does that is killed between steps 1 and 2.
-func (r *markdownRig) killBeforeTheFrozenSelector() {
+func killBeforeTheFrozenSelector(r *rig.MarkdownRig) {
 	r.Helper()
-	r.killAsSoonAs(r.isFrozen, freezeMarkdown())
-	r.removeFiles(r.flow.Place.Selector())
+	r.KillAsSoonAs(r.IsFrozen, rig.FreezeMarkdown())
+	r.RemoveFiles(r.Flow.Place.Selector())
 }
 
 func TestStatusNeedsNoHandworkAfterAKillBetweenSelectorAndDatabase(t *testing.T) {
 	r := newPreselectedRig(t)
-	hasLocks := func() bool { return pathname.Exists(r.flow.Place.WriterFence() + ".ts-effect.lock") }
-	r.killAsSoonAs(hasLocks, cutoverMarkdown())
-	r.removeFiles(r.flow.Place.Selector())
+	hasLocks := func() bool { return pathname.Exists(r.Flow.Place.WriterFence() + ".ts-effect.lock") }
+	r.KillAsSoonAs(hasLocks, rig.CutoverMarkdown())
+	r.RemoveFiles(r.Flow.Place.Selector())
 
-	state := r.peekAtStatus().Position
+	state := r.PeekAtStatus().Position
 
 	assert.Equal(t, position.WhereStaged, state.B.Where, "the empty database counts as the target")
 	assert.Empty(t, state.Ways()[0].Need, "the first step has a prerequisite")
-	r.run(cutover.Request{Command: cutover.CommandResume})
-	r.requireAuthority(authority.KindSQLite)
+	r.Run(cutover.Request{Command: cutover.CommandResume})
+	r.RequireAuthority(authority.KindSQLite)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -111,12 +112,12 @@ func TestOldFilesPutBackLoseNoCommit_Slow(t *testing.T) {
 
 // putBackRig knows which work has survived the copying.
 type putBackRig struct {
-	*rig
+	*rig.Rig
 	putBackCase
-	markdown  *markdownRig // nil unless the source is Markdown
-	surviving []string     // operation ids
-	stateFile string       // set if the later work is in Markdown files
-	mayLose   bool         // no single store can have all the work, so a hold is a right end
+	markdown  *rig.MarkdownRig // nil unless the source is Markdown
+	surviving []string         // operation ids
+	stateFile string           // set if the later work is in Markdown files
+	mayLose   bool             // no single store can have all the work, so a hold is a right end
 }
 
 func newPutBackRig(t *testing.T, c putBackCase) *putBackRig {
@@ -125,7 +126,7 @@ func newPutBackRig(t *testing.T, c putBackCase) *putBackRig {
 	r.startInSource(t)
 	left, entered := c.source, c.target
 	if c.move == cutover.CommandRollback {
-		r.run(r.requestMove(cutover.CommandCutover))
+		r.Run(r.requestMove(cutover.CommandCutover))
 		left, entered = entered, left
 	}
 	backup := r.moveWithBackup(left)
@@ -134,37 +135,37 @@ func newPutBackRig(t *testing.T, c putBackCase) *putBackRig {
 		if c.moment == "deleted" {
 			require.NoError(t, os.RemoveAll(path))
 		} else {
-			r.copyBack(backup, path)
+			copyBack(r.Rig, backup, path)
 		}
 	}
 	if entered != authority.KindLegacy {
-		r.surviving = r.auditOperations(entered, side.AccessUntouched)
+		r.surviving = r.AuditOperations(entered, side.AccessUntouched)
 		r.mayLose = len(r.surviving) < len(acknowledged)
 	} else {
-		r.stateFile = r.markdown.readStateFile()
-		lacksReceipts := !pathname.Exists(r.flow.Folder.Dir()) // their archive was there
-		r.mayLose = lacksReceipts || !c.isIdle && pathname.Exists(r.flow.Place.WriterFence())
+		r.stateFile = r.markdown.ReadStateFile()
+		lacksReceipts := !pathname.Exists(r.Flow.Folder.Dir()) // their archive was there
+		r.mayLose = lacksReceipts || !c.isIdle && pathname.Exists(r.Flow.Place.WriterFence())
 	}
 	return r
 }
 
 func (r *putBackRig) startInSource(t *testing.T) {
 	if r.source == authority.KindLegacy {
-		r.markdown = newMarkdownRig(t)
-		r.rig = r.markdown.rig
+		r.markdown = rig.NewMarkdown(t)
+		r.Rig = r.markdown.Rig
 	} else {
-		r.rig = newTinyRig(t)
+		r.Rig = rig.NewTiny(t)
 	}
-	r.skipsRootHash = true
+	r.SkipsRootHash = true
 	if r.source == authority.KindPostgreSQL || r.target == authority.KindPostgreSQL {
-		r.addServer()
-		r.flow.Tenant = tenant
+		r.AddServer()
+		r.Flow.Tenant = rig.Tenant
 	}
 	switch r.source {
 	case authority.KindSQLite:
-		r.run(cutoverTo(r.source))
+		r.Run(rig.CutoverTo(r.source))
 	case authority.KindPostgreSQL:
-		r.cutoverToServer()
+		r.CutoverToServer()
 	}
 }
 
@@ -172,13 +173,13 @@ func (r *putBackRig) requestMove(command string) cutover.Request {
 	request := cutover.Request{Command: command, To: cutover.Target{Kind: r.target}}
 	switch {
 	case command == cutover.CommandRollback && r.markdown != nil && r.isIdle:
-		return rollbackOfImportOnly(markdownGoal)
+		return rig.RollbackOfImportOnly(rig.MarkdownGoal)
 	case command == cutover.CommandRollback && r.markdown != nil:
-		return rollbackToMarkdown()
+		return rig.RollbackToMarkdown()
 	case command == cutover.CommandRollback:
-		return rollbackRequest()
+		return rig.RollbackRequest()
 	case r.target == authority.KindPostgreSQL:
-		request = requestToServer(r.rig, command)
+		request = rig.RequestToServer(r.Rig, command)
 	}
 	request.WritersStopped = r.markdown != nil
 	return request
@@ -188,7 +189,7 @@ func (r *putBackRig) requestMove(command string) cutover.Request {
 func (r *putBackRig) moveWithBackup(left authority.Kind) (backup string) {
 	backUpAt := func(moment string) {
 		if moment == r.moment {
-			backup = r.backUpRoot()
+			backup = backUpRoot(r.Rig)
 		}
 	}
 	backUpAt("before")
@@ -197,17 +198,17 @@ func (r *putBackRig) moveWithBackup(left authority.Kind) (backup string) {
 	}
 	switch {
 	case r.moment != "frozen":
-		r.run(r.requestMove(r.move))
+		r.Run(r.requestMove(r.move))
 	case r.move == cutover.CommandRollback:
-		r.killAsSoonAs(r.isFrozen, r.requestMove(r.move))
+		r.KillAsSoonAs(r.IsFrozen, r.requestMove(r.move))
 		backUpAt("frozen")
-		r.run(cutover.Request{Command: cutover.CommandResume})
+		r.Run(cutover.Request{Command: cutover.CommandResume})
 	default:
-		r.run(r.requestMove(cutover.CommandFreeze))
+		r.Run(r.requestMove(cutover.CommandFreeze))
 		backUpAt("frozen")
-		r.run(cutover.Request{Command: cutover.CommandImport})
-		r.run(cutover.Request{Command: cutover.CommandCompare})
-		_, err := r.tryRunAcceptingHolds(cutover.Request{Command: cutover.CommandPromote})
+		r.Run(cutover.Request{Command: cutover.CommandImport})
+		r.Run(cutover.Request{Command: cutover.CommandCompare})
+		_, err := r.TryRunAcceptingHolds(cutover.Request{Command: cutover.CommandPromote})
 		require.NoError(r.T, err)
 	}
 	backUpAt("after")
@@ -220,19 +221,19 @@ func (r *putBackRig) work(kind authority.Kind, name string) []string {
 	case r.isIdle:
 		return nil
 	case kind == authority.KindLegacy:
-		r.markdown.typeTodo()
+		r.markdown.TypeTodo()
 		return nil
 	case r.markdown != nil:
-		r.markdown.changeTodos(kind, name, 1)
+		r.markdown.ChangeTodos(kind, name, 1)
 	default:
-		r.appendCommits(kind, name, 3)
+		r.AppendCommits(kind, name, 3)
 	}
-	r.runStatus()
-	return r.auditOperations(kind, side.AccessUntouched)
+	r.RunStatus()
+	return r.AuditOperations(kind, side.AccessUntouched)
 }
 
 func (r *putBackRig) listPathsOf(thing string, left authority.Kind) []string {
-	place := r.flow.Place
+	place := r.Flow.Place
 	oldStore := map[authority.Kind][]string{
 		authority.KindFile:   {place.Journal()},
 		authority.KindSQLite: {place.Database()},
@@ -240,23 +241,23 @@ func (r *putBackRig) listPathsOf(thing string, left authority.Kind) []string {
 	return map[string][]string{
 		"selector":  {place.Selector()},
 		"store":     oldStore[left],
-		"folder":    {r.flow.Folder.Dir()},
+		"folder":    {r.Flow.Folder.Dir()},
 		"authority": {filepath.Dir(place.Selector())},
 		"root":      {place.Root()},
 	}[thing]
 }
 
-func (r *rig) backUpRoot() string {
+func backUpRoot(r *rig.Rig) string {
 	r.Helper()
 	backup := filepath.Join(r.TempDir(), "backup")
-	require.NoError(r.T, os.CopyFS(backup, os.DirFS(r.flow.Place.Root())))
+	require.NoError(r.T, os.CopyFS(backup, os.DirFS(r.Flow.Place.Root())))
 	return backup
 }
 
 // copyBack overwrites a file or folder of the runtime root from a backup. Like cp, it deletes nothing.
-func (r *rig) copyBack(backup, path string) {
+func copyBack(r *rig.Rig, backup, path string) {
 	r.Helper()
-	saved := backup + strings.TrimPrefix(path, r.flow.Place.Root())
+	saved := backup + strings.TrimPrefix(path, r.Flow.Place.Root())
 	if !pathname.Exists(saved) {
 		return
 	}
@@ -268,7 +269,7 @@ func (r *rig) copyBack(backup, path string) {
 		if entry.IsDir() {
 			return os.MkdirAll(to, 0o700)
 		}
-		return os.WriteFile(to, []byte(r.readText(from)), 0o600)
+		return os.WriteFile(to, []byte(r.ReadText(from)), 0o600)
 	}))
 }
 
@@ -282,7 +283,7 @@ func (r *putBackRig) listDistinctBeginnings() (commands []string) {
 			commands = append(commands, command)
 		}
 	}
-	if _, isOpen := r.findSelectedStore(); isOpen && !r.peekAtStatus().Position.Live() {
+	if _, isOpen := r.findSelectedStore(); isOpen && !r.PeekAtStatus().Position.Live() {
 		commands = append(commands, "write") // an agent is faster than the operator
 	}
 	return commands
@@ -298,11 +299,11 @@ func (r *putBackRig) typeCommand(command string) cutover.Way {
 		request = r.requestMove(command)
 	}
 	request.OperationID = "typed"
-	preview, err := r.tryDispatch(request)
+	preview, err := r.TryDispatch(request)
 	switch {
 	case err == nil, command == cutover.CommandAdopt && preview.Plan != nil:
 		return cutover.Way{Do: request}
-	case len(preview.Next) == 0 || r.peekAtStatus().Position.Live():
+	case len(preview.Next) == 0 || r.PeekAtStatus().Position.Live():
 		return r.askStatus()
 	}
 	return preview.Next[0]
@@ -310,7 +311,7 @@ func (r *putBackRig) typeCommand(command string) cutover.Way {
 
 // askStatus returns the first step that status prints, or no command if it finds nothing wrong.
 func (r *putBackRig) askStatus() cutover.Way {
-	status := r.peekAtStatus()
+	status := r.PeekAtStatus()
 	if status.Health.Err() == nil {
 		return cutover.Way{}
 	}
@@ -321,21 +322,21 @@ func (r *putBackRig) askStatus() cutover.Way {
 
 // findSelectedStore returns the kind that LoopX uses, and whether that is a store which takes writes.
 func (r *putBackRig) findSelectedStore() (kind authority.Kind, isOpen bool) {
-	observed, err := r.flow.Goal().Observe(r.Context())
+	observed, err := r.Flow.Goal().Observe(r.Context())
 	require.NoError(r.T, err)
 	kind = observed.Authority().Kind
 	if kind == "" || kind == authority.KindLegacy {
 		return kind, false
 	}
-	glance, err := r.flow.Stores.Glance(r.Context(), r.defaultRef(kind, side.AccessUntouched))
+	glance, err := r.Flow.Stores.Glance(r.Context(), r.DefaultRef(kind, side.AccessUntouched))
 	return kind, err == nil && glance.Open
 }
 
 // writeToSelectedStore makes the selected store the longest, so that its cursor alone shows no loss.
 func (r *putBackRig) writeToSelectedStore() {
 	kind, _ := r.findSelectedStore()
-	r.mayLose = r.mayLose || len(r.auditOperations(kind, side.AccessUntouched)) < len(r.surviving)
-	r.appendCommits(kind, "stale", 7)
+	r.mayLose = r.mayLose || len(r.AuditOperations(kind, side.AccessUntouched)) < len(r.surviving)
+	r.AppendCommits(kind, "stale", 7)
 	r.surviving = append(r.surviving, "stale-6")
 }
 
@@ -347,7 +348,7 @@ func namesLoss(h hold.Hold) bool {
 // requireRecovery follows the printed commands until status passes, or a hold names a loss.
 func (r *putBackRig) requireRecovery(step cutover.Way) {
 	for n := 0; step.Do.Command != ""; n++ {
-		r.Logf("step: %s", formatNextSteps([]cutover.Way{step}))
+		r.Logf("step: %s", rig.FormatNextSteps([]cutover.Way{step}))
 		require.Less(r.T, n, 5, "the printed commands go in a circle")
 		if strings.Contains(step.Need, "take ownership") || strings.Contains(step.Need, "--take-the-lead") {
 			step.Do = cutover.Request{Command: cutover.CommandAdopt, TakeLead: true}
@@ -357,14 +358,14 @@ func (r *putBackRig) requireRecovery(step cutover.Way) {
 			continue
 		}
 		step.Do.Accept = nil
-		result, err := r.tryRun(step.Do)
+		result, err := r.TryRun(step.Do)
 		if holds := hold.AsRefusal(err).Holds; slices.ContainsFunc(holds, namesLoss) {
 			assert.True(r.T, r.mayLose, "the loss could be avoided: %v", err)
 			r.assertStateFileKept()
 			return
 		} else if len(holds) > 0 {
-			addAcceptances(&step.Do, holds, "nothing is lost")
-			result, err = r.tryRun(step.Do)
+			rig.AddAcceptances(&step.Do, holds, "nothing is lost")
+			result, err = r.TryRun(step.Do)
 		}
 		if step = r.askStatus(); err != nil && len(result.Next) > 0 {
 			r.Logf("refused: %v", err)
@@ -378,14 +379,14 @@ func (r *putBackRig) requireRecovery(step cutover.Way) {
 func (r *putBackRig) meetPrerequisite(need string) {
 	for part := range strings.SplitSeq(need, "; ") {
 		if path, is := strings.CutPrefix(part, "move away the file at "); is {
-			require.NoError(r.T, os.Remove(filepath.Join(r.flow.Place.Root(), path)))
+			require.NoError(r.T, os.Remove(filepath.Join(r.Flow.Place.Root(), path)))
 		}
 	}
 }
 
 func (r *putBackRig) assertStateFileKept() {
 	if r.stateFile != "" {
-		r.requireFileText(r.markdown.statePath(), r.stateFile)
+		r.RequireFileText(r.markdown.StatePath(), r.stateFile)
 	}
 }
 
@@ -393,20 +394,20 @@ func (r *putBackRig) assertSelectedStoreHasAllWork() {
 	kind, _ := r.findSelectedStore()
 	switch {
 	case kind != authority.KindLegacy:
-		assert.Subset(r.T, r.auditOperations(kind, side.AccessUntouched), r.surviving, "%s lacks commits", kind)
-		assert.NoError(r.T, r.tryCommit(kind), "%s refuses a write", kind)
+		assert.Subset(r.T, r.AuditOperations(kind, side.AccessUntouched), r.surviving, "%s lacks commits", kind)
+		assert.NoError(r.T, r.TryCommit(kind), "%s refuses a write", kind)
 		if r.stateFile != "" && !r.isIdle {
-			assert.True(r.T, strings.Contains(string(r.readHead(kind).Projection), "Typed by hand"), "a Todo is lost")
+			assert.True(r.T, strings.Contains(string(r.ReadHead(kind).Projection), "Typed by hand"), "a Todo is lost")
 		}
 	case r.stateFile != "":
 		r.assertStateFileKept()
 	case !r.isIdle:
-		back := r.readManifest().Rollback
+		back := r.ReadManifest().Rollback
 		require.NotNil(r.T, back, "the Goal is in Markdown files without a rollback")
 		assert.EqualValues(r.T, len(r.surviving), back.RolledBackFrom.Cursor, "the rollback left commits out")
 	}
 	// Other hosts reach a server without this selector.
-	if r.flow.Server != "" && kind != authority.KindPostgreSQL {
-		assert.Error(r.T, r.tryCommit(authority.KindPostgreSQL), "%s and the server both take writes", kind)
+	if r.Flow.Server != "" && kind != authority.KindPostgreSQL {
+		assert.Error(r.T, r.TryCommit(authority.KindPostgreSQL), "%s and the server both take writes", kind)
 	}
 }

@@ -14,26 +14,27 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // tryRollbackWithSwappedJournal runs a rollback in which the installed journal is swapped before it is read back.
 // The replacement is the journal from before the migration, which lacks one commit, as changed by edit.
-func (r *rig) tryRollbackWithSwappedJournal(edit func(path string)) error {
+func tryRollbackWithSwappedJournal(r *rig.Rig, edit func(path string)) error {
 	r.Helper()
-	journal := r.flow.Place.Journal()
+	journal := r.Flow.Place.Journal()
 	older := filepath.Join(r.TempDir(), filepath.Base(journal))
-	writeFile(r.T, older, []byte(r.readText(journal)))
-	r.cutoverAndRequireSQLite()
-	r.appendCommits(authority.KindSQLite, "after", 1)
+	rig.WriteFile(r.T, older, []byte(r.ReadText(journal)))
+	r.CutoverAndRequireSQLite()
+	r.AppendCommits(authority.KindSQLite, "after", 1)
 	edit(older)
-	replacement := []byte(r.readText(older))
-	wasReadBack := r.beforeJournalReread(fence.SelectorFrozen, func() {
+	replacement := []byte(r.ReadText(older))
+	wasReadBack := r.BeforeJournalReread(fence.SelectorFrozen, func() {
 		assert.NoError(r.T, os.WriteFile(journal, replacement, 0o600))
 	})
 
-	_, err := r.tryRun(rollbackRequest())
+	_, err := r.TryRun(rig.RollbackRequest())
 
 	require.True(r.T, wasReadBack(), "the rollback did not read the source back: %v", err)
 	return err
@@ -42,52 +43,52 @@ func (r *rig) tryRollbackWithSwappedJournal(edit func(path string)) error {
 func TestRollbackIsUndoneWhenTheInstalledSourceHasAnotherLastCommit(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
+	r := rig.New(t, "goal-file-v1")
 
-	err := r.tryRollbackWithSwappedJournal(r.commitIgnoringFence)
+	err := tryRollbackWithSwappedJournal(r, r.CommitIgnoringFence)
 
-	assertErrorReason(t, err, "read_back_differs")
-	r.requireAuthority(authority.KindSQLite)
-	r.requireManifestVerifies()
+	rig.AssertErrorReason(t, err, "read_back_differs")
+	r.RequireAuthority(authority.KindSQLite)
+	r.RequireManifestVerifies()
 }
 
 func TestRollbackIsUndoneWhenTheInstalledSourceIsTooShort_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
+	r := rig.New(t, "goal-file-v1")
 
-	err := r.tryRollbackWithSwappedJournal(func(string) {})
+	err := tryRollbackWithSwappedJournal(r, func(string) {})
 
-	assertErrorReason(t, err, "read_back_differs")
-	r.requireAuthority(authority.KindSQLite)
-	r.requireManifestVerifies()
+	rig.AssertErrorReason(t, err, "read_back_differs")
+	r.RequireAuthority(authority.KindSQLite)
+	r.RequireManifestVerifies()
 }
 
 func TestRollbackIsUndoneWhenTheInstalledSourceIsNotAJournal_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
+	r := rig.New(t, "goal-file-v1")
 
-	err := r.tryRollbackWithSwappedJournal(func(path string) { writeFile(t, path, []byte("{}")) })
+	err := tryRollbackWithSwappedJournal(r, func(path string) { rig.WriteFile(t, path, []byte("{}")) })
 
 	require.Error(t, err, "the rollback succeeded")
-	r.requireAuthority(authority.KindSQLite)
-	r.requireManifestVerifies()
+	r.RequireAuthority(authority.KindSQLite)
+	r.RequireManifestVerifies()
 }
 
 func TestSourceTakesCommitsBeforeTheRollbackHasReadItBack(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.appendCommits(authority.KindSQLite, "after", 2)
-	wasReadBack := r.beforeJournalReread(fence.SelectorAbsent, func() {
-		assert.NoError(t, r.tryCommit(authority.KindFile), "the published source is not writable")
+	r := rig.NewTinyAfterCutover(t)
+	r.AppendCommits(authority.KindSQLite, "after", 2)
+	wasReadBack := r.BeforeJournalReread(fence.SelectorAbsent, func() {
+		assert.NoError(t, r.TryCommit(authority.KindFile), "the published source is not writable")
 	})
 
-	r.run(rollbackRequest())
+	r.Run(rig.RollbackRequest())
 
 	require.True(t, wasReadBack(), "the rollback did not read the published source")
-	assert.EqualValues(t, r.rows+3, r.readHead(authority.KindFile).Cursor, "the source ends at the wrong commit")
+	assert.EqualValues(t, r.Rows+3, r.ReadHead(authority.KindFile).Cursor, "the source ends at the wrong commit")
 }
 
 // By the time it publishes the source, a rollback has set aside the target and the retired source.
@@ -96,15 +97,15 @@ func TestResumedRollbackRecordsTheStoresThatTheKilledRunSetAside_Slow(t *testing
 	t.Parallel()
 	for _, target := range []authority.Kind{authority.KindSQLite, authority.KindPostgreSQL} {
 		t.Run(string(target), func(t *testing.T) {
-			r := newRig(t, "goal-file-v1")
-			r.migrateStepwiseTo(target)
-			r.beforeJournalReread(fence.SelectorAbsent, func() { panic(killSignal{}) })
-			r.runUntilKilled(func() { _, _ = r.tryRun(rollbackRequest()) })
+			r := rig.New(t, "goal-file-v1")
+			r.MigrateStepwiseTo(target)
+			r.BeforeJournalReread(fence.SelectorAbsent, func() { panic(rig.KillSignal{}) })
+			r.RunUntilKilled(func() { _, _ = r.TryRun(rig.RollbackRequest()) })
 
-			r.run(cutover.Request{Command: cutover.CommandResume})
+			r.Run(cutover.Request{Command: cutover.CommandResume})
 
-			assert.Len(t, r.readManifest().Quarantine, 2, "the manifest does not list both stores")
-			r.requireManifestVerifies()
+			assert.Len(t, r.ReadManifest().Quarantine, 2, "the manifest does not list both stores")
+			r.RequireManifestVerifies()
 		})
 	}
 }
@@ -117,32 +118,32 @@ func tryReplaceFileWithFolder(path string) error {
 func TestUnreadableSetAsideStoresDoNotLeaveARollbackUnfinished_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRigAfterCutover(t, "goal-file-v1")
-	r.appendCommits(authority.KindSQLite, "after", 1)
+	r := rig.NewAfterCutover(t, "goal-file-v1")
+	r.AppendCommits(authority.KindSQLite, "after", 1)
 
 	// The first rollback is undone, and sets its unreadable export aside.
-	stopCommitting := r.commitBeforeExport("late", 1)
-	stopDamaging := r.beforeExportOpen(exportUse{fenced: true}, 0, tryReplaceFileWithFolder)
-	r.requireRefusal(rollbackRequest(), hold.KindUnreachable, string(authority.ReasonReadUnavailable))
+	stopCommitting := r.CommitBeforeExport("late", 1)
+	stopDamaging := r.BeforeExportOpen(rig.ExportUse{Fenced: true}, 0, tryReplaceFileWithFolder)
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnreachable, string(authority.ReasonReadUnavailable))
 	stopDamaging()
 	stopCommitting()
-	r.requireAuthority(authority.KindSQLite)
-	r.appendCommits(authority.KindSQLite, "free", 1)
+	r.RequireAuthority(authority.KindSQLite)
+	r.AppendCommits(authority.KindSQLite, "free", 1)
 
 	// The second one publishes the source, and then can read neither the target nor the retired journal.
-	quarantine := r.flow.Folder.Quarantine(r.readManifest().MigrationID)
-	target := filepath.Join(quarantine, filepath.Base(r.flow.Place.Database()))
-	retired := r.retiredJournalPath()
-	wasReadBack := r.beforeJournalReread(fence.SelectorAbsent, func() {
+	quarantine := r.Flow.Folder.Quarantine(r.ReadManifest().MigrationID)
+	target := filepath.Join(quarantine, filepath.Base(r.Flow.Place.Database()))
+	retired := r.RetiredJournalPath()
+	wasReadBack := r.BeforeJournalReread(fence.SelectorAbsent, func() {
 		assert.NoError(t, tryReplaceFileWithFolder(target))
 		assert.NoError(t, tryReplaceFileWithFolder(retired))
 	})
-	result := r.run(rollbackRequest())
+	result := r.Run(rig.RollbackRequest())
 
 	require.True(t, wasReadBack(), "the rollback did not read the published source")
-	assertExportedCount(t, 3, result)
-	r.requireAuthority(authority.KindFile)
-	m := r.readManifest()
+	rig.AssertExportedCount(t, 3, result)
+	r.RequireAuthority(authority.KindFile)
+	m := r.ReadManifest()
 	assert.Equal(t, manifest.PhaseRolledBack, m.Phase, "the rollback did not finish")
 	assert.Nil(t, m.Intent, "the rollback left its intent")
 	require.Len(t, m.Incidents, 3, "each unreadable store must have an incident")
@@ -155,23 +156,23 @@ func TestUnreadableSetAsideStoresDoNotLeaveARollbackUnfinished_Slow(t *testing.T
 func TestRollbackFinishesWhenTheServerFailsAfterTheSourceIsPublished_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
-	r.migrateStepwiseTo(authority.KindPostgreSQL)
+	r := rig.New(t, "goal-file-v1")
+	r.MigrateStepwiseTo(authority.KindPostgreSQL)
 	serverIsDown := false
-	r.beforeEachOpen(func(ref side.Ref) error {
+	r.BeforeEachOpen(func(ref side.Ref) error {
 		if serverIsDown && ref.Kind == authority.KindPostgreSQL {
 			return hold.Unreachable("server_unreachable", "the server does not answer", nil)
 		}
 		return nil
 	})
-	r.beforeJournalReread(fence.SelectorAbsent, func() { serverIsDown = true })
+	r.BeforeJournalReread(fence.SelectorAbsent, func() { serverIsDown = true })
 
-	r.run(rollbackRequest())
+	r.Run(rig.RollbackRequest())
 
 	require.True(t, serverIsDown, "the outage never began")
-	r.requireAuthority(authority.KindFile)
-	assert.Equal(t, "postgresql: server_unreachable", r.requireSoleIncident().Detail, "wrong incident")
+	r.RequireAuthority(authority.KindFile)
+	assert.Equal(t, "postgresql: server_unreachable", r.RequireSoleIncident().Detail, "wrong incident")
 
 	serverIsDown = false
-	r.requireManifestVerifies()
+	r.RequireManifestVerifies()
 }

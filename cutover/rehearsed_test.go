@@ -13,36 +13,37 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // newPassedRehearsal describes a recent rehearsal of moving the fixture goal-file-v1 to the target.
-func (r *rig) newPassedRehearsal(target authority.Kind) *hold.Rehearsed {
+func newPassedRehearsal(r *rig.Rig, target authority.Kind) *hold.Rehearsed {
 	r.Helper()
 	expected := fixture.ExpectedGoal(r.T, "goal-file-v1")
 	return &hold.Rehearsed{
 		Digest:     authority.DigestOf([]byte("result")),
 		Passed:     true,
 		FinishedAt: time.Now().Add(-time.Hour),
-		Program:    r.flow.Program,
-		GoalID:     goal,
+		Program:    r.Flow.Program,
+		GoalID:     rig.Goal,
 		Kind:       authority.KindFile,
 		Identity:   authority.Identity(expected.StoreIdentity),
-		Cursor:     authority.Cursor(r.rows),
-		Revision:   authority.Revision(expected.Receipts[r.rows-1].ProviderRevision),
+		Cursor:     authority.Cursor(r.Rows),
+		Revision:   authority.Revision(expected.Receipts[r.Rows-1].ProviderRevision),
 		Targets:    []authority.Kind{target},
 	}
 }
 
 // readLastEvidence returns what the manifest records of the last command under that name.
-func (r *rig) readLastEvidence(name string) string {
+func readLastEvidence(r *rig.Rig, name string) string {
 	r.Helper()
-	steps := r.readManifest().Steps
+	steps := r.ReadManifest().Steps
 	return steps[len(steps)-1].Evidence[name]
 }
 
 // assertOutdatedRehearsalsHold has a subtest for each way in which a rehearsal can differ from the move.
-func (r *rig) assertOutdatedRehearsalsHold(request cutover.Request) {
+func assertOutdatedRehearsalsHold(r *rig.Rig, request cutover.Request) {
 	for mismatch, change := range map[string]func(*hold.Rehearsed){
 		"not_passed":      func(h *hold.Rehearsed) { h.Passed = false },
 		"another_goal":    func(h *hold.Rehearsed) { h.GoalID = "another" },
@@ -53,12 +54,12 @@ func (r *rig) assertOutdatedRehearsalsHold(request cutover.Request) {
 		"not_yet":         func(h *hold.Rehearsed) { h.FinishedAt = time.Now().Add(time.Hour) },
 		"another_history": func(h *hold.Rehearsed) { h.Revision = "file:231:000000000000000000000000" },
 	} {
-		r.Run(mismatch, func(t *testing.T) {
-			r := r.in(t)
-			request.Demand.Rehearsed = r.newPassedRehearsal(authority.KindSQLite)
+		r.T.Run(mismatch, func(t *testing.T) {
+			r := r.In(t)
+			request.Demand.Rehearsed = newPassedRehearsal(r, authority.KindSQLite)
 			change(request.Demand.Rehearsed)
 
-			refusal := r.requireRefusal(request, hold.KindRefused, hold.RehearsalOutdated)
+			refusal := r.RequireRefusal(request, hold.KindRefused, hold.RehearsalOutdated)
 
 			require.Len(t, refusal.Holds, 1, "wrong number of holds")
 			assert.Equal(t, mismatch, refusal.Holds[0].Record, "the hold names another mismatch")
@@ -73,73 +74,73 @@ func (r *rig) assertOutdatedRehearsalsHold(request cutover.Request) {
 func TestCutoverIsHeldByAnOutdatedRehearsal_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
-	r.flow.Program = "loopx-migrate v1.0.0"
+	r := rig.New(t, "goal-file-v1")
+	r.Flow.Program = "loopx-migrate v1.0.0"
 
-	r.assertOutdatedRehearsalsHold(cutoverTo(authority.KindSQLite))
+	assertOutdatedRehearsalsHold(r, rig.CutoverTo(authority.KindSQLite))
 }
 
 func TestPromoteAcceptsOnlyAMatchingRehearsal_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
-	r.flow.Program = "loopx-migrate v1.0.0"
-	r.runThroughCompare(authority.KindSQLite)
+	r := rig.New(t, "goal-file-v1")
+	r.Flow.Program = "loopx-migrate v1.0.0"
+	r.RunThroughCompare(authority.KindSQLite)
 	promoteWith := func(demand hold.Demand) cutover.Request {
 		return cutover.Request{Command: cutover.CommandPromote, Demand: demand}
 	}
 
-	r.assertOutdatedRehearsalsHold(cutover.Request{Command: cutover.CommandPromote})
+	assertOutdatedRehearsalsHold(r, cutover.Request{Command: cutover.CommandPromote})
 
 	t.Run("required but missing", func(t *testing.T) {
-		r.in(t).requireRefusal(promoteWith(hold.Demand{Required: true}), hold.KindRefused, hold.RehearsalMissing)
+		r.In(t).RequireRefusal(promoteWith(hold.Demand{Required: true}), hold.KindRefused, hold.RehearsalMissing)
 	})
 
 	t.Run("within a raised age limit", func(t *testing.T) {
-		r := r.in(t)
-		rehearsal := r.newPassedRehearsal(authority.KindSQLite)
+		r := r.In(t)
+		rehearsal := newPassedRehearsal(r, authority.KindSQLite)
 		rehearsal.FinishedAt = time.Now().Add(-25 * time.Hour)
 
-		r.run(promoteWith(hold.Demand{Rehearsed: rehearsal, Required: true, MaxAge: 26 * time.Hour}))
+		r.Run(promoteWith(hold.Demand{Rehearsed: rehearsal, Required: true, MaxAge: 26 * time.Hour}))
 
-		r.requireAuthority(authority.KindSQLite)
+		r.RequireAuthority(authority.KindSQLite)
 	})
 }
 
 func TestCutoverToAServerNeedsARehearsalByDefault_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
-	r.addServer()
-	rehearsal := r.newPassedRehearsal(authority.KindPostgreSQL)
-	r.appendCommits(authority.KindFile, "since", 2) // later commits do not outdate a rehearsal
-	request := requestToServer(r, cutover.CommandCutover)
+	r := rig.New(t, "goal-file-v1")
+	r.AddServer()
+	rehearsal := newPassedRehearsal(r, authority.KindPostgreSQL)
+	r.AppendCommits(authority.KindFile, "since", 2) // later commits do not outdate a rehearsal
+	request := rig.RequestToServer(r, cutover.CommandCutover)
 	request.MaxStall = time.Minute
-	request.Accept = []manifest.Accepted{knownHold("needs_service_runtime", tenant)}
+	request.Accept = []manifest.Accepted{rig.KnownHold("needs_service_runtime", rig.Tenant)}
 
-	r.requireRefusal(request, hold.KindRefused, hold.RehearsalMissing)
+	r.RequireRefusal(request, hold.KindRefused, hold.RehearsalMissing)
 
 	request.Demand.Rehearsed = rehearsal
-	r.run(request)
+	r.Run(request)
 
-	r.requireAuthority(authority.KindPostgreSQL)
-	assert.Equal(t, rehearsal.Digest.String(), r.readLastEvidence("rehearsal"), "the rehearsal is not recorded")
+	r.RequireAuthority(authority.KindPostgreSQL)
+	assert.Equal(t, rehearsal.Digest.String(), readLastEvidence(r, "rehearsal"), "the rehearsal is not recorded")
 }
 
 func TestCutoverOfALongHistoryNeedsAQualification_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
-	folder := r.flow.Place.FileDir()
+	r := rig.New(t, "goal-file-v1")
+	folder := r.Flow.Place.FileDir()
 	require.NoError(t, os.RemoveAll(folder))
 	require.NoError(t, os.Mkdir(folder, 0o700))
-	fixture.FileV0(t, folder, goal, fixture.History(1, hold.LongHistory, 1, 0))
+	fixture.FileV0(t, folder, rig.Goal, fixture.History(1, hold.LongHistory, 1, 0))
 
-	r.requireRefusal(requestToSQLite(cutover.CommandCutover), hold.KindRefused, hold.QualificationMissing)
+	r.RequireRefusal(rig.RequestToSQLite(cutover.CommandCutover), hold.KindRefused, hold.QualificationMissing)
 }
 
 func TestUnsuitableQualificationHoldsTheCutoverUntilAccepted(t *testing.T) {
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 	overBudget := &hold.Qualified{
 		Digest:   authority.DigestOf([]byte("ledger")),
 		Kind:     authority.KindSQLite,
@@ -147,13 +148,13 @@ func TestUnsuitableQualificationHoldsTheCutoverUntilAccepted(t *testing.T) {
 		Measured: true,
 		Exceeded: true,
 	}
-	request := cutoverTo(authority.KindSQLite)
+	request := rig.CutoverTo(authority.KindSQLite)
 	request.Demand.Qualified = overBudget
 
-	r.requireRefusal(request, hold.KindRefused, hold.QualificationUnsuitable)
+	r.RequireRefusal(request, hold.KindRefused, hold.QualificationUnsuitable)
 
-	request.Accept = []manifest.Accepted{knownHold(hold.QualificationUnsuitable, "budget_exceeded")}
-	r.run(request)
+	request.Accept = []manifest.Accepted{rig.KnownHold(hold.QualificationUnsuitable, "budget_exceeded")}
+	r.Run(request)
 
-	assert.Equal(t, overBudget.Digest.String(), r.readLastEvidence("qualification"), "the qualification is not recorded")
+	assert.Equal(t, overBudget.Digest.String(), readLastEvidence(r, "qualification"), "the qualification is not recorded")
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -26,62 +27,62 @@ import (
 type serverMove struct {
 	name         string
 	entersServer bool
-	prepare      func(*rig) cutover.Request
+	prepare      func(*rig.Rig) cutover.Request
 }
 
 var (
 	cutoverIntoServer = serverMove{
 		name:         "cutover in",
 		entersServer: true,
-		prepare:      func(r *rig) cutover.Request { return requestToServer(r, cutover.CommandCutover) },
+		prepare:      func(r *rig.Rig) cutover.Request { return rig.RequestToServer(r, cutover.CommandCutover) },
 	}
 	rollbackOutOfServer = serverMove{
 		name: "rollback out",
-		prepare: func(r *rig) cutover.Request {
-			r.migrateToServer()
-			return rollbackRequest()
+		prepare: func(r *rig.Rig) cutover.Request {
+			r.MigrateToServer()
+			return rig.RollbackRequest()
 		},
 	}
 	cutoverOutOfServer = serverMove{
 		name: "cutover out",
-		prepare: func(r *rig) cutover.Request {
-			r.migrateToServer()
-			return requestToSQLite(cutover.CommandCutover)
+		prepare: func(r *rig.Rig) cutover.Request {
+			r.MigrateToServer()
+			return rig.RequestToSQLite(cutover.CommandCutover)
 		},
 	}
 	rollbackIntoServer = serverMove{
 		name:         "rollback in",
 		entersServer: true,
-		prepare: func(r *rig) cutover.Request {
-			r.migrateToServer()
-			r.migrateToSQLite()
-			return rollbackRequest()
+		prepare: func(r *rig.Rig) cutover.Request {
+			r.MigrateToServer()
+			r.MigrateToSQLite()
+			return rig.RollbackRequest()
 		},
 	}
 	serverMoves = []serverMove{cutoverIntoServer, rollbackOutOfServer, cutoverOutOfServer, rollbackIntoServer}
 )
 
 // writableStore returns the store that the selector and the fence let agents write to, or "" during the stall.
-func (r *remoteRig) writableStore() authority.Kind {
-	selector := fence.ReadSelector(r.flow.Place)
+func writableStore(r *rig.RemoteRig) authority.Kind {
+	selector := fence.ReadSelector(r.Flow.Place)
 	switch {
 	case selector.State == fence.SelectorFrozen:
 		return ""
 	case selector.Selection == nil:
 		return authority.KindFile
-	case selector.Selection.Provider == authority.KindPostgreSQL && !r.isServerOpen():
+	case selector.Selection.Provider == authority.KindPostgreSQL && !isServerOpen(r):
 		return ""
 	default:
 		return selector.Selection.Provider
 	}
 }
 
-func (r *remoteRig) isStalled() bool { return r.writableStore() == "" }
+func isStalled(r *rig.RemoteRig) bool { return writableStore(r) == "" }
 
 // isServerOpen also runs on the proxy's goroutines, so it must not stop the test.
-func (r *remoteRig) isServerOpen() bool {
+func isServerOpen(r *rig.RemoteRig) bool {
 	ctx := context.WithoutCancel(r.Context()) // the proxy runs until the clean-up
-	conn, err := pgx.Connect(ctx, r.db.DSN(pgtest.Admin))
+	conn, err := pgx.Connect(ctx, r.DB.DSN(pgtest.Admin))
 	if !assert.NoError(r.T, err) {
 		return false
 	}
@@ -92,11 +93,11 @@ func (r *remoteRig) isServerOpen() bool {
 	return state == "open"
 }
 
-func (r *remoteRig) commitAsAgent() {
+func commitAsAgent(r *rig.RemoteRig) {
 	r.Helper()
-	name := fmt.Sprint("agent", len(r.writes))
-	r.appendCommits(r.writableStore(), name, 1)
-	r.writes = append(r.writes, name+"-0")
+	name := fmt.Sprint("agent", len(r.Writes))
+	r.AppendCommits(writableStore(r), name, 1)
+	r.Writes = append(r.Writes, name+"-0")
 }
 
 // remoteRun is a command that reaches the server through a proxy, on new connections.
@@ -107,44 +108,44 @@ type remoteRun struct {
 }
 
 // tryRunRemotely runs the command. An agent commits just before the freeze, so that there is a tail to copy.
-func (r *remoteRig) tryRunRemotely(run remoteRun) error {
+func tryRunRemotely(r *rig.RemoteRig, run remoteRun) error {
 	r.Helper()
 	stores := store.Opener{}.Pooled()
 	defer stores.Close()
 	beforeFreeze := sync.OnceFunc(func() {
-		r.commitAsAgent()
+		commitAsAgent(r)
 		if run.beforeFreeze != nil {
 			run.beforeFreeze()
 		}
 	})
-	flow := *r.flow
+	flow := *r.Flow
 	flow.Stores = stores
-	flow.Server = r.db.URL(pgtest.Admin, run.network.Start(r.T, r.db.Cluster))
+	flow.Server = r.DB.URL(pgtest.Admin, run.network.Start(r.T, r.DB.Cluster))
 	flow.Probes = func(arm authority.Kind) fence.Prober {
 		beforeFreeze()
-		return r.flow.Probes(arm)
+		return r.Flow.Probes(arm)
 	}
-	operator := &rig{T: r.T, flow: &flow, ops: r.ops, skipsRootHash: true}
-	r.ops++
+	operator := &rig.Rig{T: r.T, Flow: &flow, Ops: r.Ops, SkipsRootHash: true}
+	r.Ops++
 
-	_, err := operator.tryRun(run.request)
+	_, err := operator.TryRun(run.request)
 	return err
 }
 
 // requireLive fails unless exactly one store takes writes and has every acknowledged commit.
-func (r *remoteRig) requireLive() {
+func requireLive(r *rig.RemoteRig) {
 	r.Helper()
-	kind := r.writableStore()
-	r.requireAuthority(kind)
-	r.commitAsAgent()
-	live := r.openStore(kind, side.AccessLive)
-	for _, operation := range r.writes {
+	kind := writableStore(r)
+	r.RequireAuthority(kind)
+	commitAsAgent(r)
+	live := r.OpenStore(kind, side.AccessLive)
+	for _, operation := range r.Writes {
 		_, err := live.Receipt(r.Context(), operation)
 		require.NoError(r.T, err, "the acknowledged commit %s is lost", operation)
 	}
 	require.NoError(r.T, live.Close())
 	if kind != authority.KindPostgreSQL {
-		require.Error(r.T, r.tryCommit(authority.KindPostgreSQL), "both the %s store and the server take writes", kind)
+		require.Error(r.T, r.TryCommit(authority.KindPostgreSQL), "both the %s store and the server take writes", kind)
 	}
 }
 
@@ -154,10 +155,10 @@ type stallTripCounter struct {
 	trips   atomic.Int64
 }
 
-func (r *remoteRig) newStallTripCounter() *stallTripCounter {
+func newStallTripCounter(r *rig.RemoteRig) *stallTripCounter {
 	counter := &stallTripCounter{}
 	counter.network.OnRequest = func() pgtest.Silence {
-		if r.isStalled() {
+		if isStalled(r) {
 			counter.trips.Add(1)
 		}
 		return pgtest.NoSilence
@@ -179,16 +180,16 @@ func TestStallTakesAtMostTenRoundTrips_Slow(t *testing.T) {
 	fixture.TolerateBusyMachine(t)
 	for _, move := range serverMoves {
 		t.Run(move.name, func(t *testing.T) {
-			r := newRemoteRig(t)
-			request := move.prepare(r.rig)
+			r := rig.NewRemote(t)
+			request := move.prepare(r.Rig)
 			request.MaxStall = 5 * time.Minute
-			counter := r.newStallTripCounter()
+			counter := newStallTripCounter(r)
 
-			err := r.tryRunRemotely(remoteRun{request: request, network: &counter.network})
+			err := tryRunRemotely(r, remoteRun{request: request, network: &counter.network})
 
 			require.NoError(t, err)
 			counter.assertAtMostTenOnOneConnection(t)
-			r.requireLive()
+			requireLive(r)
 		})
 	}
 }
@@ -197,18 +198,18 @@ func TestStallTakesAtMostTenRoundTrips_Slow(t *testing.T) {
 func TestStallOfAMarkdownCutoverTakesAtMostTenRoundTrips_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	fixture.TolerateBusyMachine(t)
-	r := &remoteRig{rig: newMarkdownRig(t).rig, db: pgtest.New(t)}
-	r.installSchema(r.db)
-	counter := r.newStallTripCounter()
+	r := &rig.RemoteRig{Rig: rig.NewMarkdown(t).Rig, DB: pgtest.New(t)}
+	r.InstallSchema(r.DB)
+	counter := newStallTripCounter(r)
 	stores := store.Opener{}.Pooled()
 	defer stores.Close()
-	r.flow.Stores = stores
-	r.flow.Server = r.db.URL(pgtest.Admin, counter.network.Start(t, r.db.Cluster))
-	request := requestToServer(r.rig, cutover.CommandCutover)
+	r.Flow.Stores = stores
+	r.Flow.Server = r.DB.URL(pgtest.Admin, counter.network.Start(t, r.DB.Cluster))
+	request := rig.RequestToServer(r.Rig, cutover.CommandCutover)
 	request.MaxStall = 5 * time.Minute
 	request.WritersStopped = true
 
-	r.run(request)
+	r.Run(request)
 
 	counter.assertAtMostTenOnOneConnection(t)
 }
@@ -216,27 +217,27 @@ func TestStallOfAMarkdownCutoverTakesAtMostTenRoundTrips_Slow(t *testing.T) {
 func TestRollbackNamesTheSessionThatBlocksIt_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRemoteRig(t)
-	r.migrateToServer()
-	blocker := r.db.Connect(t, pgtest.Admin)
+	r := rig.NewRemote(t)
+	r.MigrateToServer()
+	blocker := r.DB.Connect(t, pgtest.Admin)
 	lockHead := func() {
 		_, err := blocker.Exec(t.Context(), "BEGIN; SELECT 1 FROM loopx_control_plane.authority_heads FOR UPDATE")
 		require.NoError(t, err)
 	}
 
-	err := r.tryRunRemotely(remoteRun{request: rollbackRequest(), network: &pgtest.Network{}, beforeFreeze: lockHead})
+	err := tryRunRemotely(r, remoteRun{request: rig.RollbackRequest(), network: &pgtest.Network{}, beforeFreeze: lockHead})
 
 	refusal := hold.AsRefusal(err)
 	assert.Equal(t, "lock_timeout", refusal.Reason, "wrong result: %v", err)
 	assert.Contains(t, refusal.Sentence, fmt.Sprintf("session %d (", blocker.PgConn().PID()), "the session is not named")
 	require.NoError(t, blocker.Close(t.Context()))
-	r.requireLive()
+	requireLive(r)
 }
 
 func TestMovesWorkUnderUnusualDatabaseDefaults_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRemoteRig(t)
+	r := rig.NewRemote(t)
 	for _, setting := range []string{
 		"datestyle = 'SQL, DMY'",
 		"intervalstyle = sql_standard",
@@ -250,26 +251,26 @@ func TestMovesWorkUnderUnusualDatabaseDefaults_Slow(t *testing.T) {
 		"default_transaction_isolation = serializable",
 		"statement_timeout = '5min'",
 	} {
-		r.db.Exec(t, "ALTER DATABASE "+r.db.Name+" SET "+setting)
+		r.DB.Exec(t, "ALTER DATABASE "+r.DB.Name+" SET "+setting)
 	}
 
-	r.cutoverToServer()
-	r.requireFixtureReceipts(authority.KindPostgreSQL, "goal-file-v1")
+	r.CutoverToServer()
+	r.RequireFixtureReceipts(authority.KindPostgreSQL, "goal-file-v1")
 
 	t.Run("text keeps its encoding", func(t *testing.T) {
-		r.in(t).appendCommits(authority.KindPostgreSQL, "größe", 1)
+		r.In(t).AppendCommits(authority.KindPostgreSQL, "größe", 1)
 
-		found := r.db.Text(t, `SELECT count(*)::text FROM loopx_control_plane.authority_commits
+		found := r.DB.Text(t, `SELECT count(*)::text FROM loopx_control_plane.authority_commits
 			WHERE operation_id = 'gr' || chr(246) || chr(223) || 'e-0'`)
 		assert.Equal(t, "1", found, "the text was stored in another encoding")
 	})
 
 	t.Run("a read-only default is refused before the freeze", func(t *testing.T) {
-		r.in(t)
-		r.db.Exec(t, "ALTER DATABASE "+r.db.Name+" SET default_transaction_read_only = on")
+		r.In(t)
+		r.DB.Exec(t, "ALTER DATABASE "+r.DB.Name+" SET default_transaction_read_only = on")
 
-		err := r.tryRunRemotely(remoteRun{
-			request:      rollbackRequest(),
+		err := tryRunRemotely(r, remoteRun{
+			request:      rig.RollbackRequest(),
 			network:      &pgtest.Network{},
 			beforeFreeze: func() { assert.Fail(t, "the rollback reached the freeze") },
 		})
@@ -277,6 +278,6 @@ func TestMovesWorkUnderUnusualDatabaseDefaults_Slow(t *testing.T) {
 		assert.ErrorContains(t, err, "default_transaction_read_only", "the setting is not named")
 	})
 
-	r.run(rollbackRequest()) // its connection is older than the read-only default
-	r.requireAuthority(authority.KindFile)
+	r.Run(rig.RollbackRequest()) // its connection is older than the read-only default
+	r.RequireAuthority(authority.KindFile)
 }

@@ -11,86 +11,87 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 )
 
 func TestOutcomeIsNotReplayedForAReplacedDatabase(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	firstCutover := r.previewRequest(cutoverTo(authority.KindSQLite), "first")
-	r.requireOutcome(firstCutover, hold.KindDone, "done")
-	rollback := r.previewRequest(rollbackRequest(), "back")
-	r.requireOutcome(rollback, hold.KindDone, "done")
-	r.requireOutcome(firstCutover, hold.KindDone, "replayed")
+	r := rig.NewTiny(t)
+	firstCutover := r.PreviewRequest(rig.CutoverTo(authority.KindSQLite), "first")
+	r.RequireOutcome(firstCutover, hold.KindDone, "done")
+	rollback := r.PreviewRequest(rig.RollbackRequest(), "back")
+	r.RequireOutcome(rollback, hold.KindDone, "done")
+	r.RequireOutcome(firstCutover, hold.KindDone, "replayed")
 
-	r.run(cutoverTo(authority.KindSQLite))
+	r.Run(rig.CutoverTo(authority.KindSQLite))
 
-	before := r.hashRoot()
-	r.requireOutcome(firstCutover, hold.KindConflict, "operation_identity_mismatch")
-	r.requireOutcome(rollback, hold.KindDone, "replayed")
-	assert.Empty(t, before.Diff(r.hashRoot()), "a retry changed the runtime root")
+	before := r.HashRoot()
+	r.RequireOutcome(firstCutover, hold.KindConflict, "operation_identity_mismatch")
+	r.RequireOutcome(rollback, hold.KindDone, "replayed")
+	assert.Empty(t, before.Diff(r.HashRoot()), "a retry changed the runtime root")
 }
 
 func TestOutcomeIsNotReplayedForAReinstalledServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 	db := pgtest.New(t)
-	r.installSchema(db)
+	r.InstallSchema(db)
 	var executed []cutover.Request
 	for _, request := range []cutover.Request{
-		requestToServer(r, cutover.CommandFreeze),
+		rig.RequestToServer(r, cutover.CommandFreeze),
 		{Command: cutover.CommandImport},
 		{Command: cutover.CommandCompare},
-		promoteWithoutRehearsal(),
+		rig.PromoteWithoutRehearsal(),
 	} {
-		previewed := r.previewRequest(request, request.Command)
-		r.requireOutcome(previewed, hold.KindDone, "done")
-		r.requireOutcome(previewed, hold.KindDone, "replayed")
+		previewed := r.PreviewRequest(request, request.Command)
+		r.RequireOutcome(previewed, hold.KindDone, "done")
+		r.RequireOutcome(previewed, hold.KindDone, "replayed")
 		executed = append(executed, previewed)
 	}
 
-	r.execSQL("DROP SCHEMA loopx_control_plane CASCADE")
-	r.installSchema(db)
+	r.ExecSQL("DROP SCHEMA loopx_control_plane CASCADE")
+	r.InstallSchema(db)
 
-	before := r.hashRoot()
+	before := r.HashRoot()
 	for _, request := range executed {
-		r.requireOutcome(request, hold.KindUnproved, "selected_store_mismatch")
+		r.RequireOutcome(request, hold.KindUnproved, "selected_store_mismatch")
 	}
-	assert.Empty(t, before.Diff(r.hashRoot()), "a retry changed the runtime root")
+	assert.Empty(t, before.Diff(r.HashRoot()), "a retry changed the runtime root")
 }
 
 func TestPlanPinsTheHistoryOfADatabase(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	testPlanPinsHistory(t, cutoverTo(authority.KindFile), rollbackRequest())
+	testPlanPinsHistory(t, rig.CutoverTo(authority.KindFile), rig.RollbackRequest())
 }
 
 func TestPlanPinsTheHistoryOfADatabase_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	importToFile := cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindFile}}
-	testPlanPinsHistory(t, importToFile, freezeToFile())
+	testPlanPinsHistory(t, importToFile, rig.FreezeToFile())
 }
 
 // A database's revision is its identity and a count, so it stays the same when a row is rewritten.
 func testPlanPinsHistory(t *testing.T, requests ...cutover.Request) {
 	for _, request := range requests {
 		t.Run(request.Command, func(t *testing.T) {
-			r := newTinyRig(t)
-			r.migrateToSQLite()
-			r.appendCommits(authority.KindSQLite, "later", 2)
-			first := r.previewRequest(request, "first")
-			second := r.previewRequest(request, "second")
-			restoreDatabase := r.backUpFile(r.flow.Place.Database())
+			r := rig.NewTiny(t)
+			r.MigrateToSQLite()
+			r.AppendCommits(authority.KindSQLite, "later", 2)
+			first := r.PreviewRequest(request, "first")
+			second := r.PreviewRequest(request, "second")
+			restoreDatabase := r.BackUpFile(r.Flow.Place.Database())
 
-			r.damageRow(damagetest.Rewrite, r.storeRef(authority.KindSQLite), r.rows+1)
-			r.requireOutcome(first, hold.KindConflict, "plan_changed")
+			r.DamageRow(damagetest.Rewrite, r.StoreRef(authority.KindSQLite), r.Rows+1)
+			r.RequireOutcome(first, hold.KindConflict, "plan_changed")
 
 			// A history that has only grown still matches the plan.
 			restoreDatabase()
-			r.appendCommits(authority.KindSQLite, "since", 1)
-			r.requireOutcome(second, hold.KindDone, "done")
+			r.AppendCommits(authority.KindSQLite, "since", 1)
+			r.RequireOutcome(second, hold.KindDone, "done")
 		})
 	}
 }
@@ -98,25 +99,25 @@ func testPlanPinsHistory(t *testing.T, requests ...cutover.Request) {
 func TestResumedFreezeNoticesARewrittenDatabaseRow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.migrateToSQLite()
-	r.appendCommits(authority.KindSQLite, "later", 2)
-	r.killBehindFence(freezeToFile())
+	r := rig.NewTiny(t)
+	r.MigrateToSQLite()
+	r.AppendCommits(authority.KindSQLite, "later", 2)
+	r.KillBehindFence(rig.FreezeToFile())
 
-	r.damageRow(damagetest.Rewrite, r.storeRef(authority.KindSQLite), r.rows+1)
+	r.DamageRow(damagetest.Rewrite, r.StoreRef(authority.KindSQLite), r.Rows+1)
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "history_rewritten")
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "history_rewritten")
 }
 
 func TestLostOutcomeIsNotRebuiltForAReplacedDatabase(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	firstCutover := r.previewRequest(cutoverTo(authority.KindSQLite), "first")
-	r.requireOutcome(firstCutover, hold.KindDone, "done")
-	r.run(rollbackRequest())
-	r.run(cutoverTo(authority.KindSQLite))
-	r.loseOutcome("first")
+	r := rig.NewTiny(t)
+	firstCutover := r.PreviewRequest(rig.CutoverTo(authority.KindSQLite), "first")
+	r.RequireOutcome(firstCutover, hold.KindDone, "done")
+	r.Run(rig.RollbackRequest())
+	r.Run(rig.CutoverTo(authority.KindSQLite))
+	r.LoseOutcome("first")
 
-	r.requireOutcome(firstCutover, hold.KindConflict, "operation_identity_mismatch")
+	r.RequireOutcome(firstCutover, hold.KindConflict, "operation_identity_mismatch")
 }

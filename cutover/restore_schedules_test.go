@@ -160,7 +160,7 @@ func (r *timelineRig) restoreBackup(scope restoreScope, backup, current timeline
 		seen = current.seen
 	}
 	if scope != scopeRoot {
-		fixture.SamePlace(r, r.flow.Place.Root())
+		fixture.SamePlace(r, r.Flow.Place.Root())
 	}
 	return surviving, seen
 }
@@ -168,7 +168,7 @@ func (r *timelineRig) restoreBackup(scope restoreScope, backup, current timeline
 // filesWithOlderStores returns the current files, with the backup's version of each store that both have.
 func (r *timelineRig) filesWithOlderStores(current, backup timelineSnapshot) map[string][]byte {
 	files := maps.Clone(current.files)
-	for _, path := range []string{r.flow.Place.Journal(), r.flow.Place.Database()} {
+	for _, path := range []string{r.Flow.Place.Journal(), r.Flow.Place.Database()} {
 		if current.files[path] == nil || backup.files[path] == nil {
 			continue
 		}
@@ -212,14 +212,14 @@ func (r *timelineRig) recoverAsOperator(rng *rand.Rand, scope restoreScope) (los
 
 	// The manual says to adopt a restored root. After a restore of the disk, the operator may omit that.
 	if scope == scopeRoot || scope == scopeDisk && rng.IntN(2) == 0 {
-		if r.runStatus().Position.Live() {
+		if r.RunStatus().Position.Live() {
 			r.requireAtMostOneWritableStore()
 		}
 		run(takeOwnership)
 	}
 
 	for range 10 {
-		status := r.runStatus()
+		status := r.RunStatus()
 		r.Logf("status: %s", status.Position.Row().Name)
 		interrupted := status.Manifest != nil && status.Manifest.Intent != nil
 		if status.Position.Live() && !interrupted {
@@ -244,7 +244,7 @@ func (r *timelineRig) recoverAsOperator(rng *rand.Rand, scope restoreScope) (los
 
 // runRecoveryCommand accepts every hold. The command may fail, but a success must not leave two writable stores.
 func (r *timelineRig) runRecoveryCommand(request cutover.Request) (lossReported bool) {
-	accepted, err := r.tryRunAcceptingHolds(request)
+	accepted, err := r.TryRunAcceptingHolds(request)
 	r.Logf("%s, accepting %v: %v", request.Command, accepted, err)
 	if err == nil {
 		r.requireAtMostOneWritableStore()
@@ -275,6 +275,6 @@ func (r *timelineRig) requireSoleAuthorityWith(operations []string) {
 	}
 
 	require.True(r.T, r.offerCommit(kind, "last"), "status is healthy, but the %s store refuses a write", kind)
-	stored := r.auditOperations(kind, side.AccessLive)
+	stored := r.AuditOperations(kind, side.AccessLive)
 	require.Subset(r.T, stored, operations, "the %s store lacks acknowledged commits", kind)
 }

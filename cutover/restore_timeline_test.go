@@ -23,13 +23,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // timelineRig records snapshots of a Goal while commands run, and can return its files or its server to any of them.
 type timelineRig struct {
-	*rig
+	*rig.Rig
 	dir    string // holds the runtime root and the project
 	admin  *pgx.Conn
 	tables []string // qualified names of those snapshotTables that the schema has
@@ -82,19 +83,19 @@ func newTimelineRig(t *testing.T, markdown bool) *timelineRig {
 	t.Helper()
 	r := &timelineRig{}
 	if markdown {
-		r.rig = newMarkdownRig(t).rig
+		r.Rig = rig.NewMarkdown(t).Rig
 	} else {
-		r.rig = newTinyRig(t)
+		r.Rig = rig.NewTiny(t)
 	}
-	r.dir = filepath.Dir(r.flow.Place.Root())
-	r.skipsRootHash = true
+	r.dir = filepath.Dir(r.Flow.Place.Root())
+	r.SkipsRootHash = true
 
 	db := pgtest.New(t)
-	r.installSchema(db)
+	r.InstallSchema(db)
 	stores := store.Opener{Wait: time.Minute}.Pooled()
 	t.Cleanup(stores.Close)
-	r.flow.Stores = stores
-	r.flow.Tenant = tenant
+	r.Flow.Stores = stores
+	r.Flow.Tenant = rig.Tenant
 
 	const selectExistingTables = `SELECT array_agg('loopx_control_plane.' || t ORDER BY n)
 		FROM unnest($1::text[]) WITH ORDINALITY AS x (t, n)
@@ -105,7 +106,7 @@ func newTimelineRig(t *testing.T, markdown bool) *timelineRig {
 }
 
 func (r *timelineRig) in(t *testing.T) *timelineRig {
-	r.rig.in(t)
+	r.Rig.In(t)
 	return r
 }
 
@@ -124,12 +125,12 @@ func (r *timelineRig) runScript(script string) {
 			WritersStopped: r.readAuthority() == authority.KindLegacy,
 		}
 		if request.To.Kind == authority.KindPostgreSQL {
-			request.To = requestToServer(r.rig, command).To
+			request.To = rig.RequestToServer(r.Rig, command).To
 		}
 		if command == cutover.CommandCutover {
 			request.MaxStall = time.Minute
 		}
-		_, err := r.tryRunAcceptingHolds(request)
+		_, err := r.TryRunAcceptingHolds(request)
 		require.NoError(r.T, err, "%s failed", word)
 	}
 }
@@ -141,7 +142,7 @@ func (r *timelineRig) writeAndRunStatus() {
 	}
 	require.NoError(r.T, r.trySnapshot("write"))
 
-	r.runStatus()
+	r.RunStatus()
 	r.seen = slices.Clone(r.acknowledged)
 	require.NoError(r.T, r.trySnapshot("status"))
 }
@@ -149,7 +150,7 @@ func (r *timelineRig) writeAndRunStatus() {
 // readAuthority returns the kind of store that LoopX on this host uses, or "" if the Goal is blocked.
 func (r *timelineRig) readAuthority() authority.Kind {
 	r.Helper()
-	observed, err := r.flow.Goal().Observe(r.Context())
+	observed, err := r.Flow.Goal().Observe(r.Context())
 	require.NoError(r.T, err)
 	if verdict := observed.Authority(); !verdict.Blocked {
 		return verdict.Kind
@@ -163,8 +164,8 @@ func (r *timelineRig) offerCommit(kind authority.Kind, id string) (acknowledged 
 	if kind == "" || kind == authority.KindLegacy {
 		return false
 	}
-	history := r.openStore(kind, side.AccessWrite)
-	err := r.tryCommitSameHead(history, id)
+	history := r.OpenStore(kind, side.AccessWrite)
+	err := r.TryCommitSameHead(history, id)
 	require.NoError(r.T, history.Close())
 	return err == nil
 }
@@ -239,7 +240,7 @@ func (r *timelineRig) replaceHostFiles(files map[string][]byte) {
 	require.NoError(r.T, os.RemoveAll(r.dir))
 	for path, text := range files {
 		require.NoError(r.T, os.MkdirAll(filepath.Dir(path), 0o700))
-		writeFile(r.T, path, text)
+		rig.WriteFile(r.T, path, text)
 	}
 }
 

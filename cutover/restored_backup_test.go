@@ -14,49 +14,50 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // forkWithRestoredManifest copies a runtime root and the database, and restores the manifest and host file of a
 // backup into that root. Neither copy can tell that it is one.
-func (r *rig) forkWithRestoredManifest(t *testing.T, db *pgtest.Database, root, backup string) *rig {
+func forkWithRestoredManifest(r *rig.Rig, t *testing.T, db *pgtest.Database, root, backup string) *rig.Rig {
 	t.Helper()
-	r.disconnect()
+	r.Disconnect()
 	forkedDB, drop := db.Copy(t)
 	t.Cleanup(drop)
 	forkedRoot := filepath.Join(t.TempDir(), "runtime")
 	require.NoError(t, os.CopyFS(forkedRoot, os.DirFS(root)))
-	fork := &rig{T: t, ops: 1000}
-	fork.useRoot(forkedRoot)
-	fork.flow.Server = forkedDB.DSN(pgtest.Admin)
+	fork := &rig.Rig{T: t, Ops: 1000}
+	fork.UseRoot(forkedRoot)
+	fork.Flow.Server = forkedDB.DSN(pgtest.Admin)
 
-	folder, err := filepath.Rel(forkedRoot, fork.flow.Folder.Dir())
+	folder, err := filepath.Rel(forkedRoot, fork.Flow.Folder.Dir())
 	require.NoError(t, err)
 	for _, name := range []string{"manifest.json", "host.json"} {
-		text := fork.readText(filepath.Join(backup, folder, name))
-		writeFile(t, fork.migrationFile(name), []byte(text))
+		text := fork.ReadText(filepath.Join(backup, folder, name))
+		rig.WriteFile(t, fork.MigrationFile(name), []byte(text))
 	}
 
 	fixture.SamePlace(t, forkedRoot)
-	fork.loseOriginal(db)
-	fork.execSQL("UPDATE loopx_control_plane.loopx_migrate_home SET place = loopx_control_plane.loopx_migrate_place()")
+	fork.LoseOriginal(db)
+	fork.ExecSQL("UPDATE loopx_control_plane.loopx_migrate_home SET place = loopx_control_plane.loopx_migrate_place()")
 	return fork
 }
 
 // recoverFromRestore runs the commands that status prints until the Goal is live. It allows three, not counting
 // those that only continue a migration.
-func (r *rig) recoverFromRestore() {
+func recoverFromRestore(r *rig.Rig) {
 	r.Helper()
 	migrationSteps := []string{cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote}
 	repairs := 0
 	for {
-		status := r.peekAtStatus()
+		status := r.PeekAtStatus()
 		if status.Position.Live() {
 			return
 		}
 		require.Less(r.T, repairs, 3, "the Goal is still not live: %s", status.Position.Row().Name)
 
-		command := r.runFollowingRefusals(r.requireUnattendedStep(status))
+		command := runFollowingRefusals(r, r.RequireUnattendedStep(status))
 		r.Logf("%s: ran %s", status.Position.Row().Name, command)
 		if !slices.Contains(migrationSteps, command) {
 			repairs++
@@ -65,10 +66,10 @@ func (r *rig) recoverFromRestore() {
 }
 
 // runFollowingRefusals runs a command, or what its refusal prints instead. It returns the command that succeeded.
-func (r *rig) runFollowingRefusals(request cutover.Request) string {
+func runFollowingRefusals(r *rig.Rig, request cutover.Request) string {
 	r.Helper()
 	for attempt := 1; ; attempt++ {
-		result, err := r.tryRun(request)
+		result, err := r.TryRun(request)
 		if err == nil {
 			return request.Command
 		}
@@ -88,171 +89,171 @@ func (r *rig) runFollowingRefusals(request cutover.Request) string {
 func TestGoalOnAServerRecoversFromARestoredBackup_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
+	r := rig.New(t, "goal-file-v1")
 	db := pgtest.New(t)
-	r.installSchema(db)
+	r.InstallSchema(db)
 	var serverCommits, journalCommits []string
 	backups := map[string]string{}
 	backUp := func(stage string) {
 		backups[stage] = filepath.Join(t.TempDir(), "backup")
-		require.NoError(t, os.CopyFS(backups[stage], os.DirFS(r.flow.Place.Root())))
+		require.NoError(t, os.CopyFS(backups[stage], os.DirFS(r.Flow.Place.Root())))
 	}
 	testRestores := func(now string, earlierStages []string) {
 		for _, stage := range earlierStages {
 			t.Run(stage+" manifest when "+now, func(t *testing.T) {
-				restored := r.forkWithRestoredManifest(t, db, r.flow.Place.Root(), backups[stage])
+				restored := forkWithRestoredManifest(r, t, db, r.Flow.Place.Root(), backups[stage])
 
-				restored.recoverFromRestore()
+				recoverFromRestore(restored)
 
-				restored.assertOnlyWritableStoreHas(slices.Concat(serverCommits, journalCommits))
+				restored.AssertOnlyWritableStoreHas(slices.Concat(serverCommits, journalCommits))
 			})
 			t.Run(stage+" root when "+now, func(t *testing.T) {
-				restored := r.forkWithRestoredManifest(t, db, backups[stage], backups[stage])
+				restored := forkWithRestoredManifest(r, t, db, backups[stage], backups[stage])
 
-				restored.recoverFromRestore()
+				recoverFromRestore(restored)
 
-				restored.assertOnlyWritableStoreHas(serverCommits) // the backup replaced the journal
+				restored.AssertOnlyWritableStoreHas(serverCommits) // the backup replaced the journal
 			})
 		}
 	}
 
-	r.run(requestToServer(r, cutover.CommandImport))
+	r.Run(rig.RequestToServer(r, cutover.CommandImport))
 	backUp("planned")
-	r.run(requestToServer(r, cutover.CommandFreeze))
+	r.Run(rig.RequestToServer(r, cutover.CommandFreeze))
 	backUp("frozen")
-	r.run(cutover.Request{Command: cutover.CommandImport})
+	r.Run(cutover.Request{Command: cutover.CommandImport})
 	backUp("imported")
 
-	r.run(cutover.Request{Command: cutover.CommandCompare})
+	r.Run(cutover.Request{Command: cutover.CommandCompare})
 	testRestores("verified", []string{"planned"})
 	backUp("verified")
 
-	r.run(promoteWithoutRehearsal())
-	r.appendCommits(authority.KindPostgreSQL, "live", 2)
+	r.Run(rig.PromoteWithoutRehearsal())
+	r.AppendCommits(authority.KindPostgreSQL, "live", 2)
 	serverCommits = []string{"live-0", "live-1"}
 	testRestores("promoted", []string{"planned", "frozen", "verified"})
 	t.Run("a clone can detach instead", func(t *testing.T) {
-		clone := r.forkWithRestoredManifest(t, db, backups["verified"], backups["verified"])
-		clone.requireDetachLeavesServerOpen()
+		clone := forkWithRestoredManifest(r, t, db, backups["verified"], backups["verified"])
+		requireDetachLeavesServerOpen(clone)
 	})
 	backUp("promoted")
 
-	r.killBehindFence(rollbackRequest())
+	r.KillBehindFence(rig.RollbackRequest())
 	testRestores("fenced", []string{"planned", "imported", "promoted"})
 	backUp("fenced")
 
-	r.run(cutover.Request{Command: cutover.CommandResume})
-	r.appendCommits(authority.KindFile, "home", 1)
+	r.Run(cutover.Request{Command: cutover.CommandResume})
+	r.AppendCommits(authority.KindFile, "home", 1)
 	journalCommits = []string{"home-0"}
 	testRestores("rolled back", []string{"planned", "verified", "promoted", "fenced"})
 }
 
 // requireDetachLeavesServerOpen fails unless status offers to detach this root, which can then return to its
 // journal without changing the server.
-func (r *rig) requireDetachLeavesServerOpen() {
+func requireDetachLeavesServerOpen(r *rig.Rig) {
 	r.Helper()
-	steps := r.peekAtStatus().Next
+	steps := r.PeekAtStatus().Next
 	detach := slices.IndexFunc(steps, func(step cutover.Way) bool { return step.Do.Detach })
-	require.NotEqual(r.T, -1, detach, "status does not offer to detach: %s", formatNextSteps(steps))
-	before := r.describeServer()
+	require.NotEqual(r.T, -1, detach, "status does not offer to detach: %s", rig.FormatNextSteps(steps))
+	before := r.DescribeServer()
 	require.Contains(r.T, before, "Open:true", "the server was not open at the start")
 
-	r.runFollowingRefusals(steps[detach].Do)
-	r.runFollowingRefusals(cutover.Request{Command: cutover.CommandAbort})
-	r.appendCommits(authority.KindFile, "alone", 1)
+	runFollowingRefusals(r, steps[detach].Do)
+	runFollowingRefusals(r, cutover.Request{Command: cutover.CommandAbort})
+	r.AppendCommits(authority.KindFile, "alone", 1)
 
-	require.Equal(r.T, before, r.describeServer(), "the clone changed the server")
+	require.Equal(r.T, before, r.DescribeServer(), "the clone changed the server")
 }
 
 func TestOutdatedManifestIsUpdatedFromTheStores(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
-	path := r.migrationFile("manifest.json")
+	r := rig.New(t, "goal-file-v1")
+	path := r.MigrationFile("manifest.json")
 	restoreManifest := map[manifest.Phase]func(){}
-	r.run(requestToSQLite(cutover.CommandImport))
-	restoreManifest[manifest.PhasePlanned] = r.backUpFile(path)
-	r.run(cutover.Request{Command: cutover.CommandFreeze})
-	restoreManifest[manifest.PhaseFrozen] = r.backUpFile(path)
-	r.run(cutover.Request{Command: cutover.CommandImport})
-	restoreManifest[manifest.PhaseImported] = r.backUpFile(path)
-	r.run(cutover.Request{Command: cutover.CommandCompare})
-	r.run(cutover.Request{Command: cutover.CommandPromote})
-	r.appendCommits(authority.KindSQLite, "after", 2)
+	r.Run(rig.RequestToSQLite(cutover.CommandImport))
+	restoreManifest[manifest.PhasePlanned] = r.BackUpFile(path)
+	r.Run(cutover.Request{Command: cutover.CommandFreeze})
+	restoreManifest[manifest.PhaseFrozen] = r.BackUpFile(path)
+	r.Run(cutover.Request{Command: cutover.CommandImport})
+	restoreManifest[manifest.PhaseImported] = r.BackUpFile(path)
+	r.Run(cutover.Request{Command: cutover.CommandCompare})
+	r.Run(cutover.Request{Command: cutover.CommandPromote})
+	r.AppendCommits(authority.KindSQLite, "after", 2)
 
 	for _, phase := range []manifest.Phase{manifest.PhasePlanned, manifest.PhaseFrozen, manifest.PhaseImported} {
 		t.Run(string(phase), func(t *testing.T) {
-			r := r.in(t)
+			r := r.In(t)
 			restoreManifest[phase]()
-			require.Equal(t, phase, r.readManifest().Phase, "the backup is from another phase")
+			require.Equal(t, phase, r.ReadManifest().Phase, "the backup is from another phase")
 
-			r.runFollowingRefusals(r.peekAtStatus().Next[0].Do)
+			runFollowingRefusals(r, r.PeekAtStatus().Next[0].Do)
 
-			updated := r.readManifest()
+			updated := r.ReadManifest()
 			assert.Equal(t, manifest.PhasePromoted, updated.Phase, "the manifest is still outdated")
 			assert.Empty(t, updated.Incidents, "an incident was recorded")
 		})
 	}
 
-	r.requireManifestVerifies()
-	result := r.run(rollbackRequest())
-	assertExportedCount(t, 2, result)
-	r.requireAuthority(authority.KindFile)
-	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
+	r.RequireManifestVerifies()
+	result := r.Run(rig.RollbackRequest())
+	rig.AssertExportedCount(t, 2, result)
+	r.RequireAuthority(authority.KindFile)
+	r.RequireFixtureReceipts(authority.KindFile, "goal-file-v1")
 }
 
 // migrateWithManifestBackup migrates to SQLite, and returns a function that restores the manifest of the freeze.
-func (r *rig) migrateWithManifestBackup() (restoreManifest func()) {
+func migrateWithManifestBackup(r *rig.Rig) (restoreManifest func()) {
 	r.Helper()
-	r.run(freezeToSQLite())
-	restoreManifest = r.backUpFile(r.migrationFile("manifest.json"))
-	r.run(cutover.Request{Command: cutover.CommandImport})
-	r.run(cutover.Request{Command: cutover.CommandCompare})
-	r.run(cutover.Request{Command: cutover.CommandPromote})
+	r.Run(rig.FreezeToSQLite())
+	restoreManifest = r.BackUpFile(r.MigrationFile("manifest.json"))
+	r.Run(cutover.Request{Command: cutover.CommandImport})
+	r.Run(cutover.Request{Command: cutover.CommandCompare})
+	r.Run(cutover.Request{Command: cutover.CommandPromote})
 	return restoreManifest
 }
 
 func TestOutdatedManifestIsClosedIfTheSourceIsGone(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
-	restoreManifest := r.migrateWithManifestBackup()
-	r.appendCommits(authority.KindSQLite, "after", 2)
+	r := rig.New(t, "goal-file-v1")
+	restoreManifest := migrateWithManifestBackup(r)
+	r.AppendCommits(authority.KindSQLite, "after", 2)
 	restoreManifest()
-	require.NoError(t, os.Remove(r.retiredJournalPath()))
+	require.NoError(t, os.Remove(r.RetiredJournalPath()))
 
-	result := r.run(cutover.Request{Command: cutover.CommandResume})
+	result := r.Run(cutover.Request{Command: cutover.CommandResume})
 
 	assert.Equal(t, manifest.PhaseAborted, result.Phase, "resume did not close the migration")
-	status := r.peekAtStatus()
+	status := r.PeekAtStatus()
 	assert.True(t, status.Position.Live(), "the Goal is not live: %s", status.Position.Row().Name)
 	require.Equal(t, cutover.CommandCutover, status.Next[0].Do.Command, "status offers no new migration")
-	r.runFollowingRefusals(status.Next[0].Do)
-	r.requireOperationsAfterFixture(authority.KindFile, []string{"after-0", "after-1"})
+	runFollowingRefusals(r, status.Next[0].Do)
+	r.RequireOperationsAfterFixture(authority.KindFile, []string{"after-0", "after-1"})
 }
 
 // An unknown or different server does not prove that the source is gone, so a rollback must remain possible.
 func TestOutdatedManifestIsKeptUntilItsServerIsGiven_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigOnServer(t)
-	server := r.flow.Server
-	restoreManifest := r.migrateWithManifestBackup()
+	r := rig.NewTinyOnServer(t)
+	server := r.Flow.Server
+	restoreManifest := migrateWithManifestBackup(r)
 	restoreManifest()
-	host, err := r.flow.Folder.LoadHost()
+	host, err := r.Flow.Folder.LoadHost()
 	require.NoError(t, err)
 	host.Postgres = ""
-	require.NoError(t, r.flow.Folder.SaveHost(host))
+	require.NoError(t, r.Flow.Folder.SaveHost(host))
 	resume := cutover.Request{Command: cutover.CommandResume}
 
-	r.flow.Server = ""
-	r.requireRefusal(resume, hold.KindUsage, "server_required")
+	r.Flow.Server = ""
+	r.RequireRefusal(resume, hold.KindUsage, "server_required")
 
-	r.addServer()
-	r.requireRefusal(resume, hold.KindRefused, "store_identity_mismatch")
+	r.AddServer()
+	r.RequireRefusal(resume, hold.KindRefused, "store_identity_mismatch")
 
-	r.flow.Server = server
-	r.run(resume)
-	r.run(rollbackRequest())
-	r.requireAuthority(authority.KindPostgreSQL)
+	r.Flow.Server = server
+	r.Run(resume)
+	r.Run(rig.RollbackRequest())
+	r.RequireAuthority(authority.KindPostgreSQL)
 }

@@ -12,99 +12,100 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 func TestResumeClosesTheManifestAfterLoopXHasMovedTheGoalBack(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.appendCommits(authority.KindSQLite, "later", 1)
-	r.moveToJournalAsLoopXDoes()
-	refusal := r.requireRefusal(rollbackRequest(), hold.KindUnproved, "target_not_authority")
+	r := rig.NewTinyAfterCutover(t)
+	r.AppendCommits(authority.KindSQLite, "later", 1)
+	moveToJournalAsLoopXDoes(r)
+	refusal := r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "target_not_authority")
 	assert.Contains(t, refusal.Sentence, "the Goal is in the journal now", "wrong cause")
 
-	r.run(resumeRequest())
+	r.Run(resumeRequest())
 
-	assert.Equal(t, manifest.PhaseRolledBack, r.readManifest().Phase, "the manifest is not closed")
-	r.requireReceipt(authority.KindFile, "later-0")
+	assert.Equal(t, manifest.PhaseRolledBack, r.ReadManifest().Phase, "the manifest is not closed")
+	r.RequireReceipt(authority.KindFile, "later-0")
 }
 
 func TestResumeKeepsTheManifestIfTheSourceLacksMigratedCommits(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	restoreJournal := r.backUpFile(r.flow.Place.Journal())
-	r.appendCommits(authority.KindFile, "migrated", 1)
-	r.cutoverAndRequireSQLite()
+	r := rig.NewTiny(t)
+	restoreJournal := r.BackUpFile(r.Flow.Place.Journal())
+	r.AppendCommits(authority.KindFile, "migrated", 1)
+	r.CutoverAndRequireSQLite()
 	restoreJournal()
-	require.NoError(t, os.Remove(r.flow.Place.Database()))
-	require.NoError(t, os.Remove(r.flow.Place.Selector()))
+	require.NoError(t, os.Remove(r.Flow.Place.Database()))
+	require.NoError(t, os.Remove(r.Flow.Place.Selector()))
 
-	r.requireRefusal(resumeRequest(), hold.KindUnproved, "store_not_as_bound")
+	r.RequireRefusal(resumeRequest(), hold.KindUnproved, "store_not_as_bound")
 
-	assert.Equal(t, manifest.PhasePromoted, r.readManifest().Phase, "the manifest was closed")
+	assert.Equal(t, manifest.PhasePromoted, r.ReadManifest().Phase, "the manifest was closed")
 }
 
 func TestResumeComparesTheStoresAgainUnderTheLocks(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.moveToJournalAsLoopXDoes()
-	execute := r.previewRequest(resumeRequest(), "repair")
-	r.asSoonAs(func() bool { return pathname.Exists(r.flow.Place.MaintenanceLock() + ".ts-effect.lock") },
-		func() { r.appendCommits(authority.KindSQLite, "meanwhile", 1) })
+	r := rig.NewTinyAfterCutover(t)
+	moveToJournalAsLoopXDoes(r)
+	execute := r.PreviewRequest(resumeRequest(), "repair")
+	r.AsSoonAs(func() bool { return pathname.Exists(r.Flow.Place.MaintenanceLock() + ".ts-effect.lock") },
+		func() { r.AppendCommits(authority.KindSQLite, "meanwhile", 1) })
 
-	_, err := r.tryDispatch(execute)
+	_, err := r.TryDispatch(execute)
 
-	assertErrorReason(t, err, hold.Outdated)
+	rig.AssertErrorReason(t, err, hold.Outdated)
 }
 
 func TestFrozenRollbackIsUndoneWithAManifestFromBeforeThePromotion(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	restoreManifest := r.migrateWithManifestBackup()
-	r.appendCommits(authority.KindSQLite, "later", 1)
-	commits := r.listCommits(authority.KindSQLite)
-	r.killAsSoonAs(r.isFrozen, rollbackRequest())
+	r := rig.NewTiny(t)
+	restoreManifest := migrateWithManifestBackup(r)
+	r.AppendCommits(authority.KindSQLite, "later", 1)
+	commits := r.ListCommits(authority.KindSQLite)
+	r.KillAsSoonAs(r.IsFrozen, rig.RollbackRequest())
 	restoreManifest()
 
-	r.run(resumeRequest())
+	r.Run(resumeRequest())
 
-	r.requireWritableWith(authority.KindSQLite, commits)
+	r.RequireWritableWith(authority.KindSQLite, commits)
 }
 
 func TestUnrecordedFreezeOfMarkdownFilesIsUndone(t *testing.T) {
 	t.Parallel()
-	r := newMarkdownRig(t)
-	r.failTwoCutovers(cutoverMarkdown())
-	restoreManifest := r.backUpFile(r.migrationFile("manifest.json"))
-	r.run(freezeMarkdown())
+	r := rig.NewMarkdown(t)
+	r.FailTwoCutovers(rig.CutoverMarkdown())
+	restoreManifest := r.BackUpFile(r.MigrationFile("manifest.json"))
+	r.Run(rig.FreezeMarkdown())
 	restoreManifest()
 
-	r.run(resumeRequest())
+	r.Run(resumeRequest())
 
-	r.requireMarkdownAuthority()
+	r.RequireMarkdownAuthority()
 }
 
 func TestFrozenMarkdownFilesAreOpenedWithoutAManifest(t *testing.T) {
 	t.Parallel()
-	r := newMarkdownRig(t)
-	r.run(freezeMarkdown())
-	require.NoError(t, os.RemoveAll(r.flow.Folder.Dir()))
+	r := rig.NewMarkdown(t)
+	r.Run(rig.FreezeMarkdown())
+	require.NoError(t, os.RemoveAll(r.Flow.Folder.Dir()))
 
-	r.run(cutover.Request{Command: cutover.CommandAbort, WithoutRecord: true})
+	r.Run(cutover.Request{Command: cutover.CommandAbort, WithoutRecord: true})
 
-	r.requireMarkdownAuthority()
+	r.RequireMarkdownAuthority()
 }
 
 func TestEmptiedServerGetsItsRowsBackBeforeItsFenceIsLifted_Slow(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigOnServer(t)
-	commits := r.listCommits(authority.KindPostgreSQL)
-	fenceID := fenceid.OfRollback(r.readManifest().MigrationID)
-	r.fenceMigratedTarget(fenceID)
-	require.NoError(t, r.flow.Goal().Store(r.readManifest(), side.Target).Leave(t.Context(), side.Quarantine))
+	r := rig.NewTinyOnServer(t)
+	commits := r.ListCommits(authority.KindPostgreSQL)
+	fenceID := fenceid.OfRollback(r.ReadManifest().MigrationID)
+	fenceMigratedTarget(r, fenceID)
+	require.NoError(t, r.Flow.Goal().Store(r.ReadManifest(), side.Target).Leave(t.Context(), side.Quarantine))
 
-	r.run(abortRequest())
+	r.Run(abortRequest())
 
-	r.requireWritableWith(authority.KindPostgreSQL, commits)
+	r.RequireWritableWith(authority.KindPostgreSQL, commits)
 }

@@ -19,15 +19,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // beforeFreeze calls do once, when a move has finished its pre-copy and has not yet taken LoopX's locks.
-func (r *rig) beforeFreeze(do func()) {
-	probes := r.flow.Probes
+func beforeFreeze(r *rig.Rig, do func()) {
+	probes := r.Flow.Probes
 	called := false
-	r.flow.Probes = func(arm authority.Kind) fence.Prober {
+	r.Flow.Probes = func(arm authority.Kind) fence.Prober {
 		if !called {
 			called = true
 			do()
@@ -38,10 +39,10 @@ func (r *rig) beforeFreeze(do func()) {
 }
 
 // countFrozenReads counts the reports of reading a history while the Goal is frozen.
-func (r *rig) countFrozenReads() *atomic.Int64 {
+func countFrozenReads(r *rig.Rig) *atomic.Int64 {
 	var reads atomic.Int64
-	r.flow.Watch = func(p side.Progress) {
-		if p.Done == reportedCursor && r.isFrozen() {
+	r.Flow.Watch = func(p side.Progress) {
+		if p.Done == reportedCursor && r.IsFrozen() {
 			reads.Add(1)
 		}
 	}
@@ -52,19 +53,19 @@ func (r *rig) countFrozenReads() *atomic.Int64 {
 const reportedCursor = 256
 
 // newLongMarkdownRig returns a Goal that was migrated to SQLite, and has grown past reportedCursor.
-func newLongMarkdownRig(t *testing.T) *markdownRig {
-	r := newMigratedMarkdownRig(t)
-	r.flow.Stores = store.Remembering()
-	database := r.openSQLite(side.AccessWrite)
+func newLongMarkdownRig(t *testing.T) *rig.MarkdownRig {
+	r := rig.NewMigratedMarkdown(t)
+	r.Flow.Stores = store.Remembering()
+	database := r.OpenSQLite(side.AccessWrite)
 	for i := range reportedCursor {
-		require.NoError(t, r.tryCommitSameHead(database, fmt.Sprint("filler-", i)))
+		require.NoError(t, r.TryCommitSameHead(database, fmt.Sprint("filler-", i)))
 	}
 	require.NoError(t, database.Close())
 	return r
 }
 
-func (r *markdownRig) stagedArchive() string {
-	return filepath.Join(r.flow.Folder.Staging(r.readManifest().MigrationID), "return", "history.tmp-staged")
+func stagedArchive(r *rig.MarkdownRig) string {
+	return filepath.Join(r.Flow.Folder.Staging(r.ReadManifest().MigrationID), "return", "history.tmp-staged")
 }
 
 func renameOperationLater(text []byte) []byte {
@@ -75,16 +76,16 @@ func TestQuietRoundTripThroughMarkdownReadsNoHistoryWhileFrozen(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newLongMarkdownRig(t)
-	commits := r.listCommits(authority.KindSQLite)
-	reads := r.countFrozenReads()
+	commits := r.ListCommits(authority.KindSQLite)
+	reads := countFrozenReads(r.Rig)
 
-	r.run(rollbackToMarkdown())
+	r.Run(rig.RollbackToMarkdown())
 	assert.Zero(t, reads.Swap(0), "the rollback read the history during its downtime")
 
-	r.run(cutoverMarkdown())
+	r.Run(rig.CutoverMarkdown())
 	assert.Zero(t, reads.Load(), "the cutover read the history during its downtime")
-	assert.Equal(t, commits, r.listCommits(authority.KindSQLite)[:len(commits)], "the history has changed")
-	r.requireManifestVerifies()
+	assert.Equal(t, commits, r.ListCommits(authority.KindSQLite)[:len(commits)], "the history has changed")
+	r.RequireManifestVerifies()
 }
 
 func TestLateCommitIsArchivedWithProgress(t *testing.T) {
@@ -92,90 +93,90 @@ func TestLateCommitIsArchivedWithProgress(t *testing.T) {
 	t.Parallel()
 	r := newLongMarkdownRig(t)
 	var late authority.Head
-	r.beforeFreeze(func() { late = r.changeTodos(authority.KindSQLite, "last", 1) })
-	reads := r.countFrozenReads()
+	beforeFreeze(r.Rig, func() { late = r.ChangeTodos(authority.KindSQLite, "last", 1) })
+	reads := countFrozenReads(r.Rig)
 
-	r.run(rollbackToMarkdown())
+	r.Run(rig.RollbackToMarkdown())
 
-	archive := filepath.Join(r.flow.Place.Root(), r.readManifest().Rollback.Archive.Where)
+	archive := filepath.Join(r.Flow.Place.Root(), r.ReadManifest().Rollback.Archive.Where)
 	seal, err := export.ProveArchive(t.Context(), archive)
 	require.NoError(t, err)
 	assert.Equal(t, late.Cursor, seal.Cursor, "the archive lacks the late commit")
 	assert.EqualValues(t, 2, reads.Load(), "writing the archive and reading it back must each report progress")
-	r.requireNoFile(r.stagedArchive())
+	r.RequireNoFile(stagedArchive(r))
 }
 
 func TestRollbackRefusesAStagedArchiveThatHasChanged(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
-	r.beforeFreeze(func() { damagetest.Edit(t, r.stagedArchive(), renameOperationLater) })
+	r := rig.NewMigratedMarkdown(t)
+	beforeFreeze(r.Rig, func() { damagetest.Edit(t, stagedArchive(r), renameOperationLater) })
 
-	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "archive_differs")
+	r.RequireRefusal(rig.RollbackToMarkdown(), hold.KindUnproved, "archive_differs")
 
-	r.requireAuthority(authority.KindSQLite)
-	r.run(rollbackToMarkdown())
-	r.requireManifestVerifies()
+	r.RequireAuthority(authority.KindSQLite)
+	r.Run(rig.RollbackToMarkdown())
+	r.RequireManifestVerifies()
 }
 
 func TestStagedArchiveOfAKilledRollbackIsNotUsed(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	for command, archives := range map[string]int{cutover.CommandResume: 1, cutover.CommandAbort: 0} {
-		r := newMigratedMarkdownRig(t)
-		r.killBehindFence(rollbackToMarkdown())
-		damagetest.Edit(t, r.stagedArchive(), renameOperationLater)
-		partial := r.stagedArchive() + ".partial.tmp-1-1" // as an earlier kill leaves it
+		r := rig.NewMigratedMarkdown(t)
+		r.KillBehindFence(rig.RollbackToMarkdown())
+		damagetest.Edit(t, stagedArchive(r), renameOperationLater)
+		partial := stagedArchive(r) + ".partial.tmp-1-1" // as an earlier kill leaves it
 		require.NoError(t, os.WriteFile(partial, []byte("{"), 0o600))
 
-		r.run(cutover.Request{Command: command})
+		r.Run(cutover.Request{Command: command})
 
-		retained, err := filepath.Glob(filepath.Join(r.flow.Folder.Dir(), "retained", "*", "*"))
+		retained, err := filepath.Glob(filepath.Join(r.Flow.Folder.Dir(), "retained", "*", "*"))
 		require.NoError(t, err)
 		assert.Len(t, retained, archives, "wrong archives after %s", command)
-		r.requireNoFile(r.stagedArchive())
-		r.requireNoFile(partial)
-		r.requireManifestVerifies()
+		r.RequireNoFile(stagedArchive(r))
+		r.RequireNoFile(partial)
+		r.RequireManifestVerifies()
 	}
 }
 
 func TestCutoverRefusesARetainedHistoryThatChangesAfterItsCopy(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
-	r.flow.Stores = store.Remembering()
-	r.run(rollbackToMarkdown())
-	archive := filepath.Join(r.flow.Place.Root(), r.readManifest().Rollback.Archive.Where)
-	r.beforeFreeze(func() { damagetest.Edit(t, archive, renameOperationLater) })
+	r := rig.NewMigratedMarkdown(t)
+	r.Flow.Stores = store.Remembering()
+	r.Run(rig.RollbackToMarkdown())
+	archive := filepath.Join(r.Flow.Place.Root(), r.ReadManifest().Rollback.Archive.Where)
+	beforeFreeze(r.Rig, func() { damagetest.Edit(t, archive, renameOperationLater) })
 
-	_, err := r.tryRun(cutoverMarkdown())
+	_, err := r.TryRun(rig.CutoverMarkdown())
 
 	assert.ErrorIs(t, err, authority.ErrFailed, "the damaged archive was not noticed")
-	r.requireMarkdownAuthority()
+	r.RequireMarkdownAuthority()
 }
 
 func TestCutoverNoticesDamageToItsCopyOfTheRetainedHistory(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newLongMarkdownRig(t)
-	r.run(rollbackToMarkdown())
-	r.beforeFreeze(func() { r.damageRow(damagetest.Byte, r.stagedRef(), 1) })
+	r.Run(rig.RollbackToMarkdown())
+	beforeFreeze(r.Rig, func() { r.DamageRow(damagetest.Byte, r.StagedRef(), 1) })
 
-	r.requireRefusal(cutoverMarkdown(), hold.KindUnproved, "incident")
+	r.RequireRefusal(rig.CutoverMarkdown(), hold.KindUnproved, "incident")
 
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	r.requireMarkdownAuthority()
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
+	r.RequireMarkdownAuthority()
 }
 
 func TestCutoverThatCannotFitCopiesNoRetainedHistory(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
-	r.run(rollbackToMarkdown())
-	request := cutoverMarkdown()
+	r := rig.NewMigratedMarkdown(t)
+	r.Run(rig.RollbackToMarkdown())
+	request := rig.CutoverMarkdown()
 	request.MaxStall = time.Microsecond
 
-	r.requireExecutionTooLong(request)
+	requireExecutionTooLong(r.Rig, request)
 
-	assert.Empty(t, r.readManifest().Quarantine, "each retry would leave another copy")
+	assert.Empty(t, r.ReadManifest().Quarantine, "each retry would leave another copy")
 }

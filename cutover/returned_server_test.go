@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -30,33 +31,33 @@ func hideDatabase(t *testing.T, db *pgtest.Database) (bringBack func()) {
 // Other hosts may keep writing to a server that was given up and has come back. That must not keep it open.
 func TestReturnedServerIsClosedWhileOtherHostsCommit(t *testing.T) {
 	fixture.SkipIfShort(t)
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 	db := pgtest.New(t)
-	r.installSchema(db)
-	r.cutoverToServer()
+	r.InstallSchema(db)
+	r.CutoverToServer()
 
 	bringBack := hideDatabase(t, db)
-	holds, err := r.tryRunAcceptingHolds(cutover.Request{Command: cutover.CommandAdopt})
+	holds, err := r.TryRunAcceptingHolds(cutover.Request{Command: cutover.CommandAdopt})
 	bringBack()
 	require.NoError(t, err, "the server could not be given up")
 	require.Equal(t, []string{"server_lost"}, holds, "adopt has the wrong holds")
 
-	request, _ := r.previewAdoption()
-	otherHost, stop := r.commitBeforeEveryOpen()
-	otherHost.server = side.Ref{
+	request, _ := r.PreviewAdoption()
+	otherHost, stop := r.CommitBeforeEveryOpen()
+	otherHost.Server = side.Ref{
 		Kind:   authority.KindPostgreSQL,
-		Goal:   goal,
-		Server: r.flow.Server,
-		Tenant: tenant,
+		Goal:   rig.Goal,
+		Server: r.Flow.Server,
+		Tenant: rig.Tenant,
 		Access: side.AccessWrite,
 	}
-	_, err = beside.Adopt(t.Context(), r.flow, request)
+	_, err = beside.Adopt(t.Context(), r.Flow, request)
 	stop()
 
 	require.NoError(t, err, "the server could not be closed")
-	require.NotEmpty(t, otherHost.acknowledged, "the other host committed nothing")
-	assert.Error(t, otherHost.tryCommit(), "the server still takes commits")
+	require.NotEmpty(t, otherHost.Acknowledged, "the other host committed nothing")
+	assert.Error(t, otherHost.TryCommit(), "the server still takes commits")
 	quarantined := db.Text(t, `SELECT count(*)::text FROM loopx_control_plane.loopx_migrate_quarantine_commits
 		WHERE operation_id LIKE 'agent-%'`)
-	assert.Equal(t, strconv.Itoa(len(otherHost.acknowledged)), quarantined, "the other host's commits were not kept")
+	assert.Equal(t, strconv.Itoa(len(otherHost.Acknowledged)), quarantined, "the other host's commits were not kept")
 }

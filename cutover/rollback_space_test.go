@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -24,43 +25,43 @@ import (
 func TestFreezeIsRefusedWhenAFileBlocksTheMigrationFolder(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
-	writeFile(t, filepath.Dir(r.flow.Folder.Dir()), []byte("in the way"))
+	r := rig.New(t, "goal-file-v1")
+	rig.WriteFile(t, filepath.Dir(r.Flow.Folder.Dir()), []byte("in the way"))
 
-	r.requireRefusalWithoutChange(freezeToSQLite(), hold.KindUnreachable, "place_taken")
+	r.RequireRefusalWithoutChange(rig.FreezeToSQLite(), hold.KindUnreachable, "place_taken")
 }
 
 func TestRollbackOnAFullDiskFinishesOnceSpaceIsFreed_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
-	r.moveToSmallDisk()
-	r.migrateToSQLite()
-	r.appendCommits(authority.KindSQLite, "later", 3)
-	filler := filepath.Join(r.flow.Place.Root(), "filler")
+	r := rig.New(t, "goal-file-v1")
+	moveToSmallDisk(r)
+	r.MigrateToSQLite()
+	r.AppendCommits(authority.KindSQLite, "later", 3)
+	filler := filepath.Join(r.Flow.Place.Root(), "filler")
 	fillSmallDisk(t, filler)
 
-	_, err := r.tryRun(rollbackRequest())
+	_, err := r.TryRun(rig.RollbackRequest())
 
 	require.Contains(t, []hold.Kind{hold.KindUnproved, hold.KindUnreachable}, hold.AsRefusal(err).Kind,
 		"wrong exit status for: %v", err)
-	require.NotEqual(t, fence.SelectorAbsent, fence.ReadSelector(r.flow.Place).State,
+	require.NotEqual(t, fence.SelectorAbsent, fence.ReadSelector(r.Flow.Place).State,
 		"the failed rollback published the source")
 
 	require.NoError(t, os.Remove(filler))
-	if r.readManifest().Intent != nil {
-		r.run(cutover.Request{Command: cutover.CommandResume})
+	if r.ReadManifest().Intent != nil {
+		r.Run(cutover.Request{Command: cutover.CommandResume})
 	} else {
-		r.run(rollbackRequest())
+		r.Run(rig.RollbackRequest())
 	}
 
-	r.requireAuthority(authority.KindFile)
-	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
-	assert.Equal(t, authority.Cursor(r.rows+3), r.readHead(authority.KindFile).Cursor, "wrong last commit")
+	r.RequireAuthority(authority.KindFile)
+	r.RequireFixtureReceipts(authority.KindFile, "goal-file-v1")
+	assert.Equal(t, authority.Cursor(r.Rows+3), r.ReadHead(authority.KindFile).Cursor, "wrong last commit")
 }
 
 // moveToSmallDisk moves the Goal to a file system of 16 MiB, or skips the test.
-func (r *rig) moveToSmallDisk() {
+func moveToSmallDisk(r *rig.Rig) {
 	r.Helper()
 	if os.Getuid() != 0 {
 		r.Skip("only root can mount a small file system")
@@ -74,8 +75,8 @@ func (r *rig) moveToSmallDisk() {
 	r.Cleanup(func() { host.Run("umount", "-l", mount).OK(r.T) })
 
 	root := filepath.Join(mount, "runtime")
-	require.NoError(r.T, os.CopyFS(root, os.DirFS(r.flow.Place.Root())))
-	r.useRoot(root)
+	require.NoError(r.T, os.CopyFS(root, os.DirFS(r.Flow.Place.Root())))
+	r.UseRoot(root)
 }
 
 // fillSmallDisk writes a file until the disk is full.
@@ -97,8 +98,8 @@ func fillSmallDisk(t *testing.T, path string) {
 func TestRollbackToMarkdownNeedsSpaceForTheWholeHistory(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
-	database := r.openSQLite(side.AccessWrite)
+	r := rig.NewMigratedMarkdown(t)
+	database := r.OpenSQLite(side.AccessWrite)
 	head, err := database.Load(t.Context())
 	require.NoError(t, err)
 	_, err = database.Commit(t.Context(), authority.CommitRequest{
@@ -109,14 +110,14 @@ func TestRollbackToMarkdownNeedsSpaceForTheWholeHistory(t *testing.T) {
 		Receipts:    []byte(`[{"log":"` + strings.Repeat("x", 9<<20) + `"}]`), // fits the small disk only once
 	})
 	require.NoError(t, errors.Join(err, database.Close()))
-	registration := r.flow.Registration
-	r.moveToSmallDisk()
-	r.flow.Place, err = authority.NewPlace(r.flow.Place.Root(), markdownGoal)
+	registration := r.Flow.Registration
+	moveToSmallDisk(r.Rig)
+	r.Flow.Place, err = authority.NewPlace(r.Flow.Place.Root(), rig.MarkdownGoal)
 	require.NoError(t, err)
-	r.flow.Folder = manifest.Open(r.flow.Place)
-	r.flow.Registration = fence.Registration{StateFile: registration.StateFile}
+	r.Flow.Folder = manifest.Open(r.Flow.Place)
+	r.Flow.Registration = fence.Registration{StateFile: registration.StateFile}
 
-	preview, _ := r.tryRun(rollbackToMarkdown())
+	preview, _ := r.TryRun(rig.RollbackToMarkdown())
 
 	require.NotNil(t, preview.Plan, "the rollback has no plan")
 	requireHoldWithCode(t, preview.Plan.Holds, "no_space")

@@ -17,77 +17,78 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 func TestAbortOfAKilledRollbackReopensTheTarget(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.appendCommits(authority.KindSQLite, "before", 2)
-	r.killBehindFence(rollbackRequest())
-	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "step_unfinished")
-	require.ErrorIs(t, r.tryCommit(authority.KindSQLite), authority.ErrFailed, "the target is not fenced")
+	r := rig.NewTinyAfterCutover(t)
+	r.AppendCommits(authority.KindSQLite, "before", 2)
+	r.KillBehindFence(rig.RollbackRequest())
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "step_unfinished")
+	require.ErrorIs(t, r.TryCommit(authority.KindSQLite), authority.ErrFailed, "the target is not fenced")
 
-	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
 
-	r.assertUndoneCommands("rollback given_up frozen")
-	r.requireAuthority(authority.KindSQLite)
+	r.AssertUndoneCommands("rollback given_up frozen")
+	r.RequireAuthority(authority.KindSQLite)
 
 	// A later rollback carries the commits from before and after the abort.
-	r.appendCommits(authority.KindSQLite, "again", 2)
-	result := r.run(rollbackRequest())
-	assertExportedCount(t, 4, result)
-	r.requireAuthority(authority.KindFile)
+	r.AppendCommits(authority.KindSQLite, "again", 2)
+	result := r.Run(rig.RollbackRequest())
+	rig.AssertExportedCount(t, 4, result)
+	r.RequireAuthority(authority.KindFile)
 }
 
 func TestResumeFinishesARollback(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.appendCommits(authority.KindSQLite, "later", 1)
-	r.killBehindFence(rollbackRequest())
+	r := rig.NewTinyAfterCutover(t)
+	r.AppendCommits(authority.KindSQLite, "later", 1)
+	r.KillBehindFence(rig.RollbackRequest())
 
-	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.Run(cutover.Request{Command: cutover.CommandResume})
 
-	r.requireAuthority(authority.KindFile)
+	r.RequireAuthority(authority.KindFile)
 }
 
 func TestResumedRollbackRebuildsATruncatedExport_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRigAfterCutover(t, "goal-file-v1")
-	r.appendCommits(authority.KindSQLite, "after", 2)
-	r.killBehindFence(rollbackRequest())
-	staging := r.flow.Folder.Staging(r.readManifest().MigrationID)
-	path := filepath.Join(staging, "export", filepath.Base(r.flow.Place.Journal()))
-	text := r.readText(path)
-	writeFile(t, path, []byte(text[:len(text)/2]))
+	r := rig.NewAfterCutover(t, "goal-file-v1")
+	r.AppendCommits(authority.KindSQLite, "after", 2)
+	r.KillBehindFence(rig.RollbackRequest())
+	staging := r.Flow.Folder.Staging(r.ReadManifest().MigrationID)
+	path := filepath.Join(staging, "export", filepath.Base(r.Flow.Place.Journal()))
+	text := r.ReadText(path)
+	rig.WriteFile(t, path, []byte(text[:len(text)/2]))
 
-	result := r.run(cutover.Request{Command: cutover.CommandResume})
+	result := r.Run(cutover.Request{Command: cutover.CommandResume})
 
-	assertExportedCount(t, 2, result)
-	r.requireAuthority(authority.KindFile)
-	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
-	r.requireManifestVerifies()
+	rig.AssertExportedCount(t, 2, result)
+	r.RequireAuthority(authority.KindFile)
+	r.RequireFixtureReceipts(authority.KindFile, "goal-file-v1")
+	r.RequireManifestVerifies()
 }
 
 func TestRollbackThatGetsNoLocksLeavesNothingToFinish_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.appendCommits(authority.KindSQLite, "after", 2)
+	r := rig.NewTinyAfterCutover(t)
+	r.AppendCommits(authority.KindSQLite, "after", 2)
 
-	release := r.holdLoopXLocks()
-	r.requireRefusal(rollbackRequest(), hold.KindUnreachable, "lock_timeout")
+	release := r.HoldLoopXLocks()
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnreachable, "lock_timeout")
 	release()
 
-	assert.Nil(t, r.readManifest().Intent, "the rollback left its intent")
-	assert.Nil(t, r.readManifest().Rollback, "the manifest still records a rollback")
-	r.requireSelectorState(fence.SelectorSelection)
-	r.requireRetriedRollbackKeepsEveryCommit(2)
+	assert.Nil(t, r.ReadManifest().Intent, "the rollback left its intent")
+	assert.Nil(t, r.ReadManifest().Rollback, "the manifest still records a rollback")
+	r.RequireSelectorState(fence.SelectorSelection)
+	requireRetriedRollbackKeepsEveryCommit(r, 2)
 	var setAside []string
-	for _, entry := range r.readManifest().Quarantine {
+	for _, entry := range r.ReadManifest().Quarantine {
 		setAside = append(setAside, filepath.Base(entry.Where))
 	}
 	isExport := func(name string) bool { return strings.HasPrefix(name, "export-") }
@@ -97,65 +98,65 @@ func TestRollbackThatGetsNoLocksLeavesNothingToFinish_Slow(t *testing.T) {
 func TestResumedRollbackThatGetsNoLocksReopensTheTarget_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRigAfterCutover(t, "goal-file-v1")
-	r.appendCommits(authority.KindSQLite, "after", 2)
-	r.killBehindFence(rollbackRequest())
-	require.ErrorIs(t, r.tryCommit(authority.KindSQLite), authority.ErrFailed, "the target is not fenced")
+	r := rig.NewAfterCutover(t, "goal-file-v1")
+	r.AppendCommits(authority.KindSQLite, "after", 2)
+	r.KillBehindFence(rig.RollbackRequest())
+	require.ErrorIs(t, r.TryCommit(authority.KindSQLite), authority.ErrFailed, "the target is not fenced")
 
-	release := r.holdLoopXLocks()
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnreachable, "lock_timeout")
+	release := r.HoldLoopXLocks()
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnreachable, "lock_timeout")
 	release()
 
-	r.requireAuthority(authority.KindSQLite)
+	r.RequireAuthority(authority.KindSQLite)
 
-	result := r.run(rollbackRequest())
-	assertExportedCount(t, 2, result)
-	r.requireAuthority(authority.KindFile)
+	result := r.Run(rig.RollbackRequest())
+	rig.AssertExportedCount(t, 2, result)
+	r.RequireAuthority(authority.KindFile)
 }
 
 func TestRollbackRefusesATargetThatWasRestoredToBeforeItsPromotion(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.run(requestToSQLite(cutover.CommandImport))
-	backup := r.readText(r.stagedRef().Path)
-	r.appendCommits(authority.KindFile, "more", 2)
-	r.migrateToSQLite()
+	r := rig.NewTiny(t)
+	r.Run(rig.RequestToSQLite(cutover.CommandImport))
+	backup := r.ReadText(r.StagedRef().Path)
+	r.AppendCommits(authority.KindFile, "more", 2)
+	r.MigrateToSQLite()
 
-	writeFile(t, r.flow.Place.Database(), []byte(backup))
+	rig.WriteFile(t, r.Flow.Place.Database(), []byte(backup))
 
-	r.requireRefusal(rollbackRequest(), hold.KindRefused, "target_rewound")
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindRefused, "target_rewound")
 }
 
 func TestRollbackRefusesAnArchiveOfAnotherHistory(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	r.migrateToSQLite()
+	r := rig.NewMarkdown(t)
+	r.MigrateToSQLite()
 	// The archive has one commit, but the name that the rollback will choose for two.
-	archive := r.flow.Folder.Retained(r.readManifest().MigrationID, 2)
+	archive := r.Flow.Folder.Retained(r.ReadManifest().MigrationID, 2)
 	require.NoError(t, os.MkdirAll(filepath.Dir(archive), 0o700))
-	database := r.openSQLite(side.AccessWrite)
+	database := r.OpenSQLite(side.AccessWrite)
 	_, err := export.WriteArchive(t.Context(), archive, database)
 	require.NoError(t, err)
-	r.commitTodoChanges(database, "later", 1)
+	r.CommitTodoChanges(database, "later", 1)
 	require.NoError(t, database.Close())
 
-	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "archive_differs")
+	r.RequireRefusal(rig.RollbackToMarkdown(), hold.KindUnproved, "archive_differs")
 
-	r.requireAuthority(authority.KindSQLite)
+	r.RequireAuthority(authority.KindSQLite)
 }
 
 func TestRollbackRefusesADamagedCopyOfTheOriginalMarkdown(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMarkdownRig(t)
-	r.migrateToSQLite()
-	damagetest.Edit(t, filepath.Join(r.flow.Place.Root(), r.readManifest().Kept.Where), flipMiddleBit)
+	r := rig.NewMarkdown(t)
+	r.MigrateToSQLite()
+	damagetest.Edit(t, filepath.Join(r.Flow.Place.Root(), r.ReadManifest().Kept.Where), flipMiddleBit)
 
-	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "kept_files_damaged")
+	r.RequireRefusal(rig.RollbackToMarkdown(), hold.KindUnproved, "kept_files_damaged")
 
-	r.requireSelectorState(fence.SelectorSelection)
+	r.RequireSelectorState(fence.SelectorSelection)
 }
 
 func flipMiddleBit(text []byte) []byte {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -18,19 +19,19 @@ func TestRoundTripsBetweenAJournalAndSQLiteLoseNothing_Slow(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
 		t.Run(name, func(t *testing.T) {
-			r := newRigWithRows(t, name, 70)
+			r := rig.NewWithRows(t, name, 70)
 			for round := range fixture.Scale(2, 5) {
-				r.migrateToSQLite()
-				r.requireFixtureReceipts(authority.KindSQLite, name)
-				r.appendCommits(authority.KindSQLite, fmt.Sprint("round", round), 50)
+				r.MigrateToSQLite()
+				r.RequireFixtureReceipts(authority.KindSQLite, name)
+				r.AppendCommits(authority.KindSQLite, fmt.Sprint("round", round), 50)
 
-				result := r.run(rollbackRequest())
+				result := r.Run(rig.RollbackRequest())
 
 				require.Equal(t, "50", result.Facts["exported_transactions"], "round %d: wrong number of commits", round)
-				r.requireAuthority(authority.KindFile)
-				r.requireFixtureReceipts(authority.KindFile, name)
-				want := authority.Cursor(r.rows + 50*(round+1))
-				require.Equal(t, want, r.readHead(authority.KindFile).Cursor, "round %d: wrong last commit", round)
+				r.RequireAuthority(authority.KindFile)
+				r.RequireFixtureReceipts(authority.KindFile, name)
+				want := authority.Cursor(r.Rows + 50*(round+1))
+				require.Equal(t, want, r.ReadHead(authority.KindFile).Cursor, "round %d: wrong last commit", round)
 			}
 		})
 	}
@@ -41,11 +42,11 @@ func TestRollbackKeepsUnusualCharactersOfALaterCommit_Slow(t *testing.T) {
 	t.Parallel()
 	const operation = "unusual \u00e9%"
 	note := `"a \"quoted\" note, 100% long ` + strings.Repeat("and longer ", 200) + `ending in \u2028"`
-	r := newRig(t, "goal-file-v0")
-	r.migrateToSQLite()
-	promoted := r.readHead(authority.KindSQLite)
+	r := rig.New(t, "goal-file-v0")
+	r.MigrateToSQLite()
+	promoted := r.ReadHead(authority.KindSQLite)
 	projection := strings.Replace(string(promoted.Projection), `"handoff_mode"`, `"case_note":`+note+`,"handoff_mode"`, 1)
-	database := r.openStore(authority.KindSQLite, side.AccessWrite)
+	database := r.OpenStore(authority.KindSQLite, side.AccessWrite)
 	_, err := database.Commit(t.Context(), authority.CommitRequest{
 		Expected:    promoted.Revision,
 		OperationID: operation,
@@ -57,14 +58,14 @@ func TestRollbackKeepsUnusualCharactersOfALaterCommit_Slow(t *testing.T) {
 	wantReceipt, err := database.Receipt(t.Context(), operation)
 	require.NoError(t, err)
 	require.NoError(t, database.Close())
-	wantHead := r.readHead(authority.KindSQLite)
+	wantHead := r.ReadHead(authority.KindSQLite)
 
-	r.run(rollbackRequest())
+	r.Run(rig.RollbackRequest())
 
-	head := r.readHead(authority.KindFile)
+	head := r.ReadHead(authority.KindFile)
 	assert.Equal(t, string(wantHead.Projection), string(head.Projection), "the head changed")
-	assert.Equal(t, authority.Cursor(r.rows+1), head.Cursor, "wrong last commit")
-	journal := r.openStore(authority.KindFile, side.AccessUntouched)
+	assert.Equal(t, authority.Cursor(r.Rows+1), head.Cursor, "wrong last commit")
+	journal := r.OpenStore(authority.KindFile, side.AccessUntouched)
 	defer journal.Close()
 	receipt, err := journal.Receipt(t.Context(), operation)
 	require.NoError(t, err, "the receipt was lost")

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -23,21 +24,21 @@ func absentServerURL(t *testing.T) string {
 }
 
 // runForRetry previews and executes a command. It returns the executed request, which a retry repeats.
-func (r *rig) runForRetry(request cutover.Request) (cutover.Request, cutover.Result) {
+func runForRetry(r *rig.Rig, request cutover.Request) (cutover.Request, cutover.Result) {
 	r.Helper()
-	executed := r.previewRequest(request, "retried-"+request.Command)
-	result, err := r.flow.Run(r.Context(), executed)
+	executed := r.PreviewRequest(request, "retried-"+request.Command)
+	result, err := r.Flow.Run(r.Context(), executed)
 	require.NoError(r.T, err)
 	return executed, result
 }
 
 // assertRetryReplays fails unless a retry gets the first result, a retry with other arguments is refused, and
 // neither changes anything.
-func (r *rig) assertRetryReplays(request cutover.Request, first cutover.Result) {
+func assertRetryReplays(r *rig.Rig, request cutover.Request, first cutover.Result) {
 	r.Helper()
-	before := r.hashRoot()
+	before := r.HashRoot()
 
-	retry, err := r.flow.Run(r.Context(), request)
+	retry, err := r.Flow.Run(r.Context(), request)
 	require.NoError(r.T, err, "the retry failed")
 	assert.Equal(r.T, "replayed", retry.Status, "the outcome was not replayed")
 	assert.Equal(r.T, first.Phase, retry.Phase, "the retry reports another phase")
@@ -46,77 +47,77 @@ func (r *rig) assertRetryReplays(request cutover.Request, first cutover.Result) 
 	assert.Equal(r.T, first.Facts["cursor"], retry.Facts["cursor"], "the retry reports another cursor")
 
 	request.MaxStall += time.Second
-	_, err = r.flow.Run(r.Context(), request)
+	_, err = r.Flow.Run(r.Context(), request)
 	assert.Equal(r.T, "operation_identity_mismatch", hold.AsRefusal(err).Reason, "with other arguments: %v", err)
 
-	assert.Empty(r.T, before.Diff(r.hashRoot()), "a retry changed the runtime root")
+	assert.Empty(r.T, before.Diff(r.HashRoot()), "a retry changed the runtime root")
 }
 
 func TestRetryFindsItsOutcomeInTheServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
-	r.addServer()
-	otherHost := newRig(t, "goal-file-v1")
-	otherHost.flow.Server = r.flow.Server
-	otherHost.flow.Tenant = tenant
-	request := requestToServer(r, cutover.CommandCutover)
+	r := rig.New(t, "goal-file-v1")
+	r.AddServer()
+	otherHost := rig.New(t, "goal-file-v1")
+	otherHost.Flow.Server = r.Flow.Server
+	otherHost.Flow.Tenant = rig.Tenant
+	request := rig.RequestToServer(r, cutover.CommandCutover)
 	request.MaxStall = time.Minute
-	migration, migrationResult := r.runForRetry(request)
+	migration, migrationResult := runForRetry(r, request)
 
 	t.Run("cutover from another host", func(t *testing.T) {
-		r.in(t).assertServerUnchangedBy(func() { otherHost.in(t).assertRetryReplays(migration, migrationResult) })
+		r.In(t).AssertServerUnchangedBy(func() { assertRetryReplays(otherHost.In(t), migration, migrationResult) })
 	})
 
-	r.appendCommits(authority.KindPostgreSQL, "live", 3)
-	rollback, rollbackResult := r.runForRetry(rollbackRequest())
+	r.AppendCommits(authority.KindPostgreSQL, "live", 3)
+	rollback, rollbackResult := runForRetry(r, rig.RollbackRequest())
 
 	t.Run("rollback from another host", func(t *testing.T) {
-		otherHost.in(t).assertRetryReplays(rollback, rollbackResult)
+		assertRetryReplays(otherHost.In(t), rollback, rollbackResult)
 	})
 
 	t.Run("not while the server is unreachable", func(t *testing.T) {
-		otherHost.flow.Server = absentServerURL(t)
+		otherHost.Flow.Server = absentServerURL(t)
 
-		result, err := otherHost.flow.Run(t.Context(), rollback)
+		result, err := otherHost.Flow.Run(t.Context(), rollback)
 
 		assert.Error(t, err, "the retry succeeded")
 		assert.NotEqual(t, "replayed", result.Status, "the outcome did not come from the server")
 	})
 
 	t.Run("rollback after the migration folder was lost", func(t *testing.T) {
-		r := r.in(t)
-		require.NoError(t, os.RemoveAll(r.flow.Folder.Dir()))
-		r.flow.Tenant = tenant
+		r := r.In(t)
+		require.NoError(t, os.RemoveAll(r.Flow.Folder.Dir()))
+		r.Flow.Tenant = rig.Tenant
 
-		r.assertRetryReplays(rollback, rollbackResult)
+		assertRetryReplays(r, rollback, rollbackResult)
 
-		r.requireAuthority(authority.KindFile)
+		r.RequireAuthority(authority.KindFile)
 	})
 
-	assert.Equal(t, []string{"cutover done", "rollback done"}, r.readServerLog(), "a retry changed the server's log")
+	assert.Equal(t, []string{"cutover done", "rollback done"}, r.ReadServerLog(), "a retry changed the server's log")
 }
 
 func TestOutcomeReachesTheServerExactlyOnce(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	freeze, _ := r.runForRetry(requestToServer(r, cutover.CommandFreeze))
+	r := rig.NewTiny(t)
+	r.AddServer()
+	freeze, _ := runForRetry(r, rig.RequestToServer(r, cutover.CommandFreeze))
 	testRetryWithoutOutcomeFile := func(t *testing.T) {
-		r := r.in(t)
-		for _, path := range r.listOutcomeFiles() {
+		r := r.In(t)
+		for _, path := range r.ListOutcomeFiles() {
 			require.NoError(t, os.Remove(path))
 		}
 
-		r.requireOutcome(freeze, hold.KindDone, "done")
+		r.RequireOutcome(freeze, hold.KindDone, "done")
 
-		assert.Len(t, r.listOutcomeFiles(), 1, "the folder does not have the outcome once")
-		assert.Equal(t, []string{"freeze done"}, r.readServerLog(), "the server does not have the outcome once")
+		assert.Len(t, r.ListOutcomeFiles(), 1, "the folder does not have the outcome once")
+		assert.Equal(t, []string{"freeze done"}, r.ReadServerLog(), "the server does not have the outcome once")
 	}
 
 	t.Run("killed before the server has it", func(t *testing.T) {
-		r.in(t).execSQL(`UPDATE loopx_control_plane.loopx_migrate_outcomes
+		r.In(t).ExecSQL(`UPDATE loopx_control_plane.loopx_migrate_outcomes
 			SET answered_at = NULL, exit_status = NULL, reason_code = NULL`)
 		testRetryWithoutOutcomeFile(t)
 	})
@@ -124,71 +125,71 @@ func TestOutcomeReachesTheServerExactlyOnce(t *testing.T) {
 	t.Run("killed before the folder has it", testRetryWithoutOutcomeFile)
 
 	t.Run("the next command sends what the server missed", func(t *testing.T) {
-		r := r.in(t)
-		server := r.flow.Server
-		r.flow.Server = absentServerURL(t)
-		r.run(cutover.Request{Command: cutover.CommandAbort})
-		r.requireAuthority(authority.KindFile)
-		r.flow.Server = server
-		r.execSQL("DELETE FROM loopx_control_plane.loopx_migrate_outcomes") // as after a failover to a lagging standby
+		r := r.In(t)
+		server := r.Flow.Server
+		r.Flow.Server = absentServerURL(t)
+		r.Run(cutover.Request{Command: cutover.CommandAbort})
+		r.RequireAuthority(authority.KindFile)
+		r.Flow.Server = server
+		r.ExecSQL("DELETE FROM loopx_control_plane.loopx_migrate_outcomes") // as after a failover to a lagging standby
 
-		r.run(requestToServer(r, cutover.CommandFreeze))
+		r.Run(rig.RequestToServer(r, cutover.CommandFreeze))
 
-		assert.Equal(t, []string{"freeze done", "abort done", "freeze done"}, r.readServerLog(), "wrong log")
+		assert.Equal(t, []string{"freeze done", "abort done", "freeze done"}, r.ReadServerLog(), "wrong log")
 	})
 }
 
 func TestServerLogsARefusalOnlyIfTheCommandChangedIt_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
-	r.addServer()
-	request := requestToServer(r, cutover.CommandCutover)
+	r := rig.New(t, "goal-file-v1")
+	r.AddServer()
+	request := rig.RequestToServer(r, cutover.CommandCutover)
 	request.MaxStall = time.Nanosecond
 
-	r.requireExecutionTooLong(request) // leaves a candidate
-	r.requireExecutionTooLong(request) // changes nothing
+	requireExecutionTooLong(r, request) // leaves a candidate
+	requireExecutionTooLong(r, request) // changes nothing
 
-	r.requireAuthority(authority.KindFile)
-	assert.Equal(t, []string{"cutover stall_too_long"}, r.readServerLog(), "wrong log")
+	r.RequireAuthority(authority.KindFile)
+	assert.Equal(t, []string{"cutover stall_too_long"}, r.ReadServerLog(), "wrong log")
 }
 
 // The journal that a rollback published is replaced, takes two commits, and fails verification.
 func TestServerRefusesARetryOfOperationsThatWereGivenUp_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRigWithRows(t, "goal-file-v1", 70)
-	r.addServer()
-	restoreJournal := r.backUpFile(r.flow.Place.Journal())
-	r.migrateToServer()
-	r.appendCommits(authority.KindPostgreSQL, "kept", 1)
-	called := r.beforeJournalReread(fence.SelectorAbsent, func() {
+	r := rig.NewWithRows(t, "goal-file-v1", 70)
+	r.AddServer()
+	restoreJournal := r.BackUpFile(r.Flow.Place.Journal())
+	r.MigrateToServer()
+	r.AppendCommits(authority.KindPostgreSQL, "kept", 1)
+	called := r.BeforeJournalReread(fence.SelectorAbsent, func() {
 		restoreJournal()
-		r.commitIgnoringFence(r.flow.Place.Journal()) // at the cursor where the server has kept-0
-		r.appendCommits(authority.KindFile, "lost", 2)
+		r.CommitIgnoringFence(r.Flow.Place.Journal()) // at the cursor where the server has kept-0
+		r.AppendCommits(authority.KindFile, "lost", 2)
 	})
-	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "incident")
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "incident")
 	require.True(t, called(), "the published journal was not read")
 
-	result := r.run(cutover.Request{
+	result := r.Run(cutover.Request{
 		Command: cutover.CommandAbort,
 		Accept:  []manifest.Accepted{{Hold: "commits_lost", Record: "73", Owner: "ops", Reason: "wrong journal"}},
 	})
 
-	r.requireAuthority(authority.KindPostgreSQL)
+	r.RequireAuthority(authority.KindPostgreSQL)
 	assert.Equal(t, "2", result.Facts["reserved_operations"], "wrong number of reserved operations")
-	assert.Error(t, r.tryOperationOnServer("lost-0"), "a lost operation ran again")
-	assert.NoError(t, r.tryOperationOnServer("next"), "a new operation was refused")
-	assert.Error(t, r.tryOperationOnServer("lost-1"), "a lost operation ran again")
+	assert.Error(t, tryOperationOnServer(r, "lost-0"), "a lost operation ran again")
+	assert.NoError(t, tryOperationOnServer(r, "next"), "a new operation was refused")
+	assert.Error(t, tryOperationOnServer(r, "lost-1"), "a lost operation ran again")
 }
 
 // tryOperationOnServer commits the unchanged head under an operation id.
-func (r *rig) tryOperationOnServer(operation string) error {
+func tryOperationOnServer(r *rig.Rig, operation string) error {
 	r.Helper()
-	server := r.openStore(authority.KindPostgreSQL, side.AccessWrite)
+	server := r.OpenStore(authority.KindPostgreSQL, side.AccessWrite)
 	defer server.Close()
 	head, err := server.Load(r.Context())
 	require.NoError(r.T, err)
-	_, err = server.Commit(r.Context(), plainCommitRequest(head, operation))
+	_, err = server.Commit(r.Context(), rig.PlainCommitRequest(head, operation))
 	return err
 }

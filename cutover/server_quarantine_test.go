@@ -11,28 +11,29 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-// addServerAsOperator is addServer with the role that an installation gives this tool. That role owns nothing and
+// addServerAsOperator is AddServer with the role that an installation gives this tool. That role owns nothing and
 // is bound by row-level security.
-func (r *rig) addServerAsOperator() *pgtest.Database {
+func addServerAsOperator(r *rig.Rig) *pgtest.Database {
 	r.Helper()
 	db := pgtest.New(r.T)
 	operator := db.Role(r.T, "operator")
 	options := pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}}
 	_, err := pgstore.Install(r.Context(), pgstore.Server{DSN: db.DSN(pgtest.Admin)}, options)
 	require.NoError(r.T, err)
-	r.flow.Server = db.DSN(operator)
+	r.Flow.Server = db.DSN(operator)
 	return db
 }
 
 // verifyLastQuarantine verifies the manifest, and returns the result for the last quarantine in the server. If that
 // one is intact, all other stores must be too.
-func (r *rig) verifyLastQuarantine() side.SideProof {
+func verifyLastQuarantine(r *rig.Rig) side.SideProof {
 	r.Helper()
-	proof, err := r.flow.Goal().ProveRecord(r.Context())
+	proof, err := r.Flow.Goal().ProveRecord(r.Context())
 	require.NoError(r.T, err)
 	var last side.SideProof
 	for _, result := range proof.Sides {
@@ -49,9 +50,9 @@ func (r *rig) verifyLastQuarantine() side.SideProof {
 	return last
 }
 
-func (r *rig) requireIntactQuarantine(commits int) {
+func requireIntactQuarantine(r *rig.Rig, commits int) {
 	r.Helper()
-	result := r.verifyLastQuarantine()
+	result := verifyLastQuarantine(r)
 	require.Empty(r.T, result.Problem, "an intact quarantine has a problem")
 	require.Equal(r.T, authority.Cursor(commits), result.RetainedPrefix, "wrong number of verified commits")
 }
@@ -118,22 +119,22 @@ var quarantineEdits = []struct{ name, edit, undo, problem string }{
 func TestManifestVerifyFindsEditsToAQuarantineInTheServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRigWithRows(t, "goal-file-v1", 70)
-	db := r.addServerAsOperator()
-	r.migrateToServer()
-	r.appendCommits(authority.KindPostgreSQL, "pg", 2)
-	r.run(rollbackRequest())
-	r.requireIntactQuarantine(72)
+	r := rig.NewWithRows(t, "goal-file-v1", 70)
+	db := addServerAsOperator(r)
+	r.MigrateToServer()
+	r.AppendCommits(authority.KindPostgreSQL, "pg", 2)
+	r.Run(rig.RollbackRequest())
+	requireIntactQuarantine(r, 72)
 
 	for _, c := range quarantineEdits {
 		t.Run(c.name, func(t *testing.T) {
-			r := r.in(t)
+			r := r.In(t)
 
 			db.Exec(t, quarantineSQL(c.edit))
-			assert.Contains(t, r.verifyLastQuarantine().Problem, c.problem, "the edit is not reported")
+			assert.Contains(t, verifyLastQuarantine(r).Problem, c.problem, "the edit is not reported")
 
 			db.Exec(t, quarantineSQL(c.undo))
-			r.requireIntactQuarantine(72)
+			requireIntactQuarantine(r, 72)
 		})
 	}
 }
@@ -141,19 +142,19 @@ func TestManifestVerifyFindsEditsToAQuarantineInTheServer_Slow(t *testing.T) {
 func TestAbortedCandidatesInTheServerAreVerifiedSeparately_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
-	db := r.addServerAsOperator()
+	r := rig.New(t, "goal-file-v1")
+	db := addServerAsOperator(r)
 	for range 2 {
-		r.run(requestToServer(r, cutover.CommandImport))
-		r.run(cutover.Request{Command: cutover.CommandAbort})
-		r.requireIntactQuarantine(r.rows)
+		r.Run(rig.RequestToServer(r, cutover.CommandImport))
+		r.Run(cutover.Request{Command: cutover.CommandAbort})
+		requireIntactQuarantine(r, r.Rows)
 	}
-	lastID := strings.TrimPrefix(r.readManifest().Quarantine[0].Where, "postgresql:")
+	lastID := strings.TrimPrefix(r.ReadManifest().Quarantine[0].Where, "postgresql:")
 	edit := quarantineSQL("UPDATE @commits SET operation_id = 'other' WHERE cursor = 7")
 
 	db.Exec(t, edit+" AND quarantine_id <> '"+lastID+"'")
-	assert.Empty(t, r.verifyLastQuarantine().Problem, "an edit of another quarantine is reported")
+	assert.Empty(t, verifyLastQuarantine(r).Problem, "an edit of another quarantine is reported")
 
 	db.Exec(t, edit)
-	assert.Contains(t, r.verifyLastQuarantine().Problem, "authority_commits.operation_id", "the edit is not reported")
+	assert.Contains(t, verifyLastQuarantine(r).Problem, "authority_commits.operation_id", "the edit is not reported")
 }

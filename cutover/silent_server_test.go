@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 )
 
 // outage silences the connection that carries one round trip of a move's stall.
@@ -36,7 +37,7 @@ type outageResult struct {
 }
 
 // runWithOutage runs the move once.
-func (r *remoteRig) runWithOutage(o outage, request cutover.Request) outageResult {
+func runWithOutage(r *rig.RemoteRig, o outage, request cutover.Request) outageResult {
 	var trips atomic.Int64
 	var frozenAt time.Time
 	commandEnded := make(chan struct{})
@@ -45,17 +46,17 @@ func (r *remoteRig) runWithOutage(o outage, request cutover.Request) outageResul
 		if o.lasting && trips.Load() >= o.trip {
 			return pgtest.BeforeRequest
 		}
-		if !r.isStalled() || trips.Add(1) != o.trip {
+		if !isStalled(r) || trips.Add(1) != o.trip {
 			return pgtest.NoSilence
 		}
 		go func() {
-			r.waitUntilWritable(commandEnded)
+			waitUntilWritable(r, commandEnded)
 			stallEnded <- time.Now()
 		}()
 		return o.silence
 	}}
 
-	err := r.tryRunRemotely(remoteRun{
+	err := tryRunRemotely(r, remoteRun{
 		request:      request,
 		network:      network,
 		beforeFreeze: func() { frozenAt = time.Now() },
@@ -69,8 +70,8 @@ func (r *remoteRig) runWithOutage(o outage, request cutover.Request) outageResul
 	return outageResult{err: err, reached: true, overrun: stall - request.MaxStall}
 }
 
-func (r *remoteRig) waitUntilWritable(giveUp <-chan struct{}) {
-	for r.isStalled() {
+func waitUntilWritable(r *rig.RemoteRig, giveUp <-chan struct{}) {
+	for isStalled(r) {
 		select {
 		case <-giveUp:
 			return
@@ -80,7 +81,7 @@ func (r *remoteRig) waitUntilWritable(giveUp <-chan struct{}) {
 }
 
 // assertStallWasBounded fails unless the move let agents write again in time, or could not and says so.
-func (r *remoteRig) assertStallWasBounded(move serverMove, result outageResult) {
+func assertStallWasBounded(r *rig.RemoteRig, move serverMove, result outageResult) {
 	r.Helper()
 	r.Logf("limit %+.2f s: %v", result.overrun.Seconds(), result.err)
 	// A wait that ignores the limit takes longer than this. stall_limit_test.go checks the exact times.
@@ -88,9 +89,9 @@ func (r *remoteRig) assertStallWasBounded(move serverMove, result outageResult) 
 	reason := hold.AsRefusal(result.err).Reason
 	assert.NotEqual(r.T, "timeout", reason, "the command blames --timeout, which was not given")
 	if move.entersServer {
-		assert.False(r.T, r.isFrozen(), "the Goal is still frozen, although the undo needs no server")
+		assert.False(r.T, r.IsFrozen(), "the Goal is still frozen, although the undo needs no server")
 	}
-	if r.isStalled() {
+	if isStalled(r) {
 		assert.Equal(r.T, "writers_blocked", reason, "the command does not say that agents are blocked")
 		assert.ErrorContains(r.T, result.err, "did not answer", "the command does not give the cause")
 		assert.GreaterOrEqual(r.T, result.overrun, time.Second, "the command gave up while there was time")
@@ -98,29 +99,29 @@ func (r *remoteRig) assertStallWasBounded(move serverMove, result outageResult) 
 }
 
 // recoverFromOutage ends the silent sessions, as a network that comes back does, and resumes an unfinished move.
-func (r *remoteRig) recoverFromOutage(o outage) {
+func recoverFromOutage(r *rig.RemoteRig, o outage) {
 	r.Helper()
-	unfinished := r.readManifest().Intent != nil
+	unfinished := r.ReadManifest().Intent != nil
 	if o.lasting || unfinished {
-		r.db.Exec(r.T, `SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity
+		r.DB.Exec(r.T, `SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity
 			WHERE datname = current_database() AND client_addr IS NOT NULL`)
 	}
 	if !unfinished {
 		return
 	}
 	// Resume may repeat the move with its stall limit, which a busy machine exceeds.
-	if _, err := r.tryRun(cutover.Request{Command: cutover.CommandResume}); err != nil {
+	if _, err := r.TryRun(cutover.Request{Command: cutover.CommandResume}); err != nil {
 		require.Regexp(r.T, "^stall_|_undone$", hold.AsRefusal(err).Reason, "resume failed: %v", err)
 	}
 }
 
 // testOutage reports whether the stall has as many round trips as the outage needs.
 func testOutage(t *testing.T, o outage) (reached bool) {
-	r := newRemoteRig(t)
-	request := o.move.prepare(r.rig)
+	r := rig.NewRemote(t)
+	request := o.move.prepare(r.Rig)
 	request.MaxStall = time.Second
 
-	result := r.runWithOutage(o, request)
+	result := runWithOutage(r, o, request)
 	for !result.reached {
 		if result.err == nil {
 			return false
@@ -128,12 +129,12 @@ func testOutage(t *testing.T, o outage) (reached bool) {
 		// A busy machine may use up the limit before that round trip.
 		require.Regexp(t, "^stall_", hold.AsRefusal(result.err).Reason, "failed before the outage: %v", result.err)
 		request.MaxStall *= 2
-		result = r.runWithOutage(o, request)
+		result = runWithOutage(r, o, request)
 	}
 
-	r.assertStallWasBounded(o.move, result)
-	r.recoverFromOutage(o)
-	r.requireLive()
+	assertStallWasBounded(r, o.move, result)
+	recoverFromOutage(r, o)
+	requireLive(r)
 	return true
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -30,22 +31,22 @@ func (s *smallJournalStores) Measure(
 func TestSlowJournalIsAnnounced(t *testing.T) {
 	t.Parallel()
 	const warning = "every write is slow"
-	r := newTinyRigAfterCutover(t)
-	r.migrateToJournal()
-	size := r.readJournalSize()
-	stores := &smallJournalStores{r.flow.Stores, size}
-	r.flow.Stores = stores
-	assert.NotContains(t, fmt.Sprint(r.runStatus().Health.Warnings), warning)
+	r := rig.NewTinyAfterCutover(t)
+	r.MigrateToJournal()
+	size := readJournalSize(r)
+	stores := &smallJournalStores{r.Flow.Stores, size}
+	r.Flow.Stores = stores
+	assert.NotContains(t, fmt.Sprint(r.RunStatus().Health.Warnings), warning)
 
 	stores.slowAbove = size * 9 / 10
 	isNote := func(w cutover.Warning) bool { return w.NoRemedy && strings.Contains(w.Summary, warning) }
-	assert.True(t, slices.ContainsFunc(r.runStatus().Health.Warnings, isNote), "status has no note")
+	assert.True(t, slices.ContainsFunc(r.RunStatus().Health.Warnings, isNote), "status has no note")
 
-	r.migrateToSQLite()
-	for _, move := range []cutover.Request{freezeToFile(), rollbackRequest()} {
+	r.MigrateToSQLite()
+	for _, move := range []cutover.Request{rig.FreezeToFile(), rig.RollbackRequest()} {
 		stores.slowAbove = size * 9 / 10
-		assert.Contains(t, r.previewNotes(move), warning, move.Command)
+		assert.Contains(t, previewNotes(r, move), warning, move.Command)
 		stores.slowAbove = size * 11 / 10
-		assert.NotContains(t, r.previewNotes(move), warning, move.Command)
+		assert.NotContains(t, previewNotes(r, move), warning, move.Command)
 	}
 }

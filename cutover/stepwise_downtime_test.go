@@ -10,12 +10,13 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 )
 
-func (r *rig) previewNotes(request cutover.Request) string {
+func previewNotes(r *rig.Rig, request cutover.Request) string {
 	r.Helper()
 	request.OperationID = "preview"
-	preview, err := r.tryDispatch(request)
+	preview, err := r.TryDispatch(request)
 	require.NoError(r.T, err)
 	return fmt.Sprint(preview.Plan.Notes)
 }
@@ -24,13 +25,13 @@ func TestFreezeEstimatesTheStepsOfALargeGoalOnly(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	const estimate = "import, compare and promote take about"
-	r := newTinyRig(t)
-	freeze := requestToSQLite(cutover.CommandFreeze)
-	assert.NotContains(t, r.previewNotes(freeze), estimate)
+	r := rig.NewTiny(t)
+	freeze := rig.RequestToSQLite(cutover.CommandFreeze)
+	assert.NotContains(t, previewNotes(r, freeze), estimate)
 
-	require.NoError(t, os.RemoveAll(r.flow.Place.FileDir()))
-	fixture.FileV0(t, r.flow.Place.FileDir(), goal, fixture.History(7, 2, 2500, 2500))
+	require.NoError(t, os.RemoveAll(r.Flow.Place.FileDir()))
+	fixture.FileV0(t, r.Flow.Place.FileDir(), rig.Goal, fixture.History(7, 2, 2500, 2500))
 
-	assert.Contains(t, r.previewNotes(freeze), estimate)
-	r.run(freeze) // the estimate is no part of the plan's digest
+	assert.Contains(t, previewNotes(r, freeze), estimate)
+	r.Run(freeze) // the estimate is no part of the plan's digest
 }

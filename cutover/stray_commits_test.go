@@ -15,89 +15,90 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // A journal has no fence of its own. In these tests, a program that ignores the selector writes to one.
 
-// requireStatusNamesStrayCommit checks that status reports the commit of commitIgnoringFence, and no other.
-func (r *rig) requireStatusNamesStrayCommit() {
+// requireStatusNamesStrayCommit checks that status reports the commit of CommitIgnoringFence, and no other.
+func requireStatusNamesStrayCommit(r *rig.Rig) {
 	r.Helper()
-	status := r.peekAtStatus()
+	status := r.PeekAtStatus()
 	require.Len(r.T, status.Tripped, 1, "status must report one stray commit")
-	require.EqualValues(r.T, r.rows+1, status.Tripped[0].Cursor, "status names the wrong cursor")
+	require.EqualValues(r.T, r.Rows+1, status.Tripped[0].Cursor, "status names the wrong cursor")
 	require.Equal(r.T, "rogue-1", status.Tripped[0].OperationID, "status names the wrong operation")
 }
 
 func TestStrayCommitOnTheFrozenJournalStopsPromoteAndSurvivesAbort(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.runThroughCompare(authority.KindSQLite)
+	r := rig.NewTiny(t)
+	r.RunThroughCompare(authority.KindSQLite)
 
-	r.commitIgnoringFence(r.flow.Place.Journal())
+	r.CommitIgnoringFence(r.Flow.Place.Journal())
 
-	r.requireStatusNamesStrayCommit()
-	r.requireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindRefused, "source_written")
+	requireStatusNamesStrayCommit(r)
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindRefused, "source_written")
 
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	r.requireAuthority(authority.KindFile)
-	assert.EqualValues(t, r.rows+1, r.readHead(authority.KindFile).Cursor, "the stray commit was lost")
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
+	r.RequireAuthority(authority.KindFile)
+	assert.EqualValues(t, r.Rows+1, r.ReadHead(authority.KindFile).Cursor, "the stray commit was lost")
 
 	// The aborted migration does not obstruct the next one.
-	r.migrateToSQLite()
+	r.MigrateToSQLite()
 }
 
 func TestRollbackQuarantinesARetiredJournalOnceItsStrayCommitIsAccepted(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRigAfterCutover(t, "goal-file-v0")
-	r.appendCommits(authority.KindSQLite, "after", 3)
-	r.commitIgnoringFence(r.retiredJournalPath())
-	r.requireStatusNamesStrayCommit()
-	rollback := rollbackRequest()
-	refusal := r.requireRefusal(rollback, hold.KindRefused, "retired_store_written")
+	r := rig.NewAfterCutover(t, "goal-file-v0")
+	r.AppendCommits(authority.KindSQLite, "after", 3)
+	r.CommitIgnoringFence(r.RetiredJournalPath())
+	requireStatusNamesStrayCommit(r)
+	rollback := rig.RollbackRequest()
+	refusal := r.RequireRefusal(rollback, hold.KindRefused, "retired_store_written")
 	rollback.Accept = []manifest.Accepted{
 		{Hold: "retired_store_written", Record: refusal.Holds[0].Record, Owner: "ops", Reason: "a stray script"},
 	}
 
-	r.run(rollback)
+	r.Run(rollback)
 
-	r.requireAuthority(authority.KindFile)
-	quarantine := r.readManifest().Quarantine
+	r.RequireAuthority(authority.KindFile)
+	quarantine := r.ReadManifest().Quarantine
 	require.Len(t, quarantine, 2, "the target and the retired journal must be in quarantine")
-	r.requireManifestVerifies()
+	r.RequireManifestVerifies()
 
 	t.Run("the rebuilt journal has the original receipts and revisions", func(t *testing.T) {
-		r := r.in(t)
+		r := r.In(t)
 
-		r.requireFixtureReceipts(authority.KindFile, "goal-file-v0")
-		r.requireFixtureRevisions("goal-file-v0")
+		r.RequireFixtureReceipts(authority.KindFile, "goal-file-v0")
+		r.RequireFixtureRevisions("goal-file-v0")
 	})
 
 	t.Run("the rebuilt journal has only the target's commits", func(t *testing.T) {
-		r := r.in(t)
-		journal := r.openStore(authority.KindFile, side.AccessUntouched)
+		r := r.In(t)
+		journal := r.OpenStore(authority.KindFile, side.AccessUntouched)
 		defer journal.Close()
 
 		_, err := journal.Receipt(t.Context(), "rogue-1")
 
 		assert.ErrorIs(t, err, authority.ErrMissing, "the stray commit came back")
-		assert.EqualValues(t, r.rows+3, r.readHead(authority.KindFile).Cursor, "the journal ends at the wrong commit")
+		assert.EqualValues(t, r.Rows+3, r.ReadHead(authority.KindFile).Cursor, "the journal ends at the wrong commit")
 	})
 
 	t.Run("verification reports a changed or missing file in quarantine", func(t *testing.T) {
-		r := r.in(t)
+		r := r.In(t)
 		for _, entry := range quarantine {
-			path := filepath.Join(r.flow.Place.Root(), entry.Where)
-			restore := r.backUpFile(path)
+			path := filepath.Join(r.Flow.Place.Root(), entry.Where)
+			restore := r.BackUpFile(path)
 
 			damagetest.Edit(t, path, flipMiddleBit)
-			assert.Equal(t, entry.Where, r.findLastStoreWithAProblem(), "the changed file is not reported")
+			assert.Equal(t, entry.Where, findLastStoreWithAProblem(r), "the changed file is not reported")
 
 			require.NoError(t, os.Remove(path))
-			assert.Equal(t, entry.Where, r.findLastStoreWithAProblem(), "the missing file is not reported")
+			assert.Equal(t, entry.Where, findLastStoreWithAProblem(r), "the missing file is not reported")
 
 			restore()
 		}
@@ -105,9 +106,9 @@ func TestRollbackQuarantinesARetiredJournalOnceItsStrayCommitIsAccepted(t *testi
 }
 
 // findLastStoreWithAProblem verifies the manifest, and returns the location of the last store that fails.
-func (r *rig) findLastStoreWithAProblem() (location string) {
+func findLastStoreWithAProblem(r *rig.Rig) (location string) {
 	r.Helper()
-	proof, err := r.flow.Goal().ProveRecord(r.Context())
+	proof, err := r.Flow.Goal().ProveRecord(r.Context())
 	require.NoError(r.T, err)
 	for _, store := range proof.Sides {
 		if store.Problem != "" {
@@ -120,20 +121,20 @@ func (r *rig) findLastStoreWithAProblem() (location string) {
 func TestRollbackReplacesAJournalRestoredByHandOnlyIfThatIsAccepted_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRigAfterCutover(t, "goal-file-v1")
-	writeFile(t, r.flow.Place.Journal(), []byte(r.readText(r.retiredJournalPath())))
-	rollback := rollbackRequest()
+	r := rig.NewAfterCutover(t, "goal-file-v1")
+	rig.WriteFile(t, r.Flow.Place.Journal(), []byte(r.ReadText(r.RetiredJournalPath())))
+	rollback := rig.RollbackRequest()
 
-	refusal := r.requireRefusal(rollback, hold.KindRefused, "retired_store_written")
+	refusal := r.RequireRefusal(rollback, hold.KindRefused, "retired_store_written")
 
 	for _, h := range refusal.Holds {
 		accepted := manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: "ops", Reason: "restored by mistake"}
 		rollback.Accept = append(rollback.Accept, accepted)
 	}
-	r.run(rollback)
+	r.Run(rollback)
 
-	r.requireAuthority(authority.KindFile)
-	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
+	r.RequireAuthority(authority.KindFile)
+	r.RequireFixtureReceipts(authority.KindFile, "goal-file-v1")
 }
 
 // frozenJournalHookStores calls afterClose whenever a journal is closed that was opened while the Goal was frozen.
@@ -165,25 +166,25 @@ func (j closeHookJournal) Close() error {
 func TestRollbackIsUndoneWhenTheTargetJournalTakesAStrayCommit(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	r.run(cutoverTo(authority.KindFile))
-	r.requireJournalSelected()
+	r := rig.NewTinyAfterCutover(t)
+	r.Run(rig.CutoverTo(authority.KindFile))
+	r.RequireJournalSelected()
 	committed := false
 	commitOnce := func() {
 		if !committed {
 			committed = true // set first, because the commit closes a journal too
-			r.commitIgnoringFence(r.flow.Place.Journal())
+			r.CommitIgnoringFence(r.Flow.Place.Journal())
 		}
 	}
-	stores := r.flow.Stores
-	r.flow.Stores = frozenJournalHookStores{Stores: stores, place: r.flow.Place, afterClose: commitOnce}
+	stores := r.Flow.Stores
+	r.Flow.Stores = frozenJournalHookStores{Stores: stores, place: r.Flow.Place, afterClose: commitOnce}
 
-	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "target_moved_while_frozen")
-	r.flow.Stores = stores
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "target_moved_while_frozen")
+	r.Flow.Stores = stores
 
-	r.requireJournalSelected()
-	assert.EqualValues(t, r.rows+1, r.readHead(authority.KindFile).Cursor, "the stray commit was lost")
+	r.RequireJournalSelected()
+	assert.EqualValues(t, r.Rows+1, r.ReadHead(authority.KindFile).Cursor, "the stray commit was lost")
 
-	r.run(rollbackRequest())
-	r.requireReceipt(authority.KindSQLite, "rogue-1")
+	r.Run(rig.RollbackRequest())
+	r.RequireReceipt(authority.KindSQLite, "rogue-1")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -23,9 +24,9 @@ const (
 	addRuleSQL       = "CREATE RULE tell AS ON INSERT TO loopx_control_plane.authority_events DO ALSO NOTIFY audit"
 )
 
-func (r *rig) alterSQLiteCopy(statements string) {
+func alterSQLiteCopy(r *rig.Rig, statements string) {
 	r.Helper()
-	ref, err := r.flow.Goal().Store(r.readManifest(), side.Target).Now(side.AccessUntouched)
+	ref, err := r.Flow.Goal().Store(r.ReadManifest(), side.Target).Now(side.AccessUntouched)
 	require.NoError(r.T, err)
 	db, err := sql.Open("sqlite", ref.Path)
 	require.NoError(r.T, err)
@@ -35,10 +36,10 @@ func (r *rig) alterSQLiteCopy(statements string) {
 }
 
 // assertRefusedInPreview fails unless the preview itself is refused for that reason.
-func (r *rig) assertRefusedInPreview(request cutover.Request, reason string) {
+func assertRefusedInPreview(r *rig.Rig, request cutover.Request, reason string) {
 	r.Helper()
 	request.OperationID = "preview"
-	_, err := r.flow.Run(r.Context(), request)
+	_, err := r.Flow.Run(r.Context(), request)
 	assert.Equal(r.T, reason, hold.AsRefusal(err).Reason, "wrong result of the preview of %s: %v", request.Command, err)
 }
 
@@ -60,62 +61,62 @@ func TestAlteredSQLiteCopyIsNotPromoted_Slow(t *testing.T) {
 }
 
 func testAlteredSQLiteCopy(t *testing.T, change string) {
-	r := newTinyRig(t)
-	r.runThroughCompare(authority.KindSQLite)
+	r := rig.NewTiny(t)
+	r.RunThroughCompare(authority.KindSQLite)
 
-	r.alterSQLiteCopy(change)
+	alterSQLiteCopy(r, change)
 
-	r.assertRefusedInPreview(cutover.Request{Command: cutover.CommandCompare}, "candidate_diverged")
-	r.assertRefusedInPreview(cutover.Request{Command: cutover.CommandPromote}, "candidate_diverged")
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	r.migrateToSQLite()
+	assertRefusedInPreview(r, cutover.Request{Command: cutover.CommandCompare}, "candidate_diverged")
+	assertRefusedInPreview(r, cutover.Request{Command: cutover.CommandPromote}, "candidate_diverged")
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
+	r.MigrateToSQLite()
 }
 
 func TestAlteredSQLiteCopyIsRefusedBeforeTheFreeze(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.run(requestToSQLite(cutover.CommandImport))
+	r := rig.NewTiny(t)
+	r.Run(rig.RequestToSQLite(cutover.CommandImport))
 
-	r.alterSQLiteCopy(addColumnSQL)
+	alterSQLiteCopy(r, addColumnSQL)
 
-	r.assertRefusedInPreview(requestToSQLite(cutover.CommandFreeze), "candidate_diverged")
-	r.assertRefusedInPreview(requestToSQLite(cutover.CommandCutover), "candidate_diverged")
+	assertRefusedInPreview(r, rig.RequestToSQLite(cutover.CommandFreeze), "candidate_diverged")
+	assertRefusedInPreview(r, rig.RequestToSQLite(cutover.CommandCutover), "candidate_diverged")
 }
 
 func TestSQLiteCopyWithHarmlessObjectsIsPromoted(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.runThroughCompare(authority.KindSQLite)
-	r.alterSQLiteCopy(`CREATE TABLE notes (id);
+	r := rig.NewTiny(t)
+	r.RunThroughCompare(authority.KindSQLite)
+	alterSQLiteCopy(r, `CREATE TABLE notes (id);
 		CREATE UNIQUE INDEX once ON notes (id);
 		CREATE INDEX by_state ON commits (state_digest);
 		CREATE VIEW report AS SELECT cursor FROM commits`)
 
-	r.run(cutover.Request{Command: cutover.CommandPromote})
+	r.Run(cutover.Request{Command: cutover.CommandPromote})
 
-	r.appendCommits(authority.KindSQLite, "later", 1)
+	r.AppendCommits(authority.KindSQLite, "later", 1)
 }
 
 func TestResumedPromotionNoticesAnAlteredCopy(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.runThroughCompare(authority.KindSQLite)
-	r.killAsSoonAs(r.hasBegun(cutover.CommandPromote), cutover.Request{Command: cutover.CommandPromote})
+	r := rig.NewTiny(t)
+	r.RunThroughCompare(authority.KindSQLite)
+	r.KillAsSoonAs(r.HasBegun(cutover.CommandPromote), cutover.Request{Command: cutover.CommandPromote})
 
-	r.alterSQLiteCopy(addColumnSQL)
+	alterSQLiteCopy(r, addColumnSQL)
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "candidate_diverged")
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	r.requireAuthority(authority.KindFile)
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "candidate_diverged")
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
+	r.RequireAuthority(authority.KindFile)
 }
 
 func TestPromoteAdvisesAbortForAnEditedCopy(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, "goal-file-v1")
-	r.runThroughCompare(authority.KindSQLite)
-	r.alterSQLiteCopy("UPDATE commits SET receipts = '[]' WHERE cursor = 5")
+	r := rig.New(t, "goal-file-v1")
+	r.RunThroughCompare(authority.KindSQLite)
+	alterSQLiteCopy(r, "UPDATE commits SET receipts = '[]' WHERE cursor = 5")
 
-	result, err := r.tryRun(cutover.Request{Command: cutover.CommandPromote})
+	result, err := r.TryRun(cutover.Request{Command: cutover.CommandPromote})
 
 	require.ErrorContains(t, err, "store_not_as_bound", "promote missed the edit")
 	assert.Contains(t, hold.AsRefusal(err).Remedy, "abort", "wrong remedy")
@@ -143,69 +144,69 @@ func TestServerAlteredAfterTheImportIsNotPromoted_Slow(t *testing.T) {
 }
 
 func testAlteredServer(t *testing.T, change, reason string) {
-	r := newTinyRig(t)
-	r.addServer()
-	r.runThroughCompareOnServer()
+	r := rig.NewTiny(t)
+	r.AddServer()
+	r.RunThroughCompareOnServer()
 
-	r.execSQL(change)
+	r.ExecSQL(change)
 
-	r.assertRefusedInPreview(promoteWithoutRehearsal(), reason)
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	r.requireAuthority(authority.KindFile)
+	assertRefusedInPreview(r, rig.PromoteWithoutRehearsal(), reason)
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
+	r.RequireAuthority(authority.KindFile)
 }
 
 func TestUnloggedTableIsRefusedBeforeTheFreeze(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
+	r := rig.NewTiny(t)
+	r.AddServer()
 
-	r.execSQL(unlogReceiptsSQL)
+	r.ExecSQL(unlogReceiptsSQL)
 
-	r.assertRefusedInPreview(requestToServer(r, cutover.CommandFreeze), "schema_differs")
-	r.assertRefusedInPreview(requestToServer(r, cutover.CommandCutover), "schema_differs")
+	assertRefusedInPreview(r, rig.RequestToServer(r, cutover.CommandFreeze), "schema_differs")
+	assertRefusedInPreview(r, rig.RequestToServer(r, cutover.CommandCutover), "schema_differs")
 }
 
 func TestForeignObjectsAcceptedAtTheFreezeDoNotBlockPromotion_Slow(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	r.execSQL(addRuleSQL, addConstraintSQL)
-	freeze := requestToServer(r, cutover.CommandFreeze)
+	r := rig.NewTiny(t)
+	r.AddServer()
+	r.ExecSQL(addRuleSQL, addConstraintSQL)
+	freeze := rig.RequestToServer(r, cutover.CommandFreeze)
 	freeze.Accept = append(freeze.Accept, manifest.Accepted{Hold: "foreign_object", Owner: "ops", Reason: "harmless"})
 
-	r.run(freeze)
-	r.run(cutover.Request{Command: cutover.CommandImport})
-	r.run(cutover.Request{Command: cutover.CommandCompare})
-	r.run(promoteWithoutRehearsal())
+	r.Run(freeze)
+	r.Run(cutover.Request{Command: cutover.CommandImport})
+	r.Run(cutover.Request{Command: cutover.CommandCompare})
+	r.Run(rig.PromoteWithoutRehearsal())
 
-	r.requireAuthority(authority.KindPostgreSQL)
+	r.RequireAuthority(authority.KindPostgreSQL)
 }
 
 func TestAlteredServerCanBeLeftAndRolledBackTo_Slow(t *testing.T) {
 	t.Parallel()
-	r := newTinyRigOnServer(t)
-	r.execSQL(unlogReceiptsSQL, addConstraintSQL)
+	r := rig.NewTinyOnServer(t)
+	r.ExecSQL(unlogReceiptsSQL, addConstraintSQL)
 
-	r.migrateToSQLite()
-	r.run(rollbackRequest())
+	r.MigrateToSQLite()
+	r.Run(rig.RollbackRequest())
 
-	r.requireAuthority(authority.KindPostgreSQL)
+	r.RequireAuthority(authority.KindPostgreSQL)
 }
 
 func TestCutoverNoticesATableAlteredDuringItsCopy(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	alterTable := sync.OnceFunc(func() { r.execSQL(unlogReceiptsSQL) })
-	hasBegun := r.hasBegun(cutover.CommandCutover)
-	r.flow.Clock = func() time.Time {
+	r := rig.NewTiny(t)
+	r.AddServer()
+	alterTable := sync.OnceFunc(func() { r.ExecSQL(unlogReceiptsSQL) })
+	hasBegun := r.HasBegun(cutover.CommandCutover)
+	r.Flow.Clock = func() time.Time {
 		if hasBegun() {
 			alterTable()
 		}
 		return time.Now()
 	}
 
-	r.requireRefusal(requestToServer(r, cutover.CommandCutover), hold.KindRefused, "schema_differs")
+	r.RequireRefusal(rig.RequestToServer(r, cutover.CommandCutover), hold.KindRefused, "schema_differs")
 
-	r.requireAuthority(authority.KindFile)
+	r.RequireAuthority(authority.KindFile)
 }

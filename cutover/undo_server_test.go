@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -26,9 +27,9 @@ var (
 )
 
 // failServerWritesFrom fails every open of the server for writing, from the first one at which ready is true.
-func (r *rig) failServerWritesFrom(ready func() bool, failure error) (stop func()) {
+func failServerWritesFrom(r *rig.Rig, ready func() bool, failure error) (stop func()) {
 	var hasBegun atomic.Bool
-	return r.beforeEachOpen(func(ref side.Ref) error {
+	return r.BeforeEachOpen(func(ref side.Ref) error {
 		if ready() {
 			hasBegun.Store(true)
 		}
@@ -51,29 +52,29 @@ func TestAbortKeepsTheGoalFrozenUntilAPublishedServerIsSetAside(t *testing.T) {
 		{rollbackIntoServer, authority.KindSQLite},
 	} {
 		t.Run(test.move.name, func(t *testing.T) {
-			r := newTinyRig(t)
-			r.addServer()
+			r := rig.NewTiny(t)
+			r.AddServer()
 			move := test.move.prepare(r)
-			commits := r.listCommits(test.oldStore)
-			r.failVerificationOfPublishedServer(move)
-			restoreServer := r.failServerWritesFrom(r.hasBegun(cutover.CommandAbort), errServerUnreachable)
+			commits := r.ListCommits(test.oldStore)
+			failVerificationOfPublishedServer(r, move)
+			restoreServer := failServerWritesFrom(r, r.HasBegun(cutover.CommandAbort), errServerUnreachable)
 
-			r.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "server_unreachable")
-			r.requireSelectorState(fence.SelectorFrozen)
+			r.RequireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "server_unreachable")
+			r.RequireSelectorState(fence.SelectorFrozen)
 
 			restoreServer()
-			r.run(cutover.Request{Command: cutover.CommandResume})
-			r.requireWritableWith(test.oldStore, commits)
-			assert.Error(t, r.tryCommit(authority.KindPostgreSQL), "the server takes writes too")
+			r.Run(cutover.Request{Command: cutover.CommandResume})
+			r.RequireWritableWith(test.oldStore, commits)
+			assert.Error(t, r.TryCommit(authority.KindPostgreSQL), "the server takes writes too")
 		})
 	}
 }
 
 // failVerificationOfPublishedServer runs a move that publishes the server and then freezes the Goal again.
-func (r *rig) failVerificationOfPublishedServer(move cutover.Request) {
+func failVerificationOfPublishedServer(r *rig.Rig, move cutover.Request) {
 	r.Helper()
-	stop := r.beforeEachOpen(func(ref side.Ref) error {
-		selected := fence.ReadSelector(r.flow.Place).Selection
+	stop := r.BeforeEachOpen(func(ref side.Ref) error {
+		selected := fence.ReadSelector(r.Flow.Place).Selection
 		isPublished := selected != nil && selected.Provider == authority.KindPostgreSQL
 		isRead := ref.Kind == authority.KindPostgreSQL && ref.Access != side.AccessWrite
 		if isPublished && isRead {
@@ -81,93 +82,93 @@ func (r *rig) failVerificationOfPublishedServer(move cutover.Request) {
 		}
 		return nil
 	})
-	r.requireRefusal(move, hold.KindUnproved, "incident")
+	r.RequireRefusal(move, hold.KindUnproved, "incident")
 	stop()
 }
 
 func TestAbortUnfreezesTheGoalWhenAnUnpublishedServerCannotBeSetAside(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	commits := r.listCommits(authority.KindFile)
-	r.addServer()
-	r.runThroughCompareOnServer()
-	restoreServer := r.failServerWritesFrom(r.hasBegun(cutover.CommandAbort), errServerRefuses)
+	r := rig.NewTiny(t)
+	commits := r.ListCommits(authority.KindFile)
+	r.AddServer()
+	r.RunThroughCompareOnServer()
+	restoreServer := failServerWritesFrom(r, r.HasBegun(cutover.CommandAbort), errServerRefuses)
 
-	_, err := r.tryRun(cutover.Request{Command: cutover.CommandAbort})
+	_, err := r.TryRun(cutover.Request{Command: cutover.CommandAbort})
 	restoreServer()
 
 	require.ErrorIs(t, err, errServerRefuses)
-	r.requireWritableWith(authority.KindFile, commits)
-	assert.Error(t, r.tryCommit(authority.KindPostgreSQL), "the server takes writes too")
+	r.RequireWritableWith(authority.KindFile, commits)
+	assert.Error(t, r.TryCommit(authority.KindPostgreSQL), "the server takes writes too")
 }
 
 func TestAbortOfARollbackUnfreezesTheGoalWhenTheUnpublishedServerRefuses(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigThatLeftServer(t)
-	commits := r.listCommits(authority.KindSQLite)
-	r.killAsSoonAs(r.isInPhase(manifest.PhaseTargetFenced), rollbackRequest())
-	restoreServer := r.failServerWritesFrom(r.hasBegun(cutover.CommandAbort), errServerRefuses)
+	r := rig.NewTinyThatLeftServer(t)
+	commits := r.ListCommits(authority.KindSQLite)
+	r.KillAsSoonAs(r.IsInPhase(manifest.PhaseTargetFenced), rig.RollbackRequest())
+	restoreServer := failServerWritesFrom(r, r.HasBegun(cutover.CommandAbort), errServerRefuses)
 
-	_, err := r.tryRun(cutover.Request{Command: cutover.CommandAbort})
+	_, err := r.TryRun(cutover.Request{Command: cutover.CommandAbort})
 	restoreServer()
 
 	require.ErrorIs(t, err, errServerRefuses)
-	r.requireWritableWith(authority.KindSQLite, commits)
-	assert.Error(t, r.tryCommit(authority.KindPostgreSQL), "the server takes writes too")
+	r.RequireWritableWith(authority.KindSQLite, commits)
+	assert.Error(t, r.TryCommit(authority.KindPostgreSQL), "the server takes writes too")
 }
 
 func TestUndoneRollbackSaysThatAgentsCanWriteWhenItsCleanUpTimesOut(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigThatLeftServer(t)
-	commits := r.listCommits(authority.KindSQLite)
-	restoreServer := r.failServerWritesFrom(r.isInPhase(manifest.PhaseTargetFenced), &deadline.Error{Silent: true})
+	r := rig.NewTinyThatLeftServer(t)
+	commits := r.ListCommits(authority.KindSQLite)
+	restoreServer := failServerWritesFrom(r, r.IsInPhase(manifest.PhaseTargetFenced), &deadline.Error{Silent: true})
 
-	refusal := r.requireRefusal(rollbackRequest(), hold.KindUnproved, "step_unfinished")
+	refusal := r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "step_unfinished")
 	restoreServer()
 
 	assert.Contains(t, refusal.Sentence, "agents can write again", "wrong state")
-	r.requireWritableWith(authority.KindSQLite, commits)
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindRefused, "rollback_undone")
-	r.run(rollbackRequest())
-	r.requireReceipt(authority.KindPostgreSQL, "try")
+	r.RequireWritableWith(authority.KindSQLite, commits)
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindRefused, "rollback_undone")
+	r.Run(rig.RollbackRequest())
+	r.RequireReceipt(authority.KindPostgreSQL, "try")
 }
 
 func TestUndoneRollbackLeavesAServerAloneThatAnotherMigrationHasFenced(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigThatLeftServer(t)
-	commits := r.listCommits(authority.KindSQLite)
+	r := rig.NewTinyThatLeftServer(t)
+	commits := r.ListCommits(authority.KindSQLite)
 	conflict := hold.Refuse(hold.KindConflict, "fence_held", "the Goal is fenced by another migration")
-	restoreServer := r.failServerWritesFrom(r.isInPhase(manifest.PhaseTargetFenced), conflict)
+	restoreServer := failServerWritesFrom(r, r.IsInPhase(manifest.PhaseTargetFenced), conflict)
 
-	r.requireRefusal(rollbackRequest(), hold.KindConflict, "fence_held")
+	r.RequireRefusal(rig.RollbackRequest(), hold.KindConflict, "fence_held")
 	restoreServer()
 
-	incident := r.requireSoleIncident()
+	incident := r.RequireSoleIncident()
 	assert.Equal(t, "source_left_behind", incident.Code, "wrong incident")
 	assert.Equal(t, "postgresql: fence_held", incident.Detail, "the incident names the wrong store")
-	r.requireWritableWith(authority.KindSQLite, commits)
+	r.RequireWritableWith(authority.KindSQLite, commits)
 }
 
 func TestCutoverDoesNotFreezeUntilAnAbandonedCopyIsSetAside(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.addServer()
-	r.runThroughCompareOnServer()
-	restoreServer := r.failServerWritesFrom(r.hasBegun(cutover.CommandAbort), errServerUnreachable)
-	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r := rig.NewTiny(t)
+	r.AddServer()
+	r.RunThroughCompareOnServer()
+	restoreServer := failServerWritesFrom(r, r.HasBegun(cutover.CommandAbort), errServerUnreachable)
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
 	restoreServer()
-	restoreServer = r.failServerWritesFrom(r.hasBegun(cutover.CommandCutover), errServerUnreachable)
+	restoreServer = failServerWritesFrom(r, r.HasBegun(cutover.CommandCutover), errServerUnreachable)
 
-	r.requireRefusal(requestToServer(r, cutover.CommandCutover), hold.KindUnreachable, "server_unreachable")
+	r.RequireRefusal(rig.RequestToServer(r, cutover.CommandCutover), hold.KindUnreachable, "server_unreachable")
 	restoreServer()
 
-	r.assertUndoneCommands("cutover server_unreachable")
-	r.appendCommits(authority.KindFile, "later", 1)
-	r.cutoverToServer()
-	r.requireReceipt(authority.KindPostgreSQL, "later-0")
+	r.AssertUndoneCommands("cutover server_unreachable")
+	r.AppendCommits(authority.KindFile, "later", 1)
+	r.CutoverToServer()
+	r.RequireReceipt(authority.KindPostgreSQL, "later-0")
 }

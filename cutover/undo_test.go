@@ -13,15 +13,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // breakStepAndItsUndo fails the first matching open behind the fence. Once the undo has restored the selector, it
 // also fails every open for writing, so that the undo cannot lift the store's own fence.
-func (r *rig) breakStepAndItsUndo(matches func(side.Ref) bool) {
+func breakStepAndItsUndo(r *rig.Rig, matches func(side.Ref) bool) {
 	stepFailed := false
 	shouldFail := func(ref side.Ref) bool {
-		if !r.isFrozen() {
+		if !r.IsFrozen() {
 			return stepFailed && ref.Access == side.AccessWrite
 		}
 		if stepFailed || !matches(ref) {
@@ -30,7 +31,7 @@ func (r *rig) breakStepAndItsUndo(matches func(side.Ref) bool) {
 		stepFailed = true
 		return true
 	}
-	r.beforeEachOpen(func(ref side.Ref) error {
+	r.BeforeEachOpen(func(ref side.Ref) error {
 		if shouldFail(ref) {
 			return errors.New("planted")
 		}
@@ -41,64 +42,64 @@ func (r *rig) breakStepAndItsUndo(matches func(side.Ref) bool) {
 func TestResumeFinishesAnUndoThatBeganInTheTail(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	restoreStores := r.commitBeforeExport("tail", 1)
-	r.breakStepAndItsUndo(func(ref side.Ref) bool {
+	r := rig.NewTinyAfterCutover(t)
+	restoreStores := r.CommitBeforeExport("tail", 1)
+	breakStepAndItsUndo(r, func(ref side.Ref) bool {
 		return ref.Kind == authority.KindFile && ref.Access == side.AccessWrite
 	})
-	_, err := r.tryRun(rollbackRequest())
+	_, err := r.TryRun(rig.RollbackRequest())
 	require.Error(t, err, "the rollback succeeded")
 	restoreStores()
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindRefused, "rollback_undone")
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindRefused, "rollback_undone")
 
-	assert.NoError(t, r.tryCommit(authority.KindSQLite), "the target is still fenced")
+	assert.NoError(t, r.TryCommit(authority.KindSQLite), "the target is still fenced")
 }
 
 func TestSecondUndoOfTheSameRollbackUnfreezesTheGoal_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRigAfterCutover(t)
-	stores := r.flow.Stores
+	r := rig.NewTinyAfterCutover(t)
+	stores := r.Flow.Stores
 
 	for _, command := range []string{cutover.CommandRollback, cutover.CommandResume} {
-		r.breakStepAndItsUndo(func(ref side.Ref) bool { return ref.Access == side.AccessWrite })
-		_, err := r.tryRun(cutover.Request{Command: command})
-		r.flow.Stores = stores
+		breakStepAndItsUndo(r, func(ref side.Ref) bool { return ref.Access == side.AccessWrite })
+		_, err := r.TryRun(cutover.Request{Command: command})
+		r.Flow.Stores = stores
 
 		require.Error(t, err, "%s succeeded", command)
-		r.requireAuthority(authority.KindSQLite)
+		r.RequireAuthority(authority.KindSQLite)
 	}
 }
 
 func TestCutoverIsUndoneUnlessItMeetsTheStallLimit_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRig(t, "goal-file-v0")
-	request := requestToSQLite(cutover.CommandCutover)
+	r := rig.New(t, "goal-file-v0")
+	request := rig.RequestToSQLite(cutover.CommandCutover)
 
 	// The estimate exceeds the limit, so the Goal is not frozen.
 	request.MaxStall = time.Microsecond
-	r.requireExecutionTooLong(request)
-	r.requireAuthority(authority.KindFile)
+	requireExecutionTooLong(r, request)
+	r.RequireAuthority(authority.KindFile)
 
 	// The limit is reached behind the fence.
-	probes := r.flow.Probes
-	r.flow.Probes = func(authority.Kind) fence.Prober { return hangingProber{} }
+	probes := r.Flow.Probes
+	r.Flow.Probes = func(authority.Kind) fence.Prober { return rig.HangingProber{} }
 	request.MaxStall = 5 * time.Second
-	r.requireRefusal(request, hold.KindRefused, "stall_exceeded")
-	r.requireAuthority(authority.KindFile)
-	require.NoError(t, r.tryCommit(authority.KindFile), "the source is not writable after the undo")
+	r.RequireRefusal(request, hold.KindRefused, "stall_exceeded")
+	r.RequireAuthority(authority.KindFile)
+	require.NoError(t, r.TryCommit(authority.KindFile), "the source is not writable after the undo")
 
 	// The limit is met.
-	r.flow.Probes = probes
+	r.Flow.Probes = probes
 	request.MaxStall = time.Minute
-	r.run(request)
-	r.requireAuthority(authority.KindSQLite)
-	r.requireFixtureReceipts(authority.KindSQLite, "goal-file-v0")
+	r.Run(request)
+	r.RequireAuthority(authority.KindSQLite)
+	r.RequireFixtureReceipts(authority.KindSQLite, "goal-file-v0")
 
-	r.assertUndoneCommands("cutover stall_too_long", "cutover stall_exceeded frozen")
-	m := r.readManifest()
+	r.AssertUndoneCommands("cutover stall_too_long", "cutover stall_exceeded frozen")
+	m := r.ReadManifest()
 	require.NotNil(t, m.Promotion, "the promotion is not recorded")
 	assert.Positive(t, m.Promotion.StallMillis, "the downtime is not recorded")
 	assert.True(t, m.Promotion.FullReread, "the final verification is not recorded")
@@ -110,11 +111,11 @@ func TestCutoverIsUndoneUnlessItMeetsTheStallLimit_Slow(t *testing.T) {
 func TestFailedUndoAfterTheStallLimitReportsItsOwnCause_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	request := cutoverTo(authority.KindSQLite)
+	r := rig.NewTiny(t)
+	request := rig.CutoverTo(authority.KindSQLite)
 	request.MaxStall = 5 * time.Second
-	r.flow.Probes = func(authority.Kind) fence.Prober { return hangingProber{} }
-	r.asSoonAs(r.isFrozen, func() { r.selectAnotherStore() })
+	r.Flow.Probes = func(authority.Kind) fence.Prober { return rig.HangingProber{} }
+	r.AsSoonAs(r.IsFrozen, func() { selectAnotherStore(r) })
 
-	r.requireRefusal(request, hold.KindUnproved, "selector_changed")
+	r.RequireRefusal(request, hold.KindUnproved, "selector_changed")
 }

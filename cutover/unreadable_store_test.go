@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -52,16 +53,16 @@ func (s *ioErrorStores) Glance(ctx context.Context, ref side.Ref) (authority.Gla
 
 // assertReadErrorsAreNamed makes a store fail from each of a command's calls in turn, in copies of the runtime root.
 // The command must not mistake that for a difference, a write or another authority.
-func (r *rig) assertReadErrorsAreNamed(request cutover.Request, kind authority.Kind) {
+func assertReadErrorsAreNamed(r *rig.Rig, request cutover.Request, kind authority.Kind) {
 	r.Helper()
 	reasons := []string{"provider_read_unavailable", "selected_store_unreadable"}
 	for call := int64(1); ; call++ {
-		attempt := r.copyRoot()
-		stores := &ioErrorStores{Stores: attempt.flow.Stores, kind: kind, firstFailure: call}
-		attempt.flow.Stores = stores
-		attempt.skipsRootHash = true // skips hashing the root
+		attempt := r.CopyRoot()
+		stores := &ioErrorStores{Stores: attempt.Flow.Stores, kind: kind, firstFailure: call}
+		attempt.Flow.Stores = stores
+		attempt.SkipsRootHash = true // skips hashing the root
 
-		_, err := attempt.tryRun(request)
+		_, err := attempt.TryRun(request)
 
 		if err != nil {
 			assert.Contains(r.T, reasons, hold.AsRefusal(err).Reason, "wrong reason for %s call %d: %v", kind, call, err)
@@ -75,46 +76,46 @@ func (r *rig) assertReadErrorsAreNamed(request cutover.Request, kind authority.K
 func TestCutoverReportsAnUnreadableSourceAsUnreadable(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 
-	r.assertReadErrorsAreNamed(cutoverTo(authority.KindSQLite), authority.KindFile)
+	assertReadErrorsAreNamed(r, rig.CutoverTo(authority.KindSQLite), authority.KindFile)
 }
 
 func TestCutoverReportsAnUnreadableTargetAsUnreadable_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
+	r := rig.NewTiny(t)
 
-	r.assertReadErrorsAreNamed(cutoverTo(authority.KindSQLite), authority.KindSQLite)
+	assertReadErrorsAreNamed(r, rig.CutoverTo(authority.KindSQLite), authority.KindSQLite)
 }
 
 func TestRollbackReportsAnUnreadableStoreAsUnreadable_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.migrateToSQLite()
+	r := rig.NewTiny(t)
+	r.MigrateToSQLite()
 
-	r.assertReadErrorsAreNamed(rollbackRequest(), authority.KindFile)
-	r.assertReadErrorsAreNamed(rollbackRequest(), authority.KindSQLite)
+	assertReadErrorsAreNamed(r, rig.RollbackRequest(), authority.KindFile)
+	assertReadErrorsAreNamed(r, rig.RollbackRequest(), authority.KindSQLite)
 }
 
 func TestPromoteReportsAnUnreadableStoreAsUnreadable_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newTinyRig(t)
-	r.runThroughCompare(authority.KindSQLite)
+	r := rig.NewTiny(t)
+	r.RunThroughCompare(authority.KindSQLite)
 
-	r.assertReadErrorsAreNamed(cutover.Request{Command: cutover.CommandPromote}, authority.KindFile)
-	r.assertReadErrorsAreNamed(cutover.Request{Command: cutover.CommandPromote}, authority.KindSQLite)
+	assertReadErrorsAreNamed(r, cutover.Request{Command: cutover.CommandPromote}, authority.KindFile)
+	assertReadErrorsAreNamed(r, cutover.Request{Command: cutover.CommandPromote}, authority.KindSQLite)
 }
 
 func TestUnreadableRetiredStoreIsOnlyAWarning(t *testing.T) {
 	t.Parallel()
-	r := newTinyRig(t)
-	r.migrateToSQLite()
-	r.flow.Stores = &ioErrorStores{Stores: r.flow.Stores, kind: authority.KindFile}
+	r := rig.NewTiny(t)
+	r.MigrateToSQLite()
+	r.Flow.Stores = &ioErrorStores{Stores: r.Flow.Stores, kind: authority.KindFile}
 
-	status := r.peekAtStatus()
+	status := r.PeekAtStatus()
 
 	assert.Empty(t, status.Tripped, "status reports a write behind the fence")
 	assert.NoError(t, status.Health.Err(), "status calls the Goal unhealthy")

@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -24,26 +25,26 @@ import (
 // These tests verify a store that is not the recorded one.
 
 func TestCandidateEditedAfterTheComparisonIsNotPublished(t *testing.T) {
-	r := newRig(t, "goal-file-v1")
-	r.runThroughCompare(authority.KindSQLite)
-	db, err := sql.Open("sqlite", r.stagedRef().Path)
+	r := rig.New(t, "goal-file-v1")
+	r.RunThroughCompare(authority.KindSQLite)
+	db, err := sql.Open("sqlite", r.StagedRef().Path)
 	require.NoError(t, err)
 	_, err = db.Exec("UPDATE commits SET receipts = '[]' WHERE cursor = 5; PRAGMA wal_checkpoint(TRUNCATE)")
 	require.NoError(t, err)
 	require.NoError(t, db.Close())
 
-	r.requireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindUnproved, "store_not_as_bound")
-	r.requireSelectorState(fence.SelectorFrozen)
+	r.RequireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindUnproved, "store_not_as_bound")
+	r.RequireSelectorState(fence.SelectorFrozen)
 
-	r.run(cutover.Request{Command: cutover.CommandAbort})
-	r.requireAuthority(authority.KindFile)
+	r.Run(cutover.Request{Command: cutover.CommandAbort})
+	r.RequireAuthority(authority.KindFile)
 }
 
-func (r *rig) recreateJournalWithAnotherIdentity() {
+func recreateJournalWithAnotherIdentity(r *rig.Rig) {
 	r.Helper()
-	require.NoError(r.T, os.Remove(r.flow.Place.Journal()))
-	writeFile(r.T, r.flow.Place.StoreIdentity(), []byte(anotherFileIdentity))
-	journal := r.openStore(authority.KindFile, side.AccessCreate)
+	require.NoError(r.T, os.Remove(r.Flow.Place.Journal()))
+	rig.WriteFile(r.T, r.Flow.Place.StoreIdentity(), []byte(rig.AnotherFileIdentity))
+	journal := r.OpenStore(authority.KindFile, side.AccessCreate)
 	defer journal.Close()
 	_, err := journal.Commit(r.Context(), authority.CommitRequest{
 		OperationID: "first",
@@ -56,30 +57,30 @@ func (r *rig) recreateJournalWithAnotherIdentity() {
 
 func TestManifestVerificationReportsAValidStoreThatIsNotTheRecordedOne(t *testing.T) {
 	for name, test := range map[string]struct {
-		replace     func(r *rig, restoreOlder func())
+		replace     func(r *rig.Rig, restoreOlder func())
 		wantProblem string
 	}{
 		"older backup": {
-			replace:     func(_ *rig, restoreOlder func()) { restoreOlder() },
+			replace:     func(_ *rig.Rig, restoreOlder func()) { restoreOlder() },
 			wantProblem: "before the recorded cursor 5",
 		},
 		"rewritten commit": {
-			replace:     func(r *rig, _ func()) { r.damageRow(damagetest.Rewrite, r.storeRef(authority.KindFile), 2) },
+			replace:     func(r *rig.Rig, _ func()) { r.DamageRow(damagetest.Rewrite, r.StoreRef(authority.KindFile), 2) },
 			wantProblem: "are not the ones that were recorded",
 		},
 		"another store": {
-			replace:     func(r *rig, _ func()) { r.recreateJournalWithAnotherIdentity() },
+			replace:     func(r *rig.Rig, _ func()) { recreateJournalWithAnotherIdentity(r) },
 			wantProblem: "another identity",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newTinyRig(t)
-			restoreOlder := r.backUpFile(r.flow.Place.Journal())
-			r.appendCommits(authority.KindFile, "later", 1)
-			r.run(freezeToSQLite())
+			r := rig.NewTiny(t)
+			restoreOlder := r.BackUpFile(r.Flow.Place.Journal())
+			r.AppendCommits(authority.KindFile, "later", 1)
+			r.Run(rig.FreezeToSQLite())
 			test.replace(r, restoreOlder)
 
-			proof, err := r.flow.Goal().ProveRecord(t.Context())
+			proof, err := r.Flow.Goal().ProveRecord(t.Context())
 
 			require.NoError(t, err)
 			require.Len(t, proof.Sides, 1, "only the source must be verified")
@@ -90,10 +91,10 @@ func TestManifestVerificationReportsAValidStoreThatIsNotTheRecordedOne(t *testin
 
 // A journal that this process has audited is recognised and not audited again.
 func TestRecognisedJournalMustStillBeTheBoundOne(t *testing.T) {
-	r := newTinyRig(t)
-	r.flow.Stores = store.Remembering()
-	g := r.flow.Goal()
-	journal := r.storeRef(authority.KindFile)
+	r := rig.NewTiny(t)
+	r.Flow.Stores = store.Remembering()
+	g := r.Flow.Goal()
+	journal := r.StoreRef(authority.KindFile)
 	proof, err := g.Prove(t.Context(), journal, nil, authority.Bookmark{})
 	require.NoError(t, err)
 	bound := proof.Bound(manifest.Binding{Kind: authority.KindFile})
@@ -123,7 +124,7 @@ func TestMalformedAnchorIsRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, err := side.ParseAnchor(text)
 
-			assertErrorReason(t, err, "flag_value")
+			rig.AssertErrorReason(t, err, "flag_value")
 		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 )
 
 // startWriterProcess runs the test binary as the writer that env selects (see TestMain). It returns the
@@ -39,24 +40,24 @@ func startWriterProcess(t *testing.T, env ...string) (answers string, stop func(
 // The writer commits through LoopX's protocol in every phase of both directions.
 func TestMovesKeepExactlyTheAcknowledgedCommitsOfAWriter_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
-	r := newRig(t, "goal-file-v1")
-	r.flow.LockWait = 30 * time.Second
-	r.skipsRootHash = true
-	answers, stopWriter := startWriterProcess(t, "LM_WRITER_ROOT="+r.flow.Place.Root())
+	r := rig.New(t, "goal-file-v1")
+	r.Flow.LockWait = 30 * time.Second
+	r.SkipsRootHash = true
+	answers, stopWriter := startWriterProcess(t, "LM_WRITER_ROOT="+r.Flow.Place.Root())
 
 	for range 2 {
-		r.run(requestToSQLite(cutover.CommandImport))
-		r.migrateToSQLite()
-		r.waitForWriterAnswer(answers, "applied")
-		r.run(rollbackRequest())
-		r.waitForWriterAnswer(answers, "applied")
+		r.Run(rig.RequestToSQLite(cutover.CommandImport))
+		r.MigrateToSQLite()
+		waitForWriterAnswer(r, answers, "applied")
+		r.Run(rig.RollbackRequest())
+		waitForWriterAnswer(r, answers, "applied")
 	}
-	r.run(requestToSQLite(cutover.CommandCutover))
-	r.waitForWriterAnswer(answers, "applied")
+	r.Run(rig.RequestToSQLite(cutover.CommandCutover))
+	waitForWriterAnswer(r, answers, "applied")
 	stopWriter()
 
 	applied, refused := readWriterAnswers(t, answers)
 	require.GreaterOrEqual(t, len(applied), 3, "too few commits were applied to cover every phase")
 	require.GreaterOrEqual(t, len(refused), 3, "too few commits were refused to cover every phase")
-	r.requireOperationsAfterFixture(authority.KindSQLite, applied)
+	r.RequireOperationsAfterFixture(authority.KindSQLite, applied)
 }

@@ -125,6 +125,6 @@ func (f *Folder) Supersedes(root Place, other string) bool {
 	}
 	outcomes, _ := f.Outcomes() // Verify reports those that cannot be read
 	return slices.ContainsFunc(outcomes, func(o Outcome) bool {
-		return fact.PreviousOwner(o.Facts) == other && fact.OwningRoot(o.Facts) == root.Name
+		return fact.PreviousOwner(o.Facts) == other && fact.AdoptingRoot(o.Facts) == root.Name
 	})
 }

@@ -38,7 +38,7 @@ func TestEverySafetyCodeHasATest(t *testing.T) {
 			return err
 		}
 		text, err := os.ReadFile(path)
-		if strings.HasSuffix(name, "_test.go") || filepath.Ext(name) == ".txtar" || pkg == "crashtest" {
+		if strings.HasSuffix(name, "_test.go") || filepath.Ext(name) == ".txtar" || pkg == "crashtest" || pkg == "rig" {
 			for _, w := range word.FindAllString(comment.ReplaceAllString(string(text), ""), -1) {
 				named[w], named[pkg+"."+w] = true, true
 			}

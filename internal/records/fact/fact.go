@@ -47,8 +47,8 @@ func HasCopied(facts map[string]string) bool { return facts["copied_through"] !=
 // HasLeftCopyBehind reports whether an undo could not set the new store aside.
 func HasLeftCopyBehind(facts map[string]string) bool { return facts["left_behind"] != "" }
 
-// OwningRoot returns the name of the runtime root that owns the Goal after an adoption.
-func OwningRoot(facts map[string]string) string { return facts["leads"] }
+// AdoptingRoot returns the name of the runtime root in which an adoption ran.
+func AdoptingRoot(facts map[string]string) string { return facts["leads"] }
 
 // PreviousOwner returns the id of the runtime root from which an adoption took the Goal.
 func PreviousOwner(facts map[string]string) string { return facts["previous_owner"] }

@@ -156,7 +156,7 @@ func OwnsGoalIn(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool
 	outcomes, _ := g.Folder.Outcomes() // an unreadable outcome is no evidence
 	return slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool {
 		isOwner := recordsOwnership(o) || fact.PreviousOwner(o.Facts) != ""
-		return o.Tenant == store.Tenant && fact.OwningRoot(o.Facts) == root.Name && isOwner
+		return o.Tenant == store.Tenant && fact.AdoptingRoot(o.Facts) == root.Name && isOwner
 	})
 }
 

@@ -94,7 +94,7 @@ func WasDetached(g *side.Goal) bool {
 	snap, _ := g.Folder.Load() // what cannot be read is no evidence
 	outcomes, _ := g.Folder.Outcomes()
 	return slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool {
-		return fact.OwningRoot(o.Facts) == root.Name && (isDetachment(o) || isOlderDetachment(o, snap.Manifest))
+		return fact.AdoptingRoot(o.Facts) == root.Name && (isDetachment(o) || isOlderDetachment(o, snap.Manifest))
 	})
 }
 

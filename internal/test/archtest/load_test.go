@@ -22,8 +22,8 @@ import (
 
 const module = "github.com/loopx-project/loopx-migrate"
 
-// suites are tests, although some of their files are ordinary ones, so that the tests of package main can use them.
-const suites = "internal/test/e2e internal/test/crashtest"
+// suites are tests, although some of their files are ordinary ones, so that the tests of other packages can use them.
+const suites = "internal/test/e2e internal/test/crashtest internal/test/rig"
 
 // pkg is a type-checked package of this module, without its tests.
 type pkg struct {

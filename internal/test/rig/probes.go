@@ -1,4 +1,4 @@
-package cutover_test
+package rig
 
 import (
 	"context"
@@ -40,23 +40,24 @@ func (p failingProber) Probe(context.Context) (manifest.Probe, error) { return m
 
 func newBrokenProber(authority.Kind) fence.Prober { return failingProber{errors.New("no process")} }
 
-// hangingProber blocks until the command gives up, as it does at the stall limit.
-type hangingProber struct{}
+// HangingProber blocks until the command gives up, as it does at the stall limit.
+type HangingProber struct{}
 
-func (hangingProber) Probe(ctx context.Context) (manifest.Probe, error) {
+// Probe waits until ctx ends.
+func (HangingProber) Probe(ctx context.Context) (manifest.Probe, error) {
 	<-ctx.Done()
 	return manifest.Probe{}, ctx.Err()
 }
 
-// duringStall calls do at each test write, while the Goal is frozen. An error from do fails the command.
-func (r *rig) duringStall(do func() error) {
+// DuringStall calls do at each test write, while the Goal is frozen. An error from do fails the command.
+func (r *Rig) DuringStall(do func() error) {
 	refuseWrite := func(context.Context, []string) ([]byte, error) {
 		if err := do(); err != nil {
 			return nil, err
 		}
 		return []byte(`{"reason_code": "migration_frozen"}`), errors.New("exit status 3")
 	}
-	r.flow.Probes = func(arm authority.Kind) fence.Prober {
+	r.Flow.Probes = func(arm authority.Kind) fence.Prober {
 		return fence.CommandProbe{By: "model", Arm: string(arm), Clock: time.Now, Run: refuseWrite}
 	}
 }

@@ -1,4 +1,4 @@
-package cutover_test
+package rig
 
 import (
 	"encoding/json"
@@ -15,11 +15,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// decodedHead is a head as encoding/json decodes it.
-type decodedHead map[string]any
+// DecodedHead is a head as encoding/json decodes it.
+type DecodedHead map[string]any
 
-// records indexes the head's "todos" or "leases" by Todo id. Changing a record changes the head.
-func (h decodedHead) records(list string) map[string]map[string]any {
+// Records indexes the head's "todos" or "leases" by Todo id. Changing a record changes the head.
+func (h DecodedHead) Records(list string) map[string]map[string]any {
 	byID := map[string]map[string]any{}
 	for _, item := range h[list].([]any) {
 		record := item.(map[string]any)
@@ -28,10 +28,10 @@ func (h decodedHead) records(list string) map[string]map[string]any {
 	return byID
 }
 
-// applyChange makes the ith change of a cycle of eight, which covers what agents do to Todos and leases.
-func (h decodedHead) applyChange(name string, i int) {
+// ApplyChange makes the ith change of a cycle of eight, which covers what agents do to Todos and leases.
+func (h DecodedHead) ApplyChange(name string, i int) {
 	const leasedID = "todo_fce99541009e"
-	todos := h.records("todos")
+	todos := h.Records("todos")
 	leased := todos[leasedID]
 	other := todos["todo_cb537be46f07"]
 
@@ -64,7 +64,7 @@ func (h decodedHead) applyChange(name string, i int) {
 	case 6:
 		leased["note"] = fmt.Sprintf("note %d", i)
 	case 7:
-		lease := h.records("leases")[leasedID]
+		lease := h.Records("leases")[leasedID]
 		lease["version"] = lease["version"].(float64) + 2
 		lease["lease_epoch"] = lease["lease_epoch"].(float64) + 1
 		lease["owner"] = "bob"
@@ -81,16 +81,16 @@ func (h decodedHead) applyChange(name string, i int) {
 	readModel["records_sha256"] = fixture.SHA256(fixture.Canonical(sorted))
 }
 
-// commitTodoChanges commits the first n changes of applyChange, with the operation ids name-0, name-1 and so on.
-func (r *markdownRig) commitTodoChanges(store side.History, name string, n int) {
+// CommitTodoChanges commits the first n changes of ApplyChange, with the operation ids name-0, name-1 and so on.
+func (r *MarkdownRig) CommitTodoChanges(store side.History, name string, n int) {
 	r.Helper()
 	for i := range n {
 		current, err := store.Load(r.Context())
 		require.NoError(r.T, err)
-		var head decodedHead
+		var head DecodedHead
 		require.NoError(r.T, json.Unmarshal(current.Projection, &head))
 
-		head.applyChange(name, i)
+		head.ApplyChange(name, i)
 		id := fmt.Sprintf("%s-%d", name, i)
 		_, err = store.Commit(r.Context(), authority.CommitRequest{
 			Expected:    current.Revision,
@@ -103,18 +103,18 @@ func (r *markdownRig) commitTodoChanges(store side.History, name string, n int) 
 	}
 }
 
-// assertMarkdownMatches checks that the Markdown and lease files hold exactly the Todos and leases of a
+// AssertMarkdownMatches checks that the Markdown and lease files hold exactly the Todos and leases of a
 // head. Only a Todo's position in the file may differ.
-func (r *markdownRig) assertMarkdownMatches(head authority.Canonical) {
+func (r *MarkdownRig) AssertMarkdownMatches(head authority.Canonical) {
 	r.Helper()
-	files, err := legacy.Load(r.flow.Place, r.statePath(), nil)
+	files, err := legacy.Load(r.Flow.Place, r.StatePath(), nil)
 	require.NoError(r.T, err)
-	projection, err := legacy.Inspect(files, r.flow.Clock()).Projection()
+	projection, err := legacy.Inspect(files, r.Flow.Clock()).Projection()
 	require.NoError(r.T, err)
 
-	decodeWithoutPositions := func(text []byte) (decoded decodedHead) {
+	decodeWithoutPositions := func(text []byte) (decoded DecodedHead) {
 		require.NoError(r.T, json.Unmarshal(text, &decoded))
-		for _, todo := range decoded.records("todos") {
+		for _, todo := range decoded.Records("todos") {
 			delete(todo, "index")
 			delete(todo, "source_section")
 		}
@@ -124,5 +124,5 @@ func (r *markdownRig) assertMarkdownMatches(head authority.Canonical) {
 	got := decodeWithoutPositions(projection)
 
 	assert.Equal(r.T, want["leases"], got["leases"], "the lease files differ from the head")
-	assert.Equal(r.T, want.records("todos"), got.records("todos"), "the Todos in Markdown differ from the head")
+	assert.Equal(r.T, want.Records("todos"), got.Records("todos"), "the Todos in Markdown differ from the head")
 }

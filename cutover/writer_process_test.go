@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -27,7 +28,7 @@ import (
 
 // writeUntilClosed commits to whichever local store is the authority, without a pause.
 func writeUntilClosed(root string) error {
-	place, err := authority.NewPlace(root, goal)
+	place, err := authority.NewPlace(root, rig.Goal)
 	if err != nil {
 		return err
 	}
@@ -65,7 +66,7 @@ func notifyWhenStdinCloses() <-chan struct{} {
 func writeOnce(place authority.Place, id string) (err error) {
 	ctx := context.Background()
 	open := func(kind authority.Kind) (side.History, error) {
-		ref := side.Ref{Kind: kind, Goal: goal, Access: side.AccessWrite}
+		ref := side.Ref{Kind: kind, Goal: rig.Goal, Access: side.AccessWrite}
 		switch kind {
 		case authority.KindFile:
 			ref.Path = place.Journal()
@@ -110,7 +111,7 @@ func writeOnce(place authority.Place, id string) (err error) {
 	if err != nil {
 		return err
 	}
-	request := plainCommitRequest(head, id)
+	request := rig.PlainCommitRequest(head, id)
 	request.Receipts = fmt.Appendf(nil, `[{"operation_id":"%s"}]`, id)
 	_, err = history.Commit(ctx, request)
 	return err
@@ -118,7 +119,7 @@ func writeOnce(place authority.Place, id string) (err error) {
 
 // writeMarkdownUntilClosed keeps renewing a lease if kind is "leases", and otherwise keeps adding Todos.
 func writeMarkdownUntilClosed(kind, root, state string) error {
-	place, err := authority.NewPlace(root, markdownGoal)
+	place, err := authority.NewPlace(root, rig.MarkdownGoal)
 	if err != nil {
 		return err
 	}
@@ -225,11 +226,11 @@ func replaceFile(path string, text []byte, n int) error {
 }
 
 // waitForWriterAnswer waits until the writer's output at path has one more "applied" or "refused".
-func (r *rig) waitForWriterAnswer(path, answer string) {
+func waitForWriterAnswer(r *rig.Rig, path, answer string) {
 	r.Helper()
-	before := strings.Count(r.readText(path), answer)
+	before := strings.Count(r.ReadText(path), answer)
 	deadline := time.Now().Add(time.Minute)
-	for strings.Count(r.readText(path), answer) == before {
+	for strings.Count(r.ReadText(path), answer) == before {
 		require.True(r.T, time.Now().Before(deadline), "no commit was %s within a minute", answer)
 		time.Sleep(5 * time.Millisecond)
 	}

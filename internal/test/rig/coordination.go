@@ -1,4 +1,4 @@
-package cutover_test
+package rig
 
 import (
 	"fmt"
@@ -14,9 +14,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// claimedHeadV0 returns a coordination head of schema v0 with three Todos, two of which are claimed.
+// ClaimedHeadV0 returns a coordination head of schema v0 with three Todos, two of which are claimed.
 // It follows LoopX's reference (docs/formats.md) and uses none of the code under test.
-func claimedHeadV0() map[string]any {
+func ClaimedHeadV0() map[string]any {
 	type object = map[string]any
 	const expiry = "2026-09-01T09:00:00Z"
 	digest := "sha256:" + strings.Repeat("0", 64)
@@ -78,7 +78,7 @@ func claimedHeadV0() map[string]any {
 
 	return object{
 		"schema_version":     "loopx_coordination_head_v0",
-		"goal_id":            goal,
+		"goal_id":            Goal,
 		"handoff_mode":       "hard_lease",
 		"authority_revision": 2,
 		"receipt_index":      receipts,
@@ -87,14 +87,14 @@ func claimedHeadV0() map[string]any {
 	}
 }
 
-// newRigWithHead returns a journal whose only commit has that head.
-func newRigWithHead(t *testing.T, head map[string]any) *rig {
+// NewWithHead returns a journal whose only commit has that head.
+func NewWithHead(t *testing.T, head map[string]any) *Rig {
 	t.Helper()
-	r := newRig(t, "goal-file-v1")
-	require.NoError(t, os.Remove(r.flow.Place.Journal()))
+	r := New(t, "goal-file-v1")
+	require.NoError(t, os.Remove(r.Flow.Place.Journal()))
 
-	journal := r.openStore(authority.KindFile, side.AccessCreate)
-	_, err := journal.Commit(t.Context(), plainCommitRequest(authority.Head{Projection: fixture.Canonical(head)}, "seed"))
+	journal := r.OpenStore(authority.KindFile, side.AccessCreate)
+	_, err := journal.Commit(t.Context(), PlainCommitRequest(authority.Head{Projection: fixture.Canonical(head)}, "seed"))
 	require.NoError(t, err)
 	require.NoError(t, journal.Close())
 	return r

@@ -1,4 +1,4 @@
-package cutover_test
+package rig
 
 import (
 	"context"
@@ -20,9 +20,9 @@ import (
 // Hooks let a test act at a chosen point of a running command, without depending on timing. They wrap
 // the Flow's stores, clock or progress callback.
 
-// asSoonAs calls do once, when a command reads the clock or a store and ready is true. The test fails if
+// AsSoonAs calls do once, when a command reads the clock or a store and ready is true. The test fails if
 // that never happens.
-func (r *rig) asSoonAs(ready func() bool, do func()) {
+func (r *Rig) AsSoonAs(ready func() bool, do func()) {
 	var called atomic.Bool
 	check := func() {
 		if !called.Load() && ready() && called.CompareAndSwap(false, true) {
@@ -30,43 +30,44 @@ func (r *rig) asSoonAs(ready func() bool, do func()) {
 		}
 	}
 
-	clock := r.flow.Clock
-	r.flow.Clock = func() time.Time {
+	clock := r.Flow.Clock
+	r.Flow.Clock = func() time.Time {
 		check()
 		return clock()
 	}
-	r.flow.Stores = useHookStores{r.flow.Stores, check}
+	r.Flow.Stores = useHookStores{r.Flow.Stores, check}
 	r.Cleanup(func() { assert.True(r.T, called.Load(), "the hook's condition never became true") })
 }
 
-// hasBegun returns the condition that the manifest has an intent for the command.
-func (r *rig) hasBegun(command string) func() bool {
+// HasBegun returns the condition that the manifest has an intent for the command.
+func (r *Rig) HasBegun(command string) func() bool {
 	return func() bool {
-		m := r.readManifest()
+		m := r.ReadManifest()
 		return m != nil && m.Intent != nil && m.Intent.Command == command
 	}
 }
 
-// isInPhase returns the condition that the manifest is in the phase.
-func (r *rig) isInPhase(phase manifest.Phase) func() bool {
+// IsInPhase returns the condition that the manifest is in the phase.
+func (r *Rig) IsInPhase(phase manifest.Phase) func() bool {
 	return func() bool {
-		m := r.readManifest()
+		m := r.ReadManifest()
 		return m != nil && m.Phase == phase
 	}
 }
 
-func (r *rig) isFrozen() bool { return fence.ReadSelector(r.flow.Place).State == fence.SelectorFrozen }
+// IsFrozen reports whether the selector is frozen.
+func (r *Rig) IsFrozen() bool { return fence.ReadSelector(r.Flow.Place).State == fence.SelectorFrozen }
 
-// beforeEachOpen calls do before each store is opened. An error from do fails that Open. stop removes the hook.
-func (r *rig) beforeEachOpen(do func(side.Ref) error) (stop func()) {
-	stores := r.flow.Stores
-	r.flow.Stores = openHookStores{stores, do}
-	return func() { r.flow.Stores = stores }
+// BeforeEachOpen calls do before each store is opened. An error from do fails that Open. stop removes the hook.
+func (r *Rig) BeforeEachOpen(do func(side.Ref) error) (stop func()) {
+	stores := r.Flow.Stores
+	r.Flow.Stores = openHookStores{stores, do}
+	return func() { r.Flow.Stores = stores }
 }
 
-// interruptAtOpen fails each Open of one store with one kind of access, as if the command were interrupted there.
-func (r *rig) interruptAtOpen(path string, access side.Access) (stop func()) {
-	return r.beforeEachOpen(func(ref side.Ref) error {
+// InterruptAtOpen fails each Open of one store with one kind of access, as if the command were interrupted there.
+func (r *Rig) InterruptAtOpen(path string, access side.Access) (stop func()) {
+	return r.BeforeEachOpen(func(ref side.Ref) error {
 		if ref.Path == path && ref.Access == access {
 			return context.Canceled
 		}
@@ -74,11 +75,11 @@ func (r *rig) interruptAtOpen(path string, access side.Access) (stop func()) {
 	})
 }
 
-// beforeFirstOpen calls do before a matching store is first opened. The test fails if none is.
-func (r *rig) beforeFirstOpen(matches func(side.Ref) bool, do func()) {
+// BeforeFirstOpen calls do before a matching store is first opened. The test fails if none is.
+func (r *Rig) BeforeFirstOpen(matches func(side.Ref) bool, do func()) {
 	var mu sync.Mutex // a comparison opens its stores concurrently
 	called := false
-	r.beforeEachOpen(func(ref side.Ref) error {
+	r.BeforeEachOpen(func(ref side.Ref) error {
 		mu.Lock()
 		isFirst := !called && matches(ref)
 		called = called || isFirst
@@ -91,12 +92,12 @@ func (r *rig) beforeFirstOpen(matches func(side.Ref) bool, do func()) {
 	r.Cleanup(func() { assert.True(r.T, called, "no matching store was opened") })
 }
 
-// afterPublication calls do once, when a store of that kind has become the authority and is about to be
+// AfterPublication calls do once, when a store of that kind has become the authority and is about to be
 // verified.
-func (r *rig) afterPublication(kind authority.Kind, do func()) {
+func (r *Rig) AfterPublication(kind authority.Kind, do func()) {
 	wasFrozen := false
-	r.beforeFirstOpen(func(ref side.Ref) bool {
-		if r.isFrozen() {
+	r.BeforeFirstOpen(func(ref side.Ref) bool {
+		if r.IsFrozen() {
 			wasFrozen = true
 			return false
 		}
@@ -104,30 +105,30 @@ func (r *rig) afterPublication(kind authority.Kind, do func()) {
 	}, do)
 }
 
-// afterPrecopy calls do once, when a rollback has written its export and has not yet frozen the Goal.
-func (r *rig) afterPrecopy(do func()) (called func() bool) {
-	folder := filepath.Join(r.flow.Folder.Staging(r.readManifest().MigrationID), "export")
+// AfterPrecopy calls do once, when a rollback has written its export and has not yet frozen the Goal.
+func (r *Rig) AfterPrecopy(do func()) (called func() bool) {
+	folder := filepath.Join(r.Flow.Folder.Staging(r.ReadManifest().MigrationID), "export")
 	return r.duringFirstVerification(func(side.Progress) bool {
 		exports, err := os.ReadDir(folder)
-		return err == nil && len(exports) > 0 && !r.isFrozen()
+		return err == nil && len(exports) > 0 && !r.IsFrozen()
 	}, do)
 }
 
-// beforeJournalReread calls do once, when a rollback verifies the journal that it has moved back into
+// BeforeJournalReread calls do once, when a rollback verifies the journal that it has moved back into
 // place. The selector's state chooses between the verifications before and after publication.
-func (r *rig) beforeJournalReread(state fence.SelectorState, do func()) (called func() bool) {
+func (r *Rig) BeforeJournalReread(state fence.SelectorState, do func()) (called func() bool) {
 	return r.duringFirstVerification(func(progress side.Progress) bool {
-		if _, err := os.Stat(r.flow.Place.Journal()); err != nil {
+		if _, err := os.Stat(r.Flow.Place.Journal()); err != nil {
 			return false
 		}
-		return progress.Arm == string(authority.KindFile) && fence.ReadSelector(r.flow.Place).State == state
+		return progress.Arm == string(authority.KindFile) && fence.ReadSelector(r.Flow.Place).State == state
 	}, do)
 }
 
 // duringFirstVerification calls do once, when a matching verification reports progress.
-func (r *rig) duringFirstVerification(matches func(side.Progress) bool, do func()) (called func() bool) {
+func (r *Rig) duringFirstVerification(matches func(side.Progress) bool, do func()) (called func() bool) {
 	var done atomic.Bool
-	r.flow.Watch = func(progress side.Progress) {
+	r.Flow.Watch = func(progress side.Progress) {
 		if progress.Act == "verify" && matches(progress) && done.CompareAndSwap(false, true) {
 			do()
 		}
@@ -135,24 +136,24 @@ func (r *rig) duringFirstVerification(matches func(side.Progress) bool, do func(
 	return done.Load
 }
 
-// exportUse says how and when a rollback opens its export.
-type exportUse struct {
-	writing bool
-	fenced  bool // the selector is frozen
+// ExportUse says how and when a rollback opens its export.
+type ExportUse struct {
+	Writing bool
+	Fenced  bool // the selector is frozen
 }
 
-// beforeExportOpen calls do before a rollback opens its export for that use the nth time, counted from 0.
+// BeforeExportOpen calls do before a rollback opens its export for that use the nth time, counted from 0.
 // An error from do fails that Open. stop removes the hook, and fails the test if do was not called.
-func (r *rig) beforeExportOpen(use exportUse, nth int, do func(path string) error) (stop func()) {
-	staging := r.flow.Folder.Staging(r.readManifest().MigrationID)
-	path := filepath.Join(staging, "export", filepath.Base(r.flow.Place.Journal()))
+func (r *Rig) BeforeExportOpen(use ExportUse, nth int, do func(path string) error) (stop func()) {
+	staging := r.Flow.Folder.Staging(r.ReadManifest().MigrationID)
+	path := filepath.Join(staging, "export", filepath.Base(r.Flow.Place.Journal()))
 	opened := 0
 
-	removeHook := r.beforeEachOpen(func(ref side.Ref) error {
+	removeHook := r.BeforeEachOpen(func(ref side.Ref) error {
 		if filepath.Base(filepath.Dir(ref.Path)) != "export" {
 			return nil
 		}
-		if (exportUse{writing: ref.Access == side.AccessWrite, fenced: r.isFrozen()}) != use {
+		if (ExportUse{Writing: ref.Access == side.AccessWrite, Fenced: r.IsFrozen()}) != use {
 			return nil
 		}
 		opened++
@@ -197,18 +198,19 @@ func (s useHookStores) Glance(ctx context.Context, ref side.Ref) (authority.Glan
 	return s.Stores.Glance(ctx, ref)
 }
 
-// viewHookStores calls write once, after a view of the journal is closed. A comparison has then finished
+// ViewHookStores calls write once, after a view of the journal is closed. A comparison has then finished
 // reading it.
-type viewHookStores struct {
+type ViewHookStores struct {
 	side.Stores
-	journal string
-	write   func()
-	done    *bool
+	Journal string
+	Write   func()
+	Done    *bool
 }
 
-func (s viewHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+// Open adds the hook to the journal, and to no other store.
+func (s ViewHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	store, err := s.Stores.Open(ctx, ref)
-	if err != nil || ref.Path != s.journal {
+	if err != nil || ref.Path != s.Journal {
 		return store, err
 	}
 	return viewHookStore{store, s}, nil
@@ -216,7 +218,7 @@ func (s viewHookStores) Open(ctx context.Context, ref side.Ref) (side.History, e
 
 type viewHookStore struct {
 	side.History
-	hook viewHookStores
+	hook ViewHookStores
 }
 
 func (s viewHookStore) View(ctx context.Context) (authority.View, error) {
@@ -226,14 +228,14 @@ func (s viewHookStore) View(ctx context.Context) (authority.View, error) {
 
 type closeHookView struct {
 	authority.View
-	hook viewHookStores
+	hook ViewHookStores
 }
 
 func (v closeHookView) Close() error {
 	err := v.View.Close()
-	if !*v.hook.done {
-		*v.hook.done = true
-		v.hook.write()
+	if !*v.hook.Done {
+		*v.hook.Done = true
+		v.hook.Write()
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package cutover_test
+package statefile_test
 
 import (
 	"fmt"
@@ -16,26 +16,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-func (r *markdownRig) requireNothingToProject() {
-	r.Helper()
-	preview, err := beside.Project(r.Context(), r.flow, cutover.Request{OperationID: "show"})
-	require.NoError(r.T, err)
-	require.Equal(r.T, "nothing_to_do", preview.Status, "the state file is not taken as current")
-}
-
 // beforeProjectLocks calls do after project has read the state file, and before it has locked it.
-func (r *markdownRig) beforeProjectLocks(do func()) {
-	r.beforeFirstOpen(func(ref side.Ref) bool { return ref.Kind == authority.KindSQLite }, do)
+func beforeProjectLocks(r *rig.MarkdownRig, do func()) {
+	r.BeforeFirstOpen(func(ref side.Ref) bool { return ref.Kind == authority.KindSQLite }, do)
 }
 
 func TestProjectIsRefusedWhileMarkdownIsTheAuthority(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	_, err := newMarkdownRig(t).previewProject()
+	_, err := rig.NewMarkdown(t).PreviewProject()
 
 	assert.Equal(t, "no_store_is_authority", hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
 }
@@ -43,39 +37,39 @@ func TestProjectIsRefusedWhileMarkdownIsTheAuthority(t *testing.T) {
 func TestProjectRepairsMissingStaleAndEditedSections_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newPromotedMarkdownRig(t)
+	r := rig.NewPromotedMarkdown(t)
 	assertProjectRepairs := func(condition string) {
 		t.Helper()
-		preview, result := r.runProject()
+		preview, result := r.RunProject()
 		assert.Equal(t, "done", result.Status, "the sections were not repaired")
 		assert.Regexp(t, "the sections are "+condition+"$", preview.Plan.Effects[0], "the preview gives another cause")
 	}
 
 	assertProjectRepairs("missing")
-	rendered := r.readStateFile()
+	rendered := r.ReadStateFile()
 	assert.GreaterOrEqual(t, strings.Count(rendered, "todo-section-projection-v0"), 2, "a section has no watermark")
 	assert.Regexp(t, `## Next Action\n\n- Nothing yet\.\n$`, rendered, "the prose changed")
-	r.requireNothingToProject()
+	r.RequireNothingToProject()
 
-	head := r.changeTodos(authority.KindSQLite, "a", 1)
+	head := r.ChangeTodos(authority.KindSQLite, "a", 1)
 	assertProjectRepairs("stale")
 
-	r.rewordTodo()
+	r.RewordTodo()
 	assertProjectRepairs("edited by hand")
 
 	// A rollback would be held by any edit that remained.
-	r.run(rollbackToMarkdown())
-	r.assertMarkdownMatches(head.Projection)
+	r.Run(rig.RollbackToMarkdown())
+	r.AssertMarkdownMatches(head.Projection)
 }
 
 func TestProjectSavesAnEditedStateFileBeforeReplacingIt(t *testing.T) {
 	const added = "- [ ] Added by hand\n"
-	r := newPromotedMarkdownRig(t)
-	r.runProject()
-	r.editFile(r.statePath(), agentRegionEnd, added+agentRegionEnd)
-	edited := r.readStateFile()
+	r := rig.NewPromotedMarkdown(t)
+	r.RunProject()
+	r.EditFile(r.StatePath(), rig.AgentRegionEnd, added+rig.AgentRegionEnd)
+	edited := r.ReadStateFile()
 
-	preview, err := beside.Project(t.Context(), r.flow, cutover.Request{OperationID: "look"})
+	preview, err := beside.Project(t.Context(), r.Flow, cutover.Request{OperationID: "look"})
 	require.NoError(t, err)
 	effects := strings.Join(preview.Plan.Effects, "\n")
 	_, where, _ := strings.Cut(effects, "keep the state file as it is now in ")
@@ -89,30 +83,30 @@ func TestProjectSavesAnEditedStateFileBeforeReplacingIt(t *testing.T) {
 	})
 
 	t.Run("the file stays if the copy cannot be written", func(t *testing.T) {
-		r := r.in(t)
-		obstacle := filepath.Join(r.flow.Place.Root(), filepath.FromSlash(where))
+		r := r.In(t)
+		obstacle := filepath.Join(r.Flow.Place.Root(), filepath.FromSlash(where))
 		require.NoError(t, os.Mkdir(obstacle, 0o700))
-		defer r.removeFiles(obstacle)
-		request, err := r.previewProject()
+		defer r.RemoveFiles(obstacle)
+		request, err := r.PreviewProject()
 		require.NoError(t, err)
 
-		_, err = beside.Project(t.Context(), r.flow, request)
+		_, err = beside.Project(t.Context(), r.Flow, request)
 
 		assert.Error(t, err, "project succeeded without a copy")
-		r.requireFileText(r.statePath(), edited)
+		r.RequireFileText(r.StatePath(), edited)
 	})
 
 	t.Run("the copy is where the preview said", func(t *testing.T) {
-		r := r.in(t)
+		r := r.In(t)
 
-		_, result := r.runProject()
+		_, result := r.RunProject()
 
 		assert.Equal(t, where, result.Facts["kept"], "the result names another copy")
-		assert.NotContains(t, r.readStateFile(), added, "the state file was not replaced")
-		saved := r.readSavedFiles(where)
+		assert.NotContains(t, r.ReadStateFile(), added, "the state file was not replaced")
+		saved := r.ReadSavedFiles(where)
 		assert.Equal(t, edited, string(saved.Files.State), "the copy is not the edited file")
 		assert.Equal(t, "show", saved.OperationID, "the copy names another operation")
-		assert.Equal(t, path.Dir(r.readManifest().Kept.Where), path.Dir(where), "the copy is not beside the freeze's")
+		assert.Equal(t, path.Dir(r.ReadManifest().Kept.Where), path.Dir(where), "the copy is not beside the freeze's")
 	})
 }
 
@@ -120,14 +114,14 @@ func TestProjectSavesAnEditedStateFileBeforeReplacingIt(t *testing.T) {
 func TestProjectNamesAFieldThatMarkdownCannotExpress_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newPromotedMarkdownRig(t)
-	r.flow.Registration.Agents = []string{"ana"}
-	r.commitToSQLite("noted", func(h decodedHead) {
-		todo := h.records("todos")[untidyTodoID]
+	r := rig.NewPromotedMarkdown(t)
+	r.Flow.Registration.Agents = []string{"ana"}
+	r.CommitToSQLite("noted", func(h rig.DecodedHead) {
+		todo := h.Records("todos")[rig.UntidyTodoID]
 		todo["note"], todo["claimed_by"], todo["status"], todo["done"] = "two\nlines", "ana", "open", false
 	})
 
-	_, err := r.previewProject()
+	_, err := r.PreviewProject()
 
 	refusal := hold.AsRefusal(err)
 	assert.Equal(t, "field_not_expressible", refusal.Reason, "wrong reason for: %v", err)
@@ -136,10 +130,10 @@ func TestProjectNamesAFieldThatMarkdownCannotExpress_Slow(t *testing.T) {
 }
 
 func TestProjectIsRefusedAfterTheProjectFolderWasRenamed(t *testing.T) {
-	r := newPromotedMarkdownRig(t)
-	require.NoError(t, os.Rename(r.flow.Registration.Project, r.flow.Registration.Project+"-renamed"))
+	r := rig.NewPromotedMarkdown(t)
+	require.NoError(t, os.Rename(r.Flow.Registration.Project, r.Flow.Registration.Project+"-renamed"))
 
-	_, err := r.previewProject()
+	_, err := r.PreviewProject()
 
 	assert.Equal(t, legacy.CodeStateMissing, hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
 }
@@ -147,23 +141,23 @@ func TestProjectIsRefusedAfterTheProjectFolderWasRenamed(t *testing.T) {
 func TestProjectKeepsProseTypedWhileItWaitsForTheLock(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
-	request, err := r.previewProject()
+	r := rig.NewMigratedMarkdown(t)
+	request, err := r.PreviewProject()
 	require.NoError(t, err)
-	r.beforeProjectLocks(r.typeProse)
+	beforeProjectLocks(r, r.TypeProse)
 
-	result, err := beside.Project(t.Context(), r.flow, request)
+	result, err := beside.Project(t.Context(), r.Flow, request)
 
 	require.NoError(t, err, "new prose stopped project")
 	assert.Equal(t, "current", result.Facts["display"], "the state file was not updated")
-	assert.Contains(t, r.readStateFile(), typedProse, "the prose was lost")
+	assert.Contains(t, r.ReadStateFile(), rig.TypedProse, "the prose was lost")
 }
 
 func TestProjectLeavesAStateFileAloneThatBecameUnsafeToReplace(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
-	addTodo := func() { r.editFile(r.statePath(), "## Agent Todo\n", "## Agent Todo\n\n- [ ] Added by hand\n") }
+	r := rig.NewMigratedMarkdown(t)
+	addTodo := func() { r.EditFile(r.StatePath(), "## Agent Todo\n", "## Agent Todo\n\n- [ ] Added by hand\n") }
 	for name, tc := range map[string]struct {
 		change       func()
 		whileRunning bool
@@ -172,36 +166,36 @@ func TestProjectLeavesAStateFileAloneThatBecameUnsafeToReplace(t *testing.T) {
 		"Todo added after the preview":    {change: addTodo, reason: "plan_changed"},
 		"Todo added just before the lock": {change: addTodo, whileRunning: true, reason: "plan_changed"},
 		"invalid UTF-8": {
-			change: func() { r.editFile(r.statePath(), originalProse, "- Not UTF-8: \xff") },
+			change: func() { r.EditFile(r.StatePath(), rig.OriginalProse, "- Not UTF-8: \xff") },
 			reason: legacy.CodeStateUnreadable,
 		},
 		"outside the project": {
-			change: func() { r.flow.Registration.Project = filepath.Join(r.dir, "runtime") },
+			change: func() { r.Flow.Registration.Project = filepath.Join(r.Dir, "runtime") },
 			reason: hold.StateOutside,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := r.in(t)
-			registration := r.flow.Registration
-			t.Cleanup(func() { r.flow.Registration = registration })
-			t.Cleanup(r.backUpFile(r.statePath()))
-			request, err := r.previewProject()
+			r := r.In(t)
+			registration := r.Flow.Registration
+			t.Cleanup(func() { r.Flow.Registration = registration })
+			t.Cleanup(r.BackUpFile(r.StatePath()))
+			request, err := r.PreviewProject()
 			require.NoError(t, err)
 			var want string
 			change := func() {
 				tc.change()
-				want = r.readStateFile()
+				want = r.ReadStateFile()
 			}
 			if tc.whileRunning {
-				r.beforeProjectLocks(change)
+				beforeProjectLocks(r, change)
 			} else {
 				change()
 			}
 
-			_, err = beside.Project(t.Context(), r.flow, request)
+			_, err = beside.Project(t.Context(), r.Flow, request)
 
 			assert.Equal(t, tc.reason, hold.AsRefusal(err).Reason, "wrong reason for: %v", err)
-			r.requireFileText(r.statePath(), want)
+			r.RequireFileText(r.StatePath(), want)
 		})
 	}
 }
@@ -210,24 +204,24 @@ func TestProjectLeavesAStateFileAloneThatBecameUnsafeToReplace(t *testing.T) {
 func TestProjectSucceedsWhileAgentsCommit_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newMigratedMarkdownRig(t)
-	request, err := r.previewProject()
+	r := rig.NewMigratedMarkdown(t)
+	request, err := r.PreviewProject()
 	require.NoError(t, err)
-	store := r.openSQLite(side.AccessWrite)
+	store := r.OpenSQLite(side.AccessWrite)
 	defer store.Close()
 	commits := 0
-	r.beforeEachOpen(func(side.Ref) error {
+	r.BeforeEachOpen(func(side.Ref) error {
 		commits++
-		r.commitTodoChanges(store, fmt.Sprint("meanwhile-", commits), 1)
+		r.CommitTodoChanges(store, fmt.Sprint("meanwhile-", commits), 1)
 		return nil
 	})
 
-	result, err := beside.Project(t.Context(), r.flow, request)
+	result, err := beside.Project(t.Context(), r.Flow, request)
 
 	require.NoError(t, err, "the commits stopped project")
 	assert.Equal(t, "done", result.Status, "the state file was not written")
 	assert.GreaterOrEqual(t, commits, 2, "no commit came between two reads")
 	head, err := store.Load(t.Context())
 	require.NoError(t, err)
-	assert.Contains(t, r.readStateFile(), "provider_revision="+string(head.Revision)+" ", "the last commit is not shown")
+	assert.Contains(t, r.ReadStateFile(), "provider_revision="+string(head.Revision)+" ", "the last commit is not shown")
 }

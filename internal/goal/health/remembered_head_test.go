@@ -1,4 +1,4 @@
-package cutover_test
+package health_test
 
 import (
 	"testing"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -16,14 +17,14 @@ import (
 func TestStatusSkipsTheCommitsThatItHasSeenBefore_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRigWithRows(t, "goal-file-v1", 70)
-	r.run(cutoverTo(authority.KindSQLite))
-	r.appendCommits(authority.KindSQLite, "since", 5)
-	status, err := r.flow.Status(t.Context())
+	r := rig.NewWithRows(t, "goal-file-v1", 70)
+	r.Run(rig.CutoverTo(authority.KindSQLite))
+	r.AppendCommits(authority.KindSQLite, "since", 5)
+	status, err := r.Flow.Status(t.Context())
 	require.NoError(t, err)
-	require.NoError(t, side.Remember(t.Context(), r.flow.Goal(), status.Position.Newest()))
+	require.NoError(t, side.Remember(t.Context(), r.Flow.Goal(), status.Position.Newest()))
 
-	ref := side.Beside(r.flow.Goal(), manifest.Binding{Kind: authority.KindSQLite, Identity: status.Verdict.Identity})
+	ref := side.Beside(r.Flow.Goal(), manifest.Binding{Kind: authority.KindSQLite, Identity: status.Verdict.Identity})
 
 	assert.Equal(t, authority.Cursor(70+5), ref.Proved, "wrong number of skipped commits")
 }

@@ -1,4 +1,4 @@
-package cutover_test
+package health_test
 
 import (
 	"fmt"
@@ -13,54 +13,32 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 )
-
-// readListedHealth returns the health that a list of Goals shows, for which LoopX is not run.
-func (r *rig) readListedHealth() cutover.Health {
-	r.Helper()
-	policy := r.flow.LoopX.DryRuns
-	defer func() { r.flow.LoopX.DryRuns = policy }()
-	r.flow.LoopX.DryRuns = loopx.DryRunAfterMove
-	return r.readHealth()
-}
-
-// scriptUntilRepaired is a LoopX that runs one script before repairLoopX is called, and another after it.
-func scriptUntilRepaired(before, after string) string {
-	return `[ -e "$0.repaired" ] && exec ` + after + "\n" + before
-}
-
-func (r *rig) repairLoopX() {
-	r.Helper()
-	writeFile(r.T, r.flow.LoopX.Program+".repaired", nil)
-}
-
-func scriptRefusingWith(code string) string {
-	return `echo '{"ok":false,"error_code":"` + code + `"}'; exit 1`
-}
 
 func TestStatusAnswersAsTheDryRunDoes(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct{ script, answer, cause string }{
-		"accepted":            {script: acceptsAll, answer: "yes"},
-		"broken installation": {script: refusesAll, answer: "no", cause: "No module named yaml"},
+		"accepted":            {script: rig.AcceptsAll, answer: "yes"},
+		"broken installation": {script: rig.RefusesAll, answer: "no", cause: "No module named yaml"},
 		"no output":           {script: "exit 1", answer: "no"},
-		"unreadable store":    {script: scriptRefusingWith("provider_read_unavailable"), answer: "no"},
-		"unbound acceptance":  {script: scriptRefusingWith("goal_acceptance_unbound"), answer: "yes"},
+		"unreadable store":    {script: rig.ScriptRefusingWith("provider_read_unavailable"), answer: "no"},
+		"unbound acceptance":  {script: rig.ScriptRefusingWith("goal_acceptance_unbound"), answer: "yes"},
 		"only the owner may write": {
 			script: `echo '{"ok":false,"error_code":"owner_only","code":"owner_only"}'; exit 1`,
 			answer: "yes",
 		},
 		"accepted at the second attempt": {
-			script: `case "$*" in *quota*) exit 2;; esac; mkdir "$0.once" || exec ` + acceptsAll + "; " +
-				scriptRefusingWith("authority_source_changed"),
+			script: `case "$*" in *quota*) exit 2;; esac; mkdir "$0.once" || exec ` + rig.AcceptsAll + "; " +
+				rig.ScriptRefusingWith("authority_source_changed"),
 			answer: "yes",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRegisteredRig(t)
-			commands := r.installRecordingLoopX("2.1.1", tc.script)
+			r := rig.NewRegistered(t)
+			commands := r.InstallRecordingLoopX("2.1.1", tc.script)
 
-			health := r.readHealth()
+			health := r.ReadHealth()
 
 			assert.Contains(t, commands(), "todo add --dry-run", "no dry run was made")
 			assert.Equal(t, tc.answer, health.Answer, "wrong answer: %s", health.Summary)
@@ -71,7 +49,7 @@ func TestStatusAnswersAsTheDryRunDoes(t *testing.T) {
 				assert.Equal(t, hold.KindUnproved, hold.AsRefusal(health.Err()).Kind, "wrong exit status")
 				assert.Contains(t, health.Summary, tc.cause, "LoopX's error is not shown")
 			}
-			r.requireNoFile(r.flow.Folder.Dir())
+			r.RequireNoFile(r.Flow.Folder.Dir())
 		})
 	}
 }
@@ -79,66 +57,66 @@ func TestStatusAnswersAsTheDryRunDoes(t *testing.T) {
 func TestListsRememberEveryCheckExceptAFailedDryRun_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRegisteredRig(t)
-	r.run(cutoverAccepting())
-	r.installRecordingLoopX("2.1.1", scriptUntilRepaired(refusesAll, acceptsAll))
+	r := rig.NewRegistered(t)
+	r.Run(rig.CutoverAccepting())
+	r.InstallRecordingLoopX("2.1.1", rig.ScriptUntilRepaired(rig.RefusesAll, rig.AcceptsAll))
 
-	assert.Equal(t, "no", r.readHealth().Answer, "status ignored the failed dry run")
-	listed := r.readListedHealth()
+	assert.Equal(t, "no", r.ReadHealth().Answer, "status ignored the failed dry run")
+	listed := r.ReadListedHealth()
 	assert.Equal(t, "yes", listed.Answer, "the failed dry run was remembered")
 	assert.Zero(t, listed.LoopX.CheckedAt, "the failed dry run was recorded as a check")
 
-	r.repairLoopX()
-	assert.Equal(t, "yes", r.readHealth().Answer, "status ignored the repair")
-	assert.False(t, r.readListedHealth().LoopX.CheckedAt.IsZero(), "the successful dry run was not recorded")
+	r.RepairLoopX()
+	assert.Equal(t, "yes", r.ReadHealth().Answer, "status ignored the repair")
+	assert.False(t, r.ReadListedHealth().LoopX.CheckedAt.IsZero(), "the successful dry run was not recorded")
 
 	// This LoopX passes a dry run, but lists no Todos. Only a listing can clear that failure.
-	checked, err := r.flow.Check(t.Context())
+	checked, err := r.Flow.Check(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, "no", checked.Health.Answer, "the empty listing passed")
-	assert.Equal(t, "no", r.readHealth().Answer, "a dry run cleared the failed listing")
-	assert.Equal(t, "no", r.readListedHealth().Answer, "the failed listing was forgotten")
+	assert.Equal(t, "no", r.ReadHealth().Answer, "a dry run cleared the failed listing")
+	assert.Equal(t, "no", r.ReadListedHealth().Answer, "the failed listing was forgotten")
 }
 
 func TestStatusSkipsADryRunThatIsUnwantedOrPointless(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		release string
-		prepare func(*rig)
+		prepare func(*rig.Rig)
 		answer  string
 	}{
 		"through the API": {
 			release: "2.1.1",
-			prepare: func(r *rig) { r.flow.LoopX.DryRuns = loopx.DryRunAfterMove },
+			prepare: func(r *rig.Rig) { r.Flow.LoopX.DryRuns = loopx.DryRunAfterMove },
 			answer:  "yes",
 		},
 		"in a fleet": {
 			release: "2.1.1",
-			prepare: func(r *rig) { r.flow.LoopX = r.flow.LoopX.ForFleet().With(loopx.DryRunEachGoal) },
+			prepare: func(r *rig.Rig) { r.Flow.LoopX = r.Flow.LoopX.ForFleet().With(loopx.DryRunEachGoal) },
 			answer:  "yes",
 		},
 		"with --no-loopx-check": {
 			release: "2.1.1",
-			prepare: func(r *rig) { r.flow.LoopX.SkipCheck = true },
+			prepare: func(r *rig.Rig) { r.Flow.LoopX.SkipCheck = true },
 			answer:  "yes",
 		},
 		"release too old": {
 			release: "1.2.0",
-			prepare: func(*rig) {},
+			prepare: func(*rig.Rig) {},
 			answer:  "no",
 		},
 		"frozen Goal": {
 			release: "2.1.1",
-			prepare: func(r *rig) { r.run(freezeToSQLite()) },
+			prepare: func(r *rig.Rig) { r.Run(rig.FreezeToSQLite()) },
 			answer:  "no",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRegisteredRig(t)
-			commands := r.installRecordingLoopX(tc.release, refusesAll)
+			r := rig.NewRegistered(t)
+			commands := r.InstallRecordingLoopX(tc.release, rig.RefusesAll)
 			tc.prepare(r)
 
-			health := r.readHealth()
+			health := r.ReadHealth()
 
 			assert.Equal(t, tc.answer, health.Answer, "wrong answer: %s", health.Summary)
 			assert.Empty(t, commands(), "LoopX was run")
@@ -167,11 +145,11 @@ func TestStatusKeepsTheEvidenceInALock(t *testing.T) {
 		"old LoopX, no holder":   {release: "1.0.5"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newMarkdownRig(t)
-			writeFile(t, r.flow.Registration.StateFile+".lock", []byte(tc.holder))
-			commands := r.installRecordingLoopX(tc.release, refusesAll)
+			r := rig.NewMarkdown(t)
+			rig.WriteFile(t, r.Flow.Registration.StateFile+".lock", []byte(tc.holder))
+			commands := r.InstallRecordingLoopX(tc.release, rig.RefusesAll)
 
-			health := r.readHealth()
+			health := r.ReadHealth()
 
 			assert.Equal(t, "no", health.Answer, "LoopX's refusal was ignored")
 			if tc.wantDryRun {
@@ -215,37 +193,37 @@ func TestStatusReportsWhetherLoopXGivesATurn(t *testing.T) {
 		},
 		"another Goal is unhealthy": {
 			plan:    unhealthy,
-			status:  acceptsAll,
+			status:  rig.AcceptsAll,
 			answer:  "yes",
 			summary: "passed a dry run",
 		},
 		"plan in an unknown format": {
 			plan:    `echo '{"ok":false,"envelope":{}}'; exit 1`,
-			status:  refusesAll,
+			status:  rig.RefusesAll,
 			answer:  "yes",
 			summary: "passed a dry run",
 		},
 		"first plan runs out of time": {
 			plan: `mkdir "$0.once" || exec echo '{"ok":true,"groups":{"eligible":[{"goal_id":"GOAL"}]}}'; ` +
 				`echo '{"ok":false,"error_code":"quota_unexpected_collection_error","groups":{}}'; exit 1`,
-			status:  acceptsAll,
+			status:  rig.AcceptsAll,
 			answer:  "yes",
 			summary: "finds the Goal healthy",
 		},
 		"no plan command": {
 			plan:    "echo usage; exit 2",
-			status:  refusesAll,
+			status:  rig.RefusesAll,
 			answer:  "yes",
 			summary: "passed a dry run",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			const script = `case " $* " in *" plan "*) %s;; *" status "*) %s;; *) %s;; esac`
-			r := newRegisteredRig(t)
-			plan := strings.ReplaceAll(tc.plan, "GOAL", goal)
-			commands := r.installRecordingLoopX("2.1.1", fmt.Sprintf(script, plan, tc.status, acceptsAll))
+			r := rig.NewRegistered(t)
+			plan := strings.ReplaceAll(tc.plan, "GOAL", rig.Goal)
+			commands := r.InstallRecordingLoopX("2.1.1", fmt.Sprintf(script, plan, tc.status, rig.AcceptsAll))
 
-			health := r.readHealth()
+			health := r.ReadHealth()
 
 			assert.Equal(t, tc.answer, health.Answer, "wrong answer: %s", health.Summary)
 			assert.Contains(t, health.LoopX.Summary, tc.summary, "wrong account of what LoopX said")
@@ -259,13 +237,13 @@ func TestHealthIsUnknownWhenLoopXTimesOut_Slow(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{"todo", "quota"} {
 		t.Run(command, func(t *testing.T) {
-			r := newRegisteredRig(t)
-			r.installRecordingLoopX("2.1.1", `case " $* " in *" `+command+` "*) sleep 600;; esac; `+acceptsAll)
-			_, err := r.flow.LoopX.Find(t.Context())
+			r := rig.NewRegistered(t)
+			r.InstallRecordingLoopX("2.1.1", `case " $* " in *" `+command+` "*) sleep 600;; esac; `+rig.AcceptsAll)
+			_, err := r.Flow.LoopX.Find(t.Context())
 			require.NoError(t, err)
-			r.flow.LoopX.Timeout = time.Second
+			r.Flow.LoopX.Timeout = time.Second
 
-			health := r.readHealth()
+			health := r.ReadHealth()
 
 			assert.Equal(t, "unknown", health.Answer, "wrong answer: %s", health.Summary)
 			assert.Contains(t, health.Summary, "--loopx-timeout", "the remedy is not named")
@@ -278,10 +256,10 @@ func TestHealthIsUnknownWhenLoopXTimesOut_Slow(t *testing.T) {
 // A freeze that begins during the dry run makes LoopX refuse it.
 func TestStatusDoesNotBlameLoopXWhenTheSelectorChangesDuringTheDryRun(t *testing.T) {
 	t.Parallel()
-	r := newRegisteredRig(t)
-	r.installRecordingLoopX("2.1.1", `echo '{}' >'`+r.flow.Place.Selector()+"'\n"+refusesAll)
+	r := rig.NewRegistered(t)
+	r.InstallRecordingLoopX("2.1.1", `echo '{}' >'`+r.Flow.Place.Selector()+"'\n"+rig.RefusesAll)
 
-	health := r.readHealth()
+	health := r.ReadHealth()
 
 	assert.NotEqual(t, loopx.CheckFailed, health.Reason, "LoopX is blamed: %s", health.Summary)
 }
@@ -305,10 +283,10 @@ func TestDryRunAfterAMoveCanBeDisabled_Slow(t *testing.T) {
 // recordLoopXDuringCutover returns the commands that a cutover gives to a LoopX that refuses them all.
 func recordLoopXDuringCutover(t *testing.T, policy loopx.DryRuns) string {
 	t.Helper()
-	r := newRegisteredRig(t)
-	commands := r.installRecordingLoopX("2.1.1", refusesAll)
-	r.flow.LoopX.DryRuns = policy
-	_, err := r.tryRun(cutoverAccepting())
+	r := rig.NewRegistered(t)
+	commands := r.InstallRecordingLoopX("2.1.1", rig.RefusesAll)
+	r.Flow.LoopX.DryRuns = policy
+	_, err := r.TryRun(rig.CutoverAccepting())
 	require.Error(t, err, "the cutover ignored LoopX's refusal")
 	return commands()
 }
@@ -316,8 +294,8 @@ func recordLoopXDuringCutover(t *testing.T, policy loopx.DryRuns) string {
 func TestMoveSaysNoMoreAboutTurnsThanWasChecked(t *testing.T) {
 	t.Parallel()
 	const refusal = "git tracks its registry"
-	r := newRegisteredRig(t)
-	r.installLoopX("2.1.1", acceptsAll)
+	r := rig.NewRegistered(t)
+	r.InstallLoopX("2.1.1", rig.AcceptsAll)
 	for name, tc := range map[string]struct {
 		turn    loopx.Turn
 		summary string
@@ -330,7 +308,7 @@ func TestMoveSaysNoMoreAboutTurnsThanWasChecked(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			moved := cutover.Result{LoopX: &loopx.Report{Status: loopx.Checked, Turn: tc.turn}}
 
-			result, err := r.flow.Conclude(t.Context(), cutover.Request{Command: cutover.CommandCutover}, moved, nil)
+			result, err := r.Flow.Conclude(t.Context(), cutover.Request{Command: cutover.CommandCutover}, moved, nil)
 
 			require.NoError(t, err)
 			assert.Equal(t, tc.blocked, result.Health.Answer == "no", "wrong answer %q", result.Health.Answer)
