@@ -56,7 +56,9 @@ func incompatibleChanges(then, now *apidiff.Module) (found []string) {
 	return found
 }
 
-func exportsNothing(p *types.Package) bool { return !slices.ContainsFunc(p.Scope().Names(), token.IsExported) }
+func exportsNothing(p *types.Package) bool {
+	return !slices.ContainsFunc(p.Scope().Names(), token.IsExported)
+}
 
 func jsonNames(module *apidiff.Module) map[string]string {
 	names := map[string]string{}
