@@ -203,7 +203,7 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 		newest := s.Position.Newest()
 		// A hidden store's commits do not belong in the records of the root that the registry names.
 		if err == nil && newest.Cursor != 0 && !hiddenstore.Exists(flow.Place, flow.Registration) {
-			_ = side.Remember(ctx, flow.Goal(), newest) // status must work on a read-only disk
+			_ = side.SaveLastSeen(ctx, flow.Goal(), newest) // status must work on a read-only disk
 		}
 		return s, err
 	}

@@ -152,11 +152,11 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 	if a.host, err = f.Folder.LoadHost(); err != nil {
 		return a, err
 	}
-	binding := side.InServer(f.Goal(), a.snap.Manifest)
+	binding := side.LocateInServer(f.Goal(), a.snap.Manifest)
 	if binding.Tenant == "" {
 		binding = observed.Authority()
 	}
-	a.serverRef, a.knownIdentity = f.Goal().Live(binding, side.AccessUntouched), binding.Identity
+	a.serverRef, a.knownIdentity = f.Goal().Live(binding, side.AccessReadOnly), binding.Identity
 	a.serverRef.Identity = "" // open the database under any identity, which may have been rotated
 	a.plan = cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 		Phase: observed.Snapshot.Phase(), Manifest: observed.Snapshot.Digest,
@@ -386,7 +386,8 @@ func (a *adoption) planTakeover(ctx context.Context) error {
 	// This runtime root may have been restored from a backup, and the candidate in the server may
 	// have newer commits than that backup. A manifest that looks current does not rule this out,
 	// because the server does not count an import as a step. So compare the two histories.
-	contained, err := side.Begins(ctx, a.flow.Goal(), a.serverRef, a.flow.Goal().Live(a.observed.Authority(), side.AccessUntouched))
+	localRef := a.flow.Goal().Live(a.observed.Authority(), side.AccessReadOnly)
+	contained, err := side.IsPrefix(ctx, a.flow.Goal(), a.serverRef, localRef)
 	a.mustCompareCopies = !contained
 	return err
 }
@@ -458,9 +459,10 @@ func (a *adoption) planMissingChecksums(ctx context.Context) error {
 	if a.action == actionReconcile || a.serverState.End.Cursor == 0 || a.serverRef.Tenant == storename.ServiceTenant {
 		return nil // already verified, empty, or verified by the host that runs the service
 	}
-	_, err := side.Ask(ctx, a.flow.Stores, a.serverRef, func(store side.History, ctx context.Context) (authority.Lineage, error) {
-		return a.flow.Goal().Audit(ctx, store, nil, nil)
-	})
+	_, err := side.Query(ctx, a.flow.Stores, a.serverRef,
+		func(store side.History, ctx context.Context) (authority.Lineage, error) {
+			return a.flow.Goal().Audit(ctx, store, nil, nil)
+		})
 	var defect *authority.Error
 	if !errors.As(err, &defect) || defect.Reason != hold.Unsealed {
 		return err
@@ -584,7 +586,7 @@ func (a *adoption) blockLostOperationIDs(ctx context.Context) (err error) {
 	// The server does not see the operations of a quarantined copy, so it reports them as lost. Those
 	// that the chosen copy contains are not lost, and must not be blocked.
 	a.lostOperations = slices.DeleteFunc(a.lostOperations, func(id string) bool { return slices.Contains(a.chosen.Operations, id) })
-	a.reserved, err = side.Reserve(ctx, a.flow.Goal(), a.authorityAfterAdoption(), a.lostOperations)
+	a.reserved, err = side.BlockOperations(ctx, a.flow.Goal(), a.authorityAfterAdoption(), a.lostOperations)
 	return err
 }
 
@@ -592,10 +594,10 @@ func (a *adoption) blockLostOperationIDs(ctx context.Context) (err error) {
 // none is issued twice.
 func (a *adoption) skipLostLeaseEpochs(ctx context.Context) error {
 	unwritable := a.action == actionKeep && (!a.serverState.Open || a.serverState.End.Cursor == 0)
-	if len(a.lostEpochs) == 0 || unwritable || a.storeTraits(a.authorityAfterAdoption().Kind).Files {
+	if len(a.lostEpochs) == 0 || unwritable || a.storeTraits(a.authorityAfterAdoption().Kind).IsMarkdown {
 		return nil
 	}
-	return side.PassOver(ctx, a.flow.Goal(), a.authorityAfterAdoption(), a.req.OperationID, a.lostEpochs)
+	return side.RaiseLeaseEpochs(ctx, a.flow.Goal(), a.authorityAfterAdoption(), a.req.OperationID, a.lostEpochs)
 }
 
 // updateManifest records the accepted holds and any new database identity in the manifest, and closes
@@ -639,7 +641,7 @@ func (a *adoption) takeOwnershipAndAddChecksums(ctx context.Context) error {
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name, Doing: a.operation}
 	ref.Lead.Step = a.migrationFenceID() // so that this root may finish the migration that fenced the Goal
-	return a.withOwnableStore(ctx, ref, func(owned side.Led) (err error) {
+	return a.withOwnableStore(ctx, ref, func(owned side.OwnedStore) (err error) {
 		if a.mustClaim {
 			err = owned.Claim(ctx, a.takesOver)
 		}

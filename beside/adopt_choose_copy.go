@@ -104,7 +104,7 @@ func (a *adoption) isSimpleFailover() bool {
 
 func (a *adoption) selectorNamesServer() bool {
 	s := a.observed.Observation.Selector.Selection
-	return s != nil && s.TenantID != "" && !a.storeTraits(a.observed.Verdict.Kind).Files
+	return s != nil && s.TenantID != "" && !a.storeTraits(a.observed.Verdict.Kind).IsMarkdown
 }
 
 // serverIsOlderThanManifest reports whether the server lacks changes of the fence or owner that the
@@ -181,14 +181,14 @@ func (a *adoption) addDivergenceHold(c reconcile.Copy) {
 func (a *adoption) addHoldIfMarkdownHasLaterWork(ctx context.Context) error {
 	g := a.flow.Goal()
 	m := a.snap.Manifest
-	if !reconcile.PredatesRollback(g, m) || !a.storeTraits(m.Source.Kind).Files {
+	if !reconcile.PredatesRollback(g, m) || !a.storeTraits(m.Source.Kind).IsMarkdown {
 		return nil
 	}
 	isFenced := a.observed.Observation.WriterFence.State == fence.WriterFenceEngaged
 	if !isFenced || a.damaged {
 		return nil // the files are among the copies, or the damage has its own hold
 	}
-	head, err := side.Ask(ctx, g.Stores, a.chosen.Ref, side.History.Load)
+	head, err := side.Query(ctx, g.Stores, a.chosen.Ref, side.History.Load)
 	if err != nil {
 		return err
 	}
@@ -278,7 +278,7 @@ func (a *adoption) addHoldIfSeenCommitsLost(ctx context.Context, ref side.Ref) e
 	if err != nil {
 		return err
 	}
-	n, operations, err := side.Missing(ctx, a.flow.Goal(), ref, state, a.lastSeen)
+	n, operations, err := side.CountMissingCommits(ctx, a.flow.Goal(), ref, state, a.lastSeen)
 	if err != nil || n == 0 {
 		return err
 	}
@@ -290,7 +290,7 @@ func (a *adoption) addHoldIfSeenCommitsLost(ctx context.Context, ref side.Ref) e
 	record := min(state.End.Cursor, a.lastSeen.Cursor).String()
 	// For SQLite the hold's code is other_commits instead of commits_missing, because operators'
 	// existing scripts pass that code to --accept.
-	if ref.Path != "" && !a.storeTraits(ref.Kind).Bare {
+	if ref.Path != "" && !a.storeTraits(ref.Kind).HasNoFence {
 		a.addHold(hold.OtherCommits, record, detail, skipMissingEffect)
 	} else {
 		a.addHold(hold.CommitsMissing, record, detail, skipMissingEffect)
@@ -304,7 +304,7 @@ func describeMissingCommits(n, through authority.Cursor) string {
 	return fmt.Sprintf("at least %s commit(s) up to cursor %s are missing; agents may hold receipts for them", n, through)
 }
 
-func (a *adoption) storeTraits(kind authority.Kind) side.Traits {
+func (a *adoption) storeTraits(kind authority.Kind) side.StoreTraits {
 	return reconcile.Traits(a.flow.Goal(), kind)
 }
 

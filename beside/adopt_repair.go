@@ -90,7 +90,7 @@ func (a *adoption) rebuildStore(ctx context.Context) error {
 		return err
 	}
 	if err := rebuild(); err != nil {
-		lift := func(ctx context.Context, server side.Standing) error { return server.LiftFence(ctx, id) }
+		lift := func(ctx context.Context, server side.ServerStore) error { return server.LiftFence(ctx, id) }
 		return errors.Join(err, a.withServer(context.WithoutCancel(ctx), lift))
 	}
 	return nil
@@ -99,7 +99,7 @@ func (a *adoption) rebuildStore(ctx context.Context) error {
 // fenceServerAtHead fences the Goal in the server, even if agents have committed since the plan,
 // and reads its state again.
 func (a *adoption) fenceServerAtHead(ctx context.Context, id string) error {
-	err := a.withServer(ctx, func(ctx context.Context, server side.Standing) error {
+	err := a.withServer(ctx, func(ctx context.Context, server side.ServerStore) error {
 		if fencer, ok := server.(capability.HeadFencer); ok {
 			return fencer.EngageFenceAtHead(ctx, id)
 		}

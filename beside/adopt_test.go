@@ -50,19 +50,19 @@ func (g goal) previewAccepted(r migrate.Request) migrate.Plan {
 
 // watchedStores lets a test act before a store is opened or glanced at, and hide what a store can do beyond side.History.
 type watchedStores struct {
-	side.Stores
+	side.Drivers
 	before func(side.Ref)
 	plain  func(side.Ref) bool
 }
 
 func (s watchedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	s.before(ref)
-	return s.Stores.Glance(ctx, ref)
+	return s.Drivers.Glance(ctx, ref)
 }
 
 func (s watchedStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	s.before(ref)
-	store, err := s.Stores.Open(ctx, ref)
+	store, err := s.Drivers.Open(ctx, ref)
 	if err == nil && s.plain(ref) {
 		return struct{ side.History }{store}, nil
 	}
@@ -85,12 +85,12 @@ func (g goal) hideAbilities(of func(side.Ref) bool) {
 }
 
 func (g goal) local(kind authority.Kind) side.Ref {
-	return g.Flow.Goal().Ref(kind, side.AccessUntouched)
+	return g.Flow.Goal().Ref(kind, side.AccessReadOnly)
 }
 
 func (g goal) retired() side.Ref {
 	g.Helper()
-	ref, err := g.Flow.Goal().Store(g.manifest(), side.Source).Ref(side.Retired, side.AccessUntouched)
+	ref, err := g.Flow.Goal().Endpoint(g.manifest(), side.Source).Ref(side.Retired, side.AccessReadOnly)
 	require.NoError(g.T, err)
 	return ref
 }

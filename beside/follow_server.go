@@ -56,7 +56,7 @@ func (a *adoption) addHoldIfNewServerLacksWork(ctx context.Context) error {
 		a.addHold(hold.CommitsMissing, seen.Cursor.String(), describeMissingCommits(missing, seen.Cursor), skipMissingEffect)
 		return nil
 	}
-	now, err := side.Ask(ctx, a.flow.Stores, a.serverRef, side.History.Load)
+	now, err := side.Query(ctx, a.flow.Stores, a.serverRef, side.History.Load)
 	if err != nil {
 		return err
 	}

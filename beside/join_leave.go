@@ -28,7 +28,7 @@ import (
 // histories.
 func (a *adoption) planJoinServer(ctx context.Context) error {
 	to, o, m := a.req.To, a.observed.Observation, a.snap.Manifest
-	a.serverRef = a.flow.Goal().Live(manifest.Binding{Kind: to.Kind, Tenant: to.Tenant}, side.AccessUntouched)
+	a.serverRef = a.flow.Goal().Live(manifest.Binding{Kind: to.Kind, Tenant: to.Tenant}, side.AccessReadOnly)
 	a.plan.Source, a.plan.Target = cutover.PlanSide{}, cutover.PlanSide{Kind: to.Kind, Tenant: to.Tenant}
 	if m != nil {
 		return refuseJoin("this host has migrated the Goal itself")
@@ -66,7 +66,7 @@ func (a *adoption) findGoalToJoin(ctx context.Context) error {
 		return err
 	}
 	if !state.Open || state.End.Cursor == 0 {
-		others := side.Misnamed(ctx, a.flow.Goal(), manifest.Binding{Kind: to.Kind, Tenant: to.Tenant})
+		others := side.NameOtherTenants(ctx, a.flow.Goal(), manifest.Binding{Kind: to.Kind, Tenant: to.Tenant})
 		if others != "" {
 			others = ", and there is one under " + others
 		}
@@ -102,8 +102,8 @@ func (a *adoption) requireLocalStoresUnused(ctx context.Context, o fence.Observa
 		return nil, refuseJoin("this host already uses the Goal in PostgreSQL, under tenant " + s.TenantID)
 	}
 	for _, kind := range o.Stores() {
-		ref := a.flow.Goal().Ref(kind, side.AccessUntouched)
-		head, err := side.Ask(ctx, a.flow.Stores, ref, side.History.Load)
+		ref := a.flow.Goal().Ref(kind, side.AccessReadOnly)
+		head, err := side.Query(ctx, a.flow.Stores, ref, side.History.Load)
 		if err != nil && !errors.Is(err, authority.ErrMissing) {
 			return nil, err
 		}
@@ -182,7 +182,7 @@ func (a *adoption) selectServerAndQuarantineLocalStores(ctx context.Context) (er
 func (a *adoption) joinServer(ctx context.Context, op cutover.Operation) error {
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name}
-	if err := a.withOwnableStore(ctx, ref, func(owned side.Led) error { return owned.Use(ctx, true) }); err != nil {
+	if err := a.withOwnableStore(ctx, ref, func(owned side.OwnedStore) error { return owned.Use(ctx, true) }); err != nil {
 		return err
 	}
 	if path := a.flow.Registration.Path; path != "" {
@@ -229,7 +229,7 @@ func (a *adoption) planDisconnectFromServer(state authority.Glance) (leaving boo
 func (a *adoption) disconnectHostFromServer(ctx context.Context) error {
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name}
-	err := a.withOwnableStore(ctx, ref, func(owned side.Led) error { return owned.Use(ctx, false) })
+	err := a.withOwnableStore(ctx, ref, func(owned side.OwnedStore) error { return owned.Use(ctx, false) })
 	if err == nil {
 		err = a.updateManifest(ctx)
 	}

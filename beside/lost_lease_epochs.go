@@ -17,7 +17,8 @@ func (a *adoption) noteLostEpochsOfJoinedHosts(ctx context.Context, ref side.Ref
 	if loss.Hosts() == "" {
 		return ""
 	}
-	if head, err := side.Ask(ctx, a.flow.Stores, ref, side.History.Load); err == nil { // a store that is still to be rebuilt has no head
+	// A store that is still to be rebuilt has no head.
+	if head, err := side.Query(ctx, a.flow.Stores, ref, side.History.Load); err == nil {
 		a.noteLostOperationsAndEpochs(nil, loss.Epochs(head.Projection))
 	}
 	return loss.Hosts()

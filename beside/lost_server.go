@@ -79,7 +79,7 @@ func (a *adoption) planGivingUpLostServer(ctx context.Context) error {
 		"close the migration, and stop using that server; status reports it if it comes back",
 	}, func(effect string) bool { return effect == "" })
 	a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "Server", Text: a.lost.Describe()})
-	if a.storeTraits(kind).Files {
+	if a.storeTraits(kind).IsMarkdown {
 		a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "LoopX", Text: "LoopX 2 cannot write to Markdown files: run cutover afterwards"})
 	}
 	return nil
@@ -161,7 +161,7 @@ func explainLostServerHold(lost *reconcile.LostServer, err error) error {
 // applies. That is normally nothing. If the Goal continues in Markdown files, which cannot skip lease
 // epochs, the lost epochs are kept for the next migration.
 func (a *adoption) seenFileAfterReset() manifest.Seen {
-	if a.action == actionReconcile && a.storeTraits(a.chosen.Ref.Kind).Files {
+	if a.action == actionReconcile && a.storeTraits(a.chosen.Ref.Kind).IsMarkdown {
 		return manifest.Seen{Epochs: a.lostEpochs}
 	}
 	return manifest.Seen{}

@@ -293,7 +293,7 @@ func (s *leftoverSurvey) mayBecomeCurrentMigration(closed *manifest.Manifest) bo
 }
 
 func (s *leftoverSurvey) authorityRef() side.Ref {
-	return side.Beside(s.flow.Goal(), s.observed.Authority())
+	return side.QuickReadRef(s.flow.Goal(), s.observed.Authority())
 }
 
 // reasonToKeepLinkedFiles returns a reason to keep l if it contains a symbolic link or the authority's
@@ -321,7 +321,7 @@ func (s *leftoverSurvey) authorityHasHistoryPrefix(ctx context.Context, end auth
 	if !s.flow.InStore(s.observed) {
 		return false, nil
 	}
-	digest, _, err := s.flow.Goal().Through(ctx, s.authorityRef(), end)
+	digest, _, err := s.flow.Goal().DigestThrough(ctx, s.authorityRef(), end)
 	return err == nil && digest == history, err
 }
 
@@ -329,7 +329,7 @@ func (s *leftoverSurvey) authorityHasHistoryPrefix(ctx context.Context, end auth
 // lacks, or "".
 func (s *leftoverSurvey) reasonToKeepOnlyCopy(ctx context.Context, l *Leftover, path string) (string, error) {
 	g := s.flow.Goal()
-	ref := side.Ref{Goal: s.flow.Place.GoalID(), Path: path, Access: side.AccessUntouched}
+	ref := side.Ref{Goal: s.flow.Place.GoalID(), Path: path, Access: side.AccessReadOnly}
 	switch {
 	case strings.HasSuffix(path, ".sqlite"):
 		ref.Kind = authority.KindSQLite
@@ -346,7 +346,7 @@ func (s *leftoverSurvey) reasonToKeepOnlyCopy(ctx context.Context, l *Leftover, 
 	default:
 		return filepath.Base(path) + " is not a store", nil
 	}
-	verified, err := g.Prove(ctx, ref, nil, authority.Bookmark{})
+	verified, err := g.Verify(ctx, ref, nil, authority.Bookmark{})
 	if class, _ := authority.ReasonOf(err); class == authority.ClassFailed || class == authority.ClassUnavailable {
 		return "it cannot be read, and may have commits that the authority lacks", nil
 	}
@@ -391,7 +391,7 @@ func reasonToKeepSQLiteLog(path string) (string, error) {
 // isAbortedImport reports whether a store holds only an aborted import of Markdown files. Commits
 // before the import are allowed if the archive of an earlier rollback also has them. Such a store can
 // be removed although the authority lacks the import, because no agent has a receipt for it.
-func (s *leftoverSurvey) isAbortedImport(ctx context.Context, m *manifest.Manifest, store side.Proof) bool {
+func (s *leftoverSurvey) isAbortedImport(ctx context.Context, m *manifest.Manifest, store side.Verification) bool {
 	if m == nil || m.Kept == nil || m.Phase != manifest.PhaseAborted || m.Promotion != nil {
 		return false
 	}

@@ -269,7 +269,7 @@ func TestPruneKeeps(t *testing.T) {
 		"the original of a rewritten authority": {journalGoal, "does not have all commits of that migration", func(g goal) string {
 			g.run(moveTo(migrate.SQLite))
 			g.commit("later")
-			damagetest.Rewrite(g, g.Flow.Stores, g.Flow.Goal().Ref(migrate.SQLite, side.AccessUntouched), 2)
+			damagetest.Rewrite(g, g.Flow.Stores, g.Flow.Goal().Ref(migrate.SQLite, side.AccessReadOnly), 2)
 			return g.file("retired/*/authority-store-*.json")
 		}},
 		"the history of a Goal that is back in Markdown files": {markdownGoal, "keep no history", func(g goal) string {

@@ -49,7 +49,8 @@ func (a *adoption) planAfterHandOver(ctx context.Context, away *record.Record) e
 // planForNamedServer plans adopt --to if it names a server that was given up.
 func (a *adoption) planForNamedServer(ctx context.Context) (planned bool, err error) {
 	g, to := a.flow.Goal(), a.req.To
-	server, err := reconcile.FindReturnedServer(ctx, g, g.Live(manifest.Binding{Kind: to.Kind, Tenant: to.Tenant}, side.AccessUntouched))
+	serverRef := g.Live(manifest.Binding{Kind: to.Kind, Tenant: to.Tenant}, side.AccessReadOnly)
+	server, err := reconcile.FindReturnedServer(ctx, g, serverRef)
 	if server == nil {
 		return err != nil, err
 	}
@@ -172,7 +173,9 @@ func (a *adoption) recordReturnedServer(context.Context) error {
 // fenceLocalStore fences the selected SQLite database at the commit that was compared. A writer that has it open could
 // otherwise commit to it in the quarantine. A journal has no fence, and every write opens it by its path.
 func (a *adoption) fenceLocalStore(ctx context.Context) error {
-	i := slices.IndexFunc(a.copies, func(c reconcile.Copy) bool { return c.Selected && !c.Unfenced && !a.storeTraits(c.Ref.Kind).Bare })
+	i := slices.IndexFunc(a.copies, func(c reconcile.Copy) bool {
+		return c.Selected && !c.Unfenced && !a.storeTraits(c.Ref.Kind).HasNoFence
+	})
 	if i < 0 {
 		return nil
 	}
@@ -245,7 +248,8 @@ func (a *adoption) skipEpochsOfClosedServer(ctx context.Context) error {
 		return nil
 	}
 	if g := a.flow.Goal(); a.authorityIsLive && a.flow.InStore(a.observed) {
-		return side.PassOver(ctx, g, g.Live(a.observed.Authority(), side.AccessWrite), a.req.OperationID, a.lostEpochs)
+		liveRef := g.Live(a.observed.Authority(), side.AccessWrite)
+		return side.RaiseLeaseEpochs(ctx, g, liveRef, a.req.OperationID, a.lostEpochs)
 	}
 	seen, err := a.flow.Folder.Seen()
 	if err != nil {

@@ -34,9 +34,9 @@ func (a *adoption) addPlanEffect(text string) { a.plan.Effects = append(a.plan.E
 
 // withOwnableStore opens a store for calls that concern the Goal's owner. It refuses a kind of store
 // that has no owner.
-func (a *adoption) withOwnableStore(ctx context.Context, ref side.Ref, do func(side.Led) error) error {
+func (a *adoption) withOwnableStore(ctx context.Context, ref side.Ref, do func(side.OwnedStore) error) error {
 	return a.flow.Goal().With(ctx, ref, func(store side.History) error {
-		owned, ok := store.(side.Led)
+		owned, ok := store.(side.OwnedStore)
 		if !ok {
 			return hold.Refuse(hold.KindRefused, "store_cannot_be_led", "the %s store cannot have an owner", ref.Kind)
 		}
@@ -74,12 +74,12 @@ func (a *adoption) switchAuthority(ctx context.Context, op cutover.Operation) er
 	return a.withServer(ctx, a.unfenceServer)
 }
 
-func (a *adoption) withServer(ctx context.Context, do func(context.Context, side.Standing) error) error {
+func (a *adoption) withServer(ctx context.Context, do func(context.Context, side.ServerStore) error) error {
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name,
 		Epoch: a.serverState.LeadEpoch, Step: manifest.NewLead().Step, Doing: a.operation}
 	return a.flow.Goal().With(ctx, ref, func(store side.History) error {
-		server, ok := store.(side.Standing)
+		server, ok := store.(side.ServerStore)
 		if !ok {
 			return hold.Refuse(hold.KindRefused, "store_cannot_stand", "the %s store has no candidates", ref.Kind)
 		}
@@ -89,7 +89,7 @@ func (a *adoption) withServer(ctx context.Context, do func(context.Context, side
 
 // quarantineServerCopy fences the Goal in the server at the head that was compared, and quarantines
 // its rows. The fence stays in place.
-func (a *adoption) quarantineServerCopy(ctx context.Context, server side.Standing) (err error) {
+func (a *adoption) quarantineServerCopy(ctx context.Context, server side.ServerStore) (err error) {
 	id := a.serverFenceID()
 	switch {
 	case a.serverState.Open:
@@ -108,7 +108,7 @@ func (a *adoption) serverFenceID() string {
 	return cmp.Or(a.serverState.Fence, a.serverState.Candidate, fenceid.Of(a.adoptionID()))
 }
 
-func (a *adoption) unfenceServer(ctx context.Context, server side.Standing) (err error) {
+func (a *adoption) unfenceServer(ctx context.Context, server side.ServerStore) (err error) {
 	id := cmp.Or(a.serverState.Fence, a.serverState.Candidate)
 	if quarantineID := a.chosen.Ref.Quarantine; quarantineID != "" {
 		if a.serverState.Candidate != "" { // an unfinished return is in the way
@@ -137,7 +137,7 @@ func (a *adoption) pointSelectorAtChosenCopy(ctx context.Context, op cutover.Ope
 	if err := a.requireNoNewCommits(ctx); err != nil {
 		return err
 	}
-	if !a.chosen.Selected && !a.storeTraits(to.Kind).Files {
+	if !a.chosen.Selected && !a.storeTraits(to.Kind).IsMarkdown {
 		if err := a.writeSelectorAndWriterFence(to, op); err != nil {
 			return err
 		}
@@ -152,9 +152,9 @@ func (a *adoption) pointSelectorAtChosenCopy(ctx context.Context, op cutover.Ope
 		}
 	}
 	switch {
-	case to.Tenant != "", a.storeTraits(to.Kind).Files && a.chosen.Selected:
+	case to.Tenant != "", a.storeTraits(to.Kind).IsMarkdown && a.chosen.Selected:
 		return nil
-	case !a.storeTraits(to.Kind).Files:
+	case !a.storeTraits(to.Kind).IsMarkdown:
 		return a.installLocalStore(ctx)
 	case m == nil:
 		return fence.Restore(a.flow.Place, a.observed.Observation.Selector.Original())
@@ -162,7 +162,7 @@ func (a *adoption) pointSelectorAtChosenCopy(ctx context.Context, op cutover.Ope
 	if err := fence.Restore(a.flow.Place, m.Selector); err != nil {
 		return err
 	}
-	return a.flow.Goal().Store(m, side.Source).Open(ctx, "")
+	return a.flow.Goal().Endpoint(m, side.Source).Unfence(ctx, "")
 }
 
 // hasOtherCommits reports whether a local store has commits that the chosen copy lacks.
@@ -197,7 +197,7 @@ func (a *adoption) installLocalStore(ctx context.Context) error {
 	g, from, m := a.flow.Goal(), a.chosen.Ref, a.snap.Manifest
 	home := g.Ref(from.Kind, side.AccessWrite)
 	home.Identity = from.Identity
-	if a.storeTraits(from.Kind).Bare {
+	if a.storeTraits(from.Kind).HasNoFence {
 		if err := a.flow.Stores.AdoptIdentity(home); err != nil {
 			return err
 		}
@@ -207,14 +207,14 @@ func (a *adoption) installLocalStore(ctx context.Context) error {
 			return err
 		}
 	}
-	if a.storeTraits(from.Kind).Bare && !a.chosen.Selected && m != nil && !m.Selector.Present {
+	if a.storeTraits(from.Kind).HasNoFence && !a.chosen.Selected && m != nil && !m.Selector.Present {
 		return fence.Restore(a.flow.Place, m.Selector) // LoopX used the journal without a selector before
 	}
 	state, err := a.flow.Stores.Glance(ctx, home)
 	if err != nil {
 		return err
 	}
-	return g.Store(&manifest.Manifest{Source: manifest.Binding{Kind: from.Kind}}, side.Source).Open(ctx, state.Fence)
+	return g.Endpoint(&manifest.Manifest{Source: manifest.Binding{Kind: from.Kind}}, side.Source).Unfence(ctx, state.Fence)
 }
 
 // publishServerSelector points the selector at the Goal in the server.

@@ -49,9 +49,9 @@ func mayHaveAbandonedCopy(m *manifest.Manifest) bool {
 // made, with no commits added since.
 func (f *Flow) isUnpublishedCopyOf(ctx context.Context, m *manifest.Manifest) bool {
 	g := f.Goal()
-	inPlace := g.Live(m.Target, side.AccessUntouched)
+	inPlace := g.Live(m.Target, side.AccessReadOnly)
 	if inPlace.Tenant == "" {
-		return m.Target.Cursor != 0 && g.EndsAsBound(ctx, inPlace, m.Target) == nil
+		return m.Target.Cursor != 0 && g.CheckLastCommit(ctx, inPlace, m.Target) == nil
 	}
 	root, _, _ := f.Folder.Root() // a runtime root without an id owns no Goal
 	now, err := g.Stores.Glance(ctx, inPlace)
@@ -76,11 +76,11 @@ func (r *run) setAbandonedCopyAside(ctx context.Context) error {
 	if mayHaveAbandonedCopy(r.m) && !isStillInTheWay {
 		d := r.direction()
 		to := side.Staged
-		if d.from.Traits().Files { // a later attempt cannot reuse a copy of Markdown files
+		if d.from.Traits().IsMarkdown { // a later attempt cannot reuse a copy of Markdown files
 			to = side.Discarded
 			r.m.Copied = nil
 		}
-		return d.to.Leave(ctx, to)
+		return d.to.Retire(ctx, to)
 	}
 	if old == nil {
 		return nil
@@ -88,5 +88,5 @@ func (r *run) setAbandonedCopyAside(ctx context.Context) error {
 	old.Intent = r.m.Intent // so that the server logs the change under the running command
 	old.Lead = r.m.Lead     // the location may keep its owner, whose current manifest must then record the change
 	r.facts["abandoned_copy"] = old.MigrationID
-	return r.g.Store(old, side.Target).Leave(ctx, side.Quarantine)
+	return r.g.Endpoint(old, side.Target).Retire(ctx, side.Quarantine)
 }

@@ -29,14 +29,14 @@ func (d direction) isPromotionSuperseded(ctx context.Context) (bool, error) {
 	if v := now.Authority(); err != nil || v.Blocked || v.Kind == m.Target.Kind {
 		return false, err
 	}
-	target := g.Stands(ctx, m, side.Target)
+	target := g.LocateStore(ctx, m, side.Target)
 	if observe.IsTransient(target.Err) {
 		return false, target.Err
 	}
-	if d.from.Traits().Files || !slices.Contains(target.At, side.OwnPlace) || target.End.Cursor == 0 {
+	if d.from.Traits().IsMarkdown || !slices.Contains(target.At, side.DefaultLocation) || target.End.Cursor == 0 {
 		return true, nil
 	}
-	source, err := g.Stores.Glance(ctx, g.Live(m.Source, side.AccessUntouched))
+	source, err := g.Stores.Glance(ctx, g.Live(m.Source, side.AccessReadOnly))
 	return source.End.Cursor > m.Source.Cursor, err
 }
 

@@ -56,7 +56,7 @@ var interruptsAfterPublication = map[string]func(*rig.Rig, cutover.Request){
 // interruptPublishedRollback interrupts a rollback to a journal in its final verification.
 func interruptPublishedRollback(r *rig.Rig) {
 	r.Helper()
-	stop := r.InterruptAtOpen(r.Flow.Place.Journal(), side.AccessUntouched)
+	stop := r.InterruptAtOpen(r.Flow.Place.Journal(), side.AccessReadOnly)
 	r.RequireRefusal(rig.RollbackRequest(), hold.KindInterrupted, "interrupted")
 	stop()
 }

@@ -48,7 +48,7 @@ func (f *Flow) Once(ctx context.Context, r Request, d Deed) (Result, error) {
 		})
 	} else if plan, failed := d.Plan(ctx); failed != nil {
 		err = failed
-	} else if denied, failed := side.Denied(f.Goal(), f.Principal); failed != nil {
+	} else if denied, failed := side.PermissionHolds(f.Goal(), f.Principal); failed != nil {
 		err = failed
 	} else {
 		result, err = f.buildPreviewResult(r, plan, denied...)
@@ -117,7 +117,7 @@ func (f *Flow) buildPreviewResult(r Request, plan Plan, extraHolds ...hold.Hold)
 		PlanDigest:  digest,
 		Report:      plan.report,
 	}
-	if err := errors.Join(Held(plan), side.Unqualified(plan.report)); err != nil {
+	if err := errors.Join(Held(plan), side.CheckParityPassed(plan.report)); err != nil {
 		return result, err
 	}
 	if err := checkDowntimeMayFit(plan, r.MaxStall); err != nil {

@@ -28,7 +28,7 @@ func (pl planner) planCompare(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	p.report = &report
-	p.Limits, err = side.Found(m, report)
+	p.Limits, err = side.ComparisonFacts(m, report)
 	p.Effects = []string{"record this verdict in the manifest"}
 	return p, err
 }
@@ -96,7 +96,7 @@ func (r *run) recordParityVerdict(ctx context.Context) error {
 	})
 	r.evidence["report"] = digest.String()
 	r.facts["cursor"] = r.m.Target.Cursor.String()
-	if refusal := side.Unqualified(r.report); refusal != nil {
+	if refusal := side.CheckParityPassed(r.report); refusal != nil {
 		return errors.Join(refusal, r.clearIntent())
 	}
 	return nil

@@ -133,7 +133,7 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 	p := position.Locate(record, seen)
 	if newest := p.Newest(); r.Execute && succeeded && newest.Cursor != 0 {
 		// If this fails, a later loss of commits may go unnoticed.
-		_ = side.Remember(context.WithoutCancel(ctx), f.Goal(), newest)
+		_ = side.SaveLastSeen(context.WithoutCancel(ctx), f.Goal(), newest)
 	}
 	// A rollback from a lost server runs as an adoption.
 	adopted := r.Command == CommandAdopt || r.Command == CommandRollback

@@ -25,7 +25,7 @@ func stateFileAt(cursor authority.Cursor) manifest.Consumer {
 // scanOperationsAfter returns what a consumer reads when it continues from its cursor.
 func scanOperationsAfter(r *rig.MarkdownRig, kind authority.Kind, cursor authority.Cursor) (operations []string) {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessUntouched)
+	store := r.OpenStore(kind, side.AccessReadOnly)
 	page, err := store.Scan(r.Context(), cursor, 100)
 	require.NoError(r.T, err)
 	require.NoError(r.T, store.Close())

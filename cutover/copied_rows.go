@@ -67,7 +67,7 @@ func (f *Flow) removeImportedCopies(ctx context.Context, r Request, result Resul
 	if result.Status == "replayed" && authority.DigestOf(state) != m.Kept.State {
 		return "", nil
 	}
-	head, err := f.env().LoadHead(ctx, side.Beside(f.Goal(), m.Target))
+	head, err := f.env().LoadHead(ctx, side.QuickReadRef(f.Goal(), m.Target))
 	if err != nil {
 		return "", err
 	}

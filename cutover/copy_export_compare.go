@@ -19,7 +19,7 @@ import (
 // the operation id. The command that a preview suggests in Result.Next has no --from flag: only the caller
 // knows what the user typed for the source.
 func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Result, error) {
-	err := f.Goal().SuitsCopy(to)
+	err := f.Goal().CheckCopyTarget(to)
 	if err == nil {
 		to.Identity, err = f.Goal().CopyIdentity(ctx, to, r.OperationID)
 	}
@@ -81,7 +81,7 @@ func planStandaloneCopy(
 		Tenant:   to.Tenant,
 		Cursor:   to.Cursor,
 	}
-	found, err := side.ProveLive(ctx, f.Goal(), from, target, r.Through)
+	found, err := side.VerifyLive(ctx, f.Goal(), from, target, r.Through)
 	p.Source = PlanSide{Kind: from.Kind, Identity: found.Identity}
 	p.pinCommit(&p.Source, found.At)
 	p.Holds = found.Oversized
@@ -117,8 +117,8 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 
 // CompareAlone compares two stores outside any migration, and records nothing.
 func (f *Flow) CompareAlone(ctx context.Context, options ParityOptions, left, right side.Ref) (Report, error) {
-	return side.Patiently(ctx, right, func(right side.Ref) (Report, error) { // agents may be writing to either
-		return side.Patiently(ctx, left, func(left side.Ref) (Report, error) {
+	return side.ReadWithFallback(ctx, right, func(right side.Ref) (Report, error) { // agents may be writing to either
+		return side.ReadWithFallback(ctx, left, func(left side.Ref) (Report, error) {
 			return f.Goal().Compare(ctx, options, []string{"left", "right"}, left, right)
 		})
 	})

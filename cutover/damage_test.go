@@ -189,7 +189,7 @@ func TestDamagedFrozenSourceIsRebuiltFromItsCopy_Slow(t *testing.T) {
 
 func testDamagedFrozenSource(r *rig.Rig, c damageCase) {
 	commits := r.ListCommits(c.from)
-	before, err := r.Flow.Goal().Prove(r.Context(), r.StoreRef(c.from), nil, authority.Bookmark{})
+	before, err := r.Flow.Goal().Verify(r.Context(), r.StoreRef(c.from), nil, authority.Bookmark{})
 	require.NoError(r.T, err)
 	r.RunThroughCompare(c.to)
 	r.DamageRow(c.damage, r.StoreRef(c.from), rig.DamagedRow)
@@ -204,7 +204,7 @@ func testDamagedFrozenSource(r *rig.Rig, c damageCase) {
 	_, _ = r.TryRun(cutover.Request{Command: cutover.CommandAbort})
 	requireRepairedBy(r, "adopt store_damaged", c.from, commits)
 
-	after, err := r.Flow.Goal().Prove(r.Context(), r.StoreRef(c.from), nil, before.End)
+	after, err := r.Flow.Goal().Verify(r.Context(), r.StoreRef(c.from), nil, before.End)
 	require.NoError(r.T, err, "the rebuilt store does not continue the old history")
 	assert.Equal(r.T, before.Format, after.Format, "the rebuilt store has another format")
 	assert.Equal(r.T, before.Identity, after.Identity, "the rebuilt store has another identity")
@@ -391,7 +391,7 @@ func TestDamageDuringAPostgreSQLMigrationLosesNoCommit_Slow(t *testing.T) {
 
 		requireRepairedBy(r, "adopt store_damaged", authority.KindFile, commits)
 		binding := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: rig.Tenant}
-		server, err := r.Flow.Stores.Glance(t.Context(), r.Flow.Goal().Live(binding, side.AccessUntouched))
+		server, err := r.Flow.Stores.Glance(t.Context(), r.Flow.Goal().Live(binding, side.AccessReadOnly))
 		require.NoError(t, err)
 		assert.False(t, server.Open, "the damaged server takes writes")
 	})

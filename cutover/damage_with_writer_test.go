@@ -73,7 +73,7 @@ func commitPastCheckpoint(r *rig.Rig) {
 
 func retiredSourceRef(r *rig.Rig) side.Ref {
 	r.Helper()
-	ref, err := r.Flow.Goal().Store(r.ReadManifest(), side.Source).Ref(side.Retired, side.AccessUntouched)
+	ref, err := r.Flow.Goal().Endpoint(r.ReadManifest(), side.Source).Ref(side.Retired, side.AccessReadOnly)
 	require.NoError(r.T, err)
 	return ref
 }
@@ -176,15 +176,15 @@ func TestDamagedServerIsRebuiltBesideAWriter_Slow(t *testing.T) {
 
 // cancelOnceFencedStores interrupt a command as soon as it looks at a server that it has fenced.
 type cancelOnceFencedStores struct {
-	side.Stores
+	side.Drivers
 	cancel context.CancelFunc
 }
 
 func (s cancelOnceFencedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
-	if now, err := s.Stores.Glance(context.WithoutCancel(ctx), ref); err == nil && now.Fence != "" {
+	if now, err := s.Drivers.Glance(context.WithoutCancel(ctx), ref); err == nil && now.Fence != "" {
 		s.cancel()
 	}
-	return s.Stores.Glance(ctx, ref)
+	return s.Drivers.Glance(ctx, ref)
 }
 
 func TestInterruptedRebuildLeavesTheServerOpen_Slow(t *testing.T) {
@@ -197,7 +197,7 @@ func TestInterruptedRebuildLeavesTheServerOpen_Slow(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	stores := r.Flow.Stores
-	r.Flow.Stores = cancelOnceFencedStores{Stores: stores, cancel: cancel}
+	r.Flow.Stores = cancelOnceFencedStores{Drivers: stores, cancel: cancel}
 
 	_, err := beside.Adopt(ctx, r.Flow, request)
 
@@ -273,7 +273,7 @@ func TestSoundDatabaseShowsNoDamageBesideAWriter(t *testing.T) {
 	})
 
 	t.Run("manifest verify", func(t *testing.T) {
-		proof, err := r.Flow.Goal().ProveRecord(t.Context())
+		proof, err := r.Flow.Goal().VerifyManifest(t.Context())
 
 		require.NoError(t, err)
 		assert.Empty(t, proof.Sides[1].Problem, "a sound database is reported as damaged")

@@ -20,20 +20,20 @@ type (
 	LegacyFiles = side.LegacyFiles
 	Measure     = side.Measure
 	Progress    = side.Progress
-	RecordProof = side.RecordProof
+	RecordProof = side.ManifestCheck
 	Ref         = side.Ref
-	Sealed      = side.Sealed
-	SideProof   = side.SideProof
-	Standing    = side.Standing
-	Stores      = side.Stores
-	Trip        = side.Trip
+	Sealed      = side.ChecksummedStore
+	SideProof   = side.StoreCheck
+	Standing    = side.ServerStore
+	Stores      = side.Drivers
+	Trip        = side.Violation
 )
 
 // Deprecated: Use the names of package side.
 const (
 	AccessCreate    = side.AccessCreate
 	AccessLive      = side.AccessLive
-	AccessUntouched = side.AccessUntouched
+	AccessUntouched = side.AccessReadOnly
 	AccessWrite     = side.AccessWrite
 )
 
@@ -82,14 +82,14 @@ func RolePrincipal(role string) string {
 	return manifest.RolePrincipal(role)
 }
 
-// Deprecated: Use f.Goal().ProveRecord.
-func (f *Flow) ProveRecord(ctx context.Context) (side.RecordProof, error) {
-	return f.Goal().ProveRecord(ctx)
+// Deprecated: Use f.Goal().VerifyManifest.
+func (f *Flow) ProveRecord(ctx context.Context) (side.ManifestCheck, error) {
+	return f.Goal().VerifyManifest(ctx)
 }
 
-// Deprecated: Use side.Unqualified.
+// Deprecated: Use side.CheckParityPassed.
 func Unqualified(report Report) *hold.Refusal {
-	if err := side.Unqualified(&report); err != nil {
+	if err := side.CheckParityPassed(&report); err != nil {
 		return hold.AsRefusal(err)
 	}
 	return nil

@@ -16,13 +16,13 @@ import (
 // fails during an abort, it syncs only the folders that the old store needs. A disk fault in another folder
 // must not stop the abort, because that fault may be why the operator aborts.
 func (r *run) flushInterruptedWrites(m *manifest.Manifest) error {
-	err := side.Harden(r.g, m)
+	err := side.SyncFolders(r.g, m)
 	if err == nil || r.request.Command != CommandAbort {
 		return err
 	}
 	d := r.direction()
-	needed := []string{r.f.Place.Selector(), r.g.Ref(d.fromKind, side.AccessUntouched).Path}
-	if d.from.Traits().Files {
+	needed := []string{r.f.Place.Selector(), r.g.Ref(d.fromKind, side.AccessReadOnly).Path}
+	if d.from.Traits().IsMarkdown {
 		needed = append(needed, r.f.Place.WriterFence())
 	}
 	for _, path := range needed {

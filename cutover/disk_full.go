@@ -22,7 +22,7 @@ func (r *run) explainFullDisk(err error) error {
 	size := r.estimateLocalBytes()
 	sentence := "the disk is full"
 	remedy := ""
-	space, unknown := diskspace.Check(side.Nearest(r.f.Folder.Dir()), diskspace.ForMigration(size))
+	space, unknown := diskspace.Check(side.NearestExistingDir(r.f.Folder.Dir()), diskspace.ForMigration(size))
 	switch {
 	case unknown != nil, size == 0 && r.m.Source.Tenant != "" && !space.Short():
 	case space.Short():

@@ -18,7 +18,7 @@ import (
 )
 
 // measureMove returns the model's input for this move. old is what was verified of the old store.
-func (d direction) measureMove(old *side.Proof) downtime.Move {
+func (d direction) measureMove(old *side.Verification) downtime.Move {
 	m := d.run.m
 	move := downtime.Move{
 		From:        d.fromKind,
@@ -30,7 +30,7 @@ func (d direction) measureMove(old *side.Proof) downtime.Move {
 		Leases:      int(canonical.Count(canonical.Member(old.Head, "leases"))),
 		StartsLoopX: d.run.f.LoopX != nil && d.testsFreezeWithLoopX(),
 		State:       downtime.MeasureState(old.Head),
-		Flush:       faultio.FlushTime(side.Nearest(d.run.f.Folder.Dir())),
+		Flush:       faultio.FlushTime(side.NearestExistingDir(d.run.f.Folder.Dir())),
 		RoundTrip:   d.run.roundTrip,
 	}
 	if d.rollback {
@@ -43,7 +43,7 @@ func (d direction) measureMove(old *side.Proof) downtime.Move {
 }
 
 // checkDowntimeFits refuses the command if its estimated downtime exceeds the stall limit.
-func (r *run) checkDowntimeFits(old *side.Proof) error {
+func (r *run) checkDowntimeFits(old *side.Verification) error {
 	r.estimate = r.direction().measureMove(old).Estimate()
 	r.facts["predicted_stall_ms"] = strconv.FormatInt(r.estimate.Busy.Milliseconds(), 10)
 	if limit := r.request.MaxStall; limit != 0 && r.estimate.Busy > limit {
@@ -76,7 +76,7 @@ func (pl planner) addDowntime(ctx context.Context, p *Plan) time.Duration {
 	}
 	r.timeRoundTrip(ctx)
 	d := r.direction()
-	estimate := d.measureMove(cmp.Or(p.verifiedStore, p.verifiedFiles, &side.Proof{})).Estimate()
+	estimate := d.measureMove(cmp.Or(p.verifiedStore, p.verifiedFiles, &side.Verification{})).Estimate()
 	p.fittingLimit = estimate.Limit
 	p.Summary.Downtime = estimate.Busy
 	p.Summary.QuietDowntime = estimate.Busy - estimate.Rewrite
@@ -94,7 +94,7 @@ func (r *run) timeRoundTrip(ctx context.Context) {
 		return
 	}
 	begun := time.Now()
-	if _, err := r.g.Stores.Glance(ctx, r.g.Live(server, side.AccessUntouched)); err == nil {
+	if _, err := r.g.Stores.Glance(ctx, r.g.Live(server, side.AccessReadOnly)); err == nil {
 		r.roundTrip = time.Since(begun)
 	}
 }

@@ -66,12 +66,12 @@ func TestIncidentOfAnEarlierFreezeDoesNotStopAResumedPromotion(t *testing.T) {
 
 // fencedOpenHookStores replaces the first store that is opened for writing with its own fence engaged.
 type fencedOpenHookStores struct {
-	side.Stores
+	side.Drivers
 	replace func(store side.History, fenceID string) side.History
 }
 
 func (s *fencedOpenHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	store, err := s.Stores.Open(ctx, ref)
+	store, err := s.Drivers.Open(ctx, ref)
 	if err != nil {
 		return store, err
 	}
@@ -94,7 +94,7 @@ func TestCutoverIsUndoneWhenTheFenceInsideTheSourceLetsACommitThrough(t *testing
 		assert.NoError(t, store.(side.Fencer).LiftFence(t.Context(), id))
 		return store
 	}
-	r.Flow.Stores = &fencedOpenHookStores{Stores: r.Flow.Stores, replace: liftFence}
+	r.Flow.Stores = &fencedOpenHookStores{Drivers: r.Flow.Stores, replace: liftFence}
 
 	r.RequireRefusal(rig.CutoverTo(authority.KindFile), hold.KindUnproved, "fence_does_not_hold")
 
@@ -125,7 +125,7 @@ func TestCommitThatFailsForAnotherReasonProvesNoFence(t *testing.T) {
 	failCommits := func(store side.History, _ string) side.History {
 		return failingCommitStore{History: store, err: errDriver}
 	}
-	r.Flow.Stores = &fencedOpenHookStores{Stores: r.Flow.Stores, replace: failCommits}
+	r.Flow.Stores = &fencedOpenHookStores{Drivers: r.Flow.Stores, replace: failCommits}
 
 	_, err := r.TryRun(rig.CutoverTo(authority.KindFile))
 

@@ -36,7 +36,7 @@ func (d direction) recordPromotion() error {
 		At:           at,
 		SourceDigest: d.run.m.Source.LogicalDigest,
 	}
-	retired, err := d.from.Now(side.AccessUntouched)
+	retired, err := d.from.CurrentRef(side.AccessReadOnly)
 	if err != nil {
 		return err
 	}
@@ -92,8 +92,8 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 
 // describeRevisionFormat describes, for the manifest, how the target derives a commit's revision from
 // its cursor.
-func describeRevisionFormat(target manifest.Binding, store side.Store) string {
-	if store.Traits().Bare {
+func describeRevisionFormat(target manifest.Binding, store side.Endpoint) string {
+	if store.Traits().HasNoFence {
 		return "file:<cursor>:<24 hex of SHA-256 over goal, previous revision, store identity and transaction>"
 	}
 	return string(target.Identity) + ":<cursor>"
@@ -102,11 +102,11 @@ func describeRevisionFormat(target manifest.Binding, store side.Store) string {
 // verifyPublishedTarget verifies the target, and refuses unless its history begins with the whole
 // history of the source. Agents may have added commits since.
 func (d direction) verifyPublishedTarget(ctx context.Context) error {
-	inPlace, err := d.to.Ref(side.OwnPlace, side.AccessLive)
-	if err = errors.Join(err, d.to.Settle(ctx)); err != nil {
+	inPlace, err := d.to.Ref(side.DefaultLocation, side.AccessLive)
+	if err = errors.Join(err, d.to.CleanUp(ctx)); err != nil {
 		return err
 	}
-	through, _, err := d.run.g.Through(ctx, inPlace, d.run.m.Target.Cursor)
+	through, _, err := d.run.g.DigestThrough(ctx, inPlace, d.run.m.Target.Cursor)
 	if err == nil && through != d.run.m.Source.LogicalDigest {
 		err = hold.Refuse(hold.KindUnproved, "reread_differs",
 			"the target does not hold the source's history through cursor %s", d.run.m.Source.Cursor)
@@ -117,7 +117,7 @@ func (d direction) verifyPublishedTarget(ctx context.Context) error {
 // verifyRetiredSource verifies the retired source, and returns its cursors and revisions as JSON
 // lines.
 func (d direction) verifyRetiredSource(ctx context.Context) ([]byte, error) {
-	ref, err := d.from.Now(side.AccessUntouched)
+	ref, err := d.from.CurrentRef(side.AccessReadOnly)
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +164,7 @@ func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
 	if err := d.run.saveManifest(); err != nil {
 		return err
 	}
-	if err := d.to.Close(ctx, d.fenceID, d.run.saveManifest); err != nil {
+	if err := d.to.Fence(ctx, d.fenceID, d.run.saveManifest); err != nil {
 		return err
 	}
 	return &hold.Refusal{
@@ -244,11 +244,11 @@ func (d direction) finishRollback(ctx context.Context) error {
 			"the rollback did not make the source the authority: the state is %q", v.Row)
 		return observe.PreferReadError(now, refusal)
 	}
-	inPlace, err := d.to.Ref(side.OwnPlace, side.AccessUntouched)
+	inPlace, err := d.to.Ref(side.DefaultLocation, side.AccessReadOnly)
 	if err != nil {
 		return err
 	}
-	if !d.to.Traits().Files { // Markdown files were verified before publication, and may have changed since
+	if !d.to.Traits().IsMarkdown { // Markdown files were verified before publication, and may have changed since
 		if err := d.verifyRestoredSource(ctx, inPlace); err != nil {
 			return d.freezeAfterMismatch(ctx, err)
 		}
@@ -256,10 +256,10 @@ func (d direction) finishRollback(ctx context.Context) error {
 	if err := d.compareServerAfterRollback(ctx, inPlace); err != nil {
 		return d.freezeAfterMismatch(ctx, err)
 	}
-	if err := errors.Join(side.List(ctx, d.run.g, d.run.m, d.from, d.retireTo), d.to.Settle(ctx)); err != nil {
+	if err := errors.Join(side.RecordSetAside(ctx, d.run.g, d.run.m, d.from, d.retireTo), d.to.CleanUp(ctx)); err != nil {
 		return err
 	}
-	if d.to.Traits().Ahead {
+	if d.to.Traits().CanPreCopy {
 		d.saveLastSeenCommit(ctx, inPlace)
 	}
 	back := d.run.m.Rollback
@@ -283,7 +283,7 @@ func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref
 	if !d.run.comparedBeforeFreeze || !d.isRollbackToServer() || d.run.m.Rollback.Exported == 0 {
 		return nil
 	}
-	aside, err := d.from.Ref(d.retireTo, side.AccessUntouched)
+	aside, err := d.from.Ref(d.retireTo, side.AccessReadOnly)
 	if err != nil {
 		return err
 	}
@@ -312,11 +312,11 @@ func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref
 func (d direction) saveLastSeenCommit(ctx context.Context, ref side.Ref) {
 	if now, err := d.run.g.Stores.Glance(ctx, ref); err == nil {
 		seen := manifest.Seen{Identity: now.Identity, Cursor: now.End.Cursor, Mark: now.Mark}
-		if d.to.Traits().Bare {
+		if d.to.Traits().HasNoFence {
 			seen.Mark = string(now.End.Revision)
 		}
 		// A failure is harmless: the command records the commit again when it ends.
-		_ = side.Remember(ctx, d.run.g, seen)
+		_ = side.SaveLastSeen(ctx, d.run.g, seen)
 	}
 }
 
@@ -324,6 +324,6 @@ func (d direction) saveLastSeenCommit(ctx context.Context, ref side.Ref) {
 // history.
 func (d direction) verifyRestoredSource(ctx context.Context, ref side.Ref) error {
 	from := d.run.m.Rollback.RolledBackFrom
-	_, err := d.run.g.Carries(ctx, ref, d.run.m.Source, from.Cursor, from.LogicalDigest)
+	_, err := d.run.g.VerifyRebuiltSource(ctx, ref, d.run.m.Source, from.Cursor, from.LogicalDigest)
 	return err
 }

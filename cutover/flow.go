@@ -23,7 +23,7 @@ type Probes func(arm authority.Kind) fence.Prober
 type Flow struct {
 	Place     authority.Place
 	Folder    *manifest.Folder
-	Stores    side.Stores
+	Stores    side.Drivers
 	Probes    Probes           // nil means a simulated writer in this process
 	Clock     func() time.Time // nil means time.Now
 	Principal string           // operating-system user, or a database role; see manifest.Principal

@@ -60,15 +60,15 @@ func (r *run) performPromote(ctx context.Context) error {
 // verifySource verifies the source's history before LoopX's locks are taken, so that only newer
 // commits have to be read during the downtime.
 func (r *run) verifySource(ctx context.Context) error {
-	source := r.g.Store(r.m, side.Source)
-	if r.oldVerified != nil || !source.Traits().Follows {
+	source := r.g.Endpoint(r.m, side.Source)
+	if r.oldVerified != nil || !source.Traits().CanReadLive {
 		return nil // the source was verified while planning, or can be verified only once it is fenced
 	}
-	inPlace, err := source.Ref(side.OwnPlace, side.AccessUntouched)
+	inPlace, err := source.Ref(side.DefaultLocation, side.AccessReadOnly)
 	if err != nil {
 		return err
 	}
-	p, err := r.g.Prove(ctx, inPlace, nil, r.pinnedCommit())
+	p, err := r.g.Verify(ctx, inPlace, nil, r.pinnedCommit())
 	r.oldVerified = &p
 	return err
 }
@@ -80,13 +80,13 @@ func (r *run) verifyBothStores(ctx context.Context) error {
 		return nil // an interrupted run has already published the target
 	}
 	for end, bound := range []manifest.Binding{side.Source: r.m.Source, side.Target: r.m.Target} {
-		ref, err := r.g.Store(r.m, side.End(end)).Now(side.AccessUntouched)
+		ref, err := r.g.Endpoint(r.m, side.Role(end)).CurrentRef(side.AccessReadOnly)
 		if err != nil {
 			return err
 		}
-		err = r.g.Holds(ctx, ref, bound)
+		err = r.g.VerifyContains(ctx, ref, bound)
 		refusal, is := errors.AsType[*hold.Refusal](err)
-		if is && side.End(end) == side.Target && refusal.Kind == hold.KindUnproved {
+		if is && side.Role(end) == side.Target && refusal.Kind == hold.KindUnproved {
 			return refusal.WithRemedy("abort, and migrate again; the source has every commit")
 		}
 		if err != nil {

@@ -120,7 +120,7 @@ func TestSoundStoreWithAnotherHistoryDoesNotMatchTheManifest(t *testing.T) {
 	_, err = r.Flow.Folder.Save(recorded, recorded.Manifest)
 	require.NoError(t, err)
 
-	proof, err := r.Flow.Goal().ProveRecord(t.Context())
+	proof, err := r.Flow.Goal().VerifyManifest(t.Context())
 
 	require.NoError(t, err)
 	assert.Empty(t, proof.Sides[0].Problem, "the source is unchanged")

@@ -162,7 +162,7 @@ func (f *Flow) inspectMarkdownFiles(seen Seen, found *Inspection) error {
 }
 
 func (f *Flow) inspectStore(ctx context.Context, kind authority.Kind) (s StoreInspection, err error) {
-	ref := f.Goal().Ref(kind, side.AccessUntouched)
+	ref := f.Goal().Ref(kind, side.AccessReadOnly)
 	s = StoreInspection{
 		Kind:  kind,
 		Where: f.Place.Rel(ref.Path),
@@ -188,5 +188,5 @@ func (f *Flow) inspectStore(ctx context.Context, kind authority.Kind) (s StoreIn
 
 // cannotBeFenced reports whether a kind of store cannot be fenced, which is true of the journal.
 func cannotBeFenced(g *side.Goal, kind authority.Kind) bool {
-	return reconcile.Traits(g, kind).Bare
+	return reconcile.Traits(g, kind).HasNoFence
 }

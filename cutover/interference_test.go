@@ -233,7 +233,7 @@ func TestResumedRollbackPublishesNoCopyWithOtherContent(t *testing.T) {
 	r.AppendCommits(authority.KindSQLite, "later", 2)
 	commits := r.ListCommits(authority.KindSQLite)
 	r.KillBehindFence(rig.RollbackRequest())
-	export, err := r.Flow.Goal().Store(r.ReadManifest(), side.Source).Ref(side.Staged, side.AccessUntouched)
+	export, err := r.Flow.Goal().Endpoint(r.ReadManifest(), side.Source).Ref(side.Staged, side.AccessReadOnly)
 	require.NoError(t, err)
 	r.DamageRow(damagetest.Rewrite, export, r.Rows+1)
 

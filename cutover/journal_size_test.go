@@ -24,14 +24,14 @@ func readJournalSize(r *rig.Rig) int64 {
 }
 
 // nearlyFullJournalStores measures every journal as if only 64 KiB were left in it.
-type nearlyFullJournalStores struct{ side.Stores }
+type nearlyFullJournalStores struct{ side.Drivers }
 
 func (nearlyFullJournalStores) JournalLimit() int64 { return 0 }
 
 func (s nearlyFullJournalStores) Measure(
 	ref side.Ref, _ int64, end authority.Applied, newest authority.Canonical,
 ) (side.Measure, error) {
-	return s.Stores.Measure(ref, s.Stores.JournalLimit()-64<<10, end, newest)
+	return s.Drivers.Measure(ref, s.Drivers.JournalLimit()-64<<10, end, newest)
 }
 
 func TestMoveRefusesAJournalThatWouldBeTooLargeToRead_Slow(t *testing.T) {
@@ -70,7 +70,7 @@ func TestEstimatedRoomForARollbackMatchesTheJournalsGrowth_Slow(t *testing.T) {
 			r.MigrateToSQLite()
 			r.AppendCommits(authority.KindSQLite, "since", commits)
 
-			room, err := side.BackRoom(t.Context(), r.Flow.Goal(), r.ReadManifest())
+			room, err := side.EstimateHeadroom(t.Context(), r.Flow.Goal(), r.ReadManifest())
 			require.NoError(t, err)
 
 			r.Run(rig.RollbackRequest())

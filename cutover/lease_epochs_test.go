@@ -89,10 +89,10 @@ func assertEpochsAtLeast(r *rig.Rig, kind authority.Kind, granted leaseEpochs) {
 }
 
 // lostSealAnswerStores seal a candidate, and then report a failure.
-type lostSealAnswerStores struct{ side.Stores }
+type lostSealAnswerStores struct{ side.Drivers }
 
 func (s lostSealAnswerStores) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
-	candidate, err := s.Stores.Candidate(ctx, ref)
+	candidate, err := s.Drivers.Candidate(ctx, ref)
 	return lostSealAnswerCandidate{candidate}, err
 }
 
@@ -112,12 +112,12 @@ func TestRollbackOfARewoundTargetKeepsTheEpochsThatStatusSaw_Slow(t *testing.T) 
 	r.MigrateToSQLite()
 	granted := grantLeases(r, authority.KindSQLite)
 	newest := r.PeekAtStatus().Position.Newest()
-	require.NoError(t, side.Remember(t.Context(), r.Flow.Goal(), newest))
+	require.NoError(t, side.SaveLastSeen(t.Context(), r.Flow.Goal(), newest))
 
 	// A later status finds one more commit, but cannot read the leases.
-	stopInterrupting := r.InterruptAtOpen(r.Flow.Place.Database(), side.AccessUntouched)
+	stopInterrupting := r.InterruptAtOpen(r.Flow.Place.Database(), side.AccessReadOnly)
 	newest.Cursor++
-	require.NoError(t, side.Remember(t.Context(), r.Flow.Goal(), newest))
+	require.NoError(t, side.SaveLastSeen(t.Context(), r.Flow.Goal(), newest))
 	stopInterrupting()
 	rig.WriteFile(t, r.Flow.Place.Database(), []byte(backup))
 

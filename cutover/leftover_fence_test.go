@@ -19,7 +19,7 @@ import (
 // fenceMigratedTarget engages the fence inside the store that the Goal has moved to.
 func fenceMigratedTarget(r *rig.Rig, fenceID string) {
 	r.Helper()
-	target, err := r.Flow.Goal().Store(r.ReadManifest(), side.Target).Ref(side.OwnPlace, side.AccessWrite)
+	target, err := r.Flow.Goal().Endpoint(r.ReadManifest(), side.Target).Ref(side.DefaultLocation, side.AccessWrite)
 	require.NoError(r.T, err)
 	head := r.ReadHead(target.Kind)
 	last := authority.Applied{Cursor: head.Cursor, Revision: head.Revision}

@@ -17,9 +17,9 @@ func (d direction) checkNoOtherWriter(ctx context.Context) error {
 	}
 	switch traits := d.from.Traits(); {
 	case d.rollback:
-	case traits.Bare:
-		return d.from.Leave(ctx, d.retireTo) // fails if a writer has created the retired journal's file again
-	case traits.Files && d.run.request.Command == CommandCutover && d.run.resumedAt.IsZero():
+	case traits.HasNoFence:
+		return d.from.Retire(ctx, d.retireTo) // fails if a writer has created the retired journal's file again
+	case traits.IsMarkdown && d.run.request.Command == CommandCutover && d.run.resumedAt.IsZero():
 		live, err := d.run.g.LoadFiles()
 		if err != nil || live.Digest() == d.run.m.Kept.Files {
 			return err

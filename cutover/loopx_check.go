@@ -169,7 +169,7 @@ func (f *Flow) predictLoopXCompatibility(ctx context.Context, p Plan) *loopx.Rep
 		return nil
 	}
 	if c.Release == "" {
-		files := reconcile.Traits(c.Goal, p.Source.Kind).Files
+		files := reconcile.Traits(c.Goal, p.Source.Kind).IsMarkdown
 		if files && (p.Command == CommandCutover || p.Command == CommandFreeze) {
 			return c.NotChecked(notchecked.WithRemark(c.Missing, "the Goal will need LoopX 1.4 or later"))
 		}

@@ -36,9 +36,9 @@ func (r *run) forgetLostServerAt(url string) error {
 // next migration raises the new store's epochs above those that the lost store issued.
 func (d direction) skipLeaseEpochsOfLostStore(ctx context.Context) error {
 	seen, _ := d.run.f.Folder.Seen() // status reports a damaged seen.json
-	if !d.from.Traits().Files || seen.Identity != "" || len(seen.Epochs) == 0 {
+	if !d.from.Traits().IsMarkdown || seen.Identity != "" || len(seen.Epochs) == 0 {
 		return nil
 	}
 	target := d.run.g.Live(d.run.m.Target, side.AccessWrite)
-	return side.PassOver(ctx, d.run.g, target, d.run.request.OperationID, seen.Epochs)
+	return side.RaiseLeaseEpochs(ctx, d.run.g, target, d.run.request.OperationID, seen.Epochs)
 }

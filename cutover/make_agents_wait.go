@@ -49,7 +49,7 @@ func (d direction) chooseTestWriter() (writer fence.Prober, agentsWait bool) {
 // has seen the writer fence cannot be sent back to the files.
 func (d direction) canMakeAgentsWait() bool {
 	to := d.to.Traits()
-	return !d.from.Traits().Fixed && !to.Fixed && !to.Files
+	return !d.from.Traits().InServer && !to.InServer && !to.IsMarkdown
 }
 
 // testsFreezeWithLoopX reports whether a cutover or a rollback starts LoopX during the downtime.
@@ -69,7 +69,7 @@ func (d direction) freezeSelectorSoReadersWait(ctx context.Context) (err error) 
 	runtimes := make(chan []int, 1)
 	go func() { runtimes <- system.Processes(isLoopXBackgroundProcess) }()
 	d.run.resumeReaders, err = fence.Suspend(d.run.f.Place, d.run.m)
-	if err == nil && !d.from.Traits().Files { // Markdown files are not moved, so reads in flight are safe
+	if err == nil && !d.from.Traits().IsMarkdown { // Markdown files are not moved, so reads in flight are safe
 		limit := min(time.Until(d.run.timer.expiryTime())/2, maxIdleWait+deadline.ExtraPatience)
 		awaitProcessesIdle(ctx, <-runtimes, limit)
 	}
@@ -101,12 +101,12 @@ func awaitProcessesIdle(ctx context.Context, pids []int, limit time.Duration) {
 
 // sendWaitingReadersTo releases the readers that wait on the frozen selector, and directs them to a
 // store. The selector on disk must already lead there durably.
-func (r *run) sendWaitingReadersTo(to side.Store) {
+func (r *run) sendWaitingReadersTo(to side.Endpoint) {
 	if r.resumeReaders == nil {
 		return
 	}
 	switch now := fence.ReadSelector(r.f.Place); {
-	case to.Traits().Files: // Markdown files cannot be named by a selector, so the readers are refused
+	case to.Traits().IsMarkdown: // Markdown files cannot be named by a selector, so the readers are refused
 		r.resumeReaders(nil)
 	case now.State == fence.SelectorAbsent:
 		// The readers have already opened a selector and cannot be told that there is none, so give

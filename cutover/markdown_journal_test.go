@@ -82,7 +82,7 @@ func TestRollbackToMarkdownIsUndoneWhenTheFencedJournalTakesACommit(t *testing.T
 	longerJournal := buildJournalWithExtraCommit(r)
 	stores := r.Flow.Stores
 	r.Flow.Stores = rig.ViewHookStores{
-		Stores:  stores,
+		Drivers: stores,
 		Journal: r.Flow.Place.Journal(),
 		Write:   func() { assert.NoError(t, os.WriteFile(r.Flow.Place.Journal(), longerJournal, 0o600)) },
 		Done:    new(bool),

@@ -88,7 +88,7 @@ func TestChosenHandoffModeAppliesOnlyToTheStore_Slow(t *testing.T) {
 
 func readImportReceipt(r *rig.MarkdownRig) string {
 	r.Helper()
-	store := r.OpenSQLite(side.AccessUntouched)
+	store := r.OpenSQLite(side.AccessReadOnly)
 	defer store.Close()
 	page, err := store.Scan(r.Context(), 0, 1)
 	require.NoError(r.T, err)

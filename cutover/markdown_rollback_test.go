@@ -71,7 +71,7 @@ func TestRoundTripsBetweenMarkdownAndSQLiteLoseNothing(t *testing.T) {
 		assert.Equal(t, prose, readProse(r), "round %d: the prose changed", round)
 	}
 
-	proof, err := r.Flow.Goal().ProveRecord(t.Context())
+	proof, err := r.Flow.Goal().VerifyManifest(t.Context())
 	require.NoError(t, err)
 	assert.Empty(t, proof.Sides[0].Problem, "the source does not match the manifest")
 }

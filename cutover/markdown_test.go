@@ -35,7 +35,7 @@ func TestMigrationFromMarkdownImportsAsLoopXDoes(t *testing.T) {
 		Plan string `json:"import_plan_sha256"`
 	}
 	require.NoError(t, json.Unmarshal(fenceText, &writerFence))
-	store := r.OpenSQLite(side.AccessUntouched)
+	store := r.OpenSQLite(side.AccessReadOnly)
 	defer store.Close()
 	page, err := store.Scan(t.Context(), 0, 5)
 	require.NoError(t, err)

@@ -48,7 +48,7 @@ func (op Operation) storeCompletedOutcome(ctx context.Context, run *run, phase m
 
 // storeSuccess stores r as the outcome of a successful command, and returns it.
 func (op Operation) storeSuccess(ctx context.Context, r Result) (Result, error) {
-	err := op.f.outcomeStore().Keep(ctx, op.Command, manifest.Outcome{
+	err := op.f.outcomeStore().Save(ctx, op.Command, manifest.Outcome{
 		SchemaVersion: manifest.OutcomeSchema,
 		Command:       op.Kind,
 		OperationID:   op.OperationID,
@@ -69,7 +69,7 @@ func (op Operation) storeSuccess(ctx context.Context, r Result) (Result, error) 
 }
 
 func (op Operation) storeRefusal(ctx context.Context, r *hold.Refusal) error {
-	return op.f.outcomeStore().Keep(ctx, op.Command, manifest.Outcome{
+	return op.f.outcomeStore().Save(ctx, op.Command, manifest.Outcome{
 		SchemaVersion: manifest.OutcomeSchema,
 		Command:       op.Kind,
 		OperationID:   op.OperationID,
@@ -99,7 +99,7 @@ func (op Operation) storeErrorIfFinal(ctx context.Context, err error) error {
 // changes nothing. Reusing an operation id with other arguments is a conflict. The boolean is false
 // if no outcome is stored, so that the command has to run.
 func (op Operation) replayOutcome(ctx context.Context) (Result, bool, error) {
-	stored, err := op.f.outcomeStore().Of(ctx, op.Command, op.Fingerprint)
+	stored, err := op.f.outcomeStore().Find(ctx, op.Command, op.Fingerprint)
 	if err != nil || stored == nil {
 		return Result{}, err != nil, err
 	}

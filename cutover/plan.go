@@ -46,10 +46,10 @@ type Plan struct {
 	Notes   []Note  `json:"-"`
 	Summary Summary `json:"-"`
 
-	verifiedFiles *side.Proof        // the result of reading the Markdown files while planning
+	verifiedFiles *side.Verification // the result of reading the Markdown files while planning
 	retained      *manifest.Archive  // the history that an earlier rollback to Markdown files archived
 	sizes         *footprint.History // of the verified history; nil unless the move has a server
-	verifiedStore *side.Proof        // the result of verifying the live store while planning
+	verifiedStore *side.Verification // the result of verifying the live store while planning
 	pinned        authority.Bookmark // the commit pinned in the live store's history; zero for Markdown files
 	stallLimit    time.Duration      // the longest downtime that a cutover may cause
 	fittingLimit  time.Duration      // a stall limit with room for the estimated downtime

@@ -44,7 +44,7 @@ func (pl planner) planImport(ctx context.Context) (p Plan, err error) {
 		p, err = pl.planImportFromLiveSource(ctx)
 	} else {
 		p = pl.newPlan()
-		err = errors.Join(side.CannotFollow(pl.r.Follow), checkStillFrozen(pl.seen, m), pl.checkSameTarget())
+		err = errors.Join(side.RefuseToFollowFrozen(pl.r.Follow), checkStillFrozen(pl.seen, m), pl.checkSameTarget())
 	}
 	p.Effects = append(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects...)
 	if pl.r.Follow {
@@ -77,7 +77,7 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	if m.Previous != "" {
 		p.Effects = append(p.Effects, describeRollbackGivenUp(m.Previous, m.Source.Kind))
 	}
-	kept, err := pl.f.Goal().Store(m, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
+	kept, err := pl.f.Goal().Endpoint(m, side.Source).Ref(side.DefaultLocation, side.AccessReadOnly)
 	if err != nil {
 		return p, err
 	}
@@ -94,10 +94,10 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 // addCandidateHolds adds what keeps the compared copy from being installed.
 func (pl planner) addCandidateHolds(ctx context.Context, p *Plan, m *manifest.Manifest) error {
 	g := pl.f.Goal()
-	if at := g.Stands(ctx, m, side.Target); at.Err == nil && (len(at.At) == 0 || at.At[0] == side.Quarantine) {
+	if at := g.LocateStore(ctx, m, side.Target); at.Err == nil && (len(at.At) == 0 || at.At[0] == side.Quarantine) {
 		return hold.Refuse(hold.KindUnproved, "candidate_missing", "the copy that was compared is gone")
 	}
-	taken, err := g.Store(m, side.Target).Taken(ctx)
+	taken, err := g.Endpoint(m, side.Target).FindOccupant(ctx)
 	if err != nil {
 		return err
 	}
@@ -119,12 +119,12 @@ func (pl planner) addCandidateHolds(ctx context.Context, p *Plan, m *manifest.Ma
 // addFrozenSourceHolds adds a hold for each write behind the fence, and one if the fence was never tested.
 func (pl planner) addFrozenSourceHolds(ctx context.Context, p *Plan, m *manifest.Manifest) error {
 	g := pl.f.Goal()
-	trips, err := g.Tripped(ctx, m, false)
+	trips, err := g.FindViolations(ctx, m, false)
 	if err != nil {
 		return err
 	}
 	for _, t := range trips {
-		p.Holds = append(p.Holds, pl.writtenSourceHold(t, g.Store(m, side.Source)))
+		p.Holds = append(p.Holds, pl.writtenSourceHold(t, g.Endpoint(m, side.Source)))
 	}
 	if !slices.ContainsFunc(m.Fence.Probes, func(p manifest.Probe) bool { return p.Refused }) {
 		p.Holds = append(p.Holds, hold.Hold{
@@ -137,9 +137,9 @@ func (pl planner) addFrozenSourceHolds(ctx context.Context, p *Plan, m *manifest
 }
 
 // writtenSourceHold returns the hold for a source that has changed since it was frozen.
-func (pl planner) writtenSourceHold(t side.Trip, source side.Store) hold.Hold {
+func (pl planner) writtenSourceHold(t side.Violation, source side.Endpoint) hold.Hold {
 	remedy := "stop that writer; then abort, which keeps the change, and migrate again"
-	if path := pl.f.Registration.StateFile; source.Traits().Files && path != "" && !pathname.Exists(path) {
+	if path := pl.f.Registration.StateFile; source.Traits().IsMarkdown && path != "" && !pathname.Exists(path) {
 		remedy = "put the file back, and repeat the command"
 	}
 	return hold.Hold{
@@ -152,7 +152,7 @@ func (pl planner) writtenSourceHold(t side.Trip, source side.Store) hold.Hold {
 }
 
 // describeTrip says what has changed in a fenced or retired store, and by which operation if that is known.
-func describeTrip(t side.Trip) string {
+func describeTrip(t side.Violation) string {
 	if t.OperationID == "" {
 		return t.Detail
 	}
@@ -206,7 +206,7 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 	if ends == unknownCursor {
 		p.Holds[0].Local = "that store cannot be read, so it is unknown whether it has any"
 	}
-	source := pl.f.Goal().Store(m, side.Source).Traits()
+	source := pl.f.Goal().Endpoint(m, side.Source).Traits()
 	v := pl.seen.Verdict
 	if m.Promotion != nil && !pl.f.isRefrozenAfterPromotion(m) {
 		p.Effects = []string{
@@ -217,7 +217,7 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 		}
 		// A rollback to Markdown files counts as published once it has restored the selector, even if it has
 		// not yet lifted the writer fence.
-		lifting := source.Files && m.Phase == manifest.PhaseExported &&
+		lifting := source.IsMarkdown && m.Phase == manifest.PhaseExported &&
 			observe.IsOriginalSelector(pl.seen.Observation.Selector, m) && v.Reason == "authority_missing"
 		restored := !v.Blocked && v.Kind == m.Source.Kind || lifting
 		return p, refuseIfPublished(restored, "already_restored",
@@ -228,7 +228,7 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 	if m.Fence != nil {
 		restore = describeSelectorRestore(m.Selector)
 	}
-	if source.Files {
+	if source.IsMarkdown {
 		back = "lift this migration's writer fence, as the last step"
 	}
 	p.Effects = []string{back, "move the unfinished copy to quarantine", restore, "keep the source as the authority"}
@@ -272,7 +272,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	if err := pl.checkServerOfSource(ctx, m.Source); err != nil {
 		return p, err
 	}
-	target := g.Stands(ctx, m, side.Target)
+	target := g.LocateStore(ctx, m, side.Target)
 	isRewound := target.Err == nil && target.End.Cursor < m.Target.Cursor
 	if isRewound || errors.Is(target.Err, authority.ErrMissing) {
 		if err := pl.checkServerIsUsableTarget(ctx, target); err != nil {
@@ -290,7 +290,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	measured := p.measureSizes(ctx, m.Target, m.Source)
-	found, err := side.ProveLive(measured, g, g.Live(m.Target, side.AccessUntouched), onto, pl.r.Through)
+	found, err := side.VerifyLive(measured, g, g.Live(m.Target, side.AccessReadOnly), onto, pl.r.Through)
 	if err != nil {
 		return p, err
 	}
@@ -341,21 +341,21 @@ func (pl planner) rollbackHolds(
 	ctx context.Context,
 	g *side.Goal,
 	m *manifest.Manifest,
-	found side.LiveProof,
+	found side.LiveVerification,
 	onto manifest.Binding,
 ) ([]hold.Hold, error) {
-	holds, err := g.HoldsBack(ctx, m, authority.Head{Cursor: found.End.Cursor, Projection: found.Head})
+	holds, err := g.RollbackHolds(ctx, m, authority.Head{Cursor: found.End.Cursor, Projection: found.Head})
 	if err != nil {
 		return nil, err
 	}
-	trips, err := g.Tripped(ctx, m, g.Store(m, side.Source).Traits().Ahead)
+	trips, err := g.FindViolations(ctx, m, g.Endpoint(m, side.Source).Traits().CanPreCopy)
 	if err != nil {
 		return nil, err
 	}
 	for _, t := range trips {
 		holds = append(holds, retiredStoreHold(t, m))
 	}
-	long, err := g.TooLong(ctx, g.Live(m.Target, side.AccessUntouched), onto, found.Longest)
+	long, err := g.JournalSizeHolds(ctx, g.Live(m.Target, side.AccessReadOnly), onto, found.Longest)
 	if err != nil {
 		return nil, err
 	}
@@ -374,7 +374,7 @@ func (pl planner) rollbackHolds(
 }
 
 // retiredStoreHold returns the hold for a retired source that was written to, changed or removed.
-func retiredStoreHold(t side.Trip, m *manifest.Manifest) hold.Hold {
+func retiredStoreHold(t side.Violation, m *manifest.Manifest) hold.Hold {
 	h := hold.Hold{Code: hold.RetiredWritten, Record: t.Where, Cursor: t.Cursor, Acceptable: true}
 	h.Detail = describeTrip(t) + "; if you accept this, the rollback rebuilds it from " +
 		m.Target.Kind.Called() + ", and deletes nothing"

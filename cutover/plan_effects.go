@@ -9,14 +9,14 @@ import (
 // describeEffects lists what the command will do with the two stores. The text is part of the
 // plan's digest, so rewording it invalidates previewed plans.
 func (pl planner) describeEffects(from, to authority.Kind) []string {
-	traits := func(kind authority.Kind) side.Traits {
+	traits := func(kind authority.Kind) side.StoreTraits {
 		return reconcile.Traits(pl.f.Goal(), kind)
 	}
 	freeze := "freeze the Goal, and check that a write to " + from.Called() + " is refused"
 	copyAll := "copy the history to " + to.Called() + " and verify the copy"
 	publish := "make " + to.Called() + " the authority, which ends the downtime"
 	keep := "verify the history again, and keep " + from.Called() + " for a rollback"
-	preCopies := !traits(from).Files
+	preCopies := !traits(from).IsMarkdown
 	if !preCopies {
 		copyAll = "import the Todos and leases into " + to.Called() + " and compare them with the files"
 		keep = "keep the Markdown file as a view of the Goal"
@@ -29,9 +29,9 @@ func (pl planner) describeEffects(from, to authority.Kind) []string {
 	case CommandPromote:
 		return []string{publish, keep}
 	case CommandRollback:
-		preCopies = traits(to).Ahead
+		preCopies = traits(to).CanPreCopy
 		keep = "keep the data of " + from.Called() + " in quarantine"
-		if traits(to).Files {
+		if traits(to).IsMarkdown {
 			copyAll = "archive the history, write the Todos and leases to the files, and compare both"
 		}
 	}

@@ -45,7 +45,7 @@ func (pl planner) tryHookOnTarget(ctx context.Context, target manifest.Binding) 
 	const correctURL = "give the hook a working URL of this database with `loopx-migrate hook --postgres URL --confirm`"
 	g := pl.f.Goal()
 	user := plain.CurrentUser()
-	url := g.Live(target, side.AccessUntouched).Server
+	url := g.Live(target, side.AccessReadOnly).Server
 	recorded := pgurl.Effective(url)
 	switch login := user.FindLoginFault(ctx, recorded); {
 	case login.PasswordRefused:

@@ -30,8 +30,8 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	}
 	g := pl.f.Goal()
 	source := pl.seen.Authority()
-	traits := g.Store(&manifest.Manifest{Source: source}, side.Source).Traits()
-	if err := hold.FilesAlone(pl.r.WritersStopped, pl.r.HandoffMode); err != nil && !traits.Files {
+	traits := g.Endpoint(&manifest.Manifest{Source: source}, side.Source).Traits()
+	if err := hold.FilesAlone(pl.r.WritersStopped, pl.r.HandoffMode); err != nil && !traits.IsMarkdown {
 		return p, err
 	}
 	if err := pl.resolveTargetIdentity(ctx, pl.r.To, &p); err != nil {
@@ -47,11 +47,11 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	ctx = p.measureSizes(ctx, source, target)
-	if traits.Files {
+	if traits.IsMarkdown {
 		return pl.planFromMarkdownFiles(ctx, p)
 	}
-	live := g.Live(source, side.AccessUntouched)
-	found, err := side.ProveOn(ctx, g, pl.seen.Snapshot.Manifest, live, target, pl.r.Through)
+	live := g.Live(source, side.AccessReadOnly)
+	found, err := side.VerifyLiveSource(ctx, g, pl.seen.Snapshot.Manifest, live, target, pl.r.Through)
 	if err != nil {
 		return p, err
 	}
@@ -128,7 +128,7 @@ func (pl planner) resolveTargetIdentity(ctx context.Context, to Target, p *Plan)
 		return nil // the open migration's target is at another path, and keeps its identity
 	}
 	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}
-	found, err := pl.f.Goal().GivenIdentity(ctx, target, to.Path)
+	found, err := pl.f.Goal().InheritedIdentity(ctx, target, to.Path)
 	if err != nil || found == "" {
 		return explainTargetWithoutIdentity(err)
 	}
@@ -142,7 +142,7 @@ func (pl planner) resolveTargetIdentity(ctx context.Context, to Target, p *Plan)
 
 // migrationHolds collects the holds against migrating a live source. For a cutover they include
 // those about its rehearsal.
-func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LiveProof) ([]hold.Hold, error) {
+func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LiveVerification) ([]hold.Hold, error) {
 	g := pl.f.Goal()
 	holds := found.Oversized
 	if len(found.Head) > 0 {
@@ -154,8 +154,8 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 		target.Identity = p.Target.Identity
 	}
 	pair := &manifest.Manifest{MigrationID: p.MigrationID, Source: source, Target: target, Retained: p.retained}
-	if movingCommands[p.Command] == side.Leaves {
-		holds = append(holds, side.Leaving(ctx, g, pair, side.Source, found.Newest())...)
+	if movingCommands[p.Command] == side.OutOfServer {
+		holds = append(holds, side.LiveStoreHolds(ctx, g, pair, side.Source, found.Newest())...)
 		holds = pl.addFolderAndLockHolds(holds, pair)
 	}
 	occupied, err := pl.targetLocationHolds(ctx, p, pair)
@@ -166,15 +166,15 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 	if source.Tenant != "" && p.sizes != nil {
 		local.Bytes = p.sizes.LocalBytes() // the server may keep every state whole, and the target will not
 	}
-	room, err := g.Room(target, local)
+	room, err := g.TargetHolds(target, local)
 	if err != nil {
 		return nil, err
 	}
 	room = pl.dropHoldIfHookConnects(ctx, room, target)
-	inPlace := g.Live(source, side.AccessUntouched)
+	inPlace := g.Live(source, side.AccessReadOnly)
 	if len(found.Head) > 0 {
 		target.Identity = p.Target.Identity
-		long, err := g.TooLong(ctx, inPlace, target, found.Longest)
+		long, err := g.JournalSizeHolds(ctx, inPlace, target, found.Longest)
 		if err != nil {
 			return nil, err
 		}
@@ -215,7 +215,7 @@ func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) (
 		At:       pl.f.Now(),
 	}
 	holds, err := pl.r.Demand.Holds(promotion, func(g *hold.Rehearsed) (passes bool, err error) {
-		if !reconcile.Traits(pl.f.Goal(), source.Kind).Follows {
+		if !reconcile.Traits(pl.f.Goal(), source.Kind).CanReadLive {
 			return true, nil
 		}
 		err = pl.f.Goal().With(ctx, source, func(store side.History) error {
@@ -293,7 +293,7 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 		Kind:  pl.seen.Verdict.Kind,
 		Place: Target{Path: pl.f.Place.Root() + "\n" + pl.f.Registration.StateFile}.Place(),
 	}
-	var found side.LiveProof
+	var found side.LiveVerification
 	if _, err := goal.Projection(); err == nil {
 		if found, err = pl.verifyLiveFiles(ctx, p); err != nil {
 			return p, err
@@ -319,18 +319,18 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 }
 
 // verifyLiveFiles verifies the history that the planned move would make of the Markdown files.
-func (pl planner) verifyLiveFiles(ctx context.Context, p Plan) (side.LiveProof, error) {
+func (pl planner) verifyLiveFiles(ctx context.Context, p Plan) (side.LiveVerification, error) {
 	planned := &manifest.Manifest{
 		Source:   pl.seen.Authority(),
 		Retained: p.retained,
 		Mode:     p.Mode,
 	}
-	source, err := pl.f.Goal().Store(planned, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
+	source, err := pl.f.Goal().Endpoint(planned, side.Source).Ref(side.DefaultLocation, side.AccessReadOnly)
 	if err != nil {
-		return side.LiveProof{}, err
+		return side.LiveVerification{}, err
 	}
 	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}
-	return side.ProveLive(ctx, pl.f.Goal(), source, target, pl.r.Through)
+	return side.VerifyLive(ctx, pl.f.Goal(), source, target, pl.r.Through)
 }
 
 // acceptIfWritersStopped accepts a hold about running writers, if the request attests that they are stopped.
@@ -412,7 +412,7 @@ func (pl planner) verifyArchiveOfLastRollback(ctx context.Context, m *manifest.M
 // that the migration began with, whatever their flags say.
 func (f *Flow) useRecordedStateFile(seen Seen, r Request) error {
 	m := seen.Snapshot.Manifest
-	if m == nil || startsMigration(r.Command, m.Phase) || !f.Goal().Store(m, side.Source).Traits().Files {
+	if m == nil || startsMigration(r.Command, m.Phase) || !f.Goal().Endpoint(m, side.Source).Traits().IsMarkdown {
 		return nil
 	}
 	path, err := side.StateFileOf(f.Goal(), m)

@@ -29,7 +29,7 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 		return pl.planFromLiveSource(ctx)
 	}
 	unattested := pl
-	files := pl.f.env().AuthorityTraits(pl.seen).Files
+	files := pl.f.env().AuthorityTraits(pl.seen).IsMarkdown
 	defer c.AskAhead(ctx, pl.r.To.Kind)()
 	pl.startLoopXEarly(ctx, c, pl.r.To.Kind)
 	if c.Release.IgnoresSelector() && !files {
@@ -81,9 +81,9 @@ func hasHardLeases(projection authority.Canonical) bool {
 // finish too quickly for an early start to save time.
 func (pl planner) startLoopXEarly(ctx context.Context, c check.Checker, to authority.Kind) {
 	whole := pl.r.Command == CommandCutover || pl.r.Command == CommandRollback
-	target := c.Goal.Store(&manifest.Manifest{Source: manifest.Binding{Kind: to}}, side.Source)
+	target := c.Goal.Endpoint(&manifest.Manifest{Source: manifest.Binding{Kind: to}}, side.Source)
 	executesMove := whole && pl.r.Execute
-	if executesMove && pl.f.InStore(pl.seen) && !target.Traits().Files {
+	if executesMove && pl.f.InStore(pl.seen) && !target.Traits().IsMarkdown {
 		c.Prepare(ctx, to)
 	}
 }
@@ -147,8 +147,8 @@ func (pl planner) loadLiveHead(ctx context.Context, p Plan) (authority.Canonical
 	if p.verifiedStore != nil && len(p.verifiedStore.Head) > 0 {
 		return p.verifiedStore.Head, nil
 	}
-	source := pl.f.Goal().Store(&manifest.Manifest{Source: pl.seen.Authority(), Mode: p.Mode}, side.Source)
-	ref, err := source.Ref(side.OwnPlace, side.AccessUntouched)
+	source := pl.f.Goal().Endpoint(&manifest.Manifest{Source: pl.seen.Authority(), Mode: p.Mode}, side.Source)
+	ref, err := source.Ref(side.DefaultLocation, side.AccessReadOnly)
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +177,8 @@ func (pl planner) addPromotionLoopXHolds(ctx context.Context, p *Plan, source si
 		Selected: true,
 		Fence:    pl.seen.Observation.WriterFence.Schema,
 	}
-	problem, err := findLoopXProblem(ctx, c, p, layout, projection, pl.f.Goal().Store(m, side.Source).Traits().Files)
+	fromMarkdown := pl.f.Goal().Endpoint(m, side.Source).Traits().IsMarkdown
+	problem, err := findLoopXProblem(ctx, c, p, layout, projection, fromMarkdown)
 	if problem != nil && !observe.IsLoopXHoldAccepted(m, c.Release, problem.Code) {
 		pl.addLoopXProblemHold(p, c.Release, problem)
 	}
@@ -281,7 +282,7 @@ func (pl planner) addLoopXProblemHold(p *Plan, release loopx.Release, problem *l
 // sourceAfterRollback describes the source as a rollback will restore it. If the installed LoopX
 // needs another journal format, the journal gets that format and is rewritten from its first row.
 func sourceAfterRollback(m *manifest.Manifest, r Request, release loopx.Release) (manifest.Binding, error) {
-	b, err := side.Returning(m, r.UpgradeJournal)
+	b, err := side.RollbackBinding(m, r.UpgradeJournal)
 	journal := b.Format == authority.FormatFileV0 || b.Format == authority.FormatFileV1
 	if format := cmp.Or(release.Journal(), b.Format); journal && !r.UpgradeJournal && format != b.Format {
 		b.Format = format
@@ -304,7 +305,7 @@ func (r *run) chooseStoreFileFormats() {
 			intent.UpgradeJournal = onto.Format == authority.FormatFileV1
 			intent.OldestFormats = onto.Format == authority.FormatFileV0
 		}
-	case movingCommands[intent.Command] == side.Leaves:
-		intent.OldestFormats = r.g.Store(r.m, side.Source).Traits().Files && release.NeedsOldestFormats()
+	case movingCommands[intent.Command] == side.OutOfServer:
+		intent.OldestFormats = r.g.Endpoint(r.m, side.Source).Traits().IsMarkdown && release.NeedsOldestFormats()
 	}
 }

@@ -50,7 +50,7 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 			notes = append(notes, note)
 		}
 	}
-	for _, h := range side.Irreplaceable(g) {
+	for _, h := range side.StateFileHolds(g) {
 		text := h.Detail + ", so LoopX will not update it and a rollback may be refused. " +
 			reason.Of(h.Code).Remedy
 		notes = append(notes, Note{screen.WarningLabel, text})

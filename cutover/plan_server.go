@@ -32,7 +32,7 @@ func (pl planner) serverHolds(ctx context.Context, from, to manifest.Binding) (h
 	}
 	server.Identity = "" // open the server whatever its identity; the plan checks that separately
 	g := pl.f.Goal()
-	err = g.With(ctx, g.Live(server, side.AccessUntouched), func(store side.History) error {
+	err = g.With(ctx, g.Live(server, side.AccessReadOnly), func(store side.History) error {
 		lister, able := store.(capability.ForeignObjectLister)
 		if !able {
 			return nil
@@ -79,8 +79,8 @@ func foreignObjectHolds(objects []string, consequence string) (holds []hold.Hold
 func (pl planner) checkServerCanFence(ctx context.Context, server manifest.Binding) error {
 	g := pl.f.Goal()
 	server.Identity = ""
-	store := g.Store(&manifest.Manifest{Source: server, Lead: pl.seen.Snapshot.Lead()}, side.Source)
-	err := side.AwaitServer(ctx, store)
+	store := g.Endpoint(&manifest.Manifest{Source: server, Lead: pl.seen.Snapshot.Lead()}, side.Source)
+	err := side.AwaitTransactions(ctx, store)
 	if hold.AsRefusal(err).Reason == "database_copy" {
 		return err
 	}
@@ -98,7 +98,7 @@ func (pl planner) checkServerOfSource(ctx context.Context, source manifest.Bindi
 	if source.Tenant == "" {
 		return nil
 	}
-	_, err := side.Ask(ctx, pl.f.Stores, pl.f.Goal().Live(source, side.AccessUntouched), side.History.Load)
+	_, err := side.Query(ctx, pl.f.Stores, pl.f.Goal().Live(source, side.AccessReadOnly), side.History.Load)
 	switch {
 	case observe.IsOtherDatabase(err):
 		refusal := *hold.AsRefusal(err)
@@ -114,9 +114,9 @@ func (pl planner) checkServerOfSource(ctx context.Context, source manifest.Bindi
 // refuse the commits that a rollback appends.
 func (pl planner) retiredDatabaseHolds(ctx context.Context, m *manifest.Manifest) (holds []hold.Hold) {
 	g := pl.f.Goal()
-	source := g.Store(m, side.Source)
-	retired, err := source.Now(side.AccessUntouched)
-	if t := source.Traits(); err != nil || !t.Ahead || t.Bare {
+	source := g.Endpoint(m, side.Source)
+	retired, err := source.CurrentRef(side.AccessReadOnly)
+	if t := source.Traits(); err != nil || !t.CanPreCopy || t.HasNoFence {
 		return nil
 	}
 	_ = g.With(ctx, retired, func(store side.History) error { // Tripped reports a store that cannot be read

@@ -42,7 +42,7 @@ func (f *Flow) previewNotesOnSizes(ctx context.Context, p Plan) []Note {
 	}
 	s := serverSizes{history: p.sizes}
 	g := f.Goal()
-	ref := g.Live(manifest.Binding{Kind: server.Kind, Tenant: server.Tenant}, side.AccessUntouched)
+	ref := g.Live(manifest.Binding{Kind: server.Kind, Tenant: server.Tenant}, side.AccessReadOnly)
 	err := g.With(ctx, ref, func(store side.History) (err error) {
 		if reader, able := store.(capability.FootprintReader); able {
 			s.format, s.stored, s.statementTimeout, err = reader.Footprint(ctx)
@@ -126,7 +126,7 @@ func (pl planner) warnOfSlowJournal(ctx context.Context, p *Plan, onto manifest.
 		g := pl.f.Goal()
 		onto.Bytes += pl.f.Stores.JournalLimit() - limit // so that TooLong applies the lower limit
 		// The plan has just verified this history, and a failed second read must not block the move.
-		holds, _ := g.TooLong(ctx, g.Live(pl.seen.Authority(), side.AccessUntouched), onto, sizeBound)
+		holds, _ := g.JournalSizeHolds(ctx, g.Live(pl.seen.Authority(), side.AccessReadOnly), onto, sizeBound)
 		if len(holds) == 0 {
 			return
 		}

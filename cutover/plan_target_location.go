@@ -14,13 +14,13 @@ import (
 // belongs to another runtime root.
 func (pl planner) targetLocationHolds(ctx context.Context, p Plan, m *manifest.Manifest) ([]hold.Hold, error) {
 	g := pl.f.Goal()
-	taken, err := g.Store(m, side.Target).Taken(ctx)
+	taken, err := g.Endpoint(m, side.Target).FindOccupant(ctx)
 	if err != nil || p.Target.Elsewhere || p.clearsTarget {
 		return nil, err
 	}
 	var server authority.Glance
 	if m.Target.Tenant != "" {
-		if server, err = g.Stores.Glance(ctx, g.Live(m.Target, side.AccessUntouched)); err != nil {
+		if server, err = g.Stores.Glance(ctx, g.Live(m.Target, side.AccessReadOnly)); err != nil {
 			return nil, err
 		}
 	}

@@ -17,7 +17,7 @@ func (pl planner) checkTargetServerTakesCopy(ctx context.Context, target manifes
 	if target.Tenant == "" {
 		return nil
 	}
-	err := side.AwaitServer(ctx, pl.f.Goal().Store(&manifest.Manifest{Source: target}, side.Source))
+	err := side.AwaitTransactions(ctx, pl.f.Goal().Endpoint(&manifest.Manifest{Source: target}, side.Source))
 	switch _, reason := authority.ReasonOf(err); {
 	case reason == "database_copy":
 		return hold.Refuse(hold.KindConflict, string(reason),

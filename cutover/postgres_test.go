@@ -120,9 +120,9 @@ func TestFollowedCopyInTheServerIsTrustedOnlyIfUnchanged(t *testing.T) {
 		cancel()
 		m := r.In(t).ReadManifest()
 
-		m.Following.Candidate = side.Changed(ctx, r.Flow.Goal(), m)
+		m.Following.Candidate = side.ReadChangeToken(ctx, r.Flow.Goal(), m)
 
-		assert.Nil(t, side.FollowedCandidate(ctx, r.Flow.Goal(), m), "the copy counts as unchanged")
+		assert.Nil(t, side.RecordedCandidateVerification(ctx, r.Flow.Goal(), m), "the copy counts as unchanged")
 	})
 
 	t.Run("an edited row is found before the freeze", func(t *testing.T) {
@@ -180,7 +180,7 @@ func TestResumedRollbackFromAServerKeepsThePublishedJournal_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := rig.NewTinyOnServer(t)
-	stopInterrupting := r.InterruptAtOpen(r.Flow.Place.Journal(), side.AccessUntouched)
+	stopInterrupting := r.InterruptAtOpen(r.Flow.Place.Journal(), side.AccessReadOnly)
 	r.RequireRefusal(rig.RollbackRequest(), hold.KindInterrupted, "interrupted")
 	stopInterrupting()
 	r.AppendCommits(authority.KindFile, "since", 2)

@@ -147,7 +147,7 @@ func TestLoopXThatIgnoresTheFreezeMustBeStopped(t *testing.T) {
 }
 
 // unsuitableDiskStores reports a file system without the guarantees that a store needs.
-type unsuitableDiskStores struct{ side.Stores }
+type unsuitableDiskStores struct{ side.Drivers }
 
 func (unsuitableDiskStores) Suits(string) error {
 	return errors.New("the folder is on an NFS file system")
@@ -167,7 +167,7 @@ func TestMoveRefusesASourceDatabaseThatCannotBeFenced(t *testing.T) {
 	commits := r.ListCommits(authority.KindSQLite)
 	stores := r.Flow.Stores
 	hideFencer := func(s side.History) side.History { return struct{ side.History }{s} }
-	r.Flow.Stores = rig.WrappingStores{Stores: stores, Wrap: hideFencer}
+	r.Flow.Stores = rig.WrappingStores{Drivers: stores, Wrap: hideFencer}
 
 	_, err := r.TryRun(rig.CutoverTo(authority.KindFile))
 

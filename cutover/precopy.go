@@ -21,7 +21,7 @@ func (r *run) preCopy(ctx context.Context) error {
 	copyHistory := d.preCopyStore
 	if d.rollback {
 		copyHistory = d.preCopyRollback
-	} else if d.from.Traits().Files {
+	} else if d.from.Traits().IsMarkdown {
 		copyHistory = d.preCopyMarkdown
 	}
 	if err := copyHistory(ctx); err != nil {
@@ -39,7 +39,7 @@ func (r *run) preCopy(ctx context.Context) error {
 // preCopyStore is the pre-copy of a cutover from a journal or a database.
 func (d direction) preCopyStore(ctx context.Context) error {
 	r := d.run
-	verify := func(end authority.Bookmark) (side.Proof, error) { return d.verifyPreCopy(ctx, end) }
+	verify := func(end authority.Bookmark) (side.Verification, error) { return d.verifyPreCopy(ctx, end) }
 	if err := d.copyAndVerify(ctx, verify); err != nil { // this also verifies in full any copy that an earlier run left
 		return err
 	}
@@ -59,14 +59,15 @@ func (d direction) preCopyStore(ctx context.Context) error {
 
 // verifyPreCopy verifies a candidate that has the commits up to end. If it is in a server, the stores are compared
 // in the same read, because a second one would transfer every state again.
-func (d direction) verifyPreCopy(ctx context.Context, end authority.Bookmark) (side.Proof, error) {
+func (d direction) verifyPreCopy(ctx context.Context, end authority.Bookmark) (side.Verification, error) {
 	r := d.run
-	if !d.to.Traits().Fixed || r.request.Parity.Gated() { // a gate counts from a commit that is recorded only afterwards
+	// A gate counts from a commit that is recorded only afterwards.
+	if !d.to.Traits().InServer || r.request.Parity.Gated() {
 		return d.verifyCandidate(ctx)
 	}
 	afterCopy := *r.m
 	afterCopy.Copied = &manifest.Copied{Bookmark: end}
-	candidate, report, err := side.ProveByParity(ctx, r.g, &afterCopy, r.request.Parity)
+	candidate, report, err := side.VerifyAndCompare(ctx, r.g, &afterCopy, r.request.Parity)
 	if err == nil {
 		r.report = &report
 	} else if candidate.End.Cursor == 0 {
@@ -78,11 +79,11 @@ func (d direction) verifyPreCopy(ctx context.Context, end authority.Bookmark) (s
 // preCopyMarkdown is the pre-copy of a cutover from Markdown files.
 func (d direction) preCopyMarkdown(ctx context.Context) error {
 	if d.run.verifiedFiles == nil { // a resumed run has made no plan
-		live, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
+		live, err := d.from.Ref(side.DefaultLocation, side.AccessReadOnly)
 		if err != nil {
 			return err
 		}
-		verified, err := d.run.g.Prove(ctx, live, nil, authority.Bookmark{})
+		verified, err := d.run.g.Verify(ctx, live, nil, authority.Bookmark{})
 		if err != nil {
 			return err
 		}
@@ -95,7 +96,8 @@ func (d direction) preCopyMarkdown(ctx context.Context) error {
 type historyRetainer interface {
 	StageArchive(ctx context.Context, target side.Ref) error
 	CopyRetainedHistory(context.Context) (authority.Lineage, error)
-	CompareCandidate(ctx context.Context, options parity.Options, earlier *side.Proof) (side.Proof, parity.Report, error)
+	CompareCandidate(ctx context.Context, options parity.Options,
+		earlier *side.Verification) (side.Verification, parity.Report, error)
 }
 
 // preCopyRetainedHistory copies and verifies the archive that an earlier rollback to Markdown files wrote. The result
@@ -116,7 +118,7 @@ func (d direction) preCopyRetainedHistory(ctx context.Context) error {
 		return err
 	}
 	d.run.preCopied = copied.End
-	d.run.oldVerified = &side.Proof{Lineage: copied}
+	d.run.oldVerified = &side.Verification{Lineage: copied}
 	d.run.newVerified = &candidate
 	return bootstrap.Done(copied, candidate.Lineage)
 }
@@ -129,10 +131,10 @@ func (d direction) prepareMarkdownCutover(ctx context.Context) error {
 	if !is || d.run.m.Fence != nil { // a resumed run may have fenced the files already
 		return nil
 	}
-	if err := files.KeepAhead(); err != nil || d.to.Traits().Fixed {
+	if err := files.KeepAhead(); err != nil || d.to.Traits().InServer {
 		return err
 	}
-	staged, err := d.to.Ref(side.Staged, side.AccessUntouched)
+	staged, err := d.to.Ref(side.Staged, side.AccessReadOnly)
 	if err != nil {
 		return err
 	}
@@ -148,18 +150,18 @@ func (d direction) prepareMarkdownCutover(ctx context.Context) error {
 // agents can still work.
 func (r *run) connectServer(ctx context.Context) error {
 	server := r.direction().from
-	if !server.Traits().Fixed {
+	if !server.Traits().InServer {
 		server = r.direction().to
 	}
-	if !server.Traits().Fixed {
+	if !server.Traits().InServer {
 		return nil
 	}
-	ref, err := server.Ref(side.OwnPlace, side.AccessUntouched)
+	ref, err := server.Ref(side.DefaultLocation, side.AccessReadOnly)
 	if err != nil {
 		return err
 	}
 	begun := time.Now()
-	if err := side.AwaitServer(ctx, server); err != nil {
+	if err := side.AwaitTransactions(ctx, server); err != nil {
 		return err
 	}
 	locked := time.Now()
@@ -172,13 +174,13 @@ func (r *run) connectServer(ctx context.Context) error {
 // The result is not saved, so a resumed rollback compares both stores in full during the downtime.
 func (d direction) preCopyRollback(ctx context.Context) error {
 	r := d.run
-	live, err := d.from.Ref(side.OwnPlace, side.AccessLive)
+	live, err := d.from.Ref(side.DefaultLocation, side.AccessLive)
 	if err != nil {
 		return err
 	}
 	live.Moving = true
 	if r.oldVerified == nil {
-		proof, err := r.g.Prove(ctx, live, nil, r.m.Intent.Through)
+		proof, err := r.g.Verify(ctx, live, nil, r.m.Intent.Through)
 		if err != nil {
 			return err
 		}
@@ -195,7 +197,7 @@ func (d direction) preCopyRollback(ctx context.Context) error {
 	// it was retired.
 	through := r.m.Source.Cursor
 	logical := r.m.Source.LogicalDigest
-	if d.to.Traits().Ahead {
+	if d.to.Traits().CanPreCopy {
 		r.preCopied = r.oldVerified.End
 		through = r.oldVerified.End.Cursor
 		logical = r.oldVerified.Logical
@@ -203,11 +205,11 @@ func (d direction) preCopyRollback(ctx context.Context) error {
 			return err
 		}
 	}
-	staged, err := d.to.Ref(side.Staged, side.AccessUntouched)
+	staged, err := d.to.Ref(side.Staged, side.AccessReadOnly)
 	if err != nil {
 		return err
 	}
-	built, err := r.g.Carries(ctx, staged, r.m.Source, through, logical)
+	built, err := r.g.VerifyRebuiltSource(ctx, staged, r.m.Source, through, logical)
 	if err != nil {
 		return err
 	}
@@ -228,7 +230,7 @@ func (d direction) preCopyRollback(ctx context.Context) error {
 
 // skipsPreCopy reports whether a rollback into PostgreSQL compares the stores in full during the downtime.
 func (d direction) skipsPreCopy() bool {
-	return d.isRollbackToServer() && (d.from.Traits().Fixed || d.run.request.Parity.Gated())
+	return d.isRollbackToServer() && (d.from.Traits().InServer || d.run.request.Parity.Gated())
 }
 
 // pinnedCommit returns the commit that the running command's plan pinned in the live store's

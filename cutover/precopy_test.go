@@ -21,7 +21,7 @@ import (
 // rereadRecorder records the reads behind the fence that the pre-copy should have made unnecessary: those of a
 // whole history, and those of target commits that were already verified.
 type rereadRecorder struct {
-	side.Stores
+	side.Drivers
 	place    authority.Place
 	target   authority.Kind
 	verified authority.Cursor // the target's last commit that is verified before the freeze
@@ -44,12 +44,12 @@ func (s *rereadRecorder) recordRecount(ref side.Ref) {
 
 func (s *rereadRecorder) Settle(ctx context.Context, ref side.Ref) error {
 	s.recordRecount(ref)
-	return s.Stores.Settle(ctx, ref)
+	return s.Drivers.Settle(ctx, ref)
 }
 
 func (s *rereadRecorder) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	s.recordRecount(ref)
-	store, err := s.Stores.Open(ctx, ref)
+	store, err := s.Drivers.Open(ctx, ref)
 	isWritable := ref.Access == side.AccessWrite || ref.Access == side.AccessCreate
 	if err != nil || ref.Quarantine != "" || isWritable {
 		return store, err
@@ -95,7 +95,7 @@ func TestRollbackReadsOnlyTheTailBehindTheFence_Slow(t *testing.T) {
 			r.MigrateStepwiseTo(test.target)
 			r.AppendCommits(test.target, "before", 3)
 			recorder := &rereadRecorder{
-				Stores:   r.Flow.Stores,
+				Drivers:  r.Flow.Stores,
 				place:    r.Flow.Place,
 				target:   test.target,
 				verified: authority.Cursor(r.Rows + 3),

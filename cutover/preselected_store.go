@@ -51,11 +51,11 @@ func (f *Flow) findPreselectedStore(
 	if slices.Contains(strays, strayJournal) {
 		holds = hold.Beside([]string{strayJournal}, f.Place)
 	}
-	var database side.Proof
+	var database side.Verification
 	var unreadable error
 	if slices.Contains(strays, strayDatabase) {
 		g := f.Goal()
-		database, unreadable = g.Prove(ctx, g.Ref(authority.KindSQLite, side.AccessUntouched), nil, authority.Bookmark{})
+		database, unreadable = g.Verify(ctx, g.Ref(authority.KindSQLite, side.AccessReadOnly), nil, authority.Bookmark{})
 		switch {
 		case ctx.Err() != nil:
 			return found, nil, ctx.Err()
@@ -177,7 +177,7 @@ func (r *run) readSelector(ctx context.Context) fence.SelectorView {
 	if selector.Selection == nil || fence.ReadWriterFence(r.f.Place).State != fence.WriterFenceAbsent {
 		return selector
 	}
-	if r.m.Selector.Present || !r.g.Store(r.m, side.Source).Traits().Files {
+	if r.m.Selector.Present || !r.g.Endpoint(r.m, side.Source).Traits().IsMarkdown {
 		return selector
 	}
 	found, _, err := r.f.findPreselectedStore(ctx, []string{strayDatabase, straySelector}, selector.Selection)

@@ -139,7 +139,7 @@ func newPutBackRig(t *testing.T, c putBackCase) *putBackRig {
 		}
 	}
 	if entered != authority.KindLegacy {
-		r.surviving = r.AuditOperations(entered, side.AccessUntouched)
+		r.surviving = r.AuditOperations(entered, side.AccessReadOnly)
 		r.mayLose = len(r.surviving) < len(acknowledged)
 	} else {
 		r.stateFile = r.markdown.ReadStateFile()
@@ -229,7 +229,7 @@ func (r *putBackRig) work(kind authority.Kind, name string) []string {
 		r.AppendCommits(kind, name, 3)
 	}
 	r.RunStatus()
-	return r.AuditOperations(kind, side.AccessUntouched)
+	return r.AuditOperations(kind, side.AccessReadOnly)
 }
 
 func (r *putBackRig) listPathsOf(thing string, left authority.Kind) []string {
@@ -328,14 +328,14 @@ func (r *putBackRig) findSelectedStore() (kind authority.Kind, isOpen bool) {
 	if kind == "" || kind == authority.KindLegacy {
 		return kind, false
 	}
-	glance, err := r.Flow.Stores.Glance(r.Context(), r.DefaultRef(kind, side.AccessUntouched))
+	glance, err := r.Flow.Stores.Glance(r.Context(), r.DefaultRef(kind, side.AccessReadOnly))
 	return kind, err == nil && glance.Open
 }
 
 // writeToSelectedStore makes the selected store the longest, so that its cursor alone shows no loss.
 func (r *putBackRig) writeToSelectedStore() {
 	kind, _ := r.findSelectedStore()
-	r.mayLose = r.mayLose || len(r.AuditOperations(kind, side.AccessUntouched)) < len(r.surviving)
+	r.mayLose = r.mayLose || len(r.AuditOperations(kind, side.AccessReadOnly)) < len(r.surviving)
 	r.AppendCommits(kind, "stale", 7)
 	r.surviving = append(r.surviving, "stale-6")
 }
@@ -394,7 +394,7 @@ func (r *putBackRig) assertSelectedStoreHasAllWork() {
 	kind, _ := r.findSelectedStore()
 	switch {
 	case kind != authority.KindLegacy:
-		assert.Subset(r.T, r.AuditOperations(kind, side.AccessUntouched), r.surviving, "%s lacks commits", kind)
+		assert.Subset(r.T, r.AuditOperations(kind, side.AccessReadOnly), r.surviving, "%s lacks commits", kind)
 		assert.NoError(r.T, r.TryCommit(kind), "%s refuses a write", kind)
 		if r.stateFile != "" && !r.isIdle {
 			assert.True(r.T, strings.Contains(string(r.ReadHead(kind).Projection), "Typed by hand"), "a Todo is lost")

@@ -18,10 +18,10 @@ import (
 func (op Operation) checkStoreNotReplaced(ctx context.Context, m *manifest.Manifest, facts map[string]string) error {
 	g := op.f.Goal()
 	for _, named := range op.storesOfOutcome(m, facts) {
-		if reconcile.Traits(g, named.Kind).Fixed && named.Tenant == "" {
-			named.Tenant = side.InServer(g, m).Tenant
+		if reconcile.Traits(g, named.Kind).InServer && named.Tenant == "" {
+			named.Tenant = side.LocateInServer(g, m).Tenant
 		}
-		now, err := g.Stores.Glance(ctx, g.Live(named, side.AccessUntouched))
+		now, err := g.Stores.Glance(ctx, g.Live(named, side.AccessReadOnly))
 		if err != nil || now.Identity == "" || now.Identity == named.Identity {
 			continue
 		}

@@ -110,7 +110,7 @@ func TestAbortGivesUpARepublishedSourceOnlyIfItsLossIsAccepted(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := rig.NewTinyAfterCutover(t)
-	stopInterrupting := r.InterruptAtOpen(r.Flow.Place.Journal(), side.AccessUntouched)
+	stopInterrupting := r.InterruptAtOpen(r.Flow.Place.Journal(), side.AccessReadOnly)
 	r.RequireRefusal(rig.RollbackRequest(), hold.KindInterrupted, "interrupted")
 	stopInterrupting()
 	r.RequireAuthority(authority.KindFile)
@@ -129,7 +129,7 @@ func TestAbortGivesUpARepublishedSourceOnlyIfItsLossIsAccepted(t *testing.T) {
 
 // interruptedGlanceStores interrupts a command that asks for the identity of the store at path.
 type interruptedGlanceStores struct {
-	side.Stores
+	side.Drivers
 	path string
 }
 
@@ -137,7 +137,7 @@ func (s interruptedGlanceStores) Glance(ctx context.Context, ref side.Ref) (auth
 	if ref.Path == s.path {
 		return authority.Glance{}, context.Canceled
 	}
-	return s.Stores.Glance(ctx, ref)
+	return s.Drivers.Glance(ctx, ref)
 }
 
 func TestAbortDoesNotGiveUpAPublishedTargetThatIsMissing(t *testing.T) {
@@ -147,7 +147,7 @@ func TestAbortDoesNotGiveUpAPublishedTargetThatIsMissing(t *testing.T) {
 	r.RunThroughCompare(authority.KindSQLite)
 	database := r.Flow.Place.Database()
 	stores := r.Flow.Stores
-	r.Flow.Stores = interruptedGlanceStores{Stores: stores, path: database}
+	r.Flow.Stores = interruptedGlanceStores{Drivers: stores, path: database}
 	r.RequireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindInterrupted, "interrupted")
 	r.Flow.Stores = stores
 
@@ -201,7 +201,7 @@ func TestAbortLeavesRowsInPostgreSQLThatAnotherMigrationHasFenced(t *testing.T) 
 	r.AddServer()
 	r.RunThroughCompareOnServer()
 	m := r.ReadManifest()
-	target, err := r.Flow.Goal().Store(m, side.Target).Ref(side.OwnPlace, side.AccessWrite)
+	target, err := r.Flow.Goal().Endpoint(m, side.Target).Ref(side.DefaultLocation, side.AccessWrite)
 	require.NoError(t, err)
 	err = r.Flow.Goal().With(t.Context(), target, func(s side.History) error {
 		fencer := s.(side.Fencer)

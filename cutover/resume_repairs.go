@@ -44,17 +44,17 @@ func (f *Flow) liftFenceFromAuthority(ctx context.Context) (Result, error) {
 		m, end = &manifest.Manifest{Source: seen.Authority(), Lead: seen.Snapshot.Lead()}, side.Source
 	}
 	result := Result{Facts: map[string]string{"authority": string(seen.Verdict.Kind)}}
-	store := f.Goal().Store(m, end)
-	found := f.Goal().Stands(ctx, m, end)
+	store := f.Goal().Endpoint(m, end)
+	found := f.Goal().LocateStore(ctx, m, end)
 	if found.Err != nil || !fenceid.IsOurs(found.Fence) {
 		return result, found.Err
 	}
 	if found.End.Cursor == 0 { // restore the rows that were set aside first: an empty store must not take writes
-		if err := store.Return(ctx); err != nil {
+		if err := store.MoveBack(ctx); err != nil {
 			return result, err
 		}
 	}
-	return result, store.Open(ctx, found.Fence)
+	return result, store.Unfence(ctx, found.Fence)
 }
 
 // repairInconsistency takes LoopX's locks, examines the Goal again under them, and runs the repair that
@@ -107,7 +107,7 @@ func (r *run) closeOutdatedManifest(ctx context.Context) error {
 // recordMissedPromotion updates an outdated manifest to the promotion that the selector shows, and
 // verifies both stores.
 func (r *run) recordMissedPromotion(ctx context.Context) error {
-	if bound, err := side.BindAgain(ctx, r.g, r.snap); !bound {
+	if bound, err := side.CompleteRestoredManifest(ctx, r.g, r.snap); !bound {
 		return err
 	}
 	r.addMissingFreezeToManifest(fence.ReadSelector(r.f.Place))
@@ -158,7 +158,7 @@ func (r *run) addMissingFreezeToManifest(v fence.SelectorView) {
 		if v.State == fence.SelectorFrozen {
 			r.m.Selector = v.Frozen.Original
 		}
-		if writers, standing := fence.StandingImport(r.f.Place); standing && r.direction().from.Traits().Files {
+		if writers, standing := fence.StandingImport(r.f.Place); standing && r.direction().from.Traits().IsMarkdown {
 			r.m.Fence.Import = &manifest.Import{OperationID: writers.OperationID, PlanDigest: writers.Plan}
 		}
 	}
@@ -171,7 +171,7 @@ func (r *run) republishSelector(ctx context.Context) error {
 	if r.m.Phase == manifest.PhasePromoted {
 		end, bound = side.Target, r.m.Target
 	}
-	if err := r.g.Store(r.m, end).Return(ctx); err != nil {
+	if err := r.g.Endpoint(r.m, end).MoveBack(ctx); err != nil {
 		return err
 	}
 	if err := r.verifyAgainstManifest(ctx, end, bound); err != nil {
@@ -180,21 +180,21 @@ func (r *run) republishSelector(ctx context.Context) error {
 	if end == side.Target {
 		return fence.Select(r.f.Place, selectorForTarget(r.m))
 	}
-	source := r.g.Store(r.m, side.Source)
-	if err := fence.Restore(r.f.Place, r.m.Selector); err != nil || !source.Traits().Files {
+	source := r.g.Endpoint(r.m, side.Source)
+	if err := fence.Restore(r.f.Place, r.m.Selector); err != nil || !source.Traits().IsMarkdown {
 		return err
 	}
-	return source.Open(ctx, "") // the migration's writer fence may have been put back too
+	return source.Unfence(ctx, "") // the migration's writer fence may have been put back too
 }
 
 // verifyAgainstManifest verifies that the source or target, at its default location, contains the
 // history that the manifest records for it.
-func (r *run) verifyAgainstManifest(ctx context.Context, end side.End, bound manifest.Binding) error {
-	inPlace, err := r.g.Store(r.m, end).Ref(side.OwnPlace, side.AccessUntouched)
-	if err != nil || bound.Cursor == 0 || r.g.Store(r.m, end).Traits().Files {
+func (r *run) verifyAgainstManifest(ctx context.Context, end side.Role, bound manifest.Binding) error {
+	inPlace, err := r.g.Endpoint(r.m, end).Ref(side.DefaultLocation, side.AccessReadOnly)
+	if err != nil || bound.Cursor == 0 || r.g.Endpoint(r.m, end).Traits().IsMarkdown {
 		return err
 	}
-	return r.g.Holds(ctx, inPlace, bound)
+	return r.g.VerifyContains(ctx, inPlace, bound)
 }
 
 func (r *run) liftLeftoverFence(ctx context.Context) error {
@@ -217,11 +217,11 @@ func (f *Flow) verifyFrozenSource(ctx context.Context) (*fence.Frozen, manifest.
 	if o.Selector.State != fence.SelectorFrozen || source.Kind == "" || source.Tenant != "" {
 		return nil, source, refusal
 	}
-	if !g.Store(&manifest.Manifest{Source: source}, side.Source).Traits().Follows {
+	if !g.Endpoint(&manifest.Manifest{Source: source}, side.Source).Traits().CanReadLive {
 		return o.Selector.Frozen, source, nil
 	}
-	live := g.Live(manifest.Binding{Kind: source.Kind}, side.AccessUntouched)
-	found, err := g.Prove(ctx, live, nil, authority.Bookmark{})
+	live := g.Live(manifest.Binding{Kind: source.Kind}, side.AccessReadOnly)
+	found, err := g.Verify(ctx, live, nil, authority.Bookmark{})
 	isOtherStore := source.Identity != "" && found.Identity != source.Identity
 	// A missing store verifies as an empty one, so an empty store is refused.
 	if err == nil && (found.End.Cursor == 0 || isOtherStore) {
@@ -240,11 +240,11 @@ func (f *Flow) unfreezeWithoutManifest(ctx context.Context) (authority.Kind, err
 	if err := fence.Restore(f.Place, frozen.Original); err != nil {
 		return "", err
 	}
-	store := f.Goal().Store(&manifest.Manifest{Source: manifest.Binding{Kind: source.Kind}}, side.Source)
-	if writers, standing := fence.StandingImport(f.Place); standing && store.Traits().Files {
+	store := f.Goal().Endpoint(&manifest.Manifest{Source: manifest.Binding{Kind: source.Kind}}, side.Source)
+	if writers, standing := fence.StandingImport(f.Place); standing && store.Traits().IsMarkdown {
 		return source.Kind, writers.Lift(f.Place)
 	}
-	return source.Kind, store.Open(ctx, frozen.FenceID)
+	return source.Kind, store.Unfence(ctx, frozen.FenceID)
 }
 
 // planAbortWithoutManifest handles the two kinds of abort that use no manifest: abort --without-record, and

@@ -103,7 +103,7 @@ func TestEmptiedServerGetsItsRowsBackBeforeItsFenceIsLifted_Slow(t *testing.T) {
 	commits := r.ListCommits(authority.KindPostgreSQL)
 	fenceID := fenceid.OfRollback(r.ReadManifest().MigrationID)
 	fenceMigratedTarget(r, fenceID)
-	require.NoError(t, r.Flow.Goal().Store(r.ReadManifest(), side.Target).Leave(t.Context(), side.Quarantine))
+	require.NoError(t, r.Flow.Goal().Endpoint(r.ReadManifest(), side.Target).Retire(t.Context(), side.Quarantine))
 
 	r.Run(abortRequest())
 

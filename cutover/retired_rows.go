@@ -58,7 +58,7 @@ func (f *Flow) findRetiredRows(
 	if len(recorded) == 0 {
 		return nil, nil
 	}
-	server, err := f.Stores.Glance(ctx, f.Goal().Live(target, side.AccessUntouched))
+	server, err := f.Stores.Glance(ctx, f.Goal().Live(target, side.AccessReadOnly))
 	if err != nil || !records.IsOwner(f.Folder, server) {
 		return nil, err
 	}
@@ -97,13 +97,13 @@ func (r *run) quarantineRetiredRows(ctx context.Context) error {
 			return err
 		}
 	}
-	ref, err := r.g.Store(r.m, side.Target).Ref(side.OwnPlace, side.AccessWrite)
+	ref, err := r.g.Endpoint(r.m, side.Target).Ref(side.DefaultLocation, side.AccessWrite)
 	if err != nil {
 		return err
 	}
 	r.facts["abandoned_copy"] = rows.leftBy
 	return r.g.With(ctx, ref, func(store side.History) error {
-		server, able := store.(side.Standing)
+		server, able := store.(side.ServerStore)
 		if !able {
 			return hold.Refuse(hold.KindRefused, "store_cannot_stand", "the %s store has no candidates", ref.Kind)
 		}

@@ -56,7 +56,7 @@ func (r *run) chooseAgentsURL(ctx context.Context, saved, given string) string {
 }
 
 func (r *run) isSourceAt(ctx context.Context, url string) (bool, error) {
-	ref := r.g.Live(r.m.Source, side.AccessUntouched)
+	ref := r.g.Live(r.m.Source, side.AccessReadOnly)
 	ref.Server = url
 	now, err := r.g.Stores.Glance(ctx, ref)
 	return err == nil && now.Identity == r.m.Source.Identity && !now.Standby, err

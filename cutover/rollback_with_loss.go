@@ -49,7 +49,7 @@ func (pl planner) planRollbackWithLostCommits(p Plan, lastCursor authority.Curso
 // checkServerIsUsableTarget checks a PostgreSQL target that seems to have lost commits, before a rollback
 // gives them up. It refuses if the server is another database than the target. It also refuses if the
 // rollback could not fence the Goal there, as on a standby.
-func (pl planner) checkServerIsUsableTarget(ctx context.Context, found side.Stand) error {
+func (pl planner) checkServerIsUsableTarget(ctx context.Context, found side.StoreStatus) error {
 	target := pl.seen.Snapshot.Manifest.Target
 	if target.Tenant == "" {
 		return nil
@@ -91,7 +91,7 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 		return err
 	}
 	// Forget the lost store's last commit, but keep its lease epochs for skipLeaseEpochsOfLostStore.
-	if seen, _ := r.f.Folder.Seen(); r.direction().from.Traits().Files && len(seen.Epochs) > 0 {
+	if seen, _ := r.f.Folder.Seen(); r.direction().from.Traits().IsMarkdown && len(seen.Epochs) > 0 {
 		if err := r.f.Folder.Forget(manifest.Seen{Epochs: seen.Epochs}); err != nil {
 			return err
 		}
@@ -112,11 +112,11 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 // target. The undo moves only the target itself, so the replacement would otherwise stay and keep LoopX from
 // using the source.
 func (r *run) quarantineReplacementOfTarget(ctx context.Context) error {
-	found := r.g.Stands(ctx, r.m, side.Target)
+	found := r.g.LocateStore(ctx, r.m, side.Target)
 	replaced := found.Err == nil && found.Identity != r.m.Target.Identity || errors.Is(found.Err, authority.ErrMissing)
-	t := r.g.Store(r.m, side.Target).Traits()
+	t := r.g.Endpoint(r.m, side.Target).Traits()
 	isEmptyReplacement := found.Asked && replaced && found.End.Cursor == 0
-	if t.Fixed || t.Bare || !isEmptyReplacement {
+	if t.InServer || t.HasNoFence || !isEmptyReplacement {
 		return nil
 	}
 	inPlace := r.g.Ref(r.m.Target.Kind, side.AccessWrite)

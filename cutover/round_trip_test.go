@@ -65,7 +65,7 @@ func TestRollbackKeepsUnusualCharactersOfALaterCommit_Slow(t *testing.T) {
 	head := r.ReadHead(authority.KindFile)
 	assert.Equal(t, string(wantHead.Projection), string(head.Projection), "the head changed")
 	assert.Equal(t, authority.Cursor(r.Rows+1), head.Cursor, "wrong last commit")
-	journal := r.OpenStore(authority.KindFile, side.AccessUntouched)
+	journal := r.OpenStore(authority.KindFile, side.AccessReadOnly)
 	defer journal.Close()
 	receipt, err := journal.Receipt(t.Context(), operation)
 	require.NoError(t, err, "the receipt was lost")

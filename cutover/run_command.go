@@ -50,13 +50,13 @@ func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
 	}
 	from := manifest.Binding{}
 	selected := pl.seen.Observation.Selector.Selection
-	if selected != nil && movingCommands[pl.r.Command] == side.Leaves {
+	if selected != nil && movingCommands[pl.r.Command] == side.OutOfServer {
 		from = manifest.Binding{Kind: selected.Provider, Tenant: selected.TenantID}
 	}
 	// The move does nothing to another tenant's Goal of the same name, so that hint stays out of the digest.
 	to := manifest.Binding{Kind: pl.r.To.Kind, Tenant: pl.r.To.Tenant}
-	hints, errHints := side.Bystanders(ctx, pl.f.Goal(), manifest.Binding{}, to)
-	affected, err := side.Bystanders(ctx, pl.f.Goal(), from, manifest.Binding{})
+	hints, errHints := side.DescribeOtherUsers(ctx, pl.f.Goal(), manifest.Binding{}, to)
+	affected, err := side.DescribeOtherUsers(ctx, pl.f.Goal(), from, manifest.Binding{})
 	p.Effects = append(p.Effects, affected...)
 	p.Notes = append(p.Notes, pl.previewNotesOnOptions()...)
 	p.Notes = append(p.Notes, pl.previewNotesOnRehearsedMode(p)...)
@@ -91,11 +91,11 @@ func migrationCommands() map[string]stepCommand {
 
 // movingCommands lists the commands that take the Goal out of its store or into a new one. If that store is
 // in PostgreSQL, they check before the freeze that this runtime root may move the Goal.
-var movingCommands = map[string]side.Moves{
-	CommandFreeze:   side.Leaves,
-	CommandCutover:  side.Leaves,
-	CommandRollback: side.Leaves,
-	CommandPromote:  side.Enters,
+var movingCommands = map[string]side.ServerMove{
+	CommandFreeze:   side.OutOfServer,
+	CommandCutover:  side.OutOfServer,
+	CommandRollback: side.OutOfServer,
+	CommandPromote:  side.IntoServer,
 }
 
 // Run previews or executes freeze, import, compare, promote, abort, cutover or rollback. The result
@@ -156,7 +156,7 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 	if err != nil {
 		return Result{}, err
 	}
-	denied, err := side.Denied(f.Goal(), f.Principal)
+	denied, err := side.PermissionHolds(f.Goal(), f.Principal)
 	if err != nil {
 		return Result{}, err
 	}
@@ -322,7 +322,7 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 	}
 	run := op.f.newRun(seen.Snapshot, r)
 	if m := seen.Snapshot.Manifest; m != nil && m.Intent != nil && !mayOverrideIntent(r, m.Intent) {
-		side.TakeUp(ctx, run.g, m)
+		side.RefreshFromServer(ctx, run.g, m)
 		err := errors.Join(checkIntentIsSameOperation(m.Intent, r, op.Fingerprint), run.flushInterruptedWrites(m))
 		if err != nil {
 			return nil, err
@@ -397,7 +397,7 @@ func (r *run) continueOwnership(ctx context.Context, previous *manifest.Manifest
 	if server.Tenant == "" || records.UsesDatabase(previous, server.Identity, server.Tenant) {
 		return nil
 	}
-	now, err := r.g.Stores.Glance(ctx, r.g.Live(server, side.AccessUntouched))
+	now, err := r.g.Stores.Glance(ctx, r.g.Live(server, side.AccessReadOnly))
 	if err != nil {
 		return err
 	}

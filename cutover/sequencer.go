@@ -33,9 +33,9 @@ type run struct {
 	report   *Report
 	// oldVerified and newVerified say how far this run has verified the old and the new store. Each is nil if
 	// this run has not verified that store.
-	oldVerified, newVerified *side.Proof
+	oldVerified, newVerified *side.Verification
 	// verifiedFiles is the result of reading the live Markdown files, or nil.
-	verifiedFiles *side.Proof
+	verifiedFiles *side.Verification
 	// estimate is the downtime that was expected just before the freeze.
 	estimate downtime.Estimate
 	// cursors is the last result of readConsumers, or nil.
@@ -94,18 +94,18 @@ func (f *Flow) newRun(snap manifest.Snapshot, r Request) *run {
 // rollback.
 type direction struct {
 	run      *run
-	from, to side.Store
+	from, to side.Endpoint
 	fromKind authority.Kind
 	rollback bool
-	fenceID  string     // id of the frozen selector and of the old store's fence
-	retireTo side.Place // where step 8 moves the old store
-	abortTo  side.Place // where an abort moves the new store
+	fenceID  string        // id of the frozen selector and of the old store's fence
+	retireTo side.Location // where step 8 moves the old store
+	abortTo  side.Location // where an abort moves the new store
 }
 
 // direction returns the direction of the steps: source to target until the promotion has finished
 // step 11, and the rollback's direction after that.
 func (r *run) direction() direction {
-	source, target := r.g.Store(r.m, side.Source), r.g.Store(r.m, side.Target)
+	source, target := r.g.Endpoint(r.m, side.Source), r.g.Endpoint(r.m, side.Target)
 	if records.IsPromotionFinished(r.m) {
 		return direction{
 			run:      r,
@@ -153,7 +153,7 @@ func (r *run) takeLoopXLocks(ctx context.Context) error {
 		Wait:      r.f.LockWait,
 		Operation: "loopx-migrate " + r.request.Command,
 	}
-	if r.g.Store(r.m, side.Source).Traits().Files {
+	if r.g.Endpoint(r.m, side.Source).Traits().IsMarkdown {
 		request.Legacy = &fence.LegacyLocks{Registry: r.f.Registration.Path}
 	}
 	held, err := fence.Lock(ctx, r.f.Place, request)
@@ -224,7 +224,7 @@ func (r *run) saveHostPaths() error {
 		return err
 	}
 	host.RuntimeRoot = r.f.Place.Root()
-	if r.direction().from.Traits().Files {
+	if r.direction().from.Traits().IsMarkdown {
 		host.StateFile = r.f.Registration.StateFile
 	}
 	if to := r.request.To; to.Elsewhere() {
@@ -251,7 +251,7 @@ func (r *run) saveManifest() error {
 		return err
 	}
 	r.lastCommitUnsaved = false
-	*r.m = *snap.Manifest // update in place: the side.Store values share this pointer
+	*r.m = *snap.Manifest // update in place: the side.Endpoint values share this pointer
 	r.snap = manifest.Snapshot{Manifest: r.m, Digest: snap.Digest}
 	return nil
 }
@@ -287,14 +287,14 @@ func (r *run) runStepsThrough(ctx context.Context, lastStep string) error {
 
 // reportStep reports the end of a step as progress. The step may have frozen or unfrozen the Goal, which the progress
 // line must show even if no history is read next.
-func (r *run) reportStep() { r.g.Tell(side.Progress{Act: progress.StepDone}) }
+func (r *run) reportStep() { r.g.ReportProgress(side.Progress{Act: progress.StepDone}) }
 
 // reportReads returns a context in which every read of a history is reported as this run's progress.
 func (r *run) reportReads(ctx context.Context) context.Context {
 	arm := string(r.direction().fromKind)
 	g := r.g // a pooled connection can keep the context, which must not keep the run and its locks
 	return progress.With(ctx, func(at authority.Cursor) {
-		g.Tell(side.Progress{Act: "verify", Arm: arm, Done: uint64(at)})
+		g.ReportProgress(side.Progress{Act: "verify", Arm: arm, Done: uint64(at)})
 	})
 }
 
@@ -331,11 +331,11 @@ func (d direction) selectorNamesNewStore(ctx context.Context) bool {
 	if d.run.m.Rollback == nil || d.run.m.Phase != manifest.PhaseExported || !observe.IsOriginalSelector(v, d.run.m) {
 		return false
 	}
-	target := d.run.g.Stands(ctx, d.run.m, side.Target)
+	target := d.run.g.LocateStore(ctx, d.run.m, side.Target)
 	// A server that no longer has the Goal reports cursor 0 instead of an error.
 	isEmpty := target.Asked && target.Err == nil && target.End.Cursor == 0
 	gone := errors.Is(target.Err, authority.ErrMissing) || isEmpty
-	return v.State != fence.SelectorAbsent || !slices.Contains(target.At, side.OwnPlace) || gone
+	return v.State != fence.SelectorAbsent || !slices.Contains(target.At, side.DefaultLocation) || gone
 }
 
 // performCutoverOrRollback runs the pre-copy and all steps of a cutover or a rollback, within the
@@ -358,7 +358,7 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 		}
 		r.timer, watched = startStallTimer(ctx, r.request.MaxStall, r.roundTrip, r.estimate.Silent)
 		defer r.timer.stop()
-		r.g.Watch = r.timer.watchProgress(r.f.Goal().Tell)
+		r.g.Watch = r.timer.watchProgress(r.f.Goal().ReportProgress)
 	}
 	err := r.refreezeForResume(ctx)
 	if err == nil {

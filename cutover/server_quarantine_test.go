@@ -31,11 +31,11 @@ func addServerAsOperator(r *rig.Rig) *pgtest.Database {
 
 // verifyLastQuarantine verifies the manifest, and returns the result for the last quarantine in the server. If that
 // one is intact, all other stores must be too.
-func verifyLastQuarantine(r *rig.Rig) side.SideProof {
+func verifyLastQuarantine(r *rig.Rig) side.StoreCheck {
 	r.Helper()
-	proof, err := r.Flow.Goal().ProveRecord(r.Context())
+	proof, err := r.Flow.Goal().VerifyManifest(r.Context())
 	require.NoError(r.T, err)
-	var last side.SideProof
+	var last side.StoreCheck
 	for _, result := range proof.Sides {
 		if result.Side == "quarantine" && result.Kind == authority.KindPostgreSQL {
 			last = result

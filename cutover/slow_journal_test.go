@@ -16,7 +16,7 @@ import (
 
 // smallJournalStores scales LoopX's limits down, so that a journal is slow above slowAbove bytes.
 type smallJournalStores struct {
-	side.Stores
+	side.Drivers
 	slowAbove int64
 }
 
@@ -25,7 +25,7 @@ func (s *smallJournalStores) JournalLimit() int64 { return s.slowAbove * 512 / 1
 func (s *smallJournalStores) Measure(
 	ref side.Ref, size int64, end authority.Applied, newest authority.Canonical,
 ) (side.Measure, error) {
-	return s.Stores.Measure(ref, size+s.Stores.JournalLimit()-s.JournalLimit(), end, newest)
+	return s.Drivers.Measure(ref, size+s.Drivers.JournalLimit()-s.JournalLimit(), end, newest)
 }
 
 func TestSlowJournalIsAnnounced(t *testing.T) {

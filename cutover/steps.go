@@ -28,7 +28,7 @@ func (d direction) recordStart(ctx context.Context) error {
 	if err := d.run.takeLoopXLocks(ctx); err != nil {
 		return err
 	}
-	if d.from.Traits().Files { // before the selector is recorded, so that no undo puts it back without its database
+	if d.from.Traits().IsMarkdown { // before the selector is recorded, so that no undo puts it back without its database
 		if err := d.run.quarantinePreselectedStore(ctx); err != nil {
 			return err
 		}
@@ -41,14 +41,14 @@ func (d direction) recordStart(ctx context.Context) error {
 	case d.rollback && d.run.m.Rollback == nil:
 		d.run.m.Rollback = &manifest.Rollback{OperationID: id, FenceID: d.fenceID, FrozenAt: d.run.f.Now()}
 	case !d.rollback && d.run.m.Fence == nil:
-		if d.from.Traits().Files {
-			if _, err := side.FilesStill(d.run.g, d.run.m); err != nil {
+		if d.from.Traits().IsMarkdown {
+			if _, err := side.RecheckMarkdown(d.run.g, d.run.m); err != nil {
 				return err
 			}
 		}
 		d.run.m.Selector = now.Original()
 		d.run.m.Fence = &manifest.Fence{ID: d.fenceID, FrozenAt: d.run.f.Now()}
-		if d.from.Traits().Files {
+		if d.from.Traits().IsMarkdown {
 			d.run.m.Fence.Import = &manifest.Import{OperationID: id, PlanDigest: d.run.m.Intent.PlanDigest}
 		}
 	default:
@@ -73,7 +73,7 @@ func (d direction) freezeSelector(ctx context.Context) error {
 // during the downtime, it keeps the locks. Otherwise a writer could take a lock and keep it while it blocks
 // on the frozen selector.
 func (d direction) fenceOldStore(ctx context.Context) error {
-	if err := d.from.Close(ctx, d.fenceID, d.run.saveManifest); err != nil || d.run.agentsWait {
+	if err := d.from.Fence(ctx, d.fenceID, d.run.saveManifest); err != nil || d.run.agentsWait {
 		return err
 	}
 	return d.run.releaseLoopXLocks()
@@ -89,7 +89,7 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 	}
 	var holds []hold.Hold
 	switch {
-	case d.to.Traits().Files:
+	case d.to.Traits().IsMarkdown:
 		holds = hold.OpenWork(verified.Head, d.run.f.Now())
 	case !d.rollback:
 		// Unknown Todo fields are copied exactly, and the plan has already settled whether LoopX
@@ -104,16 +104,16 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 		return refusal
 	}
 	if d.rollback {
-		d.run.m.Rollback.RolledBackFrom = verified.Bound(d.run.m.Target)
+		d.run.m.Rollback.RolledBackFrom = verified.Binding(d.run.m.Target)
 		d.run.m.Phase = manifest.PhaseTargetFenced
 	} else {
-		d.run.m.Source = verified.Bound(d.run.m.Source)
+		d.run.m.Source = verified.Binding(d.run.m.Source)
 		d.run.m.Phase = manifest.PhaseFrozen
 		d.run.m.Fence.Consumers = d.run.readConsumers(verified.Newest())
 	}
 	d.run.oldVerified = &verified
 	// Until step 6, such a cutover or rollback writes only in the migration folder.
-	local := d.run.timer != nil && !d.to.Traits().Fixed
+	local := d.run.timer != nil && !d.to.Traits().InServer
 	d.run.lastCommitUnsaved = local || d.run.comparedBeforeFreeze && !d.isRollbackToServer()
 	if d.run.lastCommitUnsaved {
 		return nil // step 6 saves the manifest before any store moves; a resumed run repeats this step
@@ -124,7 +124,7 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 // isRollbackToServer reports whether this is a rollback into PostgreSQL. In such a rollback, step 5 changes
 // the retired store itself. The manifest must be saved before that step, because only its phase tells an
 // abort of the change.
-func (d direction) isRollbackToServer() bool { return d.rollback && d.to.Traits().Fixed }
+func (d direction) isRollbackToServer() bool { return d.rollback && d.to.Traits().InServer }
 
 // preCopyIsCurrent reports whether the old store has taken no commit since the pre-copy was
 // compared, so that nothing is left to copy.
@@ -145,11 +145,12 @@ func (d direction) preCopyIsCurrent() bool {
 // that the new store lacks. In a migration it then verifies the new store, skipping the part that
 // this run has already verified.
 func (d direction) copyRemainder(ctx context.Context) error {
-	return d.copyAndVerify(ctx, func(authority.Bookmark) (side.Proof, error) { return d.verifyCandidate(ctx) })
+	return d.copyAndVerify(ctx, func(authority.Bookmark) (side.Verification, error) { return d.verifyCandidate(ctx) })
 }
 
 // copyAndVerify is copyRemainder with a given verification of the new store, which is told the last copied commit.
-func (d direction) copyAndVerify(ctx context.Context, verify func(end authority.Bookmark) (side.Proof, error)) error {
+func (d direction) copyAndVerify(ctx context.Context,
+	verify func(end authority.Bookmark) (side.Verification, error)) error {
 	if d.preCopyIsCurrent() {
 		if !d.rollback {
 			d.run.m.Phase = manifest.PhaseImported
@@ -157,23 +158,23 @@ func (d direction) copyAndVerify(ctx context.Context, verify func(end authority.
 		return nil
 	}
 	if d.rollback {
-		return d.copyToSource(ctx, d.run.m.Rollback.RolledBackFrom.Cursor, side.AccessUntouched)
+		return d.copyToSource(ctx, d.run.m.Rollback.RolledBackFrom.Cursor, side.AccessReadOnly)
 	}
-	how := side.AccessUntouched
+	how := side.AccessReadOnly
 	if d.run.m.Phase == manifest.PhasePlanned {
 		how = side.AccessLive // the source is not frozen, so agents may be writing to it continuously
 	}
-	source, err := d.from.Ref(side.OwnPlace, how)
+	source, err := d.from.Ref(side.DefaultLocation, how)
 	if err != nil {
 		return err
 	}
-	rows := side.Rows{From: source}
+	rows := side.CopyRequest{From: source}
 	if d.run.m.Copied != nil {
 		rows.Proved = []authority.Bookmark{d.run.m.Copied.Bookmark}
 	} else if d.run.preCopied.Cursor != 0 {
 		rows.Proved = []authority.Bookmark{d.run.preCopied}
 	}
-	copied, err := d.to.Load(ctx, rows)
+	copied, err := d.to.CopyInto(ctx, rows)
 	if err != nil {
 		return err
 	}
@@ -185,7 +186,7 @@ func (d direction) copyAndVerify(ctx context.Context, verify func(end authority.
 		return err
 	}
 	d.run.newVerified = &candidate
-	d.run.m.Target = candidate.Bound(d.run.m.Target)
+	d.run.m.Target = candidate.Binding(d.run.m.Target)
 	d.run.m.Copied = &manifest.Copied{Bookmark: copied.End, TargetDigest: copied.Logical}
 	d.run.facts["copied_through"] = copied.End.Cursor.String()
 	d.run.facts["logical_digest"] = copied.Logical.String()
@@ -193,7 +194,7 @@ func (d direction) copyAndVerify(ctx context.Context, verify func(end authority.
 	if d.run.m.Phase == manifest.PhasePlanned {
 		return nil // the phase stays planned while the source is live
 	}
-	if err := side.SameEnd(d.run.m.Source, copied); err != nil {
+	if err := side.CheckSameHistory(d.run.m.Source, copied); err != nil {
 		return err
 	}
 	d.run.m.Phase = manifest.PhaseImported
@@ -202,55 +203,55 @@ func (d direction) copyAndVerify(ctx context.Context, verify func(end authority.
 
 // verifyCandidate verifies the new store. In a cutover from Markdown files into a server, or with a
 // retained history, it compares the stores as well, so that the new one is read only once during the downtime.
-func (d direction) verifyCandidate(ctx context.Context) (side.Proof, error) {
+func (d direction) verifyCandidate(ctx context.Context) (side.Verification, error) {
 	files, isMarkdown := d.from.(historyRetainer)
-	if d.run.timer != nil && isMarkdown && (d.to.Traits().Fixed || d.run.newVerified != nil) {
+	if d.run.timer != nil && isMarkdown && (d.to.Traits().InServer || d.run.newVerified != nil) {
 		candidate, report, err := files.CompareCandidate(ctx, d.run.request.Parity, d.run.newVerified)
 		if err == nil {
 			d.run.report = &report
 		}
 		return candidate, err
 	}
-	staged, err := d.to.Ref(side.Staged, side.AccessUntouched)
+	staged, err := d.to.Ref(side.Staged, side.AccessReadOnly)
 	if err != nil {
-		return side.Proof{}, err
+		return side.Verification{}, err
 	}
-	return d.run.g.ProveCandidate(ctx, staged, d.run.newVerified)
+	return d.run.g.VerifyCandidate(ctx, staged, d.run.newVerified)
 }
 
 // copyToSource copies the target's commits through a cursor to the retired source, for a rollback.
 // It refuses a source that was written to after its retirement. If the operator accepted that, the
 // source is rebuilt instead.
 func (d direction) copyToSource(ctx context.Context, through authority.Cursor, access side.Access) error {
-	if d.to.Traits().Ahead && !side.Rebuilds(d.run.m) {
-		retired, err := d.to.Now(side.AccessUntouched)
+	if d.to.Traits().CanPreCopy && !side.MustRebuildSource(d.run.m) {
+		retired, err := d.to.CurrentRef(side.AccessReadOnly)
 		if err != nil {
 			return err
 		}
-		if trip, err := d.run.g.TripAt(ctx, d.run.m, retired, false); err != nil {
+		if written, err := d.run.g.FindViolationsAt(ctx, d.run.m, retired, false); err != nil {
 			return err
-		} else if len(trip) > 0 {
+		} else if len(written) > 0 {
 			return hold.Refuse(hold.KindUnproved, hold.RetiredWritten,
-				"%s (operation %q); the rollback needs this hold to be accepted", trip[0].Detail, trip[0].OperationID)
+				"%s (operation %q); the rollback needs this hold to be accepted", written[0].Detail, written[0].OperationID)
 		}
 	}
-	if d.to.Traits().Files {
+	if d.to.Traits().IsMarkdown {
 		if err := d.run.takeLoopXLocks(ctx); err != nil { // held until the files are writable again
 			return err
 		}
 	}
-	target, err := d.from.Ref(side.OwnPlace, access)
+	target, err := d.from.Ref(side.DefaultLocation, access)
 	if err != nil {
 		return err
 	}
 	target.Moving = access == side.AccessLive
-	rows := side.Rows{
+	rows := side.CopyRequest{
 		From:    target,
 		Through: through,
 		Proved:  []authority.Bookmark{d.run.m.Target.End, d.run.preCopied},
 		Onto:    d.run.newVerified,
 	}
-	_, err = d.to.Load(ctx, rows)
+	_, err = d.to.CopyInto(ctx, rows)
 	return err
 }
 
@@ -275,7 +276,7 @@ type stagedComparer interface {
 }
 
 func (d direction) compareStoresForRollback(ctx context.Context) error {
-	staged, err := d.to.Ref(side.Staged, side.AccessUntouched)
+	staged, err := d.to.Ref(side.Staged, side.AccessReadOnly)
 	if err != nil {
 		return err
 	}
@@ -283,7 +284,7 @@ func (d direction) compareStoresForRollback(ctx context.Context) error {
 	switch {
 	case d.preCopyIsCurrent():
 	case d.run.comparedBeforeFreeze:
-		whole, err := d.run.g.Prove(ctx, staged, d.run.newVerified, authority.Bookmark{})
+		whole, err := d.run.g.Verify(ctx, staged, d.run.newVerified, authority.Bookmark{})
 		if err != nil {
 			return err
 		}
@@ -292,7 +293,7 @@ func (d direction) compareStoresForRollback(ctx context.Context) error {
 		}
 		d.run.newVerified = &whole
 	default:
-		target, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
+		target, err := d.from.Ref(side.DefaultLocation, side.AccessReadOnly)
 		if err != nil {
 			return err
 		}
@@ -336,7 +337,7 @@ func (d direction) installNewStore(ctx context.Context) error {
 			return err
 		}
 	}
-	if d.from.Traits().Bare || d.from.Traits().Files || d.to.Traits().Files {
+	if d.from.Traits().HasNoFence || d.from.Traits().IsMarkdown || d.to.Traits().IsMarkdown {
 		if err := d.run.takeLoopXLocks(ctx); err != nil {
 			return err
 		}
@@ -345,7 +346,7 @@ func (d direction) installNewStore(ctx context.Context) error {
 		return err
 	}
 	if d.rollback {
-		stale, err := d.run.g.Stale(d.run.m)
+		stale, err := d.run.g.IsStagedMarkdownStale(d.run.m)
 		if err != nil {
 			return err
 		}
@@ -358,23 +359,23 @@ func (d direction) installNewStore(ctx context.Context) error {
 			}
 		}
 	}
-	return d.run.direction().to.Enter(ctx)
+	return d.run.direction().to.Install(ctx)
 }
 
 // checkOldStoreUnchanged refuses if the old store is a journal, which has no fence, and was written
 // to after its last commit was recorded.
 func (d direction) checkOldStoreUnchanged(ctx context.Context) error {
-	if !d.from.Traits().Bare {
+	if !d.from.Traits().HasNoFence {
 		return nil
 	}
-	ref, err := d.from.Now(side.AccessUntouched)
+	ref, err := d.from.CurrentRef(side.AccessReadOnly)
 	if err != nil {
 		return err
 	}
 	if !d.rollback {
-		return d.run.g.EndsAsBound(ctx, ref, d.run.m.Source)
+		return d.run.g.CheckLastCommit(ctx, ref, d.run.m.Source)
 	}
-	err = d.run.g.EndsAsBound(ctx, ref, d.run.m.Rollback.RolledBackFrom)
+	err = d.run.g.CheckLastCommit(ctx, ref, d.run.m.Rollback.RolledBackFrom)
 	if refusal := (*hold.Refusal)(nil); errors.As(err, &refusal) {
 		refusal.Reason = "target_moved_while_frozen"
 	}
@@ -384,17 +385,17 @@ func (d direction) checkOldStoreUnchanged(ctx context.Context) error {
 // retireOldStore is step 8. It takes the old store out of its default location, and reads both
 // stores back.
 func (d direction) retireOldStore(ctx context.Context) error {
-	if err := d.from.Leave(ctx, d.retireTo); err != nil {
+	if err := d.from.Retire(ctx, d.retireTo); err != nil {
 		return err
 	}
-	if d.rollback && d.from.Traits().Fixed {
+	if d.rollback && d.from.Traits().InServer {
 		d.run.timer.allowStepsPastLimit() // an undo would now have to move the whole history back, which takes longer
 	}
 	if err := d.checkOldStoreUnchanged(ctx); err != nil {
 		return err
 	}
-	inPlace, err := d.to.Ref(side.OwnPlace, side.AccessUntouched)
-	if err != nil || d.rollback && d.to.Traits().Files {
+	inPlace, err := d.to.Ref(side.DefaultLocation, side.AccessReadOnly)
+	if err != nil || d.rollback && d.to.Traits().IsMarkdown {
 		return err // Markdown files were read back when they were written
 	}
 	verified := d.run.m.Target
@@ -402,13 +403,13 @@ func (d direction) retireOldStore(ctx context.Context) error {
 		if d.run.newVerified == nil { // an earlier, interrupted run made the copy
 			return d.verifyRestoredSource(ctx, inPlace)
 		}
-		verified = d.run.newVerified.Bound(d.run.m.Source)
+		verified = d.run.newVerified.Binding(d.run.m.Source)
 	} else if d.run.newVerified == nil && d.run.report == nil && !d.run.bothVerified {
 		// Only an earlier, interrupted run has verified the new store, so verify it again in full.
-		return d.run.g.Holds(ctx, inPlace, verified)
+		return d.run.g.VerifyContains(ctx, inPlace, verified)
 	}
-	d.run.g.Tell(side.Progress{Act: "verify", Arm: string(inPlace.Kind)})
-	err = d.run.g.EndsAsBound(ctx, inPlace, verified)
+	d.run.g.ReportProgress(side.Progress{Act: "verify", Arm: string(inPlace.Kind)})
+	err = d.run.g.CheckLastCommit(ctx, inPlace, verified)
 	isOtherServer := inPlace.Tenant != "" && observe.IsOtherDatabase(err)
 	if err == nil || diagnosis.IsUnread(err) || isOtherServer {
 		return err
@@ -446,7 +447,7 @@ func (d direction) publishSelector(ctx context.Context) error {
 // records the promotion in the manifest.
 func (d direction) unfenceNewStore(ctx context.Context) error {
 	if d.rollback {
-		if err := d.to.Open(ctx, ""); err != nil {
+		if err := d.to.Unfence(ctx, ""); err != nil {
 			return err
 		}
 		d.run.m.Rollback.RestoredAt = d.run.f.Now()
@@ -465,7 +466,7 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 			"publishing the selector did not make the target the authority: the state is %q", v.Row))
 	}
 	if d.run.m.Promotion == nil { // otherwise an interrupted run has already done this
-		if err := d.to.Open(ctx, ""); err != nil {
+		if err := d.to.Unfence(ctx, ""); err != nil {
 			return err
 		}
 		if err := d.run.releaseLoopXLocks(); err != nil { // writers need not wait for the manifest to be saved
@@ -480,7 +481,7 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 // ask the server for its identity. Step 8 has just read that server, and the transaction that lifts the fence
 // checks the identity again.
 func (d direction) readBackSelector(ctx context.Context) (fence.Observation, error) {
-	if d.run.timer == nil || !d.to.Traits().Fixed {
+	if d.run.timer == nil || !d.to.Traits().InServer {
 		return d.run.g.Observe(ctx)
 	}
 	return fence.Observe(ctx, d.run.f.Place, func(context.Context, fence.Selection) (authority.Identity, error) {
@@ -496,8 +497,8 @@ var frozenSelectorErrorCodes = []string{"migration_frozen", "local_authority_sel
 // selector and tries to write, as LoopX does. If the old store is a database, a second test
 // bypasses the selector and tries to commit directly. The function always waits for the test
 // writer, which could otherwise write after an undo has unfrozen the Goal.
-func (d direction) verifyOldStoreAndTestFreeze(ctx context.Context) (p side.Proof, err error) {
-	inPlace, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
+func (d direction) verifyOldStoreAndTestFreeze(ctx context.Context) (p side.Verification, err error) {
+	inPlace, err := d.from.Ref(side.DefaultLocation, side.AccessReadOnly)
 	if err != nil {
 		return p, err
 	}
@@ -514,12 +515,12 @@ func (d direction) verifyOldStoreAndTestFreeze(ctx context.Context) (p side.Proo
 			err = d.checkTestWriteRefused(found, failed)
 		}
 	}()
-	if t := d.from.Traits(); t.Bare || t.Files {
-		return d.run.g.Prove(ctx, inPlace, d.run.oldVerified, d.run.m.Intent.Through)
+	if t := d.from.Traits(); t.HasNoFence || t.IsMarkdown {
+		return d.run.g.Verify(ctx, inPlace, d.run.oldVerified, d.run.m.Intent.Through)
 	}
 	inPlace.Access = side.AccessWrite
 	err = d.run.g.With(ctx, inPlace, func(store side.History) error {
-		if p, err = d.run.g.ProveOpen(ctx, store, d.run.oldVerified, d.run.m.Intent.Through); err != nil {
+		if p, err = d.run.g.VerifyOpened(ctx, store, d.run.oldVerified, d.run.m.Intent.Through); err != nil {
 			return err
 		}
 		return d.testWriteAgainstFence(ctx, store, p.Newest())
@@ -569,7 +570,7 @@ func (d direction) testWriteAgainstFence(ctx context.Context, store side.History
 	if tried == nil {
 		return d.recordFenceBreach(head.Cursor + 1)
 	}
-	isOtherServerError := d.from.Traits().Fixed && !strings.Contains(tried.Error(), authority.FenceMessage)
+	isOtherServerError := d.from.Traits().InServer && !strings.Contains(tried.Error(), authority.FenceMessage)
 	if reason != authority.ReasonTransactionFailed || isOtherServerError {
 		return tried // the commit failed for another reason, so the fence is untested
 	}

@@ -79,7 +79,7 @@ func TestRollbackQuarantinesARetiredJournalOnceItsStrayCommitIsAccepted(t *testi
 
 	t.Run("the rebuilt journal has only the target's commits", func(t *testing.T) {
 		r := r.In(t)
-		journal := r.OpenStore(authority.KindFile, side.AccessUntouched)
+		journal := r.OpenStore(authority.KindFile, side.AccessReadOnly)
 		defer journal.Close()
 
 		_, err := journal.Receipt(t.Context(), "rogue-1")
@@ -108,7 +108,7 @@ func TestRollbackQuarantinesARetiredJournalOnceItsStrayCommitIsAccepted(t *testi
 // findLastStoreWithAProblem verifies the manifest, and returns the location of the last store that fails.
 func findLastStoreWithAProblem(r *rig.Rig) (location string) {
 	r.Helper()
-	proof, err := r.Flow.Goal().ProveRecord(r.Context())
+	proof, err := r.Flow.Goal().VerifyManifest(r.Context())
 	require.NoError(r.T, err)
 	for _, store := range proof.Sides {
 		if store.Problem != "" {
@@ -139,13 +139,13 @@ func TestRollbackReplacesAJournalRestoredByHandOnlyIfThatIsAccepted_Slow(t *test
 
 // frozenJournalHookStores calls afterClose whenever a journal is closed that was opened while the Goal was frozen.
 type frozenJournalHookStores struct {
-	side.Stores
+	side.Drivers
 	place      authority.Place
 	afterClose func()
 }
 
 func (s frozenJournalHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	store, err := s.Stores.Open(ctx, ref)
+	store, err := s.Drivers.Open(ctx, ref)
 	if err == nil && ref.Kind == authority.KindFile && fence.ReadSelector(s.place).State == fence.SelectorFrozen {
 		store = closeHookJournal{History: store, afterClose: s.afterClose}
 	}
@@ -177,7 +177,7 @@ func TestRollbackIsUndoneWhenTheTargetJournalTakesAStrayCommit(t *testing.T) {
 		}
 	}
 	stores := r.Flow.Stores
-	r.Flow.Stores = frozenJournalHookStores{Stores: stores, place: r.Flow.Place, afterClose: commitOnce}
+	r.Flow.Stores = frozenJournalHookStores{Drivers: stores, place: r.Flow.Place, afterClose: commitOnce}
 
 	r.RequireRefusal(rig.RollbackRequest(), hold.KindUnproved, "target_moved_while_frozen")
 	r.Flow.Stores = stores

@@ -41,16 +41,16 @@ func checkSchemaOfLocalCopy(ctx context.Context, g *side.Goal, m *manifest.Manif
 	if m == nil || m.Copied == nil || startsMigration(CommandCutover, m.Phase) {
 		return nil
 	}
-	target := g.Store(m, side.Target)
-	if t := target.Traits(); t.Fixed || t.Bare || m.Target.Elsewhere {
+	target := g.Endpoint(m, side.Target)
+	if t := target.Traits(); t.InServer || t.HasNoFence || m.Target.Elsewhere {
 		return nil
 	}
-	ref, err := target.Now(side.AccessUntouched)
+	ref, err := target.CurrentRef(side.AccessReadOnly)
 	if err != nil {
 		return err
 	}
-	changes, err := side.Patiently(ctx, ref, func(ref side.Ref) (authority.Findings, error) {
-		return side.Ask(ctx, g.Stores, ref, findSchemaChanges)
+	changes, err := side.ReadWithFallback(ctx, ref, func(ref side.Ref) (authority.Findings, error) {
+		return side.Query(ctx, g.Stores, ref, findSchemaChanges)
 	})
 	if diagnosis.IsUnread(err) {
 		return err

@@ -26,7 +26,7 @@ const (
 
 func alterSQLiteCopy(r *rig.Rig, statements string) {
 	r.Helper()
-	ref, err := r.Flow.Goal().Store(r.ReadManifest(), side.Target).Now(side.AccessUntouched)
+	ref, err := r.Flow.Goal().Endpoint(r.ReadManifest(), side.Target).CurrentRef(side.AccessReadOnly)
 	require.NoError(r.T, err)
 	db, err := sql.Open("sqlite", ref.Path)
 	require.NoError(r.T, err)

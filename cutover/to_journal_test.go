@@ -166,7 +166,7 @@ func moveToJournalAsLoopXDoes(r *rig.Rig) {
 	r.Helper()
 	journal := r.Flow.Goal().Ref(authority.KindFile, side.AccessWrite)
 	journal.Identity = authority.Identity(r.ReadText(journal.IdentityFile))
-	_, err := r.Flow.Goal().CopyInto(r.Context(), side.Rows{From: r.StoreRef(authority.KindSQLite)}, journal)
+	_, err := r.Flow.Goal().CopyInto(r.Context(), side.CopyRequest{From: r.StoreRef(authority.KindSQLite)}, journal)
 	require.NoError(r.T, err)
 	selection := fence.Selection{Provider: authority.KindFile, GoalID: rig.Goal, StoreIdentity: journal.Identity}
 	require.NoError(r.T, fence.Select(r.Flow.Place, selection))

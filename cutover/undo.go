@@ -21,18 +21,18 @@ import (
 // to resume. It still makes the old store writable, unless the new one could take writes. A run that has a
 // stall timer and whose new store is in PostgreSQL unfreezes the old store first, and moves the new one
 // afterwards.
-func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err error) {
+func (r *run) undoSteps(ctx context.Context, newStorePlace side.Location) (err error) {
 	d := r.direction()
 	defer func() {
 		// Unlock first, so that writers do not wait while the new store is read.
 		if err == nil && !fact.HasLeftCopyBehind(r.facts) {
-			err = errors.Join(r.releaseLoopXLocks(), side.List(ctx, r.g, r.m, d.to, newStorePlace))
+			err = errors.Join(r.releaseLoopXLocks(), side.RecordSetAside(ctx, r.g, r.m, d.to, newStorePlace))
 		}
 	}()
 	if d.recordedFenceID() == "" { // no freeze is recorded, so the authority has not changed
 		err := d.setNewStoreAside(ctx, newStorePlace)
 		if d.rollback { // an older release may have fenced the target without recording that yet
-			err = errors.Join(err, d.from.Open(ctx, d.fenceID))
+			err = errors.Join(err, d.from.Unfence(ctx, d.fenceID))
 		}
 		return err
 	}
@@ -51,7 +51,7 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err erro
 	}
 	// The copy in the server is still fenced, because this run never unfenced it. Writers can
 	// therefore be let back in before that server is cleaned up.
-	unfreezeFirst := r.timer != nil && d.to.Traits().Fixed
+	unfreezeFirst := r.timer != nil && d.to.Traits().InServer
 	if unfreezeFirst {
 		err := errors.Join(d.unfreezeOldStore(ctx), r.releaseLoopXLocks())
 		if err != nil || newStorePlace == side.Staged {
@@ -75,11 +75,11 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err erro
 func (d direction) newStoreMayTakeWrites(sourcePublished bool) bool {
 	m := d.run.m
 	switch to := d.to.Traits(); {
-	case to.Fixed && d.rollback:
+	case to.InServer && d.rollback:
 		return sourcePublished || !m.Rollback.RestoredAt.IsZero()
-	case to.Fixed:
+	case to.InServer:
 		return m.Promotion != nil
-	case to.Bare && d.from.Traits().Files:
+	case to.HasNoFence && d.from.Traits().IsMarkdown:
 		there, err := side.Exists(d.run.f.Place.Journal())
 		return there || err != nil
 	}
@@ -95,39 +95,39 @@ func (d direction) restoreOldStore(ctx context.Context) error {
 		bound = r.m.Rollback.RolledBackFrom
 	}
 	if r.commitInDoubt { // wait, or a COMMIT still in flight could fence the store after the undo
-		if err := side.AwaitServer(ctx, d.from); err != nil {
+		if err := side.AwaitTransactions(ctx, d.from); err != nil {
 			return err
 		}
 	}
-	err := side.Return(ctx, r.g, r.m, d.from, bound)
+	err := side.MoveBack(ctx, r.g, r.m, d.from, bound)
 	if err != nil || bound.Cursor == 0 || r.m.Phase == manifest.PhasePlanned {
 		return err
 	}
 	// Markdown files never moved; verifying would only read their saved copy, which may be what failed.
-	if d.from.Traits().Files {
+	if d.from.Traits().IsMarkdown {
 		return nil
 	}
 	// This run has just verified the history, so check only its last commit. Reading all of it
 	// again would make the downtime grow with the history.
 	t := d.from.Traits()
-	wasJustVerified := t.Follows && r.timer.expired() || t.Fixed && r.timer != nil
+	wasJustVerified := t.CanReadLive && r.timer.expired() || t.InServer && r.timer != nil
 	if wasJustVerified {
-		inPlace, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
+		inPlace, err := d.from.Ref(side.DefaultLocation, side.AccessReadOnly)
 		if err == nil {
-			err = r.g.EndsAsBound(ctx, inPlace, bound)
+			err = r.g.CheckLastCommit(ctx, inPlace, bound)
 		}
 		if err == nil || observe.IsTransient(err) {
 			return err
 		}
 	}
-	return side.GoesOn(ctx, r.g, r.m, d.from, d.fenceID, bound)
+	return side.PrepareReactivation(ctx, r.g, r.m, d.from, d.fenceID, bound)
 }
 
 // setNewStoreAside takes the new store out of use during an undo. In two cases it leaves the store where it
 // is, and records an incident in the manifest. The first is a store that now belongs to another migration.
 // The second is an unreachable candidate that was never published, which the next attempt sets aside.
-func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
-	err := d.to.Leave(ctx, to)
+func (d direction) setNewStoreAside(ctx context.Context, to side.Location) error {
+	err := d.to.Retire(ctx, to)
 	refusal := hold.AsRefusal(err)
 	foreign := refusal.Kind == hold.KindConflict && (d.rollback || d.run.m.Promotion == nil)
 	if foreign && !d.rollback {
@@ -137,10 +137,10 @@ func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
 		}
 	}
 	// Without a selector, LoopX uses any journal that it finds.
-	loopXWouldUse := d.to.Traits().Bare && !d.run.m.Target.Elsewhere && !d.run.m.Selector.Present
+	loopXWouldUse := d.to.Traits().HasNoFence && !d.run.m.Target.Elsewhere && !d.run.m.Selector.Present
 	unusable := refusal.Kind == hold.KindUnreachable ||
 		refusal.Reason == "loopx_migrate_not_installed" ||
-		d.to.Traits().Fixed && observe.IsOtherDatabase(err)
+		d.to.Traits().InServer && observe.IsOtherDatabase(err)
 	mayStay := unusable && !loopXWouldUse && d.run.m.Promotion == nil
 	if err == nil || !foreign && !mayStay {
 		return err
@@ -182,7 +182,7 @@ func (d direction) unfreezeOldStore(ctx context.Context) error {
 	if err := publish(); err != nil {
 		return err
 	}
-	err := d.from.Open(ctx, d.fenceID)
+	err := d.from.Unfence(ctx, d.fenceID)
 	if d.run.oldStoreWritable = err == nil; d.run.oldStoreWritable {
 		d.run.sendWaitingReadersTo(d.from)
 		d.run.reportStep()
@@ -195,7 +195,7 @@ func (d direction) unfreezeOldStore(ctx context.Context) error {
 // that case the function publishes a selector that names the source.
 func (d direction) restoreSourceSelector() error {
 	m := d.run.m
-	if m.Selector.Present || d.from.Traits().Files || m.Source.Identity == "" {
+	if m.Selector.Present || d.from.Traits().IsMarkdown || m.Source.Identity == "" {
 		return fence.Restore(d.run.f.Place, m.Selector)
 	}
 	if taken, err := side.Exists(d.run.f.Place.Database()); err == nil && !taken {
@@ -239,7 +239,7 @@ func (r *run) undoAndClearIntent(ctx context.Context, why error) error {
 		_ = r.saveManifest() // lets resume recognize an interrupted undo; a full disk must not prevent the undo
 	}
 	to := side.Staged
-	if d := r.direction(); d.rollback || d.from.Traits().Files {
+	if d := r.direction(); d.rollback || d.from.Traits().IsMarkdown {
 		to = side.Discarded
 	}
 	if err := r.undoSteps(ctx, to); err != nil {
@@ -289,10 +289,10 @@ func (d direction) selectorNamesOldStore(v fence.SelectorView) bool {
 func (r *run) finishUndo(ctx context.Context) error {
 	d := r.direction()
 	candidate := "the copy is kept for the next try"
-	if d.rollback || d.from.Traits().Files {
+	if d.rollback || d.from.Traits().IsMarkdown {
 		candidate = "the copy is set aside"
 	}
-	if d.to.Traits().Files { // agents may be writing the state file that the undo puts back
+	if d.to.Traits().IsMarkdown { // agents may be writing the state file that the undo puts back
 		if err := r.takeLoopXLocks(ctx); err != nil {
 			return err
 		}
@@ -365,7 +365,7 @@ func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 		if err := d.fenceAbandonedServer(ctx); err != nil {
 			return err
 		}
-		reserved, err := side.ReserveRest(ctx, d.run.g, d.run.m)
+		reserved, err := side.BlockAbandonedOperations(ctx, d.run.g, d.run.m)
 		if reserved > 0 {
 			d.run.facts["reserved_operations"] = strconv.Itoa(reserved)
 		}
@@ -378,11 +378,11 @@ func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 // fenceAbandonedServer closes a target in PostgreSQL whose publication was never recorded. The undo would otherwise
 // take it for another migration's, and leave it open.
 func (d direction) fenceAbandonedServer(ctx context.Context) error {
-	if !d.to.Traits().Fixed || d.run.m.Promotion != nil {
+	if !d.to.Traits().InServer || d.run.m.Promotion != nil {
 		return nil
 	}
-	side.TakeUp(ctx, d.run.g, d.run.m)
-	return d.to.Close(ctx, d.fenceID, nil)
+	side.RefreshFromServer(ctx, d.run.g, d.run.m)
+	return d.to.Fence(ctx, d.fenceID, nil)
 }
 
 // unknownCursor is the record of the hold commits_lost for a store that cannot be asked.
@@ -413,8 +413,8 @@ func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) 
 	default:
 		return "", nil
 	}
-	store := f.Goal().Stands(ctx, m, end)
-	gone := !slices.Contains(store.At, side.OwnPlace) || errors.Is(store.Err, authority.ErrMissing)
+	store := f.Goal().LocateStore(ctx, m, end)
+	gone := !slices.Contains(store.At, side.DefaultLocation) || errors.Is(store.Err, authority.ErrMissing)
 	isTruncated := store.Err == nil && store.End.Cursor < bound
 	switch {
 	case !store.Asked && store.Err != nil: // a failure to locate the store does not show that it is gone

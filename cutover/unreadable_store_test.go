@@ -18,7 +18,7 @@ import (
 
 // ioErrorStores fail to open or query one kind of store, from the call numbered firstFailure on.
 type ioErrorStores struct {
-	side.Stores
+	side.Drivers
 	kind         authority.Kind
 	firstFailure int64
 	calls        atomic.Int64
@@ -41,14 +41,14 @@ func (s *ioErrorStores) Open(ctx context.Context, ref side.Ref) (side.History, e
 	if err := s.injectError(ref); err != nil {
 		return nil, err
 	}
-	return s.Stores.Open(ctx, ref)
+	return s.Drivers.Open(ctx, ref)
 }
 
 func (s *ioErrorStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	if err := s.injectError(ref); err != nil {
 		return authority.Glance{}, err
 	}
-	return s.Stores.Glance(ctx, ref)
+	return s.Drivers.Glance(ctx, ref)
 }
 
 // assertReadErrorsAreNamed makes a store fail from each of a command's calls in turn, in copies of the runtime root.
@@ -58,7 +58,7 @@ func assertReadErrorsAreNamed(r *rig.Rig, request cutover.Request, kind authorit
 	reasons := []string{"provider_read_unavailable", "selected_store_unreadable"}
 	for call := int64(1); ; call++ {
 		attempt := r.CopyRoot()
-		stores := &ioErrorStores{Stores: attempt.Flow.Stores, kind: kind, firstFailure: call}
+		stores := &ioErrorStores{Drivers: attempt.Flow.Stores, kind: kind, firstFailure: call}
 		attempt.Flow.Stores = stores
 		attempt.SkipsRootHash = true // skips hashing the root
 
@@ -113,7 +113,7 @@ func TestUnreadableRetiredStoreIsOnlyAWarning(t *testing.T) {
 	t.Parallel()
 	r := rig.NewTiny(t)
 	r.MigrateToSQLite()
-	r.Flow.Stores = &ioErrorStores{Stores: r.Flow.Stores, kind: authority.KindFile}
+	r.Flow.Stores = &ioErrorStores{Drivers: r.Flow.Stores, kind: authority.KindFile}
 
 	status := r.PeekAtStatus()
 

@@ -122,7 +122,7 @@ func (s simulatedWriter) Probe(ctx context.Context) (manifest.Probe, error) {
 // checkOwnedAndConsistent refuses a command unless this runtime root owns the Goal and the manifest
 // and the stores agree on its history.
 func (f *Flow) checkOwnedAndConsistent(ctx context.Context, r Request) error {
-	if err := side.Leads(ctx, f.Goal(), movingCommands[r.Command]); err != nil {
+	if err := side.CheckOwner(ctx, f.Goal(), movingCommands[r.Command]); err != nil {
 		return err
 	}
 	p, err := f.env().ReadState(ctx)

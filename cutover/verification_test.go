@@ -80,7 +80,7 @@ func TestManifestVerificationReportsAValidStoreThatIsNotTheRecordedOne(t *testin
 			r.Run(rig.FreezeToSQLite())
 			test.replace(r, restoreOlder)
 
-			proof, err := r.Flow.Goal().ProveRecord(t.Context())
+			proof, err := r.Flow.Goal().VerifyManifest(t.Context())
 
 			require.NoError(t, err)
 			require.Len(t, proof.Sides, 1, "only the source must be verified")
@@ -95,20 +95,20 @@ func TestRecognisedJournalMustStillBeTheBoundOne(t *testing.T) {
 	r.Flow.Stores = store.Remembering()
 	g := r.Flow.Goal()
 	journal := r.StoreRef(authority.KindFile)
-	proof, err := g.Prove(t.Context(), journal, nil, authority.Bookmark{})
+	proof, err := g.Verify(t.Context(), journal, nil, authority.Bookmark{})
 	require.NoError(t, err)
-	bound := proof.Bound(manifest.Binding{Kind: authority.KindFile})
+	bound := proof.Binding(manifest.Binding{Kind: authority.KindFile})
 	ignore := func(authority.Cursor, authority.Revision) error { return nil }
 
-	_, err = g.Carries(t.Context(), journal, bound, bound.Cursor, bound.LogicalDigest)
+	_, err = g.VerifyRebuiltSource(t.Context(), journal, bound, bound.Cursor, bound.LogicalDigest)
 	require.NoError(t, err, "the bound journal was refused")
 	require.NoError(t, g.Revisions(t.Context(), journal, bound, ignore), "its revisions were not listed")
 
-	_, err = g.Carries(t.Context(), journal, bound, bound.Cursor+1, bound.LogicalDigest)
+	_, err = g.VerifyRebuiltSource(t.Context(), journal, bound, bound.Cursor+1, bound.LogicalDigest)
 	assert.Error(t, err, "the journal passed for a longer one")
 
 	bound.Revision = authority.Revision(fmt.Sprintf("file:%d:%024d", bound.Cursor, 0))
-	_, err = g.Carries(t.Context(), journal, bound, bound.Cursor, bound.LogicalDigest)
+	_, err = g.VerifyRebuiltSource(t.Context(), journal, bound, bound.Cursor, bound.LogicalDigest)
 	assert.Error(t, err, "the journal passed for one with another revision")
 	assert.Error(t, g.Revisions(t.Context(), journal, bound, ignore), "the revisions of another journal were listed")
 }

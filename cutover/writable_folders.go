@@ -23,8 +23,8 @@ type renameRoute struct{ from, to string }
 // frozen. It omits the folders of LoopX's locks and of the selector, because taking the locks and
 // freezing already test them.
 func (d direction) listRenameRoutes() (routes []renameRoute, err error) {
-	folder := func(store side.Store, place side.Place) string {
-		ref, failed := store.Ref(place, side.AccessUntouched)
+	folder := func(store side.Endpoint, place side.Location) string {
+		ref, failed := store.Ref(place, side.AccessReadOnly)
 		if failed != nil {
 			err = failed
 		}
@@ -34,22 +34,22 @@ func (d direction) listRenameRoutes() (routes []renameRoute, err error) {
 	own := d.run.f.Folder
 	id := d.run.m.MigrationID
 	switch to := d.to.Traits(); {
-	case to.Files:
+	case to.IsMarkdown:
 		routes = append(routes,
 			renameRoute{folder(d.to, side.Staged), filepath.Dir(own.Retained(id, 0))},
 			within(own.Frozen(id)),
 		)
-	case !to.Fixed:
-		routes = append(routes, renameRoute{folder(d.to, side.Staged), folder(d.to, side.OwnPlace)})
+	case !to.InServer:
+		routes = append(routes, renameRoute{folder(d.to, side.Staged), folder(d.to, side.DefaultLocation)})
 	}
 	switch from := d.from.Traits(); {
-	case from.Files && d.to.Traits().Bare: // an undo has to move the new journal away
-		undo := renameRoute{folder(d.to, side.OwnPlace), folder(d.to, side.Discarded)}
+	case from.IsMarkdown && d.to.Traits().HasNoFence: // an undo has to move the new journal away
+		undo := renameRoute{folder(d.to, side.DefaultLocation), folder(d.to, side.Discarded)}
 		routes = append(routes, within(own.Frozen(id)), undo)
-	case from.Files:
+	case from.IsMarkdown:
 		routes = append(routes, within(own.Frozen(id)))
-	case !from.Fixed:
-		routes = append(routes, renameRoute{folder(d.from, side.OwnPlace), folder(d.from, d.retireTo)})
+	case !from.InServer:
+		routes = append(routes, renameRoute{folder(d.from, side.DefaultLocation), folder(d.from, d.retireTo)})
 	}
 	return routes, err
 }
@@ -75,10 +75,10 @@ func (d direction) testRenamesBetweenFolders() error {
 // work, which saves two flushes during the downtime. It skips a cutover from Markdown files, which
 // builds its journal only after the freeze.
 func (d direction) writeJournalIdentity() error {
-	if d.rollback || !d.to.Traits().Bare || d.from.Traits().Files {
+	if d.rollback || !d.to.Traits().HasNoFence || d.from.Traits().IsMarkdown {
 		return nil
 	}
-	ref, err := d.to.Ref(side.OwnPlace, side.AccessUntouched)
+	ref, err := d.to.Ref(side.DefaultLocation, side.AccessReadOnly)
 	if err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ const differentFileSystems = "different_file_systems"
 func (d direction) listPathsToLock() []string {
 	f := d.run.f
 	targets := fence.LockTargets(f.Place, f.Registration.StateFile)
-	if !d.from.Traits().Files && !d.to.Traits().Files {
+	if !d.from.Traits().IsMarkdown && !d.to.Traits().IsMarkdown {
 		return slices.DeleteFunc(targets, func(target string) bool {
 			isOptional := target == f.Registration.StateFile || target == f.Place.LeaseLock()
 			return isOptional && !pathname.Exists(filepath.Dir(target))

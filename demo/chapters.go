@@ -107,7 +107,7 @@ func (s *Story) commitOnTarget(ctx context.Context) error {
 
 func (s *Story) verifyManifest(ctx context.Context) error {
 	began := s.Flow.Clock()
-	proof, err := s.Flow.Goal().ProveRecord(ctx)
+	proof, err := s.Flow.Goal().VerifyManifest(ctx)
 	if err != nil {
 		return err
 	}

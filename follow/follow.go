@@ -103,10 +103,10 @@ func (f *Follower) verifyCandidateAndCatchUp(ctx context.Context) error {
 		return err
 	}
 	f.readProgressFromManifest(&m)
-	if side.FollowedCandidate(ctx, f.Flow.Goal(), &m) != nil {
+	if side.RecordedCandidateVerification(ctx, f.Flow.Goal(), &m) != nil {
 		return f.copyNewCommits(ctx)
 	}
-	fingerprint := side.Changed(ctx, f.Flow.Goal(), &m)
+	fingerprint := side.ReadChangeToken(ctx, f.Flow.Goal(), &m)
 	report, err := side.Parity(ctx, f.Flow.Goal(), &m, cutover.ParityOptions{})
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (f *Follower) verifyCandidateAndCatchUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	refusal := side.Unqualified(&report)
+	refusal := side.CheckParityPassed(&report)
 	verdict := manifest.Verdict{Cursor: m.Target.Cursor, Revision: m.Copied.Bookmark.Revision, Logical: m.Target.LogicalDigest,
 		Report: digest, Passed: refusal == nil, At: f.Flow.Now()}
 	err = f.updateManifest(ctx, func(now *manifest.Manifest) (bool, error) {
@@ -145,7 +145,7 @@ func (f *Follower) copyNewCommits(ctx context.Context) error {
 		return f.verifyCandidateAndCatchUp(ctx)
 	}
 	f.readProgressFromManifest(m)
-	source, err := f.Flow.Goal().Store(m, side.Source).Ref(side.OwnPlace, side.AccessLive)
+	source, err := f.Flow.Goal().Endpoint(m, side.Source).Ref(side.DefaultLocation, side.AccessLive)
 	if err != nil {
 		return err
 	}
@@ -197,7 +197,8 @@ func (f *Follower) updateManifest(ctx context.Context, edit func(*manifest.Manif
 	if err := side.Authorize(f.Flow.Goal(), f.Flow.Principal); err != nil { // the grant may have been revoked since the last poll
 		return err
 	}
-	if err := side.Leads(ctx, f.Flow.Goal(), side.Stays); err != nil { // a copy of the runtime root has the same manifest, but is not the owner
+	// A copy of the runtime root has the same manifest, but is not the owner.
+	if err := side.CheckOwner(ctx, f.Flow.Goal(), side.NoServerMove); err != nil {
 		return err
 	}
 	now, err := f.Flow.Look(ctx)

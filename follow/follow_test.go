@@ -135,7 +135,8 @@ func TestReadsWhileBothAreTheSame(t *testing.T) {
 	_, err := follow.Read(t.Context(), r.flow, "todo")
 	_ = refused(t, err, "candidate_missing")
 	r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite})
-	journal, err := side.Ask(t.Context(), r.flow.Stores, r.flow.Goal().Ref(authority.KindFile, side.AccessUntouched), side.History.Load)
+	journal, err := side.Query(t.Context(), r.flow.Stores,
+		r.flow.Goal().Ref(authority.KindFile, side.AccessReadOnly), side.History.Load)
 	require.NoError(t, err)
 	_, text, _ := strings.Cut(string(journal.Projection), `"todo_id":"`)
 	id, _, _ := strings.Cut(text, `"`)
@@ -169,22 +170,22 @@ func TestCutoverFromAFollowingCopy(t *testing.T) {
 // An old row of either store is damaged, and size and modification time are what the follower recorded.
 func TestDamageAfterFollowingIsFoundBeforeTheFreeze(t *testing.T) {
 	for name, c := range map[string]struct {
-		end    side.End
-		place  side.Place
-		spoil  func(testing.TB, side.Stores, side.Ref, authority.Cursor) bool
+		end    side.Role
+		place  side.Location
+		spoil  func(testing.TB, side.Drivers, side.Ref, authority.Cursor) bool
 		reason string
 	}{
 		"a byte of the copy":   {side.Target, side.Staged, damagetest.Byte, "candidate_diverged"},
 		"a row of the copy":    {side.Target, side.Staged, damagetest.Rewrite, "candidate_diverged"},
-		"a byte of the source": {side.Source, side.OwnPlace, damagetest.Byte, "provider_protocol_violation"},
-		"a row of the source":  {side.Source, side.OwnPlace, damagetest.Rewrite, "commits_missing"},
+		"a byte of the source": {side.Source, side.DefaultLocation, damagetest.Byte, "provider_protocol_violation"},
+		"a row of the source":  {side.Source, side.DefaultLocation, damagetest.Rewrite, "commits_missing"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite, Follow: true})
 			r.through(rows)
-			ref, err := r.flow.Goal().Store(r.record(), c.end).Ref(c.place, side.AccessUntouched)
+			ref, err := r.flow.Goal().Endpoint(r.record(), c.end).Ref(c.place, side.AccessReadOnly)
 			require.NoError(t, err)
 			if !c.spoil(t, r.flow.Stores, ref, 3) {
 				t.Fatal("nothing was damaged")
@@ -302,7 +303,7 @@ func TestChangedCopyIsNotPromoted(t *testing.T) {
 	r := newRig(t)
 	r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite, Follow: true})
 	r.through(rows)
-	staged, err := r.flow.Goal().Store(r.record(), side.Target).Ref(side.Staged, side.AccessUntouched)
+	staged, err := r.flow.Goal().Endpoint(r.record(), side.Target).Ref(side.Staged, side.AccessReadOnly)
 	require.NoError(t, err)
 	db, err := sql.Open("sqlite", staged.Path)
 	require.NoError(t, err)
@@ -343,7 +344,7 @@ func TestStartedAgainAndAgain(t *testing.T) {
 	r := newRig(t)
 	r.do(cutover.Request{Command: cutover.CommandImport, To: toSQLite, Follow: true})
 	r.through(rows)
-	staged, err := r.flow.Goal().Store(r.record(), side.Target).Ref(side.Staged, side.AccessUntouched)
+	staged, err := r.flow.Goal().Endpoint(r.record(), side.Target).Ref(side.Staged, side.AccessReadOnly)
 	require.NoError(t, err)
 	require.NoError(t, os.Remove(staged.Path))
 	_, err = r.flow.Run(t.Context(), cutover.Request{Command: cutover.CommandCutover, OperationID: "without-it"})

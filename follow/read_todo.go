@@ -34,11 +34,11 @@ func Read(ctx context.Context, flow *cutover.Flow, id string) (Todo, error) {
 		return Todo{}, hold.Refuse(hold.KindRefused, "candidate_missing", "there is no copy to read from").
 			WithRemedy("run `import --follow --to sqlite`, which makes one and keeps it up to date")
 	}
-	copied, err := readHead(ctx, flow, flow.Goal().Store(m, side.Target), side.Staged)
+	copied, err := readHead(ctx, flow, flow.Goal().Endpoint(m, side.Target), side.Staged)
 	if err != nil {
 		return Todo{}, err
 	}
-	source, err := readHead(ctx, flow, flow.Goal().Store(m, side.Source), side.OwnPlace)
+	source, err := readHead(ctx, flow, flow.Goal().Endpoint(m, side.Source), side.DefaultLocation)
 	if err != nil {
 		return Todo{}, err
 	}
@@ -58,12 +58,13 @@ func Read(ctx context.Context, flow *cutover.Flow, id string) (Todo, error) {
 	return found, nil
 }
 
-func readHead(ctx context.Context, flow *cutover.Flow, store side.Store, place side.Place) (authority.Head, error) {
-	ref, err := store.Ref(place, side.AccessUntouched)
+func readHead(ctx context.Context, flow *cutover.Flow,
+	store side.Endpoint, place side.Location) (authority.Head, error) {
+	ref, err := store.Ref(place, side.AccessReadOnly)
 	if err != nil {
 		return authority.Head{}, err
 	}
-	return side.Patiently(ctx, ref, func(ref side.Ref) (authority.Head, error) {
-		return side.Ask(ctx, flow.Stores, ref, side.History.Load)
+	return side.ReadWithFallback(ctx, ref, func(ref side.Ref) (authority.Head, error) {
+		return side.Query(ctx, flow.Stores, ref, side.History.Load)
 	})
 }

@@ -294,7 +294,7 @@ func (s *script) saveOrCompareHistory(ts *testscript.TestScript, args []string) 
 
 // writeHeadToFile implements "head FILE": it writes the Goal's current state to the file.
 func (s *script) writeHeadToFile(ts *testscript.TestScript, args []string) {
-	state, err := side.Ask(s.ctx, s.l.Stores, s.writableStoreRef(), side.History.Load)
+	state, err := side.Query(s.ctx, s.l.Stores, s.writableStoreRef(), side.History.Load)
 	ts.Check(err)
 	ts.Check(atomicfile.Replace(ts.MkAbs(args[0]), 0o600, state.Projection))
 }

@@ -49,7 +49,7 @@ type Ladder struct {
 	Environment []string
 	// LoopX is the path of the loopx executable, or "" if there is none.
 	LoopX  string
-	Stores side.Stores
+	Stores side.Drivers
 	// Operation returns a new operation id.
 	Operation func() (string, error)
 	// Fill replaces the placeholders in a printed command, such as the values of --owner and --reason.

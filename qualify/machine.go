@@ -24,7 +24,7 @@ func Machine(store string, by evidence.Environment, dir string) Profile {
 	if dir == "" {
 		p.FileSystem = serverFileSystem
 	} else if dir, err := filepath.Abs(dir); err == nil {
-		if dir, err = filepath.EvalSymlinks(side.Nearest(dir)); err == nil {
+		if dir, err = filepath.EvalSymlinks(side.NearestExistingDir(dir)); err == nil {
 			p.FileSystem = fileSystemType(dir)
 		}
 	}

@@ -111,7 +111,7 @@ func (r *run) createArms(ctx context.Context) error {
 			return err
 		}
 		if a.role == copyOnly {
-			if err := a.checkCapacity(ctx, r.source, r.storeRef(a.goalCopy, a.kind, side.AccessUntouched)); err != nil {
+			if err := a.checkCapacity(ctx, r.source, r.storeRef(a.goalCopy, a.kind, side.AccessReadOnly)); err != nil {
 				return err
 			}
 		}

@@ -73,7 +73,7 @@ func (r *run) openViews(ctx context.Context, arms []*arm, at func(*arm) side.Ref
 func (r *run) ensureViews(ctx context.Context, arms []*arm) map[*arm]error {
 	due := slices.DeleteFunc(slices.Clone(arms), func(a *arm) bool { return a.view != nil })
 	all, errs := r.openViews(ctx, due, func(a *arm) side.Ref {
-		return r.storeRef(a.goalCopy, a.kind, side.AccessUntouched)
+		return r.storeRef(a.goalCopy, a.kind, side.AccessReadOnly)
 	})
 	failed := map[*arm]error{}
 	for i, a := range due {
@@ -358,7 +358,7 @@ func (r *run) runIndependentReaders(ctx context.Context) error {
 		}
 		standing := Standing{
 			Name: a.name,
-			Ref:  r.storeRef(a.goalCopy, a.kind, side.AccessUntouched),
+			Ref:  r.storeRef(a.goalCopy, a.kind, side.AccessReadOnly),
 		}
 		if a.files != nil {
 			standing.Earlier = a.files.previousFiles

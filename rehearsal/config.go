@@ -26,7 +26,7 @@ type Config struct {
 	Place        authority.Place
 	Registration fence.Registration
 	// Stores opens the source and the copies; store.Opener does that.
-	Stores side.Stores
+	Stores side.Drivers
 	// SourceServer is the URL of a source in PostgreSQL. If it is empty, the URL from the source's
 	// migration folder is used.
 	SourceServer string

@@ -49,7 +49,7 @@ func (a *arm) checkCapacity(ctx context.Context, source, to side.Ref) error {
 		Identity: identity,
 		Tenant:   to.Tenant,
 	}
-	found, err := side.ProveLive(ctx, goal, source, target, 0)
+	found, err := side.VerifyLive(ctx, goal, source, target, 0)
 	if err != nil || len(found.Oversized) == 0 {
 		return err
 	}
@@ -61,7 +61,7 @@ func (a *arm) checkCapacity(ctx context.Context, source, to side.Ref) error {
 
 // copyFrom copies the source's history to an arm whose store cannot be the authority.
 func (a *arm) copyFrom(ctx context.Context, source, to side.Ref) error {
-	_, err := a.flow.Goal().CopyInto(ctx, side.Rows{From: source}, to)
+	_, err := a.flow.Goal().CopyInto(ctx, side.CopyRequest{From: source}, to)
 	return err
 }
 

@@ -38,7 +38,7 @@ func (r *run) locateDifference(ctx context.Context, files *filesStore, d *parity
 	if at < 0 {
 		return
 	}
-	ref := r.storeRef(r.arms[at].goalCopy, r.arms[at].kind, side.AccessUntouched)
+	ref := r.storeRef(r.arms[at].goalCopy, r.arms[at].kind, side.AccessReadOnly)
 	retained := r.arms[at].base - 1
 	// If either side cannot be read, the difference only says less.
 	_ = (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) error {

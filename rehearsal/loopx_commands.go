@@ -112,7 +112,7 @@ func (r *run) findBasicReference(ctx context.Context, c, first *commandRun) *che
 		return nil
 	}
 	// This release cannot open the source.
-	now, err := side.Ask(ctx, r.Stores, r.storeRef(c.goalCopy, c.kind, side.AccessUntouched), side.History.Load)
+	now, err := side.Query(ctx, r.Stores, r.storeRef(c.goalCopy, c.kind, side.AccessReadOnly), side.History.Load)
 	if err != nil {
 		return nil
 	}

@@ -112,7 +112,7 @@ func (r *run) readAdapterDatabase(ctx context.Context, tenant, goal string, use 
 		Server: r.adapterDatabase.asAdmin,
 		Tenant: tenant,
 		Goal:   goal,
-		Access: side.AccessUntouched,
+		Access: side.AccessReadOnly,
 	}
 	return (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) error {
 		identity, err := store.Identity(ctx)

@@ -77,7 +77,7 @@ func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) 
 	workload := storecheck.Workload{
 		Cyclic: r.workload.Origin == builtInOrigin,
 		Read: func(ctx context.Context, use func(storecheck.View) error) error {
-			return r.withView(ctx, r.storeRef(a.goalCopy, a.kind, side.AccessUntouched), use)
+			return r.withView(ctx, r.storeRef(a.goalCopy, a.kind, side.AccessReadOnly), use)
 		},
 	}
 	writeWorkload := func(store storecheck.Store) (storecheck.Result, error) {
@@ -158,7 +158,7 @@ func (t *trial) storeCodeProblem() string {
 	if problem := t.run.program.Release.Problem(loopx.Layout{Kind: t.kind}); problem != nil {
 		return problem.Detail
 	}
-	size := storeSizeFunc(t.run.storeRef(t.at, t.kind, side.AccessUntouched))
+	size := storeSizeFunc(t.run.storeRef(t.at, t.kind, side.AccessReadOnly))
 	switch {
 	case t.kind == authority.KindFile:
 		if bytes, err := size(); err == nil && bytes > t.run.Stores.JournalLimit() {
@@ -203,7 +203,7 @@ func (t *trial) describeStore() storecheck.Store {
 	refOf := func(goal string) side.Ref {
 		at := t.at
 		at.place, _ = authority.NewPlace(at.place.Root(), goal) // the root is valid, and so are the check's Goal ids
-		return t.run.storeRef(at, t.kind, side.AccessUntouched)
+		return t.run.storeRef(at, t.kind, side.AccessReadOnly)
 	}
 	own := refOf(t.at.place.GoalID())
 	var identity authority.Identity

@@ -21,7 +21,7 @@ import (
 )
 
 // tinyJournalLimit makes every journal too long for LoopX.
-type tinyJournalLimit struct{ side.Stores }
+type tinyJournalLimit struct{ side.Drivers }
 
 func (tinyJournalLimit) JournalLimit() int64 { return 10 }
 

@@ -95,7 +95,7 @@ func (r *run) continueLeaseEpochs(ctx context.Context) error {
 	}
 	from := r.source
 	from.Retained = filepath.Join(r.base.place.Root(), filepath.FromSlash(archive.Where))
-	first, err := side.Ask(ctx, r.Stores, from, side.History.Load)
+	first, err := side.Query(ctx, r.Stores, from, side.History.Load)
 	if err != nil {
 		return err
 	}

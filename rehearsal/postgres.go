@@ -37,7 +37,7 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 		Identity: s.StoreIdentity,
 		Tenant:   s.TenantID,
 	}
-	r.remote = &remoteSource{ref: source.Live(selected, side.AccessUntouched)}
+	r.remote = &remoteSource{ref: source.Live(selected, side.AccessReadOnly)}
 	seen, err := r.Stores.Glance(ctx, r.remote.ref)
 	if err != nil {
 		return err
@@ -59,7 +59,7 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 func (r *run) duplicateGoalCopy(ctx context.Context, from goalCopy, kind authority.Kind, dir string) (goalCopy, error) {
 	to, err := from.duplicate(ctx, dir)
 	if err == nil && kind == authority.KindPostgreSQL {
-		_, err = r.copyRows(ctx, r.storeRef(from, kind, side.AccessUntouched), &to)
+		_, err = r.copyRows(ctx, r.storeRef(from, kind, side.AccessReadOnly), &to)
 	}
 	return to, err
 }
@@ -89,7 +89,7 @@ func (r *run) copyRows(ctx context.Context, from side.Ref, to *goalCopy) (lineag
 	}
 	ref.Identity = server.Identity
 	ref.CandidateID = r.ID
-	if lineage, err = g.CopyInto(ctx, side.Rows{From: from}, ref); err != nil {
+	if lineage, err = g.CopyInto(ctx, side.CopyRequest{From: from}, ref); err != nil {
 		return lineage, err
 	}
 	if err := openCandidate(ctx, &g, ref, authority.Lead{Root: host.Place.ID, Name: host.Place.Name}); err != nil {
@@ -111,7 +111,7 @@ func openCandidate(ctx context.Context, g *side.Goal, ref side.Ref, owner author
 		return err
 	}
 	err = g.With(ctx, ref, func(store side.History) error {
-		if standing, able := store.(side.Standing); able {
+		if standing, able := store.(side.ServerStore); able {
 			return standing.ReleaseCandidate(ctx, ref.CandidateID, candidate.End)
 		}
 		return errors.ErrUnsupported
@@ -121,7 +121,7 @@ func openCandidate(ctx context.Context, g *side.Goal, ref side.Ref, owner author
 	}
 	ref.Lead = owner
 	return g.With(ctx, ref, func(store side.History) error {
-		if led, able := store.(side.Led); able {
+		if led, able := store.(side.OwnedStore); able {
 			return led.Claim(ctx, false)
 		}
 		return errors.ErrUnsupported

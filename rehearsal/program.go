@@ -129,7 +129,7 @@ func (c goalCopy) register(source []byte, agents ...string) (loopx.Goal, error) 
 }
 
 func (t *trial) loadHead(ctx context.Context) (authority.Head, error) {
-	return side.Ask(ctx, t.run.Stores, t.run.storeRef(t.at, t.kind, side.AccessUntouched), side.History.Load)
+	return side.Query(ctx, t.run.Stores, t.run.storeRef(t.at, t.kind, side.AccessReadOnly), side.History.Load)
 }
 
 // explainRunError omits the error for a path, which the screen shows on a line of its own.

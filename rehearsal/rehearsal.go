@@ -304,7 +304,7 @@ func (r *run) inspectSource(ctx context.Context) error {
 		r.mayBeHealedByMove = check.MayBeHealedByMove(seen.Legacy)
 		r.orphanedWaiters = check.FindOrphanedWaiters(seen.Legacy)
 	}
-	r.source = r.storeRef(r.base, r.kind, side.AccessUntouched)
+	r.source = r.storeRef(r.base, r.kind, side.AccessReadOnly)
 	store, err := r.Stores.Open(ctx, r.source)
 	if err != nil {
 		return err

@@ -92,12 +92,12 @@ func assertChecksPassed(t *testing.T, report *evidence.Rehearsal) {
 
 // alteringStores opens SQLite stores that alter the events of one operation.
 type alteringStores struct {
-	side.Stores
+	side.Drivers
 	operationID string
 }
 
 func (s alteringStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	opened, err := s.Stores.Open(ctx, ref)
+	opened, err := s.Drivers.Open(ctx, ref)
 	if err != nil || ref.Kind != authority.KindSQLite || ref.Access != side.AccessWrite {
 		return opened, err
 	}

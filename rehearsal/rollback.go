@@ -114,7 +114,7 @@ func (r *run) verifyRollback(ctx context.Context, a *arm, before authority.Canon
 	var compared []parity.Arm
 	sides := []*arm{control, a}
 	all, errs := r.openViews(ctx, sides, func(a *arm) side.Ref {
-		return r.storeRef(a.goalCopy, r.kind, side.AccessUntouched)
+		return r.storeRef(a.goalCopy, r.kind, side.AccessReadOnly)
 	})
 	defer closeAll(all)
 	for i, o := range all {

@@ -19,7 +19,7 @@ func (r *run) loadHeadBeforeRollback(ctx context.Context, a *arm) (authority.Can
 	if r.kind != authority.KindLegacy {
 		return nil, nil
 	}
-	now, err := side.Ask(ctx, r.Stores, r.storeRef(a.goalCopy, a.kind, side.AccessUntouched), side.History.Load)
+	now, err := side.Query(ctx, r.Stores, r.storeRef(a.goalCopy, a.kind, side.AccessReadOnly), side.History.Load)
 	return now.Projection, err
 }
 

@@ -93,7 +93,7 @@ func (r *run) recheckSource(ctx context.Context) error {
 
 // findForeignChanges lists what something other than agents has changed, and counts the agents' commits.
 func (r *run) findForeignChanges(ctx context.Context, now fileStates) (changed []string, commits uint64, err error) {
-	source := r.storeRef(goalCopy{place: r.Place}, r.kind, side.AccessUntouched)
+	source := r.storeRef(goalCopy{place: r.Place}, r.kind, side.AccessReadOnly)
 	store := pathInCopy(r.Place, source.Path)
 	if r.remote != nil {
 		source = r.remote.ref
@@ -114,7 +114,7 @@ func (r *run) findForeignChanges(ctx context.Context, now fileStates) (changed [
 	if len(changed) > 0 || r.kind == authority.KindLegacy {
 		return changed, 0, nil
 	}
-	commits, err = side.Patiently(ctx, source, func(ref side.Ref) (uint64, error) {
+	commits, err = side.ReadWithFallback(ctx, source, func(ref side.Ref) (uint64, error) {
 		return r.countAgentCommits(ctx, ref)
 	})
 	class, _ := authority.ReasonOf(err)
@@ -131,8 +131,8 @@ func (r *run) describeMarkdownChange(ctx context.Context, now fileStates) string
 		return ""
 	}
 	files := nameSourceFiles(r.Registration, changed)
-	source := r.storeRef(goalCopy{place: r.Place, registration: r.Registration}, r.kind, side.AccessUntouched)
-	current, err := side.Ask(ctx, r.Stores, source, side.History.Load)
+	source := r.storeRef(goalCopy{place: r.Place, registration: r.Registration}, r.kind, side.AccessReadOnly)
+	current, err := side.Query(ctx, r.Stores, source, side.History.Load)
 	if err != nil {
 		return files + " changed, and could not be read again: " + hold.FirstLine(err)
 	}

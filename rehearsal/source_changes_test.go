@@ -208,7 +208,7 @@ func (s *testSetup) runStatus() {
 	s.Helper()
 	status, err := s.flow().Status(s.Context())
 	require.NoError(s, err)
-	require.NoError(s, side.Remember(s.Context(), s.flow().Goal(), status.Position.Newest()))
+	require.NoError(s, side.SaveLastSeen(s.Context(), s.flow().Goal(), status.Position.Newest()))
 }
 
 func TestSQLiteCheckpointIsNoChangeToTheSource_Slow(t *testing.T) {

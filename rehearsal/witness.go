@@ -19,7 +19,7 @@ import (
 // not being written to, and are tested on deliberately corrupted copies of each. Both fields are required;
 // store.Opener and its method Witness serve.
 type Readers struct {
-	Stores side.Stores
+	Stores side.Drivers
 	// History opens a store for the witness. Calling release closes it.
 	History func(name string, ref side.Ref) (history *witness.History, release func() error, err error)
 }
@@ -262,7 +262,7 @@ func (w Readers) readMarkdownFiles(ctx context.Context, a Standing, stores []*wi
 // checkMarkdownHead compares the head that this program builds from Markdown files with what the witness
 // read.
 func (w Readers) checkMarkdownHead(ctx context.Context, a Standing, r *witness.FilesReading, said *Testimony) error {
-	head, err := side.Ask(ctx, w.Stores, a.Ref, side.History.Load)
+	head, err := side.Query(ctx, w.Stores, a.Ref, side.History.Load)
 	if err != nil {
 		return err
 	}

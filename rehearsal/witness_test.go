@@ -17,7 +17,7 @@ import (
 var independentReaders = rehearsal.Readers{Stores: store.Opener{}, History: store.Opener{}.Witness}
 
 func (s *testSetup) journalRef() side.Ref {
-	return (&side.Goal{Place: s.config.Place}).Ref(authority.KindFile, side.AccessUntouched)
+	return (&side.Goal{Place: s.config.Place}).Ref(authority.KindFile, side.AccessReadOnly)
 }
 
 func TestWitnessAcceptsEqualStores(t *testing.T) {

@@ -102,12 +102,12 @@ func TestCommitBeyondTheHeadOfAJournalIsRefused(t *testing.T) {
 
 // rewordingStores opens stores of some kinds that alter a Todo's note whenever they commit it.
 type rewordingStores struct {
-	side.Stores
+	side.Drivers
 	kinds []authority.Kind
 }
 
 func (s rewordingStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	opened, err := s.Stores.Open(ctx, ref)
+	opened, err := s.Drivers.Open(ctx, ref)
 	if err != nil || !slices.Contains(s.kinds, ref.Kind) || ref.Access != side.AccessWrite {
 		return opened, err
 	}

@@ -204,7 +204,7 @@ func observeAuthority(ctx context.Context, flow *cutover.Flow, now fence.Verdict
 	if now.Blocked {
 		o.Authority, o.Blocked = "", now.Reason
 	}
-	trips, err := flow.Goal().Tripped(ctx, c.Manifest, true)
+	trips, err := flow.Goal().FindViolations(ctx, c.Manifest, true)
 	if err != nil {
 		o.Unread = hold.AsRefusal(err).Reason
 	}

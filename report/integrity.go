@@ -32,7 +32,7 @@ func verifyManifest(ctx context.Context, flow *cutover.Flow) (*evidence.Integrit
 		add(store, verification{s.Problem, s.Gone, s.Pruned, s.Unread})
 	}
 	for _, f := range proof.Files {
-		file := evidence.Finding{Part: f.File, What: f.Called(), Where: f.Where}
+		file := evidence.Finding{Part: f.File, What: f.Describe(), Where: f.Where}
 		add(file, verification{f.Problem, f.Gone, f.Pruned, f.Unread})
 	}
 	if err != nil && len(integrity.Findings) == 0 {

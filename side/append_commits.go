@@ -11,7 +11,7 @@ import (
 
 // appendCommitsToDatabase appends commits to the database that a rollback is rebuilding. The database
 // assigns its own revisions to them. Copying continues where an interrupted run stopped.
-func (g *Goal) appendCommitsToDatabase(ctx context.Context, to Ref, rows Rows) (err error) {
+func (g *Goal) appendCommitsToDatabase(ctx context.Context, to Ref, request CopyRequest) (err error) {
 	candidate, err := g.Stores.Candidate(ctx, to)
 	if err != nil {
 		return err
@@ -21,7 +21,7 @@ func (g *Goal) appendCommitsToDatabase(ctx context.Context, to Ref, rows Rows) (
 	if err != nil {
 		return err
 	}
-	for tx, err := range g.readVerifiedCommits(ctx, rows, at) {
+	for tx, err := range g.readVerifiedCommits(ctx, request, at) {
 		if err != nil {
 			return err
 		}
@@ -33,7 +33,7 @@ func (g *Goal) appendCommitsToDatabase(ctx context.Context, to Ref, rows Rows) (
 	if err := candidate.Seal(ctx); err != nil {
 		return err
 	}
-	return checkEndCursor(at, rows.Through)
+	return checkEndCursor(at, request.Through)
 }
 
 func checkEndCursor(got, end authority.Cursor) error {
@@ -46,17 +46,18 @@ func checkEndCursor(got, end authority.Cursor) error {
 // readVerifiedCommits yields the commits of rows.From that follow the given cursor, up to
 // rows.Through, and verifies them as it reads. Reading starts at the nearest position that was
 // verified before.
-func (g *Goal) readVerifiedCommits(ctx context.Context, rows Rows, after authority.Cursor) iter.Seq2[authority.Transaction, error] {
+func (g *Goal) readVerifiedCommits(ctx context.Context, request CopyRequest,
+	after authority.Cursor) iter.Seq2[authority.Transaction, error] {
 	var from *authority.Bookmark
-	for _, b := range rows.Proved {
+	for _, b := range request.Proved {
 		if b.Cursor > 0 && b.Cursor <= after && (from == nil || b.Cursor > from.Cursor) {
 			from = &b
 		}
 	}
 	return func(yield func(authority.Transaction, error) bool) {
-		err := g.With(ctx, rows.From, func(store History) error {
+		err := g.With(ctx, request.From, func(store History) error {
 			_, err := g.AuditAgain(ctx, store, from, func(row authority.Row) error {
-				if row.Cursor > rows.Through || row.Cursor > after && !yield(row.Transaction, nil) {
+				if row.Cursor > request.Through || row.Cursor > after && !yield(row.Transaction, nil) {
 					return errStop
 				}
 				return nil

@@ -26,7 +26,7 @@ func (s *growing) Close() error { return nil }
 
 // oneStore opens the same store for every reference.
 type oneStore struct {
-	Stores
+	Drivers
 	store History
 }
 
@@ -37,7 +37,7 @@ func TestRowsEndAtTheBoundCursorOrWhereTheReaderStops(t *testing.T) {
 		store := &growing{}
 		g := &Goal{Stores: oneStore{store: store}}
 		var got []authority.Cursor
-		g.readVerifiedCommits(t.Context(), Rows{Through: 5}, 2)(func(row authority.Transaction, err error) bool {
+		g.readVerifiedCommits(t.Context(), CopyRequest{Through: 5}, 2)(func(row authority.Transaction, err error) bool {
 			got = append(got, row.Cursor)
 			return err == nil && row.Cursor != stopAt
 		})

@@ -51,14 +51,19 @@ func (g *Goal) cachedHistorySummary(ctx context.Context, ref Ref, cursor authori
 
 // cachedVerification is like cachedHistorySummary, but also returns the head. In addition, the
 // history must contain the last commit that the manifest records for the source.
-func (g *Goal) cachedVerification(ctx context.Context, ref Ref, cursor authority.Cursor, source manifest.Binding) (p Proof, ok bool) {
+func (g *Goal) cachedVerification(ctx context.Context, ref Ref,
+	cursor authority.Cursor, source manifest.Binding) (p Verification, ok bool) {
 	ok = g.withVerifiedSnapshot(ctx, ref, cursor, func(view authority.View) error {
 		page, err := view.Scan(ctx, source.Cursor-1, 1)
 		if err != nil || len(page.Transactions) != 1 || page.Transactions[0].Revision != source.Revision {
 			return errNotCached
 		}
 		newest, err := view.Load(ctx)
-		p = Proof{Lineage: view.Lineage(), Head: bytes.Clone(newest.Projection), Fields: head.FieldManifest(newest.Projection)}
+		p = Verification{
+			Lineage: view.Lineage(),
+			Head:    bytes.Clone(newest.Projection),
+			Fields:  head.FieldManifest(newest.Projection),
+		}
 		return err
 	})
 	return p, ok
@@ -80,7 +85,7 @@ func (g *Goal) Revisions(ctx context.Context, ref Ref, pinned manifest.Binding, 
 	}
 	if g.withVerifiedSnapshot(ctx, ref, pinned.Cursor, func(view authority.View) error {
 		outliner, ok := view.(authority.Outliner)
-		if !ok || SameEnd(pinned, view.Lineage()) != nil {
+		if !ok || CheckSameHistory(pinned, view.Lineage()) != nil {
 			return errNotCached
 		}
 		const pageRows = 64
@@ -102,5 +107,5 @@ func (g *Goal) Revisions(ctx context.Context, ref Ref, pinned manifest.Binding, 
 	if err != nil {
 		return err
 	}
-	return SameEnd(pinned, lineage)
+	return CheckSameHistory(pinned, lineage)
 }

@@ -41,9 +41,9 @@ func Authorize(g *Goal, principal string) error {
 	return refusal
 }
 
-// Denied returns a hold if principal may not execute a plan, so that the operator learns this from
+// PermissionHolds returns a hold if principal may not execute a plan, so that the operator learns this from
 // the preview and not from the execution.
-func Denied(g *Goal, principal string) ([]hold.Hold, error) {
+func PermissionHolds(g *Goal, principal string) ([]hold.Hold, error) {
 	err := Authorize(g, principal)
 	if err == nil {
 		return nil, nil

@@ -16,17 +16,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// baseStore implements Store for a single file that moves by rename. Every kind of store embeds it
+// baseStore implements Endpoint for a single file that moves by rename. Every kind of store embeds it
 // and overrides the methods that differ.
 type baseStore struct {
 	g       *Goal
 	m       *manifest.Manifest
 	binding manifest.Binding
-	end     End
+	role    Role
 }
 
 // Traits reports that a file can be read and pre-copied while the Goal is live.
-func (s baseStore) Traits() Traits { return Traits{Follows: true, Ahead: true} }
+func (s baseStore) Traits() StoreTraits { return StoreTraits{CanReadLive: true, CanPreCopy: true} }
 
 func (s baseStore) defaultLocationRef(access Access) Ref {
 	ref := s.g.Ref(s.binding.Kind, access)
@@ -38,7 +38,7 @@ func (s baseStore) defaultLocationRef(access Access) Ref {
 // manifest's entry for the store. If the running command is taking this store out of use, its plan
 // may have verified a later cursor, which is returned instead.
 func (s baseStore) lastVerifiedCursor() authority.Cursor {
-	leaves := s.end == Source && s.m.Promotion == nil || s.end == Target && s.m.Rollback != nil
+	leaves := s.role == Source && s.m.Promotion == nil || s.role == Target && s.m.Rollback != nil
 	if !leaves || s.m.Intent == nil {
 		return s.binding.Cursor
 	}
@@ -46,7 +46,7 @@ func (s baseStore) lastVerifiedCursor() authority.Cursor {
 }
 
 // Ref returns a reference to the file in the given location.
-func (s baseStore) Ref(place Place, access Access) (Ref, error) {
+func (s baseStore) Ref(place Location, access Access) (Ref, error) {
 	ref := s.defaultLocationRef(access)
 	path, err := s.pathAt(place)
 	ref.Path = path
@@ -54,11 +54,11 @@ func (s baseStore) Ref(place Place, access Access) (Ref, error) {
 }
 
 // pathAt returns the store's path in the given location.
-func (s baseStore) pathAt(place Place) (string, error) {
-	inPlace, id := s.defaultLocationRef(AccessUntouched).Path, s.m.MigrationID
+func (s baseStore) pathAt(place Location) (string, error) {
+	inPlace, id := s.defaultLocationRef(AccessReadOnly).Path, s.m.MigrationID
 	base := filepath.Base(inPlace)
 	switch {
-	case place == OwnPlace:
+	case place == DefaultLocation:
 		return inPlace, nil
 	case place == Retired:
 		return filepath.Join(s.g.Folder.Retired(id), base), nil
@@ -66,7 +66,7 @@ func (s baseStore) pathAt(place Place) (string, error) {
 		return s.quarantinePath(s.attemptIDForFileNames() + "-"), nil
 	case place == Quarantine:
 		return s.quarantinePath(""), nil
-	case s.end == Source:
+	case s.role == Source:
 		return filepath.Join(s.g.Folder.Staging(id), "export", base), nil
 	case s.binding.Elsewhere:
 		host, err := s.g.Folder.LoadHost()
@@ -76,13 +76,14 @@ func (s baseStore) pathAt(place Place) (string, error) {
 }
 
 func (s baseStore) quarantinePath(prefix string) string {
-	return filepath.Join(s.g.Folder.Quarantine(s.m.MigrationID), prefix+filepath.Base(s.defaultLocationRef(AccessUntouched).Path))
+	name := filepath.Base(s.defaultLocationRef(AccessReadOnly).Path)
+	return filepath.Join(s.g.Folder.Quarantine(s.m.MigrationID), prefix+name)
 }
 
 // attemptIDForFileNames identifies the current attempt at a migration or rollback, so that the
 // files that different attempts discard get different names.
 func (s baseStore) attemptIDForFileNames() string {
-	if s.end == Source && s.m.Intent != nil {
+	if s.role == Source && s.m.Intent != nil {
 		return "export-" + authority.DigestOf([]byte(s.m.Intent.OperationID)).String()[:16]
 	}
 	if s.m.Fence == nil {
@@ -91,54 +92,54 @@ func (s baseStore) attemptIDForFileNames() string {
 	return strconv.FormatInt(s.m.Fence.FrozenAt.UnixMilli(), 10)
 }
 
-// Now returns the first location in which the file exists, trying the default location last.
-func (s baseStore) Now(access Access) (Ref, error) {
-	places := []Place{Retired, OwnPlace}
-	if s.end == Target {
-		places = []Place{Staged, Quarantine, OwnPlace}
+// CurrentRef returns the first location in which the file exists, trying the default location last.
+func (s baseStore) CurrentRef(access Access) (Ref, error) {
+	places := []Location{Retired, DefaultLocation}
+	if s.role == Target {
+		places = []Location{Staged, Quarantine, DefaultLocation}
 	}
 	for _, place := range places {
 		ref, err := s.Ref(place, access)
 		if err != nil || s.binding.Elsewhere {
 			return ref, err
 		}
-		if there, err := Exists(ref.Path); there || err != nil {
+		if exists, err := Exists(ref.Path); exists || err != nil {
 			return ref, err
 		}
 	}
 	return s.Ref(places[len(places)-1], access)
 }
 
-// Taken returns the path of the default location if any file is there.
-func (s baseStore) Taken(context.Context) (string, error) {
-	inPlace := s.defaultLocationRef(AccessUntouched).Path
-	there, err := Exists(inPlace)
-	if !there {
+// FindOccupant returns the path of the default location if any file is there.
+func (s baseStore) FindOccupant(context.Context) (string, error) {
+	inPlace := s.defaultLocationRef(AccessReadOnly).Path
+	exists, err := Exists(inPlace)
+	if !exists {
 		return "", err
 	}
 	return s.g.Place.Rel(inPlace), err
 }
 
-// Close only syncs the journal's folder, because a plain file has no fence of its own. The sync is
+// Fence only syncs the journal's folder, because a plain file has no fence of its own. The sync is
 // needed because the file's content is final from now on, and the last writer may have died after
 // renaming the file but before syncing the folder.
-func (s baseStore) Close(context.Context, string, func() error) error {
+func (s baseStore) Fence(context.Context, string, func() error) error {
 	if err := faultio.SyncDir(s.g.Place.FileDir()); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// Open does nothing, because a plain file has no fence to lift.
-func (s baseStore) Open(context.Context, string) error { return nil }
+// Unfence does nothing, because a plain file has no fence to lift.
+func (s baseStore) Unfence(context.Context, string) error { return nil }
 
-// Load copies the commits into the candidate in staging.
-func (s baseStore) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
-	staged, err := s.Ref(Staged, AccessUntouched)
+// CopyInto copies the commits into the candidate in staging.
+func (s baseStore) CopyInto(ctx context.Context, request CopyRequest) (authority.Lineage, error) {
+	staged, err := s.Ref(Staged, AccessReadOnly)
 	if err != nil {
 		return authority.Lineage{}, err
 	}
-	return s.g.CopyInto(ctx, rows, staged)
+	return s.g.CopyInto(ctx, request, staged)
 }
 
 // batchingCandidate is a candidate that collects commits in memory and writes them when it is
@@ -147,11 +148,11 @@ type batchingCandidate interface {
 	WatchPublishes(func(done, total uint64))
 }
 
-// CopyInto brings a candidate up to date with the store rows.From, and returns that store's lineage.
+// CopyInto brings a candidate up to date with the store request.From, and returns that store's lineage.
 // It reports "copy" progress as soon as the candidate may have changed.
-func (g *Goal) CopyInto(ctx context.Context, rows Rows, to Ref) (lineage authority.Lineage, err error) {
+func (g *Goal) CopyInto(ctx context.Context, request CopyRequest, to Ref) (lineage authority.Lineage, err error) {
 	if to.Path != "" {
-		if err := g.Stores.Suits(Nearest(filepath.Dir(to.Path))); err != nil {
+		if err := g.Stores.Suits(NearestExistingDir(filepath.Dir(to.Path))); err != nil {
 			return lineage, err
 		}
 	}
@@ -161,23 +162,23 @@ func (g *Goal) CopyInto(ctx context.Context, rows Rows, to Ref) (lineage authori
 	}
 	defer Closing(candidate, &err)
 	var from *authority.Bookmark
-	if len(rows.Proved) > 0 {
-		from = &rows.Proved[0]
+	if len(request.Proved) > 0 {
+		from = &request.Proved[0]
 	}
-	tell := func(done, total uint64) {
-		g.Tell(Progress{Act: "copy", Arm: string(to.Kind), Done: done, Total: total})
+	report := func(done, total uint64) {
+		g.ReportProgress(Progress{Act: "copy", Arm: string(to.Kind), Done: done, Total: total})
 	}
 	var watch bootstrap.Watch
 	if p, ok := candidate.(batchingCandidate); ok {
-		p.WatchPublishes(tell)
+		p.WatchPublishes(report)
 	} else {
-		tell(0, 0)
-		watch = func(row authority.Row) { tell(uint64(row.Cursor), 0) }
+		report(0, 0)
+		watch = func(row authority.Row) { report(uint64(row.Cursor), 0) }
 	}
-	if rows.archive != nil {
-		return bootstrap.Copy(ctx, rows.archive, nil, candidate, watch)
+	if request.archive != nil {
+		return bootstrap.Copy(ctx, request.archive, nil, candidate, watch)
 	}
-	err = g.With(ctx, rows.From, func(source History) error {
+	err = g.With(ctx, request.From, func(source History) error {
 		lineage, err = bootstrap.Copy(ctx, source, from, candidate, watch)
 		if _, reason := authority.ReasonOf(err); reason == authority.ReasonRewritten {
 			lineage, err = bootstrap.Copy(ctx, source, nil, candidate, watch)
@@ -187,19 +188,19 @@ func (g *Goal) CopyInto(ctx context.Context, rows Rows, to Ref) (lineage authori
 	return lineage, err
 }
 
-// Enter moves the store from staging to its default location. In a rollback, an unexpected file
+// Install moves the store from staging to its default location. In a rollback, an unexpected file
 // there is quarantined first, if the operator accepted the hold for that path.
-func (s baseStore) Enter(context.Context) error {
+func (s baseStore) Install(context.Context) error {
 	staged, err := s.pathAt(Staged)
 	if err != nil {
 		return err
 	}
-	inPlace := s.defaultLocationRef(AccessUntouched).Path
+	inPlace := s.defaultLocationRef(AccessReadOnly).Path
 	built, err := Exists(staged)
 	if err != nil {
 		return err
 	}
-	if built && s.end == Source && acceptsWriteToRetiredStore(s.m, s.g.Place.Rel(inPlace)) {
+	if built && s.role == Source && acceptsWriteToRetiredStore(s.m, s.g.Place.Rel(inPlace)) {
 		if err := moveWithoutOverwrite(inPlace, s.quarantinePath("found-")); err != nil {
 			return err
 		}
@@ -207,20 +208,20 @@ func (s baseStore) Enter(context.Context) error {
 	return moveWithoutOverwrite(staged, inPlace)
 }
 
-// Leave moves the store out of staging, or out of the default location if it was installed there.
-func (s baseStore) Leave(ctx context.Context, to Place) error {
+// Retire moves the store out of staging, or out of the default location if it was installed there.
+func (s baseStore) Retire(ctx context.Context, to Location) error {
 	if s.binding.Elsewhere {
 		return nil // a store at a path that the operator chose is left there
 	}
 	return s.moveTo(to, func() (bool, error) { return s.isInstalled(ctx) })
 }
 
-func (s baseStore) moveTo(to Place, installed func() (bool, error)) error {
+func (s baseStore) moveTo(to Location, installed func() (bool, error)) error {
 	path, err := s.pathAt(to)
 	if err != nil {
 		return err
 	}
-	inPlace := s.defaultLocationRef(AccessUntouched).Path
+	inPlace := s.defaultLocationRef(AccessReadOnly).Path
 	if to == Retired {
 		return moveWithoutOverwrite(inPlace, path)
 	}
@@ -231,11 +232,11 @@ func (s baseStore) moveTo(to Place, installed func() (bool, error)) error {
 	if built, err := Exists(from); err != nil {
 		return err
 	} else if !built {
-		there, err := installed()
+		exists, err := installed()
 		if err != nil {
 			return err
 		}
-		if there {
+		if exists {
 			from = inPlace
 		}
 	}
@@ -257,10 +258,10 @@ func (s baseStore) moveTo(to Place, installed func() (bool, error)) error {
 // another name in the quarantine if a file is already there. That happens when a manifest from before
 // a rollback was restored over the runtime root. Only a staged copy may go to Discarded instead of
 // Quarantine, because such a copy has no commits of its own.
-func (s baseStore) chooseUnusedPath(from, path string, to Place) (string, error) {
+func (s baseStore) chooseUnusedPath(from, path string, to Location) (string, error) {
 	staged, errStaged := Exists(from)
 	taken, errTaken := Exists(path)
-	if to == Quarantine && staged && taken && from != s.defaultLocationRef(AccessUntouched).Path {
+	if to == Quarantine && staged && taken && from != s.defaultLocationRef(AccessReadOnly).Path {
 		return s.pathAt(Discarded)
 	}
 	if to == Discarded && staged && taken { // a resumed command is being undone for the second time
@@ -269,8 +270,8 @@ func (s baseStore) chooseUnusedPath(from, path string, to Place) (string, error)
 	return path, errors.Join(errStaged, errTaken)
 }
 
-// List adds a quarantined or discarded file to the manifest, with the digest of its content.
-func (s baseStore) List(_ context.Context, place Place) error {
+// RecordSetAside adds a quarantined or discarded file to the manifest, with the digest of its content.
+func (s baseStore) RecordSetAside(_ context.Context, place Location) error {
 	if s.binding.Elsewhere || place == Staged || place == Retired {
 		return nil
 	}
@@ -285,33 +286,33 @@ func (s baseStore) List(_ context.Context, place Place) error {
 // source there only after verifying it, so a file that is there in an earlier phase is something
 // else.
 func (s baseStore) isInstalled(ctx context.Context) (bool, error) {
-	if s.end == Source {
+	if s.role == Source {
 		return s.m.Phase == manifest.PhaseExported, nil
 	}
-	ref := s.defaultLocationRef(AccessUntouched)
-	if there, err := Exists(ref.Path); err != nil || !there {
+	ref := s.defaultLocationRef(AccessReadOnly)
+	if exists, err := Exists(ref.Path); err != nil || !exists {
 		return false, err
 	}
 	there, err := s.g.Stores.Glance(ctx, ref)
 	return err == nil && there.Identity == s.binding.Identity, err
 }
 
-// Return moves a retired source or a quarantined target back to the default location.
-func (s baseStore) Return(context.Context) error {
-	rest := Quarantine
-	if s.end == Source {
-		rest = Retired
+// MoveBack moves a retired source or a quarantined target back to the default location.
+func (s baseStore) MoveBack(context.Context) error {
+	location := Quarantine
+	if s.role == Source {
+		location = Retired
 	}
-	path, err := s.pathAt(rest)
+	path, err := s.pathAt(location)
 	if err != nil {
 		return err
 	}
-	return moveWithoutOverwrite(path, s.defaultLocationRef(AccessUntouched).Path)
+	return moveWithoutOverwrite(path, s.defaultLocationRef(AccessReadOnly).Path)
 }
 
-// Settle quarantines the retired source after a rollback has installed a copy of it.
-func (s baseStore) Settle(ctx context.Context) error {
-	if s.end == Target {
+// CleanUp quarantines the retired source after a rollback has installed a copy of it.
+func (s baseStore) CleanUp(ctx context.Context) error {
+	if s.role == Target {
 		return nil
 	}
 	retired, err := s.pathAt(Retired)
@@ -359,18 +360,18 @@ func (s baseStore) addQuarantineToManifest(q manifest.Quarantined) {
 // moveWithoutOverwrite renames a file without overwriting another. It does nothing if the file to
 // move does not exist, so it can be repeated after a crash.
 func moveWithoutOverwrite(from, to string) error {
-	there, err := Exists(to)
+	isOccupied, err := Exists(to)
 	if err != nil {
 		return err
 	}
-	here, err := Exists(from)
+	isPresent, err := Exists(from)
 	switch {
 	case err != nil:
 		return err
-	case there && here:
+	case isOccupied && isPresent:
 		return hold.Refuse(hold.KindUnproved, "both_places_taken", "%s exists at both its old and its new location; "+
 			"neither was overwritten: find out which is right, and move the other away", filepath.Base(from))
-	case !here:
+	case !isPresent:
 		return nil // already moved, or never there; callers read back the files that must exist
 	}
 	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {
@@ -379,10 +380,10 @@ func moveWithoutOverwrite(from, to string) error {
 	return atomicfile.Move(from, to)
 }
 
-// Rebuilds reports whether this rollback must rebuild the source from the target's whole history.
+// MustRebuildSource reports whether this rollback must rebuild the source from the target's whole history.
 // That is the case if the retired source was written to, and the operator accepted the hold for that.
 // A rebuilt journal has the same revisions as before.
-func Rebuilds(m *manifest.Manifest) bool { return acceptsWriteToRetiredStore(m, "") }
+func MustRebuildSource(m *manifest.Manifest) bool { return acceptsWriteToRetiredStore(m, "") }
 
 // acceptsWriteToRetiredStore reports whether the operator accepted, for this rollback, the hold for a
 // write to the retired source. A non-empty record argument limits the check to the hold for that

@@ -21,10 +21,10 @@ import (
 // loses commits, these ids tell which operations were lost.
 const maxRememberedOperations = 100
 
-// Remember saves the newest commit that this host has seen in the authority, so that a later loss of
+// SaveLastSeen saves the newest commit that this host has seen in the authority, so that a later loss of
 // commits is noticed. It also saves the lease epochs, which it reads from the store if
 // lastSeen.Epochs is nil. For PostgreSQL it saves the ids of the most recent operations as well.
-func Remember(ctx context.Context, g *Goal, lastSeen manifest.Seen) error {
+func SaveLastSeen(ctx context.Context, g *Goal, lastSeen manifest.Seen) error {
 	before, err := g.Folder.Seen()
 	if err == nil && before.Covers(lastSeen) {
 		return nil
@@ -34,16 +34,17 @@ func Remember(ctx context.Context, g *Goal, lastSeen manifest.Seen) error {
 		lastSeen.Epochs = before.Epochs // keep the known epochs in case the head cannot be read now
 	}
 	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.Provider != authority.KindFile {
-		live := Beside(g, manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID})
+		live := QuickReadRef(g, manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID})
 		if !hasEpochs {
-			if now, err := Ask(ctx, g.Stores, live, History.Load); err == nil {
+			if now, err := Query(ctx, g.Stores, live, History.Load); err == nil {
 				lastSeen.Epochs = head.Of(now.Projection).Epochs()
 			}
 		}
-		_ = Outcomes{g}.withServerCommandLog(ctx, s.TenantID, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
-			lastSeen.Operations, err = t.Newest(ctx, maxRememberedOperations)
-			return err
-		})
+		_ = Outcomes{g}.withServerCommandLog(ctx, s.TenantID, authority.Lead{}, AccessReadOnly,
+			func(ctx context.Context, t CommandLog) (err error) {
+				lastSeen.Operations, err = t.Newest(ctx, maxRememberedOperations)
+				return err
+			})
 	} else if !hasEpochs {
 		if newest, err := peekAtJournal(ctx, g); err == nil && newest != nil {
 			lastSeen.Epochs = head.Of(newest).Epochs()
@@ -59,7 +60,7 @@ func Remember(ctx context.Context, g *Goal, lastSeen manifest.Seen) error {
 
 // peekAtJournal returns the journal's head without verifying it. Loading a journal would read all of it.
 func peekAtJournal(ctx context.Context, g *Goal) (newest authority.Canonical, err error) {
-	err = g.With(ctx, g.Ref(authority.KindFile, AccessUntouched), func(store History) (err error) {
+	err = g.With(ctx, g.Ref(authority.KindFile, AccessReadOnly), func(store History) (err error) {
 		if journal, is := store.(capability.Peeker); is {
 			_, newest, err = journal.Peek(ctx)
 		}
@@ -68,16 +69,16 @@ func peekAtJournal(ctx context.Context, g *Goal) (newest authority.Canonical, er
 	return newest, err
 }
 
-// Reserve makes a server refuse the operations whose commits were lost. It returns how many were
+// BlockOperations makes a server refuse the operations whose commits were lost. It returns how many were
 // not reserved before.
-func Reserve(ctx context.Context, g *Goal, survivor Ref, operations []string) (n int, err error) {
+func BlockOperations(ctx context.Context, g *Goal, survivor Ref, operations []string) (n int, err error) {
 	if survivor.Kind != authority.KindPostgreSQL || len(operations) == 0 {
 		return 0, nil
 	}
 	survivor.Access = AccessWrite
 	err = g.With(ctx, survivor, func(store History) (err error) {
-		t, able := store.(Trail)
-		if !able {
+		t, ok := store.(CommandLog)
+		if !ok {
 			return hold.Refuse(hold.KindRefused, "store_cannot_reserve", "the %s store cannot refuse operations", survivor.Kind)
 		}
 		n, err = t.Reserve(ctx, operations)
@@ -86,20 +87,20 @@ func Reserve(ctx context.Context, g *Goal, survivor Ref, operations []string) (n
 	return n, err
 }
 
-// ReserveRest makes the surviving store refuse the operations of commits that are being given up.
-// These are the commits that the abandoned store took after it was opened for writes. ReserveRest
+// BlockAbandonedOperations makes the surviving store refuse the operations of commits that are being given up.
+// These are the commits that the abandoned store took after it was opened for writes. BlockAbandonedOperations
 // does nothing unless the surviving store is a server, and it skips operations that cannot be read
 // from the abandoned store.
-func ReserveRest(ctx context.Context, g *Goal, m *manifest.Manifest) (int, error) {
+func BlockAbandonedOperations(ctx context.Context, g *Goal, m *manifest.Manifest) (int, error) {
 	surviving, abandoned, pinned := Source, Target, m.Target.Cursor
 	if m.Rollback != nil {
 		surviving, abandoned, pinned = Target, Source, m.Rollback.RolledBackFrom.Cursor
 	}
-	survivor, err := g.Store(m, surviving).Ref(OwnPlace, AccessWrite)
+	survivor, err := g.Endpoint(m, surviving).Ref(DefaultLocation, AccessWrite)
 	if err != nil || survivor.Kind != authority.KindPostgreSQL {
 		return 0, err
 	}
-	lost, err := g.Store(m, abandoned).Ref(OwnPlace, AccessUntouched)
+	lost, err := g.Endpoint(m, abandoned).Ref(DefaultLocation, AccessReadOnly)
 	if err != nil {
 		return 0, err
 	}
@@ -107,7 +108,7 @@ func ReserveRest(ctx context.Context, g *Goal, m *manifest.Manifest) (int, error
 	if ctx.Err() != nil {
 		return 0, ctx.Err()
 	}
-	return Reserve(ctx, g, survivor, operations)
+	return BlockOperations(ctx, g, survivor, operations)
 }
 
 // operationIDsAfterCursor returns the operation ids of a store's commits after cursor, as far as

@@ -34,14 +34,14 @@ func (g *Goal) compareStores(
 	options parity.Options,
 	names []string,
 	refs []Ref,
-	last *Proof,
+	last *Verification,
 	toMarkdown func(head []byte) []byte,
 ) (_ parity.Report, err error) {
 	arms, errs := make([]Arm, len(refs)), make([]error, 2*len(refs))
 	var views sync.WaitGroup
 	for i, ref := range refs {
 		arms[i].Watch = func(at authority.Cursor) {
-			g.Tell(Progress{Act: "verify", Arm: string(ref.Kind), Done: uint64(at), Beside: true})
+			g.ReportProgress(Progress{Act: "verify", Arm: string(ref.Kind), Done: uint64(at), Beside: true})
 		}
 		arms[i].Watch(0)
 		arms[i].Name, arms[i].Digest = names[i], fileHasher(ref)
@@ -73,14 +73,18 @@ func (g *Goal) compareStores(
 		if err != nil {
 			return parity.Report{}, err
 		}
-		*last = Proof{Lineage: view.Lineage(), Head: bytes.Clone(newest.Projection), Fields: head.FieldManifest(newest.Projection)}
+		*last = Verification{
+			Lineage: view.Lineage(),
+			Head:    bytes.Clone(newest.Projection),
+			Fields:  head.FieldManifest(newest.Projection),
+		}
 	}
 	return parity.Compare(ctx, compared, options)
 }
 
-// Unqualified returns the refusal for a comparison that did not pass. It returns nil if the
+// CheckParityPassed returns the refusal for a comparison that did not pass. It returns nil if the
 // comparison passed or report is nil.
-func Unqualified(report *parity.Report) error {
+func CheckParityPassed(report *parity.Report) error {
 	switch {
 	case report == nil || report.Verdict == parity.Qualified:
 		return nil
@@ -188,7 +192,7 @@ func limitArmsToMarkdownFields(arms []parity.Arm, toMarkdown func(head []byte) [
 // fileHasher returns a function that hashes a store's file, to check that a comparison did not
 // change it. It returns nil for a store that has no file or may be written meanwhile.
 func fileHasher(ref Ref) func(context.Context) (authority.Digest, error) {
-	if ref.Access != AccessUntouched || ref.Moving || ref.Path == "" {
+	if ref.Access != AccessReadOnly || ref.Moving || ref.Path == "" {
 		return nil
 	}
 	return func(ctx context.Context) (authority.Digest, error) { return checksumFile(ctx, ref.Path) }

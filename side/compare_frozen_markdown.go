@@ -17,7 +17,7 @@ const sourceWritten = "source_written"
 // Editors ignore the fence, so this also reports each change to the files themselves that a promotion would refuse.
 func ParityWithLiveFiles(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options) (parity.Report, error) {
 	report, err := Parity(ctx, g, m, options)
-	markdown, isMarkdown := g.Store(m, Source).(markdownStore)
+	markdown, isMarkdown := g.Endpoint(m, Source).(markdownStore)
 	if err != nil || !isMarkdown || report.Verdict == parity.Drifted {
 		return report, err
 	}

@@ -27,7 +27,7 @@ const (
 // migration. A consumer whose cursor is missing or unreadable is omitted, because no decision
 // depends on the list.
 func Consumers(g *Goal, m *manifest.Manifest, head authority.Head) (all []manifest.Consumer) {
-	if shown, found := Displayed(g, m, head); found {
+	if shown, found := FindRenderedCursor(g, m, head); found {
 		all = append(all, manifest.Consumer{Name: Display, Cursor: shown})
 	}
 	if cursor, found := newestCursorInRunHistory(filepath.Join(g.Place.Root(), "goals", g.Place.GoalID(), "runs", "index.jsonl")); found {
@@ -38,17 +38,17 @@ func Consumers(g *Goal, m *manifest.Manifest, head authority.Head) (all []manife
 
 // ConsumersIn returns the [Consumers] of a Goal whose target is now the authority.
 func ConsumersIn(ctx context.Context, g *Goal, m *manifest.Manifest) []manifest.Consumer {
-	head, err := Ask(ctx, g.Stores, Beside(g, m.Target), History.Load)
+	head, err := Query(ctx, g.Stores, QuickReadRef(g, m.Target), History.Load)
 	if err != nil {
 		return nil // the list is only informative, and the target is already verified
 	}
 	return Consumers(g, m, head)
 }
 
-// Displayed returns the cursor of the last commit that the state file shows. LoopX renders the file
+// FindRenderedCursor returns the cursor of the last commit that the state file shows. LoopX renders the file
 // after each change of a Todo, and writes the commit's revision into it. For a file that is unchanged
 // since it was imported, the result is the cursor of the import. m may be nil.
-func Displayed(g *Goal, m *manifest.Manifest, head authority.Head) (authority.Cursor, bool) {
+func FindRenderedCursor(g *Goal, m *manifest.Manifest, head authority.Head) (authority.Cursor, bool) {
 	state, err := legacy.ReadState(g.Registration.StateFile)
 	if err != nil {
 		return 0, false

@@ -17,15 +17,15 @@ import (
 // and renders the state file within moments.
 const gracePeriod = 2 * time.Second
 
-// KeptOpen returns a hold for each process that keeps the live SQLite database open for longer than
+// OpenDatabaseHolds returns a hold for each process that keeps the live SQLite database open for longer than
 // a LoopX command does. An open database is never moved, so such a process would prolong the
 // downtime.
-func KeptOpen(ctx context.Context, g *Goal, m *manifest.Manifest, live End) (holds []hold.Hold) {
-	old, is := g.Store(m, live).(sqliteStore)
+func OpenDatabaseHolds(ctx context.Context, g *Goal, m *manifest.Manifest, live Role) (holds []hold.Hold) {
+	old, is := g.Endpoint(m, live).(sqliteStore)
 	if !is {
 		return nil
 	}
-	database := old.defaultLocationRef(AccessUntouched).Path
+	database := old.defaultLocationRef(AccessReadOnly).Path
 	last := system.DatabaseUsers(database)
 	stay := slices.Clone(last)
 	for until := time.Now().Add(gracePeriod); len(stay) > 0 && time.Now().Before(until); {

@@ -16,22 +16,23 @@ import (
 // the retired source, and is put back when the target is taken out of use.
 
 func (s baseStore) displacedStorePath() string {
-	return filepath.Join(s.g.Folder.Retired(s.m.MigrationID), "displaced-"+filepath.Base(s.defaultLocationRef(AccessUntouched).Path))
+	name := filepath.Base(s.defaultLocationRef(AccessReadOnly).Path)
+	return filepath.Join(s.g.Folder.Retired(s.m.MigrationID), "displaced-"+name)
 }
 
 // findStoreBlockingInstall returns the path of a store that occupies the target's default location
 // and may not be displaced, or "" if there is none. A store may be displaced only if its history is a
 // prefix of the source's.
 func (s baseStore) findStoreBlockingInstall(ctx context.Context, inPlace Ref) (string, error) {
-	where, err := s.Taken(ctx)
+	where, err := s.FindOccupant(ctx)
 	if where == "" || err != nil {
 		return where, err
 	}
-	source, err := s.g.Store(s.m, Source).Now(AccessUntouched)
+	source, err := s.g.Endpoint(s.m, Source).CurrentRef(AccessReadOnly)
 	if err != nil {
 		return "", err
 	}
-	beginning, err := Begins(ctx, s.g, inPlace, source)
+	beginning, err := IsPrefix(ctx, s.g, inPlace, source)
 	if beginning {
 		where = ""
 	}
@@ -42,14 +43,14 @@ func (s baseStore) findStoreBlockingInstall(ctx context.Context, inPlace Ref) (s
 // store there aside. If the path does not exist, an interrupted run has already moved the target.
 // An old database that a process has open causes an error and is not moved.
 func (s baseStore) installFrom(ctx context.Context, from string) error {
-	if there, err := Exists(from); err != nil || !there {
+	if exists, err := Exists(from); err != nil || !exists {
 		return err
 	}
 	inPlace := s.defaultLocationRef(AccessWrite)
 	inPlace.Identity = "" // the old store has another identity
-	if there, err := Exists(inPlace.Path); err != nil {
+	if exists, err := Exists(inPlace.Path); err != nil {
 		return err
-	} else if there {
+	} else if exists {
 		if err := s.g.Stores.Settle(ctx, inPlace); err != nil {
 			return err
 		}
@@ -77,19 +78,19 @@ func targetMayDisplaceOldStore(ctx context.Context, g *Goal, m *manifest.Manifes
 	if v.State != fence.SelectorFrozen && (v.State != fence.SelectorSelection || v.Selection.StoreIdentity == m.Target.Identity) {
 		return false
 	}
-	where, err := g.Store(m, Target).Taken(ctx)
+	where, err := g.Endpoint(m, Target).FindOccupant(ctx)
 	return err == nil && where == ""
 }
 
 // restoreDisplacedStore moves the old store that the target displaced back to the default location.
 func (s baseStore) restoreDisplacedStore() error {
-	return moveWithoutOverwrite(s.displacedStorePath(), s.defaultLocationRef(AccessUntouched).Path)
+	return moveWithoutOverwrite(s.displacedStorePath(), s.defaultLocationRef(AccessReadOnly).Path)
 }
 
-// Begins reports whether the history of the first store is a prefix of the second store's history, or
+// IsPrefix reports whether the history of the first store is a prefix of the second store's history, or
 // equal to it. An empty history is a prefix of every history.
-func Begins(ctx context.Context, g *Goal, prefix, full Ref) (bool, error) {
-	beginning, err := g.Prove(ctx, prefix, nil, authority.Bookmark{})
+func IsPrefix(ctx context.Context, g *Goal, prefix, full Ref) (bool, error) {
+	beginning, err := g.Verify(ctx, prefix, nil, authority.Bookmark{})
 	if class, _ := authority.ReasonOf(err); !diagnosis.IsUnread(err) && (class == authority.ClassFailed || class == authority.ClassUnavailable) {
 		return false, nil // a damaged store does not count as a prefix
 	}
@@ -100,23 +101,23 @@ func Begins(ctx context.Context, g *Goal, prefix, full Ref) (bool, error) {
 	if end == 0 {
 		return true, nil
 	}
-	through, _, err := g.Through(ctx, full, end)
+	through, _, err := g.DigestThrough(ctx, full, end)
 	return err == nil && through == beginning.Logical, err
 }
 
-// Taken returns the path of a database that occupies the default location, or "" if there is none or
+// FindOccupant returns the path of a database that occupies the default location, or "" if there is none or
 // the target may displace it.
-func (s sqliteStore) Taken(ctx context.Context) (string, error) {
-	inPlace := s.defaultLocationRef(AccessUntouched)
+func (s sqliteStore) FindOccupant(ctx context.Context) (string, error) {
+	inPlace := s.defaultLocationRef(AccessReadOnly)
 	inPlace.Identity = ""
 	return s.findStoreBlockingInstall(ctx, inPlace)
 }
 
-// Enter installs the database. A target displaces any old database that LoopX left at the default
+// Install installs the database. A target displaces any old database that LoopX left at the default
 // location.
-func (s sqliteStore) Enter(ctx context.Context) error {
-	if s.end == Source {
-		return s.baseStore.Enter(ctx)
+func (s sqliteStore) Install(ctx context.Context) error {
+	if s.role == Source {
+		return s.baseStore.Install(ctx)
 	}
 	staged, err := s.pathAt(Staged)
 	if err != nil {
@@ -125,11 +126,11 @@ func (s sqliteStore) Enter(ctx context.Context) error {
 	return s.installFrom(ctx, staged)
 }
 
-// Return moves the database back to the default location. A target again displaces any old database
+// MoveBack moves the database back to the default location. A target again displaces any old database
 // there.
-func (s sqliteStore) Return(ctx context.Context) error {
-	if s.end == Source {
-		return s.baseStore.Return(ctx)
+func (s sqliteStore) MoveBack(ctx context.Context) error {
+	if s.role == Source {
+		return s.baseStore.MoveBack(ctx)
 	}
 	return s.installFromQuarantine(ctx)
 }

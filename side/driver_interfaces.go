@@ -14,8 +14,8 @@ type Access int
 
 // The access modes.
 const (
-	// AccessUntouched reads without changing a byte on disk. It works on a read-only mount.
-	AccessUntouched Access = iota
+	// AccessReadOnly reads without changing a byte on disk. It works on a read-only mount.
+	AccessReadOnly Access = iota
 	// AccessLive reads a store that LoopX may be writing, as LoopX itself would.
 	AccessLive
 	// AccessWrite may append to an existing store.
@@ -41,7 +41,7 @@ type Ref struct {
 	Server      string           // URL without a password; for NoKV, the file with the connection settings
 	Workbench   string           // the workbench of a NoKV store
 	Lead        authority.Lead   // the runtime root on whose behalf the server is asked
-	Marked      authority.Cursor // the commit whose digest Stores.Glance returns as Marked
+	Marked      authority.Cursor // the commit whose digest Drivers.Glance returns as Marked
 	Proved      authority.Cursor // the last commit verified or seen before; SQLite's check for gaps skips older rows
 	Quarantine  string           // id of a quarantined Goal in a server, which is opened read-only
 	// Live locates the live Markdown files. It is used for KindLegacy unless Path names a saved
@@ -78,9 +78,9 @@ type History interface {
 	authority.Viewer
 }
 
-// Stores opens stores of every kind. The caller supplies it, so that this package does not import
+// Drivers opens stores of every kind. The caller supplies it, so that this package does not import
 // the database drivers.
-type Stores interface {
+type Drivers interface {
 	Open(ctx context.Context, ref Ref) (History, error)
 	// Begin opens the store of a new Goal for writing, and creates it if needed. An existing store
 	// must have the identity in ref; a database reports a mismatch only on first use. In PostgreSQL,
@@ -133,9 +133,9 @@ type Fencer interface {
 	LiftFence(ctx context.Context, fenceID string) error
 }
 
-// Standing is a store in a server. Its Goal is not moved like a file: a row in the database says
+// ServerStore is a store in a server. Its Goal is not moved like a file: a row in the database says
 // whether the Goal is a candidate, open or fenced, and the quarantine is in the same database.
-type Standing interface {
+type ServerStore interface {
 	Fencer
 	// ReleaseCandidate opens a candidate to all writers, if its head is the expected one.
 	ReleaseCandidate(ctx context.Context, candidateID string, expected authority.Applied) error
@@ -152,9 +152,9 @@ type Standing interface {
 	BringBack(ctx context.Context, quarantineID string) (string, error)
 }
 
-// Led is a store in a server whose Goal is owned by one runtime root. Only the owner may fence,
+// OwnedStore is a store in a server whose Goal is owned by one runtime root. Only the owner may fence,
 // open or move the Goal.
-type Led interface {
+type OwnedStore interface {
 	// Leads returns the error with which the server would now refuse to fence or open the Goal. It
 	// changes nothing.
 	Leads(ctx context.Context) error
@@ -179,8 +179,8 @@ type Led interface {
 	AdoptRows(ctx context.Context) error
 }
 
-// Sealed is a store that chains a checksum, called a seal, over its commits.
-type Sealed interface {
+// ChecksummedStore is a store that chains a checksum, called a seal, over its commits.
+type ChecksummedStore interface {
 	// LastSeal returns the newest checksum and its cursor, or zero values if there is none.
 	LastSeal(ctx context.Context) (authority.Cursor, authority.Digest, error)
 	// Versions returns a token that changes whenever a row is edited. It costs much less than

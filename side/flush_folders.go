@@ -9,10 +9,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Harden syncs the folders in which an unfinished command may have created, renamed or removed
+// SyncFolders syncs the folders in which an unfinished command may have created, renamed or removed
 // files. A resumed step skips work that it finds done, so a power loss must not undo that work.
-// Harden does nothing if no command is unfinished.
-func Harden(g *Goal, m *manifest.Manifest) error {
+// SyncFolders does nothing if no command is unfinished.
+func SyncFolders(g *Goal, m *manifest.Manifest) error {
 	if m == nil || m.Intent == nil {
 		return nil
 	}

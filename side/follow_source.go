@@ -14,11 +14,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// Followed returns the verification results that the manifest records for a live source and for the
+// RecordedVerifications returns the verification results that the manifest records for a live source and for the
 // candidate that follows it. They say that both stores were read in full, and agreed up to the
 // candidate's last commit. Both are nil if no candidate follows the source or the last comparison
-// failed. Followed reads neither store, so its results are not enough to promote the candidate.
-func Followed(m *manifest.Manifest) (source, candidate *Proof) {
+// failed. RecordedVerifications reads neither store, so its results are not enough to promote the candidate.
+func RecordedVerifications(m *manifest.Manifest) (source, candidate *Verification) {
 	if m == nil || m.Phase != manifest.PhasePlanned || m.Following == nil || m.Copied == nil {
 		return nil, nil
 	}
@@ -31,11 +31,11 @@ func Followed(m *manifest.Manifest) (source, candidate *Proof) {
 	return &read, candidate
 }
 
-// FollowedCandidate returns the candidate's result from [Followed], or nil if [Changed] shows that
-// the candidate was edited. A command that follows the source uses it to avoid reading the whole
-// candidate again. The result is no substitute for a verification.
-func FollowedCandidate(ctx context.Context, g *Goal, m *manifest.Manifest) *Proof {
-	if _, candidate := Followed(m); candidate != nil && candidateUnchanged(ctx, g, m) {
+// RecordedCandidateVerification returns the candidate's result from [RecordedVerifications], or nil if
+// [ReadChangeToken] shows that the candidate was edited. A command that follows the source uses it to avoid
+// reading the whole candidate again. The result is no substitute for a verification.
+func RecordedCandidateVerification(ctx context.Context, g *Goal, m *manifest.Manifest) *Verification {
+	if _, candidate := RecordedVerifications(m); candidate != nil && candidateUnchanged(ctx, g, m) {
 		return candidate
 	}
 	return nil
@@ -44,22 +44,22 @@ func FollowedCandidate(ctx context.Context, g *Goal, m *manifest.Manifest) *Proo
 // candidateUnchanged reports whether the candidate looks as it did when it was last verified. It
 // returns false if the candidate cannot be examined.
 func candidateUnchanged(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
-	now := Changed(ctx, g, m)
+	now := ReadChangeToken(ctx, g, m)
 	return now != "" && now == m.Following.Candidate
 }
 
-// Changed returns a token that changes when the candidate is edited: the size and modification time
+// ReadChangeToken returns a token that changes when the candidate is edited: the size and modification time
 // of its file, or the versions of its rows in a server. It returns "" if the candidate cannot be
 // examined.
-func Changed(ctx context.Context, g *Goal, m *manifest.Manifest) string {
-	staged, err := g.Store(m, Target).Ref(Staged, AccessUntouched)
+func ReadChangeToken(ctx context.Context, g *Goal, m *manifest.Manifest) string {
+	staged, err := g.Endpoint(m, Target).Ref(Staged, AccessReadOnly)
 	if err != nil {
 		return ""
 	}
 	if staged.Path == "" {
-		mark, _ := Ask(ctx, g.Stores, staged, func(store History, ctx context.Context) (string, error) {
-			sealed, able := store.(Sealed)
-			if !able {
+		mark, _ := Query(ctx, g.Stores, staged, func(store History, ctx context.Context) (string, error) {
+			sealed, ok := store.(ChecksummedStore)
+			if !ok {
 				return "without versions", nil
 			}
 			return sealed.Versions(ctx)
@@ -78,64 +78,67 @@ func Changed(ctx context.Context, g *Goal, m *manifest.Manifest) string {
 }
 
 // verificationFromManifest returns the verification result that the manifest recorded for a store.
-func verificationFromManifest(b manifest.Binding) *Proof {
-	return &Proof{Fields: b.FieldManifest, Lineage: authority.Lineage{Format: b.Format, Identity: b.Identity, Transactions: b.Transactions,
-		Events: b.Events, Receipts: b.Receipts, Bytes: b.Bytes, Logical: b.LogicalDigest, End: b.End}}
+func verificationFromManifest(b manifest.Binding) *Verification {
+	return &Verification{Fields: b.FieldManifest, Lineage: authority.Lineage{
+		Format: b.Format, Identity: b.Identity, Transactions: b.Transactions,
+		Events: b.Events, Receipts: b.Receipts, Bytes: b.Bytes, Logical: b.LogicalDigest, End: b.End,
+	}}
 }
 
 // CatchUp copies the new commits of a live source into its candidate, reads them back, and records
 // the progress in m. Commits that were verified before are read again only if the candidate was
 // edited.
 func CatchUp(ctx context.Context, g *Goal, m *manifest.Manifest) error {
-	source, err := g.Store(m, Source).Ref(OwnPlace, AccessLive)
+	source, err := g.Endpoint(m, Source).Ref(DefaultLocation, AccessLive)
 	if err != nil {
 		return err
 	}
-	target, earlier := g.Store(m, Target), verificationFromManifest(m.Target)
+	target, earlier := g.Endpoint(m, Target), verificationFromManifest(m.Target)
 	if !candidateUnchanged(ctx, g, m) {
 		earlier = nil
 	}
-	copied, err := target.Load(ctx, Rows{From: source, Proved: []authority.Bookmark{m.Copied.Bookmark}})
+	copied, err := target.CopyInto(ctx, CopyRequest{From: source, Proved: []authority.Bookmark{m.Copied.Bookmark}})
 	if err != nil {
 		return err
 	}
-	staged, err := target.Ref(Staged, AccessUntouched)
+	staged, err := target.Ref(Staged, AccessReadOnly)
 	if err != nil {
 		return err
 	}
-	changed := Changed(ctx, g, m)
-	candidate, err := g.ProveCandidate(ctx, staged, earlier)
+	changed := ReadChangeToken(ctx, g, m)
+	candidate, err := g.VerifyCandidate(ctx, staged, earlier)
 	if err != nil {
 		return err
 	}
 	if err := bootstrap.Done(copied, candidate.Lineage); err != nil {
 		return err
 	}
-	m.Target = candidate.Bound(m.Target)
+	m.Target = candidate.Binding(m.Target)
 	m.Copied = &manifest.Copied{Bookmark: copied.End, TargetDigest: copied.Logical}
 	m.Following.Candidate = changed
 	return nil
 }
 
-// CannotFollow returns the refusal to follow a frozen source, or nil if follow is false.
-func CannotFollow(follow bool) error {
+// RefuseToFollowFrozen returns the refusal to follow a frozen source, or nil if follow is false.
+func RefuseToFollowFrozen(follow bool) error {
 	if !follow {
 		return nil
 	}
 	return hold.Refuse(hold.KindRefused, "source_frozen", "the source is frozen, so there are no new commits to follow")
 }
 
-// ProveOn verifies the live source of a migration, like [ProveLive]. The two differ if a candidate
+// VerifyLiveSource verifies the live source of a migration, like [VerifyLive]. The two differ if a candidate
 // follows the source. The plan then records the cursor that the candidate had reached at the preview,
 // instead of the source's last cursor.
-func ProveOn(ctx context.Context, g *Goal, m *manifest.Manifest, inPlace Ref, onto manifest.Binding, through authority.Cursor) (LiveProof, error) {
-	earlier, _ := Followed(m)
+func VerifyLiveSource(ctx context.Context, g *Goal, m *manifest.Manifest, inPlace Ref,
+	onto manifest.Binding, through authority.Cursor) (LiveVerification, error) {
+	earlier, _ := RecordedVerifications(m)
 	if earlier == nil || inPlace.Kind != m.Source.Kind {
-		return ProveLive(ctx, g, inPlace, onto, through)
+		return VerifyLive(ctx, g, inPlace, onto, through)
 	}
-	found, err := ProveLive(ctx, g, inPlace, onto, cmp.Or(through, earlier.End.Cursor))
+	found, err := VerifyLive(ctx, g, inPlace, onto, cmp.Or(through, earlier.End.Cursor))
 	if found.End.Cursor > 0 && found.End.Cursor < earlier.End.Cursor { // the source was rewound; import reports that
-		return ProveLive(ctx, g, inPlace, onto, through)
+		return VerifyLive(ctx, g, inPlace, onto, through)
 	}
 	found.Copied = found.At.Cursor
 	return found, err
@@ -151,19 +154,21 @@ func Parity(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.O
 	return compareSourceAndTarget(ctx, g, m, options, nil, nil)
 }
 
-// ProveByParity does the work of Parity and ProveCandidate, but reads the candidate only once.
-func ProveByParity(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options) (candidate Proof, report parity.Report, err error) {
+// VerifyAndCompare does the work of Parity and VerifyCandidate, but reads the candidate only once.
+func VerifyAndCompare(ctx context.Context, g *Goal, m *manifest.Manifest,
+	options parity.Options) (candidate Verification, report parity.Report, err error) {
 	report, err = compareSourceAndTarget(ctx, g, m, options, nil, &candidate)
 	return candidate, report, err
 }
 
 // compareSourceAndTarget verifies the target from the end of earlier, and stores the result in candidate. Both may be nil.
-func compareSourceAndTarget(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options, earlier, candidate *Proof) (parity.Report, error) {
-	target, err := g.Store(m, Target).Ref(Staged, AccessUntouched)
+func compareSourceAndTarget(ctx context.Context, g *Goal, m *manifest.Manifest,
+	options parity.Options, earlier, candidate *Verification) (parity.Report, error) {
+	target, err := g.Endpoint(m, Target).Ref(Staged, AccessReadOnly)
 	if err != nil {
 		return parity.Report{}, err
 	}
-	source, err := g.Store(m, Source).Ref(OwnPlace, AccessUntouched)
+	source, err := g.Endpoint(m, Source).Ref(DefaultLocation, AccessReadOnly)
 	if err != nil {
 		return parity.Report{}, err
 	}
@@ -181,17 +186,18 @@ func compareSourceAndTarget(ctx context.Context, g *Goal, m *manifest.Manifest, 
 		}
 	}
 	names := []string{string(source.Kind), string(target.Kind)}
-	report, err := Patiently(ctx, source, func(source Ref) (parity.Report, error) {
-		return Patiently(ctx, target, func(target Ref) (parity.Report, error) { // the follow command may be writing the candidate
+	report, err := ReadWithFallback(ctx, source, func(source Ref) (parity.Report, error) {
+		// The follow command may be writing the candidate.
+		return ReadWithFallback(ctx, target, func(target Ref) (parity.Report, error) {
 			return g.compareStores(ctx, options, names, []Ref{source, target}, candidate, legacy.Compatible)
 		})
 	})
 	return report, explainDamagedCandidate(target.Kind, err)
 }
 
-// Found returns the facts that a plan records about a comparison, normally the digest of the report.
+// ComparisonFacts returns the facts that a plan records about a comparison, normally the digest of the report.
 // While the source is live it returns only the verdict, because each new commit changes the report.
-func Found(m *manifest.Manifest, report parity.Report) (map[string]string, error) {
+func ComparisonFacts(m *manifest.Manifest, report parity.Report) (map[string]string, error) {
 	if m.Phase == manifest.PhasePlanned {
 		return map[string]string{"verdict": string(report.Verdict)}, nil
 	}

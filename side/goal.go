@@ -23,7 +23,7 @@ import (
 type Goal struct {
 	Place  authority.Place
 	Folder *manifest.Folder
-	Stores Stores
+	Stores Drivers
 	// Registration is the Goal's entry in the registry. It is empty without a registry.
 	Registration fence.Registration
 	// Server is the PostgreSQL URL given for this command, without a password.
@@ -37,14 +37,14 @@ type Goal struct {
 	// stagedArchive is the seal of the archive that this run has staged for a rollback, or nil. No other run uses
 	// that file.
 	stagedArchive *export.Seal
-	// archiveBytes is the expected size of that archive, once ProveLive has read the history.
+	// archiveBytes is the expected size of that archive, once VerifyLive has read the history.
 	archiveBytes int
 }
 
 func (g *Goal) now() time.Time { return g.Clock().UTC().Truncate(time.Millisecond) }
 
-// Tell reports progress to Watch, if that is set.
-func (g *Goal) Tell(p Progress) {
+// ReportProgress reports progress to Watch, if that is set.
+func (g *Goal) ReportProgress(p Progress) {
 	if g.Watch != nil {
 		g.Watch(p)
 	}
@@ -76,7 +76,7 @@ func (g *Goal) serverURL() (url string, err error) {
 // store is the authority.
 func (g *Goal) Observe(ctx context.Context) (fence.Observation, error) {
 	o, err := fence.Observe(ctx, g.Place, func(ctx context.Context, s fence.Selection) (authority.Identity, error) {
-		ref := g.Ref(s.Provider, AccessUntouched)
+		ref := g.Ref(s.Provider, AccessReadOnly)
 		if s.Provider == authority.KindPostgreSQL {
 			ref.Tenant = s.TenantID
 			ref.Identity = s.StoreIdentity // a fallback to another login must find this store
@@ -96,9 +96,9 @@ func (g *Goal) Observe(ctx context.Context) (fence.Observation, error) {
 	return o, err
 }
 
-// Ask opens a store, passes it to the given function, and closes it. The function takes the store as
+// Query opens a store, passes it to the given function, and closes it. The function takes the store as
 // its first parameter, so that a method expression such as History.Load can be used.
-func Ask[T any](ctx context.Context, stores Stores, ref Ref,
+func Query[T any](ctx context.Context, stores Drivers, ref Ref,
 	question func(History, context.Context) (T, error)) (answer T, err error) {
 	store, err := stores.Open(ctx, ref)
 	if err != nil {
@@ -110,7 +110,7 @@ func Ask[T any](ctx context.Context, stores Stores, ref Ref,
 
 // With opens a store, passes it to the given function, and closes it.
 func (g *Goal) With(ctx context.Context, ref Ref, do func(History) error) error {
-	_, err := Ask(ctx, g.Stores, ref, func(store History, _ context.Context) (struct{}, error) {
+	_, err := Query(ctx, g.Stores, ref, func(store History, _ context.Context) (struct{}, error) {
 		return struct{}{}, do(store)
 	})
 	return err
@@ -119,7 +119,7 @@ func (g *Goal) With(ctx context.Context, ref Ref, do func(History) error) error 
 // Reread opens a store and verifies it with [Goal.AuditAgain].
 func (g *Goal) Reread(ctx context.Context, ref Ref, from *authority.Bookmark,
 	visit func(authority.Row) error) (authority.Lineage, error) {
-	return Ask(ctx, g.Stores, ref, func(store History, ctx context.Context) (authority.Lineage, error) {
+	return Query(ctx, g.Stores, ref, func(store History, ctx context.Context) (authority.Lineage, error) {
 		return g.AuditAgain(ctx, store, from, visit)
 	})
 }
@@ -127,22 +127,23 @@ func (g *Goal) Reread(ctx context.Context, ref Ref, from *authority.Bookmark,
 // Closing closes c and joins any error to *err. It is meant to be deferred.
 func Closing(c io.Closer, err *error) { *err = errors.Join(*err, c.Close()) }
 
-// firstTryWait is how long the first attempt of Patiently waits for a database that another
+// firstTryWait is how long the first attempt of ReadWithFallback waits for a database that another
 // connection has locked.
 const firstTryWait = time.Second
 
-// Patiently runs a read of a store, and repeats it with AccessLive if a SQLite database was too busy
-// for AccessUntouched. The driver has the same fallback for single calls. It cannot apply the
+// ReadWithFallback runs a read of a store, and repeats it with AccessLive if a SQLite database was too busy
+// for AccessReadOnly. The driver has the same fallback for single calls. It cannot apply the
 // fallback to a snapshot whose database is written while the snapshot is in use.
-func Patiently[T any](ctx context.Context, ref Ref, read func(Ref) (T, error)) (T, error) {
+func ReadWithFallback[T any](ctx context.Context, ref Ref, read func(Ref) (T, error)) (T, error) {
 	firstTry := ref
-	if ref.Kind == authority.KindSQLite && ref.Access == AccessUntouched {
+	if ref.Kind == authority.KindSQLite && ref.Access == AccessReadOnly {
 		firstTry.Wait = firstTryWait
 	}
 	found, err := read(firstTry)
 	_, reason := authority.ReasonOf(err)
 	refused, _ := errors.AsType[*authority.Error](err)
-	busy := reason == authority.ReasonReadUnavailable && refused.Kind == ref.Kind && ref.Kind == authority.KindSQLite && ref.Access == AccessUntouched
+	busy := reason == authority.ReasonReadUnavailable && refused.Kind == ref.Kind &&
+		ref.Kind == authority.KindSQLite && ref.Access == AccessReadOnly
 	if busy && ctx.Err() == nil {
 		ref.Access = AccessLive
 		return read(ref)
@@ -171,10 +172,10 @@ func Exists(path string) (bool, error) {
 	return err == nil, err
 }
 
-// Nearest returns dir if it exists, or else its closest existing ancestor.
-func Nearest(dir string) string {
+// NearestExistingDir returns dir if it exists, or else its closest existing ancestor.
+func NearestExistingDir(dir string) string {
 	for {
-		if there, err := Exists(dir); err != nil || there || dir == filepath.Dir(dir) {
+		if exists, err := Exists(dir); err != nil || exists || dir == filepath.Dir(dir) {
 			return dir
 		}
 		dir = filepath.Dir(dir)

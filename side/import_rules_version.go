@@ -30,13 +30,13 @@ func (s markdownStore) importedByFirstRelease() bool {
 	if last := lastImportRules.Load(); last != nil && last.kept == now.kept && (last.head == now.head || last.head.IsZero()) {
 		return last.first
 	}
-	kept, err := readSavedCopy(s.frozenCopyPath(), now.kept)
+	saved, err := readSavedCopy(s.frozenCopyPath(), now.kept)
 	if err != nil {
 		return false // opening the copy reports the error
 	}
-	if !kept.OldestContract {
-		kept.Files.FirstRules = true
-		head, err := legacy.Inspect(kept.Files, time.Time{}).Projection()
+	if !saved.OldestContract {
+		saved.Files.FirstRules = true
+		head, err := legacy.Inspect(saved.Files, time.Time{}).Projection()
 		now.first = err == nil && authority.DigestOf(head) == now.head
 	}
 	lastImportRules.Store(&now)

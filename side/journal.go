@@ -20,13 +20,15 @@ type journalStore struct{ baseStore }
 
 // Traits reports that a journal can be read and pre-copied while the Goal is live, and has no fence
 // of its own.
-func (s journalStore) Traits() Traits { return Traits{Follows: true, Ahead: true, Bare: true} }
+func (s journalStore) Traits() StoreTraits {
+	return StoreTraits{CanReadLive: true, CanPreCopy: true, HasNoFence: true}
+}
 
 // Ref gives a target outside the default location its own identity file, in staging. A staged or
 // quarantined target can thus be read without any file from the default location.
-func (s journalStore) Ref(place Place, access Access) (Ref, error) {
+func (s journalStore) Ref(place Location, access Access) (Ref, error) {
 	ref, err := s.baseStore.Ref(place, access)
-	if s.end == Source || place == OwnPlace {
+	if s.role == Source || place == DefaultLocation {
 		ref.Identity = "" // the identity is the folder's, which is checked separately
 		return ref, err
 	}
@@ -38,14 +40,14 @@ func (s journalStore) Ref(place Place, access Access) (Ref, error) {
 	return ref, err
 }
 
-// Now returns the journal's current location, with the identity file in staging if the journal is
+// CurrentRef returns the journal's current location, with the identity file in staging if the journal is
 // staged or quarantined.
-func (s journalStore) Now(access Access) (Ref, error) {
-	ref, err := s.baseStore.Now(access)
+func (s journalStore) CurrentRef(access Access) (Ref, error) {
+	ref, err := s.baseStore.CurrentRef(access)
 	if err != nil {
 		return ref, err
 	}
-	for _, place := range []Place{Staged, Quarantine} {
+	for _, place := range []Location{Staged, Quarantine} {
 		if at, err := s.Ref(place, access); err == nil && at.Path == ref.Path {
 			return at, nil
 		}
@@ -59,11 +61,11 @@ func siblingNamedLike(path, other string) string {
 	return filepath.Join(filepath.Dir(path), filepath.Base(other))
 }
 
-// Taken returns the path of the file that keeps the journal from being installed, or "". That is the
+// FindOccupant returns the path of the file that keeps the journal from being installed, or "". That is the
 // folder's identity file if it holds another identity, or an existing journal whose history is not a
 // prefix of the source's.
-func (s journalStore) Taken(ctx context.Context) (string, error) {
-	inPlace, err := s.Ref(OwnPlace, AccessUntouched)
+func (s journalStore) FindOccupant(ctx context.Context) (string, error) {
+	inPlace, err := s.Ref(DefaultLocation, AccessReadOnly)
 	if err != nil {
 		return "", err
 	}
@@ -80,20 +82,20 @@ func (s journalStore) Taken(ctx context.Context) (string, error) {
 // journalFolderIdentity returns the identity that the journals of a folder share, or "" if there is none
 // yet.
 func (g *Goal) journalFolderIdentity(ctx context.Context, ref Ref) (authority.Identity, error) {
-	there, err := Exists(ref.IdentityFile)
-	if !there {
+	exists, err := Exists(ref.IdentityFile)
+	if !exists {
 		return "", err
 	}
-	return Ask(ctx, g.Stores, ref, History.Identity)
+	return Query(ctx, g.Stores, ref, History.Identity)
 }
 
-// GivenIdentity returns the identity that a new store must inherit from its PostgreSQL database or
+// InheritedIdentity returns the identity that a new store must inherit from its PostgreSQL database or
 // its folder of journals. It returns "" if the store gets an identity of its own. The path argument
 // is set only for a journal outside the default location.
-func (g *Goal) GivenIdentity(ctx context.Context, b manifest.Binding, path string) (authority.Identity, error) {
+func (g *Goal) InheritedIdentity(ctx context.Context, b manifest.Binding, path string) (authority.Identity, error) {
 	switch b.Kind {
 	case authority.KindFile:
-		ref := g.Ref(b.Kind, AccessUntouched)
+		ref := g.Ref(b.Kind, AccessReadOnly)
 		if path != "" {
 			ref.Path, ref.IdentityFile = path, siblingNamedLike(path, ref.IdentityFile)
 		}
@@ -104,7 +106,7 @@ func (g *Goal) GivenIdentity(ctx context.Context, b manifest.Binding, path strin
 				"a PostgreSQL target needs --tenant NAME, a name of your choice for your Goals in that database")
 		}
 		b.Identity = ""
-		return Ask(ctx, g.Stores, g.Live(b, AccessUntouched), History.Identity)
+		return Query(ctx, g.Stores, g.Live(b, AccessReadOnly), History.Identity)
 	}
 	return "", nil
 }
@@ -113,45 +115,45 @@ func (g *Goal) GivenIdentity(ctx context.Context, b manifest.Binding, path strin
 // installed if it was built and is in no other location. Identities cannot decide this, because an
 // old journal in the same folder has the same one.
 func (s journalStore) isInstalled() (bool, error) {
-	if s.end == Source {
+	if s.role == Source {
 		return s.m.Phase == manifest.PhaseExported, nil
 	}
-	for _, place := range []Place{Staged, Quarantine, Discarded} {
+	for _, place := range []Location{Staged, Quarantine, Discarded} {
 		path, err := s.pathAt(place)
 		if err != nil {
 			return false, err
 		}
-		if there, err := Exists(path); there || err != nil {
+		if exists, err := Exists(path); exists || err != nil {
 			return false, err
 		}
 	}
 	return s.m.Copied != nil, nil
 }
 
-// Load copies into a staged target or, in a rollback, appends to a copy of the retired journal. A
+// CopyInto copies into a staged target or, in a rollback, appends to a copy of the retired journal. A
 // copy that fails verification was left half written by a crash, and is made again.
-func (s journalStore) Load(ctx context.Context, rows Rows) (lineage authority.Lineage, err error) {
-	if s.end == Target {
-		staged, err := s.Ref(Staged, AccessUntouched)
+func (s journalStore) CopyInto(ctx context.Context, request CopyRequest) (lineage authority.Lineage, err error) {
+	if s.role == Target {
+		staged, err := s.Ref(Staged, AccessReadOnly)
 		if err != nil {
 			return lineage, err
 		}
-		return s.g.CopyInto(ctx, rows, staged)
+		return s.g.CopyInto(ctx, request, staged)
 	}
-	err = s.buildRollbackCopy(ctx, rows)
+	err = s.buildRollbackCopy(ctx, request)
 	if errors.Is(err, errTornRollbackCopy) {
 		staged, failed := s.pathAt(Staged)
 		if err = failed; err == nil {
 			err = atomicfile.Remove(staged)
 		}
 		if err == nil {
-			err = s.buildRollbackCopy(ctx, rows)
+			err = s.buildRollbackCopy(ctx, request)
 		}
 	}
 	return lineage, err
 }
 
-func (s journalStore) buildRollbackCopy(ctx context.Context, rows Rows) error {
+func (s journalStore) buildRollbackCopy(ctx context.Context, request CopyRequest) error {
 	export, err := s.stageRetiredCopy()
 	if err != nil {
 		return err
@@ -161,120 +163,122 @@ func (s journalStore) buildRollbackCopy(ctx context.Context, rows Rows) error {
 		export.Format = journalFormatAfterConversion(s.m)
 	}
 	return s.g.With(ctx, export, func(journal History) error {
-		if extender, able := journal.(Extender); able && rows.Onto != nil {
-			return s.appendAfterVerifiedEnd(ctx, extender, rows)
+		if extender, ok := journal.(Extender); ok && request.Onto != nil {
+			return s.appendAfterVerifiedEnd(ctx, extender, request)
 		}
-		return s.appendToRollbackCopy(ctx, journal, rows)
+		return s.appendToRollbackCopy(ctx, journal, request)
 	})
 }
 
 // appendAfterVerifiedEnd appends only the commits that came after the staged journal was last
 // verified.
-func (s journalStore) appendAfterVerifiedEnd(ctx context.Context, journal Extender, rows Rows) error {
-	end := rows.Onto.End
-	revisions, err := journal.Extend(ctx, end, s.g.readVerifiedCommits(ctx, rows, end.Cursor))
+func (s journalStore) appendAfterVerifiedEnd(ctx context.Context, journal Extender, request CopyRequest) error {
+	end := request.Onto.End
+	revisions, err := journal.Extend(ctx, end, s.g.readVerifiedCommits(ctx, request, end.Cursor))
 	if err != nil {
 		return err
 	}
-	return checkEndCursor(end.Cursor+authority.Cursor(len(revisions)), rows.Through)
+	return checkEndCursor(end.Cursor+authority.Cursor(len(revisions)), request.Through)
 }
 
 // errTornRollbackCopy means that the journal staged for a rollback fails verification.
 var errTornRollbackCopy = errors.New("the staged journal was only partly written")
 
-func (s journalStore) appendToRollbackCopy(ctx context.Context, journal History, rows Rows) error {
+func (s journalStore) appendToRollbackCopy(ctx context.Context, journal History, request CopyRequest) error {
 	head, err := journal.Load(ctx)
 	if _, reason := authority.ReasonOf(err); reason == authority.ReasonProtocolViolation {
 		return errors.Join(errTornRollbackCopy, err)
 	}
-	if class, _ := authority.ReasonOf(err); err != nil && !((Rebuilds(s.m) || rollbackConvertsJournal(s.m)) && class == authority.ClassMissing) {
+	class, _ := authority.ReasonOf(err)
+	if err != nil && !((MustRebuildSource(s.m) || rollbackConvertsJournal(s.m)) && class == authority.ClassMissing) {
 		return err
 	}
-	if head.Cursor == rows.Through {
+	if head.Cursor == request.Through {
 		return nil
 	}
-	appender, able := journal.(Appender)
-	if !able {
+	appender, ok := journal.(Appender)
+	if !ok {
 		return hold.Refuse(hold.KindRefused, "source_cannot_append", "the %s store takes no bulk append", s.binding.Kind)
 	}
 	at := authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
-	revisions, err := appender.Append(ctx, at, s.g.readVerifiedCommits(ctx, rows, head.Cursor))
+	revisions, err := appender.Append(ctx, at, s.g.readVerifiedCommits(ctx, request, head.Cursor))
 	if err != nil {
 		return err
 	}
-	return checkEndCursor(head.Cursor+authority.Cursor(len(revisions)), rows.Through)
+	return checkEndCursor(head.Cursor+authority.Cursor(len(revisions)), request.Through)
 }
 
-// Enter installs the journal. For a target it first writes the folder's identity file, if there is
+// Install installs the journal. For a target it first writes the folder's identity file, if there is
 // none.
-func (s journalStore) Enter(ctx context.Context) error {
-	if s.end == Source {
-		return s.baseStore.Enter(ctx)
+func (s journalStore) Install(ctx context.Context) error {
+	if s.role == Source {
+		return s.baseStore.Install(ctx)
 	}
 	staged, err := s.pathAt(Staged)
 	if err != nil {
 		return err
 	}
-	if there, err := Exists(staged); err != nil || !there {
+	if exists, err := Exists(staged); err != nil || !exists {
 		return err // an interrupted run has already moved it
 	}
-	if err := s.g.Stores.AdoptIdentity(s.defaultLocationRef(AccessUntouched)); err != nil {
+	if err := s.g.Stores.AdoptIdentity(s.defaultLocationRef(AccessReadOnly)); err != nil {
 		return err
 	}
 	return s.installFrom(ctx, staged)
 }
 
-// Leave moves the journal, and puts back the old journal that a target had displaced.
-func (s journalStore) Leave(_ context.Context, to Place) error {
+// Retire moves the journal, and puts back the old journal that a target had displaced.
+func (s journalStore) Retire(_ context.Context, to Location) error {
 	if s.binding.Elsewhere {
 		return nil
 	}
-	if err := s.moveTo(to, s.isInstalled); err != nil || s.end == Source {
+	if err := s.moveTo(to, s.isInstalled); err != nil || s.role == Source {
 		return err
 	}
 	return s.restoreDisplacedStore()
 }
 
-// Return moves the journal back to the default location. A target again displaces any old journal
+// MoveBack moves the journal back to the default location. A target again displaces any old journal
 // there.
-func (s journalStore) Return(ctx context.Context) error {
-	if s.end == Source {
-		return s.baseStore.Return(ctx)
+func (s journalStore) MoveBack(ctx context.Context) error {
+	if s.role == Source {
+		return s.baseStore.MoveBack(ctx)
 	}
 	return s.installFromQuarantine(ctx)
 }
 
-// LongestPrint returns an upper bound on the bytes that one commit takes in a journal of either
+// MaxEncodedSize returns an upper bound on the bytes that one commit takes in a journal of either
 // format. A row holds a delta or a whole head, and twice the size of the head covers either.
-func LongestPrint(row authority.Row) int64 {
+func MaxEncodedSize(row authority.Row) int64 {
 	const keys, escaped = 256, 6
 	return int64(2*len(row.Projection) + len(row.Events) + len(row.Receipts) + escaped*len(row.OperationID) + keys)
 }
 
-// boundJournalGrowth is LongestPrint for a given store, with previous as the state before the commit. It counts the
+// boundJournalGrowth is MaxEncodedSize for a given store, with previous as the state before the commit. It counts the
 // deltas of format v1, because whole states would make a large Goal's history be read again to measure it.
 func boundJournalGrowth(onto manifest.Binding, previous authority.Canonical, row authority.Row) int64 {
 	const headerKeys = 1 << 10
 	if row.Cursor == onto.Cursor+1 { // the first bound also covers the journal's header
-		return LongestPrint(row) + headerKeys
+		return MaxEncodedSize(row) + headerKeys
 	}
 	hasDeltas := onto.Kind == authority.KindFile && onto.Format != authority.FormatFileV0
 	if !hasDeltas || row.Cursor%footprint.CheckpointInterval == 1 {
-		return LongestPrint(row)
+		return MaxEncodedSize(row)
 	}
 	delta, err := canonical.Diff(previous, row.Projection)
 	if err != nil {
-		return LongestPrint(row)
+		return MaxEncodedSize(row)
 	}
 	row.Projection = delta.AppendSorted(nil) // counted twice, since the head in the header can grow by as much
-	return LongestPrint(row)
+	return MaxEncodedSize(row)
 }
 
-// TooLong returns a hold if copying the newer commits of one store (from) into a journal (onto) would
+// JournalSizeHolds returns a hold if copying the newer commits of one store (from) into a journal (onto) would
 // make the journal longer than LoopX can read. Other kinds of store have no such limit. sizeBound is
 // an upper bound on the size of those commits. Their exact size is measured only if the bound exceeds
 // the limit.
-func (g *Goal) TooLong(ctx context.Context, from Ref, onto manifest.Binding, sizeBound int64) ([]hold.Hold, error) {
+func (g *Goal) JournalSizeHolds(ctx context.Context, from Ref,
+	onto manifest.Binding, sizeBound int64) ([]hold.Hold, error) {
 	if onto.Kind != authority.KindFile || onto.Bytes+sizeBound <= g.Stores.JournalLimit() {
 		return nil, nil
 	}

@@ -27,10 +27,10 @@ func journalFormatAfterConversion(m *manifest.Manifest) authority.Format {
 
 func rollbackConvertsJournal(m *manifest.Manifest) bool { return journalFormatAfterConversion(m) != "" }
 
-// Returning returns the source's manifest entry for use in a rollback's size check. If the rollback
+// RollbackBinding returns the source's manifest entry for use in a rollback's size check. If the rollback
 // upgrades the journal's format, the entry describes an empty journal, because the journal then
 // receives every commit and not only the new ones.
-func Returning(m *manifest.Manifest, upgrade bool) (manifest.Binding, error) {
+func RollbackBinding(m *manifest.Manifest, upgrade bool) (manifest.Binding, error) {
 	b := m.Source
 	switch {
 	case !upgrade:
@@ -43,23 +43,23 @@ func Returning(m *manifest.Manifest, upgrade bool) (manifest.Binding, error) {
 	return b, nil
 }
 
-// Room is how much a journal can still grow before LoopX can no longer read it.
-type Room struct {
+// Headroom is how much a journal can still grow before LoopX can no longer read it.
+type Headroom struct {
 	Commits int64 // an estimate, based on the size of the newest commits
 	Full    int   // percent of the limit that is used
 }
 
-// BackRoom estimates how many more commits the target can take before a rollback to a journal would
+// EstimateHeadroom estimates how many more commits the target can take before a rollback to a journal would
 // exceed LoopX's size limit. It samples the newest commits and verifies nothing. It returns the
 // zero value if no rollback is possible or the source has no such limit.
-func BackRoom(ctx context.Context, g *Goal, m *manifest.Manifest) (room Room, err error) {
+func EstimateHeadroom(ctx context.Context, g *Goal, m *manifest.Manifest) (room Headroom, err error) {
 	if m == nil || m.Phase != manifest.PhasePromoted || m.Final() || m.Source.Kind != authority.KindFile {
 		return room, nil
 	}
 	if open, _ := record.Open(g.Folder); open != nil && open.State == record.Restoring {
 		return room, nil // a restore replaces the target before it closes the manifest
 	}
-	err = g.With(ctx, Beside(g, m.Target), func(target History) error {
+	err = g.With(ctx, QuickReadRef(g, m.Target), func(target History) error {
 		head, err := target.Load(ctx)
 		if err != nil || head.Cursor < m.Target.Cursor {
 			return err
@@ -69,18 +69,18 @@ func BackRoom(ctx context.Context, g *Goal, m *manifest.Manifest) (room Room, er
 			return err
 		}
 		limit, size := g.Stores.JournalLimit(), m.Source.Bytes+perCommit*int64(head.Cursor-m.Source.Cursor)
-		room = Room{Commits: max(0, (limit-size)/perCommit), Full: int(min(100, 100*size/max(limit, 1)))}
+		room = Headroom{Commits: max(0, (limit-size)/perCommit), Full: int(min(100, 100*size/max(limit, 1)))}
 		return nil
 	})
 	return room, err
 }
 
-// Beside returns a reference for a quick read of the authority while agents use it. A SQLite database
-// with a non-empty write-ahead log is read with AccessLive, because AccessUntouched would first copy
+// QuickReadRef returns a reference for a quick read of the authority while agents use it. A SQLite database
+// with a non-empty write-ahead log is read with AccessLive, because AccessReadOnly would first copy
 // the whole database. The reference also lets SQLite's check for gaps skip the commits that this host
 // has already seen.
-func Beside(g *Goal, live manifest.Binding) Ref {
-	ref := g.Live(live, AccessUntouched)
+func QuickReadRef(g *Goal, live manifest.Binding) Ref {
+	ref := g.Live(live, AccessReadOnly)
 	if log, err := os.Stat(ref.Path + "-wal"); ref.Path != "" && err == nil && log.Size() != 0 {
 		ref.Access = AccessLive
 	}

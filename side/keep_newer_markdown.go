@@ -24,17 +24,17 @@ func FilesAreNewer(g *Goal, m *manifest.Manifest, headDigest authority.Digest) b
 	if m == nil || m.Kept == nil || headDigest != m.Source.HeadDigest {
 		return false
 	}
-	s, isMarkdown := g.Store(m, Source).(markdownStore)
+	s, isMarkdown := g.Endpoint(m, Source).(markdownStore)
 	if !isMarkdown {
 		return false
 	}
-	kept, errKept := readSavedCopy(s.frozenCopyPath(), m.Kept.SHA256)
+	saved, errKept := readSavedCopy(s.frozenCopyPath(), m.Kept.SHA256)
 	live, errLive := g.LoadFiles()
 	if errKept != nil || errLive != nil || live.Digest() == m.Kept.Files || lastRenderedCursor(live.State) != 0 {
 		return false
 	}
-	live.Mode = kept.Files.Mode
-	before, errKept := legacy.Inspect(kept.Files, g.now()).Projection()
+	live.Mode = saved.Files.Mode
+	before, errKept := legacy.Inspect(saved.Files, g.now()).Projection()
 	now, errLive := legacy.Inspect(live, g.now()).Projection()
 	if errKept != nil || errLive != nil || bytes.Equal(before, now) {
 		return false
@@ -43,8 +43,8 @@ func FilesAreNewer(g *Goal, m *manifest.Manifest, headDigest authority.Digest) b
 	leaseFiles := leasesByName(live)
 	todoGone := func(todo head.Record) bool { return is.Todos.Text(todo.TodoID) == nil }
 	leaseGone := func(lease head.Record) bool {
-		_, there := leaseFiles[lease.TodoID+".json"]
-		return !there
+		_, exists := leaseFiles[lease.TodoID+".json"]
+		return !exists
 	}
 	return !slices.ContainsFunc(was.Todos, todoGone) && !slices.ContainsFunc(was.Leases, leaseGone)
 }

@@ -14,11 +14,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Stand is a store's current location and status, from one cheap query. Nothing in it is verified.
-type Stand struct {
+// StoreStatus is a store's current location and status, from one cheap query. Nothing in it is verified.
+type StoreStatus struct {
 	// At lists the locations that hold a file which may be the store, with the default location
 	// last. A store in a server is always at its default location.
-	At   []Place
+	At   []Location
 	Name string // the location for messages: the default location if the store is in several or in none
 	// Asked reports whether the store was queried. Err is why it could not be located or queried.
 	Asked      bool
@@ -38,13 +38,13 @@ type Stand struct {
 	Superseded bool             // this runtime root took ownership from the one that Lead names
 }
 
-// Stands locates the source or the target of a migration and queries its status. After a rollback has
-// rebuilt the source, according to the manifest, Stands looks for the source in staging instead of
+// LocateStore locates the source or the target of a migration and queries its status. After a rollback has
+// rebuilt the source, according to the manifest, LocateStore looks for the source in staging instead of
 // among the retired stores.
-func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand {
-	store := g.Store(m, end)
-	inPlace, err := store.Ref(OwnPlace, AccessUntouched)
-	result := Stand{Name: g.Where(inPlace), Err: err}
+func (g *Goal) LocateStore(ctx context.Context, m *manifest.Manifest, role Role) StoreStatus {
+	store := g.Endpoint(m, role)
+	inPlace, err := store.Ref(DefaultLocation, AccessReadOnly)
+	result := StoreStatus{Name: g.Where(inPlace), Err: err}
 	if err != nil {
 		return result
 	}
@@ -52,30 +52,31 @@ func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand 
 		return markdown.queryStatus(result)
 	}
 	if inPlace.Path == "" {
-		result.At = []Place{OwnPlace}
+		result.At = []Location{DefaultLocation}
 		return queryStoreStatus(ctx, g, inPlace, result, m)
 	}
 	var found []Ref
-	for _, place := range possibleStoreLocations(m, end) {
-		ref, err := store.Ref(place, AccessUntouched)
-		there := false
+	for _, place := range possibleStoreLocations(m, role) {
+		ref, err := store.Ref(place, AccessReadOnly)
+		exists := false
 		if err == nil {
-			there, err = Exists(ref.Path)
+			exists, err = Exists(ref.Path)
 		}
 		if err != nil {
 			result.Err = err
 			return result
 		}
-		if there && end == Target && place == OwnPlace {
-			there = !g.isPreselectedDatabase(ctx, m, ref)
+		if exists && role == Target && place == DefaultLocation {
+			exists = !g.isPreselectedDatabase(ctx, m, ref)
 		}
-		if there {
+		if exists {
 			found, result.At = append(found, ref), append(result.At, place)
 		}
 	}
 	// Restoring a backup over a newer runtime root can leave both a staged and a quarantined copy.
 	// LoopX uses neither, so that is no conflict.
-	if len(found) > 1 && end == Target && (!slices.Contains(result.At, OwnPlace) || targetMayDisplaceOldStore(ctx, g, m)) {
+	if len(found) > 1 && role == Target &&
+		(!slices.Contains(result.At, DefaultLocation) || targetMayDisplaceOldStore(ctx, g, m)) {
 		found, result.At = found[:1], result.At[:1]
 	}
 	switch len(found) {
@@ -84,7 +85,7 @@ func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand 
 	case 1:
 		result.Name = g.Where(found[0])
 	}
-	if end == Target && m.Promotion != nil && found[0].Kind == authority.KindSQLite && isEmptyFile(found[0].Path) {
+	if role == Target && m.Promotion != nil && found[0].Kind == authority.KindSQLite && isEmptyFile(found[0].Path) {
 		result.Asked, result.Err = true, authority.ErrMissing // SQLite would take it for a database of an unknown format
 		return result
 	}
@@ -119,20 +120,20 @@ func isEmptyFile(path string) bool {
 
 // possibleStoreLocations lists the locations in which the source or the target may be in the
 // manifest's phase, with the default location last.
-func possibleStoreLocations(m *manifest.Manifest, end End) []Place {
+func possibleStoreLocations(m *manifest.Manifest, role Role) []Location {
 	switch {
-	case end == Target:
-		return []Place{Staged, Quarantine, OwnPlace}
+	case role == Target:
+		return []Location{Staged, Quarantine, DefaultLocation}
 	case m.Phase == manifest.PhaseExported || m.Phase == manifest.PhaseRolledBack:
-		return []Place{Staged, OwnPlace}
+		return []Location{Staged, DefaultLocation}
 	}
-	return []Place{Retired, OwnPlace}
+	return []Location{Retired, DefaultLocation}
 }
 
-// queryStoreStatus completes the given Stand from one cheap query of the store. For a server it also
+// queryStoreStatus completes the given status from one cheap query of the store. For a server it also
 // checks whether the manifest records the last change that this runtime root made to the Goal's fence
 // or owner.
-func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *manifest.Manifest) Stand {
+func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result StoreStatus, m *manifest.Manifest) StoreStatus {
 	known, _ := g.Folder.Seen() // damage to this file is reported separately, and is not the store's fault
 	ref.Marked = known.Cursor
 	glance, err := g.Stores.Glance(ctx, ref)
@@ -140,8 +141,8 @@ func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *ma
 	if ref.Kind == authority.KindFile {
 		result.Mark = string(glance.End.Revision)
 	}
-	if err == nil && result.At[0] == OwnPlace && glance.Candidate == "" {
-		result.Missing, _, err = Missing(ctx, g, ref, glance, known)
+	if err == nil && result.At[0] == DefaultLocation && glance.Candidate == "" {
+		result.Missing, _, err = CountMissingCommits(ctx, g, ref, glance, known)
 	}
 	result.Other = ref.Kind == authority.KindSQLite && result.Missing > 0 && glance.End.Cursor >= known.Cursor
 	result.Asked, result.Err = true, err
@@ -176,11 +177,12 @@ func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *ma
 // queryStatus reports the status of the Markdown files. They have no commits, so it reports the last
 // commit that the manifest records. If frozen files no longer match their saved copy, it adds one to
 // that cursor, so that the change looks like a commit after the freeze.
-func (s markdownStore) queryStatus(result Stand) Stand {
-	result.At, result.Name = []Place{OwnPlace}, "legacy files"
+func (s markdownStore) queryStatus(result StoreStatus) StoreStatus {
+	result.At, result.Name = []Location{DefaultLocation}, "legacy files"
 	result.Asked, result.Identity, result.End = true, s.binding.Identity, authority.Applied{Cursor: s.binding.Cursor, Revision: s.binding.Revision}
-	if back := s.m.Rollback; back != nil && (s.m.Phase == manifest.PhaseExported || s.m.Phase == manifest.PhaseRolledBack) {
-		result.End = authority.Applied{Cursor: back.RolledBackFrom.Cursor}
+	rollback := s.m.Rollback
+	if rollback != nil && (s.m.Phase == manifest.PhaseExported || s.m.Phase == manifest.PhaseRolledBack) {
+		result.End = authority.Applied{Cursor: rollback.RolledBackFrom.Cursor}
 	}
 	if s.g.Registration.StateFile == "" {
 		return result // the path is unknown here, which is no evidence of a problem

@@ -12,10 +12,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Missing counts the commits that this host saw in a store and that the store now lacks. The count is
-// a lower bound. Missing also returns the operation ids of those commits, if they are known. The
-// glance argument must come from Stores.Glance with Ref.Marked set to seen.Cursor.
-func Missing(ctx context.Context, g *Goal, ref Ref, glance authority.Glance, seen manifest.Seen) (n authority.Cursor, operations []string, err error) {
+// CountMissingCommits counts the commits that this host saw in a store and that the store now lacks. The count is
+// a lower bound. CountMissingCommits also returns the operation ids of those commits, if they are known. The
+// glance argument must come from Drivers.Glance with Ref.Marked set to seen.Cursor.
+func CountMissingCommits(ctx context.Context, g *Goal, ref Ref, glance authority.Glance,
+	seen manifest.Seen) (n authority.Cursor, operations []string, err error) {
 	if seen.Identity != glance.Identity || glance.End.Cursor == 0 && !glance.Open { // quarantined rows are not missing
 		return 0, nil, nil
 	}
@@ -46,22 +47,22 @@ func missingOperations(ctx context.Context, g *Goal, ref Ref, operations []strin
 	const meanwhile = 1000 // commits that agents may add before the query runs
 	ref.Identity = ""
 	err = g.With(ctx, ref, func(store History) error {
-		trail, able := store.(Trail)
-		if !able {
+		commandLog, ok := store.(CommandLog)
+		if !ok {
 			return nil
 		}
-		there, err := trail.Newest(ctx, len(operations)+int(laterCommits)+meanwhile)
+		there, err := commandLog.Newest(ctx, len(operations)+int(laterCommits)+meanwhile)
 		lost = slices.DeleteFunc(slices.Clone(operations), func(id string) bool { return slices.Contains(there, id) })
 		return err
 	})
 	return lost, err
 }
 
-// InServer returns the Goal's location in PostgreSQL. It consults the selector first, and then the
+// LocateInServer returns the Goal's location in PostgreSQL. It consults the selector first, and then the
 // manifest, which may be nil. If neither names a server, it uses the configured tenant or that of an
 // earlier migration, and leaves Identity empty. Tenant is empty if no tenant is known, or if the
 // server was given up as lost.
-func InServer(g *Goal, m *manifest.Manifest) manifest.Binding {
+func LocateInServer(g *Goal, m *manifest.Manifest) manifest.Binding {
 	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.TenantID != "" {
 		return manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID}
 	}
@@ -75,15 +76,15 @@ func InServer(g *Goal, m *manifest.Manifest) manifest.Binding {
 	if err != nil || url == "" {
 		return manifest.Binding{}
 	}
-	there := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: g.Tenant}
+	server := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: g.Tenant}
 	earlier, _ := g.Folder.Closed() // manifest verify reports those that cannot be read
 	for _, id := range earlier {
 		if closed, err := g.Folder.LoadClosed(id); err == nil && closed.Manifest.Served() {
-			there.Tenant = cmp.Or(there.Tenant, closed.Manifest.Target.Tenant, closed.Manifest.Source.Tenant)
+			server.Tenant = cmp.Or(server.Tenant, closed.Manifest.Target.Tenant, closed.Manifest.Source.Tenant)
 		}
 	}
-	if records.IsLostAddress(g.Folder, url, there.Tenant) {
+	if records.IsLostAddress(g.Folder, url, server.Tenant) {
 		return manifest.Binding{}
 	}
-	return there
+	return server
 }

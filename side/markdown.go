@@ -24,7 +24,7 @@ import (
 type markdownStore struct{ baseStore }
 
 // Traits reports that Markdown files have no history.
-func (s markdownStore) Traits() Traits { return Traits{Files: true} }
+func (s markdownStore) Traits() StoreTraits { return StoreTraits{IsMarkdown: true} }
 
 func (s markdownStore) frozenCopyPath() string {
 	return filepath.Join(s.g.Folder.Frozen(s.m.MigrationID), "files.json")
@@ -43,7 +43,7 @@ func (s markdownStore) preRollbackCopyPath() string {
 // Ref refers to the live files before the freeze. Afterwards it refers to their saved copy, because
 // prose in the live files may still be edited. For Staged it refers to the files that a rollback has
 // rendered, and leaves Ref.Retained empty because only their head is compared.
-func (s markdownStore) Ref(place Place, _ Access) (Ref, error) {
+func (s markdownStore) Ref(place Location, _ Access) (Ref, error) {
 	ref := Ref{Kind: s.binding.Kind, Goal: s.g.Place.GoalID(), Identity: s.binding.Identity}
 	ref.Live.FirstRules = s.importedByFirstRelease()
 	if place == Staged {
@@ -71,20 +71,20 @@ func targetHandoffMode(m *manifest.Manifest) string {
 	return m.Mode.To
 }
 
-// Now always returns the default location, because Markdown files do not move.
-func (s markdownStore) Now(access Access) (Ref, error) { return s.Ref(OwnPlace, access) }
+// CurrentRef always returns the default location, because Markdown files do not move.
+func (s markdownStore) CurrentRef(access Access) (Ref, error) { return s.Ref(DefaultLocation, access) }
 
-// Taken never reports an obstacle, because Markdown files are rewritten in place.
-func (s markdownStore) Taken(context.Context) (string, error) { return "", nil }
+// FindOccupant never reports an obstacle, because Markdown files are rewritten in place.
+func (s markdownStore) FindOccupant(context.Context) (string, error) { return "", nil }
 
-// Return does nothing, because Markdown files do not move.
-func (s markdownStore) Return(context.Context) error { return nil }
+// MoveBack does nothing, because Markdown files do not move.
+func (s markdownStore) MoveBack(context.Context) error { return nil }
 
-// Settle does nothing, because Markdown files leave no retired store to quarantine.
-func (s markdownStore) Settle(context.Context) error { return nil }
+// CleanUp does nothing, because Markdown files leave no retired store to quarantine.
+func (s markdownStore) CleanUp(context.Context) error { return nil }
 
-// List does nothing, because Markdown files are never quarantined.
-func (s markdownStore) List(context.Context, Place) error { return nil }
+// RecordSetAside does nothing, because Markdown files are never quarantined.
+func (s markdownStore) RecordSetAside(context.Context, Location) error { return nil }
 
 func (s markdownStore) recordedWriterFence() (fence.ColdImport, bool) {
 	if s.m.Fence == nil || s.m.Fence.Import == nil {
@@ -93,11 +93,11 @@ func (s markdownStore) recordedWriterFence() (fence.ColdImport, bool) {
 	return fence.ColdImport{OperationID: s.m.Fence.Import.OperationID, Plan: s.m.Fence.Import.PlanDigest}, true
 }
 
-// Close saves a copy of the files, engages the writer fence, and checks that the files still match
+// Fence saves a copy of the files, engages the writer fence, and checks that the files still match
 // the copy. The caller holds all of LoopX's locks. It must also have frozen the selector, because the
 // writer fence alone would send LoopX to an empty store. If an earlier run died before engaging the
-// fence, writers may have changed the files since, so Close refreshes the copy.
-func (s markdownStore) Close(_ context.Context, _ string, save func() error) error {
+// fence, writers may have changed the files since, so Fence refreshes the copy.
+func (s markdownStore) Fence(_ context.Context, _ string, save func() error) error {
 	writerFence, _ := s.recordedWriterFence()
 	engaged, err := writerFence.Standing(s.g.Place)
 	if err != nil {
@@ -130,7 +130,7 @@ func (s markdownStore) usesOldestFormats() bool { return s.m.Intent != nil && s.
 
 var _ capability.OriginalsKeeper = markdownStore{}
 
-// KeepAhead saves the copy of the files before the freeze, so that Close need not write it during
+// KeepAhead saves the copy of the files before the freeze, so that Fence need not write it during
 // the downtime unless the files have changed.
 func (s markdownStore) KeepAhead() error {
 	live, err := s.g.LoadFiles()
@@ -160,7 +160,7 @@ func (s markdownStore) hasSavedCopy(want legacy.Kept) bool {
 // saveCopyIfChanged reads the files under LoopX's locks. Unless the manifest already records a copy
 // with that content, it writes one and saves the manifest.
 func (s markdownStore) saveCopyIfChanged(writerFence fence.ColdImport, save func() error) error {
-	live, err := FilesStill(s.g, s.m)
+	live, err := RecheckMarkdown(s.g, s.m)
 	if found := hold.AsRefusal(err); err != nil && len(found.Holds) > 0 {
 		refusal := hold.Refuse(hold.KindUnproved, found.Reason, "the Markdown files were written while the selector was frozen, "+
 			"before the writer fence was in place, and now have %d hold(s)", len(found.Holds))
@@ -170,18 +170,18 @@ func (s markdownStore) saveCopyIfChanged(writerFence fence.ColdImport, save func
 	if err != nil {
 		return err
 	}
-	kept := s.newSavedCopy(live, writerFence)
-	if s.hasSavedCopy(kept) {
+	saved := s.newSavedCopy(live, writerFence)
+	if s.hasSavedCopy(saved) {
 		return nil
 	}
-	if err := s.writeFrozenCopy(kept); err != nil {
+	if err := s.writeFrozenCopy(saved); err != nil {
 		return err
 	}
 	return save()
 }
 
-func (s markdownStore) writeFrozenCopy(kept legacy.Kept) (err error) {
-	s.m.Kept, err = s.g.WriteKept(s.frozenCopyPath(), kept)
+func (s markdownStore) writeFrozenCopy(saved legacy.Kept) (err error) {
+	s.m.Kept, err = s.g.WriteSavedCopy(s.frozenCopyPath(), saved)
 	// Cache that the current import rules apply to this copy, so that importedByFirstRelease need not
 	// read the copy during the downtime.
 	if err == nil {
@@ -190,18 +190,18 @@ func (s markdownStore) writeFrozenCopy(kept legacy.Kept) (err error) {
 	return err
 }
 
-// Open lifts the writer fence.
-func (s markdownStore) Open(context.Context, string) error {
+// Unfence lifts the writer fence.
+func (s markdownStore) Unfence(context.Context, string) error {
 	if writerFence, engaged := s.recordedWriterFence(); engaged {
 		return writerFence.Lift(s.g.Place)
 	}
 	return nil
 }
 
-// WriteKept saves a copy of Markdown files as one file at path, and returns its entry for the
+// WriteSavedCopy saves a copy of Markdown files as one file at path, and returns its entry for the
 // manifest.
-func (g *Goal) WriteKept(path string, kept legacy.Kept) (*manifest.Kept, error) {
-	text, err := kept.Encode()
+func (g *Goal) WriteSavedCopy(path string, saved legacy.Kept) (*manifest.Kept, error) {
+	text, err := saved.Encode()
 	if err == nil {
 		err = checkSizeForReadBack(path, text)
 	}
@@ -214,8 +214,8 @@ func (g *Goal) WriteKept(path string, kept legacy.Kept) (*manifest.Kept, error) 
 	if err := atomicfile.Replace(path, 0o600, text); err != nil {
 		return nil, fmt.Errorf("save a copy of the Markdown files: %w", err)
 	}
-	return &manifest.Kept{Where: g.Place.Rel(path), SHA256: authority.DigestOf(text), Files: kept.Files.Digest(),
-		State: authority.DigestOf(kept.Files.State), Leases: len(kept.Files.Leases)}, nil
+	return &manifest.Kept{Where: g.Place.Rel(path), SHA256: authority.DigestOf(text), Files: saved.Files.Digest(),
+		State: authority.DigestOf(saved.Files.State), Leases: len(saved.Files.Leases)}, nil
 }
 
 // readSavedCopy reads a saved copy of Markdown files, and checks it against digest unless that is
@@ -263,9 +263,9 @@ func (g *Goal) loadMarkdownFiles(load func(authority.Place, string, map[string]s
 	return live, err
 }
 
-// FilesStill reads the live Markdown files again, and returns a refusal if they now have a hold
+// RecheckMarkdown reads the live Markdown files again, and returns a refusal if they now have a hold
 // that the operator has not accepted. The caller holds LoopX's locks.
-func FilesStill(g *Goal, m *manifest.Manifest) (legacy.Files, error) {
+func RecheckMarkdown(g *Goal, m *manifest.Manifest) (legacy.Files, error) {
 	live, err := g.LoadFiles()
 	if err != nil {
 		return live, err

@@ -35,7 +35,7 @@ type rollbackFiles struct {
 // holds report what Markdown cannot express and what the operator must accept. If the head cannot be
 // rendered at all, the result has no files.
 func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollbackFiles, err error) {
-	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
+	saved, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
 	if diagnosis.IsUnread(err) {
 		return r, err
 	}
@@ -47,20 +47,20 @@ func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollb
 		return r, err
 	}
 	if FilesAreNewer(s.g, s.m, authority.DigestOf(head)) {
-		r.result = kept.Files // only for the comparison with the store; nothing is written
+		r.result = saved.Files // only for the comparison with the store; nothing is written
 		r.holds = []hold.Hold{{Code: NewerFilesKept, Record: "state_file", Acceptable: true,
 			Detail: "the Markdown files hold newer work, and the store is as it was imported; if accepted, the files stay as they are"}}
 		return r, nil
 	}
 	r.live.FirstRules = s.importedByFirstRelease()
 	base := r.live
-	base.Mode = kept.Files.Mode
-	if !sameLeases(kept.Files, r.live) {
-		names, written := revertLeasesInMemory(&base, kept.Files)
+	base.Mode = saved.Files.Mode
+	if !sameLeases(saved.Files, r.live) {
+		names, written := revertLeasesInMemory(&base, saved.Files)
 		r.restoredLeases, r.holds = names, append(r.holds, written)
 	}
 	var edited []hold.Hold
-	r.rendered, edited, err = s.renderIntoBestStateFile(kept.Files, base, head)
+	r.rendered, edited, err = s.renderIntoBestStateFile(saved.Files, base, head)
 	if err != nil {
 		r.holds = append(r.holds, holdsOfFailedRendering(err, s.g.Place.GoalID())...)
 		return r, nil
@@ -71,7 +71,7 @@ func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollb
 	}
 	r.result = base.With(r.rendered)
 	if !bytes.Equal(r.result.State, r.live.State) {
-		r.holds = append(r.holds, Irreplaceable(s.g)...)
+		r.holds = append(r.holds, StateFileHolds(s.g)...)
 	}
 	if strays := findTodosAddedToStateFile(r.live.State, r.result.State, head); len(strays) > 0 && !slices.ContainsFunc(r.holds, holdCoversEditedStateFile) {
 		r.holds = append(r.holds, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
@@ -138,12 +138,12 @@ func sameLeases(kept, live legacy.Files) bool {
 	return bare(kept) == bare(live)
 }
 
-// HoldsBack returns the holds against a rollback. They always include those of [Leaving]. A rollback
+// RollbackHolds returns the holds against a rollback. They always include those of [LiveStoreHolds]. A rollback
 // to Markdown files also has holds for the parts of the head that Markdown cannot express, and for
 // anything that would be lost.
-func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authority.Head) ([]hold.Hold, error) {
-	found := Leaving(ctx, g, m, Target, head)
-	s, isMarkdown := g.Store(m, Source).(markdownStore)
+func (g *Goal) RollbackHolds(ctx context.Context, m *manifest.Manifest, head authority.Head) ([]hold.Hold, error) {
+	found := LiveStoreHolds(ctx, g, m, Target, head)
+	s, isMarkdown := g.Endpoint(m, Source).(markdownStore)
 	if !isMarkdown {
 		return found, nil
 	}
@@ -173,9 +173,9 @@ func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authori
 	return holds, nil
 }
 
-// Load archives the target's history and renders its head as Markdown files, in staging.
-func (s markdownStore) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
-	head, err := s.archiveTargetHistory(ctx, rows.From)
+// CopyInto archives the target's history and renders its head as Markdown files, in staging.
+func (s markdownStore) CopyInto(ctx context.Context, request CopyRequest) (authority.Lineage, error) {
+	head, err := s.archiveTargetHistory(ctx, request.From)
 	if err != nil {
 		return authority.Lineage{}, err
 	}
@@ -191,16 +191,17 @@ func (s markdownStore) Load(ctx context.Context, rows Rows) (authority.Lineage, 
 	for _, lease := range rollback.rendered.Leases {
 		changed = append(changed, lease.Name)
 	}
-	_, err = s.g.WriteKept(s.rollbackCopyPath(), legacy.Kept{Files: rollback.result, OperationID: s.m.Rollback.OperationID,
-		Over: rollback.live.Digest(), Changed: changed})
+	_, err = s.g.WriteSavedCopy(s.rollbackCopyPath(), legacy.Kept{
+		Files: rollback.result, OperationID: s.m.Rollback.OperationID, Over: rollback.live.Digest(), Changed: changed,
+	})
 	return authority.Lineage{}, err
 }
 
-// Stale reports whether the live Markdown files have changed since a rollback staged their
+// IsStagedMarkdownStale reports whether the live Markdown files have changed since a rollback staged their
 // replacement, which must then be rendered again. It returns false once the replacement has begun.
 // The caller holds LoopX's locks.
-func (g *Goal) Stale(m *manifest.Manifest) (bool, error) {
-	s, isMarkdown := g.Store(m, Source).(markdownStore)
+func (g *Goal) IsStagedMarkdownStale(m *manifest.Manifest) (bool, error) {
+	s, isMarkdown := g.Endpoint(m, Source).(markdownStore)
 	if !isMarkdown {
 		return false, nil
 	}
@@ -215,9 +216,9 @@ func (g *Goal) Stale(m *manifest.Manifest) (bool, error) {
 	return live.Digest() != staged.Over, err
 }
 
-// Enter writes the staged Markdown files in place, lease files first, and reads them back. Before
+// Install writes the staged Markdown files in place, lease files first, and reads them back. Before
 // the first write it saves a copy of the files that it replaces.
-func (s markdownStore) Enter(context.Context) error {
+func (s markdownStore) Install(context.Context) error {
 	staged, err := readSavedCopy(s.rollbackCopyPath(), authority.Digest{})
 	if err != nil || s.keepsNewerFiles(staged) {
 		return err
@@ -229,7 +230,8 @@ func (s markdownStore) Enter(context.Context) error {
 		if err != nil {
 			return err
 		}
-		if _, err := s.g.WriteKept(s.preRollbackCopyPath(), legacy.Kept{Files: live, OperationID: s.m.Rollback.OperationID}); err != nil {
+		replaced := legacy.Kept{Files: live, OperationID: s.m.Rollback.OperationID}
+		if _, err := s.g.WriteSavedCopy(s.preRollbackCopyPath(), replaced); err != nil {
 			return err
 		}
 	}
@@ -268,7 +270,7 @@ func (s markdownStore) writeLeases(files legacy.Files, leases []string) (changed
 	entries := leasesByName(files)
 	for _, name := range leases {
 		put := removeWithoutFolderSync
-		if entry, there := entries[name]; there {
+		if entry, exists := entries[name]; exists {
 			put = func(path string) (bool, error) { return putFileWithoutFolderSync(path, entry.Bytes) }
 		}
 		written, err := put(filepath.Join(s.g.Place.LeaseDir(), name))
@@ -282,15 +284,15 @@ func (s markdownStore) writeLeases(files legacy.Files, leases []string) (changed
 
 // removeWithoutFolderSync removes a file if it exists. The caller syncs the folder.
 func removeWithoutFolderSync(path string) (removed bool, err error) {
-	if there, err := Exists(path); err != nil || !there {
+	if exists, err := Exists(path); err != nil || !exists {
 		return false, err
 	}
 	return true, faultio.Remove(path)
 }
 
-// Leave restores the files that an undone rollback had replaced. Retiring them does nothing: after
+// Retire restores the files that an undone rollback had replaced. Retiring them does nothing: after
 // a promotion LoopX still renders its Todos into them.
-func (s markdownStore) Leave(_ context.Context, to Place) error {
+func (s markdownStore) Retire(_ context.Context, to Location) error {
 	_ = s.removeStagedArchive() // nothing reads it, so it must not keep the Goal frozen
 	if to == Retired || s.m.Rollback == nil {
 		return nil // retired files stay, and a rollback that is not recorded has written nothing

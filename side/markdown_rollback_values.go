@@ -59,11 +59,11 @@ func (s markdownStore) CompareStaged(
 	refs ...Ref,
 ) (parity.Report, error) {
 	refs = slices.Clone(refs)
-	refs[1].verified = &s.m.Rollback.RolledBackFrom.End // Load has verified that the archive has this history
+	refs[1].verified = &s.m.Rollback.RolledBackFrom.End // CopyInto has verified that the archive has this history
 	if !slices.ContainsFunc(s.m.Accepted, func(a manifest.Accepted) bool { return reason.Of(a.Hold).OfValue }) {
 		return s.g.Compare(ctx, options, names, refs...)
 	}
-	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
+	saved, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
 	if err != nil {
 		return parity.Report{}, err
 	}
@@ -71,9 +71,9 @@ func (s markdownStore) CompareStaged(
 	if err != nil {
 		return parity.Report{}, err
 	}
-	known := knownValidations(kept.Files, staged.Files)
+	known := knownValidations(saved.Files, staged.Files)
 	return s.g.compareStores(ctx, options, names, refs, nil, func(head []byte) []byte {
-		fitted, _ := legacy.Fit(staged.Files.State, head, known) // Load has checked that each finding is accepted
+		fitted, _ := legacy.Fit(staged.Files.State, head, known) // CopyInto has checked that each finding is accepted
 		return legacy.Compatible(fitted)
 	})
 }

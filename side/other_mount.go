@@ -11,18 +11,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// OtherMount returns a hold for each store that is on another file system than the migration
+// MountHolds returns a hold for each store that is on another file system than the migration
 // folder. Stores move between the two by rename, so that a crash never leaves a store in both
 // locations.
-func OtherMount(g *Goal, m *manifest.Manifest) (holds []hold.Hold) {
-	own := Nearest(pathname.Resolve(g.Folder.Dir(), ""))
+func MountHolds(g *Goal, m *manifest.Manifest) (holds []hold.Hold) {
+	own := NearestExistingDir(pathname.Resolve(g.Folder.Dir(), ""))
 	for _, kind := range []authority.Kind{m.Source.Kind, m.Target.Kind} {
-		store := g.Ref(kind, AccessUntouched).Path
+		store := g.Ref(kind, AccessReadOnly).Path
 		if store == "" {
 			continue
 		}
 		dir := filepath.Dir(store)
-		if real := Nearest(pathname.Resolve(dir, "")); !system.SameMount(real, own) {
+		if real := NearestExistingDir(pathname.Resolve(dir, "")); !system.SameMount(real, own) {
 			holds = append(holds, hold.Hold{Code: "different_file_systems", Record: g.Place.Rel(dir), Local: real + " and " + own,
 				Detail: fmt.Sprintf("%s and %s must be on one file system",
 					g.Place.Rel(dir), g.Place.Rel(filepath.Dir(g.Folder.Dir())))})

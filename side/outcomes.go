@@ -22,9 +22,9 @@ import (
 //     its step in the manifest and finishes. Sending an outcome twice changes nothing.
 //   - Outcomes that an unreachable server missed are sent with the next one.
 
-// Trail is a store in a server that keeps a log of the commands that changed its Goal, and can
+// CommandLog is a store in a server that keeps a log of the commands that changed its Goal, and can
 // refuse lost operations.
-type Trail interface {
+type CommandLog interface {
 	// Entry returns the server's log entry for an operation, or nil.
 	Entry(ctx context.Context, principal, operation string) (*authority.Entry, error)
 	// Keep stores outcomes in the server. Outcomes that it already has stay unchanged.
@@ -46,9 +46,9 @@ var commandsSentToServer = map[string]bool{"freeze": true, "import": true, "comp
 // in the server.
 type Outcomes struct{ *Goal }
 
-// Of returns an operation's stored outcome from the migration folder, or from the server if this
+// Find returns an operation's stored outcome from the migration folder, or from the server if this
 // host does not know the operation. It returns nil for a new or unfinished operation.
-func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.Digest) (*manifest.Outcome, error) {
+func (g Outcomes) Find(ctx context.Context, c manifest.Command, content authority.Digest) (*manifest.Outcome, error) {
 	stored, err := g.Folder.Outcome(c)
 	if err != nil || stored != nil || !commandsSentToServer[c.Kind] {
 		return stored, err
@@ -77,18 +77,19 @@ func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.
 // findInServerCommandLog returns the server's log entry for an operation. It returns nil on any error, so
 // that only the migration folder counts while the server is unreachable.
 func (g Outcomes) findInServerCommandLog(ctx context.Context, tenant string, c manifest.Command) (e *authority.Entry) {
-	_ = g.withServerCommandLog(ctx, tenant, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
-		e, err = t.Entry(ctx, c.Principal, c.OperationID)
-		if err != nil {
-			e = nil
-		}
-		return err
-	})
+	_ = g.withServerCommandLog(ctx, tenant, authority.Lead{}, AccessReadOnly,
+		func(ctx context.Context, t CommandLog) (err error) {
+			e, err = t.Entry(ctx, c.Principal, c.OperationID)
+			if err != nil {
+				e = nil
+			}
+			return err
+		})
 	return e
 }
 
-// Keep stores a command's outcome, first in the server and then in the migration folder.
-func (g Outcomes) Keep(ctx context.Context, c manifest.Command, o manifest.Outcome) error {
+// Save stores a command's outcome, first in the server and then in the migration folder.
+func (g Outcomes) Save(ctx context.Context, c manifest.Command, o manifest.Outcome) error {
 	snap, err := g.Folder.Load()
 	_, sendToServer := commandsSentToServer[c.Kind]
 	if err == nil && sendToServer && c.Arguments["detach"] == "" {
@@ -115,14 +116,16 @@ func (g Outcomes) sendOutcomesToServer(ctx context.Context, m *manifest.Manifest
 	if m == nil {
 		m = &manifest.Manifest{}
 	}
-	_ = g.withServerCommandLog(context.WithoutCancel(ctx), newest.Tenant, runtimeRootIdentity(g.Folder, m), AccessWrite, func(ctx context.Context, t Trail) error {
-		return t.Keep(ctx, answers)
-	})
+	_ = g.withServerCommandLog(context.WithoutCancel(ctx), newest.Tenant, runtimeRootIdentity(g.Folder, m), AccessWrite,
+		func(ctx context.Context, t CommandLog) error {
+			return t.Keep(ctx, answers)
+		})
 }
 
 // withServerCommandLog opens the Goal in its server, and passes the server's command log to the given
 // function. It does not check the server's identity. It does nothing if no server or tenant is known.
-func (g Outcomes) withServerCommandLog(ctx context.Context, tenant string, lead authority.Lead, access Access, do func(context.Context, Trail) error) error {
+func (g Outcomes) withServerCommandLog(ctx context.Context, tenant string,
+	lead authority.Lead, access Access, do func(context.Context, CommandLog) error) error {
 	url, err := g.serverURL()
 	if err != nil || url == "" || tenant == "" {
 		return err
@@ -131,7 +134,7 @@ func (g Outcomes) withServerCommandLog(ctx context.Context, tenant string, lead 
 	defer cancel()
 	ref := Ref{Kind: authority.KindPostgreSQL, Goal: g.Place.GoalID(), Server: url, Tenant: tenant, Lead: lead, Access: access}
 	return g.With(ctx, ref, func(store History) error {
-		if t, able := store.(Trail); able {
+		if t, ok := store.(CommandLog); ok {
 			return do(ctx, t)
 		}
 		return nil

@@ -31,23 +31,23 @@ func runtimeRootIdentity(f *manifest.Folder, m *manifest.Manifest) (lead authori
 	return lead
 }
 
-// Moves is the direction in which a command moves a Goal: into a server, out of it, or neither.
-type Moves int
+// ServerMove is the direction in which a command moves a Goal: into a server, out of it, or neither.
+type ServerMove int
 
-// Leaves moves the Goal out of the server that the selector names, and Enters moves it into the
-// manifest's target. Stays is for all other commands, such as those that repair or finish a
-// migration. If the selector names a server, a Stays command is refused only when another runtime
+// OutOfServer moves the Goal out of the server that the selector names, and IntoServer moves it into the
+// manifest's target. NoServerMove is for all other commands, such as those that repair or finish a
+// migration. If the selector names a server, a NoServerMove command is refused only when another runtime
 // root owns the Goal there.
 const (
-	Stays Moves = iota
-	Leaves
-	Enters
+	NoServerMove ServerMove = iota
+	OutOfServer
+	IntoServer
 )
 
-// Leads checks, before anything is frozen, that this runtime root may change the Goal in its
+// CheckOwner checks, before anything is frozen, that this runtime root may change the Goal in its
 // server. It refuses a copy of the owning runtime root, and every move that the server would
 // refuse. The server repeats these checks in each change.
-func Leads(ctx context.Context, g *Goal, moves Moves) error {
+func CheckOwner(ctx context.Context, g *Goal, moves ServerMove) error {
 	snap, err := g.Folder.Load()
 	if err != nil {
 		return nil //nolint:nilerr // the command reports an unreadable manifest when it reads it
@@ -56,21 +56,21 @@ func Leads(ctx context.Context, g *Goal, moves Moves) error {
 	if err != nil {
 		return err
 	}
-	if copied && InServer(g, snap.Manifest).Identity != "" {
+	if copied && LocateInServer(g, snap.Manifest).Identity != "" {
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "this runtime root is a copy, or was moved or restored: %s has owned the "+
 			"Goal in its server since %s", root.Name, root.At.Format("2006-01-02 15:04 MST"))
 	}
-	there := manifest.Binding{}
-	if selected := fence.ReadSelector(g.Place).Selection; moves != Enters && selected != nil {
-		there = manifest.Binding{Kind: selected.Provider, Tenant: selected.TenantID}
-	} else if moves == Enters && snap.Manifest != nil {
-		there = manifest.Binding{Kind: snap.Manifest.Target.Kind, Tenant: snap.Manifest.Target.Tenant}
+	server := manifest.Binding{}
+	if selected := fence.ReadSelector(g.Place).Selection; moves != IntoServer && selected != nil {
+		server = manifest.Binding{Kind: selected.Provider, Tenant: selected.TenantID}
+	} else if moves == IntoServer && snap.Manifest != nil {
+		server = manifest.Binding{Kind: snap.Manifest.Target.Kind, Tenant: snap.Manifest.Target.Tenant}
 	}
-	if there.Tenant == "" {
+	if server.Tenant == "" {
 		return checkManifestAgainstServer(ctx, g, snap)
 	}
-	err = checkOwnership(ctx, g, there, snap.Lead())
-	if moves == Stays && err != nil && hold.AsRefusal(err).Reason != hold.LedElsewhere {
+	err = checkOwnership(ctx, g, server, snap.Lead())
+	if moves == NoServerMove && err != nil && hold.AsRefusal(err).Reason != hold.LedElsewhere {
 		return nil // a command that has begun can still be finished or undone
 	}
 	return err
@@ -84,11 +84,11 @@ func checkManifestAgainstServer(ctx context.Context, g *Goal, snap manifest.Snap
 	if !snap.Manifest.Served() {
 		return nil
 	}
-	there := snap.Manifest.Target
-	if there.Tenant == "" {
-		there = snap.Manifest.Source
+	server := snap.Manifest.Target
+	if server.Tenant == "" {
+		server = snap.Manifest.Source
 	}
-	err := checkOwnership(ctx, g, there, snap.Lead())
+	err := checkOwnership(ctx, g, server, snap.Lead())
 	if err == nil {
 		return nil
 	}
@@ -107,16 +107,16 @@ func isMovingOutOfServer(m *manifest.Manifest) bool {
 	return m.Source.Tenant != "" && m.Fence != nil && m.Promotion == nil && m.Phase != manifest.PhaseAborted
 }
 
-// TakeUp updates the manifest in memory if an interrupted run changed the Goal in the server but did
+// RefreshFromServer updates the manifest in memory if an interrupted run changed the Goal in the server but did
 // not save that change. The next change then gets a new step id. The server needs the new id to
 // recognize a backup from before that next change as outdated.
-func TakeUp(ctx context.Context, g *Goal, m *manifest.Manifest) {
-	for _, end := range []End{Source, Target} {
-		s, is := g.Store(m, end).(postgresStore)
+func RefreshFromServer(ctx context.Context, g *Goal, m *manifest.Manifest) {
+	for _, role := range []Role{Source, Target} {
+		s, is := g.Endpoint(m, role).(postgresStore)
 		if !is || m.Lead == nil {
 			continue
 		}
-		ref := s.defaultLocationRef(AccessUntouched)
+		ref := s.defaultLocationRef(AccessReadOnly)
 		seen, err := g.Stores.Glance(ctx, ref)
 		if err == nil && seen.Lead == ref.Lead.Root && seen.LeadStep == m.Lead.Step {
 			m.Lead.Done(seen.LeadEpoch)
@@ -124,31 +124,31 @@ func TakeUp(ctx context.Context, g *Goal, m *manifest.Manifest) {
 	}
 }
 
-// Bystanders returns the notes of a plan about others whom a move concerns: hosts that use the Goal
+// DescribeOtherUsers returns the notes of a plan about others whom a move concerns: hosts that use the Goal
 // in the server that it leaves, and other tenants of the destination server that have a Goal with the
 // same id. A store that is not in a server is passed with an empty tenant.
-func Bystanders(ctx context.Context, g *Goal, from, to manifest.Binding) (notes []string, err error) {
+func DescribeOtherUsers(ctx context.Context, g *Goal, from, to manifest.Binding) (notes []string, err error) {
 	if to.Tenant != "" {
-		if others := Misnamed(ctx, g, to); others != "" {
+		if others := NameOtherTenants(ctx, g, to); others != "" {
 			notes = append(notes, "tenant "+to.Tenant+" gets a separate Goal: the server has one of this name under "+others)
 		}
 	}
-	left, err := Left(ctx, g, from)
+	left, err := DescribeLostAccess(ctx, g, from)
 	if left != "" {
 		notes = append(notes, left)
 	}
 	return notes, err
 }
 
-// Left returns a note that names the other hosts that lose access when the Goal is moved out of its
+// DescribeLostAccess returns a note that names the other hosts that lose access when the Goal is moved out of its
 // server, or "" if there are none.
-func Left(ctx context.Context, g *Goal, there manifest.Binding) (note string, err error) {
-	if there.Tenant == "" {
+func DescribeLostAccess(ctx context.Context, g *Goal, server manifest.Binding) (note string, err error) {
+	if server.Tenant == "" {
 		return "", nil
 	}
-	err = g.With(ctx, g.Live(there, AccessUntouched), func(store History) error {
-		owned, able := store.(Led)
-		if !able {
+	err = g.With(ctx, g.Live(server, AccessReadOnly), func(store History) error {
+		owned, ok := store.(OwnedStore)
+		if !ok {
 			return nil
 		}
 		names, err := owned.Users(ctx)
@@ -163,12 +163,12 @@ func Left(ctx context.Context, g *Goal, there manifest.Binding) (note string, er
 	return note, err
 }
 
-// Misnamed names the other tenants that have a Goal with the same id, as a hint that the given
+// NameOtherTenants names the other tenants that have a Goal with the same id, as a hint that the given
 // tenant may be mistyped. It returns "" if there are none. No decision depends on it, so errors are
 // ignored.
-func Misnamed(ctx context.Context, g *Goal, to manifest.Binding) (others string) {
-	_ = g.With(ctx, g.Live(to, AccessUntouched), func(store History) (err error) {
-		if owned, able := store.(Led); able {
+func NameOtherTenants(ctx context.Context, g *Goal, to manifest.Binding) (others string) {
+	_ = g.With(ctx, g.Live(to, AccessReadOnly), func(store History) (err error) {
+		if owned, ok := store.(OwnedStore); ok {
 			others, err = owned.Tenants(ctx)
 		}
 		return err
@@ -182,8 +182,8 @@ const serverQueryTimeout = 3 * time.Second
 
 // checkOwnership asks the server whether this runtime root may fence or open the Goal. It returns
 // only conflicts; the plan reports any other problem with the server.
-func checkOwnership(ctx context.Context, g *Goal, there manifest.Binding, lead *manifest.Lead) error {
-	ref := g.Live(there, AccessWrite)
+func checkOwnership(ctx context.Context, g *Goal, server manifest.Binding, lead *manifest.Lead) error {
+	ref := g.Live(server, AccessWrite)
 	ref.Lead = runtimeRootIdentity(g.Folder, &manifest.Manifest{Lead: lead})
 	if ref.Lead.Root == "" {
 		ref.Lead.Root = "unknown" // an id that owns no Goal
@@ -191,7 +191,7 @@ func checkOwnership(ctx context.Context, g *Goal, there manifest.Binding, lead *
 	ctx, cancel := context.WithTimeout(ctx, serverQueryTimeout+deadline.ExtraPatience)
 	defer cancel()
 	err := g.With(ctx, ref, func(store History) error {
-		if owned, able := store.(Led); able {
+		if owned, ok := store.(OwnedStore); ok {
 			return owned.Leads(ctx)
 		}
 		return nil

@@ -21,7 +21,7 @@ type postgresStore struct{ baseStore }
 
 // Traits reports that the store can be read while the Goal is live, and that commits appended to it
 // cannot be removed.
-func (s postgresStore) Traits() Traits { return Traits{Follows: true, Fixed: true} }
+func (s postgresStore) Traits() StoreTraits { return StoreTraits{CanReadLive: true, InServer: true} }
 
 func (s postgresStore) fenceID() string { return fenceid.Of(s.m.MigrationID) }
 
@@ -47,7 +47,7 @@ func (s postgresStore) defaultLocationRef(access Access) Ref {
 
 // Ref returns the same reference for every location except Quarantine, because a Goal does not move
 // within the server.
-func (s postgresStore) Ref(place Place, access Access) (Ref, error) {
+func (s postgresStore) Ref(place Location, access Access) (Ref, error) {
 	ref := s.defaultLocationRef(access)
 	if place == Quarantine {
 		return s.quarantineRef(s.lastQuarantineID()), nil
@@ -55,24 +55,25 @@ func (s postgresStore) Ref(place Place, access Access) (Ref, error) {
 	return ref, nil
 }
 
-// Now returns the quarantine for the target of a migration that was aborted or rolled back, and the
+// CurrentRef returns the quarantine for the target of a migration that was aborted or rolled back, and the
 // default location otherwise.
-func (s postgresStore) Now(access Access) (Ref, error) {
-	if s.end == Target && (s.m.Phase == manifest.PhaseRolledBack || s.m.Phase == manifest.PhaseAborted) {
+func (s postgresStore) CurrentRef(access Access) (Ref, error) {
+	if s.role == Target && (s.m.Phase == manifest.PhaseRolledBack || s.m.Phase == manifest.PhaseAborted) {
 		return s.Ref(Quarantine, access)
 	}
-	return s.Ref(OwnPlace, access)
+	return s.Ref(DefaultLocation, access)
 }
 
 // findQuarantine asks the server for the target's quarantine id if the manifest lacks it. That
 // happens when the server was unreachable at the end of the rollback.
 func (s postgresStore) findQuarantine(ctx context.Context, now Ref) (Ref, error) {
-	if s.m.Phase != manifest.PhaseRolledBack || s.end == Source || now.Quarantine != "" {
+	if s.m.Phase != manifest.PhaseRolledBack || s.role == Source || now.Quarantine != "" {
 		return now, nil
 	}
-	id, err := Ask(ctx, s.g.Stores, s.defaultLocationRef(AccessUntouched), func(store History, ctx context.Context) (string, error) {
-		owned, able := store.(Led)
-		if !able {
+	inPlace := s.defaultLocationRef(AccessReadOnly)
+	id, err := Query(ctx, s.g.Stores, inPlace, func(store History, ctx context.Context) (string, error) {
+		owned, ok := store.(OwnedStore)
+		if !ok {
 			return "", nil
 		}
 		return owned.Aside(ctx)
@@ -80,20 +81,20 @@ func (s postgresStore) findQuarantine(ctx context.Context, now Ref) (Ref, error)
 	return s.quarantineRef(id), err
 }
 
-func (s postgresStore) withServer(ctx context.Context, do func(History, Standing) error) error {
+func (s postgresStore) withServer(ctx context.Context, do func(History, ServerStore) error) error {
 	return s.g.withFenceableStore(ctx, s.defaultLocationRef(AccessWrite), func(store History, fencer Fencer) error {
-		server, able := fencer.(Standing)
-		if !able {
+		server, ok := fencer.(ServerStore)
+		if !ok {
 			return hold.Refuse(hold.KindRefused, "store_cannot_stand", "the %s store has no candidates", s.binding.Kind)
 		}
 		return do(store, server)
 	})
 }
 
-// Taken returns the tenant's name if that tenant already has a Goal with this id, other than this
+// FindOccupant returns the tenant's name if that tenant already has a Goal with this id, other than this
 // migration's candidate.
-func (s postgresStore) Taken(ctx context.Context) (string, error) {
-	_, err := Ask(ctx, s.g.Stores, s.defaultLocationRef(AccessUntouched), History.Load)
+func (s postgresStore) FindOccupant(ctx context.Context) (string, error) {
+	_, err := Query(ctx, s.g.Stores, s.defaultLocationRef(AccessReadOnly), History.Load)
 	if errors.Is(err, authority.ErrMissing) {
 		return "", nil
 	}
@@ -103,58 +104,58 @@ func (s postgresStore) Taken(ctx context.Context) (string, error) {
 	return "tenant " + s.binding.Tenant, err
 }
 
-// Load copies into the target's candidate. In a rollback it turns the fenced source back into a
+// CopyInto copies into the target's candidate. In a rollback it turns the fenced source back into a
 // candidate, to which only the importer can write, and appends the newer commits.
-func (s postgresStore) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
-	if s.end == Target {
-		access := AccessUntouched
-		if len(rows.Proved) == 0 {
+func (s postgresStore) CopyInto(ctx context.Context, request CopyRequest) (authority.Lineage, error) {
+	if s.role == Target {
+		access := AccessReadOnly
+		if len(request.Proved) == 0 {
 			access = AccessCreate // nothing was copied before, so try to create the candidate without looking for one first
 		}
-		return s.g.CopyInto(ctx, rows, s.defaultLocationRef(access))
+		return s.g.CopyInto(ctx, request, s.defaultLocationRef(access))
 	}
-	err := s.withServer(ctx, func(_ History, server Standing) error {
+	err := s.withServer(ctx, func(_ History, server ServerStore) error {
 		return server.RecallCandidate(ctx, s.fenceID(), s.recordedHead())
 	})
 	if err != nil {
 		return authority.Lineage{}, err
 	}
-	return authority.Lineage{}, s.g.appendCommitsToDatabase(ctx, s.defaultLocationRef(AccessWrite), rows)
+	return authority.Lineage{}, s.g.appendCommitsToDatabase(ctx, s.defaultLocationRef(AccessWrite), request)
 }
 
-// Close fences the Goal by changing its fence row.
-func (s postgresStore) Close(ctx context.Context, fence string, _ func() error) error {
+// Fence fences the Goal by changing its fence row.
+func (s postgresStore) Fence(ctx context.Context, fence string, _ func() error) error {
 	return s.g.With(ctx, s.defaultLocationRef(AccessWrite), func(store History) error {
-		if direct, able := store.(capability.HeadFencer); able {
+		if direct, ok := store.(capability.HeadFencer); ok {
 			return direct.EngageFenceAtHead(ctx, fence)
 		}
 		return s.g.engageStoreFence(ctx, s.defaultLocationRef(AccessWrite), fence)
 	})
 }
 
-// AwaitServer waits for transactions in flight, by taking and releasing the locks that a change of
+// AwaitTransactions waits for transactions in flight, by taking and releasing the locks that a change of
 // the fence needs. It returns the error with which such a change would be refused. It does nothing
 // for a store outside a server.
-func AwaitServer(ctx context.Context, store Store) error {
+func AwaitTransactions(ctx context.Context, store Endpoint) error {
 	s, is := store.(postgresStore)
 	if !is {
 		return nil
 	}
 	return s.g.With(ctx, s.defaultLocationRef(AccessWrite), func(store History) error {
-		if owned, able := store.(Led); able {
+		if owned, ok := store.(OwnedStore); ok {
 			return owned.Leads(ctx)
 		}
 		return nil
 	})
 }
 
-// Enter moves nothing: a candidate is already in LoopX's tables, and refuses writers until it is
+// Install moves nothing: a candidate is already in LoopX's tables, and refuses writers until it is
 // opened. In a rollback it checks that the source has all commits of the target.
-func (s postgresStore) Enter(ctx context.Context) error {
-	if s.end == Target {
+func (s postgresStore) Install(ctx context.Context) error {
+	if s.role == Target {
 		return nil
 	}
-	return s.withServer(ctx, func(store History, _ Standing) error {
+	return s.withServer(ctx, func(store History, _ ServerStore) error {
 		head, err := store.Load(ctx)
 		if err != nil {
 			return err
@@ -163,17 +164,17 @@ func (s postgresStore) Enter(ctx context.Context) error {
 	})
 }
 
-// Open lifts the named fence. Without a fence id it opens the candidate to all writers, provided
+// Unfence lifts the named fence. Without a fence id it opens the candidate to all writers, provided
 // that it ends at the cursor that the manifest records.
-func (s postgresStore) Open(ctx context.Context, fence string) error {
+func (s postgresStore) Unfence(ctx context.Context, fence string) error {
 	if fence != "" {
 		return s.g.liftStoreFence(ctx, s.defaultLocationRef(AccessWrite), fence)
 	}
 	end := s.binding.Cursor
-	if s.end == Source && s.m.Rollback != nil {
+	if s.role == Source && s.m.Rollback != nil {
 		end = s.m.Rollback.RolledBackFrom.Cursor
 	}
-	return s.withServer(ctx, func(_ History, server Standing) error {
+	return s.withServer(ctx, func(_ History, server ServerStore) error {
 		// A copied commit's revision is the store's identity followed by the cursor, so try that
 		// first. If the last commit has another revision, the server's error contains it, and the
 		// second attempt uses it.
@@ -186,22 +187,22 @@ func (s postgresStore) Open(ctx context.Context, fence string) error {
 	})
 }
 
-// Leave takes the Goal out of use. For the location Retired, the Goal stays in its tables, fenced.
+// Retire takes the Goal out of use. For the location Retired, the Goal stays in its tables, fenced.
 // For Staged, it becomes a candidate again. For any other location, a target is quarantined, and the
 // source of an aborted rollback is fenced again.
 //
-// Leave refuses a Goal that another migration has fenced, so that a copy of the runtime root cannot
+// Retire refuses a Goal that another migration has fenced, so that a copy of the runtime root cannot
 // quarantine it.
-func (s postgresStore) Leave(ctx context.Context, to Place) error {
+func (s postgresStore) Retire(ctx context.Context, to Location) error {
 	switch {
 	case to == Retired:
 		return nil
 	case to == Staged:
 		return s.demoteToCandidate(ctx)
-	case s.end == Source:
+	case s.role == Source:
 		return s.refenceSource(ctx)
 	}
-	return s.withServer(ctx, func(store History, server Standing) error {
+	return s.withServer(ctx, func(store History, server ServerStore) error {
 		if s.m.Phase == manifest.PhaseExported && s.m.Intent != nil && s.m.Intent.Command == "rollback" {
 			// Writers are waiting, so try the move first: the server checks the fence itself. Only
 			// a missing or different fence needs the checks below.
@@ -215,12 +216,12 @@ func (s postgresStore) Leave(ctx context.Context, to Place) error {
 			return err
 		}
 		_, err = store.Load(ctx)
-		there := err == nil || diagnosis.IsDamaged(err)
-		if !there && !errors.Is(err, authority.ErrMissing) {
+		exists := err == nil || diagnosis.IsDamaged(err)
+		if !exists && !errors.Is(err, authority.ErrMissing) {
 			return err
 		}
 		if engaged && !s.isOwnFence(id) {
-			if !there {
+			if !exists {
 				return nil // an earlier migration left its fence, but no rows
 			}
 			return hold.Refuse(hold.KindConflict, "fence_held",
@@ -229,46 +230,46 @@ func (s postgresStore) Leave(ctx context.Context, to Place) error {
 		if !engaged {
 			id = s.fenceID()
 		}
-		if there && !engaged && s.m.Promotion == nil {
+		if exists && !engaged && s.m.Promotion == nil {
 			if err := server.RecallCandidate(ctx, id, s.recordedHead()); err != nil {
 				return err
 			}
 		}
-		kept, err := server.SetAside(ctx, id)
+		quarantineID, err := server.SetAside(ctx, id)
 		if errors.Is(err, authority.ErrMissing) && !engaged {
 			return nil // no candidate was ever created
 		}
 		if err != nil || engaged {
 			return err
 		}
-		return s.addQuarantinedGoalToManifest(ctx, kept) // List cannot find a quarantine that has no fence
+		return s.addQuarantinedGoalToManifest(ctx, quarantineID) // RecordSetAside cannot find a quarantine that has no fence
 	})
 }
 
-// List records a quarantined target in the manifest. It finds the quarantine by the fence that
+// RecordSetAside records a quarantined target in the manifest. It finds the quarantine by the fence that
 // stays engaged after the Goal's rows were moved.
-func (s postgresStore) List(ctx context.Context, place Place) error {
-	if s.end == Source || place == Staged {
+func (s postgresStore) RecordSetAside(ctx context.Context, place Location) error {
+	if s.role == Source || place == Staged {
 		return nil
 	}
-	return s.withServer(ctx, func(store History, server Standing) error {
+	return s.withServer(ctx, func(store History, server ServerStore) error {
 		id, engaged, err := server.Fence(ctx)
-		owned, able := store.(Led)
-		if err != nil || !able || !engaged || !s.isOwnFence(id) {
+		owned, ok := store.(OwnedStore)
+		if err != nil || !ok || !engaged || !s.isOwnFence(id) {
 			return err
 		}
-		kept, err := owned.Aside(ctx)
-		if err != nil || kept == "" {
+		quarantineID, err := owned.Aside(ctx)
+		if err != nil || quarantineID == "" {
 			return err
 		}
-		return s.addQuarantinedGoalToManifest(ctx, kept)
+		return s.addQuarantinedGoalToManifest(ctx, quarantineID)
 	})
 }
 
 // demoteToCandidate makes the Goal a candidate again. It does nothing if the Goal has no commits,
 // because a fence row without a Goal would be mistaken for a candidate to continue.
 func (s postgresStore) demoteToCandidate(ctx context.Context) error {
-	return s.withServer(ctx, func(store History, server Standing) error {
+	return s.withServer(ctx, func(store History, server ServerStore) error {
 		if _, err := store.Load(ctx); errors.Is(err, authority.ErrMissing) {
 			return nil
 		}
@@ -283,13 +284,13 @@ func (s postgresStore) refenceSource(ctx context.Context) error {
 	if s.m.Phase == manifest.PhasePromoted {
 		return nil // nothing was copied yet, and the fence is unchanged
 	}
-	err := s.withServer(ctx, func(_ History, server Standing) error {
+	err := s.withServer(ctx, func(_ History, server ServerStore) error {
 		return server.FenceCandidateOf(ctx, s.fenceID(), s.m.Rollback.RolledBackFrom.Cursor)
 	})
 	if err != nil {
 		return err
 	}
-	p, err := s.g.Prove(ctx, s.defaultLocationRef(AccessUntouched), nil, authority.Bookmark{})
+	p, err := s.g.Verify(ctx, s.defaultLocationRef(AccessReadOnly), nil, authority.Bookmark{})
 	if err != nil {
 		return err
 	}
@@ -298,36 +299,37 @@ func (s postgresStore) refenceSource(ctx context.Context) error {
 			"the source was opened for writes and ends at cursor %s, the target at %s: it has a commit that the target lacks",
 			p.End.Cursor, end)
 	}
-	s.m.Source = p.Bound(s.m.Source)
+	s.m.Source = p.Binding(s.m.Source)
 	return nil
 }
 
-// Return brings a target's rows back from the quarantine.
-func (s postgresStore) Return(ctx context.Context) error {
-	if s.end == Source {
+// MoveBack brings a target's rows back from the quarantine.
+func (s postgresStore) MoveBack(ctx context.Context) error {
+	if s.role == Source {
 		return nil
 	}
-	return s.withServer(ctx, func(store History, server Standing) error {
+	return s.withServer(ctx, func(store History, server ServerStore) error {
 		if _, err := store.Load(ctx); !errors.Is(err, authority.ErrMissing) {
 			return err // the rows are back already, or were never quarantined
 		}
-		kept, err := server.SetAside(ctx, fenceid.OfRollback(s.m.MigrationID)) // already quarantined, so this only returns the id
+		// Already quarantined, so this only returns the id.
+		quarantineID, err := server.SetAside(ctx, fenceid.OfRollback(s.m.MigrationID))
 		if err != nil {
 			return err
 		}
-		_, err = server.BringBack(ctx, kept)
+		_, err = server.BringBack(ctx, quarantineID)
 		return err
 	})
 }
 
-// Settle tells the server that the manifest has recorded the opening of the target. The Goal is
+// CleanUp tells the server that the manifest has recorded the opening of the target. The Goal is
 // live whether or not that succeeds, so errors are ignored.
-func (s postgresStore) Settle(ctx context.Context) error {
-	if s.end == Source {
+func (s postgresStore) CleanUp(ctx context.Context) error {
+	if s.role == Source {
 		return nil
 	}
 	_ = s.g.With(ctx, s.defaultLocationRef(AccessWrite), func(store History) error {
-		if owned, able := store.(Led); able {
+		if owned, ok := store.(OwnedStore); ok {
 			return owned.Confirm(ctx)
 		}
 		return nil
@@ -337,7 +339,7 @@ func (s postgresStore) Settle(ctx context.Context) error {
 
 // quarantineRef returns a reference to the quarantined Goal with the given id.
 func (s postgresStore) quarantineRef(id string) Ref {
-	ref := s.defaultLocationRef(AccessUntouched)
+	ref := s.defaultLocationRef(AccessReadOnly)
 	ref.CandidateID, ref.Quarantine = "", id
 	return ref
 }
@@ -352,12 +354,14 @@ func (s postgresStore) lastQuarantineID() string {
 	return ""
 }
 
-func (s postgresStore) addQuarantinedGoalToManifest(ctx context.Context, kept string) error {
-	at, seal, err := readLastChecksum(ctx, s.g, s.quarantineRef(kept))
+func (s postgresStore) addQuarantinedGoalToManifest(ctx context.Context, quarantineID string) error {
+	at, seal, err := readLastChecksum(ctx, s.g, s.quarantineRef(quarantineID))
 	if err != nil {
 		return err
 	}
-	s.addQuarantineToManifest(manifest.Quarantined{Where: string(s.binding.Kind) + ":" + kept, SHA256: seal, Cursor: at})
+	s.addQuarantineToManifest(manifest.Quarantined{
+		Where: string(s.binding.Kind) + ":" + quarantineID, SHA256: seal, Cursor: at,
+	})
 	return nil
 }
 
@@ -365,8 +369,8 @@ func (s postgresStore) addQuarantinedGoalToManifest(ctx context.Context, kept st
 // cursor.
 func readLastChecksum(ctx context.Context, g *Goal, ref Ref) (at authority.Cursor, seal authority.Digest, err error) {
 	err = g.With(ctx, ref, func(store History) (err error) {
-		sealed, able := store.(Sealed)
-		if !able {
+		sealed, ok := store.(ChecksummedStore)
+		if !ok {
 			return hold.Refuse(hold.KindRefused, "store_has_no_seals", "the %s store has no checksums", ref.Kind)
 		}
 		at, seal, err = sealed.LastSeal(ctx)

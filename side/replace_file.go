@@ -12,15 +12,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
 
-// Irreplaceable returns a hold if the state file cannot be replaced by a rename, which is how both
+// StateFileHolds returns a hold if the state file cannot be replaced by a rename, which is how both
 // LoopX and this program write it.
-func Irreplaceable(g *Goal) []hold.Hold {
+func StateFileHolds(g *Goal) []hold.Hold {
 	path := g.Registration.StateFile
 	switch {
 	case path == "":
 	case system.MountPoint(path):
 		return []hold.Hold{{Code: "state_file_mounted", Record: "state_file", Local: path, Detail: stateFileMounted}}
-	case system.Unwritable(Nearest(filepath.Dir(path))):
+	case system.Unwritable(NearestExistingDir(filepath.Dir(path))):
 		return []hold.Hold{{Code: "no_permission", Record: "state_file", Local: filepath.Dir(path),
 			Detail: "the state file is in a folder that this user cannot write to"}}
 	}

@@ -9,31 +9,31 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// BindAgain completes a manifest that was restored from before the promotion: it records the last
+// CompleteRestoredManifest completes a manifest that was restored from before the promotion: it records the last
 // commits of source and target from what the stores contain. If the retired source is missing or
-// changed, no rollback is possible. BindAgain then closes the manifest and returns false, and the
+// changed, no rollback is possible. CompleteRestoredManifest then closes the manifest and returns false, and the
 // Goal stays in the target.
-func BindAgain(ctx context.Context, g *Goal, record manifest.Snapshot) (pinned bool, err error) {
+func CompleteRestoredManifest(ctx context.Context, g *Goal, record manifest.Snapshot) (pinned bool, err error) {
 	m := record.Manifest
 	if m.Source.Cursor != 0 && m.Target.Cursor == m.Source.Cursor {
 		return true, nil // the manifest already records both
 	}
-	retired, err := g.Store(m, Source).Now(AccessUntouched)
+	retired, err := g.Endpoint(m, Source).CurrentRef(AccessReadOnly)
 	if err != nil {
 		return false, err
 	}
-	source, sourceErr := g.Prove(ctx, retired, nil, authority.Bookmark{})
+	source, sourceErr := g.Verify(ctx, retired, nil, authority.Bookmark{})
 	switch refused := hold.AsRefusal(sourceErr); {
 	case sourceErr == nil:
 	case refused.Kind == hold.KindUnreachable, refused.Kind == hold.KindInterrupted, refused.Kind == hold.KindUsage,
 		refused.Reason == "store_identity_mismatch": // an unreachable or wrong server does not show that the source is lost
 		return false, sourceErr
 	}
-	inPlace, err := g.Store(m, Target).Ref(OwnPlace, AccessUntouched)
+	inPlace, err := g.Endpoint(m, Target).Ref(DefaultLocation, AccessReadOnly)
 	if err != nil {
 		return false, err
 	}
-	target, rows := source.Bound(m.Target), authority.NewLogicalHash()
+	target, rows := source.Binding(m.Target), authority.NewLogicalHash()
 	lineage, err := g.Reread(ctx, inPlace, nil, func(row authority.Row) error {
 		if row.Cursor <= source.End.Cursor {
 			target.Revision = row.Revision
@@ -48,7 +48,8 @@ func BindAgain(ctx context.Context, g *Goal, record manifest.Snapshot) (pinned b
 		m.Phase = manifest.PhaseAborted // the phase that the closed manifest records
 		return false, g.Folder.Close(record)
 	}
-	if m.Fence == nil && !g.Store(m, Source).Traits().Files { // the original selector was not recorded, but it must have named the source
+	// The original selector was not recorded, but it must have named the source.
+	if m.Fence == nil && !g.Endpoint(m, Source).Traits().IsMarkdown {
 		text, err := fence.SelectionText(fence.Selection{Provider: m.Source.Kind, GoalID: m.GoalID, StoreIdentity: source.Identity, TenantID: m.Source.Tenant})
 		if err != nil {
 			return false, err
@@ -56,7 +57,7 @@ func BindAgain(ctx context.Context, g *Goal, record manifest.Snapshot) (pinned b
 		m.Selector = manifest.Selector{Present: true, Text: string(text)}
 	}
 	target.Format, target.Identity, target.Bytes, target.End = lineage.Format, lineage.Identity, lineage.Bytes, authority.Bookmark{}
-	m.Source, m.Target = source.Bound(m.Source), target
+	m.Source, m.Target = source.Binding(m.Source), target
 	m.Copied = &manifest.Copied{Bookmark: source.End, TargetDigest: source.Logical}
 	return true, nil
 }

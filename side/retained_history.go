@@ -57,7 +57,7 @@ func (s markdownStore) writeArchive(ctx context.Context, path string, target Ref
 	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return export.Seal{}, err
 	}
-	return Ask(ctx, s.g.Stores, target, func(store History, ctx context.Context) (export.Seal, error) {
+	return Query(ctx, s.g.Stores, target, func(store History, ctx context.Context) (export.Seal, error) {
 		return export.WriteArchive(ctx, path, store)
 	})
 }
@@ -74,7 +74,7 @@ func (s markdownStore) archiveTargetHistory(ctx context.Context, target Ref) (he
 		return head, archiveDiffersError()
 	}
 	s.m.Rollback.Archive = &manifest.Archive{Where: s.g.Place.Rel(path), SHA256: seal.SHA256, Cursor: from.Cursor, Logical: from.LogicalDigest}
-	if head, err = Ask(ctx, s.g.Stores, target, History.Load); err != nil {
+	if head, err = Query(ctx, s.g.Stores, target, History.Load); err != nil {
 		return head, err
 	}
 	if head.Cursor != from.Cursor || authority.DigestOf(head.Projection) != from.HeadDigest {
@@ -141,15 +141,16 @@ func (s markdownStore) CopyRetainedHistory(ctx context.Context) (_ authority.Lin
 		return authority.Lineage{}, err
 	}
 	defer Closing(archive, &err)
-	return s.g.Store(s.m, Target).Load(ctx, Rows{archive: archive})
+	return s.g.Endpoint(s.m, Target).CopyInto(ctx, CopyRequest{archive: archive})
 }
 
 func (s markdownStore) retainedArchivePath() string {
 	return filepath.Join(s.g.Place.Root(), filepath.FromSlash(s.m.Retained.Where))
 }
 
-// CompareCandidate is ProveByParity for a candidate that this run has verified as far as earlier, which may be nil.
-func (s markdownStore) CompareCandidate(ctx context.Context, options parity.Options, earlier *Proof) (candidate Proof, report parity.Report, err error) {
+// CompareCandidate is VerifyAndCompare for a candidate that this run has verified as far as earlier, which may be nil.
+func (s markdownStore) CompareCandidate(ctx context.Context, options parity.Options,
+	earlier *Verification) (candidate Verification, report parity.Report, err error) {
 	report, err = compareSourceAndTarget(ctx, s.g, s.m, options, earlier, &candidate)
 	if earlier != nil && s.m.Target.Kind == authority.KindPostgreSQL {
 		candidate.Bytes += earlier.Bytes // a server reports only the rows that were read, from the bookmark's on

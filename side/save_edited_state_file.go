@@ -31,7 +31,7 @@ func (s markdownStore) saveEditedStateFile() error {
 	}
 	path := strings.TrimSuffix(s.preRollbackCopyPath(), ".json") + "-" + authority.DigestOf(live).String()[:16] + ".json"
 	edited := legacy.Kept{Files: legacy.Files{Goal: s.g.Place.GoalID(), State: live}, OperationID: s.m.Rollback.OperationID}
-	if _, err := s.g.WriteKept(path, edited); err != nil {
+	if _, err := s.g.WriteSavedCopy(path, edited); err != nil {
 		return err
 	}
 	detail := "the state file was edited during the rollback and then replaced; the edited one is in " + s.g.Place.Rel(path)

@@ -20,18 +20,18 @@ import (
 // before the store is opened for writes, an extra commit raises its epochs above all that are known
 // to have been issued.
 
-// Return moves a store back to its default location, like [Store.Return]. If commits are being given
-// up and the store is a journal, Return first skips the lease epochs that those commits issued. The
+// MoveBack moves a store back to its default location, like [Endpoint.MoveBack]. If commits are being given
+// up and the store is a journal, MoveBack first skips the lease epochs that those commits issued. The
 // journal could not take that commit after the move, because the caller holds LoopX's lock on the
 // default location.
-func Return(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, pinned manifest.Binding) error {
-	if resting, is := from.(journalStore); is && acceptsLossOfCommits(m) {
-		now, err := resting.Now(AccessWrite)
+func MoveBack(ctx context.Context, g *Goal, m *manifest.Manifest, from Endpoint, pinned manifest.Binding) error {
+	if journal, is := from.(journalStore); is && acceptsLossOfCommits(m) {
+		now, err := journal.CurrentRef(AccessWrite)
 		if err != nil {
 			return err
 		}
 		if now.Path != g.Place.Journal() { // otherwise an earlier run has skipped the epochs and moved the journal
-			if err := g.Holds(ctx, now, pinned); err != nil {
+			if err := g.VerifyContains(ctx, now, pinned); err != nil {
 				return err
 			}
 			if err := newEpochSkip(ctx, g, m).commitTo(ctx, now); err != nil {
@@ -39,18 +39,19 @@ func Return(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, pinn
 			}
 		}
 	}
-	return from.Return(ctx)
+	return from.MoveBack(ctx)
 }
 
-// GoesOn prepares a store to be the authority again after an undo. It verifies the store against its
+// PrepareReactivation prepares a store to be the authority again after an undo. It verifies the store against its
 // entry in the manifest (pinned). If commits are being given up, it also skips the lease epochs that
 // those commits issued.
-func GoesOn(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, fence string, pinned manifest.Binding) error {
-	inPlace, err := from.Ref(OwnPlace, AccessUntouched)
+func PrepareReactivation(ctx context.Context, g *Goal, m *manifest.Manifest,
+	from Endpoint, fence string, pinned manifest.Binding) error {
+	inPlace, err := from.Ref(DefaultLocation, AccessReadOnly)
 	if err != nil {
 		return err
 	}
-	if err := g.Holds(ctx, inPlace, pinned); err != nil || !acceptsLossOfCommits(m) {
+	if err := g.VerifyContains(ctx, inPlace, pinned); err != nil || !acceptsLossOfCommits(m) {
 		return err
 	}
 	switch s := from.(type) {
@@ -67,7 +68,7 @@ func GoesOn(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, fenc
 		return g.engageStoreFence(ctx, inPlace, fence)
 	}
 	// The other stores need nothing here. A journal skipped its epochs earlier, in the function
-	// [Return]. With Markdown files, LoopX 0.5 counts epochs itself and forgets ended leases.
+	// [MoveBack]. With Markdown files, LoopX 0.5 counts epochs itself and forgets ended leases.
 	return nil
 }
 
@@ -90,11 +91,11 @@ func highestEpochsOfAbandonedStore(ctx context.Context, g *Goal, m *manifest.Man
 	if seen, err := g.Folder.Seen(); err == nil && seen.Identity == pinned.Identity {
 		maps.Copy(epochs, seen.Epochs)
 	}
-	ref, err := g.Store(m, abandoned).Ref(OwnPlace, AccessUntouched)
+	ref, err := g.Endpoint(m, abandoned).Ref(DefaultLocation, AccessReadOnly)
 	if err != nil {
 		return epochs
 	}
-	if last, err := Ask(ctx, g.Stores, ref, History.Load); err == nil {
+	if last, err := Query(ctx, g.Stores, ref, History.Load); err == nil {
 		for todo, epoch := range head.Of(last.Projection).Epochs() {
 			epochs[todo] = max(epochs[todo], epoch)
 		}
@@ -118,9 +119,9 @@ func epochSkipID(operation string) string {
 	return fenceid.LeaseEpochsPrefix + authority.DigestOf([]byte(operation)).String()[:32]
 }
 
-// PassOver raises the lease epochs in a live store above the given epochs, which were issued in
+// RaiseLeaseEpochs raises the lease epochs in a live store above the given epochs, which were issued in
 // commits that the store has lost. It retries if an agent commits at the same time.
-func PassOver(ctx context.Context, g *Goal, live Ref, operation string, epochs map[string]int64) (err error) {
+func RaiseLeaseEpochs(ctx context.Context, g *Goal, live Ref, operation string, epochs map[string]int64) (err error) {
 	const tries = 10
 	live.Access = AccessWrite
 	for range tries {
@@ -169,7 +170,7 @@ func (e epochSkip) commitTo(ctx context.Context, to Ref) error {
 func (e epochSkip) commitBehindFence(ctx context.Context, s postgresStore, fence string) error {
 	to := s.defaultLocationRef(AccessWrite)
 	to.CandidateID = fence
-	return s.withServer(ctx, func(store History, server Standing) error {
+	return s.withServer(ctx, func(store History, server ServerStore) error {
 		now, err := store.Load(ctx)
 		if err != nil {
 			return err

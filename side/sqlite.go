@@ -15,25 +15,25 @@ import (
 // log.
 type sqliteStore struct{ baseStore }
 
-// Close fences the database with triggers.
-func (s sqliteStore) Close(ctx context.Context, fence string, _ func() error) error {
+// Fence fences the database with triggers.
+func (s sqliteStore) Fence(ctx context.Context, fence string, _ func() error) error {
 	return s.g.engageStoreFence(ctx, s.defaultLocationRef(AccessWrite), fence)
 }
 
-// Open drops the fence's triggers.
-func (s sqliteStore) Open(ctx context.Context, fence string) error {
+// Unfence drops the fence's triggers.
+func (s sqliteStore) Unfence(ctx context.Context, fence string) error {
 	inPlace := s.defaultLocationRef(AccessWrite)
-	if there, err := Exists(inPlace.Path); err != nil || !there || fence == "" {
+	if exists, err := Exists(inPlace.Path); err != nil || !exists || fence == "" {
 		return err
 	}
 	return s.g.liftStoreFence(ctx, inPlace, fence)
 }
 
-// Load copies into a staged target or, in a rollback, appends to a copy of the retired database.
+// CopyInto copies into a staged target or, in a rollback, appends to a copy of the retired database.
 // Lifting that copy's fence is safe, because LoopX never opens a file in staging.
-func (s sqliteStore) Load(ctx context.Context, rows Rows) (authority.Lineage, error) {
-	if s.end == Target {
-		return s.baseStore.Load(ctx, rows)
+func (s sqliteStore) CopyInto(ctx context.Context, request CopyRequest) (authority.Lineage, error) {
+	if s.role == Target {
+		return s.baseStore.CopyInto(ctx, request)
 	}
 	export, err := s.stageRetiredCopy()
 	if err == nil && export.Access != AccessCreate {
@@ -42,7 +42,7 @@ func (s sqliteStore) Load(ctx context.Context, rows Rows) (authority.Lineage, er
 	if err != nil {
 		return authority.Lineage{}, err
 	}
-	return authority.Lineage{}, s.g.appendCommitsToDatabase(ctx, export, rows)
+	return authority.Lineage{}, s.g.appendCommitsToDatabase(ctx, export, request)
 }
 
 // stageRetiredCopy copies the retired source to staging for a rollback, unless the copy exists. If
@@ -53,11 +53,11 @@ func (s baseStore) stageRetiredCopy() (Ref, error) {
 	if err != nil {
 		return ref, err
 	}
-	if Rebuilds(s.m) || rollbackConvertsJournal(s.m) {
+	if MustRebuildSource(s.m) || rollbackConvertsJournal(s.m) {
 		ref.Access = AccessCreate
 		return ref, atomicfile.MkdirAll(filepath.Dir(ref.Path), 0o700)
 	}
-	if there, err := Exists(ref.Path); err != nil || there {
+	if exists, err := Exists(ref.Path); err != nil || exists {
 		return ref, err
 	}
 	retired, err := s.pathAt(Retired)
@@ -67,25 +67,25 @@ func (s baseStore) stageRetiredCopy() (Ref, error) {
 	return ref, copyFile(retired, ref.Path)
 }
 
-// Leave checkpoints the write-ahead log first, so that the one file that is moved contains every
+// Retire checkpoints the write-ahead log first, so that the one file that is moved contains every
 // commit.
-func (s sqliteStore) Leave(ctx context.Context, to Place) error {
-	mine := to == Retired
-	if !mine && !s.binding.Elsewhere {
+func (s sqliteStore) Retire(ctx context.Context, to Location) error {
+	isOurs := to == Retired
+	if !isOurs && !s.binding.Elsewhere {
 		var err error
-		if mine, err = s.isInstalled(ctx); err != nil {
+		if isOurs, err = s.isInstalled(ctx); err != nil {
 			return err
 		}
 	}
 	inPlace := s.defaultLocationRef(AccessWrite)
-	if there, err := Exists(inPlace.Path); err != nil {
+	if exists, err := Exists(inPlace.Path); err != nil {
 		return err
-	} else if mine && there {
+	} else if isOurs && exists {
 		if err := s.g.Stores.Settle(ctx, inPlace); err != nil && (to == Retired || !diagnosis.IsDamaged(err)) { // a damaged database moves with its log
 			return explainOpenDatabase(inPlace.Path, err)
 		}
 	}
-	if err := s.baseStore.Leave(ctx, to); err != nil || s.end == Source || s.binding.Elsewhere {
+	if err := s.baseStore.Retire(ctx, to); err != nil || s.role == Source || s.binding.Elsewhere {
 		return err
 	}
 	return s.restoreDisplacedStore()
@@ -94,8 +94,8 @@ func (s sqliteStore) Leave(ctx context.Context, to Place) error {
 // withFenceableStore opens a store that has a fence of its own, calls do and closes the store.
 func (g *Goal) withFenceableStore(ctx context.Context, ref Ref, do func(History, Fencer) error) error {
 	return g.With(ctx, ref, func(store History) error {
-		fencer, able := store.(Fencer)
-		if !able {
+		fencer, ok := store.(Fencer)
+		if !ok {
 			return hold.Refuse(hold.KindRefused, "store_cannot_be_fenced", "the %s store has no fence of its own", ref.Kind)
 		}
 		return do(store, fencer)

@@ -27,12 +27,12 @@ func StateFileOf(g *Goal, m *manifest.Manifest) (string, error) {
 		return named, &hold.Refusal{Kind: hold.KindRefused, Reason: "state_folder_missing", Err: fmt.Errorf("expected %s", named),
 			Sentence: "the folder of the state file is gone", Remedy: "if the project was moved or renamed, correct repo in its registry and give --registry"}
 	}
-	return named, OtherProject(g, m)
+	return named, CheckSameProject(g, m)
 }
 
-// OtherProject returns a refusal if the Goal's store was imported from another project's state file
+// CheckSameProject returns a refusal if the Goal's store was imported from another project's state file
 // than the one named now. m may be nil.
-func OtherProject(g *Goal, m *manifest.Manifest) error {
+func CheckSameProject(g *Goal, m *manifest.Manifest) error {
 	named := g.Registration.StateFile
 	host, err := g.Folder.LoadHost()
 	if err != nil || named == "" || host.StateFile == "" || pathname.Same(named, pathname.Resolve(host.StateFile, "")) {
@@ -56,8 +56,8 @@ func (g *Goal) stateFileMayStemFromImport(m *manifest.Manifest) bool {
 	}
 	all := manifestsOfMarkdownImports(g.Folder, m)
 	for _, one := range all {
-		kept, err := readSavedCopy(filepath.Join(g.Place.Root(), filepath.FromSlash(one.Kept.Where)), one.Kept.SHA256)
-		if err != nil || legacy.Related(kept.Files.State, state) {
+		saved, err := readSavedCopy(filepath.Join(g.Place.Root(), filepath.FromSlash(one.Kept.Where)), one.Kept.SHA256)
+		if err != nil || legacy.Related(saved.Files.State, state) {
 			return true
 		}
 	}

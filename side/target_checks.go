@@ -16,9 +16,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Room returns the holds for what a target lacks: disk space, a suitable file system, or a LoopX
+// TargetHolds returns the holds for what a target lacks: disk space, a suitable file system, or a LoopX
 // that can open it.
-func (g *Goal) Room(target manifest.Binding, source authority.Lineage) ([]hold.Hold, error) {
+func (g *Goal) TargetHolds(target manifest.Binding, source authority.Lineage) ([]hold.Hold, error) {
 	size := source.Bytes
 	if info, err := os.Stat(g.Registration.StateFile); err == nil && strings.HasPrefix(string(source.Identity), string(authority.KindLegacy)) {
 		size += info.Size() // the saved copy includes the prose
@@ -28,7 +28,7 @@ func (g *Goal) Room(target manifest.Binding, source authority.Lineage) ([]hold.H
 		return nil, err
 	}
 	folder := g.Folder.Dir()
-	if err := g.Stores.Suits(Nearest(folder)); err != nil {
+	if err := g.Stores.Suits(NearestExistingDir(folder)); err != nil {
 		holds = append(holds, hold.Hold{Code: "file_system_unsuitable", Record: g.Place.Rel(folder), Local: folder, Detail: diagnosis.Describe(err)})
 	}
 	if target.Kind == authority.KindPostgreSQL {
@@ -51,7 +51,7 @@ func (g *Goal) checkRollbackSpace(rollback rollbackFiles, head authority.Canonic
 }
 
 func (g *Goal) checkDiskSpace(needed uint64, purpose string) ([]hold.Hold, error) {
-	space, err := diskspace.Check(Nearest(g.Folder.Dir()), needed)
+	space, err := diskspace.Check(NearestExistingDir(g.Folder.Dir()), needed)
 	if err != nil || !space.Short() {
 		return nil, err
 	}
@@ -77,14 +77,14 @@ func (g *Goal) commitCheckerForTarget(target manifest.Binding, goal string) func
 	}
 }
 
-// SuitsCopy returns an error if a standalone copy, which is no part of a migration, cannot be made
+// CheckCopyTarget returns an error if a standalone copy, which is no part of a migration, cannot be made
 // in this kind of store or on its file system.
-func (g *Goal) SuitsCopy(to Ref) error {
+func (g *Goal) CheckCopyTarget(to Ref) error {
 	switch to.Kind {
 	case authority.KindNoKV:
 		return nil
 	case authority.KindSQLite, authority.KindFile:
-		return g.Stores.Suits(Nearest(filepath.Dir(to.Path)))
+		return g.Stores.Suits(NearestExistingDir(filepath.Dir(to.Path)))
 	}
 	return hold.Refuse(hold.KindRefused, "pair_not_supported", "this build copies into sqlite, file and nokv stores, not %s", to.Kind).
 		WithRemedy("give --to sqlite:FILE, file:FILE.json or nokv:WORKBENCH")
@@ -94,7 +94,7 @@ func (g *Goal) SuitsCopy(to Ref) error {
 // gets one derived from the operation id.
 func (g *Goal) CopyIdentity(ctx context.Context, to Ref, operation string) (authority.Identity, error) {
 	if to.Kind == authority.KindNoKV {
-		return Ask(ctx, g.Stores, to, History.Identity)
+		return Query(ctx, g.Stores, to, History.Identity)
 	}
 	return MintIdentity(to.Kind, to.Goal, "standalone "+operation), nil
 }

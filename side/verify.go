@@ -15,22 +15,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Proof is the result of verifying a store: its lineage, its head, and the digest of the Todo
+// Verification is the result of verifying a store: its lineage, its head, and the digest of the Todo
 // fields that the head declares.
-type Proof struct {
+type Verification struct {
 	authority.Lineage
 	Fields authority.Digest
 	Head   authority.Canonical // the state after the last commit that was read; empty if none was read
 }
 
 // Newest returns the verified head.
-func (p Proof) Newest() authority.Head {
+func (p Verification) Newest() authority.Head {
 	return authority.Head{Cursor: p.End.Cursor, Revision: p.End.Revision, Projection: p.Head}
 }
 
-// Bound returns the manifest's entry for the verified store, with its last commit and digests. The
+// Binding returns the manifest's entry for the verified store, with its last commit and digests. The
 // store's kind and location are copied from the given entry.
-func (p Proof) Bound(entry manifest.Binding) manifest.Binding {
+func (p Verification) Binding(entry manifest.Binding) manifest.Binding {
 	l := p.Lineage
 	return manifest.Binding{
 		Kind: entry.Kind, Format: l.Format, Identity: l.Identity, Tenant: entry.Tenant, Elsewhere: entry.Elsewhere,
@@ -45,7 +45,7 @@ func (p Proof) Bound(entry manifest.Binding) manifest.Binding {
 func (g *Goal) Audit(ctx context.Context, store History, from *authority.Bookmark,
 	visit func(authority.Row) error) (authority.Lineage, error) {
 	reported := progress.With(ctx, func(at authority.Cursor) {
-		g.Tell(Progress{Act: "verify", Arm: string(store.Kind()), Done: uint64(at)})
+		g.ReportProgress(Progress{Act: "verify", Arm: string(store.Kind()), Done: uint64(at)})
 	})
 	return store.Audit(ctx, from, progress.Visitor(reported, visit))
 }
@@ -62,19 +62,21 @@ func (g *Goal) AuditAgain(ctx context.Context, store History, from *authority.Bo
 	return lineage, err
 }
 
-// Prove opens a store and verifies it. Given the result of an earlier verification, it reads only the
+// Verify opens a store and verifies it. Given the result of an earlier verification, it reads only the
 // commits made since. If there are none, the new result has the earlier result's head.
 //
 // The bookmark argument is the commit that a plan recorded. The history must reach that commit. If
 // the history is read from the start, it must also be unchanged up to that commit.
-func (g *Goal) Prove(ctx context.Context, ref Ref, earlier *Proof, through authority.Bookmark) (Proof, error) {
-	return Ask(ctx, g.Stores, ref, func(store History, ctx context.Context) (Proof, error) {
-		return g.ProveOpen(ctx, store, earlier, through)
+func (g *Goal) Verify(ctx context.Context, ref Ref,
+	earlier *Verification, through authority.Bookmark) (Verification, error) {
+	return Query(ctx, g.Stores, ref, func(store History, ctx context.Context) (Verification, error) {
+		return g.VerifyOpened(ctx, store, earlier, through)
 	})
 }
 
-// ProveOpen is Prove for a store that is already open.
-func (g *Goal) ProveOpen(ctx context.Context, store History, earlier *Proof, through authority.Bookmark) (p Proof, err error) {
+// VerifyOpened is Verify for a store that is already open.
+func (g *Goal) VerifyOpened(ctx context.Context, store History,
+	earlier *Verification, through authority.Bookmark) (p Verification, err error) {
 	var from *authority.Bookmark
 	if earlier != nil {
 		from = &earlier.End
@@ -99,9 +101,9 @@ func (g *Goal) ProveOpen(ctx context.Context, store History, earlier *Proof, thr
 	return p, err
 }
 
-// ProveCandidate is Prove for a candidate in staging. It reports damage as candidate_diverged.
-func (g *Goal) ProveCandidate(ctx context.Context, staged Ref, earlier *Proof) (Proof, error) {
-	p, err := g.Prove(ctx, staged, earlier, authority.Bookmark{})
+// VerifyCandidate is Verify for a candidate in staging. It reports damage as candidate_diverged.
+func (g *Goal) VerifyCandidate(ctx context.Context, staged Ref, earlier *Verification) (Verification, error) {
+	p, err := g.Verify(ctx, staged, earlier, authority.Bookmark{})
 	return p, explainDamagedCandidate(staged.Kind, err)
 }
 
@@ -166,13 +168,14 @@ func (p *prefixCheck) matchesPlannedPrefix() bool {
 		return true
 	}
 	pinned, err := authority.ResumeLogicalHash(p.through.Logical)
-	unbound := len(p.through.Logical) == 0 // earlier releases recorded no digest
-	return p.revision == p.through.Revision && (unbound || err == nil && pinned.Digest() == p.rows.Digest())
+	hasNoDigest := len(p.through.Logical) == 0 // earlier releases recorded no digest
+	return p.revision == p.through.Revision && (hasNoDigest || err == nil && pinned.Digest() == p.rows.Digest())
 }
 
-// Through verifies a store, and returns the digest of its commits up to cursor and the lineage of
+// DigestThrough verifies a store, and returns the digest of its commits up to cursor and the lineage of
 // its whole history. The digest is zero if the history ends before cursor.
-func (g *Goal) Through(ctx context.Context, ref Ref, cursor authority.Cursor) (d authority.Digest, l authority.Lineage, err error) {
+func (g *Goal) DigestThrough(ctx context.Context, ref Ref,
+	cursor authority.Cursor) (d authority.Digest, l authority.Lineage, err error) {
 	if known, ok := g.cachedHistorySummary(ctx, ref, cursor); ok {
 		return known.Logical, known, nil
 	}
@@ -189,10 +192,10 @@ func (g *Goal) Through(ctx context.Context, ref Ref, cursor authority.Cursor) (d
 	return rows.Digest(), l, nil
 }
 
-// Holds verifies that a store has the identity and the history of its entry in the manifest (pinned).
+// VerifyContains verifies that a store has the identity and the history of its entry in the manifest (pinned).
 // Later commits are allowed. The name means "contains", and is unrelated to package hold.
-func (g *Goal) Holds(ctx context.Context, ref Ref, pinned manifest.Binding) error {
-	through, lineage, err := g.Through(ctx, ref, pinned.Cursor)
+func (g *Goal) VerifyContains(ctx context.Context, ref Ref, pinned manifest.Binding) error {
+	through, lineage, err := g.DigestThrough(ctx, ref, pinned.Cursor)
 	if err == nil && through == pinned.LogicalDigest && lineage.Identity == pinned.Identity {
 		return nil
 	}
@@ -205,10 +208,10 @@ func (g *Goal) Holds(ctx context.Context, ref Ref, pinned manifest.Binding) erro
 	return refusal
 }
 
-// EndsAsBound returns a refusal unless the store still ends at the commit that its entry in the
+// CheckLastCommit returns a refusal unless the store still ends at the commit that its entry in the
 // manifest (pinned) records. Another last commit means that a writer bypassed the fence, or that the
 // store was restored.
-func (g *Goal) EndsAsBound(ctx context.Context, ref Ref, pinned manifest.Binding) error {
+func (g *Goal) CheckLastCommit(ctx context.Context, ref Ref, pinned manifest.Binding) error {
 	if g.endsAtPinnedCommit(ctx, ref, pinned) {
 		return nil
 	}
@@ -216,7 +219,7 @@ func (g *Goal) EndsAsBound(ctx context.Context, ref Ref, pinned manifest.Binding
 	if err != nil {
 		return err
 	}
-	return SameEnd(pinned, lineage)
+	return CheckSameHistory(pinned, lineage)
 }
 
 // endsAtPinnedCommit checks the store's identity and last commit with one cheap query. If it
@@ -226,9 +229,9 @@ func (g *Goal) endsAtPinnedCommit(ctx context.Context, ref Ref, pinned manifest.
 	return err == nil && now.Identity == pinned.Identity && now.End == authority.Applied{Cursor: pinned.Cursor, Revision: pinned.Revision}
 }
 
-// SameEnd returns a refusal unless a verified store has the identity, last commit and digest of its
+// CheckSameHistory returns a refusal unless a verified store has the identity, last commit and digest of its
 // entry in the manifest.
-func SameEnd(pinned manifest.Binding, found authority.Lineage) error {
+func CheckSameHistory(pinned manifest.Binding, found authority.Lineage) error {
 	if pinned.Identity == found.Identity && pinned.Cursor == found.End.Cursor && pinned.Revision == found.End.Revision && pinned.LogicalDigest == found.Logical {
 		return nil
 	}
@@ -250,11 +253,12 @@ func DigestFile(path string) (d authority.Digest, size int64, err error) {
 	return d, size, err
 }
 
-// Carries verifies the whole source that a rollback has rebuilt. The rebuilt store must have the
+// VerifyRebuiltSource verifies the whole source that a rollback has rebuilt. The rebuilt store must have the
 // original source's identity, and the original revision at the original's last cursor. Its commits up
 // to the given cursor must also have the given digest, which is that of the target's history.
-func (g *Goal) Carries(ctx context.Context, ref Ref, source manifest.Binding, cursor authority.Cursor, logical authority.Digest) (p Proof, err error) {
-	g.Tell(Progress{Act: "verify", Arm: string(ref.Kind)})
+func (g *Goal) VerifyRebuiltSource(ctx context.Context, ref Ref, source manifest.Binding,
+	cursor authority.Cursor, logical authority.Digest) (p Verification, err error) {
+	g.ReportProgress(Progress{Act: "verify", Arm: string(ref.Kind)})
 	if known, ok := g.cachedVerification(ctx, ref, cursor, source); ok && known.Identity == source.Identity && known.Logical == logical {
 		return known, nil
 	}

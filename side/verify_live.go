@@ -10,8 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// LiveProof is the result of verifying a store while it takes writes.
-type LiveProof struct {
+// LiveVerification is the result of verifying a store while it takes writes.
+type LiveVerification struct {
 	Proof
 	At        authority.Bookmark // the commit that the plan records, with the digest of the history up to it
 	Copied    authority.Cursor   // the last commit of a candidate that follows the store, or 0
@@ -19,10 +19,11 @@ type LiveProof struct {
 	Longest   int64              // upper bound on the journal size of the commits that the receiving store lacks
 }
 
-// ProveLive verifies a live store. It also checks that the receiving store (onto) can represent the
+// VerifyLive verifies a live store. It also checks that the receiving store (onto) can represent the
 // commits that it has yet to receive. The result's At field is the commit at the given cursor, or the
 // last commit if that cursor is zero.
-func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding, through authority.Cursor) (found LiveProof, err error) {
+func VerifyLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding,
+	through authority.Cursor) (found LiveVerification, err error) {
 	checkRow := g.commitCheckerForTarget(onto, inPlace.Goal)
 	rows := authority.NewLogicalHash()
 	g.archiveBytes = 0

@@ -15,21 +15,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// problemGone is the SideProof.Problem of a store that no longer exists.
+// problemGone is the StoreCheck.Problem of a store that no longer exists.
 const problemGone = "it is gone"
 
-// RecordProof is the result of verifying a manifest against the stores that it describes.
-type RecordProof struct {
+// ManifestCheck is the result of verifying a manifest against the stores that it describes.
+type ManifestCheck struct {
 	Manifest *manifest.Manifest
 	Steps    int // number of steps in the manifest's verified chain
 	// Documents counts the other records that were verified: stored outcomes and earlier manifests.
 	Documents int
-	Sides     []SideProof
-	Files     []FileProof
+	Sides     []StoreCheck
+	Files     []FileCheck
 }
 
-// SideProof is the result of verifying one store against the manifest.
-type SideProof struct {
+// StoreCheck is the result of verifying one store against the manifest.
+type StoreCheck struct {
 	Side string // "source", "target" or "quarantine"
 	Kind authority.Kind
 	// Where is the store's path relative to the runtime root, or "elsewhere" for a path that the
@@ -49,59 +49,59 @@ type SideProof struct {
 	Unread error
 }
 
-// ProveRecord verifies the chain of the manifest's steps. It then checks the source, the target, the
+// VerifyManifest verifies the chain of the manifest's steps. It then checks the source, the target, the
 // quarantined stores and every other file that the manifest has a digest for. A store's commits up to the
 // recorded cursor must have the recorded digest. Later commits, which LoopX wrote after a promotion, are
 // verified and counted. A store with no recorded commit is skipped. If a store or file cannot be read,
-// ProveRecord verifies the others, and returns their results with the first error. It changes nothing.
-func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
+// VerifyManifest verifies the others, and returns their results with the first error. It changes nothing.
+func (g *Goal) VerifyManifest(ctx context.Context) (ManifestCheck, error) {
 	snap, err := g.Folder.Load()
 	if err != nil {
-		return RecordProof{}, err
+		return ManifestCheck{}, err
 	}
 	m := snap.Manifest
 	if m == nil {
-		return RecordProof{}, history.ManifestMissing(g.Folder)
+		return ManifestCheck{}, history.ManifestMissing(g.Folder)
 	}
-	proof := RecordProof{Manifest: m, Steps: len(m.Steps)}
-	if proof.Documents, err = g.Folder.Verify(); err != nil {
-		return proof, err
+	verified := ManifestCheck{Manifest: m, Steps: len(m.Steps)}
+	if verified.Documents, err = g.Folder.Verify(); err != nil {
+		return verified, err
 	}
 	if m.Source.Cursor != 0 {
-		proof.addStore("source", m.Source.Kind, func() (SideProof, error) {
+		verified.addStore("source", m.Source.Kind, func() (StoreCheck, error) {
 			return verifySourceOrTarget(ctx, g, m, Source)
 		})
 	}
 	if m.Target.Cursor != 0 {
-		proof.addStore("target", m.Target.Kind, func() (SideProof, error) {
+		verified.addStore("target", m.Target.Kind, func() (StoreCheck, error) {
 			return verifySourceOrTarget(ctx, g, m, Target)
 		})
 	}
 	for _, q := range m.Quarantine {
-		proof.addStore("quarantine", q.Kind, func() (SideProof, error) { return verifyQuarantinedStore(ctx, g, m, q) })
+		verified.addStore("quarantine", q.Kind, func() (StoreCheck, error) { return verifyQuarantinedStore(ctx, g, m, q) })
 	}
-	proof.Files = g.verifyRecordedFiles(ctx, m)
-	return proof, proof.firstReadError()
+	verified.Files = g.verifyRecordedFiles(ctx, m)
+	return verified, verified.firstReadError()
 }
 
 // addStore adds the result of verify. It does not wait a second time for a server that could not be read.
-func (p *RecordProof) addStore(side string, kind authority.Kind, verify func() (SideProof, error)) {
+func (p *ManifestCheck) addStore(side string, kind authority.Kind, verify func() (StoreCheck, error)) {
 	for _, earlier := range p.Sides {
 		if kind == authority.KindPostgreSQL && earlier.Kind == kind && earlier.Unread != nil {
-			p.Sides = append(p.Sides, SideProof{Side: side, Kind: kind, Where: string(kind), Unread: earlier.Unread})
+			p.Sides = append(p.Sides, StoreCheck{Side: side, Kind: kind, Where: string(kind), Unread: earlier.Unread})
 			return
 		}
 	}
 	found, err := verify()
 	if err != nil {
-		found = SideProof{Where: found.Where, Unread: err}
+		found = StoreCheck{Where: found.Where, Unread: err}
 	}
 	found.Side = side
 	found.Kind = kind
 	p.Sides = append(p.Sides, found)
 }
 
-func (p *RecordProof) firstReadError() (err error) {
+func (p *ManifestCheck) firstReadError() (err error) {
 	for _, s := range p.Sides {
 		err = cmp.Or(err, s.Unread)
 	}
@@ -111,27 +111,27 @@ func (p *RecordProof) firstReadError() (err error) {
 	return err
 }
 
-func verifySourceOrTarget(ctx context.Context, g *Goal, m *manifest.Manifest, end End) (SideProof, error) {
+func verifySourceOrTarget(ctx context.Context, g *Goal, m *manifest.Manifest, role Role) (StoreCheck, error) {
 	pinned := m.Source
-	if end == Target {
+	if role == Target {
 		pinned = m.Target
 	}
-	store := g.Store(m, end)
-	ref, err := store.Now(AccessUntouched)
+	store := g.Endpoint(m, role)
+	ref, err := store.CurrentRef(AccessReadOnly)
 	if err != nil {
-		return SideProof{}, err
+		return StoreCheck{}, err
 	}
-	if ref.Path != "" && wasPruned(m, end, ref) {
-		return SideProof{Pruned: true}, nil
+	if ref.Path != "" && wasPruned(m, role, ref) {
+		return StoreCheck{Pruned: true}, nil
 	}
 	if postgres, is := store.(postgresStore); is {
 		if ref, err = postgres.findQuarantine(ctx, ref); err != nil {
-			return SideProof{Where: string(pinned.Kind)}, err
+			return StoreCheck{Where: string(pinned.Kind)}, err
 		}
 	}
 	found, err := verifyAgainstManifest(ctx, g, pinned, ref)
-	if found.Gone && end == Source && m.Phase == manifest.PhasePromoted && ref.Path != "" {
-		if retired, err := store.Ref(Retired, AccessUntouched); err == nil { // that is where it belongs
+	if found.Gone && role == Source && m.Phase == manifest.PhasePromoted && ref.Path != "" {
+		if retired, err := store.Ref(Retired, AccessReadOnly); err == nil { // that is where it belongs
 			found.Where = g.Where(retired)
 		}
 	}
@@ -139,8 +139,8 @@ func verifySourceOrTarget(ctx context.Context, g *Goal, m *manifest.Manifest, en
 }
 
 // wasPruned reports whether prune has removed the store that a migration took out of use.
-func wasPruned(m *manifest.Manifest, end End, ref Ref) bool {
-	if end == Source {
+func wasPruned(m *manifest.Manifest, role Role, ref Ref) bool {
+	if role == Source {
 		return m.Final() && m.Kept == nil || mayLackFrozenCopy(m) && !pathname.Exists(ref.Path)
 	}
 	step := m.Pruned("quarantine")
@@ -153,8 +153,9 @@ func mayLackFrozenCopy(m *manifest.Manifest) bool { return m.Final() || m.Pruned
 
 // verifyQuarantinedStore reads a quarantined store again. A file must have the recorded digest, and rows
 // in a server the recorded checksum.
-func verifyQuarantinedStore(ctx context.Context, g *Goal, m *manifest.Manifest, q manifest.Quarantined) (SideProof, error) {
-	found := SideProof{Where: q.Where}
+func verifyQuarantinedStore(ctx context.Context, g *Goal,
+	m *manifest.Manifest, q manifest.Quarantined) (StoreCheck, error) {
+	found := StoreCheck{Where: q.Where}
 	if id, rows := strings.CutPrefix(q.Where, string(q.Kind)+":"); rows {
 		return verifyQuarantineInServer(ctx, g, quarantineRef(g, m, q.Kind, id), q, found)
 	}
@@ -187,7 +188,8 @@ func quarantineRef(g *Goal, m *manifest.Manifest, kind authority.Kind, id string
 // verifyQuarantineInServer verifies a Goal that is quarantined in a server. The audit checks every
 // row against the chain of checksums. Comparing the last checksum with the manifest also exposes
 // rows that were rewritten together with their checksums.
-func verifyQuarantineInServer(ctx context.Context, g *Goal, ref Ref, q manifest.Quarantined, found SideProof) (_ SideProof, err error) {
+func verifyQuarantineInServer(ctx context.Context, g *Goal, ref Ref,
+	q manifest.Quarantined, found StoreCheck) (_ StoreCheck, err error) {
 	store, err := g.Stores.Open(ctx, ref)
 	if err != nil {
 		return found, err
@@ -218,9 +220,9 @@ func verifyQuarantineInServer(ctx context.Context, g *Goal, ref Ref, q manifest.
 }
 
 // verifyAgainstManifest verifies a store's whole history, and compares it with the store's entry in
-// the manifest up to the recorded cursor. Damage is reported in SideProof.Problem, not as an error.
-func verifyAgainstManifest(ctx context.Context, g *Goal, pinned manifest.Binding, ref Ref) (_ SideProof, err error) {
-	found := SideProof{Where: g.Where(ref)}
+// the manifest up to the recorded cursor. Damage is reported in StoreCheck.Problem, not as an error.
+func verifyAgainstManifest(ctx context.Context, g *Goal, pinned manifest.Binding, ref Ref) (_ StoreCheck, err error) {
+	found := StoreCheck{Where: g.Where(ref)}
 	if pinned.Elsewhere {
 		found.Where = "elsewhere"
 	}

@@ -14,7 +14,7 @@ func TestGoalWithoutAManifestIsNotVerified(t *testing.T) {
 		t.Fatal(err)
 	}
 	g := &Goal{Place: place, Folder: manifest.Open(place)}
-	if _, err := g.ProveRecord(t.Context()); hold.AsRefusal(err).Reason != "manifest_missing" {
+	if _, err := g.VerifyManifest(t.Context()); hold.AsRefusal(err).Reason != "manifest_missing" {
 		t.Errorf("got %v, want manifest_missing", err)
 	}
 }

@@ -12,20 +12,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// FileProof is the result of verifying a file that is not a store against its digest in the manifest.
-type FileProof struct {
+// FileCheck is the result of verifying a file that is not a store against its digest in the manifest.
+type FileCheck struct {
 	// File is "frozen" for the saved Markdown files, "archive" for the history that a rollback to Markdown files
 	// retained, or "translation" for the list of the source's revisions.
 	File  string
 	Where string // relative to the runtime root
-	// Problem, Gone, Pruned and Unread mean what they do in a SideProof.
+	// Problem, Gone, Pruned and Unread mean what they do in a StoreCheck.
 	Problem      string
 	Gone, Pruned bool
 	Unread       error
 }
 
-// Called names the file in a sentence.
-func (f FileProof) Called() string {
+// Describe names the file in a sentence.
+func (f FileCheck) Describe() string {
 	return map[string]string{
 		"frozen":      "the saved copy of the Markdown files",
 		"archive":     "the archive of the receipts from before a rollback",
@@ -34,7 +34,7 @@ func (f FileProof) Called() string {
 }
 
 // verifyRecordedFiles checks each file, other than a store, that the manifest has a digest for.
-func (g *Goal) verifyRecordedFiles(ctx context.Context, m *manifest.Manifest) (files []FileProof) {
+func (g *Goal) verifyRecordedFiles(ctx context.Context, m *manifest.Manifest) (files []FileCheck) {
 	digestOfBytes := func(path string) (authority.Digest, error) {
 		digest, _, err := DigestFile(path)
 		return digest, err
@@ -47,7 +47,7 @@ func (g *Goal) verifyRecordedFiles(ctx context.Context, m *manifest.Manifest) (f
 	if m.Kept != nil && m.Fence != nil && m.Source.Cursor != 0 {
 		found := g.verifyFile("frozen", m.Kept.Where, m.Kept.SHA256, digestOfBytes)
 		if found.Gone && mayLackFrozenCopy(m) {
-			found = FileProof{File: found.File, Where: found.Where, Pruned: true}
+			found = FileCheck{File: found.File, Where: found.Where, Pruned: true}
 		}
 		files = append(files, found)
 	}
@@ -75,8 +75,8 @@ func recordedArchives(m *manifest.Manifest) (archives []*manifest.Archive) {
 
 type digestReader func(path string) (authority.Digest, error)
 
-func (g *Goal) verifyFile(name, where string, want authority.Digest, readDigest digestReader) FileProof {
-	found := FileProof{File: name, Where: where}
+func (g *Goal) verifyFile(name, where string, want authority.Digest, readDigest digestReader) FileCheck {
+	found := FileCheck{File: name, Where: where}
 	digest, err := readDigest(filepath.Join(g.Place.Root(), filepath.FromSlash(where)))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -17,72 +17,72 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Trip describes a change to a store that is fenced or retired, and therefore must not change.
-type Trip struct {
+// Violation describes a change to a store that is fenced or retired, and therefore must not change.
+type Violation struct {
 	Where       string
 	Cursor      authority.Cursor // the first unexpected commit
 	OperationID string
 	Detail      string
 }
 
-// Tripped checks whether the source has changed since a freeze fenced it or a promotion retired it.
+// FindViolations checks whether the source has changed since a freeze fenced it or a promotion retired it.
 // It checks nothing during an unfinished command, when the source's location is uncertain. Edits
 // before the last commit are found only if readAll is set, which reads the entire history.
-func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, readAll bool) ([]Trip, error) {
+func (g *Goal) FindViolations(ctx context.Context, m *manifest.Manifest, readAll bool) ([]Violation, error) {
 	if m == nil || m.Intent != nil {
 		return nil, nil
 	}
-	source := g.Store(m, Source)
+	source := g.Endpoint(m, Source)
 	if markdown, isMarkdown := source.(markdownStore); isMarkdown {
 		change, err := markdown.findChangesSinceFreeze()
 		if change == nil {
 			return nil, err
 		}
-		return []Trip{change.Trip}, nil
+		return []Violation{change.Violation}, nil
 	}
 	switch m.Phase {
 	case manifest.PhaseFrozen, manifest.PhaseImported, manifest.PhaseVerified, manifest.PhasePromoted:
 	default:
 		return nil, nil
 	}
-	ref, err := source.Now(AccessUntouched)
+	ref, err := source.CurrentRef(AccessReadOnly)
 	if err != nil {
 		return nil, err
 	}
-	var trips []Trip
+	var violations []Violation
 	if !m.Final() || ref.Path == "" { // prune may have removed a retired file, but never rows in a server
-		trips, err = g.TripAt(ctx, m, ref, readAll)
+		violations, err = g.FindViolationsAt(ctx, m, ref, readAll)
 	}
 	if m.Final() { // no rollback needs the rows, so only new commits matter
-		trips = slices.DeleteFunc(trips, func(t Trip) bool { return t.OperationID == "" })
+		violations = slices.DeleteFunc(violations, func(t Violation) bool { return t.OperationID == "" })
 	}
 	if err != nil || m.Phase != manifest.PhasePromoted || ref.Path == "" {
-		return trips, err
+		return violations, err
 	}
 	if v := fence.ReadSelector(g.Place).Selection; v != nil && v.Provider == m.Source.Kind && v.StoreIdentity != m.Target.Identity {
-		return trips, nil // LoopX's own migration has moved the Goal back to the source's kind of store
+		return violations, nil // LoopX's own migration has moved the Goal back to the source's kind of store
 	}
-	inPlace, err := source.Ref(OwnPlace, AccessUntouched)
+	inPlace, err := source.Ref(DefaultLocation, AccessReadOnly)
 	if err != nil {
 		return nil, err
 	}
-	there, err := Exists(inPlace.Path)
-	if there {
-		trips = append(trips, Trip{Where: g.Where(inPlace),
+	exists, err := Exists(inPlace.Path)
+	if exists {
+		violations = append(violations, Violation{Where: g.Where(inPlace),
 			Detail: "a store is at the source's default location again, although the source was retired"})
 	}
-	return trips, err
+	return violations, err
 }
 
 // markdownChange is a change to frozen Markdown files, or to their saved copy.
 type markdownChange struct {
-	Trip
+	Violation
 	values []commitdiff.Change // from the saved copy to the files; none if either cannot be read
 	cause  error               // why the files cannot be imported now; it may quote them
 }
 
 func newMarkdownChange(where, detail string) *markdownChange {
-	return &markdownChange{Trip: Trip{Where: where, Detail: detail}}
+	return &markdownChange{Violation: Violation{Where: where, Detail: detail}}
 }
 
 // findChangesSinceFreeze checks the saved copy of the Markdown files. Until the promotion it also
@@ -92,7 +92,7 @@ func (s markdownStore) findChangesSinceFreeze() (*markdownChange, error) {
 	if s.m.Kept == nil || s.m.Phase.Closed() || s.m.Phase == manifest.PhasePlanned || s.m.Final() {
 		return nil, nil
 	}
-	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
+	saved, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
 	if diagnosis.IsUnread(err) {
 		return nil, err
 	}
@@ -109,8 +109,8 @@ func (s markdownStore) findChangesSinceFreeze() (*markdownChange, error) {
 	if err != nil {
 		return nil, err
 	}
-	live.Mode = kept.Files.Mode
-	before, errBefore := legacy.Inspect(kept.Files, s.g.now()).Projection()
+	live.Mode = saved.Files.Mode
+	before, errBefore := legacy.Inspect(saved.Files, s.g.now()).Projection()
 	now, errNow := legacy.Inspect(live, s.g.now()).Projection()
 	if errBefore == nil && errNow == nil && bytes.Equal(before, now) {
 		return nil, nil
@@ -128,16 +128,16 @@ func (s markdownStore) findChangesSinceFreeze() (*markdownChange, error) {
 	return change, nil
 }
 
-// TripAt checks the source at ref for changes since the manifest recorded it. If readAll is set, it
+// FindViolationsAt checks the source at ref for changes since the manifest recorded it. If readAll is set, it
 // reads the entire history. Otherwise it checks only the last commit. If that differs, it reads the
 // newer commits in order to report the first unexpected one.
-func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, readAll bool) ([]Trip, error) {
+func (g *Goal) FindViolationsAt(ctx context.Context, m *manifest.Manifest, ref Ref, readAll bool) ([]Violation, error) {
 	if !readAll && g.endsAtPinnedCommit(ctx, ref, m.Source) {
 		return nil, nil
 	}
 	if ref.Tenant != "" {
 		if now, err := g.Stores.Glance(ctx, ref); err == nil && isCandidateOfUndoneRollback(m, now) {
-			return nil, g.Holds(ctx, ref, m.Source)
+			return nil, g.VerifyContains(ctx, ref, m.Source)
 		}
 	}
 	from := &m.Source.End
@@ -148,10 +148,10 @@ func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, readAl
 		from = nil
 	}
 	where := g.Where(ref)
-	var first *Trip
+	var first *Violation
 	lineage, err := g.Reread(ctx, ref, from, func(row authority.Row) error {
 		if row.Cursor > m.Source.Cursor && first == nil {
-			first = &Trip{Where: where, Cursor: row.Cursor, OperationID: row.OperationID,
+			first = &Violation{Where: where, Cursor: row.Cursor, OperationID: row.OperationID,
 				Detail: "the original store took a commit after it was fenced or retired"}
 		}
 		return nil
@@ -161,17 +161,19 @@ func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, readAl
 	case ctx.Err() != nil: // an interrupted read is no evidence of a write
 		return nil, ctx.Err()
 	case errors.Is(err, authority.ErrMissing) || err == nil && lineage.End.Cursor == 0:
-		return []Trip{{Where: where, Detail: "the original store is gone"}}, nil
+		return []Violation{{Where: where, Detail: "the original store is gone"}}, nil
 	case diagnosis.IsUnread(err), isAnotherDatabase(err) && ref.Tenant != "":
 		return nil, err
 	case class == authority.ClassFailed || class == authority.ClassUnavailable:
-		return []Trip{{Where: where, Detail: fmt.Sprintf("the retired store no longer verifies (%s)", reason)}}, nil
+		return []Violation{{Where: where, Detail: fmt.Sprintf("the retired store no longer verifies (%s)", reason)}}, nil
 	case err != nil:
 		return nil, err
 	case first != nil:
-		return []Trip{*first}, nil
+		return []Violation{*first}, nil
 	case lineage.End.Cursor != m.Source.Cursor || lineage.Logical != m.Source.LogicalDigest:
-		return []Trip{{Where: where, Cursor: lineage.End.Cursor, Detail: "the history of the retired store has changed"}}, nil
+		return []Violation{{
+			Where: where, Cursor: lineage.End.Cursor, Detail: "the history of the retired store has changed",
+		}}, nil
 	}
 	return nil, nil
 }

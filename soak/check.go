@@ -37,7 +37,8 @@ func (c Check) Err() error {
 
 // auditStore verifies the whole history and looks for the receipt of every acknowledged operation. An error means
 // that the store could not be read; defects in its content are reported in the Check.
-func auditStore(ctx context.Context, stores side.Stores, ref side.Ref, receipts map[string]string) (c Check, err error) {
+func auditStore(ctx context.Context, stores side.Drivers,
+	ref side.Ref, receipts map[string]string) (c Check, err error) {
 	ref.Access = side.AccessLive
 	store, err := stores.Open(ctx, ref)
 	if err != nil {

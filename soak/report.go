@@ -70,7 +70,7 @@ type Coming struct {
 
 // Look returns the report of the soak in a folder, or in a copy of that folder, and changes nothing. Unless stores
 // is nil, it also verifies the whole store again.
-func Look(ctx context.Context, dir string, stores side.Stores) (Report, error) {
+func Look(ctx context.Context, dir string, stores side.Drivers) (Report, error) {
 	p, err := ReadPlan(dir)
 	if err != nil {
 		return Report{}, err

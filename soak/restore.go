@@ -97,7 +97,7 @@ func (r *Runner) verifyAndUnfence(ctx context.Context, to side.Ref, digest autho
 	if err == nil && lineage.Logical != digest {
 		err = errors.New("the restored history differs from the one that was backed up")
 	}
-	if standing, is := store.(side.Standing); is && err == nil {
+	if standing, is := store.(side.ServerStore); is && err == nil {
 		err = standing.ReleaseCandidate(ctx, to.CandidateID, authority.Applied{Cursor: lineage.End.Cursor, Revision: lineage.End.Revision})
 	}
 	return err

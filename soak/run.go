@@ -24,7 +24,7 @@ const (
 // Runner runs a soak. It is not safe for concurrent use.
 type Runner struct {
 	Dir    string
-	Stores side.Stores
+	Stores side.Drivers
 	// Worker is the command of the worker process, which reads an Errand from its standard input.
 	Worker arms.Program
 	// Other is the path of another version of the program, empty for none.

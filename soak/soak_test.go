@@ -117,7 +117,7 @@ func TestThirtyDays_Slow(t *testing.T) {
 	r := newRunner(dir)
 	r.Other = r.Worker.Command[0]
 	began := time.Now()
-	r.Stores = &flakyStores{Stores: r.Stores}
+	r.Stores = &flakyStores{Drivers: r.Stores}
 	asked := 0
 	r.Suspended = func() time.Duration { // ten seconds, in which the wall clock stands still: two gaps
 		if asked++; asked < 10 {
@@ -152,7 +152,7 @@ func TestThirtyDays_Slow(t *testing.T) {
 
 // flakyStores opens stores that are sometimes unreachable.
 type flakyStores struct {
-	side.Stores
+	side.Drivers
 	opened int
 }
 
@@ -160,7 +160,7 @@ func (a *flakyStores) Open(ctx context.Context, ref side.Ref) (side.History, err
 	if a.opened++; a.opened%9 == 0 {
 		return nil, &authority.Error{Verb: "open", Class: authority.ClassUnavailable, Reason: authority.ReasonConnectionUnavailable}
 	}
-	return a.Stores.Open(ctx, ref)
+	return a.Drivers.Open(ctx, ref)
 }
 
 // On the other stores the first four days pass. The disk of a server is not the soak's.

@@ -49,7 +49,7 @@ type workerState struct {
 
 // Work is the body of the worker process. It reads an Errand from in, runs the agents until in is closed, and
 // writes an Entry to out for each request and each result.
-func Work(ctx context.Context, stores side.Stores, now func() time.Time, in io.Reader, out io.Writer) (err error) {
+func Work(ctx context.Context, stores side.Drivers, now func() time.Time, in io.Reader, out io.Writer) (err error) {
 	var e Errand
 	if err := json.NewDecoder(in).Decode(&e); err != nil {
 		return hold.Refuse(hold.KindUsage, "errand_unreadable", "the worker's errand is not on standard input: %s", err)

@@ -10,27 +10,27 @@ import (
 )
 
 // Logged wraps stores so that Open, Glance and Candidate are logged at debug level.
-func Logged(stores side.Stores, log *slog.Logger) side.Stores { return loggingStores{stores, log} }
+func Logged(stores side.Drivers, log *slog.Logger) side.Drivers { return loggingStores{stores, log} }
 
 type loggingStores struct {
-	side.Stores
+	side.Drivers
 	log *slog.Logger
 }
 
 // Open logs the call and passes it on.
 func (s loggingStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	s.log.Debug("opens", "store", ref.Kind, "path", ref.Path, "access", ref.Access)
-	return s.Stores.Open(ctx, ref)
+	return s.Drivers.Open(ctx, ref)
 }
 
 // Glance logs the call and passes it on.
 func (s loggingStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	s.log.Debug("glances at", "store", ref.Kind, "path", ref.Path)
-	return s.Stores.Glance(ctx, ref)
+	return s.Drivers.Glance(ctx, ref)
 }
 
 // Candidate logs the call and passes it on.
 func (s loggingStores) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
 	s.log.Debug("opens candidate", "store", ref.Kind, "path", ref.Path)
-	return s.Stores.Candidate(ctx, ref)
+	return s.Drivers.Candidate(ctx, ref)
 }

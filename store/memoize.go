@@ -13,12 +13,12 @@ import (
 
 // Memoized wraps stores so that each status query and each head is fetched from PostgreSQL only once. Use it for a
 // single report whose parts repeat the same queries. The cached results go stale, so never base a change on them.
-func Memoized(stores side.Stores) side.Stores {
-	return &memoizedStores{Stores: stores, glances: map[memoKey]*glanceResult{}, heads: map[memoKey]authority.Head{}}
+func Memoized(stores side.Drivers) side.Drivers {
+	return &memoizedStores{Drivers: stores, glances: map[memoKey]*glanceResult{}, heads: map[memoKey]authority.Head{}}
 }
 
 type memoizedStores struct {
-	side.Stores
+	side.Drivers
 	mu      sync.Mutex
 	glances map[memoKey]*glanceResult
 	heads   map[memoKey]authority.Head
@@ -40,12 +40,12 @@ type glanceResult struct {
 // the queries of another server nor a caller with less time.
 func (m *memoizedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	if ref.Kind != authority.KindPostgreSQL {
-		return m.Stores.Glance(ctx, ref)
+		return m.Drivers.Glance(ctx, ref)
 	}
 	asked := memoKey{ref.Server, ref.Tenant, ref.Goal, ref.Quarantine, ref.Marked, moment.Of(ctx)}
 	answer, isNew := m.findOrAddGlance(asked)
 	if isNew {
-		answer.glance, answer.err = m.Stores.Glance(ctx, ref)
+		answer.glance, answer.err = m.Drivers.Glance(ctx, ref)
 		close(answer.done)
 	}
 	select {
@@ -56,7 +56,7 @@ func (m *memoizedStores) Glance(ctx context.Context, ref side.Ref) (authority.Gl
 	case <-answer.done:
 		return answer.glance, answer.err
 	default:
-		return m.Stores.Glance(ctx, ref) // it fails at once, with the store's own error
+		return m.Drivers.Glance(ctx, ref) // it fails at once, with the store's own error
 	}
 }
 
@@ -72,7 +72,7 @@ func (m *memoizedStores) findOrAddGlance(asked memoKey) (answer *glanceResult, i
 
 // Open opens the store, and adds the cache of heads if it is a read-only PostgreSQL store.
 func (m *memoizedStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	opened, err := m.Stores.Open(ctx, ref)
+	opened, err := m.Drivers.Open(ctx, ref)
 	if server, is := opened.(*pgstore.Store); is && ref.Access != side.AccessWrite {
 		return memoizedPostgres{server, m, ref}, err
 	}

@@ -50,7 +50,7 @@ func (o Opener) Close() {
 }
 
 var (
-	_ side.Stores   = Opener{}
+	_ side.Drivers  = Opener{}
 	_ side.Fencer   = (*sqlitestore.Store)(nil)
 	_ side.Fencer   = (*pgstore.Store)(nil)
 	_ side.Appender = (*filestore.Store)(nil)
@@ -169,7 +169,7 @@ const glanceWait = time.Second
 // that it finds.
 func (o Opener) Glance(ctx context.Context, ref side.Ref) (g authority.Glance, err error) {
 	o.Wait = glanceWait
-	ref.Access, ref.Identity = side.AccessUntouched, ""
+	ref.Access, ref.Identity = side.AccessReadOnly, ""
 	opened, err := o.Open(ctx, ref)
 	if err != nil {
 		return g, err
@@ -228,9 +228,9 @@ func (o Opener) openMarkdown(ref side.Ref) (side.History, error) {
 func (o Opener) openSQLite(ref side.Ref) (side.History, error) {
 	o.Wait = cmp.Or(ref.Wait, o.Wait)
 	modes := map[side.Access]sqlitestore.Mode{
-		side.AccessUntouched: sqlitestore.Untouched,
-		side.AccessLive:      sqlitestore.Live,
-		side.AccessWrite:     sqlitestore.ReadWrite,
+		side.AccessReadOnly: sqlitestore.Untouched,
+		side.AccessLive:     sqlitestore.Live,
+		side.AccessWrite:    sqlitestore.ReadWrite,
 	}
 	store, err := sqlitestore.Open(sqlitestore.Options{Path: ref.Path, GoalID: ref.Goal, ExpectedIdentity: ref.Identity,
 		Mode: modes[ref.Access], BusyWait: o.Wait, Marked: ref.Marked, Proved: ref.Proved, Proofs: o.audits})
@@ -300,7 +300,7 @@ func (o Opener) Settle(ctx context.Context, ref side.Ref) (err error) {
 		return nil
 	}
 	if ref.Identity == "" {
-		ref.Access = side.AccessUntouched
+		ref.Access = side.AccessReadOnly
 		if ref.Identity, err = o.readIdentity(ctx, ref); err != nil {
 			return err
 		}

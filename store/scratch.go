@@ -132,7 +132,7 @@ func (s Scratch) unfenceCandidate(ctx context.Context, ref side.Ref) error {
 	if err != nil {
 		return err
 	}
-	standing, able := opened.(side.Standing)
+	standing, able := opened.(side.ServerStore)
 	if !able {
 		return errors.Join(unsupportedKind(ref.Kind), opened.Close())
 	}

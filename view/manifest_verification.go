@@ -11,7 +11,7 @@ import (
 
 // RecordSides shows the result of verifying a manifest. sides is the JSON form of its stores; the table also has its
 // other files. problem describes what does not match, and is empty if everything that could be read does.
-func RecordSides(proof side.RecordProof) (sides []map[string]any, table screen.Table, problem string) {
+func RecordSides(proof side.ManifestCheck) (sides []map[string]any, table screen.Table, problem string) {
 	table.Title = "MANIFEST " + proof.Manifest.MigrationID
 	table.Head = []string{"side", "verified prefix", "later rows", "intact", "where"}
 	var storeProblem, fileProblem string
@@ -35,14 +35,14 @@ func RecordSides(proof side.RecordProof) (sides []map[string]any, table screen.T
 	for _, f := range proof.Files {
 		table.Mark(f.Problem != "", f.File, "", "", describeIntegrity(f.Problem, f.Pruned, f.Unread), f.Where)
 		if f.Problem != "" {
-			fileProblem = cmp.Or(fileProblem, f.Called()+" does not match the manifest: "+f.Problem)
+			fileProblem = cmp.Or(fileProblem, f.Describe()+" does not match the manifest: "+f.Problem)
 		}
 	}
 	// A source in Markdown is read from those files, so it fails when they do.
 	return sides, table, cmp.Or(fileProblem, storeProblem)
 }
 
-func sideFacts(s side.SideProof) map[string]any {
+func sideFacts(s side.StoreCheck) map[string]any {
 	facts := map[string]any{"side": s.Side, "kind": s.Kind, "where": s.Where,
 		"retained_prefix": s.RetainedPrefix.String(), "later_rows": s.Later}
 	switch {

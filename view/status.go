@@ -18,7 +18,7 @@ type Seen struct {
 	Folder string // the migration folder, relative to Root
 
 	// Deprecated: the remaining fields are not read. Their information is in Status.Health.
-	Back             side.Room
+	Back             side.Headroom
 	Committed, Shown authority.Cursor
 	Served, Missing  bool
 	Unknown          []string
@@ -63,7 +63,7 @@ func (s Seen) Facts() []any {
 	if h.Running.PID != 0 {
 		facts = append(facts, "running", map[string]any{"command": lockHolderCommand(h.Running), "process": h.Running.PID})
 	}
-	if h.Rollback != (side.Room{}) {
+	if h.Rollback != (side.Headroom{}) {
 		facts = append(facts, "way_back", map[string]any{"commits_left": h.Rollback.Commits, "journal_full_percent": h.Rollback.Full})
 	}
 	if d := h.Display; d.Committed != 0 {
@@ -102,7 +102,7 @@ func (s Seen) Details() []screen.Table {
 		tables = append(tables, screen.Pairs("MIGRATION", "state", "none: loopx-migrate has no manifest for this Goal"))
 	default:
 		migration := Migration(s.Status)
-		if room := s.Health.Rollback; room != (side.Room{}) {
+		if room := s.Health.Rollback; room != (side.Headroom{}) {
 			migration.Add("rollback", fmt.Sprintf("possible for about %d more commits (journal %d%% full)", room.Commits, room.Full))
 		}
 		tables = append(tables, migration, Proved(s.Manifest))

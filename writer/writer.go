@@ -20,7 +20,7 @@ import (
 // Writer writes to one Goal.
 type Writer struct {
 	Place  authority.Place
-	Stores side.Stores
+	Stores side.Drivers
 	// LockWait is how long to wait for LoopX's maintenance lock.
 	LockWait time.Duration
 	// Write sends a newline to Ready once it has started, and then waits for a byte from Asked before it
@@ -64,8 +64,8 @@ func (w Writer) commitProbe(ctx context.Context, operation string) (authority.Ap
 // says why.
 func (w Writer) resolveAuthority(ctx context.Context) (fence.Verdict, error) {
 	o, err := fence.Observe(ctx, w.Place, func(ctx context.Context, selected fence.Selection) (authority.Identity, error) {
-		ref := (&side.Goal{Place: w.Place}).Ref(selected.Provider, side.AccessUntouched)
-		return side.Ask(ctx, w.Stores, ref, side.History.Identity)
+		ref := (&side.Goal{Place: w.Place}).Ref(selected.Provider, side.AccessReadOnly)
+		return side.Query(ctx, w.Stores, ref, side.History.Identity)
 	})
 	if err != nil {
 		return fence.Verdict{}, err
@@ -83,7 +83,8 @@ func (w Writer) resolveAuthority(ctx context.Context) (fence.Verdict, error) {
 
 // Mark commits a transaction that leaves the state as it is and carries one event and one
 // receipt.
-func Mark(ctx context.Context, stores side.Stores, ref side.Ref, operation, schema string) (applied authority.Applied, err error) {
+func Mark(ctx context.Context, stores side.Drivers, ref side.Ref,
+	operation, schema string) (applied authority.Applied, err error) {
 	store, err := stores.Open(ctx, ref)
 	if err != nil {
 		return applied, err

@@ -55,7 +55,7 @@ func Marked(ctx context.Context, flow *cutover.Flow) (Arm, error) {
 	live := cutover.Seen{Observation: status.Observation, Verdict: verdict}.Authority()
 	ref := flow.Goal().Ref(verdict.Kind, side.AccessWrite)
 	ref.Tenant = live.Tenant
-	ref.Server = flow.Goal().Live(live, side.AccessUntouched).Server
+	ref.Server = flow.Goal().Live(live, side.AccessReadOnly).Server
 	dir, err := os.MkdirTemp("", "loopx-migrate-canary-")
 	return Arm{Arm: canary.Arm{Goal: goal, Dir: dir}, Kind: verdict.Kind, Ref: ref, Close: cleanupFunc(dir, nil)}, err
 }

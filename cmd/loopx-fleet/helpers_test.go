@@ -196,7 +196,7 @@ func writeFile(t testing.TB, path, text string) {
 }
 
 func (p *port) holdsAll(t *testing.T, kind authority.Kind) {
-	ref := (&side.Goal{Place: p.place}).Ref(kind, side.AccessUntouched)
+	ref := (&side.Goal{Place: p.place}).Ref(kind, side.AccessReadOnly)
 	if kind == authority.KindPostgreSQL {
 		ref.Tenant, ref.Server = "harbour", strings.TrimPrefix(p.host.Flags[0], "--postgres=")
 	}

@@ -129,7 +129,7 @@ func (e *env) compareWithoutMigration(ctx context.Context, options cutover.Parit
 	}
 	a := e.resultAnswer(cutover.Request{}, cutover.Result{Status: answer.Done, Report: &report})
 	a.Sentence = "Nothing was changed or recorded."
-	return a, side.Unqualified(&report)
+	return a, side.CheckParityPassed(&report)
 }
 
 // compareUnlessRetired runs compare, and explains its failure if one of the two stores is no longer in use.
@@ -163,7 +163,7 @@ func (e *env) isQuarantinedOnServer(ctx context.Context, ref side.Ref) bool {
 		return false
 	}
 	ref.Identity = target.Identity // another database then fails with another error
-	_, err = side.Ask(ctx, e.stores, ref, side.History.Load)
+	_, err = side.Query(ctx, e.stores, ref, side.History.Load)
 	return errors.Is(err, authority.ErrMissing)
 }
 

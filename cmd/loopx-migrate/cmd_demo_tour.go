@@ -149,7 +149,7 @@ func (d *demoTour) runCommand(ctx context.Context, line cmdline.Line, out *bytes
 }
 
 func (d *demoTour) journal() side.Ref {
-	return d.story.Flow.Goal().Ref(authority.KindFile, side.AccessUntouched)
+	return d.story.Flow.Goal().Ref(authority.KindFile, side.AccessReadOnly)
 }
 
 func (d *demoTour) introduce(ctx context.Context) (_ string, err error) {
@@ -182,7 +182,7 @@ func (d *demoTour) addTodo(ctx context.Context) (string, error) {
 }
 
 func (d *demoTour) findTodoInJournal(ctx context.Context) (string, error) {
-	head, err := side.Ask(ctx, d.stores, d.journal(), side.History.Load)
+	head, err := side.Query(ctx, d.stores, d.journal(), side.History.Load)
 	if err == nil && !bytes.Contains(head.Projection, []byte(demoTodo)) {
 		err = errors.New("the journal lacks the demo's Todo")
 	}

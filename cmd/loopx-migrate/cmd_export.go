@@ -173,7 +173,7 @@ func (e *env) resolveExportSource(ctx context.Context, g globals, url string) (s
 			WithRemedy("to back up the files, give --to backup:FILE")
 	}
 	if status.Verdict.Kind == authority.KindPostgreSQL {
-		return flow.Goal().Live(side.InServer(flow.Goal(), status.Manifest), side.AccessUntouched), nil
+		return flow.Goal().Live(side.LocateInServer(flow.Goal(), status.Manifest), side.AccessReadOnly), nil
 	}
 	return e.resolveStoreURL(g, string(status.Verdict.Kind)+":")
 }
@@ -189,7 +189,7 @@ func archivePath(ctx context.Context, flow *cutover.Flow, from side.Ref, to stri
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return "", missingArchiveFolderError(to)
 	}
-	head, err := side.Ask(ctx, flow.Stores, from, side.History.Load)
+	head, err := side.Query(ctx, flow.Stores, from, side.History.Load)
 	if err != nil {
 		return "", err
 	}

@@ -147,7 +147,7 @@ func serveGateway(ctx context.Context, c *cli.Context, config gateway.Config) er
 
 // storesForGoal returns the store drivers for a Goal. Commands that only read its current state fall back to
 // a gateway, so that they work on a host where only the gateway has the database credential or the token.
-func (e *env) storesForGoal(place authority.Place) side.Stores {
+func (e *env) storesForGoal(place authority.Place) side.Drivers {
 	stores := gateway.Linked(e.stores, place)
 	if e.declared.ReadsThroughGateway {
 		return gateway.Fallback(stores, place, e.getenv)

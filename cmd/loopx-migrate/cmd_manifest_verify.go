@@ -19,11 +19,11 @@ import (
 // what the manifest records, even if another could not be read.
 func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.Answer, error) {
 	found, err := lostcommits.VerifyManifest(ctx, flow)
-	proof, loss := found.RecordProof, found.Loss
+	proof, loss := found.ManifestCheck, found.Loss
 	if err != nil && (ctx.Err() != nil || len(proof.Sides)+len(proof.Files) == 0) {
 		return nil, err
 	}
-	isChanged := func(s side.SideProof) bool {
+	isChanged := func(s side.StoreCheck) bool {
 		return s.Side != "quarantine" && s.Problem != "" && !s.Gone && !found.OnlyLacksWork(s)
 	}
 	if slices.ContainsFunc(proof.Sides, isChanged) {
@@ -44,7 +44,7 @@ func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.A
 		return a, hold.Refuse(hold.KindRefused, "manifest_not_proved", "%s", loss.Sentence).WithRemedy(need)
 	case problem != "":
 		return a, refuseMismatch(proof, problem)
-	case err != nil && isOnlyFormerServerAffected(proof, func(s side.SideProof) bool { return s.Unread != nil }):
+	case err != nil && isOnlyFormerServerAffected(proof, func(s side.StoreCheck) bool { return s.Unread != nil }):
 		return a, explainFormerServer(hold.AsRefusal(err))
 	case err != nil:
 		return a, err
@@ -53,7 +53,7 @@ func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.A
 	return a, nil
 }
 
-func recordedFileFacts(files []side.FileProof) []map[string]any {
+func recordedFileFacts(files []side.FileCheck) []map[string]any {
 	all := []map[string]any{}
 	for _, f := range files {
 		facts := map[string]any{"file": f.File, "where": f.Where}
@@ -70,12 +70,12 @@ func recordedFileFacts(files []side.FileProof) []map[string]any {
 	return all
 }
 
-func refuseMismatch(proof side.RecordProof, problem string) error {
+func refuseMismatch(proof side.ManifestCheck, problem string) error {
 	refusal := hold.Refuse(hold.KindRefused, "manifest_not_proved", "%s", problem)
 	switch {
-	case slices.ContainsFunc(proof.Files, func(f side.FileProof) bool { return f.Problem != "" }):
+	case slices.ContainsFunc(proof.Files, func(f side.FileCheck) bool { return f.Problem != "" }):
 		return refusal.WithRemedy("put that file back from a copy of the runtime root")
-	case isOnlyFormerServerAffected(proof, func(s side.SideProof) bool { return s.Problem != "" }):
+	case isOnlyFormerServerAffected(proof, func(s side.StoreCheck) bool { return s.Problem != "" }):
 		return explainFormerServer(refusal)
 	}
 	return refusal
@@ -83,12 +83,12 @@ func refuseMismatch(proof side.RecordProof, problem string) error {
 
 // isOnlyFormerServerAffected reports whether the affected stores are all in a PostgreSQL database that the Goal has
 // left. After a move between two databases, either could be meant.
-func isOnlyFormerServerAffected(proof side.RecordProof, isAffected func(side.SideProof) bool) bool {
+func isOnlyFormerServerAffected(proof side.ManifestCheck, isAffected func(side.StoreCheck) bool) bool {
 	m := proof.Manifest
 	fromServer := m.Source.Kind == authority.KindPostgreSQL
 	toServer := m.Target.Kind == authority.KindPostgreSQL
 	hasLeft := fromServer && !toServer && m.Phase == manifest.PhasePromoted || toServer && !fromServer && m.Phase.Closed()
-	isElsewhere := func(s side.SideProof) bool { return isAffected(s) && s.Kind != authority.KindPostgreSQL }
+	isElsewhere := func(s side.StoreCheck) bool { return isAffected(s) && s.Kind != authority.KindPostgreSQL }
 	return hasLeft && slices.ContainsFunc(proof.Sides, isAffected) && !slices.ContainsFunc(proof.Sides, isElsewhere)
 }
 

@@ -229,7 +229,7 @@ func TestTheWitnessComparesThroughTheDeclaredProjection(t *testing.T) {
 }
 
 // forgetful is SQLite that acknowledges one operation without committing it.
-type forgetful struct{ side.Stores }
+type forgetful struct{ side.Drivers }
 
 type forgets struct {
 	side.History
@@ -237,7 +237,7 @@ type forgets struct {
 }
 
 func (s forgetful) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	store, err := s.Stores.Open(ctx, ref)
+	store, err := s.Drivers.Open(ctx, ref)
 	if err != nil || ref.Kind != authority.KindSQLite || ref.Access != side.AccessWrite {
 		return store, err
 	}

@@ -67,7 +67,7 @@ func (e *env) soakResume(ctx context.Context, c *cli.Context, g globals) (*answe
 
 // soakReportAction returns a command that reports the state of a soak test. If stores is not nil, it also
 // verifies the test's store.
-func soakReportAction(stores side.Stores) func(context.Context, *cli.Context, globals) (*answer.Answer, error) {
+func soakReportAction(stores side.Drivers) func(context.Context, *cli.Context, globals) (*answer.Answer, error) {
 	return func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
 		r, err := soak.Look(ctx, c.String("dir"), stores)
 		if err != nil {

@@ -17,7 +17,7 @@ import (
 
 // shortJournals are stores of a LoopX that reads no journal longer than limit.
 type shortJournals struct {
-	side.Stores
+	side.Drivers
 	limit int64
 }
 

@@ -35,7 +35,7 @@ type env struct {
 	stderr         io.Writer
 	now            func() time.Time
 	random         io.Reader
-	stores         side.Stores
+	stores         side.Drivers
 	opener         store.Opener // underlies stores; subcommands share its record of what was verified
 	getenv         func(name string) string
 	// probe runs the test writer that a fence must refuse. If it is nil, a child process is started.

@@ -126,7 +126,7 @@ func TestANamedPipeOnTheCommandLine_Slow(t *testing.T) {
 }
 
 // stuck never answers, as a disk that is away.
-type stuck struct{ side.Stores }
+type stuck struct{ side.Drivers }
 
 func (stuck) Open(context.Context, side.Ref) (side.History, error) { select {} }
 

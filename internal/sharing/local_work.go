@@ -68,7 +68,7 @@ func checkLocalGoalReplaceable(f *cutover.Flow, alias authority.Identity) error 
 			return nil // checkOldServer decides
 		}
 		return goalIsHereError(joinElsewhere, "this host already uses a Goal %s in PostgreSQL, under tenant %s", goal, s.TenantID)
-	case s != nil && !pathname.Exists(f.Goal().Ref(s.Provider, side.AccessUntouched).Path):
+	case s != nil && !pathname.Exists(f.Goal().Ref(s.Provider, side.AccessReadOnly).Path):
 		return goalIsHereError(adviseStatus(goal), "this host's selector of %s names a store that is missing", goal)
 	}
 	return nil
@@ -77,7 +77,7 @@ func checkLocalGoalReplaceable(f *cutover.Flow, alias authority.Identity) error 
 // localStores returns the SQLite and journal stores that exist at LoopX's default locations.
 func localStores(f *cutover.Flow) (refs []side.Ref) {
 	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindFile} {
-		ref := f.Goal().Ref(kind, side.AccessUntouched)
+		ref := f.Goal().Ref(kind, side.AccessReadOnly)
 		if there, err := side.Exists(ref.Path); there || err != nil {
 			refs = append(refs, ref)
 		}

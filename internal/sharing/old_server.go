@@ -43,7 +43,8 @@ func (j *joinRun) skipEpochsOfOldServer(ctx context.Context) {
 		return
 	}
 	g := j.f.Goal()
-	if err := side.PassOver(ctx, g, g.Live(side.InServer(g, nil), side.AccessWrite), j.OperationID, seen.Epochs); err != nil {
+	err := side.RaiseLeaseEpochs(ctx, g, g.Live(side.LocateInServer(g, nil), side.AccessWrite), j.OperationID, seen.Epochs)
+	if err != nil {
 		j.warnings = append(j.warnings, "Warning: the service may issue the old server's lease epochs again: "+hold.FirstLine(err)+".")
 	}
 }

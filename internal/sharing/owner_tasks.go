@@ -42,7 +42,7 @@ func listCommandsToBindTodos(ctx context.Context, f *cutover.Flow, agents []stri
 	if err != nil {
 		return nil, err
 	}
-	now, err := side.Ask(ctx, f.Stores, side.Beside(f.Goal(), seen.Authority()), side.History.Load)
+	now, err := side.Query(ctx, f.Stores, side.QuickReadRef(f.Goal(), seen.Authority()), side.History.Load)
 	if err != nil {
 		return nil, err
 	}

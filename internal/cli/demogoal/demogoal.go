@@ -64,7 +64,7 @@ func Unpack(open func() (fs.FS, error), dir string) error {
 }
 
 // AddTodo commits a new Todo to a store, as an agent's LoopX would.
-func AddTodo(ctx context.Context, stores side.Stores, ref side.Ref, text string) (err error) {
+func AddTodo(ctx context.Context, stores side.Drivers, ref side.Ref, text string) (err error) {
 	store, err := stores.Open(ctx, ref)
 	if err != nil {
 		return err

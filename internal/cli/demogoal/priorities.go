@@ -11,9 +11,9 @@ import (
 
 // LabelPriorities makes one commit that starts each Todo's text with its priority, as in "[P1] Test the brake". The
 // long sample journal was written through LoopX's store without these labels, and no state file can show it that way.
-func LabelPriorities(ctx context.Context, stores side.Stores, ref side.Ref) error {
+func LabelPriorities(ctx context.Context, stores side.Drivers, ref side.Ref) error {
 	const operation = "demo-labels"
-	_, err := side.Ask(ctx, stores, ref, func(store side.History, ctx context.Context) (authority.Applied, error) {
+	_, err := side.Query(ctx, stores, ref, func(store side.History, ctx context.Context) (authority.Applied, error) {
 		newest, err := store.Load(ctx)
 		if err != nil {
 			return authority.Applied{}, err

@@ -12,8 +12,8 @@ import (
 )
 
 // ReadOldCommit returns an early commit of a store that has a receipt.
-func ReadOldCommit(ctx context.Context, stores side.Stores, ref side.Ref) (authority.Transaction, error) {
-	page, err := side.Ask(ctx, stores, ref, func(store side.History, ctx context.Context) (authority.Page, error) {
+func ReadOldCommit(ctx context.Context, stores side.Drivers, ref side.Ref) (authority.Transaction, error) {
+	page, err := side.Query(ctx, stores, ref, func(store side.History, ctx context.Context) (authority.Page, error) {
 		return store.Scan(ctx, 1, 10)
 	})
 	for _, commit := range page.Transactions {
@@ -26,8 +26,9 @@ func ReadOldCommit(ctx context.Context, stores side.Stores, ref side.Ref) (autho
 
 // Retry sends an old commit again, as an agent does that lost the answer. It fails unless the store refuses to apply
 // the commit twice, and still has its original receipt.
-func Retry(ctx context.Context, stores side.Stores, ref side.Ref, old authority.Transaction) (authority.Receipt, error) {
-	return side.Ask(ctx, stores, ref, func(store side.History, ctx context.Context) (authority.Receipt, error) {
+func Retry(ctx context.Context, stores side.Drivers, ref side.Ref,
+	old authority.Transaction) (authority.Receipt, error) {
+	return side.Query(ctx, stores, ref, func(store side.History, ctx context.Context) (authority.Receipt, error) {
 		head, err := store.Load(ctx)
 		if err != nil {
 			return authority.Receipt{}, err

@@ -221,7 +221,8 @@ func (r *goalRow) updatePlanWithJournalIdentity(ctx context.Context) {
 	if err != nil || plan.Command != cutover.CommandCutover {
 		return
 	}
-	shared, err := migrate.At(home, migrate.Options{}).Flow.Goal().GivenIdentity(ctx, manifest.Binding{Kind: plan.Target.Kind}, "")
+	stores := migrate.At(home, migrate.Options{}).Flow.Goal()
+	shared, err := stores.InheritedIdentity(ctx, manifest.Binding{Kind: plan.Target.Kind}, "")
 	if err != nil || shared == "" {
 		return
 	}

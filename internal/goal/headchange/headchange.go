@@ -74,8 +74,8 @@ func Plan(ctx context.Context, env *observe.Env, seen observe.Seen, r position.R
 			"the Goal is in Markdown files; this command needs a journal or a database").
 			WithRemedy("migrate the Goal with cutover first")
 	}
-	ref := env.Goal().Live(seen.Authority(), side.AccessUntouched)
-	found, err := env.Goal().Prove(ctx, ref, nil, authority.Bookmark{})
+	ref := env.Goal().Live(seen.Authority(), side.AccessReadOnly)
+	found, err := env.Goal().Verify(ctx, ref, nil, authority.Bookmark{})
 	if err != nil {
 		return Change{}, err
 	}
@@ -181,7 +181,7 @@ func Find(ctx context.Context, env *observe.Env, operation string) (facts map[st
 	if err != nil || !env.InStore(seen) {
 		return nil, err // planning will report why there is no store
 	}
-	store, err := env.Stores.Open(ctx, env.Goal().Live(seen.Authority(), side.AccessUntouched))
+	store, err := env.Stores.Open(ctx, env.Goal().Live(seen.Authority(), side.AccessReadOnly))
 	if err != nil {
 		return nil, err
 	}

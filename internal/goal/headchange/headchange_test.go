@@ -205,7 +205,7 @@ func TestHeadChangeIsNotReplayedFromACommitWithoutItsReceipt(t *testing.T) {
 	upgrade := rig.UpgradeHeadRequest(r.ReadIdentity(authority.KindFile))
 	commits := r.ListCommits(authority.KindFile)
 	dropReceipts := func(s side.History) side.History { return emptyReceiptStore{s} }
-	r.Flow.Stores = rig.WrappingStores{Stores: r.Flow.Stores, Wrap: dropReceipts}
+	r.Flow.Stores = rig.WrappingStores{Drivers: r.Flow.Stores, Wrap: dropReceipts}
 
 	r.RequireRefusal(upgrade, hold.KindUnproved, "receipt_malformed")
 

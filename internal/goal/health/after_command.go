@@ -47,7 +47,7 @@ func applyDamageToHealth(ctx context.Context, env *observe.Env, r position.Reque
 	}
 	live := observe.Seen{Observation: s.Observation, Verdict: s.Observation.Authority()}.Authority()
 	var report writable.Report
-	if head, err := env.LoadHead(ctx, side.Beside(env.Goal(), live)); err == nil {
+	if head, err := env.LoadHead(ctx, side.QuickReadRef(env.Goal(), live)); err == nil {
 		report, _ = writable.Check(ctx, env.Goal(), live, head) // after an error, nothing more is known
 	}
 	isMove := slices.Contains(observe.MigrationCommands, r.Command)

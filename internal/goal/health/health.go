@@ -53,7 +53,7 @@ type Health struct {
 	Locks    []lockfile.Stuck    `json:"-"`
 	Running  lockfile.Holder     `json:"-"` // another command at work on the Goal
 	Display  statefile.Displayed `json:"-"`
-	Rollback side.Room           `json:"-"`
+	Rollback side.Headroom       `json:"-"`
 	Shared   sharedgoal.Report   `json:"-"`
 
 	goal      string
@@ -220,7 +220,7 @@ func examineHealth(ctx context.Context, env *observe.Env, s *Status, seen observ
 		head = x.checkStoreTakesWrites(ctx)
 	} else if h.Agents == position.AgentsUnknown && env.InStore(seen) {
 		// LoopX cannot read a damaged store either.
-		if _, err := env.LoadHead(ctx, side.Beside(env.Goal(), seen.Authority())); diagnosis.IsDamaged(err) {
+		if _, err := env.LoadHead(ctx, side.QuickReadRef(env.Goal(), seen.Authority())); diagnosis.IsDamaged(err) {
 			h.downgradeAnswer(No, h.Reason, "its store is damaged")
 			h.Agents = position.AgentsNothing
 		}
@@ -250,8 +250,8 @@ func (x examination) needsNoMigration() bool {
 		x.Next[0].Do.Command != position.CommandCutover {
 		return false
 	}
-	store := x.env.Goal().Store(&manifest.Manifest{Source: x.seen.Authority()}, side.Source).Traits()
-	inDatabase := !store.Files && !store.Bare
+	store := x.env.Goal().Endpoint(&manifest.Manifest{Source: x.seen.Authority()}, side.Source).Traits()
+	inDatabase := !store.IsMarkdown && !store.HasNoFence
 	worksWithLoopX := h.Answer == Yes && h.LoopX != nil && h.LoopX.Passed()
 	return inDatabase || worksWithLoopX
 }
@@ -342,7 +342,7 @@ func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.
 	live := x.seen.Authority()
 	var err error
 	if x.env.InStore(x.seen) {
-		head, err = x.env.LoadHead(ctx, side.Beside(g, live))
+		head, err = x.env.LoadHead(ctx, side.QuickReadRef(g, live))
 	}
 	if diagnosis.IsDamaged(err) {
 		x.markWritesBlocked(*writable.Damaged())
@@ -386,7 +386,7 @@ func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.
 func (x examination) checkRollbackJournalSize(ctx context.Context) {
 	h := &x.Health
 	var err error
-	if h.Rollback, err = side.BackRoom(ctx, x.env.Goal(), x.Manifest); err != nil {
+	if h.Rollback, err = side.EstimateHeadroom(ctx, x.env.Goal(), x.Manifest); err != nil {
 		cause := hold.AsRefusal(err)
 		h.warn(cause.Reason, "the journal size after a rollback could not be estimated: "+cause.Sentence)
 	}

@@ -69,10 +69,10 @@ func findMissingWork(record position.Record, seen position.Sight, kind hold.Kind
 // checkHasSeenCommits returns an error if a store, up to its Cursor, lacks commits that this host has seen.
 func checkHasSeenCommits(ctx context.Context, env *observe.Env, store manifest.Binding, lastSeen manifest.Seen) error {
 	g := env.Goal()
-	if lastSeen.Cursor == 0 || reconcile.Traits(g, store.Kind).Files {
+	if lastSeen.Cursor == 0 || reconcile.Traits(g, store.Kind).IsMarkdown {
 		return nil
 	}
-	n, now, err := lastseen.Check{Goal: g, Seen: lastSeen}.CountMissing(ctx, g.Live(store, side.AccessUntouched))
+	n, now, err := lastseen.Check{Goal: g, Seen: lastSeen}.CountMissing(ctx, g.Live(store, side.AccessReadOnly))
 	if err != nil {
 		return err
 	}

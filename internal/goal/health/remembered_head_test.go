@@ -22,9 +22,10 @@ func TestStatusSkipsTheCommitsThatItHasSeenBefore_Slow(t *testing.T) {
 	r.AppendCommits(authority.KindSQLite, "since", 5)
 	status, err := r.Flow.Status(t.Context())
 	require.NoError(t, err)
-	require.NoError(t, side.Remember(t.Context(), r.Flow.Goal(), status.Position.Newest()))
+	require.NoError(t, side.SaveLastSeen(t.Context(), r.Flow.Goal(), status.Position.Newest()))
 
-	ref := side.Beside(r.Flow.Goal(), manifest.Binding{Kind: authority.KindSQLite, Identity: status.Verdict.Identity})
+	ref := side.QuickReadRef(r.Flow.Goal(),
+		manifest.Binding{Kind: authority.KindSQLite, Identity: status.Verdict.Identity})
 
 	assert.Equal(t, authority.Cursor(70+5), ref.Proved, "wrong number of skipped commits")
 }

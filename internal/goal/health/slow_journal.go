@@ -16,7 +16,7 @@ func CachedJournalLimit(env *observe.Env) int64 { return env.Stores.JournalLimit
 
 // IsJournal relies on the journal being the only store without a fence of its own.
 func IsJournal(env *observe.Env, store manifest.Binding) bool {
-	return reconcile.Traits(env.Goal(), store.Kind).Bare
+	return reconcile.Traits(env.Goal(), store.Kind).HasNoFence
 }
 
 // noteSlowJournal adds a warning that status --strict tolerates, since agents can still work.

@@ -30,7 +30,7 @@ type Status struct {
 	Verdict     fence.Verdict // which store is the authority, and why
 	State       string        // the Goal's state in one word
 	// Tripped lists the retired stores that were written to after their retirement.
-	Tripped []side.Trip
+	Tripped []side.Violation
 	// Nothing is set if no file of the Goal was found: its id may be mistyped.
 	Nothing bool
 	// Next lists the possible next commands, best first. Idle is set if all of them are optional.
@@ -143,7 +143,7 @@ func deriveStatus(
 	if err == nil {
 		s.Tripped, err = findWritesToRetiredStore(ctx, env, &s, seen.A.Err)
 		// The store with later work is no stray file.
-		s.Tripped = slices.DeleteFunc(s.Tripped, func(t side.Trip) bool { return t.Where == seen.Outdated.Where })
+		s.Tripped = slices.DeleteFunc(s.Tripped, func(t side.Violation) bool { return t.Where == seen.Outdated.Where })
 	}
 	if err == nil {
 		current := observe.Seen{
@@ -169,13 +169,13 @@ func findWritesToRetiredStore(
 	env *observe.Env,
 	s *Status,
 	sourceErr error,
-) (trips []side.Trip, err error) {
+) (trips []side.Violation, err error) {
 	if _, isWrongShell := errors.AsType[*login.ShellError](sourceErr); isWrongShell {
 		return nil, nil
 	}
 	m := s.Manifest
 	if !errors.Is(sourceErr, reconcile.ErrLate) {
-		trips, err = env.Goal().Tripped(ctx, m, false)
+		trips, err = env.Goal().FindViolations(ctx, m, false)
 	} else if m.Served() && m.Source.Tenant != "" {
 		err = sourceErr
 	}

@@ -18,7 +18,7 @@ import (
 type Env struct {
 	Place            authority.Place
 	Folder           *manifest.Folder
-	Stores           side.Stores
+	Stores           side.Drivers
 	Registration     fence.Registration
 	Server, Tenant   string
 	Clock            func() time.Time
@@ -101,20 +101,20 @@ func (env *Env) CheckFrozenHasManifest(m *manifest.Manifest) error {
 }
 
 // AuthorityTraits returns the traits of the store that is the authority.
-func (env *Env) AuthorityTraits(seen Seen) side.Traits {
-	return env.Goal().Store(&manifest.Manifest{Source: seen.Authority()}, side.Source).Traits()
+func (env *Env) AuthorityTraits(seen Seen) side.StoreTraits {
+	return env.Goal().Endpoint(&manifest.Manifest{Source: seen.Authority()}, side.Source).Traits()
 }
 
 // InStore reports whether the authority is a journal or a database. It is false for Markdown files
 // and when there is no authority.
 func (env *Env) InStore(seen Seen) bool {
-	return !seen.Verdict.Blocked && !env.AuthorityTraits(seen).Files
+	return !seen.Verdict.Blocked && !env.AuthorityTraits(seen).IsMarkdown
 }
 
 // LoadHead reads the head of a store that agents may be writing to.
 func (env *Env) LoadHead(ctx context.Context, ref side.Ref) (authority.Head, error) {
-	return side.Patiently(ctx, ref, func(ref side.Ref) (authority.Head, error) {
-		return side.Ask(ctx, env.Stores, ref, side.History.Load)
+	return side.ReadWithFallback(ctx, ref, func(ref side.Ref) (authority.Head, error) {
+		return side.Query(ctx, env.Stores, ref, side.History.Load)
 	})
 }
 
@@ -132,7 +132,7 @@ func LoadCommit(
 	if cursor == 0 || cursor > head.Cursor {
 		return at, nil
 	}
-	err = g.With(ctx, side.Beside(g, seen.Authority()), func(store side.History) error {
+	err = g.With(ctx, side.QuickReadRef(g, seen.Authority()), func(store side.History) error {
 		page, err := store.Scan(ctx, cursor-1, 1)
 		for _, commit := range page.Transactions {
 			at = authority.Head{Cursor: commit.Cursor, Revision: commit.Revision, Projection: commit.Projection}

@@ -85,17 +85,18 @@ func (env *Env) shouldVerifyInFull(ctx context.Context, record position.Record, 
 	case isMigrating && max(m.Source.Cursor, m.Target.Cursor) > 0:
 		return max(m.Source.Bytes, m.Target.Bytes) <= autoVerifyMaxBytes
 	}
-	return !p.Authority.Blocked && reconcile.Traits(env.Goal(), p.Authority.Kind).Bare && env.isSmallDamagedJournal(ctx)
+	return !p.Authority.Blocked &&
+		reconcile.Traits(env.Goal(), p.Authority.Kind).HasNoFence && env.isSmallDamagedJournal(ctx)
 }
 
 // isSmallDamagedJournal reports whether the live journal is small enough to check and is damaged.
 // LoopX refuses a whole journal for one damaged row.
 func (env *Env) isSmallDamagedJournal(ctx context.Context) bool {
-	journal := env.Goal().Ref(authority.KindFile, side.AccessUntouched)
+	journal := env.Goal().Ref(authority.KindFile, side.AccessReadOnly)
 	if info, err := os.Stat(journal.Path); err != nil || info.Size() > autoVerifyMaxBytes {
 		return false
 	}
-	_, err := side.Ask(ctx, env.Stores, journal, side.History.Load)
+	_, err := side.Query(ctx, env.Stores, journal, side.History.Load)
 	return diagnosis.IsDamaged(err)
 }
 
@@ -103,7 +104,7 @@ func (env *Env) isSmallDamagedJournal(ctx context.Context) bool {
 // with which stores are damaged and how much adopt could repair.
 func (env *Env) FindDamage(ctx context.Context, record position.Record, seen *position.Sight) bool {
 	a, b := record.Stores(seen.Observation)
-	seen.A.Verified = reconcile.Traits(env.Goal(), a.Kind).Files // Markdown files are always read in full
+	seen.A.Verified = reconcile.Traits(env.Goal(), a.Kind).IsMarkdown // Markdown files are always read in full
 	if !env.shouldVerifyInFull(ctx, record, *seen) {
 		return false
 	}
@@ -116,7 +117,7 @@ func (env *Env) FindDamage(ctx context.Context, record position.Record, seen *po
 		if err == nil && bound.Tenant != "" && glance.End.Cursor > 0 {
 			bound.Identity = ""
 			var served reconcile.Copy
-			served, err = reconcile.Examine(ctx, g, g.Live(bound, side.AccessUntouched))
+			served, err = reconcile.Examine(ctx, g, g.Live(bound, side.AccessReadOnly))
 			served.Selected = seen.Authority().Kind == bound.Kind
 			copies = append(copies, served)
 		}

@@ -73,7 +73,7 @@ func (env *Env) observeOnce(ctx context.Context) (position.Record, position.Sigh
 	}
 	// Read second, so that a copy in progress never looks longer than its source.
 	seen.A = observe(m, side.Source, m.Source)
-	if there := side.InServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
+	if there := side.LocateInServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
 		seen.Server = observe(&manifest.Manifest{Source: there}, side.Source, there)
 		env.classifyServerCopy(g, there, &seen)
 	}
@@ -103,7 +103,7 @@ func (env *Env) classifyServerCopy(g *side.Goal, there manifest.Binding, seen *p
 	} else if seen.Server.Fence == "" {
 		seen.Join = position.Target{
 			Kind:   there.Kind,
-			Server: g.Live(there, side.AccessUntouched).Server,
+			Server: g.Live(there, side.AccessReadOnly).Server,
 			Tenant: there.Tenant,
 		}
 	}
@@ -124,7 +124,7 @@ func (env *Env) discountGivenUpRows(store *position.Glance, o fence.Observation)
 // SuggestedMigration returns the target and the options to suggest for migrating the given store.
 func (env *Env) SuggestedMigration(live manifest.Binding) position.Request {
 	r := position.Request{To: position.Target{Kind: side.TargetOf(live.Kind)}}
-	r.WritersStopped = env.Goal().Store(&manifest.Manifest{Source: live}, side.Source).Traits().Files
+	r.WritersStopped = env.Goal().Endpoint(&manifest.Manifest{Source: live}, side.Source).Traits().IsMarkdown
 	if r.WritersStopped {
 		r.HandoffMode = side.SuggestMode(env.Goal())
 	}
@@ -133,12 +133,12 @@ func (env *Env) SuggestedMigration(live manifest.Binding) position.Request {
 
 // toPositionObservation converts an observation of a store into the form that position.Locate
 // takes.
-func toPositionObservation(s side.Stand, b manifest.Binding) position.Glance {
-	places := map[side.Place]position.Where{
-		side.OwnPlace:   position.WhereHome,
-		side.Staged:     position.WhereStaged,
-		side.Retired:    position.WhereAside,
-		side.Quarantine: position.WhereAside,
+func toPositionObservation(s side.StoreStatus, b manifest.Binding) position.Glance {
+	places := map[side.Location]position.Where{
+		side.DefaultLocation: position.WhereHome,
+		side.Staged:          position.WhereStaged,
+		side.Retired:         position.WhereAside,
+		side.Quarantine:      position.WhereAside,
 	}
 	g := position.Glance{
 		Where:      position.WhereNowhere,
@@ -173,7 +173,7 @@ func toPositionObservation(s side.Stand, b manifest.Binding) position.Glance {
 }
 
 // storeObserver queries one end of a migration. b is that end's binding.
-type storeObserver func(m *manifest.Manifest, end side.End, b manifest.Binding) position.Glance
+type storeObserver func(m *manifest.Manifest, end side.Role, b manifest.Binding) position.Glance
 
 // newStoreObserver returns an observer that waits only briefly for a server that the Goal has left, if the command
 // allows that. current may be nil.
@@ -183,13 +183,13 @@ func newStoreObserver(
 	current *manifest.Manifest,
 	seen position.Sight,
 ) storeObserver {
-	return func(m *manifest.Manifest, end side.End, b manifest.Binding) position.Glance {
+	return func(m *manifest.Manifest, end side.Role, b manifest.Binding) position.Glance {
 		if b.Tenant == "" || !reconcile.HasBriefWaits(ctx) || !isIndependentOfServers(g, current, seen) {
-			return toPositionObservation(g.Stands(ctx, m, end), b)
+			return toPositionObservation(g.LocateStore(ctx, m, end), b)
 		}
-		var found side.Stand
-		err := reconcile.AskBriefly(ctx, g.Live(b, side.AccessUntouched).Server, func(ctx context.Context) error {
-			found = g.Stands(ctx, m, end)
+		var found side.StoreStatus
+		err := reconcile.AskBriefly(ctx, g.Live(b, side.AccessReadOnly).Server, func(ctx context.Context) error {
+			found = g.LocateStore(ctx, m, end)
 			return found.Err
 		})
 		found.Err = err

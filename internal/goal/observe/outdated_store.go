@@ -49,7 +49,7 @@ func (c storeComparison) resumeSelectsTarget() bool {
 	if c.m == nil || c.m.Intent == nil || !records.PromotionAwaitsVerification(c.m) {
 		return false
 	}
-	return IsSelectorLostOrReverted(c.seen.Selector, c.m) && !reconcile.Traits(c.g, c.m.Source.Kind).Files
+	return IsSelectorLostOrReverted(c.seen.Selector, c.m) && !reconcile.Traits(c.g, c.m.Source.Kind).IsMarkdown
 }
 
 // describeMoveThatManifestLacks names a move that resume or abort would repeat or undo. It returns "" if agents
@@ -77,18 +77,18 @@ func (c storeComparison) describeMoveThatManifestLacks() string {
 	return ""
 }
 
-func (c storeComparison) selectEnd(end position.End) (side.Store, position.Glance) {
+func (c storeComparison) selectEnd(end position.End) (side.Endpoint, position.Glance) {
 	if end == position.EndB {
-		return c.g.Store(c.ends, side.Target), c.seen.B
+		return c.g.Endpoint(c.ends, side.Target), c.seen.B
 	}
-	return c.g.Store(c.ends, side.Source), c.seen.A
+	return c.g.Endpoint(c.ends, side.Source), c.seen.A
 }
 
 func (c storeComparison) findWorkMissingFrom(ctx context.Context, end position.End) (*reconcile.LaterWork, error) {
 	store, now := c.selectEnd(end)
 	others := slices.Concat(reconcile.ListLocalStores(c.g, c.m), c.listOpenServers())
 	switch {
-	case store.Traits().Files:
+	case store.Traits().IsMarkdown:
 		return c.findWorkMissingFromMarkdown(ctx, others), nil
 	case !now.Asked || now.Err != nil:
 		return nil, nil // the store's own fault is reported, and no command opens it
@@ -105,15 +105,15 @@ func (c storeComparison) findWorkMissingFrom(ctx context.Context, end position.E
 }
 
 // locate prefers the default location if agents use it, since a backup may have left the store in two places.
-func (c storeComparison) locate(store side.Store, now position.Glance) (side.Ref, error) {
-	ref, err := store.Ref(side.OwnPlace, side.AccessUntouched)
+func (c storeComparison) locate(store side.Endpoint, now position.Glance) (side.Ref, error) {
+	ref, err := store.Ref(side.DefaultLocation, side.AccessReadOnly)
 	if err != nil {
 		return ref, err
 	}
 	if now.Where != position.WhereHome && c.state.Authority.Kind != ref.Kind {
-		return store.Now(side.AccessUntouched)
+		return store.CurrentRef(side.AccessReadOnly)
 	}
-	ref = side.Beside(c.g, manifest.Binding{Kind: ref.Kind, Tenant: ref.Tenant})
+	ref = side.QuickReadRef(c.g, manifest.Binding{Kind: ref.Kind, Tenant: ref.Tenant})
 	ref.Proved = now.End.Cursor
 	return ref, nil
 }
@@ -139,7 +139,7 @@ func (c storeComparison) listOpenServers() (servers []side.Ref) {
 	add := func(b manifest.Binding, now position.Glance) {
 		isOwn := now.Lead != "" && now.Lead == c.seen.Root.ID || now.Lead == "" && now.Identity == b.Identity
 		if b.Tenant != "" && isOwn && now.Err == nil && now.Fence == "" && now.End.Cursor > 0 {
-			servers = append(servers, c.g.Live(b, side.AccessUntouched))
+			servers = append(servers, c.g.Live(b, side.AccessReadOnly))
 		}
 	}
 	add(c.ends.Source, c.seen.A)

@@ -50,7 +50,7 @@ func Compare(ctx context.Context, env *observe.Env) (*Displayed, error) {
 	}
 	var head authority.Head
 	if env.InStore(seen) {
-		if head, err = env.LoadHead(ctx, side.Beside(env.Goal(), seen.Authority())); err != nil {
+		if head, err = env.LoadHead(ctx, side.QuickReadRef(env.Goal(), seen.Authority())); err != nil {
 			return nil, err
 		}
 	}
@@ -83,7 +83,7 @@ func CompareWithHead(
 	}
 	d := &Displayed{Served: seen.Authority().Tenant != "", Unknown: legacy.Unknown(state, head.Projection)}
 	d.Remarks = findStatusWarnings(ctx, env.Goal(), seen, head)
-	if shown, found := side.Displayed(env.Goal(), seen.Snapshot.Manifest, head); found {
+	if shown, found := side.FindRenderedCursor(env.Goal(), seen.Snapshot.Manifest, head); found {
 		d.Committed = head.Cursor
 		d.Shown = shown
 	}
@@ -118,7 +118,7 @@ func findStatusWarnings(ctx context.Context, g *side.Goal, seen observe.Seen, he
 	}
 	project := screen.GoalCommand(ctx, g.Place.GoalID(), "project --confirm")
 	for i := range found {
-		other, foreign := errors.AsType[*hold.Refusal](side.OtherProject(g, m))
+		other, foreign := errors.AsType[*hold.Refusal](side.CheckSameProject(g, m))
 		switch stray := &found[i]; {
 		case foreign:
 			stray.Local = other.Err.Error()
@@ -214,7 +214,8 @@ func isShortenedFromLaterCommit(
 	if found, err := legacy.CheckDisplay(state, authority.Head{}); err != nil || !found.Shortened {
 		return false
 	}
-	now, err := g.Stores.Glance(ctx, side.Beside(g, seen.Authority())) // agents may have committed since head was read
+	// Agents may have committed since head was read.
+	now, err := g.Stores.Glance(ctx, side.QuickReadRef(g, seen.Authority()))
 	return err == nil && now.End.Cursor < shown
 }
 
@@ -268,7 +269,7 @@ func findRollbackObstacles(g *side.Goal, m *manifest.Manifest) []hold.Hold {
 	if m == nil || m.Phase != manifest.PhasePromoted || m.Final() {
 		return nil
 	}
-	holds := side.OtherMount(g, m)
+	holds := side.MountHolds(g, m)
 	for i := range holds {
 		holds[i].Detail = "rollback is blocked: " + holds[i].Detail
 	}

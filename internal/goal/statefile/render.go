@@ -91,11 +91,11 @@ func RenderFrom(
 		return d, hold.Refuse(hold.KindRefused, legacy.CodeStateMissing, "%s", legacy.Moved)
 	}
 	d.backupPath = stateFileBackupPath(env, seen, d.Before)
-	d.From = side.Beside(env.Goal(), seen.Authority())
+	d.From = side.QuickReadRef(env.Goal(), seen.Authority())
 	if d.Head, err = loadHead(ctx, d.From); err != nil {
 		return d, err
 	}
-	err = side.OtherProject(env.Goal(), seen.Snapshot.Manifest)
+	err = side.CheckSameProject(env.Goal(), seen.Snapshot.Manifest)
 	if err != nil && len(side.StrayWork(ctx, env.Goal(), seen.Authority(), d.Head)) > 0 {
 		return d, err
 	}
@@ -191,7 +191,7 @@ func (d *Rendering) renderTodoSections(g *side.Goal) (err error) {
 }
 
 func checkStateFileReplaceable(g *side.Goal) error {
-	if holds := side.Irreplaceable(g); len(holds) > 0 {
+	if holds := side.StateFileHolds(g); len(holds) > 0 {
 		return &hold.Refusal{
 			Kind:     hold.KindRefused,
 			Reason:   holds[0].Code,

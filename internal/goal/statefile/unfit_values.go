@@ -110,7 +110,7 @@ func (d Rendering) renderEarlierCommit(ctx context.Context, env *observe.Env, se
 		return earlier, err
 	}
 	cursor := reconcile.ShownCursor(d.Before.State)
-	_, isAsImported := side.Displayed(env.Goal(), seen.Snapshot.Manifest, d.Head)
+	_, isAsImported := side.FindRenderedCursor(env.Goal(), seen.Snapshot.Manifest, d.Head)
 	wasEditedSinceImport := cursor == 0 && !isAsImported && hasActiveRows(d.Before.State)
 	if d.Rebuilt || wasEditedSinceImport {
 		cursor = authority.Cursor(sort.Search(int(d.Head.Cursor), func(i int) bool {

@@ -181,7 +181,8 @@ func Update(
 // wrote inside the Todo sections exists nowhere else.
 func backUpAndReplaceStateFile(env *observe.Env, r position.Request, d Rendering) error {
 	before := legacy.Files{Goal: env.Place.GoalID(), State: d.Before.State}
-	if _, err := env.Goal().WriteKept(d.backupPath, legacy.Kept{Files: before, OperationID: r.OperationID}); err != nil {
+	_, err := env.Goal().WriteSavedCopy(d.backupPath, legacy.Kept{Files: before, OperationID: r.OperationID})
+	if err != nil {
 		return err
 	}
 	if err := installValidations(env, d.Recovered); err != nil {

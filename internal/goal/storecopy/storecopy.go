@@ -27,7 +27,7 @@ type Result struct {
 // ToStore copies a history into a store, or continues that copy, and verifies it. The result is zero if the source
 // could not be verified.
 func ToStore(ctx context.Context, g *side.Goal, from, to side.Ref) (Result, error) {
-	source, err := g.Prove(ctx, from, nil, authority.Bookmark{})
+	source, err := g.Verify(ctx, from, nil, authority.Bookmark{})
 	if err != nil {
 		return Result{}, err
 	}
@@ -36,7 +36,7 @@ func ToStore(ctx context.Context, g *side.Goal, from, to side.Ref) (Result, erro
 		"logical_digest": source.Logical.String(),
 		"store_identity": string(to.Identity),
 	}
-	there, err := g.Prove(ctx, to, nil, authority.Bookmark{})
+	there, err := g.Verify(ctx, to, nil, authority.Bookmark{})
 	if err == nil && there.Identity == to.Identity && bootstrap.Done(source.Lineage, there.Lineage) == nil {
 		return Result{"replayed", facts}, nil
 	}
@@ -48,8 +48,8 @@ func ToStore(ctx context.Context, g *side.Goal, from, to side.Ref) (Result, erro
 func copyAndVerify(ctx context.Context, g side.Goal, from, to side.Ref) error {
 	var written atomic.Bool
 	caller := g
-	g.Watch = func(p side.Progress) { written.Store(true); caller.Tell(p) }
-	copied, err := g.CopyInto(ctx, side.Rows{From: from}, to)
+	g.Watch = func(p side.Progress) { written.Store(true); caller.ReportProgress(p) }
+	copied, err := g.CopyInto(ctx, side.CopyRequest{From: from}, to)
 	// A target with another history is refused before a row is added to it.
 	if _, foreign := errors.AsType[*bootstrap.DivergedError](err); foreign || err != nil && !written.Load() {
 		return err
@@ -57,7 +57,7 @@ func copyAndVerify(ctx context.Context, g side.Goal, from, to side.Ref) error {
 	if err != nil {
 		return unfinishedCopyError(err, "the copy in "+to.Kind.Called()+" is incomplete and must not be used")
 	}
-	verified, err := g.Prove(ctx, to, nil, authority.Bookmark{})
+	verified, err := g.Verify(ctx, to, nil, authority.Bookmark{})
 	if err == nil {
 		err = bootstrap.Done(copied, verified.Lineage)
 	}

@@ -133,5 +133,6 @@ func declaredTodoFields(projection authority.Canonical) []string {
 
 // readLiveStore calls ask on a store that agents may be writing to.
 func readLiveStore[T any](ctx context.Context, g *side.Goal, live manifest.Binding, ask func(side.History, context.Context) (T, error)) (T, error) {
-	return side.Patiently(ctx, side.Beside(g, live), func(ref side.Ref) (T, error) { return side.Ask(ctx, g.Stores, ref, ask) })
+	return side.ReadWithFallback(ctx, side.QuickReadRef(g, live),
+		func(ref side.Ref) (T, error) { return side.Query(ctx, g.Stores, ref, ask) })
 }

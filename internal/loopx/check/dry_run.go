@@ -27,7 +27,7 @@ func (c Checker) DryRun(ctx context.Context, live manifest.Binding) *loopx.Repor
 	if !c.canDryRun() {
 		return nil
 	}
-	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
+	c.Goal.ReportProgress(side.Progress{Act: "loopx", Arm: string(c.Release)})
 	c = c.forStore(ctx, live)
 	run, asUser := c.runAsUser, c.usesAgentsRuntime(ctx, kind)
 	if !asUser || loopx.Owner(c.Goal.Place.Root()) != nil {

@@ -22,7 +22,7 @@ func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report 
 	if c.Goal.Registration.Path == "" {
 		return c.NotChecked("LoopX finds a Goal through its registry; give --registry")
 	}
-	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
+	c.Goal.ReportProgress(side.Progress{Act: "loopx", Arm: string(c.Release)})
 	report, err := c.forStore(ctx, live).listInSharedProcess(ctx, live)
 	if err != nil {
 		report = c.failureReport(ctx, live.Kind, err)

@@ -16,7 +16,7 @@ import (
 type lister struct {
 	session        *loopx.Session
 	unusableReason string   // empty if the lister is usable
-	stores         sync.Map // side.Stores by Goal id
+	stores         sync.Map // side.Drivers by Goal id
 
 	stopGateway func() error
 	stopStart   func()
@@ -81,24 +81,24 @@ func (l *lister) close() (err error) {
 // storesByGoal lets a gateway read each Goal through that Goal's own connections. A check commits nothing, so
 // it asks for no write access, which would rule out the hook's login that status may have used.
 type storesByGoal struct {
-	side.Stores
+	side.Drivers
 	own *sync.Map
 }
 
-func (s storesByGoal) storesFor(ref side.Ref) side.Stores {
+func (s storesByGoal) storesFor(ref side.Ref) side.Drivers {
 	if own, is := s.own.Load(ref.Goal); is {
-		return own.(side.Stores)
+		return own.(side.Drivers)
 	}
-	return s.Stores
+	return s.Drivers
 }
 
-// Open implements side.Stores.
+// Open implements side.Drivers.
 func (s storesByGoal) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	ref.Access = side.AccessLive
 	return s.storesFor(ref).Open(ctx, ref)
 }
 
-// Glance implements side.Stores.
+// Glance implements side.Drivers.
 func (s storesByGoal) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	ref.Access = side.AccessLive
 	return s.storesFor(ref).Glance(ctx, ref)

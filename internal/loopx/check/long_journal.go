@@ -23,7 +23,7 @@ func (c Checker) forStore(ctx context.Context, live manifest.Binding) Checker {
 
 // measureJournal verifies no commit. It returns zero for an unreadable journal, which the check then reports.
 func (c Checker) measureJournal(ctx context.Context, live manifest.Binding) loopx.HistorySize {
-	seen, err := c.Goal.Stores.Glance(ctx, side.Beside(c.Goal, live))
+	seen, err := c.Goal.Stores.Glance(ctx, side.QuickReadRef(c.Goal, live))
 	if err != nil {
 		return 0
 	}

@@ -21,7 +21,7 @@ func (c Checker) readBackCopy(ctx context.Context, dir string, kind authority.Ki
 		return err
 	}
 	store := (&side.Goal{Place: place}).Ref(kind, side.AccessLive)
-	if _, err := side.Ask(ctx, c.Goal.Stores, store, side.History.Load); err != nil {
+	if _, err := side.Query(ctx, c.Goal.Stores, store, side.History.Load); err != nil {
 		return &loopx.RunError{Why: "it left a store that loopx-migrate cannot read (" + hold.AsRefusal(err).Reason + ")"}
 	}
 	left, err := legacy.ReadState(loopx.Copy{Project: filepath.Join(dir, "project")}.StateFile())

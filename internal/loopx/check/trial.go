@@ -42,7 +42,7 @@ type Trial struct {
 // cost does not grow with the history. A head that is imported from Markdown is not compared with a Control: LoopX
 // has never written to it, so no refusal can be attributed to the Goal's rules.
 func (c Checker) Try(ctx context.Context, l loopx.Layout, projection authority.Canonical, imported bool) (t Trial, err error) {
-	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
+	c.Goal.ReportProgress(side.Progress{Act: "loopx", Arm: string(c.Release)})
 	c.Installation = c.Installation.ForGoal(c.Goal.Registration.StateFile, 0)
 	l = plannedLayout(l, projection)
 	s, err := c.Installation.Isolated(ctx)

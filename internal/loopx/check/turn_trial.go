@@ -45,7 +45,7 @@ func (c Checker) ForecastTurn(ctx context.Context, l loopx.Layout, projection au
 	if known, is := p.forecasts.Load(key); is {
 		return known.(TurnForecast), nil
 	}
-	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
+	c.Goal.ReportProgress(side.Progress{Act: "loopx", Arm: string(c.Release)})
 	if !c.Installation.InFleet { // there, a shorter wait is not worth another process
 		c.Prepare(ctx, l.Kind)
 	}

@@ -55,7 +55,7 @@ func selectedServer(g *side.Goal) (store manifest.Binding, isLive bool) {
 	if selected == nil || selected.TenantID == "" || selected.TenantID == storename.ServiceTenant {
 		return store, false
 	}
-	return side.InServer(g, nil), true
+	return side.LocateInServer(g, nil), true
 }
 
 func addFault(faults []HookFault, fault HookFault, goal string) []HookFault {

@@ -68,7 +68,7 @@ func readRecord(g *side.Goal) (r record, found bool) {
 	if errHost != nil || host.Postgres == "" {
 		return r, false
 	}
-	r = record{goal: g, url: host.Postgres, store: side.InServer(g, snap.Manifest)}
+	r = record{goal: g, url: host.Postgres, store: side.LocateInServer(g, snap.Manifest)}
 	if left := reconcile.ListFormerServers(g, snap.Manifest); r.store.Identity == "" && len(left) > 0 {
 		r.store = manifest.Binding{Identity: left[0].Identity, Tenant: left[0].Tenant}
 	}
@@ -169,7 +169,7 @@ func (r record) isDetachedCopy(ctx context.Context, url, hooks string) bool {
 	if !pgurl.SameProject(r.url, hooks) {
 		return reconcile.WasDetached(r.goal)
 	}
-	ref := r.goal.Live(manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: r.store.Tenant}, side.AccessUntouched)
+	ref := r.goal.Live(manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: r.store.Tenant}, side.AccessReadOnly)
 	ref.Server = url
 	now, err := r.goal.Stores.Glance(ctx, ref)
 	return err == nil && reconcile.IsDetachedCopy(r.goal, r.store, now)
@@ -231,7 +231,7 @@ func (r record) checkReplacement(ctx context.Context, url string, change GoalAdd
 	g := *r.goal
 	g.Server = url
 	there := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: r.store.Tenant}
-	now, err := g.Stores.Glance(ctx, g.Live(there, side.AccessUntouched))
+	now, err := g.Stores.Glance(ctx, g.Live(there, side.AccessReadOnly))
 	if err != nil {
 		return err
 	}

@@ -67,7 +67,7 @@ func isDatabaseOfGoal(ctx context.Context, g *side.Goal, selected fence.Selectio
 // as after a failover.
 func isOriginalDatabase(ctx context.Context, g *side.Goal, tenant string) (bool, error) {
 	m := &manifest.Manifest{Source: manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: tenant}}
-	err := side.AwaitServer(ctx, g.Store(m, side.Source))
+	err := side.AwaitTransactions(ctx, g.Endpoint(m, side.Source))
 	switch _, reason := authority.ReasonOf(err); reason {
 	case pgstore.ReasonCopy:
 		return false, nil

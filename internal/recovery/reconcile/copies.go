@@ -119,7 +119,7 @@ func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Obse
 		}
 		files.Selected = !live.Blocked
 		copies = append(copies, files)
-		refs = slices.DeleteFunc(refs, func(ref side.Ref) bool { return Traits(g, ref.Kind).Files })
+		refs = slices.DeleteFunc(refs, func(ref side.Ref) bool { return Traits(g, ref.Kind).IsMarkdown })
 	}
 	for _, ref := range refs {
 		if there, err := side.Exists(ref.Path); err != nil {
@@ -136,7 +136,7 @@ func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Obse
 			return nil, &hold.Refusal{Kind: hold.KindUnproved, Reason: "store_not_as_bound", Err: err,
 				Sentence: g.Where(ref) + " does not verify and may have the newest commits",
 				Remedy:   adviseOnUnverifiedStore(ref, refs)}
-		case err == nil && (c.Damaged && !Traits(g, ref.Kind).Files || !c.Damaged && c.End() > 0):
+		case err == nil && (c.Damaged && !Traits(g, ref.Kind).IsMarkdown || !c.Damaged && c.End() > 0):
 			copies = append(copies, c)
 		}
 	}
@@ -153,17 +153,17 @@ func adviseOnUnverifiedStore(store side.Ref, all []side.Ref) string {
 }
 
 // Traits returns the properties of a kind of store.
-func Traits(g *side.Goal, kind authority.Kind) side.Traits {
-	return g.Store(&manifest.Manifest{Source: manifest.Binding{Kind: kind}}, side.Source).Traits()
+func Traits(g *side.Goal, kind authority.Kind) side.StoreTraits {
+	return g.Endpoint(&manifest.Manifest{Source: manifest.Binding{Kind: kind}}, side.Source).Traits()
 }
 
 // InPlace reports whether a local copy is at the default location for its kind.
 func InPlace(g *side.Goal, ref side.Ref) bool {
-	return Traits(g, ref.Kind).Files || ref.Path != "" && ref.Path == g.Ref(ref.Kind, ref.Access).Path
+	return Traits(g, ref.Kind).IsMarkdown || ref.Path != "" && ref.Path == g.Ref(ref.Kind, ref.Access).Path
 }
 
 func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
-	refs := []side.Ref{g.Ref(authority.KindFile, side.AccessUntouched), g.Ref(authority.KindSQLite, side.AccessUntouched)}
+	refs := []side.Ref{g.Ref(authority.KindFile, side.AccessReadOnly), g.Ref(authority.KindSQLite, side.AccessReadOnly)}
 	adoptions, _ := os.ReadDir(g.Folder.Quarantine("")) // the folder may not exist
 	for _, adoption := range adoptions {
 		rebuilt := refs[1]
@@ -176,17 +176,17 @@ func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 		return refs, nil
 	}
 	for _, at := range []struct {
-		end    side.End
-		place  side.Place
+		end    side.Role
+		place  side.Location
 		counts bool
 	}{
 		{side.Source, side.Retired, true},
 		// An aborted target may have failed verification.
 		{side.Target, side.Quarantine, m.Rollback != nil || mayPredateRollback(m)},
 		{side.Target, side.Staged, !m.Target.Elsewhere},
-		{side.Source, side.Staged, !Traits(g, m.Source.Kind).Files},
+		{side.Source, side.Staged, !Traits(g, m.Source.Kind).IsMarkdown},
 	} {
-		ref, err := g.Store(m, at.end).Ref(at.place, side.AccessUntouched)
+		ref, err := g.Endpoint(m, at.end).Ref(at.place, side.AccessReadOnly)
 		if err != nil {
 			return nil, err
 		}
@@ -203,8 +203,8 @@ func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 	if err != nil || previous.Manifest == nil {
 		return refs, err
 	}
-	ref, err := g.Store(previous.Manifest, side.Source).Ref(side.Retired, side.AccessUntouched)
-	if ref.Path != "" && !Traits(g, ref.Kind).Files {
+	ref, err := g.Endpoint(previous.Manifest, side.Source).Ref(side.Retired, side.AccessReadOnly)
+	if ref.Path != "" && !Traits(g, ref.Kind).IsMarkdown {
 		refs = append(refs, ref)
 	}
 	return refs, err

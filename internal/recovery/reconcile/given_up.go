@@ -159,7 +159,7 @@ func LastKeptByAdoption(ctx context.Context, g *side.Goal) ([]Copy, error) {
 // quarantinedStores lists the journals and databases in the quarantine's folders that match a pattern.
 func quarantinedStores(g *side.Goal, folders string) (refs []side.Ref) {
 	for _, kind := range []authority.Kind{authority.KindFile, authority.KindSQLite} {
-		ref := g.Ref(kind, side.AccessUntouched)
+		ref := g.Ref(kind, side.AccessReadOnly)
 		names, _ := fs.Glob(os.DirFS(g.Folder.Quarantine("")), folders+"/"+filepath.Base(ref.Path)) // Glob fails only on a malformed pattern
 		for _, name := range names {
 			ref.Path = g.Folder.Quarantine(name)

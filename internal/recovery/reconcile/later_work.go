@@ -31,11 +31,11 @@ type LaterWork struct {
 // manifest m was written. m may be nil.
 func ListLocalStores(g *side.Goal, m *manifest.Manifest) []side.Ref {
 	refs := []side.Ref{
-		side.Beside(g, manifest.Binding{Kind: authority.KindFile}),
-		side.Beside(g, manifest.Binding{Kind: authority.KindSQLite}),
+		side.QuickReadRef(g, manifest.Binding{Kind: authority.KindFile}),
+		side.QuickReadRef(g, manifest.Binding{Kind: authority.KindSQLite}),
 	}
 	if mayPredateRollback(m) {
-		target, _ := g.Store(m, side.Target).Ref(side.Quarantine, side.AccessUntouched) // it has no path in a server
+		target, _ := g.Endpoint(m, side.Target).Ref(side.Quarantine, side.AccessReadOnly) // it has no path in a server
 		refs = append(refs, target)
 	}
 	return slices.DeleteFunc(refs, func(ref side.Ref) bool { return !pathname.Exists(ref.Path) })
@@ -86,7 +86,7 @@ func FindWorkAfter(
 }
 
 func examinePatiently(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
-	return side.Patiently(ctx, ref, func(ref side.Ref) (Copy, error) { return Examine(ctx, g, ref) })
+	return side.ReadWithFallback(ctx, ref, func(ref side.Ref) (Copy, error) { return Examine(ctx, g, ref) })
 }
 
 // countWorkMissingFrom compares operation ids, because a commit with other content under the same id is damage, which

@@ -41,7 +41,7 @@ type LostServer struct {
 // depend on a server, if another root owns the Goal, and if the server is a standby, is starting or is busy. A server
 // that refuses the login or the certificate is lost only if accepted has the hold server_lost. m may be nil.
 func FindLostServer(ctx context.Context, g *side.Goal, m *manifest.Manifest, accepted []manifest.Accepted) (*LostServer, error) {
-	store := side.InServer(g, m)
+	store := side.LocateInServer(g, m)
 	if store.Identity == "" || store.Tenant == storename.ServiceTenant || !dependsOnServer(g, m, store) || !OwnsGoalIn(g, m, store) {
 		return nil, nil
 	}
@@ -56,7 +56,7 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 		return nil, err
 	}
 	ownerDecided := Accepts(accepted, reason.ServerLost) || isSwitchingListedServer(g, store)
-	used := readServer(ctx, g, g.Live(store, side.AccessUntouched))
+	used := readServer(ctx, g, g.Live(store, side.AccessReadOnly))
 	given := used.signOfLoss()
 	if used.url == "" || given.What == "" || given.Condition.RefusesClient() && !ownerDecided || ctx.Err() != nil {
 		return nil, ctx.Err()

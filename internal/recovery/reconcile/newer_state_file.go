@@ -51,7 +51,7 @@ func DescribeStateFileKept(g *side.Goal, continues authority.Kind, end authority
 	switch _, rendered := readStateFile(g); {
 	case rendered <= end:
 		return ""
-	case Traits(g, continues).Files:
+	case Traits(g, continues).IsMarkdown:
 		return "keep the Todos that the state file shows, also the newer ones"
 	}
 	return "save the state file in the quarantine, since it shows Todos of lost commits, and update it"
@@ -67,7 +67,7 @@ func KeepStateFile(g *side.Goal, id string, continues authority.Kind, end author
 			return "", err
 		}
 	}
-	if own := legacy.Unmarked(state); Traits(g, continues).Files && !bytes.Equal(own, state) {
+	if own := legacy.Unmarked(state); Traits(g, continues).IsMarkdown && !bytes.Equal(own, state) {
 		return saved, side.PutFile(g.Registration.StateFile, own)
 	}
 	return saved, nil

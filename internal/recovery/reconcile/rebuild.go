@@ -26,7 +26,7 @@ func (r Repair) Home(m *manifest.Manifest) side.Ref {
 	if like.Ref.Path == "" {
 		like = r.Copy
 	}
-	if like.Ref.Path == "" || Traits(r.g, like.Ref.Kind).Files {
+	if like.Ref.Path == "" || Traits(r.g, like.Ref.Kind).IsMarkdown {
 		like = Copy{Ref: side.Ref{Kind: authority.KindSQLite}}
 	}
 	home := r.g.Ref(like.Ref.Kind, side.AccessWrite)
@@ -67,7 +67,7 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 	if err := r.writeStore(ctx, built); err != nil {
 		return err
 	}
-	built.Access = side.AccessUntouched
+	built.Access = side.AccessReadOnly
 	c, err := Read(ctx, r.g, built)
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 
 // requireIntactStoreUnchanged refuses to replace an intact store that has taken commits since it was compared.
 func (r Repair) requireIntactStoreUnchanged(ctx context.Context) error {
-	if r.Ref.Kind == "" || r.Ref.Quarantine != "" || Traits(r.g, r.Ref.Kind).Files {
+	if r.Ref.Kind == "" || r.Ref.Quarantine != "" || Traits(r.g, r.Ref.Kind).IsMarkdown {
 		return nil
 	}
 	now, err := r.g.Stores.Glance(ctx, r.Ref)

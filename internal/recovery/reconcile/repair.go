@@ -97,7 +97,7 @@ func Plan(ctx context.Context, g *side.Goal, base Copy, damaged []Copy) (Repair,
 			r.Store = c
 		}
 	}
-	serves := base.Selected || InPlace(g, base.Ref) && base.Ref.Path != "" && !Traits(g, base.Ref.Kind).Files
+	serves := base.Selected || InPlace(g, base.Ref) && base.Ref.Path != "" && !Traits(g, base.Ref.Kind).IsMarkdown
 	r.Rebuilds = len(r.tails) > 0 || r.End() > 0 && InPlace(g, r.Store.Ref) && !serves
 	r.AsIs = r.countMissingCommits(r.Store) > 0 && used(r.Store) && !base.Selected && r.Store.Loads
 	return r, nil

@@ -21,11 +21,11 @@ func ServerOfOtherOwner(g *side.Goal, m *manifest.Manifest) (side.Ref, bool) {
 	if err != nil || host.Postgres == "" || m != nil {
 		return side.Ref{}, false
 	}
-	store := side.InServer(g, nil)
+	store := side.LocateInServer(g, nil)
 	if store.Identity == "" || store.Tenant == storename.ServiceTenant || OwnsGoalIn(g, nil, store) {
 		return side.Ref{}, false
 	}
-	ref := g.Live(store, side.AccessUntouched)
+	ref := g.Live(store, side.AccessReadOnly)
 	ref.Server = host.Postgres
 	return ref, true
 }
@@ -59,7 +59,7 @@ func CheckServerReplaced(ctx context.Context, g *side.Goal, old side.Ref) (warni
 func HadIdentity(ctx context.Context, g *side.Goal, ref side.Ref, former authority.Identity) (had bool, err error) {
 	ref.Identity = ""
 	err = g.With(ctx, ref, func(store side.History) (err error) {
-		if owned, able := store.(side.Led); able {
+		if owned, able := store.(side.OwnedStore); able {
 			had, err = owned.Had(ctx, former)
 		}
 		return err

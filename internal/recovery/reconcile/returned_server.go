@@ -46,7 +46,7 @@ func AskGivenUpServers(ctx context.Context, g *side.Goal, m *manifest.Manifest) 
 	if len(listed) == 0 {
 		return nil, err
 	}
-	inUse := side.InServer(g, m)
+	inUse := side.LocateInServer(g, m)
 	if away, _ := record.Open(g.Folder); away != nil && away.Store.Tenant != "" { // an abort of the hand-over needs those rows
 		inUse = away.Store
 	}
@@ -156,7 +156,7 @@ func (s GivenUpServer) CheckCanContinue(m *manifest.Manifest, o fence.Observatio
 func ReadServer(ctx context.Context, g *side.Goal, ref side.Ref, now authority.Glance) (c Copy, err error) {
 	if now.End.Cursor == 0 && now.Fence != "" {
 		err = g.With(ctx, ref, func(store side.History) (err error) {
-			if owned, able := store.(side.Led); able {
+			if owned, able := store.(side.OwnedStore); able {
 				ref.Quarantine, err = owned.Aside(ctx)
 			}
 			return err
@@ -192,7 +192,8 @@ func CompareWithAuthority(ctx context.Context, g *side.Goal, server Copy, live m
 	case live.Kind == authority.KindLegacy:
 		return Comparison{OnlyServer: len(server.WorkAfter(0)), Markdown: true}
 	}
-	here, err := side.Patiently(ctx, side.Beside(g, live), func(ref side.Ref) (Copy, error) { return Read(ctx, g, ref) })
+	here, err := side.ReadWithFallback(ctx, side.QuickReadRef(g, live),
+		func(ref side.Ref) (Copy, error) { return Read(ctx, g, ref) })
 	if err != nil {
 		return Comparison{Err: err}
 	}

@@ -67,7 +67,7 @@ func identifyDatabase(ctx context.Context, g *side.Goal, tenant, url string) (fo
 }
 
 func refAt(g *side.Goal, tenant, url string) side.Ref {
-	ref := g.Ref(authority.KindPostgreSQL, side.AccessUntouched)
+	ref := g.Ref(authority.KindPostgreSQL, side.AccessReadOnly)
 	ref.Server = url
 	ref.Tenant = tenant
 	return ref

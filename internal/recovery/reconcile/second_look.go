@@ -69,14 +69,14 @@ func IsInServer(g *side.Goal, m *manifest.Manifest) bool {
 	if selected != nil {
 		return selected.TenantID != ""
 	}
-	store := side.InServer(g, m)
+	store := side.LocateInServer(g, m)
 	return store.Identity != "" && dependsOnServer(g, m, store)
 }
 
 // TakeSecondLook finds out whether a finding in PostgreSQL is due to this shell. The Goal may be there, have left it,
 // or be moving into it. It returns the zero value for any other Goal. m may be nil.
 func TakeSecondLook(ctx context.Context, g *side.Goal, m *manifest.Manifest, symptom Symptom) SecondLook {
-	store := side.InServer(g, m)
+	store := side.LocateInServer(g, m)
 	switch {
 	case store.Tenant == "", store.Tenant == storename.ServiceTenant:
 		return SecondLook{}
@@ -86,7 +86,7 @@ func TakeSecondLook(ctx context.Context, g *side.Goal, m *manifest.Manifest, sym
 		return lookAtUnselectedServer(ctx, g, m, store, symptom)
 	}
 	l := SecondLook{g: g, store: store}
-	l.examine(ctx, readServer(ctx, g, g.Live(store, side.AccessUntouched)), symptom)
+	l.examine(ctx, readServer(ctx, g, g.Live(store, side.AccessReadOnly)), symptom)
 	return l
 }
 

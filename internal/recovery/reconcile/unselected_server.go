@@ -30,7 +30,7 @@ func lookAtUnselectedServer(
 	if store.Identity == "" {
 		return SecondLook{}
 	}
-	used := readServerBriefly(ctx, g, g.Live(store, side.AccessUntouched))
+	used := readServerBriefly(ctx, g, g.Live(store, side.AccessReadOnly))
 	isSilent := used.cause.Condition.Gone() || errors.Is(used.err, ErrLate)
 	if isSilent && isRecordedConnection(g, used) {
 		return SecondLook{} // a search at other addresses would delay every status

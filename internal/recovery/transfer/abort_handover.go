@@ -71,7 +71,7 @@ func planAbort(ctx context.Context, f *cutover.Flow, r cutover.Request, open *re
 	p.Effects = []string{"remove the unfinished file of the hand-over", "unfreeze the Goal in " + open.Store.Kind.Called()}
 	if open.State != record.Freezing {
 		g := f.Goal()
-		if err := g.Holds(ctx, g.Live(open.Store, side.AccessUntouched), open.Store); err != nil {
+		if err := g.VerifyContains(ctx, g.Live(open.Store, side.AccessReadOnly), open.Store); err != nil {
 			return p, err
 		}
 		p.Notes = []cutover.Note{newNote("File", open.File)}
@@ -153,7 +153,7 @@ func isGoalWritable(ctx context.Context, f *cutover.Flow, open *record.Record) b
 	if selector := fence.ReadSelector(f.Place); selector.Frozen != nil || selector.Original() != open.Selector || open.Store.Tenant != "" {
 		return false
 	}
-	now, err := f.Stores.Glance(ctx, f.Goal().Live(open.Store, side.AccessUntouched))
+	now, err := f.Stores.Glance(ctx, f.Goal().Live(open.Store, side.AccessReadOnly))
 	return err == nil && now.Fence == "" && faultio.SyncDir(filepath.Dir(f.Place.Selector())) == nil
 }
 
@@ -195,6 +195,6 @@ func unfreezeGoal(ctx context.Context, f *cutover.Flow, open *record.Record) err
 				return err
 			}
 		}
-		return changeFenceAsOwner(ctx, f, open, func(store side.Store) error { return store.Open(ctx, open.FenceID()) })
+		return changeFenceAsOwner(ctx, f, open, func(store side.Endpoint) error { return store.Unfence(ctx, open.FenceID()) })
 	})
 }

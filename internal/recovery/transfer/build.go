@@ -35,7 +35,7 @@ func (x *restore) stageFilesForInstall(ctx context.Context, op cutover.Operation
 	if err := x.stageWriterFence(op); err != nil {
 		return manifest.Binding{}, err
 	}
-	return proof.Bound(manifest.Binding{Kind: x.store.Kind}), x.finishStaging()
+	return proof.Binding(manifest.Binding{Kind: x.store.Kind}), x.finishStaging()
 }
 
 func (x *restore) stageRenderedStateFile(now authority.Head) error {
@@ -48,22 +48,22 @@ func (x *restore) stageRenderedStateFile(now authority.Head) error {
 
 // verifyStagedStore verifies the staged store. It then advances the store's lease epochs past those that this host
 // has seen, and verifies it again.
-func (x *restore) verifyStagedStore(ctx context.Context) (side.Proof, error) {
+func (x *restore) verifyStagedStore(ctx context.Context) (side.Verification, error) {
 	g, ref := x.f.Goal(), x.store
-	proof, err := g.ProveCandidate(ctx, ref, nil)
+	proof, err := g.VerifyCandidate(ctx, ref, nil)
 	if err == nil {
 		err = bootstrap.Done(x.history.Lineage, proof.Lineage)
 	}
 	if err != nil || len(x.here.epochs) == 0 {
 		return proof, err
 	}
-	if err := side.PassOver(ctx, g, ref, x.r.OperationID, x.here.epochs); err != nil {
+	if err := side.RaiseLeaseEpochs(ctx, g, ref, x.r.OperationID, x.here.epochs); err != nil {
 		return proof, err
 	}
 	if err := g.Stores.Settle(ctx, ref); err != nil {
 		return proof, err
 	}
-	return g.ProveCandidate(ctx, ref, &proof)
+	return g.VerifyCandidate(ctx, ref, &proof)
 }
 
 // stageWriterFence stages a writer fence: the backup's, or else this host's, or else a new one derived from the

@@ -142,7 +142,7 @@ func (x *restore) examineDestination(ctx context.Context, open *record.Record) (
 		return err
 	}
 	d.recordedHead = x.findRecordedHead()
-	d.lastServer = side.InServer(x.f.Goal(), d.status.Manifest)
+	d.lastServer = side.LocateInServer(x.f.Goal(), d.status.Manifest)
 	d.noteCursorAndEpochs(max(d.seen.Cursor, d.recordedHead.Cursor, reconcile.ShownCursor(d.state)), d.seen.Epochs)
 	d.noteCursorAndEpochs(0, reconcile.EpochsInLeaseFiles(x.f.Place, x.stateFile))
 	return x.checkNotFrozen()
@@ -199,8 +199,8 @@ func (x *restore) checkNotInServer(ctx context.Context) error {
 	}
 	selected, _ := position.Record{}.Stores(d.status.Observation)
 	served := selected.Tenant != "" || registry.IsRemote(d.projectOrGlobalEntry()) || mayBeInServer(m)
-	if there := side.InServer(g, m); !served && there.Tenant != "" {
-		now, err := x.f.Stores.Glance(ctx, g.Live(there, side.AccessUntouched))
+	if there := side.LocateInServer(g, m); !served && there.Tenant != "" {
+		now, err := x.f.Stores.Glance(ctx, g.Live(there, side.AccessReadOnly))
 		// If the server is unreachable, only this runtime root's own manifests can show that the Goal has left it.
 		closed, _ := x.f.Folder.Closed()
 		if err != nil && !errors.Is(err, authority.ErrMissing) && m == nil && len(closed) == 0 {
@@ -218,8 +218,8 @@ func (x *restore) checkNotInServer(ctx context.Context) error {
 // confirmHandOverWithService lets a joined host restore a hand-over if its service confirms that it has handed the
 // Goal over.
 func (x *restore) confirmHandOverWithService(ctx context.Context) error {
-	service := x.f.Goal().Live(side.InServer(x.f.Goal(), nil), side.AccessUntouched)
-	_, err := side.Ask(ctx, x.f.Stores, service, side.History.Load)
+	service := x.f.Goal().Live(side.LocateInServer(x.f.Goal(), nil), side.AccessReadOnly)
+	_, err := side.Query(ctx, x.f.Stores, service, side.History.Load)
 	if err == nil {
 		return hold.Refuse(hold.KindRefused, "goal_in_server", "the service that this host has joined still serves Goal %s, so this hand-over was taken back or is an old one", x.goal.ID).
 			WithRemedy("go on using the service, or restore a newer hand-over")
@@ -366,7 +366,7 @@ func (x *restore) readHead(ctx context.Context) error {
 	default:
 		return nil
 	}
-	now, err := side.Ask(ctx, x.f.Stores, side.Beside(x.f.Goal(), store), side.History.Load)
+	now, err := side.Query(ctx, x.f.Stores, side.QuickReadRef(x.f.Goal(), store), side.History.Load)
 	d.head = now.Projection
 	if d.handedOver != nil {
 		return ctx.Err() // that store may be lost; its commands then count as new
@@ -383,7 +383,8 @@ func destinationFingerprint(ctx context.Context, f *cutover.Flow, stateFile stri
 	}
 	text := fmt.Appendf(nil, "%q %s", fence.ReadSelector(f.Place).Text, authority.DigestOf(state))
 	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindFile} {
-		now, _ := f.Stores.Glance(ctx, f.Goal().Ref(kind, side.AccessUntouched)) // a store that cannot be read takes no commits
+		// A store that cannot be read takes no commits.
+		now, _ := f.Stores.Glance(ctx, f.Goal().Ref(kind, side.AccessReadOnly))
 		text = fmt.Appendf(text, " %s", now.End.Revision)
 	}
 	return authority.DigestOf(text).String(), nil

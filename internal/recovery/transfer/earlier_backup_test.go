@@ -34,7 +34,7 @@ func TestLaterCommitsAreGivenUpOnlyByNameAndHold(t *testing.T) {
 	if got := m.operations(); len(got) != 5 || !slices.Equal(got[:4], shopOperations) || got[4] == "wreck" {
 		t.Errorf("the Goal has %q, want the backup's commits and one that skips epochs", got)
 	}
-	expectEpochAtLeast(t, m.database(side.AccessUntouched), 6)
+	expectEpochAtLeast(t, m.database(side.AccessReadOnly), 6)
 	expectMentions(t, "the replaced store", m.readQuarantined(t, "*.sqlite"), "wreck")
 	expectRefusal(t, m.restoreWith(takingHistory(file)), "goal_exists")
 }

@@ -35,9 +35,9 @@ func surveyHistory(ctx context.Context, f *cutover.Flow, r cutover.Request, s ex
 	isPlain := !r.HandOver && s.State == ""
 	isWrittenNow := r.Execute || ctx.Value(executionFollowsKey{}) != nil
 	g := f.Goal()
-	return side.Patiently(ctx, g.Live(s.Store, side.AccessUntouched), func(ref side.Ref) (historySurvey, error) {
+	return side.ReadWithFallback(ctx, g.Live(s.Store, side.AccessReadOnly), func(ref side.Ref) (historySurvey, error) {
 		if isPlain && isWrittenNow {
-			found, err := side.Ask(ctx, f.Stores, ref, surveyHead)
+			found, err := side.Query(ctx, f.Stores, ref, surveyHead)
 			if err == nil || errors.Is(err, authority.ErrUnavailable) {
 				return found, err
 			}
@@ -75,8 +75,8 @@ func writeHistory(ctx context.Context, f *cutover.Flow, r *record.Record, path s
 		seal, err := export.WriteArchive(ctx, path, source)
 		return seal, cmp.Or(source.refusal, err) // WriteArchive reports a refusal as its own failure to write
 	}
-	seal, err := side.Patiently(ctx, g.Live(r.Store, side.AccessUntouched), func(ref side.Ref) (export.Seal, error) {
-		return side.Ask(ctx, f.Stores, ref, write)
+	seal, err := side.ReadWithFallback(ctx, g.Live(r.Store, side.AccessReadOnly), func(ref side.Ref) (export.Seal, error) {
+		return side.Query(ctx, f.Stores, ref, write)
 	})
 	if end := seal.Lineage.End; err == nil {
 		r.Store.Cursor, r.Store.Revision, r.Store.LogicalDigest = end.Cursor, end.Revision, seal.Lineage.Logical

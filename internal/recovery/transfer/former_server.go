@@ -51,7 +51,7 @@ func (x *restore) readFormerServer(ctx context.Context) (formerServer, error) {
 	if d.lastServer.Tenant == "" || gateway.Joined(x.f.Place) {
 		return formerServer{}, nil
 	}
-	ref := g.Live(d.lastServer, side.AccessUntouched)
+	ref := g.Live(d.lastServer, side.AccessReadOnly)
 	ref.Identity = "" // it may have been rotated
 	now, err := g.Stores.Glance(ctx, ref)
 	if err != nil || records.IsLostIdentity(g.Folder, now.Identity, ref.Tenant) {

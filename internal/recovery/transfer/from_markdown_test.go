@@ -64,7 +64,7 @@ func TestARestoreOverMarkdownFilesSkipsTheirLeaseEpochs(t *testing.T) {
 	write(t, filepath.Join(m.place.LeaseDir(), validated+".json"), `{"schema_version": "task_lease_v0", "goal_id": "bakery", "todo_id": "`+validated+`",
 		"owner": "ana", "idempotency_key": "k", "version": 2, "lease_epoch": 7, "status": "released", "expires_at": "2020-01-01T00:00:00Z", "write_scopes": []}`)
 	require.NoError(t, m.restoreWith(takingHistory(backup, "commits_missing:1")))
-	expectEpochAtLeast(t, m.database(side.AccessUntouched), 7)
+	expectEpochAtLeast(t, m.database(side.AccessReadOnly), 7)
 }
 
 func TestARefusedRestoreFindsMarkdownFilesHealthy(t *testing.T) {

@@ -301,7 +301,7 @@ func TestALostJournalsLeaseEpochsAreSkipped(t *testing.T) {
 	m.status()
 	require.NoError(t, os.Remove(m.place.Journal()))
 	require.NoError(t, m.acceptingAll(rollback))
-	expectEpochAtLeast(t, m.database(side.AccessUntouched), 5)
+	expectEpochAtLeast(t, m.database(side.AccessReadOnly), 5)
 }
 
 func TestARollbackWithALossUpdatesTheStateFile(t *testing.T) {

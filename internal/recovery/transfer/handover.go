@@ -51,7 +51,7 @@ func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cut
 				p.Notes = append(p.Notes, newNote("Hosts", "these lose access, and need a new invitation from the machine that restores the file: "+strings.Join(hosts, ", ")))
 			}
 			p.Notes = slices.Concat(p.Notes, notesOnEndedRollback(f), notesOnMarkdownOriginals(f), notesOnGivenUpServers(f))
-			others, err := side.Left(ctx, f.Goal(), source.Store)
+			others, err := side.DescribeLostAccess(ctx, f.Goal(), source.Store)
 			if others != "" {
 				p.Notes = append(p.Notes, newNote("Server", others))
 			}
@@ -117,7 +117,7 @@ func checkHandOverAllowed(ctx context.Context, f *cutover.Flow) error {
 	} else if open != nil {
 		return open.Refusal()
 	}
-	if err := side.Leads(ctx, f.Goal(), side.Leaves); err != nil {
+	if err := side.CheckOwner(ctx, f.Goal(), side.OutOfServer); err != nil {
 		return err
 	}
 	s, err := f.Status(ctx)
@@ -163,7 +163,7 @@ func runHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cut
 	}
 	err := checkStillFenced(ctx, f, open) // check again, since the store may have changed before resume
 	if err == nil {
-		err = f.Goal().EndsAsBound(ctx, f.Goal().Live(open.Store, side.AccessUntouched), open.Store)
+		err = f.Goal().CheckLastCommit(ctx, f.Goal().Live(open.Store, side.AccessReadOnly), open.Store)
 	}
 	if err != nil {
 		return cutover.Result{}, unfinishedError(open, err)
@@ -229,7 +229,9 @@ func fenceAndWriteBackup(ctx context.Context, f *cutover.Flow, open *record.Reco
 		if err := freezeSelector(f, open); err != nil {
 			return err
 		}
-		return changeFenceAsOwner(ctx, f, open, func(store side.Store) error { return store.Close(ctx, open.FenceID(), nil) })
+		return changeFenceAsOwner(ctx, f, open, func(store side.Endpoint) error {
+			return store.Fence(ctx, open.FenceID(), nil)
+		})
 	})
 	if err != nil {
 		return err
@@ -242,7 +244,7 @@ func fenceAndWriteBackup(ctx context.Context, f *cutover.Flow, open *record.Reco
 	if incomplete, err := writeBackup(ctx, f, open, nil); err != nil || incomplete != nil {
 		return cmp.Or(err, incomplete)
 	}
-	now, err := f.Stores.Glance(ctx, f.Goal().Live(open.Store, side.AccessUntouched))
+	now, err := f.Stores.Glance(ctx, f.Goal().Live(open.Store, side.AccessReadOnly))
 	if err == nil && now.End.Revision != open.Store.Revision { // a journal has no fence of its own
 		err = hold.Refuse(hold.KindUnproved, "source_moved_while_frozen", "something wrote to the store behind the fence")
 	}
@@ -269,7 +271,7 @@ func checkStillFenced(ctx context.Context, f *cutover.Flow, away *record.Record)
 	if err != nil {
 		return err
 	}
-	now, err := f.Stores.Glance(ctx, f.Goal().Live(away.Store, side.AccessUntouched))
+	now, err := f.Stores.Glance(ctx, f.Goal().Live(away.Store, side.AccessReadOnly))
 	switch {
 	case err != nil:
 		return err

@@ -60,7 +60,7 @@ func (x *restore) withHistory(ctx context.Context, read func(authority.Auditor) 
 		if kind == authority.KindLegacy {
 			kind = authority.KindSQLite // the Markdown files were imported into SQLite
 		}
-		return g.With(ctx, g.Ref(kind, side.AccessUntouched), func(store side.History) error { return read(store) })
+		return g.With(ctx, g.Ref(kind, side.AccessReadOnly), func(store side.History) error { return read(store) })
 	}
 	archive, err := export.OpenArchive(x.contents.Archive)
 	if err != nil {
@@ -164,7 +164,7 @@ func (r *historyReader) recordRow(row authority.Row) error {
 	h.head = append(h.head[:0], row.Projection...)
 	const everyRows = 256
 	if row.Cursor%everyRows == 0 {
-		x.f.Goal().Tell(side.Progress{Act: "verify", Arm: string(kindBackup), Done: uint64(row.Cursor)})
+		x.f.Goal().ReportProgress(side.Progress{Act: "verify", Arm: string(kindBackup), Done: uint64(row.Cursor)})
 	}
 	return nil
 }

@@ -132,7 +132,7 @@ func (in installation) isNewStoreSelected() bool {
 }
 
 func (in installation) isNewStoreInPlace(ctx context.Context) bool {
-	now, err := in.f.Stores.Glance(ctx, in.f.Goal().Ref(authority.KindSQLite, side.AccessUntouched))
+	now, err := in.f.Stores.Glance(ctx, in.f.Goal().Ref(authority.KindSQLite, side.AccessReadOnly))
 	return err == nil && now.Identity == in.open.Store.Identity
 }
 
@@ -246,8 +246,8 @@ func (in installation) quarantineServerRows(ctx context.Context) error {
 	if err := checkStillFenced(ctx, in.f, away); err != nil && hold.AsRefusal(err).Reason == hold.LedElsewhere {
 		return nil
 	}
-	return changeFenceAsOwner(ctx, in.f, away, func(store side.Store) error {
-		return changeServerStore(ctx, in.f.Goal(), store, func(server side.Standing) error {
+	return changeFenceAsOwner(ctx, in.f, away, func(store side.Endpoint) error {
+		return changeServerStore(ctx, in.f.Goal(), store, func(server side.ServerStore) error {
 			_, err := server.SetAside(ctx, away.FenceID())
 			return err
 		})
@@ -275,7 +275,7 @@ func (in installation) closeManifest(ctx context.Context) error {
 	if err = errors.Join(err, folder.EndAdoption(), reconcile.Remember(in.f.Goal(), false)); err != nil {
 		return err
 	}
-	last, err := side.Ask(ctx, in.f.Stores, side.Beside(in.f.Goal(), in.open.Store), side.History.Load)
+	last, err := side.Query(ctx, in.f.Stores, side.QuickReadRef(in.f.Goal(), in.open.Store), side.History.Load)
 	if err != nil {
 		return err
 	}
@@ -284,7 +284,7 @@ func (in installation) closeManifest(ctx context.Context) error {
 
 func (in installation) publishSelector(ctx context.Context) error {
 	g, store := in.f.Goal(), in.open.Store
-	if err := g.EndsAsBound(ctx, g.Live(store, side.AccessUntouched), store); err != nil {
+	if err := g.CheckLastCommit(ctx, g.Live(store, side.AccessReadOnly), store); err != nil {
 		return err
 	}
 	return fence.Select(in.f.Place, fence.Selection{Provider: store.Kind, GoalID: in.open.GoalID, StoreIdentity: store.Identity})

@@ -52,8 +52,8 @@ func preferencesRef(dir string, access side.Access) side.Ref {
 		Path: filepath.Join(dir, "authority-store-"+authority.GoalHash16(preferencesID)+".json")}
 }
 
-func loadPreferences(ctx context.Context, stores side.Stores, dir string) (p preferences, err error) {
-	head, err := side.Ask(ctx, stores, preferencesRef(dir, side.AccessUntouched), side.History.Load)
+func loadPreferences(ctx context.Context, stores side.Drivers, dir string) (p preferences, err error) {
+	head, err := side.Query(ctx, stores, preferencesRef(dir, side.AccessReadOnly), side.History.Load)
 	if errors.Is(err, authority.ErrMissing) {
 		return p, nil
 	} else if err != nil {

@@ -52,13 +52,13 @@ func TestHandOverIsUndoneWhenAWriteGoesThroughTheFence(t *testing.T) {
 
 // beforeGlance calls a function before a store is asked for its end.
 type beforeGlance struct {
-	side.Stores
+	side.Drivers
 	do func(side.Ref)
 }
 
 func (s beforeGlance) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	s.do(ref)
-	return s.Stores.Glance(ctx, ref)
+	return s.Drivers.Glance(ctx, ref)
 }
 
 // A journal has no fence of its own, so the file could lack a commit.

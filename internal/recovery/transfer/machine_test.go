@@ -173,7 +173,7 @@ func (m *machine) expectLive() (rows []string, last head.Head) {
 	if s := m.status(); !s.Position.Live() || s.Verdict.Kind != migrate.SQLite {
 		m.t.Fatalf("the Goal is %s: %s", s.State, s.Position.Means())
 	}
-	opened, err := store.Opener{}.Open(m.t.Context(), m.database(side.AccessUntouched))
+	opened, err := store.Opener{}.Open(m.t.Context(), m.database(side.AccessReadOnly))
 	require.NoError(m.t, err)
 	defer opened.Close()
 	_, err = opened.Audit(m.t.Context(), nil, func(row authority.Row) error {

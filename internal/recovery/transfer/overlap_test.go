@@ -199,18 +199,18 @@ func (o overlap) expectTrueAnswer(t *testing.T, reading, dir string, answer erro
 
 // beforeRead calls a function before each use of a store.
 type beforeRead struct {
-	side.Stores
+	side.Drivers
 	do func(context.Context)
 }
 
 func (s beforeRead) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	s.do(ctx)
-	return s.Stores.Open(ctx, ref)
+	return s.Drivers.Open(ctx, ref)
 }
 
 func (s beforeRead) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	s.do(ctx)
-	return s.Stores.Glance(ctx, ref)
+	return s.Drivers.Glance(ctx, ref)
 }
 
 // pauseReader runs a reader up to its nth use of a store or the clock. It returns a function that lets it finish, or
@@ -433,7 +433,7 @@ func TestProjectKeepsTheTraceOfLostCommits(t *testing.T) {
 func TestComparisonIsRepeatedIfAnAgentCommitsToSQLite(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)
-	live := m.database(side.AccessUntouched)
+	live := m.database(side.AccessReadOnly)
 	copied := live
 	copied.Path = filepath.Join(t.TempDir(), "copy.db")
 	write(t, copied.Path, read(t, live.Path))
@@ -447,13 +447,13 @@ func TestComparisonIsRepeatedIfAnAgentCommitsToSQLite(t *testing.T) {
 
 // busyDatabase fails as a SQLite file does that is written while it is read without locks.
 type busyDatabase struct {
-	side.Stores
+	side.Drivers
 	path string
 }
 
 func (s busyDatabase) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	if ref.Path == s.path && ref.Access == side.AccessUntouched {
+	if ref.Path == s.path && ref.Access == side.AccessReadOnly {
 		return nil, &authority.Error{Kind: ref.Kind, Class: authority.ClassUnavailable, Reason: authority.ReasonReadUnavailable}
 	}
-	return s.Stores.Open(ctx, ref)
+	return s.Drivers.Open(ctx, ref)
 }

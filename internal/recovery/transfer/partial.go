@@ -140,7 +140,7 @@ func (x *restore) stageStateFile(ctx context.Context) error {
 	if x.staysInMarkdown() {
 		return side.PutFile(x.stage.StateFile(), x.state)
 	}
-	now, err := side.Ask(ctx, x.f.Stores, side.Beside(x.f.Goal(), x.here.currentAuthority()), side.History.Load)
+	now, err := side.Query(ctx, x.f.Stores, side.QuickReadRef(x.f.Goal(), x.here.currentAuthority()), side.History.Load)
 	if err != nil {
 		return err
 	}

@@ -32,12 +32,12 @@ import (
 
 // meddling is the stores, with a function that sees each row on its way into a new one.
 type meddling struct {
-	side.Stores
+	side.Drivers
 	row func(*authority.Row)
 }
 
 func (m meddling) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
-	candidate, err := m.Stores.Candidate(ctx, ref)
+	candidate, err := m.Drivers.Candidate(ctx, ref)
 	return meddledCandidate{candidate, m.row}, err
 }
 
@@ -217,7 +217,7 @@ func TestOnlyAHandOverIsRestoredOnAJoinedHost(t *testing.T) {
 
 // unselectable is the stores on a machine where the last check of the new store fails.
 type unselectable struct {
-	side.Stores
+	side.Drivers
 	place authority.Place
 }
 
@@ -229,7 +229,7 @@ func (u unselectable) fault(ref side.Ref) error {
 }
 
 func (u unselectable) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
-	now, err := u.Stores.Glance(ctx, ref)
+	now, err := u.Drivers.Glance(ctx, ref)
 	return now, errors.Join(err, u.fault(ref))
 }
 
@@ -237,7 +237,7 @@ func (u unselectable) Open(ctx context.Context, ref side.Ref) (side.History, err
 	if err := u.fault(ref); err != nil {
 		return nil, err
 	}
-	return u.Stores.Open(ctx, ref)
+	return u.Drivers.Open(ctx, ref)
 }
 
 func TestAFailedRestoreIsUndone(t *testing.T) {
@@ -293,9 +293,10 @@ func TestHistoriesThatAreRefused(t *testing.T) {
 		journal := (&side.Goal{Place: m.place}).Ref(authority.KindFile, side.AccessWrite)
 		require.NoError(t, m.direct(journal, "lone-\xed\xa0\x80"))
 		archive := filepath.Join(t.TempDir(), "shop.jsonl")
-		_, err := side.Ask(t.Context(), store.Opener{}, journal, func(history side.History, ctx context.Context) (export.Seal, error) {
-			return export.WriteArchive(ctx, archive, history)
-		})
+		_, err := side.Query(t.Context(), store.Opener{}, journal,
+			func(history side.History, ctx context.Context) (export.Seal, error) {
+				return export.WriteArchive(ctx, archive, history)
+			})
 		require.NoError(t, err)
 		expectRefusal(t, newMachine(t, "shop").restore(archive), "operation_id_not_unicode")
 	})

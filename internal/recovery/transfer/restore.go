@@ -160,7 +160,7 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 // to the user who runs LoopX.
 func (x *restore) runOnce(ctx context.Context, deed cutover.Deed) (cutover.Result, error) {
 	f, root := x.f, x.f.Place.Root()
-	nearest := side.Nearest(root)
+	nearest := side.NearestExistingDir(root)
 	if owner, _ := manifest.OwnerOf(nearest); nearest == root || owner != f.Principal {
 		return f.Once(ctx, x.r, deed)
 	}
@@ -310,7 +310,7 @@ func (x *restore) checkNewStore(ctx context.Context) error {
 	if err := x.addHoldIfFromUnknownServer(ctx); err != nil {
 		return err
 	}
-	room, err := x.f.Goal().Room(manifest.Binding{Kind: authority.KindSQLite}, x.history.Lineage)
+	room, err := x.f.Goal().TargetHolds(manifest.Binding{Kind: authority.KindSQLite}, x.history.Lineage)
 	x.plan.Holds = append(x.plan.Holds, room...)
 	if err != nil {
 		return err

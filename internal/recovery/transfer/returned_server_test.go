@@ -63,7 +63,7 @@ func commitLease(t *testing.T, ref side.Ref, epoch int) {
 
 func expectEpochAtLeast(t *testing.T, ref side.Ref, issued int64) {
 	t.Helper()
-	now, err := side.Ask(t.Context(), store.Opener{}, ref, side.History.Load)
+	now, err := side.Query(t.Context(), store.Opener{}, ref, side.History.Load)
 	require.NoError(t, err)
 	if got := head.Of(now.Projection).Epochs()[validated]; got < issued {
 		t.Errorf("%s has the lease epoch %d, although %d was issued", ref.Kind, got, issued)
@@ -87,7 +87,7 @@ func withReturnedServer(t *testing.T) (*machine, side.Ref, *pgtest.Database) {
 	require.NoError(t, m.direct(server, "in-the-server"))
 	m.status()
 	whileLost(t, d, func() { require.NoError(t, m.runRequest(rollback, "server_lost:acme")) })
-	expectEpochAtLeast(t, m.database(side.AccessUntouched), 3)
+	expectEpochAtLeast(t, m.database(side.AccessReadOnly), 3)
 	return m, server, d
 }
 
@@ -158,7 +158,7 @@ func TestWorkOnThisHostIsLeftOnlyUnderAHold(t *testing.T) {
 
 // storesWithLateCommit calls commit when an adoption first changes the server, which is after its last comparison.
 type storesWithLateCommit struct {
-	side.Stores
+	side.Drivers
 	commit func()
 }
 
@@ -166,7 +166,7 @@ func (s storesWithLateCommit) Open(ctx context.Context, ref side.Ref) (side.Hist
 	if ref.Lead.Doing.Command == cutover.CommandAdopt {
 		s.commit()
 	}
-	return s.Stores.Open(ctx, ref)
+	return s.Drivers.Open(ctx, ref)
 }
 
 func TestACommitAfterTheComparisonStopsTheReturn(t *testing.T) {
@@ -183,7 +183,7 @@ func TestAClosedServerRaisesTheEpochsAndCanStillBeChosen_Slow(t *testing.T) {
 	m, server, _ := withReturnedServer(t)
 	commitLease(t, server, 7)
 	require.NoError(t, m.runRequest(adopt))
-	expectEpochAtLeast(t, m.database(side.AccessUntouched), 7)
+	expectEpochAtLeast(t, m.database(side.AccessReadOnly), 7)
 	if m.direct(server, "too-late") == nil {
 		t.Fatal("the closed server takes writes")
 	}
@@ -305,7 +305,7 @@ func TestABackupThatTurnsUpAfterARollbackIsRestored_Slow(t *testing.T) {
 	if got := m.operations(); !slices.Contains(got, "lease-3") {
 		t.Errorf("the Goal has %q, without the backup's last commit", got)
 	}
-	expectEpochAtLeast(t, m.database(side.AccessUntouched), 4)
+	expectEpochAtLeast(t, m.database(side.AccessReadOnly), 4)
 }
 
 func TestOneHoldCountsWhatTheStateFileShows_Slow(t *testing.T) {

@@ -47,7 +47,7 @@ func (x *restore) findServer(ctx context.Context) (err error) {
 	default:
 		return nil
 	}
-	ref := g.Live(s.binding, side.AccessUntouched)
+	ref := g.Live(s.binding, side.AccessReadOnly)
 	now, err := x.f.Stores.Glance(ctx, ref)
 	if s.binding.Tenant == "" || err != nil || !now.Open || now.End.Cursor == 0 {
 		return ctx.Err() // checkNotInServer handles this case
@@ -68,7 +68,7 @@ func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record
 		return unconfirmed
 	}
 	if x.handsGoalBack() && hold.AsRefusal(unconfirmed).Reason == hold.LedElsewhere {
-		now, err := x.f.Stores.Glance(ctx, x.f.Goal().Live(away.Store, side.AccessUntouched))
+		now, err := x.f.Stores.Glance(ctx, x.f.Goal().Live(away.Store, side.AccessReadOnly))
 		switch {
 		case err != nil, now.Identity != away.Store.Identity, now.Standby:
 		case now.Fence != "":
@@ -129,7 +129,7 @@ func (x *restore) addHoldIfFromUnknownServer(ctx context.Context) error {
 	advice := `to continue in the server, add --postgres URL and then adopt it ("A Goal in PostgreSQL" in docs/backup.md)`
 	if x.f.Server != "" {
 		store := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: cmp.Or(x.f.Tenant, x.file.Tenant)}
-		now, err := x.f.Stores.Glance(ctx, x.f.Goal().Live(store, side.AccessUntouched))
+		now, err := x.f.Stores.Glance(ctx, x.f.Goal().Live(store, side.AccessReadOnly))
 		switch cause := diagnosis.Of(err); {
 		case cause.Condition.Gone():
 			advice = cause.What + ", so check --postgres"

@@ -168,14 +168,15 @@ func freezeSelector(f *cutover.Flow, open *record.Record) error {
 
 // changeFenceAsOwner runs change, which sets or lifts the fence of a record's store. In a server no manifest
 // records that step, so this runtime root claims ownership of the Goal again afterwards, as adopt does.
-func changeFenceAsOwner(ctx context.Context, f *cutover.Flow, r *record.Record, change func(side.Store) error) error {
+func changeFenceAsOwner(ctx context.Context, f *cutover.Flow,
+	r *record.Record, change func(side.Endpoint) error) error {
 	g := f.Goal()
 	m := &manifest.Manifest{MigrationID: r.ID, Source: r.Store}
-	store := g.Store(m, side.Source)
+	store := g.Endpoint(m, side.Source)
 	if r.Store.Tenant == "" {
 		return change(store)
 	}
-	now, err := f.Stores.Glance(ctx, g.Live(r.Store, side.AccessUntouched))
+	now, err := f.Stores.Glance(ctx, g.Live(r.Store, side.AccessReadOnly))
 	if err != nil {
 		return err
 	}
@@ -184,12 +185,12 @@ func changeFenceAsOwner(ctx context.Context, f *cutover.Flow, r *record.Record, 
 	if err := change(store); err != nil {
 		return err
 	}
-	return changeServerStore(ctx, g, store, func(led side.Led) error { return led.Claim(ctx, false) })
+	return changeServerStore(ctx, g, store, func(led side.OwnedStore) error { return led.Claim(ctx, false) })
 }
 
 // changeServerStore opens a store for one change that only a server can make.
-func changeServerStore[T any](ctx context.Context, g *side.Goal, store side.Store, change func(T) error) error {
-	ref, err := store.Ref(side.OwnPlace, side.AccessWrite)
+func changeServerStore[T any](ctx context.Context, g *side.Goal, store side.Endpoint, change func(T) error) error {
+	ref, err := store.Ref(side.DefaultLocation, side.AccessWrite)
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ type VerifiedGoal struct {
 
 // Verify unpacks one Goal of a backup in the temporary folder, and verifies every commit. It reads no runtime
 // root, so it cannot tell which holds a restore would raise.
-func Verify(ctx context.Context, stores side.Stores, file *backup.File, id string) (found VerifiedGoal, err error) {
+func Verify(ctx context.Context, stores side.Drivers, file *backup.File, id string) (found VerifiedGoal, err error) {
 	goal, err := file.Goal(id)
 	found = (VerifiedGoal{GoalID: id, Project: goal.Project, Tenant: file.Tenant})
 	if err != nil {
@@ -70,7 +70,8 @@ func Verify(ctx context.Context, stores side.Stores, file *backup.File, id strin
 		err = found.readMarkdown(ctx, stage, contents)
 	default:
 		g := &side.Goal{Place: stage.Place, Stores: stores}
-		err = g.With(ctx, g.Ref(contents.Kind, side.AccessUntouched), func(store side.History) error { return found.audit(ctx, store) })
+		err = g.With(ctx, g.Ref(contents.Kind, side.AccessReadOnly),
+			func(store side.History) error { return found.audit(ctx, store) })
 	}
 	if _, ofStore := errors.AsType[*authority.Error](err); ofStore && ctx.Err() == nil {
 		err = hold.Refuse(hold.KindRefused, "backup_invalid", "the Goal's history in the backup is damaged: %s", hold.AsRefusal(err).Sentence)

@@ -200,8 +200,8 @@ func (c *client) View(context.Context) (authority.View, error) { return nil, own
 
 func (c *client) Close() error { return nil }
 
-// The following methods implement side.Led. They report that another runtime root owns the Goal, so that no migration
-// starts on this host.
+// The following methods implement side.OwnedStore. They report that another runtime root owns the Goal, so that no
+// migration starts on this host.
 
 func (c *client) Leads(context.Context) error {
 	return &authority.Error{Class: authority.ClassConflict, Reason: hold.LedElsewhere, Detail: "another host owns the Goal and serves it"}
@@ -218,7 +218,7 @@ func (c *client) Users(context.Context) ([]string, error)               { return
 // Use has nothing to record: the service knows its hosts by their tokens.
 func (c *client) Use(context.Context, bool) error { return nil }
 
-var _ side.Led = (*client)(nil)
+var _ side.OwnedStore = (*client)(nil)
 
 // socketTransport sends each request to the first gateway at the address that is ready, as the hook does.
 func socketTransport(address string) transport {
@@ -256,17 +256,17 @@ func callSocket(ctx context.Context, path string, request []byte) ([]byte, error
 
 // Fallback returns stores that read a Goal in PostgreSQL through the gateway of the environment
 // if this process cannot reach the server itself.
-func Fallback(stores side.Stores, place authority.Place, getenv func(string) string) side.Stores {
+func Fallback(stores side.Drivers, place authority.Place, getenv func(string) string) side.Drivers {
 	selected, address := fence.ReadSelector(place).Selection, getenv(addressVariable)
 	if address == "" || selected == nil || selected.TenantID == "" {
 		return stores
 	}
-	return &routedStores{Stores: stores, client: newClient(socketTransport(address), place.Root(), *selected)}
+	return &routedStores{Drivers: stores, client: newClient(socketTransport(address), place.Root(), *selected)}
 }
 
 // routedStores reaches one Goal's store through a gateway, and passes all other references to the embedded Stores.
 type routedStores struct {
-	side.Stores
+	side.Drivers
 	client      *client
 	gatewayOnly bool // the store has no direct connection, as on a joined host
 	decide      sync.Once
@@ -281,7 +281,7 @@ func (r *routedStores) usesGateway(ctx context.Context, ref side.Ref) bool {
 		return true
 	}
 	r.decide.Do(func() {
-		_, err := r.Stores.Glance(ctx, ref)
+		_, err := r.Drivers.Glance(ctx, ref)
 		if r.direct = err == nil; !r.direct {
 			_, err = r.client.describe(ctx, 0)
 			r.direct = err != nil // if the gateway fails too, the server's own error is more useful
@@ -292,14 +292,14 @@ func (r *routedStores) usesGateway(ctx context.Context, ref side.Ref) bool {
 
 func (r *routedStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	if !r.usesGateway(ctx, ref) {
-		return r.Stores.Open(ctx, ref)
+		return r.Drivers.Open(ctx, ref)
 	}
 	return r.client, nil
 }
 
 func (r *routedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	if !r.usesGateway(ctx, ref) {
-		return r.Stores.Glance(ctx, ref)
+		return r.Drivers.Glance(ctx, ref)
 	}
 	d, err := r.client.describe(ctx, ref.Marked)
 	return d.Glance, err

@@ -81,7 +81,7 @@ func (r *serviceRig) joinThroughProxy() (place authority.Place, wire *recordingP
 }
 
 func (r *serviceRig) head() authority.Head {
-	head, err := side.Ask(r.Context(), store.Opener{}, r.database(), side.History.Load)
+	head, err := side.Query(r.Context(), store.Opener{}, r.database(), side.History.Load)
 	require.NoError(r.T, err)
 	return head
 }

@@ -308,12 +308,12 @@ func joinedClient(place authority.Place, selected fence.Selection) *client {
 }
 
 // Linked returns stores that read a joined Goal from its service. Any other Goal's stores are returned as they are.
-func Linked(stores side.Stores, place authority.Place) side.Stores {
+func Linked(stores side.Drivers, place authority.Place) side.Drivers {
 	selected := fence.ReadSelector(place).Selection
 	if selected == nil || selected.TenantID != ServiceTenant {
 		return stores
 	}
-	return linkedStores{&routedStores{Stores: stores, client: joinedClient(place, *selected), gatewayOnly: true}}
+	return linkedStores{&routedStores{Drivers: stores, client: joinedClient(place, *selected), gatewayOnly: true}}
 }
 
 func (i Invitation) client(endpoint string) *client {

@@ -55,7 +55,7 @@ func (g *servedGoal) recordHeadAsLastSeen(ctx context.Context, ref side.Ref, sta
 	if ref.Kind == authority.KindFile {
 		newest.Mark = string(now.End.Revision)
 	}
-	return side.Remember(ctx, g.sideGoal(ref), newest)
+	return side.SaveLastSeen(ctx, g.sideGoal(ref), newest)
 }
 
 // RecordOldTrail adds to seen.json the last commit of a service of release 0.4.0, which wrote only the audit trail.

@@ -155,7 +155,7 @@ func TestAJoinedHostKeepsACommitThatTheServiceLost(t *testing.T) {
 		ref := side.Ref{Kind: authority.KindPostgreSQL, Goal: "shop", Tenant: ServiceTenant, Marked: seen.Cursor}
 		now, err := stores.Glance(t.Context(), ref)
 		require.NoError(t, err)
-		n, _, err := side.Missing(t.Context(), &side.Goal{Place: place, Stores: stores}, ref, now, seen)
+		n, _, err := side.CountMissingCommits(t.Context(), &side.Goal{Place: place, Stores: stores}, ref, now, seen)
 		require.NoError(t, err)
 		return n
 	}

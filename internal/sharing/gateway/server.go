@@ -27,7 +27,7 @@ const (
 
 // Config says whom and what a gateway serves.
 type Config struct {
-	Stores side.Stores
+	Stores side.Drivers
 	// Server is the URL of the database. If empty, each Goal's migration names it.
 	Server string
 	// Root is the runtime root whose selectors name the Goals to serve. If empty, each request

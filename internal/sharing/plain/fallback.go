@@ -18,15 +18,15 @@ const refusalLifetime = time.Minute
 
 // WithFallback returns stores that read PostgreSQL with the hook's login if they have no URL or the server refuses
 // it, as far as the purpose allows. Without a hook it returns stores itself.
-func (u User) WithFallback(stores side.Stores, purpose login.Purpose) side.Stores {
+func (u User) WithFallback(stores side.Drivers, purpose login.Purpose) side.Drivers {
 	if earlier, is := stores.(*fallbackStores); is && earlier.purpose == purpose || u.Home == "" || !u.Consented() {
 		return stores
 	}
-	return &fallbackStores{Stores: stores, user: u, purpose: purpose}
+	return &fallbackStores{Drivers: stores, user: u, purpose: purpose}
 }
 
 // HasFallenBack reports whether stores have read with the hook's login in place of url.
-func HasFallenBack(stores side.Stores, url string) bool {
+func HasFallenBack(stores side.Drivers, url string) bool {
 	f, is := stores.(*fallbackStores)
 	if !is {
 		return false
@@ -36,7 +36,7 @@ func HasFallenBack(stores side.Stores, url string) bool {
 }
 
 type fallbackStores struct {
-	side.Stores
+	side.Drivers
 	user    User
 	purpose login.Purpose
 
@@ -59,7 +59,7 @@ func (f *fallbackStores) expectedIdentity(ref side.Ref) authority.Identity {
 
 // chooseFallback returns the URL to try after ref's own, or "".
 func (f *fallbackStores) chooseFallback(ref side.Ref) string {
-	isRead := ref.Access == side.AccessUntouched || ref.Access == side.AccessLive
+	isRead := ref.Access == side.AccessReadOnly || ref.Access == side.AccessLive
 	isOpenToAgents := ref.Kind == authority.KindPostgreSQL && ref.Quarantine == ""
 	if !isRead || !isOpenToAgents || f.expectedIdentity(ref) == "" {
 		return ""
@@ -74,7 +74,7 @@ func (f *fallbackStores) chooseFallback(ref side.Ref) string {
 // Glance queries the store with the first login that the server admits.
 func (f *fallbackStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	if f.chooseFallback(ref) == "" {
-		return f.Stores.Glance(ctx, ref)
+		return f.Drivers.Glance(ctx, ref)
 	}
 	_, found, err := f.findLogin(ctx, ref)
 	return found, err
@@ -85,7 +85,7 @@ func (f *fallbackStores) Open(ctx context.Context, ref side.Ref) (side.History, 
 	if _, isAdmitted := f.admitted.Load(ref.Server); !isAdmitted && f.chooseFallback(ref) != "" {
 		ref.Server, _, _ = f.findLogin(ctx, ref) // the store's first read reports a failure
 	}
-	return f.Stores.Open(ctx, ref)
+	return f.Drivers.Open(ctx, ref)
 }
 
 // findLogin returns the URL to read ref with, and the result of a query with that URL.
@@ -96,7 +96,7 @@ func (f *fallbackStores) findLogin(ctx context.Context, ref side.Ref) (string, a
 	}
 	hooks := ref
 	hooks.Server = f.chooseFallback(ref)
-	found, errHook := f.Stores.Glance(ctx, hooks)
+	found, errHook := f.Drivers.Glance(ctx, hooks)
 	seesGoal := found.End.Cursor > 0 || !found.Open // to a role that is bound to other tenants, its commits seem lost
 	switch {
 	case errHook == nil && seesGoal && found.Identity == f.expectedIdentity(ref):
@@ -113,7 +113,7 @@ func (f *fallbackStores) glanceUnlessRefused(ctx context.Context, ref side.Ref) 
 	if last, _ := stored.(refusal); time.Since(last.at) < refusalLifetime {
 		return authority.Glance{}, last.err
 	}
-	found, err := f.Stores.Glance(ctx, ref)
+	found, err := f.Drivers.Glance(ctx, ref)
 	switch cause := diagnosis.Of(err); {
 	case err == nil:
 		f.admitted.Store(ref.Server, true)

@@ -18,7 +18,7 @@ import (
 
 // server stands in for PostgreSQL, whose clock a test cannot set.
 type server struct {
-	side.Stores
+	side.Drivers
 	side.History
 	state string
 	skew  time.Duration

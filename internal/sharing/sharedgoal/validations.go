@@ -89,7 +89,7 @@ func (v Validations) notices(directory string) []string {
 }
 
 func livePostgresRef(g *side.Goal, tenant string) side.Ref {
-	return g.Live(manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: tenant}, side.AccessUntouched)
+	return g.Live(manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: tenant}, side.AccessReadOnly)
 }
 
 // hasInvitedHosts reports whether other hosts were ever invited to the Goal.

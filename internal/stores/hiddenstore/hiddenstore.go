@@ -40,7 +40,7 @@ func Exists(named authority.Place, entry fence.Registration) bool {
 }
 
 // Find returns that store, or nil. It returns an outdated one only if there is no other.
-func Find(stores side.Stores, named authority.Place, entry fence.Registration) (found *Store) {
+func Find(stores side.Drivers, named authority.Place, entry fence.Registration) (found *Store) {
 	for _, s := range listStores(named, entry) {
 		if s.Outdated = s.explainWhyOutdated(stores); s.Outdated == "" {
 			return &s

@@ -13,7 +13,7 @@ import (
 )
 
 // explainWhyOutdated says what shows that the Goal has gone on without the store, or returns "".
-func (s *Store) explainWhyOutdated(stores side.Stores) string {
+func (s *Store) explainWhyOutdated(stores side.Drivers) string {
 	g := &side.Goal{Place: s.Place, Folder: manifest.Open(s.Place), Stores: stores}
 	transfer, _ := record.Open(g.Folder) // status reports an unreadable record once the registry leads there
 	if transfer != nil && transfer.State == record.HandedOver {
@@ -38,7 +38,7 @@ func (s *Store) readLastCursor(g *side.Goal) (last authority.Cursor) {
 		return seen.Cursor
 	}
 	for _, kind := range []authority.Kind{authority.KindFile, authority.KindSQLite} {
-		now, _ := g.Stores.Glance(context.Background(), g.Ref(kind, side.AccessUntouched)) // it waits a second at most
+		now, _ := g.Stores.Glance(context.Background(), g.Ref(kind, side.AccessReadOnly)) // it waits a second at most
 		last = max(last, now.End.Cursor)
 	}
 	return last

@@ -20,7 +20,7 @@ type Check struct {
 // CountMissing returns how many of the seen commits the store lacks, and the store's present state.
 func (c Check) CountMissing(ctx context.Context, ref side.Ref) (authority.Cursor, authority.Glance, error) {
 	ref.Marked = c.Seen.Cursor
-	ref.Access = side.AccessUntouched
+	ref.Access = side.AccessReadOnly
 	now, err := c.Goal.Stores.Glance(ctx, ref)
 	if err != nil {
 		return 0, now, err
@@ -29,6 +29,6 @@ func (c Check) CountMissing(ctx context.Context, ref side.Ref) (authority.Cursor
 		c.Seen.Mark = ""
 		c.Seen.Operations = nil
 	}
-	missing, _, err := side.Missing(ctx, c.Goal, ref, now, c.Seen)
+	missing, _, err := side.CountMissingCommits(ctx, c.Goal, ref, now, c.Seen)
 	return missing, now, err
 }

@@ -61,7 +61,7 @@ func Check(ctx context.Context, g *side.Goal, live manifest.Binding, head author
 func CheckQuickly(ctx context.Context, g *side.Goal, live manifest.Binding, head authority.Head) (r Report, err error) {
 	const block = 4096
 	c := checker{g, agentUID(g), &r}
-	locks, path := filepath.Dir(g.Place.MaintenanceLock()), g.Live(live, side.AccessUntouched).Path
+	locks, path := filepath.Dir(g.Place.MaintenanceLock()), g.Live(live, side.AccessReadOnly).Path
 	if err := c.checkDirectory(locks, "LoopX's lock directory", block, 0); err != nil {
 		return r, err
 	}
@@ -96,7 +96,7 @@ func StateFile(g *side.Goal) *Finding {
 	if system.MountPoint(path) {
 		return &Finding{"state_file_mounted", "the state file is a mount point", "mount the state file's directory instead"}
 	}
-	if err := system.Writable(side.Nearest(filepath.Dir(path)), agentUID(g)); isWriteDenied(err) {
+	if err := system.Writable(side.NearestExistingDir(filepath.Dir(path)), agentUID(g)); isWriteDenied(err) {
 		return &Finding{"no_permission", "the state file's directory is not writable: " + errors.Unwrap(err).Error(), "make it writable for the agents"}
 	}
 	return nil
@@ -143,7 +143,7 @@ func (c checker) checkWriteAccess(path, name string) error {
 // checkDirectory records an obstacle unless agents can write need bytes in the directory. It warns if less than
 // reserve would then be left.
 func (c checker) checkDirectory(path, name string, need, reserve int64) error {
-	path = side.Nearest(path)
+	path = side.NearestExistingDir(path)
 	if err := c.checkWriteAccess(path, name); err != nil {
 		return err
 	}
@@ -220,8 +220,8 @@ func verifyRecentRows(ctx context.Context, g *side.Goal, live manifest.Binding, 
 	if live.Kind != authority.KindSQLite || head.Cursor == 0 {
 		return nil, nil
 	}
-	_, err := side.Patiently(ctx, side.Beside(g, live), func(ref side.Ref) (authority.Page, error) {
-		return side.Ask(ctx, g.Stores, ref, func(store side.History, ctx context.Context) (authority.Page, error) {
+	_, err := side.ReadWithFallback(ctx, side.QuickReadRef(g, live), func(ref side.Ref) (authority.Page, error) {
+		return side.Query(ctx, g.Stores, ref, func(store side.History, ctx context.Context) (authority.Page, error) {
 			return store.Scan(ctx, head.Cursor-1, 1)
 		})
 	})
@@ -239,8 +239,8 @@ func Damaged() *Finding {
 // checkForeignTriggers tests whether a trigger or constraint that was added to the SQLite database rejects
 // commits.
 func (c checker) checkForeignTriggers(ctx context.Context, live manifest.Binding) error {
-	obstacle, err := side.Patiently(ctx, side.Beside(c.goal, live), func(ref side.Ref) (string, error) {
-		return side.Ask(ctx, c.goal.Stores, ref, func(store side.History, ctx context.Context) (string, error) {
+	obstacle, err := side.ReadWithFallback(ctx, side.QuickReadRef(c.goal, live), func(ref side.Ref) (string, error) {
+		return side.Query(ctx, c.goal.Stores, ref, func(store side.History, ctx context.Context) (string, error) {
 			if s, able := store.(capability.ObstacleFinder); able {
 				return s.Obstacle(ctx)
 			}
@@ -268,7 +268,7 @@ func Server(ctx context.Context, g *side.Goal, live manifest.Binding) (r Report,
 
 func (c checker) checkPostgres(ctx context.Context, live manifest.Binding) error {
 	const code = string(authority.ReasonWriteUnavailable)
-	return c.goal.With(ctx, c.goal.Live(live, side.AccessUntouched), func(store side.History) error {
+	return c.goal.With(ctx, c.goal.Live(live, side.AccessReadOnly), func(store side.History) error {
 		if g, is := store.(gatewayStore); is {
 			found, err := g.Writability(ctx)
 			c.report.Evidence, c.report.Warnings = found.Evidence, append(c.report.Warnings, found.Warnings...)

@@ -18,8 +18,8 @@ import (
 // their callers. A name without a dot stands for that method of any type.
 var switches = strings.Fields(`
 	fence.Select fence.Restore fence.Freeze
-	(fence.ColdImport).Lift (side.Store).Open LiftFence ReleaseCandidate
-	(side.Store).Leave SetAside internal/recovery/reconcile.Move internal/recovery/transfer.storeFiles
+	(fence.ColdImport).Lift (side.Endpoint).Unfence LiftFence ReleaseCandidate
+	(side.Endpoint).Retire SetAside internal/recovery/reconcile.Move internal/recovery/transfer.storeFiles
 	undoSteps unfreezeOldStore restoreSourceSelector setNewStoreAside liftLeftoverFence liftFenceFromAuthority
 	republishSelector unfreezeWithoutManifest switchAuthority writeSelectorAndWriterFence`)
 

@@ -101,7 +101,8 @@ func (w *backupGoal) requireGoalIntact() {
 	}
 	var got []string
 	g := &side.Goal{Place: w.place, Stores: store.Opener{}}
-	_, err := g.Reread(w.t.Context(), g.Ref(authority.KindSQLite, side.AccessUntouched), nil, func(row authority.Row) error {
+	database := g.Ref(authority.KindSQLite, side.AccessReadOnly)
+	_, err := g.Reread(w.t.Context(), database, nil, func(row authority.Row) error {
 		got = append(got, row.OperationID)
 		return nil
 	})

@@ -23,7 +23,8 @@ func TestStatusKnowsWhatVerifyFound_Slow(t *testing.T) {
 		g := e2e.GoalFlags(dir, "harbour-crane")
 		e2e.RunJSON(t, 0, e2e.WithArgs(g, "cutover", "--to", "sqlite", "--yes")...)
 		place, err := authority.NewPlace(filepath.Join(dir, "runtime"), "harbour-crane")
-		if err != nil || !damagetest.Byte(t, store.Opener{}, (&side.Goal{Place: place}).Ref(authority.KindSQLite, side.AccessUntouched), 3) {
+		database := (&side.Goal{Place: place}).Ref(authority.KindSQLite, side.AccessReadOnly)
+		if err != nil || !damagetest.Byte(t, store.Opener{}, database, 3) {
 			t.Fatal("nothing was damaged", err)
 		}
 		e2e.RunJSON(t, 3, e2e.WithArgs(g, command...)...)

@@ -14,7 +14,7 @@ import (
 
 // Surroundings replace what a command gets from outside. A zero field keeps the program's own.
 type Surroundings struct {
-	Stores func() side.Stores
+	Stores func() side.Drivers
 	Getenv func(name string) string
 	Now    func() time.Time
 	Log    io.Writer // also gets the standard error

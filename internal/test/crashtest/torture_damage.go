@@ -63,7 +63,7 @@ func (m *machine) damage(rng *rand.Rand) bool {
 	quiet := m.quiet
 	m.quiet = true
 	defer func() { m.quiet = quiet }()
-	ref := (&side.Goal{Place: m.place()}).Ref(authority.KindFile, side.AccessUntouched)
+	ref := (&side.Goal{Place: m.place()}).Ref(authority.KindFile, side.AccessReadOnly)
 	if ref.Path = paths[rng.IntN(len(paths))]; strings.HasSuffix(ref.Path, ".sqlite") {
 		ref.Kind = authority.KindSQLite
 	}
@@ -73,15 +73,18 @@ func (m *machine) damage(rng *rand.Rand) bool {
 	if exists(ref.Path + "-wal") { // its rows are in the log
 		return false
 	}
-	page, err := side.Ask(context.Background(), stores(), ref, func(store side.History, ctx context.Context) (authority.Page, error) {
-		return store.Scan(ctx, 0, 100)
-	})
+	page, err := side.Query(context.Background(), stores(), ref,
+		func(store side.History, ctx context.Context) (authority.Page, error) {
+			return store.Scan(ctx, 0, 100)
+		})
 	if err != nil || len(page.Transactions) == 0 {
 		return false
 	}
 	row, rewrite := page.Transactions[rng.IntN(len(page.Transactions))], rng.IntN(2) == 0
 	before, _ := os.ReadFile(ref.Path)
-	spoil := map[bool]func(testing.TB, side.Stores, side.Ref, authority.Cursor) bool{false: damagetest.Byte, true: damagetest.Rewrite}[rewrite]
+	spoil := map[bool]func(testing.TB, side.Drivers, side.Ref, authority.Cursor) bool{
+		false: damagetest.Byte, true: damagetest.Rewrite,
+	}[rewrite]
 	if !spoil(m.t, stores(), ref, row.Cursor) {
 		return false
 	}

@@ -23,7 +23,7 @@ import (
 // lockWait is how long everybody waits for a lock: whoever holds it is stopped, and will not give it up.
 const lockWait = 20 * time.Millisecond
 
-func stores() side.Stores {
+func stores() side.Drivers {
 	s := store.Remembering()
 	s.Wait = lockWait
 	return s

@@ -18,10 +18,10 @@ import (
 )
 
 // diskFills has room for a copy's rows, but not for its seal.
-type diskFills struct{ side.Stores }
+type diskFills struct{ side.Drivers }
 
 func (s diskFills) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
-	candidate, err := s.Stores.Candidate(ctx, ref)
+	candidate, err := s.Drivers.Candidate(ctx, ref)
 	return unsealable{candidate}, err
 }
 

@@ -94,8 +94,8 @@ func TestGoAPIReadsWithTheHooksLogin_Slow(t *testing.T) {
 
 	flow := goal.Flow.Goal()
 	stores := plain.User{Home: m.Home}.WithFallback(flow.Stores, login.Read)
-	forWriting := flow.Live(side.InServer(flow, nil), side.AccessWrite)
-	_, err = side.Ask(t.Context(), stores, forWriting, side.History.Load)
+	forWriting := flow.Live(side.LocateInServer(flow, nil), side.AccessWrite)
+	_, err = side.Query(t.Context(), stores, forWriting, side.History.Load)
 	assert.ErrorContains(t, err, "the role "+m.role, "a store was opened for writing with the hook's login")
 }
 

@@ -171,7 +171,7 @@ func (g *referenceGoal) measureTour(tour []referenceMove, commits int, isLate bo
 
 // measurePass returns the processor time of one SHA-256 over as many states as the history has.
 func (g *referenceGoal) measurePass(kind authority.Kind) time.Duration {
-	head, err := side.Ask(g.T.Context(), store.Opener{}, g.ref(kind), side.History.Load)
+	head, err := side.Query(g.T.Context(), store.Opener{}, g.ref(kind), side.History.Load)
 	clitest.Must(g.T, err)
 	runtime.GC()
 	g.T.Logf("one state: %+v", downtime.MeasureState(head.Projection))

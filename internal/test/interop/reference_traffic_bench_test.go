@@ -75,7 +75,7 @@ func (g *meteredGoal) logTraffic(name string, work func()) {
 
 func (g *meteredGoal) measureCutover() {
 	source := g.ref(authority.KindSQLite)
-	head, err := side.Ask(g.T.Context(), store.Opener{}, source, side.History.Load)
+	head, err := side.Query(g.T.Context(), store.Opener{}, source, side.History.Load)
 	clitest.Must(g.T, err)
 	file, err := os.Stat(source.Path)
 	clitest.Must(g.T, err)

@@ -37,7 +37,7 @@ func (r *Rig) RequireJournalSelected() {
 	require.Equal(r.T, authority.KindFile, selected.Provider, "the wrong kind of store is selected")
 	require.Equal(r.T, identity, string(selected.StoreIdentity), "another journal is selected")
 
-	journal := r.OpenStore(authority.KindFile, side.AccessUntouched)
+	journal := r.OpenStore(authority.KindFile, side.AccessReadOnly)
 	defer journal.Close()
 	lineage, err := journal.Audit(r.Context(), nil, nil)
 	require.NoError(r.T, err, "the journal does not verify")
@@ -105,7 +105,7 @@ func (r *Rig) readFixtureAnswers(name string) fixture.GoalAnswers {
 // RequireFixtureReceipts checks that a store returns the same receipt as LoopX for each of a fixture's operations.
 func (r *Rig) RequireFixtureReceipts(kind authority.Kind, fixtureName string) {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessUntouched)
+	store := r.OpenStore(kind, side.AccessReadOnly)
 	defer store.Close()
 	view, err := store.View(r.Context())
 	require.NoError(r.T, err)
@@ -123,7 +123,7 @@ func (r *Rig) RequireFixtureReceipts(kind authority.Kind, fixtureName string) {
 // RequireFixtureRevisions checks that the journal's first commits have the revisions that LoopX gave them.
 func (r *Rig) RequireFixtureRevisions(name string) {
 	r.Helper()
-	journal := r.OpenStore(authority.KindFile, side.AccessUntouched)
+	journal := r.OpenStore(authority.KindFile, side.AccessReadOnly)
 	defer journal.Close()
 	page, err := journal.Scan(r.Context(), 0, r.Rows)
 	require.NoError(r.T, err)
@@ -139,7 +139,7 @@ func (r *Rig) RequireReceipt(kind authority.Kind, operation string) {
 	r.Helper()
 	r.RequireAuthority(kind)
 
-	store := r.OpenStore(kind, side.AccessUntouched)
+	store := r.OpenStore(kind, side.AccessReadOnly)
 	_, err := store.Receipt(r.Context(), operation)
 	require.NoError(r.T, store.Close())
 	require.NoError(r.T, err, "no receipt for %s", operation)
@@ -148,7 +148,7 @@ func (r *Rig) RequireReceipt(kind authority.Kind, operation string) {
 // RequireOperationsAfterFixture checks that exactly these operations, in order, follow the fixture's commits.
 func (r *Rig) RequireOperationsAfterFixture(kind authority.Kind, applied []string) {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessUntouched)
+	store := r.OpenStore(kind, side.AccessReadOnly)
 	defer store.Close()
 	view, err := store.View(r.Context())
 	require.NoError(r.T, err)
@@ -178,7 +178,7 @@ func (r *Rig) AssertOnlyWritableStoreHas(committed []string) {
 	require.NoError(r.T, err)
 	kind := observed.Authority().Kind
 
-	stored := r.AuditOperations(kind, side.AccessUntouched)
+	stored := r.AuditOperations(kind, side.AccessReadOnly)
 	assert.Subset(r.T, stored, committed, "the %s store lacks acknowledged commits", kind)
 	r.AppendCommits(kind, "after", 1)
 
@@ -192,7 +192,7 @@ func (r *Rig) AssertOnlyWritableStoreHas(committed []string) {
 // RequireManifestVerifies checks every store against what the manifest records of it.
 func (r *Rig) RequireManifestVerifies() {
 	r.Helper()
-	proof, err := r.Flow.Goal().ProveRecord(r.Context())
+	proof, err := r.Flow.Goal().VerifyManifest(r.Context())
 	require.NoError(r.T, err)
 
 	for _, store := range proof.Sides {

@@ -155,7 +155,7 @@ func (r *Rig) RunStatus() cutover.Status {
 	r.Helper()
 	status := r.PeekAtStatus()
 	if newest := status.Position.Newest(); newest.Cursor != 0 {
-		_ = side.Remember(r.Context(), r.Flow.Goal(), newest) // there may be no migration folder
+		_ = side.SaveLastSeen(r.Context(), r.Flow.Goal(), newest) // there may be no migration folder
 	}
 	return status
 }

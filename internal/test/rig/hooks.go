@@ -171,7 +171,7 @@ func (r *Rig) BeforeExportOpen(use ExportUse, nth int, do func(path string) erro
 
 // openHookStores calls do before each store is opened, and returns its error instead of the store.
 type openHookStores struct {
-	side.Stores
+	side.Drivers
 	do func(side.Ref) error
 }
 
@@ -179,29 +179,29 @@ func (s openHookStores) Open(ctx context.Context, ref side.Ref) (side.History, e
 	if err := s.do(ref); err != nil {
 		return nil, err
 	}
-	return s.Stores.Open(ctx, ref)
+	return s.Drivers.Open(ctx, ref)
 }
 
 // useHookStores calls do before each store is opened or asked for its last commit.
 type useHookStores struct {
-	side.Stores
+	side.Drivers
 	do func()
 }
 
 func (s useHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	s.do()
-	return s.Stores.Open(ctx, ref)
+	return s.Drivers.Open(ctx, ref)
 }
 
 func (s useHookStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	s.do()
-	return s.Stores.Glance(ctx, ref)
+	return s.Drivers.Glance(ctx, ref)
 }
 
 // ViewHookStores calls write once, after a view of the journal is closed. A comparison has then finished
 // reading it.
 type ViewHookStores struct {
-	side.Stores
+	side.Drivers
 	Journal string
 	Write   func()
 	Done    *bool
@@ -209,7 +209,7 @@ type ViewHookStores struct {
 
 // Open adds the hook to the journal, and to no other store.
 func (s ViewHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	store, err := s.Stores.Open(ctx, ref)
+	store, err := s.Drivers.Open(ctx, ref)
 	if err != nil || ref.Path != s.Journal {
 		return store, err
 	}

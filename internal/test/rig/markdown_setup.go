@@ -101,7 +101,7 @@ func (r *MarkdownRig) CommitHeadChange(store side.History, operation string, cha
 // ListOperations returns the operation ids of a store in cursor order.
 func (r *MarkdownRig) ListOperations(kind authority.Kind) []string {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessUntouched)
+	store := r.OpenStore(kind, side.AccessReadOnly)
 	view, err := store.View(r.Context())
 	require.NoError(r.T, err)
 	operations, err := view.Operations(r.Context())

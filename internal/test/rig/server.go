@@ -100,7 +100,7 @@ func (r *Rig) DamageServerRow(cursor int) {
 // DescribeServer describes the Goal on the server: its fence, its owner and its last commit.
 func (r *Rig) DescribeServer() string {
 	r.Helper()
-	glance, err := r.Flow.Stores.Glance(r.Context(), r.DefaultRef(authority.KindPostgreSQL, side.AccessUntouched))
+	glance, err := r.Flow.Stores.Glance(r.Context(), r.DefaultRef(authority.KindPostgreSQL, side.AccessReadOnly))
 	require.NoError(r.T, err)
 	return fmt.Sprintf("%+v", glance)
 }
@@ -122,7 +122,7 @@ func (r *Rig) ReadServerLog() (lines []string) {
 // auditServer verifies the Goal on the server, and returns its identity, last cursor and history digest.
 func (r *Rig) auditServer() (authority.Identity, authority.Cursor, authority.Digest) {
 	r.Helper()
-	server := r.OpenStore(authority.KindPostgreSQL, side.AccessUntouched)
+	server := r.OpenStore(authority.KindPostgreSQL, side.AccessReadOnly)
 	lineage, err := server.Audit(r.Context(), nil, nil)
 	require.NoError(r.T, server.Close())
 	require.NoError(r.T, err, "the Goal on the server does not verify")

@@ -44,13 +44,13 @@ func (r *Rig) DefaultRef(kind authority.Kind, access side.Access) side.Ref {
 
 // StoreRef returns the Flow's own read-only reference to a store.
 func (r *Rig) StoreRef(kind authority.Kind) side.Ref {
-	return r.Flow.Goal().Ref(kind, side.AccessUntouched)
+	return r.Flow.Goal().Ref(kind, side.AccessReadOnly)
 }
 
 // StagedRef returns a read-only reference to the candidate of the current migration.
 func (r *Rig) StagedRef() side.Ref {
 	r.Helper()
-	ref, err := r.Flow.Goal().Store(r.ReadManifest(), side.Target).Ref(side.Staged, side.AccessUntouched)
+	ref, err := r.Flow.Goal().Endpoint(r.ReadManifest(), side.Target).Ref(side.Staged, side.AccessReadOnly)
 	require.NoError(r.T, err)
 	return ref
 }
@@ -63,7 +63,7 @@ func (r *Rig) RetiredJournalPath() string {
 // ReadIdentity returns the identity of the Goal's store of this kind.
 func (r *Rig) ReadIdentity(kind authority.Kind) authority.Identity {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessUntouched)
+	store := r.OpenStore(kind, side.AccessReadOnly)
 	identity, err := store.Identity(r.Context())
 	require.NoError(r.T, store.Close())
 	require.NoError(r.T, err)
@@ -73,7 +73,7 @@ func (r *Rig) ReadIdentity(kind authority.Kind) authority.Identity {
 // ReadHead returns the head of the Goal's store of this kind.
 func (r *Rig) ReadHead(kind authority.Kind) authority.Head {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessUntouched)
+	store := r.OpenStore(kind, side.AccessReadOnly)
 	head, err := store.Load(r.Context())
 	require.NoError(r.T, store.Close())
 	require.NoError(r.T, err)
@@ -83,7 +83,7 @@ func (r *Rig) ReadHead(kind authority.Kind) authority.Head {
 // ListCommits verifies a store, and describes each commit in a form that is the same in every kind of store.
 func (r *Rig) ListCommits(kind authority.Kind) []string {
 	r.Helper()
-	return r.auditRows(kind, side.AccessUntouched, func(row authority.Row) string {
+	return r.auditRows(kind, side.AccessReadOnly, func(row authority.Row) string {
 		return fmt.Sprintf("%s %s %s %s", row.OperationID, row.Events, row.Receipts, row.StateDigest)
 	})
 }
@@ -201,7 +201,7 @@ func (r *Rig) CommitForeignBinding() {
 const DamagedRow = 6
 
 // DamageFunc is damagetest.Byte or damagetest.Rewrite.
-type DamageFunc func(testing.TB, side.Stores, side.Ref, authority.Cursor) bool
+type DamageFunc func(testing.TB, side.Drivers, side.Ref, authority.Cursor) bool
 
 // DamageRow damages one commit of a store.
 func (r *Rig) DamageRow(damage DamageFunc, ref side.Ref, cursor int) {
@@ -212,13 +212,13 @@ func (r *Rig) DamageRow(damage DamageFunc, ref side.Ref, cursor int) {
 
 // WrappingStores wraps each store that it opens.
 type WrappingStores struct {
-	side.Stores
+	side.Drivers
 	Wrap func(side.History) side.History
 }
 
 // Open passes the opened store through Wrap.
 func (s WrappingStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	store, err := s.Stores.Open(ctx, ref)
+	store, err := s.Drivers.Open(ctx, ref)
 	if err != nil {
 		return nil, err
 	}

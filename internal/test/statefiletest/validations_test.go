@@ -142,7 +142,7 @@ func TestProjectRecoversNothingFromAnAlteredOriginal(t *testing.T) {
 	kept, err := legacy.DecodeKept(text)
 	b.check(err)
 	kept.OperationID = "of-another-host"
-	_, err = b.goal.Flow.Goal().WriteKept(b.savedOriginal(), kept)
+	_, err = b.goal.Flow.Goal().WriteSavedCopy(b.savedOriginal(), kept)
 	b.check(err)
 	_ = b.refuses(project, "validation_missing")
 }

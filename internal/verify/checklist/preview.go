@@ -91,9 +91,9 @@ func isCopyChanged(ctx context.Context, g *side.Goal, m *manifest.Manifest) bool
 		return false
 	}
 	g.Watch = nil
-	ref, err := g.Store(m, side.Target).Now(side.AccessUntouched)
+	ref, err := g.Endpoint(m, side.Target).CurrentRef(side.AccessReadOnly)
 	if err == nil {
-		err = g.Holds(ctx, ref, m.Target)
+		err = g.VerifyContains(ctx, ref, m.Target)
 	}
 	return err != nil && hold.AsRefusal(err).Reason == "store_not_as_bound"
 }

@@ -16,16 +16,16 @@ import (
 
 // Verification is a manifest's proof, together with what is known of later commits.
 type Verification struct {
-	side.RecordProof
+	side.ManifestCheck
 	// Loss says why the authority may lack work, or is nil.
 	Loss *hold.Refusal
 }
 
-// VerifyManifest verifies the manifest at one moment. Its results are those of [side.Goal.ProveRecord], except that
+// VerifyManifest verifies the manifest at one moment. Its results are those of [side.Goal.VerifyManifest], except that
 // source_busy replaces any fault that a running command may have caused.
 func VerifyManifest(ctx context.Context, flow *cutover.Flow) (Verification, error) {
 	return moment.Read(ctx, flow.Place, flow.LockWait, func(ctx context.Context) (Verification, error) {
-		proof, err := flow.Goal().ProveRecord(ctx)
+		proof, err := flow.Goal().VerifyManifest(ctx)
 		found := Verification{proof, markLoss(ctx, flow, proof)}
 		busy := moment.Of(ctx).Explain(err)
 		if found.hasProblem() {
@@ -39,19 +39,19 @@ func VerifyManifest(ctx context.Context, flow *cutover.Flow) (Verification, erro
 }
 
 // OnlyLacksWork reports whether a store matches the manifest, and its problem is Loss.
-func (v Verification) OnlyLacksWork(s side.SideProof) bool {
+func (v Verification) OnlyLacksWork(s side.StoreCheck) bool {
 	return v.Loss != nil && s.Problem == v.Loss.Sentence
 }
 
 func (v Verification) hasProblem() bool {
 	return v.Loss != nil ||
-		slices.ContainsFunc(v.Sides, func(s side.SideProof) bool { return s.Problem != "" }) ||
-		slices.ContainsFunc(v.Files, func(f side.FileProof) bool { return f.Problem != "" })
+		slices.ContainsFunc(v.Sides, func(s side.StoreCheck) bool { return s.Problem != "" }) ||
+		slices.ContainsFunc(v.Files, func(f side.FileCheck) bool { return f.Problem != "" })
 }
 
 // markLoss returns why the authority may lack work, or nil. It also makes that the problem of the authority's entry in
 // proof, if that has none. Accepting a loss resets the records that it reads.
-func markLoss(ctx context.Context, flow *cutover.Flow, proof side.RecordProof) *hold.Refusal {
+func markLoss(ctx context.Context, flow *cutover.Flow, proof side.ManifestCheck) *hold.Refusal {
 	m := proof.Manifest
 	if m == nil {
 		return nil
@@ -60,7 +60,7 @@ func markLoss(ctx context.Context, flow *cutover.Flow, proof side.RecordProof) *
 	if m.Phase == manifest.PhasePromoted {
 		name, live = "target", m.Target
 	}
-	i := slices.IndexFunc(proof.Sides, func(s side.SideProof) bool { return s.Side == name })
+	i := slices.IndexFunc(proof.Sides, func(s side.StoreCheck) bool { return s.Side == name })
 	if i >= 0 && proof.Sides[i].Unread != nil { // do not wait for its server again
 		return nil
 	}
