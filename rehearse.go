@@ -127,7 +127,7 @@ func runRehearsal(ctx context.Context, source *cutover.Flow, o RehearsalOptions)
 }
 
 func checkRehearsalCanStart(source *cutover.Flow, o RehearsalOptions) error {
-	return cmp.Or(checkServer(o.Server), hiddenstore.Check(source.Goal()), rehearsal.Vacant(o.Output))
+	return cmp.Or(checkServer(o.Server), hiddenstore.Check(source.Goal()), rehearsal.CheckResultPath(o.Output))
 }
 
 // newRehearsalConfig returns a Config that lacks only Server and Flow. It starts and writes nothing.

@@ -129,7 +129,9 @@ func checkForHiddenStore(flow *cutover.Flow, r Request) error {
 // refuseTargetServer ends the preview of a move from PostgreSQL to a target that is not known to be the same store. It
 // reports the Goal's health in its own database, unless that does not let this command in.
 func refuseTargetServer(ctx context.Context, flow *cutover.Flow, r Request, err error) (Result, error) {
-	toSQLite := cutover.Way{Do: Request{Command: Cutover, To: Target{Kind: SQLite}, MaxStall: r.MaxStall}, Ends: SQLite}
+	toSQLite := cutover.NextStep{
+		Do: Request{Command: Cutover, To: Target{Kind: SQLite}, MaxStall: r.MaxStall}, Ends: SQLite,
+	}
 	toSQLite.Need = hold.AsRefusal(err).Remedy
 	if servertarget.Check(ctx, *flow.Goal(), flow.Server, "") != nil {
 		flow.Server = ""
@@ -137,9 +139,9 @@ func refuseTargetServer(ctx context.Context, flow *cutover.Flow, r Request, err 
 	}
 	var result Result
 	if hold.AsRefusal(err).Reason == servertarget.ReasonOtherStore {
-		result.Next = []cutover.Way{toSQLite}
+		result.Next = []cutover.NextStep{toSQLite}
 	}
-	if seen, unread := flow.Look(ctx); unread == nil && seen.Observation.SelectedErr == nil {
+	if seen, unread := flow.ReadState(ctx); unread == nil && seen.Observation.SelectedErr == nil {
 		result, err = flow.Conclude(ctx, r, result, err)
 	}
 	return result, asAPIError(err)
@@ -215,10 +217,10 @@ func isRollbackFromLostServer(ctx context.Context, flow *cutover.Flow, r Request
 
 // adviseAfterRefusedLogin returns the next steps if the request named another server than the Goal's, and the Goal's
 // refuses this host. The Goal's state, from which next steps usually follow, describes only the named server.
-func adviseAfterRefusedLogin(r Request, refused *reconcile.RefusedError) []cutover.Way {
+func adviseAfterRefusedLogin(r Request, refused *reconcile.RefusedError) []cutover.NextStep {
 	giveUp := Request{Command: r.Command, Backup: r.Backup, Take: r.Take}
 	giveUp.Accept = append(slices.Clone(r.Accept), Acceptance{Hold: reason.ServerLost, Record: refused.Tenant})
-	return []cutover.Way{
+	return []cutover.NextStep{
 		{Do: Request{Command: "status"}, Need: "name that server in --postgres; " + refused.Cause.Remedy},
 		{Do: giveUp, Need: reason.ConfirmServerGone},
 	}

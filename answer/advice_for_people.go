@@ -16,7 +16,7 @@ var confirmableCommands = []string{cutover.CommandCutover, cutover.CommandFreeze
 	cutover.CommandPromote, cutover.CommandRollback, cutover.CommandAbort, cutover.CommandResume, position.CommandAdopt}
 
 // adaptCommandForPeople rewrites a next command for text output. JSON output gives every flag that
-// the command needs, and the calling program must satisfy Way.Need. A person gets --confirm
+// the command needs, and the calling program must satisfy NextStep.Need. A person gets --confirm
 // instead, which asks questions, because only the operator can attest that the writers are stopped.
 func (l Lines) adaptCommandForPeople(argv []string) []string {
 	next, typed := cmdline.Split(argv), l.typed()

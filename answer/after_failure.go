@@ -15,16 +15,18 @@ import (
 // failed command supplies one.
 var Final = reason.Select(func(e reason.Entry) bool { return e.Advice.Step == reason.None })
 
-// After completes the next steps of a failed answer. If no command helps, it gives JSON output status or explain, which
-// the screen omits. Answer.Alone is set if the step needs no global flags, since one of them may have caused the failure.
-func (l Lines) After(a *Answer) {
+// AdviseAfterFailure completes the next steps of a failed answer. If no command helps, it gives JSON output status
+// or explain, which the screen omits. Answer.Alone is set if the step needs no global flags, since one of them may
+// have caused the failure.
+func (l Lines) AdviseAfterFailure(a *Answer) {
 	chosen := advice.For(a.Refusal)
 	l.trimAdviceAfterUsageError(a)
 	l.dropStepsWithoutEvidence(a)
 	if len(a.Next) == 0 {
-		a.Follow(failure{l, a, chosen}.chooseStep())
+		a.SetNext(failure{l, a, chosen}.chooseStep())
 	} else if len(a.Ways) == 0 || !slices.Equal(a.Next, a.Ways[0].Argv) {
-		a.Follow(Way{Argv: a.Next, isVerbatim: a.Alone && !l.typed().Has("confirm")}) // other global flags may select another Goal
+		// Other global flags may select another Goal.
+		a.SetNext(NextStep{Argv: a.Next, isVerbatim: a.Alone && !l.typed().Has("confirm")})
 	}
 	first := &a.Ways[0]
 	if first.Need == "" && slices.Equal(Previewed(first.Argv), Previewed(l.Words)) && !a.Alone {
@@ -56,5 +58,5 @@ func (l Lines) trimAdviceAfterUsageError(a *Answer) {
 		return
 	}
 	isCorrectable := reason.Of(a.Refusal.Reason).Correction != reason.NoCorrection
-	a.Follow(slices.DeleteFunc(a.Ways, func(w Way) bool { return !isCorrectable || w.Argv[0] != a.Command })...)
+	a.SetNext(slices.DeleteFunc(a.Ways, func(w NextStep) bool { return !isCorrectable || w.Argv[0] != a.Command })...)
 }

@@ -12,7 +12,7 @@ import (
 func TestASoakThatRunsIsLookedAt(t *testing.T) {
 	lines := answer.Lines{Words: []string{"soak", "start", "--dir=/srv/soak", "--days=30"}, Served: func() (url, tenant string) { return "", "" }}
 	a := &answer.Answer{Command: "soak start", Refusal: hold.Refuse(hold.KindRefused, "soak_running", "another process runs this soak")}
-	if lines.After(a); !slices.Equal(a.Next, []string{"soak", "status", "--dir=/srv/soak"}) || !a.Alone {
+	if lines.AdviseAfterFailure(a); !slices.Equal(a.Next, []string{"soak", "status", "--dir=/srv/soak"}) || !a.Alone {
 		t.Errorf("%q", a.Next)
 	}
 }

@@ -35,15 +35,15 @@ type Answer struct {
 	// Headline is the verdict for people. It is printed before the tables, even if the command
 	// failed, and replaces Sentence in text output.
 	Headline string
-	Facts    map[string]any // for JSON output: no path, no Todo text, no credential
-	Tables   []screen.Table // for text output
-	Raw      []byte         // text that is printed verbatim in place of the tables
-	Next     []string       // arguments of the command to run next
-	Ways     []Way          // all next steps; the first one is Next
-	Idle     bool           // no action is needed, so the next steps are optional
-	Alone    bool           // Next is printed without the global flags
-	Night    *view.Night    // the status screen, which replaces Sentence, Next and Refusal in text output
-	Shown    bool           // the answer was already displayed, and must not be printed again
+	Facts    map[string]any     // for JSON output: no path, no Todo text, no credential
+	Tables   []screen.Table     // for text output
+	Raw      []byte             // text that is printed verbatim in place of the tables
+	Next     []string           // arguments of the command to run next
+	Ways     []NextStep         // all next steps; the first one is Next
+	Idle     bool               // no action is needed, so the next steps are optional
+	Alone    bool               // Next is printed without the global flags
+	Night    *view.StatusScreen // the status screen, which replaces Sentence, Next and Refusal in text output
+	Shown    bool               // the answer was already displayed, and must not be printed again
 	Refusal  *hold.Refusal
 	// Warnings were printed before the answer. JSON output lists them together with those in Tables.
 	Warnings []string
@@ -58,9 +58,9 @@ type Answer struct {
 	authorityChanged bool // the command made another store the authority
 }
 
-// Way is a next step. Argv is its command, and Need is what the operator must do first. Ends is the
+// NextStep is advice to the operator. Argv is its command, and Need is what the operator must do first. Ends is the
 // kind of store that takes writes after the command has finished, or empty if none does.
-type Way struct {
+type NextStep struct {
 	Argv       []string
 	Need, Ends string
 	// AfterPrevious is set if Need asks only that the previous step has finished. This step is no alternative to it.
@@ -72,7 +72,7 @@ type Way struct {
 	isRequired bool // the step is a cure without which the first one cannot succeed
 }
 
-func (w Way) line() cmdline.Line { return cmdline.Split(w.Argv) }
+func (w NextStep) line() cmdline.Line { return cmdline.Split(w.Argv) }
 
 // Fact adds facts for JSON output, given as alternating names and values. It skips nil, "" and an
 // empty map[string]any.
@@ -93,17 +93,17 @@ func (a *Answer) Show(tables ...screen.Table) {
 	a.Tables = append(a.Tables, slices.DeleteFunc(tables, func(t screen.Table) bool { return len(t.Rows) == 0 })...)
 }
 
-// Follow sets the next steps of the answer, the recommended one first.
-func (a *Answer) Follow(ways ...Way) {
-	a.Ways, a.Next = ways, nil
-	if len(ways) > 0 {
-		a.Next = ways[0].Argv
+// SetNext sets the next steps of the answer, the recommended one first.
+func (a *Answer) SetNext(steps ...NextStep) {
+	a.Ways, a.Next = steps, nil
+	if len(steps) > 0 {
+		a.Next = steps[0].Argv
 	}
 }
 
-// Name inserts flags after the command name of the first next step, which must exist. Callers use
+// InsertFlags inserts flags after the command name of the first next step, which must exist. Callers use
 // it to repeat store locations as the operator typed them.
-func (a *Answer) Name(flags []string) {
+func (a *Answer) InsertFlags(flags []string) {
 	argv := a.Ways[0].Argv
 	a.Ways[0].Argv = slices.Concat(argv[:1], flags, argv[1:])
 	a.Next = a.Ways[0].Argv

@@ -43,9 +43,9 @@ const (
 // Unowned is the reason code for a hold that was accepted without an owner or a reason.
 const Unowned = "acceptance_unowned"
 
-// ToFill returns the command with a placeholder for --owner and for --reason where either is
+// AddPlaceholders returns the command with a placeholder for --owner and for --reason where either is
 // missing or empty.
-func ToFill(words []string) []string {
+func AddPlaceholders(words []string) []string {
 	line := cmdline.Split(words)
 	for _, blank := range []cmdline.Option{cmdline.Attached("owner", OwnerToFill), cmdline.Attached("reason", ReasonToFill)} {
 		if line.Value(blank.Name) == "" {

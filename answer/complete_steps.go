@@ -15,7 +15,7 @@ import (
 
 // completeSteps returns the steps of an answer as JSON output lists them. After a failure it adds what depends on the
 // typed command, which the preview or execution that failed inside --yes, --confirm or --all did not know.
-func (l Lines) completeSteps(a *Answer) []Way {
+func (l Lines) completeSteps(a *Answer) []NextStep {
 	steps := slices.Clone(a.Ways)
 	if !a.hasFailureScreen() || len(steps) == 0 {
 		return steps
@@ -46,32 +46,32 @@ func (l Lines) withTypedLimits(retry cmdline.Line) cmdline.Line {
 }
 
 // listRequiredCures returns the rehearsal, if only the lack of a valid one blocks a cutover.
-func listRequiredCures(a *Answer, first Way) []Way {
+func listRequiredCures(a *Answer, first NextStep) []NextStep {
 	obstacle, _ := advice.OnlyObstacle(a.Refusal.Holds)
 	needsRehearsal := obstacle.Code == hold.RehearsalOutdated || obstacle.Code == hold.RehearsalMissing
 	if !needsRehearsal || first.hidden || first.line().Name() != cutover.CommandCutover || first.Ends == "" {
 		return nil
 	}
 	rehearse := wording.RehearseCommand(authority.Kind(first.Ends), "FILE")
-	return []Way{{Argv: rehearse.Argv(), isVerbatim: true, isCure: true, isRequired: true}}
+	return []NextStep{{Argv: rehearse.Argv(), isVerbatim: true, isCure: true, isRequired: true}}
 }
 
 // listCures returns the steps that spare the operator the risk which the first step accepts.
-func (l Lines) listCures(a *Answer, first Way) (cures []Way) {
+func (l Lines) listCures(a *Answer, first NextStep) (cures []NextStep) {
 	codes := l.listAcceptedHolds(a, first)
 	if len(codes) == 0 || !l.isRepeatedBy(first.line()) {
 		return nil
 	}
 	chosen := advice.ForAcceptance(codes, a.Refusal.Holds)
 	if chosen.Preparation != nil {
-		cures = append(cures, Way{Argv: chosen.Preparation, isVerbatim: true, isCure: true})
+		cures = append(cures, NextStep{Argv: chosen.Preparation, isVerbatim: true, isCure: true})
 	}
 	isForOneGoal := chosen.CureFlags != nil // such as the file of a rehearsal
 	if chosen.Cure == "" || isForOneGoal && l.typed().Has("all") {
 		return cures
 	}
 	cured := withoutAcceptances(first.line(), codes).With(cmdline.SplitOptions(chosen.CureFlags)...)
-	retry := Way{Argv: cured.Argv(), Need: chosen.Cure, Ends: first.Ends, isCure: true}
+	retry := NextStep{Argv: cured.Argv(), Need: chosen.Cure, Ends: first.Ends, isCure: true}
 	if first.Need != "" {
 		retry.Need = first.Need + "; " + chosen.Cure
 	}
@@ -79,8 +79,8 @@ func (l Lines) listCures(a *Answer, first Way) (cures []Way) {
 }
 
 // listAcceptedHolds returns the codes of the holds that a step accepts, and the operator has not.
-func (l Lines) listAcceptedHolds(a *Answer, step Way) (codes []string) {
-	standing := hold.Standing(a.Refusal.Holds)
+func (l Lines) listAcceptedHolds(a *Answer, step NextStep) (codes []string) {
+	standing := hold.Blocking(a.Refusal.Holds)
 	for _, accept := range step.line().Select("accept") {
 		code := holdCodeOf(accept)
 		isStanding := slices.ContainsFunc(standing, func(h hold.Hold) bool { return h.Code == code })

@@ -13,11 +13,12 @@ import (
 )
 
 // printFailure prints a failure that happened inside --yes, where the step was chosen without the typed command.
-func printFailure(t *testing.T, typed string, refusal *hold.Refusal, step answer.Way) (screen string, object clitest.Result) {
+func printFailure(t *testing.T, typed string, refusal *hold.Refusal,
+	step answer.NextStep) (screen string, object clitest.Result) {
 	t.Helper()
 	a := &answer.Answer{Command: step.Argv[0]}
 	a.Refuse(refusal)
-	a.Follow(step)
+	a.SetNext(step)
 	var stdout, stderr strings.Builder
 	lines := answer.Lines{Program: []string{"loopx-migrate"}, Words: strings.Fields(typed)}
 	printer := answer.Printer{Stdout: &stdout, Stderr: &stderr, Lines: lines}
@@ -29,7 +30,8 @@ func printFailure(t *testing.T, typed string, refusal *hold.Refusal, step answer
 func TestRetryAfterAFailedExecutionKeepsSince(t *testing.T) {
 	busy := hold.Refuse(hold.KindUnreachable, "lock_timeout", "process 7 holds a lock on the Goal")
 
-	screen, object := printFailure(t, "rollback --since=1h --yes", busy, answer.Way{Argv: []string{"rollback"}, Need: "wait"})
+	screen, object := printFailure(t, "rollback --since=1h --yes", busy,
+		answer.NextStep{Argv: []string{"rollback"}, Need: "wait"})
 
 	assert.Contains(t, screen, "\n  loopx-migrate rollback --since=1h\n")
 	assert.Equal(t, []string{"loopx-migrate", "rollback", "--since=1h"}, object.Next(t))
@@ -40,7 +42,7 @@ func TestCureComesFirstForPeopleAndAcceptanceForScripts(t *testing.T) {
 	held.Holds = []hold.Hold{{Code: "loopx_too_old", Record: "0.5.2", Detail: "it is too old", Acceptable: true}}
 	accept := []string{"cutover", "--accept", "loopx_too_old:0.5.2", "--owner", answer.OwnerToFill, "--reason", answer.ReasonToFill}
 
-	screen, object := printFailure(t, "cutover --yes", held, answer.Way{Argv: accept, Ends: "sqlite"})
+	screen, object := printFailure(t, "cutover --yes", held, answer.NextStep{Argv: accept, Ends: "sqlite"})
 
 	_, advice, _ := strings.Cut(screen, "\n\n")
 	assert.Equal(t, `Upgrade LoopX to the release that is named above. Then, to try again:
@@ -54,7 +56,8 @@ If agents use another installation of LoopX, you can accept this and migrate to 
 func TestOwnRemedyIsShownBesideThePrerequisiteOfAnotherCommand(t *testing.T) {
 	open := hold.Refuse(hold.KindRefused, "led_elsewhere", "the Goal is open in PostgreSQL").WithRemedy("run adopt there")
 
-	screen, object := printFailure(t, "restore", open, answer.Way{Argv: []string{"abort"}, Need: "check the other machine"})
+	screen, object := printFailure(t, "restore", open,
+		answer.NextStep{Argv: []string{"abort"}, Need: "check the other machine"})
 
 	assert.Contains(t, screen, "\nRun adopt there.\n")
 	assert.Equal(t, "run adopt there", object.Str("remedy"))
@@ -68,7 +71,8 @@ func TestStepFromTheGoalsStateKeepsTheTypedLimits(t *testing.T) {
 		"cutover --to file:":     "cutover --to file:",
 		"abort":                  "abort",
 	} {
-		_, object := printFailure(t, "cutover --to=sqlite --max-stall=2s --rehearsal=r.json", unknown, answer.Way{Argv: strings.Fields(step)})
+		_, object := printFailure(t, "cutover --to=sqlite --max-stall=2s --rehearsal=r.json", unknown,
+			answer.NextStep{Argv: strings.Fields(step)})
 
 		assert.Equal(t, strings.Fields(want), object.Next(t)[1:])
 	}

@@ -25,12 +25,12 @@ type failure struct {
 type failureRule struct {
 	name    string
 	applies func(failure) bool
-	step    func(failure) Way
+	step    func(failure) NextStep
 	alone   bool // see Answer.Alone
 }
 
 // chooseStep returns the step of the first rule that applies.
-func (f failure) chooseStep() Way {
+func (f failure) chooseStep() NextStep {
 	rules := slices.Concat(rulesThatCorrectTheCommand(), rulesOfTheCatalogue())
 	rule := rules[slices.IndexFunc(rules, func(rule failureRule) bool { return rule.applies(f) })]
 	f.answer.Alone = rule.alone
@@ -57,13 +57,15 @@ func rulesThatCorrectTheCommand() []failureRule {
 			applies: func(f failure) bool {
 				return f.hasReason(string(pgstore.ReasonTenant)) && f.Tenant == "" && f.knownTenant() != ""
 			},
-			step: func(f failure) Way { return Way{Argv: f.typed().WithGlobal("tenant", f.knownTenant()).Argv()} }},
+			step: func(f failure) NextStep {
+				return NextStep{Argv: f.typed().WithGlobal("tenant", f.knownTenant()).Argv()}
+			}},
 		{name: "an acceptance was not filled in",
-			applies: func(f failure) bool { return f.hasReason(Unowned) && slices.Equal(ToFill(f.Words), f.Words) },
-			step:    func(f failure) Way { return Way{Argv: f.Words, Need: "fill in --owner and --reason"} }},
+			applies: func(f failure) bool { return f.hasReason(Unowned) && slices.Equal(AddPlaceholders(f.Words), f.Words) },
+			step:    func(f failure) NextStep { return NextStep{Argv: f.Words, Need: "fill in --owner and --reason"} }},
 		{name: "an acceptance lacks its owner or reason",
 			applies: func(f failure) bool { return f.hasReason(Unowned) },
-			step:    func(f failure) Way { return Way{Argv: ToFill(f.Words)} }},
+			step:    func(f failure) NextStep { return NextStep{Argv: AddPlaceholders(f.Words)} }},
 		{name: "there was no preview",
 			applies: func(f failure) bool { return f.hasReason("plan_required") },
 			step:    previewAgain},
@@ -71,29 +73,29 @@ func rulesThatCorrectTheCommand() []failureRule {
 			applies: func(f failure) bool {
 				return f.hasReason("goal_not_registered") && f.answer.Refusal.Remedy != "" && f.Goal != ""
 			},
-			step: func(f failure) Way {
-				return Way{Argv: f.typed().Without("yes").Argv(), Need: f.answer.Refusal.Remedy}
+			step: func(f failure) NextStep {
+				return NextStep{Argv: f.typed().Without("yes").Argv(), Need: f.answer.Refusal.Remedy}
 			}},
 		{name: "a redirection hides the questions",
 			applies: func(f failure) bool { return f.hasReason("terminal_required") && f.answer.Refusal.Remedy != "" },
-			step:    func(f failure) Way { return Way{Argv: f.Words, Need: f.answer.Refusal.Remedy} }},
+			step:    func(f failure) NextStep { return NextStep{Argv: f.Words, Need: f.answer.Refusal.Remedy} }},
 		{name: "there is no terminal for questions",
 			applies: func(f failure) bool { return f.hasReason("terminal_required") && f.typed().Has("confirm") },
-			step: func(f failure) Way {
+			step: func(f failure) NextStep {
 				const need = "read the preview, which the command prints without --confirm"
-				return Way{Argv: f.typed().Replace("confirm", cmdline.On("yes")).Argv(), Need: need, isVerbatim: true}
+				return NextStep{Argv: f.typed().Replace("confirm", cmdline.On("yes")).Argv(), Need: need, isVerbatim: true}
 			}},
 		{name: "--registry names something else", alone: true,
 			applies: func(f failure) bool { return f.hasReason("registry_unreadable") && f.typedOtherPathAsRegistry() },
-			step: func(f failure) Way {
+			step: func(f failure) NextStep {
 				const need = "change to the project's folder, or give --registry its .loopx/registry.json"
 				retry := f.typed().WithGlobalsOf(cmdline.Split(f.Globals)).Without("registry", "yes")
-				return Way{Argv: retry.Argv(), Need: need, isVerbatim: true}
+				return NextStep{Argv: retry.Argv(), Need: need, isVerbatim: true}
 			}},
 		{name: "the soak is running already", alone: true,
 			applies: func(f failure) bool { return f.hasReason("soak_running") },
-			step: func(f failure) Way {
-				return Way{Argv: cmdline.New("soak status", f.typed().Select("dir")...).Argv()}
+			step: func(f failure) NextStep {
+				return NextStep{Argv: cmdline.New("soak status", f.typed().Select("dir")...).Argv()}
 			}},
 	}
 }
@@ -103,7 +105,9 @@ func rulesOfTheCatalogue() []failureRule {
 	return []failureRule{
 		{name: "the command needs more flags",
 			applies: func(f failure) bool { return f.advice.Step == reason.Repeat },
-			step:    func(f failure) Way { return Way{Argv: f.typed().With(cmdline.SplitOptions(f.advice.Flags)...).Argv()} }},
+			step: func(f failure) NextStep {
+				return NextStep{Argv: f.typed().With(cmdline.SplitOptions(f.advice.Flags)...).Argv()}
+			}},
 		{name: "only the user knows the right command", alone: true,
 			applies: func(f failure) bool {
 				return f.answer.Refusal.Kind == hold.KindUsage || f.advice.Step == reason.Help || f.advice.Step == reason.None
@@ -114,27 +118,27 @@ func rulesOfTheCatalogue() []failureRule {
 				needsNoGoal := strings.HasPrefix(f.advice.Command, "pg ")
 				return f.advice.Step == reason.Run && (f.Placed || needsNoGoal)
 			},
-			step: func(f failure) Way { return Way{Argv: strings.Fields(f.advice.Command)} }},
+			step: func(f failure) NextStep { return NextStep{Argv: strings.Fields(f.advice.Command)} }},
 		{name: "a new operation can succeed", // the same one would only get its stored outcome
-			applies: func(f failure) bool { return f.advice.MayPass && f.answer.Refusal.Kind.Decided() },
+			applies: func(f failure) bool { return f.advice.MayPass && f.answer.Refusal.Kind.IsFinal() },
 			step:    previewAgain},
 		{name: "the same operation can succeed",
 			applies: func(f failure) bool { return f.advice.MayPass },
-			step:    func(f failure) Way { return Way{Argv: f.Words} }},
+			step:    func(f failure) NextStep { return NextStep{Argv: f.Words} }},
 		{name: "status itself has failed",
 			applies: func(f failure) bool { return f.Placed && f.answer.Command == "status" },
-			step:    func(failure) Way { return Way{Argv: []string{"inspect"}} }},
+			step:    func(failure) NextStep { return NextStep{Argv: []string{"inspect"}} }},
 		{name: "the Goal is known",
 			applies: func(f failure) bool { return f.Placed && !f.typed().Has("left") },
-			step:    func(failure) Way { return Way{Argv: []string{"status"}} }},
+			step:    func(failure) NextStep { return NextStep{Argv: []string{"status"}} }},
 		{name: "no command helps", alone: true,
 			applies: func(failure) bool { return true },
 			step:    explainReason},
 	}
 }
 
-func previewAgain(f failure) Way { return Way{Argv: Previewed(f.Words)} }
+func previewAgain(f failure) NextStep { return NextStep{Argv: Previewed(f.Words)} }
 
-func explainReason(f failure) Way {
-	return Way{Argv: []string{"explain", f.answer.Refusal.Reason}, hidden: true}
+func explainReason(f failure) NextStep {
+	return NextStep{Argv: []string{"explain", f.answer.Refusal.Reason}, hidden: true}
 }

@@ -40,16 +40,16 @@ func (p Printer) describeRemedyAndSteps(a *Answer) string {
 }
 
 // isPreparation reports whether the step is a command that the next one builds on.
-func (w Way) isPreparation() bool { return w.isCure && w.Need == "" }
+func (w NextStep) isPreparation() bool { return w.isCure && w.Need == "" }
 
 // listStepsForPeople returns the steps of a failure as its screen shows them. People paste the first command, so a
 // hold's cure comes before the command that accepts it.
-func (l Lines) listStepsForPeople(a *Answer) []Way {
+func (l Lines) listStepsForPeople(a *Answer) []NextStep {
 	steps := l.completeSteps(a)
 	if len(steps) == 0 && len(a.Next) > 0 {
-		steps = []Way{{Argv: a.Next}}
+		steps = []NextStep{{Argv: a.Next}}
 	}
-	var cures, others []Way
+	var cures, others []NextStep
 	for _, step := range steps {
 		if !step.isVerbatim {
 			step.Argv = l.adaptCommandForPeople(step.Argv)
@@ -65,7 +65,7 @@ func (l Lines) listStepsForPeople(a *Answer) []Way {
 		}
 	}
 	if len(others) == 0 || len(l.listAcceptedHolds(a, others[0])) == 0 { // --confirm asks about each hold instead
-		cures = slices.DeleteFunc(cures, func(cure Way) bool { return !cure.isRequired })
+		cures = slices.DeleteFunc(cures, func(cure NextStep) bool { return !cure.isRequired })
 	}
 	if len(cures) > 0 && cures[0].isRequired { // it fulfils the last prerequisite
 		remaining := strings.TrimSuffix(others[0].Need, advice.ForHolds(a.Refusal.Holds))
@@ -89,19 +89,19 @@ func (l Lines) findRemedy(a *Answer) string {
 }
 
 // remedyBesideSteps returns the failure's remedy, unless the first step has it as its prerequisite or is itself the remedy.
-func (l Lines) remedyBesideSteps(a *Answer, steps []Way) string {
+func (l Lines) remedyBesideSteps(a *Answer, steps []NextStep) string {
 	if len(steps) > 0 && steps[0].isRequired {
 		obstacle, _ := advice.OnlyObstacle(a.Refusal.Holds)
 		return advice.ForHold(obstacle)
 	}
 	if len(steps) > 0 && steps[0].Need != "" {
 		// The prerequisite may come from the Goal's state, and say nothing about this cause.
-		if slices.ContainsFunc(steps, func(w Way) bool { return strings.Contains(w.Need, a.Refusal.Remedy) }) {
+		if slices.ContainsFunc(steps, func(w NextStep) bool { return strings.Contains(w.Need, a.Refusal.Remedy) }) {
 			return ""
 		}
 		return a.Refusal.Remedy
 	}
-	accepts := slices.ContainsFunc(steps, func(w Way) bool { return len(l.listAcceptedHolds(a, w)) > 0 })
+	accepts := slices.ContainsFunc(steps, func(w NextStep) bool { return len(l.listAcceptedHolds(a, w)) > 0 })
 	group, isCause := a.soleHold()
 	switch {
 	case isCause && accepts && steps[0].isCure:
@@ -117,7 +117,7 @@ func (l Lines) remedyBesideSteps(a *Answer, steps []Way) string {
 }
 
 // labelAcceptance returns the text above a command that accepts holds, which names the condition for doing so.
-func labelAcceptance(step Way, condition string) string {
+func labelAcceptance(step NextStep, condition string) string {
 	label := "If " + condition + ", you can accept this and " + wording.Purpose(commandOf(step.line()), authority.Kind(step.Ends))
 	if step.Need != "" {
 		label = view.Sentence(step.Need) + " " + label
@@ -129,7 +129,7 @@ func labelAcceptance(step Way, condition string) string {
 }
 
 // labelStep returns the text above a command: what must be done first, and what the command is for.
-func (l Lines) labelStep(a *Answer, step Way, isAlternative bool) string {
+func (l Lines) labelStep(a *Answer, step NextStep, isAlternative bool) string {
 	if (a.Refusal.Kind == hold.KindUsage || a.Alone) && step.Need == "" {
 		return "Try:"
 	}
@@ -154,7 +154,7 @@ func (l Lines) labelStep(a *Answer, step Way, isAlternative bool) string {
 }
 
 // describePurpose says what a step does. Of the typed command, it says what the added flags do.
-func (l Lines) describePurpose(a *Answer, step Way) string {
+func (l Lines) describePurpose(a *Answer, step NextStep) string {
 	next := step.line()
 	command := commandOf(next)
 	purpose := wording.Purpose(command, authority.Kind(step.Ends))

@@ -19,20 +19,20 @@ func (l Lines) dropStepsWithoutEvidence(a *Answer) {
 	}
 	steps := a.Ways
 	if len(a.Next) > 0 && (len(steps) == 0 || !slices.Equal(a.Next, steps[0].Argv)) {
-		steps = []Way{{Argv: a.Next}}
+		steps = []NextStep{{Argv: a.Next}}
 	}
 	if !slices.ContainsFunc(steps, l.isHarmful) {
 		return
 	}
 	steps = slices.DeleteFunc(slices.Clone(steps), l.isHarmful)
 	if len(steps) == 0 {
-		steps = []Way{{Argv: Previewed(l.Words), Need: shell.Remedy}}
+		steps = []NextStep{{Argv: Previewed(l.Words), Need: shell.Remedy}}
 	}
-	a.Follow(steps...)
+	a.SetNext(steps...)
 }
 
 // isHarmful reports whether a step can do harm that the operator has not asked for.
-func (l Lines) isHarmful(step Way) bool {
+func (l Lines) isHarmful(step NextStep) bool {
 	line := step.line()
 	for _, accept := range line.Select("accept") {
 		if acceptsLoss(accept) && !l.wasAccepted(accept) {

@@ -15,9 +15,9 @@ func TestHarmfulStepIsAdvisedOnlyIfTheFindingDoesNotDependOnTheShell(t *testing.
 	advisedAfter := func(cause error, step string) string {
 		refusal := hold.Unreachable("selected_store_unreadable", "PostgreSQL could not be read", cause)
 		a := &answer.Answer{Command: "status", Refusal: refusal}
-		a.Follow(answer.Way{Argv: strings.Fields(step)})
+		a.SetNext(answer.NextStep{Argv: strings.Fields(step)})
 		lines := answer.Lines{Words: []string{"status"}, Served: func() (url, tenant string) { return "", "" }}
-		lines.After(a)
+		lines.AdviseAfterFailure(a)
 		return strings.Join(a.Next, " ")
 	}
 	shell := &login.ShellError{Cause: "this shell has PGSSLMODE", Remedy: "unset PGSSLMODE"}

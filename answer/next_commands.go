@@ -25,22 +25,22 @@ type Lines struct {
 	Served func() (url, tenant string)
 }
 
-// Lead converts the next steps of a migration to commands and sets them in the answer, the
+// SetNext converts the next steps of a migration to commands and sets them in the answer, the
 // recommended one first. idle means that no action is needed.
-func (l Lines) Lead(a *Answer, ways []cutover.Way, idle bool) {
+func (l Lines) SetNext(a *Answer, steps []cutover.NextStep, idle bool) {
 	a.Idle = idle
-	var all []Way
-	for _, w := range ways {
-		all = append(all, Way{
+	var all []NextStep
+	for _, w := range steps {
+		all = append(all, NextStep{
 			Argv:          l.Spell(w.Do),
 			Need:          w.Need,
 			Ends:          string(w.Ends),
 			AfterPrevious: w.AfterPrevious,
-			hidden:        idle && !w.Wanted(),
+			hidden:        idle && !w.IsShownWhenIdle(),
 		})
 	}
 	if len(all) > 0 {
-		a.Follow(all...)
+		a.SetNext(all...)
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-// Installing returns the arguments of the pg install command that has the given options.
-func Installing(o pgstore.InstallOptions) []string {
+// InstallArguments returns the arguments of the pg install command that has the given options.
+func InstallArguments(o pgstore.InstallOptions) []string {
 	line := cmdline.New("pg install")
 	add := func(flag string, values ...string) { line = line.With(cmdline.Each(flag, values...)...) }
 	add("identity", string(o.Identity))

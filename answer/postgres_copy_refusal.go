@@ -17,16 +17,16 @@ import (
 func NotIntoServer(from, to string, v fence.Verdict, journal string) (*Answer, error) {
 	a := &Answer{}
 	export := cmdline.New("export", cmdline.Separate("from", from))
-	move := Way{Argv: cmdline.New(cutover.CommandCutover, cmdline.Separate("to", to)).Argv(),
+	move := NextStep{Argv: cmdline.New(cutover.CommandCutover, cmdline.Separate("to", to)).Argv(),
 		Need: "make sure that the Goal itself is to move into PostgreSQL"}
 	switch {
 	case v.Reason == "authority_missing" && journal != "":
 		move.Need = "wait until the export has written the journal"
-		a.Follow(Way{Argv: export.With(cmdline.Separate("to", "file:"+journal)).Argv()}, move)
+		a.SetNext(NextStep{Argv: export.With(cmdline.Separate("to", "file:"+journal)).Argv()}, move)
 	case v.Kind != "" && !v.Blocked && v.Kind != authority.KindLegacy:
-		a.Follow(move)
+		a.SetNext(move)
 	default:
-		a.Follow(Way{Argv: export.With(cmdline.Separate("to", "file:goal.json")).Argv()})
+		a.SetNext(NextStep{Argv: export.With(cmdline.Separate("to", "file:goal.json")).Argv()})
 	}
 	return a, hold.Refuse(hold.KindRefused, "pair_not_supported", "PostgreSQL cannot hold a standalone copy: use cutover to move the Goal there from its current authority. "+
 		"A copy can go to sqlite:FILE, file:FILE.json or nokv:WORKBENCH")

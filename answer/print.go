@@ -50,11 +50,11 @@ func (p Printer) Text(a *Answer) error {
 // the command.
 func IsBrokenPipe(err error) bool { return system.BrokenPipe(err) }
 
-// Night renders the status screen of an answer, with next commands that can be pasted into the
+// RenderStatus renders the status screen of an answer, with next commands that can be pasted into the
 // operator's shell.
-func (p Printer) Night(a *Answer, now time.Time) []string {
+func (p Printer) RenderStatus(a *Answer, now time.Time) []string {
 	var commands []string
-	for _, w := range a.Night.Ways() {
+	for _, w := range a.Night.NextSteps() {
 		commands = append(commands, screen.Shell(p.Lines.Line(p.Lines.adaptCommandForPeople(p.Lines.Spell(w.Do)))))
 	}
 	return a.Night.Screen(now, commands, screen.WantColor(a.Color, screen.Terminal(p.Stdout)))
@@ -72,7 +72,7 @@ func (p Printer) writeStdoutText(out *bytes.Buffer, a *Answer) error {
 	}
 	terminal := screen.Terminal(p.Stdout)
 	if a.Night != nil {
-		out.WriteString(strings.Join(p.Night(a, p.Now()), "\n") + "\n")
+		out.WriteString(strings.Join(p.RenderStatus(a, p.Now()), "\n") + "\n")
 		if len(a.Tables) > 0 {
 			out.WriteByte('\n')
 		}

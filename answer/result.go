@@ -22,7 +22,7 @@ import (
 // details it lists each hold, step and check.
 func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *Answer {
 	a := &Answer{Command: r.Command, Status: result.Status, wasPreview: !r.Execute}
-	l.Lead(a, result.Next, result.Idle)
+	l.SetNext(a, result.Next, result.Idle)
 	a.Fact("operation_id", r.OperationID, "migration_id", result.MigrationID, "phase", string(result.Phase))
 	if result.Report != nil {
 		a.Fact("report", *result.Report)

@@ -37,8 +37,8 @@ import (
 // server comes back, Adopt fences and quarantines the Goal in it, or continues with it if r.To names it.
 func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var lost *reconcile.LostServer
-	var next []cutover.Way
-	result, err := f.Once(ctx, r, cutover.Deed{
+	var next []cutover.NextStep
+	result, err := f.Once(ctx, r, cutover.Action{
 		Plan: func(ctx context.Context) (cutover.Plan, error) {
 			a, err := planAdoption(ctx, f, r)
 			lost, next = a.lost, a.next
@@ -47,7 +47,7 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 		Do: func(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
 			a, err := planAdoption(ctx, f, r)
 			if err == nil {
-				err = cutover.Held(a.plan) // an agent may have committed since the plan was checked
+				err = cutover.CheckHolds(a.plan) // an agent may have committed since the plan was checked
 			}
 			result := cutover.Result{Facts: map[string]string{}}
 			if err == nil {
@@ -91,12 +91,12 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 type adoption struct {
 	flow      *cutover.Flow
 	req       cutover.Request
-	observed  cutover.Seen
+	observed  cutover.State
 	snap      manifest.Snapshot
 	host      manifest.Host
 	serverRef side.Ref
 	plan      cutover.Plan
-	next      []cutover.Way // the next steps after a refusal, if not those of the Goal's state
+	next      []cutover.NextStep // the next steps after a refusal, if not those of the Goal's state
 	// operation identifies this command in the server, which records it with each change that the
 	// command makes.
 	operation     authority.Operation
@@ -144,7 +144,7 @@ type adoption struct {
 
 // planAdoption examines the Goal and returns an adoption with its plan. It changes nothing.
 func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a adoption, err error) {
-	observed, err := f.Look(ctx)
+	observed, err := f.ReadState(ctx)
 	if err != nil {
 		return a, err
 	}
@@ -161,7 +161,8 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 	a.plan = cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 		Phase: observed.Snapshot.Phase(), Manifest: observed.Snapshot.Digest,
 		Source: cutover.PlanSide{Kind: binding.Kind, Identity: binding.Identity, Tenant: binding.Tenant,
-			Place: cutover.Target{Path: f.Place.Root()}.Place()}} // a copy of this root must not run the plan, or it would claim the Goal too
+			// A copy of this root must not run the plan, or it would claim the Goal too.
+			Place: cutover.Target{Path: f.Place.Root()}.LocationDigest()}}
 	findHolds := a.compareStoresWithRecords
 	if r.To.Tenant != "" {
 		findHolds = a.planJoinServer
@@ -196,7 +197,7 @@ func (a *adoption) checkOriginalIsGone(ctx context.Context) error {
 	original := reconcile.LoginAtOldAddress(a.host.Postgres, a.flow.Server)
 	err := reconcile.CheckOriginalIsGone(ctx, g, store, original, a.flow.Server)
 	if err != nil {
-		a.next = []cutover.Way{position.Position{}.Remedy(hold.AsRefusal(err).Remedy, cutover.Request{
+		a.next = []cutover.NextStep{position.Position{}.Remedy(hold.AsRefusal(err).Remedy, cutover.Request{
 			Command:  a.req.Command,
 			TakeLead: a.req.TakeLead,
 		})}
@@ -223,7 +224,7 @@ func (a *adoption) nothingToAdoptError(ctx context.Context) error {
 // compareStoresWithRecords adds a hold for each difference between the Goal's stores and what this
 // runtime root has recorded. It also plans --detach.
 func (a *adoption) compareStoresWithRecords(ctx context.Context) error {
-	here, err := a.flow.Folder.Here(a.host)
+	here, err := a.flow.Folder.IsOriginal(a.host)
 	if err != nil {
 		return err
 	}
@@ -237,11 +238,13 @@ func (a *adoption) compareStoresWithRecords(ctx context.Context) error {
 	}
 	p := status.Position
 	if p.Row().ID == "store_outdated" {
-		a.outdatedBecause = p.Means()
+		a.outdatedBecause = p.Describe()
 	}
 	a.hasConflict = p.Refusal(a.req) != nil && a.outdatedBecause == ""
 	a.mustCompareCopies = p.Refusal(cutover.Request{Command: cutover.CommandCutover}) != nil ||
-		slices.ContainsFunc(slices.Concat(status.Next, p.Ways()), func(w cutover.Way) bool { return w.Do.Command == a.req.Command && !w.Do.Detach && w.Ends == "" })
+		slices.ContainsFunc(slices.Concat(status.Next, p.NextSteps()), func(w cutover.NextStep) bool {
+			return w.Do.Command == a.req.Command && !w.Do.Detach && w.Ends == ""
+		})
 	a.resuming = p.Row().ID == "adopt_interrupted"
 	a.damaged = p.A.Damaged || p.B.Damaged
 	if a.req.Detach {
@@ -273,7 +276,7 @@ func (a *adoption) planWithoutServer(ctx context.Context) error {
 }
 
 func (a *adoption) planDetachFromOwner() {
-	owner := manifest.Place{ID: a.serverRef.Tenant, Name: "another runtime root"}
+	owner := manifest.RootIdentity{ID: a.serverRef.Tenant, Name: "another runtime root"}
 	if a.host.Place != nil {
 		owner = *a.host.Place
 	}
@@ -289,11 +292,11 @@ func (a *adoption) isStaleClone(ctx context.Context) bool {
 }
 
 // recordedLead returns this runtime root's record of its last step in the server, or nil.
-func (a *adoption) recordedLead(server authority.Glance) *manifest.Lead {
+func (a *adoption) recordedLead(server authority.Glance) *manifest.Ownership {
 	if a.newIdentity != "" {
 		server.Identity = a.knownIdentity
 	}
-	return records.LastLead(a.flow.Folder, a.snap.Manifest, a.serverRef.Tenant, server)
+	return records.LastOwnership(a.flow.Folder, a.snap.Manifest, a.serverRef.Tenant, server)
 }
 
 // planServerAdoption plans the adoption of a Goal that is or was in PostgreSQL. It decides ownership
@@ -539,7 +542,7 @@ func (a *adoption) ensureRootID() error {
 	} else if a.serverRef.Tenant == "" || a.action == actionKeep && !a.mustClaim && a.serverState.Lead != "" && a.host.Place != nil {
 		return nil
 	}
-	return a.flow.Folder.Bind(&a.host, a.flow.Now())
+	return a.flow.Folder.EnsureRootID(&a.host, a.flow.Now())
 }
 
 func (a *adoption) saveHostSettings(ctx context.Context) error {
@@ -605,7 +608,7 @@ func (a *adoption) skipLostLeaseEpochs(ctx context.Context) error {
 // new head goes into seen.json when the command ends.
 func (a *adoption) updateManifest(context.Context) error {
 	if a.resetSeen {
-		if err := a.flow.Folder.Forget(a.seenFileAfterReset()); err != nil {
+		if err := a.flow.Folder.ResetSeen(a.seenFileAfterReset()); err != nil {
 			return err
 		}
 	}
@@ -625,7 +628,7 @@ func (a *adoption) updateManifest(context.Context) error {
 		m.Accepted = append(m.Accepted, accepted)
 	}
 	if a.mustClaim && !a.inSecondDatabase && a.serverIsOlderThanManifest() {
-		m.Lead = manifest.NewLead() // the manifest counts steps that the restored server has lost
+		m.Lead = manifest.NewOwnership() // the manifest counts steps that the restored server has lost
 	}
 	saved, err := a.flow.Folder.Save(a.snap, m)
 	if err != nil || !a.closesManifest && a.action != actionLeave {

@@ -295,7 +295,7 @@ func TestNonOwnerMustAcceptTheLossOfCommitsThatItSaw_Slow(t *testing.T) {
 	s := newServer(t)
 	before := s.glance(s.owner())
 	g := s.joined()
-	require.NoError(t, g.Flow.Folder.Forget(manifest.Seen{Identity: before.Identity, Cursor: 3}))
+	require.NoError(t, g.Flow.Folder.ResetSeen(manifest.Seen{Identity: before.Identity, Cursor: 3}))
 
 	g.requirePreviewRefused(adopt, hold.CommitsMissing, "2 commit(s) up to cursor 3")
 	g.runAccepted(adopt)

@@ -70,14 +70,14 @@ func (a *adoption) addHoldIfNewServerLacksWork(ctx context.Context) error {
 
 // adviseFollowing returns the command with which a host that is not the owner follows to the configured server, which
 // has turned out to be another database. It returns nil for the owner.
-func (a *adoption) adviseFollowing() []cutover.Way {
+func (a *adoption) adviseFollowing() []cutover.NextStep {
 	if _, shares := reconcile.ServerOfOtherOwner(a.flow.Goal(), a.snap.Manifest); !shares {
 		return nil
 	}
 	to := cutover.Target{Kind: a.serverRef.Kind, Server: a.serverRef.Server, Tenant: a.serverRef.Tenant}
-	follow := cutover.Way{Do: cutover.Request{Command: cutover.CommandAdopt, To: to}, Ends: to.Kind}
+	follow := cutover.NextStep{Do: cutover.Request{Command: cutover.CommandAdopt, To: to}, Ends: to.Kind}
 	if !a.serverState.Open || a.serverState.End.Cursor == 0 {
 		follow.Need = "wait until the Goal's owner has migrated it to this server"
 	}
-	return []cutover.Way{follow}
+	return []cutover.NextStep{follow}
 }

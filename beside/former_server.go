@@ -88,7 +88,7 @@ func (a *adoption) mayRecoverWithoutServer() bool {
 	if !a.mustCompareCopies || a.req.TakeLead || a.selectorNamesServer() || a.observed.Observation.Selector.Frozen != nil {
 		return false
 	}
-	return (!m.Served() || reconcile.HasLeftServer(m)) && reconcile.HasLeftACopy(a.flow.Goal(), m)
+	return (!m.UsesServer() || reconcile.HasLeftServer(m)) && reconcile.HasLeftACopy(a.flow.Goal(), m)
 }
 
 func (a *adoption) findUnreadServers(read []reconcile.Copy) {
@@ -120,7 +120,7 @@ func (a *adoption) noCopyLeftError() error {
 	}
 	refusal.Sentence = "this host has no copy of the Goal; " + a.unread.Servers[0].String()
 	if a.lost == nil { // a lost server has its own next steps
-		a.next = []cutover.Way{
+		a.next = []cutover.NextStep{
 			{Do: cutover.Request{Command: cutover.CommandAdopt}, Need: a.unread.Remedy()},
 			{Do: cutover.Request{Command: "restore", Backup: "BACKUP"}, Need: "find the newest backup", Ends: authority.KindSQLite},
 		}

@@ -41,7 +41,8 @@ func (g goal) status() migrate.Status {
 }
 
 func (g goal) offersAdopt() bool {
-	return slices.ContainsFunc(g.status().Next, func(w cutover.Way) bool { return w.Do.Command == cutover.CommandAdopt })
+	return slices.ContainsFunc(g.status().Next,
+		func(w cutover.NextStep) bool { return w.Do.Command == cutover.CommandAdopt })
 }
 
 func (s server) ref() side.Ref {

@@ -214,7 +214,7 @@ func (a *adoption) planDisconnectFromServer(state authority.Glance) (leaving boo
 			"the authority without a selector", state.LeadName)
 	}
 	destination := "a migration may be in progress, so the Goal may become writable there again"
-	if gone := hold.Gone(state.Went); gone != "" {
+	if gone := hold.DescribeMove(state.Went); gone != "" {
 		destination = gone
 	}
 	a.action, a.host.Left = actionLeave, &manifest.Left{Name: state.LeadName, Server: a.serverRef.Server, Tenant: a.serverRef.Tenant}

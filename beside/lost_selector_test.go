@@ -41,7 +41,7 @@ func TestOnlyCopyIsNeverOfferedForSettingAside(t *testing.T) {
 	status, err := g.Flow.Status(t.Context())
 
 	require.NoError(t, err)
-	assert.Contains(t, status.Position.Means(), g.Flow.Place.Rel(g.Flow.Place.Database()))
+	assert.Contains(t, status.Position.Describe(), g.Flow.Place.Rel(g.Flow.Place.Database()))
 	require.Len(t, status.Next, 1)
 	assert.Equal(t, adopt.Command, status.Next[0].Do.Command)
 }

@@ -58,7 +58,7 @@ const (
 // still needed.
 type leftoverSurvey struct {
 	flow      *cutover.Flow
-	observed  cutover.Seen
+	observed  cutover.State
 	status    cutover.Status
 	current   *manifest.Manifest
 	manifests map[string]*manifest.Manifest
@@ -76,7 +76,7 @@ func Leftovers(ctx context.Context, f *cutover.Flow) ([]Leftover, error) {
 
 func newLeftoverSurvey(ctx context.Context, f *cutover.Flow) (s *leftoverSurvey, err error) {
 	s = &leftoverSurvey{flow: f, manifests: map[string]*manifest.Manifest{}}
-	if s.observed, err = f.Look(ctx); err != nil {
+	if s.observed, err = f.ReadState(ctx); err != nil {
 		return nil, err
 	}
 	if s.status, err = f.Status(ctx); err != nil {

@@ -34,12 +34,13 @@ type pruning struct {
 func Prune(ctx context.Context, f *cutover.Flow, r cutover.Request, names []string) (cutover.Result, error) {
 	r.Command, r.Free = CommandPrune, slices.Compact(slices.Sorted(slices.Values(names)))
 	p := &pruning{leftoverSurvey: &leftoverSurvey{flow: f}, req: r}
-	return f.Once(ctx, r, cutover.Deed{Plan: p.makePlan, Found: p.resumeAfterKill, Do: p.execute})
+	return f.Once(ctx, r, cutover.Action{Plan: p.makePlan, Found: p.resumeAfterKill, Do: p.execute})
 }
 
 func (p *pruning) makePlan(ctx context.Context) (plan cutover.Plan, err error) {
 	plan = cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: p.req.Command, GoalID: p.flow.Place.GoalID(), OperationID: p.req.OperationID,
-		Source: cutover.PlanSide{Place: cutover.Target{Path: p.flow.Place.Root()}.Place()}} // valid in this runtime root only, not in a copy
+		// Valid in this runtime root only, not in a copy.
+		Source: cutover.PlanSide{Place: cutover.Target{Path: p.flow.Place.Root()}.LocationDigest()}}
 	if err := p.selectLeftovers(ctx); err != nil {
 		return plan, err
 	}

@@ -257,7 +257,7 @@ func (a *adoption) skipEpochsOfClosedServer(ctx context.Context) error {
 	}
 	a.noteLostOperationsAndEpochs(nil, seen.Epochs)
 	seen.Epochs = a.lostEpochs
-	return a.flow.Folder.Forget(seen)
+	return a.flow.Folder.ResetSeen(seen)
 }
 
 func (a *adoption) forgetReturnedServer(context.Context) error {

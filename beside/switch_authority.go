@@ -49,7 +49,7 @@ func (a *adoption) withOwnableStore(ctx context.Context, ref side.Ref, do func(s
 func (a *adoption) markAdoptionStarted(context.Context) error {
 	if len(a.lostEpochs) > 0 {
 		a.lastSeen.Epochs = a.lostEpochs
-		if err := a.flow.Folder.Forget(a.lastSeen); err != nil {
+		if err := a.flow.Folder.ResetSeen(a.lastSeen); err != nil {
 			return err
 		}
 	}
@@ -77,7 +77,7 @@ func (a *adoption) switchAuthority(ctx context.Context, op cutover.Operation) er
 func (a *adoption) withServer(ctx context.Context, do func(context.Context, side.ServerStore) error) error {
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name,
-		Epoch: a.serverState.LeadEpoch, Step: manifest.NewLead().Step, Doing: a.operation}
+		Epoch: a.serverState.LeadEpoch, Step: manifest.NewOwnership().Step, Doing: a.operation}
 	return a.flow.Goal().With(ctx, ref, func(store side.History) error {
 		server, ok := store.(side.ServerStore)
 		if !ok {

@@ -41,7 +41,7 @@ type Watch func(row authority.Row)
 
 // Copy copies the source's remaining rows to the candidate and seals it. Rows that the candidate already
 // has are not rewritten, so an interrupted copy continues where it stopped. Of those, Copy compares only the
-// last state; [Done] compares the whole histories.
+// last state; [CheckEqual] compares the whole histories.
 // from is the bookmark of an earlier copy; it is used only if the candidate has reached it. from and watch
 // may be nil.
 //
@@ -93,8 +93,8 @@ func Copy(
 	return lineage, to.Seal(ctx)
 }
 
-// Done returns a *DivergedError unless a fully audited candidate has exactly the source's history.
-func Done(source, candidate authority.Lineage) error {
+// CheckEqual returns a *DivergedError unless a fully audited candidate has exactly the source's history.
+func CheckEqual(source, candidate authority.Lineage) error {
 	if candidate.End.Cursor != source.End.Cursor {
 		return &DivergedError{
 			Cursor: candidate.End.Cursor,

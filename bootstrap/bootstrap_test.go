@@ -133,7 +133,7 @@ func lineageOf(rows string) authority.Lineage {
 }
 
 func TestDoneAcceptsTheSameHistory(t *testing.T) {
-	assert.NoError(t, bootstrap.Done(lineageOf("abc"), lineageOf("abc")))
+	assert.NoError(t, bootstrap.CheckEqual(lineageOf("abc"), lineageOf("abc")))
 }
 
 func TestDoneRefusesAnotherHistory(t *testing.T) {
@@ -145,7 +145,7 @@ func TestDoneRefusesAnotherHistory(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			candidate := lineageOf(test.rows)
 
-			err := bootstrap.Done(lineageOf("abc"), candidate)
+			err := bootstrap.CheckEqual(lineageOf("abc"), candidate)
 
 			requireDivergedAt(t, err, candidate.End.Cursor)
 			assert.ErrorContains(t, err, test.message)

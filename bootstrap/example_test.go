@@ -35,13 +35,13 @@ func Example() {
 	})
 	must(err)
 
-	// Copy does not read back what it wrote. Done needs an audit of the target.
+	// Copy does not read back what it wrote. CheckEqual needs an audit of the target.
 	database, err := sqlitestore.Open(sqlitestore.Options{Path: path, GoalID: "bakery"})
 	must(err)
 	defer database.Close()
 	target, err := database.Audit(ctx, nil, nil)
 	must(err)
-	must(bootstrap.Done(source, target))
+	must(bootstrap.CheckEqual(source, target))
 	fmt.Println("verified", target.Transactions, "commits and", target.Receipts, "receipts")
 
 	// Output:

@@ -59,7 +59,7 @@ func requireCompleteCopy(
 	view, err := database.View(t.Context())
 	require.NoError(t, err)
 	defer view.Close()
-	require.NoError(t, bootstrap.Done(source, view.Lineage()))
+	require.NoError(t, bootstrap.CheckEqual(source, view.Lineage()))
 
 	head, err := view.Load(t.Context())
 	require.NoError(t, err)

@@ -60,11 +60,11 @@ func (f *Flow) Grants() (GrantList, error) { return grants.Read(f.env()) }
 // holder may run every other command too. The grant of the runtime root's owner cannot be revoked.
 // The only effect is one atomic replacement of grants.json.
 func (f *Flow) ChangeGrants(ctx context.Context, r Request) (Result, error) {
-	return f.Once(ctx, r, Deed{
+	return f.Once(ctx, r, Action{
 		Plan: func(context.Context) (Plan, error) {
 			p := f.newBarePlan(r)
 			p.Principal = r.Principal
-			p.Source.Place = Target{Path: f.Place.Root()}.Place() // another project may have a Goal with this id
+			p.Source.Place = Target{Path: f.Place.Root()}.LocationDigest() // another project may have a Goal with this id
 			var err error
 			p.Grants, p.Effects, err = grants.Plan(f.env(), r)
 			return p, err

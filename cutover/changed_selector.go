@@ -75,7 +75,7 @@ func (d direction) selectorNamesThirdStore(v fence.SelectorView) bool {
 
 // checkNoThirdStoreIsLive refuses to resume steps that would replace the selector of a third store in which agents
 // work. An abort then closes the manifest. Commands that cannot be aborted are exempt.
-func (r *run) checkNoThirdStoreIsLive(ctx context.Context, seen Seen) error {
+func (r *run) checkNoThirdStoreIsLive(ctx context.Context, seen State) error {
 	cannotBeAborted := records.PromotionAwaitsVerification(r.m) || intentGivesUpTarget(r.m)
 	if r.request.Command == CommandAbort || cannotBeAborted {
 		return nil

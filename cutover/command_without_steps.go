@@ -13,10 +13,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Deed is a command that runs through [Flow.Once] instead of the migration steps, such as grant, adopt or
+// Action is a command that runs through [Flow.Once] instead of the migration steps, such as grant, adopt or
 // restore. The manifest does not record that such a command has begun. To survive a crash, the command must
 // therefore make a single durable change, be safe to repeat, or record its own progress.
-type Deed struct {
+type Action struct {
 	// Plan says what would be done. It changes nothing.
 	Plan func(context.Context) (Plan, error)
 	// Found detects an earlier run that made the change but was killed before it stored the outcome. It
@@ -36,7 +36,7 @@ type Operation struct {
 
 // Once previews or executes the command d. An execution checks the grant, replays a stored outcome
 // if there is one, takes the operator lock, requires the previewed plan, and stores the outcome.
-func (f *Flow) Once(ctx context.Context, r Request, d Deed) (Result, error) {
+func (f *Flow) Once(ctx context.Context, r Request, d Action) (Result, error) {
 	if err := f.validateAndSetDefaults(r); err != nil {
 		return Result{}, err
 	}
@@ -56,7 +56,7 @@ func (f *Flow) Once(ctx context.Context, r Request, d Deed) (Result, error) {
 	return f.addNextSteps(ctx, r, result, err)
 }
 
-func (op Operation) executeAndStoreOutcome(ctx context.Context, r Request, d Deed) (Result, error) {
+func (op Operation) executeAndStoreOutcome(ctx context.Context, r Request, d Action) (Result, error) {
 	if d.Found != nil {
 		if found, err := d.Found(ctx, op); err != nil {
 			return Result{}, err
@@ -66,14 +66,14 @@ func (op Operation) executeAndStoreOutcome(ctx context.Context, r Request, d Dee
 	}
 	plan, err := d.Plan(ctx)
 	if err == nil {
-		err = errors.Join(Held(plan), SamePlan(plan, r))
+		err = errors.Join(CheckHolds(plan), CheckSamePlan(plan, r))
 	}
 	if err != nil {
 		return Result{}, op.storeErrorIfFinal(ctx, err)
 	}
 	result, err := d.Do(ctx, op)
 	if err != nil {
-		if result.begunOperation == "" && !hold.AsRefusal(err).Kind.Decided() {
+		if result.begunOperation == "" && !hold.AsRefusal(err).Kind.IsFinal() {
 			result.begunOperation = op.OperationID
 		}
 		return Result{begunOperation: result.begunOperation, Effect: result.Effect}, op.storeExplicitRefusal(ctx, err)
@@ -117,7 +117,7 @@ func (f *Flow) buildPreviewResult(r Request, plan Plan, extraHolds ...hold.Hold)
 		PlanDigest:  digest,
 		Report:      plan.report,
 	}
-	if err := errors.Join(Held(plan), side.CheckParityPassed(plan.report)); err != nil {
+	if err := errors.Join(CheckHolds(plan), side.CheckParityPassed(plan.report)); err != nil {
 		return result, err
 	}
 	if err := checkDowntimeMayFit(plan, r.MaxStall); err != nil {
@@ -126,7 +126,7 @@ func (f *Flow) buildPreviewResult(r Request, plan Plan, extraHolds ...hold.Hold)
 	}
 	r.Execute = true
 	r.PlanDigest = digest
-	result.Next = []Way{{Do: r}}
+	result.Next = []NextStep{{Do: r}}
 	return result, nil
 }
 

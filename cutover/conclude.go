@@ -49,7 +49,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	}
 	h.Summary = health.SummarizeAfterFailure(s, h, hold.AsRefusal(err))
 	if _, done := errors.AsType[stoppedCheckError](err); done {
-		result.Next = []Way{s.Position.Remedy("", Request{Command: "status", CheckLoopX: true})}
+		result.Next = []NextStep{s.Position.Remedy("", Request{Command: "status", CheckLoopX: true})}
 		return result, err
 	}
 	result, err = f.blameShell(statusCtx, r, s, result, err)
@@ -70,7 +70,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	// interruption. Keep the original error if the operator has to act: the Goal is unwritable, a command is
 	// unfinished, or LoopX cannot use the Goal.
 	stopped := hold.AsRefusal(err).Kind == hold.KindInterrupted ||
-		s.Position.Live() && s.Position.Walk == position.WalkStanding
+		s.Position.Live() && s.Position.Walk == position.NotInterrupted
 	if errors.Is(ctx.Err(), context.Canceled) && stopped && !result.LoopX.Unusable() {
 		err = &hold.Refusal{
 			Kind:     hold.KindInterrupted,
@@ -92,7 +92,7 @@ func withStatusSteps(r Request, result Result, s Status) Result {
 		result.Idle = false
 	} else if health.MayShowGivenUpWork(r, *result.Health) {
 		const remedy = "copy the state file, if you want to repeat the work that only it shows"
-		result.Next = []Way{s.Position.Remedy(remedy, Request{Command: CommandProject})}
+		result.Next = []NextStep{s.Position.Remedy(remedy, Request{Command: CommandProject})}
 		result.Idle = false
 	}
 	return result
@@ -122,7 +122,7 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 		retry := p.Remedy("wait until that process has finished", r)
 		retry.Ends = r.To.Kind
 		result.Agents = p.Agents()
-		result.Next = []Way{retry}
+		result.Next = []NextStep{retry}
 		return result, err
 	}
 	executed := ""
@@ -138,9 +138,9 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 	// A rollback from a lost server runs as an adoption.
 	adopted := r.Command == CommandAdopt || r.Command == CommandRollback
 	// Do not urge a migration after adopt.
-	idle := p.Row().Idle || adopted && p.Live() && p.Record == position.RecordNone
+	idle := p.Row().Idle || adopted && p.Live() && p.Record == position.ManifestNone
 	result.Agents = p.Agents()
-	result.Next = p.AfterRefusal(r, ending).Ways()
+	result.Next = p.AfterRefusal(r, ending).NextSteps()
 	result.Idle = succeeded && idle
 	return result, err
 }
@@ -154,7 +154,7 @@ func (f *Flow) blameShell(ctx context.Context, r Request, s Status, result Resul
 	}
 	blamed, concernsServer := reconcile.BlameShell(hold.AsRefusal(err), shell)
 	if !concernsServer {
-		result.Next = s.Position.AfterRefusal(r, blamed).Ways()
+		result.Next = s.Position.AfterRefusal(r, blamed).NextSteps()
 		return result, blamed
 	}
 	result.Health.Summary = strings.TrimSuffix(result.Health.Summary, ": "+shell.Cause)

@@ -79,7 +79,7 @@ func TestConsumersKeepTheirCursorsAcrossMigrations_Slow(t *testing.T) {
 	r.AddServer()
 	refused, err := r.TryRun(rig.RequestToServer(r.Rig, cutover.CommandFreeze))
 
-	holds := hold.Standing(hold.AsRefusal(err).Holds)
+	holds := hold.Blocking(hold.AsRefusal(err).Holds)
 	require.Len(t, holds, 1, "wrong number of holds")
 	assert.Equal(t, hold.ConsumerBehind, holds[0].Code, "wrong hold")
 	assert.Equal(t, side.Display, holds[0].Record, "the hold names another consumer")

@@ -214,7 +214,7 @@ func TestDatabaseFromACopiedRootMustBeAdopted(t *testing.T) {
 	}
 	r.AppendCommits(authority.KindSQLite, "production", 2)
 	staging.AppendCommits(authority.KindSQLite, "staging", 2)
-	require.NoError(t, r.Flow.Folder.Remember(r.PeekAtStatus().Position.Newest()))
+	require.NoError(t, r.Flow.Folder.AdvanceSeen(r.PeekAtStatus().Position.Newest()))
 
 	require.NoError(t, os.Rename(staging.Flow.Place.Database(), r.Flow.Place.Database()))
 

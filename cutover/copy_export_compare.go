@@ -31,7 +31,7 @@ func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Res
 		Identity:  to.Identity,
 		Tenant:    to.Tenant,
 		Elsewhere: true,
-		Place:     Target{Path: to.Path, Tenant: to.Tenant}.Place(),
+		Place:     Target{Path: to.Path, Tenant: to.Tenant}.LocationDigest(),
 	}
 	plan, err := planStandaloneCopy(ctx, f, r, from, target, "copy every transaction into the store given by --to",
 		"verify the copy in full and compare the logical digests",
@@ -43,7 +43,7 @@ func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Res
 		r.Through = plan.Source.Cursor // the source may take more commits before the execution
 		return f.PreviewCopy(r, plan)
 	}
-	if err := errors.Join(Held(plan), SamePlan(plan, r)); err != nil {
+	if err := errors.Join(CheckHolds(plan), CheckSamePlan(plan, r)); err != nil {
 		return Result{}, err
 	}
 	copied, err := storecopy.ToStore(ctx, f.Goal(), from, to)
@@ -92,7 +92,7 @@ func planStandaloneCopy(
 // ExportArchive writes a store's history as LoopX's portable archive, without changing the
 // authority. If path already holds an archive of the same history, it is only verified.
 func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path string) (Result, error) {
-	target := PlanSide{Kind: "archive", Elsewhere: true, Place: Target{Path: path}.Place()}
+	target := PlanSide{Kind: "archive", Elsewhere: true, Place: Target{Path: path}.LocationDigest()}
 	plan, err := planStandaloneCopy(ctx, f, r, from, target,
 		"write every transaction as one line of an archive, and read all of it back",
 		"the authority, its fences and the manifest are not changed")
@@ -103,7 +103,7 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 		r.Through = plan.Source.Cursor // the source may take more commits before the execution
 		return f.PreviewCopy(r, plan)
 	}
-	if err := SamePlan(plan, r); err != nil {
+	if err := CheckSamePlan(plan, r); err != nil {
 		return Result{}, err
 	}
 	pin := plan.Source

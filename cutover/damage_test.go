@@ -70,7 +70,7 @@ func repairAsStatusAdvises(r *rig.Rig) string {
 		if status.Position.Live() && !hasDamagedCopy {
 			return strings.Join(ran, "; ")
 		}
-		require.Less(r.T, len(ran), 3, "%q did not repair the Goal: %s", ran, status.Position.Means())
+		require.Less(r.T, len(ran), 3, "%q did not repair the Goal: %s", ran, status.Position.Describe())
 
 		request := r.RequireUnattendedStep(status)
 		holds, err := r.TryRunAcceptingHolds(request)

@@ -42,7 +42,7 @@ type (
 	Hold            = hold.Hold
 	Kind            = hold.Kind
 	Refusal         = hold.Refusal
-	RehearsalDemand = hold.Demand
+	RehearsalDemand = hold.Prerequisites
 	Rehearsed       = hold.Rehearsed
 )
 
@@ -112,9 +112,72 @@ func NextFreeze(source authority.Kind) []string {
 //
 // Deprecated: use Health.LoopX of [Flow.Status].
 func (f *Flow) LoopXStatus(ctx context.Context) (*loopx.Report, error) {
-	seen, err := f.Look(ctx)
+	seen, err := f.ReadState(ctx)
 	if err != nil || f.LoopX == nil {
 		return nil, ctx.Err() // a damaged manifest is left for Status to report
 	}
 	return health.LookUpLoopXCompatibility(ctx, f.env(), seen, nil), ctx.Err()
 }
+
+// Deprecated: Use the names on the right.
+//
+//go:fix inline
+type (
+	Deed = Action
+	Seen = State
+	Way  = NextStep
+)
+
+// Deprecated: Use the names on the right.
+//
+//go:fix inline
+const (
+	StepBound    = StepRecordLastCommit
+	StepEntered  = StepInstallNewStore
+	StepFenced   = StepFenceOldStore
+	StepFrozen   = StepFreezeSelector
+	StepLeft     = StepRetireOldStore
+	StepLoaded   = StepCopyRemainder
+	StepOpened   = StepUnfenceNewStore
+	StepProved   = StepCompareStores
+	StepRecorded = StepRecordStart
+	StepSelected = StepPublishSelector
+	StepSettled  = StepVerifyAndFinish
+)
+
+// Deprecated: Use [CheckFinished].
+//
+//go:fix inline
+func Unfinished(m *manifest.Manifest) error { return CheckFinished(m) }
+
+// Deprecated: Use [CheckHolds].
+//
+//go:fix inline
+func Held(p Plan) error { return CheckHolds(p) }
+
+// Deprecated: Use [CheckSamePlan].
+//
+//go:fix inline
+func SamePlan(p Plan, r Request) error { return CheckSamePlan(p, r) }
+
+// Deprecated: Use [Flow.PreviewNextStep].
+//
+//go:fix inline
+func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
+	return f.PreviewNextStep(ctx, inspection)
+}
+
+// Deprecated: Use [Flow.ReadState].
+//
+//go:fix inline
+func (f *Flow) Look(ctx context.Context) (State, error) { return f.ReadState(ctx) }
+
+// Deprecated: Use [Flow.RequireManifest].
+//
+//go:fix inline
+func (f *Flow) Recordless(m *manifest.Manifest) error { return f.RequireManifest(m) }
+
+// Deprecated: Use [Steps].
+//
+//go:fix inline
+func Line() []Step { return Steps() }

@@ -30,7 +30,7 @@
 //
 // # The steps
 //
-// [Line] returns the table of steps.
+// [Steps] returns the table of steps.
 //
 //	      step               store that takes writes afterwards   last step of
 //	 1    recordStart        old

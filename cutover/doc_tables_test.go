@@ -41,7 +41,7 @@ func TestDocumentedStepsMatchTheCode(t *testing.T) {
 
 	var table strings.Builder
 	table.WriteString("| step | what it does | how it is undone | ends here |\n|---|---|---|---|\n")
-	for i, step := range cutover.Line() {
+	for i, step := range cutover.Steps() {
 		commands := strings.Join(commandsEndingAt[step.Name], ", ")
 		fmt.Fprintf(&table, "| %d | %s | %s | %s |\n", i+1, step.Does, step.Undo, commands)
 	}

@@ -22,7 +22,7 @@ import (
 func TestProgressLineSaysFrozenWhileTheGoalIs(t *testing.T) {
 	t.Parallel()
 	r := rig.NewTiny(t)
-	line := view.Progress{Command: cutover.CommandCutover, Look: fence.Looks(r.Flow.Place)}
+	line := view.Progress{Command: cutover.CommandCutover, Look: fence.WatchSelector(r.Flow.Place)}
 	var shown atomic.Value
 	r.Flow.Watch = func(p side.Progress) { shown.Store(line.Sign(p).State) }
 	r.DuringStall(func() error {

@@ -58,7 +58,7 @@ type Result struct {
 	Report   *Report // the result of a comparison, if one was made
 	// Next lists the possible next commands, also after a refusal. Idle is set if the operator need not run
 	// any of them.
-	Next []Way
+	Next []NextStep
 	Idle bool
 	// Notes are shown to people with the result. They are not stored.
 	Notes []Note
@@ -95,17 +95,17 @@ func (f *Flow) Now() time.Time { return f.env().Now() }
 // Goal returns the Goal's locations and stores, in the form that package side works with.
 func (f *Flow) Goal() *side.Goal { return f.env().Goal() }
 
-// Look reads the Goal's current state. It changes nothing.
-func (f *Flow) Look(ctx context.Context) (Seen, error) { return f.env().ReadAuthority(ctx) }
+// ReadState reads the Goal's current state. It changes nothing.
+func (f *Flow) ReadState(ctx context.Context) (State, error) { return f.env().ReadAuthority(ctx) }
 
-// Recordless returns a refusal if the Goal is frozen and the manifest of the migration that froze it is
+// RequireManifest returns a refusal if the Goal is frozen and the manifest of the migration that froze it is
 // missing. Without that manifest, the migration cannot be finished or undone safely. m is the Goal's current
 // manifest, and may be nil.
-func (f *Flow) Recordless(m *manifest.Manifest) error { return f.env().CheckFrozenHasManifest(m) }
+func (f *Flow) RequireManifest(m *manifest.Manifest) error { return f.env().CheckFrozenHasManifest(m) }
 
 // InStore reports whether the authority is a journal or a database. It is false for Markdown files
 // and when there is no authority.
-func (f *Flow) InStore(seen Seen) bool { return f.env().InStore(seen) }
+func (f *Flow) InStore(seen State) bool { return f.env().InStore(seen) }
 
 // env returns the Flow's current settings for the packages under internal/goal.
 func (f *Flow) env() *observe.Env {

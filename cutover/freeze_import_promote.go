@@ -22,7 +22,7 @@ func (r *run) performFreeze(ctx context.Context) error {
 			err = r.direction().testRenamesBetweenFolders()
 		}
 		if err == nil {
-			err = r.runStepsThrough(ctx, StepBound)
+			err = r.runStepsThrough(ctx, StepRecordLastCommit)
 		}
 		if err != nil {
 			return errors.Join(err, r.undoAndClearIntent(ctx, err))
@@ -54,7 +54,7 @@ func (r *run) performPromote(ctx context.Context) error {
 	if r.direction().isFrozenAfterMismatch() {
 		return refuseToPublishAgain()
 	}
-	return r.runStepsThrough(ctx, StepSettled)
+	return r.runStepsThrough(ctx, StepVerifyAndFinish)
 }
 
 // verifySource verifies the source's history before LoopX's locks are taken, so that only newer
@@ -79,12 +79,12 @@ func (r *run) verifyBothStores(ctx context.Context) error {
 	if r.m.Phase != manifest.PhaseVerified || !isFrozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
 		return nil // an interrupted run has already published the target
 	}
-	for end, bound := range []manifest.Binding{side.Source: r.m.Source, side.Target: r.m.Target} {
+	for end, recorded := range []manifest.Binding{side.Source: r.m.Source, side.Target: r.m.Target} {
 		ref, err := r.g.Endpoint(r.m, side.Role(end)).CurrentRef(side.AccessReadOnly)
 		if err != nil {
 			return err
 		}
-		err = r.g.VerifyContains(ctx, ref, bound)
+		err = r.g.VerifyContains(ctx, ref, recorded)
 		refusal, is := errors.AsType[*hold.Refusal](err)
 		if is && side.Role(end) == side.Target && refusal.Kind == hold.KindUnproved {
 			return refusal.WithRemedy("abort, and migrate again; the source has every commit")

@@ -21,7 +21,7 @@ type Inspection struct {
 	Verdict     fence.Verdict
 	// Position is the Goal's state, and Next lists the possible next commands.
 	Position Position
-	Next     []Way
+	Next     []NextStep
 	// Nothing is set if no file of the Goal was found: its id may be mistyped.
 	Nothing bool
 	Stores  []StoreInspection
@@ -29,8 +29,8 @@ type Inspection struct {
 	Legacy *legacy.Goal
 	Holds  []hold.Hold
 
-	record position.Record
-	sight  position.Sight
+	record position.LoadedManifest
+	sight  position.Facts
 }
 
 // StoreInspection describes a store at its default location after its whole history was verified.
@@ -52,11 +52,11 @@ func (f *Flow) Inspect(ctx context.Context) (Inspection, error) {
 }
 
 func (f *Flow) inspectOnce(ctx context.Context) (Inspection, error) {
-	seen, err := f.Look(ctx)
+	seen, err := f.ReadState(ctx)
 	if err != nil {
 		return Inspection{}, err
 	}
-	record, sight, err := f.env().Observe(ctx)
+	record, gathered, err := f.env().Observe(ctx)
 	if err != nil {
 		return Inspection{}, err
 	}
@@ -87,11 +87,11 @@ func (f *Flow) inspectOnce(ctx context.Context) (Inspection, error) {
 	if err != nil {
 		return inspection, err
 	}
-	around, err := hold.Around(f.Place, f.Registration)
+	around, err := hold.OtherActivity(f.Place, f.Registration)
 	inspection.Holds = append(inspection.Holds, around...)
 	hold.Sort(inspection.Holds)
 	inspection.record = record
-	inspection.sight = sight
+	inspection.sight = gathered
 	inspection.updateStateAndNextSteps(append(strays, inspection.Holds...))
 	return inspection, err
 }
@@ -101,12 +101,12 @@ func (i *Inspection) updateStateAndNextSteps(holds []hold.Hold) {
 	i.sight.Holds = holds
 	i.sight.HoldsAsked = true
 	i.Position = position.Locate(i.record, i.sight)
-	i.Next = i.Position.Ways()
+	i.Next = i.Position.NextSteps()
 }
 
-// Foresee previews the command that an inspection suggests first, so that inspect reports the same obstacles
+// PreviewNextStep previews the command that an inspection suggests first, so that inspect reports the same obstacles
 // as that command would. It adds the preview's holds to the inspection, and returns any other refusal.
-func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
+func (f *Flow) PreviewNextStep(ctx context.Context, inspection *Inspection) error {
 	if err := f.dropHoldIfLoopXReadsFields(ctx, inspection); err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
 
 // inspectMarkdownFiles reads the Markdown files if they are the authority and their location is
 // known, and adds the holds that they would cause.
-func (f *Flow) inspectMarkdownFiles(seen Seen, found *Inspection) error {
+func (f *Flow) inspectMarkdownFiles(seen State, found *Inspection) error {
 	if seen.Verdict.Blocked || f.InStore(seen) || f.Registration.StateFile == "" {
 		return nil
 	}
@@ -154,7 +154,7 @@ func (f *Flow) inspectMarkdownFiles(seen Seen, found *Inspection) error {
 		return err
 	}
 	planner{f: f, seen: seen}.renewAcceptances(found.Legacy, holds)
-	found.Holds = append(found.Holds, hold.Standing(holds)...)
+	found.Holds = append(found.Holds, hold.Blocking(holds)...)
 	if head, err := found.Legacy.Projection(); err == nil {
 		found.Holds = hold.OncePerRecord(append(found.Holds, hold.Head(head, f.Place.GoalID(), "")...))
 	}

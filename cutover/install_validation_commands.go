@@ -38,11 +38,11 @@ func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers 
 			for _, h := range plan.Holds {
 				r.Accept = append(r.Accept, manifest.Accepted{Hold: h.Code, Record: h.Record})
 			}
-			result.Next = []Way{{Do: r}}
+			result.Next = []NextStep{{Do: r}}
 		}
 		return result, err
 	}
-	if err := errors.Join(Held(plan), SamePlan(plan, r)); err != nil {
+	if err := errors.Join(CheckHolds(plan), CheckSamePlan(plan, r)); err != nil {
 		return Result{}, err
 	}
 	for _, offer := range chosen {
@@ -58,7 +58,7 @@ func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers 
 func (f *Flow) alreadyInstalledValidationCommands(r Request) bool {
 	plan := f.newBarePlan(r)
 	plan.Accepted = r.Accept
-	if !r.Execute || len(r.Accept) == 0 || SamePlan(plan, r) != nil {
+	if !r.Execute || len(r.Accept) == 0 || CheckSamePlan(plan, r) != nil {
 		return false
 	}
 	installed, _ := validation.Installed(f.Place, f.Registration.StateFile) // Render reports this error

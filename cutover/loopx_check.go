@@ -184,7 +184,7 @@ func (f *Flow) predictLoopXCompatibility(ctx context.Context, p Plan) *loopx.Rep
 		return c.Report(loopx.Incompatible, loopx.NotUsable, lacks)
 	case c.Release.Known():
 		return c.Report(loopx.Compatible, "", c.Name()+" can use the Goal afterwards"+check.Through(to))
-	case c.Tries(to) && Held(p) == nil:
+	case c.Tries(to) && CheckHolds(p) == nil:
 		return c.Report(loopx.Compatible, "", c.Release.Untested()+", but worked on a disposable copy")
 	}
 	return c.NotChecked(c.Release.Untested())
@@ -192,14 +192,14 @@ func (f *Flow) predictLoopXCompatibility(ctx context.Context, p Plan) *loopx.Rep
 
 // adviseAfterFailedCheck returns the next steps after a move whose check has failed. A rollback does not mend this
 // command's environment.
-func (f *Flow) adviseAfterFailedCheck(ctx context.Context, result Result) []Way {
+func (f *Flow) adviseAfterFailedCheck(ctx context.Context, result Result) []NextStep {
 	current, err := f.env().ReadState(ctx)
 	switch {
 	case err != nil:
 	case loopx.BlamesEnvironment(result.LoopX) && result.LoopX.Remedy != "":
-		return []Way{current.Remedy(result.LoopX.Remedy, Request{Command: "status", CheckLoopX: true})}
+		return []NextStep{current.Remedy(result.LoopX.Remedy, Request{Command: "status", CheckLoopX: true})}
 	case len(result.Next) == 0 || result.Status == "replayed":
-		return current.Ways()
+		return current.NextSteps()
 	}
 	return result.Next
 }

@@ -57,7 +57,7 @@ func TestReaderDuringAMoveWaitsForTheFinalSelector_Slow(t *testing.T) {
 				assert.Equal(t, !tc.noWait, readerWaits, "wrong answer to whether readers wait")
 				assert.Equal(t, !tc.noWait, writersWait, "wrong answer to whether writers wait")
 
-				status, err := r.Flow.Look(t.Context())
+				status, err := r.Flow.ReadState(t.Context())
 				if assert.NoError(t, err, "this program cannot read the Goal") {
 					assert.Equal(t, "migration_frozen", status.Verdict.Reason, "this program does not see the freeze")
 				}

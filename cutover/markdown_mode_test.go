@@ -49,7 +49,7 @@ func TestHardLeaseIsSuggestedForAGoalInLegacyMode(t *testing.T) {
 		inspection, err := r.Flow.Inspect(t.Context())
 
 		require.NoError(t, err)
-		assert.Empty(t, hold.Standing(inspection.Holds), "the Goal is reported as held")
+		assert.Empty(t, hold.Blocking(inspection.Holds), "the Goal is reported as held")
 		require.NotEmpty(t, inspection.Next, "no command is suggested")
 		assert.Equal(t, "hard_lease", inspection.Next[0].Do.HandoffMode, "another mode is suggested")
 	})

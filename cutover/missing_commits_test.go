@@ -23,8 +23,8 @@ import (
 func requireAdoptionRepairs(r *rig.Rig, diagnosis string, holds ...string) {
 	r.Helper()
 	status := r.RunStatus()
-	require.Equal(r.T, hold.KindUnproved, status.Position.Exit(), "wrong exit status for: %s", status.Position.Means())
-	require.Contains(r.T, status.Position.Means(), diagnosis, "wrong diagnosis")
+	require.Equal(r.T, hold.KindUnproved, status.Position.Exit(), "wrong exit status for: %s", status.Position.Describe())
+	require.Contains(r.T, status.Position.Describe(), diagnosis, "wrong diagnosis")
 	var advised []string
 	for _, step := range status.Next {
 		advised = append(advised, step.Do.Command)
@@ -36,7 +36,7 @@ func requireAdoptionRepairs(r *rig.Rig, diagnosis string, holds ...string) {
 	require.NoError(r.T, err, "adopt failed")
 	require.Equal(r.T, holds, accepted, "adopt has the wrong holds")
 	after := r.RunStatus().Position
-	require.True(r.T, after.Live(), "the Goal is not live after adopt: %s", after.Means())
+	require.True(r.T, after.Live(), "the Goal is not live after adopt: %s", after.Describe())
 }
 
 // rewoundStoreCase is a local store that is restored from a backup, and so loses three commits that status saw.
@@ -256,7 +256,7 @@ func TestSecondMigrationIsNotMistakenForALoss_Slow(t *testing.T) {
 
 	found := r.RunStatus().Position
 
-	assert.True(t, found.Live(), "false alarm: %s", found.Means())
+	assert.True(t, found.Live(), "false alarm: %s", found.Describe())
 }
 
 func TestAdoptRecoversFromAFailoverToALaggingStandby_Slow(t *testing.T) {

@@ -42,7 +42,7 @@ func (m *model) checkInvariants(s modelState) {
 }
 
 // checkAdvice checks that a printed command succeeds, ends where it promises, and is documented.
-func (m *model) checkAdvice(s modelState, diagnosis cutover.Position, next cutover.Way) {
+func (m *model) checkAdvice(s modelState, diagnosis cutover.Position, next cutover.NextStep) {
 	command := next.Do.Command
 	if command == "status" && next.Ends == "" {
 		return // it promises nothing
@@ -53,7 +53,7 @@ func (m *model) checkAdvice(s modelState, diagnosis cutover.Position, next cutov
 	}
 
 	row := diagnosis.Row()
-	label := row.Name + ": " + rig.FormatNextSteps([]cutover.Way{next})
+	label := row.Name + ": " + rig.FormatNextSteps([]cutover.NextStep{next})
 	after, ok := m.followAdvice(s, next)
 	if !ok {
 		m.addViolation(s, "%s: the command is refused", label)
@@ -94,7 +94,7 @@ func (m *model) countRecoveryCommands(s modelState, limit int) int {
 }
 
 // followAdvice meets the prerequisite of a printed command, and runs the command.
-func (m *model) followAdvice(s modelState, next cutover.Way) (after modelState, ok bool) {
+func (m *model) followAdvice(s modelState, next cutover.NextStep) (after modelState, ok bool) {
 	if next.Need != "" {
 		s = m.meetPrerequisite(s, next.Need)
 	}

@@ -82,12 +82,12 @@ func (m *model) diagnose(s modelState) cutover.Position {
 	return m.locate(record, m.observeGoal(s, record))
 }
 
-func (m *model) observeManifest(s modelState) position.Record {
+func (m *model) observeManifest(s modelState) position.LoadedManifest {
 	if s.manifestFault == faultDamaged {
-		return position.Record{Err: errors.New("it was edited")}
+		return position.LoadedManifest{Err: errors.New("it was edited")}
 	}
 	if !s.hasReadableManifest() {
-		return position.Record{}
+		return position.LoadedManifest{}
 	}
 
 	from := s.manifest
@@ -128,15 +128,15 @@ func (m *model) observeManifest(s modelState) position.Record {
 			to.Rollback.RestoredAt = to.Rollback.FrozenAt.Add(1)
 		}
 	}
-	return position.Record{Manifest: to}
+	return position.LoadedManifest{Manifest: to}
 }
 
-func (m *model) observeGoal(s modelState, record position.Record) position.Sight {
+func (m *model) observeGoal(s modelState, record position.LoadedManifest) position.Facts {
 	files := m.observeRoot(s)
 	a, b := record.Stores(files)
-	seen := position.Sight{
+	seen := position.Facts{
 		Observation: files,
-		Known:       manifest.Known{Root: manifest.Place{ID: modelRootID}, Copied: s.owner == ownedByOriginalRoot},
+		Known:       manifest.Known{Root: manifest.RootIdentity{ID: modelRootID}, Copied: s.owner == ownedByOriginalRoot},
 		A:           m.observeBoundStore(s, a),
 		B:           m.observeBoundStore(s, b),
 		Begin:       cutover.Request{To: cutover.Target{Kind: m.b}},
@@ -198,7 +198,7 @@ func (m *model) observeSelector(s modelState) fence.SelectorView {
 }
 
 // observeBoundStore observes whichever store a binding names.
-func (m *model) observeBoundStore(s modelState, binding manifest.Binding) position.Glance {
+func (m *model) observeBoundStore(s modelState, binding manifest.Binding) position.StoreStatus {
 	// Markdown, and a journal without a selector, are known only by their kind.
 	anonymous := binding.Identity == ""
 	for _, name := range []string{storeA, storeB} {
@@ -207,15 +207,15 @@ func (m *model) observeBoundStore(s modelState, binding manifest.Binding) positi
 		}
 	}
 	if anonymous {
-		return position.Glance{}
+		return position.StoreStatus{}
 	}
-	return position.Glance{Where: position.WhereHome, Asked: true, Identity: binding.Identity}
+	return position.StoreStatus{Where: position.WhereHome, Asked: true, Identity: binding.Identity}
 }
 
 // observeStore returns what reading the newest commit of A or B would find.
-func (m *model) observeStore(s modelState, name string) position.Glance {
+func (m *model) observeStore(s modelState, name string) position.StoreStatus {
 	store := s.store(name)
-	glance := position.Glance{
+	glance := position.StoreStatus{
 		Where:    store.where,
 		Name:     name,
 		Asked:    true,
@@ -224,7 +224,7 @@ func (m *model) observeStore(s modelState, name string) position.Glance {
 	}
 	switch store.fault {
 	case faultDeleted:
-		return position.Glance{Where: position.WhereNowhere}
+		return position.StoreStatus{Where: position.WhereNowhere}
 	case faultDamaged:
 		glance.Err = &authority.Error{Class: authority.ClassFailed, Reason: authority.ReasonProtocolViolation}
 	case faultUnreachable:
@@ -237,7 +237,7 @@ func (m *model) observeStore(s modelState, name string) position.Glance {
 		glance.Where = position.WhereTwo
 	}
 	if store.where == position.WhereNowhere {
-		return position.Glance{Where: glance.Where, Err: glance.Err}
+		return position.StoreStatus{Where: glance.Where, Err: glance.Err}
 	}
 
 	if store.fenced && m.kind(name) != authority.KindLegacy {

@@ -14,8 +14,8 @@ type model struct {
 
 	// The parts of the real program. A test may replace one with a faulty version.
 	steps  []cutover.Step
-	locate func(position.Record, position.Sight) cutover.Position
-	advise func(cutover.Position) []cutover.Way
+	locate func(position.LoadedManifest, position.Facts) cutover.Position
+	advise func(cutover.Position) []cutover.NextStep
 
 	queue       []modelState
 	reached     map[modelState]modelEdge
@@ -38,9 +38,9 @@ type modelEdge struct {
 func newModel(pair modelPair) *model {
 	return &model{
 		modelPair:     pair,
-		steps:         cutover.Line(),
+		steps:         cutover.Steps(),
 		locate:        position.Locate,
-		advise:        cutover.Position.Ways,
+		advise:        cutover.Position.NextSteps,
 		reached:       map[modelState]modelEdge{},
 		rowsReached:   map[string]bool{},
 		reported:      map[string]bool{},
@@ -95,7 +95,7 @@ var modelRequests = []cutover.Request{
 func (m *model) enqueueCommands(s modelState) {
 	for _, request := range modelRequests {
 		m.execute(s, request, func(after modelState) {
-			m.enqueue(s, rig.FormatNextSteps([]cutover.Way{{Do: request}}), after)
+			m.enqueue(s, rig.FormatNextSteps([]cutover.NextStep{{Do: request}}), after)
 		})
 	}
 }

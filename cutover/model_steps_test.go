@@ -29,7 +29,7 @@ func (m *model) runSteps(s modelState, command string, visit stateVisitor) (afte
 			return before, false
 		}
 		visit(s)
-		if step == cutover.StepSettled && s.manifest.intent == "" {
+		if step == cutover.StepVerifyAndFinish && s.manifest.intent == "" {
 			return s, true
 		}
 	}
@@ -71,7 +71,7 @@ func (m *model) newRun(s *modelState, command string) modelRun {
 // findPendingStep returns the command's first step that is not done. It returns neither a step nor true
 // if the command's last step is missing from the table.
 func (r modelRun) findPendingStep() (name string, finished bool) {
-	last := cutover.StepSettled
+	last := cutover.StepVerifyAndFinish
 	for _, end := range rig.CommandEnds {
 		if end.Command == r.command {
 			last = end.After
@@ -80,7 +80,7 @@ func (r modelRun) findPendingStep() (name string, finished bool) {
 
 	for _, step := range r.model.steps {
 		// An undo neither copies nor compares, because it returns to a store that has every commit.
-		skipped := r.isUndo && (step.Name == cutover.StepLoaded || step.Name == cutover.StepProved)
+		skipped := r.isUndo && (step.Name == cutover.StepCopyRemainder || step.Name == cutover.StepCompareStores)
 		if !skipped && !r.isDone(step.Name) {
 			return step.Name, false
 		}
@@ -94,33 +94,33 @@ func (r modelRun) findPendingStep() (name string, finished bool) {
 // isDone decides from the state alone, as a resumed command must.
 func (r modelRun) isDone(step string) bool {
 	switch step {
-	case cutover.StepRecorded:
+	case cutover.StepRecordStart:
 		lacksFence := isFreezeOrCutover(r.command) && !r.manifest.fenced
 		lacksRollback := r.command == cutover.CommandRollback && !r.manifest.rollback
 		return r.manifest.intent == r.command && !lacksFence && !lacksRollback
-	case cutover.StepFrozen:
+	case cutover.StepFreezeSelector:
 		return r.isPublished() || r.isFrozen()
-	case cutover.StepFenced:
+	case cutover.StepFenceOldStore:
 		nothingToFence := r.isUndo && (!r.from.isInstalled() || r.from.fault == faultDeleted)
 		return r.isPublished() || r.isOldStoreFenced() || nothingToFence
-	case cutover.StepBound:
+	case cutover.StepRecordLastCommit:
 		if r.isUndo {
 			return r.isPublished() || r.from.commits&^r.to.commits&^r.givenUp == 0
 		}
 		return r.isPublished() || r.hasPinnedLastCommit()
-	case cutover.StepLoaded:
+	case cutover.StepCopyRemainder:
 		rebuilt := r.isRollback && r.manifest.rebuilt
 		return r.isPublished() || r.hasReached(manifest.PhaseImported, manifest.PhaseExported) || rebuilt
-	case cutover.StepProved:
+	case cutover.StepCompareStores:
 		return r.isPublished() || r.hasReached(manifest.PhaseVerified, manifest.PhaseExported)
-	case cutover.StepEntered:
+	case cutover.StepInstallNewStore:
 		return r.to.isInstalledWithoutFault()
-	case cutover.StepLeft:
+	case cutover.StepRetireOldStore:
 		movedAway := !r.from.isInstalled() && r.from.where != position.WhereStaged
 		return movedAway || r.isOldStoreRetiredInPlace()
-	case cutover.StepSelected:
+	case cutover.StepPublishSelector:
 		return r.selector == r.toName
-	case cutover.StepOpened:
+	case cutover.StepUnfenceNewStore:
 		return !r.to.fenced
 	}
 	return r.manifest.intent == ""
@@ -129,29 +129,29 @@ func (r modelRun) isDone(step string) bool {
 // runStep reports whether the step succeeded. If not, the caller must discard the state.
 func (r modelRun) runStep(step string) bool {
 	switch step {
-	case cutover.StepRecorded:
+	case cutover.StepRecordStart:
 		r.recordStart()
-	case cutover.StepFrozen:
+	case cutover.StepFreezeSelector:
 		return r.freezeSelector()
-	case cutover.StepFenced:
+	case cutover.StepFenceOldStore:
 		r.from.fenced = true
 		return r.from.fault != faultDeleted && r.from.fault != faultUnreachable
-	case cutover.StepBound:
+	case cutover.StepRecordLastCommit:
 		return r.recordLastCommit()
-	case cutover.StepLoaded:
+	case cutover.StepCopyRemainder:
 		return r.copyRemainder()
-	case cutover.StepProved:
+	case cutover.StepCompareStores:
 		return r.compareStores()
-	case cutover.StepEntered:
+	case cutover.StepInstallNewStore:
 		return r.installNewStore()
-	case cutover.StepLeft:
+	case cutover.StepRetireOldStore:
 		return r.retireOldStore()
-	case cutover.StepSelected:
+	case cutover.StepPublishSelector:
 		return r.publishSelector()
-	case cutover.StepOpened:
+	case cutover.StepUnfenceNewStore:
 		r.to.fenced = false
 		return r.to.fault != faultUnreachable
-	case cutover.StepSettled:
+	case cutover.StepVerifyAndFinish:
 		return r.verifyAndFinish()
 	}
 	return true

@@ -14,8 +14,8 @@ import (
 )
 
 // These tests explore a small in-memory model of a migration exhaustively. Its stores and commands are
-// simulated. The order of the steps (cutover.Line), the diagnosis (position.Locate) and the next commands
-// that status prints (Position.Ways) are the real ones.
+// simulated. The order of the steps (cutover.Steps), the diagnosis (position.Locate) and the next commands
+// that status prints (Position.NextSteps) are the real ones.
 //
 //	model_state_test.go        a state, and which store accepts writes in it
 //	model_observation_test.go  what the program would observe in a state
@@ -75,37 +75,37 @@ func TestModelFindsPlantedMistakes_Slow(t *testing.T) {
 		{
 			name:  "the last commit is recorded before the freeze",
 			pair:  pairJournalToSQLite,
-			plant: plantSwappedSteps(cutover.StepFrozen, cutover.StepBound),
+			plant: plantSwappedSteps(cutover.StepFreezeSelector, cutover.StepRecordLastCommit),
 		},
 		{
 			name:  "the selector is frozen before the intent is saved",
 			pair:  pairJournalToSQLite,
-			plant: plantSwappedSteps(cutover.StepRecorded, cutover.StepFrozen),
+			plant: plantSwappedSteps(cutover.StepRecordStart, cutover.StepFreezeSelector),
 		},
 		{
 			name:  "the old store is not fenced",
 			pair:  pairJournalToServer,
-			plant: plantMissingStep(cutover.StepFenced),
+			plant: plantMissingStep(cutover.StepFenceOldStore),
 		},
 		{
 			name:  "the new store is selected before it is installed",
 			pair:  pairJournalToSQLite,
-			plant: plantSwappedSteps(cutover.StepEntered, cutover.StepSelected),
+			plant: plantSwappedSteps(cutover.StepInstallNewStore, cutover.StepPublishSelector),
 		},
 		{
 			name:  "a server is unfenced before it is selected",
 			pair:  pairJournalToServer,
-			plant: plantSwappedSteps(cutover.StepOpened, cutover.StepSelected),
+			plant: plantSwappedSteps(cutover.StepUnfenceNewStore, cutover.StepPublishSelector),
 		},
 		{
 			name:  "the tail is not copied",
 			pair:  pairJournalToSQLite,
-			plant: plantMissingStep(cutover.StepLoaded),
+			plant: plantMissingStep(cutover.StepCopyRemainder),
 		},
 		{
 			name:  "the old store is not retired",
 			pair:  pairJournalToSQLite,
-			plant: plantMissingStep(cutover.StepLeft),
+			plant: plantMissingStep(cutover.StepRetireOldStore),
 		},
 		{
 			name:  "compare is advised for a missing candidate",
@@ -125,12 +125,12 @@ func TestModelFindsPlantedMistakes_Slow(t *testing.T) {
 		{
 			name:  "lost commits are overlooked",
 			pair:  pairJournalToSQLite,
-			plant: plantWrongObservation(func(seen *position.Sight) { seen.B.End.Cursor += 9 }),
+			plant: plantWrongObservation(func(seen *position.Facts) { seen.B.End.Cursor += 9 }),
 		},
 		{
 			name:  "a store's fence is overlooked",
 			pair:  pairJournalToSQLite,
-			plant: plantWrongObservation(func(seen *position.Sight) { seen.B.Fence = "" }),
+			plant: plantWrongObservation(func(seen *position.Facts) { seen.B.Fence = "" }),
 		},
 	}
 	for _, test := range tests {
@@ -164,19 +164,19 @@ func plantMissingStep(name string) func(*model) {
 // plantWrongAdvice makes one row of the table of positions print another command.
 func plantWrongAdvice(row, command string) func(*model) {
 	return func(m *model) {
-		m.advise = func(p cutover.Position) []cutover.Way {
-			advice := p.Ways()
+		m.advise = func(p cutover.Position) []cutover.NextStep {
+			advice := p.NextSteps()
 			if p.Row().Name != row {
 				return advice
 			}
-			return []cutover.Way{{Do: cutover.Request{Command: command}, Ends: advice[0].Ends}}
+			return []cutover.NextStep{{Do: cutover.Request{Command: command}, Ends: advice[0].Ends}}
 		}
 	}
 }
 
-func plantWrongObservation(falsify func(*position.Sight)) func(*model) {
+func plantWrongObservation(falsify func(*position.Facts)) func(*model) {
 	return func(m *model) {
-		m.locate = func(record position.Record, seen position.Sight) cutover.Position {
+		m.locate = func(record position.LoadedManifest, seen position.Facts) cutover.Position {
 			falsify(&seen)
 			return position.Locate(record, seen)
 		}

@@ -18,7 +18,7 @@ func (f *Flow) outcomeStore() side.Outcomes { return side.Outcomes{Goal: f.Goal(
 // findCompletionInManifests returns the manifest that records this operation as completed, if any. A command
 // leaves such a manifest without an outcome if it is killed just before it stores the outcome. The manifests
 // of earlier migrations are searched too, since a new migration may have begun since.
-func (op Operation) findCompletionInManifests(seen Seen) (manifest.Snapshot, error) {
+func (op Operation) findCompletionInManifests(seen State) (manifest.Snapshot, error) {
 	if m := seen.Snapshot.Manifest; m != nil && m.StepOf(op.Principal, op.OperationID) != nil {
 		return seen.Snapshot, nil
 	}
@@ -89,7 +89,7 @@ func (op Operation) storeRefusal(ctx context.Context, r *hold.Refusal) error {
 // unfinished.
 func (op Operation) storeErrorIfFinal(ctx context.Context, err error) error {
 	refusal := hold.AsRefusal(err)
-	if !refusal.Kind.Decided() {
+	if !refusal.Kind.IsFinal() {
 		return err
 	}
 	return errors.Join(refusal, op.storeRefusal(ctx, refusal))
@@ -182,7 +182,7 @@ func (op Operation) loadManifestOfOutcome(o *manifest.Outcome) (*manifest.Manife
 // describeCurrentState describes the Goal's current state, to be shown with a replayed outcome. A
 // failure to read the state is reported as a fact and does not fail the replay.
 func (op Operation) describeCurrentState(ctx context.Context) map[string]string {
-	seen, err := op.f.Look(ctx)
+	seen, err := op.f.ReadState(ctx)
 	if err != nil {
 		return map[string]string{"unreadable": hold.AsRefusal(err).Reason}
 	}

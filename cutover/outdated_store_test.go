@@ -22,7 +22,7 @@ func resumeRequest() cutover.Request { return cutover.Request{Command: cutover.C
 func requireState(r *rig.Rig, id string) {
 	r.Helper()
 	state := r.PeekAtStatus().Position
-	require.Equal(r.T, id, state.Row().ID, "wrong state: %s", state.Means())
+	require.Equal(r.T, id, state.Row().ID, "wrong state: %s", state.Describe())
 }
 
 func adoptWithHolds(r *rig.Rig, want string) {

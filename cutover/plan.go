@@ -103,9 +103,9 @@ func (p Plan) Digest() (string, error) {
 	return "sha256:" + d.String(), err
 }
 
-// Held returns a refusal if the plan has holds that were not accepted, and nil otherwise.
-func Held(p Plan) error {
-	left := hold.Standing(p.Holds)
+// CheckHolds returns a refusal if the plan has holds that were not accepted, and nil otherwise.
+func CheckHolds(p Plan) error {
+	left := hold.Blocking(p.Holds)
 	if len(left) == 0 {
 		return nil
 	}
@@ -141,12 +141,12 @@ func (pl planner) newPlan() Plan {
 	p := pl.f.newBarePlan(pl.r)
 	p.Phase = pl.seen.Snapshot.Phase()
 	if m := pl.seen.Snapshot.Manifest; m != nil && !startsMigration(pl.r.Command, m.Phase) {
-		bound := pl.seen.Snapshot.Bound()
+		recorded := pl.seen.Snapshot.ForPlanDigest()
 		p.MigrationID = m.MigrationID
-		p.Manifest = bound.Digest
-		p.Source, p.Target = newPlanSide(m.Source), newPlanSide(bound.Manifest.Target)
+		p.Manifest = recorded.Digest
+		p.Source, p.Target = newPlanSide(m.Source), newPlanSide(recorded.Manifest.Target)
 		// Distinguishes a copied runtime root, which has the same manifest.
-		p.Source.Place = Target{Path: pl.f.Place.Root()}.Place()
+		p.Source.Place = Target{Path: pl.f.Place.Root()}.LocationDigest()
 		return p
 	}
 	p.Phase = manifest.PhaseNone
@@ -157,7 +157,7 @@ func (pl planner) newPlan() Plan {
 		Identity:  side.MintIdentity(pl.r.To.Kind, p.GoalID, p.MigrationID),
 		Tenant:    pl.r.To.Tenant,
 		Elsewhere: pl.r.To.Elsewhere(),
-		Place:     pl.r.To.Place(),
+		Place:     pl.r.To.LocationDigest(),
 	}
 	return p
 }
@@ -213,6 +213,6 @@ func describeRollbackGivenUp(previous string, source authority.Kind) string {
 // planner makes the plan for a request, from the Goal's state when the request arrived.
 type planner struct {
 	f    *Flow
-	seen Seen
+	seen State
 	r    Request
 }

@@ -86,7 +86,7 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	p.Holds = append(p.Holds, rehearsal...)
-	p.Limits = pl.r.Demand.Limits(p.Limits)
+	p.Limits = pl.r.Demand.AddDigests(p.Limits)
 	err = pl.addPromotionLoopXHolds(ctx, &p, kept)
 	return p, err
 }
@@ -119,11 +119,11 @@ func (pl planner) addCandidateHolds(ctx context.Context, p *Plan, m *manifest.Ma
 // addFrozenSourceHolds adds a hold for each write behind the fence, and one if the fence was never tested.
 func (pl planner) addFrozenSourceHolds(ctx context.Context, p *Plan, m *manifest.Manifest) error {
 	g := pl.f.Goal()
-	trips, err := g.FindViolations(ctx, m, false)
+	violations, err := g.FindViolations(ctx, m, false)
 	if err != nil {
 		return err
 	}
-	for _, t := range trips {
+	for _, t := range violations {
 		p.Holds = append(p.Holds, pl.writtenSourceHold(t, g.Endpoint(m, side.Source)))
 	}
 	if !slices.ContainsFunc(m.Fence.Probes, func(p manifest.Probe) bool { return p.Refused }) {
@@ -146,13 +146,13 @@ func (pl planner) writtenSourceHold(t side.Violation, source side.Endpoint) hold
 		Code:   "source_written",
 		Record: t.Where,
 		Cursor: t.Cursor,
-		Detail: describeTrip(t),
+		Detail: describeViolation(t),
 		Remedy: remedy,
 	}
 }
 
-// describeTrip says what has changed in a fenced or retired store, and by which operation if that is known.
-func describeTrip(t side.Violation) string {
+// describeViolation says what has changed in a fenced or retired store, and by which operation if that is known.
+func describeViolation(t side.Violation) string {
 	if t.OperationID == "" {
 		return t.Detail
 	}
@@ -174,7 +174,8 @@ func (pl planner) planCutover(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	p.stallLimit = pl.chooseStallLimit(ctx, &p, time.Since(begun))
-	p.Limits = pl.r.Demand.Limits(map[string]string{"max_stall_ms": strconv.FormatInt(p.stallLimit.Milliseconds(), 10)})
+	maxStall := strconv.FormatInt(p.stallLimit.Milliseconds(), 10)
+	p.Limits = pl.r.Demand.AddDigests(map[string]string{"max_stall_ms": maxStall})
 	p.Effects = slices.Concat(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
 	if previous := lastPromotedMigrationID(pl.seen.Snapshot); previous != "" {
 		p.Effects = append(p.Effects, describeRollbackGivenUp(previous, pl.seen.Verdict.Kind))
@@ -348,11 +349,11 @@ func (pl planner) rollbackHolds(
 	if err != nil {
 		return nil, err
 	}
-	trips, err := g.FindViolations(ctx, m, g.Endpoint(m, side.Source).Traits().CanPreCopy)
+	violations, err := g.FindViolations(ctx, m, g.Endpoint(m, side.Source).Traits().CanPreCopy)
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range trips {
+	for _, t := range violations {
 		holds = append(holds, retiredStoreHold(t, m))
 	}
 	long, err := g.JournalSizeHolds(ctx, g.Live(m.Target, side.AccessReadOnly), onto, found.Longest)
@@ -363,10 +364,10 @@ func (pl planner) rollbackHolds(
 	if err != nil {
 		return nil, err
 	}
-	if len(trips) == 0 && found.End.Cursor > m.Source.Cursor {
+	if len(violations) == 0 && found.End.Cursor > m.Source.Cursor {
 		holds = append(holds, pl.retiredDatabaseHolds(ctx, m)...)
 	}
-	around, err := hold.Around(pl.f.Place, pl.f.Registration)
+	around, err := hold.OtherActivity(pl.f.Place, pl.f.Registration)
 	holds = pl.addFolderAndLockHolds(holds, m)
 	holds = hold.OncePerRecord(slices.Concat(holds, long, inServer, around, found.Oversized))
 	hold.Sort(holds)
@@ -376,7 +377,7 @@ func (pl planner) rollbackHolds(
 // retiredStoreHold returns the hold for a retired source that was written to, changed or removed.
 func retiredStoreHold(t side.Violation, m *manifest.Manifest) hold.Hold {
 	h := hold.Hold{Code: hold.RetiredWritten, Record: t.Where, Cursor: t.Cursor, Acceptable: true}
-	h.Detail = describeTrip(t) + "; if you accept this, the rollback rebuilds it from " +
+	h.Detail = describeViolation(t) + "; if you accept this, the rollback rebuilds it from " +
 		m.Target.Kind.Called() + ", and deletes nothing"
 	if t.OperationID == "" { // no writer is known
 		h.Remedy = "find out whether that store had work of its own"
@@ -431,7 +432,7 @@ func selectorChangedError(v fence.SelectorView) error {
 }
 
 // checkStillFrozen refuses a command that needs a frozen Goal if migration m's freeze is gone.
-func checkStillFrozen(seen Seen, m *manifest.Manifest) error {
+func checkStillFrozen(seen State, m *manifest.Manifest) error {
 	if isFrozenByMigration(seen.Observation.Selector, m) {
 		return nil
 	}

@@ -69,7 +69,7 @@ func (f *Flow) extendWaitPastLeases(result Result) {
 	}
 	const longestLease = 24 * time.Hour // LoopX's limit
 	needed := min(result.Plan.leasesEnd.Sub(f.Now()), longestLease).Truncate(time.Minute) + time.Minute
-	if i := slices.IndexFunc(result.Next, func(w Way) bool { return w.Do.Wait > 0 }); i >= 0 {
+	if i := slices.IndexFunc(result.Next, func(w NextStep) bool { return w.Do.Wait > 0 }); i >= 0 {
 		result.Next[i].Do.Wait = max(result.Next[i].Do.Wait, needed)
 	}
 }

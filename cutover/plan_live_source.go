@@ -31,7 +31,7 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	g := pl.f.Goal()
 	source := pl.seen.Authority()
 	traits := g.Endpoint(&manifest.Manifest{Source: source}, side.Source).Traits()
-	if err := hold.FilesAlone(pl.r.WritersStopped, pl.r.HandoffMode); err != nil && !traits.IsMarkdown {
+	if err := hold.RefuseMarkdownFlags(pl.r.WritersStopped, pl.r.HandoffMode); err != nil && !traits.IsMarkdown {
 		return p, err
 	}
 	if err := pl.resolveTargetIdentity(ctx, pl.r.To, &p); err != nil {
@@ -65,7 +65,7 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 		Identity: found.Identity,
 		Tenant:   source.Tenant,
 		// The path distinguishes a copied runtime root, whose store has the same identity.
-		Place: Target{Path: pl.f.Place.Root()}.Place(),
+		Place: Target{Path: pl.f.Place.Root()}.LocationDigest(),
 	}
 	p.pinCommit(&p.Source, found.At)
 	if m := pl.seen.Snapshot.Manifest; found.Copied != 0 {
@@ -95,7 +95,7 @@ func (pl planner) planQuarantineOfAbandonedCopy(ctx context.Context, p *Plan, ta
 }
 
 // checkSupportedMove refuses a plan whose source, target or Goal id rules out a migration.
-func checkSupportedMove(seen Seen, p Plan) error {
+func checkSupportedMove(seen State, p Plan) error {
 	switch {
 	case seen.Verdict.Blocked:
 		refusal := hold.Refuse(hold.KindUnproved, seen.Verdict.Reason,
@@ -180,7 +180,7 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LiveVer
 		}
 		holds = append(holds, long...)
 	}
-	around, err := hold.Around(pl.f.Place, pl.f.Registration)
+	around, err := hold.OtherActivity(pl.f.Place, pl.f.Registration)
 	if err != nil {
 		return nil, err
 	}
@@ -291,7 +291,7 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 	// same id.
 	p.Source = PlanSide{
 		Kind:  pl.seen.Verdict.Kind,
-		Place: Target{Path: pl.f.Place.Root() + "\n" + pl.f.Registration.StateFile}.Place(),
+		Place: Target{Path: pl.f.Place.Root() + "\n" + pl.f.Registration.StateFile}.LocationDigest(),
 	}
 	var found side.LiveVerification
 	if _, err := goal.Projection(); err == nil {
@@ -385,11 +385,11 @@ func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 // wrote, or nil if there is none. The next migration starts from that history, so the function refuses an
 // archive that does not match its recorded digest.
 func (pl planner) verifyArchiveOfLastRollback(ctx context.Context, m *manifest.Manifest) (*manifest.Archive, error) {
-	archive := m.BroughtBack()
+	archive := m.RetainedArchive()
 	if archive == nil {
 		return nil, nil
 	}
-	seal, err := export.ProveArchive(ctx, filepath.Join(pl.f.Place.Root(), filepath.FromSlash(archive.Where)))
+	seal, err := export.VerifyFile(ctx, filepath.Join(pl.f.Place.Root(), filepath.FromSlash(archive.Where)))
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -410,7 +410,7 @@ func (pl planner) verifyArchiveOfLastRollback(ctx context.Context, m *manifest.M
 
 // useRecordedStateFile makes later commands of a migration from Markdown files use the state file
 // that the migration began with, whatever their flags say.
-func (f *Flow) useRecordedStateFile(seen Seen, r Request) error {
+func (f *Flow) useRecordedStateFile(seen State, r Request) error {
 	m := seen.Snapshot.Manifest
 	if m == nil || startsMigration(r.Command, m.Phase) || !f.Goal().Endpoint(m, side.Source).Traits().IsMarkdown {
 		return nil

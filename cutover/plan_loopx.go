@@ -41,7 +41,7 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	projection, err := pl.loadLiveHead(ctx, p)
-	if err != nil && Held(p) == nil { // otherwise a hold already explains why the files cannot be read
+	if err != nil && CheckHolds(p) == nil { // otherwise a hold already explains why the files cannot be read
 		return p, err
 	}
 	layout := loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: pl.seen.Observation.WriterFence.Schema}
@@ -168,7 +168,7 @@ func (pl planner) addPromotionLoopXHolds(ctx context.Context, p *Plan, source si
 		return err
 	}
 	projection, err := pl.f.loadHeadState(ctx, source)
-	if err != nil && Held(*p) == nil {
+	if err != nil && CheckHolds(*p) == nil {
 		return err
 	}
 	m := pl.seen.Snapshot.Manifest

@@ -33,8 +33,8 @@ func (pl planner) serverHolds(ctx context.Context, from, to manifest.Binding) (h
 	server.Identity = "" // open the server whatever its identity; the plan checks that separately
 	g := pl.f.Goal()
 	err = g.With(ctx, g.Live(server, side.AccessReadOnly), func(store side.History) error {
-		lister, able := store.(capability.ForeignObjectLister)
-		if !able {
+		lister, ok := store.(capability.ForeignObjectLister)
+		if !ok {
 			return nil
 		}
 		all, onDelete, err := lister.ForeignObjects(ctx)
@@ -79,7 +79,7 @@ func foreignObjectHolds(objects []string, consequence string) (holds []hold.Hold
 func (pl planner) checkServerCanFence(ctx context.Context, server manifest.Binding) error {
 	g := pl.f.Goal()
 	server.Identity = ""
-	store := g.Endpoint(&manifest.Manifest{Source: server, Lead: pl.seen.Snapshot.Lead()}, side.Source)
+	store := g.Endpoint(&manifest.Manifest{Source: server, Lead: pl.seen.Snapshot.Ownership()}, side.Source)
 	err := side.AwaitTransactions(ctx, store)
 	if hold.AsRefusal(err).Reason == "database_copy" {
 		return err
@@ -120,7 +120,7 @@ func (pl planner) retiredDatabaseHolds(ctx context.Context, m *manifest.Manifest
 		return nil
 	}
 	_ = g.With(ctx, retired, func(store side.History) error { // Tripped reports a store that cannot be read
-		if tester, able := store.(capability.ObstacleFinder); able {
+		if tester, ok := store.(capability.ObstacleFinder); ok {
 			if obstacle, _ := tester.Obstacle(ctx); obstacle != "" {
 				holds = []hold.Hold{{
 					Code:   foreignObject,

@@ -44,7 +44,7 @@ func (f *Flow) previewNotesOnSizes(ctx context.Context, p Plan) []Note {
 	g := f.Goal()
 	ref := g.Live(manifest.Binding{Kind: server.Kind, Tenant: server.Tenant}, side.AccessReadOnly)
 	err := g.With(ctx, ref, func(store side.History) (err error) {
-		if reader, able := store.(capability.FootprintReader); able {
+		if reader, ok := store.(capability.FootprintReader); ok {
 			s.format, s.stored, s.statementTimeout, err = reader.Footprint(ctx)
 		}
 		return err

@@ -100,7 +100,7 @@ func TestFleetForecastsTheTurnOnlyInPreviews(t *testing.T) {
 
 			inspection, err := r.Flow.Inspect(t.Context())
 			require.NoError(t, err)
-			require.NoError(t, r.Flow.Foresee(t.Context(), &inspection))
+			require.NoError(t, r.Flow.PreviewNextStep(t.Context(), &inspection))
 
 			byInspect := countForecasts()
 			assert.Equal(t, inFleet, byInspect == 0, "inspect made %d forecasts", byInspect)

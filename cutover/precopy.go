@@ -62,7 +62,7 @@ func (d direction) preCopyStore(ctx context.Context) error {
 func (d direction) verifyPreCopy(ctx context.Context, end authority.Bookmark) (side.Verification, error) {
 	r := d.run
 	// A gate counts from a commit that is recorded only afterwards.
-	if !d.to.Traits().InServer || r.request.Parity.Gated() {
+	if !d.to.Traits().InServer || r.request.Parity.RequiresCoverage() {
 		return d.verifyCandidate(ctx)
 	}
 	afterCopy := *r.m
@@ -120,7 +120,7 @@ func (d direction) preCopyRetainedHistory(ctx context.Context) error {
 	d.run.preCopied = copied.End
 	d.run.oldVerified = &side.Verification{Lineage: copied}
 	d.run.newVerified = &candidate
-	return bootstrap.Done(copied, candidate.Lineage)
+	return bootstrap.CheckEqual(copied, candidate.Lineage)
 }
 
 // prepareMarkdownCutover shortens the downtime of a cutover from Markdown files. Before the freeze, it does
@@ -180,11 +180,11 @@ func (d direction) preCopyRollback(ctx context.Context) error {
 	}
 	live.Moving = true
 	if r.oldVerified == nil {
-		proof, err := r.g.Verify(ctx, live, nil, r.m.Intent.Through)
+		verified, err := r.g.Verify(ctx, live, nil, r.m.Intent.Through)
 		if err != nil {
 			return err
 		}
-		r.oldVerified = &proof
+		r.oldVerified = &verified
 	}
 	if files, is := d.to.(historyRetainer); is {
 		return files.StageArchive(ctx, live)
@@ -230,7 +230,7 @@ func (d direction) preCopyRollback(ctx context.Context) error {
 
 // skipsPreCopy reports whether a rollback into PostgreSQL compares the stores in full during the downtime.
 func (d direction) skipsPreCopy() bool {
-	return d.isRollbackToServer() && (d.from.Traits().InServer || d.run.request.Parity.Gated())
+	return d.isRollbackToServer() && (d.from.Traits().InServer || d.run.request.Parity.RequiresCoverage())
 }
 
 // pinnedCommit returns the commit that the running command's plan pinned in the live store's

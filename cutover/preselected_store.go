@@ -49,7 +49,7 @@ func (f *Flow) findPreselectedStore(
 	selected *fence.Selection,
 ) (found preselectedStore, holds []hold.Hold, err error) {
 	if slices.Contains(strays, strayJournal) {
-		holds = hold.Beside([]string{strayJournal}, f.Place)
+		holds = hold.UnusedStores([]string{strayJournal}, f.Place)
 	}
 	var database side.Verification
 	var unreadable error

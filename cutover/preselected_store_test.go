@@ -261,7 +261,7 @@ func TestStatusNeedsNoHandworkAfterAKillBetweenSelectorAndDatabase(t *testing.T)
 	state := r.PeekAtStatus().Position
 
 	assert.Equal(t, position.WhereStaged, state.B.Where, "the empty database counts as the target")
-	assert.Empty(t, state.Ways()[0].Need, "the first step has a prerequisite")
+	assert.Empty(t, state.NextSteps()[0].Need, "the first step has a prerequisite")
 	r.Run(cutover.Request{Command: cutover.CommandResume})
 	r.RequireAuthority(authority.KindSQLite)
 }

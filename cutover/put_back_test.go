@@ -290,7 +290,7 @@ func (r *putBackRig) listDistinctBeginnings() (commands []string) {
 }
 
 // typeCommand returns the command if its preview has a plan, and otherwise the step that it leads to.
-func (r *putBackRig) typeCommand(command string) cutover.Way {
+func (r *putBackRig) typeCommand(command string) cutover.NextStep {
 	request := cutover.Request{Command: command}
 	switch command {
 	case "status", "write":
@@ -302,7 +302,7 @@ func (r *putBackRig) typeCommand(command string) cutover.Way {
 	preview, err := r.TryDispatch(request)
 	switch {
 	case err == nil, command == cutover.CommandAdopt && preview.Plan != nil:
-		return cutover.Way{Do: request}
+		return cutover.NextStep{Do: request}
 	case len(preview.Next) == 0 || r.PeekAtStatus().Position.Live():
 		return r.askStatus()
 	}
@@ -310,10 +310,10 @@ func (r *putBackRig) typeCommand(command string) cutover.Way {
 }
 
 // askStatus returns the first step that status prints, or no command if it finds nothing wrong.
-func (r *putBackRig) askStatus() cutover.Way {
+func (r *putBackRig) askStatus() cutover.NextStep {
 	status := r.PeekAtStatus()
 	if status.Health.Err() == nil {
-		return cutover.Way{}
+		return cutover.NextStep{}
 	}
 	r.Logf("status: %v", status.Health.Err())
 	require.NotEmpty(r.T, status.Next, "status prints no step")
@@ -346,9 +346,9 @@ func namesLoss(h hold.Hold) bool {
 }
 
 // requireRecovery follows the printed commands until status passes, or a hold names a loss.
-func (r *putBackRig) requireRecovery(step cutover.Way) {
+func (r *putBackRig) requireRecovery(step cutover.NextStep) {
 	for n := 0; step.Do.Command != ""; n++ {
-		r.Logf("step: %s", rig.FormatNextSteps([]cutover.Way{step}))
+		r.Logf("step: %s", rig.FormatNextSteps([]cutover.NextStep{step}))
 		require.Less(r.T, n, 5, "the printed commands go in a circle")
 		if strings.Contains(step.Need, "take ownership") || strings.Contains(step.Need, "--take-the-lead") {
 			step.Do = cutover.Request{Command: cutover.CommandAdopt, TakeLead: true}

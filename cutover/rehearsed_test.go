@@ -86,14 +86,14 @@ func TestPromoteAcceptsOnlyAMatchingRehearsal_Slow(t *testing.T) {
 	r := rig.New(t, "goal-file-v1")
 	r.Flow.Program = "loopx-migrate v1.0.0"
 	r.RunThroughCompare(authority.KindSQLite)
-	promoteWith := func(demand hold.Demand) cutover.Request {
+	promoteWith := func(demand hold.Prerequisites) cutover.Request {
 		return cutover.Request{Command: cutover.CommandPromote, Demand: demand}
 	}
 
 	assertOutdatedRehearsalsHold(r, cutover.Request{Command: cutover.CommandPromote})
 
 	t.Run("required but missing", func(t *testing.T) {
-		r.In(t).RequireRefusal(promoteWith(hold.Demand{Required: true}), hold.KindRefused, hold.RehearsalMissing)
+		r.In(t).RequireRefusal(promoteWith(hold.Prerequisites{Required: true}), hold.KindRefused, hold.RehearsalMissing)
 	})
 
 	t.Run("within a raised age limit", func(t *testing.T) {
@@ -101,7 +101,7 @@ func TestPromoteAcceptsOnlyAMatchingRehearsal_Slow(t *testing.T) {
 		rehearsal := newPassedRehearsal(r, authority.KindSQLite)
 		rehearsal.FinishedAt = time.Now().Add(-25 * time.Hour)
 
-		r.Run(promoteWith(hold.Demand{Rehearsed: rehearsal, Required: true, MaxAge: 26 * time.Hour}))
+		r.Run(promoteWith(hold.Prerequisites{Rehearsed: rehearsal, Required: true, MaxAge: 26 * time.Hour}))
 
 		r.RequireAuthority(authority.KindSQLite)
 	})

@@ -26,7 +26,7 @@ func (op Operation) checkStoreNotReplaced(ctx context.Context, m *manifest.Manif
 			continue
 		}
 		const replaced = "the outcome of operation %s is for the store %s, which has been replaced by %s"
-		if seen, err := op.f.Look(ctx); err == nil && seen.Verdict.Reason == "selected_store_mismatch" {
+		if seen, err := op.f.ReadState(ctx); err == nil && seen.Verdict.Reason == "selected_store_mismatch" {
 			return hold.Refuse(hold.KindUnproved, seen.Verdict.Reason,
 				replaced, op.OperationID, named.Identity, now.Identity)
 		}

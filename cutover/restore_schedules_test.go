@@ -226,7 +226,7 @@ func (r *timelineRig) recoverAsOperator(rng *rand.Rand, scope restoreScope) (los
 			return lossReported, true
 		}
 
-		runnable := slices.DeleteFunc(status.Next, func(next cutover.Way) bool {
+		runnable := slices.DeleteFunc(status.Next, func(next cutover.NextStep) bool {
 			return next.Need != "" || next.Do.Command == "export"
 		})
 		switch {

@@ -153,7 +153,7 @@ func TestGoalOnAServerRecoversFromARestoredBackup_Slow(t *testing.T) {
 func requireDetachLeavesServerOpen(r *rig.Rig) {
 	r.Helper()
 	steps := r.PeekAtStatus().Next
-	detach := slices.IndexFunc(steps, func(step cutover.Way) bool { return step.Do.Detach })
+	detach := slices.IndexFunc(steps, func(step cutover.NextStep) bool { return step.Do.Detach })
 	require.NotEqual(r.T, -1, detach, "status does not offer to detach: %s", rig.FormatNextSteps(steps))
 	before := r.DescribeServer()
 	require.Contains(r.T, before, "Open:true", "the server was not open at the start")

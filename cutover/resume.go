@@ -18,7 +18,7 @@ func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 		return f.replayOutcomeOrRefuse(ctx, r, err)
 	}
 	before, _ := f.Folder.Load() // planResume reports an unreadable manifest
-	result, err := f.Once(ctx, r, Deed{
+	result, err := f.Once(ctx, r, Action{
 		Plan: func(ctx context.Context) (Plan, error) { return f.planResume(ctx, r) },
 		Do:   func(ctx context.Context, _ Operation) (Result, error) { return f.executeResume(ctx, r) },
 	})
@@ -32,7 +32,7 @@ func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 
 // keepOptionsOfUndoneCommand updates the suggested next steps after a resume. If one of them repeats the
 // command that was interrupted, it gets that command's original options from manifest m. m may be nil.
-func keepOptionsOfUndoneCommand(next []Way, m *manifest.Manifest) {
+func keepOptionsOfUndoneCommand(next []NextStep, m *manifest.Manifest) {
 	for i := range next {
 		if do := &next[i].Do; m != nil && m.Intent != nil && do.Command == m.Intent.Command {
 			do.MaxStall = max(do.MaxStall, time.Duration(m.Intent.MaxStallMillis)*time.Millisecond)
@@ -47,11 +47,11 @@ func keepOptionsOfUndoneCommand(next []Way, m *manifest.Manifest) {
 // planResume plans to finish the interrupted command. If there is none, it plans to repair a
 // mismatch between the manifest, the selector and the fences.
 func (f *Flow) planResume(ctx context.Context, r Request) (Plan, error) {
-	seen, err := f.Look(ctx)
+	seen, err := f.ReadState(ctx)
 	if err != nil {
 		return Plan{}, err
 	}
-	if err := f.Recordless(seen.Snapshot.Manifest); err != nil {
+	if err := f.RequireManifest(seen.Snapshot.Manifest); err != nil {
 		return Plan{}, err
 	}
 	m := seen.Snapshot.Manifest
@@ -64,13 +64,13 @@ func (f *Flow) planResume(ctx context.Context, r Request) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	repair := current.Mends()
+	repair := current.NeededFix()
 	isOpen := m != nil && !m.Phase.Closed() && m.Phase != manifest.PhasePromoted
-	if repair == position.MendNothing && isOpen {
+	if repair == position.FixNothing && isOpen {
 		return Plan{}, hold.Refuse(hold.KindRefused, "nothing_to_resume",
 			"its move to %s is unfinished, but needs its next command and not resume", m.Target.Kind.Called())
 	}
-	if repair == position.MendNothing {
+	if repair == position.FixNothing {
 		return Plan{}, nothingToResumeError()
 	}
 	p.Effects = []string{repairEffects[repair]}
@@ -87,7 +87,7 @@ func (f *Flow) executeResume(ctx context.Context, r Request) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
-		if current.Mends() != position.MendFence {
+		if current.NeededFix() != position.FixFence {
 			return Result{}, nothingToResumeError()
 		}
 		return f.liftFenceFromAuthority(ctx)

@@ -14,38 +14,38 @@ import (
 
 // repairs maps each inconsistency that resume can repair to its repair. Each repair is safe to
 // repeat.
-var repairs = map[position.Mend]func(*run, context.Context) error{
-	position.MendFence:     (*run).liftLeftoverFence,
-	position.MendRecord:    (*run).closeOutdatedManifest,
-	position.MendPromotion: (*run).recordMissedPromotion,
-	position.MendFrozen:    (*run).undoUnrecordedFreeze,
-	position.MendSelector:  (*run).republishSelector,
+var repairs = map[position.Fix]func(*run, context.Context) error{
+	position.FixFence:     (*run).liftLeftoverFence,
+	position.FixManifest:  (*run).closeOutdatedManifest,
+	position.FixPromotion: (*run).recordMissedPromotion,
+	position.FixFrozen:    (*run).undoUnrecordedFreeze,
+	position.FixSelector:  (*run).republishSelector,
 }
 
 // repairEffects describe the repairs in a preview.
-var repairEffects = map[position.Mend]string{
-	position.MendFence:     "lift the fence that was left in the live store",
-	position.MendRecord:    "close the manifest, which is older than the Goal's return to the source",
-	position.MendPromotion: "verify both stores, and record in the manifest the promotion that the selector shows",
-	position.MendFrozen:    "return the Goal to the store that had it before the freeze",
-	position.MendSelector:  "publish the selector again, if its store has the commits that the manifest records",
+var repairEffects = map[position.Fix]string{
+	position.FixFence:     "lift the fence that was left in the live store",
+	position.FixManifest:  "close the manifest, which is older than the Goal's return to the source",
+	position.FixPromotion: "verify both stores, and record in the manifest the promotion that the selector shows",
+	position.FixFrozen:    "return the Goal to the store that had it before the freeze",
+	position.FixSelector:  "publish the selector again, if its store has the commits that the manifest records",
 }
 
 // liftFenceFromAuthority lifts a loopx-migrate fence that remains in the selected store although no open migration or
 // rollback needs it. Any other store keeps its fence. It needs no manifest.
 func (f *Flow) liftFenceFromAuthority(ctx context.Context) (Result, error) {
-	seen, err := f.Look(ctx)
+	seen, err := f.ReadState(ctx)
 	if err != nil {
 		return Result{}, err
 	}
-	m, end := seen.Snapshot.Manifest, side.Target
+	m, role := seen.Snapshot.Manifest, side.Target
 	if m == nil || !selectorNamesTarget(seen.Observation.Selector, m) {
 		// PostgreSQL changes a fence only for the Goal's owner.
-		m, end = &manifest.Manifest{Source: seen.Authority(), Lead: seen.Snapshot.Lead()}, side.Source
+		m, role = &manifest.Manifest{Source: seen.Authority(), Lead: seen.Snapshot.Ownership()}, side.Source
 	}
 	result := Result{Facts: map[string]string{"authority": string(seen.Verdict.Kind)}}
-	store := f.Goal().Endpoint(m, end)
-	found := f.Goal().LocateStore(ctx, m, end)
+	store := f.Goal().Endpoint(m, role)
+	found := f.Goal().LocateStore(ctx, m, role)
 	if found.Err != nil || !fenceid.IsOurs(found.Fence) {
 		return result, found.Err
 	}
@@ -70,7 +70,7 @@ func (r *run) repairInconsistency(ctx context.Context) error {
 	if err := current.Refusal(r.request); err != nil {
 		return err
 	}
-	do := repairs[current.Mends()]
+	do := repairs[current.NeededFix()]
 	if do == nil {
 		return nothingToResumeError()
 	}
@@ -107,7 +107,7 @@ func (r *run) closeOutdatedManifest(ctx context.Context) error {
 // recordMissedPromotion updates an outdated manifest to the promotion that the selector shows, and
 // verifies both stores.
 func (r *run) recordMissedPromotion(ctx context.Context) error {
-	if bound, err := side.CompleteRestoredManifest(ctx, r.g, r.snap); !bound {
+	if recorded, err := side.CompleteRestoredManifest(ctx, r.g, r.snap); !recorded {
 		return err
 	}
 	r.addMissingFreezeToManifest(fence.ReadSelector(r.f.Place))
@@ -158,7 +158,7 @@ func (r *run) addMissingFreezeToManifest(v fence.SelectorView) {
 		if v.State == fence.SelectorFrozen {
 			r.m.Selector = v.Frozen.Original
 		}
-		if writers, standing := fence.StandingImport(r.f.Place); standing && r.direction().from.Traits().IsMarkdown {
+		if writers, standing := fence.EngagedImport(r.f.Place); standing && r.direction().from.Traits().IsMarkdown {
 			r.m.Fence.Import = &manifest.Import{OperationID: writers.OperationID, PlanDigest: writers.Plan}
 		}
 	}
@@ -167,17 +167,17 @@ func (r *run) addMissingFreezeToManifest(v fence.SelectorView) {
 // republishSelector writes a lost selector again, for the store that is the authority according to the
 // manifest. It verifies that store first.
 func (r *run) republishSelector(ctx context.Context) error {
-	end, bound := side.Source, r.m.Source
+	role, recorded := side.Source, r.m.Source
 	if r.m.Phase == manifest.PhasePromoted {
-		end, bound = side.Target, r.m.Target
+		role, recorded = side.Target, r.m.Target
 	}
-	if err := r.g.Endpoint(r.m, end).MoveBack(ctx); err != nil {
+	if err := r.g.Endpoint(r.m, role).MoveBack(ctx); err != nil {
 		return err
 	}
-	if err := r.verifyAgainstManifest(ctx, end, bound); err != nil {
+	if err := r.verifyAgainstManifest(ctx, role, recorded); err != nil {
 		return err
 	}
-	if end == side.Target {
+	if role == side.Target {
 		return fence.Select(r.f.Place, selectorForTarget(r.m))
 	}
 	source := r.g.Endpoint(r.m, side.Source)
@@ -189,12 +189,12 @@ func (r *run) republishSelector(ctx context.Context) error {
 
 // verifyAgainstManifest verifies that the source or target, at its default location, contains the
 // history that the manifest records for it.
-func (r *run) verifyAgainstManifest(ctx context.Context, end side.Role, bound manifest.Binding) error {
-	inPlace, err := r.g.Endpoint(r.m, end).Ref(side.DefaultLocation, side.AccessReadOnly)
-	if err != nil || bound.Cursor == 0 || r.g.Endpoint(r.m, end).Traits().IsMarkdown {
+func (r *run) verifyAgainstManifest(ctx context.Context, role side.Role, recorded manifest.Binding) error {
+	inPlace, err := r.g.Endpoint(r.m, role).Ref(side.DefaultLocation, side.AccessReadOnly)
+	if err != nil || recorded.Cursor == 0 || r.g.Endpoint(r.m, role).Traits().IsMarkdown {
 		return err
 	}
-	return r.g.VerifyContains(ctx, inPlace, bound)
+	return r.g.VerifyContains(ctx, inPlace, recorded)
 }
 
 func (r *run) liftLeftoverFence(ctx context.Context) error {
@@ -210,7 +210,7 @@ func (f *Flow) verifyFrozenSource(ctx context.Context) (*fence.Frozen, manifest.
 	if err != nil {
 		return nil, manifest.Binding{}, err
 	}
-	source, _ := position.Record{}.Stores(o)
+	source, _ := position.LoadedManifest{}.Stores(o)
 	refusal := hold.Refuse(hold.KindRefused, "record_missing",
 		"--without-record returns a frozen Goal to its store from before the freeze, and that store is not at its default location, or is in PostgreSQL").
 		WithRemedy("restore the migration folder from a backup")
@@ -241,7 +241,7 @@ func (f *Flow) unfreezeWithoutManifest(ctx context.Context) (authority.Kind, err
 		return "", err
 	}
 	store := f.Goal().Endpoint(&manifest.Manifest{Source: manifest.Binding{Kind: source.Kind}}, side.Source)
-	if writers, standing := fence.StandingImport(f.Place); standing && store.Traits().IsMarkdown {
+	if writers, standing := fence.EngagedImport(f.Place); standing && store.Traits().IsMarkdown {
 		return source.Kind, writers.Lift(f.Place)
 	}
 	return source.Kind, store.Unfence(ctx, frozen.FenceID)
@@ -250,7 +250,7 @@ func (f *Flow) unfreezeWithoutManifest(ctx context.Context) (authority.Kind, err
 // planAbortWithoutManifest handles the two kinds of abort that use no manifest: abort --without-record, and
 // an abort that only lifts a leftover fence from the authority. It returns the command to pass to
 // [Flow.Once], or nil for any other request.
-func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Deed, error) {
+func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Action, error) {
 	if r.Command != CommandAbort {
 		return nil, nil
 	}
@@ -264,9 +264,9 @@ func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Deed, 
 		GoalID:        f.Place.GoalID(),
 		OperationID:   r.OperationID,
 		// Only the path tells two Goals with one id apart.
-		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()},
+		Source: PlanSide{Place: Target{Path: f.Place.Root()}.LocationDigest()},
 	}
-	d := &Deed{Plan: func(context.Context) (Plan, error) { return plan, nil }}
+	d := &Action{Plan: func(context.Context) (Plan, error) { return plan, nil }}
 	switch {
 	case r.WithoutRecord:
 		plan.Effects = []string{
@@ -283,8 +283,8 @@ func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Deed, 
 			kind, err := f.unfreezeWithoutManifest(ctx)
 			return Result{Facts: map[string]string{"authority": string(kind)}}, err
 		}
-	case p.Mends() == position.MendFence:
-		plan.Effects = []string{"lift the fence that was left in the " + string(p.Leading().Kind) + " store"}
+	case p.NeededFix() == position.FixFence:
+		plan.Effects = []string{"lift the fence that was left in the " + string(p.AuthorityBinding().Kind) + " store"}
 		d.Do = func(ctx context.Context, _ Operation) (Result, error) { return f.liftFenceFromAuthority(ctx) }
 	default:
 		return nil, nil

@@ -99,7 +99,7 @@ func TestLateCommitIsArchivedWithProgress(t *testing.T) {
 	r.Run(rig.RollbackToMarkdown())
 
 	archive := filepath.Join(r.Flow.Place.Root(), r.ReadManifest().Rollback.Archive.Where)
-	seal, err := export.ProveArchive(t.Context(), archive)
+	seal, err := export.VerifyFile(t.Context(), archive)
 	require.NoError(t, err)
 	assert.Equal(t, late.Cursor, seal.Cursor, "the archive lacks the late commit")
 	assert.EqualValues(t, 2, reads.Load(), "writing the archive and reading it back must each report progress")

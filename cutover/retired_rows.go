@@ -103,8 +103,8 @@ func (r *run) quarantineRetiredRows(ctx context.Context) error {
 	}
 	r.facts["abandoned_copy"] = rows.leftBy
 	return r.g.With(ctx, ref, func(store side.History) error {
-		server, able := store.(side.ServerStore)
-		if !able {
+		server, ok := store.(side.ServerStore)
+		if !ok {
 			return hold.Refuse(hold.KindRefused, "store_cannot_stand", "the %s store has no candidates", ref.Kind)
 		}
 		_, err := server.SetAside(ctx, rows.fenceID()) // the server checks the owner and the fence again

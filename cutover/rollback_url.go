@@ -65,6 +65,6 @@ func (r *run) isSourceAt(ctx context.Context, url string) (bool, error) {
 // hasTriedAnotherDatabase reports whether an aborted migration has replaced the source's saved URL with its target's.
 func (r *run) hasTriedAnotherDatabase() bool {
 	return slices.ContainsFunc(records.Manifests(r.f.Folder, nil), func(m *manifest.Manifest) bool {
-		return m.Previous == r.m.MigrationID && m.Served() && m.Target.Identity != r.m.Source.Identity
+		return m.Previous == r.m.MigrationID && m.UsesServer() && m.Target.Identity != r.m.Source.Identity
 	})
 }

@@ -92,7 +92,7 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 	}
 	// Forget the lost store's last commit, but keep its lease epochs for skipLeaseEpochsOfLostStore.
 	if seen, _ := r.f.Folder.Seen(); r.direction().from.Traits().IsMarkdown && len(seen.Epochs) > 0 {
-		if err := r.f.Folder.Forget(manifest.Seen{Epochs: seen.Epochs}); err != nil {
+		if err := r.f.Folder.ResetSeen(manifest.Seen{Epochs: seen.Epochs}); err != nil {
 			return err
 		}
 	}

@@ -145,7 +145,7 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 }
 
 func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Result, error) {
-	seen, err := f.Look(ctx)
+	seen, err := f.ReadState(ctx)
 	if err != nil {
 		return Result{}, err
 	}
@@ -237,7 +237,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 	if run != nil {
 		defer func() { result.begunOperation = op.OperationID }()
 	}
-	if err != nil && run != nil && !hold.AsRefusal(err).Kind.Decided() {
+	if err != nil && run != nil && !hold.AsRefusal(err).Kind.IsFinal() {
 		return Result{}, err
 	}
 	if err != nil {
@@ -255,7 +255,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 		run.facts = step.Facts
 		return op.storeCompletedOutcome(ctx, run, step.Phase)
 	}
-	if run.m.Leads() { // it has added Manifest.Lead, which an older release did not write
+	if run.m.EnsureOwnership() { // it has added Manifest.Lead, which an older release did not write
 		err = errors.Join(run.saveHostPaths(), run.saveManifest())
 	}
 	if err == nil {
@@ -306,7 +306,7 @@ func (op Operation) storeOrExplainFailure(ctx context.Context, err error, run *r
 // After an error, no lock is held and no new intent is saved. The run is then nil, unless an
 // earlier run's intent remains.
 func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*run, error) {
-	seen, err := op.f.Look(ctx)
+	seen, err := op.f.ReadState(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -381,7 +381,7 @@ func newManifest(plan Plan, before manifest.Snapshot) *manifest.Manifest {
 		SchemaVersion: manifest.SchemaVersion,
 		MigrationID:   plan.MigrationID,
 		GoalID:        plan.GoalID,
-		Lead:          before.Lead(),
+		Lead:          before.Ownership(),
 		Phase:         manifest.PhasePlanned,
 		Source:        bind(plan.Source),
 		Previous:      lastPromotedMigrationID(before),
@@ -401,13 +401,13 @@ func (r *run) continueOwnership(ctx context.Context, previous *manifest.Manifest
 	if err != nil {
 		return err
 	}
-	r.m.Lead = records.LastLead(r.f.Folder, previous, server.Tenant, now)
+	r.m.Lead = records.LastOwnership(r.f.Folder, previous, server.Tenant, now)
 	return nil
 }
 
 // checkPlanMatchesPreview makes the plan again, and returns an error if it differs from the preview
 // or has open holds.
-func (f *Flow) checkPlanMatchesPreview(ctx context.Context, c stepCommand, r Request, seen Seen) (Plan, error) {
+func (f *Flow) checkPlanMatchesPreview(ctx context.Context, c stepCommand, r Request, seen State) (Plan, error) {
 	if err := f.checkCommandMayBegin(r, seen); err != nil {
 		return Plan{}, err
 	}
@@ -415,11 +415,11 @@ func (f *Flow) checkPlanMatchesPreview(ctx context.Context, c stepCommand, r Req
 	if err != nil {
 		return Plan{}, err
 	}
-	return plan, errors.Join(Held(plan), SamePlan(plan, r))
+	return plan, errors.Join(CheckHolds(plan), CheckSamePlan(plan, r))
 }
 
-// SamePlan returns a refusal unless p has the digest of the previewed plan that r names.
-func SamePlan(p Plan, r Request) error {
+// CheckSamePlan returns a refusal unless p has the digest of the previewed plan that r names.
+func CheckSamePlan(p Plan, r Request) error {
 	digest, err := p.Digest()
 	if err != nil || digest == r.PlanDigest {
 		return err
@@ -435,8 +435,8 @@ func describeOtherDigest(given string) string {
 }
 
 // checkAuthorityUnchanged refuses to go on if the authority changed while the plan was made.
-func (f *Flow) checkAuthorityUnchanged(ctx context.Context, before Seen) error {
-	seen, err := f.Look(ctx)
+func (f *Flow) checkAuthorityUnchanged(ctx context.Context, before State) error {
+	seen, err := f.ReadState(ctx)
 	if err != nil {
 		return err
 	}
@@ -463,9 +463,9 @@ func checkIntentIsSameOperation(intent *manifest.Intent, r Request, fingerprint 
 		"an earlier %s did not finish", position.Noun(intent.Command))
 }
 
-// Unfinished returns a refusal if the manifest records a command that has begun and not finished. m
+// CheckFinished returns a refusal if the manifest records a command that has begun and not finished. m
 // may be nil.
-func Unfinished(m *manifest.Manifest) error {
+func CheckFinished(m *manifest.Manifest) error {
 	if m == nil || m.Intent == nil {
 		return nil
 	}
@@ -473,16 +473,16 @@ func Unfinished(m *manifest.Manifest) error {
 }
 
 // checkCommandMayBegin refuses a command that the manifest does not allow now.
-func (f *Flow) checkCommandMayBegin(r Request, seen Seen) error {
-	if err := f.Recordless(seen.Snapshot.Manifest); err != nil {
+func (f *Flow) checkCommandMayBegin(r Request, seen State) error {
+	if err := f.RequireManifest(seen.Snapshot.Manifest); err != nil {
 		return err
 	}
 	m := seen.Snapshot.Manifest
 	if m != nil && m.Intent != nil && r.Command != CommandAbort {
 		if !r.Execute { // an execution holds the lock itself
-			return cmp.Or(f.refuseIfStillRunning(), Unfinished(m))
+			return cmp.Or(f.refuseIfStillRunning(), CheckFinished(m))
 		}
-		return Unfinished(m)
+		return CheckFinished(m)
 	}
 	if r.Command == CommandAbort && isFrozenByFinishedMove(seen.Observation.Selector, m) {
 		return hold.Refuse(hold.KindRefused, "wrong_phase", "%s, and the frozen selector is from before that",

@@ -85,7 +85,7 @@ func (f *Flow) newRun(snap manifest.Snapshot, r Request) *run {
 		m:        snap.Manifest,
 		request:  r,
 		facts:    map[string]string{},
-		evidence: r.Demand.Limits(map[string]string{}), // also if it continues an interrupted run
+		evidence: r.Demand.AddDigests(map[string]string{}), // also if it continues an interrupted run
 	}
 }
 
@@ -190,7 +190,7 @@ func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
 	if err != nil {
 		return err
 	}
-	if r.m.Leads() || r.snap.Manifest == nil || r.snap.Manifest.MigrationID != r.m.MigrationID {
+	if r.m.EnsureOwnership() || r.snap.Manifest == nil || r.snap.Manifest.MigrationID != r.m.MigrationID {
 		if err := r.saveHostPaths(); err != nil {
 			return err
 		}
@@ -236,8 +236,8 @@ func (r *run) saveHostPaths() error {
 	if r.f.Server != "" {
 		host.Postgres = pgurl.Effective(r.f.Server) // the hook and the service lack this process's PG variables
 	}
-	if r.m.Served() {
-		if err := errors.Join(r.f.Folder.Bind(&host, r.f.Now()), r.forgetLostServerAt(host.Postgres)); err != nil {
+	if r.m.UsesServer() {
+		if err := errors.Join(r.f.Folder.EnsureRootID(&host, r.f.Now()), r.forgetLostServerAt(host.Postgres)); err != nil {
 			return err
 		}
 	}
@@ -271,8 +271,8 @@ func (r *run) clearIntent() error {
 // runStepsThrough runs the remaining steps, up to and including the one whose name is lastStep.
 func (r *run) runStepsThrough(ctx context.Context, lastStep string) error {
 	at := r.completedStage(ctx)
-	for _, step := range Line() {
-		if at == position.ReachedLive || step.Reaches > at {
+	for _, step := range Steps() {
+		if at == position.StageLive || step.Reaches > at {
 			if err := step.do(r.direction(), ctx); err != nil {
 				return err
 			}
@@ -300,16 +300,16 @@ func (r *run) reportReads(ctx context.Context) context.Context {
 
 // completedStage returns how far the steps have come, from the manifest's phase and the selector.
 // Steps after that stage may be partly done; each one detects that itself.
-func (r *run) completedStage(ctx context.Context) position.Reached {
+func (r *run) completedStage(ctx context.Context) position.Stage {
 	if r.direction().wasPublished(ctx) {
-		return position.ReachedExchanged
+		return position.StageInstalled
 	}
-	stages := map[manifest.Phase]position.Reached{
-		manifest.PhaseFrozen:       position.ReachedClosed,
-		manifest.PhaseTargetFenced: position.ReachedClosed,
-		manifest.PhaseImported:     position.ReachedLoaded,
-		manifest.PhaseVerified:     position.ReachedProved,
-		manifest.PhaseExported:     position.ReachedProved,
+	stages := map[manifest.Phase]position.Stage{
+		manifest.PhaseFrozen:       position.StageFrozen,
+		manifest.PhaseTargetFenced: position.StageFrozen,
+		manifest.PhaseImported:     position.StageCopied,
+		manifest.PhaseVerified:     position.StageCompared,
+		manifest.PhaseExported:     position.StageCompared,
 	}
 	return stages[r.m.Phase]
 }
@@ -352,7 +352,7 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 		return refuseToPublishAgain()
 	}
 	watched := ctx
-	if r.completedStage(ctx) == position.ReachedLive && !isFrozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
+	if r.completedStage(ctx) == position.StageLive && !isFrozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
 		if err := r.prepareForFreeze(ctx); err != nil {
 			return r.undoAndExplain(ctx, err)
 		}
@@ -362,7 +362,7 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 	}
 	err := r.refreezeForResume(ctx)
 	if err == nil {
-		err = r.runStepsThrough(watched, StepSelected)
+		err = r.runStepsThrough(watched, StepPublishSelector)
 	}
 	if err == nil {
 		if err := r.timer.unfenceNewStoreWithRetry(ctx, r.direction().unfenceNewStore); err != nil {
@@ -400,7 +400,7 @@ func (r *run) prepareForFreeze(ctx context.Context) error {
 // refreezeForResume prepares to resume a run that was interrupted while the Goal was frozen. It
 // takes LoopX's locks again, and freezes the selector again in case it was removed meanwhile.
 func (r *run) refreezeForResume(ctx context.Context) error {
-	if at := r.completedStage(ctx); at == position.ReachedLive || at >= position.ReachedExchanged {
+	if at := r.completedStage(ctx); at == position.StageLive || at >= position.StageInstalled {
 		return nil
 	}
 	if err := r.takeLoopXLocks(ctx); err != nil {

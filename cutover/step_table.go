@@ -11,109 +11,109 @@ type Step struct {
 	do func(direction, context.Context) error
 
 	Name    string
-	Reaches position.Reached // the stage that the migration has reached after this step
+	Reaches position.Stage // the stage that the migration has reached after this step
 	Does    string
 	Undo    string
 }
 
 // The names of the steps.
 const (
-	StepRecorded = "recorded"
-	StepFrozen   = "selector frozen"
-	StepFenced   = "own fence engaged"
-	StepBound    = "end bound"
-	StepLoaded   = "loaded"
-	StepProved   = "proved"
-	StepEntered  = "new store entered"
-	StepLeft     = "old store left"
-	StepSelected = "selector names the new store"
-	StepOpened   = "new store opened"
-	StepSettled  = "settled"
+	StepRecordStart      = "recorded"
+	StepFreezeSelector   = "selector frozen"
+	StepFenceOldStore    = "own fence engaged"
+	StepRecordLastCommit = "end bound"
+	StepCopyRemainder    = "loaded"
+	StepCompareStores    = "proved"
+	StepInstallNewStore  = "new store entered"
+	StepRetireOldStore   = "old store left"
+	StepPublishSelector  = "selector names the new store"
+	StepUnfenceNewStore  = "new store opened"
+	StepVerifyAndFinish  = "settled"
 )
 
-// Line returns the steps of a migration in order. A rollback takes the same steps with the stores
+// Steps returns the steps of a migration in order. A rollback takes the same steps with the stores
 // exchanged. Each step's changes to the stores are durable before the next begins. A process may be
 // killed at any point, so each step skips work that is already done.
 //
 // Two rules fix the order. First, the manifest records that a command has begun before anything changes.
 // Second, the selector changes before a store's own fence does, both when writes are stopped and when they
 // are allowed again.
-func Line() []Step {
+func Steps() []Step {
 	return []Step{
 		{
 			do:      direction.recordStart,
-			Name:    StepRecorded,
-			Reaches: position.ReachedLive,
+			Name:    StepRecordStart,
+			Reaches: position.StageLive,
 			Does:    "record the plan and the current selector in the manifest",
 			Undo:    "the manifest is closed as aborted",
 		},
 		{
 			do:      direction.freezeSelector,
-			Name:    StepFrozen,
-			Reaches: position.ReachedLive,
+			Name:    StepFreezeSelector,
+			Reaches: position.StageLive,
 			Does:    "publish a frozen selector: LoopX neither reads nor writes",
 			Undo:    "the selector is put back byte for byte, or removed if there was none",
 		},
 		{
 			do:      direction.fenceOldStore,
-			Name:    StepFenced,
-			Reaches: position.ReachedLive,
+			Name:    StepFenceOldStore,
+			Reaches: position.StageLive,
 			Does:    "fence the old store itself: a database by triggers, Markdown files by LoopX's writer fence; a journal has none",
 			Undo:    "its own fence is removed, after the selector names it",
 		},
 		{
 			do:      direction.recordLastCommit,
-			Name:    StepBound,
-			Reaches: position.ReachedClosed,
+			Name:    StepRecordLastCommit,
+			Reaches: position.StageFrozen,
 			Does:    "read the old store again behind the fence, record its last commit, and check that a write is refused",
 			Undo:    "nothing has to be undone",
 		},
 		{
 			do:      direction.copyRemainder,
-			Name:    StepLoaded,
-			Reaches: position.ReachedLoaded,
+			Name:    StepCopyRemainder,
+			Reaches: position.StageCopied,
 			Does:    "copy what the new store lacks; what an earlier import copied is kept",
 			Undo:    "the new store is quarantined",
 		},
 		{
 			do:      direction.compareStores,
-			Name:    StepProved,
-			Reaches: position.ReachedProved,
+			Name:    StepCompareStores,
+			Reaches: position.StageCompared,
 			Does:    "compare both in full, or only what came since an earlier comparison",
 			Undo:    "the result no longer counts",
 		},
 		{
 			do:      direction.installNewStore,
-			Name:    StepEntered,
-			Reaches: position.ReachedExchanged,
+			Name:    StepInstallNewStore,
+			Reaches: position.StageInstalled,
 			Does:    "move the new store to its default location and read it back",
 			Undo:    "it is moved back",
 		},
 		{
 			do:      direction.retireOldStore,
-			Name:    StepLeft,
-			Reaches: position.ReachedExchanged,
+			Name:    StepRetireOldStore,
+			Reaches: position.StageInstalled,
 			Does:    "retire the old store and read it back",
 			Undo:    "it is moved back",
 		},
 		{
 			do:      direction.publishSelector,
-			Name:    StepSelected,
-			Reaches: position.ReachedOpened,
+			Name:    StepPublishSelector,
+			Reaches: position.StagePublished,
 			Does:    "publish the selector that names the new store: from here on LoopX uses it",
 			Undo:    "the selector is frozen again, while nothing was committed",
 		},
 		{
 			do:      direction.unfenceNewStore,
-			Name:    StepOpened,
-			Reaches: position.ReachedOpened,
+			Name:    StepUnfenceNewStore,
+			Reaches: position.StagePublished,
 			Does:    "remove the new store's own fence, or open the candidate in a server: it takes writes",
 			Undo:    "it is fenced again, while nothing was committed",
 		},
 		{
 			do:      direction.verifyAndFinish,
-			Name:    StepSettled,
-			Reaches: position.ReachedSettled,
+			Name:    StepVerifyAndFinish,
+			Reaches: position.StageFinished,
 			Does:    "read both stores in full and close the manifest",
 			Undo:    "cannot be undone: use `rollback`",
 		},

@@ -23,7 +23,7 @@ import (
 // freeze in the manifest. The downtime counts from here, even across a crash.
 func (d direction) recordStart(ctx context.Context) error {
 	writer, agentsWait := d.chooseTestWriter()
-	d.run.prober = fence.Ready(ctx, writer)
+	d.run.prober = fence.StartProber(ctx, writer)
 	d.run.agentsWait = agentsWait
 	if err := d.run.takeLoopXLocks(ctx); err != nil {
 		return err
@@ -132,13 +132,13 @@ func (d direction) preCopyIsCurrent() bool {
 	if d.isRollbackToServer() {
 		return false // the copy step must still turn the retired store into a candidate
 	}
-	bound := d.run.m.Source
+	recorded := d.run.m.Source
 	if d.rollback && d.run.m.Rollback != nil {
-		bound = d.run.m.Rollback.RolledBackFrom
+		recorded = d.run.m.Rollback.RolledBackFrom
 	}
 	return d.run.comparedBeforeFreeze &&
-		d.run.newVerified.End.Cursor == bound.Cursor &&
-		d.run.newVerified.Logical == bound.LogicalDigest
+		d.run.newVerified.End.Cursor == recorded.Cursor &&
+		d.run.newVerified.Logical == recorded.LogicalDigest
 }
 
 // copyRemainder is step 5, and is also used for the pre-copy and for import. It copies the commits
@@ -160,11 +160,11 @@ func (d direction) copyAndVerify(ctx context.Context,
 	if d.rollback {
 		return d.copyToSource(ctx, d.run.m.Rollback.RolledBackFrom.Cursor, side.AccessReadOnly)
 	}
-	how := side.AccessReadOnly
+	access := side.AccessReadOnly
 	if d.run.m.Phase == manifest.PhasePlanned {
-		how = side.AccessLive // the source is not frozen, so agents may be writing to it continuously
+		access = side.AccessLive // the source is not frozen, so agents may be writing to it continuously
 	}
-	source, err := d.from.Ref(side.DefaultLocation, how)
+	source, err := d.from.Ref(side.DefaultLocation, access)
 	if err != nil {
 		return err
 	}
@@ -182,7 +182,7 @@ func (d direction) copyAndVerify(ctx context.Context,
 	if err != nil {
 		return err
 	}
-	if err := bootstrap.Done(copied, candidate.Lineage); err != nil {
+	if err := bootstrap.CheckEqual(copied, candidate.Lineage); err != nil {
 		return err
 	}
 	d.run.newVerified = &candidate

@@ -15,8 +15,8 @@ import (
 // are for migrations only: nothing here may stand in the way of a rollback.
 
 func findSchemaChanges(store side.History, ctx context.Context) (authority.Findings, error) {
-	checker, able := store.(capability.SchemaChecker)
-	if !able {
+	checker, ok := store.(capability.SchemaChecker)
+	if !ok {
 		return nil, nil
 	}
 	return checker.CheckSchema(ctx)
@@ -78,7 +78,7 @@ func (d direction) recheckTargetSchema(ctx context.Context) error {
 	if d.rollback {
 		return nil
 	}
-	pl := planner{f: d.run.f, seen: Seen{Snapshot: manifest.Snapshot{Manifest: d.run.m}}, r: d.run.request}
+	pl := planner{f: d.run.f, seen: State{Snapshot: manifest.Snapshot{Manifest: d.run.m}}, r: d.run.request}
 	holds, err := pl.targetSchemaHolds(ctx)
 	if err != nil || len(holds) == 0 {
 		return err

@@ -10,12 +10,12 @@ import (
 )
 
 // These aliases let callers use a Flow without importing packages position and parity. Request is a
-// command with its options, Target a store to migrate to, Way a suggested next command, and
+// command with its options, Target a store to migrate to, NextStep a suggested next command, and
 // Position a Goal's state.
 type (
 	Request  = position.Request
 	Target   = position.Target
-	Way      = position.Way
+	NextStep = position.NextStep
 	Position = position.Position
 
 	ParityOptions = parity.Options // the options of a comparison
@@ -71,9 +71,9 @@ type Warning = health.Warning
 // that the file shows, and Pending reports whether the file is behind. [statefile.Displayed] documents all members.
 type Displayed = statefile.Displayed
 
-// Seen is the Goal's state at one moment: a Snapshot of its manifest, an Observation of its selector and fences, and
+// State is the Goal's state at one moment: a Snapshot of its manifest, an Observation of its selector and fences, and
 // the Verdict on which store they make the authority. Its method Authority identifies that store.
-type Seen = observe.Seen
+type State = observe.State
 
 // GrantList lists who may run commands that change the Goal: the Owner of the runtime root, and the Holders of a
 // grant. Changes has every grant and revocation, oldest first.

@@ -90,17 +90,17 @@ func (d direction) newStoreMayTakeWrites(sourcePublished bool) bool {
 // history that the manifest records.
 func (d direction) restoreOldStore(ctx context.Context) error {
 	r := d.run
-	bound := d.run.m.Source
+	recorded := d.run.m.Source
 	if d.rollback {
-		bound = r.m.Rollback.RolledBackFrom
+		recorded = r.m.Rollback.RolledBackFrom
 	}
 	if r.commitInDoubt { // wait, or a COMMIT still in flight could fence the store after the undo
 		if err := side.AwaitTransactions(ctx, d.from); err != nil {
 			return err
 		}
 	}
-	err := side.MoveBack(ctx, r.g, r.m, d.from, bound)
-	if err != nil || bound.Cursor == 0 || r.m.Phase == manifest.PhasePlanned {
+	err := side.MoveBack(ctx, r.g, r.m, d.from, recorded)
+	if err != nil || recorded.Cursor == 0 || r.m.Phase == manifest.PhasePlanned {
 		return err
 	}
 	// Markdown files never moved; verifying would only read their saved copy, which may be what failed.
@@ -114,13 +114,13 @@ func (d direction) restoreOldStore(ctx context.Context) error {
 	if wasJustVerified {
 		inPlace, err := d.from.Ref(side.DefaultLocation, side.AccessReadOnly)
 		if err == nil {
-			err = r.g.CheckLastCommit(ctx, inPlace, bound)
+			err = r.g.CheckLastCommit(ctx, inPlace, recorded)
 		}
 		if err == nil || observe.IsTransient(err) {
 			return err
 		}
 	}
-	return side.PrepareReactivation(ctx, r.g, r.m, d.from, d.fenceID, bound)
+	return side.PrepareReactivation(ctx, r.g, r.m, d.from, d.fenceID, recorded)
 }
 
 // setNewStoreAside takes the new store out of use during an undo. In two cases it leaves the store where it
@@ -251,7 +251,7 @@ func (r *run) undoAndClearIntent(ctx context.Context, why error) error {
 
 // recordUndo removes the undone steps' results from the manifest, and records why they were undone.
 func (r *run) recordUndo(why string) {
-	r.m.TurnBack(r.direction().rollback, manifest.Undone{
+	r.m.RecordUndo(r.direction().rollback, manifest.Undone{
 		Command:     r.request.Command,
 		OperationID: r.request.OperationID,
 		Why:         why,
@@ -399,23 +399,23 @@ func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) 
 	if err != nil {
 		return "", err
 	}
-	end := side.Target
-	bound := m.Target.Cursor
+	role := side.Target
+	recorded := m.Target.Cursor
 	lost := false
 	switch back := m.Rollback; {
 	case f.isRefrozenAfterPromotion(m), back == nil && isPublished:
 	case back != nil && f.newRun(manifest.Snapshot{Manifest: m}, Request{}).direction().selectorNamesNewStore(ctx):
-		end, bound = side.Source, back.RolledBackFrom.Cursor
+		role, recorded = side.Source, back.RolledBackFrom.Cursor
 		// An interrupted abort may have set the store aside itself.
 		lost = m.Intent == nil || m.Intent.Command != CommandAbort
 	case back != nil && !back.RestoredAt.IsZero() && m.Phase == manifest.PhaseExported, isPublished:
-		end, bound = side.Source, back.RolledBackFrom.Cursor
+		role, recorded = side.Source, back.RolledBackFrom.Cursor
 	default:
 		return "", nil
 	}
-	store := f.Goal().LocateStore(ctx, m, end)
+	store := f.Goal().LocateStore(ctx, m, role)
 	gone := !slices.Contains(store.At, side.DefaultLocation) || errors.Is(store.Err, authority.ErrMissing)
-	isTruncated := store.Err == nil && store.End.Cursor < bound
+	isTruncated := store.Err == nil && store.End.Cursor < recorded
 	switch {
 	case !store.Asked && store.Err != nil: // a failure to locate the store does not show that it is gone
 		return "", store.Err
@@ -423,7 +423,7 @@ func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) 
 		return store.End.Cursor.String(), nil
 	case gone: // the interrupted command had already set the store aside
 		return "", nil
-	case store.Err != nil || store.End.Cursor <= bound:
+	case store.Err != nil || store.End.Cursor <= recorded:
 		return "", store.Err
 	}
 	return store.End.Cursor.String(), nil

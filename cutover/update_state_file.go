@@ -54,7 +54,7 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	case !d.After.Changed:
 		return newResult(r, "replayed", statefile.Facts(d)), nil
 	}
-	if err := SamePlan(plan, r); err != nil {
+	if err := CheckSamePlan(plan, r); err != nil {
 		return Result{}, err
 	}
 	return executeStateFileUpdate(ctx, f, r, d)

@@ -10,7 +10,7 @@ import (
 // receipt in one transaction, and builds the result from that receipt. After a crash, a retry finds the
 // receipt by its operation id.
 func (f *Flow) ChangeHead(ctx context.Context, r Request) (Result, error) {
-	return f.Once(ctx, r, Deed{
+	return f.Once(ctx, r, Action{
 		Plan: func(ctx context.Context) (Plan, error) {
 			p, _, err := f.planHeadChange(ctx, r)
 			return p, err
@@ -24,7 +24,7 @@ func (f *Flow) ChangeHead(ctx context.Context, r Request) (Result, error) {
 				if err != nil {
 					return c, err
 				}
-				return c, SamePlan(p, r)
+				return c, CheckSamePlan(p, r)
 			}
 			facts, err := headchange.Apply(ctx, f.env(), headchange.OperationID(op.Command, op.Fingerprint), replan)
 			return Result{Facts: facts}, err
@@ -33,11 +33,11 @@ func (f *Flow) ChangeHead(ctx context.Context, r Request) (Result, error) {
 }
 
 func (f *Flow) planHeadChange(ctx context.Context, r Request) (p Plan, c headchange.Change, err error) {
-	seen, err := f.Look(ctx)
+	seen, err := f.ReadState(ctx)
 	if err != nil {
 		return p, c, err
 	}
-	if err := Unfinished(seen.Snapshot.Manifest); err != nil {
+	if err := CheckFinished(seen.Snapshot.Manifest); err != nil {
 		return p, c, err
 	}
 	c, err = headchange.Plan(ctx, f.env(), seen, r)
@@ -48,6 +48,6 @@ func (f *Flow) planHeadChange(ctx context.Context, r Request) (p Plan, c headcha
 	p.Effects = c.Effects
 	p.Source = newPlanSide(c.Store)
 	p.Source.Logical = c.Store.LogicalDigest
-	p.Source.Place = Target{Path: f.Place.Root()}.Place()
+	p.Source.Place = Target{Path: f.Place.Root()}.LocationDigest()
 	return p, c, err
 }

@@ -68,14 +68,14 @@ func (a *Archive) verifyHeader() error {
 	return err
 }
 
-// ProveArchive verifies the whole archive at path and returns its seal. Its errors are those of OpenArchive
+// VerifyFile verifies the whole archive at path and returns its seal. Its errors are those of OpenArchive
 // and Audit.
-func ProveArchive(ctx context.Context, path string) (Seal, error) {
+func VerifyFile(ctx context.Context, path string) (Seal, error) {
 	archive, err := OpenArchive(path)
 	if err != nil {
 		return Seal{}, err
 	}
-	seal, err := archive.Prove(ctx)
+	seal, err := archive.Verify(ctx)
 	return seal, errors.Join(err, archive.Close())
 }
 
@@ -86,8 +86,8 @@ func (a *Archive) Header() Header { return a.header }
 // Close releases the file.
 func (a *Archive) Close() error { return a.closer.Close() }
 
-// Prove verifies the whole archive and returns its seal.
-func (a *Archive) Prove(ctx context.Context) (Seal, error) {
+// Verify verifies the whole archive and returns its seal.
+func (a *Archive) Verify(ctx context.Context) (Seal, error) {
 	return a.audit(ctx, nil, progress.Visitor(ctx, nil))
 }
 

@@ -41,7 +41,7 @@ func TestAuditOfLoopXArchiveReturnsTheExportedHistory(t *testing.T) {
 			assert.Equal(t, events, lineage.Events, "wrong number of events")
 			assert.Equal(t, receipts, lineage.Receipts, "wrong number of receipts")
 
-			seal, err := export.ProveArchive(t.Context(), path)
+			seal, err := export.VerifyFile(t.Context(), path)
 			require.NoError(t, err)
 			assert.Equal(t, lineage, seal.Lineage, "ProveArchive and Audit disagree")
 		})
@@ -160,7 +160,7 @@ func TestProveRefusesAnArchiveOverwrittenAfterOpening(t *testing.T) {
 	another := fixture.Read(t, "archive-traps-file", archiveName)
 	require.NoError(t, os.WriteFile(path, another, 0o600))
 
-	_, err := archive.Prove(t.Context())
+	_, err := archive.Verify(t.Context())
 
 	assertReason(t, err, authority.ReasonRewritten)
 }

@@ -41,7 +41,7 @@ func BenchmarkProveArchive(b *testing.B) {
 	_, err := export.WriteArchive(b.Context(), path, generatedSource(1000))
 	require.NoError(b, err)
 	for b.Loop() {
-		_, err := export.ProveArchive(b.Context(), path)
+		_, err := export.VerifyFile(b.Context(), path)
 		require.NoError(b, err)
 	}
 }

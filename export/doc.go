@@ -14,7 +14,7 @@
 // LoopX prints it as archive_sha256. Archives are deterministic: the same history of the same store gives
 // the same bytes, whether this package or LoopX writes them. The format is described in docs/formats.md.
 //
-// [WriteArchive] writes an archive; [OpenArchive] and [ProveArchive] verify one. They check more than
+// [WriteArchive] writes an archive; [OpenArchive] and [VerifyFile] verify one. They check more than
 // LoopX's own verify command: provider revisions are recomputed where the kind of store allows it, the
 // store identity must fit that kind, and every line must be encoded exactly as LoopX writes it. A reader
 // that has kept the seal's digest therefore detects any changed byte. Without that digest it detects damage

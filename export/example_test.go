@@ -29,7 +29,7 @@ func Example() {
 	fmt.Println("exported", written.Lineage.Transactions, "commits of", written.Goal)
 
 	// Keep the seal's digest elsewhere: it identifies the whole archive.
-	verified, err := export.ProveArchive(ctx, path)
+	verified, err := export.VerifyFile(ctx, path)
 	must(err)
 	fmt.Println("same seal:", verified.SHA256 == written.SHA256)
 
@@ -37,7 +37,7 @@ func Example() {
 	must(err)
 	edited := bytes.Replace(text, []byte("applied"), []byte("rejected"), 1)
 	must(os.WriteFile(path, edited, 0o600))
-	_, err = export.ProveArchive(ctx, path)
+	_, err = export.VerifyFile(ctx, path)
 	if damage, ok := errors.AsType[*export.LineError](err); ok {
 		fmt.Printf("after an edit: line %d, commit %s, has the wrong %s\n",
 			damage.Line, damage.Refusal.Cursor, damage.Refusal.Field)

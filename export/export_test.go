@@ -5,11 +5,11 @@ import (
 	"context"
 )
 
-// ProveBytes is ProveArchive without a file, for tests that verify thousands of archives.
+// ProveBytes is VerifyFile without a file, for tests that verify thousands of archives.
 func ProveBytes(ctx context.Context, content []byte) (Seal, error) {
 	a := &Archive{content: bytes.NewReader(content)}
 	if err := a.verifyHeader(); err != nil {
 		return Seal{}, err
 	}
-	return a.Prove(ctx)
+	return a.Verify(ctx)
 }

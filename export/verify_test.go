@@ -25,7 +25,7 @@ type tamperedArchive struct {
 func (c tamperedArchive) prove(t *testing.T) error {
 	t.Helper()
 	content := cmp.Or(string(c.Binary), c.Text)
-	_, err := export.ProveArchive(t.Context(), writeTempFile(t, []byte(content)))
+	_, err := export.VerifyFile(t.Context(), writeTempFile(t, []byte(content)))
 	return err
 }
 

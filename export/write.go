@@ -77,7 +77,7 @@ func writeAndVerifyTemp(
 	if staged, err = atomicfile.Stage(path+".partial", 0o600, write); err != nil {
 		return "", Seal{}, err
 	}
-	if seal, err = ProveArchive(ctx, staged); err == nil && seal.SHA256 != t.digest {
+	if seal, err = VerifyFile(ctx, staged); err == nil && seal.SHA256 != t.digest {
 		err = fmt.Errorf("the seal is %s, written was %s", seal.SHA256, t.digest)
 	}
 	if err != nil {

@@ -31,10 +31,10 @@ type Remark struct {
 	Local string
 }
 
-// Around checks LoopX's other files for conditions that block a Goal's migration, such as undrained shadow
+// FindOtherActivity checks LoopX's other files for conditions that block a Goal's migration, such as undrained shadow
 // capture, an unfinished migration by LoopX itself, or a second state file. registered may be empty if no
 // registry was given.
-func Around(place authority.Place, registered Registration) ([]Remark, error) {
+func FindOtherActivity(place authority.Place, registered Registration) ([]Remark, error) {
 	if err := checkPlace(place); err != nil {
 		return nil, err
 	}

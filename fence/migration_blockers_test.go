@@ -13,10 +13,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
-// requireBlockers checks that Around reports exactly the given codes, in order.
+// requireBlockers checks that FindOtherActivity reports exactly the given codes, in order.
 func requireBlockers(t *testing.T, place authority.Place, r Registration, want ...string) []Remark {
 	t.Helper()
-	remarks, err := Around(place, r)
+	remarks, err := FindOtherActivity(place, r)
 	require.NoError(t, err)
 	var codes []string
 	for _, remark := range remarks {
@@ -97,7 +97,7 @@ func TestMalformedRecoveryRecordIsAnError(t *testing.T) {
 	place := newPlace(t)
 	writeRecovery(t, place, "ff", "{")
 
-	_, err := Around(place, Registration{})
+	_, err := FindOtherActivity(place, Registration{})
 
 	assert.ErrorContains(t, err, "recovery.json")
 }

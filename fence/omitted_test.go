@@ -20,7 +20,7 @@ func TestOmittedFieldIsNamedBeforeAnythingIsWritten(t *testing.T) {
 
 	_, err := Observe(t.Context(), place, nil)
 	assert.ErrorContains(t, err, "identities")
-	_, err = Ready(t.Context(), CommandProbe{Wait: "--on-input"}).Probe(t.Context())
+	_, err = StartProber(t.Context(), CommandProbe{Wait: "--on-input"}).Probe(t.Context())
 	assert.ErrorContains(t, err, "Command")
 	resume, err := Suspend(place, nil)
 	resume(nil)
@@ -71,7 +71,7 @@ func TestZeroPlaceIsNamedBeforeAnythingIsWritten(t *testing.T) {
 	assert.ErrorContains(t, err, want, "Lock")
 	_, err = Observe(t.Context(), place, nil)
 	assert.ErrorContains(t, err, want, "Observe")
-	_, err = Around(place, Registration{})
+	_, err = FindOtherActivity(place, Registration{})
 	assert.ErrorContains(t, err, want, "Around")
 	resume, err := Suspend(place, &manifest.Manifest{})
 	resume(nil)

@@ -55,9 +55,9 @@ func (e *ProbeError) Error() string { return "negative probe by " + e.By + ": " 
 // Unwrap returns the cause.
 func (e *ProbeError) Unwrap() error { return e.Err }
 
-// Ready starts a prober's process ahead of time, so that the test write does not include its start-up. The
+// StartProber starts a prober's process ahead of time, so that the test write does not include its start-up. The
 // returned prober can be used once, until ctx ends. A prober that cannot wait is returned unchanged.
-func Ready(ctx context.Context, p Prober) Prober {
+func StartProber(ctx context.Context, p Prober) Prober {
 	if command, able := p.(CommandProbe); able && command.Wait != "" && command.startsProcess() {
 		return command.start(ctx)
 	}

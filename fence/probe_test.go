@@ -44,7 +44,7 @@ func assertInconclusive(t *testing.T, result manifest.Probe, err error) {
 
 func TestReadyProcessWritesOnlyWhenProbed(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
-	ready := Ready(t.Context(), waitingProbe(file))
+	ready := StartProber(t.Context(), waitingProbe(file))
 	require.NoFileExists(t, file, "the process wrote before Probe was called")
 
 	result, err := ready.Probe(t.Context())
@@ -58,7 +58,7 @@ func TestReadyProcessWritesOnlyWhenProbed(t *testing.T) {
 func TestReadyProcessEndsWithItsContext(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	ctx, cancel := context.WithCancel(t.Context())
-	ready := Ready(ctx, waitingProbe(file))
+	ready := StartProber(ctx, waitingProbe(file))
 
 	cancel()
 	<-ready.(*runningProbe).ended
@@ -86,7 +86,7 @@ func TestRefusalAfterTheContextEndedIsInconclusive(t *testing.T) {
 	cancel()
 	for name, prober := range map[string]Prober{
 		"function": cannedProbe(frozenAnswer, errExit),
-		"process":  Ready(t.Context(), shellProbe("true")),
+		"process":  StartProber(t.Context(), shellProbe("true")),
 	} {
 		t.Run(name, func(t *testing.T) {
 			result, err := prober.Probe(cancelled)

@@ -239,9 +239,9 @@ func errorWithoutPath(err error) string {
 	return err.Error()
 }
 
-// Looks returns a function that reports whether a Goal's selector is frozen, and its text. That function
+// WatchSelector returns a function that reports whether a Goal's selector is frozen, and its text. That function
 // reads the file when it was replaced, and otherwise at most ten times a second.
-func Looks(place authority.Place) func() (frozen bool, selects string) {
+func WatchSelector(place authority.Place) func() (frozen bool, selects string) {
 	var last time.Time
 	var lastFile fs.FileInfo
 	var seen SelectorView

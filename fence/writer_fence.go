@@ -130,9 +130,9 @@ func (c ColdImport) encodeInOldestSchema(goal string) ([]byte, error) {
 // ErrForeignFence reports a writer fence that this migration did not engage.
 var ErrForeignFence = errors.New("there is another writer fence")
 
-// Standing reports whether exactly this fence is engaged, in either schema. It returns ErrForeignFence for
+// IsEngaged reports whether exactly this fence is engaged, in either schema. It returns ErrForeignFence for
 // any other fence.
-func (c ColdImport) Standing(place authority.Place) (bool, error) {
+func (c ColdImport) IsEngaged(place authority.Place) (bool, error) {
 	if err := checkPlace(place); err != nil {
 		return false, err
 	}
@@ -156,8 +156,8 @@ func (c ColdImport) Standing(place authority.Place) (bool, error) {
 	return true, nil
 }
 
-// StandingImport returns the engaged writer fence, if it is that of an import.
-func StandingImport(place authority.Place) (ColdImport, bool) {
+// EngagedImport returns the engaged writer fence, if it is that of an import.
+func EngagedImport(place authority.Place) (ColdImport, bool) {
 	text, err := system.ReadAtMost(place.WriterFence(), system.MaxMarker)
 	if err != nil {
 		return ColdImport{}, false
@@ -170,7 +170,7 @@ func StandingImport(place authority.Place) (ColdImport, bool) {
 		return ColdImport{}, false
 	}
 	c := ColdImport{OperationID: found.Operation, Plan: found.Plan}
-	standing, err := c.Standing(place)
+	standing, err := c.IsEngaged(place)
 	return c, err == nil && standing
 }
 
@@ -186,7 +186,7 @@ func (c ColdImport) engage(place authority.Place, spell func(goal string) ([]byt
 	if c.OperationID == "" {
 		return errors.New("a ColdImport needs an OperationID")
 	}
-	if standing, err := c.Standing(place); err != nil || standing {
+	if standing, err := c.IsEngaged(place); err != nil || standing {
 		return err
 	}
 	text, err := spell(place.GoalID())
@@ -204,7 +204,7 @@ func (c ColdImport) engage(place authority.Place, spell func(goal string) ([]byt
 
 // Lift removes the fence durably, if it is exactly this one. A missing fence is not an error.
 func (c ColdImport) Lift(place authority.Place) error {
-	standing, err := c.Standing(place)
+	standing, err := c.IsEngaged(place)
 	if err != nil || !standing {
 		return err
 	}

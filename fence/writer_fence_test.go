@@ -91,7 +91,7 @@ func TestLiftUndoesEngageInEitherSchema(t *testing.T) {
 
 			want := WriterFence{State: WriterFenceEngaged, ID: "cold-import:op-1", Schema: schema}
 			assert.Equal(t, want, ReadWriterFence(place), "the wrong fence was written")
-			found, ok := StandingImport(place)
+			found, ok := EngagedImport(place)
 			assert.True(t, ok, "the fence is not recognized as that of an import")
 			assert.Equal(t, ourImport, found, "the fence names another import")
 
@@ -127,6 +127,6 @@ func TestForeignWriterFenceIsNeitherReplacedNorLifted(t *testing.T) {
 }
 
 func TestFenceOfAPromotionIsNotThatOfAnImport(t *testing.T) {
-	found, ok := StandingImport(newPlace(t))
+	found, ok := EngagedImport(newPlace(t))
 	assert.False(t, ok, "the fence was taken for that of the import %+v", found)
 }

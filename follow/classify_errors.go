@@ -15,7 +15,7 @@ import (
 // checkFollowable returns a refusal if the migration has ended or advanced, or if the source is no
 // longer the authority. If the source is only unreadable at the moment, it returns an error for
 // which the follower waits.
-func (f *Follower) checkFollowable(now cutover.Seen) error {
+func (f *Follower) checkFollowable(now cutover.State) error {
 	m, v := now.Snapshot.Manifest, now.Verdict
 	switch {
 	case m == nil || m.MigrationID != f.Migration || m.Phase == manifest.PhaseAborted:
@@ -25,7 +25,7 @@ func (f *Follower) checkFollowable(now cutover.Seen) error {
 	case m.Phase != manifest.PhasePlanned || v.Reason == "migration_frozen":
 		return refuseToFollow("source_frozen", "the source was frozen by another command")
 	case m.Intent != nil:
-		return cutover.Unfinished(m)
+		return cutover.CheckFinished(m)
 	case v.Reason == "selected_store_mismatch":
 		return sourceReplacedError(now.Observation.Selected)
 	case v.Blocked:

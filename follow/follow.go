@@ -133,7 +133,7 @@ func (f *Follower) verifyCandidateAndCatchUp(ctx context.Context) error {
 
 // copyNewCommits asks the source for its newest commit and copies any commits that the candidate lacks.
 func (f *Follower) copyNewCommits(ctx context.Context) error {
-	now, err := f.Flow.Look(ctx)
+	now, err := f.Flow.ReadState(ctx)
 	if err != nil {
 		return err
 	}
@@ -201,7 +201,7 @@ func (f *Follower) updateManifest(ctx context.Context, edit func(*manifest.Manif
 	if err := side.CheckOwner(ctx, f.Flow.Goal(), side.NoServerMove); err != nil {
 		return err
 	}
-	now, err := f.Flow.Look(ctx)
+	now, err := f.Flow.ReadState(ctx)
 	if err != nil {
 		return err
 	}

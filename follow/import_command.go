@@ -43,7 +43,7 @@ func withNextSteps(ctx context.Context, flow *cutover.Flow, r cutover.Request, r
 	result.Phase, result.Next, result.Idle = s.Manifest.Phase, s.Next, false
 	if err != nil {
 		refusal := hold.AsRefusal(err)
-		result.Next = s.Position.AfterRefusal(r, refusal).Ways()
+		result.Next = s.Position.AfterRefusal(r, refusal).NextSteps()
 	}
 	return result
 }

@@ -25,7 +25,7 @@ func Read(ctx context.Context, flow *cutover.Flow, id string) (Todo, error) {
 	if id == "" {
 		return Todo{}, hold.Refuse(hold.KindUsage, "todo_id_required", "no Todo was named: give --todo-id")
 	}
-	now, err := flow.Look(ctx)
+	now, err := flow.ReadState(ctx)
 	if err != nil {
 		return Todo{}, err
 	}

@@ -62,7 +62,8 @@ func Accept(holds []Hold, requested []manifest.Accepted) ([]manifest.Accepted, e
 			continue
 		}
 		if !matched {
-			return nil, Refuse(KindUsage, "acceptance_without_hold", "--accept names %s, and there is no such hold", Spelled(a))
+			return nil, Refuse(KindUsage, "acceptance_without_hold",
+				"--accept names %s, and there is no such hold", FormatAccepted(a))
 		}
 		if !acceptable {
 			return nil, Refuse(KindUsage, "hold_not_acceptable", "the hold %s cannot be accepted", a.Hold).
@@ -72,8 +73,8 @@ func Accept(holds []Hold, requested []manifest.Accepted) ([]manifest.Accepted, e
 	return accepted, nil
 }
 
-// Spelled formats an acceptance as a value of --accept.
-func Spelled(a manifest.Accepted) string {
+// FormatAccepted formats an acceptance as a value of --accept.
+func FormatAccepted(a manifest.Accepted) string {
 	if a.Record == "" {
 		return a.Hold
 	}
@@ -84,7 +85,7 @@ func Spelled(a manifest.Accepted) string {
 // yet accepted. Several holds with one code are accepted by the code alone, where that is allowed.
 func Acceptances(holds []Hold) []manifest.Accepted {
 	var all []manifest.Accepted
-	for _, group := range ByKind(Standing(holds)) {
+	for _, group := range ByKind(Blocking(holds)) {
 		switch {
 		case !group.Holds[0].Acceptable:
 		case len(group.Holds) > 1 && !ByRecord(group.Code):
@@ -98,8 +99,8 @@ func Acceptances(holds []Hold) []manifest.Accepted {
 	return all
 }
 
-// Standing returns the holds that have not been accepted.
-func Standing(holds []Hold) []Hold {
+// Blocking returns the holds that have not been accepted.
+func Blocking(holds []Hold) []Hold {
 	return slices.DeleteFunc(slices.Clone(holds), func(h Hold) bool { return h.Accepted })
 }
 

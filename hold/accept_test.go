@@ -34,7 +34,7 @@ func TestAcceptByKind(t *testing.T) {
 		t.Errorf("%+v, %v", accepted, err)
 	}
 	var left []string
-	for _, h := range hold.Standing(holds) {
+	for _, h := range hold.Blocking(holds) {
 		left = append(left, h.Code+":"+h.Record)
 	}
 	if !slices.Equal(left, []string{"text_over_500:todo_c", "retired_store_written:retired/a", "lease_expired:todo_a"}) {
@@ -88,7 +88,7 @@ func TestAcceptances(t *testing.T) {
 	if _, err := hold.Accept(holds, fewest); err != nil {
 		t.Error(err)
 	}
-	if left := hold.Standing(holds); len(left) != 1 || left[0].Record != "todo_c" {
+	if left := hold.Blocking(holds); len(left) != 1 || left[0].Record != "todo_c" {
 		t.Errorf("%+v still stand", left)
 	}
 }

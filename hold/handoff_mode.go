@@ -23,9 +23,9 @@ const ModeUnsaid = "handoff_mode_unsaid"
 // TakesMode reports whether mode is a handoff mode that a Goal can have in a store.
 func TakesMode(mode string) bool { return mode == softClaim || mode == hardLease }
 
-// FilesAlone returns a usage error if --writers-stopped or --handoff-mode was given. Call it for a
+// RefuseMarkdownFlags returns a usage error if --writers-stopped or --handoff-mode was given. Call it for a
 // Goal that is not in Markdown files, where neither flag applies.
-func FilesAlone(writersStopped bool, mode string) error {
+func RefuseMarkdownFlags(writersStopped bool, mode string) error {
 	switch {
 	case writersStopped:
 		return Refuse(KindUsage, "flag_without_effect", "--writers-stopped is only for a Goal in the Markdown files; "+

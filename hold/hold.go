@@ -65,9 +65,9 @@ func Sort(holds []Hold) {
 	})
 }
 
-// Gone returns a clause for a message about a Goal that its owner has moved out of PostgreSQL. The clause
+// DescribeMove returns a clause for a message about a Goal that its owner has moved out of PostgreSQL. The clause
 // names the kind of store that has the Goal now, and is empty if that kind is unknown.
-func Gone(to authority.Kind) string {
+func DescribeMove(to authority.Kind) string {
 	switch to {
 	case "":
 		return ""
@@ -77,10 +77,10 @@ func Gone(to authority.Kind) string {
 	return "it went to the " + string(to) + " store of the host that owns it"
 }
 
-// Around returns holds for other activity that concerns the Goal, such as an unfinished migration
+// OtherActivity returns holds for other activity that concerns the Goal, such as an unfinished migration
 // by LoopX itself or a second location of its state.
-func Around(place authority.Place, registration fence.Registration) ([]Hold, error) {
-	remarks, err := fence.Around(place, registration)
+func OtherActivity(place authority.Place, registration fence.Registration) ([]Hold, error) {
+	remarks, err := fence.FindOtherActivity(place, registration)
 	if err != nil {
 		return nil, &Refusal{Kind: KindUnproved, Reason: "surroundings_unreadable",
 			Sentence: "LoopX's other files for this Goal cannot be read", Err: err}

@@ -33,10 +33,10 @@ func Outside(registration fence.Registration, id string) []Hold {
 		Detail: "the state file is outside the project's folder, and a rollback would write it"}}
 }
 
-// Beside returns a hold for each journal, database or selector that exists although the Markdown
+// UnusedStores returns a hold for each journal, database or selector that exists although the Markdown
 // files are the authority. LoopX leaves these after an import that was prepared but never applied.
 // Each hold names the file to move away.
-func Beside(findings []string, place authority.Place) (holds []Hold) {
+func UnusedStores(findings []string, place authority.Place) (holds []Hold) {
 	paths := map[string]string{"journal_not_authority": place.Journal(), "database_not_authority": place.Database() + "*", "provider_preselected": place.Selector()}
 	for _, finding := range findings {
 		holds = append(holds, Hold{Code: finding, Record: place.GoalID(), Detail: "a leftover store, " + place.Rel(paths[finding]) + ", would briefly become the authority during a rollback",

@@ -15,7 +15,7 @@ func TestBesideNamesWhatToMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	const hash = "cdfe9ad58b46226d" // as LoopX 2.1.1 names the files of this Goal
-	holds := hold.Beside([]string{"database_not_authority", "provider_preselected"}, place)
+	holds := hold.UnusedStores([]string{"database_not_authority", "provider_preselected"}, place)
 	for i, want := range []string{"authority/sqlite-v0/authority-" + hash, "authority/provider-" + hash} {
 		if !strings.Contains(holds[i].Detail, want) {
 			t.Errorf("%s does not name %s", holds[i].Detail, want)

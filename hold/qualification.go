@@ -25,7 +25,7 @@ type Qualified struct {
 
 // qualificationHolds returns a hold if the given qualification does not apply to the promotion, or
 // if a long history has none.
-func (d Demand) qualificationHolds(p Promotion) []Hold {
+func (d Prerequisites) qualificationHolds(p Promotion) []Hold {
 	var why string
 	switch q := d.Qualified; {
 	case q == nil && p.Cursor < LongHistory:

@@ -28,7 +28,8 @@ func TestQualifications(t *testing.T) {
 		{1, but(func(q *hold.Qualified) { q.Exceeded = true }), "qualification_unsuitable", "budget_exceeded"},
 		{1, but(func(q *hold.Qualified) { q.Measured = false }), "qualification_unsuitable", "nothing_measured"},
 	} {
-		holds, err := hold.Demand{Qualified: c.named}.Holds(hold.Promotion{To: authority.KindSQLite, Cursor: c.cursor}, nil)
+		promotion := hold.Promotion{To: authority.KindSQLite, Cursor: c.cursor}
+		holds, err := hold.Prerequisites{Qualified: c.named}.Holds(promotion, nil)
 		var found hold.Hold
 		if len(holds) > 0 {
 			found = holds[0]

@@ -36,9 +36,9 @@ const (
 	KindInterrupted Kind = 130
 )
 
-// Decided reports whether a refusal of this kind is final. A final refusal is stored as the operation's
+// IsFinal reports whether a refusal of this kind is final. A final refusal is stored as the operation's
 // outcome, and a retry gets it again. After any other refusal, a retry runs the command again.
-func (k Kind) Decided() bool { return k == KindRefused || k == KindDiffers || k == KindConflict }
+func (k Kind) IsFinal() bool { return k == KindRefused || k == KindDiffers || k == KindConflict }
 
 // Refusal is the error that an operator sees when a command does not do what was asked.
 type Refusal struct {

@@ -37,9 +37,9 @@ type Rehearsed struct {
 	HandoffMode string
 }
 
-// Demand holds the rehearsal and the qualification that were given for a promotion, and the
+// Prerequisites holds the rehearsal and the qualification that were given for a promotion, and the
 // requirements on them.
-type Demand struct {
+type Prerequisites struct {
 	// Rehearsed is the result given with --rehearsal, or nil. File is that flag's value.
 	Rehearsed *Rehearsed
 	File      string
@@ -54,8 +54,8 @@ type Demand struct {
 
 // Arguments returns the values that enter the command's fingerprint, which a retry of the operation
 // must match.
-func (d Demand) Arguments() map[string]string {
-	a := d.Limits(map[string]string{})
+func (d Prerequisites) Arguments() map[string]string {
+	a := d.AddDigests(map[string]string{})
 	if d.Required {
 		a["require_rehearsal"] = "true"
 	}
@@ -65,9 +65,9 @@ func (d Demand) Arguments() map[string]string {
 	return a
 }
 
-// Limits adds the digests of the rehearsal and the qualification to a plan's limits, so that the
+// AddDigests adds the digests of the rehearsal and the qualification to a plan's limits, so that the
 // plan digest covers them. limits may be nil.
-func (d Demand) Limits(limits map[string]string) map[string]string {
+func (d Prerequisites) AddDigests(limits map[string]string) map[string]string {
 	if limits == nil && (d.Rehearsed != nil || d.Qualified != nil) {
 		limits = map[string]string{}
 	}
@@ -80,8 +80,8 @@ func (d Demand) Limits(limits map[string]string) map[string]string {
 	return limits
 }
 
-// Line returns the command-line flags that express d.
-func (d Demand) Line() []string {
+// Flags returns the command-line flags that express d.
+func (d Prerequisites) Flags() []string {
 	var args []string
 	if d.File != "" {
 		args = append(args, spellFileFlag("--rehearsal", d.File)...)
@@ -122,12 +122,12 @@ type Promotion struct {
 // Holds returns the holds for a missing or unsuitable rehearsal or qualification. The callback
 // inSourceHistory reports whether the source still has the rehearsed commit. That callback reads a store, so
 // Holds calls it only if the rehearsal passes every other check.
-func (d Demand) Holds(p Promotion, inSourceHistory func(*Rehearsed) (bool, error)) ([]Hold, error) {
+func (d Prerequisites) Holds(p Promotion, inSourceHistory func(*Rehearsed) (bool, error)) ([]Hold, error) {
 	holds, err := d.rehearsalHolds(p, inSourceHistory)
 	return append(holds, d.qualificationHolds(p)...), err
 }
 
-func (d Demand) rehearsalHolds(p Promotion, inSourceHistory func(*Rehearsed) (bool, error)) ([]Hold, error) {
+func (d Prerequisites) rehearsalHolds(p Promotion, inSourceHistory func(*Rehearsed) (bool, error)) ([]Hold, error) {
 	if d.Rehearsed == nil {
 		if !d.Required && p.To != authority.KindPostgreSQL {
 			return nil, nil
@@ -163,7 +163,7 @@ var outdatedRehearsalDetails = map[string]string{
 
 // whyRehearsalIsOutdated returns why the rehearsal does not apply to p, as a key of outdatedRehearsalDetails,
 // or "" if it applies. It makes only the checks that need no store.
-func (d Demand) whyRehearsalIsOutdated(p Promotion) string {
+func (d Prerequisites) whyRehearsalIsOutdated(p Promotion) string {
 	rehearsal, maxAge := d.Rehearsed, d.MaxAge
 	maxAge = cmp.Or(maxAge, RehearsalMaxAge)
 	switch now := p.At; {

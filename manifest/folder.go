@@ -108,17 +108,17 @@ func (s Snapshot) Phase() Phase {
 	return s.Manifest.Phase
 }
 
-// Lead returns the manifest's Lead, or nil if there is none.
-func (s Snapshot) Lead() *Lead {
+// Ownership returns the manifest's Ownership, or nil if there is none.
+func (s Snapshot) Ownership() *Ownership {
 	if s.Manifest == nil {
 		return nil
 	}
 	return s.Manifest.Lead
 }
 
-// Bound returns the part of the snapshot that a plan digest covers. It omits the progress of a candidate
+// ForPlanDigest returns the part of the snapshot that a plan digest covers. It omits the progress of a candidate
 // that follows a live source, because that changes constantly.
-func (s Snapshot) Bound() Snapshot {
+func (s Snapshot) ForPlanDigest() Snapshot {
 	if s.Manifest == nil || s.Manifest.Following == nil || s.Manifest.Phase != PhasePlanned {
 		return s
 	}
@@ -241,7 +241,7 @@ type Host struct {
 	StateFile     string            `json:"state_file,omitempty"` // set for a migration of Markdown files
 	Targets       map[string]string `json:"targets,omitempty"`    // paths of non-default targets, by migration id
 	Postgres      string            `json:"postgres,omitempty"`   // URL of the server, without a password
-	Place         *Place            `json:"place,omitempty"`      // set for a Goal in such a server
+	Place         *RootIdentity     `json:"place,omitempty"`      // set for a Goal in such a server
 	Left          *Left             `json:"left,omitempty"`       // set if another host moved the Goal out of it
 }
 

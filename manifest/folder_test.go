@@ -59,9 +59,9 @@ func TestNewMigrationKeepsThePreviousManifest(t *testing.T) {
 func TestStepIDAdvancesOnlyWhenSaveSucceeds(t *testing.T) {
 	f := newFolder(t)
 	m := newManifest(t, "mig-1", PhasePlanned)
-	m.Lead = NewLead()
+	m.Lead = NewOwnership()
 	saved := save(t, f, Snapshot{}, m)
-	savedStep := saved.Lead().Step
+	savedStep := saved.Ownership().Step
 	m.Lead.Done(1)
 
 	m.Intent = &Intent{At: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}
@@ -71,8 +71,8 @@ func TestStepIDAdvancesOnlyWhenSaveSucceeds(t *testing.T) {
 
 	m.Intent = nil
 	saved = save(t, f, saved, m)
-	assert.EqualValues(t, 1, saved.Lead().Epoch, "the epoch was not recorded")
-	assert.NotEqual(t, savedStep, saved.Lead().Step, "the step id would be used twice")
+	assert.EqualValues(t, 1, saved.Ownership().Epoch, "the epoch was not recorded")
+	assert.NotEqual(t, savedStep, saved.Ownership().Step, "the step id would be used twice")
 }
 
 func TestCloseKeepsAManifestThatChangedSinceItWasRead(t *testing.T) {
@@ -103,7 +103,7 @@ func TestReinstateMakesThePromotedMigrationCurrentAgain(t *testing.T) {
 	promoted := save(t, f, Snapshot{}, newManifest(t, "mig-1", PhasePromoted))
 	aborted := newManifest(t, "mig-2", PhaseAborted)
 	aborted.Previous = "mig-1"
-	aborted.Lead = &Lead{Epoch: 7, Step: "next"}
+	aborted.Lead = &Ownership{Epoch: 7, Step: "next"}
 	save(t, f, promoted, aborted)
 
 	require.NoError(t, f.Reinstate(aborted))
@@ -112,7 +112,7 @@ func TestReinstateMakesThePromotedMigrationCurrentAgain(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, "mig-1", current.Manifest.MigrationID, "the wrong migration is current")
 	assert.Equal(t, PhasePromoted, current.Phase(), "wrong phase")
-	assert.Equal(t, aborted.Lead, current.Lead(), "the server's latest epoch was forgotten")
+	assert.Equal(t, aborted.Lead, current.Ownership(), "the server's latest epoch was forgotten")
 }
 
 func TestCloseArchivesTheManifestAsAborted(t *testing.T) {
@@ -193,7 +193,7 @@ func TestPlanDigestIgnoresTheProgressOfAFollowingImport(t *testing.T) {
 		m.Following = &Following{Since: 1}
 		m.Copied = &Copied{Bookmark: authority.Bookmark{Cursor: cursor}}
 		m.Target = Binding{Kind: authority.KindSQLite, Identity: target, Cursor: cursor}
-		return save(t, newFolder(t), Snapshot{}, m).Bound().Digest
+		return save(t, newFolder(t), Snapshot{}, m).ForPlanDigest().Digest
 	}
 	original := boundDigest("sqlite:1", 5)
 
@@ -230,7 +230,7 @@ func TestFolderWritesNothingForAnOmittedDocument(t *testing.T) {
 	_, err := f.Save(Snapshot{}, nil)
 
 	assert.ErrorContains(t, err, "needs a manifest")
-	assert.ErrorContains(t, f.Bind(nil, at(0)), "needs a Host")
+	assert.ErrorContains(t, f.EnsureRootID(nil, at(0)), "needs a Host")
 	assert.NoError(t, f.Reinstate(nil), "a Goal that was never migrated has nothing to reinstate")
 	assert.NoDirExists(t, f.Dir())
 }
@@ -251,8 +251,8 @@ func TestFolderOfTheZeroPlaceIsNeitherReadNorWritten(t *testing.T) {
 		"Outcomes":         errorOf(f.Outcomes()),
 		"SaveGrants":       errorOf(f.SaveGrants(authority.Digest{}, Grants{})),
 		"SaveHost":         f.SaveHost(Host{}),
-		"Bind":             f.Bind(&Host{}, time.Now()),
-		"Forget":           f.Forget(Seen{}),
+		"Bind":             f.EnsureRootID(&Host{}, time.Now()),
+		"Forget":           f.ResetSeen(Seen{}),
 		"StoreOutcome":     f.StoreOutcome(Command{}, Outcome{}),
 		"WriteTranslation": f.WriteTranslation("mig-1", nil),
 		"BeginAdoption":    f.BeginAdoption(),

@@ -46,8 +46,8 @@ type GrantChange struct {
 	At          time.Time        `json:"at"`
 }
 
-// Standing returns the change that gave a principal its current grant, or nil if it has none.
-func (g Grants) Standing(principal string) *GrantChange {
+// Current returns the change that gave a principal its current grant, or nil if it has none.
+func (g Grants) Current(principal string) *GrantChange {
 	for i := len(g.Changes) - 1; i >= 0; i-- {
 		if c := &g.Changes[i]; c.Principal == principal {
 			if c.Change == Given {
@@ -73,7 +73,7 @@ func (g Grants) Of(by, operationID string) *GrantChange {
 func (g Grants) Holders() []GrantChange {
 	var holders []GrantChange
 	for _, c := range g.Changes {
-		if standing := g.Standing(c.Principal); standing != nil && standing.Seq == c.Seq {
+		if standing := g.Current(c.Principal); standing != nil && standing.Seq == c.Seq {
 			holders = append(holders, c)
 		}
 	}

@@ -33,9 +33,9 @@ func grantChange(kind, principal string) GrantChange {
 func TestGrantIsValidUntilItIsWithdrawn(t *testing.T) {
 	grants := grantsFor("os:b", "os:a").With(grantChange(Withdrawn, "os:b"))
 
-	assert.NotNil(t, grants.Standing("os:a"), "another principal's grant was lost")
-	assert.Nil(t, grants.Standing("os:b"), "the withdrawn grant is still valid")
-	assert.Nil(t, grants.Standing("os:c"), "an unknown principal has a grant")
+	assert.NotNil(t, grants.Current("os:a"), "another principal's grant was lost")
+	assert.Nil(t, grants.Current("os:b"), "the withdrawn grant is still valid")
+	assert.Nil(t, grants.Current("os:c"), "an unknown principal has a grant")
 }
 
 func TestWithdrawnGrantCanBeGivenAgain(t *testing.T) {
@@ -43,7 +43,7 @@ func TestWithdrawnGrantCanBeGivenAgain(t *testing.T) {
 
 	grants = grants.With(grantChange(Given, "os:b"))
 
-	grant := grants.Standing("os:b")
+	grant := grants.Current("os:b")
 	require.NotNil(t, grant, "the new grant is not valid")
 	assert.Equal(t, 4, grant.Seq, "the grant is attributed to the wrong change")
 	var holders []string
@@ -100,7 +100,7 @@ func TestInconsistentGrantsAreRefusedAndNotOverwritten(t *testing.T) {
 
 			loaded, digest, err := f.LoadGrants()
 			requireTampered(t, err, path)
-			assert.Nil(t, loaded.Standing("os:b"), "a refused file confers a grant")
+			assert.Nil(t, loaded.Current("os:b"), "a refused file confers a grant")
 
 			_, err = f.SaveGrants(digest, grantsFor("os:a"))
 			requireTampered(t, err, path)

@@ -64,9 +64,9 @@ type Manifest struct {
 	Source      Binding       `json:"source"`
 	Target      Binding       `json:"target"`
 	Selector    Selector      `json:"original_selector"`
-	Lead        *Lead         `json:"lead,omitempty"` // set once the Goal has used a server; later migrations keep it
+	Lead        *Ownership    `json:"lead,omitempty"` // set once the Goal has used a server; later migrations keep it
 	Mode        *Mode         `json:"handoff_mode,omitempty"`
-	Kept        *Kept         `json:"kept_files,omitempty"`
+	Kept        *SavedCopy    `json:"kept_files,omitempty"`
 	Retained    *Archive      `json:"retained_history,omitempty"`
 	Copied      *Copied       `json:"copied_through,omitempty"`
 	Following   *Following    `json:"following,omitempty"` // nil unless import --follow was used
@@ -195,8 +195,8 @@ type Import struct {
 	PlanDigest  authority.Digest `json:"plan_digest"`
 }
 
-// Kept describes the saved copy of the Markdown files as they were at the freeze.
-type Kept struct {
+// SavedCopy describes the saved copy of the Markdown files as they were at the freeze.
+type SavedCopy struct {
 	Where  string           `json:"where"` // relative to the runtime root
 	SHA256 authority.Digest `json:"sha256"`
 	// Files is the digest of the data that writers keep in the files. State is the digest of the state
@@ -340,10 +340,10 @@ type Step struct {
 	Digest      authority.Digest  `json:"digest"`
 }
 
-// BroughtBack returns the archive of the history with which the next migration of the Markdown files
+// RetainedArchive returns the archive of the history with which the next migration of the Markdown files
 // starts, or nil. That is the history which the last rollback could not write to the files, even if a
 // migration has been aborted since.
-func (m *Manifest) BroughtBack() *Archive {
+func (m *Manifest) RetainedArchive() *Archive {
 	switch {
 	case m == nil:
 		return nil

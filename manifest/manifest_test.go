@@ -51,8 +51,8 @@ func TestManifestKnowsTheOperationsOfEachPrincipal(t *testing.T) {
 func TestNextMigrationStartsWithTheArchiveOfTheLastFinishedRollback(t *testing.T) {
 	older, newer := &Archive{Cursor: 5}, &Archive{Cursor: 9}
 	m := &Manifest{Phase: PhaseExported, Retained: older, Rollback: &Rollback{Archive: newer}}
-	assert.Equal(t, older, m.BroughtBack(), "wrong archive during a rollback")
+	assert.Equal(t, older, m.RetainedArchive(), "wrong archive during a rollback")
 
 	m.Phase = PhaseRolledBack
-	assert.Equal(t, newer, m.BroughtBack(), "wrong archive after the rollback")
+	assert.Equal(t, newer, m.RetainedArchive(), "wrong archive after the rollback")
 }

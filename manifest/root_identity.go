@@ -17,10 +17,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
 
-// Place identifies the runtime root that a migration folder belongs to. A database server knows a root by
+// RootIdentity identifies the runtime root that a migration folder belongs to. A database server knows a root by
 // its ID, and lets only the Goal's owner change who may write to the Goal. A copy of the folder has the
 // same ID, but its marker file has another inode, so the copy does not count as that root.
-type Place struct {
+type RootIdentity struct {
 	ID    string    `json:"id"`   // 32 hexadecimal digits
 	Name  string    `json:"name"` // for people: the host name and a prefix of ID; no path, because other hosts see it
 	Inode uint64    `json:"inode,string"`
@@ -33,9 +33,9 @@ type Place struct {
 // once.
 func (f *Folder) rootMarkerPath() string { return filepath.Join(f.dir, "place") }
 
-// Here reports whether the folder is the original that Bind identified, and not a copy. It returns true for
-// a folder that was never bound.
-func (f *Folder) Here(h Host) (bool, error) {
+// IsOriginal reports whether the folder is the original that EnsureRootID identified, and not a copy. It returns
+// true for a folder that was never bound.
+func (f *Folder) IsOriginal(h Host) (bool, error) {
 	if err := f.checkPlace(); err != nil {
 		return false, err
 	}
@@ -52,21 +52,21 @@ func (f *Folder) Here(h Host) (bool, error) {
 
 // Root returns the runtime root's identity as a server knows it, and whether this folder is in a copy of
 // that root. The identity is zero for a Goal that has never used a server.
-func (f *Folder) Root() (root Place, copied bool, err error) {
+func (f *Folder) Root() (root RootIdentity, copied bool, err error) {
 	host, err := f.LoadHost()
 	if err != nil || host.Place == nil {
 		return root, false, err
 	}
-	here, err := f.Here(host)
+	here, err := f.IsOriginal(host)
 	return *host.Place, !here, err
 }
 
-// Bind gives the folder its own identity in h.Place, unless it already has one. The caller must save h.
-func (f *Folder) Bind(h *Host, at time.Time) error {
+// EnsureRootID gives the folder its own identity in h.Place, unless it already has one. The caller must save h.
+func (f *Folder) EnsureRootID(h *Host, at time.Time) error {
 	if h == nil {
 		return errors.New("Folder.Bind needs a Host")
 	}
-	if here, err := f.Here(*h); err != nil || here && h.Place != nil {
+	if here, err := f.IsOriginal(*h); err != nil || here && h.Place != nil {
 		return err
 	}
 	if err := atomicfile.MkdirAll(f.dir, 0o700); err != nil {
@@ -81,7 +81,7 @@ func (f *Folder) Bind(h *Host, at time.Time) error {
 	}
 	name, err := os.Hostname()
 	id := randomID()
-	h.Place = &Place{ID: id, Name: name + ":" + id[:8], Inode: inode, Born: born, Host: hostID(), At: at}
+	h.Place = &RootIdentity{ID: id, Name: name + ":" + id[:8], Inode: inode, Born: born, Host: hostID(), At: at}
 	return err
 }
 
@@ -115,18 +115,18 @@ func sameHost(recorded, now string) bool {
 	return recorded == now || isUnknown || outdated
 }
 
-// Lead keeps a manifest in step with a database server. Epoch is the last change of the Goal in the server
+// Ownership keeps a manifest in step with a database server. Epoch is the last change of the Goal in the server
 // that the manifest records, and Step is the id of the next change. That id is saved before the change is
 // made, so that an interrupted run can be told apart from a manifest that was restored from a backup.
-type Lead struct {
+type Ownership struct {
 	Epoch uint64 `json:"epoch,string"`
 	Step  string `json:"step"`
 
 	unsavedEpoch uint64 // the epoch of a change that was made, but is not in the manifest yet
 }
 
-// Served reports whether the source or the target is in a database server, which other hosts may also use.
-func (m *Manifest) Served() bool { return m != nil && m.Source.Tenant+m.Target.Tenant != "" }
+// UsesServer reports whether the source or the target is in a database server, which other hosts may also use.
+func (m *Manifest) UsesServer() bool { return m != nil && m.Source.Tenant+m.Target.Tenant != "" }
 
 // Knows reports whether the manifest records an operation, finished or not. m may be nil.
 func (m *Manifest) Knows(principal, operation string) bool {
@@ -137,12 +137,13 @@ func (m *Manifest) Knows(principal, operation string) bool {
 	return begun || m.StepOf(principal, operation) != nil
 }
 
-// Leads gives the manifest a Lead if it uses a server and has none yet. It reports whether it added one.
-func (m *Manifest) Leads() bool {
-	if m.Lead != nil || !m.Served() {
+// EnsureOwnership gives the manifest an Ownership if it uses a server and has none yet. It reports whether it
+// added one.
+func (m *Manifest) EnsureOwnership() bool {
+	if m.Lead != nil || !m.UsesServer() {
 		return false
 	}
-	m.Lead = NewLead()
+	m.Lead = NewOwnership()
 	return true
 }
 
@@ -162,23 +163,23 @@ func (m *Manifest) Renamed(old, now authority.Identity) (*Manifest, error) {
 	return &renamed, err
 }
 
-// NewLead returns a Lead with no recorded change and a random id for the first one.
-func NewLead() *Lead { return &Lead{Step: randomID()} }
+// NewOwnership returns an Ownership with no recorded change and a random id for the first one.
+func NewOwnership() *Ownership { return &Ownership{Step: randomID()} }
 
 // Knows reports whether the manifest is up to date with the server's last change, by the same rule as the
 // server's SQL functions: it has either that change's epoch or its step id. A claim of ownership has no
 // step id, and always counts as known.
-func (l *Lead) Knows(epoch uint64, step string) bool {
+func (l *Ownership) Knows(epoch uint64, step string) bool {
 	return step == "" || l != nil && (l.Epoch == epoch || l.Step == step)
 }
 
 // Done notes the epoch of a change that was made in the server. The next Save records it.
-func (l *Lead) Done(epoch uint64) { l.unsavedEpoch = epoch }
+func (l *Ownership) Done(epoch uint64) { l.unsavedEpoch = epoch }
 
-// nextForManifest returns the Lead to save. After a change, it has that change's epoch and a new step id.
-func (l *Lead) nextForManifest() *Lead {
+// nextForManifest returns the Ownership to save. After a change, it has that change's epoch and a new step id.
+func (l *Ownership) nextForManifest() *Ownership {
 	if l == nil || l.unsavedEpoch == 0 {
 		return l
 	}
-	return &Lead{Epoch: l.unsavedEpoch, Step: randomID()}
+	return &Ownership{Epoch: l.unsavedEpoch, Step: randomID()}
 }

@@ -13,13 +13,13 @@ import (
 func bind(t *testing.T, f *Folder) Host {
 	t.Helper()
 	host := Host{RuntimeRoot: "/r"}
-	require.NoError(t, f.Bind(&host, at(0)))
+	require.NoError(t, f.EnsureRootID(&host, at(0)))
 	return host
 }
 
 func isOriginal(t *testing.T, f *Folder, host Host) bool {
 	t.Helper()
-	here, err := f.Here(host)
+	here, err := f.IsOriginal(host)
 	require.NoError(t, err)
 	return here
 }
@@ -49,7 +49,7 @@ func TestFolderWithoutItsMarkerNeedsANewIdentity(t *testing.T) {
 	require.NoError(t, os.Remove(f.rootMarkerPath()))
 	assert.False(t, isOriginal(t, f, host), "it counts as the original without its marker")
 
-	require.NoError(t, f.Bind(&host, at(1)))
+	require.NoError(t, f.EnsureRootID(&host, at(1)))
 	assert.True(t, isOriginal(t, f, host), "it counts as a copy after being bound again")
 	assert.NotEqual(t, oldID, host.Place.ID, "the old identity was reused")
 }
@@ -89,13 +89,13 @@ func TestBindKeepsAnExistingIdentity(t *testing.T) {
 	host := bind(t, f)
 	want := *host.Place
 
-	require.NoError(t, f.Bind(&host, at(1)))
+	require.NoError(t, f.EnsureRootID(&host, at(1)))
 
 	assert.Equal(t, want, *host.Place, "the identity changed")
 }
 
 func TestLeadTellsAnInterruptedStepFromAnOutdatedManifest(t *testing.T) {
-	lead := &Lead{Epoch: 3, Step: "next"}
+	lead := &Ownership{Epoch: 3, Step: "next"}
 
 	assert.True(t, lead.Knows(3, "previous"), "the recorded change is unknown")
 	assert.True(t, lead.Knows(4, "next"), "the interrupted change is unknown")

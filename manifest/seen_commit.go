@@ -33,8 +33,8 @@ func (s Seen) Covers(other Seen) bool {
 
 // Known is what the migration folder records about this host and the Goal's database server.
 type Known struct {
-	Root        Place // this runtime root's identity in the server; zero if it never used one
-	Copied      bool  // the folder is in a copy of that root
+	Root        RootIdentity // this runtime root's identity in the server; zero if it never used one
+	Copied      bool         // the folder is in a copy of that root
 	Seen        Seen
 	SeenDamaged bool // seen.json is damaged, and Seen is zero
 	Adopting    bool // adopt has begun to switch stores
@@ -86,9 +86,9 @@ func (f *Folder) Seen() (Seen, error) {
 	return d.Seen, nil
 }
 
-// Remember stores s unless the remembered commit already covers it. It fails if the migration folder does
+// AdvanceSeen stores s unless the remembered commit already covers it. It fails if the migration folder does
 // not exist.
-func (f *Folder) Remember(s Seen) error {
+func (f *Folder) AdvanceSeen(s Seen) error {
 	before, err := f.Seen()
 	if err == nil && before.Covers(s) {
 		return nil
@@ -96,11 +96,11 @@ func (f *Folder) Remember(s Seen) error {
 	if _, err := os.Stat(f.dir); err != nil {
 		return err
 	}
-	return f.Forget(s)
+	return f.ResetSeen(s)
 }
 
-// Forget replaces the record of the last seen commit with s, even if a later commit was seen before.
-func (f *Folder) Forget(s Seen) error {
+// ResetSeen replaces the record of the last seen commit with s, even if a later commit was seen before.
+func (f *Folder) ResetSeen(s Seen) error {
 	return f.writeDocument(seenFormat, f.lastSeenCommitPath(), seenDocument{seenSchema, s})
 }
 
@@ -119,7 +119,7 @@ const FactPreviousOwner = "previous_owner"
 
 // Supersedes reports whether root took ownership from the runtime root with the id other. If a server names
 // other as the owner again, it may have been restored from a backup.
-func (f *Folder) Supersedes(root Place, other string) bool {
+func (f *Folder) Supersedes(root RootIdentity, other string) bool {
 	if root.ID == "" || other == "" {
 		return false
 	}

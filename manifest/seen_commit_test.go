@@ -18,7 +18,7 @@ func folderThatSaw(t *testing.T, commit Seen) *Folder {
 	t.Helper()
 	f := newFolder(t)
 	require.NoError(t, os.MkdirAll(f.Dir(), 0o700))
-	require.NoError(t, f.Remember(commit))
+	require.NoError(t, f.AdvanceSeen(commit))
 	return f
 }
 
@@ -30,7 +30,7 @@ func TestRememberRecordsALaterCommitOrAnotherStore(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := folderThatSaw(t, fifthCommit)
 
-			require.NoError(t, f.Remember(commit))
+			require.NoError(t, f.AdvanceSeen(commit))
 
 			assert.Equal(t, commit, knownOf(t, f).Seen, "the wrong commit is remembered")
 		})
@@ -42,17 +42,17 @@ func TestOnlyForgetGoesBackToAnEarlierCommit(t *testing.T) {
 	f := folderThatSaw(t, fifthCommit)
 	earlier := Seen{Identity: "sqlite:1", Cursor: 4}
 
-	require.NoError(t, f.Remember(earlier))
+	require.NoError(t, f.AdvanceSeen(earlier))
 	assert.Equal(t, fifthCommit, knownOf(t, f).Seen, "Remember dropped the later commit")
 
-	require.NoError(t, f.Forget(earlier))
+	require.NoError(t, f.ResetSeen(earlier))
 	assert.Equal(t, earlier, knownOf(t, f).Seen, "Forget kept the later commit")
 }
 
 func TestRememberDoesNotCreateTheMigrationFolder(t *testing.T) {
 	f := newFolder(t)
 
-	assert.ErrorIs(t, f.Remember(fifthCommit), fs.ErrNotExist)
+	assert.ErrorIs(t, f.AdvanceSeen(fifthCommit), fs.ErrNotExist)
 	assert.NoDirExists(t, f.Dir())
 }
 

@@ -85,7 +85,7 @@ func storeEachDocument(t *testing.T, f *Folder) []storedDocument {
 	save(t, f, Snapshot{}, newManifest(t, "mig-1", PhasePlanned))
 	require.NoError(t, f.SaveHost(Host{RuntimeRoot: "/r"}))
 	require.NoError(t, f.StoreOutcome(freezeCommand, successOf(freezeCommand)))
-	require.NoError(t, f.Remember(Seen{Identity: "sqlite:1", Cursor: 3}))
+	require.NoError(t, f.AdvanceSeen(Seen{Identity: "sqlite:1", Cursor: 3}))
 	_, err := f.SaveGrants(authority.Digest{}, grantsFor("os:a"))
 	require.NoError(t, err)
 

@@ -29,9 +29,9 @@ func (m *Manifest) Begin(next Intent) {
 	m.Intent = &next
 }
 
-// TurnBack resets the manifest after an undo: to the phase before the freeze or, with back, to the phase
+// RecordUndo resets the manifest after an undo: to the phase before the freeze or, with back, to the phase
 // before the rollback. It records the command in Undone, with the start of its downtime.
-func (m *Manifest) TurnBack(back bool, undone Undone) {
+func (m *Manifest) RecordUndo(back bool, undone Undone) {
 	switch {
 	case back:
 		if m.Rollback != nil {

@@ -12,7 +12,7 @@ func TestEachUndoneCommandIsRecordedOnceWithItsDowntime(t *testing.T) {
 	m.Begin(Intent{Command: "rollback", OperationID: "op-1", At: at(1)})
 	m.Rollback = &Rollback{FrozenAt: at(2)}
 	m.Begin(Intent{Command: "abort", OperationID: "op-2", At: at(10)})
-	m.TurnBack(true, Undone{Command: "abort", OperationID: "op-2", Why: GivenUp, At: at(11)})
+	m.RecordUndo(true, Undone{Command: "abort", OperationID: "op-2", Why: GivenUp, At: at(11)})
 
 	assert.Nil(t, m.Rollback, "the undone rollback is still recorded as begun")
 	assert.Equal(t, PhasePromoted, m.Phase, "wrong phase after the undo")
@@ -21,7 +21,7 @@ func TestEachUndoneCommandIsRecordedOnceWithItsDowntime(t *testing.T) {
 
 	// A second rollback is interrupted before its freeze, and undoes itself.
 	m.Begin(Intent{Command: "rollback", OperationID: "op-3", At: at(20)})
-	m.TurnBack(true, Undone{Command: "rollback", OperationID: "op-3", Why: "interrupted", At: at(21)})
+	m.RecordUndo(true, Undone{Command: "rollback", OperationID: "op-3", Why: "interrupted", At: at(21)})
 
 	want := []Undone{
 		{Command: "rollback", OperationID: "op-1", Why: GivenUp, FrozenAt: at(2), At: at(11)},
@@ -37,7 +37,7 @@ func TestUndoneCutoverReturnsToThePlannedPhase(t *testing.T) {
 		Selector: Selector{Present: true},
 	}
 
-	m.TurnBack(false, Undone{Command: "cutover", At: at(2)})
+	m.RecordUndo(false, Undone{Command: "cutover", At: at(2)})
 
 	want := &Manifest{
 		Phase:  PhasePlanned,

@@ -53,8 +53,10 @@ type Options struct {
 	RequireEventKinds []string
 }
 
-// Gated reports whether the options require a minimum coverage.
-func (o Options) Gated() bool { return o.MinimumOperations > 0 || len(o.RequireEventKinds) > 0 }
+// RequiresCoverage reports whether the options require a minimum coverage.
+func (o Options) RequiresCoverage() bool {
+	return o.MinimumOperations > 0 || len(o.RequireEventKinds) > 0
+}
 
 // maxListedDifferences is how many differences a report lists for each check. All are counted.
 const maxListedDifferences = 20

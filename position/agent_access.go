@@ -20,7 +20,7 @@ func (p Position) Agents() Agents {
 		return AgentsWork
 	case p.unreachable:
 		return AgentsUnknown
-	case p.Authority.Blocked || p.Leads == EndNone || p.authorityStore().isRemoved():
+	case p.Authority.Blocked || p.Leads == RoleNone || p.authorityStore().isRemoved():
 		return AgentsNothing
 	case p.fencedByOwner():
 		return AgentsNothing // LoopX is refused reads too, because the rows in the server may be outdated
@@ -37,5 +37,6 @@ func (p Position) Agents() Agents {
 // recorded commit. The other store must never have been published.
 func (p Position) Complete() bool {
 	oldStore, _ := p.oldAndNewStore()
-	return p.inProgress() && p.hasNoAuthority() && !p.Incident && !p.hasConflict() && p.Reached < ReachedOpened && oldStore.pinned && oldStore.verified && oldStore.How == HowBound
+	return p.inProgress() && p.hasNoAuthority() && !p.Incident && !p.hasConflict() &&
+		p.Reached < StagePublished && oldStore.pinned && oldStore.verified && oldStore.How == StoreMatches
 }

@@ -21,12 +21,12 @@ const (
 	rootOrServerRestored          // the root or the server was restored to an earlier time
 	ownedByOtherRoot              // another root put the Goal in the server, and this root has a store for it too
 	adoptInterrupted              // adopt began to resolve a conflict and did not finish
-	storeOutdated                 // see Sight.Outdated
+	storeOutdated                 // see Facts.Outdated
 )
 
 // serverStore returns the Goal's store in PostgreSQL, whether or not the current migration involves
 // it.
-func (p Position) serverStore(seen Sight) (Spot, Glance) {
+func (p Position) serverStore(seen Facts) (StoreState, StoreStatus) {
 	switch {
 	case p.A.inServer:
 		return p.A, seen.A
@@ -36,7 +36,7 @@ func (p Position) serverStore(seen Sight) (Spot, Glance) {
 	return newStoreStatus(manifest.Binding{}, seen.Server), seen.Server
 }
 
-func (p Position) findConflict(seen Sight) conflict {
+func (p Position) findConflict(seen Facts) conflict {
 	found := p.findServerConflict(seen)
 	if seen.Adopting && found != ownedByOtherRoot { // ownership must be taken first, even if adopt is being repeated
 		return adoptInterrupted
@@ -44,9 +44,9 @@ func (p Position) findConflict(seen Sight) conflict {
 	return found
 }
 
-func (p Position) findServerConflict(seen Sight) conflict {
+func (p Position) findServerConflict(seen Facts) conflict {
 	s, g := p.serverStore(seen)
-	if !g.Asked || p.Record == RecordUnreadable || p.Record == RecordMissing {
+	if !g.Asked || p.Record == ManifestUnreadable || p.Record == ManifestMissing {
 		return noConflict
 	}
 	oldStore, _ := p.oldAndNewStore()
@@ -56,13 +56,16 @@ func (p Position) findServerConflict(seen Sight) conflict {
 		return rootOrServerRestored.onlyIf(seen.Copied && p.authorityIsLocal())
 	case g.Lead != "" && g.Lead == seen.Root.ID:
 		atRest := p.authorityStore().inServer && p.seemsWritable() && p.interrupted == ""
-		longer := p.authorityIsLocal() && p.Writers != GateAbsent && p.authorityStore().seemsIntact() && s.lastCursor > p.authorityStore().lastCursor // no writer fence means Markdown files, which have no cursor
+		// No writer fence means Markdown files, which have no cursor.
+		longer := p.authorityIsLocal() && p.Writers != WriterFenceAbsent &&
+			p.authorityStore().seemsIntact() && s.lastCursor > p.authorityStore().lastCursor
 		return rootOrServerRestored.onlyIf(twoWriters || longer || g.Rewound || g.Ahead && !atRest)
 	case g.Lead == "" && s.inServer:
-		emptied := s.lastCursor == 0 && !s.otherIdentity && seen.Root.ID != "" && p.inProgress() && (oldStore.inServer || p.Reached >= ReachedOpened)
+		emptied := s.lastCursor == 0 && !s.otherIdentity && seen.Root.ID != "" &&
+			p.inProgress() && (oldStore.inServer || p.Reached >= StagePublished)
 		// The first release lifted the target's fence before it published the selector. That is no
 		// conflict: resume and abort handle it.
-		unfencedEarly := p.interrupted != "" && !p.authorityIsLocal() && s.How == HowBound
+		unfencedEarly := p.interrupted != "" && !p.authorityIsLocal() && s.How == StoreMatches
 		return rootOrServerRestored.onlyIf(twoWriters && !unfencedEarly || emptied)
 	case seen.Root.ID != "" && !seen.Copied && !g.Superseded:
 		return noConflict // this root is a detached copy, or a host that shares the Goal
@@ -78,11 +81,11 @@ func (c conflict) onlyIf(found bool) conflict {
 }
 
 // authorityIsLocal reports whether the authority is a store in the runtime root.
-func (p Position) authorityIsLocal() bool { return p.Leads != EndNone && !p.authorityStore().inServer }
+func (p Position) authorityIsLocal() bool { return p.Leads != RoleNone && !p.authorityStore().inServer }
 
 // expectsServerFenced reports whether the state of this runtime root requires that the store in
 // PostgreSQL refuses writes.
-func (p Position) expectsServerFenced(server Spot) bool {
+func (p Position) expectsServerFenced(server StoreState) bool {
 	oldStore, _ := p.oldAndNewStore()
 	switch {
 	case p.Selector != SelectorFrozen:
@@ -92,7 +95,7 @@ func (p Position) expectsServerFenced(server Spot) bool {
 	case oldStore.inServer:
 		return p.inDowntime()
 	}
-	return p.inProgress() && p.Reached < ReachedOpened && !p.Incident
+	return p.inProgress() && p.Reached < StagePublished && !p.Incident
 }
 
 // hasConflict reports whether adopt must compare the histories, because the heads alone do not show
@@ -103,7 +106,7 @@ func (p Position) hasConflict() bool { return p.conflict != noConflict }
 // that the authority no longer has.
 func (p Position) countLostCommits(seen manifest.Seen) authority.Cursor {
 	s := p.authorityStore()
-	if p.fencedByOwner() || s.How != HowBound && s.How != HowLonger || s.actualID != seen.Identity {
+	if p.fencedByOwner() || s.How != StoreMatches && s.How != StoreLonger || s.actualID != seen.Identity {
 		return 0
 	}
 	return max(s.missingCommits, seen.Cursor-min(s.lastCursor, seen.Cursor))
@@ -111,8 +114,8 @@ func (p Position) countLostCommits(seen manifest.Seen) authority.Cursor {
 
 // addAdoptIfCommitsLost appends adopt to the steps if the store has lost commits, because another
 // copy may still have them.
-func (s Spot) addAdoptIfCommitsLost(steps ...Way) []Way {
-	if s.How == HowShorter {
+func (s StoreState) addAdoptIfCommitsLost(steps ...NextStep) []NextStep {
+	if s.How == StoreShorter {
 		return append(steps, newNextStep(CommandAdopt, ""))
 	}
 	return steps
@@ -136,18 +139,18 @@ func (p Position) Refusal(r Request) error {
 		return hold.Refuse(hold.KindRefused, "wrong_phase", "prune has made a rollback of this migration impossible").
 			WithRemedy("`cutover` can still move the Goal to another store, with every commit")
 	case p.conflict == rootOrServerRestored, p.conflict == adoptInterrupted:
-		return hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.Means())
+		return hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.Describe())
 	case p.conflict == storeOutdated:
 		return p.refuseOutdatedStore(r)
 	case p.conflict == ownedByOtherRoot && r.To.Tenant == "": // a plan whose target is PostgreSQL reports this as a hold
-		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "%s", p.Means())
+		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "%s", p.Describe())
 	case p.beginsBehindOldFence(r):
-		return hold.Refuse(hold.KindUnproved, "authority_closed", "%s", p.Means()).
+		return hold.Refuse(hold.KindUnproved, "authority_closed", "%s", p.Describe()).
 			WithRemedy("run `resume` before the move")
 	case r.Command != CommandFreeze && r.Command != CommandCutover && r.Command != CommandRollback, p.hasNoAuthority():
 		return nil
 	case p.seenDamaged:
-		return hold.Refuse(hold.KindUnproved, "seen_unreadable", "%s", p.Means())
+		return hold.Refuse(hold.KindUnproved, "seen_unreadable", "%s", p.Describe())
 	case s.diverged:
 		return hold.Refuse(hold.KindUnproved, "selected_store_mismatch", "%s lacks the commit that this host saw at cursor %s: "+
 			"it was restored, or replaced by a copy", s.Kind.Called(), p.seenCursor)
@@ -158,7 +161,8 @@ func (p Position) Refusal(r Request) error {
 		}
 		return hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "at least %s missing in %s, %s, and agents may hold receipts for them",
 			formatCommitCountWithVerb(p.missingCommits), where, p.describeMissingCursors())
-	case s.How == HowShorter && !p.inProgress() && r.Command != CommandRollback: // a rollback reports this as the hold target_rewound
+	case s.How == StoreShorter && !p.inProgress() && r.Command != CommandRollback:
+		// A rollback reports this as the hold target_rewound.
 		return hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "%s ends at cursor %s, and had more commits after the last migration",
 			s.Kind.Called(), s.lastCursor)
 	}

@@ -19,22 +19,23 @@ const (
 // damagedStore returns the damaged store that the Goal depends on, or the zero value if there is
 // none. With no move in progress that is the authority. During a move it is the store whose damage
 // prevents both abort and resume.
-func (p Position) damagedStore() Spot {
+func (p Position) damagedStore() StoreState {
 	oldStore, newStore := p.oldAndNewStore()
-	published := p.Reached >= ReachedOpened || p.Incident
+	published := p.Reached >= StagePublished || p.Incident
 	switch {
-	case p.Leads == EndOther:
+	case p.Leads == RoleOther:
 		oldStore = p.A
 	case !p.inProgress():
 		oldStore = p.authorityInManifest()
-	case newStore.Damaged && newStore.How == HowDamaged && newStore.Where == WhereHome, // abort cannot tell whether this migration made the file
-		newStore.Damaged && published && !p.Incident && p.Walk != WalkTurning:
+	// Abort cannot tell whether this migration made the file.
+	case newStore.Damaged && newStore.How == StoreDamaged && newStore.Where == WhereHome,
+		newStore.Damaged && published && !p.Incident && p.Walk != InterruptedInUndo:
 		return newStore
-	case published && !p.Incident && p.Walk != WalkTurning:
-		return Spot{} // the old store is no longer needed
+	case published && !p.Incident && p.Walk != InterruptedInUndo:
+		return StoreState{} // the old store is no longer needed
 	}
 	if !oldStore.Damaged {
-		return Spot{}
+		return StoreState{}
 	}
 	return oldStore
 }
@@ -46,26 +47,27 @@ func statesOfDamagedStore() []Row {
 		Means:   "{damaged} is damaged: it does not verify, or is not the history that was recorded",
 		Ways:    "`adopt` rebuilds it from the commits that verify; or restore it, then `status`",
 		applies: func(p Position) bool { return p.damagedStore().Damaged },
-		nextSteps: func(p Position) []Way {
+		nextSteps: func(p Position) []NextStep {
 			s := p.damagedStore()
 			adopt, restore := newNextStep(CommandAdopt, ""), newNextStep(commandStatus, "").withPrerequisite(s.recoveryAdviceWithRestore())
 			switch {
 			case p.repair == "":
 				return p.addAdoptIfServerHasCopy(restore)
-			case p.Lead == LeadAnother, p.repair == RepairAsIs && !p.hasNoAuthority() && !p.inDowntime() && p.interrupted == "":
-				return []Way{restore}
-			case p.repair == RepairWhole && (s.How != HowDamaged || p.inDowntime() && !p.Incident): // otherwise the store may have had later commits
-				return []Way{adopt}
+			case p.Lead == OwnerAnother, p.repair == RepairAsIs && !p.hasNoAuthority() && !p.inDowntime() && p.interrupted == "":
+				return []NextStep{restore}
+			case p.repair == RepairWhole && (s.How != StoreDamaged || p.inDowntime() && !p.Incident):
+				// Otherwise the store may have had later commits.
+				return []NextStep{adopt}
 			}
-			return []Way{restore, adopt}
+			return []NextStep{restore, adopt}
 		}}}
 }
 
 // adviseAdoptOrAcceptLoss returns the next step for a store that took commits and then failed
 // verification: adopt if it can save any commit, and otherwise an abort that accepts their loss.
-func (p Position) adviseAdoptOrAcceptLoss(s Spot) []Way {
+func (p Position) adviseAdoptOrAcceptLoss(s StoreState) []NextStep {
 	if p.repair != "" {
-		return []Way{newNextStep(CommandAdopt, "")}
+		return []NextStep{newNextStep(CommandAdopt, "")}
 	}
-	return []Way{p.adviseAbort().withAcceptedHold(hold.CommitsLost, s.lastCursorText())}
+	return []NextStep{p.adviseAbort().withAcceptedHold(hold.CommitsLost, s.lastCursorText())}
 }

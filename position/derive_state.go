@@ -15,25 +15,25 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Record is the result of loading the manifest. At most one field is set; both are nil for a Goal
+// LoadedManifest is the result of loading the manifest. At most one field is set; both are nil for a Goal
 // that was never migrated.
-type Record struct {
+type LoadedManifest struct {
 	Manifest *manifest.Manifest
 	Err      error // why the manifest is unreadable or cannot be trusted
 }
 
-// Sight holds the facts about a Goal that the caller gathers for [Locate]. [Record.Stores] says which
+// Facts holds the facts about a Goal that the caller gathers for [Locate]. [LoadedManifest.Stores] says which
 // two stores to query for the fields A and B, normally the source and the target.
 //
 // Only the Observation is required. Anything left out counts as not checked. Each command can thus
 // gather only the facts that it needs, and the status command only those that are cheap to get.
-type Sight struct {
+type Facts struct {
 	fence.Observation
 	manifest.Known
-	A, B Glance
+	A, B StoreStatus
 	// Server describes the Goal in PostgreSQL if a server is known although neither source nor
 	// target is in one.
-	Server Glance
+	Server StoreStatus
 	Join   Target // the address and tenant of that server, for adopt --to
 	// Begin holds the suggested arguments for a new migration. To is a target that suits the live
 	// store, and WritersStopped is set if only the operator can stop that store's writers.
@@ -56,14 +56,14 @@ type Sight struct {
 	Outdated Outdated
 }
 
-// Glance is the result of a quick query of one store, which does not verify its history.
+// StoreStatus is the result of a quick query of one store, which does not verify its history.
 //
 // During a rollback the source exists twice, as the retired store and as the copy that will replace
-// it. The Glance describes the copy once the manifest's phase is "exported".
+// it. The StoreStatus describes the copy once the manifest's phase is "exported".
 //
 // Markdown files have no cursor. While they match the copy saved at the freeze, End is the commit
 // that the manifest records. If they have changed, End is one cursor higher.
-type Glance struct {
+type StoreStatus struct {
 	Where Where
 	Name  string // the store's location as holds name it, relative to the runtime root
 	Asked bool   // the store was queried; false for one that was not found
@@ -88,47 +88,47 @@ type Glance struct {
 }
 
 // Locate determines the state of a Goal. It is a pure function and never fails.
-func Locate(record Record, seen Sight) Position {
+func Locate(record LoadedManifest, seen Facts) Position {
 	a, b := record.Stores(seen.Observation)
 	m := record.Manifest
 	p := Position{
-		Record: RecordGood, Lead: LeadHere, Leg: LegNone, Walk: WalkStanding, Phase: manifest.PhaseNone,
+		Record: ManifestGood, Lead: OwnerHere, Leg: NoDirection, Walk: NotInterrupted, Phase: manifest.PhaseNone,
 		Authority: seen.Authority(), Leads: identifyAuthority(m, seen.Observation), A: newStoreStatus(a, seen.A), B: newStoreStatus(b, seen.B),
 		Selector: record.classifySelector(seen.Observation), Writers: record.classifyWriterFence(seen.WriterFence), Fence: FenceUnasked,
 		Holds: worstHoldSeverity(seen), holds: seen.Holds, newMigration: seen.Begin, repair: seen.Repair,
 	}
 	switch p.Leads {
-	case EndA, EndOther:
+	case RoleSource, RoleOther:
 		p.Fence = seen.A.classifyFence()
-	case EndB:
+	case RoleTarget:
 		p.Fence = seen.B.classifyFence()
 	}
 	p.unreachable = leavesContentUnknown(seen.SelectedErr) && !p.selectedStore().Damaged ||
-		p.authorityStore().How == HowAway
+		p.authorityStore().How == StoreUnreachable
 	p.cause = cmp.Or(explainUnreadStore(seen.SelectedErr), p.authorityStore().cause)
 	if m != nil {
 		p.Phase, p.freezeRecorded, p.hadNoSelector, p.rollbackPruned = m.Phase, m.Fence != nil, !m.Selector.Present, m.Final()
 		p.setProgressFromManifest(m)
 		if p.Selector == SelectorFrozen && isUnrecordedRollback(m, seen.Selector) {
-			p.Leg, p.Reached = LegBack, ReachedLive
+			p.Leg, p.Reached = Backward, StageLive
 		}
 		p.lossAccepted = p.hasAcceptedLoss(m, hold.CommitsLost)
 		p.Incident = p.Selector == SelectorFrozen && isPublishedButUnverified(m)
 	}
 	switch {
 	case record.Err != nil:
-		p.Record, p.Lead = RecordUnreadable, LeadUnknown
+		p.Record, p.Lead = ManifestUnreadable, OwnerUnknown
 	case p.Selector == SelectorForeign:
-		p.Record, p.Lead = RecordMissing, LeadUnknown
+		p.Record, p.Lead = ManifestMissing, OwnerUnknown
 	case m == nil:
-		p.Record, p.Lead = RecordNone, LeadUnknown
+		p.Record, p.Lead = ManifestNone, OwnerUnknown
 	case p.manifestOutdated(m, seen.Selector):
-		p.Record = RecordBehind
+		p.Record = ManifestBehind
 	}
 	p.includeStepsNotYetInManifest()
 	p.conflict, p.joinTarget = p.findConflict(seen), seen.Join
 	p.Lead, p.root = p.classifyOwner(seen), seen.Root
-	if p.Lead == LeadAnother {
+	if p.Lead == OwnerAnother {
 		p.root.Name, p.movedTo = cmp.Or(seen.B.LeadName, seen.A.LeadName), cmp.Or(seen.B.Went, seen.A.Went)
 	}
 	p.leftServer, p.missingCommits = seen.Left, p.countLostCommits(seen.Seen)
@@ -148,7 +148,7 @@ func Locate(record Record, seen Sight) Position {
 // no manifest, the first result is the authority and the second is empty. If the selector was frozen
 // by a migration whose manifest is not here, the first result is the store that was the authority
 // before the freeze.
-func (r Record) Stores(o fence.Observation) (a, b manifest.Binding) {
+func (r LoadedManifest) Stores(o fence.Observation) (a, b manifest.Binding) {
 	v, m, from := o.Authority(), r.Manifest, authority.Kind("")
 	if r.classifySelector(o) == SelectorForeign {
 		from = o.Selector.Frozen.From
@@ -158,7 +158,7 @@ func (r Record) Stores(o fence.Observation) (a, b manifest.Binding) {
 		}
 		v, m = o.Authority(), nil
 	}
-	if m != nil && identifyAuthority(m, o) != EndOther {
+	if m != nil && identifyAuthority(m, o) != RoleOther {
 		return expectedLastCommits(m)
 	}
 	a = manifest.Binding{Kind: v.Kind, Identity: v.Identity}
@@ -203,20 +203,20 @@ func expectedLastCommits(m *manifest.Manifest) (a, b manifest.Binding) {
 // identifyAuthority says whether the authority is the manifest's source, its target or a third
 // store. Source and target always differ in kind, so the kind is enough if no selector names an
 // identity.
-func identifyAuthority(m *manifest.Manifest, o fence.Observation) End {
+func identifyAuthority(m *manifest.Manifest, o fence.Observation) Role {
 	v := o.Authority()
 	is := func(b manifest.Binding) bool {
 		return b.Kind == v.Kind && (v.Identity == "" || b.Identity == "" || selectsStore(o.Selector.Selection, b))
 	}
 	switch {
 	case v.Blocked:
-		return EndNone
+		return RoleNone
 	case m == nil || is(m.Source):
-		return EndA
+		return RoleSource
 	case is(m.Target):
-		return EndB
+		return RoleTarget
 	}
-	return EndOther
+	return RoleOther
 }
 
 func selectsStore(s *fence.Selection, b manifest.Binding) bool {
@@ -224,7 +224,7 @@ func selectsStore(s *fence.Selection, b manifest.Binding) bool {
 }
 
 // classifySelector says which store the selector names, or why it names none.
-func (r Record) classifySelector(o fence.Observation) Selected {
+func (r LoadedManifest) classifySelector(o fence.Observation) Selected {
 	m, view := r.Manifest, o.Selector
 	switch {
 	case view.State == fence.SelectorUnreadable:
@@ -234,7 +234,7 @@ func (r Record) classifySelector(o fence.Observation) Selected {
 	case view.State == fence.SelectorFrozen:
 		return SelectorForeign
 	case m != nil && selectsStore(view.Selection, m.Target):
-		return SelectsB
+		return SelectsTarget
 	case m == nil || m.Fence == nil: // no migration has changed the selector
 		if view.State == fence.SelectorAbsent && o.Authority().Blocked {
 			return SelectorGone
@@ -246,27 +246,27 @@ func (r Record) classifySelector(o fence.Observation) Selected {
 			return SelectsThird
 		}
 	}
-	return SelectsA
+	return SelectsSource
 }
 
 // classifyWriterFence says whether the writer fence is engaged, and whether this migration or LoopX
 // engaged it.
-func (r Record) classifyWriterFence(f fence.WriterFence) LegacyGate {
+func (r LoadedManifest) classifyWriterFence(f fence.WriterFence) WriterFence {
 	switch f.State {
 	case fence.WriterFenceAbsent:
-		return GateAbsent
+		return WriterFenceAbsent
 	case fence.WriterFenceUnreadable:
-		return GateUnreadable
+		return WriterFenceUnreadable
 	}
 	if m := r.Manifest; m != nil && m.Fence != nil && m.Fence.Import != nil {
 		if f.ID == (fence.ColdImport{OperationID: m.Fence.Import.OperationID}).FenceID() {
-			return GateOurs
+			return WriterFenceOurs
 		}
 	}
-	return GateLoopX
+	return WriterFenceLoopX
 }
 
-func worstHoldSeverity(seen Sight) Held {
+func worstHoldSeverity(seen Facts) Held {
 	final := func(h manifest.Hold) bool { return !h.Acceptable }
 	switch {
 	case slices.ContainsFunc(seen.Holds, final):
@@ -279,12 +279,12 @@ func worstHoldSeverity(seen Sight) Held {
 	return HeldUnasked
 }
 
-func newStoreStatus(b manifest.Binding, g Glance) Spot {
-	s := Spot{Kind: b.Kind, Where: g.Where, How: g.compareWithManifest(b), Damaged: g.Damaged, verified: g.Verified,
+func newStoreStatus(b manifest.Binding, g StoreStatus) StoreState {
+	s := StoreState{Kind: b.Kind, Where: g.Where, How: g.compareWithManifest(b), Damaged: g.Damaged, verified: g.Verified,
 		location: g.Name, missingPrivilege: g.Lacks, inServer: b.Tenant != "", tenant: b.Tenant, viaService: b.Tenant == storename.ServiceTenant,
 		otherIdentity: g.Asked && g.Err == nil && b.Identity != "" && g.Identity != b.Identity, writable: g.classifyFence() == FenceNone && g.End.Cursor > 0, expectedID: b.Identity, pinned: b.Cursor != 0, lastCursor: g.End.Cursor,
 		lastDigest: g.Mark, diverged: g.Other, actualID: g.Identity, missingCommits: g.Missing}
-	if s.How == HowAway {
+	if s.How == StoreUnreachable {
 		s.cause = explainUnreadStore(g.Err)
 	}
 	if s.Where == "" {
@@ -294,33 +294,33 @@ func newStoreStatus(b manifest.Binding, g Glance) Spot {
 }
 
 // compareWithManifest compares the store with its expected identity and last commit.
-func (g Glance) compareWithManifest(expected manifest.Binding) How {
+func (g StoreStatus) compareWithManifest(expected manifest.Binding) Condition {
 	switch {
 	case leavesContentUnknown(g.Err) && !g.Damaged:
-		return HowAway
+		return StoreUnreachable
 	case errors.Is(g.Err, authority.ErrMissing):
-		return HowShorter
+		return StoreShorter
 	case g.Err != nil:
-		return HowDamaged
+		return StoreDamaged
 	case !g.Asked:
-		return HowUnasked
+		return StoreNotQueried
 	case g.Other, expected.Identity != "" && g.Identity != expected.Identity:
-		return HowAnother
+		return StoreReplaced
 	case g.End.Cursor < expected.Cursor:
-		return HowShorter
+		return StoreShorter
 	case expected.Cursor == 0: // no last commit is recorded yet
-		return HowBound
+		return StoreMatches
 	case g.End.Cursor > expected.Cursor:
-		return HowLonger
+		return StoreLonger
 	case expected.Revision != "" && g.End.Revision != expected.Revision:
-		return HowAnother
+		return StoreReplaced
 	}
-	return HowBound
+	return StoreMatches
 }
 
 // classifyFence says whether the store is fenced, and by which program. The id of every fence of
 // loopx-migrate begins with the program's name.
-func (g Glance) classifyFence() OwnFence {
+func (g StoreStatus) classifyFence() OwnFence {
 	switch {
 	case !g.Asked || g.Err != nil:
 		return FenceUnasked
@@ -335,35 +335,35 @@ func (g Glance) classifyFence() OwnFence {
 // setProgressFromManifest sets the direction, the stage and the interrupted command from the
 // manifest.
 func (p *Position) setProgressFromManifest(m *manifest.Manifest) {
-	stages := map[manifest.Phase]Reached{
-		manifest.PhaseFrozen: ReachedClosed, manifest.PhaseImported: ReachedLoaded,
-		manifest.PhaseVerified: ReachedProved, manifest.PhasePromoted: ReachedOpened,
-		manifest.PhaseTargetFenced: ReachedClosed, manifest.PhaseExported: ReachedProved,
-		manifest.PhaseRolledBack: ReachedSettled,
+	stages := map[manifest.Phase]Stage{
+		manifest.PhaseFrozen: StageFrozen, manifest.PhaseImported: StageCopied,
+		manifest.PhaseVerified: StageCompared, manifest.PhasePromoted: StagePublished,
+		manifest.PhaseTargetFenced: StageFrozen, manifest.PhaseExported: StageCompared,
+		manifest.PhaseRolledBack: StageFinished,
 	}
-	p.Leg, p.Reached = LegForward, stages[m.Phase]
+	p.Leg, p.Reached = Forward, stages[m.Phase]
 	if m.Phase == manifest.PhasePlanned && m.Copied != nil {
-		p.Reached = ReachedAhead
+		p.Reached = StagePreCopied
 	}
 	if i := m.Intent; i != nil {
-		p.interrupted, p.Walk = i.Command, WalkOnward
+		p.interrupted, p.Walk = i.Command, InterruptedInSteps
 
 		if i.Command == CommandAbort {
-			p.Walk = WalkTurning
+			p.Walk = InterruptedInUndo
 		}
 	}
 	verified := records.IsPromotionFinished(m)
 	switch {
 	case m.Phase == manifest.PhaseAborted:
-		p.Leg = LegNone
+		p.Leg = NoDirection
 	case p.interrupted == CommandRollback && p.hasAcceptedLoss(m, hold.TargetRewound): // this rollback only undoes the promotion, and copies no commits
-		p.Reached, p.Walk = ReachedOpened, WalkTurning
+		p.Reached, p.Walk = StagePublished, InterruptedInUndo
 	case m.Phase == manifest.PhasePromoted && verified && p.interrupted == "":
-		p.Reached = ReachedSettled
+		p.Reached = StageFinished
 	case m.Phase == manifest.PhasePromoted && verified: // only a rollback can begin after a finished migration
-		p.Leg, p.Reached = LegBack, ReachedLive
+		p.Leg, p.Reached = Backward, StageLive
 	case m.Rollback != nil:
-		p.Leg = LegBack
+		p.Leg = Backward
 	}
 }
 
@@ -402,11 +402,11 @@ func (p Position) manifestOutdated(m *manifest.Manifest, view fence.SelectorView
 	switch {
 	case p.Selector == SelectorFrozen:
 		return m.Fence == nil || isUnrecordedRollback(m, view)
-	case p.Leg == LegForward && p.Reached == ReachedSettled:
-		return p.Leads == EndA && !fenced || p.Leads == EndB && fenced
+	case p.Leg == Forward && p.Reached == StageFinished:
+		return p.Leads == RoleSource && !fenced || p.Leads == RoleTarget && fenced
 	case !p.inProgress():
-		return p.Leads == EndB && !fenced || p.Leads == EndA && fenced
-	case p.Leg == LegForward && p.Reached < ReachedOpened && p.Selector == SelectsB:
+		return p.Leads == RoleTarget && !fenced || p.Leads == RoleSource && fenced
+	case p.Leg == Forward && p.Reached < StagePublished && p.Selector == SelectsTarget:
 		return p.interrupted != CommandPromote && p.interrupted != CommandCutover && p.interrupted != CommandAbort
 	}
 	return false
@@ -415,20 +415,21 @@ func (p Position) manifestOutdated(m *manifest.Manifest, view fence.SelectorView
 // includeStepsNotYetInManifest accounts for steps that ran after the manifest was last saved: the
 // new store may already be at its default location, or the selector may already name it.
 func (p *Position) includeStepsNotYetInManifest() {
-	newStore, published := p.B, p.Selector == SelectsB || p.Leads == EndB
-	if p.Leg == LegBack {
+	newStore, published := p.B, p.Selector == SelectsTarget || p.Leads == RoleTarget
+	if p.Leg == Backward {
 		// An absent selector may be the source's original state, or may have been removed by hand.
 		// In the second case the target is still at its default location.
 		newStore = p.A
-		published = p.Selector == SelectsA && p.B.Where != WhereHome || p.Leads == EndA && !p.hasNoAuthority()
+		published = p.Selector == SelectsSource && p.B.Where != WhereHome || p.Leads == RoleSource && !p.hasNoAuthority()
 	}
 	switch {
-	case !p.inProgress() || p.Incident || p.Walk == WalkTurning:
+	case !p.inProgress() || p.Incident || p.Walk == InterruptedInUndo:
 	case published:
-		p.Reached = ReachedOpened
-	case p.hasNoAuthority() && p.Reached == ReachedProved && newStore.Where == WhereHome:
-		p.Reached = ReachedExchanged
-	case p.interrupted == CommandCutover && p.inDowntime() && p.Selector == SelectsA: // the selector is restored: the cutover was undoing itself
-		p.Walk = WalkTurning
+		p.Reached = StagePublished
+	case p.hasNoAuthority() && p.Reached == StageCompared && newStore.Where == WhereHome:
+		p.Reached = StageInstalled
+	case p.interrupted == CommandCutover && p.inDowntime() && p.Selector == SelectsSource:
+		// The selector is restored: the cutover was undoing itself.
+		p.Walk = InterruptedInUndo
 	}
 }

@@ -2,7 +2,7 @@
 // I/O: the caller gathers the facts.
 //
 // [Locate] builds a [Position] from the manifest and from what was observed of LoopX's selector,
-// its writer fence and both stores. [Position.Ways] returns the possible next steps, best first.
+// its writer fence and both stores. [Position.NextSteps] returns the possible next steps, best first.
 // The table in docs/states.md is generated from [PositionsTable].
 //
 // Throughout the package, A is the source of the migration and B is its target, also during a

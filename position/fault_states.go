@@ -21,25 +21,27 @@ func statesOfManifestProblems() []Row {
 		{ID: "manifest_unreadable", Name: "record unreadable",
 			Means:   "the manifest of the last migration is damaged; the selector still names the authority",
 			Ways:    "restore the migration folder, then `status`",
-			applies: func(p Position) bool { return p.Record == RecordUnreadable },
-			nextSteps: func(p Position) []Way {
+			applies: func(p Position) bool { return p.Record == ManifestUnreadable },
+			nextSteps: func(p Position) []NextStep {
 				status := newNextStep(commandStatus, "")
 				if p.seemsWritable() {
 					status.Ends = p.authorityStore().Kind
 				}
-				return []Way{status.withPrerequisite("restore the migration folder from a backup")}
+				return []NextStep{status.withPrerequisite("restore the migration folder from a backup")}
 			}},
 		{ID: statename.AuthorityUnreachable, Name: "the authority is away",
 			Means:   "{unreachable}",
 			Ways:    "make it reachable, then `status` or `resume`; `rollback` gives up a lost server",
 			applies: func(p Position) bool { return p.unreachable },
-			nextSteps: func(p Position) []Way {
+			nextSteps: func(p Position) []NextStep {
 				next := newNextStep(commandStatus, p.selectedStore().Kind)
 				if p.interrupted != "" {
 					next = p.adviseResume()
 				}
-				steps := []Way{next.withPrerequisite(Spot{Kind: p.selectedStore().Kind, How: HowAway, cause: p.cause}.recoveryAdvice())}
-				if p.Selector == SelectsB && p.Reached == ReachedSettled && p.Leg == LegForward && !p.B.inServer && p.cause.What != "" && p.cause.Remedy == "" {
+				unreachable := StoreState{Kind: p.selectedStore().Kind, How: StoreUnreachable, cause: p.cause}
+				steps := []NextStep{next.withPrerequisite(unreachable.recoveryAdvice())}
+				if p.Selector == SelectsTarget && p.Reached == StageFinished &&
+					p.Leg == Forward && !p.B.inServer && p.cause.What != "" && p.cause.Remedy == "" {
 					steps = append(steps, newNextStep(CommandRollback, p.A.Kind).withPrerequisite("if "+p.B.location+" stays unreadable, move it away"))
 				}
 				return append(steps, p.adviseFollowingOwner()...)
@@ -47,23 +49,23 @@ func statesOfManifestProblems() []Row {
 		{ID: "third_store_selected", Name: "the selector names a third store, a step is open",
 			Means:     "a third store was made the authority during the migration",
 			Ways:      "`abort` closes the manifest and changes no store",
-			applies:   func(p Position) bool { return p.Leads == EndOther && p.inProgress() },
-			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandAbort, p.A.Kind)} }},
+			applies:   func(p Position) bool { return p.Leads == RoleOther && p.inProgress() },
+			nextSteps: func(p Position) []NextStep { return []NextStep{newNextStep(CommandAbort, p.A.Kind)} }},
 		{ID: "manifest_before_rollback", Name: "record from before a rollback, A live again",
 			Means:     "the manifest names {target}, but the Goal is back in {source}: LoopX moved it, or older files were put back",
 			Ways:      "`resume` closes the manifest",
-			applies:   func(p Position) bool { return p.Record == RecordBehind && p.Leads == EndA },
-			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandResume, p.A.Kind)} }},
+			applies:   func(p Position) bool { return p.Record == ManifestBehind && p.Leads == RoleSource },
+			nextSteps: func(p Position) []NextStep { return []NextStep{newNextStep(CommandResume, p.A.Kind)} }},
 		{ID: "manifest_outdated", Name: "record older than selector or fence",
 			Means:   "an older manifest was restored, and the migration has gone further than it records",
 			Ways:    "`resume` updates it from the stores; `abort` while frozen",
-			applies: func(p Position) bool { return p.Record == RecordBehind },
-			nextSteps: func(p Position) []Way {
-				if p.Leads == EndB {
-					return []Way{newNextStep(CommandResume, p.B.Kind)}
+			applies: func(p Position) bool { return p.Record == ManifestBehind },
+			nextSteps: func(p Position) []NextStep {
+				if p.Leads == RoleTarget {
+					return []NextStep{newNextStep(CommandResume, p.B.Kind)}
 				}
 				oldStore, _ := p.oldAndNewStore()
-				return []Way{newNextStep(CommandResume, oldStore.Kind), p.adviseAbort()}
+				return []NextStep{newNextStep(CommandResume, oldStore.Kind), p.adviseAbort()}
 			}},
 	}
 }
@@ -76,16 +78,17 @@ func statesOfUnexplainedFence() []Row {
 			Means: "a fence left over from an earlier migration makes the authority refuse writes",
 			Ways:  "`abort` lifts it",
 			applies: func(p Position) bool {
-				return p.Fence == FenceOurs && (p.Record == RecordNone || p.Leads == EndOther)
+				return p.Fence == FenceOurs && (p.Record == ManifestNone || p.Leads == RoleOther)
 			},
-			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandAbort, p.authorityStore().Kind)} }},
+			nextSteps: func(p Position) []NextStep { return []NextStep{newNextStep(CommandAbort, p.authorityStore().Kind)} }},
 		{ID: "foreign_fence", Name: "somebody else's fence in the authority",
 			Means:   "another program's fence makes the authority refuse writes",
 			Ways:    "have its owner lift it, then `status`",
 			applies: func(p Position) bool { return p.Fence == FenceForeign },
-			nextSteps: func(p Position) []Way {
+			nextSteps: func(p Position) []NextStep {
 				status := newNextStep(commandStatus, p.authorityStore().Kind)
-				return []Way{status.withPrerequisite("have the program that fenced " + status.Ends.Called() + " lift its fence")}
+				need := "have the program that fenced " + status.Ends.Called() + " lift its fence"
+				return []NextStep{status.withPrerequisite(need)}
 			}},
 	}
 }
@@ -94,8 +97,10 @@ func statesOfUnexplainedFence() []Row {
 // frozen selector contains the selector that it replaced, so abort can do without the manifest if
 // the previous authority is intact and at its default location. A Goal in PostgreSQL needs the
 // manifest, which records its ownership.
-func nextStepsWithoutManifest(p Position) []Way {
-	steps := []Way{newNextStep(commandStatus, "").withPrerequisite("restore the whole migration folder from a backup")}
+func nextStepsWithoutManifest(p Position) []NextStep {
+	steps := []NextStep{
+		newNextStep(commandStatus, "").withPrerequisite("restore the whole migration folder from a backup"),
+	}
 	if p.A.Kind != "" && p.A.Where == WhereHome && p.A.seemsIntact() && !p.A.inServer && !p.hasConflict() {
 		abort := newNextStep(CommandAbort, p.A.Kind)
 		abort.Do.WithoutRecord = true
@@ -112,25 +117,25 @@ func statesOfLostAuthority() []Row {
 			Means: "LoopX finds a store at the target's location, and no selector says whether to use it",
 			Ways:  "move it away, then `status`",
 			applies: func(p Position) bool {
-				return p.Leg != LegForward && p.Leads == EndNone && p.B.Where == WhereTwo && !p.A.isUnusable()
+				return p.Leg != Forward && p.Leads == RoleNone && p.B.Where == WhereTwo && !p.A.isUnusable()
 			},
-			nextSteps: func(p Position) []Way {
-				return []Way{newNextStep(commandStatus, p.A.Kind).withPrerequisite("move away the file at " + p.B.location)}
+			nextSteps: func(p Position) []NextStep {
+				return []NextStep{newNextStep(commandStatus, p.A.Kind).withPrerequisite("move away the file at " + p.B.location)}
 			}},
 		{ID: "store_truncated", Name: "the selected store's rows are gone or short",
 			Means: "the selected store is missing, or lacks commits that it had",
 			Ways:  "`resume` or `adopt` recovers a quarantined copy; restore it, then `status`; or `rollback`, accepting the loss",
 			applies: func(p Position) bool {
-				return p.authorityInManifest().isMissing() || p.authorityInManifest().How == HowShorter
+				return p.authorityInManifest().isMissing() || p.authorityInManifest().How == StoreShorter
 			},
 			nextSteps: nextStepsIfStoreTruncated},
 		{ID: "store_replaced", Name: "the selected store's identity changed",
 			Means:   "the selected store was restored, replaced by a copy, or given a new identity",
 			Ways:    "`adopt`; or restore the right store, then `status`; `rollback` from an empty one",
-			applies: func(p Position) bool { return p.authorityInManifest().How == HowAnother },
-			nextSteps: func(p Position) []Way {
+			applies: func(p Position) bool { return p.authorityInManifest().How == StoreReplaced },
+			nextSteps: func(p Position) []NextStep {
 				s := p.authorityInManifest()
-				if p.Leg == LegForward && !s.inServer && s.otherIdentity && s.lastCursor == 0 {
+				if p.Leg == Forward && !s.inServer && s.otherIdentity && s.lastCursor == 0 {
 					return nextStepsIfStoreTruncated(p)
 				}
 				if s.lastCursor == 0 {
@@ -144,18 +149,20 @@ func statesOfLostAuthority() []Row {
 			applies: func(p Position) bool {
 				return p.Selector != SelectsThird && p.freezeRecorded && p.authorityInManifest().seemsIntact()
 			},
-			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandResume, p.authorityInManifest().Kind)} }},
+			nextSteps: func(p Position) []NextStep {
+				return []NextStep{newNextStep(CommandResume, p.authorityInManifest().Kind)}
+			}},
 	}
 	for i, row := range rows {
-		rows[i].applies = func(p Position) bool { return !p.inProgress() && p.Record != RecordNone && row.applies(p) }
+		rows[i].applies = func(p Position) bool { return !p.inProgress() && p.Record != ManifestNone && row.applies(p) }
 	}
 	return rows
 }
 
 // authorityInManifest returns the store that is the authority according to the manifest. It is
 // meaningful only if no migration or rollback is in progress.
-func (p Position) authorityInManifest() Spot {
-	if p.Leg == LegForward {
+func (p Position) authorityInManifest() StoreState {
+	if p.Leg == Forward {
 		return p.B
 	}
 	return p.A
@@ -165,37 +172,41 @@ func (p Position) authorityInManifest() Spot {
 // always suggests restoring the right store. It also suggests adopt if the store's history has
 // diverged, or if a PostgreSQL database has a new identity, because adopt can look up the database's
 // earlier identities.
-func (s Spot) nextStepsIfReplaced() []Way {
+func (s StoreState) nextStepsIfReplaced() []NextStep {
 	restore := newNextStep(commandStatus, s.Kind).withPrerequisite("put back the store whose identity is " + string(s.expectedID))
 	if s.inServer && s.otherIdentity || s.diverged {
-		return []Way{newNextStep(CommandAdopt, s.Kind), restore}
+		return []NextStep{newNextStep(CommandAdopt, s.Kind), restore}
 	}
-	return []Way{restore}
+	return []NextStep{restore}
 }
 
-func nextStepsIfStoreTruncated(p Position) []Way {
+func nextStepsIfStoreTruncated(p Position) []NextStep {
 	s := p.authorityInManifest()
 	backup := newNextStep(commandStatus, s.Kind).withPrerequisite(s.recoveryAdviceWithRestore())
 	switch {
 	case s.Where == WhereAside:
 		backup = newNextStep(CommandResume, s.Kind)
 	case p.selectsFormerStore(): // a rollback needs the target's selector
-		return []Way{backup, newNextStep(CommandAdopt, "")}
-	case p.Leg == LegBack && s.isMissing() && p.B.Where == WhereAside: // the quarantined target has the commits up to the rollback
-		return []Way{backup, newNextStep(CommandAdopt, "").withPrerequisite("make sure that no backup is newer than the rollback")}
-	case p.Leg != LegForward:
+		return []NextStep{backup, newNextStep(CommandAdopt, "")}
+	case p.Leg == Backward && s.isMissing() && p.B.Where == WhereAside:
+		// The quarantined target has the commits up to the rollback.
+		return []NextStep{
+			backup,
+			newNextStep(CommandAdopt, "").withPrerequisite("make sure that no backup is newer than the rollback"),
+		}
+	case p.Leg != Forward:
 		return p.addAdoptIfServerHasCopy(s.addAdoptIfCommitsLost(backup)...)
 	}
 	rollback := newNextStep(CommandRollback, p.A.Kind).withAcceptedHold(hold.TargetRewound, s.lastCursorText())
 	if p.rollbackPruned || !p.A.inServer && p.A.isUnusable() {
 		return append(p.addAdoptIfServerHasCopy(backup), rollback)
 	}
-	return []Way{backup, rollback}
+	return []NextStep{backup, rollback}
 }
 
 // addAdoptIfServerHasCopy appends adopt to the steps for a lost local store, if the Goal has left a copy in PostgreSQL.
-func (p Position) addAdoptIfServerHasCopy(steps ...Way) []Way {
-	offered := slices.ContainsFunc(steps, func(w Way) bool { return w.Do.Command == CommandAdopt })
+func (p Position) addAdoptIfServerHasCopy(steps ...NextStep) []NextStep {
+	offered := slices.ContainsFunc(steps, func(w NextStep) bool { return w.Do.Command == CommandAdopt })
 	if p.formerServer == 0 || offered || p.inProgress() || p.selectedStore().inServer {
 		return steps
 	}
@@ -210,7 +221,7 @@ func statesOfOtherwiseBlockedGoal() []Row {
 		Means:   "LoopX finds no authority: its selector, writer fence or store is missing or damaged",
 		Ways:    "repair the reported problem, then `status`; `adopt` selects a store if no selector does",
 		applies: func(Position) bool { return true },
-		nextSteps: func(p Position) []Way {
+		nextSteps: func(p Position) []NextStep {
 			s := p.selectedStore()
 			status := newNextStep(commandStatus, s.Kind)
 			if s.inServer && s.otherIdentity || s.diverged {
@@ -222,7 +233,7 @@ func statesOfOtherwiseBlockedGoal() []Row {
 			if p.lacksSelector() {
 				return p.adviseChoosingStore()
 			}
-			return []Way{status.withPrerequisite(cmp.Or(repairs[p.Authority.Reason], removeCause))}
+			return []NextStep{status.withPrerequisite(cmp.Or(repairs[p.Authority.Reason], removeCause))}
 		}}}
 }
 
@@ -241,8 +252,8 @@ func (p Position) lacksSelector() bool { return p.Authority.Reason == "selector_
 
 // adviseChoosingStore returns the steps for a database without a selector. adopt verifies every copy, selects the one
 // that has all commits, and holds anything else. The database may be moved away only if a journal would remain.
-func (p Position) adviseChoosingStore() []Way {
-	steps := []Way{newNextStep(CommandAdopt, "")}
+func (p Position) adviseChoosingStore() []NextStep {
+	steps := []NextStep{newNextStep(CommandAdopt, "")}
 	if !p.hasJournal {
 		return steps
 	}

@@ -15,38 +15,39 @@ func statesOfRestoreOrHandOver() []Row {
 			Means:     "a restore from a backup was interrupted",
 			Ways:      "`resume`",
 			applies:   func(p Position) bool { return p.transfer == "restoring" },
-			nextSteps: func(Position) []Way { return []Way{newNextStep(CommandResume, authority.KindSQLite)} }},
+			nextSteps: func(Position) []NextStep { return []NextStep{newNextStep(CommandResume, authority.KindSQLite)} }},
 		{ID: "hand_over_revived", Name: "handed over, and writable again",
 			Means:   "the Goal was handed over in a backup, but its store takes writes again; if that backup was restored, there are two copies",
 			Ways:    "`abort`, accepting the hold",
 			applies: func(p Position) bool { return p.transfer == "handed_over" && p.confirmedWritable() },
-			nextSteps: func(p Position) []Way {
-				return []Way{newNextStep(CommandAbort, p.A.Kind).withPrerequisite("stop the agents here, and make sure that no other machine has the Goal")}
+			nextSteps: func(p Position) []NextStep {
+				need := "stop the agents here, and make sure that no other machine has the Goal"
+				return []NextStep{newNextStep(CommandAbort, p.A.Kind).withPrerequisite(need)}
 			}},
 		{ID: "handed_over", Name: "handed over",
 			Means:   "the Goal was handed over in a backup, and no longer runs here",
 			Ways:    "`restore` the backup that hands the Goal back; or `abort`, accepting the hold",
 			applies: func(p Position) bool { return p.transfer == "handed_over" },
-			nextSteps: func(p Position) []Way {
-				return []Way{newNextStep(CommandAbort, p.A.Kind).withPrerequisite("make sure that no other machine has the Goal; to move it back from one, use restore")}
+			nextSteps: func(p Position) []NextStep {
+				return []NextStep{newNextStep(CommandAbort, p.A.Kind).withPrerequisite("make sure that no other machine has the Goal; to move it back from one, use restore")}
 			}},
 		{ID: statename.HandOverInterrupted, Name: "hand-over interrupted",
 			Means:   "a hand-over, or its abort, was interrupted",
 			Ways:    "`resume` or `abort`",
 			applies: func(p Position) bool { return p.transfer != "" },
-			nextSteps: func(p Position) []Way {
+			nextSteps: func(p Position) []NextStep {
 				if p.transfer == "taking_back" {
-					return []Way{newNextStep(CommandResume, p.A.Kind)}
+					return []NextStep{newNextStep(CommandResume, p.A.Kind)}
 				}
-				return []Way{newNextStep(CommandResume, ""), newNextStep(CommandAbort, p.A.Kind)}
+				return []NextStep{newNextStep(CommandResume, ""), newNextStep(CommandAbort, p.A.Kind)}
 			}},
 	}
 }
 
 // recoveryAdviceWithRestore is like recoveryAdvice, but also offers the restore command if that can
 // replace the store.
-func (s Spot) recoveryAdviceWithRestore() string {
-	if s.inServer || s.How == HowAway {
+func (s StoreState) recoveryAdviceWithRestore() string {
+	if s.inServer || s.How == StoreUnreachable {
 		return s.recoveryAdvice()
 	}
 	return s.recoveryAdvice() + ", or run restore FILE with a file that export wrote"

@@ -12,7 +12,7 @@ import (
 // lostServer returns the store that the Goal depends on: the one that has the newest commits, or the
 // one that an unfinished command needs. The second result is true if that store is in a server that
 // may be gone for good, and this runtime root owns the Goal there.
-func (p Position) lostServer() (Spot, bool) {
+func (p Position) lostServer() (StoreState, bool) {
 	s := p.selectedStore()
 	if oldStore, newStore := p.oldAndNewStore(); p.Incident {
 		s = newStore
@@ -22,24 +22,25 @@ func (p Position) lostServer() (Spot, bool) {
 		s = p.A
 	}
 	gone := s.cause.Condition.Gone() || s.refusesClient() || s.otherIdentity && s.lastCursor == 0
-	owned := p.Record == RecordGood || p.Record == RecordNone && p.adoptedServer
-	return s, gone && s.inServer && !s.viaService && owned && p.Lead != LeadCopy && p.root.ID != "" && p.transfer == ""
+	owned := p.Record == ManifestGood || p.Record == ManifestNone && p.adoptedServer
+	return s, gone && s.inServer && !s.viaService && owned &&
+		p.Lead != OwnerOriginal && p.root.ID != "" && p.transfer == ""
 }
 
 // refusesClient reports whether the store's server refuses the login or the certificate. A server that names a missing
 // privilege has let the role in, and a grant is the only advice for it.
-func (s Spot) refusesClient() bool {
+func (s StoreState) refusesClient() bool {
 	return s.cause.Condition.RefusesClient() && s.missingPrivilege == ""
 }
 
 // cleanUpNeedsServer reports whether the Goal has left its server, and a command has yet to finish there.
 func (p Position) cleanUpNeedsServer() bool {
-	return p.interrupted != "" && p.A.inServer && p.Selector == SelectsB
+	return p.interrupted != "" && p.A.inServer && p.Selector == SelectsTarget
 }
 
 // nextStepsIfServerLost returns the choices that a lost server leaves, or nil if it is not lost: to bring it
 // back, or to give it up for a backup or a local copy.
-func (p Position) nextStepsIfServerLost() []Way {
+func (p Position) nextStepsIfServerLost() []NextStep {
 	var last commandResult
 	if p.lastResult != nil {
 		last = *p.lastResult
@@ -62,12 +63,12 @@ func (p Position) nextStepsIfServerLost() []Way {
 	bringBack = bringBack.withPrerequisite(cmp.Or(server.cause.Remedy, "make PostgreSQL reachable, with the database that had the Goal"))
 	if server.refusesClient() && !offered && isMigrationCommand(last.request.Command) && last.reason != "store_missing" {
 		// A wrong password is far likelier than a lost server, so only status says how to give that up.
-		return []Way{bringBack, newNextStep(commandStatus, "")}
+		return []NextStep{bringBack, newNextStep(commandStatus, "")}
 	}
 	giveUp := newNextStep(CommandRollback, "")
 	switch {
 	case offered, restoreNeedsHold:
-		giveUp = Way{Do: last.request}.adjustedForHolds(last.holds)
+		giveUp = NextStep{Do: last.request}.adjustedForHolds(last.holds)
 	case p.cleanUpNeedsServer():
 		giveUp.Do.Command = CommandAdopt
 	case p.rollbackPruned, last.reason == "store_missing":
@@ -84,23 +85,26 @@ func (p Position) nextStepsIfServerLost() []Way {
 	if server.refusesClient() && !offered { // no command raises the hold for such a server unless it is accepted
 		giveUp = giveUp.withAcceptedHold(reason.ServerLost, server.tenant)
 	}
-	steps := []Way{bringBack, giveUp.withPrerequisite(reason.ConfirmServerGone)}
+	steps := []NextStep{bringBack, giveUp.withPrerequisite(reason.ConfirmServerGone)}
 	if p.lastResult != nil || giveUp.Do.Command != CommandRollback {
 		return steps
 	}
-	restore := Way{Do: Request{Command: commandRestore, Backup: "BACKUP", Accept: giveUp.Do.Accept}, Ends: authority.KindSQLite}
+	restore := NextStep{
+		Do:   Request{Command: commandRestore, Backup: "BACKUP", Accept: giveUp.Do.Accept},
+		Ends: authority.KindSQLite,
+	}
 	return slices.Insert(steps, 1, restore.withPrerequisite("if the server will not return, find the newest backup"))
 }
 
 // adviseFollowingOwner returns the step with which a host that shares another host's Goal leaves a server that may be
 // gone. It returns nil for any other host.
-func (p Position) adviseFollowingOwner() []Way {
+func (p Position) adviseFollowingOwner() []NextStep {
 	s := p.selectedStore()
-	shares := s.inServer && !s.viaService && p.Record == RecordNone && p.root.ID != "" && !p.adoptedServer
+	shares := s.inServer && !s.viaService && p.Record == ManifestNone && p.root.ID != "" && !p.adoptedServer
 	if !shares || !s.cause.Condition.Gone() && !s.refusesClient() {
 		return nil
 	}
 	follow := newNextStep(CommandAdopt, s.Kind)
 	follow.Do.To = Target{Kind: s.Kind, Server: "URL", Tenant: s.tenant}
-	return []Way{follow.withPrerequisite("if the Goal's owner has replaced the server, get the new URL")}
+	return []NextStep{follow.withPrerequisite("if the Goal's owner has replaced the server, get the new URL")}
 }

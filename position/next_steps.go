@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Way is a next step: a command that the operator can run in the Goal's current state.
-type Way struct {
+// NextStep is a command that the operator can run in the Goal's current state.
+type NextStep struct {
 	// Do is the command to preview, with its arguments. The caller formats them as flags. For each
 	// hold that the command accepts, the operator supplies the responsible person and the reason.
 	Do Request
@@ -45,7 +45,7 @@ type Row struct {
 
 	template  string // Means with its placeholders, such as {source} and {command}, not yet filled in
 	applies   func(Position) bool
-	nextSteps func(Position) []Way
+	nextSteps func(Position) []NextStep
 }
 
 // PositionsTable returns every state that a Goal can be in. The first row that applies is the
@@ -86,13 +86,13 @@ func (p Position) fillStateDescription(template string) string {
 		"{source lost}", cmp.Or(p.A.cause.What, source+" is unreachable or has lost data since the migration began")).Replace(template)
 }
 
-// Means describes the state, with the names of the stores and of the interrupted command.
-func (p Position) Means() string {
+// Describe describes the state, with the names of the stores and of the interrupted command.
+func (p Position) Describe() string {
 	means := p.fillStateDescription(p.Row().template)
 	if p.Row().ID == "loopx_blocked" && p.lacksSelector() {
 		means = p.Authority.Detail
 	}
-	if gone := hold.Gone(p.movedTo); gone != "" {
+	if gone := hold.DescribeMove(p.movedTo); gone != "" {
 		means += "; " + gone + ", " + p.root.Name
 	}
 	if p.missingCommits != 0 {
@@ -117,9 +117,9 @@ func (p Position) Row() Row {
 	return rows[slices.IndexFunc(rows, func(r Row) bool { return r.applies(p) })]
 }
 
-// Ways returns up to three next steps, best first. It is a pure function, and returns at least one
+// NextSteps returns up to three next steps, best first. It is a pure function, and returns at least one
 // step whenever no store takes writes.
-func (p Position) Ways() []Way {
+func (p Position) NextSteps() []NextStep {
 	steps := p.nextStepsIfServerLost()
 	if steps != nil {
 		return steps
@@ -134,42 +134,46 @@ func (p Position) Ways() []Way {
 		}
 	}
 	if p.A.viaService { // a joined host cannot move or repair the Goal; status reports the problem
-		if steps = slices.DeleteFunc(steps, func(w Way) bool { return len(w.Do.Accept) == 0 && (w.Do.Command != CommandAdopt || !p.seenDamaged) }); len(steps) == 0 {
-			return []Way{newNextStep(commandStatus, p.authorityStore().Kind)}
+		if steps = slices.DeleteFunc(steps, func(w NextStep) bool {
+			return len(w.Do.Accept) == 0 && (w.Do.Command != CommandAdopt || !p.seenDamaged)
+		}); len(steps) == 0 {
+			return []NextStep{newNextStep(commandStatus, p.authorityStore().Kind)}
 		}
 	}
 	if p.rollbackPruned {
-		if steps = slices.DeleteFunc(steps, func(w Way) bool { return w.Do.Command == CommandRollback }); len(steps) == 0 {
-			return []Way{newNextStep(commandStatus, p.authorityStore().Kind)}
+		steps = slices.DeleteFunc(steps, func(w NextStep) bool { return w.Do.Command == CommandRollback })
+		if len(steps) == 0 {
+			return []NextStep{newNextStep(commandStatus, p.authorityStore().Kind)}
 		}
 	}
 	return steps[:min(len(steps), 3)]
 }
 
-// Wanted reports whether the step is worth showing when no action is needed. It is false for a step
+// IsShownWhenIdle reports whether the step is worth showing when no action is needed. It is false for a step
 // that starts another migration or runs status again.
-func (w Way) Wanted() bool {
+func (w NextStep) IsShownWhenIdle() bool {
 	return !slices.Contains([]string{CommandFreeze, CommandCutover, commandStatus}, w.Do.Command)
 }
 
 // nextCommand maps each stage of a frozen migration to the command that continues it.
-var nextCommand = map[Reached]string{ReachedClosed: CommandImport,
-	ReachedLoaded: CommandCompare, ReachedProved: CommandPromote, ReachedExchanged: CommandPromote, ReachedOpened: CommandPromote}
+var nextCommand = map[Stage]string{StageFrozen: CommandImport,
+	StageCopied: CommandCompare, StageCompared: CommandPromote,
+	StageInstalled: CommandPromote, StagePublished: CommandPromote}
 
 // newNextStep returns a next step that runs command without arguments. ends is the kind of store
 // that takes writes afterwards.
-func newNextStep(command string, ends authority.Kind) Way {
-	return Way{Do: Request{Command: command}, Ends: ends}
+func newNextStep(command string, ends authority.Kind) NextStep {
+	return NextStep{Do: Request{Command: command}, Ends: ends}
 }
 
 // afterPreviousStep returns the step as one that has to wait for the step before it.
-func (w Way) afterPreviousStep() Way {
+func (w NextStep) afterPreviousStep() NextStep {
 	w.AfterPrevious = w.Need == ""
 	return w.withPrerequisite(advice.AfterPreviousStep)
 }
 
 // withPrerequisite returns the step with one more thing that the operator must do first.
-func (w Way) withPrerequisite(need string) Way {
+func (w NextStep) withPrerequisite(need string) NextStep {
 	if w.Need == "" {
 		w.Need = need
 	} else if need != "" && need != w.Need {
@@ -181,7 +185,7 @@ func (w Way) withPrerequisite(need string) Way {
 
 // withAcceptedHold returns the step with an added --accept CODE:RECORD. The record is what the hold
 // concerns, such as a path or a cursor.
-func (w Way) withAcceptedHold(hold, record string) Way {
+func (w NextStep) withAcceptedHold(hold, record string) NextStep {
 	if one := (manifest.Accepted{Hold: hold, Record: record}); !slices.Contains(w.Do.Accept, one) {
 		w.Do.Accept = append(slices.Clone(w.Do.Accept), one)
 	}
@@ -195,12 +199,12 @@ const leaseWait = 10 * time.Minute
 // holds that can be accepted, and a cutover or rollback waits for active leases. Other holds become
 // a prerequisite for the operator. Holds that block only a promotion are ignored unless the step is
 // promote or cutover.
-func (w Way) adjustedForHolds(holds []manifest.Hold) Way {
+func (w NextStep) adjustedForHolds(holds []manifest.Hold) NextStep {
 	if w.Do.Command != CommandCutover && w.Do.Command != CommandPromote {
 		holds = slices.DeleteFunc(slices.Clone(holds), func(h manifest.Hold) bool { return hold.OfPromotion(h.Code) })
 	}
 	isBlocked := false
-	for _, kind := range hold.ByKind(hold.Standing(holds)) {
+	for _, kind := range hold.ByKind(hold.Blocking(holds)) {
 		if kind.Code == hold.LeaseActive && slices.Contains([]string{CommandCutover, CommandRollback}, w.Do.Command) {
 			w.Do.Wait = cmp.Or(w.Do.Wait, leaseWait)
 			continue
@@ -223,8 +227,8 @@ func (w Way) adjustedForHolds(holds []manifest.Hold) Way {
 
 // adviseCutoverOrFreeze returns cutover and freeze, which start a migration or continue one whose
 // source is still live.
-func (p Position) adviseCutoverOrFreeze(target Target) []Way {
-	steps := []Way{newNextStep(CommandCutover, cmp.Or(target.Kind, p.B.Kind)), newNextStep(CommandFreeze, "")}
+func (p Position) adviseCutoverOrFreeze(target Target) []NextStep {
+	steps := []NextStep{newNextStep(CommandCutover, cmp.Or(target.Kind, p.B.Kind)), newNextStep(CommandFreeze, "")}
 	for i := range steps {
 		steps[i].Do.To, steps[i].Do.WritersStopped = target, p.newMigration.WritersStopped
 		steps[i].Do.HandoffMode = p.newMigration.HandoffMode
@@ -235,11 +239,11 @@ func (p Position) adviseCutoverOrFreeze(target Target) []Way {
 
 // adviseContinuing returns the step that continues the migration: resume if a command was
 // interrupted, and otherwise the command for the next stage.
-func (p Position) adviseContinuing() Way {
+func (p Position) adviseContinuing() NextStep {
 	if p.interrupted != "" {
 		return p.adviseResume()
 	}
-	if p.Reached < ReachedClosed {
+	if p.Reached < StageFrozen {
 		return p.adviseCutoverOrFreeze(Target{})[0] // unlike freeze, cutover limits the downtime
 	}
 	next := newNextStep(nextCommand[p.Reached], "")
@@ -251,8 +255,8 @@ func (p Position) adviseContinuing() Way {
 
 // oldAndNewStore returns the store that the Goal is leaving and the one that it is moving to. In a
 // rollback these are the target and the source.
-func (p Position) oldAndNewStore() (oldStore, newStore Spot) {
-	if p.Leg == LegBack {
+func (p Position) oldAndNewStore() (oldStore, newStore StoreState) {
+	if p.Leg == Backward {
 		return p.B, p.A
 	}
 	return p.A, p.B
@@ -262,8 +266,8 @@ func (p Position) oldAndNewStore() (oldStore, newStore Spot) {
 // would keep the destination store from becoming the authority. A file at that store's location is
 // never overwritten. A source that had no selector also needs the target's location to be free,
 // because LoopX finds such a source only if no other store is present.
-func (p Position) withPrerequisiteToClearLocation(w Way, destination Spot) Way {
-	for _, s := range []Spot{p.A, p.B} {
+func (p Position) withPrerequisiteToClearLocation(w NextStep, destination StoreState) NextStep {
+	for _, s := range []StoreState{p.A, p.B} {
 		if s.Where == WhereTwo && (s.Kind == destination.Kind || destination.Kind == p.A.Kind && p.hadNoSelector) {
 			w = w.withPrerequisite("move away the file at " + s.location)
 		}
@@ -292,11 +296,11 @@ func (p Position) writableStoreAfter(r Request) authority.Kind {
 // adviseResume returns the resume command, which finishes an interrupted command. If none was
 // interrupted, resume makes the manifest and the selector agree with the store that has every
 // commit.
-func (p Position) adviseResume() Way {
+func (p Position) adviseResume() NextStep {
 	switch {
-	case p.Walk == WalkTurning:
+	case p.Walk == InterruptedInUndo:
 		return p.adviseUndo()
-	case p.Reached == ReachedOpened && !p.hasNoAuthority(): // the current authority remains the authority
+	case p.Reached == StagePublished && !p.hasNoAuthority(): // the current authority remains the authority
 		return newNextStep(CommandResume, p.authorityStore().Kind)
 	}
 	step := newNextStep(CommandResume, p.writableStoreAfter(Request{Command: p.interrupted}))
@@ -307,7 +311,7 @@ func (p Position) adviseResume() Way {
 }
 
 // adviseAbort returns the abort command, which undoes the migration or rollback in progress.
-func (p Position) adviseAbort() Way {
+func (p Position) adviseAbort() NextStep {
 	oldStore, _ := p.oldAndNewStore()
 	return p.withPrerequisiteToClearLocation(newNextStep(CommandAbort, oldStore.Kind), oldStore)
 }
@@ -315,23 +319,23 @@ func (p Position) adviseAbort() Way {
 // adviseResumeOrAbort returns the next steps after an interrupted command. It leaves out abort if
 // the store that the Goal was leaving is unusable, or if the other store has already taken new
 // commits.
-func (p Position) adviseResumeOrAbort() []Way {
+func (p Position) adviseResumeOrAbort() []NextStep {
 	oldStore, newStore := p.oldAndNewStore()
-	if oldStore.isUnusable() || newStore.How == HowLonger && p.Reached >= ReachedExchanged {
-		return []Way{p.adviseResume()}
+	if oldStore.isUnusable() || newStore.How == StoreLonger && p.Reached >= StageInstalled {
+		return []NextStep{p.adviseResume()}
 	}
-	return []Way{p.adviseResume(), p.adviseAbort()}
+	return []NextStep{p.adviseResume(), p.adviseAbort()}
 }
 
 // adviseUndo returns abort, or resume if an undo was interrupted and must be finished.
-func (p Position) adviseUndo() Way {
+func (p Position) adviseUndo() NextStep {
 	step := p.adviseAbort()
-	if p.Walk != WalkTurning {
+	if p.Walk != InterruptedInUndo {
 		return step
 	}
 	step.Do.Command = CommandResume
 	_, newStore := p.oldAndNewStore()
-	tookCommits := newStore.How == HowLonger && newStore.Where == WhereHome && p.Reached >= ReachedProved
+	tookCommits := newStore.How == StoreLonger && newStore.Where == WhereHome && p.Reached >= StageCompared
 	switch {
 	case p.seemsWritable(): // the current authority remains the authority
 		step.Ends = p.authorityStore().Kind
@@ -342,8 +346,8 @@ func (p Position) adviseUndo() Way {
 }
 
 // selectedStore returns the store that the selector designates, even if LoopX cannot use it.
-func (p Position) selectedStore() Spot {
-	if p.Selector == SelectsB || p.Leads == EndB {
+func (p Position) selectedStore() StoreState {
+	if p.Selector == SelectsTarget || p.Leads == RoleTarget {
 		return p.B
 	}
 	return p.A

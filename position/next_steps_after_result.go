@@ -26,7 +26,7 @@ type commandResult struct {
 func (r commandResult) failed() bool { return r.reason != manifest.Done && r.reason != ReasonReplayed }
 
 // After returns the position with the result of a command attached: the request, the reason code of
-// its refusal (manifest.Done for a success), and the holds that were reported. [Position.Ways] then
+// its refusal (manifest.Done for a success), and the holds that were reported. [Position.NextSteps] then
 // bases its next steps on that result, and falls back to those of the Goal's state.
 func (p Position) After(r Request, reason string, holds ...manifest.Hold) Position {
 	return p.AfterRefusal(r, &hold.Refusal{Reason: reason, Holds: holds})
@@ -60,7 +60,7 @@ const ReasonReplayed = "replayed"
 
 // adviseRetry returns the step that gets the command done: the command itself, with corrected flags where the right
 // values are known, or resume if it is unfinished.
-func (p Position) adviseRetry(result commandResult) Way {
+func (p Position) adviseRetry(result commandResult) NextStep {
 	typed := result.request.Command
 	switch {
 	case p.interrupted != "" && (p.interrupted == CommandAbort || typed != CommandAbort):
@@ -72,7 +72,7 @@ func (p Position) adviseRetry(result commandResult) Way {
 	case typed == CommandResume: // it undid the command, so nothing is left to resume
 		return p.Row().nextSteps(p)[0]
 	}
-	retry := Way{Do: result.request, Ends: p.writableStoreAfter(result.request)}
+	retry := NextStep{Do: result.request, Ends: p.writableStoreAfter(result.request)}
 	if result.reason == hold.ModeUnsaid || result.hasHold(hold.ModeUnsaid) {
 		retry.Do.HandoffMode = p.newMigration.HandoffMode
 	}
@@ -106,7 +106,7 @@ func (r Request) withCorrection(correction reason.Correction) Request {
 }
 
 func (r commandResult) hasHold(code string) bool {
-	return slices.ContainsFunc(hold.Standing(r.holds), func(h manifest.Hold) bool { return h.Code == code })
+	return slices.ContainsFunc(hold.Blocking(r.holds), func(h manifest.Hold) bool { return h.Code == code })
 }
 
 // recovers reports whether the command is itself the recovery from damage or a loss.
@@ -118,7 +118,7 @@ func (r commandResult) recovers() bool {
 // how to save them, whatever was typed.
 func (p Position) commitsAreAtRisk(result commandResult) bool {
 	// A copy that ran out of space cannot be read, but the source has every commit, and resume completes the copy.
-	copyLacksSpace := result.reason == "no_space" && p.Leg == LegForward && p.Reached < ReachedLoaded
+	copyLacksSpace := result.reason == "no_space" && p.Leg == Forward && p.Reached < StageCopied
 	moveHasDamage := p.inProgress() && (p.A.Damaged || p.B.Damaged && !copyLacksSpace)
 	return result.reason == hold.CommitsLost || p.damagedStore().Damaged || moveHasDamage || p.conflict == storeOutdated
 }
@@ -128,23 +128,23 @@ func (p Position) copyIsNotInDatabase() bool {
 	return p.B.cause.Condition == diagnosis.NoSchema && p.Row().ID == "target_unreachable"
 }
 
-func (p Position) nextStepsAfterHolds(result commandResult) []Way {
+func (p Position) nextStepsAfterHolds(result commandResult) []NextStep {
 	retry := p.adviseRetry(result).adjustedForHolds(result.holds)
 	switch {
 	case p.interrupted != "":
-		return []Way{p.adviseUndo()} // the holds appeared after the preview, and would block resume as well
+		return []NextStep{p.adviseUndo()} // the holds appeared after the preview, and would block resume as well
 	case p.inProgress():
-		return []Way{retry, p.adviseAbort()}
+		return []NextStep{retry, p.adviseAbort()}
 	case slices.ContainsFunc(result.holds, func(h hold.Hold) bool { return h.Remedy == reason.NoRollbackRemedy }):
-		return []Way{p.adviseOtherStore()}
+		return []NextStep{p.adviseOtherStore()}
 	case result.hasHold(hold.ConsumerBehind):
-		return []Way{retry, newNextStep(commandProject, p.authorityStore().Kind)}
+		return []NextStep{retry, newNextStep(commandProject, p.authorityStore().Kind)}
 	}
-	return []Way{retry}
+	return []NextStep{retry}
 }
 
 // adviseOtherStore returns the step that leaves the present store without a rollback.
-func (p Position) adviseOtherStore() Way {
+func (p Position) adviseOtherStore() NextStep {
 	other := authority.KindSQLite
 	if p.authorityStore().Kind == other {
 		other = authority.KindFile
@@ -155,16 +155,18 @@ func (p Position) adviseOtherStore() Way {
 }
 
 // withEndOfDowntime returns a step, followed by abort if agents are stopped and that loses nothing.
-func (p Position) withEndOfDowntime(first Way) []Way {
+func (p Position) withEndOfDowntime(first NextStep) []NextStep {
 	steps := p.Row().nextSteps(p)
-	abort := slices.IndexFunc(steps, Way.abortsWithoutLoss)
+	abort := slices.IndexFunc(steps, NextStep.abortsWithoutLoss)
 	if abort < 0 || !p.inProgress() || !p.hasNoAuthority() || first.Do.Command == CommandAbort {
-		return []Way{first}
+		return []NextStep{first}
 	}
-	return []Way{first, steps[abort]}
+	return []NextStep{first, steps[abort]}
 }
 
-func (w Way) abortsWithoutLoss() bool { return w.Do.Command == CommandAbort && len(w.Do.Accept) == 0 }
+func (w NextStep) abortsWithoutLoss() bool {
+	return w.Do.Command == CommandAbort && len(w.Do.Accept) == 0
+}
 
 // isWritableAndIdle reports whether agents can write and no migration, rollback or other command is
 // unfinished.
@@ -181,13 +183,13 @@ func resumeUndidMove(result commandResult) bool {
 // nextStepsExceptMigrations returns the next steps after a command failed on a writable Goal with
 // no migration in progress. The steps of such a state include starting a migration or a rollback.
 // They are left out here, because a failure is no reason to move the Goal.
-func (p Position) nextStepsExceptMigrations(result commandResult) []Way {
-	steps := slices.DeleteFunc(p.Row().nextSteps(p), func(w Way) bool {
+func (p Position) nextStepsExceptMigrations(result commandResult) []NextStep {
+	steps := slices.DeleteFunc(p.Row().nextSteps(p), func(w NextStep) bool {
 		completes := result.policy.Correction == reason.AddTarget && w.Do.Command == result.request.Command
 		return !completes && slices.Contains([]string{CommandCutover, CommandFreeze, CommandRollback}, w.Do.Command)
 	})
 	if len(steps) > 0 || result.advice.Step == reason.Help { // do not suggest status: it could fail on the same bad argument
 		return steps
 	}
-	return []Way{newNextStep(cmp.Or(result.advice.Command, commandStatus), p.authorityStore().Kind)}
+	return []NextStep{newNextStep(cmp.Or(result.advice.Command, commandStatus), p.authorityStore().Kind)}
 }

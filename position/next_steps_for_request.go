@@ -7,12 +7,12 @@ import (
 
 // fitStepsToRequest adapts the steps of a Goal's state to a command that failed in it, so that the first leads where
 // that command was going.
-func (p Position) fitStepsToRequest(steps []Way, result commandResult) []Way {
+func (p Position) fitStepsToRequest(steps []NextStep, result commandResult) []NextStep {
 	typed := result.request.Command
 	if !isMigrationCommand(typed) || p.transfer != "" {
 		return steps
 	}
-	isUndoing := typed == CommandRollback && p.Leg == LegForward || typed == CommandAbort
+	isUndoing := typed == CommandRollback && p.Leg == Forward || typed == CommandAbort
 	if isUndoing && p.inProgress() {
 		return p.stepsLeadingBack(steps, typed)
 	}
@@ -28,7 +28,7 @@ func (p Position) fitStepsToRequest(steps []Way, result commandResult) []Way {
 }
 
 // replaceStatusByRetry lets the typed command follow a repair, where the Goal's state would only have status check it.
-func (p Position) replaceStatusByRetry(steps []Way, result commandResult) []Way {
+func (p Position) replaceStatusByRetry(steps []NextStep, result commandResult) []NextStep {
 	for i, step := range steps {
 		if step.Do.Command == commandStatus && step.Need != "" && p.canRepeat(result) {
 			steps[i] = p.adviseRetry(result).withPrerequisite(step.Need)
@@ -37,19 +37,19 @@ func (p Position) replaceStatusByRetry(steps []Way, result commandResult) []Way 
 	return steps
 }
 
-func continueBeforeAborting(steps []Way) []Way {
+func continueBeforeAborting(steps []NextStep) []NextStep {
 	if len(steps) < 2 || !steps[0].abortsWithoutLoss() || !isMigrationCommand(steps[1].Do.Command) {
 		return steps
 	}
 	return moveToFront(steps, 1)
 }
 
-func moveToFront(steps []Way, i int) []Way {
+func moveToFront(steps []NextStep, i int) []NextStep {
 	return slices.Concat(steps[i:i+1], steps[:i], steps[i+1:])
 }
 
 // retryInPlaceOfContinuing keeps the typed flags and the remedy, if the cause lies outside the command.
-func (p Position) retryInPlaceOfContinuing(steps []Way, result commandResult) []Way {
+func (p Position) retryInPlaceOfContinuing(steps []NextStep, result commandResult) []NextStep {
 	first := steps[0]
 	if result.advice.MayPass && first.Do.Command != CommandAbort && isMigrationCommand(first.Do.Command) {
 		steps[0] = p.adviseRetry(result).withPrerequisite(cmp.Or(result.advice.Need, first.Need, result.advice.General))
@@ -58,7 +58,7 @@ func (p Position) retryInPlaceOfContinuing(steps []Way, result commandResult) []
 }
 
 // omitFreezeAsAlternative removes freeze after cutover, of which it would only be a slower form.
-func omitFreezeAsAlternative(steps []Way) []Way {
+func omitFreezeAsAlternative(steps []NextStep) []NextStep {
 	if len(steps) < 2 || steps[1].Do.Command != CommandFreeze {
 		return steps
 	}
@@ -67,9 +67,9 @@ func omitFreezeAsAlternative(steps []Way) []Way {
 
 // beginWithTypedTarget puts first the step that ends in the store which a cutover has named, such as abort during a
 // rollback from that store.
-func beginWithTypedTarget(steps []Way, typed Request) []Way {
+func beginWithTypedTarget(steps []NextStep, typed Request) []NextStep {
 	leadsElsewhere := steps[0].Ends != "" && steps[0].Ends != typed.To.Kind
-	i := slices.IndexFunc(steps, func(w Way) bool { return w.Ends == typed.To.Kind && len(w.Do.Accept) == 0 })
+	i := slices.IndexFunc(steps, func(w NextStep) bool { return w.Ends == typed.To.Kind && len(w.Do.Accept) == 0 })
 	if typed.Command != CommandCutover || typed.To.Kind == "" || !leadsElsewhere || i < 0 {
 		return steps
 	}
@@ -77,7 +77,7 @@ func beginWithTypedTarget(steps []Way, typed Request) []Way {
 }
 
 // addRollbackAfterFinishing leads on to a typed rollback if the only step ends in the migration's target.
-func (p Position) addRollbackAfterFinishing(steps []Way, result commandResult) []Way {
+func (p Position) addRollbackAfterFinishing(steps []NextStep, result commandResult) []NextStep {
 	if result.request.Command != CommandRollback || len(steps) != 1 || steps[0].Ends != p.B.Kind {
 		return steps
 	}
@@ -92,27 +92,29 @@ func isMigrationCommand(command string) bool {
 // canRepeat reports whether the command would apply here once the Goal's fault is removed.
 func (p Position) canRepeat(result commandResult) bool {
 	typed := result.request.Command
-	isOwnedElsewhere := p.Lead == LeadAnother || p.Lead == LeadCopy
+	isOwnedElsewhere := p.Lead == OwnerAnother || p.Lead == OwnerOriginal
 	isOutOfTurn := result.reason == "wrong_phase" || typed == CommandResume && p.interrupted == ""
 	return isMigrationCommand(typed) && !isOutOfTurn && !isOwnedElsewhere
 }
 
 // stepsLeadingBack returns the steps that take an unfinished move back. That is abort if the state offers it, and
 // otherwise what completes the promotion, followed by rollback.
-func (p Position) stepsLeadingBack(steps []Way, typed string) []Way {
+func (p Position) stepsLeadingBack(steps []NextStep, typed string) []NextStep {
 	// resume would finish this undo too, but report it as a failure of the move, and advise moving again.
 	moveWasUndoingItself := p.Row().ID == "abort_interrupted" && p.interrupted != CommandAbort && steps[0].Ends == p.A.Kind
 	switch {
 	case moveWasUndoingItself:
-		return []Way{p.adviseAbort()}
-	case slices.ContainsFunc(steps, Way.abortsWithoutLoss):
-		return slices.DeleteFunc(steps, func(w Way) bool { return w.Do.Command != CommandAbort && isMigrationCommand(w.Do.Command) })
+		return []NextStep{p.adviseAbort()}
+	case slices.ContainsFunc(steps, NextStep.abortsWithoutLoss):
+		return slices.DeleteFunc(steps, func(w NextStep) bool {
+			return w.Do.Command != CommandAbort && isMigrationCommand(w.Do.Command)
+		})
 	case typed == CommandRollback && len(steps) == 1 && steps[0].Do.Command == CommandResume && steps[0].Ends == p.B.Kind:
 		return append(steps, p.adviseRollbackAfterwards())
 	}
 	return steps
 }
 
-func (p Position) adviseRollbackAfterwards() Way {
+func (p Position) adviseRollbackAfterwards() NextStep {
 	return newNextStep(CommandRollback, p.A.Kind).afterPreviousStep()
 }

@@ -15,7 +15,7 @@ import (
 
 // words spells ways for the tables below: a need in brackets, the command, what it names and
 // accepts, and where it ends.
-func words(ways []position.Way) string {
+func words(ways []position.NextStep) string {
 	var all []string
 	for _, w := range ways {
 		text := w.Do.Command
@@ -46,10 +46,10 @@ func words(ways []position.Way) string {
 }
 
 var (
-	aside    = func(g position.Glance) position.Glance { return at(g, position.WhereAside) }
-	staged   = func(g position.Glance) position.Glance { return at(g, position.WhereStaged) }
-	two      = func(g position.Glance) position.Glance { return at(g, position.WhereTwo) }
-	noAnswer = position.Glance{Where: position.WhereHome, Err: authority.ErrUnavailable}
+	aside    = func(g position.StoreStatus) position.StoreStatus { return at(g, position.WhereAside) }
+	staged   = func(g position.StoreStatus) position.StoreStatus { return at(g, position.WhereStaged) }
+	two      = func(g position.StoreStatus) position.StoreStatus { return at(g, position.WhereTwo) }
+	noAnswer = position.StoreStatus{Where: position.WhereHome, Err: authority.ErrUnavailable}
 	a5, b5   = home(idA, 5), home(idB, 5)
 	b7       = home(idB, 7)
 	onB      = scene{phase: manifest.PhasePromoted, settled: true, selector: "B", a: aside(a5), b: home(idB, 7)}
@@ -61,7 +61,7 @@ func (s scene) with(change func(*scene)) scene {
 	return s
 }
 
-func fencedBy(g position.Glance, id string) position.Glance {
+func fencedBy(g position.StoreStatus, id string) position.StoreStatus {
 	g.Fence = id
 	return g
 }
@@ -75,7 +75,7 @@ type wanted struct {
 func (w wanted) check(t *testing.T) {
 	t.Helper()
 	p := w.scene.locate()
-	if got := words(p.Ways()); got != w.ways {
+	if got := words(p.NextSteps()); got != w.ways {
 		t.Errorf("%s\n got %s\nwant %s\n row %s", w.name, got, w.ways, p.Row().Name)
 	}
 }
@@ -266,16 +266,17 @@ func TestWaysAfterAnAnswer(t *testing.T) {
 		{verified.with(func(s *scene) { s.died = "promote" }), cut, "step_unfinished", nil,
 			"resume -> sqlite; abort -> file"},
 	} {
-		if got := words(c.scene.locate().After(c.request, c.reason, c.holds...).Ways()); got != c.ways {
+		if got := words(c.scene.locate().After(c.request, c.reason, c.holds...).NextSteps()); got != c.ways {
 			t.Errorf("%s told %s\n got %s\nwant %s", c.request.Command, c.reason, got, c.ways)
 		}
 	}
-	if next := live.locate().After(cut, "plan_changed").Ways()[0].Do; next.Execute || next.PlanDigest != "" {
+	if next := live.locate().After(cut, "plan_changed").NextSteps()[0].Do; next.Execute || next.PlanDigest != "" {
 		t.Error("what leads on is a new preview")
 	}
 	cut.MaxStall = 2 * time.Second
 	for _, reason := range []string{"stall_too_long", "stall_exceeded"} {
-		if next := live.locate().After(cut, reason).Ways()[0].Do; next.Command != cut.Command || next.MaxStall != 7*time.Second {
+		next := live.locate().After(cut, reason).NextSteps()[0].Do
+		if next.Command != cut.Command || next.MaxStall != 7*time.Second {
 			t.Errorf("after %s the next line is %+v", reason, next)
 		}
 	}

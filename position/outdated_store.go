@@ -15,22 +15,22 @@ type Outdated struct {
 }
 
 // Continues returns the store that must have all work: the one that agents use, or else the one that resume or abort
-// would give them. It returns EndNone in a state whose own commands decide what is kept.
-func (p Position) Continues() End {
-	oldEnd, newEnd := EndA, EndB
-	if p.Leg == LegBack {
-		oldEnd, newEnd = EndB, EndA
+// would give them. It returns RoleNone in a state whose own commands decide what is kept.
+func (p Position) Continues() Role {
+	oldEnd, newEnd := RoleSource, RoleTarget
+	if p.Leg == Backward {
+		oldEnd, newEnd = RoleTarget, RoleSource
 	}
-	hasOtherOwner := p.Lead == LeadAnother || p.Lead == LeadCopy || p.A.viaService
-	givesUpWork := p.lossAccepted || p.interrupted == CommandRollback && p.Walk == WalkTurning
+	hasOtherOwner := p.Lead == OwnerAnother || p.Lead == OwnerOriginal || p.A.viaService
+	givesUpWork := p.lossAccepted || p.interrupted == CommandRollback && p.Walk == InterruptedInUndo
 	switch isPublished, _ := p.HasUnrecordedPublication(); {
 	case p.hasConflict(), p.transfer != "", p.Incident, hasOtherOwner, givesUpWork:
-		return EndNone
-	case p.Leads == EndOther, p.B.Kind == "":
-		return EndA
-	case !p.hasNoAuthority(), p.Mends() == MendFence:
+		return RoleNone
+	case p.Leads == RoleOther, p.B.Kind == "":
+		return RoleSource
+	case !p.hasNoAuthority(), p.NeededFix() == FixFence:
 		return p.Leads
-	case isPublished, p.Leg != LegNone && p.Reached >= ReachedOpened:
+	case isPublished, p.Leg != NoDirection && p.Reached >= StagePublished:
 		return newEnd
 	}
 	return oldEnd
@@ -46,26 +46,26 @@ func (p Position) HasUnrecordedPublication() (isPublished, isKnown bool) {
 	if !isDue || isUndone || p.Selector == SelectorFrozen || p.Selector == SelectsThird {
 		return false, true
 	}
-	wasRetired := oldStore.Where == WhereAside || p.Writers == GateOurs // Markdown files never move
-	if newStore.inServer && newStore.How == HowAway {
-		return false, !wasRetired || p.Reached != ReachedExchanged || p.Walk == WalkTurning
+	wasRetired := oldStore.Where == WhereAside || p.Writers == WriterFenceOurs // Markdown files never move
+	if newStore.inServer && newStore.How == StoreUnreachable {
+		return false, !wasRetired || p.Reached != StageInstalled || p.Walk == InterruptedInUndo
 	}
-	return newStore.Where == WhereHome && newStore.How == HowLonger, true
+	return newStore.Where == WhereHome && newStore.How == StoreLonger, true
 }
 
 // selectsFormerStore reports whether the selector names the fenced store that a finished move has left.
 func (p Position) selectsFormerStore() bool {
-	former := EndB
-	if p.Leg == LegForward {
-		former = EndA
+	former := RoleTarget
+	if p.Leg == Forward {
+		former = RoleSource
 	}
-	return p.Record == RecordGood && !p.inProgress() && p.Fence == FenceOurs && p.Leads == former
+	return p.Record == ManifestGood && !p.inProgress() && p.Fence == FenceOurs && p.Leads == former
 }
 
 // beginsBehindOldFence reports whether a request would freeze a store that an earlier move has fenced. It could then
 // neither fence that store nor open it again.
 func (p Position) beginsBehindOldFence(r Request) bool {
-	rollsBack := r.Command == CommandRollback && p.Leg == LegForward && p.Leads == EndB
+	rollsBack := r.Command == CommandRollback && p.Leg == Forward && p.Leads == RoleTarget
 	freezes := rollsBack || r.Command == CommandFreeze || r.Command == CommandCutover
 	isFenced := p.Fence == FenceOurs && p.authorityStore().lastCursor > 0 && !p.fencedByOwner()
 	return freezes && isFenced && !p.inProgress() && p.transfer == ""
@@ -93,8 +93,8 @@ func statesOfOutdatedStore() []Row {
 		{ID: "store_outdated", Name: "another store has later work",
 			Means:     "{later work}",
 			Ways:      "`adopt` continues with the store that has every commit, or names what would be lost",
-			applies:   func(p Position) bool { return p.conflict == storeOutdated && p.Record != RecordUnreadable },
-			nextSteps: func(Position) []Way { return []Way{newNextStep(CommandAdopt, "")} }},
+			applies:   func(p Position) bool { return p.conflict == storeOutdated && p.Record != ManifestUnreadable },
+			nextSteps: func(Position) []NextStep { return []NextStep{newNextStep(CommandAdopt, "")} }},
 		{ID: "publication_unknown", Name: "selector lost, new store away",
 			Means: "{command} was interrupted, its selector is lost, and the unreachable server may have later commits",
 			Ways:  "make it reachable, then `resume`; or `abort`, accepting the loss",
@@ -102,10 +102,10 @@ func statesOfOutdatedStore() []Row {
 				_, isKnown := p.HasUnrecordedPublication()
 				return !isKnown
 			},
-			nextSteps: func(p Position) []Way {
+			nextSteps: func(p Position) []NextStep {
 				_, server := p.oldAndNewStore()
 				abort := p.adviseAbort().withAcceptedHold(hold.CommitsLost, server.lastCursorText())
-				return []Way{
+				return []NextStep{
 					p.adviseResume().withPrerequisite(server.recoveryAdvice()),
 					abort.withPrerequisite("make sure that the server is gone for good"),
 				}

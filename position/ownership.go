@@ -8,25 +8,25 @@ import (
 
 // classifyOwner says which runtime root owns the Goal and may move it. Only a Goal in PostgreSQL
 // can have an owner other than this root.
-func (p Position) classifyOwner(seen Sight) Lead {
+func (p Position) classifyOwner(seen Facts) Owner {
 	store, glance := p.authorityStore(), seen.A
-	if p.Leads == EndB {
+	if p.Leads == RoleTarget {
 		glance = seen.B
 	}
 	switch {
 	case seen.Copied && (p.A.inServer || p.B.inServer || p.hasConflict()):
-		return LeadCopy
+		return OwnerOriginal
 	case !store.inServer || !glance.Asked || glance.Err != nil || glance.Lead == seen.Root.ID && seen.Root.ID != "":
 		return p.Lead
 	case glance.Lead == "":
-		return LeadNobody
+		return OwnerNobody
 	}
-	return LeadAnother
+	return OwnerAnother
 }
 
 // fencedByOwner reports whether another runtime root owns the Goal and has fenced it in PostgreSQL
 // in order to move it to another store.
-func (p Position) fencedByOwner() bool { return p.Lead == LeadAnother && p.Fence == FenceOurs }
+func (p Position) fencedByOwner() bool { return p.Lead == OwnerAnother && p.Fence == FenceOurs }
 
 // Newest returns the newest commit of a live Goal, which the caller records to detect a later loss
 // of commits. It returns the zero value if the Goal is not live, or is in Markdown files or another
@@ -49,14 +49,15 @@ func statesOfOwnershipProblems() []Row {
 		{ID: "root_copied", Name: "this runtime root is a copy",
 			Means:   "this runtime root was copied, moved or restored, so it does not own the Goal in PostgreSQL",
 			Ways:    "`status` on the owning host; `adopt` with --detach for a test copy; take ownership if the original is gone",
-			applies: func(p Position) bool { return p.Lead == LeadCopy },
-			nextSteps: func(p Position) []Way {
+			applies: func(p Position) bool { return p.Lead == OwnerOriginal },
+			nextSteps: func(p Position) []NextStep {
 				live := authority.Kind("")
 				if p.seemsWritable() {
 					live = p.authorityStore().Kind
 				}
-				steps := []Way{newNextStep(commandStatus, live).withPrerequisite("go to the host that owns the Goal: " + p.root.Name + takeOwnershipHint)}
-				if p.inProgress() && (p.A.inServer || p.Leg == LegBack || p.Reached >= ReachedOpened) {
+				goToOwner := "go to the host that owns the Goal: " + p.root.Name + takeOwnershipHint
+				steps := []NextStep{newNextStep(commandStatus, live).withPrerequisite(goToOwner)}
+				if p.inProgress() && (p.A.inServer || p.Leg == Backward || p.Reached >= StagePublished) {
 					return steps // only the owner can finish or abort this migration
 				}
 				detach := newNextStep(CommandAdopt, live).withAcceptedHold(hold.LedElsewhere, p.root.ID)
@@ -67,25 +68,30 @@ func statesOfOwnershipProblems() []Row {
 			Means:     "adopt was interrupted while it switched stores",
 			Ways:      "`adopt`",
 			applies:   func(p Position) bool { return p.conflict == adoptInterrupted },
-			nextSteps: func(Position) []Way { return []Way{newNextStep(CommandAdopt, "")} }},
+			nextSteps: func(Position) []NextStep { return []NextStep{newNextStep(CommandAdopt, "")} }},
 		{ID: "restore_detected", Name: "restored from before the last step in the server",
 			Means:   "this runtime root and PostgreSQL disagree about the migration: one of them was restored, or a standby took over",
 			Ways:    "`adopt` continues with the store that has every commit; add --detach in a clone",
 			applies: func(p Position) bool { return p.conflict == rootOrServerRestored },
-			nextSteps: func(p Position) []Way {
+			nextSteps: func(p Position) []NextStep {
 				detach := newNextStep(CommandAdopt, "").withAcceptedHold(hold.LedElsewhere, p.root.ID)
 				detach.Do.Detach = true
-				return []Way{newNextStep(CommandAdopt, ""), detach.withPrerequisite("make sure that this is a clone, and that the original still exists")}
+				return []NextStep{
+					newNextStep(CommandAdopt, ""),
+					detach.withPrerequisite("make sure that this is a clone, and that the original still exists"),
+				}
 			}},
 		{ID: "server_has_goal", Name: "the server has this Goal from another root",
 			Means:   "PostgreSQL has this Goal from another runtime root: this root is an older backup, a new host, or an unrelated project",
 			Ways:    "take ownership after a restore, then `status`; `adopt` with --to joins, with --detach stays separate",
 			applies: func(p Position) bool { return p.conflict == ownedByOtherRoot },
-			nextSteps: func(p Position) []Way {
+			nextSteps: func(p Position) []NextStep {
 				join, detach := newNextStep(CommandAdopt, authority.KindPostgreSQL), newNextStep(CommandAdopt, p.authorityStore().Kind)
 				join.Do.To, detach.Do.Detach = p.joinTarget, true
-				steps := []Way{newNextStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal" + takeOwnershipHint)}
-				if p.Record == RecordNone && p.joinTarget.Tenant != "" {
+				steps := []NextStep{
+					newNextStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal" + takeOwnershipHint),
+				}
+				if p.Record == ManifestNone && p.joinTarget.Tenant != "" {
 					steps = append(steps, join.withPrerequisite("make sure that this is a new host with no work of its own"))
 				}
 				return append(steps, detach.withPrerequisite("make sure that this is a test copy or an unrelated Goal"))
@@ -94,19 +100,25 @@ func statesOfOwnershipProblems() []Row {
 			Means:   "the owning host moved the Goal out of PostgreSQL, or is moving it, so this host's agents are refused",
 			Ways:    "`status` on the owning host; `adopt` removes this host's selector",
 			applies: Position.fencedByOwner,
-			nextSteps: func(p Position) []Way {
-				return []Way{newNextStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal: " + p.root.Name), newNextStep(CommandAdopt, "")}
+			nextSteps: func(p Position) []NextStep {
+				return []NextStep{
+					newNextStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal: " + p.root.Name),
+					newNextStep(CommandAdopt, ""),
+				}
 			}},
 		{ID: "host_left", Name: "this host left a Goal that was taken out of its server",
 			Means: "this host left a shared Goal that moved out of PostgreSQL, so its agents are refused",
 			Ways:  "`status` on the owning host; `adopt` with --to once the Goal is back",
 			applies: func(p Position) bool {
-				return p.leftServer.Tenant != "" && p.Record == RecordNone && p.Selector == SelectorGone
+				return p.leftServer.Tenant != "" && p.Record == ManifestNone && p.Selector == SelectorGone
 			},
-			nextSteps: func(p Position) []Way {
+			nextSteps: func(p Position) []NextStep {
 				rejoin := newNextStep(CommandAdopt, authority.KindPostgreSQL)
 				rejoin.Do.To = Target{Kind: rejoin.Ends, Server: p.leftServer.Server, Tenant: p.leftServer.Tenant}
-				return []Way{newNextStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal: " + p.leftServer.Name), rejoin.withPrerequisite("ask the owner to move the Goal back to PostgreSQL")}
+				return []NextStep{
+					newNextStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal: " + p.leftServer.Name),
+					rejoin.withPrerequisite("ask the owner to move the Goal back to PostgreSQL"),
+				}
 			}},
 	}
 }
@@ -121,33 +133,40 @@ func statesOfMissingCommitsOrUnowned() []Row {
 			Means:   "a standby took over or a backup was restored, and agents may hold receipts for missing commits",
 			Ways:    "bring back the server that has them, then `status`; or `adopt`",
 			applies: func(p Position) bool { return p.missingCommits != 0 && p.authorityStore().inServer },
-			nextSteps: func(p Position) []Way {
+			nextSteps: func(p Position) []NextStep {
 				kind := p.authorityStore().Kind
-				return []Way{newNextStep(CommandAdopt, kind), newNextStep(commandStatus, kind).withPrerequisite("bring back the server that has the missing commits")}
+				return []NextStep{
+					newNextStep(CommandAdopt, kind),
+					newNextStep(commandStatus, kind).withPrerequisite("bring back the server that has the missing commits"),
+				}
 			}},
 		{ID: "commits_missing", Name: "the store lacks commits that were seen",
 			Means:   "an older copy of the store was restored, and agents may hold receipts for missing commits",
 			Ways:    "restore the newer store, then `status`; or `adopt`",
 			applies: func(p Position) bool { return p.missingCommits != 0 },
-			nextSteps: func(p Position) []Way {
-				return []Way{newNextStep(CommandAdopt, ""), newNextStep(commandStatus, p.authorityStore().Kind).withPrerequisite("restore the store that has the missing commits")}
+			nextSteps: func(p Position) []NextStep {
+				recheck := newNextStep(commandStatus, p.authorityStore().Kind)
+				return []NextStep{
+					newNextStep(CommandAdopt, ""),
+					recheck.withPrerequisite("restore the store that has the missing commits"),
+				}
 			}},
 		{ID: "seen_unreadable", Name: "seen.json unreadable",
 			Means:     "seen.json is damaged, so missing commits cannot be detected",
 			Ways:      "`adopt` records the current head",
-			applies:   func(p Position) bool { return p.seenDamaged && p.seemsWritable() && p.Record != RecordUnreadable },
-			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandAdopt, p.authorityStore().Kind)} }},
+			applies:   func(p Position) bool { return p.seenDamaged && p.seemsWritable() && p.Record != ManifestUnreadable },
+			nextSteps: func(p Position) []NextStep { return []NextStep{newNextStep(CommandAdopt, p.authorityStore().Kind)} }},
 		{ID: "owned_elsewhere", Name: "live in a server, led from another root",
 			Means:     "agents on this host can work, but only the owning runtime root can move the Goal",
 			Ways:      "`status` on the owning host lists the commands",
 			Idle:      true,
-			applies:   func(p Position) bool { return p.Lead == LeadAnother && idle(p) },
-			nextSteps: func(p Position) []Way { return []Way{newNextStep(commandStatus, p.authorityStore().Kind)} }},
+			applies:   func(p Position) bool { return p.Lead == OwnerAnother && idle(p) },
+			nextSteps: func(p Position) []NextStep { return []NextStep{newNextStep(commandStatus, p.authorityStore().Kind)} }},
 		{ID: "unowned", Name: "live in a server, led by nobody",
 			Means:     "LoopX or an earlier release put the Goal in PostgreSQL, and no runtime root owns it yet",
 			Ways:      "`adopt` before a `rollback` or `freeze`",
 			Idle:      true,
-			applies:   func(p Position) bool { return p.Lead == LeadNobody && idle(p) },
-			nextSteps: func(p Position) []Way { return []Way{newNextStep(CommandAdopt, p.authorityStore().Kind)} }},
+			applies:   func(p Position) bool { return p.Lead == OwnerNobody && idle(p) },
+			nextSteps: func(p Position) []NextStep { return []NextStep{newNextStep(CommandAdopt, p.authorityStore().Kind)} }},
 	}
 }

@@ -12,14 +12,14 @@ import (
 // it. A is the source of the migration and B its target. The enumerated fields are printable, and
 // have values for facts that were not checked or could not be read.
 type Position struct {
-	Record   Recorded
-	Lead     Lead
-	Leg      Leg
-	Reached  Reached
-	Walk     Walk
+	Record   ManifestState
+	Lead     Owner
+	Leg      Direction
+	Reached  Stage
+	Walk     Interruption
 	Selector Selected
-	Writers  LegacyGate
-	A, B     Spot
+	Writers  WriterFence
+	A, B     StoreState
 	Fence    OwnFence
 	Incident bool // the new store failed verification after it was published, so the Goal is frozen again
 	Holds    Held
@@ -27,31 +27,31 @@ type Position struct {
 	// Authority is the result of fence.Observation.Authority, which alone decides which store is
 	// the authority. Leads says whether that store is the source or the target.
 	Authority fence.Verdict
-	Leads     End
+	Leads     Role
 	// Phase is the progress of the migration according to the manifest.
 	Phase manifest.Phase
 
-	interrupted    string           // the command that began and did not finish, if any
-	newMigration   Request          // the suggested arguments for a new migration
-	holds          []manifest.Hold  // the holds that Holds summarizes
-	unreachable    bool             // the authority did not answer
-	cause          diagnosis.Cause  // why the authority is unreachable
-	lossAccepted   bool             // the interrupted command accepted the hold commits_lost
-	freezeRecorded bool             // the manifest records the freeze, and so the original selector
-	rollbackPruned bool             // prune has given up the rollback
-	hasJournal     bool             // a journal is at its default location
-	hadNoSelector  bool             // the source was the authority without a selector
-	missingCommits authority.Cursor // at least this many commits that this host saw are gone from the authority
-	root           manifest.Place   // this runtime root; Name is the owner's if another root owns the Goal
-	movedTo        authority.Kind   // the kind of store to which the owner moved the Goal, if PostgreSQL knows
-	leftServer     manifest.Left    // the server that this host used until the owner moved the Goal out of it
-	lastResult     *commandResult   // the result of the command that just ran; see After
+	interrupted    string                // the command that began and did not finish, if any
+	newMigration   Request               // the suggested arguments for a new migration
+	holds          []manifest.Hold       // the holds that Holds summarizes
+	unreachable    bool                  // the authority did not answer
+	cause          diagnosis.Cause       // why the authority is unreachable
+	lossAccepted   bool                  // the interrupted command accepted the hold commits_lost
+	freezeRecorded bool                  // the manifest records the freeze, and so the original selector
+	rollbackPruned bool                  // prune has given up the rollback
+	hasJournal     bool                  // a journal is at its default location
+	hadNoSelector  bool                  // the source was the authority without a selector
+	missingCommits authority.Cursor      // at least this many commits that this host saw are gone from the authority
+	root           manifest.RootIdentity // this runtime root; Name is the owner's if another root owns the Goal
+	movedTo        authority.Kind        // the kind of store to which the owner moved the Goal, if PostgreSQL knows
+	leftServer     manifest.Left         // the server that this host used until the owner moved the Goal out of it
+	lastResult     *commandResult        // the result of the command that just ran; see After
 
-	adoptedServer bool             // see Sight.AdoptedServer
-	formerServer  authority.Cursor // see Sight.FormerServer
+	adoptedServer bool             // see Facts.AdoptedServer
+	formerServer  authority.Cursor // see Facts.FormerServer
 
 	repair      Repair
-	transfer    string // see Sight.Transfer
+	transfer    string // see Facts.Transfer
 	conflict    conflict
 	outdated    Outdated
 	joinTarget  Target           // the server that adopt can join to resolve the conflict
@@ -59,84 +59,84 @@ type Position struct {
 	seenDamaged bool             // seen.json, which records that commit, is damaged
 }
 
-// Recorded is the condition of the manifest.
-type Recorded string
+// ManifestState is the condition of the manifest.
+type ManifestState string
 
 // The conditions of a manifest.
 const (
-	RecordNone       Recorded = "none"
-	RecordGood       Recorded = "good"
-	RecordUnreadable Recorded = "unreadable"
-	RecordMissing    Recorded = "missing" // a frozen selector names a migration that has no manifest here
-	RecordBehind     Recorded = "behind"  // the selector or a fence shows more progress than the manifest
+	ManifestNone       ManifestState = "none"
+	ManifestGood       ManifestState = "good"
+	ManifestUnreadable ManifestState = "unreadable"
+	ManifestMissing    ManifestState = "missing" // a frozen selector names a migration that has no manifest here
+	ManifestBehind     ManifestState = "behind"  // the selector or a fence shows more progress than the manifest
 )
 
-// Lead says which runtime root owns the Goal. Only the owner's commands can move the Goal.
-type Lead string
+// Owner says which runtime root owns the Goal. Only the owner's commands can move the Goal.
+type Owner string
 
-// The possible owners. LeadHere is this runtime root. LeadCopy means that this root was copied from
-// the owner, and LeadNobody that no root owns the Goal in PostgreSQL yet.
+// The possible owners. OwnerHere is this runtime root. OwnerOriginal means that this root was copied from
+// the owner, and OwnerNobody that no root owns the Goal in PostgreSQL yet.
 const (
-	LeadUnknown Lead = "unknown"
-	LeadHere    Lead = "this root"
-	LeadCopy    Lead = "the root that this one is a copy of"
-	LeadAnother Lead = "another root"
-	LeadNobody  Lead = "nobody yet"
+	OwnerUnknown  Owner = "unknown"
+	OwnerHere     Owner = "this root"
+	OwnerOriginal Owner = "the root that this one is a copy of"
+	OwnerAnother  Owner = "another root"
+	OwnerNobody   Owner = "nobody yet"
 )
 
-// Leg is the direction in which the Goal is being moved, or was last moved.
-type Leg string
+// Direction is the direction in which the Goal is being moved, or was last moved.
+type Direction string
 
-// The directions. LegNone means that there is no migration, or that it was aborted.
+// The directions. NoDirection means that there is no migration, or that it was aborted.
 const (
-	LegNone    Leg = "none"
-	LegForward Leg = "forward" // a migration, from the source to the target
-	LegBack    Leg = "back"    // a rollback, from the target to the source
+	NoDirection Direction = "none"
+	Forward     Direction = "forward" // a migration, from the source to the target
+	Backward    Direction = "back"    // a rollback, from the target to the source
 )
 
-// Reached is the stage that a migration or a rollback has reached. Later stages compare greater.
-type Reached int
+// Stage is how far a migration or a rollback has come. Later stages compare greater.
+type Stage int
 
 // The stages. The old store is the source and the new store the target; in a rollback they are
 // exchanged.
 const (
-	ReachedLive      Reached = iota // the old store takes writes
-	ReachedAhead                    // the old store takes writes, and part of its history is pre-copied
-	ReachedClosed                   // no store takes writes; the old store's last commit is recorded
-	ReachedLoaded                   // the new store has every commit
-	ReachedProved                   // the two stores were compared
-	ReachedExchanged                // the new store is at its default location
-	ReachedOpened                   // the selector names the new store
-	ReachedSettled                  // both stores were read in full and the manifest is closed
+	StageLive      Stage = iota // the old store takes writes
+	StagePreCopied              // the old store takes writes, and part of its history is pre-copied
+	StageFrozen                 // no store takes writes; the old store's last commit is recorded
+	StageCopied                 // the new store has every commit
+	StageCompared               // the two stores were compared
+	StageInstalled              // the new store is at its default location
+	StagePublished              // the selector names the new store
+	StageFinished               // both stores were read in full and the manifest is closed
 )
 
 // String returns the name of the stage.
-func (r Reached) String() string {
+func (r Stage) String() string {
 	words := [...]string{"live", "loaded ahead", "closed", "loaded", "proved", "exchanged", "opened", "settled"}
 	return words[r]
 }
 
-// Walk says whether the last command was interrupted, and what it was doing at the time.
-type Walk string
+// Interruption says whether the last command was interrupted, and what it was doing at the time.
+type Interruption string
 
-// WalkStanding means that no command was interrupted, WalkOnward that one was interrupted while it
-// ran its steps, and WalkTurning that one was interrupted while it undid them.
+// NotInterrupted means that no command was interrupted, InterruptedInSteps that one was interrupted while it
+// ran its steps, and InterruptedInUndo that one was interrupted while it undid them.
 const (
-	WalkStanding Walk = "standing"
-	WalkOnward   Walk = "died going on"
-	WalkTurning  Walk = "died while being undone"
+	NotInterrupted     Interruption = "standing"
+	InterruptedInSteps Interruption = "died going on"
+	InterruptedInUndo  Interruption = "died while being undone"
 )
 
 // Selected is the state of LoopX's selector: which store it names, or why it names none.
 type Selected string
 
-// The states of a selector. SelectsA and SelectsB name the source and the target. An absent selector
-// counts as SelectsA if the source was the authority without one. SelectorFrozen means that the
+// The states of a selector. SelectsSource and SelectsTarget name the source and the target. An absent selector
+// counts as SelectsSource if the source was the authority without one. SelectorFrozen means that the
 // manifest's migration froze the selector. SelectorForeign means that it was frozen by a migration
 // whose manifest is not here.
 const (
-	SelectsA           Selected = "as A wants it"
-	SelectsB           Selected = "as B wants it"
+	SelectsSource      Selected = "as A wants it"
+	SelectsTarget      Selected = "as B wants it"
 	SelectorFrozen     Selected = "frozen by us"
 	SelectorForeign    Selected = "frozen by another migration"
 	SelectsThird       Selected = "names a third store"
@@ -144,15 +144,15 @@ const (
 	SelectorUnreadable Selected = "unreadable"
 )
 
-// LegacyGate is the state of LoopX's writer fence, which stops writes to the Markdown files.
-type LegacyGate string
+// WriterFence is the state of LoopX's writer fence, which stops writes to the Markdown files.
+type WriterFence string
 
-// The states of the writer fence. GateOurs means that the migration in the manifest engaged it.
+// The states of the writer fence. WriterFenceOurs means that the migration in the manifest engaged it.
 const (
-	GateAbsent     LegacyGate = "absent"
-	GateOurs       LegacyGate = "ours"
-	GateLoopX      LegacyGate = "LoopX's"
-	GateUnreadable LegacyGate = "unreadable"
+	WriterFenceAbsent     WriterFence = "absent"
+	WriterFenceOurs       WriterFence = "ours"
+	WriterFenceLoopX      WriterFence = "LoopX's"
+	WriterFenceUnreadable WriterFence = "unreadable"
 )
 
 // OwnFence is the state of the fence inside the store that is the authority.
@@ -178,22 +178,22 @@ const (
 	HeldFinal      Held = "final" // at least one hold cannot be accepted
 )
 
-// End identifies a store by its role in the migration: source (A) or target (B).
-type End string
+// Role identifies a store by its role in the migration: source (A) or target (B).
+type Role string
 
-// The roles. EndNone means that no store is the authority.
+// The roles. RoleNone means that no store is the authority.
 const (
-	EndNone  End = "nobody"
-	EndA     End = "A"
-	EndB     End = "B"
-	EndOther End = "another store" // neither source nor target; Position.A then describes this store
+	RoleNone   Role = "nobody"
+	RoleSource Role = "A"
+	RoleTarget Role = "B"
+	RoleOther  Role = "another store" // neither source nor target; Position.A then describes this store
 )
 
-// Spot is the state of the source or the target: its kind, its location and its condition.
-type Spot struct {
+// StoreState is the state of the source or the target: its kind, its location and its condition.
+type StoreState struct {
 	Kind  authority.Kind // empty if there is no such store
 	Where Where
-	How   How
+	How   Condition
 	// Damaged is set if the store was read in full, and its rows do not verify or are not the
 	// history that the manifest records.
 	Damaged bool
@@ -212,7 +212,7 @@ type Spot struct {
 	lastDigest       string             // the digest of the newest commit
 	diverged         bool               // a commit that this host saw in the store was replaced by another
 	actualID         authority.Identity // the identity that the store reported
-	missingCommits   authority.Cursor   // see Glance.Missing
+	missingCommits   authority.Cursor   // see StoreStatus.Missing
 	cause            diagnosis.Cause    // why the store is unreachable
 }
 
@@ -232,26 +232,26 @@ const (
 	WhereOther   Where = "elsewhere" // at a path that the operator chose; LoopX never looks there
 )
 
-// How is the condition of a store, compared with the identity and the last commit that the manifest
+// Condition is the condition of a store, compared with the identity and the last commit that the manifest
 // records for it.
-type How string
+type Condition string
 
-// The conditions of a store. HowUnasked means that it was not queried, HowBound that it matches the
+// The conditions of a store. StoreNotQueried means that it was not queried, StoreMatches that it matches the
 // manifest.
 const (
-	HowUnasked How = "unasked"
-	HowBound   How = "as bound"
-	HowLonger  How = "longer"        // the store has commits after the recorded one
-	HowShorter How = "shorter"       // some or all of the recorded commits are gone
-	HowDamaged How = "damaged"       // the store exists but cannot be read
-	HowAnother How = "another store" // the identity or the history is not the recorded one
-	HowAway    How = "away"          // the store is unreachable
+	StoreNotQueried  Condition = "unasked"
+	StoreMatches     Condition = "as bound"
+	StoreLonger      Condition = "longer"        // the store has commits after the recorded one
+	StoreShorter     Condition = "shorter"       // some or all of the recorded commits are gone
+	StoreDamaged     Condition = "damaged"       // the store exists but cannot be read
+	StoreReplaced    Condition = "another store" // the identity or the history is not the recorded one
+	StoreUnreachable Condition = "away"          // the store is unreachable
 )
 
 // seemsIntact reports whether no problem with the store is known. That includes a store that was
 // not queried.
-func (s Spot) seemsIntact() bool {
-	return !s.Damaged && (s.How == HowUnasked || s.How == HowBound || s.How == HowLonger)
+func (s StoreState) seemsIntact() bool {
+	return !s.Damaged && (s.How == StoreNotQueried || s.How == StoreMatches || s.How == StoreLonger)
 }
 
 // Live reports whether a write that follows LoopX's rules would succeed now: the authority was
@@ -263,16 +263,16 @@ func (p Position) Live() bool { return p.confirmedWritable() && p.transfer != "h
 // another machine.
 func (p Position) confirmedWritable() bool {
 	s := p.authorityStore()
-	asked := s.How == HowBound || s.How == HowLonger
+	asked := s.How == StoreMatches || s.How == StoreLonger
 	return asked && !s.Damaged && p.Fence == FenceNone && !p.hasNoAuthority() && p.missingCommits == 0 && !p.hasConflict() && !p.seenDamaged
 }
 
 // authorityStore returns the store that is the authority, or the zero value if there is none.
-func (p Position) authorityStore() Spot {
+func (p Position) authorityStore() StoreState {
 	switch p.Leads {
-	case EndNone:
-		return Spot{}
-	case EndB:
+	case RoleNone:
+		return StoreState{}
+	case RoleTarget:
 		return p.B
 	}
 	return p.A
@@ -285,7 +285,8 @@ func (p Position) Exit() hold.Kind {
 	switch {
 	case p.Live():
 		return hold.KindDone
-	case p.unreachable, p.Leads != EndNone && p.authorityStore().How == HowUnasked && !p.authorityStore().isMissing():
+	case p.unreachable,
+		p.Leads != RoleNone && p.authorityStore().How == StoreNotQueried && !p.authorityStore().isMissing():
 		return hold.KindUnreachable
 	}
 	return hold.KindUnproved
@@ -299,18 +300,18 @@ func (p Position) State() string {
 		return p.transfer
 	case p.transfer != "":
 		return "unfinished"
-	case p.Record == RecordMissing, p.Record == RecordUnreadable:
+	case p.Record == ManifestMissing, p.Record == ManifestUnreadable:
 		return "record_" + string(p.Record)
-	case p.Walk != WalkStanding && p.conflict != storeOutdated:
+	case p.Walk != NotInterrupted && p.conflict != storeOutdated:
 		return "unfinished"
-	case p.Record == RecordBehind, p.hasConflict():
+	case p.Record == ManifestBehind, p.hasConflict():
 		return "record_outdated"
 	case p.inDowntime() && p.Selector != SelectorFrozen:
 		return "fence_lost"
 	case p.missingCommits != 0:
 		return "commits_missing"
 	case p.seenDamaged && p.seemsWritable():
-		return "record_" + string(RecordUnreadable)
+		return "record_" + string(ManifestUnreadable)
 	case p.Live(), p.inDowntime():
 		return string(p.Phase)
 	}
@@ -321,14 +322,14 @@ func (p Position) State() string {
 // selected store is fenced by loopx-migrate or is not at its location. The location is checked
 // because a server reports its identity even if it no longer has the Goal.
 func (p Position) hasNoAuthority() bool {
-	return p.Leads == EndNone || p.Fence == FenceOurs || p.authorityStore().isRemoved()
+	return p.Leads == RoleNone || p.Fence == FenceOurs || p.authorityStore().isRemoved()
 }
 
 // isRemoved reports whether the store is retired, quarantined or missing.
-func (s Spot) isRemoved() bool { return s.Where == WhereAside || s.Where == WhereNowhere }
+func (s StoreState) isRemoved() bool { return s.Where == WhereAside || s.Where == WhereNowhere }
 
 // inDowntime reports whether the move stopped at a stage in which no store may take writes.
-func (p Position) inDowntime() bool { return p.Reached >= ReachedClosed && p.Reached < ReachedOpened }
+func (p Position) inDowntime() bool { return p.Reached >= StageFrozen && p.Reached < StagePublished }
 
 // inProgress reports whether a migration or a rollback has begun and is not finished.
-func (p Position) inProgress() bool { return p.Leg != LegNone && p.Reached < ReachedSettled }
+func (p Position) inProgress() bool { return p.Leg != NoDirection && p.Reached < StageFinished }

@@ -25,13 +25,13 @@ type scene struct {
 	back     bool   // a rollback is on record
 	opened   bool   // the rollback had published A
 	selector string // absent, A, B, frozen, frozen back, foreign, third, unreadable
-	a, b     position.Glance
+	a, b     position.StoreStatus
 	record   error
 	holds    []manifest.Hold
 }
 
-func home(id authority.Identity, end authority.Cursor) position.Glance {
-	return position.Glance{
+func home(id authority.Identity, end authority.Cursor) position.StoreStatus {
+	return position.StoreStatus{
 		Where:    position.WhereHome,
 		Asked:    true,
 		Identity: id,
@@ -41,14 +41,14 @@ func home(id authority.Identity, end authority.Cursor) position.Glance {
 }
 
 // at is the glance at another place.
-func at(g position.Glance, where position.Where) position.Glance {
+func at(g position.StoreStatus, where position.Where) position.StoreStatus {
 	g.Where = where
 	return g
 }
 
 const goal = "harbour-crane"
 
-var nowhere = position.Glance{Where: position.WhereNowhere}
+var nowhere = position.StoreStatus{Where: position.WhereNowhere}
 
 func (s scene) manifest() *manifest.Manifest {
 	if s.phase == "" || s.record != nil {
@@ -101,12 +101,14 @@ func selectorView(state string) fence.SelectorView {
 func (s scene) locate() position.Position { return position.Locate(s.found()) }
 
 // found is what a command gathers of a scene.
-func (s scene) found() (position.Record, position.Sight) {
+func (s scene) found() (position.LoadedManifest, position.Facts) {
 	o := fence.Observation{
 		WriterFence: fence.WriterFence{State: fence.WriterFenceEngaged, ID: "loopx"},
 		Selector:    selectorView(s.selector),
 	}
-	at := func(g position.Glance) bool { return g.Where == position.WhereHome || g.Where == position.WhereTwo }
+	at := func(g position.StoreStatus) bool {
+		return g.Where == position.WhereHome || g.Where == position.WhereTwo
+	}
 	o.Journal, o.Database = at(s.a), at(s.b) || s.selector == "third"
 	switch s.selector {
 	case "A":
@@ -116,8 +118,8 @@ func (s scene) found() (position.Record, position.Sight) {
 	case "third":
 		o.Selected = o.Selector.Selection.StoreIdentity
 	}
-	return position.Record{Manifest: s.manifest(), Err: s.record},
-		position.Sight{Observation: o, A: s.a, B: s.b, Holds: s.holds,
+	return position.LoadedManifest{Manifest: s.manifest(), Err: s.record},
+		position.Facts{Observation: o, A: s.a, B: s.b, Holds: s.holds,
 			Begin: position.Request{To: position.Target{Kind: authority.KindSQLite}}}
 }
 
@@ -137,7 +139,7 @@ func TestLocate(t *testing.T) {
 	}{
 		{"never migrated", scene{selector: "absent", a: home(idA, 5)}, "none", 0,
 			"none live standing; as A wants it, A"},
-		{"not asked", scene{selector: "absent", a: position.Glance{Where: position.WhereHome}}, "blocked", 7,
+		{"not asked", scene{selector: "absent", a: position.StoreStatus{Where: position.WhereHome}}, "blocked", 7,
 			"none live standing; as A wants it, A"},
 		{"frozen", scene{phase: manifest.PhaseFrozen, selector: "frozen", a: home(idA, 5)}, "frozen", 6,
 			"forward closed standing; frozen by us, nobody"},

@@ -69,7 +69,7 @@ type Request struct {
 	// UpgradeJournal makes a rollback restore a journal of format v0 in format v1.
 	UpgradeJournal bool
 	// Demand names the evidence, such as a rehearsal, that must exist before a promotion.
-	Demand hold.Demand
+	Demand hold.Prerequisites
 	// Principal is the user to whom grant gives, or from whom revoke takes, the permission to run
 	// commands.
 	Principal string
@@ -112,9 +112,9 @@ type Target struct {
 // Elsewhere reports whether the target is at a custom location, where LoopX does not look.
 func (t Target) Elsewhere() bool { return t.Path != "" }
 
-// Place returns a digest of the target's path or server URL, or "" for the default location. The
+// LocationDigest returns a digest of the target's path or server URL, or "" for the default location. The
 // digest identifies the location without revealing it, because paths must not leave the host.
-func (t Target) Place() string {
+func (t Target) LocationDigest() string {
 	if t.Path+t.Server == "" {
 		return ""
 	}

@@ -14,12 +14,12 @@ type resultRule struct {
 	name    string
 	applies func(Position, commandResult) bool
 	// steps is nil if the steps of the Goal's state apply.
-	steps func(Position, commandResult) []Way
+	steps func(Position, commandResult) []NextStep
 }
 
 // nextStepsAfterCommand returns the next steps that follow from a command's result, or nil if those
 // of the Goal's state apply. The first rule that applies decides.
-func (p Position) nextStepsAfterCommand(result commandResult) []Way {
+func (p Position) nextStepsAfterCommand(result commandResult) []NextStep {
 	rules := slices.Concat(rulesBeforeAnyRetry(), rulesForMigrationStages(), rulesForRetries())
 	i := slices.IndexFunc(rules, func(rule resultRule) bool { return rule.applies(p, result) })
 	if i < 0 || rules[i].steps == nil {
@@ -37,8 +37,8 @@ func rulesBeforeAnyRetry() []resultRule {
 			applies: func(_ Position, r commandResult) bool {
 				return r.reason == hold.Denied && isMigrationCommand(r.request.Command)
 			},
-			steps: func(p Position, r commandResult) []Way {
-				return []Way{p.adviseRetry(r).withPrerequisite(cmp.Or(r.advice.Need, r.policy.Advice.Need))}
+			steps: func(p Position, r commandResult) []NextStep {
+				return []NextStep{p.adviseRetry(r).withPrerequisite(cmp.Or(r.advice.Need, r.policy.Advice.Need))}
 			}},
 		{name: "the command concerns grants",
 			applies: func(_ Position, r commandResult) bool {
@@ -58,8 +58,8 @@ func rulesBeforeAnyRetry() []resultRule {
 			steps: adviseOnly(CommandAdopt)},
 		{name: "a recovery is held", // adopt and restore can run even if another command is unfinished
 			applies: func(_ Position, r commandResult) bool { return len(r.holds) > 0 && r.recovers() },
-			steps: func(_ Position, r commandResult) []Way {
-				return []Way{Way{Do: r.request}.adjustedForHolds(r.holds)}
+			steps: func(_ Position, r commandResult) []NextStep {
+				return []NextStep{NextStep{Do: r.request}.adjustedForHolds(r.holds)}
 			}},
 	}
 }
@@ -69,20 +69,20 @@ func rulesForMigrationStages() []resultRule {
 	return []resultRule{
 		{name: "rollback of an unfinished migration", // a retry would be resume, which leads forward
 			applies: func(p Position, r commandResult) bool {
-				return r.request.Command == CommandRollback && p.Leg == LegForward && p.inProgress()
+				return r.request.Command == CommandRollback && p.Leg == Forward && p.inProgress()
 			}},
 		{name: "too few commits were followed",
 			applies: func(p Position, r commandResult) bool {
-				return r.reason == "insufficient_evidence" && p.Reached <= ReachedAhead && p.Leads == EndA
+				return r.reason == "insufficient_evidence" && p.Reached <= StagePreCopied && p.Leads == RoleSource
 			},
-			steps: func(p Position, r commandResult) []Way {
+			steps: func(p Position, r commandResult) []NextStep {
 				follow := newNextStep(CommandImport, p.A.Kind).adjustedForHolds(p.holds)
 				follow.Do.Follow = true
-				return []Way{follow, p.adviseRetry(r).afterPreviousStep()}
+				return []NextStep{follow, p.adviseRetry(r).afterPreviousStep()}
 			}},
 		{name: "the source must be frozen first",
 			applies: func(_ Position, r commandResult) bool { return r.reason == "source_not_frozen" },
-			steps:   func(p Position, r commandResult) []Way { return p.adviseCutoverOrFreeze(r.request.To) }},
+			steps:   func(p Position, r commandResult) []NextStep { return p.adviseCutoverOrFreeze(r.request.To) }},
 		{name: "a flag must be omitted",
 			applies: func(p Position, r commandResult) bool {
 				c := r.policy.Correction
@@ -92,26 +92,26 @@ func rulesForMigrationStages() []resultRule {
 			steps: adviseOnlyRetry},
 		{name: "a migration to another target is open",
 			applies: func(p Position, r commandResult) bool { return r.reason == "target_differs" && p.inProgress() },
-			steps: func(p Position, r commandResult) []Way {
-				return []Way{p.adviseUndo(), p.adviseRetry(r).afterPreviousStep()}
+			steps: func(p Position, r commandResult) []NextStep {
+				return []NextStep{p.adviseUndo(), p.adviseRetry(r).afterPreviousStep()}
 			}},
 		{name: "the copy is lost", // a copy has no backup, and needs none
 			applies: func(p Position, r commandResult) bool {
 				return r.reason == "store_not_as_bound" && p.Row().ID == "candidate_lost"
 			},
-			steps: func(p Position, _ commandResult) []Way { return []Way{p.adviseUndo()} }},
+			steps: func(p Position, _ commandResult) []NextStep { return []NextStep{p.adviseUndo()} }},
 		{name: "the database no longer has the copy", // pg install would not bring it back
 			applies: func(p Position, r commandResult) bool {
 				return r.failed() && r.request.Command != CommandAbort && p.copyIsNotInDatabase()
 			},
-			steps: func(p Position, r commandResult) []Way {
+			steps: func(p Position, r commandResult) []NextStep {
 				const need = "if the URL is wrong, name the database that has the copy"
-				return []Way{p.adviseAbort(), p.adviseRetry(r).withPrerequisite(need)}
+				return []NextStep{p.adviseAbort(), p.adviseRetry(r).withPrerequisite(need)}
 			}},
 		{name: "the migration cannot succeed",
 			applies: func(p Position, r commandResult) bool { return r.advice.Step == reason.Abort && p.inProgress() },
-			steps: func(p Position, r commandResult) []Way {
-				return []Way{p.adviseUndo().withPrerequisite(r.policy.Advice.Need)}
+			steps: func(p Position, r commandResult) []NextStep {
+				return []NextStep{p.adviseUndo().withPrerequisite(r.policy.Advice.Need)}
 			}},
 	}
 }
@@ -129,20 +129,24 @@ func rulesForRetries() []resultRule {
 			applies: func(p Position, r commandResult) bool {
 				return r.advice.Step == reason.Retry || r.advice.MayPass && p.isWritableAndIdle()
 			},
-			steps: func(p Position, r commandResult) []Way {
+			steps: func(p Position, r commandResult) []NextStep {
 				return p.withEndOfDowntime(p.adviseRetry(r).withPrerequisite(r.advice.BeforeRetry()))
 			}},
 		{name: "any other failure of a Goal that takes writes",
 			applies: func(p Position, r commandResult) bool { return r.failed() && p.isWritableAndIdle() },
-			steps: func(p Position, r commandResult) []Way {
+			steps: func(p Position, r commandResult) []NextStep {
 				return p.fitStepsToRequest(p.nextStepsExceptMigrations(r), r)
 			}},
 	}
 }
 
 // adviseOnly returns the steps of a rule that advises one command, which leaves the authority where it is.
-func adviseOnly(command string) func(Position, commandResult) []Way {
-	return func(p Position, _ commandResult) []Way { return []Way{newNextStep(command, p.authorityStore().Kind)} }
+func adviseOnly(command string) func(Position, commandResult) []NextStep {
+	return func(p Position, _ commandResult) []NextStep {
+		return []NextStep{newNextStep(command, p.authorityStore().Kind)}
+	}
 }
 
-func adviseOnlyRetry(p Position, result commandResult) []Way { return []Way{p.adviseRetry(result)} }
+func adviseOnlyRetry(p Position, result commandResult) []NextStep {
+	return []NextStep{p.adviseRetry(result)}
+}

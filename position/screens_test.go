@@ -48,7 +48,7 @@ func dated(m *manifest.Manifest) {
 }
 
 // The line of a way, short: how flags are spelled is the command line's.
-func spelled(w position.Way) string {
+func spelled(w position.NextStep) string {
 	line := []string{"loopx-migrate", w.Do.Command}
 	if w.Do.To.Kind != "" {
 		line = append(line, "--to", string(w.Do.To.Kind)+":")
@@ -66,24 +66,24 @@ func spelled(w position.Way) string {
 }
 
 // around changes what was gathered of a scene.
-type around func(*position.Record, *position.Sight)
+type around func(*position.LoadedManifest, *position.Facts)
 
 // served moves B of a scene into a server, which this runtime root leads unless change says otherwise.
 func served(change around) around {
-	return func(r *position.Record, s *position.Sight) {
+	return func(r *position.LoadedManifest, s *position.Facts) {
 		const id = authority.Identity("postgresql:00000000000000000000000000000002")
 		r.Manifest.Target = manifest.Binding{Kind: authority.KindPostgreSQL, Identity: id, Cursor: 5, Tenant: "harbour"}
 		if s.Selector.Selection != nil {
 			s.Selector.Selection = &fence.Selection{Provider: authority.KindPostgreSQL, GoalID: goal, StoreIdentity: id, TenantID: "harbour"}
 			s.Selected = id
 		}
-		s.B.Identity, s.Root, s.B.Lead = id, manifest.Place{ID: "root-1", Name: "crane-1:loopx"}, "root-1"
+		s.B.Identity, s.Root, s.B.Lead = id, manifest.RootIdentity{ID: "root-1", Name: "crane-1:loopx"}, "root-1"
 		change(r, s)
 	}
 }
 
 // elsewhere is a Goal that another runtime root leads.
-func elsewhere(_ *position.Record, s *position.Sight) {
+func elsewhere(_ *position.LoadedManifest, s *position.Facts) {
 	s.B.Lead, s.B.LeadName = "root-2", "crane-2:loopx"
 }
 
@@ -103,36 +103,40 @@ var screens = []struct {
 	scene  scene
 	around around
 }{
-	{onB, served(func(_ *position.Record, s *position.Sight) { s.Copied = true })},
-	{halfway, served(func(_ *position.Record, s *position.Sight) { s.B.Ahead = true })},
-	{onB, served(func(_ *position.Record, s *position.Sight) {
+	{onB, served(func(_ *position.LoadedManifest, s *position.Facts) { s.Copied = true })},
+	{halfway, served(func(_ *position.LoadedManifest, s *position.Facts) { s.B.Ahead = true })},
+	{onB, served(func(_ *position.LoadedManifest, s *position.Facts) {
 		elsewhere(nil, s)
 		s.B.Fence, s.B.Went = "loopx-migrate:mig-2", authority.KindSQLite
 	})},
-	{scene{selector: "absent", a: nowhere}, func(_ *position.Record, s *position.Sight) {
+	{scene{selector: "absent", a: nowhere}, func(_ *position.LoadedManifest, s *position.Facts) {
 		s.Left = manifest.Left{Tenant: "harbour", Server: "postgres://db/loopx", Name: "crane-2:loopx"}
 	}},
-	{onB, served(func(_ *position.Record, s *position.Sight) {
+	{onB, served(func(_ *position.LoadedManifest, s *position.Facts) {
 		s.Seen = manifest.Seen{Identity: s.B.Identity, Cursor: 9}
 	})},
-	{scene{selector: "absent", a: a5}, func(_ *position.Record, s *position.Sight) {
+	{scene{selector: "absent", a: a5}, func(_ *position.LoadedManifest, s *position.Facts) {
 		s.Server, s.Join = b7, position.Target{Kind: authority.KindPostgreSQL, Tenant: "harbour"}
 		s.Server.Lead, s.Adopting = "root-2", true // an interrupted adopt does not hide the other owner
 	}},
-	{onB, func(_ *position.Record, s *position.Sight) { s.Seen = manifest.Seen{Identity: s.B.Identity, Cursor: 9} }},
-	{onB, func(_ *position.Record, s *position.Sight) { s.SeenDamaged = true }},
-	{onB, func(_ *position.Record, s *position.Sight) { s.Adopting = true }},
-	{scene{selector: "foreign", a: a5}, func(_ *position.Record, s *position.Sight) { s.Transfer = "restoring" }},
-	{scene{selector: "foreign", a: a5}, func(_ *position.Record, s *position.Sight) { s.Transfer = "handing_over" }},
-	{scene{selector: "foreign", a: a5}, func(_ *position.Record, s *position.Sight) { s.Transfer = "handed_over" }},
-	{onB, func(_ *position.Record, s *position.Sight) { s.Transfer = "handed_over" }},
-	{onB, func(_ *position.Record, s *position.Sight) {
+	{onB, func(_ *position.LoadedManifest, s *position.Facts) {
+		s.Seen = manifest.Seen{Identity: s.B.Identity, Cursor: 9}
+	}},
+	{onB, func(_ *position.LoadedManifest, s *position.Facts) { s.SeenDamaged = true }},
+	{onB, func(_ *position.LoadedManifest, s *position.Facts) { s.Adopting = true }},
+	{scene{selector: "foreign", a: a5}, func(_ *position.LoadedManifest, s *position.Facts) { s.Transfer = "restoring" }},
+	{scene{selector: "foreign", a: a5},
+		func(_ *position.LoadedManifest, s *position.Facts) { s.Transfer = "handing_over" }},
+	{scene{selector: "foreign", a: a5},
+		func(_ *position.LoadedManifest, s *position.Facts) { s.Transfer = "handed_over" }},
+	{onB, func(_ *position.LoadedManifest, s *position.Facts) { s.Transfer = "handed_over" }},
+	{onB, func(_ *position.LoadedManifest, s *position.Facts) {
 		s.Outdated.Cause = "the journal has work that is not in SQLite: 3 commits after cursor 7"
 	}},
 	{halfway.with(func(s *scene) { s.selector, s.a, s.b = "absent", aside(a5), noAnswer }),
-		served(func(_ *position.Record, s *position.Sight) { s.B.Where, s.Database = position.WhereHome, false })},
+		served(func(_ *position.LoadedManifest, s *position.Facts) { s.B.Where, s.Database = position.WhereHome, false })},
 	{onB, served(elsewhere)},
-	{onB, served(func(_ *position.Record, s *position.Sight) { s.B.Lead = "" })},
+	{onB, served(func(_ *position.LoadedManifest, s *position.Facts) { s.B.Lead = "" })},
 
 	{scene{selector: "foreign", a: a5}, nil},
 	{scene{phase: manifest.PhaseFrozen, record: errors.New("torn"), selector: "absent", a: a5}, nil},
@@ -146,9 +150,13 @@ var screens = []struct {
 	{scene{selector: "A", a: fencedBy(a5, "loopx-migrate:mig-0")}, nil},
 	{scene{selector: "A", a: fencedBy(a5, "dba")}, nil},
 
-	{verified, func(_ *position.Record, s *position.Sight) { s.A.Damaged, s.Repair = true, position.RepairWhole }},
-	{verified, func(_ *position.Record, s *position.Sight) { s.A.Damaged, s.Repair = true, position.RepairPartial }},
-	{verified, func(_ *position.Record, s *position.Sight) { s.A.Verified, s.B.Damaged = true, true }},
+	{verified, func(_ *position.LoadedManifest, s *position.Facts) {
+		s.A.Damaged, s.Repair = true, position.RepairWhole
+	}},
+	{verified, func(_ *position.LoadedManifest, s *position.Facts) {
+		s.A.Damaged, s.Repair = true, position.RepairPartial
+	}},
+	{verified, func(_ *position.LoadedManifest, s *position.Facts) { s.A.Verified, s.B.Damaged = true, true }},
 
 	{scene{selector: "absent", a: a5}, nil},
 	{onB.with(func(s *scene) { s.a = two(a5) }), nil},
@@ -183,7 +191,9 @@ var screens = []struct {
 	{verified, nil},
 
 	{opened.with(func(s *scene) { s.died = "abort" }), nil},
-	{wrong.with(func(s *scene) { s.b = home(idB, 8) }), func(_ *position.Record, s *position.Sight) { s.B.Damaged, s.Repair = true, position.RepairWhole }},
+	{wrong.with(func(s *scene) { s.b = home(idB, 8) }), func(_ *position.LoadedManifest, s *position.Facts) {
+		s.B.Damaged, s.Repair = true, position.RepairWhole
+	}},
 	{wrong, nil},
 	{opened.with(func(s *scene) { s.b = nowhere }), nil},
 	{opened, nil},
@@ -215,10 +225,10 @@ func TestScreens(t *testing.T) {
 		}
 		p := position.Locate(record, seen)
 		shown = append(shown, p.Row().Name)
-		n := view.Tonight(goal, cutover.Status{Manifest: record.Manifest, Observation: seen.Observation, Position: p,
-			Verdict: p.Authority, State: p.State(), Next: p.Ways(), Idle: p.Row().Idle})
+		n := view.NewStatusScreen(goal, cutover.Status{Manifest: record.Manifest, Observation: seen.Observation, Position: p,
+			Verdict: p.Authority, State: p.State(), Next: p.NextSteps(), Idle: p.Row().Idle})
 		var lines []string
-		for _, w := range n.Ways() {
+		for _, w := range n.NextSteps() {
 			lines = append(lines, spelled(w))
 		}
 		text := n.Screen(night, lines, false)

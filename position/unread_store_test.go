@@ -19,8 +19,8 @@ func TestUnrecognizedErrorOfALocalStoreIsNoDamage(t *testing.T) {
 	} {
 		p := onB.with(func(s *scene) { s.b.Err = err }).locate()
 
-		assert.Regexp(t, "^the store could not be read: [^/]*something new$", p.Means())
-		assert.Equal(t, "[remove the cause of that error] status -> sqlite", words(p.Ways()))
+		assert.Regexp(t, "^the store could not be read: [^/]*something new$", p.Describe())
+		assert.Equal(t, "[remove the cause of that error] status -> sqlite", words(p.NextSteps()))
 		assert.Equal(t, hold.KindUnreachable, p.Exit())
 	}
 }

@@ -351,12 +351,12 @@ func (r *run) runIndependentReaders(ctx context.Context) error {
 	}
 	start := r.elapsedMillis()
 	r.reportActivity("witness", r.healthyArms()...)
-	var arms []Standing
+	var arms []WitnessArm
 	for _, a := range r.healthyArms() {
 		if a.role == copyOnly {
 			continue
 		}
-		standing := Standing{
+		standing := WitnessArm{
 			Name: a.name,
 			Ref:  r.storeRef(a.goalCopy, a.kind, side.AccessReadOnly),
 		}

@@ -73,9 +73,9 @@ type Config struct {
 
 // Server is a disposable tenant in a database server. [Servers.Choose] returns one.
 type Server struct {
-	URL    string      // without a password; required
-	Tenant string      // the default is the rehearsal's ID
-	At     Whereabouts // required if the Guard has Servers
+	URL    string           // without a password; required
+	Tenant string           // the default is the rehearsal's ID
+	At     DatabaseIdentity // required if the Guard has Servers
 
 	private bool // Servers.Choose has started it, so roles and databases may be created in it
 }
@@ -109,7 +109,7 @@ func (c *Config) validate() error {
 		omitted = "Config.Server.URL"
 	case c.Guard == nil:
 		omitted = "Config.Guard, to tell the given server from the production databases"
-	case len(c.Guard.Servers) > 0 && c.Server.At == Whereabouts{}:
+	case len(c.Guard.Servers) > 0 && c.Server.At == DatabaseIdentity{}:
 		omitted = "Config.Server.At, to tell the given server from the production databases"
 	default:
 		return nil

@@ -42,7 +42,7 @@ func TestRunNamesAnOmittedField(t *testing.T) {
 		},
 		"Server.At": func(c *rehearsal.Config) {
 			c.Server = &rehearsal.Server{URL: nowhere}
-			c.Guard.Servers = []rehearsal.Whereabouts{{System: "1", Database: "1:loopx"}}
+			c.Guard.Servers = []rehearsal.DatabaseIdentity{{System: "1", Database: "1:loopx"}}
 		},
 	} {
 		t.Run(field, func(t *testing.T) {

@@ -2,7 +2,7 @@
 // kind of store, runs a workload, rolls back, and reports whether all copies agree.
 //
 // The source is only read. It is copied once, and the copy's store is verified byte for byte. The source is also
-// hashed before and after the rehearsal ([Tree]); only agents' work may have changed it. [Guard] refuses
+// hashed before and after the rehearsal ([DigestFiles]); only agents' work may have changed it. [Guard] refuses
 // any location for a copy that is the source, or other production data, under another name. Each arm then
 // gets its own copy of the first copy:
 //

@@ -132,10 +132,10 @@ func listFilesUnder(path, rel string) ([]goalFile, error) {
 	return found, err
 }
 
-// Tree returns a digest of the names, modes and content of all files that belong to a Goal, and their total
+// DigestFiles returns a digest of the names, modes and content of all files that belong to a Goal, and their total
 // size. Equal digests mean equal files. Locks of running processes and this program's host-specific data
 // are excluded.
-func Tree(place authority.Place, registration fence.Registration) (authority.Digest, int64, error) {
+func DigestFiles(place authority.Place, registration fence.Registration) (authority.Digest, int64, error) {
 	all, err := listGoalFiles(place, registration)
 	if err != nil {
 		return authority.Digest{}, 0, err

@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Whereabouts identifies a PostgreSQL database, independently of the address that was used to reach it.
-type Whereabouts struct {
+// DatabaseIdentity identifies a PostgreSQL database, independently of the address that was used to reach it.
+type DatabaseIdentity struct {
 	System   string // the cluster's system identifier, which its physical copies share
 	Database string // the database's name and OID
 }
@@ -26,7 +26,7 @@ type Guard struct {
 	// Paths are the production files and folders, including the source's.
 	Paths []string
 	// Servers are the production databases.
-	Servers []Whereabouts
+	Servers []DatabaseIdentity
 
 	scannedPaths  []string // Paths at the time of the scan
 	resolvedPaths []string // nil until scanProduction has run
@@ -225,7 +225,7 @@ func (g *Guard) Output(path string) error {
 
 // Server refuses a database that contains production data. Another tenant in it is not safe either: tenants
 // share tables, roles and functions, and a production tenant may not have been named.
-func (g *Guard) Server(at Whereabouts) error {
+func (g *Guard) Server(at DatabaseIdentity) error {
 	for _, production := range g.Servers {
 		if production.System == at.System && production.Database == at.Database {
 			const detail = "the server given for copies is the same database, by its system identifier"

@@ -165,10 +165,10 @@ func TestGuardRefusesOnlyOutputFilesInProduction(t *testing.T) {
 }
 
 func TestGuardRefusesOnlyTheProductionDatabase(t *testing.T) {
-	production := Whereabouts{System: "7412", Database: "16384:loopx"}
-	otherDatabase := Whereabouts{System: "7412", Database: "16390:copies"}
-	otherCluster := Whereabouts{System: "9999", Database: "16384:loopx"}
-	guard := &Guard{Servers: []Whereabouts{production}}
+	production := DatabaseIdentity{System: "7412", Database: "16384:loopx"}
+	otherDatabase := DatabaseIdentity{System: "7412", Database: "16390:copies"}
+	otherCluster := DatabaseIdentity{System: "9999", Database: "16384:loopx"}
+	guard := &Guard{Servers: []DatabaseIdentity{production}}
 
 	requireGuardRefusal(t, guard.Server(production), "database")
 	assert.NoError(t, guard.Server(otherDatabase), "another database was refused")

@@ -89,7 +89,7 @@ func (r *run) prepareMarkdownCopy(ctx context.Context) error {
 // with the head that a new migration would start from, whose lease epochs continue that history.
 func (r *run) continueLeaseEpochs(ctx context.Context) error {
 	snap, err := manifest.Open(r.base.place).Load()
-	archive := snap.Manifest.BroughtBack()
+	archive := snap.Manifest.RetainedArchive()
 	if err != nil || archive == nil {
 		return err
 	}

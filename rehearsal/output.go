@@ -12,9 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
 
-// Vacant returns an error if the result file out already exists, or cannot be written. Call it before the
+// CheckResultPath returns an error if the result file out already exists, or cannot be written. Call it before the
 // rehearsal, so that neither the new result nor an older one is lost at the end.
-func Vacant(out string) error {
+func CheckResultPath(out string) error {
 	if out == "" {
 		return nil
 	}

@@ -14,10 +14,10 @@ import (
 func TestVacantAcceptsOnlyANewFileInAnExistingFolder(t *testing.T) {
 	dir, file := t.TempDir(), writeTempFile(t, "an earlier result")
 
-	assert.NoError(t, rehearsal.Vacant(filepath.Join(dir, "result.json")), "a new file was refused")
-	requireReason(t, rehearsal.Vacant(file), "place_taken")
-	requireReason(t, rehearsal.Vacant(filepath.Join(dir, "missing", "result.json")), "folder_missing")
-	requireReason(t, rehearsal.Vacant(filepath.Join(file, "result.json")), "folder_missing")
+	assert.NoError(t, rehearsal.CheckResultPath(filepath.Join(dir, "result.json")), "a new file was refused")
+	requireReason(t, rehearsal.CheckResultPath(file), "place_taken")
+	requireReason(t, rehearsal.CheckResultPath(filepath.Join(dir, "missing", "result.json")), "folder_missing")
+	requireReason(t, rehearsal.CheckResultPath(filepath.Join(file, "result.json")), "folder_missing")
 }
 
 func TestSaveNeverOverwrites(t *testing.T) {

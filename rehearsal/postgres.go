@@ -79,7 +79,7 @@ func (r *run) copyRows(ctx context.Context, from side.Ref, to *goalCopy) (lineag
 	}
 	host.RuntimeRoot = to.place.Root()
 	host.Postgres = r.Server.URL
-	if err := g.Folder.Bind(&host, r.now()); err != nil {
+	if err := g.Folder.EnsureRootID(&host, r.now()); err != nil {
 		return lineage, err
 	}
 	ref := r.storeRef(*to, authority.KindPostgreSQL, side.AccessWrite)

@@ -31,11 +31,11 @@ import (
 // Witness reads the arms with code that is independent of the stores' own. It also tests itself, by
 // planting differences in copies and checking that it finds them.
 type Witness interface {
-	Testify(ctx context.Context, arms []Standing) (Testimony, error)
+	Testify(ctx context.Context, arms []WitnessArm) (WitnessReport, error)
 }
 
-// Standing is an arm for the witness to read: a store at its default location in a copy of the Goal.
-type Standing struct {
+// WitnessArm is an arm for the witness to read: a store at its default location in a copy of the Goal.
+type WitnessArm struct {
 	Name string
 	Ref  side.Ref
 	// View is a view of the same state, verified by the store's own code; nil if none is open.
@@ -45,8 +45,8 @@ type Standing struct {
 	Earlier *witness.Files
 }
 
-// Testimony is what a witness found.
-type Testimony struct {
+// WitnessReport is what a witness found.
+type WitnessReport struct {
 	Verdicts   []evidence.CheckVerdict `json:"checks"`
 	Planted    []evidence.Planted      `json:"planted_differences"`
 	NotChecked []evidence.NotChecked   `json:"not_checked"`

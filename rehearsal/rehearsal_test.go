@@ -273,8 +273,8 @@ func TestRunRefusesToMakeCopiesInsideTheSource(t *testing.T) {
 
 func TestRunRefusesTheProductionServer(t *testing.T) {
 	s := newTestSetup(t, authority.KindSQLite)
-	production := rehearsal.Whereabouts{System: "1", Database: "1:loopx"}
-	s.config.Guard.Servers = []rehearsal.Whereabouts{production}
+	production := rehearsal.DatabaseIdentity{System: "1", Database: "1:loopx"}
+	s.config.Guard.Servers = []rehearsal.DatabaseIdentity{production}
 	s.config.Server = &rehearsal.Server{
 		URL:    "postgres:///loopx?host=" + t.TempDir(),
 		Tenant: "copies",

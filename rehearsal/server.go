@@ -9,7 +9,7 @@ import (
 // Servers identifies PostgreSQL servers, and starts private ones.
 type Servers struct {
 	// Locate returns the identity of the database at a URL.
-	Locate func(ctx context.Context, url string) (Whereabouts, error)
+	Locate func(ctx context.Context, url string) (DatabaseIdentity, error)
 	// Start starts a private server with LoopX's schema. Calling remove stops and deletes it.
 	Start func(context.Context) (url string, remove func() error, err error)
 }

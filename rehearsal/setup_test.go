@@ -133,7 +133,7 @@ func (s *testSetup) onServer() {
 	s.config.Server = &rehearsal.Server{
 		URL:    server.DSN,
 		Tenant: "copies",
-		At:     rehearsal.Whereabouts{System: at.System, Database: at.Database},
+		At:     rehearsal.DatabaseIdentity{System: at.System, Database: at.Database},
 	}
 }
 

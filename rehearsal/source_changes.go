@@ -108,7 +108,8 @@ func (r *run) findForeignChanges(ctx context.Context, now fileStates) (changed [
 	if err := errors.Join(errCopied, errCurrent); err != nil {
 		return nil, 0, err
 	}
-	if copied.Bound().Digest != current.Bound().Digest { // this leaves out the progress of import --follow, as plans do
+	// This leaves out the progress of import --follow, as plans do.
+	if copied.ForPlanDigest().Digest != current.ForPlanDigest().Digest {
 		changed = append(changed, manifestInCopy(r.Place))
 	}
 	if len(changed) > 0 || r.kind == authority.KindLegacy {

@@ -33,12 +33,12 @@ func (w Readers) validate() error {
 
 // Testify reads the stores concurrently, and then the Markdown files. It returns a refusal if the witness
 // finds a defect in one of them.
-func (w Readers) Testify(ctx context.Context, standing []Standing) (t Testimony, err error) {
+func (w Readers) Testify(ctx context.Context, standing []WitnessArm) (t WitnessReport, err error) {
 	if err := w.validate(); err != nil {
 		return t, err
 	}
-	var arms []Standing
-	var files *Standing
+	var arms []WitnessArm
+	var files *WitnessArm
 	for i, a := range standing {
 		if a.Ref.Kind == authority.KindLegacy {
 			files = &standing[i]
@@ -46,7 +46,7 @@ func (w Readers) Testify(ctx context.Context, standing []Standing) (t Testimony,
 		}
 		arms = append(arms, a)
 	}
-	said := make([]Testimony, len(arms)+1)
+	said := make([]WitnessReport, len(arms)+1)
 	readings := make([]*witness.Reading, len(arms))
 	errs := make([]error, len(arms))
 	var reading sync.WaitGroup
@@ -76,7 +76,7 @@ func (w Readers) Testify(ctx context.Context, standing []Standing) (t Testimony,
 }
 
 // Compare compares two stores.
-func (w Readers) Compare(ctx context.Context, left, right side.Ref) (t Testimony, err error) {
+func (w Readers) Compare(ctx context.Context, left, right side.Ref) (t WitnessReport, err error) {
 	if err := w.validate(); err != nil {
 		return t, err
 	}
@@ -112,7 +112,7 @@ func (w Readers) readStore(
 	ref side.Ref,
 	view authority.View,
 	history *witness.History,
-	said *Testimony,
+	said *WitnessReport,
 ) (*witness.Reading, error) {
 	r, err := witness.Read(ctx, history)
 	if defect, is := errors.AsType[*witness.Defect](err); is {
@@ -163,7 +163,7 @@ func (w Readers) checkStoreReader(
 }
 
 // Refusal returns an error unless there are checks, all found the arms equal, and every planted difference was found.
-func (t Testimony) Refusal() error {
+func (t WitnessReport) Refusal() error {
 	for _, p := range t.Planted {
 		if !p.Found {
 			return hold.Refuse(hold.KindOther, "witness_unproved",
@@ -187,8 +187,8 @@ func (t Testimony) Refusal() error {
 func compareAndMergeReadings(
 	ctx context.Context,
 	readings []*witness.Reading,
-	said []Testimony,
-) (t Testimony, err error) {
+	said []WitnessReport,
+) (t WitnessReport, err error) {
 	for i, own := range said {
 		if i > 0 && i < len(readings) {
 			comparison, err := witness.Compare(ctx, readings[0], readings[i], 0)
@@ -206,7 +206,8 @@ func compareAndMergeReadings(
 
 // readMarkdownFiles reads an arm's Markdown files with the witness. It compares them with the head of every
 // store and with the head that this program builds from them, and tests the witness on corrupted copies.
-func (w Readers) readMarkdownFiles(ctx context.Context, a Standing, stores []*witness.Reading, said *Testimony) error {
+func (w Readers) readMarkdownFiles(ctx context.Context,
+	a WitnessArm, stores []*witness.Reading, said *WitnessReport) error {
 	goal := a.Ref.Goal
 	leases := filepath.Join(a.Ref.Live.Root, "goals", goal, "task-leases")
 	loaded, err := witness.LoadFiles(goal, a.Ref.Live.StateFile, leases)
@@ -261,7 +262,8 @@ func (w Readers) readMarkdownFiles(ctx context.Context, a Standing, stores []*wi
 
 // checkMarkdownHead compares the head that this program builds from Markdown files with what the witness
 // read.
-func (w Readers) checkMarkdownHead(ctx context.Context, a Standing, r *witness.FilesReading, said *Testimony) error {
+func (w Readers) checkMarkdownHead(ctx context.Context,
+	a WitnessArm, r *witness.FilesReading, said *WitnessReport) error {
 	head, err := side.Query(ctx, w.Stores, a.Ref, side.History.Load)
 	if err != nil {
 		return err

@@ -52,11 +52,11 @@ func TestWitnessRefusesADamagedStore(t *testing.T) {
 
 func TestWitnessThatMissesAPlantedDifferenceProvesNothing(t *testing.T) {
 	missed := evidence.Planted{Name: "dropped_transaction", Arm: "file", Found: false}
-	testimony := rehearsal.Testimony{Planted: []evidence.Planted{missed}}
+	testimony := rehearsal.WitnessReport{Planted: []evidence.Planted{missed}}
 
 	requireReason(t, testimony.Refusal(), "witness_unproved")
 }
 
 func TestWitnessThatComparedNothingProvesNothing(t *testing.T) {
-	requireReason(t, rehearsal.Testimony{}.Refusal(), "witness_unproved")
+	requireReason(t, rehearsal.WitnessReport{}.Refusal(), "witness_unproved")
 }

@@ -204,11 +204,11 @@ func observeAuthority(ctx context.Context, flow *cutover.Flow, now fence.Verdict
 	if now.Blocked {
 		o.Authority, o.Blocked = "", now.Reason
 	}
-	trips, err := flow.Goal().FindViolations(ctx, c.Manifest, true)
+	violations, err := flow.Goal().FindViolations(ctx, c.Manifest, true)
 	if err != nil {
 		o.Unread = hold.AsRefusal(err).Reason
 	}
-	for _, t := range trips {
+	for _, t := range violations {
 		o.Trips = append(o.Trips, evidence.Trip{Where: t.Where, Cursor: t.Cursor, OperationID: t.OperationID, Detail: t.Detail})
 	}
 	return o

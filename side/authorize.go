@@ -29,7 +29,7 @@ func Authorize(g *Goal, principal string) error {
 	if err != nil && !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
-	if grants.Standing(principal) != nil {
+	if grants.Current(principal) != nil {
 		return nil
 	}
 	why := "holds no grant on this Goal"

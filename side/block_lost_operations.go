@@ -55,7 +55,7 @@ func SaveLastSeen(ctx context.Context, g *Goal, lastSeen manifest.Seen) error {
 			return err
 		}
 	}
-	return g.Folder.Remember(lastSeen)
+	return g.Folder.AdvanceSeen(lastSeen)
 }
 
 // peekAtJournal returns the journal's head without verifying it. Loading a journal would read all of it.

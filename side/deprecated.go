@@ -259,7 +259,7 @@ func (g *Goal) Prove(ctx context.Context, ref Ref,
 // Deprecated: Use [Goal.WriteSavedCopy].
 //
 //go:fix inline
-func (g *Goal) WriteKept(path string, saved legacy.Kept) (*manifest.Kept, error) {
+func (g *Goal) WriteKept(path string, saved legacy.Kept) (*manifest.SavedCopy, error) {
 	return g.WriteSavedCopy(path, saved)
 }
 

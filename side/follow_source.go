@@ -110,7 +110,7 @@ func CatchUp(ctx context.Context, g *Goal, m *manifest.Manifest) error {
 	if err != nil {
 		return err
 	}
-	if err := bootstrap.Done(copied, candidate.Lineage); err != nil {
+	if err := bootstrap.CheckEqual(copied, candidate.Lineage); err != nil {
 		return err
 	}
 	m.Target = candidate.Binding(m.Target)
@@ -179,7 +179,7 @@ func compareSourceAndTarget(ctx context.Context, g *Goal, m *manifest.Manifest,
 		options.Through, source.Moving = m.Copied.Bookmark.Cursor, true
 		target.Moving = m.Following != nil
 	}
-	if options.Gated() {
+	if options.RequiresCoverage() {
 		options.Since = m.Target.Cursor
 		if m.Following != nil {
 			options.Since = m.Following.Since

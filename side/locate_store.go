@@ -159,7 +159,7 @@ func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result StoreStatus,
 	recorded := m.Lead
 	if own && (m.MigrationID == "" || !records.UsesDatabase(m, glance.Identity, ref.Tenant)) { // m is no migration of this database
 		current, _ := g.Folder.Load() // an unreadable manifest is reported separately
-		recorded = records.LastLead(g.Folder, current.Manifest, ref.Tenant, glance)
+		recorded = records.LastOwnership(g.Folder, current.Manifest, ref.Tenant, glance)
 	}
 	older := own && recorded != nil && glance.LeadEpoch < recorded.Epoch
 	result.Ahead = older || own && !recorded.Knows(glance.LeadEpoch, glance.LeadStep)

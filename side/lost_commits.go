@@ -67,9 +67,9 @@ func LocateInServer(g *Goal, m *manifest.Manifest) manifest.Binding {
 		return manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID}
 	}
 	switch {
-	case m.Served() && m.Target.Tenant != "":
+	case m.UsesServer() && m.Target.Tenant != "":
 		return m.Target
-	case m.Served():
+	case m.UsesServer():
 		return m.Source
 	}
 	url, err := g.serverURL()
@@ -79,7 +79,7 @@ func LocateInServer(g *Goal, m *manifest.Manifest) manifest.Binding {
 	server := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: g.Tenant}
 	earlier, _ := g.Folder.Closed() // manifest verify reports those that cannot be read
 	for _, id := range earlier {
-		if closed, err := g.Folder.LoadClosed(id); err == nil && closed.Manifest.Served() {
+		if closed, err := g.Folder.LoadClosed(id); err == nil && closed.Manifest.UsesServer() {
 			server.Tenant = cmp.Or(server.Tenant, closed.Manifest.Target.Tenant, closed.Manifest.Source.Tenant)
 		}
 	}

@@ -99,7 +99,7 @@ func (s markdownStore) recordedWriterFence() (fence.ColdImport, bool) {
 // fence, writers may have changed the files since, so Fence refreshes the copy.
 func (s markdownStore) Fence(_ context.Context, _ string, save func() error) error {
 	writerFence, _ := s.recordedWriterFence()
-	engaged, err := writerFence.Standing(s.g.Place)
+	engaged, err := writerFence.IsEngaged(s.g.Place)
 	if err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ func (s markdownStore) Unfence(context.Context, string) error {
 
 // WriteSavedCopy saves a copy of Markdown files as one file at path, and returns its entry for the
 // manifest.
-func (g *Goal) WriteSavedCopy(path string, saved legacy.Kept) (*manifest.Kept, error) {
+func (g *Goal) WriteSavedCopy(path string, saved legacy.Kept) (*manifest.SavedCopy, error) {
 	text, err := saved.Encode()
 	if err == nil {
 		err = checkSizeForReadBack(path, text)
@@ -214,7 +214,7 @@ func (g *Goal) WriteSavedCopy(path string, saved legacy.Kept) (*manifest.Kept, e
 	if err := atomicfile.Replace(path, 0o600, text); err != nil {
 		return nil, fmt.Errorf("save a copy of the Markdown files: %w", err)
 	}
-	return &manifest.Kept{Where: g.Place.Rel(path), SHA256: authority.DigestOf(text), Files: saved.Files.Digest(),
+	return &manifest.SavedCopy{Where: g.Place.Rel(path), SHA256: authority.DigestOf(text), Files: saved.Files.Digest(),
 		State: authority.DigestOf(saved.Files.State), Leases: len(saved.Files.Leases)}, nil
 }
 

@@ -144,7 +144,7 @@ func (g Outcomes) withServerCommandLog(ctx context.Context, tenant string,
 // tenantOf returns the tenant that the migration moves the Goal into or out of, or else the one
 // that the selector names.
 func (g Outcomes) tenantOf(m *manifest.Manifest) string {
-	if m.Served() {
+	if m.UsesServer() {
 		return cmp.Or(m.Target.Tenant, m.Source.Tenant)
 	}
 	if s := fence.ReadSelector(g.Place).Selection; s != nil {

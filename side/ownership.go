@@ -69,7 +69,7 @@ func CheckOwner(ctx context.Context, g *Goal, moves ServerMove) error {
 	if server.Tenant == "" {
 		return checkManifestAgainstServer(ctx, g, snap)
 	}
-	err = checkOwnership(ctx, g, server, snap.Lead())
+	err = checkOwnership(ctx, g, server, snap.Ownership())
 	if moves == NoServerMove && err != nil && hold.AsRefusal(err).Reason != hold.LedElsewhere {
 		return nil // a command that has begun can still be finished or undone
 	}
@@ -81,14 +81,14 @@ func CheckOwner(ctx context.Context, g *Goal, moves ServerMove) error {
 // last change in the server, which means that the root was restored from a backup. Or another runtime
 // root may have taken ownership while this one was moving the Goal out of the server.
 func checkManifestAgainstServer(ctx context.Context, g *Goal, snap manifest.Snapshot) error {
-	if !snap.Manifest.Served() {
+	if !snap.Manifest.UsesServer() {
 		return nil
 	}
 	server := snap.Manifest.Target
 	if server.Tenant == "" {
 		server = snap.Manifest.Source
 	}
-	err := checkOwnership(ctx, g, server, snap.Lead())
+	err := checkOwnership(ctx, g, server, snap.Ownership())
 	if err == nil {
 		return nil
 	}
@@ -182,7 +182,7 @@ const serverQueryTimeout = 3 * time.Second
 
 // checkOwnership asks the server whether this runtime root may fence or open the Goal. It returns
 // only conflicts; the plan reports any other problem with the server.
-func checkOwnership(ctx context.Context, g *Goal, server manifest.Binding, lead *manifest.Lead) error {
+func checkOwnership(ctx context.Context, g *Goal, server manifest.Binding, lead *manifest.Ownership) error {
 	ref := g.Live(server, AccessWrite)
 	ref.Lead = runtimeRootIdentity(g.Folder, &manifest.Manifest{Lead: lead})
 	if ref.Lead.Root == "" {
@@ -207,7 +207,7 @@ func checkOwnership(ctx context.Context, g *Goal, server manifest.Binding, lead 
 	if now, err := g.Stores.Glance(ctx, ref); err == nil && refused.Reason == hold.LedElsewhere {
 		detail = "the Goal is owned by " + now.LeadName + ", whose last step there was on " + now.LeadAt.UTC().Format("2006-01-02 15:04 MST")
 		if now.Went != "" {
-			detail = hold.Gone(now.Went) + "; " + detail
+			detail = hold.DescribeMove(now.Went) + "; " + detail
 		}
 	}
 	return hold.Refuse(hold.KindRefused, string(refused.Reason), "%s", detail)

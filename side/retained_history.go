@@ -97,7 +97,7 @@ func (s markdownStore) ensureArchive(ctx context.Context, path string, target Re
 		return export.Seal{}, err
 	}
 	if exists {
-		return export.ProveArchive(ctx, path)
+		return export.VerifyFile(ctx, path)
 	}
 	return s.writeArchive(ctx, path, target)
 }

@@ -40,7 +40,7 @@ func (g *Goal) verifyRecordedFiles(ctx context.Context, m *manifest.Manifest) (f
 		return digest, err
 	}
 	sealOfArchive := func(path string) (authority.Digest, error) {
-		seal, err := export.ProveArchive(ctx, path)
+		seal, err := export.VerifyFile(ctx, path)
 		return seal.SHA256, err
 	}
 	// Until the freeze has recorded the source, the saved copy may be replaced before the manifest is.

@@ -84,18 +84,18 @@ func classifyEvidenceError(err error) *hold.Refusal {
 	return hold.Refuse(hold.KindRefused, reason, "%s", err.Error())
 }
 
-// Unsound returns the error with which status and inspect fail if no store accepts writes or the
+// CheckWritable returns the error with which status and inspect fail if no store accepts writes or the
 // authority is unreachable. It returns nil if a write that follows LoopX's rules would succeed now.
-func Unsound(p cutover.Position) error { return cutover.HealthOf("", p).Err() }
+func CheckWritable(p cutover.Position) error { return cutover.HealthOf("", p).Err() }
 
-// Unfit returns the error that prevents any migration step from being planned, or nil if there is
+// CheckMigratable returns the error that prevents any migration step from being planned, or nil if there is
 // none. A lost manifest, a blocked authority or a lost fence takes precedence over a defect in a
 // store.
-func Unfit(inspection cutover.Inspection) error {
+func CheckMigratable(inspection cutover.Inspection) error {
 	if inspection.Nothing {
 		return GoalNotFound()
 	}
-	if err := Unsound(inspection.Position); err != nil {
+	if err := CheckWritable(inspection.Position); err != nil {
 		return err
 	}
 	for _, s := range inspection.Stores {

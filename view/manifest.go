@@ -71,9 +71,9 @@ func describeManifestStore(b manifest.Binding) string {
 	return text
 }
 
-// Proved lists the completed steps of a migration, with the cursor and digest that each step
+// VerifiedSteps lists the completed steps of a migration, with the cursor and digest that each step
 // verified.
-func Proved(m *manifest.Manifest) screen.Table {
+func VerifiedSteps(m *manifest.Manifest) screen.Table {
 	table := screen.Table{Title: "completed steps", Head: []string{"step", "operation", "phase", "verified"}}
 	for _, s := range m.Steps {
 		var verified []string

@@ -15,7 +15,7 @@ func TestProvedCursorIsOne(t *testing.T) {
 		"cursor 230": {"copied_through": "230"},
 		"cursor 7":   {"cursor": "7"},
 	} {
-		b := view.Proved(&manifest.Manifest{Steps: []manifest.Step{{Command: "cutover", Facts: facts}}})
+		b := view.VerifiedSteps(&manifest.Manifest{Steps: []manifest.Step{{Command: "cutover", Facts: facts}}})
 		if got := b.Rows[0].Cells[3]; got != want {
 			t.Errorf("%v is shown as %q, want %q", facts, got, want)
 		}

@@ -9,9 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// RecordSides shows the result of verifying a manifest. sides is the JSON form of its stores; the table also has its
+// ManifestCheck shows the result of verifying a manifest. sides is the JSON form of its stores; the table also has its
 // other files. problem describes what does not match, and is empty if everything that could be read does.
-func RecordSides(proof side.ManifestCheck) (sides []map[string]any, table screen.Table, problem string) {
+func ManifestCheck(proof side.ManifestCheck) (sides []map[string]any, table screen.Table, problem string) {
 	table.Title = "MANIFEST " + proof.Manifest.MigrationID
 	table.Head = []string{"side", "verified prefix", "later rows", "intact", "where"}
 	var storeProblem, fileProblem string

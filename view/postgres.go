@@ -62,9 +62,9 @@ func ServerGoals(rows []pgstore.GoalRow) ([]ServerGoal, screen.Table) {
 	return found, table
 }
 
-// Deed is one entry of a database's audit trail in JSON output: a command, who ran it, and its
+// AuditEntry is one entry of a database's audit trail in JSON output: a command, who ran it, and its
 // outcome.
-type Deed struct {
+type AuditEntry struct {
 	At          time.Time `json:"at"`
 	Goal        string    `json:"goal_id"`
 	Command     string    `json:"command"`
@@ -76,12 +76,13 @@ type Deed struct {
 	MigrationID string    `json:"migration_id,omitempty"`
 }
 
-// Trail lists the audit trail of a PostgreSQL database, for JSON output and as a table.
-func Trail(entries []authority.Entry) ([]Deed, screen.Table) {
-	found := []Deed{}
+// AuditTrail lists the audit trail of a PostgreSQL database, for JSON output and as a table.
+func AuditTrail(entries []authority.Entry) ([]AuditEntry, screen.Table) {
+	found := []AuditEntry{}
 	table := screen.Table{Title: "TRAIL", Head: []string{"at", "goal", "command", "outcome", "principal", "host", "operation"}}
 	for _, entry := range entries {
-		d := Deed{At: entry.At.UTC(), Goal: entry.Goal, Command: entry.Command, Outcome: cmp.Or(entry.Reason, "unfinished"), OperationID: entry.ID,
+		d := AuditEntry{At: entry.At.UTC(), Goal: entry.Goal, Command: entry.Command,
+			Outcome: cmp.Or(entry.Reason, "unfinished"), OperationID: entry.ID,
 			Principal: entry.Principal, User: entry.User, Host: entry.Host, MigrationID: entry.Migration}
 		table.Add(d.At.Format(screen.TimeLayout), d.Goal, d.Command, d.Outcome, d.Principal, d.Host, d.OperationID)
 		found = append(found, d)

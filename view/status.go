@@ -11,8 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Seen is a Goal's status together with the directories that the output of status mentions.
-type Seen struct {
+// GoalStatus is a Goal's status together with the directories that the output of status mentions.
+type GoalStatus struct {
 	cutover.Status
 	Root   string // the runtime root
 	Folder string // the migration folder, relative to Root
@@ -28,11 +28,13 @@ type Seen struct {
 	Process          int
 }
 
-// Tonight builds the status screen. If the manifest is missing or unreadable, a note says where it
+// StatusScreen builds the status screen. If the manifest is missing or unreadable, a note says where it
 // belongs.
-func (s Seen) Tonight(goal string) Night {
-	n := Tonight(goal, s.Status)
-	if record := s.Position.Record; (record == position.RecordMissing || record == position.RecordUnreadable) && s.State == "record_"+string(record) {
+func (s GoalStatus) StatusScreen(goal string) StatusScreen {
+	n := NewStatusScreen(goal, s.Status)
+	record := s.Position.Record
+	if (record == position.ManifestMissing || record == position.ManifestUnreadable) &&
+		s.State == "record_"+string(record) {
 		n.Notes = append(n.Notes, "The manifest belongs in "+s.Folder+" under the runtime root.")
 	}
 	return n
@@ -42,7 +44,7 @@ func (s Seen) Tonight(goal string) Night {
 // authority, and nil otherwise.
 //
 // Deprecated: use Health.Err.
-func (s Seen) Outside() error {
+func (s GoalStatus) Outside() error {
 	if err := s.Health.Err(); err != nil && hold.AsRefusal(err).Reason == side.WorkOutside {
 		return err
 	}
@@ -51,7 +53,7 @@ func (s Seen) Outside() error {
 
 // Facts returns the status for JSON output, as alternating names and values. The caller adds the
 // state and the authority.
-func (s Seen) Facts() []any {
+func (s GoalStatus) Facts() []any {
 	facts := []any{"position", s.Position.Row().Name, "position_id", s.Position.Row().ID}
 	if s.hasManifest() {
 		facts = append(facts, "migration", MigrationFacts(s.Manifest))
@@ -80,23 +82,27 @@ func (s Seen) Facts() []any {
 	}
 	facts = append(facts, h.Shared.Facts()...)
 	if len(s.Tripped) > 0 {
-		facts = append(facts, "tripped", TripFacts(s.Tripped))
+		facts = append(facts, "tripped", ViolationFacts(s.Tripped))
 	}
 	return facts
 }
 
-func (s Seen) hasManifest() bool {
-	return s.Manifest != nil && s.Position.Record != position.RecordMissing && s.Position.Record != position.RecordUnreadable
+func (s GoalStatus) hasManifest() bool {
+	return s.Manifest != nil && s.Position.Record != position.ManifestMissing &&
+		s.Position.Record != position.ManifestUnreadable
 }
 
 // Details returns the tables of status --details: the authority, the fences, the migration and its
 // completed steps.
-func (s Seen) Details() []screen.Table {
-	tables := []screen.Table{Authority(s.Root, s.Verdict, s.Observation), screen.Pairs("STATE", "id", s.Position.Row().ID, "means", s.Position.Means())}
+func (s GoalStatus) Details() []screen.Table {
+	tables := []screen.Table{
+		Authority(s.Root, s.Verdict, s.Observation),
+		screen.Pairs("STATE", "id", s.Position.Row().ID, "means", s.Position.Describe()),
+	}
 	switch {
-	case s.Position.Record == position.RecordMissing:
+	case s.Position.Record == position.ManifestMissing:
 		tables = append(tables, screen.Pairs("MIGRATION", "state", "manifest missing, but the fence of "+s.Verdict.Migration+" is in place", "belongs in", s.Folder))
-	case s.Position.Record == position.RecordUnreadable:
+	case s.Position.Record == position.ManifestUnreadable:
 		tables = append(tables, screen.Pairs("MIGRATION", "state", "manifest unreadable: its content cannot be trusted", "folder", s.Folder))
 	case s.Manifest == nil:
 		tables = append(tables, screen.Pairs("MIGRATION", "state", "none: loopx-migrate has no manifest for this Goal"))
@@ -105,7 +111,7 @@ func (s Seen) Details() []screen.Table {
 		if room := s.Health.Rollback; room != (side.Headroom{}) {
 			migration.Add("rollback", fmt.Sprintf("possible for about %d more commits (journal %d%% full)", room.Commits, room.Full))
 		}
-		tables = append(tables, migration, Proved(s.Manifest))
+		tables = append(tables, migration, VerifiedSteps(s.Manifest))
 	}
 	if d := s.Health.Display; d.Committed != 0 {
 		tables = append(tables, screen.Pairs("STATE FILE", "store is at", "cursor "+d.Committed.String(), "file shows", "cursor "+d.Shown.String()))
@@ -114,5 +120,5 @@ func (s Seen) Details() []screen.Table {
 	for _, text := range s.Health.Evidence {
 		evidence.Add(text)
 	}
-	return append(tables, evidence, Tripped(s.Tripped))
+	return append(tables, evidence, Violations(s.Tripped))
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// Night is the screen of the status command. It tells an operator who was just paged whether agents
+// StatusScreen is the screen of the status command. It tells an operator who was just paged whether agents
 // can work, since when, what happened, and which store each next step would make the authority.
-type Night struct {
+type StatusScreen struct {
 	Notes []string // further remarks, one sentence each
 	// Deprecated: Unusable is not read; cutover.Health says whether the installed LoopX fits.
 	Unusable string
@@ -26,7 +26,7 @@ type Night struct {
 	state     string
 	pos       position.Position
 	since     time.Time // when the state began; zero if unknown
-	nextSteps []position.Way
+	nextSteps []position.NextStep
 	idle      bool // no action is needed
 }
 
@@ -38,13 +38,13 @@ const (
 	stateInDoubt = "IN DOUBT" // agents may be writing to the wrong store, or the state is unknown
 )
 
-// Tonight builds the status screen of a Goal. If no action is needed, it proposes no command.
-func Tonight(goal string, s cutover.Status) Night {
+// NewStatusScreen builds the status screen of a Goal. If no action is needed, it proposes no command.
+func NewStatusScreen(goal string, s cutover.Status) StatusScreen {
 	if s.Health.Answer == "" { // the status did not come from Flow.Status
 		s.Health = cutover.HealthOf(goal, s.Position)
 	}
 	h := s.Health
-	n := Night{health: h, pos: s.Position, nextSteps: s.Next, state: stateInDoubt}
+	n := StatusScreen{health: h, pos: s.Position, nextSteps: s.Next, state: stateInDoubt}
 	switch {
 	case n.selectorFrozen():
 		n.state = stateFrozen
@@ -59,7 +59,8 @@ func Tonight(goal string, s cutover.Status) Night {
 	if n.idle = s.Idle; n.idle {
 		n.nextSteps = nil
 	} else if h.Answer == "yes" && s.Position.Row().Idle { // a warning is no reason to migrate
-		n.nextSteps = slices.DeleteFunc(slices.Clone(s.Next), func(w position.Way) bool { return !w.Wanted() && w.Need == "" })
+		n.nextSteps = slices.DeleteFunc(slices.Clone(s.Next),
+			func(w position.NextStep) bool { return !w.IsShownWhenIdle() && w.Need == "" })
 	}
 	if len(n.nextSteps) >= 2 && n.nextSteps[0].Do.Command == cutover.CommandCutover && n.nextSteps[1].Do.Command == cutover.CommandFreeze {
 		n.nextSteps = slices.Concat(n.nextSteps[:1], n.nextSteps[2:]) // freeze would only start the same migration step by step
@@ -100,7 +101,7 @@ func formatWarning(w cutover.Warning) string {
 	return Sentence(strings.TrimSuffix(w.Summary, "."))
 }
 
-func (n Night) selectorFrozen() bool {
+func (n StatusScreen) selectorFrozen() bool {
 	return n.pos.Selector == position.SelectorFrozen || n.pos.Selector == position.SelectorForeign
 }
 
@@ -109,34 +110,34 @@ func (n Night) selectorFrozen() bool {
 func timeStateBegan(s cutover.Status) time.Time {
 	m, p := s.Manifest, s.Position
 	switch {
-	case m == nil || p.Selector == position.SelectorForeign || p.Leads == position.EndOther:
+	case m == nil || p.Selector == position.SelectorForeign || p.Leads == position.RoleOther:
 		return time.Time{}
 	case p.Incident:
 		return m.Incidents[len(m.Incidents)-1].At
 	case p.Selector == position.SelectorFrozen:
 		return frozenSince(m, p.Leg)
-	case p.Leads == position.EndB && m.Promotion != nil:
+	case p.Leads == position.RoleTarget && m.Promotion != nil:
 		return m.Promotion.PublishedAt
-	case p.Leads == position.EndA && m.Rollback != nil:
+	case p.Leads == position.RoleSource && m.Rollback != nil:
 		return m.Rollback.RestoredAt
-	case p.Leads == position.EndA && m.Phase == manifest.PhaseAborted && m.Fence != nil:
+	case p.Leads == position.RoleSource && m.Phase == manifest.PhaseAborted && m.Fence != nil:
 		return m.LastMove().FinishedAt
 	}
 	return time.Time{}
 }
 
-func frozenSince(m *manifest.Manifest, direction position.Leg) time.Time {
+func frozenSince(m *manifest.Manifest, direction position.Direction) time.Time {
 	switch {
-	case direction == position.LegBack && m.Rollback != nil:
+	case direction == position.Backward && m.Rollback != nil:
 		return m.Rollback.FrozenAt
-	case direction == position.LegForward && m.Fence != nil:
+	case direction == position.Forward && m.Fence != nil:
 		return m.Fence.FrozenAt
 	}
 	return time.Time{}
 }
 
 // Facts returns the content of the screen for JSON output, as alternating names and values.
-func (n Night) Facts(now time.Time) []any {
+func (n StatusScreen) Facts(now time.Time) []any {
 	facts := []any{"health", n.health, "live", n.health.Live, "agents_can", string(n.health.Agents)}
 	if !n.since.IsZero() {
 		facts = append(facts, "since", n.since.UTC().Format(time.RFC3339))
@@ -149,8 +150,8 @@ func (n Night) Facts(now time.Time) []any {
 
 // headline returns the first line of the screen. The state is separate from the rest so that it can
 // be coloured.
-func (n Night) headline(now time.Time) (state, rest string) {
-	if store := n.pos.Leading().Kind; n.health.Joined && n.health.Live {
+func (n StatusScreen) headline(now time.Time) (state, rest string) {
+	if store := n.pos.AuthorityBinding().Kind; n.health.Joined && n.health.Live {
 		rest = " on another host"
 	} else if store != "" && n.health.Live && n.health.Display.Elsewhere == "" {
 		rest = " on " + store.Called()
@@ -174,9 +175,9 @@ func clockTime(at, now time.Time) string {
 }
 
 // Screen renders the status as lines that fit a terminal. commands has the command for each of
-// [Night.Ways], and color highlights the state. If now is zero, the elapsed time is omitted, which
+// [StatusScreen.NextSteps], and color highlights the state. If now is zero, the elapsed time is omitted, which
 // suits a log that is read later.
-func (n Night) Screen(now time.Time, commands []string, color bool) []string {
+func (n StatusScreen) Screen(now time.Time, commands []string, color bool) []string {
 	state, rest := n.headline(now)
 	code := screen.Red
 	if n.state == stateLive {
@@ -196,16 +197,17 @@ func indentLines(lines []string) []string {
 
 // linesBelowHeadline returns the text below the headline: what happened, the notes, and each next
 // step with its command. commands has one entry for each next step.
-func (n Night) linesBelowHeadline(commands []string) []string {
-	situation := Sentence(n.pos.Means())
+func (n StatusScreen) linesBelowHeadline(commands []string) []string {
+	situation := Sentence(n.pos.Describe())
 	if running := n.health.Running; running.PID != 0 {
 		situation = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C in its terminal.", lockHolderCommand(running), running.PID)
 	} else if n.health.Joined {
 		situation = "Another host serves the Goal, and only that host can move it or back it up."
 	} else if n.health.Display.Elsewhere != "" {
 		situation = "The Markdown files may be only an outdated copy of another store's Todos."
-	} else if n.pos.Live() && !n.health.Live && n.state == stateBlocked && n.pos.Walk == position.WalkStanding && n.pos.Phase != manifest.PhasePlanned {
-		situation = "The Goal is in " + n.pos.Leading().Kind.Called() + "."
+	} else if n.pos.Live() && !n.health.Live && n.state == stateBlocked &&
+		n.pos.Walk == position.NotInterrupted && n.pos.Phase != manifest.PhasePlanned {
+		situation = "The Goal is in " + n.pos.AuthorityBinding().Kind.Called() + "."
 	}
 	if n.pos.Complete() {
 		situation += " The frozen store is intact." // not "complete": a runtime root restored from a backup cannot know of later commits
@@ -257,15 +259,15 @@ func wrapPrerequisite(need string) []string {
 	return strings.Split("first: "+strings.ReplaceAll(screen.Wrap(need, screen.Width-11), "\n", "\n       "), "\n")
 }
 
-// Ways returns the next steps that the screen shows, the recommended one first.
-func (n Night) Ways() []position.Way { return n.nextSteps }
+// NextSteps returns the next steps that the screen shows, the recommended one first.
+func (n StatusScreen) NextSteps() []position.NextStep { return n.nextSteps }
 
 // Sentence turns a clause into a sentence by adding a capital letter and a full stop. The text must
 // not be empty.
 func Sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] + "." }
 
 // describeNextStep returns the label of a next step.
-func (n Night) describeNextStep(w position.Way) string {
+func (n StatusScreen) describeNextStep(w position.NextStep) string {
 	switch command := w.Do.Command; {
 	case command == "hook":
 		return "repair the hook:"
@@ -281,24 +283,24 @@ func (n Night) describeNextStep(w position.Way) string {
 		return "accept the loss:"
 	case command == position.CommandAdopt:
 		return n.adoptNextStepLabel(w.Do) + describeEnd(w) + ":"
-	case command == position.CommandAbort && n.pos.Leads == position.EndOther:
+	case command == position.CommandAbort && n.pos.Leads == position.RoleOther:
 		return "close the migration:"
-	case command == position.CommandAbort && n.pos.Record == position.RecordNone:
+	case command == position.CommandAbort && n.pos.Record == position.ManifestNone:
 		return "lift the fence:"
-	case command == position.CommandResume && n.pos.Walk == position.WalkStanding:
+	case command == position.CommandResume && n.pos.Walk == position.NotInterrupted:
 		return "repair" + describeEnd(w) + ":"
 	}
 	return wording.Purpose(w.Do.Command, w.Ends) + ":"
 }
 
-func describeEnd(w position.Way) string {
+func describeEnd(w position.NextStep) string {
 	if w.Ends == "" {
 		return ""
 	}
 	return ", with the Goal in " + w.Ends.Called()
 }
 
-func (n Night) adoptNextStepLabel(r position.Request) string {
+func (n StatusScreen) adoptNextStepLabel(r position.Request) string {
 	returned := slices.ContainsFunc(n.health.Warnings, func(w cutover.Warning) bool { return w.Reason == reason.ServerLost })
 	switch {
 	case r.To.Tenant != "" && returned:
@@ -309,9 +311,9 @@ func (n Night) adoptNextStepLabel(r position.Request) string {
 		return "close the server"
 	case r.Detach:
 		return "detach this copy"
-	case n.pos.Lead == position.LeadNobody:
+	case n.pos.Lead == position.OwnerNobody:
 		return "take ownership"
-	case n.pos.Lead == position.LeadAnother:
+	case n.pos.Lead == position.OwnerAnother:
 		return "remove this host's selector"
 	}
 	return "reconcile the stores"

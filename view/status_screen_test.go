@@ -12,7 +12,7 @@ import (
 // The id of a Goal, a lock file and the rows of a store reach the screen of a status as plain text.
 func TestNightObeysNothing(t *testing.T) {
 	const sly = "x\x1b]0;owned\a\u009b2J\u202e"
-	n := Tonight("goal"+sly, cutover.Status{})
+	n := NewStatusScreen("goal"+sly, cutover.Status{})
 	n.health.Running, n.Notes = lockfile.Holder{PID: 1, Operation: sly}, []string{"note " + sly}
 	shown := strings.Join(n.Screen(time.Now(), nil, false), "\n")
 	if strings.ContainsAny(shown, "\x1b\a\u009b\u202e") || strings.Count(shown, `\x1b]0;owned`) != 3 {

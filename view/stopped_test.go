@@ -13,8 +13,10 @@ import (
 
 // One sentence says what became of a command that was stopped, whichever part of it was done.
 func TestStopped(t *testing.T) {
-	journal := position.Glance{Where: position.WhereHome, Asked: true, Identity: "file:1", End: authority.Applied{Cursor: 5}}
-	seen := position.Sight{A: journal, Observation: fence.Observation{Journal: true,
+	journal := position.StoreStatus{
+		Where: position.WhereHome, Asked: true, Identity: "file:1", End: authority.Applied{Cursor: 5},
+	}
+	seen := position.Facts{A: journal, Observation: fence.Observation{Journal: true,
 		WriterFence: fence.WriterFence{State: fence.WriterFenceEngaged}, Selector: fence.SelectorView{State: fence.SelectorAbsent}}}
 	frozen := seen
 	frozen.Selector = fence.SelectorView{State: fence.SelectorFrozen, Frozen: &fence.Frozen{MigrationID: "mig-1"}}
@@ -33,7 +35,7 @@ func TestStopped(t *testing.T) {
 		command string
 		execute bool
 		record  *manifest.Manifest
-		seen    position.Sight
+		seen    position.Facts
 		want    string
 	}{
 		{"cutover", false, nil, seen, "stopped: nothing was changed, and agents can work on crane"},
@@ -45,7 +47,7 @@ func TestStopped(t *testing.T) {
 		{"compare", true, record(manifest.PhaseImported, ""), frozen,
 			"stopped: nothing was changed, and agents can neither read nor write crane"},
 	} {
-		p := position.Locate(position.Record{Manifest: c.record}, c.seen)
+		p := position.Locate(position.LoadedManifest{Manifest: c.record}, c.seen)
 		got := view.Stopped("crane", cutover.Request{Command: c.command, OperationID: "op-1", Execute: c.execute}, cutover.Status{Manifest: c.record, Position: p, State: p.State()})
 		if got != c.want {
 			t.Errorf("%s: %q, want %q", c.command, got, c.want)

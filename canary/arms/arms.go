@@ -52,7 +52,7 @@ func Marked(ctx context.Context, flow *cutover.Flow) (Arm, error) {
 		return Arm{}, hold.Refuse(hold.KindRefused, "goal_not_promoted",
 			"no store takes writes for this goal: %s", verdict.Row)
 	}
-	live := cutover.Seen{Observation: status.Observation, Verdict: verdict}.Authority()
+	live := cutover.State{Observation: status.Observation, Verdict: verdict}.Authority()
 	ref := flow.Goal().Ref(verdict.Kind, side.AccessWrite)
 	ref.Tenant = live.Tenant
 	ref.Server = flow.Goal().Live(live, side.AccessReadOnly).Server

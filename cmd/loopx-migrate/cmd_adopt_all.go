@@ -64,7 +64,7 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 	if all.Next != nil {
 		a.Next = request.Spell(*all.Next).With(cmdline.On("all")).Argv()
 		if err != nil && slices.ContainsFunc(all.Next.Accept, func(h manifest.Accepted) bool { return h.Hold == reason.ServerLost }) {
-			a.Follow(answer.Way{Argv: a.Next, Need: reason.ConfirmServerGone})
+			a.SetNext(answer.NextStep{Argv: a.Next, Need: reason.ConfirmServerGone})
 		}
 	} else if err == nil {
 		a.Status, a.Sentence, a.Next = answer.Done, fmt.Sprintf("%d goal(s) were adopted.", all.Adopted), []string{"goals"}

@@ -49,7 +49,7 @@ func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r cutover.
 		return nil, usageError("flag_without_effect", "--witness goes with --left and --right, and not with --page or a coverage gate")
 	case left == "" && right == "":
 		return e.runMigrationCommand(ctx, c, g, r)
-	case r.Parity.Gated():
+	case r.Parity.RequiresCoverage():
 		return nil, usageError("flag_without_effect", "--minimum-operations and --require-event-kind count commits since import --follow began, and do not go with --left and --right")
 	case left == "" || right == "":
 		return nil, usageError("arm_required", "a comparison of two stores needs both --left and --right")
@@ -141,7 +141,7 @@ func (e *env) compareUnlessRetired(ctx context.Context, c *cli.Context, g global
 	if a == nil {
 		a = &answer.Answer{}
 	}
-	a.Follow(answer.Way{Argv: []string{"manifest", "verify"}})
+	a.SetNext(answer.NextStep{Argv: []string{"manifest", "verify"}})
 	return a, hold.Refuse(hold.KindRefused, "wrong_phase",
 		"its last move is over, and only one of the two stores is still in use")
 }

@@ -79,7 +79,7 @@ func (e *env) refusePathWithoutBundle(path string, refusal *hold.Refusal) (*answ
 	if nearby = slices.DeleteFunc(nearby, func(dir string) bool { return !isBundle(dir) }); len(nearby) == 1 {
 		refusal.Remedy = "name the bundle's folder"
 		verify := cmdline.New("evidence verify", e.typed.Select("seal")...).WithArgument(nearby[0])
-		a.Follow(answer.Way{Argv: verify.Argv(), Need: refusal.Remedy})
+		a.SetNext(answer.NextStep{Argv: verify.Argv(), Need: refusal.Remedy})
 	}
 	return a, refusal
 }

@@ -114,7 +114,8 @@ func (e *env) exportHistory(ctx context.Context, c *cli.Context, g globals, r cu
 	result, err := flow.ExportArchive(ctx, r, from, path)
 	a := e.resultAnswer(r, result)
 	if len(a.Ways) > 0 { // the printed command names the stores as they were typed
-		a.Name(cmdline.Spell(append(cmdline.Each("from", c.String("from")), cmdline.Separate("to", archiveScheme+path))))
+		locations := append(cmdline.Each("from", c.String("from")), cmdline.Separate("to", archiveScheme+path))
+		a.InsertFlags(cmdline.Spell(locations))
 	}
 	if a.Status == answer.Done {
 		a.Sentence = "The archive is written, durable, and was read back to its last line."
@@ -215,7 +216,7 @@ func (e *env) verifyArchive(ctx context.Context, path, tenant string) (a *answer
 	}
 	archive.Tenant = tenant
 	defer func() { err = errors.Join(err, archive.Close()) }()
-	seal, err := archive.Prove(ctx)
+	seal, err := archive.Verify(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -193,7 +193,7 @@ func TestExportOfAPostgreSQLGoalWithoutFrom_Slow(t *testing.T) {
 	e2e.PreviewAndExecute(t, 0, e2e.WithArgs(g, "export", "--to", "sqlite:"+filepath.Join(t.TempDir(), "goal.sqlite"))...)
 	archive := filepath.Join(t.TempDir(), "goal.archive.jsonl")
 	e2e.PreviewAndExecute(t, 0, e2e.WithArgs(g, "export", "--to", "archive:"+archive)...)
-	if seal, err := export.ProveArchive(t.Context(), archive); err != nil || seal.Lineage.End.Cursor != 3 {
+	if seal, err := export.VerifyFile(t.Context(), archive); err != nil || seal.Lineage.End.Cursor != 3 {
 		t.Errorf("the archive ends at cursor %s, want 3; %v", seal.Lineage.End.Cursor, err)
 	}
 }

@@ -143,7 +143,7 @@ func (e *env) previewEffectOfHook(ctx context.Context, flows []*cutover.Flow, ur
 
 func (e *env) refuseHookURL(err error) (*answer.Answer, error) {
 	a := &answer.Answer{}
-	a.Follow(answer.Way{Argv: answer.Previewed(e.retry().Argv()), Need: hold.AsRefusal(err).Remedy})
+	a.SetNext(answer.NextStep{Argv: answer.Previewed(e.retry().Argv()), Need: hold.AsRefusal(err).Remedy})
 	return a, err
 }
 

@@ -80,7 +80,7 @@ func (e *env) copyWithoutMigration(ctx context.Context, g globals, r cutover.Req
 	a := e.resultAnswer(r, result)
 	if a.Status == answer.Preview && a.Next != nil {
 		// Without --from, the execution finds the authority again, with its tenant and login.
-		a.Name(cmdline.Spell(cmdline.Each("from", e.typed.Value("from"))))
+		a.InsertFlags(cmdline.Spell(cmdline.Each("from", e.typed.Value("from"))))
 	} else if err == nil {
 		compare := cmdline.New(cutover.CommandCompare, cmdline.Separate("left", from), cmdline.Separate("right", to))
 		if g.tenant != e.globals.tenant {
@@ -105,7 +105,8 @@ func (e *env) refuseCopyToOwnStore(ctx context.Context, g globals, to authority.
 	}[to]
 	a := &answer.Answer{}
 	if move := e.findMoveTo(ctx, g, to); move != nil {
-		a.Follow(answer.Way{Argv: move, Need: "decide whether agents should continue in " + to.Called(), Ends: string(to)})
+		need := "decide whether agents should continue in " + to.Called()
+		a.SetNext(answer.NextStep{Argv: move, Need: need, Ends: string(to)})
 	}
 	return a, hold.Refuse(hold.KindRefused, "target_not_standalone",
 		"a copy without a migration does not go to LoopX's default location").WithRemedy(remedy)

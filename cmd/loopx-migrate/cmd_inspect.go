@@ -87,7 +87,7 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 			a.Headline = flow.Place.GoalID() + " cannot be moved now."
 		}
 	}
-	e.commandFormatter().Lead(a, seen.Next, refused == nil && seen.Position.Row().Idle)
+	e.commandFormatter().SetNext(a, seen.Next, refused == nil && seen.Position.Row().Idle)
 	return a, refused
 }
 
@@ -114,10 +114,10 @@ func (e *env) storeInspectionTables(seen cutover.Inspection) (tables []screen.Ta
 // checkNextStepPossible returns the error with which inspect fails, or nil if nothing blocks the next step. A
 // defect of the Goal takes precedence over holds.
 func checkNextStepPossible(ctx context.Context, flow *cutover.Flow, seen *cutover.Inspection) error {
-	if err := view.Unfit(*seen); err != nil {
+	if err := view.CheckMigratable(*seen); err != nil {
 		return err
 	}
-	if err := flow.Foresee(ctx, seen); err != nil || len(seen.Holds) == 0 {
+	if err := flow.PreviewNextStep(ctx, seen); err != nil || len(seen.Holds) == 0 {
 		return err
 	}
 	return &hold.Refusal{Kind: hold.KindRefused, Reason: seen.Holds[0].Code, Holds: seen.Holds,

@@ -30,7 +30,7 @@ func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.A
 		markPossiblyDamaged(flow.Goal())
 	}
 	a := &answer.Answer{Status: answer.Done}
-	sides, table, problem := view.RecordSides(proof)
+	sides, table, problem := view.ManifestCheck(proof)
 	a.Fact("migration_id", proof.Manifest.MigrationID, "steps_proved", proof.Steps)
 	a.Fact("sides", sides, "files", recordedFileFacts(proof.Files))
 	a.Show(table)
@@ -40,7 +40,7 @@ func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.A
 		if loss.Reason == hold.Outdated {
 			need = "stop the agents"
 		}
-		a.Follow(answer.Way{Argv: []string{"status"}, Need: need})
+		a.SetNext(answer.NextStep{Argv: []string{"status"}, Need: need})
 		return a, hold.Refuse(hold.KindRefused, "manifest_not_proved", "%s", loss.Sentence).WithRemedy(need)
 	case problem != "":
 		return a, refuseMismatch(proof, problem)

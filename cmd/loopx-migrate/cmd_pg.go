@@ -111,7 +111,7 @@ func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r cutove
 	if err != nil {
 		return nil, err
 	}
-	return e.previewOrExecuteSQL(r, plan, cmdline.Split(answer.Installing(options)), func() error {
+	return e.previewOrExecuteSQL(r, plan, cmdline.Split(answer.InstallArguments(options)), func() error {
 		_, err := pgstore.Install(ctx, server, options)
 		return explainRefusedInstallation(ctx, server, err)
 	}, about...)

@@ -44,12 +44,12 @@ func (e *env) pgDoctor(ctx context.Context, c *cli.Context, g globals) (*answer.
 		return nil, err
 	}
 	if step.Argv == nil {
-		step = answer.Way{Argv: e.retry().Argv(), Need: "do what the failed checks say"}
+		step = answer.NextStep{Argv: e.retry().Argv(), Need: "do what the failed checks say"}
 	}
 	if e.globals.postgres == "" && step.Argv[1] == "install" {
 		step.Argv = cmdline.Split(step.Argv).With(cmdline.Attached("postgres", g.postgres)).Argv() // pg install does not use the Goal's recorded URL
 	}
-	a.Follow(step)
+	a.SetNext(step)
 	return a, hold.Refuse(hold.KindRefused, "server_unsuitable", "the server fails a check; see the first rows")
 }
 
@@ -72,17 +72,18 @@ func isFailed(name string) func(pgstore.Check) bool {
 }
 
 // adviseInstallation returns the pg install command that repairs failed checks, or the zero value if it repairs none.
-func adviseInstallation(ctx context.Context, server pgstore.Server, o pgstore.DoctorOptions, failed pgstore.Checkup) (answer.Way, error) {
+func adviseInstallation(ctx context.Context, server pgstore.Server,
+	o pgstore.DoctorOptions, failed pgstore.Checkup) (answer.NextStep, error) {
 	repairable := slices.IndexFunc(failed, serversetup.IsFixedByInstall)
 	if copied := slices.IndexFunc(failed, isFailed(capability.OriginalCheck)); repairable < 0 && copied >= 0 {
 		return adviseDeclaringSameDatabase(failed[copied]), nil
 	}
 	if repairable < 0 {
-		return answer.Way{}, nil
+		return answer.NextStep{}, nil
 	}
 	session, err := pgstore.SessionRole(ctx, server)
 	if err != nil {
-		return answer.Way{}, err
+		return answer.NextStep{}, err
 	}
 	switch { // without these flags, the checks concern the connecting role
 	case o.Operator == "" && slices.ContainsFunc(failed, isFailed("operator_rights")):
@@ -90,7 +91,7 @@ func adviseInstallation(ctx context.Context, server pgstore.Server, o pgstore.Do
 	case o.Runtime == "" && o.Operator != session && slices.ContainsFunc(failed, isFailed("runtime_rights")):
 		o.Runtime = session
 	}
-	step := answer.Way{Argv: answer.Installing(pgstore.InstallOptions{
+	step := answer.NextStep{Argv: answer.InstallArguments(pgstore.InstallOptions{
 		Runtime:   []string{o.Runtime},
 		Operators: []string{o.Operator},
 		Format:    serversetup.FormatToInstall(failed),
@@ -101,9 +102,9 @@ func adviseInstallation(ctx context.Context, server pgstore.Server, o pgstore.Do
 	return step, nil
 }
 
-func adviseDeclaringSameDatabase(copied pgstore.Check) answer.Way {
-	step := answer.Way{
-		Argv: answer.Installing(pgstore.InstallOptions{SameDatabase: true}),
+func adviseDeclaringSameDatabase(copied pgstore.Check) answer.NextStep {
+	step := answer.NextStep{
+		Argv: answer.InstallArguments(pgstore.InstallOptions{SameDatabase: true}),
 		Need: "make sure that this database replaces the original, which nobody uses any more",
 	}
 	if copied.Role != "" {
@@ -122,10 +123,10 @@ func adviseAfterRefusedRotation(ctx context.Context, server pgstore.Server, err 
 	a := &answer.Answer{}
 	if copied := slices.IndexFunc(checks, isFailed(capability.OriginalCheck)); copied >= 0 {
 		step := adviseDeclaringSameDatabase(checks[copied])
-		a.Follow(step)
+		a.SetNext(step)
 		return a, refusal.WithRemedy(step.Need)
 	}
-	a.Follow(answer.Way{Argv: []string{"pg", "goals"}})
+	a.SetNext(answer.NextStep{Argv: []string{"pg", "goals"}})
 	return a, refusal.WithRemedy("keep the identity, and run status on each host: this database is no copy, so moves are not refused")
 }
 

@@ -51,6 +51,6 @@ func adviseKeepingFormat(o pgstore.InstallOptions, err error) (*answer.Answer, e
 	o.Format = ""
 	o.Identity = ""
 	a := &answer.Answer{}
-	a.Follow(answer.Way{Argv: answer.Installing(o), Need: need})
+	a.SetNext(answer.NextStep{Argv: answer.InstallArguments(o), Need: need})
 	return a, hold.AsRefusal(err).WithRemedy(need)
 }

@@ -126,7 +126,9 @@ func knowsWhoDidIt(t *testing.T, c *e2e.ServerCase, dir string) {
 		t.Errorf("without a tenant: %s", got.ReasonCode)
 	}
 	seen := e2e.Run(t, "--output=json", server, "--tenant=t1", "pg", "trail")
-	var said struct{ Facts struct{ Trail []view.Deed } }
+	var said struct {
+		Facts struct{ Trail []view.AuditEntry }
+	}
 	if err := json.Unmarshal([]byte(seen.Stdout), &said); err != nil || len(said.Facts.Trail) != 2 || strings.Contains(seen.Stdout, dir) {
 		t.Fatalf("%v\n%s%s", err, seen.Stdout, seen.Stderr)
 	}

@@ -32,7 +32,7 @@ func (e *env) pgTrail(ctx context.Context, _ *cli.Context, g globals) (*answer.A
 	if err != nil {
 		return nil, err
 	}
-	found, table := view.Trail(entries)
+	found, table := view.AuditTrail(entries)
 	a := &answer.Answer{Status: answer.Done, Sentence: fmt.Sprintf("%d command(s). Nothing was changed.", len(found))}
 	a.Fact("trail", found)
 	a.Show(table)

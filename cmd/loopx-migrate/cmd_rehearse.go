@@ -94,7 +94,7 @@ func (e *env) heldRehearsalAnswer(holds []hold.Hold) *answer.Answer {
 		return nil
 	}
 	a := &answer.Answer{Tables: []screen.Table{rehearsalHolds(holds)}}
-	a.Follow(answer.Way{Argv: e.retry().Argv(), Need: advice.ForHolds(holds)})
+	a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: advice.ForHolds(holds)})
 	return a
 }
 
@@ -145,7 +145,7 @@ func leadOnFromRehearsal(a *answer.Answer, g globals, options migrate.RehearsalO
 		a.Headline += " It is already in PostgreSQL."
 		return
 	}
-	a.Follow(rehearsedCutoverCommand(report, options.Output, g.postgres)...)
+	a.SetNext(rehearsedCutoverCommand(report, options.Output, g.postgres)...)
 }
 
 // adviseAfterIncompleteRehearsal adds the retry to the answer, if a remedy is known. It returns the refusal.
@@ -174,7 +174,7 @@ func (e *env) offerToRehearseAgain(a *answer.Answer, options migrate.RehearsalOp
 	if options.Output != "" {
 		remedy += ", and move the result file away"
 	}
-	a.Follow(answer.Way{Argv: e.retry().Argv(), Need: remedy})
+	a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: remedy})
 }
 
 // refuseStrictRehearsal turns the answer of a passed rehearsal into the refusal of --strict. The result stays as it is.
@@ -199,19 +199,19 @@ func staysInPostgreSQL(source authority.Kind, named []authority.Kind) bool {
 // rehearsedCutoverCommand returns the cutover command that a passed rehearsal has tested. Of several targets it
 // chooses the last: PostgreSQL, or else SQLite. It returns none for a move from SQLite to a journal, which is
 // rehearsed by default only because it is the one other local store.
-func rehearsedCutoverCommand(report *evidence.Rehearsal, out, server string) []answer.Way {
+func rehearsedCutoverCommand(report *evidence.Rehearsal, out, server string) []answer.NextStep {
 	target := report.Plan.Targets[len(report.Plan.Targets)-1]
 	if report.Plan.SourceKind == authority.KindSQLite && target == authority.KindFile {
 		return nil
 	}
-	way, to := answer.Way{Ends: string(target)}, string(target)+":"
+	step, to := answer.NextStep{Ends: string(target)}, string(target)+":"
 	if target == authority.KindPostgreSQL {
 		to = cmp.Or(server, "postgres://HOST/DATABASE")
 		if server == "" {
-			way.Need = "put your server's URL in place of the example"
+			step.Need = "put your server's URL in place of the example"
 		}
 	}
 	move := cmdline.New(cutover.CommandCutover, cmdline.Separate("to", to)).With(cmdline.Each("rehearsal", out)...)
-	way.Argv = move.Argv()
-	return []answer.Way{way}
+	step.Argv = move.Argv()
+	return []answer.NextStep{step}
 }

@@ -104,12 +104,13 @@ func (e *env) offerOtherRehearsal(err error) *answer.Answer {
 			names = append(names, string(kind))
 		}
 		argv := e.retry().Without("arms").With(cmdline.Attached("arms", strings.Join(names, ","))).Argv()
-		a.Follow(answer.Way{Argv: argv, Need: unusable.Remedy})
+		a.SetNext(answer.NextStep{Argv: argv, Need: unusable.Remedy})
 	case isUnusable:
-		a.Follow(answer.Way{Argv: e.retry().Argv(), Need: unusable.Remedy})
+		a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: unusable.Remedy})
 	case hold.AsRefusal(err).Reason == "private_server_failed":
 		const need = "prepare a disposable database with `pg install`, and put its URL in place of the example"
-		a.Follow(answer.Way{Argv: e.retry().With(cmdline.Attached("server", "postgres://HOST/DATABASE")).Argv(), Need: need})
+		withServer := e.retry().With(cmdline.Attached("server", "postgres://HOST/DATABASE"))
+		a.SetNext(answer.NextStep{Argv: withServer.Argv(), Need: need})
 	default:
 		return nil
 	}
@@ -125,6 +126,6 @@ func (e *env) rehearseUnlessFrozen(ctx context.Context, c *cli.Context, g global
 	}
 	const need = "decide to rehearse first rather than finish the move"
 	a = cmp.Or(a, &answer.Answer{})
-	a.Follow(answer.Way{Argv: []string{cutover.CommandAbort}, Need: need}, e.retryAfterPreviousStep())
+	a.SetNext(answer.NextStep{Argv: []string{cutover.CommandAbort}, Need: need}, e.retryAfterPreviousStep())
 	return a, err
 }

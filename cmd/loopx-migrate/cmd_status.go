@@ -98,7 +98,7 @@ func (e *env) showStrictStatus(ctx context.Context, g globals) (*answer.Answer, 
 	// Plain status offers a rollback or a migration where no step is needed. Neither answers this failure.
 	offersMove := len(a.Ways) > 0 && a.Ways[0].Need == "" && wording.Moves(a.Ways[0].Argv[0])
 	if len(a.Ways) == 0 || offersMove && e.outcome.Health.Answer != "no" {
-		a.Follow(answer.Way{Argv: e.retry().Argv(), Need: "correct what status reports"})
+		a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: "correct what status reports"})
 	}
 	return a, err
 }
@@ -141,12 +141,12 @@ func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Stat
 	if s.Nothing {
 		return a, s.Health.Err()
 	}
-	e.commandFormatter().Lead(a, s.Next, s.Idle)
+	e.commandFormatter().SetNext(a, s.Next, s.Idle)
 	place := goal.Flow.Place
-	seen := view.Seen{Status: s, Root: place.Root(), Folder: place.Rel(goal.Flow.Folder.Dir())}
-	night := seen.Tonight(place.GoalID())
-	a.Night, a.Color = &night, g.color
-	a.Fact(append(night.Facts(e.now()), seen.Facts()...)...)
+	seen := view.GoalStatus{Status: s, Root: place.Root(), Folder: place.Rel(goal.Flow.Folder.Dir())}
+	statusScreen := seen.StatusScreen(place.GoalID())
+	a.Night, a.Color = &statusScreen, g.color
+	a.Fact(append(statusScreen.Facts(e.now()), seen.Facts()...)...)
 	if s.Health.Live {
 		showServiceAndHosts(a, place, e.now())
 		if note := s.Health.Shared.LocalProse(); note != "" {
@@ -173,7 +173,7 @@ func (e *env) watchStatus(ctx context.Context, g globals, every time.Duration) (
 			now = time.Time{}.In(now.Location())
 		}
 		a.Shown = true
-		if failed := follower.Show(e.printer().Night(a, now)); answer.IsBrokenPipe(failed) {
+		if failed := follower.Show(e.printer().RenderStatus(a, now)); answer.IsBrokenPipe(failed) {
 			return a, err
 		} else if failed != nil {
 			return nil, failed

@@ -84,10 +84,10 @@ func (e *env) addStateIfBlocked(ctx context.Context, a *answer.Answer) {
 	}
 	a.Fact("health", status.Health)
 	own := a.Ways
-	e.commandFormatter().Lead(a, status.Next, false)
+	e.commandFormatter().SetNext(a, status.Next, false)
 	if len(own) > 0 && own[0].Argv[0] == a.Next[0] { // the dialog knows what that command lacks
 		own[0].Ends = a.Ways[0].Ends
-		a.Follow(append(own[:1:1], a.Ways[1:]...)...)
+		a.SetNext(append(own[:1:1], a.Ways[1:]...)...)
 	}
 }
 

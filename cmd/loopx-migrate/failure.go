@@ -22,7 +22,7 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 	if reason := a.Refusal.Reason; len(a.Next) == 0 && (reason == "goal_not_found" || reason == "goal_not_registered") {
 		a.Next, a.Alone = e.suggestSimilarGoal(e.globals.GoalID)
 	}
-	e.commandFormatter().After(a)
+	e.commandFormatter().AdviseAfterFailure(a)
 	return a
 }
 

@@ -50,7 +50,7 @@ func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals
 	}
 	a := &answer.Answer{}
 	for _, one := range found[:min(3, len(found))] {
-		a.Ways = append(a.Ways, answer.Way{Argv: e.retry().Without("yes").WithGlobal("goal-id", one.Goal).Argv()})
+		a.Ways = append(a.Ways, answer.NextStep{Argv: e.retry().Without("yes").WithGlobal("goal-id", one.Goal).Argv()})
 	}
 	a.Next = a.Ways[0].Argv
 	a.Fact("goals", found)

@@ -42,7 +42,7 @@ func (e *env) blameShell(ctx context.Context, a *answer.Answer, err error) (*ans
 				health.Summary = "this command cannot tell whether agents can work on " + a.Goal
 				a.Fact("health", health)
 			}
-			a.Follow(answer.Way{Argv: answer.Previewed(e.retry().Argv()), Need: shell.Remedy})
+			a.SetNext(answer.NextStep{Argv: answer.Previewed(e.retry().Argv()), Need: shell.Remedy})
 		}
 	}
 	if shell == nil {

@@ -30,7 +30,7 @@ func (e *env) showMissingPrerequisites(ctx context.Context, g globals, r cutover
 		if r.To.Server != g.postgres {
 			install = install.With(cmdline.Attached("postgres", r.To.Server))
 		}
-		a.Follow(answer.Way{Argv: install.Argv()}, e.retryAfterPreviousStep())
+		a.SetNext(answer.NextStep{Argv: install.Argv()}, e.retryAfterPreviousStep())
 		err = &hold.Refusal{Kind: hold.KindRefused, Reason: serversetup.NotInstalled, Sentence: refusal.Sentence}
 	}
 	if r.To.Tenant == "" && e.asSubcommand == nil { // a plain preview's usage error contacts no server
@@ -56,7 +56,7 @@ func (e *env) showLaterPrerequisites(a *answer.Answer, r cutover.Request, plan c
 
 // promotionPrerequisites has a note for each hold that a promotion would raise, and that r does not answer.
 func (e *env) promotionPrerequisites(r cutover.Request, promotion hold.Promotion) (notes []cutover.Note) {
-	holds, _ := hold.Demand{}.Holds(promotion, nil) // without a rehearsal, no store is read
+	holds, _ := hold.Prerequisites{}.Holds(promotion, nil) // without a rehearsal, no store is read
 	for _, h := range holds {
 		switch {
 		case slices.ContainsFunc(r.Accept, func(a manifest.Accepted) bool { return a.Hold == h.Code }):
@@ -85,6 +85,6 @@ func (e *env) adviseRehearsal(command string, target authority.Kind) string {
 }
 
 // retryAfterPreviousStep returns the typed command as a step that follows another one.
-func (e *env) retryAfterPreviousStep() answer.Way {
-	return answer.Way{Argv: e.retry().Argv(), Need: advice.AfterPreviousStep, AfterPrevious: true}
+func (e *env) retryAfterPreviousStep() answer.NextStep {
+	return answer.NextStep{Argv: e.retry().Argv(), Need: advice.AfterPreviousStep, AfterPrevious: true}
 }

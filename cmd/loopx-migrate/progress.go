@@ -19,7 +19,7 @@ func (e *env) progressCallback() func(side.Progress) {
 func (e *env) goalProgressCallback(place authority.Place) func(side.Progress) {
 	p := view.Progress{Rows: e.knownCommitCount(place)}
 	if e.typed.Has("execute") && e.declared.ShowsSteps {
-		p.Command, p.Look = e.typed.Name(), fence.Looks(place)
+		p.Command, p.Look = e.typed.Name(), fence.WatchSelector(place)
 	}
 	return func(s side.Progress) { e.progress.Watch(p.Sign(s)) }
 }

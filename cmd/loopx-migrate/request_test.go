@@ -148,8 +148,10 @@ func fullRequest(t *testing.T) cutover.Request {
 		Accept: []manifest.Accepted{{Hold: "text_over_500", Record: "todo_1", Owner: "ops", Reason: "it is long"}},
 		Parity: cutover.ParityOptions{MinimumOperations: 3, RequireEventKinds: []string{"a", "b"}, PageSizes: []int{5}},
 		Follow: true, For: time.Minute, WritersStopped: true, HandoffMode: "soft_claim", MaxStall: 1500 * time.Millisecond, Wait: time.Hour,
-		UpgradeJournal: true, Demand: hold.Demand{File: "r.json", Required: true, MaxAge: 2 * time.Hour}, Principal: "os:ann",
-		Free: []string{"retired/mig-1", "staging/mig-1"}, Store: "file:1", Detach: true, TakeLead: true, WithoutRecord: true, CheckLoopX: true, Backup: "/b.tar.gz", HandOver: true,
+		UpgradeJournal: true, Demand: hold.Prerequisites{File: "r.json", Required: true, MaxAge: 2 * time.Hour},
+		Principal: "os:ann",
+		Free:      []string{"retired/mig-1", "staging/mig-1"}, Store: "file:1", Detach: true,
+		TakeLead: true, WithoutRecord: true, CheckLoopX: true, Backup: "/b.tar.gz", HandOver: true,
 		Take: []string{"host", "backup:project/a b.md"}}
 	for field, value := range reflect.ValueOf(r).Fields() {
 		if value.IsZero() {
@@ -285,7 +287,8 @@ func TestAwkwardValuesAndFalseSwitchesSurviveTheRoundTrip(t *testing.T) {
 func TestFingerprintKeys(t *testing.T) {
 	t.Parallel()
 	r := fullRequest(t)
-	want := map[string]string{"plan": "sha256:00", "place": r.To.Place(), "parity": `3 ["a" "b"] [5]`, "to": "postgresql", "tenant": "acme",
+	want := map[string]string{"plan": "sha256:00", "place": r.To.LocationDigest(),
+		"parity": `3 ["a" "b"] [5]`, "to": "postgresql", "tenant": "acme",
 		"through": "7", "writers_stopped": "true", "without_record": "true", "detach": "true", "take_the_lead": "true", "upgrade_journal": "true",
 		"hand_over": "true", "follow": "true", "max_stall": "1.5s", "principal": "os:ann", "store_identity": "file:1", "handoff_mode": "soft_claim",
 		"require_rehearsal": "true", "rehearsal_max_age": "2h0m0s", "accept text_over_500:todo_1": "ops: it is long"}

@@ -141,7 +141,7 @@ func TestMigrationPages(t *testing.T) {
 func TestRetiredStore(t *testing.T) {
 	for want, change := range map[string]func(*evidence.Contents){
 		"Nobody had written":              func(*evidence.Contents) {},
-		"The copy that was kept":          func(c *evidence.Contents) { c.Manifest.Kept = &manifest.Kept{} },
+		"The copy that was kept":          func(c *evidence.Contents) { c.Manifest.Kept = &manifest.SavedCopy{} },
 		"begun, so that nobody looks":     func(c *evidence.Contents) { c.Manifest.Intent = &manifest.Intent{Command: "rollback"} },
 		"a bundle of an earlier program":  func(c *evidence.Contents) { c.Observed = nil },
 		"a store that could not be read":  func(c *evidence.Contents) { c.Observed.Unread = "store_unreachable" },

@@ -124,7 +124,7 @@ func (a Answer) Standing() []hold.Hold {
 	if len(holds) == 0 && a.Facts.Plan != nil {
 		holds = a.Facts.Plan.Holds
 	}
-	return hold.Standing(holds)
+	return hold.Blocking(holds)
 }
 
 // Seen reports whether the answer of status describes the Goal. It does not if the command was interrupted, or if

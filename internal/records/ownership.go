@@ -56,7 +56,7 @@ func IsOwner(folder *manifest.Folder, server authority.Glance) bool {
 // be nil.
 func ServerOf(m *manifest.Manifest) manifest.Binding {
 	switch {
-	case !m.Served():
+	case !m.UsesServer():
 		return manifest.Binding{}
 	case m.Target.Tenant != "":
 		return m.Target
@@ -67,20 +67,21 @@ func ServerOf(m *manifest.Manifest) manifest.Binding {
 // UsesDatabase reports whether a migration's source or target is in that database and tenant. m may be nil.
 func UsesDatabase(m *manifest.Manifest, database authority.Identity, tenant string) bool {
 	server := ServerOf(m)
-	return m.Served() && server.Identity == database && server.Tenant == tenant
+	return m.UsesServer() && server.Identity == database && server.Tenant == tenant
 }
 
-// LastLead returns the record with which to compare the server's last change of the Goal, or nil if there is none.
+// LastOwnership returns the record with which to compare the server's last change of the Goal, or nil if there is none.
 // That is the newest record for the database and tenant. It need not have the highest epoch, since a restored server
 // counts on from an earlier one. current may be nil.
-func LastLead(folder *manifest.Folder, current *manifest.Manifest, tenant string, server authority.Glance) *manifest.Lead {
+func LastOwnership(folder *manifest.Folder, current *manifest.Manifest,
+	tenant string, server authority.Glance) *manifest.Ownership {
 	if UsesDatabase(current, server.Identity, tenant) {
 		return current.Lead
 	}
 	if server.Lead != "" && server.LeadStep == "" { // a claim of ownership has superseded the closed manifests
 		return nil
 	}
-	var ofOtherDatabase *manifest.Lead // the same database may have had another identity
+	var ofOtherDatabase *manifest.Ownership // the same database may have had another identity
 	for _, m := range Manifests(folder, current) {
 		if UsesDatabase(m, server.Identity, tenant) {
 			return m.Lead

@@ -84,10 +84,10 @@ func Revoke(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 		}
 		return nil, hold.Refuse(hold.KindRefused, "no_such_grant", "no host named %s has access", r.Principal)
 	}
-	return f.Once(ctx, r, cutover.Deed{
+	return f.Once(ctx, r, cutover.Action{
 		Plan: func(context.Context) (cutover.Plan, error) {
 			plan := cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
-				Principal: r.Principal, Source: cutover.PlanSide{Place: cutover.Target{Path: f.Place.Root()}.Place()},
+				Principal: r.Principal, Source: cutover.PlanSide{Place: cutover.Target{Path: f.Place.Root()}.LocationDigest()},
 				Effects: []string{"the service refuses the host " + r.Principal + " from its next call",
 					"its agents stay registered, and their leases run until they expire"}}
 			hosts, err := gateway.LoadHosts(f.Place)

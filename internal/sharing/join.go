@@ -301,7 +301,7 @@ func (j *joinRun) switchToService(ctx context.Context, state []byte) (err error)
 	}
 	if j.seen.Cursor != 0 { // so that status still reports commits that the new service lacks
 		j.seen.Identity = j.link.Alias
-		if err := f.Folder.Forget(j.seen); err != nil {
+		if err := f.Folder.ResetSeen(j.seen); err != nil {
 			return err
 		}
 	}

@@ -27,7 +27,7 @@ const leaveQuarantine = "before-leave"
 
 // Leave previews or executes the removal of a joined Goal from this host. It works even if the service is unreachable.
 func Leave(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
-	result, err := f.Once(ctx, r, cutover.Deed{
+	result, err := f.Once(ctx, r, cutover.Action{
 		Plan: func(context.Context) (cutover.Plan, error) { return planLeave(f, r) },
 		Do:   func(ctx context.Context, _ cutover.Operation) (cutover.Result, error) { return leave(ctx, f) },
 	})
@@ -51,7 +51,8 @@ func FindEarlierLeave(root, goal string, r cutover.Request) (authority.Place, bo
 	for _, place := range gateway.JoinedGoals(root) {
 		link, _ := gateway.LoadLink(place) // without a link, the plan does not match
 		plan, err := planLeave(&cutover.Flow{Place: place, Folder: manifest.Open(place)}, r)
-		if err == nil && cutover.SamePlan(plan, r) == nil && !registryListsGoal(link.Registry, place.GoalID()) && cmp.Or(goal, place.GoalID()) == place.GoalID() {
+		if err == nil && cutover.CheckSamePlan(plan, r) == nil &&
+			!registryListsGoal(link.Registry, place.GoalID()) && cmp.Or(goal, place.GoalID()) == place.GoalID() {
 			return place, true
 		}
 	}
@@ -60,7 +61,7 @@ func FindEarlierLeave(root, goal string, r cutover.Request) (authority.Place, bo
 
 func planLeave(f *cutover.Flow, r cutover.Request) (cutover.Plan, error) {
 	plan := cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
-		Source: cutover.PlanSide{Place: cutover.Target{Path: f.Place.Root()}.Place()}}
+		Source: cutover.PlanSide{Place: cutover.Target{Path: f.Place.Root()}.LocationDigest()}}
 	if !gateway.Joined(f.Place) {
 		return plan, hold.Refuse(hold.KindRefused, "wrong_phase", "this host has not joined %s with an invitation, and leave removes no other Goal", f.Place.GoalID()).
 			WithRemedy("check the Goal id, and run leave on the host that has joined")
@@ -102,7 +103,7 @@ func leave(ctx context.Context, f *cutover.Flow) (result cutover.Result, err err
 		return result, err
 	}
 	defer func() { err = errors.Join(err, held.Release()) }()
-	if err := cmp.Or(gateway.RemoveLink(f.Place), f.Folder.Forget(manifest.Seen{})); err != nil {
+	if err := cmp.Or(gateway.RemoveLink(f.Place), f.Folder.ResetSeen(manifest.Seen{})); err != nil {
 		return result, err
 	}
 	if err := atomicfile.Remove(f.Place.WriterFence()); err != nil && !errors.Is(err, fs.ErrNotExist) {

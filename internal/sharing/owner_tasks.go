@@ -38,7 +38,7 @@ func ListOwnerTasks(ctx context.Context, f *cutover.Flow, invited []string) (tas
 }
 
 func listCommandsToBindTodos(ctx context.Context, f *cutover.Flow, agents []string) (commands []string, err error) {
-	seen, err := f.Look(ctx)
+	seen, err := f.ReadState(ctx)
 	if err != nil {
 		return nil, err
 	}

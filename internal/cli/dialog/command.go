@@ -134,7 +134,7 @@ func (o *Outcome) holds() []hold.Hold {
 	if o.Refusal == nil {
 		return nil
 	}
-	return hold.Standing(o.Refusal.Holds)
+	return hold.Blocking(o.Refusal.Holds)
 }
 
 // Summary returns the first table, which describes a plan without its holds, or none.

@@ -68,10 +68,10 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 	if err != nil {
 		ended := &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}
 		if canMoveInstead && hold.AsRefusal(err).Reason == "not_confirmed" {
-			ended.Follow(answer.Way{Argv: move.Argv(), Need: "decide whether the Goal should continue in SQLite"})
+			ended.SetNext(answer.NextStep{Argv: move.Argv(), Need: "decide whether the Goal should continue in SQLite"})
 		}
 		if s.Line.Name() == cutover.CommandPromote && hold.OfPromotion(d.declined.Code) { // it would only ask again
-			ended.Follow(d.advisePromotionWithEvidence())
+			ended.SetNext(d.advisePromotionWithEvidence())
 		}
 		return ended, s.Choice, err
 	}

@@ -67,7 +67,7 @@ func (p *fakeProgram) run(_ context.Context, s *Command) *Outcome {
 	case name == "hook" && p.isHookInstalled:
 	case name == "rollback" && p.isUnfinished:
 		o.Refuse(hold.Refuse(hold.KindRefused, "wrong_phase", "its move has not finished"))
-		o.Ways, o.NextLine = []answer.Way{{}}, cmdline.New("abort")
+		o.Ways, o.NextLine = []answer.NextStep{{}}, cmdline.New("abort")
 	case name == "cutover" && p.needsTenant && !s.Line.Has("tenant"):
 		o.Refuse(hold.Refuse(hold.KindUsage, serversetup.NoTenant, "no tenant was given"))
 	case name == "cutover" && p.needsSchema:

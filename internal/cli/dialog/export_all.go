@@ -116,7 +116,7 @@ func firstBackupError(a *answer.Answer, rows []*goalRow) error {
 	}
 	first := failed[0]
 	if first.command != nil {
-		a.Follow(first.adviseRetry(first.command.step()))
+		a.SetNext(first.adviseRetry(first.command.step()))
 	}
 	return hold.Refuse(first.outcome.Refusal.Kind, first.Reason, "%d of %s cannot be backed up in full, such as %s", len(failed), screen.Count(len(rows), "Goal"), first.Goal).
 		WithRemedy(first.Remedy)

@@ -52,17 +52,17 @@ func remedyOf(a *Outcome) string {
 
 // adviseRetry returns the step for a Goal whose command has failed: retry after the remedy, unless the Goal needs
 // another command first.
-func (r *goalRow) adviseRetry(retry cmdline.Line) answer.Way {
+func (r *goalRow) adviseRetry(retry cmdline.Line) answer.NextStep {
 	if len(r.outcome.Ways) > 0 && !r.outcome.Alone {
 		first, next := r.outcome.Ways[0], r.outcome.NextLine
 		if first.Need == "" && next.Name() != retry.Name() && slices.Contains(recoveryCommands, next.Name()) {
-			return answer.Way{Argv: r.commandForGoal(next), Ends: first.Ends}
+			return answer.NextStep{Argv: r.commandForGoal(next), Ends: first.Ends}
 		}
 	}
 	if limit := r.outcome.NextLine.Select("max-stall"); r.Reason == "stall_too_long" && len(limit) > 0 {
-		return answer.Way{Argv: r.commandForGoal(retry.Without("max-stall").With(limit...))}
+		return answer.NextStep{Argv: r.commandForGoal(retry.Without("max-stall").With(limit...))}
 	}
-	return answer.Way{Argv: r.commandForGoal(retry), Need: r.Remedy}
+	return answer.NextStep{Argv: r.commandForGoal(retry), Need: r.Remedy}
 }
 
 // recoveryCommands continue, undo or repair what an earlier command has left.

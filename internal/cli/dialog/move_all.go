@@ -164,7 +164,8 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 		row.Sentence = "LoopX's own import cannot be rolled back"
 	case back && (m == nil || m.Phase != manifest.PhasePromoted || m.Final()):
 		row.Sentence = "nothing to roll back"
-	case !back && s.Verdict.Kind == to.Kind && (cutover.Seen{Observation: s.Observation}).Authority().Tenant != storename.ServiceTenant:
+	case !back && s.Verdict.Kind == to.Kind &&
+		(cutover.State{Observation: s.Observation}).Authority().Tenant != storename.ServiceTenant:
 		row.Sentence = "already in " + to.Kind.Called()
 	default:
 		return true
@@ -275,7 +276,7 @@ func (b *batch) blockedGoalsError(a *answer.Answer) error {
 			if b.request.HandoffMode == "auto" && first.store == authority.KindLegacy { // unlike a named mode, it changes no chosen one
 				retry = retry.Without("handoff-mode").With(cmdline.Attached("handoff-mode", "auto"))
 			}
-			a.Follow(first.adviseRetry(retry))
+			a.SetNext(first.adviseRetry(retry))
 		}
 		return hold.Refuse(hold.KindRefused, "goals_blocked", "%s cannot move, first %s: %s", screen.Count(len(blocked), "Goal"), first.Goal, cause)
 	}
@@ -284,7 +285,7 @@ func (b *batch) blockedGoalsError(a *answer.Answer) error {
 		return nil
 	}
 	if a.Next == nil {
-		a.Follow(b.commandResolvingHolds(rest))
+		a.SetNext(b.commandResolvingHolds(rest))
 	}
 	need := "an answer is needed for"
 	if len(b.rowsShownAs(goalUnconfirmed)) == 0 {
@@ -301,7 +302,7 @@ func (r *goalRow) failsBehindHolds() bool {
 
 // commandResolvingHolds returns the typed command plus the flags that resolve the holds of rows. With
 // --confirm it adds none, because that command asks instead.
-func (b *batch) commandResolvingHolds(rows []*goalRow) (way answer.Way) {
+func (b *batch) commandResolvingHolds(rows []*goalRow) (step answer.NextStep) {
 	command := Command{Line: b.Typed.Without("yes")} // a script that runs the advised command must only get a preview
 	for _, row := range rows {
 		for _, h := range row.outcome.holds() {
@@ -310,7 +311,7 @@ func (b *batch) commandResolvingHolds(rows []*goalRow) (way answer.Way) {
 			case h.Code == hold.ModeUnsaid:
 				command.addFlags(cmdline.Attached("handoff-mode", "auto"))
 			case h.Code == hold.WritersRunning:
-				way.Need = "stop every writer of the Markdown files"
+				step.Need = "stop every writer of the Markdown files"
 				command.addFlags(cmdline.On("writers-stopped"))
 			case h.Acceptable:
 				command.addFlags(cmdline.Attached("accept", h.Code))
@@ -322,8 +323,8 @@ func (b *batch) commandResolvingHolds(rows []*goalRow) (way answer.Way) {
 	if command.Line.Has("accept") && !command.Line.Has("reason") {
 		command.addFlags(cmdline.Attached("reason", answer.ReasonToFill))
 	}
-	way.Argv = command.step().Argv()
-	return way
+	step.Argv = command.step().Argv()
+	return step
 }
 
 // stoppedBatchError returns the error of the Goal at which the batch stopped, and adds its effect and the

@@ -144,7 +144,8 @@ func (d *Dialog) acceptanceFlags(group hold.Group) (flags []cmdline.Option) {
 		return []cmdline.Option{cmdline.On("writers-stopped")}
 	}
 	for _, h := range group.Holds {
-		flags = append(flags, cmdline.Attached("accept", hold.Spelled(manifest.Accepted{Hold: h.Code, Record: h.Record})))
+		acceptance := manifest.Accepted{Hold: h.Code, Record: h.Record}
+		flags = append(flags, cmdline.Attached("accept", hold.FormatAccepted(acceptance)))
 	}
 	return append(flags, d.ownerAndReasonFlags()...)
 }

@@ -62,11 +62,11 @@ func (b *batch) rehearsalCommandsTable() screen.Table {
 }
 
 // advisePromotionWithEvidence returns the typed promote with the file that the declined hold asks for.
-func (d *Dialog) advisePromotionWithEvidence() answer.Way {
+func (d *Dialog) advisePromotionWithEvidence() answer.NextStep {
 	flag := "qualification"
 	if d.declined.Code == hold.RehearsalMissing {
 		flag = "rehearsal"
 	}
 	retry := d.Typed.WithoutGlobals().Without(flag).With(cmdline.Separate(flag, "FILE"))
-	return answer.Way{Argv: retry.Argv(), Need: advice.ForHold(d.declined.Holds[0])}
+	return answer.NextStep{Argv: retry.Argv(), Need: advice.ForHold(d.declined.Holds[0])}
 }

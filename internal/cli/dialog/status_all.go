@@ -57,7 +57,7 @@ func (e *Env) ExamineAll(ctx context.Context, found []discovery.Found) (*answer.
 		first := slices.Concat(stopped, failing)[0]
 		a.Next = first.commandForGoal(first.command.step())
 		if migrating := slices.DeleteFunc(slices.Clone(stopped), func(r *goalRow) bool { return !r.needsCutover() }); len(migrating) > 0 {
-			a.Follow(answer.Way{Argv: a.Next}, answer.Way{Argv: e.commandForBlockedGoals(migrating, rows)})
+			a.SetNext(answer.NextStep{Argv: a.Next}, answer.NextStep{Argv: e.commandForBlockedGoals(migrating, rows)})
 		}
 	}
 	if len(failing) == 0 {

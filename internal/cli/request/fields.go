@@ -70,7 +70,7 @@ var targetField = field{flag: "to",
 		return append(cmdline.Each("to", url), cmdline.Each("tenant", r.To.Tenant)...)
 	},
 	addToFingerprint: func(r Request, arguments map[string]string) {
-		arguments["to"], arguments["place"], arguments["tenant"] = string(r.To.Kind), r.To.Place(), r.To.Tenant
+		arguments["to"], arguments["place"], arguments["tenant"] = string(r.To.Kind), r.To.LocationDigest(), r.To.Tenant
 	}}
 
 // backupField is not in the fingerprint, because a retry may name the file by another path. The plan digest
@@ -123,7 +123,7 @@ var acceptField = field{flag: "accept",
 	},
 	format: func(r Request) (line options) {
 		for _, a := range r.Accept {
-			line = append(line, cmdline.Separate("accept", hold.Spelled(a)))
+			line = append(line, cmdline.Separate("accept", hold.FormatAccepted(a)))
 		}
 		if line != nil { // one owner and one reason apply to all holds
 			line = append(line, cmdline.Separate("owner", cmp.Or(r.Accept[0].Owner, OwnerToFill)),
@@ -139,13 +139,17 @@ var acceptField = field{flag: "accept",
 
 var rehearsalField = field{flag: "rehearsal", commands: onlyFor(promote, cutover),
 	read: func(flags Flags, r *Request) error {
-		r.Demand = hold.Demand{File: flags.String("rehearsal"), Required: flags.Bool("require-rehearsal"), MaxAge: flags.Duration("rehearsal-max-age")}
+		r.Demand = hold.Prerequisites{
+			File:     flags.String("rehearsal"),
+			Required: flags.Bool("require-rehearsal"),
+			MaxAge:   flags.Duration("rehearsal-max-age"),
+		}
 		if r.Demand.MaxAge > 0 && r.Demand.File == "" {
 			return hold.Refuse(hold.KindUsage, "flag_without_effect", "--rehearsal-max-age goes with --rehearsal only")
 		}
 		return nil
 	},
-	format:           func(r Request) options { return cmdline.SplitOptions(r.Demand.Line()) },
+	format:           func(r Request) options { return cmdline.SplitOptions(r.Demand.Flags()) },
 	addToFingerprint: func(r Request, arguments map[string]string) { maps.Copy(arguments, r.Demand.Arguments()) }}
 
 var parityField = field{flag: "page", commands: onlyFor(imports, compare, promote, cutover, rollback),

@@ -137,7 +137,7 @@ func FormatToInstall(checks pgstore.Checkup) authority.Format {
 
 // InstallLine returns the pg install command that suits the server.
 func (s *Report) InstallLine() cmdline.Line {
-	return cmdline.Split(answer.Installing(pgstore.InstallOptions{Format: FormatToInstall(s.checks)}))
+	return cmdline.Split(answer.InstallArguments(pgstore.InstallOptions{Format: FormatToInstall(s.checks)}))
 }
 
 // HookLogin is the result of a trial connection with the settings that the hook's gateway will use.

@@ -30,7 +30,7 @@ func Check(s cutover.Status) error {
 		return nil
 	}
 	if row := s.Position.Row(); !row.Idle && row.ID != "not_migrated" {
-		return needsAttention(s.Position.Means())
+		return needsAttention(s.Position.Describe())
 	}
 	if HasServerReturned(s) {
 		return needsAttention("a server that was given up answers again")
@@ -60,7 +60,7 @@ func Tolerates(h cutover.Health, w cutover.Warning) bool {
 
 func isAboutGivenUpServer(w cutover.Warning) bool { return w.Reason == reason.ServerLost }
 
-func isAdoption(step cutover.Way) bool { return step.Do.Command == cutover.CommandAdopt }
+func isAdoption(step cutover.NextStep) bool { return step.Do.Command == cutover.CommandAdopt }
 
 func needsAttention(cause string) error {
 	return hold.Refuse(hold.KindUnproved, Code, "%s", strings.TrimSuffix(cause, "."))

@@ -132,7 +132,7 @@ func IsCommand(note cutover.Note) bool {
 
 // CommandTables shows the commands of LoopX that clear the holds of blocked plans.
 func CommandTables(plans ...cutover.Plan) (tables []screen.Table) {
-	held := slices.DeleteFunc(slices.Clone(plans), func(p cutover.Plan) bool { return cutover.Held(p) == nil })
+	held := slices.DeleteFunc(slices.Clone(plans), func(p cutover.Plan) bool { return cutover.CheckHolds(p) == nil })
 	for _, kind := range []struct{ label, title string }{
 		{screen.ReleaseLabel, "If its agent has ended, release a lease with"},
 		{screen.RepairLabel, "To clear a hold with LoopX"},

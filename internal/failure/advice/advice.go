@@ -77,7 +77,7 @@ func ForHold(h hold.Hold) string {
 // ForHolds returns what must be done about holds before their command is repeated. Holds of several kinds are listed
 // with their remedies, so it only names those that cannot be accepted or answered.
 func ForHolds(holds []hold.Hold) string {
-	groups := hold.ByKind(hold.Standing(holds))
+	groups := hold.ByKind(hold.Blocking(holds))
 	if len(groups) == 1 {
 		return cmp.Or(ForHold(groups[0].Holds[0]), "resolve the hold "+groups[0].Code)
 	}
@@ -89,7 +89,7 @@ func ForHolds(holds []hold.Hold) string {
 
 // OnlyObstacle returns a hold that can be neither accepted nor answered, if all such holds are of one kind.
 func OnlyObstacle(holds []hold.Hold) (hold.Hold, bool) {
-	groups := slices.DeleteFunc(hold.ByKind(hold.Standing(holds)), func(group hold.Group) bool {
+	groups := slices.DeleteFunc(hold.ByKind(hold.Blocking(holds)), func(group hold.Group) bool {
 		return group.Holds[0].Acceptable || reason.Of(group.Code).Question
 	})
 	if len(groups) != 1 {

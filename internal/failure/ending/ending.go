@@ -16,8 +16,8 @@ func Effect(r position.Request, m *manifest.Manifest, p position.Position) strin
 		return ""
 	}
 	if i := m.Intent; i != nil && (i.OperationID == r.OperationID || r.Command == position.CommandResume) {
-		if p.Reached >= position.ReachedOpened && p.Leading().Kind != "" {
-			return "the Goal has moved to " + p.Leading().Kind.Called() + ", and both stores are still to be verified"
+		if p.Reached >= position.StagePublished && p.AuthorityBinding().Kind != "" {
+			return "the Goal has moved to " + p.AuthorityBinding().Kind.Called() + ", and both stores are still to be verified"
 		}
 		return "the " + position.Noun(i.Command) + " is unfinished, and what it did so far is kept"
 	}

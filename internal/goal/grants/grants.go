@@ -87,7 +87,7 @@ func Plan(env *observe.Env, r position.Request) (digest authority.Digest, effect
 	if err != nil {
 		return digest, nil, err
 	}
-	standing := grants.Standing(r.Principal)
+	standing := grants.Current(r.Principal)
 	switch {
 	case r.Principal == owner:
 		return digest, nil, hold.Refuse(hold.KindRefused, "owner_grant",

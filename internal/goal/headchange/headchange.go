@@ -64,7 +64,7 @@ type Change struct {
 
 // Plan plans upgrade-head or rebind. It verifies the authority, records its head, and checks that package
 // coordination would accept the change. It writes nothing.
-func Plan(ctx context.Context, env *observe.Env, seen observe.Seen, r position.Request) (Change, error) {
+func Plan(ctx context.Context, env *observe.Env, seen observe.State, r position.Request) (Change, error) {
 	switch v := seen.Verdict; {
 	case v.Blocked:
 		refusal := hold.Refuse(hold.KindUnproved, v.Reason, "no store is the authority now: %s", v.Detail)
@@ -124,7 +124,7 @@ func planUpgradeHead(env *observe.Env, c Change, head authority.Head, r position
 }
 
 // planRebindHeadToStore plans the transaction that makes a migrated head name the store that now holds it.
-func planRebindHeadToStore(env *observe.Env, c Change, head authority.Head, seen observe.Seen) (Change, error) {
+func planRebindHeadToStore(env *observe.Env, c Change, head authority.Head, seen observe.State) (Change, error) {
 	m := seen.Snapshot.Manifest
 	identity := c.Store.Identity
 	switch {

@@ -45,7 +45,7 @@ func applyDamageToHealth(ctx context.Context, env *observe.Env, r position.Reque
 	if !diagnosis.IsDamaged(failure) || damage.Kind != s.Verdict.Kind || !h.Live || h.Answer == No {
 		return
 	}
-	live := observe.Seen{Observation: s.Observation, Verdict: s.Observation.Authority()}.Authority()
+	live := observe.State{Observation: s.Observation, Verdict: s.Observation.Authority()}.Authority()
 	var report writable.Report
 	if head, err := env.LoadHead(ctx, side.QuickReadRef(env.Goal(), live)); err == nil {
 		report, _ = writable.Check(ctx, env.Goal(), live, head) // after an error, nothing more is known
@@ -68,7 +68,7 @@ func SummarizeAfterFailure(s Status, h Health, failure *hold.Refusal) string {
 	case s.Nothing:
 		return "the Goal's state is unknown"
 	case h.Answer == Unknown && h.Live && onlyLacksLoopX:
-		return "the Goal is in " + s.Position.Leading().Kind.Called() +
+		return "the Goal is in " + s.Position.AuthorityBinding().Kind.Called() +
 			" and is not frozen (not checked with LoopX: " + h.Cause + ")"
 	case h.Reason == statename.FenceLost && h.Agents == position.AgentsWork:
 		return "agents can write to " + h.goal + ", but its migration is not closed"

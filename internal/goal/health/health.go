@@ -99,7 +99,7 @@ func FromState(goal string, p position.Position) Health {
 	case h.Agents == position.AgentsUnknown:
 		h.Answer = Unknown
 		h.Summary = "this host cannot tell whether agents can write " + goal
-	case p.Leads == position.EndOther:
+	case p.Leads == position.RoleOther:
 		h.Answer = Unknown
 		h.Summary = "agents can write " + goal + ", in a third store"
 	default:
@@ -115,18 +115,18 @@ func FromState(goal string, p position.Position) Health {
 	case hold.CommitsMissing, statename.HandedOver, statename.FenceLost, statename.RecordMissing,
 		statename.RecordUnreadable, statename.RecordOutdated:
 		reason = state
-		found = p.Means()
+		found = p.Describe()
 	}
 	if p.Row().ID == statename.AuthorityUnreachable {
-		found = p.Means()
+		found = p.Describe()
 	}
 	if reason == "" && p.Row().ID == statename.StoreDamaged {
 		reason = "store_damaged"
-		found = p.Means()
+		found = p.Describe()
 	}
 	if reason == "" {
 		reason = "authority_closed"
-		found = p.Means()
+		found = p.Describe()
 	}
 	h.Reason = reason
 	h.Cause = found
@@ -190,12 +190,12 @@ func (h *Health) markUnexamined(subject string, err error) {
 type examination struct {
 	*Status
 	env  *observe.Env
-	seen observe.Seen
+	seen observe.State
 }
 
 // examineHealth runs the health checks and updates s with their findings. freshReport is the result of a
 // LoopX check that the caller has just run, or nil.
-func examineHealth(ctx context.Context, env *observe.Env, s *Status, seen observe.Seen, freshReport *loopx.Report) {
+func examineHealth(ctx context.Context, env *observe.Env, s *Status, seen observe.State, freshReport *loopx.Report) {
 	x := examination{s, env, seen}
 	h := &s.Health
 	h.Running = lockfile.Running(env.Folder.OperatorLock())
@@ -285,7 +285,7 @@ func (x examination) markWritesBlocked(f writable.Finding) {
 	h.err = hold.Refuse(hold.KindUnproved, f.Code, "%s", f.Cause)
 	x.suggestNextStep(f.Remedy, position.Request{Command: "status"})
 	last := len(x.Next) - 1 // move the new step to the front: the obstacle would stop the others too
-	x.Next = append([]position.Way{x.Next[last]}, x.Next[:last]...)
+	x.Next = append([]position.NextStep{x.Next[last]}, x.Next[:last]...)
 }
 
 // suggestNextStep adds a step to Status.Next. The operator first does what remedy says, and then runs
@@ -298,7 +298,7 @@ func (x examination) suggestNextStep(remedy string, nextCommand position.Request
 		x.Next = nil
 	}
 	if len(x.Next) > 2 { // freeze is only a slower form of cutover, whereas abort has no substitute
-		x.Next = slices.DeleteFunc(x.Next, func(w position.Way) bool { return w.Do.Command == position.CommandFreeze })
+		x.Next = slices.DeleteFunc(x.Next, func(w position.NextStep) bool { return w.Do.Command == position.CommandFreeze })
 	}
 	x.Next = append(x.Next[:min(2, len(x.Next))], step)
 	x.Idle = false
@@ -325,11 +325,11 @@ func (x examination) warnOfStuckLocks() {
 
 func (x examination) warnOfRetiredStoreWrites() {
 	h := &x.Health
-	for _, trip := range x.Tripped {
-		h.warn(hold.RetiredWritten, "a retired store was written to: "+trip.Detail)
+	for _, violation := range x.Tripped {
+		h.warn(hold.RetiredWritten, "a retired store was written to: "+violation.Detail)
 		if h.err == nil {
 			h.err = hold.Refuse(hold.KindRefused, hold.RetiredWritten,
-				"a retired store was written to: %s", trip.Detail)
+				"a retired store was written to: %s", violation.Detail)
 		}
 	}
 }

@@ -74,6 +74,6 @@ func (x examination) reportHiddenStore(hidden *hiddenstore.Store) {
 	x.Health = Health{Agents: position.AgentsNothing, goal: x.Health.goal}
 	x.Health.downgradeAnswer(No, code, hidden.Cause())
 	x.Health.err = hold.Refuse(hold.KindUnproved, code, "%s", hidden.Cause())
-	x.Next = []position.Way{x.Position.Remedy(hidden.Remedy(), position.Request{Command: "status"})}
+	x.Next = []position.NextStep{x.Position.Remedy(hidden.Remedy(), position.Request{Command: "status"})}
 	x.Idle = false
 }

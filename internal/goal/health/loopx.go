@@ -98,7 +98,7 @@ func isLoopXKnownIncompatible(known *loopx.Report) bool {
 
 // suggestLoopXFix names the next step for a LoopX that cannot work on the Goal.
 func (x examination) suggestLoopXFix(report *loopx.Report, recheck position.Request) {
-	steps := x.Position.Ways()
+	steps := x.Position.NextSteps()
 	if report.Reason == loopx.LegacyReadOnly || report.Reason == loopx.JournalOutdated {
 		x.Next = steps // suggest the usual migration, which solves these problems
 		return
@@ -126,7 +126,7 @@ func (x examination) suggestLoopXFix(report *loopx.Report, recheck position.Requ
 		need = "correct what LoopX reports; the hook takes passwords only from ~/.pgpass"
 	}
 	x.suggestNextStep(need, recheck)
-	i := slices.IndexFunc(steps, func(w position.Way) bool { return w.Do.Command == position.CommandRollback })
+	i := slices.IndexFunc(steps, func(w position.NextStep) bool { return w.Do.Command == position.CommandRollback })
 	if i >= 0 && len(x.Next) == 1 {
 		x.Next = append(x.Next, steps[i])
 	}

@@ -25,7 +25,7 @@ import (
 func LookUpLoopXCompatibility(
 	ctx context.Context,
 	env *observe.Env,
-	seen observe.Seen,
+	seen observe.State,
 	head authority.Canonical,
 ) *loopx.Report {
 	c, err := env.FindLoopX(ctx)
@@ -151,7 +151,7 @@ func RunLoopXCheck(ctx context.Context, env *observe.Env) (*loopx.Report, error)
 	return report, nil
 }
 
-func testLoopXReadsGoal(ctx context.Context, env *observe.Env, c check.Checker, seen observe.Seen) *loopx.Report {
+func testLoopXReadsGoal(ctx context.Context, env *observe.Env, c check.Checker, seen observe.State) *loopx.Report {
 	m := seen.Snapshot.Manifest
 	problem, unread := c.Current(ctx, seen.Authority(), seen.Observation)
 	switch {
@@ -184,7 +184,7 @@ func areLocksBusy(env *observe.Env) bool {
 
 // changedByOtherCommand reports whether another loopx-migrate command is running, or has changed the selector
 // or the manifest since oldState was read. If LoopX was refused, that command may be the reason.
-func changedByOtherCommand(ctx context.Context, env *observe.Env, oldState observe.Seen) bool {
+func changedByOtherCommand(ctx context.Context, env *observe.Env, oldState observe.State) bool {
 	if lockfile.Running(env.Folder.OperatorLock()).PID != 0 {
 		return true
 	}
@@ -197,7 +197,7 @@ func changedByOtherCommand(ctx context.Context, env *observe.Env, oldState obser
 // returns nil if LoopX was not run or the result is inconclusive. Of failures, only a missing turn is
 // recorded, since any other may occur only in this user's environment. If LoopX may not be run, it
 // reports what the files alone show.
-func testLoopXCanWrite(ctx context.Context, env *observe.Env, seen observe.Seen) *loopx.Report {
+func testLoopXCanWrite(ctx context.Context, env *observe.Env, seen observe.State) *loopx.Report {
 	c, err := env.FindLoopX(ctx)
 	if err != nil || c.Release == "" || areLocksBusy(env) {
 		return nil

@@ -88,7 +88,7 @@ func reportReturnedServer(
 	name string,
 ) {
 	h := &s.Health
-	seen := observe.Seen{
+	seen := observe.State{
 		Observation: s.Observation,
 		Verdict:     s.Observation.Authority(),
 	}
@@ -123,16 +123,17 @@ func reportReturnedServer(
 
 // choicesForReturnedServer returns the commands that continue on this host and in the server. The server comes first
 // if it has all work and more, unless an interrupted command shows which one the owner has chosen.
-func choicesForReturnedServer(s *Status, server reconcile.GivenUpServer, compared reconcile.Comparison) []position.Way {
+func choicesForReturnedServer(s *Status, server reconcile.GivenUpServer,
+	compared reconcile.Comparison) []position.NextStep {
 	here := s.Position.Remedy("", position.Request{Command: position.CommandAdopt})
 	empty := server.Now.End.Cursor == 0 && server.Now.Fence == ""
 	if empty || server.CheckCanContinue(s.Manifest, s.Observation, s.State) != nil {
-		return []position.Way{here}
+		return []position.NextStep{here}
 	}
 	to := position.Target{Kind: server.Ref.Kind, Server: server.Ref.Server, Tenant: server.Tenant}
-	there := position.Way{Do: position.Request{Command: position.CommandAdopt, To: to}, Ends: to.Kind}
+	there := position.NextStep{Do: position.Request{Command: position.CommandAdopt, To: to}, Ends: to.Kind}
 	if s.Position.Row().ID == statename.AdoptInterrupted || compared.FavoursServer() && !server.IsClosedByAdoption() {
-		return []position.Way{there, here}
+		return []position.NextStep{there, here}
 	}
-	return []position.Way{here, there}
+	return []position.NextStep{here, there}
 }

@@ -51,7 +51,7 @@ func CheckHasAllWork(ctx context.Context, env *observe.Env, store manifest.Bindi
 }
 
 // findMissingWork returns a refusal if an observation shows that the authority may lack work, or nil.
-func findMissingWork(record position.Record, seen position.Sight, kind hold.Kind) *hold.Refusal {
+func findMissingWork(record position.LoadedManifest, seen position.Facts, kind hold.Kind) *hold.Refusal {
 	const remedy = "stop the agents, and let `adopt` compare the stores"
 	obstacle := hold.AsRefusal(position.Locate(record, seen).Refusal(position.Request{Command: position.CommandCutover}))
 	selected := seen.Selector.Selection
@@ -96,7 +96,7 @@ func missingCommitsError(commits string) *hold.Refusal {
 
 // RefuseIfWorkIsMissing keeps project from replacing what may be the last trace of that work. It does not refuse a
 // loss that only the state file shows, because project is how the owner accepts that.
-func RefuseIfWorkIsMissing(ctx context.Context, env *observe.Env) (next []position.Way, err error) {
+func RefuseIfWorkIsMissing(ctx context.Context, env *observe.Env) (next []position.NextStep, err error) {
 	record, seen, err := env.Observe(reconcile.WithBriefWaits(ctx))
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func RefuseIfWorkIsMissing(ctx context.Context, env *observe.Env) (next []positi
 		observe.IgnoreStoresBeingMoved(record, &seen)
 	}
 	if missing := findMissingWork(record, seen, hold.KindRefused); missing != nil {
-		return position.Locate(record, seen).Ways(), missing
+		return position.Locate(record, seen).NextSteps(), missing
 	}
 	return nil, nil
 }

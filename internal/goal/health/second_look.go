@@ -24,7 +24,8 @@ import (
 // takeSecondLook corrects a failing status if its findings depend on this shell. The Goal's state is then derived again
 // from a server that could not be read, so that nothing remains of what was learnt from it. The exit status and the
 // reason code stay, since a monitor may depend on them.
-func takeSecondLook(ctx context.Context, env *observe.Env, s *Status, record position.Record, seen position.Sight) {
+func takeSecondLook(ctx context.Context, env *observe.Env,
+	s *Status, record position.LoadedManifest, seen position.Facts) {
 	if s.Health.err == nil {
 		return
 	}
@@ -49,7 +50,7 @@ func takeSecondLook(ctx context.Context, env *observe.Env, s *Status, record pos
 		h.Agents = position.AgentsUnknown
 		h.Summary = "this command cannot tell whether agents can work on " + h.goal
 	}
-	if p.Row().ID != statename.AuthorityUnreachable && !strings.Contains(p.Means(), look.Err.Cause) {
+	if p.Row().ID != statename.AuthorityUnreachable && !strings.Contains(p.Describe(), look.Err.Cause) {
 		h.warn("", look.Err.Cause)
 	}
 	h.Reason = first.Reason
@@ -65,10 +66,10 @@ func takeSecondLook(ctx context.Context, env *observe.Env, s *Status, record pos
 		Position:    p,
 		Verdict:     p.Authority,
 		State:       p.State(),
-		Next:        []position.Way{p.Remedy(look.Err.Remedy, position.Request{Command: "status"})},
+		Next:        []position.NextStep{p.Remedy(look.Err.Remedy, position.Request{Command: "status"})},
 	}
 	if p.Row().ID == statename.AuthorityUnreachable { // it knows whether a command must be resumed
-		s.Next = p.Ways()[:1]
+		s.Next = p.NextSteps()[:1]
 	}
 }
 
@@ -81,7 +82,7 @@ func findSymptom(ctx context.Context, env *observe.Env, s *Status) (symptom reco
 	if strings.Contains(s.Health.Cause, capability.ReadOnlyObstacle) {
 		symptom.Cause.Condition = diagnosis.ReadOnly
 	}
-	live := observe.Seen{Observation: s.Observation, Verdict: s.Verdict}.Authority()
+	live := observe.State{Observation: s.Observation, Verdict: s.Verdict}.Authority()
 	symptom.IsAbsentAt = func(url string) bool {
 		g := env.Goal()
 		g.Server = url
@@ -93,7 +94,7 @@ func findSymptom(ctx context.Context, env *observe.Env, s *Status) (symptom reco
 }
 
 // withUnreadServer returns the observation without anything that was read from the Goal's server.
-func withUnreadServer(record position.Record, seen position.Sight, shell *login.ShellError) position.Sight {
+func withUnreadServer(record position.LoadedManifest, seen position.Facts, shell *login.ShellError) position.Facts {
 	unread := &authority.Error{
 		Kind:   authority.KindPostgreSQL,
 		Verb:   "glance",
@@ -103,16 +104,16 @@ func withUnreadServer(record position.Record, seen position.Sight, shell *login.
 	}
 	a, b := record.Stores(seen.Observation)
 	if a.Tenant != "" {
-		seen.A = position.Glance{Where: position.WhereHome, Name: seen.A.Name, Err: unread}
+		seen.A = position.StoreStatus{Where: position.WhereHome, Name: seen.A.Name, Err: unread}
 	}
 	if b.Tenant != "" {
-		seen.B = position.Glance{Where: position.WhereHome, Name: seen.B.Name, Err: unread}
+		seen.B = position.StoreStatus{Where: position.WhereHome, Name: seen.B.Name, Err: unread}
 	}
 	if selected := seen.Selector.Selection; selected != nil && selected.TenantID != "" {
 		seen.Selected = ""
 		seen.SelectedErr = unread
 	}
-	seen.Server = position.Glance{}
+	seen.Server = position.StoreStatus{}
 	if a.Tenant != "" || b.Tenant != "" { // otherwise only local stores were compared
 		seen.Outdated = position.Outdated{}
 	}
@@ -150,18 +151,19 @@ func FindShellError(ctx context.Context, env *observe.Env, r position.Request, s
 
 // AdviseCorrectingShell returns the command itself, to be repeated in a corrected shell. If only the hook can log in,
 // it adds the way out that needs no operator.
-func AdviseCorrectingShell(env *observe.Env, r position.Request, s Status, shell *login.ShellError) []position.Way {
+func AdviseCorrectingShell(env *observe.Env, r position.Request,
+	s Status, shell *login.ShellError) []position.NextStep {
 	retry := s.Position.Remedy(shell.Remedy, r)
 	retry.Do.Accept = slices.DeleteFunc(slices.Clone(r.Accept), func(a manifest.Accepted) bool {
 		return hold.ByRecord(a.Hold)
 	})
-	if s.Position.Walk != position.WalkStanding && len(s.Next) > 0 {
+	if s.Position.Walk != position.NotInterrupted && len(s.Next) > 0 {
 		retry = s.Next[0]
 	}
 	selected := s.Observation.Selector.Selection
 	givesUp := r.Command == "restore" || reconcile.Accepts(r.Accept, reason.ServerLost)
 	if !shell.OnlyHookLogsIn || selected == nil || !givesUp && r.Command != position.CommandRollback {
-		return []position.Way{retry}
+		return []position.NextStep{retry}
 	}
 	const file = "last-backup.tar.gz"
 	need := "if no operator can log in again, stop the agents"
@@ -171,7 +173,7 @@ func AdviseCorrectingShell(env *observe.Env, r position.Request, s Status, shell
 	if !givesUp { // a wrong password is far likelier
 		need += "; docs/lost-server.md has the steps after this one"
 	}
-	steps := []position.Way{retry, s.Position.Remedy(need, position.Request{Command: "export", Backup: file})}
+	steps := []position.NextStep{retry, s.Position.Remedy(need, position.Request{Command: "export", Backup: file})}
 	if !givesUp {
 		return steps
 	}

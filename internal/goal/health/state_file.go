@@ -102,8 +102,8 @@ func (x examination) reportMissingStore() {
 	}
 	h.Evidence = append(h.Evidence, "the state file shows the revision "+string(h.Display.Elsewhere))
 	h.err = hold.Refuse(hold.KindUnproved, code, "%s", cause)
-	migrations := slices.DeleteFunc(x.Position.Ways(),
-		func(w position.Way) bool { return w.Do.Command != position.CommandCutover })
+	migrations := slices.DeleteFunc(x.Position.NextSteps(),
+		func(w position.NextStep) bool { return w.Do.Command != position.CommandCutover })
 	for i := range migrations {
 		migrations[i].Need = "make sure that the store is gone for good, since this starts a new history"
 	}
@@ -113,7 +113,7 @@ func (x examination) reportMissingStore() {
 	const getInvitation = "get an invitation from the machine that has the store, if this is a clone"
 	join := x.Position.Remedy(getInvitation, position.Request{Command: commandJoin})
 	join.Ends = ""
-	x.Next = append([]position.Way{restore, join}, migrations...)
+	x.Next = append([]position.NextStep{restore, join}, migrations...)
 	x.Idle = false
 }
 

@@ -34,7 +34,7 @@ type Status struct {
 	// Nothing is set if no file of the Goal was found: its id may be mistyped.
 	Nothing bool
 	// Next lists the possible next commands, best first. Idle is set if all of them are optional.
-	Next []position.Way
+	Next []position.NextStep
 	Idle bool
 }
 
@@ -108,7 +108,7 @@ func buildStatusOnce(ctx context.Context, env *observe.Env, freshReport *loopx.R
 		s.Idle = false
 	}
 	if running != "" { // any other command would only wait for the running one
-		s.Next = []position.Way{s.Position.Remedy("", position.Request{Command: "status"})}
+		s.Next = []position.NextStep{s.Position.Remedy("", position.Request{Command: "status"})}
 		s.Idle = false
 	}
 	return s, err
@@ -118,8 +118,8 @@ func buildStatusOnce(ctx context.Context, env *observe.Env, freshReport *loopx.R
 func deriveStatus(
 	ctx context.Context,
 	env *observe.Env,
-	record position.Record,
-	seen position.Sight,
+	record position.LoadedManifest,
+	seen position.Facts,
 	freshReport *loopx.Report,
 ) (s Status, err error) {
 	p := position.Locate(record, seen)
@@ -130,7 +130,7 @@ func deriveStatus(
 		Position:    p,
 		Verdict:     p.Authority,
 		State:       p.State(),
-		Next:        p.Ways(),
+		Next:        p.NextSteps(),
 		Idle:        p.Row().Idle,
 	}
 	if s.Nothing, err = env.IsUnknownGoal(seen.Observation); s.Nothing {
@@ -146,7 +146,7 @@ func deriveStatus(
 		s.Tripped = slices.DeleteFunc(s.Tripped, func(t side.Violation) bool { return t.Where == seen.Outdated.Where })
 	}
 	if err == nil {
-		current := observe.Seen{
+		current := observe.State{
 			Snapshot:    manifest.Snapshot{Manifest: record.Manifest},
 			Observation: seen.Observation,
 			Verdict:     seen.Observation.Authority(),
@@ -169,18 +169,18 @@ func findWritesToRetiredStore(
 	env *observe.Env,
 	s *Status,
 	sourceErr error,
-) (trips []side.Violation, err error) {
+) (violations []side.Violation, err error) {
 	if _, isWrongShell := errors.AsType[*login.ShellError](sourceErr); isWrongShell {
 		return nil, nil
 	}
 	m := s.Manifest
 	if !errors.Is(sourceErr, reconcile.ErrLate) {
-		trips, err = env.Goal().FindViolations(ctx, m, false)
-	} else if m.Served() && m.Source.Tenant != "" {
+		violations, err = env.Goal().FindViolations(ctx, m, false)
+	} else if m.UsesServer() && m.Source.Tenant != "" {
 		err = sourceErr
 	}
 	if ctx.Err() != nil || !diagnosis.IsUnread(err) && !observe.IsOtherDatabase(err) {
-		return trips, err
+		return violations, err
 	}
 	remedy := ""
 	if m.Source.Tenant != "" && m.Phase == manifest.PhasePromoted {

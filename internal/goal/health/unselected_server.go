@@ -23,8 +23,8 @@ func takeSecondLookAtUnselectedServer(
 	env *observe.Env,
 	first Status,
 	firstErr error,
-	record position.Record,
-	seen position.Sight,
+	record position.LoadedManifest,
+	seen position.Facts,
 	freshReport *loopx.Report,
 ) (Status, error) {
 	m := record.Manifest
@@ -43,7 +43,7 @@ func takeSecondLookAtUnselectedServer(
 	s, err := deriveStatus(ctx, env, record, withUnreadServer(record, seen, look.Err), freshReport)
 	h := &s.Health
 	h.look = look
-	retry := []position.Way{s.Position.Remedy(look.Err.Remedy, position.Request{Command: "status"})}
+	retry := []position.NextStep{s.Position.Remedy(look.Err.Remedy, position.Request{Command: "status"})}
 	switch {
 	case failure != nil && h.err == nil:
 		h.failBecauseOfShell(hold.AsRefusal(failure), look.Err)
@@ -51,7 +51,7 @@ func takeSecondLookAtUnselectedServer(
 		s.Idle = false
 	case isMovingWithServer(m): // in this shell, even an abort would not reach the server
 		s.Next = retry
-		if !strings.Contains(s.Position.Means(), look.Err.Cause) {
+		if !strings.Contains(s.Position.Describe(), look.Err.Cause) {
 			h.warn("", look.Err.Cause)
 		}
 	case needsServer:
@@ -69,18 +69,18 @@ func (h *Health) failBecauseOfShell(first *hold.Refusal, shell *login.ShellError
 
 // isMovingWithServer reports whether a move from or to PostgreSQL is unfinished. m may be nil.
 func isMovingWithServer(m *manifest.Manifest) bool {
-	return m.Served() && (m.Intent != nil || !m.Phase.Closed() && m.Phase != manifest.PhasePromoted)
+	return m.UsesServer() && (m.Intent != nil || !m.Phase.Closed() && m.Phase != manifest.PhasePromoted)
 }
 
 func canRollBackIntoServer(m *manifest.Manifest) bool {
-	return m.Served() && m.Source.Tenant != "" && m.Phase == manifest.PhasePromoted && !m.Final()
+	return m.UsesServer() && m.Source.Tenant != "" && m.Phase == manifest.PhasePromoted && !m.Final()
 }
 
 func isServerAsRecorded(m *manifest.Manifest, p position.Position) bool {
 	if m.Source.Tenant != "" {
-		return p.A.How == position.HowBound
+		return p.A.How == position.StoreMatches
 	}
-	return p.B.How == position.HowBound
+	return p.B.How == position.StoreMatches
 }
 
 // usesRecordedServer reports whether a command needs the database that the Goal has recorded. A new move may lead into

@@ -52,9 +52,9 @@ func (env *Env) Goal() *side.Goal {
 	}
 }
 
-// Seen is the Goal's state at one moment: its manifest, its selector and fences, and which store
+// State is the Goal's state at one moment: its manifest, its selector and fences, and which store
 // they make the authority.
-type Seen struct {
+type State struct {
 	Snapshot    manifest.Snapshot
 	closedIDs   []string // ids of earlier migrations
 	Observation fence.Observation
@@ -62,24 +62,24 @@ type Seen struct {
 }
 
 // ReadAuthority reads the Goal's current state. It changes nothing.
-func (env *Env) ReadAuthority(ctx context.Context) (Seen, error) {
+func (env *Env) ReadAuthority(ctx context.Context) (State, error) {
 	snap, err := env.Folder.Load()
 	if err != nil {
-		return Seen{}, err
+		return State{}, err
 	}
 	closed, err := env.Folder.Closed()
 	if err != nil {
-		return Seen{}, err
+		return State{}, err
 	}
 	o, err := env.Goal().Observe(ctx)
-	return Seen{Snapshot: snap, closedIDs: closed, Observation: o, Verdict: o.Authority()}, err
+	return State{Snapshot: snap, closedIDs: closed, Observation: o, Verdict: o.Authority()}, err
 }
 
 // ClosedMigrationIDs returns the ids of earlier migrations. It is no method, because those of Seen are public.
-func ClosedMigrationIDs(seen Seen) []string { return seen.closedIDs }
+func ClosedMigrationIDs(seen State) []string { return seen.closedIDs }
 
 // Authority identifies the store that takes writes, in the form that the manifest records.
-func (seen Seen) Authority() manifest.Binding {
+func (seen State) Authority() manifest.Binding {
 	live := manifest.Binding{Kind: seen.Verdict.Kind, Identity: seen.Verdict.Identity}
 	if s := seen.Observation.Selector.Selection; s != nil {
 		live.Tenant = s.TenantID
@@ -101,13 +101,13 @@ func (env *Env) CheckFrozenHasManifest(m *manifest.Manifest) error {
 }
 
 // AuthorityTraits returns the traits of the store that is the authority.
-func (env *Env) AuthorityTraits(seen Seen) side.StoreTraits {
+func (env *Env) AuthorityTraits(seen State) side.StoreTraits {
 	return env.Goal().Endpoint(&manifest.Manifest{Source: seen.Authority()}, side.Source).Traits()
 }
 
 // InStore reports whether the authority is a journal or a database. It is false for Markdown files
 // and when there is no authority.
-func (env *Env) InStore(seen Seen) bool {
+func (env *Env) InStore(seen State) bool {
 	return !seen.Verdict.Blocked && !env.AuthorityTraits(seen).IsMarkdown
 }
 
@@ -122,7 +122,7 @@ func (env *Env) LoadHead(ctx context.Context, ref side.Ref) (authority.Head, err
 func LoadCommit(
 	ctx context.Context,
 	g *side.Goal,
-	seen Seen,
+	seen State,
 	head authority.Head,
 	cursor authority.Cursor,
 ) (at authority.Head, err error) {

@@ -45,8 +45,8 @@ func (env *Env) FindDamageAfterCommand(
 	ctx context.Context,
 	executedCommand string,
 	failure error,
-	record position.Record,
-	seen *position.Sight,
+	record position.LoadedManifest,
+	seen *position.Facts,
 ) {
 	// The marker is only a hint for status, so a failure to write it does not fail the command.
 	if failure == nil && executedCommand == position.CommandAdopt {
@@ -66,17 +66,17 @@ func (env *Env) FindDamageAfterCommand(
 
 // shouldVerifyInFull reports whether to read the stores in full. Reading only the newest commit
 // misses damage in older rows.
-func (env *Env) shouldVerifyInFull(ctx context.Context, record position.Record, seen position.Sight) bool {
+func (env *Env) shouldVerifyInFull(ctx context.Context, record position.LoadedManifest, seen position.Facts) bool {
 	p := position.Locate(record, seen)
 	m := record.Manifest
-	isMigrating := m != nil && p.Leg != position.LegNone && p.Reached < position.ReachedSettled
+	isMigrating := m != nil && p.Leg != position.NoDirection && p.Reached < position.StageFinished
 	isDamage := diagnosis.IsDamaged
 	if seen.Selector.Frozen != nil {
 		isDamage = diagnosis.IsDamagedWhileFrozen
 	}
 	switch running := lockfile.Running(env.Folder.OperatorLock()).PID; {
-	case p.A.How == position.HowAway && !isDamage(seen.A.Err),
-		p.B.How == position.HowAway && !isDamage(seen.B.Err):
+	case p.A.How == position.StoreUnreachable && !isDamage(seen.A.Err),
+		p.B.How == position.StoreUnreachable && !isDamage(seen.B.Err):
 		return false
 	case isDamage(seen.A.Err), isDamage(seen.B.Err), p.Incident, reconcile.Suspect(ctx, env.Goal()):
 		return true
@@ -102,7 +102,7 @@ func (env *Env) isSmallDamagedJournal(ctx context.Context) bool {
 
 // FindDamage verifies the stores if shouldVerifyInFull says so, and reports whether it did. It updates *seen
 // with which stores are damaged and how much adopt could repair.
-func (env *Env) FindDamage(ctx context.Context, record position.Record, seen *position.Sight) bool {
+func (env *Env) FindDamage(ctx context.Context, record position.LoadedManifest, seen *position.Facts) bool {
 	a, b := record.Stores(seen.Observation)
 	seen.A.Verified = reconcile.Traits(env.Goal(), a.Kind).IsMarkdown // Markdown files are always read in full
 	if !env.shouldVerifyInFull(ctx, record, *seen) {
@@ -112,13 +112,13 @@ func (env *Env) FindDamage(ctx context.Context, record position.Record, seen *po
 	m := record.Manifest
 	g.Watch = nil
 	copies, err := reconcile.Local(ctx, g, m, seen.Observation)
-	stores := map[*position.Glance]manifest.Binding{&seen.A: a, &seen.B: b}
-	for glance, bound := range stores {
-		if err == nil && bound.Tenant != "" && glance.End.Cursor > 0 {
-			bound.Identity = ""
+	stores := map[*position.StoreStatus]manifest.Binding{&seen.A: a, &seen.B: b}
+	for glance, recorded := range stores {
+		if err == nil && recorded.Tenant != "" && glance.End.Cursor > 0 {
+			recorded.Identity = ""
 			var served reconcile.Copy
-			served, err = reconcile.Examine(ctx, g, g.Live(bound, side.AccessReadOnly))
-			served.Selected = seen.Authority().Kind == bound.Kind
+			served, err = reconcile.Examine(ctx, g, g.Live(recorded, side.AccessReadOnly))
+			served.Selected = seen.Authority().Kind == recorded.Kind
 			copies = append(copies, served)
 		}
 	}

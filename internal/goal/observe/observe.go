@@ -28,8 +28,8 @@ func (env *Env) ReadState(ctx context.Context) (position.Position, error) {
 }
 
 // Observe gathers, at one moment, the facts from which position.Locate derives the Goal's state.
-func (env *Env) Observe(ctx context.Context) (record position.Record, seen position.Sight, err error) {
-	seen, err = moment.Read(ctx, env.Place, moment.BriefWait, func(ctx context.Context) (s position.Sight, err error) {
+func (env *Env) Observe(ctx context.Context) (record position.LoadedManifest, seen position.Facts, err error) {
+	seen, err = moment.Read(ctx, env.Place, moment.BriefWait, func(ctx context.Context) (s position.Facts, err error) {
 		record, s, err = env.observeOnce(ctx)
 		return s, err
 	})
@@ -37,21 +37,21 @@ func (env *Env) Observe(ctx context.Context) (record position.Record, seen posit
 }
 
 // observeOnce reads the manifest, the selector, the fences and the newest commit of each store.
-func (env *Env) observeOnce(ctx context.Context) (position.Record, position.Sight, error) {
+func (env *Env) observeOnce(ctx context.Context) (position.LoadedManifest, position.Facts, error) {
 	snap, err := env.Folder.Load()
 	if _, newer := errors.AsType[*versioned.NewerError](err); newer {
-		return position.Record{}, position.Sight{}, err
+		return position.LoadedManifest{}, position.Facts{}, err
 	}
-	record := position.Record{Manifest: snap.Manifest, Err: err}
+	record := position.LoadedManifest{Manifest: snap.Manifest, Err: err}
 	if err != nil {
 		record.Manifest = nil
 	}
 	g := env.Goal()
 	o, err := g.Observe(ctx)
 	if err != nil {
-		return record, position.Sight{}, err
+		return record, position.Facts{}, err
 	}
-	seen := position.Sight{Observation: o}
+	seen := position.Facts{Observation: o}
 	// A service of release 0.4.0 recorded its last commit only in its audit trail. Copy that commit to
 	// seen.json, so that its loss is noticed. An error is ignored, because status must work on a read-only
 	// disk.
@@ -73,11 +73,11 @@ func (env *Env) observeOnce(ctx context.Context) (position.Record, position.Sigh
 	}
 	// Read second, so that a copy in progress never looks longer than its source.
 	seen.A = observe(m, side.Source, m.Source)
-	if there := side.LocateInServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
+	if there := side.LocateInServer(g, record.Manifest); !m.UsesServer() && there.Tenant != "" {
 		seen.Server = observe(&manifest.Manifest{Source: there}, side.Source, there)
 		env.classifyServerCopy(g, there, &seen)
 	}
-	for _, store := range []*position.Glance{&seen.A, &seen.B, &seen.Server} {
+	for _, store := range []*position.StoreStatus{&seen.A, &seen.B, &seen.Server} {
 		env.discountGivenUpRows(store, o)
 		if store.Superseded && store.Fence != "" && env.hasHandedOverSinceTakeover(store.Lead) {
 			store.Superseded = false
@@ -96,10 +96,10 @@ func (env *Env) observeOnce(ctx context.Context) (position.Record, position.Sigh
 }
 
 // classifyServerCopy decides what the configured server's copy means for a Goal whose manifest names no server.
-func (env *Env) classifyServerCopy(g *side.Goal, there manifest.Binding, seen *position.Sight) {
+func (env *Env) classifyServerCopy(g *side.Goal, there manifest.Binding, seen *position.Facts) {
 	// Ignore a server that was given up and has come back under another address.
 	if records.IsLostIdentity(env.Folder, seen.Server.Identity, there.Tenant) {
-		seen.Server = position.Glance{}
+		seen.Server = position.StoreStatus{}
 	} else if seen.Server.Fence == "" {
 		seen.Join = position.Target{
 			Kind:   there.Kind,
@@ -111,7 +111,7 @@ func (env *Env) classifyServerCopy(g *side.Goal, there manifest.Binding, seen *p
 
 // discountGivenUpRows reports a server's fenced rows like quarantined ones if the owner has given them up, so that
 // their cursor is not compared with the authority's.
-func (env *Env) discountGivenUpRows(store *position.Glance, o fence.Observation) {
+func (env *Env) discountGivenUpRows(store *position.StoreStatus, o fence.Observation) {
 	if store.Lead == "" || store.End.Cursor == 0 || store.Identity == o.Authority().Identity {
 		return
 	}
@@ -133,14 +133,14 @@ func (env *Env) SuggestedMigration(live manifest.Binding) position.Request {
 
 // toPositionObservation converts an observation of a store into the form that position.Locate
 // takes.
-func toPositionObservation(s side.StoreStatus, b manifest.Binding) position.Glance {
+func toPositionObservation(s side.StoreStatus, b manifest.Binding) position.StoreStatus {
 	places := map[side.Location]position.Where{
 		side.DefaultLocation: position.WhereHome,
 		side.Staged:          position.WhereStaged,
 		side.Retired:         position.WhereAside,
 		side.Quarantine:      position.WhereAside,
 	}
-	g := position.Glance{
+	g := position.StoreStatus{
 		Where:      position.WhereNowhere,
 		Name:       s.Name,
 		Asked:      s.Asked,
@@ -173,7 +173,7 @@ func toPositionObservation(s side.StoreStatus, b manifest.Binding) position.Glan
 }
 
 // storeObserver queries one end of a migration. b is that end's binding.
-type storeObserver func(m *manifest.Manifest, end side.Role, b manifest.Binding) position.Glance
+type storeObserver func(m *manifest.Manifest, role side.Role, b manifest.Binding) position.StoreStatus
 
 // newStoreObserver returns an observer that waits only briefly for a server that the Goal has left, if the command
 // allows that. current may be nil.
@@ -181,15 +181,15 @@ func newStoreObserver(
 	ctx context.Context,
 	g *side.Goal,
 	current *manifest.Manifest,
-	seen position.Sight,
+	seen position.Facts,
 ) storeObserver {
-	return func(m *manifest.Manifest, end side.Role, b manifest.Binding) position.Glance {
+	return func(m *manifest.Manifest, role side.Role, b manifest.Binding) position.StoreStatus {
 		if b.Tenant == "" || !reconcile.HasBriefWaits(ctx) || !isIndependentOfServers(g, current, seen) {
-			return toPositionObservation(g.LocateStore(ctx, m, end), b)
+			return toPositionObservation(g.LocateStore(ctx, m, role), b)
 		}
 		var found side.StoreStatus
 		err := reconcile.AskBriefly(ctx, g.Live(b, side.AccessReadOnly).Server, func(ctx context.Context) error {
-			found = g.LocateStore(ctx, m, end)
+			found = g.LocateStore(ctx, m, role)
 			return found.Err
 		})
 		found.Err = err
@@ -199,13 +199,13 @@ func newStoreObserver(
 
 // isIndependentOfServers reports whether the Goal has left PostgreSQL for a local store, and no recovery is due that
 // would need the server's answer.
-func isIndependentOfServers(g *side.Goal, m *manifest.Manifest, seen position.Sight) bool {
+func isIndependentOfServers(g *side.Goal, m *manifest.Manifest, seen position.Facts) bool {
 	selected := seen.Selector.Selection
 	isInServer := selected != nil && selected.TenantID != ""
 	if isInServer || seen.Authority().Blocked || seen.Copied || seen.Adopting || seen.Transfer != "" {
 		return false
 	}
-	if m.Served() {
+	if m.UsesServer() {
 		return reconcile.HasLeftServer(m)
 	}
 	return reconcile.HasLeftACopy(g, m) || records.MayBeLostAddress(g.Folder, g.Server)

@@ -23,23 +23,23 @@ type storeComparison struct {
 	g     *side.Goal
 	m     *manifest.Manifest // may be nil
 	ends  *manifest.Manifest // its source and target are the stores A and B of the observation
-	seen  position.Sight
+	seen  position.Facts
 	state position.Position
 }
 
 // findOutdatedStore returns the zero value if the rule holds.
 func (c storeComparison) findOutdatedStore(ctx context.Context) (position.Outdated, error) {
-	end := c.state.Continues()
-	if end == position.EndNone {
+	role := c.state.Continues()
+	if role == position.RoleNone {
 		return position.Outdated{}, nil
 	}
-	later, err := c.findWorkMissingFrom(ctx, end)
-	if later != nil && end == position.EndA && c.resumeSelectsTarget() {
-		end = position.EndB
-		later, err = c.findWorkMissingFrom(ctx, end)
+	later, err := c.findWorkMissingFrom(ctx, role)
+	if later != nil && role == position.RoleSource && c.resumeSelectsTarget() {
+		role = position.RoleTarget
+		later, err = c.findWorkMissingFrom(ctx, role)
 	}
 	if later != nil {
-		return c.describeLaterWork(*later, end), nil
+		return c.describeLaterWork(*later, role), nil
 	}
 	return position.Outdated{Cause: c.describeMoveThatManifestLacks()}, err
 }
@@ -64,35 +64,35 @@ func (c storeComparison) describeMoveThatManifestLacks() string {
 	hasSourceTwice := c.seen.A.Where == position.WhereTwo
 
 	source, target := c.m.Source.Kind.Called(), c.m.Target.Kind.Called()
-	isBackInSource := c.state.Leads == position.EndA && (!isRollingBack || c.m.Phase == manifest.PhaseExported)
+	isBackInSource := c.state.Leads == position.RoleSource && (!isRollingBack || c.m.Phase == manifest.PhaseExported)
 	switch {
 	case (isRollingBack || hasTargetAside) && !isBackInSource && reconcile.PredatesRollback(c.g, c.m):
 		return "the rollback to " + source + " was finished, and older files were put back"
-	case hasSourceTwice && c.state.Leads != position.EndB && reconcile.PredatesPromotion(c.g, c.m):
+	case hasSourceTwice && c.state.Leads != position.RoleTarget && reconcile.PredatesPromotion(c.g, c.m):
 		return "the move to " + target + " was finished, and older files were put back"
-	case hasSourceTwice && c.state.Leads == position.EndA && c.m.Phase == manifest.PhaseVerified:
+	case hasSourceTwice && c.state.Leads == position.RoleSource && c.m.Phase == manifest.PhaseVerified:
 		return "the unfinished move to " + target + " had retired " + source +
 			", and the Goal is there again: LoopX moved it, or older files were put back"
 	}
 	return ""
 }
 
-func (c storeComparison) selectEnd(end position.End) (side.Endpoint, position.Glance) {
-	if end == position.EndB {
+func (c storeComparison) selectEnd(role position.Role) (side.Endpoint, position.StoreStatus) {
+	if role == position.RoleTarget {
 		return c.g.Endpoint(c.ends, side.Target), c.seen.B
 	}
 	return c.g.Endpoint(c.ends, side.Source), c.seen.A
 }
 
-func (c storeComparison) findWorkMissingFrom(ctx context.Context, end position.End) (*reconcile.LaterWork, error) {
-	store, now := c.selectEnd(end)
+func (c storeComparison) findWorkMissingFrom(ctx context.Context, role position.Role) (*reconcile.LaterWork, error) {
+	store, now := c.selectEnd(role)
 	others := slices.Concat(reconcile.ListLocalStores(c.g, c.m), c.listOpenServers())
 	switch {
 	case store.Traits().IsMarkdown:
 		return c.findWorkMissingFromMarkdown(ctx, others), nil
 	case !now.Asked || now.Err != nil:
 		return nil, nil // the store's own fault is reported, and no command opens it
-	case now.End.Cursor == 0 && c.state.Mends() == position.MendFence: // its rows are in the server's quarantine
+	case now.End.Cursor == 0 && c.state.NeededFix() == position.FixFence: // its rows are in the server's quarantine
 		return reconcile.FindWorkAfter(ctx, c.g, 0, "", others), nil
 	case now.End.Cursor == 0:
 		return nil, nil
@@ -105,7 +105,7 @@ func (c storeComparison) findWorkMissingFrom(ctx context.Context, end position.E
 }
 
 // locate prefers the default location if agents use it, since a backup may have left the store in two places.
-func (c storeComparison) locate(store side.Endpoint, now position.Glance) (side.Ref, error) {
+func (c storeComparison) locate(store side.Endpoint, now position.StoreStatus) (side.Ref, error) {
 	ref, err := store.Ref(side.DefaultLocation, side.AccessReadOnly)
 	if err != nil {
 		return ref, err
@@ -127,7 +127,7 @@ func (c storeComparison) findWorkMissingFromMarkdown(ctx context.Context, others
 		return reconcile.FindWorkAfter(ctx, c.g, imported, "", others)
 	case c.m != c.ends || c.m.Phase.Closed() || c.m.Fence == nil:
 		return nil
-	case c.state.Leads == position.EndA && reconcile.PredatesRollback(c.g, c.m):
+	case c.state.Leads == position.RoleSource && reconcile.PredatesRollback(c.g, c.m):
 		return nil // that rollback wrote the target's work into the files
 	}
 	return reconcile.FindWorkAfter(ctx, c.g, max(imported, c.seen.A.End.Cursor), c.m.Target.Identity, others)
@@ -136,7 +136,7 @@ func (c storeComparison) findWorkMissingFromMarkdown(ctx context.Context, others
 // listOpenServers returns the server if it takes writes and no other runtime root owns the Goal there. It has already
 // been asked, so a healthy Goal needs no further connection.
 func (c storeComparison) listOpenServers() (servers []side.Ref) {
-	add := func(b manifest.Binding, now position.Glance) {
+	add := func(b manifest.Binding, now position.StoreStatus) {
 		isOwn := now.Lead != "" && now.Lead == c.seen.Root.ID || now.Lead == "" && now.Identity == b.Identity
 		if b.Tenant != "" && isOwn && now.Err == nil && now.Fence == "" && now.End.Cursor > 0 {
 			servers = append(servers, c.g.Live(b, side.AccessReadOnly))
@@ -148,7 +148,7 @@ func (c storeComparison) listOpenServers() (servers []side.Ref) {
 	return servers
 }
 
-func (c storeComparison) describeLaterWork(later reconcile.LaterWork, end position.End) position.Outdated {
+func (c storeComparison) describeLaterWork(later reconcile.LaterWork, role position.Role) position.Outdated {
 	var found position.Outdated
 	name := later.Ref.Kind.Called()
 	if reconcile.InPlace(c.g, later.Ref) {
@@ -158,7 +158,7 @@ func (c storeComparison) describeLaterWork(later reconcile.LaterWork, end positi
 		name = "the quarantined copy"
 	}
 	outdated := c.ends.Source.Kind
-	if end == position.EndB {
+	if role == position.RoleTarget {
 		outdated = c.ends.Target.Kind
 	}
 	found.Cause = fmt.Sprintf("%s has work that is not in %s: %s after cursor %s",

@@ -36,20 +36,20 @@ func RunsMigrationSteps(command string) bool {
 // copies, locks or renames it. It discards what was observed of such a store. That is safe, because the
 // running command verifies the store, and no other command can act on it meanwhile. Observations of the
 // authority are always kept.
-func IgnoreStoresBeingMoved(record position.Record, seen *position.Sight) {
+func IgnoreStoresBeingMoved(record position.LoadedManifest, seen *position.Facts) {
 	if record.Manifest == nil || record.Manifest.Intent == nil {
 		return
 	}
 	seen.Outdated = position.Outdated{}
 	p := position.Locate(record, *seen)
-	suspect := func(s position.Spot) bool {
-		return s.Where == position.WhereNowhere || s.Where == position.WhereTwo || s.How != position.HowBound
+	suspect := func(s position.StoreState) bool {
+		return s.Where == position.WhereNowhere || s.Where == position.WhereTwo || s.How != position.StoreMatches
 	}
-	if p.Leads != position.EndA && p.Leads != position.EndOther && suspect(p.A) {
-		seen.A = position.Glance{Name: seen.A.Name}
+	if p.Leads != position.RoleSource && p.Leads != position.RoleOther && suspect(p.A) {
+		seen.A = position.StoreStatus{Name: seen.A.Name}
 	}
-	if p.Leads != position.EndB && suspect(p.B) {
-		seen.B = position.Glance{Name: seen.B.Name}
+	if p.Leads != position.RoleTarget && suspect(p.B) {
+		seen.B = position.StoreStatus{Name: seen.B.Name}
 	}
 }
 

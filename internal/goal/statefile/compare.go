@@ -61,7 +61,7 @@ func Compare(ctx context.Context, env *observe.Env) (*Displayed, error) {
 func CompareWithHead(
 	ctx context.Context,
 	env *observe.Env,
-	seen observe.Seen,
+	seen observe.State,
 	head authority.Head,
 ) (*Displayed, error) {
 	state, err := legacy.ReadState(env.Registration.StateFile)
@@ -105,7 +105,7 @@ func markdownSizeWarnings(g *side.Goal) []hold.Hold {
 
 // findStatusWarnings returns the warnings that status shows for a Goal in a journal or database. They report
 // work that was written to the Markdown files instead of the store, and obstacles to a rollback.
-func findStatusWarnings(ctx context.Context, g *side.Goal, seen observe.Seen, head authority.Head) []hold.Hold {
+func findStatusWarnings(ctx context.Context, g *side.Goal, seen observe.State, head authority.Head) []hold.Hold {
 	m := seen.Snapshot.Manifest
 	if m != nil && m.Intent != nil {
 		return nil // a command may be replacing the files
@@ -159,7 +159,7 @@ const ShowsOtherStore = "state_file_shows_store"
 func isWrittenByOtherStore(
 	ctx context.Context,
 	g *side.Goal,
-	seen observe.Seen,
+	seen observe.State,
 	state []byte,
 	head authority.Head,
 ) bool {
@@ -203,7 +203,7 @@ func isWrittenByOtherStore(
 func isShortenedFromLaterCommit(
 	ctx context.Context,
 	g *side.Goal,
-	seen observe.Seen,
+	seen observe.State,
 	state []byte,
 	head authority.Head,
 ) bool {
@@ -250,7 +250,7 @@ func isStateFileMalformed(state []byte) bool {
 
 // warningsDespiteStateFileError returns the warnings that do not depend on the state file, or err if
 // there are none.
-func warningsDespiteStateFileError(g *side.Goal, seen observe.Seen, err error) (*Displayed, error) {
+func warningsDespiteStateFileError(g *side.Goal, seen observe.State, err error) (*Displayed, error) {
 	found := findRollbackObstacles(g, seen.Snapshot.Manifest)
 	if limit, is := errors.AsType[*system.LimitError](err); is {
 		found = append(found, hold.Hold{

@@ -57,7 +57,7 @@ func readImportedValidations(env *observe.Env, m *manifest.Manifest) ([]validati
 // Releases up to 0.6.0 did not declare them.
 func recoverValidations(
 	env *observe.Env,
-	seen observe.Seen,
+	seen observe.State,
 	projection authority.Canonical,
 ) (recovered []validation.Command) {
 	saved, _ := readImportedValidations(env, seen.Snapshot.Manifest) // a damaged original leaves the command missing
@@ -80,7 +80,7 @@ func recoverValidations(
 }
 
 // renderWithRecoveredValidations renders the Todo sections as if the recovered commands were installed.
-func (d *Rendering) renderWithRecoveredValidations(env *observe.Env, seen observe.Seen) error {
+func (d *Rendering) renderWithRecoveredValidations(env *observe.Env, seen observe.State) error {
 	declared := map[string]bool{}
 	for _, v := range d.Before.Declarations() {
 		declared[v.Digest()] = true

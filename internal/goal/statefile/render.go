@@ -55,7 +55,7 @@ func Render(ctx context.Context, env *observe.Env) (d Rendering, err error) {
 }
 
 // renderOrRepairStateFile renders an earlier commit if no state file can show the head.
-func renderOrRepairStateFile(ctx context.Context, env *observe.Env, seen observe.Seen) (Rendering, error) {
+func renderOrRepairStateFile(ctx context.Context, env *observe.Env, seen observe.State) (Rendering, error) {
 	d, err := RenderFrom(ctx, env, seen, env.LoadHead)
 	if d.Unfit != nil {
 		return d.renderEarlierCommit(ctx, env, seen)
@@ -68,7 +68,7 @@ func renderOrRepairStateFile(ctx context.Context, env *observe.Env, seen observe
 func RenderFrom(
 	ctx context.Context,
 	env *observe.Env,
-	seen observe.Seen,
+	seen observe.State,
 	loadHead func(context.Context, side.Ref) (authority.Head, error),
 ) (d Rendering, err error) {
 	if seen.Verdict.Blocked {

@@ -98,7 +98,7 @@ func (u *UnfitValues) refuse() error {
 
 // renderEarlierCommit repairs a state file that cannot show the head, since LoopX gives no turn without a readable one.
 // It renders the commit that the file shows, or else a late one that it can show. It refuses if the file is sound.
-func (d Rendering) renderEarlierCommit(ctx context.Context, env *observe.Env, seen observe.Seen) (Rendering, error) {
+func (d Rendering) renderEarlierCommit(ctx context.Context, env *observe.Env, seen observe.State) (Rendering, error) {
 	var unread error
 	render := func(cursor authority.Cursor) (earlier Rendering, err error) {
 		earlier = d

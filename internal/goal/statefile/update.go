@@ -39,7 +39,7 @@ func (d Rendering) DigestContentToBeLost() string {
 
 // stateFileBackupPath returns the path for a backup of the state file, named after its content. A
 // Goal that LoopX itself moved to a store has no migration id, and uses a fixed folder name.
-func stateFileBackupPath(env *observe.Env, seen observe.Seen, files legacy.Files) string {
+func stateFileBackupPath(env *observe.Env, seen observe.State, files legacy.Files) string {
 	migration := "no-migration"
 	if m := seen.Snapshot.Manifest; m != nil {
 		migration = m.MigrationID

@@ -37,7 +37,7 @@ func ToStore(ctx context.Context, g *side.Goal, from, to side.Ref) (Result, erro
 		"store_identity": string(to.Identity),
 	}
 	there, err := g.Verify(ctx, to, nil, authority.Bookmark{})
-	if err == nil && there.Identity == to.Identity && bootstrap.Done(source.Lineage, there.Lineage) == nil {
+	if err == nil && there.Identity == to.Identity && bootstrap.CheckEqual(source.Lineage, there.Lineage) == nil {
 		return Result{"replayed", facts}, nil
 	}
 	return Result{"done", facts}, copyAndVerify(ctx, *g, from, to)
@@ -59,7 +59,7 @@ func copyAndVerify(ctx context.Context, g side.Goal, from, to side.Ref) error {
 	}
 	verified, err := g.Verify(ctx, to, nil, authority.Bookmark{})
 	if err == nil {
-		err = bootstrap.Done(copied, verified.Lineage)
+		err = bootstrap.CheckEqual(copied, verified.Lineage)
 	}
 	return unfinishedCopyError(err, "the copy in "+to.Kind.Called()+" was written but is not verified")
 }
@@ -97,7 +97,7 @@ func ToArchive(ctx context.Context, g *side.Goal, from side.Ref, path string, pi
 	})
 	if errors.Is(err, fs.ErrExist) {
 		status = "replayed"
-		seal, err = export.ProveArchive(ctx, path)
+		seal, err = export.VerifyFile(ctx, path)
 		end := seal.Lineage.End
 		isPlanned := end.Revision == pinned.Revision &&
 			end.Cursor == pinned.Cursor &&

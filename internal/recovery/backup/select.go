@@ -207,7 +207,7 @@ func (s *selection) selectRetainedArchive() error {
 			s.omitted.add("the record of the Goal's last migration cannot be read, so any receipts that a rollback kept are left out")
 			return nil //nolint:nilerr // the Markdown files are complete without it
 		}
-		archive = sealed.Body.BroughtBack()
+		archive = sealed.Body.RetainedArchive()
 	}
 	if archive == nil {
 		return nil

@@ -213,7 +213,7 @@ func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 // markdownCopy returns the Copy for writable Markdown files. Its history comes from the archive that their last
 // rollback left.
 func markdownCopy(ctx context.Context, g *side.Goal, m *manifest.Manifest) (c Copy, err error) {
-	kept := cmp.Or(findUnrecordedArchive(g, m), m.BroughtBack())
+	kept := cmp.Or(findUnrecordedArchive(g, m), m.RetainedArchive())
 	if m != nil && m.Rollback != nil && m.Rollback.Archive != nil {
 		kept = m.Rollback.Archive
 	}

@@ -68,7 +68,7 @@ func listServerMoves(g *side.Goal, current *manifest.Manifest) (moves []FormerSe
 	for _, m := range records.Manifests(g.Folder, current) {
 		rolledBack := m.Rollback != nil && !m.Rollback.RestoredAt.IsZero() // closing a manifest overwrites its phase
 		switch at := records.LastUsed(m); {
-		case !m.Served() || m.Promotion == nil:
+		case !m.UsesServer() || m.Promotion == nil:
 		case m.Source.Tenant != "" && !rolledBack:
 			add(m.Source, fenceid.Of(m.MigrationID), m.Source, at)
 		case m.Target.Tenant != "" && rolledBack:

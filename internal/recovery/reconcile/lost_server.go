@@ -150,7 +150,8 @@ func OwnsGoalIn(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool
 	if err != nil || copied || root.ID == "" {
 		return false
 	}
-	if m.Served() && (m.Target.Identity == store.Identity || m.Source.Identity == store.Identity) || isSwitchingListedServer(g, store) {
+	if m.UsesServer() && (m.Target.Identity == store.Identity || m.Source.Identity == store.Identity) ||
+		isSwitchingListedServer(g, store) {
 		return true
 	}
 	outcomes, _ := g.Folder.Outcomes() // an unreadable outcome is no evidence

@@ -50,7 +50,7 @@ func AskGivenUpServers(ctx context.Context, g *side.Goal, m *manifest.Manifest) 
 	if away, _ := record.Open(g.Folder); away != nil && away.Store.Tenant != "" { // an abort of the hand-over needs those rows
 		inUse = away.Store
 	}
-	returning := !m.Served() && isSwitchingListedServer(g, inUse)
+	returning := !m.UsesServer() && isSwitchingListedServer(g, inUse)
 	for _, server := range listed {
 		if server.Identity == inUse.Identity && server.Tenant == inUse.Tenant && !returning {
 			continue
@@ -139,7 +139,7 @@ func (s GivenUpServer) CheckCanContinue(m *manifest.Manifest, o fence.Observatio
 		return refuse(hold.LedElsewhere, "this runtime root does not own it there")
 	case state == record.HandedOver, fenceid.IsOfKind(s.Now.Fence, fenceid.HandOver):
 		return refuse("handed_over", "it was handed over, and may be live on another machine")
-	case m.Served(), selected != nil && selected.TenantID != "" && !s.IsSelected(o):
+	case m.UsesServer(), selected != nil && selected.TenantID != "" && !s.IsSelected(o):
 		return refuse("goal_in_server", "it has moved to a server or a service since")
 	case state == "unfinished", m != nil && !m.Phase.Closed() && m.Phase != manifest.PhasePromoted:
 		return refuse("wrong_phase", "a migration or another command is unfinished")

@@ -28,7 +28,7 @@ import (
 func Abort(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var open *record.Record
 	var accepted []manifest.Accepted
-	result, err := f.Once(ctx, r, cutover.Deed{
+	result, err := f.Once(ctx, r, cutover.Action{
 		Plan: func(ctx context.Context) (p cutover.Plan, err error) {
 			if open, err = record.Open(f.Folder); err != nil {
 				return p, err

@@ -52,7 +52,7 @@ func (x *restore) verifyStagedStore(ctx context.Context) (side.Verification, err
 	g, ref := x.f.Goal(), x.store
 	proof, err := g.VerifyCandidate(ctx, ref, nil)
 	if err == nil {
-		err = bootstrap.Done(x.history.Lineage, proof.Lineage)
+		err = bootstrap.CheckEqual(x.history.Lineage, proof.Lineage)
 	}
 	if err != nil || len(x.here.epochs) == 0 {
 		return proof, err

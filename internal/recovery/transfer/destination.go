@@ -77,7 +77,7 @@ func (d *destination) currentAuthority() manifest.Binding {
 	if d.server != nil {
 		return d.server.binding
 	}
-	return cutover.Seen{Observation: d.status.Observation, Verdict: d.status.Observation.Authority()}.Authority()
+	return cutover.State{Observation: d.status.Observation, Verdict: d.status.Observation.Authority()}.Authority()
 }
 
 // liveStore returns the selected store if it verifies and agents can write to it, or nil.
@@ -197,7 +197,7 @@ func (x *restore) checkNotInServer(ctx context.Context) error {
 	if d.lostServer, err = reconcile.FindLostServer(ctx, g, m, x.r.Accept); err != nil || d.lostServer != nil {
 		return err
 	}
-	selected, _ := position.Record{}.Stores(d.status.Observation)
+	selected, _ := position.LoadedManifest{}.Stores(d.status.Observation)
 	served := selected.Tenant != "" || registry.IsRemote(d.projectOrGlobalEntry()) || mayBeInServer(m)
 	if there := side.LocateInServer(g, m); !served && there.Tenant != "" {
 		now, err := x.f.Stores.Glance(ctx, g.Live(there, side.AccessReadOnly))
@@ -235,7 +235,7 @@ func (x *restore) confirmHandOverWithService(ctx context.Context) error {
 // step that involves one.
 func mayBeInServer(m *manifest.Manifest) bool {
 	switch {
-	case !m.Served():
+	case !m.UsesServer():
 		return false
 	case m.Phase.Closed():
 		return m.Source.Tenant != ""
@@ -266,7 +266,7 @@ func (x *restore) checkNotFrozen() error {
 	switch frozen := d.status.Observation.Selector.Frozen; {
 	case frozen == nil, d.handedOver != nil, d.lostServer != nil:
 	case frozen.From == authority.KindLegacy && d.entry != nil && d.state != nil,
-		d.status.Position.Record == position.RecordGood && !d.damaged && len(d.copies) > 0:
+		d.status.Position.Record == position.ManifestGood && !d.damaged && len(d.copies) > 0:
 		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is frozen by a migration, and its store is intact", x.goal.ID).
 			WithRemedy("finish or abort that migration; a restore is not needed to end the freeze")
 	}
@@ -320,7 +320,7 @@ func AfterRefusal(f *cutover.Flow, result cutover.Result) cutover.Result {
 		return result
 	}
 	result.Health, result.Agents = nil, position.AgentsNothing
-	result.Next = slices.DeleteFunc(result.Next, func(w cutover.Way) bool { return w.Do.Command != CommandRestore })
+	result.Next = slices.DeleteFunc(result.Next, func(w cutover.NextStep) bool { return w.Do.Command != CommandRestore })
 	return result
 }
 

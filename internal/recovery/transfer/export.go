@@ -65,9 +65,9 @@ func backUpOnce(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutove
 	case !r.Execute:
 		return f.PreviewCopy(r, plan)
 	}
-	err = cutover.Held(plan)
+	err = cutover.CheckHolds(plan)
 	if !moment.Of(ctx).IsRepeated() { // an overtaken backup follows the Goal into its new store
-		err = errors.Join(err, cutover.SamePlan(plan, r))
+		err = errors.Join(err, cutover.CheckSamePlan(plan, r))
 	}
 	if err != nil {
 		return cutover.Result{}, err
@@ -159,7 +159,7 @@ func exportResult(r *record.Record) cutover.Result {
 // abort removes it too.
 func rewriteLostHandOverFile(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var source exportSource
-	result, err := f.Once(ctx, r, cutover.Deed{
+	result, err := f.Once(ctx, r, cutover.Action{
 		Plan: func(ctx context.Context) (p cutover.Plan, err error) {
 			source, p, err = planBackup(ctx, f, r)
 			return p, err
@@ -193,7 +193,7 @@ func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source
 		return source, p, err
 	}
 	p = newPlan(f, r)
-	p.Target = cutover.PlanSide{Kind: kindBackup, Elsewhere: true, Place: cutover.Target{Path: r.Backup}.Place()}
+	p.Target = cutover.PlanSide{Kind: kindBackup, Elsewhere: true, Place: cutover.Target{Path: r.Backup}.LocationDigest()}
 	p.Source = cutover.PlanSide{Kind: source.Store.Kind, Tenant: source.Store.Tenant}
 	commits, to := "history", "to the file, and read it back"
 	if source.Store.Kind == authority.KindLegacy {

@@ -105,6 +105,6 @@ func (h *restorableHistory) Audit(ctx context.Context, from *authority.Bookmark,
 	if err != nil {
 		return lineage, err
 	}
-	h.refusal = cutover.Held(cutover.Plan{Holds: holds})
+	h.refusal = cutover.CheckHolds(cutover.Plan{Holds: holds})
 	return lineage, h.refusal
 }

@@ -59,7 +59,7 @@ func findSource(ctx context.Context, f *cutover.Flow, r cutover.Request) (s expo
 // findStore sets s.Store to the authority. If the selector or the writer fence no longer identifies one, it uses
 // the store on this host that contains the commits of all others.
 func (s *exportSource) findStore(ctx context.Context, f *cutover.Flow) error {
-	now, err := f.Look(ctx)
+	now, err := f.ReadState(ctx)
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (s *exportSource) findStore(ctx context.Context, f *cutover.Flow) error {
 
 // mostCompleteStore returns the local store that contains the commits of all others. It returns nil if the newest
 // commits may be elsewhere: in a server, in Markdown files, or in a store that is damaged or was moved aside.
-func mostCompleteStore(ctx context.Context, f *cutover.Flow, now cutover.Seen) (*reconcile.Copy, error) {
+func mostCompleteStore(ctx context.Context, f *cutover.Flow, now cutover.State) (*reconcile.Copy, error) {
 	o, m := now.Observation, now.Snapshot.Manifest
 	if selected := o.Selector.Selection; selected != nil && (selected.TenantID != "" || !slices.Contains(o.Stores(), selected.Provider)) {
 		return nil, nil
@@ -177,7 +177,7 @@ func newBackupSource(ctx context.Context, f *cutover.Flow, r *record.Record, los
 		return s, err
 	}
 	path := filepath.Join(f.Place.Root(), filepath.FromSlash(archive.Where))
-	if seal, err := export.ProveArchive(ctx, path); err == nil && seal.SHA256 == archive.SHA256 {
+	if seal, err := export.VerifyFile(ctx, path); err == nil && seal.SHA256 == archive.SHA256 {
 		s.Retained = archive
 	} else {
 		s.Omitted = append(s.Omitted, path+" is missing or damaged, so the receipts from before the Goal's rollback are left out")
@@ -191,5 +191,5 @@ func findRetainedArchive(m *manifest.Manifest) *manifest.Archive {
 	if m != nil && m.Phase == manifest.PhaseExported && m.Rollback != nil && m.Rollback.Archive != nil {
 		return m.Rollback.Archive
 	}
-	return m.BroughtBack()
+	return m.RetainedArchive()
 }

@@ -100,14 +100,14 @@ func (x *restore) compareWithServerCopy(c reconcile.Copy, owned bool) error {
 
 // findRecoveryOf returns the step that continues with a former server's copy. It returns nil if there is none, or if
 // the owner has chosen the backup's history.
-func (x *restore) findRecoveryOf(c reconcile.Copy) []cutover.Way {
+func (x *restore) findRecoveryOf(c reconcile.Copy) []cutover.NextStep {
 	d := &x.here
 	if x.choices.history || d.liveStore() != nil || d.handedOver != nil || c.Damaged || !reconcile.WasLeftByThisRoot(x.f.Goal(), d.status.Manifest, c) {
 		return nil
 	}
-	for _, step := range d.status.Position.Ways() {
+	for _, step := range d.status.Position.NextSteps() {
 		if step.Do.Command == cutover.CommandAdopt || step.Do.Command == cutover.CommandRollback && step.Ends == c.Ref.Kind {
-			return []cutover.Way{step}
+			return []cutover.NextStep{step}
 		}
 	}
 	return nil

@@ -61,7 +61,8 @@ func (m *machine) loseStore() {
 }
 
 func (m *machine) offersAdopt() bool {
-	return slices.ContainsFunc(m.status().Next, func(w cutover.Way) bool { return w.Do.Command == cutover.CommandAdopt })
+	return slices.ContainsFunc(m.status().Next,
+		func(w cutover.NextStep) bool { return w.Do.Command == cutover.CommandAdopt })
 }
 
 func (m leftServer) expectServerContinuesWith(t *testing.T, operations string) {

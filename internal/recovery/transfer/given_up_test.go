@@ -333,7 +333,7 @@ func TestAnAdoptionWithALossPrintsTheCommandThatUpdatesTheStateFile(t *testing.T
 	require.NoError(t, err)
 	adopted, err := m.goal().Execute(t.Context(), plan)
 	require.NoError(t, err)
-	if slices.ContainsFunc(m.status().Next, func(w cutover.Way) bool { return w.Do.Command == "join" }) {
+	if slices.ContainsFunc(m.status().Next, func(w cutover.NextStep) bool { return w.Do.Command == "join" }) {
 		t.Error("status blames another machine for this host's own lost store")
 	}
 	require.NoError(t, m.runRequest(adopted.Next[0].Do))

@@ -30,7 +30,7 @@ import (
 func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var source exportSource
 	id := recordID(fenceid.HandOver, f.Principal, r.OperationID)
-	result, err := f.Once(ctx, r, cutover.Deed{
+	result, err := f.Once(ctx, r, cutover.Action{
 		Found: func(ctx context.Context, op cutover.Operation) (*cutover.Result, error) {
 			_, result, err := finishIfRecorded(ctx, f, op, id)
 			return result, err
@@ -124,7 +124,8 @@ func checkHandOverAllowed(ctx context.Context, f *cutover.Flow) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(s.Position.Refusal(cutover.Request{Command: cutover.CommandCutover}), cutover.Unfinished(s.Manifest)); err != nil {
+	forbidden := s.Position.Refusal(cutover.Request{Command: cutover.CommandCutover})
+	if err := errors.Join(forbidden, cutover.CheckFinished(s.Manifest)); err != nil {
 		return err
 	}
 	switch m := s.Manifest; {
@@ -139,7 +140,7 @@ func checkHandOverAllowed(ctx context.Context, f *cutover.Flow) error {
 		return hold.Refuse(hold.KindRefused, "wrong_phase", "a migration of the Goal is open").
 			WithRemedy("finish or abort it first")
 	case !s.Position.Live():
-		return hold.Refuse(hold.KindRefused, "no_store_is_authority", "the Goal is not live: %s", s.Position.Means()).
+		return hold.Refuse(hold.KindRefused, "no_store_is_authority", "the Goal is not live: %s", s.Position.Describe()).
 			WithRemedy("follow `status` until the Goal takes writes again")
 	}
 	return nil

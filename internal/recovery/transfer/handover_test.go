@@ -126,7 +126,7 @@ func TestAFailedHandOverIsUndone(t *testing.T) {
 		expectRefusal(t, m.apply(goal, migrate.Request{Command: migrate.Export, Backup: file, HandOver: true}), want)
 		require.NoError(t, m.commit("after-"+want))
 		if left, _ := filepath.Glob(filepath.Join(filepath.Dir(file), ".*")); len(left) > 0 || !m.status().Position.Live() || want == "archive_exists" && read(t, file) != "mine" {
-			t.Errorf("%s: %v is left, and %s", want, left, m.status().Position.Means())
+			t.Errorf("%s: %v is left, and %s", want, left, m.status().Position.Describe())
 		}
 	}
 }
@@ -181,7 +181,7 @@ func TestAGoalInPostgreSQL_Slow(t *testing.T) {
 	require.NoError(t, m.runRequest(abort, "handed_over:5"))
 	require.NoError(t, m.direct(server, "taken-back"))
 	if s := m.status(); s.Position.Row().ID != "migrated" {
-		t.Fatalf("after the abort: %s", s.Position.Means())
+		t.Fatalf("after the abort: %s", s.Position.Describe())
 	}
 
 	laptop := newMachine(t, "shop")

@@ -208,7 +208,7 @@ func (x *restore) importMarkdown(ctx context.Context) (imported bool, err error)
 	if r.Accept = acceptancesFor(x.r.Accept, holds); len(r.Accept) > 0 {
 		preview, err = flow.Run(ctx, r)
 	}
-	if preview.Plan != nil && cutover.Held(*preview.Plan) != nil {
+	if preview.Plan != nil && cutover.CheckHolds(*preview.Plan) != nil {
 		return false, nil
 	} else if err != nil {
 		return false, err

@@ -96,13 +96,13 @@ func (x *restore) findPartsInOtherBackups(ctx context.Context) error {
 
 // adviseOtherBackups makes the restores of the files that have the missing parts the next steps of a result.
 func (x *restore) adviseOtherBackups(result cutover.Result) cutover.Result {
-	var steps []cutover.Way
+	var steps []cutover.NextStep
 	for _, other := range x.otherBackups {
 		r := cutover.Request{Command: CommandRestore, Backup: other.path}
 		if slices.Contains(other.parts, nameEntry) { // the abridged settings that this restore wrote would otherwise stay
 			r.Take = []string{takeBackup + ":" + nameEntry}
 		}
-		steps = append(steps, cutover.Way{Do: r})
+		steps = append(steps, cutover.NextStep{Do: r})
 	}
 	if steps != nil && !x.needsToSelectServer() {
 		result.Next, result.Idle = steps, false

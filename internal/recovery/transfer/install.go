@@ -279,7 +279,8 @@ func (in installation) closeManifest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return folder.Forget(manifest.Seen{Identity: in.open.Store.Identity, Cursor: last.Cursor, Epochs: head.Of(last.Projection).Epochs()})
+	epochs := head.Of(last.Projection).Epochs()
+	return folder.ResetSeen(manifest.Seen{Identity: in.open.Store.Identity, Cursor: last.Cursor, Epochs: epochs})
 }
 
 func (in installation) publishSelector(ctx context.Context) error {

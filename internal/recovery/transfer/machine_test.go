@@ -171,7 +171,7 @@ func (m *machine) database(access side.Access) side.Ref {
 func (m *machine) expectLive() (rows []string, last head.Head) {
 	m.t.Helper()
 	if s := m.status(); !s.Position.Live() || s.Verdict.Kind != migrate.SQLite {
-		m.t.Fatalf("the Goal is %s: %s", s.State, s.Position.Means())
+		m.t.Fatalf("the Goal is %s: %s", s.State, s.Position.Describe())
 	}
 	opened, err := store.Opener{}.Open(m.t.Context(), m.database(side.AccessReadOnly))
 	require.NoError(m.t, err)

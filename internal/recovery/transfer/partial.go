@@ -73,11 +73,11 @@ func (x *restore) changesNonStoreParts() bool {
 // command that takes the backup's versions.
 func (x *restore) explainNothingMissing(result cutover.Result) cutover.Result {
 	if take := x.takeValuesToReverseChoices(); len(take) > 0 {
-		result.Next = []cutover.Way{{Do: cutover.Request{Command: CommandRestore, Backup: x.r.Backup, Take: take}}}
+		result.Next = []cutover.NextStep{{Do: cutover.Request{Command: CommandRestore, Backup: x.r.Backup, Take: take}}}
 	}
 	if later := x.here.laterCommits; later > 0 {
 		goBack := cutover.Request{Command: CommandRestore, Backup: x.r.Backup, Take: []string{TakeHistory}}
-		result.Next = append(result.Next, cutover.Way{Do: goBack, Ends: authority.KindSQLite,
+		result.Next = append(result.Next, cutover.NextStep{Do: goBack, Ends: authority.KindSQLite,
 			Need: "decide to give up " + screen.Count(later, "later commit") + " for the backup's Todos"})
 	}
 	if x.needsToSelectServer() {

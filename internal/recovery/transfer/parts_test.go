@@ -438,7 +438,8 @@ func TestARefusedFirstRestoreSaysNothingOfAgents(t *testing.T) {
 		goal, err := migrate.OpenBackup(t.Context(), file, m.options)
 		require.NoError(t, err)
 		result, err := goal.Run(t.Context(), migrate.Request{Command: migrate.Restore, Backup: file})
-		if err == nil || result.Health != nil || slices.ContainsFunc(result.Next, func(w cutover.Way) bool { return w.Do.Command != migrate.Restore }) {
+		if err == nil || result.Health != nil ||
+			slices.ContainsFunc(result.Next, func(w cutover.NextStep) bool { return w.Do.Command != migrate.Restore }) {
 			t.Errorf("the health is %+v, and next is %+v: %v", result.Health, result.Next, err)
 		}
 	}

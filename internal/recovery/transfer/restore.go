@@ -87,7 +87,7 @@ type restore struct {
 	// it.
 	serverToAdopt *manifest.Binding
 	// betterRecovery leads to a former server's copy, if the restore was refused because that has more commits.
-	betterRecovery []cutover.Way
+	betterRecovery []cutover.NextStep
 
 	// open is the restore's record, from the moment that it may be on disk. Until then the stage is disposable.
 	open *record.Record
@@ -106,7 +106,7 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	if x.rootMissing, err = checkRuntimeRoot(f.Registration, f.Place); err != nil { // before runOnce creates the root
 		return cutover.Result{}, err
 	}
-	result, err := x.runOnce(ctx, cutover.Deed{
+	result, err := x.runOnce(ctx, cutover.Action{
 		Found: func(ctx context.Context, op cutover.Operation) (result *cutover.Result, err error) {
 			x.open, result, err = finishIfRecorded(ctx, f, op, x.id)
 			return result, err
@@ -158,25 +158,25 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 // runOnce runs the command through Flow.Once. A new machine has no runtime root yet, whose owner would hold the
 // first grant. The root is created if this user owns the nearest existing folder above it, and is otherwise left
 // to the user who runs LoopX.
-func (x *restore) runOnce(ctx context.Context, deed cutover.Deed) (cutover.Result, error) {
+func (x *restore) runOnce(ctx context.Context, action cutover.Action) (cutover.Result, error) {
 	f, root := x.f, x.f.Place.Root()
 	nearest := side.NearestExistingDir(root)
 	if owner, _ := manifest.OwnerOf(nearest); nearest == root || owner != f.Principal {
-		return f.Once(ctx, x.r, deed)
+		return f.Once(ctx, x.r, action)
 	}
 	if x.r.Execute {
 		if err := atomicfile.MkdirAll(root, 0o700); err != nil {
 			return cutover.Result{}, err
 		}
-		return f.Once(ctx, x.r, deed)
+		return f.Once(ctx, x.r, action)
 	}
-	plan, err := deed.Plan(ctx)
+	plan, err := action.Plan(ctx)
 	if err != nil {
 		return cutover.Result{}, err
 	}
 	result, err := f.PreviewCopy(x.r, plan)
 	if refusal := hold.AsRefusal(err); err != nil && len(refusal.Holds) > 0 {
-		result.Next = x.here.status.Position.After(x.r, refusal.Reason, refusal.Holds...).Ways()
+		result.Next = x.here.status.Position.After(x.r, refusal.Reason, refusal.Holds...).NextSteps()
 	}
 	return result, err
 }
@@ -204,7 +204,8 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	}
 	x.plan, x.earlierRestore = newPlan(x.f, x.r), x.findEarlierRestore()
 	x.plan.Source = cutover.PlanSide{Kind: kindBackup, Place: x.file.SHA256.String()}
-	x.plan.Target = cutover.PlanSide{Kind: authority.KindSQLite, Place: cutover.Target{Path: x.f.Registration.Path}.Place()}
+	location := cutover.Target{Path: x.f.Registration.Path}.LocationDigest()
+	x.plan.Target = cutover.PlanSide{Kind: authority.KindSQLite, Place: location}
 	if x.rootMissing {
 		x.addHold("runtime_root_lost", x.goal.ID, "the runtime root that the project's registry names does not exist; if it is only unmounted, the Goal may be healthy there")
 	}

@@ -110,9 +110,9 @@ func (x *restore) compareWithServer() error {
 func (x *restore) needsToSelectServer() bool { return x.here.server != nil && x.here.server.unselected }
 
 // adoptServerCommand returns the adopt command that selects the server, as the next step to suggest.
-func adoptServerCommand(f *cutover.Flow, store manifest.Binding) []cutover.Way {
+func adoptServerCommand(f *cutover.Flow, store manifest.Binding) []cutover.NextStep {
 	to := cutover.Target{Kind: store.Kind, Server: f.Server, Tenant: store.Tenant}
-	return []cutover.Way{{Do: cutover.Request{Command: cutover.CommandAdopt, To: to}, Ends: store.Kind}}
+	return []cutover.NextStep{{Do: cutover.Request{Command: cutover.CommandAdopt, To: to}, Ends: store.Kind}}
 }
 
 // addHoldIfFromUnknownServer raises a hold if the backup was taken from a server that this host has no record of, so that
@@ -120,7 +120,8 @@ func adoptServerCommand(f *cutover.Flow, store manifest.Binding) []cutover.Way {
 func (x *restore) addHoldIfFromUnknownServer(ctx context.Context) error {
 	d := &x.here
 	selected := d.status.Observation.Selector.Selection
-	if x.file.Tenant == "" || x.file.HandOver || d.handedOver != nil || d.status.Manifest.Served() || selected != nil && selected.TenantID != "" {
+	if x.file.Tenant == "" || x.file.HandOver || d.handedOver != nil ||
+		d.status.Manifest.UsesServer() || selected != nil && selected.TenantID != "" {
 		return nil
 	}
 	if x.hasLeftServerOfBackup() && !reconcile.Accepts(x.r.Accept, "goal_in_server") { // scripts for earlier releases accept the hold anyway

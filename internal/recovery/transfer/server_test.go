@@ -71,7 +71,7 @@ func TestAGoalInAServerStaysThere_Slow(t *testing.T) {
 	laptop.options.Postgres = urlOf(d, pgtest.Admin)
 	require.NoError(t, laptop.acceptingAll(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}))
 	if s := laptop.status(); !s.Position.Live() || s.Verdict.Kind != migrate.PostgreSQL {
-		t.Fatalf("the Goal is %s: %s", s.State, s.Position.Means())
+		t.Fatalf("the Goal is %s: %s", s.State, s.Position.Describe())
 	}
 
 	separate := newMachine(t, "shop")

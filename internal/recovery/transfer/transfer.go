@@ -47,7 +47,7 @@ func Pending(f *cutover.Flow) bool {
 // Resume previews or finishes an interrupted restore, hand-over or abort of a hand-over.
 func Resume(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var open *record.Record
-	result, err := f.Once(ctx, r, cutover.Deed{
+	result, err := f.Once(ctx, r, cutover.Action{
 		Plan: func(context.Context) (p cutover.Plan, err error) {
 			if open, err = record.Open(f.Folder); err != nil {
 				return p, err
@@ -65,14 +65,14 @@ func Resume(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 		return checkRestoreWithLoopX(ctx, f, open, result, err)
 	}
 	if err != nil && ctx.Err() == nil && open != nil && open.State == record.Restoring && Pending(f) && !canResumeRestore(ctx, f, open) {
-		result.Next = []cutover.Way{{Do: cutover.Request{Command: cutover.CommandAbort}}}
+		result.Next = []cutover.NextStep{{Do: cutover.Request{Command: cutover.CommandAbort}}}
 	}
 	return result, err
 }
 
 func newPlan(f *cutover.Flow, r cutover.Request) cutover.Plan {
 	return cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
-		Limits: map[string]string{"runtime_root": cutover.Target{Path: f.Place.Root()}.Place()}}
+		Limits: map[string]string{"runtime_root": cutover.Target{Path: f.Place.Root()}.LocationDigest()}}
 }
 
 func planToFinish(f *cutover.Flow, r cutover.Request, open *record.Record) cutover.Plan {
@@ -180,7 +180,7 @@ func changeFenceAsOwner(ctx context.Context, f *cutover.Flow,
 	if err != nil {
 		return err
 	}
-	m.Lead = manifest.NewLead()
+	m.Lead = manifest.NewOwnership()
 	m.Lead.Epoch = now.LeadEpoch
 	if err := change(store); err != nil {
 		return err

@@ -52,7 +52,7 @@ func recordLeaseEpochs(ctx context.Context, folder *manifest.Folder, identity au
 		seen.Identity = identity
 	}
 	seen.Epochs = higherEpochs(seen.Epochs, epochs)
-	return folder.Forget(seen)
+	return folder.ResetSeen(seen)
 }
 
 // higherEpochs returns a new map with each Todo's higher epoch.

@@ -18,7 +18,8 @@ func TestADirectConnectionRecordsLeaseEpochs(t *testing.T) {
 	r := newRig(t, pgtest.New(t))
 	folder := manifest.Open(r.place)
 	require.NoError(t, os.MkdirAll(folder.Dir(), 0o700))
-	require.NoError(t, folder.Forget(manifest.Seen{Identity: identity, Cursor: 7, Mark: "lost", Epochs: map[string]int64{"a": 5}}))
+	lastSeen := manifest.Seen{Identity: identity, Cursor: 7, Mark: "lost", Epochs: map[string]int64{"a": 5}}
+	require.NoError(t, folder.ResetSeen(lastSeen))
 	leases := func(epoch int) fields {
 		return fields{"next_projection": fields{"leases": []fields{{"todo_id": "a", "lease_epoch": epoch}, {"todo_id": "b", "lease_epoch": epoch}}}}
 	}

@@ -85,7 +85,7 @@ func RecordOldTrail(place authority.Place, identity authority.Identity) error {
 	if identity == "" {
 		identity = seen.Identity
 	}
-	return folder.Remember(manifest.Seen{Identity: identity, Cursor: last.Cursor, Epochs: seen.Epochs})
+	return folder.AdvanceSeen(manifest.Seen{Identity: identity, Cursor: last.Cursor, Epochs: seen.Epochs})
 }
 
 // OperationMark identifies a commit on a joined host. Unlike a store's own digests, it outlasts
@@ -156,7 +156,7 @@ func mergeSeenCommit(ctx context.Context, place authority.Place, newest manifest
 		newest = seen
 	}
 	newest.Epochs = epochs
-	return folder.Forget(newest)
+	return folder.ResetSeen(newest)
 }
 
 // linkedStores read a joined Goal from its service.

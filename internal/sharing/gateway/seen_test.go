@@ -79,7 +79,7 @@ func TestTheServiceTakesNoCommitAfterALoss(t *testing.T) {
 	if lost, err := CommittedAfter(r.place, 1); err != nil || len(lost) != 1 || lost[0].Host != "laptop" || lost[0].OperationID != "second" || !lost[0].Versioned {
 		t.Errorf("the trail has %+v, %v", lost, err)
 	}
-	require.NoError(t, manifest.Open(r.place).Forget(manifest.Seen{})) // as adopt does
+	require.NoError(t, manifest.Open(r.place).ResetSeen(manifest.Seen{})) // as adopt does
 	r.expect(r.ask("commit", after(3, "again")), fields{"status": "applied"})
 }
 
@@ -110,7 +110,7 @@ func TestTheTrailOfTheReleaseBeforeCounts(t *testing.T) {
 		t.Errorf("seen.json has %+v", seen)
 	}
 	// An accepted loss stays accepted, also when the trail grows.
-	require.NoError(t, manifest.Open(place).Forget(manifest.Seen{Identity: sqliteIdentity, Cursor: 191}))
+	require.NoError(t, manifest.Open(place).ResetSeen(manifest.Seen{Identity: sqliteIdentity, Cursor: 191}))
 	require.NoError(t, (&trail{path: recordPath(place, trailName)}).append(Event{Host: "spare", Event: "joined"}))
 	require.NoError(t, RecordOldTrail(place, sqliteIdentity))
 	if seen := seenAt(t, place); seen.Cursor != 191 {
@@ -174,7 +174,7 @@ func TestAJoinedHostKeepsACommitThatTheServiceLost(t *testing.T) {
 		relay("commit", after(cursor, fmt.Sprint("later-", cursor)))
 		recordSeenCursor(t.Context(), place, stores.(linkedStores).client, authority.Cursor(cursor+1))
 	}
-	require.NoError(t, manifest.Open(place).Forget(manifest.Seen{}))
+	require.NoError(t, manifest.Open(place).ResetSeen(manifest.Seen{}))
 	recordSeenCursor(t.Context(), place, stores.(linkedStores).client, 4)
 	if seen := seenAt(t, place); missing() != 0 || seen.Cursor != 4 {
 		t.Errorf("after adopt, %d commits of %+v are missing", missing(), seen)
@@ -233,7 +233,8 @@ func TestGatewaysOfOneHostKeepEachOthersEpochs(t *testing.T) {
 		merged <- mergeSeenCommit(t.Context(), place, manifest.Seen{Identity: r.alias(), Cursor: 2, Epochs: map[string]int64{"ours": 1}})
 	}()
 	time.Sleep(100 * time.Millisecond) // a merge that ignores the lock is then overwritten
-	require.NoError(t, manifest.Open(place).Forget(manifest.Seen{Identity: r.alias(), Cursor: 3, Epochs: map[string]int64{"theirs": 2}}))
+	lastSeen := manifest.Seen{Identity: r.alias(), Cursor: 3, Epochs: map[string]int64{"theirs": 2}}
+	require.NoError(t, manifest.Open(place).ResetSeen(lastSeen))
 	require.NoError(t, other.Release())
 	require.NoError(t, <-merged)
 	if seen := seenAt(t, place); seen.Cursor != 3 || !maps.Equal(seen.Epochs, map[string]int64{"ours": 1, "theirs": 2}) {

@@ -19,7 +19,7 @@ const (
 	// Kinds of stores are compared where a kind is the subject; the line knows their traits.
 	mayCompareKinds = "side store store/... hold fence export rehearsal cmd/... authority internal/... witness evidence parity coordination legacy canary canary/arms soak manifest bootstrap writer demo answer"
 	// A next line is decided in one place, except for stepsMadeElsewhere.
-	mayMakeWays = "position"
+	mayMakeSteps = "position"
 )
 
 func TestTheLineKnowsNoKinds(t *testing.T) {
@@ -75,11 +75,11 @@ var stepsMadeElsewhere = map[string]string{
 func TestNextLinesAreDecidedInOnePlace(t *testing.T) {
 	unused := maps.Clone(stepsMadeElsewhere)
 	for _, p := range packages(t) {
-		if matches(p.name, mayMakeWays) {
+		if matches(p.name, mayMakeSteps) {
 			continue
 		}
 		for _, file := range p.files {
-			for function, at := range findWayLiterals(file, p.info) {
+			for function, at := range findStepLiterals(file, p.info) {
 				delete(unused, function)
 				if stepsMadeElsewhere[function] == "" {
 					t.Errorf("%s: %s builds a next step: package position does", p.at(at), function)
@@ -92,13 +92,13 @@ func TestNextLinesAreDecidedInOnePlace(t *testing.T) {
 
 func TestRuleOnNextStepsSeesOffences(t *testing.T) {
 	const text = `package position
-type Way struct{}
-type Alias = Way
-var global = Way{}
-func direct() Way { return Way{} }
+type NextStep struct{}
+type Alias = NextStep
+var global = NextStep{}
+func direct() NextStep { return NextStep{} }
 func aliased() Alias { return Alias{} }
 func elided() []Alias { return []Alias{{}} }
-func passedOn(w Way) []Way { return []Way{w} }`
+func passedOn(w NextStep) []NextStep { return []NextStep{w} }`
 	fset := token.NewFileSet()
 	file, err := parser.ParseFile(fset, "bad.go", text, 0)
 	require.NoError(t, err)
@@ -106,13 +106,13 @@ func passedOn(w Way) []Way { return []Way{w} }`
 	_, err = new(types.Config).Check(module+"/position", fset, []*ast.File{file}, info)
 	require.NoError(t, err)
 
-	found := slices.Sorted(maps.Keys(findWayLiterals(file, info)))
+	found := slices.Sorted(maps.Keys(findStepLiterals(file, info)))
 
 	assert.Equal(t, []string{"position", "position.aliased", "position.direct", "position.elided"}, found)
 }
 
-// findWayLiterals returns where a file builds a position.Way, by PACKAGE.FUNCTION, or by PACKAGE outside functions.
-func findWayLiterals(file *ast.File, info *types.Info) map[string]token.Pos {
+// findStepLiterals returns where a file builds a NextStep, by PACKAGE.FUNCTION, or by PACKAGE outside functions.
+func findStepLiterals(file *ast.File, info *types.Info) map[string]token.Pos {
 	found := map[string]token.Pos{}
 	for _, decl := range file.Decls {
 		name := file.Name.Name
@@ -121,7 +121,7 @@ func findWayLiterals(file *ast.File, info *types.Info) map[string]token.Pos {
 		}
 		for n := range ast.Preorder(decl) {
 			literal, is := n.(*ast.CompositeLit)
-			if is && types.TypeString(types.Unalias(info.Types[literal].Type), nil) == module+"/position.Way" {
+			if is && types.TypeString(types.Unalias(info.Types[literal].Type), nil) == module+"/position.NextStep" {
 				found[name] = literal.Pos()
 			}
 		}

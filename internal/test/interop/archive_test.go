@@ -61,7 +61,7 @@ func (g goal) sameArchive(source export.Source) (path string, seal export.Seal) 
 	seal, err := export.WriteArchive(g.t.Context(), path, source)
 	clitest.Must(g.t, err)
 	g.archive("exported", "export", "--goal-id", goalID, "--archive", theirs)
-	proved, err := export.ProveArchive(g.t.Context(), theirs)
+	proved, err := export.VerifyFile(g.t.Context(), theirs)
 	if err != nil || proved.Lineage.Logical != seal.Lineage.Logical {
 		g.t.Fatalf("LoopX's archive: %+v, %v", proved, err)
 	}

@@ -169,7 +169,7 @@ func (r *Rig) ReadHealth() cutover.Health {
 // FormatNextSteps joins next steps with semicolons. Each has this form, without the parts that are empty:
 //
 //	[PREREQUISITE] COMMAND to KIND of KIND without record accept HOLD:RECORD -> AUTHORITY
-func FormatNextSteps(steps []position.Way) string {
+func FormatNextSteps(steps []position.NextStep) string {
 	var texts []string
 	for _, step := range steps {
 		text := step.Do.Command
@@ -203,10 +203,10 @@ type commandEnd struct{ Command, After string }
 // CommandEnds lists the commands that run migration steps. The first four follow one another; the last two
 // run all steps.
 var CommandEnds = []commandEnd{
-	{Command: cutover.CommandFreeze, After: cutover.StepBound},
-	{Command: cutover.CommandImport, After: cutover.StepLoaded},
-	{Command: cutover.CommandCompare, After: cutover.StepProved},
-	{Command: cutover.CommandPromote, After: cutover.StepSettled},
-	{Command: cutover.CommandCutover, After: cutover.StepSettled},
-	{Command: cutover.CommandRollback, After: cutover.StepSettled},
+	{Command: cutover.CommandFreeze, After: cutover.StepRecordLastCommit},
+	{Command: cutover.CommandImport, After: cutover.StepCopyRemainder},
+	{Command: cutover.CommandCompare, After: cutover.StepCompareStores},
+	{Command: cutover.CommandPromote, After: cutover.StepVerifyAndFinish},
+	{Command: cutover.CommandCutover, After: cutover.StepVerifyAndFinish},
+	{Command: cutover.CommandRollback, After: cutover.StepVerifyAndFinish},
 }

@@ -41,9 +41,9 @@ func (r *Rig) PeekAtStatus() cutover.Status {
 // RequireUnattendedStep returns the first printed command that needs no action by a person.
 func (r *Rig) RequireUnattendedStep(status cutover.Status) cutover.Request {
 	r.Helper()
-	i := slices.IndexFunc(status.Next, func(step cutover.Way) bool { return step.Need == "" })
+	i := slices.IndexFunc(status.Next, func(step cutover.NextStep) bool { return step.Need == "" })
 	require.NotEqual(r.T, -1, i, "every step needs a person: %s: %s",
-		status.Position.Means(), FormatNextSteps(status.Next))
+		status.Position.Describe(), FormatNextSteps(status.Next))
 	return status.Next[i].Do
 }
 

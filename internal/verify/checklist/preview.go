@@ -66,7 +66,7 @@ func previewComparison(ctx context.Context, flow *cutover.Flow, plan cutover.Pla
 	if plan.Command == cutover.CommandPromote {
 		return previewRecordedComparison(ctx, flow.Goal(), current.Manifest, plan)
 	}
-	compared := describeCompared(plan.Source.Kind, current.Manifest.BroughtBack() != nil)
+	compared := describeCompared(plan.Source.Kind, current.Manifest.RetainedArchive() != nil)
 	return item{Evidence: kindComparison, State: scheduled, Detail: compared}
 }
 

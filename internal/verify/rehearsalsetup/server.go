@@ -18,9 +18,9 @@ import (
 )
 
 var servers = rehearsal.Servers{
-	Locate: func(ctx context.Context, url string) (rehearsal.Whereabouts, error) {
+	Locate: func(ctx context.Context, url string) (rehearsal.DatabaseIdentity, error) {
 		at, err := pgstore.Locate(ctx, pgstore.Server{DSN: url})
-		return rehearsal.Whereabouts(at), err
+		return rehearsal.DatabaseIdentity(at), err
 	},
 	Start: privateserver.StartAtURL,
 }
