@@ -4,6 +4,10 @@
 //
 // # Terms
 //
+// The authority is the store that takes a Goal's writes, and the selector is LoopX's file that names
+// it. A frozen selector names no store. A fence makes a store itself refuse writes. A hold is not a
+// lock, but a named condition that blocks a command; the operator can accept some holds.
+//
 // The source is the store that a migration leaves, and the target is the store that it enters. They
 // keep these names during a rollback. Package position calls them A and B.
 //
@@ -18,6 +22,10 @@
 // To pin a commit is to record its cursor, its revision and the digest of the history up to it, in
 // a plan or in the manifest. Later checks compare the store with that record. The tail is the
 // commits that arrived after the last copy.
+//
+// Two terms concern a Goal in Markdown files. A preselected store is an empty SQLite database, with a
+// selector, that LoopX has prepared but does not use yet. A retained history is the archive in which an
+// earlier rollback kept the commits that Markdown cannot store.
 //
 // The intent is the manifest's entry for a command that has begun and not finished. The outcome is
 // a command's stored result, which a retry gets again. The operator lock admits one loopx-migrate

@@ -18,10 +18,10 @@ import (
 // freeze, and must be refused.
 type Probes func(arm authority.Kind) fence.Prober
 
-// Flow runs commands on one Goal on behalf of one user. migrate.Open builds a Flow with safe
+// Flow is the engine. It runs commands on one Goal on behalf of one user. migrate.Open builds a Flow with safe
 // defaults.
 type Flow struct {
-	Place     authority.Place
+	Place     authority.Place // the Goal's id and its paths in the runtime root
 	Folder    *manifest.Folder
 	Stores    side.Drivers
 	Probes    Probes           // nil means a simulated writer in this process

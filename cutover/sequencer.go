@@ -66,8 +66,7 @@ type run struct {
 	resumeReaders func(selector []byte)
 	// roundTrip is the measured round-trip time to the PostgreSQL server; zero without a server.
 	roundTrip time.Duration
-	// timer enforces the stall limit. It is nil unless this run is a cutover or a rollback that
-	// found the Goal live.
+	// timer enforces the stall limit. It is nil unless this run is a live move.
 	timer *stallTimer
 	// oldStoreWritable says that an undo has let writers back into the old store.
 	oldStoreWritable bool
@@ -88,6 +87,9 @@ func (f *Flow) newRun(snap manifest.Snapshot, r Request) *run {
 		evidence: r.Demand.AddDigests(map[string]string{}), // also if it continues an interrupted run
 	}
 }
+
+// isLiveMove reports whether this run is a cutover or a rollback that found the Goal live, and so began the downtime.
+func (r *run) isLiveMove() bool { return r.timer != nil }
 
 // direction gives the steps their two stores. from is the old store, which takes writes at the
 // start, and to is the new store. They are source and target in a migration, and the reverse in a
@@ -324,18 +326,19 @@ func (d direction) wasPublished(ctx context.Context) bool {
 // selector is ambiguous: the Goal may have had none before the migration, or someone may have deleted it by
 // hand. A missing selector counts only if the target has left its default location.
 func (d direction) selectorNamesNewStore(ctx context.Context) bool {
-	v := d.run.readSelector(ctx)
+	selector := d.run.readSelector(ctx)
 	if !d.rollback {
-		return selectorNamesTarget(v, d.run.m)
+		return selectorNamesTarget(selector, d.run.m)
 	}
-	if d.run.m.Rollback == nil || d.run.m.Phase != manifest.PhaseExported || !observe.IsOriginalSelector(v, d.run.m) {
+	if d.run.m.Rollback == nil || d.run.m.Phase != manifest.PhaseExported ||
+		!observe.IsOriginalSelector(selector, d.run.m) {
 		return false
 	}
 	target := d.run.g.LocateStore(ctx, d.run.m, side.Target)
 	// A server that no longer has the Goal reports cursor 0 instead of an error.
 	isEmpty := target.Asked && target.Err == nil && target.End.Cursor == 0
 	gone := errors.Is(target.Err, authority.ErrMissing) || isEmpty
-	return v.State != fence.SelectorAbsent || !slices.Contains(target.At, side.DefaultLocation) || gone
+	return selector.State != fence.SelectorAbsent || !slices.Contains(target.At, side.DefaultLocation) || gone
 }
 
 // performCutoverOrRollback runs the pre-copy and all steps of a cutover or a rollback, within the

@@ -16,7 +16,7 @@ type Step struct {
 	Undo    string
 }
 
-// The names of the steps.
+// The values of Step.Name. Each constant is named after its step's function.
 const (
 	StepRecordStart      = "recorded"
 	StepFreezeSelector   = "selector frozen"

@@ -112,8 +112,8 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 		d.run.m.Fence.Consumers = d.run.readConsumers(verified.Newest())
 	}
 	d.run.oldVerified = &verified
-	// Until step 6, such a cutover or rollback writes only in the migration folder.
-	local := d.run.timer != nil && !d.to.Traits().InServer
+	// Until step 6, a live move into a local store writes only in the migration folder.
+	local := d.run.isLiveMove() && !d.to.Traits().InServer
 	d.run.lastCommitUnsaved = local || d.run.comparedBeforeFreeze && !d.isRollbackToServer()
 	if d.run.lastCommitUnsaved {
 		return nil // step 6 saves the manifest before any store moves; a resumed run repeats this step
@@ -168,13 +168,13 @@ func (d direction) copyAndVerify(ctx context.Context,
 	if err != nil {
 		return err
 	}
-	rows := side.CopyRequest{From: source}
+	request := side.CopyRequest{From: source}
 	if d.run.m.Copied != nil {
-		rows.Proved = []authority.Bookmark{d.run.m.Copied.Bookmark}
+		request.Proved = []authority.Bookmark{d.run.m.Copied.Bookmark}
 	} else if d.run.preCopied.Cursor != 0 {
-		rows.Proved = []authority.Bookmark{d.run.preCopied}
+		request.Proved = []authority.Bookmark{d.run.preCopied}
 	}
-	copied, err := d.to.CopyInto(ctx, rows)
+	copied, err := d.to.CopyInto(ctx, request)
 	if err != nil {
 		return err
 	}
@@ -205,7 +205,7 @@ func (d direction) copyAndVerify(ctx context.Context,
 // retained history, it compares the stores as well, so that the new one is read only once during the downtime.
 func (d direction) verifyCandidate(ctx context.Context) (side.Verification, error) {
 	files, isMarkdown := d.from.(historyRetainer)
-	if d.run.timer != nil && isMarkdown && (d.to.Traits().InServer || d.run.newVerified != nil) {
+	if d.run.isLiveMove() && isMarkdown && (d.to.Traits().InServer || d.run.newVerified != nil) {
 		candidate, report, err := files.CompareCandidate(ctx, d.run.request.Parity, d.run.newVerified)
 		if err == nil {
 			d.run.report = &report
@@ -245,13 +245,13 @@ func (d direction) copyToSource(ctx context.Context, through authority.Cursor, a
 		return err
 	}
 	target.Moving = access == side.AccessLive
-	rows := side.CopyRequest{
+	request := side.CopyRequest{
 		From:    target,
 		Through: through,
 		Proved:  []authority.Bookmark{d.run.m.Target.End, d.run.preCopied},
 		Onto:    d.run.newVerified,
 	}
-	_, err = d.to.CopyInto(ctx, rows)
+	_, err = d.to.CopyInto(ctx, request)
 	return err
 }
 
@@ -332,7 +332,7 @@ func rollbackCopyDiffersError() error {
 // writer; for a journal or Markdown files, this step takes LoopX's locks to keep it out. A rollback derives
 // its Markdown files from the existing ones, so this step repeats steps 5 and 6 if those have changed.
 func (d direction) installNewStore(ctx context.Context) error {
-	if d.run.timer == nil { // a cutover has checked just before its freeze, to keep the downtime short
+	if !d.run.isLiveMove() { // a cutover has checked just before its freeze, to keep the downtime short
 		if err := d.recheckTargetSchema(ctx); err != nil {
 			return err
 		}
@@ -457,13 +457,13 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	v := now.Authority()
-	if d.run.m.Promotion != nil && !v.Blocked && v.Identity != d.run.m.Target.Identity {
-		return d.finishSupersededPromotion(v.Row)
+	verdict := now.Authority()
+	if d.run.m.Promotion != nil && !verdict.Blocked && verdict.Identity != d.run.m.Target.Identity {
+		return d.finishSupersededPromotion(verdict.Row)
 	}
-	if v.Blocked || v.Kind != d.run.m.Target.Kind || v.Identity != d.run.m.Target.Identity {
+	if verdict.Blocked || verdict.Kind != d.run.m.Target.Kind || verdict.Identity != d.run.m.Target.Identity {
 		return observe.PreferReadError(now, hold.Refuse(hold.KindUnproved, "authority_not_published",
-			"publishing the selector did not make the target the authority: the state is %q", v.Row))
+			"publishing the selector did not make the target the authority: the state is %q", verdict.Row))
 	}
 	if d.run.m.Promotion == nil { // otherwise an interrupted run has already done this
 		if err := d.to.Unfence(ctx, ""); err != nil {
@@ -481,7 +481,7 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 // ask the server for its identity. Step 8 has just read that server, and the transaction that lifts the fence
 // checks the identity again.
 func (d direction) readBackSelector(ctx context.Context) (fence.Observation, error) {
-	if d.run.timer == nil || !d.to.Traits().InServer {
+	if !d.run.isLiveMove() || !d.to.Traits().InServer {
 		return d.run.g.Observe(ctx)
 	}
 	return fence.Observe(ctx, d.run.f.Place, func(context.Context, fence.Selection) (authority.Identity, error) {

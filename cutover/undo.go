@@ -18,9 +18,8 @@ import (
 // undoSteps reverses the steps. It moves the old store back and verifies it, moves the new store to
 // newStorePlace, restores the selector, and then lifts the old store's fence. The old store takes no write
 // before it is verified. If the new store cannot be moved, undoSteps returns an error and leaves the clean-up
-// to resume. It still makes the old store writable, unless the new one could take writes. A run that has a
-// stall timer and whose new store is in PostgreSQL unfreezes the old store first, and moves the new one
-// afterwards.
+// to resume. It still makes the old store writable, unless the new one could take writes. A live move
+// whose new store is in PostgreSQL unfreezes the old store first, and moves the new one afterwards.
 func (r *run) undoSteps(ctx context.Context, newStorePlace side.Location) (err error) {
 	d := r.direction()
 	defer func() {
@@ -36,14 +35,14 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Location) (err e
 		}
 		return err
 	}
-	v := r.readSelector(ctx)
+	selector := r.readSelector(ctx)
 	// The rollback had published the source, which has since been lost.
 	sourcePublished := d.rollback && d.selectorNamesNewStore(ctx)
 	// Never overwrite a selector that another program wrote. A missing or unreadable selector names no
 	// third store, so it may be replaced once the old store is verified.
-	isOwn := isFrozenByMigration(v, r.m) || d.selectorNamesOldStore(v) || sourcePublished
-	if !isOwn && !observe.IsSelectorLost(v) {
-		return selectorChangedError(v)
+	isOwn := isFrozenByMigration(selector, r.m) || d.selectorNamesOldStore(selector) || sourcePublished
+	if !isOwn && !observe.IsSelectorLost(selector) {
+		return selectorChangedError(selector)
 	}
 	bounded := r.timer.contextForUndo(ctx)
 	if err := d.restoreOldStore(bounded); err != nil {
@@ -51,7 +50,7 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Location) (err e
 	}
 	// The copy in the server is still fenced, because this run never unfenced it. Writers can
 	// therefore be let back in before that server is cleaned up.
-	unfreezeFirst := r.timer != nil && d.to.Traits().InServer
+	unfreezeFirst := r.isLiveMove() && d.to.Traits().InServer
 	if unfreezeFirst {
 		err := errors.Join(d.unfreezeOldStore(ctx), r.releaseLoopXLocks())
 		if err != nil || newStorePlace == side.Staged {
@@ -110,7 +109,7 @@ func (d direction) restoreOldStore(ctx context.Context) error {
 	// This run has just verified the history, so check only its last commit. Reading all of it
 	// again would make the downtime grow with the history.
 	t := d.from.Traits()
-	wasJustVerified := t.CanReadLive && r.timer.expired() || t.InServer && r.timer != nil
+	wasJustVerified := t.CanReadLive && r.timer.expired() || t.InServer && r.isLiveMove()
 	if wasJustVerified {
 		inPlace, err := d.from.Ref(side.DefaultLocation, side.AccessReadOnly)
 		if err == nil {
@@ -269,19 +268,19 @@ func (r *run) undoWasInterrupted(ctx context.Context) bool {
 		manifest.PhaseTargetFenced: true,
 		manifest.PhaseExported:     true,
 	}
-	v := r.readSelector(ctx)
+	selector := r.readSelector(ctx)
 	d := r.direction()
-	return frozenPhases[r.m.Phase] && !d.wasPublished(ctx) && d.selectorNamesOldStore(v)
+	return frozenPhases[r.m.Phase] && !d.wasPublished(ctx) && d.selectorNamesOldStore(selector)
 }
 
 // selectorNamesOldStore reports whether the selector leads LoopX to the old store.
-func (d direction) selectorNamesOldStore(v fence.SelectorView) bool {
+func (d direction) selectorNamesOldStore(selector fence.SelectorView) bool {
 	if d.rollback {
-		return selectorNamesTarget(v, d.run.m)
+		return selectorNamesTarget(selector, d.run.m)
 	}
 	source := d.run.m.Source // restoreSourceSelector may have named the source explicitly
-	namesSource := v.State == fence.SelectorSelection && v.Selection.StoreIdentity == source.Identity
-	return observe.IsOriginalSelector(v, d.run.m) || namesSource
+	namesSource := selector.State == fence.SelectorSelection && selector.Selection.StoreIdentity == source.Identity
+	return observe.IsOriginalSelector(selector, d.run.m) || namesSource
 }
 
 // finishUndo finishes an interrupted undo. It returns a refusal even on success, because the
@@ -309,16 +308,16 @@ func (r *run) finishUndo(ctx context.Context) error {
 // performAbort abandons an open migration or rollback. The old store becomes the authority again,
 // with all its commits.
 func (r *run) performAbort(ctx context.Context) error {
-	v := r.readSelector(ctx)
-	if isFrozenByMigration(v, r.m) {
-		r.addMissingFreezeToManifest(v) // the manifest may predate the freeze
+	selector := r.readSelector(ctx)
+	if isFrozenByMigration(selector, r.m) {
+		r.addMissingFreezeToManifest(selector) // the manifest may predate the freeze
 	}
 	d := r.direction()
-	if d.selectorNamesThirdStore(v) {
+	if d.selectorNamesThirdStore(selector) {
 		// A third store is the authority: close the manifest and touch no store.
 		r.m.Phase = manifest.PhaseAborted
 		r.m.Previous = ""
-		r.facts["authority"] = string(v.Selection.Provider)
+		r.facts["authority"] = string(selector.Selection.Provider)
 		return nil
 	}
 	if err := d.checkAbortLosesNoCommits(ctx); err != nil {
@@ -335,9 +334,9 @@ func (r *run) performAbort(ctx context.Context) error {
 	if d.rollback {
 		old = r.m.Target.Kind
 	}
-	if v := now.Authority(); d.recordedFenceID() != "" && (v.Blocked || v.Kind != old) {
+	if verdict := now.Authority(); d.recordedFenceID() != "" && (verdict.Blocked || verdict.Kind != old) {
 		refusal := hold.Refuse(hold.KindUnproved, "authority_not_restored",
-			"the abort did not make the old store the authority: the state is %q", v.Row)
+			"the abort did not make the old store the authority: the state is %q", verdict.Row)
 		return observe.PreferReadError(now, refusal)
 	}
 	r.facts["authority"] = string(old)
@@ -353,7 +352,7 @@ func (r *run) performAbort(ctx context.Context) error {
 
 // checkAbortLosesNoCommits refuses to abandon a new store that has taken commits, unless the operator
 // accepted their loss. The acceptance must name exactly that store's last cursor. If the old store is in
-// PostgreSQL, the function then reserves the lost commits' operation ids there, so that an agent's retry of
+// PostgreSQL, the function then blocks the lost commits' operation ids there, so that an agent's retry of
 // one is refused.
 func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 	lastCursor, err := d.run.f.lastCursorLostByAbort(ctx, d.run.m)
@@ -365,9 +364,9 @@ func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 		if err := d.fenceAbandonedServer(ctx); err != nil {
 			return err
 		}
-		reserved, err := side.BlockAbandonedOperations(ctx, d.run.g, d.run.m)
-		if reserved > 0 {
-			d.run.facts["reserved_operations"] = strconv.Itoa(reserved)
+		blocked, err := side.BlockAbandonedOperations(ctx, d.run.g, d.run.m)
+		if blocked > 0 {
+			d.run.facts["reserved_operations"] = strconv.Itoa(blocked)
 		}
 		return err
 	}
@@ -375,7 +374,7 @@ func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 		"the store to be abandoned took commits and ends at cursor %s", lastCursor)
 }
 
-// fenceAbandonedServer closes a target in PostgreSQL whose publication was never recorded. The undo would otherwise
+// fenceAbandonedServer fences a target in PostgreSQL whose publication was never recorded. The undo would otherwise
 // take it for another migration's, and leave it open.
 func (d direction) fenceAbandonedServer(ctx context.Context) error {
 	if !d.to.Traits().InServer || d.run.m.Promotion != nil {
@@ -402,14 +401,14 @@ func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) 
 	role := side.Target
 	recorded := m.Target.Cursor
 	lost := false
-	switch back := m.Rollback; {
-	case f.isRefrozenAfterPromotion(m), back == nil && isPublished:
-	case back != nil && f.newRun(manifest.Snapshot{Manifest: m}, Request{}).direction().selectorNamesNewStore(ctx):
-		role, recorded = side.Source, back.RolledBackFrom.Cursor
+	switch rollback := m.Rollback; {
+	case f.isRefrozenAfterPromotion(m), rollback == nil && isPublished:
+	case rollback != nil && f.newRun(manifest.Snapshot{Manifest: m}, Request{}).direction().selectorNamesNewStore(ctx):
+		role, recorded = side.Source, rollback.RolledBackFrom.Cursor
 		// An interrupted abort may have set the store aside itself.
 		lost = m.Intent == nil || m.Intent.Command != CommandAbort
-	case back != nil && !back.RestoredAt.IsZero() && m.Phase == manifest.PhaseExported, isPublished:
-		role, recorded = side.Source, back.RolledBackFrom.Cursor
+	case rollback != nil && !rollback.RestoredAt.IsZero() && m.Phase == manifest.PhaseExported, isPublished:
+		role, recorded = side.Source, rollback.RolledBackFrom.Cursor
 	default:
 		return "", nil
 	}

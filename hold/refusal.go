@@ -31,7 +31,7 @@ const (
 	KindRefused     Kind = 3 // a hold or a failed precondition
 	KindDiffers     Kind = 4 // a comparison found differences
 	KindConflict    Kind = 5 // a conflict of operation id, plan digest or revision
-	KindUnproved    Kind = 6 // the Goal is blocked, or the outcome is unknown
+	KindUnproved    Kind = 6 // a verification failed, the Goal is blocked, or the outcome is unknown
 	KindUnreachable Kind = 7 // a store or a lock is unavailable
 	KindInterrupted Kind = 130
 )

@@ -21,8 +21,8 @@ const (
 	PhaseImported     Phase = "imported"
 	PhaseVerified     Phase = "verified"
 	PhasePromoted     Phase = "promoted"
-	PhaseTargetFenced Phase = "target_fenced"
-	PhaseExported     Phase = "exported"
+	PhaseTargetFenced Phase = "target_fenced" // a rollback has stopped writes to the target
+	PhaseExported     Phase = "exported"      // the rollback's copy is complete and verified
 	PhaseRolledBack   Phase = "rolled_back"
 	PhaseAborted      Phase = "aborted"
 )

@@ -8,8 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Position is the state of a Goal: every fact that decides which commands apply. [Locate] builds
-// it. A is the source of the migration and B its target. The enumerated fields are printable, and
+// Position is the state of a Goal, not an offset in a log: every fact that decides which commands apply. [Locate]
+// builds it. A is the source of the migration and B its target. The enumerated fields are printable, and
 // have values for facts that were not checked or could not be read.
 type Position struct {
 	Record   ManifestState
