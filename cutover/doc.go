@@ -104,7 +104,7 @@
 // them calls back into the engine. For their commands, this package adds the plan and the protocol.
 //
 //	package     methods of Flow
-//	observe     Look, InStore, StuckLocks
+//	observe     ReadState, InStore, StuckLocks
 //	health      Status, Check, CheckLoopX, CheckHasAllWork; the health that Conclude adds to a result
 //	statefile   Display, Project
 //	grants      Grants, ChangeGrants

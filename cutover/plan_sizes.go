@@ -124,7 +124,7 @@ func (pl planner) warnOfSlowJournal(ctx context.Context, p *Plan, onto manifest.
 	limit := health.CachedJournalLimit(pl.f.env())
 	if onto.Bytes <= limit {
 		g := pl.f.Goal()
-		onto.Bytes += pl.f.Stores.JournalLimit() - limit // so that TooLong applies the lower limit
+		onto.Bytes += pl.f.Stores.JournalLimit() - limit // so that JournalSizeHolds applies the lower limit
 		// The plan has just verified this history, and a failed second read must not block the move.
 		holds, _ := g.JournalSizeHolds(ctx, g.Live(pl.seen.Authority(), side.AccessReadOnly), onto, sizeBound)
 		if len(holds) == 0 {

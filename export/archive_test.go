@@ -43,7 +43,7 @@ func TestAuditOfLoopXArchiveReturnsTheExportedHistory(t *testing.T) {
 
 			seal, err := export.VerifyFile(t.Context(), path)
 			require.NoError(t, err)
-			assert.Equal(t, lineage, seal.Lineage, "ProveArchive and Audit disagree")
+			assert.Equal(t, lineage, seal.Lineage, "VerifyFile and Audit disagree")
 		})
 	}
 }

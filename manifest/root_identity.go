@@ -64,7 +64,7 @@ func (f *Folder) Root() (root RootIdentity, copied bool, err error) {
 // EnsureRootID gives the folder its own identity in h.Place, unless it already has one. The caller must save h.
 func (f *Folder) EnsureRootID(h *Host, at time.Time) error {
 	if h == nil {
-		return errors.New("Folder.Bind needs a Host")
+		return errors.New("Folder.EnsureRootID needs a Host")
 	}
 	if here, err := f.IsOriginal(*h); err != nil || here && h.Place != nil {
 		return err

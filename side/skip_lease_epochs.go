@@ -137,7 +137,7 @@ func RaiseLeaseEpochs(ctx context.Context, g *Goal, live Ref, operation string, 
 // be skipped.
 func (e epochSkip) buildTransaction(now authority.Head) (authority.Transaction, bool) {
 	next := head.Of(now.Projection)
-	if !next.PassOver(e.epochs, e.g.now()) {
+	if !next.RaiseEpochs(e.epochs, e.g.now()) {
 		return authority.Transaction{}, false
 	}
 	event := canonical.Map{}

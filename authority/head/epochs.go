@@ -24,11 +24,11 @@ func leaseEpoch(lease canonical.Map) int64 {
 	return 1
 }
 
-// PassOver makes each Todo's next lease have a higher epoch than the given one, which another store has issued. A
+// RaiseEpochs makes each Todo's next lease have a higher epoch than the given one, which another store has issued. A
 // lease with a lower epoch, even a running one, is raised above the given epoch; one with the same or a higher
 // epoch is left unchanged. A Todo without a lease gets a released one, because LoopX stores the epoch nowhere else.
-// Archived Todos are skipped, because LoopX keeps no epoch for them. PassOver reports whether it changed anything.
-func (h *Head) PassOver(epochs map[string]int64, at time.Time) (changed bool) {
+// Archived Todos are skipped, because LoopX keeps no epoch for them. RaiseEpochs reports whether it changed anything.
+func (h *Head) RaiseEpochs(epochs map[string]int64, at time.Time) (changed bool) {
 	for _, todo := range h.Todos {
 		epoch, given := epochs[todo.TodoID]
 		if !given || canonical.Text(canonical.Member(todo.Text, "archive_state")) == "archive" {

@@ -18,7 +18,7 @@ func TestPassOver(t *testing.T) {
 	h := Of([]byte(`{"goal_id":"g","leases":[` + lease("behind", 2) + `,` + lease("level", 3) + `],"todos":[` +
 		todo("archived", "archive") + `,` + todo("behind", "active") + `,` + todo("level", "active") + `,` + todo("never", "active") + `]}`))
 	given := map[string]int64{"archived": 9, "behind": 5, "level": 3, "never": 1, "of the other store alone": 2}
-	if !h.PassOver(given, time.Unix(0, 0)) || h.PassOver(given, time.Unix(0, 0)) {
+	if !h.RaiseEpochs(given, time.Unix(0, 0)) || h.RaiseEpochs(given, time.Unix(0, 0)) {
 		t.Error("it is not done once")
 	}
 	if got := h.Epochs(); !maps.Equal(got, map[string]int64{"behind": 6, "level": 3, "never": 2}) {

@@ -75,7 +75,7 @@ func (env *Env) ReadAuthority(ctx context.Context) (State, error) {
 	return State{Snapshot: snap, closedIDs: closed, Observation: o, Verdict: o.Authority()}, err
 }
 
-// ClosedMigrationIDs returns the ids of earlier migrations. It is no method, because those of Seen are public.
+// ClosedMigrationIDs returns the ids of earlier migrations. It is no method, because those of State are public.
 func ClosedMigrationIDs(seen State) []string { return seen.closedIDs }
 
 // Authority identifies the store that takes writes, in the form that the manifest records.

@@ -246,7 +246,7 @@ func (m *machine) lease(epoch int64) {
 	now, err := opened.Load(m.t.Context())
 	require.NoError(m.t, err)
 	_, next := m.expectLive()
-	next.PassOver(map[string]int64{validated: epoch - 1}, time.Now())
+	next.RaiseEpochs(map[string]int64{validated: epoch - 1}, time.Now())
 	_, err = opened.Commit(m.t.Context(), authority.CommitRequest{Expected: now.Revision, OperationID: "lease", Events: []byte("[]"), Receipts: []byte("[]"), Projection: next.Spell()})
 	require.NoError(m.t, err)
 }

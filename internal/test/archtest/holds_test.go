@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// What an adoption accepts, and what a way of package position accepts by itself, speaks of commits
+// What an adoption accepts, and what a step of package position accepts by itself, speaks of commits
 // that may be lost or of which store is the right one. Nobody accepts that by its kind.
 func TestWhatMayLoseCommitsIsAcceptedByRecord(t *testing.T) {
 	accepting := map[string]string{"beside": "addHold", "position": "withAcceptedHold"}
