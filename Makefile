@@ -92,7 +92,7 @@ tests_in = $(shell grep -hoE '^func Test[A-Za-z0-9_]+' $(1) /dev/null | sed 's/^
 tests_with_tag = $(call tests_in,$(call files_with_tag,$(1)))
 
 # The packages whose tests run under the race detector.
-CONCURRENT := ./cmd/... ./internal/cli/dialog ./internal/test/e2e ./internal/test/crashtest \
+CONCURRENT := ./cmd/... ./internal/cli/dialog ./internal/test/e2e ./internal/test/crashtest ./internal/goal/... \
 	./cutover ./fleet/agent ./fleet/control ./fleet/ledger ./internal/sharing/gateway ./internal/loopx/check \
 	./authority/canonical ./bootstrap ./fence ./internal/system/lockfile ./internal/system/faultio ./parity ./rehearsal ./store/filestore ./store/sqlitestore ./store/pgstore ./store/storetest
 
@@ -231,7 +231,7 @@ fuzz:
 
 bench:
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -timeout 60m $(call with_text,func Benchmark)
-	@if [ -x .interop/loopx/bin/loopx ]; then $(GO) test -tags interop -run '^$$' -bench '$(BENCH)' -timeout 60m ./interop; \
+	@if [ -x .interop/loopx/bin/loopx ]; then $(GO) test -tags interop -run '^$$' -bench '$(BENCH)' -timeout 60m ./internal/test/interop; \
 	else echo 'bench: LoopX is not installed (make interop), so nothing is measured beside it'; fi
 
 # Only the files that read the flag -update are run: the other crash tests of their packages take hours.
@@ -248,11 +248,11 @@ interop interop-short: $(GOTESTSUM)
 SEEDS ?= 1-15
 used-goals:
 	scripts/interop-install.sh >/dev/null
-	USED_SEEDS=$(SEEDS) $(GO) test -vet=off -count=1 -timeout 0 -tags interop -v -run '^TestUsedGoals$$' ./interop
+	USED_SEEDS=$(SEEDS) $(GO) test -vet=off -count=1 -timeout 0 -tags interop -v -run '^TestUsedGoals$$' ./internal/test/interop
 
 real-size:
 	scripts/interop-install.sh >/dev/null
-	$(GO) test -vet=off -count=1 -timeout 0 -tags interop,scale -v -run '^TestReference' ./interop
+	$(GO) test -vet=off -count=1 -timeout 0 -tags interop,scale -v -run '^TestReference' ./internal/test/interop
 
 walks:
 	WALK_SEEDS=$(SEEDS) WALK='$(WALK)' $(GO) test -vet=off -count=1 -timeout 0 -tags faultinject -v -run '^TestRandomWalks$$' ./internal/test/crashtest
@@ -265,7 +265,7 @@ pg-matrix:
 		programs=$$(scripts/pg-install.sh $$version) || exit $$?; \
 		echo "PostgreSQL $$version"; \
 		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run . ./store/pgstore; \
-		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run 'PostgreSQL|Server' ./cutover; \
+		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run 'PostgreSQL|Server' ./cutover ./internal/goal/...; \
 	done
 	LOOPX_MIGRATE_REQUIRE_PG=1 $(GO) test -count=1 -tags scale -run TestAnEarlierProgramInACopy ./internal/test/e2e
 

@@ -1,8 +1,12 @@
-// Package cutover moves a Goal from one store to another, rolls such a migration back, and reports
-// whether agents can work. Read docs/concepts.md first, then step_table.go (the steps), sequencer.go
+// Package cutover moves a Goal from one store to another, and rolls such a migration back. It consists
+// of the planner and the engine. Read docs/concepts.md first, then step_table.go (the steps), sequencer.go
 // (how they run), undo.go and run_command.go.
 //
 // # Terms
+//
+// The authority is the store that takes a Goal's writes, and the selector is LoopX's file that names
+// it. A frozen selector names no store. A fence makes a store itself refuse writes. A hold is not a
+// lock, but a named condition that blocks a command; the operator can accept some holds.
 //
 // The source is the store that a migration leaves, and the target is the store that it enters. They
 // keep these names during a rollback. Package position calls them A and B.
@@ -19,13 +23,22 @@
 // a plan or in the manifest. Later checks compare the store with that record. The tail is the
 // commits that arrived after the last copy.
 //
+// Two terms concern a Goal in Markdown files. A preselected store is an empty SQLite database, with a
+// selector, that LoopX has prepared but does not use yet. A retained history is the archive in which an
+// earlier rollback kept the commits that Markdown cannot store.
+//
 // The intent is the manifest's entry for a command that has begun and not finished. The outcome is
 // a command's stored result, which a retry gets again. The operator lock admits one loopx-migrate
 // command to a Goal at a time; LoopX's locks keep agents from writing.
 //
+// # The planner
+//
+// The planner (plan.go and plan_*.go) reads the Goal and returns a [Plan]: the two stores, the pinned commit,
+// the effects, and the holds that block the command. [Flow.Inspect] lists such holds without a command.
+//
 // # The steps
 //
-// [Line] returns the table of steps.
+// [Steps] returns the table of steps.
 //
 //	      step               store that takes writes afterwards   last step of
 //	 1    recordStart        old
@@ -76,7 +89,7 @@
 // returns it to the old store.
 //
 // The manifest and the selector may have been put back from a backup. No command therefore begins while
-// another store has later work than the one that it would continue with (outdated_store.go).
+// another store has later work than the one that it would continue with (checkOwnedAndConsistent).
 //
 // # The command protocol
 //
@@ -84,6 +97,19 @@
 // return the operation's stored outcome, if any; take the operator lock; plan again and require the
 // previewed digest; save the intent; run the steps; record the completion in the manifest; store
 // the outcome. [Flow.Once] gives other commands the same protocol without the intent and the steps.
+//
+// # What Flow delegates
+//
+// [Flow] is also the entry to work that moves no Goal. Packages under internal/goal do that work, and none of
+// them calls back into the engine. For their commands, this package adds the plan and the protocol.
+//
+//	package     methods of Flow
+//	observe     ReadState, InStore, StuckLocks
+//	health      Status, Check, CheckLoopX, CheckHasAllWork; the health that Conclude adds to a result
+//	statefile   Display, Project
+//	grants      Grants, ChangeGrants
+//	headchange  ChangeHead
+//	storecopy   CopyAlone, ExportArchive
 //
 // # Other code that switches stores
 //

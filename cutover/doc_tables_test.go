@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
@@ -34,13 +35,13 @@ func TestDocumentedStatesMatchTheCode(t *testing.T) {
 
 func TestDocumentedStepsMatchTheCode(t *testing.T) {
 	commandsEndingAt := map[string][]string{}
-	for _, end := range commandEnds {
-		commandsEndingAt[end.after] = append(commandsEndingAt[end.after], "`"+end.command+"`")
+	for _, end := range rig.CommandEnds {
+		commandsEndingAt[end.After] = append(commandsEndingAt[end.After], "`"+end.Command+"`")
 	}
 
 	var table strings.Builder
 	table.WriteString("| step | what it does | how it is undone | ends here |\n|---|---|---|---|\n")
-	for i, step := range cutover.Line() {
+	for i, step := range cutover.Steps() {
 		commands := strings.Join(commandsEndingAt[step.Name], ", ")
 		fmt.Fprintf(&table, "| %d | %s | %s | %s |\n", i+1, step.Does, step.Undo, commands)
 	}

@@ -2,7 +2,6 @@ package cutover
 
 import (
 	"context"
-	"path/filepath"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -22,7 +21,7 @@ type Inspection struct {
 	Verdict     fence.Verdict
 	// Position is the Goal's state, and Next lists the possible next commands.
 	Position Position
-	Next     []Way
+	Next     []NextStep
 	// Nothing is set if no file of the Goal was found: its id may be mistyped.
 	Nothing bool
 	Stores  []StoreInspection
@@ -30,8 +29,8 @@ type Inspection struct {
 	Legacy *legacy.Goal
 	Holds  []hold.Hold
 
-	record position.Record
-	sight  position.Sight
+	record position.LoadedManifest
+	sight  position.Facts
 }
 
 // StoreInspection describes a store at its default location after its whole history was verified.
@@ -53,11 +52,11 @@ func (f *Flow) Inspect(ctx context.Context) (Inspection, error) {
 }
 
 func (f *Flow) inspectOnce(ctx context.Context) (Inspection, error) {
-	seen, err := f.Look(ctx)
+	seen, err := f.ReadState(ctx)
 	if err != nil {
 		return Inspection{}, err
 	}
-	record, sight, err := f.observeGoal(ctx)
+	record, gathered, err := f.env().Observe(ctx)
 	if err != nil {
 		return Inspection{}, err
 	}
@@ -78,7 +77,7 @@ func (f *Flow) inspectOnce(ctx context.Context) (Inspection, error) {
 			inspection.Holds = append(inspection.Holds, holds...)
 		}
 	}
-	if inspection.Nothing, err = f.isUnknownGoal(seen.Observation); err != nil {
+	if inspection.Nothing, err = f.env().IsUnknownGoal(seen.Observation); err != nil {
 		return inspection, err
 	}
 	if err := f.inspectMarkdownFiles(seen, &inspection); err != nil {
@@ -88,11 +87,11 @@ func (f *Flow) inspectOnce(ctx context.Context) (Inspection, error) {
 	if err != nil {
 		return inspection, err
 	}
-	around, err := hold.Around(f.Place, f.Registration)
+	around, err := hold.OtherActivity(f.Place, f.Registration)
 	inspection.Holds = append(inspection.Holds, around...)
 	hold.Sort(inspection.Holds)
 	inspection.record = record
-	inspection.sight = sight
+	inspection.sight = gathered
 	inspection.updateStateAndNextSteps(append(strays, inspection.Holds...))
 	return inspection, err
 }
@@ -102,12 +101,12 @@ func (i *Inspection) updateStateAndNextSteps(holds []hold.Hold) {
 	i.sight.Holds = holds
 	i.sight.HoldsAsked = true
 	i.Position = position.Locate(i.record, i.sight)
-	i.Next = i.Position.Ways()
+	i.Next = i.Position.NextSteps()
 }
 
-// Foresee previews the command that an inspection suggests first, so that inspect reports the same obstacles
+// PreviewNextStep previews the command that an inspection suggests first, so that inspect reports the same obstacles
 // as that command would. It adds the preview's holds to the inspection, and returns any other refusal.
-func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
+func (f *Flow) PreviewNextStep(ctx context.Context, inspection *Inspection) error {
 	if err := f.dropHoldIfLoopXReadsFields(ctx, inspection); err != nil {
 		return err
 	}
@@ -138,27 +137,9 @@ func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
 	return nil
 }
 
-// isUnknownGoal reports whether only the Goal's id is known: no registry or flag locates the Goal, and the
-// runtime root has none of its files. The id may be mistyped, or the Goal may be in Markdown files whose
-// location was not given. The two cases cannot be told apart.
-func (f *Flow) isUnknownGoal(o fence.Observation) (bool, error) {
-	isLocated := f.Registration.Path != "" || f.Registration.StateFile != ""
-	hasStore := o.Journal || o.Database
-	hasSelectorOrFence := o.Selector.State != fence.SelectorAbsent || o.WriterFence.State != fence.WriterFenceAbsent
-	if isLocated || hasStore || hasSelectorOrFence {
-		return false, nil
-	}
-	for _, path := range []string{filepath.Dir(f.Place.LeaseDir()), f.Place.ShadowOutbox(), f.Folder.Dir()} {
-		if there, err := side.Exists(path); there || err != nil {
-			return false, err
-		}
-	}
-	return true, nil
-}
-
 // inspectMarkdownFiles reads the Markdown files if they are the authority and their location is
 // known, and adds the holds that they would cause.
-func (f *Flow) inspectMarkdownFiles(seen Seen, found *Inspection) error {
+func (f *Flow) inspectMarkdownFiles(seen State, found *Inspection) error {
 	if seen.Verdict.Blocked || f.InStore(seen) || f.Registration.StateFile == "" {
 		return nil
 	}
@@ -166,14 +147,14 @@ func (f *Flow) inspectMarkdownFiles(seen Seen, found *Inspection) error {
 	if err != nil {
 		return err
 	}
-	files.Mode = f.suggestedMigration(seen.Authority()).HandoffMode
+	files.Mode = f.env().SuggestedMigration(seen.Authority()).HandoffMode
 	found.Legacy = legacy.Inspect(files, f.Now())
 	holds, err := planner{f: f, seen: seen}.markdownHolds(found.Legacy)
 	if err != nil {
 		return err
 	}
 	planner{f: f, seen: seen}.renewAcceptances(found.Legacy, holds)
-	found.Holds = append(found.Holds, hold.Standing(holds)...)
+	found.Holds = append(found.Holds, hold.Blocking(holds)...)
 	if head, err := found.Legacy.Projection(); err == nil {
 		found.Holds = hold.OncePerRecord(append(found.Holds, hold.Head(head, f.Place.GoalID(), "")...))
 	}
@@ -181,7 +162,7 @@ func (f *Flow) inspectMarkdownFiles(seen Seen, found *Inspection) error {
 }
 
 func (f *Flow) inspectStore(ctx context.Context, kind authority.Kind) (s StoreInspection, err error) {
-	ref := f.Goal().Ref(kind, side.AccessUntouched)
+	ref := f.Goal().Ref(kind, side.AccessReadOnly)
 	s = StoreInspection{
 		Kind:  kind,
 		Where: f.Place.Rel(ref.Path),
@@ -207,5 +188,5 @@ func (f *Flow) inspectStore(ctx context.Context, kind authority.Kind) (s StoreIn
 
 // cannotBeFenced reports whether a kind of store cannot be fenced, which is true of the journal.
 func cannotBeFenced(g *side.Goal, kind authority.Kind) bool {
-	return reconcile.Traits(g, kind).Bare
+	return reconcile.Traits(g, kind).HasNoFence
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 )
 
 // maxRecoveryCommands is the most commands that an operator may need to make any Goal writable again.
@@ -36,12 +37,12 @@ func (m *model) checkInvariants(s modelState) {
 		m.checkAdvice(s, diagnosis, next)
 	}
 	if m.countRecoveryCommands(s, maxRecoveryCommands) > maxRecoveryCommands {
-		m.addViolation(s, "%s: the advice does not recover the Goal: %s", row.Name, formatNextSteps(advice))
+		m.addViolation(s, "%s: the advice does not recover the Goal: %s", row.Name, rig.FormatNextSteps(advice))
 	}
 }
 
 // checkAdvice checks that a printed command succeeds, ends where it promises, and is documented.
-func (m *model) checkAdvice(s modelState, diagnosis cutover.Position, next cutover.Way) {
+func (m *model) checkAdvice(s modelState, diagnosis cutover.Position, next cutover.NextStep) {
 	command := next.Do.Command
 	if command == "status" && next.Ends == "" {
 		return // it promises nothing
@@ -52,7 +53,7 @@ func (m *model) checkAdvice(s modelState, diagnosis cutover.Position, next cutov
 	}
 
 	row := diagnosis.Row()
-	label := row.Name + ": " + formatNextSteps([]cutover.Way{next})
+	label := row.Name + ": " + rig.FormatNextSteps([]cutover.NextStep{next})
 	after, ok := m.followAdvice(s, next)
 	if !ok {
 		m.addViolation(s, "%s: the command is refused", label)
@@ -93,7 +94,7 @@ func (m *model) countRecoveryCommands(s modelState, limit int) int {
 }
 
 // followAdvice meets the prerequisite of a printed command, and runs the command.
-func (m *model) followAdvice(s modelState, next cutover.Way) (after modelState, ok bool) {
+func (m *model) followAdvice(s modelState, next cutover.NextStep) (after modelState, ok bool) {
 	if next.Need != "" {
 		s = m.meetPrerequisite(s, next.Need)
 	}

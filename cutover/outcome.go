@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -17,11 +18,11 @@ func (f *Flow) outcomeStore() side.Outcomes { return side.Outcomes{Goal: f.Goal(
 // findCompletionInManifests returns the manifest that records this operation as completed, if any. A command
 // leaves such a manifest without an outcome if it is killed just before it stores the outcome. The manifests
 // of earlier migrations are searched too, since a new migration may have begun since.
-func (op Operation) findCompletionInManifests(seen Seen) (manifest.Snapshot, error) {
+func (op Operation) findCompletionInManifests(seen State) (manifest.Snapshot, error) {
 	if m := seen.Snapshot.Manifest; m != nil && m.StepOf(op.Principal, op.OperationID) != nil {
 		return seen.Snapshot, nil
 	}
-	for _, id := range seen.closedIDs {
+	for _, id := range observe.ClosedMigrationIDs(seen) {
 		snap, err := op.f.Folder.LoadClosed(id)
 		if err != nil || snap.Manifest != nil && snap.Manifest.StepOf(op.Principal, op.OperationID) != nil {
 			return snap, err
@@ -47,7 +48,7 @@ func (op Operation) storeCompletedOutcome(ctx context.Context, run *run, phase m
 
 // storeSuccess stores r as the outcome of a successful command, and returns it.
 func (op Operation) storeSuccess(ctx context.Context, r Result) (Result, error) {
-	err := op.f.outcomeStore().Keep(ctx, op.Command, manifest.Outcome{
+	err := op.f.outcomeStore().Save(ctx, op.Command, manifest.Outcome{
 		SchemaVersion: manifest.OutcomeSchema,
 		Command:       op.Kind,
 		OperationID:   op.OperationID,
@@ -68,7 +69,7 @@ func (op Operation) storeSuccess(ctx context.Context, r Result) (Result, error) 
 }
 
 func (op Operation) storeRefusal(ctx context.Context, r *hold.Refusal) error {
-	return op.f.outcomeStore().Keep(ctx, op.Command, manifest.Outcome{
+	return op.f.outcomeStore().Save(ctx, op.Command, manifest.Outcome{
 		SchemaVersion: manifest.OutcomeSchema,
 		Command:       op.Kind,
 		OperationID:   op.OperationID,
@@ -88,7 +89,7 @@ func (op Operation) storeRefusal(ctx context.Context, r *hold.Refusal) error {
 // unfinished.
 func (op Operation) storeErrorIfFinal(ctx context.Context, err error) error {
 	refusal := hold.AsRefusal(err)
-	if !refusal.Kind.Decided() {
+	if !refusal.Kind.IsFinal() {
 		return err
 	}
 	return errors.Join(refusal, op.storeRefusal(ctx, refusal))
@@ -98,7 +99,7 @@ func (op Operation) storeErrorIfFinal(ctx context.Context, err error) error {
 // changes nothing. Reusing an operation id with other arguments is a conflict. The boolean is false
 // if no outcome is stored, so that the command has to run.
 func (op Operation) replayOutcome(ctx context.Context) (Result, bool, error) {
-	stored, err := op.f.outcomeStore().Of(ctx, op.Command, op.Fingerprint)
+	stored, err := op.f.outcomeStore().Find(ctx, op.Command, op.Fingerprint)
 	if err != nil || stored == nil {
 		return Result{}, err != nil, err
 	}
@@ -181,7 +182,7 @@ func (op Operation) loadManifestOfOutcome(o *manifest.Outcome) (*manifest.Manife
 // describeCurrentState describes the Goal's current state, to be shown with a replayed outcome. A
 // failure to read the state is reported as a fact and does not fail the replay.
 func (op Operation) describeCurrentState(ctx context.Context) map[string]string {
-	seen, err := op.f.Look(ctx)
+	seen, err := op.f.ReadState(ctx)
 	if err != nil {
 		return map[string]string{"unreadable": hold.AsRefusal(err).Reason}
 	}

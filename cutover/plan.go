@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/stores/footprint"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -45,10 +46,10 @@ type Plan struct {
 	Notes   []Note  `json:"-"`
 	Summary Summary `json:"-"`
 
-	verifiedFiles *side.Proof        // the result of reading the Markdown files while planning
+	verifiedFiles *side.Verification // the result of reading the Markdown files while planning
 	retained      *manifest.Archive  // the history that an earlier rollback to Markdown files archived
 	sizes         *footprint.History // of the verified history; nil unless the move has a server
-	verifiedStore *side.Proof        // the result of verifying the live store while planning
+	verifiedStore *side.Verification // the result of verifying the live store while planning
 	pinned        authority.Bookmark // the commit pinned in the live store's history; zero for Markdown files
 	stallLimit    time.Duration      // the longest downtime that a cutover may cause
 	fittingLimit  time.Duration      // a stall limit with room for the estimated downtime
@@ -102,9 +103,9 @@ func (p Plan) Digest() (string, error) {
 	return "sha256:" + d.String(), err
 }
 
-// Held returns a refusal if the plan has holds that were not accepted, and nil otherwise.
-func Held(p Plan) error {
-	left := hold.Standing(p.Holds)
+// CheckHolds returns a refusal if the plan has holds that were not accepted, and nil otherwise.
+func CheckHolds(p Plan) error {
+	left := hold.Blocking(p.Holds)
 	if len(left) == 0 {
 		return nil
 	}
@@ -129,23 +130,23 @@ func Held(p Plan) error {
 	return r
 }
 
+// newBarePlan returns a plan that names only the Goal and the operation.
+func (f *Flow) newBarePlan(r Request) Plan {
+	return Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID}
+}
+
 // newPlan returns a plan with the ids and both stores filled in, from the current manifest or, for
 // a new migration, from the request.
 func (pl planner) newPlan() Plan {
-	p := Plan{
-		SchemaVersion: PlanSchema,
-		Command:       pl.r.Command,
-		GoalID:        pl.f.Place.GoalID(),
-		OperationID:   pl.r.OperationID,
-		Phase:         pl.seen.Snapshot.Phase(),
-	}
+	p := pl.f.newBarePlan(pl.r)
+	p.Phase = pl.seen.Snapshot.Phase()
 	if m := pl.seen.Snapshot.Manifest; m != nil && !startsMigration(pl.r.Command, m.Phase) {
-		bound := pl.seen.Snapshot.Bound()
+		recorded := pl.seen.Snapshot.ForPlanDigest()
 		p.MigrationID = m.MigrationID
-		p.Manifest = bound.Digest
-		p.Source, p.Target = newPlanSide(m.Source), newPlanSide(bound.Manifest.Target)
+		p.Manifest = recorded.Digest
+		p.Source, p.Target = newPlanSide(m.Source), newPlanSide(recorded.Manifest.Target)
 		// Distinguishes a copied runtime root, which has the same manifest.
-		p.Source.Place = Target{Path: pl.f.Place.Root()}.Place()
+		p.Source.Place = Target{Path: pl.f.Place.Root()}.LocationDigest()
 		return p
 	}
 	p.Phase = manifest.PhaseNone
@@ -156,7 +157,7 @@ func (pl planner) newPlan() Plan {
 		Identity:  side.MintIdentity(pl.r.To.Kind, p.GoalID, p.MigrationID),
 		Tenant:    pl.r.To.Tenant,
 		Elsewhere: pl.r.To.Elsewhere(),
-		Place:     pl.r.To.Place(),
+		Place:     pl.r.To.LocationDigest(),
 	}
 	return p
 }
@@ -182,7 +183,8 @@ func (pl planner) newMigrationID(operationID string) string {
 		return fenceid.Migration + "-" + sum.String()[:16]
 	}
 	id := mint(operationID)
-	if m := pl.seen.Snapshot.Manifest; slices.Contains(pl.seen.closedIDs, id) || m != nil && m.MigrationID == id {
+	if m := pl.seen.Snapshot.Manifest; slices.Contains(observe.ClosedMigrationIDs(pl.seen), id) || m != nil &&
+		m.MigrationID == id {
 		return mint(operationID + "\n" + pl.f.Principal)
 	}
 	return id
@@ -211,6 +213,6 @@ func describeRollbackGivenUp(previous string, source authority.Kind) string {
 // planner makes the plan for a request, from the Goal's state when the request arrived.
 type planner struct {
 	f    *Flow
-	seen Seen
+	seen State
 	r    Request
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system/git"
@@ -29,8 +30,8 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	}
 	g := pl.f.Goal()
 	source := pl.seen.Authority()
-	traits := g.Store(&manifest.Manifest{Source: source}, side.Source).Traits()
-	if err := hold.FilesAlone(pl.r.WritersStopped, pl.r.HandoffMode); err != nil && !traits.Files {
+	traits := g.Endpoint(&manifest.Manifest{Source: source}, side.Source).Traits()
+	if err := hold.RefuseMarkdownFlags(pl.r.WritersStopped, pl.r.HandoffMode); err != nil && !traits.IsMarkdown {
 		return p, err
 	}
 	if err := pl.resolveTargetIdentity(ctx, pl.r.To, &p); err != nil {
@@ -46,11 +47,11 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	ctx = p.measureSizes(ctx, source, target)
-	if traits.Files {
+	if traits.IsMarkdown {
 		return pl.planFromMarkdownFiles(ctx, p)
 	}
-	live := g.Live(source, side.AccessUntouched)
-	found, err := side.ProveOn(ctx, g, pl.seen.Snapshot.Manifest, live, target, pl.r.Through)
+	live := g.Live(source, side.AccessReadOnly)
+	found, err := side.VerifyLiveSource(ctx, g, pl.seen.Snapshot.Manifest, live, target, pl.r.Through)
 	if err != nil {
 		return p, err
 	}
@@ -64,7 +65,7 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 		Identity: found.Identity,
 		Tenant:   source.Tenant,
 		// The path distinguishes a copied runtime root, whose store has the same identity.
-		Place: Target{Path: pl.f.Place.Root()}.Place(),
+		Place: Target{Path: pl.f.Place.Root()}.LocationDigest(),
 	}
 	p.pinCommit(&p.Source, found.At)
 	if m := pl.seen.Snapshot.Manifest; found.Copied != 0 {
@@ -94,12 +95,12 @@ func (pl planner) planQuarantineOfAbandonedCopy(ctx context.Context, p *Plan, ta
 }
 
 // checkSupportedMove refuses a plan whose source, target or Goal id rules out a migration.
-func checkSupportedMove(seen Seen, p Plan) error {
+func checkSupportedMove(seen State, p Plan) error {
 	switch {
 	case seen.Verdict.Blocked:
 		refusal := hold.Refuse(hold.KindUnproved, seen.Verdict.Reason,
 			"LoopX has no store to use: %s", seen.Verdict.Detail)
-		return preferReadError(seen.Observation, refusal)
+		return observe.PreferReadError(seen.Observation, refusal)
 	case !canonical.ValidID(p.GoalID):
 		return hold.Refuse(hold.KindUsage, "goal_id_not_one_segment",
 			"the Goal id %q begins or ends with white space, which no store accepts; correct it in the registry", p.GoalID)
@@ -127,7 +128,7 @@ func (pl planner) resolveTargetIdentity(ctx context.Context, to Target, p *Plan)
 		return nil // the open migration's target is at another path, and keeps its identity
 	}
 	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}
-	found, err := pl.f.Goal().GivenIdentity(ctx, target, to.Path)
+	found, err := pl.f.Goal().InheritedIdentity(ctx, target, to.Path)
 	if err != nil || found == "" {
 		return explainTargetWithoutIdentity(err)
 	}
@@ -141,7 +142,7 @@ func (pl planner) resolveTargetIdentity(ctx context.Context, to Target, p *Plan)
 
 // migrationHolds collects the holds against migrating a live source. For a cutover they include
 // those about its rehearsal.
-func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LiveProof) ([]hold.Hold, error) {
+func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LiveVerification) ([]hold.Hold, error) {
 	g := pl.f.Goal()
 	holds := found.Oversized
 	if len(found.Head) > 0 {
@@ -153,8 +154,8 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 		target.Identity = p.Target.Identity
 	}
 	pair := &manifest.Manifest{MigrationID: p.MigrationID, Source: source, Target: target, Retained: p.retained}
-	if movingCommands[p.Command] == side.Leaves {
-		holds = append(holds, side.Leaving(ctx, g, pair, side.Source, found.Newest())...)
+	if movingCommands[p.Command] == side.OutOfServer {
+		holds = append(holds, side.LiveStoreHolds(ctx, g, pair, side.Source, found.Newest())...)
 		holds = pl.addFolderAndLockHolds(holds, pair)
 	}
 	occupied, err := pl.targetLocationHolds(ctx, p, pair)
@@ -165,21 +166,21 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 	if source.Tenant != "" && p.sizes != nil {
 		local.Bytes = p.sizes.LocalBytes() // the server may keep every state whole, and the target will not
 	}
-	room, err := g.Room(target, local)
+	room, err := g.TargetHolds(target, local)
 	if err != nil {
 		return nil, err
 	}
 	room = pl.dropHoldIfHookConnects(ctx, room, target)
-	inPlace := g.Live(source, side.AccessUntouched)
+	inPlace := g.Live(source, side.AccessReadOnly)
 	if len(found.Head) > 0 {
 		target.Identity = p.Target.Identity
-		long, err := g.TooLong(ctx, inPlace, target, found.Longest)
+		long, err := g.JournalSizeHolds(ctx, inPlace, target, found.Longest)
 		if err != nil {
 			return nil, err
 		}
 		holds = append(holds, long...)
 	}
-	around, err := hold.Around(pl.f.Place, pl.f.Registration)
+	around, err := hold.OtherActivity(pl.f.Place, pl.f.Registration)
 	if err != nil {
 		return nil, err
 	}
@@ -214,7 +215,7 @@ func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) (
 		At:       pl.f.Now(),
 	}
 	holds, err := pl.r.Demand.Holds(promotion, func(g *hold.Rehearsed) (passes bool, err error) {
-		if !reconcile.Traits(pl.f.Goal(), source.Kind).Follows {
+		if !reconcile.Traits(pl.f.Goal(), source.Kind).CanReadLive {
 			return true, nil
 		}
 		err = pl.f.Goal().With(ctx, source, func(store side.History) error {
@@ -290,9 +291,9 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 	// same id.
 	p.Source = PlanSide{
 		Kind:  pl.seen.Verdict.Kind,
-		Place: Target{Path: pl.f.Place.Root() + "\n" + pl.f.Registration.StateFile}.Place(),
+		Place: Target{Path: pl.f.Place.Root() + "\n" + pl.f.Registration.StateFile}.LocationDigest(),
 	}
-	var found side.LiveProof
+	var found side.LiveVerification
 	if _, err := goal.Projection(); err == nil {
 		if found, err = pl.verifyLiveFiles(ctx, p); err != nil {
 			return p, err
@@ -318,18 +319,18 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 }
 
 // verifyLiveFiles verifies the history that the planned move would make of the Markdown files.
-func (pl planner) verifyLiveFiles(ctx context.Context, p Plan) (side.LiveProof, error) {
+func (pl planner) verifyLiveFiles(ctx context.Context, p Plan) (side.LiveVerification, error) {
 	planned := &manifest.Manifest{
 		Source:   pl.seen.Authority(),
 		Retained: p.retained,
 		Mode:     p.Mode,
 	}
-	source, err := pl.f.Goal().Store(planned, side.Source).Ref(side.OwnPlace, side.AccessUntouched)
+	source, err := pl.f.Goal().Endpoint(planned, side.Source).Ref(side.DefaultLocation, side.AccessReadOnly)
 	if err != nil {
-		return side.LiveProof{}, err
+		return side.LiveVerification{}, err
 	}
 	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}
-	return side.ProveLive(ctx, pl.f.Goal(), source, target, pl.r.Through)
+	return side.VerifyLive(ctx, pl.f.Goal(), source, target, pl.r.Through)
 }
 
 // acceptIfWritersStopped accepts a hold about running writers, if the request attests that they are stopped.
@@ -359,7 +360,7 @@ func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 		return holds, nil
 	}
 	earlier := []*manifest.Manifest{pl.seen.Snapshot.Manifest}
-	for _, closed := range pl.seen.closedIDs {
+	for _, closed := range observe.ClosedMigrationIDs(pl.seen) {
 		snap, err := pl.f.Folder.LoadClosed(closed)
 		if err != nil {
 			return nil, err
@@ -384,11 +385,11 @@ func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 // wrote, or nil if there is none. The next migration starts from that history, so the function refuses an
 // archive that does not match its recorded digest.
 func (pl planner) verifyArchiveOfLastRollback(ctx context.Context, m *manifest.Manifest) (*manifest.Archive, error) {
-	archive := m.BroughtBack()
+	archive := m.RetainedArchive()
 	if archive == nil {
 		return nil, nil
 	}
-	seal, err := export.ProveArchive(ctx, filepath.Join(pl.f.Place.Root(), filepath.FromSlash(archive.Where)))
+	seal, err := export.VerifyFile(ctx, filepath.Join(pl.f.Place.Root(), filepath.FromSlash(archive.Where)))
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -409,9 +410,9 @@ func (pl planner) verifyArchiveOfLastRollback(ctx context.Context, m *manifest.M
 
 // useRecordedStateFile makes later commands of a migration from Markdown files use the state file
 // that the migration began with, whatever their flags say.
-func (f *Flow) useRecordedStateFile(seen Seen, r Request) error {
+func (f *Flow) useRecordedStateFile(seen State, r Request) error {
 	m := seen.Snapshot.Manifest
-	if m == nil || startsMigration(r.Command, m.Phase) || !f.Goal().Store(m, side.Source).Traits().Files {
+	if m == nil || startsMigration(r.Command, m.Phase) || !f.Goal().Endpoint(m, side.Source).Traits().IsMarkdown {
 		return nil
 	}
 	path, err := side.StateFileOf(f.Goal(), m)

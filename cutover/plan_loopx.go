@@ -11,35 +11,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// loopXOfProject returns the LoopX installation that a command would use if it ran in the Goal's project
-// folder.
-func (f *Flow) loopXOfProject() *loopx.Installation { return f.LoopX.In(f.Registration.Project) }
-
-// findLoopX locates the installed LoopX and returns a checker for it. The checker's Release is
-// empty if LoopX is not installed.
-func (f *Flow) findLoopX(ctx context.Context) (check.Checker, error) {
-	program, err := f.loopXOfProject().Find(ctx)
-	if err != nil && ctx.Err() == nil {
-		err = &hold.Refusal{
-			Kind:     hold.KindRefused,
-			Reason:   loopx.NotUsable,
-			Err:      err,
-			Sentence: "the program that --loopx names cannot be used: " + hold.FirstLine(err),
-		}
-	}
-	return check.Checker{Program: program, Installation: f.loopXOfProject(), Goal: f.Goal()}, err
-}
-
 // planWithLoopXCheck is planFromLiveSource for a freeze or a cutover. It adds a hold if the
 // installed LoopX could not use the target.
 func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
-	c, err := pl.f.findLoopX(ctx)
+	c, err := pl.f.env().FindLoopX(ctx)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -47,7 +29,7 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 		return pl.planFromLiveSource(ctx)
 	}
 	unattested := pl
-	files := pl.f.authorityTraits(pl.seen).Files
+	files := pl.f.env().AuthorityTraits(pl.seen).IsMarkdown
 	defer c.AskAhead(ctx, pl.r.To.Kind)()
 	pl.startLoopXEarly(ctx, c, pl.r.To.Kind)
 	if c.Release.IgnoresSelector() && !files {
@@ -59,7 +41,7 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	projection, err := pl.loadLiveHead(ctx, p)
-	if err != nil && Held(p) == nil { // otherwise a hold already explains why the files cannot be read
+	if err != nil && CheckHolds(p) == nil { // otherwise a hold already explains why the files cannot be read
 		return p, err
 	}
 	layout := loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: pl.seen.Observation.WriterFence.Schema}
@@ -99,9 +81,9 @@ func hasHardLeases(projection authority.Canonical) bool {
 // finish too quickly for an early start to save time.
 func (pl planner) startLoopXEarly(ctx context.Context, c check.Checker, to authority.Kind) {
 	whole := pl.r.Command == CommandCutover || pl.r.Command == CommandRollback
-	target := c.Goal.Store(&manifest.Manifest{Source: manifest.Binding{Kind: to}}, side.Source)
+	target := c.Goal.Endpoint(&manifest.Manifest{Source: manifest.Binding{Kind: to}}, side.Source)
 	executesMove := whole && pl.r.Execute
-	if executesMove && pl.f.InStore(pl.seen) && !target.Traits().Files {
+	if executesMove && pl.f.InStore(pl.seen) && !target.Traits().IsMarkdown {
 		c.Prepare(ctx, to)
 	}
 }
@@ -114,7 +96,7 @@ func (pl planner) planImportFromLiveSource(ctx context.Context) (Plan, error) {
 	if err != nil || !slices.ContainsFunc(p.Holds, isUnknownFieldsHold) {
 		return p, err
 	}
-	c, err := pl.f.findLoopX(ctx)
+	c, err := pl.f.env().FindLoopX(ctx)
 	if err != nil || c.Release == "" {
 		return p, err
 	}
@@ -143,7 +125,7 @@ func (f *Flow) dropHoldIfLoopXReadsFields(ctx context.Context, inspection *Inspe
 	if live < 0 || !slices.ContainsFunc(inspection.Holds, isUnknownFieldsHold) {
 		return nil
 	}
-	c, err := f.findLoopX(ctx)
+	c, err := f.env().FindLoopX(ctx)
 	if err != nil || c.Release == "" {
 		return err
 	}
@@ -165,8 +147,8 @@ func (pl planner) loadLiveHead(ctx context.Context, p Plan) (authority.Canonical
 	if p.verifiedStore != nil && len(p.verifiedStore.Head) > 0 {
 		return p.verifiedStore.Head, nil
 	}
-	source := pl.f.Goal().Store(&manifest.Manifest{Source: pl.seen.Authority(), Mode: p.Mode}, side.Source)
-	ref, err := source.Ref(side.OwnPlace, side.AccessUntouched)
+	source := pl.f.Goal().Endpoint(&manifest.Manifest{Source: pl.seen.Authority(), Mode: p.Mode}, side.Source)
+	ref, err := source.Ref(side.DefaultLocation, side.AccessReadOnly)
 	if err != nil {
 		return nil, err
 	}
@@ -174,19 +156,19 @@ func (pl planner) loadLiveHead(ctx context.Context, p Plan) (authority.Canonical
 }
 
 func (f *Flow) loadHeadState(ctx context.Context, ref side.Ref) (authority.Canonical, error) {
-	h, err := f.loadHead(ctx, ref)
+	h, err := f.env().LoadHead(ctx, ref)
 	return h.Projection, err
 }
 
 // addPromotionLoopXHolds checks the installed LoopX again for promote, since it may have been
 // replaced after the freeze.
 func (pl planner) addPromotionLoopXHolds(ctx context.Context, p *Plan, source side.Ref) error {
-	c, err := pl.f.findLoopX(ctx)
+	c, err := pl.f.env().FindLoopX(ctx)
 	if err != nil || c.Release == "" {
 		return err
 	}
 	projection, err := pl.f.loadHeadState(ctx, source)
-	if err != nil && Held(*p) == nil {
+	if err != nil && CheckHolds(*p) == nil {
 		return err
 	}
 	m := pl.seen.Snapshot.Manifest
@@ -195,8 +177,9 @@ func (pl planner) addPromotionLoopXHolds(ctx context.Context, p *Plan, source si
 		Selected: true,
 		Fence:    pl.seen.Observation.WriterFence.Schema,
 	}
-	problem, err := findLoopXProblem(ctx, c, p, layout, projection, pl.f.Goal().Store(m, side.Source).Traits().Files)
-	if problem != nil && !isLoopXHoldAccepted(m, c.Release, problem.Code) {
+	fromMarkdown := pl.f.Goal().Endpoint(m, side.Source).Traits().IsMarkdown
+	problem, err := findLoopXProblem(ctx, c, p, layout, projection, fromMarkdown)
+	if problem != nil && !observe.IsLoopXHoldAccepted(m, c.Release, problem.Code) {
 		pl.addLoopXProblemHold(p, c.Release, problem)
 	}
 	return err
@@ -277,7 +260,7 @@ func (pl planner) addLoopXProblemHold(p *Plan, release loopx.Release, problem *l
 	}
 	p.Holds = append(p.Holds, hold.Hold{
 		Code:       problem.Code,
-		Record:     loopXHoldSubject(problem.Code, release, p.GoalID),
+		Record:     observe.LoopXHoldSubject(problem.Code, release, p.GoalID),
 		Detail:     problem.Detail,
 		Remedy:     problem.Remedy(),
 		Acceptable: true,
@@ -296,29 +279,10 @@ func (pl planner) addLoopXProblemHold(p *Plan, release loopx.Release, problem *l
 	hold.Sort(p.Holds)
 }
 
-// loopXHoldSubject returns the RECORD in "--accept CODE:RECORD" for a hold about LoopX. It is normally the
-// LoopX release, so that accepting one release accepts no other. The hold about read-only Markdown files uses
-// the Goal id instead, because operators' existing scripts pass that value.
-func loopXHoldSubject(code string, release loopx.Release, goal string) string {
-	if code == loopx.LegacyReadOnly {
-		return goal
-	}
-	return string(release)
-}
-
-// isLoopXHoldAccepted reports whether the operator accepted a hold about a LoopX release during migration m.
-// Once a rollback has begun, only the rollback's own acceptances count.
-func isLoopXHoldAccepted(m *manifest.Manifest, release loopx.Release, code string) bool {
-	return m != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
-		counts := m.Rollback == nil || a.OperationID == m.Rollback.OperationID
-		return a.Hold == code && a.Record == loopXHoldSubject(code, release, m.GoalID) && counts
-	})
-}
-
 // sourceAfterRollback describes the source as a rollback will restore it. If the installed LoopX
 // needs another journal format, the journal gets that format and is rewritten from its first row.
 func sourceAfterRollback(m *manifest.Manifest, r Request, release loopx.Release) (manifest.Binding, error) {
-	b, err := side.Returning(m, r.UpgradeJournal)
+	b, err := side.RollbackBinding(m, r.UpgradeJournal)
 	journal := b.Format == authority.FormatFileV0 || b.Format == authority.FormatFileV1
 	if format := cmp.Or(release.Journal(), b.Format); journal && !r.UpgradeJournal && format != b.Format {
 		b.Format = format
@@ -332,7 +296,7 @@ func sourceAfterRollback(m *manifest.Manifest, r Request, release loopx.Release)
 // chooseStoreFileFormats records in the manifest which file formats the command will write, so that
 // a resumed command writes the same ones even if LoopX was replaced.
 func (r *run) chooseStoreFileFormats() {
-	release := r.f.loopXOfProject().Found()
+	release := r.f.env().LoopXOfProject().Found()
 	intent := r.m.Intent
 	switch {
 	case release == "" || intentGivesUpTarget(r.m):
@@ -341,7 +305,7 @@ func (r *run) chooseStoreFileFormats() {
 			intent.UpgradeJournal = onto.Format == authority.FormatFileV1
 			intent.OldestFormats = onto.Format == authority.FormatFileV0
 		}
-	case movingCommands[intent.Command] == side.Leaves:
-		intent.OldestFormats = r.g.Store(r.m, side.Source).Traits().Files && release.NeedsOldestFormats()
+	case movingCommands[intent.Command] == side.OutOfServer:
+		intent.OldestFormats = r.g.Endpoint(r.m, side.Source).Traits().IsMarkdown && release.NeedsOldestFormats()
 	}
 }

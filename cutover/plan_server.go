@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -31,9 +32,9 @@ func (pl planner) serverHolds(ctx context.Context, from, to manifest.Binding) (h
 	}
 	server.Identity = "" // open the server whatever its identity; the plan checks that separately
 	g := pl.f.Goal()
-	err = g.With(ctx, g.Live(server, side.AccessUntouched), func(store side.History) error {
-		lister, able := store.(capability.ForeignObjectLister)
-		if !able {
+	err = g.With(ctx, g.Live(server, side.AccessReadOnly), func(store side.History) error {
+		lister, ok := store.(capability.ForeignObjectLister)
+		if !ok {
 			return nil
 		}
 		all, onDelete, err := lister.ForeignObjects(ctx)
@@ -78,8 +79,8 @@ func foreignObjectHolds(objects []string, consequence string) (holds []hold.Hold
 func (pl planner) checkServerCanFence(ctx context.Context, server manifest.Binding) error {
 	g := pl.f.Goal()
 	server.Identity = ""
-	store := g.Store(&manifest.Manifest{Source: server, Lead: pl.seen.Snapshot.Lead()}, side.Source)
-	err := side.AwaitServer(ctx, store)
+	store := g.Endpoint(&manifest.Manifest{Source: server, Lead: pl.seen.Snapshot.Ownership()}, side.Source)
+	err := side.AwaitTransactions(ctx, store)
 	if hold.AsRefusal(err).Reason == "database_copy" {
 		return err
 	}
@@ -97,9 +98,9 @@ func (pl planner) checkServerOfSource(ctx context.Context, source manifest.Bindi
 	if source.Tenant == "" {
 		return nil
 	}
-	_, err := side.Ask(ctx, pl.f.Stores, pl.f.Goal().Live(source, side.AccessUntouched), side.History.Load)
+	_, err := side.Query(ctx, pl.f.Stores, pl.f.Goal().Live(source, side.AccessReadOnly), side.History.Load)
 	switch {
-	case isOtherDatabase(err):
+	case observe.IsOtherDatabase(err):
 		refusal := *hold.AsRefusal(err)
 		refusal.Sentence = "this database is not the one that the Goal was migrated from; run rollback with that one's URL in --postgres, or adopt if its identity was rotated"
 		return &refusal
@@ -113,13 +114,13 @@ func (pl planner) checkServerOfSource(ctx context.Context, source manifest.Bindi
 // refuse the commits that a rollback appends.
 func (pl planner) retiredDatabaseHolds(ctx context.Context, m *manifest.Manifest) (holds []hold.Hold) {
 	g := pl.f.Goal()
-	source := g.Store(m, side.Source)
-	retired, err := source.Now(side.AccessUntouched)
-	if t := source.Traits(); err != nil || !t.Ahead || t.Bare {
+	source := g.Endpoint(m, side.Source)
+	retired, err := source.CurrentRef(side.AccessReadOnly)
+	if t := source.Traits(); err != nil || !t.CanPreCopy || t.HasNoFence {
 		return nil
 	}
 	_ = g.With(ctx, retired, func(store side.History) error { // Tripped reports a store that cannot be read
-		if tester, able := store.(capability.ObstacleFinder); able {
+		if tester, ok := store.(capability.ObstacleFinder); ok {
 			if obstacle, _ := tester.Obstacle(ctx); obstacle != "" {
 				holds = []hold.Hold{{
 					Code:   foreignObject,

@@ -14,47 +14,47 @@ import (
 
 // repairs maps each inconsistency that resume can repair to its repair. Each repair is safe to
 // repeat.
-var repairs = map[position.Mend]func(*run, context.Context) error{
-	position.MendFence:     (*run).liftLeftoverFence,
-	position.MendRecord:    (*run).closeOutdatedManifest,
-	position.MendPromotion: (*run).recordMissedPromotion,
-	position.MendFrozen:    (*run).undoUnrecordedFreeze,
-	position.MendSelector:  (*run).republishSelector,
+var repairs = map[position.Fix]func(*run, context.Context) error{
+	position.FixFence:     (*run).liftLeftoverFence,
+	position.FixManifest:  (*run).closeOutdatedManifest,
+	position.FixPromotion: (*run).recordMissedPromotion,
+	position.FixFrozen:    (*run).undoUnrecordedFreeze,
+	position.FixSelector:  (*run).republishSelector,
 }
 
 // repairEffects describe the repairs in a preview.
-var repairEffects = map[position.Mend]string{
-	position.MendFence:     "lift the fence that was left in the live store",
-	position.MendRecord:    "close the manifest, which is older than the Goal's return to the source",
-	position.MendPromotion: "verify both stores, and record in the manifest the promotion that the selector shows",
-	position.MendFrozen:    "return the Goal to the store that had it before the freeze",
-	position.MendSelector:  "publish the selector again, if its store has the commits that the manifest records",
+var repairEffects = map[position.Fix]string{
+	position.FixFence:     "lift the fence that was left in the live store",
+	position.FixManifest:  "close the manifest, which is older than the Goal's return to the source",
+	position.FixPromotion: "verify both stores, and record in the manifest the promotion that the selector shows",
+	position.FixFrozen:    "return the Goal to the store that had it before the freeze",
+	position.FixSelector:  "publish the selector again, if its store has the commits that the manifest records",
 }
 
 // liftFenceFromAuthority lifts a loopx-migrate fence that remains in the selected store although no open migration or
 // rollback needs it. Any other store keeps its fence. It needs no manifest.
 func (f *Flow) liftFenceFromAuthority(ctx context.Context) (Result, error) {
-	seen, err := f.Look(ctx)
+	seen, err := f.ReadState(ctx)
 	if err != nil {
 		return Result{}, err
 	}
-	m, end := seen.Snapshot.Manifest, side.Target
+	m, role := seen.Snapshot.Manifest, side.Target
 	if m == nil || !selectorNamesTarget(seen.Observation.Selector, m) {
 		// PostgreSQL changes a fence only for the Goal's owner.
-		m, end = &manifest.Manifest{Source: seen.Authority(), Lead: seen.Snapshot.Lead()}, side.Source
+		m, role = &manifest.Manifest{Source: seen.Authority(), Lead: seen.Snapshot.Ownership()}, side.Source
 	}
 	result := Result{Facts: map[string]string{"authority": string(seen.Verdict.Kind)}}
-	store := f.Goal().Store(m, end)
-	found := f.Goal().Stands(ctx, m, end)
+	store := f.Goal().Endpoint(m, role)
+	found := f.Goal().LocateStore(ctx, m, role)
 	if found.Err != nil || !fenceid.IsOurs(found.Fence) {
 		return result, found.Err
 	}
 	if found.End.Cursor == 0 { // restore the rows that were set aside first: an empty store must not take writes
-		if err := store.Return(ctx); err != nil {
+		if err := store.MoveBack(ctx); err != nil {
 			return result, err
 		}
 	}
-	return result, store.Open(ctx, found.Fence)
+	return result, store.Unfence(ctx, found.Fence)
 }
 
 // repairInconsistency takes LoopX's locks, examines the Goal again under them, and runs the repair that
@@ -63,14 +63,14 @@ func (r *run) repairInconsistency(ctx context.Context) error {
 	if err := r.takeLoopXLocks(ctx); err != nil {
 		return err
 	}
-	current, err := r.f.readGoalState(ctx)
+	current, err := r.f.env().ReadState(ctx)
 	if err != nil {
 		return err
 	}
 	if err := current.Refusal(r.request); err != nil {
 		return err
 	}
-	do := repairs[current.Mends()]
+	do := repairs[current.NeededFix()]
 	if do == nil {
 		return nothingToResumeError()
 	}
@@ -107,7 +107,7 @@ func (r *run) closeOutdatedManifest(ctx context.Context) error {
 // recordMissedPromotion updates an outdated manifest to the promotion that the selector shows, and
 // verifies both stores.
 func (r *run) recordMissedPromotion(ctx context.Context) error {
-	if bound, err := side.BindAgain(ctx, r.g, r.snap); !bound {
+	if recorded, err := side.CompleteRestoredManifest(ctx, r.g, r.snap); !recorded {
 		return err
 	}
 	r.addMissingFreezeToManifest(fence.ReadSelector(r.f.Place))
@@ -158,7 +158,7 @@ func (r *run) addMissingFreezeToManifest(v fence.SelectorView) {
 		if v.State == fence.SelectorFrozen {
 			r.m.Selector = v.Frozen.Original
 		}
-		if writers, standing := fence.StandingImport(r.f.Place); standing && r.direction().from.Traits().Files {
+		if writers, standing := fence.EngagedImport(r.f.Place); standing && r.direction().from.Traits().IsMarkdown {
 			r.m.Fence.Import = &manifest.Import{OperationID: writers.OperationID, PlanDigest: writers.Plan}
 		}
 	}
@@ -167,34 +167,34 @@ func (r *run) addMissingFreezeToManifest(v fence.SelectorView) {
 // republishSelector writes a lost selector again, for the store that is the authority according to the
 // manifest. It verifies that store first.
 func (r *run) republishSelector(ctx context.Context) error {
-	end, bound := side.Source, r.m.Source
+	role, recorded := side.Source, r.m.Source
 	if r.m.Phase == manifest.PhasePromoted {
-		end, bound = side.Target, r.m.Target
+		role, recorded = side.Target, r.m.Target
 	}
-	if err := r.g.Store(r.m, end).Return(ctx); err != nil {
+	if err := r.g.Endpoint(r.m, role).MoveBack(ctx); err != nil {
 		return err
 	}
-	if err := r.verifyAgainstManifest(ctx, end, bound); err != nil {
+	if err := r.verifyAgainstManifest(ctx, role, recorded); err != nil {
 		return err
 	}
-	if end == side.Target {
+	if role == side.Target {
 		return fence.Select(r.f.Place, selectorForTarget(r.m))
 	}
-	source := r.g.Store(r.m, side.Source)
-	if err := fence.Restore(r.f.Place, r.m.Selector); err != nil || !source.Traits().Files {
+	source := r.g.Endpoint(r.m, side.Source)
+	if err := fence.Restore(r.f.Place, r.m.Selector); err != nil || !source.Traits().IsMarkdown {
 		return err
 	}
-	return source.Open(ctx, "") // the migration's writer fence may have been put back too
+	return source.Unfence(ctx, "") // the migration's writer fence may have been put back too
 }
 
 // verifyAgainstManifest verifies that the source or target, at its default location, contains the
 // history that the manifest records for it.
-func (r *run) verifyAgainstManifest(ctx context.Context, end side.End, bound manifest.Binding) error {
-	inPlace, err := r.g.Store(r.m, end).Ref(side.OwnPlace, side.AccessUntouched)
-	if err != nil || bound.Cursor == 0 || r.g.Store(r.m, end).Traits().Files {
+func (r *run) verifyAgainstManifest(ctx context.Context, role side.Role, recorded manifest.Binding) error {
+	inPlace, err := r.g.Endpoint(r.m, role).Ref(side.DefaultLocation, side.AccessReadOnly)
+	if err != nil || recorded.Cursor == 0 || r.g.Endpoint(r.m, role).Traits().IsMarkdown {
 		return err
 	}
-	return r.g.Holds(ctx, inPlace, bound)
+	return r.g.VerifyContains(ctx, inPlace, recorded)
 }
 
 func (r *run) liftLeftoverFence(ctx context.Context) error {
@@ -210,18 +210,18 @@ func (f *Flow) verifyFrozenSource(ctx context.Context) (*fence.Frozen, manifest.
 	if err != nil {
 		return nil, manifest.Binding{}, err
 	}
-	source, _ := position.Record{}.Stores(o)
+	source, _ := position.LoadedManifest{}.Stores(o)
 	refusal := hold.Refuse(hold.KindRefused, "record_missing",
 		"--without-record returns a frozen Goal to its store from before the freeze, and that store is not at its default location, or is in PostgreSQL").
 		WithRemedy("restore the migration folder from a backup")
 	if o.Selector.State != fence.SelectorFrozen || source.Kind == "" || source.Tenant != "" {
 		return nil, source, refusal
 	}
-	if !g.Store(&manifest.Manifest{Source: source}, side.Source).Traits().Follows {
+	if !g.Endpoint(&manifest.Manifest{Source: source}, side.Source).Traits().CanReadLive {
 		return o.Selector.Frozen, source, nil
 	}
-	live := g.Live(manifest.Binding{Kind: source.Kind}, side.AccessUntouched)
-	found, err := g.Prove(ctx, live, nil, authority.Bookmark{})
+	live := g.Live(manifest.Binding{Kind: source.Kind}, side.AccessReadOnly)
+	found, err := g.Verify(ctx, live, nil, authority.Bookmark{})
 	isOtherStore := source.Identity != "" && found.Identity != source.Identity
 	// A missing store verifies as an empty one, so an empty store is refused.
 	if err == nil && (found.End.Cursor == 0 || isOtherStore) {
@@ -240,21 +240,21 @@ func (f *Flow) unfreezeWithoutManifest(ctx context.Context) (authority.Kind, err
 	if err := fence.Restore(f.Place, frozen.Original); err != nil {
 		return "", err
 	}
-	store := f.Goal().Store(&manifest.Manifest{Source: manifest.Binding{Kind: source.Kind}}, side.Source)
-	if writers, standing := fence.StandingImport(f.Place); standing && store.Traits().Files {
+	store := f.Goal().Endpoint(&manifest.Manifest{Source: manifest.Binding{Kind: source.Kind}}, side.Source)
+	if writers, standing := fence.EngagedImport(f.Place); standing && store.Traits().IsMarkdown {
 		return source.Kind, writers.Lift(f.Place)
 	}
-	return source.Kind, store.Open(ctx, frozen.FenceID)
+	return source.Kind, store.Unfence(ctx, frozen.FenceID)
 }
 
 // planAbortWithoutManifest handles the two kinds of abort that use no manifest: abort --without-record, and
 // an abort that only lifts a leftover fence from the authority. It returns the command to pass to
 // [Flow.Once], or nil for any other request.
-func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Deed, error) {
+func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Action, error) {
 	if r.Command != CommandAbort {
 		return nil, nil
 	}
-	p, err := f.readGoalState(ctx)
+	p, err := f.env().ReadState(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -264,9 +264,9 @@ func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Deed, 
 		GoalID:        f.Place.GoalID(),
 		OperationID:   r.OperationID,
 		// Only the path tells two Goals with one id apart.
-		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()},
+		Source: PlanSide{Place: Target{Path: f.Place.Root()}.LocationDigest()},
 	}
-	d := &Deed{Plan: func(context.Context) (Plan, error) { return plan, nil }}
+	d := &Action{Plan: func(context.Context) (Plan, error) { return plan, nil }}
 	switch {
 	case r.WithoutRecord:
 		plan.Effects = []string{
@@ -283,8 +283,8 @@ func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Deed, 
 			kind, err := f.unfreezeWithoutManifest(ctx)
 			return Result{Facts: map[string]string{"authority": string(kind)}}, err
 		}
-	case p.Mends() == position.MendFence:
-		plan.Effects = []string{"lift the fence that was left in the " + string(p.Leading().Kind) + " store"}
+	case p.NeededFix() == position.FixFence:
+		plan.Effects = []string{"lift the fence that was left in the " + string(p.AuthorityBinding().Kind) + " store"}
 		d.Do = func(ctx context.Context, _ Operation) (Result, error) { return f.liftFenceFromAuthority(ctx) }
 	default:
 		return nil, nil

@@ -56,7 +56,7 @@ func (r *run) chooseAgentsURL(ctx context.Context, saved, given string) string {
 }
 
 func (r *run) isSourceAt(ctx context.Context, url string) (bool, error) {
-	ref := r.g.Live(r.m.Source, side.AccessUntouched)
+	ref := r.g.Live(r.m.Source, side.AccessReadOnly)
 	ref.Server = url
 	now, err := r.g.Stores.Glance(ctx, ref)
 	return err == nil && now.Identity == r.m.Source.Identity && !now.Standby, err
@@ -65,6 +65,6 @@ func (r *run) isSourceAt(ctx context.Context, url string) (bool, error) {
 // hasTriedAnotherDatabase reports whether an aborted migration has replaced the source's saved URL with its target's.
 func (r *run) hasTriedAnotherDatabase() bool {
 	return slices.ContainsFunc(records.Manifests(r.f.Folder, nil), func(m *manifest.Manifest) bool {
-		return m.Previous == r.m.MigrationID && m.Served() && m.Target.Identity != r.m.Source.Identity
+		return m.Previous == r.m.MigrationID && m.UsesServer() && m.Target.Identity != r.m.Source.Identity
 	})
 }

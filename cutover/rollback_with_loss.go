@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -46,7 +49,7 @@ func (pl planner) planRollbackWithLostCommits(p Plan, lastCursor authority.Curso
 // checkServerIsUsableTarget checks a PostgreSQL target that seems to have lost commits, before a rollback
 // gives them up. It refuses if the server is another database than the target. It also refuses if the
 // rollback could not fence the Goal there, as on a standby.
-func (pl planner) checkServerIsUsableTarget(ctx context.Context, found side.Stand) error {
+func (pl planner) checkServerIsUsableTarget(ctx context.Context, found side.StoreStatus) error {
 	target := pl.seen.Snapshot.Manifest.Target
 	if target.Tenant == "" {
 		return nil
@@ -88,8 +91,8 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 		return err
 	}
 	// Forget the lost store's last commit, but keep its lease epochs for skipLeaseEpochsOfLostStore.
-	if seen, _ := r.f.Folder.Seen(); r.direction().from.Traits().Files && len(seen.Epochs) > 0 {
-		if err := r.f.Folder.Forget(manifest.Seen{Epochs: seen.Epochs}); err != nil {
+	if seen, _ := r.f.Folder.Seen(); r.direction().from.Traits().IsMarkdown && len(seen.Epochs) > 0 {
+		if err := r.f.Folder.ResetSeen(manifest.Seen{Epochs: seen.Epochs}); err != nil {
 			return err
 		}
 	}
@@ -109,11 +112,11 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 // target. The undo moves only the target itself, so the replacement would otherwise stay and keep LoopX from
 // using the source.
 func (r *run) quarantineReplacementOfTarget(ctx context.Context) error {
-	found := r.g.Stands(ctx, r.m, side.Target)
+	found := r.g.LocateStore(ctx, r.m, side.Target)
 	replaced := found.Err == nil && found.Identity != r.m.Target.Identity || errors.Is(found.Err, authority.ErrMissing)
-	t := r.g.Store(r.m, side.Target).Traits()
+	t := r.g.Endpoint(r.m, side.Target).Traits()
 	isEmptyReplacement := found.Asked && replaced && found.End.Cursor == 0
-	if t.Fixed || t.Bare || !isEmptyReplacement {
+	if t.InServer || t.HasNoFence || !isEmptyReplacement {
 		return nil
 	}
 	inPlace := r.g.Ref(r.m.Target.Kind, side.AccessWrite)
@@ -124,7 +127,7 @@ func (r *run) quarantineReplacementOfTarget(ctx context.Context) error {
 // renderStateFileIfSaved shows the authority's Todos in the state file after a command that has given up commits, and
 // has saved the file that showed them. If that fails, the result and status print the command that updates the file.
 func (f *Flow) renderStateFileIfSaved(ctx context.Context, r Request, result Result) {
-	if result.Facts["saved_state_file"] == "" {
+	if !fact.HasSavedStateFile(result.Facts) {
 		return
 	}
 	id := "project-" + authority.DigestOf([]byte(r.OperationID)).String()[:16] // the command's own id has an outcome
@@ -132,4 +135,23 @@ func (f *Flow) renderStateFileIfSaved(ctx context.Context, r Request, result Res
 	if err == nil && len(preview.Next) > 0 && preview.Next[0].Do.Execute {
 		_, _ = f.Project(ctx, preview.Next[0].Do)
 	}
+}
+
+// refuseAvoidableCommitLoss refuses an abort that would lose commits which adopt could keep. These are
+// commits that agents made in the new store after it was published. The abort is allowed if the operator has
+// accepted the loss.
+func (pl planner) refuseAvoidableCommitLoss(ctx context.Context, lastCursor string) error {
+	if slices.ContainsFunc(pl.r.Accept, func(one manifest.Accepted) bool { return one.Hold == hold.CommitsLost }) {
+		return nil
+	}
+	record, seen, err := pl.f.env().Observe(ctx)
+	if err != nil {
+		return err
+	}
+	pl.f.env().FindDamage(ctx, record, &seen)
+	if p := position.Locate(record, seen); !p.Incident || seen.Repair == "" {
+		return nil
+	}
+	return hold.Refuse(hold.KindUnproved, "incident",
+		"an abort would lose the commits since the publication, through cursor %s; adopt keeps them", lastCursor)
 }

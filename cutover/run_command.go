@@ -10,6 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/goal/health"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
@@ -48,13 +50,13 @@ func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
 	}
 	from := manifest.Binding{}
 	selected := pl.seen.Observation.Selector.Selection
-	if selected != nil && movingCommands[pl.r.Command] == side.Leaves {
+	if selected != nil && movingCommands[pl.r.Command] == side.OutOfServer {
 		from = manifest.Binding{Kind: selected.Provider, Tenant: selected.TenantID}
 	}
 	// The move does nothing to another tenant's Goal of the same name, so that hint stays out of the digest.
 	to := manifest.Binding{Kind: pl.r.To.Kind, Tenant: pl.r.To.Tenant}
-	hints, errHints := side.Bystanders(ctx, pl.f.Goal(), manifest.Binding{}, to)
-	affected, err := side.Bystanders(ctx, pl.f.Goal(), from, manifest.Binding{})
+	hints, errHints := side.DescribeOtherUsers(ctx, pl.f.Goal(), manifest.Binding{}, to)
+	affected, err := side.DescribeOtherUsers(ctx, pl.f.Goal(), from, manifest.Binding{})
 	p.Effects = append(p.Effects, affected...)
 	p.Notes = append(p.Notes, pl.previewNotesOnOptions()...)
 	p.Notes = append(p.Notes, pl.previewNotesOnRehearsedMode(p)...)
@@ -89,11 +91,11 @@ func migrationCommands() map[string]stepCommand {
 
 // movingCommands lists the commands that take the Goal out of its store or into a new one. If that store is
 // in PostgreSQL, they check before the freeze that this runtime root may move the Goal.
-var movingCommands = map[string]side.Moves{
-	CommandFreeze:   side.Leaves,
-	CommandCutover:  side.Leaves,
-	CommandRollback: side.Leaves,
-	CommandPromote:  side.Enters,
+var movingCommands = map[string]side.ServerMove{
+	CommandFreeze:   side.OutOfServer,
+	CommandCutover:  side.OutOfServer,
+	CommandRollback: side.OutOfServer,
+	CommandPromote:  side.IntoServer,
 }
 
 // Run previews or executes freeze, import, compare, promote, abort, cutover or rollback. The result
@@ -143,7 +145,7 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 }
 
 func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Result, error) {
-	seen, err := f.Look(ctx)
+	seen, err := f.ReadState(ctx)
 	if err != nil {
 		return Result{}, err
 	}
@@ -154,7 +156,7 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 	if err != nil {
 		return Result{}, err
 	}
-	denied, err := side.Denied(f.Goal(), f.Principal)
+	denied, err := side.PermissionHolds(f.Goal(), f.Principal)
 	if err != nil {
 		return Result{}, err
 	}
@@ -235,7 +237,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 	if run != nil {
 		defer func() { result.begunOperation = op.OperationID }()
 	}
-	if err != nil && run != nil && !hold.AsRefusal(err).Kind.Decided() {
+	if err != nil && run != nil && !hold.AsRefusal(err).Kind.IsFinal() {
 		return Result{}, err
 	}
 	if err != nil {
@@ -253,7 +255,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 		run.facts = step.Facts
 		return op.storeCompletedOutcome(ctx, run, step.Phase)
 	}
-	if run.m.Leads() { // it has added Manifest.Lead, which an older release did not write
+	if run.m.EnsureOwnership() { // it has added Manifest.Lead, which an older release did not write
 		err = errors.Join(run.saveHostPaths(), run.saveManifest())
 	}
 	if err == nil {
@@ -304,7 +306,7 @@ func (op Operation) storeOrExplainFailure(ctx context.Context, err error, run *r
 // After an error, no lock is held and no new intent is saved. The run is then nil, unless an
 // earlier run's intent remains.
 func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*run, error) {
-	seen, err := op.f.Look(ctx)
+	seen, err := op.f.ReadState(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -320,7 +322,7 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 	}
 	run := op.f.newRun(seen.Snapshot, r)
 	if m := seen.Snapshot.Manifest; m != nil && m.Intent != nil && !mayOverrideIntent(r, m.Intent) {
-		side.TakeUp(ctx, run.g, m)
+		side.RefreshFromServer(ctx, run.g, m)
 		err := errors.Join(checkIntentIsSameOperation(m.Intent, r, op.Fingerprint), run.flushInterruptedWrites(m))
 		if err != nil {
 			return nil, err
@@ -379,7 +381,7 @@ func newManifest(plan Plan, before manifest.Snapshot) *manifest.Manifest {
 		SchemaVersion: manifest.SchemaVersion,
 		MigrationID:   plan.MigrationID,
 		GoalID:        plan.GoalID,
-		Lead:          before.Lead(),
+		Lead:          before.Ownership(),
 		Phase:         manifest.PhasePlanned,
 		Source:        bind(plan.Source),
 		Previous:      lastPromotedMigrationID(before),
@@ -395,17 +397,17 @@ func (r *run) continueOwnership(ctx context.Context, previous *manifest.Manifest
 	if server.Tenant == "" || records.UsesDatabase(previous, server.Identity, server.Tenant) {
 		return nil
 	}
-	now, err := r.g.Stores.Glance(ctx, r.g.Live(server, side.AccessUntouched))
+	now, err := r.g.Stores.Glance(ctx, r.g.Live(server, side.AccessReadOnly))
 	if err != nil {
 		return err
 	}
-	r.m.Lead = records.LastLead(r.f.Folder, previous, server.Tenant, now)
+	r.m.Lead = records.LastOwnership(r.f.Folder, previous, server.Tenant, now)
 	return nil
 }
 
 // checkPlanMatchesPreview makes the plan again, and returns an error if it differs from the preview
 // or has open holds.
-func (f *Flow) checkPlanMatchesPreview(ctx context.Context, c stepCommand, r Request, seen Seen) (Plan, error) {
+func (f *Flow) checkPlanMatchesPreview(ctx context.Context, c stepCommand, r Request, seen State) (Plan, error) {
 	if err := f.checkCommandMayBegin(r, seen); err != nil {
 		return Plan{}, err
 	}
@@ -413,11 +415,11 @@ func (f *Flow) checkPlanMatchesPreview(ctx context.Context, c stepCommand, r Req
 	if err != nil {
 		return Plan{}, err
 	}
-	return plan, errors.Join(Held(plan), SamePlan(plan, r))
+	return plan, errors.Join(CheckHolds(plan), CheckSamePlan(plan, r))
 }
 
-// SamePlan returns a refusal unless p has the digest of the previewed plan that r names.
-func SamePlan(p Plan, r Request) error {
+// CheckSamePlan returns a refusal unless p has the digest of the previewed plan that r names.
+func CheckSamePlan(p Plan, r Request) error {
 	digest, err := p.Digest()
 	if err != nil || digest == r.PlanDigest {
 		return err
@@ -433,8 +435,8 @@ func describeOtherDigest(given string) string {
 }
 
 // checkAuthorityUnchanged refuses to go on if the authority changed while the plan was made.
-func (f *Flow) checkAuthorityUnchanged(ctx context.Context, before Seen) error {
-	seen, err := f.Look(ctx)
+func (f *Flow) checkAuthorityUnchanged(ctx context.Context, before State) error {
+	seen, err := f.ReadState(ctx)
 	if err != nil {
 		return err
 	}
@@ -442,7 +444,7 @@ func (f *Flow) checkAuthorityUnchanged(ctx context.Context, before Seen) error {
 		!bytes.Equal(seen.Observation.Selector.Text, before.Observation.Selector.Text) {
 		changed := hold.Refuse(hold.KindConflict, "authority_changed",
 			"the authority was %q and is now %q", before.Verdict.Row, seen.Verdict.Row)
-		return preferReadError(seen.Observation, preferReadError(before.Observation, changed))
+		return observe.PreferReadError(seen.Observation, observe.PreferReadError(before.Observation, changed))
 	}
 	return nil
 }
@@ -461,9 +463,9 @@ func checkIntentIsSameOperation(intent *manifest.Intent, r Request, fingerprint 
 		"an earlier %s did not finish", position.Noun(intent.Command))
 }
 
-// Unfinished returns a refusal if the manifest records a command that has begun and not finished. m
+// CheckFinished returns a refusal if the manifest records a command that has begun and not finished. m
 // may be nil.
-func Unfinished(m *manifest.Manifest) error {
+func CheckFinished(m *manifest.Manifest) error {
 	if m == nil || m.Intent == nil {
 		return nil
 	}
@@ -471,16 +473,16 @@ func Unfinished(m *manifest.Manifest) error {
 }
 
 // checkCommandMayBegin refuses a command that the manifest does not allow now.
-func (f *Flow) checkCommandMayBegin(r Request, seen Seen) error {
-	if err := f.Recordless(seen.Snapshot.Manifest); err != nil {
+func (f *Flow) checkCommandMayBegin(r Request, seen State) error {
+	if err := f.RequireManifest(seen.Snapshot.Manifest); err != nil {
 		return err
 	}
 	m := seen.Snapshot.Manifest
 	if m != nil && m.Intent != nil && r.Command != CommandAbort {
 		if !r.Execute { // an execution holds the lock itself
-			return cmp.Or(f.refuseIfStillRunning(), Unfinished(m))
+			return cmp.Or(f.refuseIfStillRunning(), CheckFinished(m))
 		}
-		return Unfinished(m)
+		return CheckFinished(m)
 	}
 	if r.Command == CommandAbort && isFrozenByFinishedMove(seen.Observation.Selector, m) {
 		return hold.Refuse(hold.KindRefused, "wrong_phase", "%s, and the frozen selector is from before that",
@@ -492,8 +494,8 @@ func (f *Flow) checkCommandMayBegin(r Request, seen Seen) error {
 	if allowedInPhase(r.Command, seen.Snapshot.Phase()) || r.Command == CommandAbort && undoable {
 		return f.useRecordedStateFile(seen, r)
 	}
-	if unknown, _ := f.isUnknownGoal(seen.Observation); unknown && m == nil {
-		return goalNotFoundError()
+	if unknown, _ := f.env().IsUnknownGoal(seen.Observation); unknown && m == nil {
+		return health.GoalNotFoundError()
 	}
 	return f.refuseInPhase(r.Command, m)
 }

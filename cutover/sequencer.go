@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
@@ -32,9 +33,9 @@ type run struct {
 	report   *Report
 	// oldVerified and newVerified say how far this run has verified the old and the new store. Each is nil if
 	// this run has not verified that store.
-	oldVerified, newVerified *side.Proof
+	oldVerified, newVerified *side.Verification
 	// verifiedFiles is the result of reading the live Markdown files, or nil.
-	verifiedFiles *side.Proof
+	verifiedFiles *side.Verification
 	// estimate is the downtime that was expected just before the freeze.
 	estimate downtime.Estimate
 	// cursors is the last result of readConsumers, or nil.
@@ -65,8 +66,7 @@ type run struct {
 	resumeReaders func(selector []byte)
 	// roundTrip is the measured round-trip time to the PostgreSQL server; zero without a server.
 	roundTrip time.Duration
-	// timer enforces the stall limit. It is nil unless this run is a cutover or a rollback that
-	// found the Goal live.
+	// timer enforces the stall limit. It is nil unless this run is a live move.
 	timer *stallTimer
 	// oldStoreWritable says that an undo has let writers back into the old store.
 	oldStoreWritable bool
@@ -84,27 +84,30 @@ func (f *Flow) newRun(snap manifest.Snapshot, r Request) *run {
 		m:        snap.Manifest,
 		request:  r,
 		facts:    map[string]string{},
-		evidence: r.Demand.Limits(map[string]string{}), // also if it continues an interrupted run
+		evidence: r.Demand.AddDigests(map[string]string{}), // also if it continues an interrupted run
 	}
 }
+
+// isLiveMove reports whether this run is a cutover or a rollback that found the Goal live, and so began the downtime.
+func (r *run) isLiveMove() bool { return r.timer != nil }
 
 // direction gives the steps their two stores. from is the old store, which takes writes at the
 // start, and to is the new store. They are source and target in a migration, and the reverse in a
 // rollback.
 type direction struct {
 	run      *run
-	from, to side.Store
+	from, to side.Endpoint
 	fromKind authority.Kind
 	rollback bool
-	fenceID  string     // id of the frozen selector and of the old store's fence
-	retireTo side.Place // where step 8 moves the old store
-	abortTo  side.Place // where an abort moves the new store
+	fenceID  string        // id of the frozen selector and of the old store's fence
+	retireTo side.Location // where step 8 moves the old store
+	abortTo  side.Location // where an abort moves the new store
 }
 
 // direction returns the direction of the steps: source to target until the promotion has finished
 // step 11, and the rollback's direction after that.
 func (r *run) direction() direction {
-	source, target := r.g.Store(r.m, side.Source), r.g.Store(r.m, side.Target)
+	source, target := r.g.Endpoint(r.m, side.Source), r.g.Endpoint(r.m, side.Target)
 	if records.IsPromotionFinished(r.m) {
 		return direction{
 			run:      r,
@@ -152,7 +155,7 @@ func (r *run) takeLoopXLocks(ctx context.Context) error {
 		Wait:      r.f.LockWait,
 		Operation: "loopx-migrate " + r.request.Command,
 	}
-	if r.g.Store(r.m, side.Source).Traits().Files {
+	if r.g.Endpoint(r.m, side.Source).Traits().IsMarkdown {
 		request.Legacy = &fence.LegacyLocks{Registry: r.f.Registration.Path}
 	}
 	held, err := fence.Lock(ctx, r.f.Place, request)
@@ -189,7 +192,7 @@ func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
 	if err != nil {
 		return err
 	}
-	if r.m.Leads() || r.snap.Manifest == nil || r.snap.Manifest.MigrationID != r.m.MigrationID {
+	if r.m.EnsureOwnership() || r.snap.Manifest == nil || r.snap.Manifest.MigrationID != r.m.MigrationID {
 		if err := r.saveHostPaths(); err != nil {
 			return err
 		}
@@ -223,7 +226,7 @@ func (r *run) saveHostPaths() error {
 		return err
 	}
 	host.RuntimeRoot = r.f.Place.Root()
-	if r.direction().from.Traits().Files {
+	if r.direction().from.Traits().IsMarkdown {
 		host.StateFile = r.f.Registration.StateFile
 	}
 	if to := r.request.To; to.Elsewhere() {
@@ -235,8 +238,8 @@ func (r *run) saveHostPaths() error {
 	if r.f.Server != "" {
 		host.Postgres = pgurl.Effective(r.f.Server) // the hook and the service lack this process's PG variables
 	}
-	if r.m.Served() {
-		if err := errors.Join(r.f.Folder.Bind(&host, r.f.Now()), r.forgetLostServerAt(host.Postgres)); err != nil {
+	if r.m.UsesServer() {
+		if err := errors.Join(r.f.Folder.EnsureRootID(&host, r.f.Now()), r.forgetLostServerAt(host.Postgres)); err != nil {
 			return err
 		}
 	}
@@ -250,7 +253,7 @@ func (r *run) saveManifest() error {
 		return err
 	}
 	r.lastCommitUnsaved = false
-	*r.m = *snap.Manifest // update in place: the side.Store values share this pointer
+	*r.m = *snap.Manifest // update in place: the side.Endpoint values share this pointer
 	r.snap = manifest.Snapshot{Manifest: r.m, Digest: snap.Digest}
 	return nil
 }
@@ -270,8 +273,8 @@ func (r *run) clearIntent() error {
 // runStepsThrough runs the remaining steps, up to and including the one whose name is lastStep.
 func (r *run) runStepsThrough(ctx context.Context, lastStep string) error {
 	at := r.completedStage(ctx)
-	for _, step := range Line() {
-		if at == position.ReachedLive || step.Reaches > at {
+	for _, step := range Steps() {
+		if at == position.StageLive || step.Reaches > at {
 			if err := step.do(r.direction(), ctx); err != nil {
 				return err
 			}
@@ -286,29 +289,29 @@ func (r *run) runStepsThrough(ctx context.Context, lastStep string) error {
 
 // reportStep reports the end of a step as progress. The step may have frozen or unfrozen the Goal, which the progress
 // line must show even if no history is read next.
-func (r *run) reportStep() { r.g.Tell(side.Progress{Act: progress.StepDone}) }
+func (r *run) reportStep() { r.g.ReportProgress(side.Progress{Act: progress.StepDone}) }
 
 // reportReads returns a context in which every read of a history is reported as this run's progress.
 func (r *run) reportReads(ctx context.Context) context.Context {
 	arm := string(r.direction().fromKind)
 	g := r.g // a pooled connection can keep the context, which must not keep the run and its locks
 	return progress.With(ctx, func(at authority.Cursor) {
-		g.Tell(side.Progress{Act: "verify", Arm: arm, Done: uint64(at)})
+		g.ReportProgress(side.Progress{Act: "verify", Arm: arm, Done: uint64(at)})
 	})
 }
 
 // completedStage returns how far the steps have come, from the manifest's phase and the selector.
 // Steps after that stage may be partly done; each one detects that itself.
-func (r *run) completedStage(ctx context.Context) position.Reached {
+func (r *run) completedStage(ctx context.Context) position.Stage {
 	if r.direction().wasPublished(ctx) {
-		return position.ReachedExchanged
+		return position.StageInstalled
 	}
-	stages := map[manifest.Phase]position.Reached{
-		manifest.PhaseFrozen:       position.ReachedClosed,
-		manifest.PhaseTargetFenced: position.ReachedClosed,
-		manifest.PhaseImported:     position.ReachedLoaded,
-		manifest.PhaseVerified:     position.ReachedProved,
-		manifest.PhaseExported:     position.ReachedProved,
+	stages := map[manifest.Phase]position.Stage{
+		manifest.PhaseFrozen:       position.StageFrozen,
+		manifest.PhaseTargetFenced: position.StageFrozen,
+		manifest.PhaseImported:     position.StageCopied,
+		manifest.PhaseVerified:     position.StageCompared,
+		manifest.PhaseExported:     position.StageCompared,
 	}
 	return stages[r.m.Phase]
 }
@@ -323,18 +326,19 @@ func (d direction) wasPublished(ctx context.Context) bool {
 // selector is ambiguous: the Goal may have had none before the migration, or someone may have deleted it by
 // hand. A missing selector counts only if the target has left its default location.
 func (d direction) selectorNamesNewStore(ctx context.Context) bool {
-	v := d.run.readSelector(ctx)
+	selector := d.run.readSelector(ctx)
 	if !d.rollback {
-		return selectorNamesTarget(v, d.run.m)
+		return selectorNamesTarget(selector, d.run.m)
 	}
-	if d.run.m.Rollback == nil || d.run.m.Phase != manifest.PhaseExported || !isOriginalSelector(v, d.run.m) {
+	if d.run.m.Rollback == nil || d.run.m.Phase != manifest.PhaseExported ||
+		!observe.IsOriginalSelector(selector, d.run.m) {
 		return false
 	}
-	target := d.run.g.Stands(ctx, d.run.m, side.Target)
+	target := d.run.g.LocateStore(ctx, d.run.m, side.Target)
 	// A server that no longer has the Goal reports cursor 0 instead of an error.
 	isEmpty := target.Asked && target.Err == nil && target.End.Cursor == 0
 	gone := errors.Is(target.Err, authority.ErrMissing) || isEmpty
-	return v.State != fence.SelectorAbsent || !slices.Contains(target.At, side.OwnPlace) || gone
+	return selector.State != fence.SelectorAbsent || !slices.Contains(target.At, side.DefaultLocation) || gone
 }
 
 // performCutoverOrRollback runs the pre-copy and all steps of a cutover or a rollback, within the
@@ -351,17 +355,17 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 		return refuseToPublishAgain()
 	}
 	watched := ctx
-	if r.completedStage(ctx) == position.ReachedLive && !isFrozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
+	if r.completedStage(ctx) == position.StageLive && !isFrozenByMigration(fence.ReadSelector(r.f.Place), r.m) {
 		if err := r.prepareForFreeze(ctx); err != nil {
 			return r.undoAndExplain(ctx, err)
 		}
 		r.timer, watched = startStallTimer(ctx, r.request.MaxStall, r.roundTrip, r.estimate.Silent)
 		defer r.timer.stop()
-		r.g.Watch = r.timer.watchProgress(r.f.Goal().Tell)
+		r.g.Watch = r.timer.watchProgress(r.f.Goal().ReportProgress)
 	}
 	err := r.refreezeForResume(ctx)
 	if err == nil {
-		err = r.runStepsThrough(watched, StepSelected)
+		err = r.runStepsThrough(watched, StepPublishSelector)
 	}
 	if err == nil {
 		if err := r.timer.unfenceNewStoreWithRetry(ctx, r.direction().unfenceNewStore); err != nil {
@@ -399,7 +403,7 @@ func (r *run) prepareForFreeze(ctx context.Context) error {
 // refreezeForResume prepares to resume a run that was interrupted while the Goal was frozen. It
 // takes LoopX's locks again, and freezes the selector again in case it was removed meanwhile.
 func (r *run) refreezeForResume(ctx context.Context) error {
-	if at := r.completedStage(ctx); at == position.ReachedLive || at >= position.ReachedExchanged {
+	if at := r.completedStage(ctx); at == position.StageLive || at >= position.StageInstalled {
 		return nil
 	}
 	if err := r.takeLoopXLocks(ctx); err != nil {

@@ -15,8 +15,8 @@ import (
 // are for migrations only: nothing here may stand in the way of a rollback.
 
 func findSchemaChanges(store side.History, ctx context.Context) (authority.Findings, error) {
-	checker, able := store.(capability.SchemaChecker)
-	if !able {
+	checker, ok := store.(capability.SchemaChecker)
+	if !ok {
 		return nil, nil
 	}
 	return checker.CheckSchema(ctx)
@@ -41,16 +41,16 @@ func checkSchemaOfLocalCopy(ctx context.Context, g *side.Goal, m *manifest.Manif
 	if m == nil || m.Copied == nil || startsMigration(CommandCutover, m.Phase) {
 		return nil
 	}
-	target := g.Store(m, side.Target)
-	if t := target.Traits(); t.Fixed || t.Bare || m.Target.Elsewhere {
+	target := g.Endpoint(m, side.Target)
+	if t := target.Traits(); t.InServer || t.HasNoFence || m.Target.Elsewhere {
 		return nil
 	}
-	ref, err := target.Now(side.AccessUntouched)
+	ref, err := target.CurrentRef(side.AccessReadOnly)
 	if err != nil {
 		return err
 	}
-	changes, err := side.Patiently(ctx, ref, func(ref side.Ref) (authority.Findings, error) {
-		return side.Ask(ctx, g.Stores, ref, findSchemaChanges)
+	changes, err := side.ReadWithFallback(ctx, ref, func(ref side.Ref) (authority.Findings, error) {
+		return side.Query(ctx, g.Stores, ref, findSchemaChanges)
 	})
 	if diagnosis.IsUnread(err) {
 		return err
@@ -78,7 +78,7 @@ func (d direction) recheckTargetSchema(ctx context.Context) error {
 	if d.rollback {
 		return nil
 	}
-	pl := planner{f: d.run.f, seen: Seen{Snapshot: manifest.Snapshot{Manifest: d.run.m}}, r: d.run.request}
+	pl := planner{f: d.run.f, seen: State{Snapshot: manifest.Snapshot{Manifest: d.run.m}}, r: d.run.request}
 	holds, err := pl.targetSchemaHolds(ctx)
 	if err != nil || len(holds) == 0 {
 		return err

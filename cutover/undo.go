@@ -9,6 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -16,32 +18,31 @@ import (
 // undoSteps reverses the steps. It moves the old store back and verifies it, moves the new store to
 // newStorePlace, restores the selector, and then lifts the old store's fence. The old store takes no write
 // before it is verified. If the new store cannot be moved, undoSteps returns an error and leaves the clean-up
-// to resume. It still makes the old store writable, unless the new one could take writes. A run that has a
-// stall timer and whose new store is in PostgreSQL unfreezes the old store first, and moves the new one
-// afterwards.
-func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err error) {
+// to resume. It still makes the old store writable, unless the new one could take writes. A live move
+// whose new store is in PostgreSQL unfreezes the old store first, and moves the new one afterwards.
+func (r *run) undoSteps(ctx context.Context, newStorePlace side.Location) (err error) {
 	d := r.direction()
 	defer func() {
 		// Unlock first, so that writers do not wait while the new store is read.
-		if err == nil && r.facts["left_behind"] == "" {
-			err = errors.Join(r.releaseLoopXLocks(), side.List(ctx, r.g, r.m, d.to, newStorePlace))
+		if err == nil && !fact.HasLeftCopyBehind(r.facts) {
+			err = errors.Join(r.releaseLoopXLocks(), side.RecordSetAside(ctx, r.g, r.m, d.to, newStorePlace))
 		}
 	}()
 	if d.recordedFenceID() == "" { // no freeze is recorded, so the authority has not changed
 		err := d.setNewStoreAside(ctx, newStorePlace)
 		if d.rollback { // an older release may have fenced the target without recording that yet
-			err = errors.Join(err, d.from.Open(ctx, d.fenceID))
+			err = errors.Join(err, d.from.Unfence(ctx, d.fenceID))
 		}
 		return err
 	}
-	v := r.readSelector(ctx)
+	selector := r.readSelector(ctx)
 	// The rollback had published the source, which has since been lost.
 	sourcePublished := d.rollback && d.selectorNamesNewStore(ctx)
 	// Never overwrite a selector that another program wrote. A missing or unreadable selector names no
 	// third store, so it may be replaced once the old store is verified.
-	isOwn := isFrozenByMigration(v, r.m) || d.selectorNamesOldStore(v) || sourcePublished
-	if !isOwn && !isSelectorLost(v) {
-		return selectorChangedError(v)
+	isOwn := isFrozenByMigration(selector, r.m) || d.selectorNamesOldStore(selector) || sourcePublished
+	if !isOwn && !observe.IsSelectorLost(selector) {
+		return selectorChangedError(selector)
 	}
 	bounded := r.timer.contextForUndo(ctx)
 	if err := d.restoreOldStore(bounded); err != nil {
@@ -49,7 +50,7 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err erro
 	}
 	// The copy in the server is still fenced, because this run never unfenced it. Writers can
 	// therefore be let back in before that server is cleaned up.
-	unfreezeFirst := r.timer != nil && d.to.Traits().Fixed
+	unfreezeFirst := r.isLiveMove() && d.to.Traits().InServer
 	if unfreezeFirst {
 		err := errors.Join(d.unfreezeOldStore(ctx), r.releaseLoopXLocks())
 		if err != nil || newStorePlace == side.Staged {
@@ -73,11 +74,11 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err erro
 func (d direction) newStoreMayTakeWrites(sourcePublished bool) bool {
 	m := d.run.m
 	switch to := d.to.Traits(); {
-	case to.Fixed && d.rollback:
+	case to.InServer && d.rollback:
 		return sourcePublished || !m.Rollback.RestoredAt.IsZero()
-	case to.Fixed:
+	case to.InServer:
 		return m.Promotion != nil
-	case to.Bare && d.from.Traits().Files:
+	case to.HasNoFence && d.from.Traits().IsMarkdown:
 		there, err := side.Exists(d.run.f.Place.Journal())
 		return there || err != nil
 	}
@@ -88,44 +89,44 @@ func (d direction) newStoreMayTakeWrites(sourcePublished bool) bool {
 // history that the manifest records.
 func (d direction) restoreOldStore(ctx context.Context) error {
 	r := d.run
-	bound := d.run.m.Source
+	recorded := d.run.m.Source
 	if d.rollback {
-		bound = r.m.Rollback.RolledBackFrom
+		recorded = r.m.Rollback.RolledBackFrom
 	}
 	if r.commitInDoubt { // wait, or a COMMIT still in flight could fence the store after the undo
-		if err := side.AwaitServer(ctx, d.from); err != nil {
+		if err := side.AwaitTransactions(ctx, d.from); err != nil {
 			return err
 		}
 	}
-	err := side.Return(ctx, r.g, r.m, d.from, bound)
-	if err != nil || bound.Cursor == 0 || r.m.Phase == manifest.PhasePlanned {
+	err := side.MoveBack(ctx, r.g, r.m, d.from, recorded)
+	if err != nil || recorded.Cursor == 0 || r.m.Phase == manifest.PhasePlanned {
 		return err
 	}
 	// Markdown files never moved; verifying would only read their saved copy, which may be what failed.
-	if d.from.Traits().Files {
+	if d.from.Traits().IsMarkdown {
 		return nil
 	}
 	// This run has just verified the history, so check only its last commit. Reading all of it
 	// again would make the downtime grow with the history.
 	t := d.from.Traits()
-	wasJustVerified := t.Follows && r.timer.expired() || t.Fixed && r.timer != nil
+	wasJustVerified := t.CanReadLive && r.timer.expired() || t.InServer && r.isLiveMove()
 	if wasJustVerified {
-		inPlace, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
+		inPlace, err := d.from.Ref(side.DefaultLocation, side.AccessReadOnly)
 		if err == nil {
-			err = r.g.EndsAsBound(ctx, inPlace, bound)
+			err = r.g.CheckLastCommit(ctx, inPlace, recorded)
 		}
-		if err == nil || isTransient(err) {
+		if err == nil || observe.IsTransient(err) {
 			return err
 		}
 	}
-	return side.GoesOn(ctx, r.g, r.m, d.from, d.fenceID, bound)
+	return side.PrepareReactivation(ctx, r.g, r.m, d.from, d.fenceID, recorded)
 }
 
 // setNewStoreAside takes the new store out of use during an undo. In two cases it leaves the store where it
 // is, and records an incident in the manifest. The first is a store that now belongs to another migration.
 // The second is an unreachable candidate that was never published, which the next attempt sets aside.
-func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
-	err := d.to.Leave(ctx, to)
+func (d direction) setNewStoreAside(ctx context.Context, to side.Location) error {
+	err := d.to.Retire(ctx, to)
 	refusal := hold.AsRefusal(err)
 	foreign := refusal.Kind == hold.KindConflict && (d.rollback || d.run.m.Promotion == nil)
 	if foreign && !d.rollback {
@@ -135,10 +136,10 @@ func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
 		}
 	}
 	// Without a selector, LoopX uses any journal that it finds.
-	loopXWouldUse := d.to.Traits().Bare && !d.run.m.Target.Elsewhere && !d.run.m.Selector.Present
+	loopXWouldUse := d.to.Traits().HasNoFence && !d.run.m.Target.Elsewhere && !d.run.m.Selector.Present
 	unusable := refusal.Kind == hold.KindUnreachable ||
 		refusal.Reason == "loopx_migrate_not_installed" ||
-		d.to.Traits().Fixed && isOtherDatabase(err)
+		d.to.Traits().InServer && observe.IsOtherDatabase(err)
 	mayStay := unusable && !loopXWouldUse && d.run.m.Promotion == nil
 	if err == nil || !foreign && !mayStay {
 		return err
@@ -180,7 +181,7 @@ func (d direction) unfreezeOldStore(ctx context.Context) error {
 	if err := publish(); err != nil {
 		return err
 	}
-	err := d.from.Open(ctx, d.fenceID)
+	err := d.from.Unfence(ctx, d.fenceID)
 	if d.run.oldStoreWritable = err == nil; d.run.oldStoreWritable {
 		d.run.sendWaitingReadersTo(d.from)
 		d.run.reportStep()
@@ -193,7 +194,7 @@ func (d direction) unfreezeOldStore(ctx context.Context) error {
 // that case the function publishes a selector that names the source.
 func (d direction) restoreSourceSelector() error {
 	m := d.run.m
-	if m.Selector.Present || d.from.Traits().Files || m.Source.Identity == "" {
+	if m.Selector.Present || d.from.Traits().IsMarkdown || m.Source.Identity == "" {
 		return fence.Restore(d.run.f.Place, m.Selector)
 	}
 	if taken, err := side.Exists(d.run.f.Place.Database()); err == nil && !taken {
@@ -237,7 +238,7 @@ func (r *run) undoAndClearIntent(ctx context.Context, why error) error {
 		_ = r.saveManifest() // lets resume recognize an interrupted undo; a full disk must not prevent the undo
 	}
 	to := side.Staged
-	if d := r.direction(); d.rollback || d.from.Traits().Files {
+	if d := r.direction(); d.rollback || d.from.Traits().IsMarkdown {
 		to = side.Discarded
 	}
 	if err := r.undoSteps(ctx, to); err != nil {
@@ -249,7 +250,7 @@ func (r *run) undoAndClearIntent(ctx context.Context, why error) error {
 
 // recordUndo removes the undone steps' results from the manifest, and records why they were undone.
 func (r *run) recordUndo(why string) {
-	r.m.TurnBack(r.direction().rollback, manifest.Undone{
+	r.m.RecordUndo(r.direction().rollback, manifest.Undone{
 		Command:     r.request.Command,
 		OperationID: r.request.OperationID,
 		Why:         why,
@@ -267,19 +268,19 @@ func (r *run) undoWasInterrupted(ctx context.Context) bool {
 		manifest.PhaseTargetFenced: true,
 		manifest.PhaseExported:     true,
 	}
-	v := r.readSelector(ctx)
+	selector := r.readSelector(ctx)
 	d := r.direction()
-	return frozenPhases[r.m.Phase] && !d.wasPublished(ctx) && d.selectorNamesOldStore(v)
+	return frozenPhases[r.m.Phase] && !d.wasPublished(ctx) && d.selectorNamesOldStore(selector)
 }
 
 // selectorNamesOldStore reports whether the selector leads LoopX to the old store.
-func (d direction) selectorNamesOldStore(v fence.SelectorView) bool {
+func (d direction) selectorNamesOldStore(selector fence.SelectorView) bool {
 	if d.rollback {
-		return selectorNamesTarget(v, d.run.m)
+		return selectorNamesTarget(selector, d.run.m)
 	}
 	source := d.run.m.Source // restoreSourceSelector may have named the source explicitly
-	namesSource := v.State == fence.SelectorSelection && v.Selection.StoreIdentity == source.Identity
-	return isOriginalSelector(v, d.run.m) || namesSource
+	namesSource := selector.State == fence.SelectorSelection && selector.Selection.StoreIdentity == source.Identity
+	return observe.IsOriginalSelector(selector, d.run.m) || namesSource
 }
 
 // finishUndo finishes an interrupted undo. It returns a refusal even on success, because the
@@ -287,10 +288,10 @@ func (d direction) selectorNamesOldStore(v fence.SelectorView) bool {
 func (r *run) finishUndo(ctx context.Context) error {
 	d := r.direction()
 	candidate := "the copy is kept for the next try"
-	if d.rollback || d.from.Traits().Files {
+	if d.rollback || d.from.Traits().IsMarkdown {
 		candidate = "the copy is set aside"
 	}
-	if d.to.Traits().Files { // agents may be writing the state file that the undo puts back
+	if d.to.Traits().IsMarkdown { // agents may be writing the state file that the undo puts back
 		if err := r.takeLoopXLocks(ctx); err != nil {
 			return err
 		}
@@ -307,16 +308,16 @@ func (r *run) finishUndo(ctx context.Context) error {
 // performAbort abandons an open migration or rollback. The old store becomes the authority again,
 // with all its commits.
 func (r *run) performAbort(ctx context.Context) error {
-	v := r.readSelector(ctx)
-	if isFrozenByMigration(v, r.m) {
-		r.addMissingFreezeToManifest(v) // the manifest may predate the freeze
+	selector := r.readSelector(ctx)
+	if isFrozenByMigration(selector, r.m) {
+		r.addMissingFreezeToManifest(selector) // the manifest may predate the freeze
 	}
 	d := r.direction()
-	if d.selectorNamesThirdStore(v) {
+	if d.selectorNamesThirdStore(selector) {
 		// A third store is the authority: close the manifest and touch no store.
 		r.m.Phase = manifest.PhaseAborted
 		r.m.Previous = ""
-		r.facts["authority"] = string(v.Selection.Provider)
+		r.facts["authority"] = string(selector.Selection.Provider)
 		return nil
 	}
 	if err := d.checkAbortLosesNoCommits(ctx); err != nil {
@@ -333,10 +334,10 @@ func (r *run) performAbort(ctx context.Context) error {
 	if d.rollback {
 		old = r.m.Target.Kind
 	}
-	if v := now.Authority(); d.recordedFenceID() != "" && (v.Blocked || v.Kind != old) {
+	if verdict := now.Authority(); d.recordedFenceID() != "" && (verdict.Blocked || verdict.Kind != old) {
 		refusal := hold.Refuse(hold.KindUnproved, "authority_not_restored",
-			"the abort did not make the old store the authority: the state is %q", v.Row)
-		return preferReadError(now, refusal)
+			"the abort did not make the old store the authority: the state is %q", verdict.Row)
+		return observe.PreferReadError(now, refusal)
 	}
 	r.facts["authority"] = string(old)
 	if d.rollback {
@@ -351,7 +352,7 @@ func (r *run) performAbort(ctx context.Context) error {
 
 // checkAbortLosesNoCommits refuses to abandon a new store that has taken commits, unless the operator
 // accepted their loss. The acceptance must name exactly that store's last cursor. If the old store is in
-// PostgreSQL, the function then reserves the lost commits' operation ids there, so that an agent's retry of
+// PostgreSQL, the function then blocks the lost commits' operation ids there, so that an agent's retry of
 // one is refused.
 func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 	lastCursor, err := d.run.f.lastCursorLostByAbort(ctx, d.run.m)
@@ -363,9 +364,9 @@ func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 		if err := d.fenceAbandonedServer(ctx); err != nil {
 			return err
 		}
-		reserved, err := side.ReserveRest(ctx, d.run.g, d.run.m)
-		if reserved > 0 {
-			d.run.facts["reserved_operations"] = strconv.Itoa(reserved)
+		blocked, err := side.BlockAbandonedOperations(ctx, d.run.g, d.run.m)
+		if blocked > 0 {
+			d.run.facts["reserved_operations"] = strconv.Itoa(blocked)
 		}
 		return err
 	}
@@ -373,14 +374,14 @@ func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 		"the store to be abandoned took commits and ends at cursor %s", lastCursor)
 }
 
-// fenceAbandonedServer closes a target in PostgreSQL whose publication was never recorded. The undo would otherwise
+// fenceAbandonedServer fences a target in PostgreSQL whose publication was never recorded. The undo would otherwise
 // take it for another migration's, and leave it open.
 func (d direction) fenceAbandonedServer(ctx context.Context) error {
-	if !d.to.Traits().Fixed || d.run.m.Promotion != nil {
+	if !d.to.Traits().InServer || d.run.m.Promotion != nil {
 		return nil
 	}
-	side.TakeUp(ctx, d.run.g, d.run.m)
-	return d.to.Close(ctx, d.fenceID, nil)
+	side.RefreshFromServer(ctx, d.run.g, d.run.m)
+	return d.to.Fence(ctx, d.fenceID, nil)
 }
 
 // unknownCursor is the record of the hold commits_lost for a store that cannot be asked.
@@ -397,23 +398,23 @@ func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) 
 	if err != nil {
 		return "", err
 	}
-	end := side.Target
-	bound := m.Target.Cursor
+	role := side.Target
+	recorded := m.Target.Cursor
 	lost := false
-	switch back := m.Rollback; {
-	case f.isRefrozenAfterPromotion(m), back == nil && isPublished:
-	case back != nil && f.newRun(manifest.Snapshot{Manifest: m}, Request{}).direction().selectorNamesNewStore(ctx):
-		end, bound = side.Source, back.RolledBackFrom.Cursor
+	switch rollback := m.Rollback; {
+	case f.isRefrozenAfterPromotion(m), rollback == nil && isPublished:
+	case rollback != nil && f.newRun(manifest.Snapshot{Manifest: m}, Request{}).direction().selectorNamesNewStore(ctx):
+		role, recorded = side.Source, rollback.RolledBackFrom.Cursor
 		// An interrupted abort may have set the store aside itself.
 		lost = m.Intent == nil || m.Intent.Command != CommandAbort
-	case back != nil && !back.RestoredAt.IsZero() && m.Phase == manifest.PhaseExported, isPublished:
-		end, bound = side.Source, back.RolledBackFrom.Cursor
+	case rollback != nil && !rollback.RestoredAt.IsZero() && m.Phase == manifest.PhaseExported, isPublished:
+		role, recorded = side.Source, rollback.RolledBackFrom.Cursor
 	default:
 		return "", nil
 	}
-	store := f.Goal().Stands(ctx, m, end)
-	gone := !slices.Contains(store.At, side.OwnPlace) || errors.Is(store.Err, authority.ErrMissing)
-	isTruncated := store.Err == nil && store.End.Cursor < bound
+	store := f.Goal().LocateStore(ctx, m, role)
+	gone := !slices.Contains(store.At, side.DefaultLocation) || errors.Is(store.Err, authority.ErrMissing)
+	isTruncated := store.Err == nil && store.End.Cursor < recorded
 	switch {
 	case !store.Asked && store.Err != nil: // a failure to locate the store does not show that it is gone
 		return "", store.Err
@@ -421,7 +422,7 @@ func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) 
 		return store.End.Cursor.String(), nil
 	case gone: // the interrupted command had already set the store aside
 		return "", nil
-	case store.Err != nil || store.End.Cursor <= bound:
+	case store.Err != nil || store.End.Cursor <= recorded:
 		return "", store.Err
 	}
 	return store.End.Cursor.String(), nil

@@ -31,14 +31,14 @@ const (
 	KindRefused     Kind = 3 // a hold or a failed precondition
 	KindDiffers     Kind = 4 // a comparison found differences
 	KindConflict    Kind = 5 // a conflict of operation id, plan digest or revision
-	KindUnproved    Kind = 6 // the Goal is blocked, or the outcome is unknown
+	KindUnproved    Kind = 6 // a verification failed, the Goal is blocked, or the outcome is unknown
 	KindUnreachable Kind = 7 // a store or a lock is unavailable
 	KindInterrupted Kind = 130
 )
 
-// Decided reports whether a refusal of this kind is final. A final refusal is stored as the operation's
+// IsFinal reports whether a refusal of this kind is final. A final refusal is stored as the operation's
 // outcome, and a retry gets it again. After any other refusal, a retry runs the command again.
-func (k Kind) Decided() bool { return k == KindRefused || k == KindDiffers || k == KindConflict }
+func (k Kind) IsFinal() bool { return k == KindRefused || k == KindDiffers || k == KindConflict }
 
 // Refusal is the error that an operator sees when a command does not do what was asked.
 type Refusal struct {

@@ -89,13 +89,13 @@ func (r *run) prepareMarkdownCopy(ctx context.Context) error {
 // with the head that a new migration would start from, whose lease epochs continue that history.
 func (r *run) continueLeaseEpochs(ctx context.Context) error {
 	snap, err := manifest.Open(r.base.place).Load()
-	archive := snap.Manifest.BroughtBack()
+	archive := snap.Manifest.RetainedArchive()
 	if err != nil || archive == nil {
 		return err
 	}
 	from := r.source
 	from.Retained = filepath.Join(r.base.place.Root(), filepath.FromSlash(archive.Where))
-	first, err := side.Ask(ctx, r.Stores, from, side.History.Load)
+	first, err := side.Query(ctx, r.Stores, from, side.History.Load)
 	if err != nil {
 		return err
 	}

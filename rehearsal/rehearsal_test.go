@@ -92,12 +92,12 @@ func assertChecksPassed(t *testing.T, report *evidence.Rehearsal) {
 
 // alteringStores opens SQLite stores that alter the events of one operation.
 type alteringStores struct {
-	side.Stores
+	side.Drivers
 	operationID string
 }
 
 func (s alteringStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	opened, err := s.Stores.Open(ctx, ref)
+	opened, err := s.Drivers.Open(ctx, ref)
 	if err != nil || ref.Kind != authority.KindSQLite || ref.Access != side.AccessWrite {
 		return opened, err
 	}
@@ -273,8 +273,8 @@ func TestRunRefusesToMakeCopiesInsideTheSource(t *testing.T) {
 
 func TestRunRefusesTheProductionServer(t *testing.T) {
 	s := newTestSetup(t, authority.KindSQLite)
-	production := rehearsal.Whereabouts{System: "1", Database: "1:loopx"}
-	s.config.Guard.Servers = []rehearsal.Whereabouts{production}
+	production := rehearsal.DatabaseIdentity{System: "1", Database: "1:loopx"}
+	s.config.Guard.Servers = []rehearsal.DatabaseIdentity{production}
 	s.config.Server = &rehearsal.Server{
 		URL:    "postgres:///loopx?host=" + t.TempDir(),
 		Tenant: "copies",

@@ -52,10 +52,10 @@ func Marked(ctx context.Context, flow *cutover.Flow) (Arm, error) {
 		return Arm{}, hold.Refuse(hold.KindRefused, "goal_not_promoted",
 			"no store takes writes for this goal: %s", verdict.Row)
 	}
-	live := cutover.Seen{Observation: status.Observation, Verdict: verdict}.Authority()
+	live := cutover.State{Observation: status.Observation, Verdict: verdict}.Authority()
 	ref := flow.Goal().Ref(verdict.Kind, side.AccessWrite)
 	ref.Tenant = live.Tenant
-	ref.Server = flow.Goal().Live(live, side.AccessUntouched).Server
+	ref.Server = flow.Goal().Live(live, side.AccessReadOnly).Server
 	dir, err := os.MkdirTemp("", "loopx-migrate-canary-")
 	return Arm{Arm: canary.Arm{Goal: goal, Dir: dir}, Kind: verdict.Kind, Ref: ref, Close: cleanupFunc(dir, nil)}, err
 }

@@ -114,7 +114,8 @@ func (e *env) exportHistory(ctx context.Context, c *cli.Context, g globals, r cu
 	result, err := flow.ExportArchive(ctx, r, from, path)
 	a := e.resultAnswer(r, result)
 	if len(a.Ways) > 0 { // the printed command names the stores as they were typed
-		a.Name(cmdline.Spell(append(cmdline.Each("from", c.String("from")), cmdline.Separate("to", archiveScheme+path))))
+		locations := append(cmdline.Each("from", c.String("from")), cmdline.Separate("to", archiveScheme+path))
+		a.InsertFlags(cmdline.Spell(locations))
 	}
 	if a.Status == answer.Done {
 		a.Sentence = "The archive is written, durable, and was read back to its last line."
@@ -173,7 +174,7 @@ func (e *env) resolveExportSource(ctx context.Context, g globals, url string) (s
 			WithRemedy("to back up the files, give --to backup:FILE")
 	}
 	if status.Verdict.Kind == authority.KindPostgreSQL {
-		return flow.Goal().Live(side.InServer(flow.Goal(), status.Manifest), side.AccessUntouched), nil
+		return flow.Goal().Live(side.LocateInServer(flow.Goal(), status.Manifest), side.AccessReadOnly), nil
 	}
 	return e.resolveStoreURL(g, string(status.Verdict.Kind)+":")
 }
@@ -189,7 +190,7 @@ func archivePath(ctx context.Context, flow *cutover.Flow, from side.Ref, to stri
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return "", missingArchiveFolderError(to)
 	}
-	head, err := side.Ask(ctx, flow.Stores, from, side.History.Load)
+	head, err := side.Query(ctx, flow.Stores, from, side.History.Load)
 	if err != nil {
 		return "", err
 	}
@@ -215,7 +216,7 @@ func (e *env) verifyArchive(ctx context.Context, path, tenant string) (a *answer
 	}
 	archive.Tenant = tenant
 	defer func() { err = errors.Join(err, archive.Close()) }()
-	seal, err := archive.Prove(ctx)
+	seal, err := archive.Verify(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -38,11 +38,11 @@ func ListOwnerTasks(ctx context.Context, f *cutover.Flow, invited []string) (tas
 }
 
 func listCommandsToBindTodos(ctx context.Context, f *cutover.Flow, agents []string) (commands []string, err error) {
-	seen, err := f.Look(ctx)
+	seen, err := f.ReadState(ctx)
 	if err != nil {
 		return nil, err
 	}
-	now, err := side.Ask(ctx, f.Stores, side.Beside(f.Goal(), seen.Authority()), side.History.Load)
+	now, err := side.Query(ctx, f.Stores, side.QuickReadRef(f.Goal(), seen.Authority()), side.History.Load)
 	if err != nil {
 		return nil, err
 	}

@@ -74,7 +74,7 @@ func isGivenUpWithoutHead(g *side.Goal, now authority.Glance) bool {
 	quarantined := now.End.Cursor == 0
 	outcomes, _ := g.Folder.Outcomes() // an unreadable outcome is no evidence
 	if quarantined && slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool {
-		return o.Facts[FactGivenUpFence] == now.Fence && o.Facts[FactGivenUpCopies] == ""
+		return givesUpByFenceAlone(o, now.Fence)
 	}) {
 		return true
 	}
@@ -159,7 +159,7 @@ func LastKeptByAdoption(ctx context.Context, g *side.Goal) ([]Copy, error) {
 // quarantinedStores lists the journals and databases in the quarantine's folders that match a pattern.
 func quarantinedStores(g *side.Goal, folders string) (refs []side.Ref) {
 	for _, kind := range []authority.Kind{authority.KindFile, authority.KindSQLite} {
-		ref := g.Ref(kind, side.AccessUntouched)
+		ref := g.Ref(kind, side.AccessReadOnly)
 		names, _ := fs.Glob(os.DirFS(g.Folder.Quarantine("")), folders+"/"+filepath.Base(ref.Path)) // Glob fails only on a malformed pattern
 		for _, name := range names {
 			ref.Path = g.Folder.Quarantine(name)
@@ -187,4 +187,8 @@ func AddToHoldForLoss(holds []hold.Hold, clause string) bool {
 		}
 	}
 	return false
+}
+
+func givesUpByFenceAlone(o manifest.Outcome, fenceID string) bool {
+	return o.Facts[FactGivenUpFence] == fenceID && o.Facts[FactGivenUpCopies] == ""
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -21,6 +22,8 @@ import (
 
 // FactOwnsGoal is set in the outcome of an adoption that made this runtime root the Goal's owner.
 const FactOwnsGoal = "owner"
+
+func recordsOwnership(o manifest.Outcome) bool { return o.Facts[FactOwnsGoal] != "" }
 
 // LostServer is a PostgreSQL server that the Goal depends on, and that is unreachable, refuses this host or no
 // longer has the Goal.
@@ -38,7 +41,7 @@ type LostServer struct {
 // depend on a server, if another root owns the Goal, and if the server is a standby, is starting or is busy. A server
 // that refuses the login or the certificate is lost only if accepted has the hold server_lost. m may be nil.
 func FindLostServer(ctx context.Context, g *side.Goal, m *manifest.Manifest, accepted []manifest.Accepted) (*LostServer, error) {
-	store := side.InServer(g, m)
+	store := side.LocateInServer(g, m)
 	if store.Identity == "" || store.Tenant == storename.ServiceTenant || !dependsOnServer(g, m, store) || !OwnsGoalIn(g, m, store) {
 		return nil, nil
 	}
@@ -53,7 +56,7 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 		return nil, err
 	}
 	ownerDecided := Accepts(accepted, reason.ServerLost) || isSwitchingListedServer(g, store)
-	used := readServer(ctx, g, g.Live(store, side.AccessUntouched))
+	used := readServer(ctx, g, g.Live(store, side.AccessReadOnly))
 	given := used.signOfLoss()
 	if used.url == "" || given.What == "" || given.Condition.RefusesClient() && !ownerDecided || ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -147,12 +150,14 @@ func OwnsGoalIn(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool
 	if err != nil || copied || root.ID == "" {
 		return false
 	}
-	if m.Served() && (m.Target.Identity == store.Identity || m.Source.Identity == store.Identity) || isSwitchingListedServer(g, store) {
+	if m.UsesServer() && (m.Target.Identity == store.Identity || m.Source.Identity == store.Identity) ||
+		isSwitchingListedServer(g, store) {
 		return true
 	}
 	outcomes, _ := g.Folder.Outcomes() // an unreadable outcome is no evidence
 	return slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool {
-		return o.Tenant == store.Tenant && o.Facts["leads"] == root.Name && o.Facts[FactOwnsGoal]+o.Facts[manifest.FactPreviousOwner] != ""
+		isOwner := recordsOwnership(o) || fact.PreviousOwner(o.Facts) != ""
+		return o.Tenant == store.Tenant && fact.AdoptingRoot(o.Facts) == root.Name && isOwner
 	})
 }
 

@@ -77,7 +77,7 @@ func (d *destination) currentAuthority() manifest.Binding {
 	if d.server != nil {
 		return d.server.binding
 	}
-	return cutover.Seen{Observation: d.status.Observation, Verdict: d.status.Observation.Authority()}.Authority()
+	return cutover.State{Observation: d.status.Observation, Verdict: d.status.Observation.Authority()}.Authority()
 }
 
 // liveStore returns the selected store if it verifies and agents can write to it, or nil.
@@ -142,7 +142,7 @@ func (x *restore) examineDestination(ctx context.Context, open *record.Record) (
 		return err
 	}
 	d.recordedHead = x.findRecordedHead()
-	d.lastServer = side.InServer(x.f.Goal(), d.status.Manifest)
+	d.lastServer = side.LocateInServer(x.f.Goal(), d.status.Manifest)
 	d.noteCursorAndEpochs(max(d.seen.Cursor, d.recordedHead.Cursor, reconcile.ShownCursor(d.state)), d.seen.Epochs)
 	d.noteCursorAndEpochs(0, reconcile.EpochsInLeaseFiles(x.f.Place, x.stateFile))
 	return x.checkNotFrozen()
@@ -197,10 +197,10 @@ func (x *restore) checkNotInServer(ctx context.Context) error {
 	if d.lostServer, err = reconcile.FindLostServer(ctx, g, m, x.r.Accept); err != nil || d.lostServer != nil {
 		return err
 	}
-	selected, _ := position.Record{}.Stores(d.status.Observation)
+	selected, _ := position.LoadedManifest{}.Stores(d.status.Observation)
 	served := selected.Tenant != "" || registry.IsRemote(d.projectOrGlobalEntry()) || mayBeInServer(m)
-	if there := side.InServer(g, m); !served && there.Tenant != "" {
-		now, err := x.f.Stores.Glance(ctx, g.Live(there, side.AccessUntouched))
+	if there := side.LocateInServer(g, m); !served && there.Tenant != "" {
+		now, err := x.f.Stores.Glance(ctx, g.Live(there, side.AccessReadOnly))
 		// If the server is unreachable, only this runtime root's own manifests can show that the Goal has left it.
 		closed, _ := x.f.Folder.Closed()
 		if err != nil && !errors.Is(err, authority.ErrMissing) && m == nil && len(closed) == 0 {
@@ -218,8 +218,8 @@ func (x *restore) checkNotInServer(ctx context.Context) error {
 // confirmHandOverWithService lets a joined host restore a hand-over if its service confirms that it has handed the
 // Goal over.
 func (x *restore) confirmHandOverWithService(ctx context.Context) error {
-	service := x.f.Goal().Live(side.InServer(x.f.Goal(), nil), side.AccessUntouched)
-	_, err := side.Ask(ctx, x.f.Stores, service, side.History.Load)
+	service := x.f.Goal().Live(side.LocateInServer(x.f.Goal(), nil), side.AccessReadOnly)
+	_, err := side.Query(ctx, x.f.Stores, service, side.History.Load)
 	if err == nil {
 		return hold.Refuse(hold.KindRefused, "goal_in_server", "the service that this host has joined still serves Goal %s, so this hand-over was taken back or is an old one", x.goal.ID).
 			WithRemedy("go on using the service, or restore a newer hand-over")
@@ -235,7 +235,7 @@ func (x *restore) confirmHandOverWithService(ctx context.Context) error {
 // step that involves one.
 func mayBeInServer(m *manifest.Manifest) bool {
 	switch {
-	case !m.Served():
+	case !m.UsesServer():
 		return false
 	case m.Phase.Closed():
 		return m.Source.Tenant != ""
@@ -266,7 +266,7 @@ func (x *restore) checkNotFrozen() error {
 	switch frozen := d.status.Observation.Selector.Frozen; {
 	case frozen == nil, d.handedOver != nil, d.lostServer != nil:
 	case frozen.From == authority.KindLegacy && d.entry != nil && d.state != nil,
-		d.status.Position.Record == position.RecordGood && !d.damaged && len(d.copies) > 0:
+		d.status.Position.Record == position.ManifestGood && !d.damaged && len(d.copies) > 0:
 		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is frozen by a migration, and its store is intact", x.goal.ID).
 			WithRemedy("finish or abort that migration; a restore is not needed to end the freeze")
 	}
@@ -320,7 +320,7 @@ func AfterRefusal(f *cutover.Flow, result cutover.Result) cutover.Result {
 		return result
 	}
 	result.Health, result.Agents = nil, position.AgentsNothing
-	result.Next = slices.DeleteFunc(result.Next, func(w cutover.Way) bool { return w.Do.Command != CommandRestore })
+	result.Next = slices.DeleteFunc(result.Next, func(w cutover.NextStep) bool { return w.Do.Command != CommandRestore })
 	return result
 }
 
@@ -366,7 +366,7 @@ func (x *restore) readHead(ctx context.Context) error {
 	default:
 		return nil
 	}
-	now, err := side.Ask(ctx, x.f.Stores, side.Beside(x.f.Goal(), store), side.History.Load)
+	now, err := side.Query(ctx, x.f.Stores, side.QuickReadRef(x.f.Goal(), store), side.History.Load)
 	d.head = now.Projection
 	if d.handedOver != nil {
 		return ctx.Err() // that store may be lost; its commands then count as new
@@ -383,7 +383,8 @@ func destinationFingerprint(ctx context.Context, f *cutover.Flow, stateFile stri
 	}
 	text := fmt.Appendf(nil, "%q %s", fence.ReadSelector(f.Place).Text, authority.DigestOf(state))
 	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindFile} {
-		now, _ := f.Stores.Glance(ctx, f.Goal().Ref(kind, side.AccessUntouched)) // a store that cannot be read takes no commits
+		// A store that cannot be read takes no commits.
+		now, _ := f.Stores.Glance(ctx, f.Goal().Ref(kind, side.AccessReadOnly))
 		text = fmt.Appendf(text, " %s", now.End.Revision)
 	}
 	return authority.DigestOf(text).String(), nil

@@ -30,7 +30,7 @@ import (
 func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var source exportSource
 	id := recordID(fenceid.HandOver, f.Principal, r.OperationID)
-	result, err := f.Once(ctx, r, cutover.Deed{
+	result, err := f.Once(ctx, r, cutover.Action{
 		Found: func(ctx context.Context, op cutover.Operation) (*cutover.Result, error) {
 			_, result, err := finishIfRecorded(ctx, f, op, id)
 			return result, err
@@ -51,7 +51,7 @@ func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cut
 				p.Notes = append(p.Notes, newNote("Hosts", "these lose access, and need a new invitation from the machine that restores the file: "+strings.Join(hosts, ", ")))
 			}
 			p.Notes = slices.Concat(p.Notes, notesOnEndedRollback(f), notesOnMarkdownOriginals(f), notesOnGivenUpServers(f))
-			others, err := side.Left(ctx, f.Goal(), source.Store)
+			others, err := side.DescribeLostAccess(ctx, f.Goal(), source.Store)
 			if others != "" {
 				p.Notes = append(p.Notes, newNote("Server", others))
 			}
@@ -117,14 +117,15 @@ func checkHandOverAllowed(ctx context.Context, f *cutover.Flow) error {
 	} else if open != nil {
 		return open.Refusal()
 	}
-	if err := side.Leads(ctx, f.Goal(), side.Leaves); err != nil {
+	if err := side.CheckOwner(ctx, f.Goal(), side.OutOfServer); err != nil {
 		return err
 	}
 	s, err := f.Status(ctx)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(s.Position.Refusal(cutover.Request{Command: cutover.CommandCutover}), cutover.Unfinished(s.Manifest)); err != nil {
+	forbidden := s.Position.Refusal(cutover.Request{Command: cutover.CommandCutover})
+	if err := errors.Join(forbidden, cutover.CheckFinished(s.Manifest)); err != nil {
 		return err
 	}
 	switch m := s.Manifest; {
@@ -139,7 +140,7 @@ func checkHandOverAllowed(ctx context.Context, f *cutover.Flow) error {
 		return hold.Refuse(hold.KindRefused, "wrong_phase", "a migration of the Goal is open").
 			WithRemedy("finish or abort it first")
 	case !s.Position.Live():
-		return hold.Refuse(hold.KindRefused, "no_store_is_authority", "the Goal is not live: %s", s.Position.Means()).
+		return hold.Refuse(hold.KindRefused, "no_store_is_authority", "the Goal is not live: %s", s.Position.Describe()).
 			WithRemedy("follow `status` until the Goal takes writes again")
 	}
 	return nil
@@ -163,7 +164,7 @@ func runHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cut
 	}
 	err := checkStillFenced(ctx, f, open) // check again, since the store may have changed before resume
 	if err == nil {
-		err = f.Goal().EndsAsBound(ctx, f.Goal().Live(open.Store, side.AccessUntouched), open.Store)
+		err = f.Goal().CheckLastCommit(ctx, f.Goal().Live(open.Store, side.AccessReadOnly), open.Store)
 	}
 	if err != nil {
 		return cutover.Result{}, unfinishedError(open, err)
@@ -229,7 +230,9 @@ func fenceAndWriteBackup(ctx context.Context, f *cutover.Flow, open *record.Reco
 		if err := freezeSelector(f, open); err != nil {
 			return err
 		}
-		return changeFenceAsOwner(ctx, f, open, func(store side.Store) error { return store.Close(ctx, open.FenceID(), nil) })
+		return changeFenceAsOwner(ctx, f, open, func(store side.Endpoint) error {
+			return store.Fence(ctx, open.FenceID(), nil)
+		})
 	})
 	if err != nil {
 		return err
@@ -242,7 +245,7 @@ func fenceAndWriteBackup(ctx context.Context, f *cutover.Flow, open *record.Reco
 	if incomplete, err := writeBackup(ctx, f, open, nil); err != nil || incomplete != nil {
 		return cmp.Or(err, incomplete)
 	}
-	now, err := f.Stores.Glance(ctx, f.Goal().Live(open.Store, side.AccessUntouched))
+	now, err := f.Stores.Glance(ctx, f.Goal().Live(open.Store, side.AccessReadOnly))
 	if err == nil && now.End.Revision != open.Store.Revision { // a journal has no fence of its own
 		err = hold.Refuse(hold.KindUnproved, "source_moved_while_frozen", "something wrote to the store behind the fence")
 	}
@@ -269,7 +272,7 @@ func checkStillFenced(ctx context.Context, f *cutover.Flow, away *record.Record)
 	if err != nil {
 		return err
 	}
-	now, err := f.Stores.Glance(ctx, f.Goal().Live(away.Store, side.AccessUntouched))
+	now, err := f.Stores.Glance(ctx, f.Goal().Live(away.Store, side.AccessReadOnly))
 	switch {
 	case err != nil:
 		return err

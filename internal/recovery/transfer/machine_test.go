@@ -171,9 +171,9 @@ func (m *machine) database(access side.Access) side.Ref {
 func (m *machine) expectLive() (rows []string, last head.Head) {
 	m.t.Helper()
 	if s := m.status(); !s.Position.Live() || s.Verdict.Kind != migrate.SQLite {
-		m.t.Fatalf("the Goal is %s: %s", s.State, s.Position.Means())
+		m.t.Fatalf("the Goal is %s: %s", s.State, s.Position.Describe())
 	}
-	opened, err := store.Opener{}.Open(m.t.Context(), m.database(side.AccessUntouched))
+	opened, err := store.Opener{}.Open(m.t.Context(), m.database(side.AccessReadOnly))
 	require.NoError(m.t, err)
 	defer opened.Close()
 	_, err = opened.Audit(m.t.Context(), nil, func(row authority.Row) error {

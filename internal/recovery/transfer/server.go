@@ -47,7 +47,7 @@ func (x *restore) findServer(ctx context.Context) (err error) {
 	default:
 		return nil
 	}
-	ref := g.Live(s.binding, side.AccessUntouched)
+	ref := g.Live(s.binding, side.AccessReadOnly)
 	now, err := x.f.Stores.Glance(ctx, ref)
 	if s.binding.Tenant == "" || err != nil || !now.Open || now.End.Cursor == 0 {
 		return ctx.Err() // checkNotInServer handles this case
@@ -68,7 +68,7 @@ func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record
 		return unconfirmed
 	}
 	if x.handsGoalBack() && hold.AsRefusal(unconfirmed).Reason == hold.LedElsewhere {
-		now, err := x.f.Stores.Glance(ctx, x.f.Goal().Live(away.Store, side.AccessUntouched))
+		now, err := x.f.Stores.Glance(ctx, x.f.Goal().Live(away.Store, side.AccessReadOnly))
 		switch {
 		case err != nil, now.Identity != away.Store.Identity, now.Standby:
 		case now.Fence != "":
@@ -110,9 +110,9 @@ func (x *restore) compareWithServer() error {
 func (x *restore) needsToSelectServer() bool { return x.here.server != nil && x.here.server.unselected }
 
 // adoptServerCommand returns the adopt command that selects the server, as the next step to suggest.
-func adoptServerCommand(f *cutover.Flow, store manifest.Binding) []cutover.Way {
+func adoptServerCommand(f *cutover.Flow, store manifest.Binding) []cutover.NextStep {
 	to := cutover.Target{Kind: store.Kind, Server: f.Server, Tenant: store.Tenant}
-	return []cutover.Way{{Do: cutover.Request{Command: cutover.CommandAdopt, To: to}, Ends: store.Kind}}
+	return []cutover.NextStep{{Do: cutover.Request{Command: cutover.CommandAdopt, To: to}, Ends: store.Kind}}
 }
 
 // addHoldIfFromUnknownServer raises a hold if the backup was taken from a server that this host has no record of, so that
@@ -120,7 +120,8 @@ func adoptServerCommand(f *cutover.Flow, store manifest.Binding) []cutover.Way {
 func (x *restore) addHoldIfFromUnknownServer(ctx context.Context) error {
 	d := &x.here
 	selected := d.status.Observation.Selector.Selection
-	if x.file.Tenant == "" || x.file.HandOver || d.handedOver != nil || d.status.Manifest.Served() || selected != nil && selected.TenantID != "" {
+	if x.file.Tenant == "" || x.file.HandOver || d.handedOver != nil ||
+		d.status.Manifest.UsesServer() || selected != nil && selected.TenantID != "" {
 		return nil
 	}
 	if x.hasLeftServerOfBackup() && !reconcile.Accepts(x.r.Accept, "goal_in_server") { // scripts for earlier releases accept the hold anyway
@@ -129,7 +130,7 @@ func (x *restore) addHoldIfFromUnknownServer(ctx context.Context) error {
 	advice := `to continue in the server, add --postgres URL and then adopt it ("A Goal in PostgreSQL" in docs/backup.md)`
 	if x.f.Server != "" {
 		store := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: cmp.Or(x.f.Tenant, x.file.Tenant)}
-		now, err := x.f.Stores.Glance(ctx, x.f.Goal().Live(store, side.AccessUntouched))
+		now, err := x.f.Stores.Glance(ctx, x.f.Goal().Live(store, side.AccessReadOnly))
 		switch cause := diagnosis.Of(err); {
 		case cause.Condition.Gone():
 			advice = cause.What + ", so check --postgres"

@@ -47,7 +47,7 @@ func Pending(f *cutover.Flow) bool {
 // Resume previews or finishes an interrupted restore, hand-over or abort of a hand-over.
 func Resume(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var open *record.Record
-	result, err := f.Once(ctx, r, cutover.Deed{
+	result, err := f.Once(ctx, r, cutover.Action{
 		Plan: func(context.Context) (p cutover.Plan, err error) {
 			if open, err = record.Open(f.Folder); err != nil {
 				return p, err
@@ -65,14 +65,14 @@ func Resume(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 		return checkRestoreWithLoopX(ctx, f, open, result, err)
 	}
 	if err != nil && ctx.Err() == nil && open != nil && open.State == record.Restoring && Pending(f) && !canResumeRestore(ctx, f, open) {
-		result.Next = []cutover.Way{{Do: cutover.Request{Command: cutover.CommandAbort}}}
+		result.Next = []cutover.NextStep{{Do: cutover.Request{Command: cutover.CommandAbort}}}
 	}
 	return result, err
 }
 
 func newPlan(f *cutover.Flow, r cutover.Request) cutover.Plan {
 	return cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
-		Limits: map[string]string{"runtime_root": cutover.Target{Path: f.Place.Root()}.Place()}}
+		Limits: map[string]string{"runtime_root": cutover.Target{Path: f.Place.Root()}.LocationDigest()}}
 }
 
 func planToFinish(f *cutover.Flow, r cutover.Request, open *record.Record) cutover.Plan {
@@ -168,28 +168,29 @@ func freezeSelector(f *cutover.Flow, open *record.Record) error {
 
 // changeFenceAsOwner runs change, which sets or lifts the fence of a record's store. In a server no manifest
 // records that step, so this runtime root claims ownership of the Goal again afterwards, as adopt does.
-func changeFenceAsOwner(ctx context.Context, f *cutover.Flow, r *record.Record, change func(side.Store) error) error {
+func changeFenceAsOwner(ctx context.Context, f *cutover.Flow,
+	r *record.Record, change func(side.Endpoint) error) error {
 	g := f.Goal()
 	m := &manifest.Manifest{MigrationID: r.ID, Source: r.Store}
-	store := g.Store(m, side.Source)
+	store := g.Endpoint(m, side.Source)
 	if r.Store.Tenant == "" {
 		return change(store)
 	}
-	now, err := f.Stores.Glance(ctx, g.Live(r.Store, side.AccessUntouched))
+	now, err := f.Stores.Glance(ctx, g.Live(r.Store, side.AccessReadOnly))
 	if err != nil {
 		return err
 	}
-	m.Lead = manifest.NewLead()
+	m.Lead = manifest.NewOwnership()
 	m.Lead.Epoch = now.LeadEpoch
 	if err := change(store); err != nil {
 		return err
 	}
-	return changeServerStore(ctx, g, store, func(led side.Led) error { return led.Claim(ctx, false) })
+	return changeServerStore(ctx, g, store, func(led side.OwnedStore) error { return led.Claim(ctx, false) })
 }
 
 // changeServerStore opens a store for one change that only a server can make.
-func changeServerStore[T any](ctx context.Context, g *side.Goal, store side.Store, change func(T) error) error {
-	ref, err := store.Ref(side.OwnPlace, side.AccessWrite)
+func changeServerStore[T any](ctx context.Context, g *side.Goal, store side.Endpoint, change func(T) error) error {
+	ref, err := store.Ref(side.DefaultLocation, side.AccessWrite)
 	if err != nil {
 		return err
 	}
@@ -203,3 +204,12 @@ func changeServerStore[T any](ctx context.Context, g *side.Goal, store side.Stor
 }
 
 func newNote(label, text string) cutover.Note { return cutover.Note{Label: label, Text: text} }
+
+// ReplacedNoPart reports whether a restore has only put other versions into the quarantine.
+func ReplacedNoPart(r cutover.Result) bool { return r.Facts[FactParts] != "" }
+
+// KeptHistory reports whether a restore has left the Goal's store as it was.
+func KeptHistory(r cutover.Result) bool { return r.Facts[FactStore] != "" }
+
+// IsPartial reports whether a restore has left out something that the Goal lacks.
+func IsPartial(r cutover.Result) bool { return r.Facts[FactNotRestored] != "" }

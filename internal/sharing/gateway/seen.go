@@ -55,7 +55,7 @@ func (g *servedGoal) recordHeadAsLastSeen(ctx context.Context, ref side.Ref, sta
 	if ref.Kind == authority.KindFile {
 		newest.Mark = string(now.End.Revision)
 	}
-	return side.Remember(ctx, g.sideGoal(ref), newest)
+	return side.SaveLastSeen(ctx, g.sideGoal(ref), newest)
 }
 
 // RecordOldTrail adds to seen.json the last commit of a service of release 0.4.0, which wrote only the audit trail.
@@ -85,7 +85,7 @@ func RecordOldTrail(place authority.Place, identity authority.Identity) error {
 	if identity == "" {
 		identity = seen.Identity
 	}
-	return folder.Remember(manifest.Seen{Identity: identity, Cursor: last.Cursor, Epochs: seen.Epochs})
+	return folder.AdvanceSeen(manifest.Seen{Identity: identity, Cursor: last.Cursor, Epochs: seen.Epochs})
 }
 
 // OperationMark identifies a commit on a joined host. Unlike a store's own digests, it outlasts
@@ -156,7 +156,7 @@ func mergeSeenCommit(ctx context.Context, place authority.Place, newest manifest
 		newest = seen
 	}
 	newest.Epochs = epochs
-	return folder.Forget(newest)
+	return folder.ResetSeen(newest)
 }
 
 // linkedStores read a joined Goal from its service.

@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"go/token"
 	"go/types"
 	"reflect"
 	"slices"
@@ -38,6 +39,8 @@ func publicAPI(t *testing.T, tree string) *apidiff.Module {
 
 // incompatibleChanges lists the incompatible changes. It adds JSON names, which apidiff ignores.
 func incompatibleChanges(then, now *apidiff.Module) (found []string) {
+	then = &apidiff.Module{Path: then.Path, Packages: slices.DeleteFunc(slices.Clone(then.Packages), exportsNothing)}
+	defer useReleasedTypeNames(then, now)()
 	for _, change := range slices.Concat(apidiff.ModuleChanges(then, now).Changes, internalTypeChanges(then, now)) {
 		if !change.Compatible && !isInternalMove(change.Message) {
 			found = append(found, strings.ReplaceAll(strings.TrimPrefix(change.Message, "./"), modulePath+"/", ""))
@@ -51,6 +54,10 @@ func incompatibleChanges(then, now *apidiff.Module) (found []string) {
 	}
 	slices.Sort(found)
 	return found
+}
+
+func exportsNothing(p *types.Package) bool {
+	return !slices.ContainsFunc(p.Scope().Names(), token.IsExported)
 }
 
 func jsonNames(module *apidiff.Module) map[string]string {
@@ -89,8 +96,7 @@ func TestGoAPIRemains(t *testing.T) {
 			}
 		}
 	}
-	// Every name of the first release exists, or the manual gives its replacement. apidiff
-	// cannot check that: it takes an alias to another package for a changed type.
+	// Every name of the first release exists, or the manual gives its replacement.
 	first, page := released.Commits[0], read(t, fixture.Root(t)+"/docs/upgrade.md")
 	current := exportedNames(now)
 	for _, name := range exportedNames(releasedAPI(t, first, now)) {

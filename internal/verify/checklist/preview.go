@@ -66,7 +66,7 @@ func previewComparison(ctx context.Context, flow *cutover.Flow, plan cutover.Pla
 	if plan.Command == cutover.CommandPromote {
 		return previewRecordedComparison(ctx, flow.Goal(), current.Manifest, plan)
 	}
-	compared := describeCompared(plan.Source.Kind, current.Manifest.BroughtBack() != nil)
+	compared := describeCompared(plan.Source.Kind, current.Manifest.RetainedArchive() != nil)
 	return item{Evidence: kindComparison, State: scheduled, Detail: compared}
 }
 
@@ -91,9 +91,9 @@ func isCopyChanged(ctx context.Context, g *side.Goal, m *manifest.Manifest) bool
 		return false
 	}
 	g.Watch = nil
-	ref, err := g.Store(m, side.Target).Now(side.AccessUntouched)
+	ref, err := g.Endpoint(m, side.Target).CurrentRef(side.AccessReadOnly)
 	if err == nil {
-		err = g.Holds(ctx, ref, m.Target)
+		err = g.VerifyContains(ctx, ref, m.Target)
 	}
 	return err != nil && hold.AsRefusal(err).Reason == "store_not_as_bound"
 }
