@@ -114,10 +114,10 @@ func TestRehearsalTakesAGivenServerUnlessItIsProduction_Slow(t *testing.T) {
 	assert.NoError(t, err, "another database was refused")
 }
 
-// buildProgramOfManual builds the first Go text of docs/go-api.md in a module outside the checkout.
+// buildProgramOfManual builds the first Go text of docs/reference/go-api.md in a module outside the checkout.
 func buildProgramOfManual(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("docs/go-api.md")
+	page, err := os.ReadFile("docs/reference/go-api.md")
 	require.NoError(t, err)
 	_, text, _ := strings.Cut(string(page), "```go\n")
 	text, _, _ = strings.Cut(text, "```")

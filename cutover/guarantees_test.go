@@ -17,7 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// These tests guard the rows of docs/guarantees.md that name them.
+// These tests guard the rows of docs/reference/guarantees.md that name them.
 
 func TestFreezeWaitsForLoopXsLocks(t *testing.T) {
 	t.Parallel()

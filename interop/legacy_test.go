@@ -91,7 +91,7 @@ func (f *filesGoal) prose() []string {
 }
 
 // filesFields are those of a listed Todo in which files and store differ: its place, what
-// Markdown has no room for, and what LoopX derives (docs/legacy-format.md).
+// Markdown has no room for, and what LoopX derives (docs/reference/legacy-format.md).
 var filesFields = []string{"index", "source_section", "schema_version", "created_by", "completion_result", "handoff_note",
 	"resume_condition", "resume_ready", "content_revision", "review_materials"}
 

@@ -311,7 +311,8 @@ func (u *usedGoal) editStateFile() {
 	clitest.Must(u.T, os.WriteFile(u.stateFile(), []byte(before+after), 0o600))
 }
 
-// sectionHeadings has, for each section, the heading that LoopX writes and then the others in docs/legacy-format.md.
+// sectionHeadings has, for each section, the heading that LoopX writes and then the others in
+// docs/reference/legacy-format.md.
 var sectionHeadings = [][]string{
 	{"User Todo / Owner Review Reading Queue", "User Todo", "Owner Review Reading Queue"},
 	{"Agent Todo", "Codex Todo"},

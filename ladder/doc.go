@@ -3,7 +3,7 @@
 //
 // Each claim is a file scripts/ID.txtar for testscript (github.com/rogpeppe/go-internal). It begins with two
 // comments, the claim and the section of the manual that makes it, followed by the commands that test it. A third
-// comment, "guarantee: STAGE; COMMAND; TEST...", gives the claim a row in docs/guarantees.md. A fourth,
+// comment, "guarantee: STAGE; COMMAND; TEST...", gives the claim a row in docs/reference/guarantees.md. A fourth,
 // "only tests: TEXT", names the part of that guarantee which the script cannot show.
 //
 // Scripts can use testscript's own commands (cp, rm, cmp, grep, stdout, env ...) and those below. The first

@@ -17,5 +17,5 @@
 //
 // This package does not decide where the files are or when they are written; [Load] only reads. The
 // grammar was derived from recorded answers of LoopX 0.5.1, and from running and reading LoopX 2.1.1.
-// docs/legacy-format.md lists where this package differs from them.
+// docs/reference/legacy-format.md lists where this package differs from them.
 package legacy

@@ -9,7 +9,7 @@ import (
 )
 
 // declared are the fields in which our record of a Todo differs from what LoopX's
-// command line listed, and why. docs/legacy-format.md has the same table.
+// command line listed, and why. docs/reference/legacy-format.md has the same table.
 var declared = []struct {
 	field string
 	holds func(row *Row, ours, listed record) bool

@@ -18,7 +18,7 @@ const (
 	CheckMode   = "files_mode"
 )
 
-// FilesProjection names the part of a head that Markdown files can represent; see docs/legacy-format.md.
+// FilesProjection names the part of a head that Markdown files can represent; see docs/reference/legacy-format.md.
 const FilesProjection = "loopx_migrate_legacy_v1"
 
 // view is a head reduced to the fields that Markdown files can represent (FilesProjection).

@@ -173,7 +173,7 @@ func (r *FilesReading) rowOf(id string) *todoRow {
 	return r.rows[i]
 }
 
-// asListed leaves out what docs/legacy-format.md declares to differ from a listing of
+// asListed leaves out what docs/reference/legacy-format.md declares to differ from a listing of
 // 0.5.1: a guessed class, the cut text, labels like [P12], linked files and digests.
 func asListed(record *value, row *todoRow) *value {
 	record = markdownFields(record)

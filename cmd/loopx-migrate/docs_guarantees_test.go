@@ -76,14 +76,16 @@ func formatGuarantee(t *testing.T, g guarantee, packages map[string][]string) st
 		require.NotEmpty(t, packages[name], "%s: there is no test %s", g.ID, name)
 		tests = append(tests, fmt.Sprintf("%s `%s`", strings.Join(packages[name], ", "), name))
 	}
-	claim := fmt.Sprintf("[%s](../ladder/scripts/%s.txtar)", g.ID, g.ID)
+	claim := fmt.Sprintf("[%s](../../ladder/scripts/%s.txtar)", g.ID, g.ID)
 	if _, command, found := strings.Cut(g.script, "\ntested-by "); found {
 		claim += ", only by `" + strings.TrimSpace(command) + "`"
 	}
 	_, onlyTests, _ := strings.Cut(g.script, "\n# only tests: ")
 	onlyTests, _, _ = strings.Cut(onlyTests, "\n")
+	source, err := filepath.Rel("docs/reference", g.Source)
+	require.NoError(t, err)
 	return fmt.Sprintf("| %s | [%s](%s) | `%s` | %s | %s | %s |\n",
-		g.stage, g.Text, strings.TrimPrefix(g.Source, "docs/"), g.command, claim, onlyTests, strings.Join(tests, "; "))
+		g.stage, g.Text, filepath.ToSlash(source), g.command, claim, onlyTests, strings.Join(tests, "; "))
 }
 
 // go test ./cmd/loopx-migrate -run TestGuaranteesPage -update rewrites the table.
@@ -101,7 +103,7 @@ func TestGuaranteesPageListsTheClaims(t *testing.T) {
 	}
 
 	const begin, end = "<!-- table -->\n", "<!-- end of table -->"
-	file := filepath.Join(fixture.Root(t), "docs", "guarantees.md")
+	file := filepath.Join(fixture.Root(t), "docs", "reference", "guarantees.md")
 	before, rest, _ := strings.Cut(string(e2e.ContentOf(t, file)), begin)
 	got, after, _ := strings.Cut(rest, end)
 	if *update {

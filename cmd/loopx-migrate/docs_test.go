@@ -21,19 +21,29 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
+// listManualPages returns the pages in docs/ and its subfolders, as paths from the repository's root.
+func listManualPages(t *testing.T) (pages []string) {
+	t.Helper()
+	require.NoError(t, fs.WalkDir(os.DirFS(fixture.Root(t)), "docs", func(path string, _ fs.DirEntry, err error) error {
+		if strings.HasSuffix(path, ".md") {
+			pages = append(pages, path)
+		}
+		return err
+	}))
+	require.NotEmpty(t, pages)
+	return pages
+}
+
 func TestManualShowsValidCommands(t *testing.T) {
 	t.Parallel()
-	pages, err := filepath.Glob(filepath.Join(fixture.Root(t), "docs", "*.md"))
-	if err != nil || len(pages) == 0 {
-		t.Fatalf("no pages: %v", err)
-	}
+	pages := listManualPages(t)
 	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
 	word, tail := regexp.MustCompile(`(?:'[^']*'|"[^"]*"|[^\s'"])+`), regexp.MustCompile(` [>|#] .*`)
 	for _, page := range pages {
-		for _, command := range e2e.ShownCommands(t, filepath.Base(page)) {
+		for _, command := range e2e.ShownCommands(t, strings.TrimPrefix(page, "docs/")) {
 			words := word.FindAllString(tail.ReplaceAllString(command, ""), -1)[1:]
 			if _, err := cmdline.Read(program, words, func(string) []cmdline.Candidate { return nil }); err != nil {
-				t.Errorf("%s: %s: %v", filepath.Base(page), command, err)
+				t.Errorf("%s: %s: %v", page, command, err)
 			}
 		}
 	}
@@ -122,18 +132,16 @@ func TestNamedPagesExist(t *testing.T) {
 func TestManualSelectsTestsThatExist(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	pages, err := filepath.Glob(filepath.Join(fixture.Root(t), "docs", "*.md"))
-	require.NoError(t, err)
-	pages = append(pages, filepath.Join(fixture.Root(t), "CONTRIBUTING.md"))
+	pages := append(listManualPages(t), "CONTRIBUTING.md")
 	tests := slices.Collect(maps.Keys(findTests(t)))
 	selection := regexp.MustCompile(`go test .*?-run '?([\w|]+)`)
 	notTests := []string{"NAME", "XXX", "Example"}
 	checked := 0
 	for _, page := range pages {
-		for _, found := range selection.FindAllSubmatch(e2e.ContentOf(t, page), -1) {
+		for _, found := range selection.FindAllSubmatch(e2e.ContentOf(t, filepath.Join(fixture.Root(t), page)), -1) {
 			for pattern := range strings.SplitSeq(string(found[1]), "|") {
 				exists := slices.ContainsFunc(tests, regexp.MustCompile(pattern).MatchString)
-				assert.True(t, exists || slices.Contains(notTests, pattern), "%s: -run %s", filepath.Base(page), pattern)
+				assert.True(t, exists || slices.Contains(notTests, pattern), "%s: -run %s", page, pattern)
 				checked++
 			}
 		}
@@ -172,18 +180,10 @@ func TestDocumentationLinks(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	root := fixture.Root(t)
-	pages := []string{filepath.Join(root, "README.md"), filepath.Join(root, "CONTRIBUTING.md")}
-	err := filepath.WalkDir(filepath.Join(root, "docs"), func(path string, _ fs.DirEntry, err error) error {
-		if strings.HasSuffix(path, ".md") {
-			pages = append(pages, path)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	pages := append(listManualPages(t), "README.md", "CONTRIBUTING.md", "CHANGELOG.md")
 	link := regexp.MustCompile(`\]\(([^)#:]*)(?:#([^)]*))?\)`)
-	for _, page := range pages {
+	for _, name := range pages {
+		page := filepath.Join(root, name)
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
@@ -235,13 +235,13 @@ func TestPrintedCommandsBeginWithGoRunAfterGoRun(t *testing.T) {
 func TestArchitectureNamesEveryTopLevelPackage(t *testing.T) {
 	t.Parallel()
 	root := os.DirFS(fixture.Root(t))
-	page, err := fs.ReadFile(root, "docs/architecture.md")
+	page, err := fs.ReadFile(root, "docs/development/architecture.md")
 	clitest.Must(t, err)
 	sources, err := fs.Glob(root, "[a-z]*/*.go")
 	clitest.Must(t, err)
 	for _, source := range sources {
 		if folder := filepath.Dir(source); !strings.Contains(string(page), "`"+folder+"`") {
-			t.Fatalf("docs/architecture.md does not name the folder %s", folder)
+			t.Fatalf("docs/development/architecture.md does not name the folder %s", folder)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 )
 
-// many is how many Goals the benchmarks pretend. docs/fleet-reference.md says how to run them.
+// many is how many Goals the benchmarks pretend. docs/reference/fleet.md says how to run them.
 const many = 100_000
 
 // BenchmarkPage opens pages of a fleet whose plan has all its Goals.

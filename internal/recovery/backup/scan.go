@@ -20,7 +20,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Limits of a backup (docs/backup-files.md).
+// Limits of a backup (docs/reference/backup-files.md).
 const (
 	maxMembers  = 500_000
 	maxName     = 4096

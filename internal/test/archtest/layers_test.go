@@ -4,7 +4,7 @@ package archtest
 // is x and all below it. The first layer that matches a package is its rule. Tests may import anything.
 type layer struct{ packages, mayImport, reason string }
 
-// The families of internal packages, as in docs/architecture.md.
+// The families of internal packages, as in docs/development/architecture.md.
 const (
 	cli      = " internal/cli/... "
 	failure  = " internal/failure/... "
