@@ -28,7 +28,7 @@
 #   make test-install  install from an archive and with go install, and run the demos
 #   make pg-matrix     the PostgreSQL tests against servers 14 to 18 from conda-forge
 #   make fuzz          every fuzz target for FUZZTIME each (default 5m)
-#   make bench         the benchmarks that match BENCH; see docs/reference/performance.md
+#   make bench         the benchmarks that match BENCH; see docs/development/benchmarks.md
 #   make dist          release archives for SYSTEMS (default all) in dist/; needs Go 1.26.12, or ALLOW_OLD_GO=1
 #   make pictures      the screenshots in docs/; needs Chromium and PostgreSQL
 

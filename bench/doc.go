@@ -1,5 +1,4 @@
-// Package bench holds the benchmarks that check the program against the targets in
-// docs/reference/performance.md. They build
+// Package bench holds benchmarks that docs/development/benchmarks.md describes. They build
 // the program, run its commands as separate processes on disposable Goals, and compare their cost with that of
 // hashing the same journal with SHA-256 in the same run.
 //
