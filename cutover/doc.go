@@ -6,10 +6,16 @@
 //
 // The authority is the store that takes a Goal's writes, and the selector is LoopX's file that names
 // it. A frozen selector names no store. A fence makes a store itself refuse writes. A hold is not a
-// lock, but a named condition that blocks a command; the operator can accept some holds.
+// lock, but a named condition that blocks a command; the operator can accept some holds. The writer
+// fence is a separate file, by which LoopX refuses writes to the Markdown files.
 //
 // The source is the store that a migration leaves, and the target is the store that it enters. They
-// keep these names during a rollback. Package position calls them A and B.
+// keep these names during a rollback. Package position calls them A and B. The candidate is the target
+// while it is being built.
+//
+// A position is the state of a Goal, not a place in a log; each is a row of the table in docs/states.md.
+// The phase is the progress that the manifest records, and the stage is the progress that is derived
+// from the manifest, the selector and the stores together.
 //
 // The steps run in one of two directions: from source to target, or from target to source in a
 // rollback. In either direction, the old store is the one that takes writes at the start, and the
