@@ -26,7 +26,7 @@ type simulatedProbeSource interface{ Model() fence.Prober }
 // writer can do the test.
 func (d direction) chooseTestWriter() (writer fence.Prober, agentsWait bool) {
 	writer = d.run.f.Probes(d.fromKind)
-	if !d.run.isLiveMove() || !d.canMakeAgentsWait() {
+	if !d.run.beganDowntime() || !d.canMakeAgentsWait() {
 		return writer, false
 	}
 	switch writer := writer.(type) {

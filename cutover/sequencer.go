@@ -88,8 +88,8 @@ func (f *Flow) newRun(snap manifest.Snapshot, r Request) *run {
 	}
 }
 
-// isLiveMove reports whether this run is a cutover or a rollback that found the Goal live, and so began the downtime.
-func (r *run) isLiveMove() bool { return r.timer != nil }
+// beganDowntime reports whether this run is a cutover or a rollback that found the Goal live.
+func (r *run) beganDowntime() bool { return r.timer != nil }
 
 // direction gives the steps their two stores. from is the old store, which takes writes at the
 // start, and to is the new store. They are source and target in a migration, and the reverse in a

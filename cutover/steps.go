@@ -113,7 +113,7 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 	}
 	d.run.oldVerified = &verified
 	// Until step 6, a live move into a local store writes only in the migration folder.
-	local := d.run.isLiveMove() && !d.to.Traits().InServer
+	local := d.run.beganDowntime() && !d.to.Traits().InServer
 	d.run.lastCommitUnsaved = local || d.run.comparedBeforeFreeze && !d.isRollbackToServer()
 	if d.run.lastCommitUnsaved {
 		return nil // step 6 saves the manifest before any store moves; a resumed run repeats this step
@@ -205,7 +205,7 @@ func (d direction) copyAndVerify(ctx context.Context,
 // retained history, it compares the stores as well, so that the new one is read only once during the downtime.
 func (d direction) verifyCandidate(ctx context.Context) (side.Verification, error) {
 	files, isMarkdown := d.from.(historyRetainer)
-	if d.run.isLiveMove() && isMarkdown && (d.to.Traits().InServer || d.run.newVerified != nil) {
+	if d.run.beganDowntime() && isMarkdown && (d.to.Traits().InServer || d.run.newVerified != nil) {
 		candidate, report, err := files.CompareCandidate(ctx, d.run.request.Parity, d.run.newVerified)
 		if err == nil {
 			d.run.report = &report
@@ -332,7 +332,7 @@ func rollbackCopyDiffersError() error {
 // writer; for a journal or Markdown files, this step takes LoopX's locks to keep it out. A rollback derives
 // its Markdown files from the existing ones, so this step repeats steps 5 and 6 if those have changed.
 func (d direction) installNewStore(ctx context.Context) error {
-	if !d.run.isLiveMove() { // a cutover has checked just before its freeze, to keep the downtime short
+	if !d.run.beganDowntime() { // a cutover has checked just before its freeze, to keep the downtime short
 		if err := d.recheckTargetSchema(ctx); err != nil {
 			return err
 		}
@@ -481,7 +481,7 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 // ask the server for its identity. Step 8 has just read that server, and the transaction that lifts the fence
 // checks the identity again.
 func (d direction) readBackSelector(ctx context.Context) (fence.Observation, error) {
-	if !d.run.isLiveMove() || !d.to.Traits().InServer {
+	if !d.run.beganDowntime() || !d.to.Traits().InServer {
 		return d.run.g.Observe(ctx)
 	}
 	return fence.Observe(ctx, d.run.f.Place, func(context.Context, fence.Selection) (authority.Identity, error) {

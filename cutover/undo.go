@@ -50,7 +50,7 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Location) (err e
 	}
 	// The copy in the server is still fenced, because this run never unfenced it. Writers can
 	// therefore be let back in before that server is cleaned up.
-	unfreezeFirst := r.isLiveMove() && d.to.Traits().InServer
+	unfreezeFirst := r.beganDowntime() && d.to.Traits().InServer
 	if unfreezeFirst {
 		err := errors.Join(d.unfreezeOldStore(ctx), r.releaseLoopXLocks())
 		if err != nil || newStorePlace == side.Staged {
@@ -109,7 +109,7 @@ func (d direction) restoreOldStore(ctx context.Context) error {
 	// This run has just verified the history, so check only its last commit. Reading all of it
 	// again would make the downtime grow with the history.
 	t := d.from.Traits()
-	wasJustVerified := t.CanReadLive && r.timer.expired() || t.InServer && r.isLiveMove()
+	wasJustVerified := t.CanReadLive && r.timer.expired() || t.InServer && r.beganDowntime()
 	if wasJustVerified {
 		inPlace, err := d.from.Ref(side.DefaultLocation, side.AccessReadOnly)
 		if err == nil {
