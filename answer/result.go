@@ -105,7 +105,7 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 	}
 	a.Sentence = l.describeFinishedMigrationStep(r.Command, result.Phase, rest)
 	var done screen.Table
-	if rest["outage_ms"] != "" {
+	if fact.HasMoved(rest) {
 		goal, to := cmp.Or(l.Goal, "the Goal"), result.Authority().Called()
 		a.Sentence = "Migrated " + goal + " to " + to + "."
 		if result.Phase == manifest.PhaseRolledBack {
