@@ -476,7 +476,13 @@ type Traits struct {
 }
 
 // Deprecated: Use [Goal.Endpoint].
-func (g *Goal) Store(m *manifest.Manifest, role Role) Store { return storeAdapter{g.Endpoint(m, role)} }
+func (g *Goal) Store(m *manifest.Manifest, role Role) Store {
+	store := storeAdapter{g.Endpoint(m, role)}
+	if files, ok := store.Endpoint.(markdownStore); ok {
+		return markdownAdapter{store, files}
+	}
+	return store
+}
 
 // Deprecated: Use [AwaitTransactions].
 func AwaitServer(ctx context.Context, store Store) error {
@@ -500,10 +506,27 @@ func List(ctx context.Context, g *Goal, m *manifest.Manifest, store Store, place
 
 // asEndpoint unwraps this package's own stores, because some functions depend on their concrete types.
 func asEndpoint(store Store) Endpoint {
-	if own, ok := store.(storeAdapter); ok {
+	switch own := store.(type) {
+	case storeAdapter:
+		return own.Endpoint
+	case markdownAdapter:
 		return own.Endpoint
 	}
 	return endpointAdapter{store}
+}
+
+// markdownAdapter keeps the further methods that a caller can reach by a type assertion.
+type markdownAdapter struct {
+	storeAdapter
+	markdownMethods
+}
+
+type markdownMethods interface {
+	KeepAhead() error
+	StageArchive(context.Context, Ref) error
+	CopyRetainedHistory(context.Context) (authority.Lineage, error)
+	CompareCandidate(context.Context, parity.Options, *Verification) (Verification, parity.Report, error)
+	CompareStaged(context.Context, parity.Options, []string, ...Ref) (parity.Report, error)
 }
 
 // storeAdapter presents an Endpoint as a Store.

@@ -89,3 +89,10 @@ func TestOwnStoreKeepsItsConcreteType(t *testing.T) {
 	m := &manifest.Manifest{Target: manifest.Binding{Kind: authority.KindPostgreSQL}}
 	assert.IsType(t, postgresStore{}, asEndpoint(new(Goal).Store(m, Target)))
 }
+
+func TestMarkdownStoreKeepsItsFurtherMethods(t *testing.T) {
+	m := &manifest.Manifest{Source: manifest.Binding{Kind: authority.KindLegacy}}
+	store := new(Goal).Store(m, Source)
+	assert.Implements(t, new(interface{ KeepAhead() error }), store)
+	assert.IsType(t, markdownStore{}, asEndpoint(store))
+}
