@@ -62,6 +62,7 @@ func runScripts(t *testing.T, folder string) {
 		},
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("TMPDIR", env.WorkDir)
+			env.Setenv("LOOPX_MIGRATE_PROGRESS", "none") // a busy machine would add lines to the compared screens
 			env.Values["trees"] = map[string]fixture.Tree{}
 			env.Setenv("ME", manifest.Principal())
 			env.Setenv("MYUID", strconv.Itoa(os.Geteuid()))
