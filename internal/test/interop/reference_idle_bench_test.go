@@ -24,7 +24,7 @@ func BenchmarkIdlePoll(b *testing.B) {
 func measureIdleMinutes(b *testing.B, program string) {
 	g := newReferenceGoal(b, program)
 	g.growIn(authority.KindSQLite, referenceCommits())
-	service := g.Start(g.argv("gateway --listen 127.0.0.1:0")...)
+	service := g.Start(program, "gateway", "--listen", "127.0.0.1:0")
 	service.AwaitText(" address=")
 	address := serviceAddress.FindStringSubmatch(service.Stderr())[1]
 	invited := g.RunJSON(g.argv("invite laptop --output=json --address " + address)...).OK(b)
