@@ -18,8 +18,8 @@ import (
 // undoSteps reverses the steps. It moves the old store back and verifies it, moves the new store to
 // newStorePlace, restores the selector, and then lifts the old store's fence. The old store takes no write
 // before it is verified. If the new store cannot be moved, undoSteps returns an error and leaves the clean-up
-// to resume. It still makes the old store writable, unless the new one could take writes. A live move
-// whose new store is in PostgreSQL unfreezes the old store first, and moves the new one afterwards.
+// to resume. It still makes the old store writable, unless the new one could take writes. A run that began the
+// downtime and whose new store is in PostgreSQL unfreezes the old store first, and moves the new one afterwards.
 func (r *run) undoSteps(ctx context.Context, newStorePlace side.Location) (err error) {
 	d := r.direction()
 	defer func() {
