@@ -66,7 +66,7 @@ type run struct {
 	resumeReaders func(selector []byte)
 	// roundTrip is the measured round-trip time to the PostgreSQL server; zero without a server.
 	roundTrip time.Duration
-	// timer enforces the stall limit. It is nil unless this run is a live move.
+	// timer enforces the stall limit. It is nil unless this run began the downtime.
 	timer *stallTimer
 	// oldStoreWritable says that an undo has let writers back into the old store.
 	oldStoreWritable bool

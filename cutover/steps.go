@@ -112,7 +112,7 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 		d.run.m.Fence.Consumers = d.run.readConsumers(verified.Newest())
 	}
 	d.run.oldVerified = &verified
-	// Until step 6, a live move into a local store writes only in the migration folder.
+	// Until step 6, a run that began the downtime of a move into a local store writes only in the migration folder.
 	local := d.run.beganDowntime() && !d.to.Traits().InServer
 	d.run.lastCommitUnsaved = local || d.run.comparedBeforeFreeze && !d.isRollbackToServer()
 	if d.run.lastCommitUnsaved {
