@@ -188,19 +188,22 @@ func (g *Goal) CopyInto(ctx context.Context, request CopyRequest, to Ref) (linea
 	return lineage, err
 }
 
-// Install moves the store from staging to its default location. In a rollback, an unexpected file
-// there is quarantined first, if the operator accepted the hold for that path.
-func (s baseStore) Install(context.Context) error {
+// Install moves the store from staging to its default location. A target displaces any old store that LoopX left there.
+// In a rollback, an unexpected file there is quarantined first, if the operator accepted the hold for that path.
+func (s baseStore) Install(ctx context.Context) error {
 	staged, err := s.pathAt(Staged)
 	if err != nil {
 		return err
+	}
+	if s.role == Target {
+		return s.installFrom(ctx, staged)
 	}
 	inPlace := s.defaultLocationRef(AccessReadOnly).Path
 	built, err := Exists(staged)
 	if err != nil {
 		return err
 	}
-	if built && s.role == Source && acceptsWriteToRetiredStore(s.m, s.g.Place.Rel(inPlace)) {
+	if built && acceptsWriteToRetiredStore(s.m, s.g.Place.Rel(inPlace)) {
 		if err := moveWithoutOverwrite(inPlace, s.quarantinePath("found-")); err != nil {
 			return err
 		}
@@ -297,13 +300,13 @@ func (s baseStore) isInstalled(ctx context.Context) (bool, error) {
 	return err == nil && there.Identity == s.binding.Identity, err
 }
 
-// MoveBack moves a retired source or a quarantined target back to the default location.
-func (s baseStore) MoveBack(context.Context) error {
-	location := Quarantine
-	if s.role == Source {
-		location = Retired
+// MoveBack moves a retired source or a quarantined target back to the default location. A target again
+// displaces any old store there.
+func (s baseStore) MoveBack(ctx context.Context) error {
+	if s.role == Target {
+		return s.installFromQuarantine(ctx)
 	}
-	path, err := s.pathAt(location)
+	path, err := s.pathAt(Retired)
 	if err != nil {
 		return err
 	}

@@ -112,25 +112,3 @@ func (s sqliteStore) FindOccupant(ctx context.Context) (string, error) {
 	inPlace.Identity = ""
 	return s.findStoreBlockingInstall(ctx, inPlace)
 }
-
-// Install installs the database. A target displaces any old database that LoopX left at the default
-// location.
-func (s sqliteStore) Install(ctx context.Context) error {
-	if s.role == Source {
-		return s.baseStore.Install(ctx)
-	}
-	staged, err := s.pathAt(Staged)
-	if err != nil {
-		return err
-	}
-	return s.installFrom(ctx, staged)
-}
-
-// MoveBack moves the database back to the default location. A target again displaces any old database
-// there.
-func (s sqliteStore) MoveBack(ctx context.Context) error {
-	if s.role == Source {
-		return s.baseStore.MoveBack(ctx)
-	}
-	return s.installFromQuarantine(ctx)
-}

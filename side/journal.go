@@ -238,15 +238,6 @@ func (s journalStore) Retire(_ context.Context, to Location) error {
 	return s.restoreDisplacedStore()
 }
 
-// MoveBack moves the journal back to the default location. A target again displaces any old journal
-// there.
-func (s journalStore) MoveBack(ctx context.Context) error {
-	if s.role == Source {
-		return s.baseStore.MoveBack(ctx)
-	}
-	return s.installFromQuarantine(ctx)
-}
-
 // MaxEncodedSize returns an upper bound on the bytes that one commit takes in a journal of either
 // format. A row holds a delta or a whole head, and twice the size of the head covers either.
 func MaxEncodedSize(row authority.Row) int64 {
