@@ -146,11 +146,7 @@ func DescribeLostAccess(ctx context.Context, g *Goal, server manifest.Binding) (
 	if server.Tenant == "" {
 		return "", nil
 	}
-	err = g.With(ctx, g.Live(server, AccessReadOnly), func(store History) error {
-		owned, ok := store.(OwnedStore)
-		if !ok {
-			return nil
-		}
+	err = g.withOwnedStore(ctx, g.Live(server, AccessReadOnly), func(owned OwnedStore) error {
 		names, err := owned.Users(ctx)
 		if len(names) > 0 {
 			note = strings.Join(names, ", ") + ": agents on these other hosts lose access to the Goal"
@@ -167,10 +163,8 @@ func DescribeLostAccess(ctx context.Context, g *Goal, server manifest.Binding) (
 // tenant may be mistyped. It returns "" if there are none. No decision depends on it, so errors are
 // ignored.
 func NameOtherTenants(ctx context.Context, g *Goal, to manifest.Binding) (others string) {
-	_ = g.With(ctx, g.Live(to, AccessReadOnly), func(store History) (err error) {
-		if owned, ok := store.(OwnedStore); ok {
-			others, err = owned.Tenants(ctx)
-		}
+	_ = g.withOwnedStore(ctx, g.Live(to, AccessReadOnly), func(owned OwnedStore) (err error) {
+		others, err = owned.Tenants(ctx)
 		return err
 	})
 	return others
@@ -190,12 +184,7 @@ func checkOwnership(ctx context.Context, g *Goal, server manifest.Binding, lead 
 	}
 	ctx, cancel := context.WithTimeout(ctx, serverQueryTimeout+deadline.ExtraPatience)
 	defer cancel()
-	err := g.With(ctx, ref, func(store History) error {
-		if owned, ok := store.(OwnedStore); ok {
-			return owned.Leads(ctx)
-		}
-		return nil
-	})
+	err := g.withOwnedStore(ctx, ref, func(owned OwnedStore) error { return owned.Leads(ctx) })
 	var refused *authority.Error
 	if !errors.As(err, &refused) || refused.Class != authority.ClassConflict {
 		return nil //nolint:nilerr // the plan reports errors other than conflicts
@@ -211,4 +200,14 @@ func checkOwnership(ctx context.Context, g *Goal, server manifest.Binding, lead 
 		}
 	}
 	return hold.Refuse(hold.KindRefused, string(refused.Reason), "%s", detail)
+}
+
+// withOwnedStore opens a store and calls do, unless that kind of store cannot have an owner.
+func (g *Goal) withOwnedStore(ctx context.Context, ref Ref, do func(OwnedStore) error) error {
+	return g.With(ctx, ref, func(store History) error {
+		if owned, ok := store.(OwnedStore); ok {
+			return do(owned)
+		}
+		return nil
+	})
 }

@@ -70,13 +70,10 @@ func (s postgresStore) findQuarantine(ctx context.Context, now Ref) (Ref, error)
 	if s.m.Phase != manifest.PhaseRolledBack || s.role == Source || now.Quarantine != "" {
 		return now, nil
 	}
-	inPlace := s.defaultLocationRef(AccessReadOnly)
-	id, err := Query(ctx, s.g.Stores, inPlace, func(store History, ctx context.Context) (string, error) {
-		owned, ok := store.(OwnedStore)
-		if !ok {
-			return "", nil
-		}
-		return owned.Aside(ctx)
+	var id string
+	err := s.g.withOwnedStore(ctx, s.defaultLocationRef(AccessReadOnly), func(owned OwnedStore) (err error) {
+		id, err = owned.Aside(ctx)
+		return err
 	})
 	return s.quarantineRef(id), err
 }
@@ -141,11 +138,8 @@ func AwaitTransactions(ctx context.Context, store Endpoint) error {
 	if !is {
 		return nil
 	}
-	return s.g.With(ctx, s.defaultLocationRef(AccessWrite), func(store History) error {
-		if owned, ok := store.(OwnedStore); ok {
-			return owned.Leads(ctx)
-		}
-		return nil
+	return s.g.withOwnedStore(ctx, s.defaultLocationRef(AccessWrite), func(owned OwnedStore) error {
+		return owned.Leads(ctx)
 	})
 }
 
@@ -328,11 +322,8 @@ func (s postgresStore) CleanUp(ctx context.Context) error {
 	if s.role == Source {
 		return nil
 	}
-	_ = s.g.With(ctx, s.defaultLocationRef(AccessWrite), func(store History) error {
-		if owned, ok := store.(OwnedStore); ok {
-			return owned.Confirm(ctx)
-		}
-		return nil
+	_ = s.g.withOwnedStore(ctx, s.defaultLocationRef(AccessWrite), func(owned OwnedStore) error {
+		return owned.Confirm(ctx)
 	})
 	return nil
 }
