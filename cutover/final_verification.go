@@ -155,12 +155,8 @@ func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
 	if err := d.freezeSelector(ctx); err != nil {
 		return err
 	}
-	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
-		Code:   hold.AsRefusal(found).Reason,
-		Cursor: d.run.m.Source.Cursor,
-		Detail: "the Goal was frozen again after publication",
-		At:     d.run.f.Now(),
-	})
+	d.run.addIncident(hold.AsRefusal(found).Reason, d.run.m.Source.Cursor,
+		"the Goal was frozen again after publication")
 	if err := d.run.saveManifest(); err != nil {
 		return err
 	}
@@ -202,12 +198,8 @@ func refuseToPublishAgain() error {
 // finishSupersededPromotion finishes an interrupted promotion whose target is no longer the authority,
 // because LoopX has since moved the Goal to a third store. It records that as an incident.
 func (d direction) finishSupersededPromotion(row string) error {
-	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
-		Code:   "authority_moved_on",
-		Cursor: d.run.m.Target.Cursor,
-		Detail: "another store was the authority when the promotion was finished: " + row,
-		At:     d.run.f.Now(),
-	})
+	d.run.addIncident("authority_moved_on", d.run.m.Target.Cursor,
+		"another store was the authority when the promotion was finished: "+row)
 	d.run.m.Promotion.FullReread = true
 	d.run.facts["authority"] = "moved on: " + row
 	return d.run.releaseLoopXLocks()
@@ -220,12 +212,8 @@ func (d direction) finishPromotionWithoutSource(found error) error {
 	if observe.IsTransient(found) {
 		return found
 	}
-	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
-		Code:   "retired_store_lost",
-		Cursor: d.run.m.Source.Cursor,
-		Detail: "the retired source does not verify; the target holds all of it",
-		At:     d.run.f.Now(),
-	})
+	d.run.addIncident("retired_store_lost", d.run.m.Source.Cursor,
+		"the retired source does not verify; the target holds all of it")
 	d.run.m.Promotion.FullReread = true
 	d.run.facts["authority"] = string(d.run.m.Target.Kind)
 	d.run.facts["retired"] = "does not verify: " + hold.AsRefusal(found).Reason
@@ -293,11 +281,7 @@ func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref
 	report, err := d.run.f.compareArms(ctx, options, live, aside)
 	switch {
 	case err != nil && !observe.IsTransient(err): // the server has just passed verification, so do not freeze the Goal
-		d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
-			Code:   "set_aside_unreadable",
-			Detail: string(aside.Kind) + ": " + hold.AsRefusal(err).Reason,
-			At:     d.run.f.Now(),
-		})
+		d.run.addIncident("set_aside_unreadable", 0, string(aside.Kind)+": "+hold.AsRefusal(err).Reason)
 		return nil
 	case err == nil && report.Verdict != parity.Qualified:
 		return rollbackCopyDiffersError()

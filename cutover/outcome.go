@@ -48,19 +48,12 @@ func (op Operation) storeCompletedOutcome(ctx context.Context, run *run, phase m
 
 // storeSuccess stores r as the outcome of a successful command, and returns it.
 func (op Operation) storeSuccess(ctx context.Context, r Result) (Result, error) {
-	err := op.f.outcomeStore().Save(ctx, op.Command, manifest.Outcome{
-		SchemaVersion: manifest.OutcomeSchema,
-		Command:       op.Kind,
-		OperationID:   op.OperationID,
-		Principal:     op.Principal,
-		GoalID:        op.GoalID,
-		Fingerprint:   op.Fingerprint,
-		MigrationID:   r.MigrationID,
-		Phase:         r.Phase,
-		ReasonCode:    manifest.Done,
-		Sentence:      "done",
-		Facts:         r.Facts,
-		At:            op.f.Now(),
+	err := op.storeOutcome(ctx, manifest.Outcome{
+		MigrationID: r.MigrationID,
+		Phase:       r.Phase,
+		ReasonCode:  manifest.Done,
+		Sentence:    "done",
+		Facts:       r.Facts,
 	})
 	r.Command = op.Kind
 	r.Status = "done"
@@ -69,19 +62,24 @@ func (op Operation) storeSuccess(ctx context.Context, r Result) (Result, error) 
 }
 
 func (op Operation) storeRefusal(ctx context.Context, r *hold.Refusal) error {
-	return op.f.outcomeStore().Save(ctx, op.Command, manifest.Outcome{
-		SchemaVersion: manifest.OutcomeSchema,
-		Command:       op.Kind,
-		OperationID:   op.OperationID,
-		Principal:     op.Principal,
-		GoalID:        op.GoalID,
-		Fingerprint:   op.Fingerprint,
-		Exit:          int(r.Kind),
-		ReasonCode:    r.Reason,
-		Sentence:      r.Sentence,
-		Holds:         r.Holds,
-		At:            op.f.Now(),
+	return op.storeOutcome(ctx, manifest.Outcome{
+		Exit:       int(r.Kind),
+		ReasonCode: r.Reason,
+		Sentence:   r.Sentence,
+		Holds:      r.Holds,
 	})
+}
+
+// storeOutcome stores o as this operation's outcome, at the current time.
+func (op Operation) storeOutcome(ctx context.Context, o manifest.Outcome) error {
+	o.SchemaVersion = manifest.OutcomeSchema
+	o.Command = op.Kind
+	o.OperationID = op.OperationID
+	o.Principal = op.Principal
+	o.GoalID = op.GoalID
+	o.Fingerprint = op.Fingerprint
+	o.At = op.f.Now()
+	return op.f.outcomeStore().Save(ctx, op.Command, o)
 }
 
 // storeErrorIfFinal stores err as the operation's outcome if it is a final refusal rather than a

@@ -409,13 +409,13 @@ func isFrozenByMigration(v fence.SelectorView, m *manifest.Manifest) bool {
 	return v.State == fence.SelectorFrozen && v.Frozen.MigrationID == m.MigrationID
 }
 
-// selectorForTarget returns the selector content that names the migration's target.
-func selectorForTarget(m *manifest.Manifest) fence.Selection {
+// selectorFor returns the selector content that names the migration's source or target.
+func selectorFor(m *manifest.Manifest, store manifest.Binding) fence.Selection {
 	return fence.Selection{
-		Provider:      m.Target.Kind,
+		Provider:      store.Kind,
 		GoalID:        m.GoalID,
-		StoreIdentity: m.Target.Identity,
-		TenantID:      m.Target.Tenant,
+		StoreIdentity: store.Identity,
+		TenantID:      store.Tenant,
 	}
 }
 

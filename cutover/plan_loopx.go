@@ -44,7 +44,7 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 	if err != nil && CheckHolds(p) == nil { // otherwise a hold already explains why the files cannot be read
 		return p, err
 	}
-	layout := loopx.Layout{Kind: p.Target.Kind, Selected: true, Fence: pl.seen.Observation.WriterFence.Schema}
+	layout := selectedLayout(p.Target.Kind, pl.seen.Observation)
 	if files && c.Release.NeedsOldestFormats() && projection != nil {
 		layout.Fence = fence.WriterFenceSchema
 		projection = head.WithOldestContract(projection)
@@ -66,6 +66,11 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 		err = pl.forecastTurn(ctx, c, &p, layout, projection)
 	}
 	return p, err
+}
+
+// selectedLayout describes a Goal whose selector names a store of that kind, and which keeps its present writer fence.
+func selectedLayout(kind authority.Kind, now fence.Observation) loopx.Layout {
+	return loopx.Layout{Kind: kind, Selected: true, Fence: now.WriterFence.Schema}
 }
 
 // updateNeedsLeaseNote is for a Goal that keeps its handoff mode. The preview of a change of mode explains the new one.
@@ -102,11 +107,7 @@ func (pl planner) planImportFromLiveSource(ctx context.Context) (Plan, error) {
 	}
 	projection, err := pl.loadLiveHead(ctx, p)
 	if err == nil {
-		layout := loopx.Layout{
-			Kind:     p.Target.Kind,
-			Selected: true,
-			Fence:    pl.seen.Observation.WriterFence.Schema,
-		}
+		layout := selectedLayout(p.Target.Kind, pl.seen.Observation)
 		_, err = findLoopXProblem(ctx, c, &p, layout, projection, false)
 	}
 	return p, err
@@ -130,11 +131,7 @@ func (f *Flow) dropHoldIfLoopXReadsFields(ctx context.Context, inspection *Inspe
 		return err
 	}
 	p := Plan{Holds: slices.Clone(inspection.Holds)}
-	layout := loopx.Layout{
-		Kind:     inspection.Stores[live].Kind,
-		Selected: true,
-		Fence:    inspection.Observation.WriterFence.Schema,
-	}
+	layout := selectedLayout(inspection.Stores[live].Kind, inspection.Observation)
 	_, err = findLoopXProblem(ctx, c, &p, layout, inspection.Stores[live].Head.Projection, false)
 	if len(p.Holds) < len(inspection.Holds) {
 		inspection.Holds = p.Holds
@@ -172,11 +169,7 @@ func (pl planner) addPromotionLoopXHolds(ctx context.Context, p *Plan, source si
 		return err
 	}
 	m := pl.seen.Snapshot.Manifest
-	layout := loopx.Layout{
-		Kind:     p.Target.Kind,
-		Selected: true,
-		Fence:    pl.seen.Observation.WriterFence.Schema,
-	}
+	layout := selectedLayout(p.Target.Kind, pl.seen.Observation)
 	fromMarkdown := pl.f.Goal().Endpoint(m, side.Source).Traits().IsMarkdown
 	problem, err := findLoopXProblem(ctx, c, p, layout, projection, fromMarkdown)
 	if problem != nil && !observe.IsLoopXHoldAccepted(m, c.Release, problem.Code) {

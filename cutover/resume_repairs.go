@@ -178,7 +178,7 @@ func (r *run) republishSelector(ctx context.Context) error {
 		return err
 	}
 	if role == side.Target {
-		return fence.Select(r.f.Place, selectorForTarget(r.m))
+		return fence.Select(r.f.Place, selectorFor(r.m, r.m.Target))
 	}
 	source := r.g.Endpoint(r.m, side.Source)
 	if err := fence.Restore(r.f.Place, r.m.Selector); err != nil || !source.Traits().IsMarkdown {
@@ -258,14 +258,8 @@ func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Action
 	if err != nil {
 		return nil, err
 	}
-	plan := Plan{
-		SchemaVersion: PlanSchema,
-		Command:       r.Command,
-		GoalID:        f.Place.GoalID(),
-		OperationID:   r.OperationID,
-		// Only the path tells two Goals with one id apart.
-		Source: PlanSide{Place: Target{Path: f.Place.Root()}.LocationDigest()},
-	}
+	plan := f.newBarePlan(r)
+	plan.Source.Place = Target{Path: f.Place.Root()}.LocationDigest()
 	d := &Action{Plan: func(context.Context) (Plan, error) { return plan, nil }}
 	switch {
 	case r.WithoutRecord:

@@ -270,6 +270,11 @@ func (r *run) clearIntent() error {
 	return err
 }
 
+// addIncident adds an incident to the manifest, without saving it. cursor is zero if it concerns no commit.
+func (r *run) addIncident(code string, cursor authority.Cursor, detail string) {
+	r.m.Incidents = append(r.m.Incidents, manifest.Incident{Code: code, Cursor: cursor, Detail: detail, At: r.f.Now()})
+}
+
 // runStepsThrough runs the remaining steps, up to and including the one whose name is lastStep.
 func (r *run) runStepsThrough(ctx context.Context, lastStep string) error {
 	at := r.completedStage(ctx)
@@ -300,20 +305,22 @@ func (r *run) reportReads(ctx context.Context) context.Context {
 	})
 }
 
+// stageOfFrozenPhase has the phases in which the manifest calls the Goal frozen, each with the stage that it records.
+var stageOfFrozenPhase = map[manifest.Phase]position.Stage{
+	manifest.PhaseFrozen:       position.StageFrozen,
+	manifest.PhaseTargetFenced: position.StageFrozen,
+	manifest.PhaseImported:     position.StageCopied,
+	manifest.PhaseVerified:     position.StageCompared,
+	manifest.PhaseExported:     position.StageCompared,
+}
+
 // completedStage returns how far the steps have come, from the manifest's phase and the selector.
 // Steps after that stage may be partly done; each one detects that itself.
 func (r *run) completedStage(ctx context.Context) position.Stage {
 	if r.direction().wasPublished(ctx) {
 		return position.StageInstalled
 	}
-	stages := map[manifest.Phase]position.Stage{
-		manifest.PhaseFrozen:       position.StageFrozen,
-		manifest.PhaseTargetFenced: position.StageFrozen,
-		manifest.PhaseImported:     position.StageCopied,
-		manifest.PhaseVerified:     position.StageCompared,
-		manifest.PhaseExported:     position.StageCompared,
-	}
-	return stages[r.m.Phase]
+	return stageOfFrozenPhase[r.m.Phase]
 }
 
 // wasPublished reports whether the new store was published, and so may have taken commits. A promotion counts

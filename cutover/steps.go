@@ -434,7 +434,7 @@ func (d direction) publishSelector(ctx context.Context) error {
 	if d.rollback {
 		err = fence.Restore(d.run.f.Place, d.run.m.Selector)
 	} else {
-		err = fence.Select(d.run.f.Place, selectorForTarget(d.run.m))
+		err = fence.Select(d.run.f.Place, selectorFor(d.run.m, d.run.m.Target))
 	}
 	if err == nil {
 		d.run.sendWaitingReadersTo(d.to)
@@ -581,11 +581,6 @@ func (d direction) testWriteAgainstFence(ctx context.Context, store side.History
 // and returns the refusal.
 func (d direction) recordFenceBreach(at authority.Cursor) error {
 	const found = "a write went through the fence"
-	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
-		Code:   "fence_does_not_hold",
-		Cursor: at,
-		Detail: found,
-		At:     d.run.f.Now(),
-	})
+	d.run.addIncident("fence_does_not_hold", at, found)
 	return hold.Refuse(hold.KindUnproved, "fence_does_not_hold", found)
 }

@@ -148,12 +148,7 @@ func (d direction) setNewStoreAside(ctx context.Context, to side.Location) error
 	if d.rollback {
 		code, left = "source_left_behind", d.run.m.Source
 	}
-	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{
-		Code:   code,
-		Cursor: left.Cursor,
-		Detail: string(left.Kind) + ": " + refusal.Reason,
-		At:     d.run.f.Now(),
-	})
+	d.run.addIncident(code, left.Cursor, string(left.Kind)+": "+refusal.Reason)
 	d.run.facts["left_behind"] = string(left.Kind)
 	return nil
 }
@@ -176,7 +171,7 @@ func (d direction) recordedFenceID() string {
 func (d direction) unfreezeOldStore(ctx context.Context) error {
 	publish := d.restoreSourceSelector
 	if d.rollback {
-		publish = func() error { return fence.Select(d.run.f.Place, selectorForTarget(d.run.m)) }
+		publish = func() error { return fence.Select(d.run.f.Place, selectorFor(d.run.m, d.run.m.Target)) }
 	}
 	if err := publish(); err != nil {
 		return err
@@ -201,12 +196,7 @@ func (d direction) restoreSourceSelector() error {
 		return fence.Restore(d.run.f.Place, m.Selector)
 	}
 	d.run.facts["selector"] = "names the source, because a file is at the SQLite store's location"
-	return fence.Select(d.run.f.Place, fence.Selection{
-		Provider:      d.run.m.Source.Kind,
-		GoalID:        d.run.m.GoalID,
-		StoreIdentity: d.run.m.Source.Identity,
-		TenantID:      d.run.m.Source.Tenant,
-	})
+	return fence.Select(d.run.f.Place, selectorFor(m, m.Source))
 }
 
 // undoAndExplain undoes a failed cutover or rollback, and returns an error that describes both the
@@ -261,16 +251,10 @@ func (r *run) recordUndo(why string) {
 // undoWasInterrupted reports whether an earlier undo stopped halfway: the manifest calls the Goal
 // frozen, but the selector already leads to the old store.
 func (r *run) undoWasInterrupted(ctx context.Context) bool {
-	frozenPhases := map[manifest.Phase]bool{
-		manifest.PhaseFrozen:       true,
-		manifest.PhaseImported:     true,
-		manifest.PhaseVerified:     true,
-		manifest.PhaseTargetFenced: true,
-		manifest.PhaseExported:     true,
-	}
+	_, isFrozen := stageOfFrozenPhase[r.m.Phase]
 	selector := r.readSelector(ctx)
 	d := r.direction()
-	return frozenPhases[r.m.Phase] && !d.wasPublished(ctx) && d.selectorNamesOldStore(selector)
+	return isFrozen && !d.wasPublished(ctx) && d.selectorNamesOldStore(selector)
 }
 
 // selectorNamesOldStore reports whether the selector leads LoopX to the old store.
