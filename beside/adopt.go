@@ -462,10 +462,7 @@ func (a *adoption) planMissingChecksums(ctx context.Context) error {
 	if a.action == actionReconcile || a.serverState.End.Cursor == 0 || a.serverRef.Tenant == storename.ServiceTenant {
 		return nil // already verified, empty, or verified by the host that runs the service
 	}
-	_, err := side.Query(ctx, a.flow.Stores, a.serverRef,
-		func(store side.History, ctx context.Context) (authority.Lineage, error) {
-			return a.flow.Goal().Audit(ctx, store, nil, nil)
-		})
+	_, err := a.flow.Goal().Reread(ctx, a.serverRef, nil, nil)
 	var defect *authority.Error
 	if !errors.As(err, &defect) || defect.Reason != hold.Unsealed {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -123,10 +124,7 @@ func previewAdoption(ctx context.Context, flow *cutover.Flow, r cutover.Request)
 }
 
 func isAccepted(accepted []manifest.Accepted, h hold.Hold) bool {
-	for _, a := range accepted {
-		if a.Hold == h.Code && a.Record == h.Record {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(accepted, func(a manifest.Accepted) bool {
+		return a.Hold == h.Code && a.Record == h.Record
+	})
 }

@@ -50,7 +50,7 @@ func (a *adoption) planJoinServer(ctx context.Context) error {
 	// The hold is needed only if the Markdown files have live Todos. Earlier releases always raised
 	// it, so operators' scripts may still pass --accept for it. To keep those scripts working, the
 	// hold is also raised whenever the request accepts it.
-	if a.hasLiveMarkdownTodos() || slices.ContainsFunc(a.req.Accept, func(h manifest.Accepted) bool { return h.Hold == hold.LedElsewhere }) {
+	if a.hasLiveMarkdownTodos() || reconcile.Accepts(a.req.Accept, hold.LedElsewhere) {
 		a.addHold(hold.LedElsewhere, to.Tenant, "the Goal is owned by "+a.serverState.LeadName+"; this host can use it, but never move it", effect)
 	} else {
 		a.addPlanEffect(effect)

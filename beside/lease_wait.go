@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
 // leasePollInterval is the shortest time between two checks of the leases. Each check reads the
@@ -40,10 +41,8 @@ func AwaitQuiet(ctx context.Context, flow *cutover.Flow, r cutover.Request, repo
 			report(fmt.Sprintf("waiting for leases to end, until %s:\n%s", until.UTC().Format(time.RFC3339), holders) + describeLeaseAdvice(result.Plan))
 			shown = holds
 		}
-		select {
-		case <-ctx.Done():
+		if lockfile.Pause(ctx, min(until.Sub(now), max(leasePollInterval, now.Sub(began)))) != nil {
 			return ctx.Err()
-		case <-time.After(min(until.Sub(now), max(leasePollInterval, now.Sub(began)))):
 		}
 	}
 	return nil

@@ -122,9 +122,8 @@ func (f *Flow) explainFailedCheck(report *loopx.Report) string {
 		return ""
 	}
 	now, err := f.Folder.Load()
-	isRepeatedSection := func(a manifest.Accepted) bool { return a.Hold == legacy.CodeSectionRepeated }
 	isPromoted := err == nil && now.Phase() == manifest.PhasePromoted
-	if isPromoted && slices.ContainsFunc(now.Manifest.Accepted, isRepeatedSection) {
+	if isPromoted && reconcile.Accepts(now.Manifest.Accepted, legacy.CodeSectionRepeated) {
 		return report.Turn.Refusal
 	}
 	return ""

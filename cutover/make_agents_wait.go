@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -91,10 +92,8 @@ func awaitProcessesIdle(ctx context.Context, pids []int, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for pids = slices.DeleteFunc(pids, system.Idle); len(pids) > 0; pids = slices.DeleteFunc(pids, system.Idle) {
-		select {
-		case <-ctx.Done():
+		if lockfile.Pause(ctx, time.Millisecond) != nil {
 			return
-		case <-time.After(time.Millisecond):
 		}
 	}
 }

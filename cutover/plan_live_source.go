@@ -368,8 +368,7 @@ func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 		earlier = append(earlier, snap.Manifest)
 	}
 	for _, m := range earlier {
-		isOldRelease := func(a manifest.Accepted) bool { return a.Hold == hold.OldRelease }
-		if m != nil && slices.ContainsFunc(m.Accepted, isOldRelease) {
+		if m != nil && reconcile.Accepts(m.Accepted, hold.OldRelease) {
 			holds = append(holds, hold.Hold{
 				Code:       hold.OldRelease,
 				Record:     id,

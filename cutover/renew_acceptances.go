@@ -3,13 +3,11 @@ package cutover
 import (
 	"bytes"
 	"cmp"
-	"path/filepath"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
-	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statefile"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -47,11 +45,7 @@ func (pl planner) indexAcceptancesByText(to map[findingText]manifest.Accepted, m
 	if m == nil || m.Kept == nil {
 		return
 	}
-	text, err := system.ReadFile(filepath.Join(pl.f.Place.Root(), filepath.FromSlash(m.Kept.Where)))
-	if err != nil || authority.DigestOf(text) != m.Kept.SHA256 {
-		return
-	}
-	kept, err := legacy.DecodeKept(text)
+	kept, err := statefile.ReadOriginals(pl.f.Place, m.Kept)
 	if err != nil {
 		return
 	}

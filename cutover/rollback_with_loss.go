@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -141,7 +140,7 @@ func (f *Flow) renderStateFileIfSaved(ctx context.Context, r Request, result Res
 // commits that agents made in the new store after it was published. The abort is allowed if the operator has
 // accepted the loss.
 func (pl planner) refuseAvoidableCommitLoss(ctx context.Context, lastCursor string) error {
-	if slices.ContainsFunc(pl.r.Accept, func(one manifest.Accepted) bool { return one.Hold == hold.CommitsLost }) {
+	if reconcile.Accepts(pl.r.Accept, hold.CommitsLost) {
 		return nil
 	}
 	record, seen, err := pl.f.env().Observe(ctx)

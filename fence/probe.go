@@ -178,8 +178,7 @@ func (p CommandProbe) interpretOutput(out []byte, runErr error) (manifest.Probe,
 	if err := json.Unmarshal(out, &answer); err != nil {
 		return probe, &ProbeError{By: p.By, Detail: "it gave no answer that can be read", Err: runErr}
 	}
-	probe.Answer = answer.ReasonCode
-	probe.Answer = cmp.Or(probe.Answer, answer.ErrorCode)
+	probe.Answer = cmp.Or(answer.ReasonCode, answer.ErrorCode)
 	if runErr == nil {
 		return probe, nil // the write succeeded, so Refused stays false
 	}

@@ -77,10 +77,8 @@ func (f *Follower) Run(ctx context.Context) (Stand, error) {
 		if pause <= 0 {
 			return f.progress, nil
 		}
-		select {
-		case <-ctx.Done():
+		if lockfile.Pause(ctx, pause) != nil {
 			return f.progress, nil
-		case <-time.After(pause):
 		}
 	}
 }

@@ -7,9 +7,10 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -70,7 +71,7 @@ func FindRenderedCursor(g *Goal, m *manifest.Manifest, head authority.Head) (aut
 	}
 	shown := head.Cursor
 	for _, mark := range marks {
-		shown = min(shown, cursorOfRevision(mark.Revision))
+		shown = min(shown, storename.CursorOf(mark.Revision))
 	}
 	return shown, true
 }
@@ -93,32 +94,12 @@ func cursorOfStateFileImport(f *manifest.Folder, m *manifest.Manifest, state aut
 // manifestsOfMarkdownImports returns the current and closed manifests of the migrations that
 // imported Markdown files.
 func manifestsOfMarkdownImports(f *manifest.Folder, m *manifest.Manifest) []*manifest.Manifest {
-	records := []*manifest.Manifest{m}
+	all := []*manifest.Manifest{m}
 	if now, err := f.Load(); err == nil { // m may belong to a planned migration, and differ from the saved manifest
-		records = append(records, now.Manifest)
+		all = append(all, now.Manifest)
 	}
-	closed, _ := f.Closed() // no decision depends on a manifest that cannot be read
-	for _, id := range closed {
-		if earlier, err := f.LoadClosed(id); err == nil {
-			records = append(records, earlier.Manifest)
-		}
-	}
-	return slices.DeleteFunc(records, func(r *manifest.Manifest) bool { return r == nil || r.Kept == nil })
-}
-
-// cursorOfRevision extracts the cursor from a revision, or returns 0. The cursor is the last part,
-// except in a journal's revision, where a digest follows it.
-func cursorOfRevision(revision authority.Revision) authority.Cursor {
-	parts := strings.Split(string(revision), ":")
-	text := parts[len(parts)-1]
-	if parts[0] == string(authority.KindFile) && len(parts) > 1 {
-		text = parts[1]
-	}
-	cursor, err := authority.ParseCursor(text)
-	if err != nil {
-		return 0
-	}
-	return cursor
+	all = append(all, records.Manifests(f, nil)...) // no decision depends on a manifest that cannot be read
+	return slices.DeleteFunc(all, func(r *manifest.Manifest) bool { return r == nil || r.Kept == nil })
 }
 
 // newestCursorInRunHistory returns the newest commit that the run history names. It reads only the

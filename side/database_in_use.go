@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -29,10 +30,8 @@ func OpenDatabaseHolds(ctx context.Context, g *Goal, m *manifest.Manifest, live 
 	last := system.DatabaseUsers(database)
 	stay := slices.Clone(last)
 	for until := time.Now().Add(gracePeriod); len(stay) > 0 && time.Now().Before(until); {
-		select {
-		case <-ctx.Done():
+		if lockfile.Pause(ctx, gracePeriod/20) != nil {
 			return nil
-		case <-time.After(gracePeriod / 20):
 		}
 		now := system.DatabaseUsers(database) // a busy system may omit a process from one listing, but not from two
 		stay = slices.DeleteFunc(stay, func(pid int) bool { return !slices.Contains(now, pid) && !slices.Contains(last, pid) })

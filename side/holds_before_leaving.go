@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -37,10 +38,8 @@ func LiveStoreHolds(ctx context.Context, g *Goal, m *manifest.Manifest, live Rol
 				Detail: "the state file lacks the commits after cursor " + shown.String() + ", and plain LoopX does not update it for a Goal in PostgreSQL: " +
 					"`project` brings the file up to date, now or later"})
 		}
-		select {
-		case <-ctx.Done():
+		if lockfile.Pause(ctx, gracePeriod/20) != nil {
 			return holds
-		case <-time.After(gracePeriod / 20):
 		}
 	}
 	return holds

@@ -66,11 +66,8 @@ func LocateInServer(g *Goal, m *manifest.Manifest) manifest.Binding {
 	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.TenantID != "" {
 		return manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID}
 	}
-	switch {
-	case m.UsesServer() && m.Target.Tenant != "":
-		return m.Target
-	case m.UsesServer():
-		return m.Source
+	if m.UsesServer() {
+		return records.ServerOf(m)
 	}
 	url, err := g.serverURL()
 	if err != nil || url == "" {

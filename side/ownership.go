@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -84,11 +85,7 @@ func checkManifestAgainstServer(ctx context.Context, g *Goal, snap manifest.Snap
 	if !snap.Manifest.UsesServer() {
 		return nil
 	}
-	server := snap.Manifest.Target
-	if server.Tenant == "" {
-		server = snap.Manifest.Source
-	}
-	err := checkOwnership(ctx, g, server, snap.Ownership())
+	err := checkOwnership(ctx, g, records.ServerOf(snap.Manifest), snap.Ownership())
 	if err == nil {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -70,7 +71,7 @@ func (g *Goal) findWorkOnlyInMarkdown(ctx context.Context, live manifest.Binding
 func lastRenderedCursor(state []byte) (cursor authority.Cursor) {
 	marks, _ := legacy.Watermarks(state) // a file with broken markers still has them
 	for _, mark := range marks {
-		cursor = max(cursor, cursorOfRevision(mark.Revision))
+		cursor = max(cursor, storename.CursorOf(mark.Revision))
 	}
 	return cursor
 }

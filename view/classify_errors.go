@@ -3,6 +3,7 @@ package view
 import (
 	"errors"
 	"io/fs"
+	"maps"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
@@ -53,11 +54,7 @@ func Where(err error) map[string]any {
 	if busy, is := errors.AsType[*lockfile.BusyError](err); is {
 		where["lock_family"], where["holder_pid"], where["waited"] = busy.Family, busy.PID, busy.Waited.String()
 	}
-	for key, value := range where {
-		if value == "" {
-			delete(where, key)
-		}
-	}
+	maps.DeleteFunc(where, func(_ string, value any) bool { return value == "" })
 	return where
 }
 

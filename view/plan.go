@@ -89,10 +89,7 @@ func describeStoreInPlan(s cutover.PlanSide, preposition string) string {
 	if s.Kind == "" {
 		return ""
 	}
-	text := string(s.Kind)
-	if s.Identity != "" {
-		text = string(s.Identity)
-	}
+	text := cmp.Or(string(s.Identity), string(s.Kind))
 	if s.Cursor != 0 {
 		text += " " + preposition + " cursor " + s.Cursor.String()
 	}

@@ -24,11 +24,7 @@ func SQL(plan pgstore.Plan) screen.Table {
 func Checkup(found pgstore.Checkup) screen.Table {
 	table := screen.Table{Head: []string{"check", "passed", "found", "what to do"}}
 	for _, check := range found {
-		passed := "yes"
-		if !check.OK {
-			passed = "NO"
-		}
-		table.Mark(!check.OK, check.Name, passed, check.Detail, check.Fix)
+		table.Mark(!check.OK, check.Name, yesOrNo(check.OK), check.Detail, check.Fix)
 	}
 	return table
 }

@@ -94,13 +94,7 @@ func rehearsalVerdictTables(r *evidence.Rehearsal) []screen.Table {
 	for _, p := range r.Planted {
 		planted.Mark(!p.Found, p.Arm, p.Name, yesOrNo(p.Found), p.FoundBy)
 	}
-	var tables []screen.Table
-	for _, table := range []screen.Table{checks, planted} {
-		if len(table.Rows) > 0 {
-			tables = append(tables, table)
-		}
-	}
-	return tables
+	return slices.DeleteFunc([]screen.Table{checks, planted}, func(t screen.Table) bool { return len(t.Rows) == 0 })
 }
 
 func skippedChecksTable(r *evidence.Rehearsal) screen.Table {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -285,10 +286,6 @@ func factsFromReceipt(r coordination.Receipt) map[string]string {
 		"manifest_digest":             r.ManifestDigest,
 		"receipt_sha256":              authority.DigestOf(r.Canonical()).String(),
 	}
-	for name, value := range facts {
-		if value == "" {
-			delete(facts, name)
-		}
-	}
+	maps.DeleteFunc(facts, func(_, value string) bool { return value == "" })
 	return facts
 }

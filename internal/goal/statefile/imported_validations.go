@@ -39,18 +39,23 @@ func readImportedValidations(env *observe.Env, m *manifest.Manifest) ([]validati
 	if m == nil || m.Kept == nil {
 		return nil, nil
 	}
-	text, err := system.ReadFile(filepath.Join(env.Place.Root(), filepath.FromSlash(m.Kept.Where)))
-	if err != nil {
-		return nil, err
-	}
-	if authority.DigestOf(text) != m.Kept.SHA256 {
-		return nil, legacy.ErrKept
-	}
-	kept, err := legacy.DecodeKept(text)
+	kept, err := ReadOriginals(env.Place, m.Kept)
 	if err != nil || !bytes.Contains(kept.Files.State, []byte("validation")) {
 		return nil, err
 	}
 	return validation.InRows(kept.Files.State), nil
+}
+
+// ReadOriginals returns the Markdown files that a migration saved, or legacy.ErrKept if the copy has changed.
+func ReadOriginals(place authority.Place, saved *manifest.SavedCopy) (legacy.Kept, error) {
+	text, err := system.ReadFile(filepath.Join(place.Root(), filepath.FromSlash(saved.Where)))
+	if err != nil {
+		return legacy.Kept{}, err
+	}
+	if authority.DigestOf(text) != saved.SHA256 {
+		return legacy.Kept{}, legacy.ErrKept
+	}
+	return legacy.DecodeKept(text)
 }
 
 // recoverValidations returns the commands that a head needs, as far as this host's migrations have saved them.
