@@ -71,7 +71,7 @@ func (f *Flow) inspectOnce(ctx context.Context) (Inspection, error) {
 		// Holds come from the authority's head. If the Goal is frozen or in Markdown files, they
 		// come from the journal's head instead: that journal is the frozen source, or is there to
 		// be imported.
-		isSource := store.Authority || !f.InStore(seen) && cannotBeFenced(f.Goal(), kind)
+		isSource := store.Authority || !f.InStore(seen) && reconcile.Traits(f.Goal(), kind).HasNoFence
 		if store.Defect == nil && isSource {
 			holds := hold.Head(store.Head.Projection, f.Place.GoalID(), store.Lineage.Identity)
 			inspection.Holds = append(inspection.Holds, holds...)
@@ -184,9 +184,4 @@ func (f *Flow) inspectStore(ctx context.Context, kind authority.Kind) (s StoreIn
 	}
 	s.Head = authority.Head{Cursor: s.Lineage.End.Cursor, Revision: s.Lineage.End.Revision, Projection: last}
 	return s, nil
-}
-
-// cannotBeFenced reports whether a kind of store cannot be fenced, which is true of the journal.
-func cannotBeFenced(g *side.Goal, kind authority.Kind) bool {
-	return reconcile.Traits(g, kind).HasNoFence
 }

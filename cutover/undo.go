@@ -28,7 +28,7 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Location) (err e
 			err = errors.Join(r.releaseLoopXLocks(), side.RecordSetAside(ctx, r.g, r.m, d.to, newStorePlace))
 		}
 	}()
-	if d.recordedFenceID() == "" { // no freeze is recorded, so the authority has not changed
+	if !d.isFreezeRecorded() { // no freeze is recorded, so the authority has not changed
 		err := d.setNewStoreAside(ctx, newStorePlace)
 		if d.rollback { // an older release may have fenced the target without recording that yet
 			err = errors.Join(err, d.from.Unfence(ctx, d.fenceID))
@@ -153,17 +153,12 @@ func (d direction) setNewStoreAside(ctx context.Context, to side.Location) error
 	return nil
 }
 
-// recordedFenceID returns the id of this direction's fence, or "" if the manifest records no freeze
-// for it yet.
-func (d direction) recordedFenceID() string {
-	isRecorded := d.run.m.Fence != nil
+// isFreezeRecorded reports whether the manifest records a freeze for this direction.
+func (d direction) isFreezeRecorded() bool {
 	if d.rollback {
-		isRecorded = d.run.m.Rollback != nil
+		return d.run.m.Rollback != nil
 	}
-	if !isRecorded {
-		return ""
-	}
-	return d.fenceID
+	return d.run.m.Fence != nil
 }
 
 // unfreezeOldStore makes the old store writable again: it restores the selector that leads to it,
@@ -207,7 +202,7 @@ func (r *run) undoAndExplain(ctx context.Context, failure error) error {
 	expired := r.timer.expired()
 	err := r.undoAndClearIntent(ctx, why)
 	switch wait := asServerTimeout(err); {
-	case wait != nil && !r.oldStoreWritable && r.direction().recordedFenceID() != "":
+	case wait != nil && !r.oldStoreWritable && r.direction().isFreezeRecorded():
 		state := "the " + r.request.Command + " was aborted, but PostgreSQL could not be opened for writes again"
 		return writersBlockedError(state, wait)
 	case wait != nil && r.oldStoreWritable:
@@ -318,7 +313,7 @@ func (r *run) performAbort(ctx context.Context) error {
 	if d.rollback {
 		old = r.m.Target.Kind
 	}
-	if verdict := now.Authority(); d.recordedFenceID() != "" && (verdict.Blocked || verdict.Kind != old) {
+	if verdict := now.Authority(); d.isFreezeRecorded() && (verdict.Blocked || verdict.Kind != old) {
 		refusal := hold.Refuse(hold.KindUnproved, "authority_not_restored",
 			"the abort did not make the old store the authority: the state is %q", verdict.Row)
 		return observe.PreferReadError(now, refusal)

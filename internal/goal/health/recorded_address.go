@@ -40,23 +40,14 @@ func checkRecordedAddress(ctx context.Context, env *observe.Env, s *Status) {
 	}
 }
 
-func readIdentityBriefly(
-	ctx context.Context,
-	env *observe.Env,
-	store manifest.Binding,
-	url string,
-) (identity authority.Identity, err error) {
-	err = reconcile.AskBriefly(ctx, url, func(ctx context.Context) (err error) {
-		identity, err = reconcile.ReadIdentityAt(ctx, env.Goal(), store.Tenant, url)
-		return err
-	})
-	return identity, err
-}
-
 // DescribeOutdatedAddress returns a warning if commands without this one's URL would not find the store at the
 // recorded one, and otherwise "".
 func DescribeOutdatedAddress(ctx context.Context, env *observe.Env, store manifest.Binding, recorded string) string {
-	identity, err := readIdentityBriefly(ctx, env, store, recorded)
+	var identity authority.Identity
+	err := reconcile.AskBriefly(ctx, recorded, func(ctx context.Context) (err error) {
+		identity, err = reconcile.ReadIdentityAt(ctx, env.Goal(), store.Tenant, recorded)
+		return err
+	})
 	finding := "is not at"
 	switch {
 	case errors.Is(err, reconcile.ErrLate):
