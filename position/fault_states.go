@@ -153,10 +153,7 @@ func statesOfLostAuthority() []Row {
 				return []NextStep{newNextStep(CommandResume, p.authorityInManifest().Kind)}
 			}},
 	}
-	for i, row := range rows {
-		rows[i].applies = func(p Position) bool { return !p.inProgress() && p.Record != ManifestNone && row.applies(p) }
-	}
-	return rows
+	return restrictRows(rows, func(p Position) bool { return !p.inProgress() && p.Record != ManifestNone })
 }
 
 // authorityInManifest returns the store that is the authority according to the manifest. It is

@@ -50,10 +50,7 @@ func statesBeforePromotion() []Row {
 			nextSteps: func(p Position) []NextStep { return []NextStep{p.adviseAbort()} }},
 	}
 	rows = append(append(rows, statesBlockedByTarget()...), statesOfPausedMigration()...)
-	for i, row := range rows {
-		rows[i].applies = func(p Position) bool { return forward(p) && row.applies(p) }
-	}
-	return rows
+	return restrictRows(rows, forward)
 }
 
 // statesBlockedByTarget returns the states in which the source is intact, but a problem with the
@@ -190,12 +187,7 @@ func statesOfUnfinishedPromotion() []Row {
 			applies:   func(Position) bool { return true },
 			nextSteps: func(p Position) []NextStep { return []NextStep{p.adviseResume()} }},
 	}
-	for i, row := range rows {
-		rows[i].applies = func(p Position) bool {
-			return p.Leg == Forward && p.Reached == StagePublished && row.applies(p)
-		}
-	}
-	return rows
+	return restrictRows(rows, func(p Position) bool { return p.Leg == Forward && p.Reached == StagePublished })
 }
 
 // statesOfUnfinishedRollback returns the states of an unfinished rollback. Until the source is
@@ -245,10 +237,7 @@ func statesOfUnfinishedRollback() []Row {
 			}},
 	}
 	rows = append(rows, statesBeforeRollbackPublishes()...)
-	for i, row := range rows {
-		rows[i].applies = func(p Position) bool { return p.Leg == Backward && p.inProgress() && row.applies(p) }
-	}
-	return rows
+	return restrictRows(rows, func(p Position) bool { return p.Leg == Backward && p.inProgress() })
 }
 
 // statesBeforeRollbackPublishes returns the states of a rollback in which the target is intact, and

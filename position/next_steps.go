@@ -117,6 +117,14 @@ func (p Position) Row() Row {
 	return rows[slices.IndexFunc(rows, func(r Row) bool { return r.applies(p) })]
 }
 
+// restrictRows adds a condition to each of the rows, and returns them.
+func restrictRows(rows []Row, condition func(Position) bool) []Row {
+	for i, row := range rows {
+		rows[i].applies = func(p Position) bool { return condition(p) && row.applies(p) }
+	}
+	return rows
+}
+
 // NextSteps returns up to three next steps, best first. It is a pure function, and returns at least one
 // step whenever no store takes writes.
 func (p Position) NextSteps() []NextStep {
