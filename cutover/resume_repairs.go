@@ -259,6 +259,7 @@ func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Action
 		return nil, err
 	}
 	plan := f.newBarePlan(r)
+	// Only the path tells two Goals with one id apart.
 	plan.Source.Place = Target{Path: f.Place.Root()}.LocationDigest()
 	d := &Action{Plan: func(context.Context) (Plan, error) { return plan, nil }}
 	switch {
