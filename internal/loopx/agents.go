@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // AgentsRuntime is the directory in which LoopX keeps the background process of one user's agents.
@@ -53,7 +54,7 @@ func (r AgentsRuntime) ownedByOtherUser() bool {
 
 // runningPIDs returns the ids of the running background processes, one for each installation of LoopX in use.
 func (r AgentsRuntime) runningPIDs() (pids []int) {
-	for _, path := range glob(r.dir, locatorPattern) {
+	for _, path := range pathname.Glob(r.dir, locatorPattern) {
 		if l, isValid := readLocator(path); isValid && system.Alive(l.PID) {
 			pids = append(pids, l.PID)
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // DefaultTimeout limits one command of LoopX, which itself waits up to 30 s for a lock.
@@ -263,7 +264,7 @@ func Packaged(program string) (found Release) {
 	prefix := filepath.Dir(filepath.Dir(program))
 	for _, packages := range []string{"lib/python*/*-packages", "Lib/site-packages"} {
 		for _, name := range []string{"loopx-", "loopx_core-"} {
-			for _, path := range glob(prefix, packages+"/"+name+"*.dist-info") {
+			for _, path := range pathname.Glob(prefix, packages+"/"+name+"*.dist-info") {
 				r := Release(strings.TrimSuffix(strings.TrimPrefix(filepath.Base(path), name), ".dist-info"))
 				if found != "" && r != found {
 					return ""

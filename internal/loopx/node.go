@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // Node describes a Node.js installation. Version is empty if no working one was found.
@@ -123,7 +124,7 @@ func (i *Installation) findNode(ctx context.Context, search string) (node Node) 
 		switch {
 		case node.Version == "":
 			continue
-		case sameFile(path, answered):
+		case pathname.LeadToSameFile(path, answered):
 			nodeCache.Store(path, cachedNode{file, node})
 		case answered != "":
 			node.behindShim, node.as = answered, as
@@ -131,12 +132,6 @@ func (i *Installation) findNode(ctx context.Context, search string) (node Node) 
 		break
 	}
 	return node
-}
-
-func sameFile(a, b string) bool {
-	x, errX := os.Stat(a)
-	y, errY := os.Stat(b)
-	return errX == nil && errY == nil && os.SameFile(x, y)
 }
 
 // AskNode asks one Node.js for its version and that of its SQLite.

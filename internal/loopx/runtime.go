@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 const (
@@ -101,7 +102,7 @@ func readLocator(path string) (l locator, isValid bool) {
 // a command's process group. An idle process holds no locks and is killed, because a clean shutdown takes 0.2 s to
 // write a compile cache.
 func (s *Session) stopRuntimes() error {
-	locators := glob(s.home, "loopx-effect-runtime-*/"+locatorPattern)
+	locators := pathname.Glob(s.home, "loopx-effect-runtime-*/"+locatorPattern)
 	pids := findSessionProcesses(s.Dir)
 	if len(locators) == 0 || len(pids) > 0 && !s.needsCleanShutdown.Load() {
 		return kill(pids)
@@ -155,7 +156,7 @@ func (l locator) shutdown() (err error) {
 // Without /proc it finds none, and LoopX's idle limit ends them.
 func findSessionProcesses(folder string) (pids []int) {
 	below := "\x00" + folder + string(filepath.Separator)
-	for _, dir := range glob("/proc", "[0-9]*") {
+	for _, dir := range pathname.Glob("/proc", "[0-9]*") {
 		args, err := system.ReadFile(filepath.Join(dir, "cmdline"))
 		if err != nil || !bytes.Contains(args, []byte("--info"+below)) && !bytes.Contains(args, []byte("--registry"+below)) {
 			continue

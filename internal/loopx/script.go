@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // consoleScript is the interpreter, its options and LoopX's script, if the session's command does
@@ -57,7 +59,7 @@ func findPackageDir(p Program, seen *pythonProcess) string {
 		return ""
 	}
 	prefix := filepath.Dir(filepath.Dir(path))
-	if found := slices.Concat(glob(prefix, "lib/python*/*-packages/loopx"), glob(prefix, "Lib/site-packages/loopx")); len(found) == 1 {
+	if found := slices.Concat(pathname.Glob(prefix, "lib/python*/*-packages/loopx"), pathname.Glob(prefix, "Lib/site-packages/loopx")); len(found) == 1 {
 		return found[0]
 	}
 	return ""

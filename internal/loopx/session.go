@@ -376,12 +376,3 @@ func (b *boundedBuffer) Write(p []byte) (int, error) {
 	b.text.Write(p[:n])
 	return len(p), nil
 }
-
-// glob matches a pattern below a folder whose own name may hold pattern characters.
-func glob(dir, pattern string) []string {
-	paths, _ := fs.Glob(os.DirFS(dir), pattern) // it fails only for a malformed pattern
-	for i, path := range paths {
-		paths[i] = filepath.Join(dir, filepath.FromSlash(path))
-	}
-	return paths
-}

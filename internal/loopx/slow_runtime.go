@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // A LoopX command sends requests to the background process, and gives up on each after a fixed budget. That process
@@ -85,11 +86,11 @@ func (s *Session) findLocators() []string {
 	const anyUser = "loopx-effect-runtime-*/" + locatorPattern
 	switch {
 	case s.home != "":
-		return glob(s.home, anyUser)
+		return pathname.Glob(s.home, anyUser)
 	case runtime.GOOS == "windows": // the folder is not named after a user id, and its parent is private
-		return glob(os.TempDir(), anyUser)
+		return pathname.Glob(os.TempDir(), anyUser)
 	}
-	return glob(RuntimeOf(s.as).dir, locatorPattern)
+	return pathname.Glob(RuntimeOf(s.as).dir, locatorPattern)
 }
 
 // hasRunFor reports whether a locator's process is running, and started at least that long ago.

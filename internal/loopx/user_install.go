@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // findUserInstall finds a LoopX that `pip install --user` has put outside PATH, as it does on macOS and Windows. Each
@@ -12,11 +14,11 @@ import (
 func findUserInstall() (newest string) {
 	var dirs []string
 	if base := os.Getenv("PYTHONUSERBASE"); base != "" {
-		dirs = append(glob(base, "bin"), glob(base, "Python*/Scripts")...)
+		dirs = append(pathname.Glob(base, "bin"), pathname.Glob(base, "Python*/Scripts")...)
 	} else if home, err := os.UserHomeDir(); err == nil {
-		dirs = append(glob(home, ".local/bin"), glob(home, "Library/Python/*/bin")...)
+		dirs = append(pathname.Glob(home, ".local/bin"), pathname.Glob(home, "Library/Python/*/bin")...)
 		if data := os.Getenv("APPDATA"); data != "" {
-			dirs = append(dirs, glob(data, "Python/Python*/Scripts")...)
+			dirs = append(dirs, pathname.Glob(data, "Python/Python*/Scripts")...)
 		}
 	}
 	var installed time.Time

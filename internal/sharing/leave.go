@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -142,10 +141,10 @@ func isAccessRevoked(err error) bool {
 // findOutcomes returns an operation's outcomes in a runtime root, whatever their Goals.
 // It only finds the Goal; the flow verifies the outcome.
 func findOutcomes(root, operation string) (found []manifest.Outcome) {
-	names, _ := fs.Glob(os.DirFS(root), "authority-transition/loopx-migrate/*/outcomes/*.json") // the pattern is well-formed
-	for _, name := range names {
+	for _, path := range pathname.Glob(root, "authority-transition/loopx-migrate/*/outcomes/*.json") {
 		var sealed struct{ Body manifest.Outcome }
-		if text, err := system.ReadFile(filepath.Join(root, name)); err == nil && json.Unmarshal(text, &sealed) == nil && sealed.Body.OperationID == operation {
+		text, err := system.ReadFile(path)
+		if err == nil && json.Unmarshal(text, &sealed) == nil && sealed.Body.OperationID == operation {
 			found = append(found, sealed.Body)
 		}
 	}

@@ -95,9 +95,8 @@ func (inv *Inventory) noteOmittedHostFiles() {
 			}
 		default:
 			base := map[parts.Base]string{parts.Root: s.Place.Root(), parts.Project: s.Project}[part.Base]
-			names, _ := fs.Glob(os.DirFS(base), part.Path(id)) // Glob fails only on a malformed pattern
-			for _, name := range names {
-				if found := filepath.Join(base, filepath.FromSlash(name)); len(filesOfGoal(part, id, found)) > 0 {
+			for _, found := range pathname.Glob(base, part.Path(id)) {
+				if len(filesOfGoal(part, id, found)) > 0 {
 					inv.omitted.addHostOnlyFile(part, found)
 				}
 			}

@@ -3,7 +3,6 @@ package reconcile
 import (
 	"context"
 	"encoding/json"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -160,9 +160,8 @@ func LastKeptByAdoption(ctx context.Context, g *side.Goal) ([]Copy, error) {
 func quarantinedStores(g *side.Goal, folders string) (refs []side.Ref) {
 	for _, kind := range []authority.Kind{authority.KindFile, authority.KindSQLite} {
 		ref := g.Ref(kind, side.AccessReadOnly)
-		names, _ := fs.Glob(os.DirFS(g.Folder.Quarantine("")), folders+"/"+filepath.Base(ref.Path)) // Glob fails only on a malformed pattern
-		for _, name := range names {
-			ref.Path = g.Folder.Quarantine(name)
+		for _, path := range pathname.Glob(g.Folder.Quarantine(""), folders+"/"+filepath.Base(ref.Path)) {
+			ref.Path = path
 			refs = append(refs, ref)
 		}
 	}

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -86,11 +84,7 @@ func findEarlierExport(ctx context.Context, f *cutover.Flow, r cutover.Request) 
 	}
 	candidates := []string{r.Backup}
 	if isFolder(r.Backup) {
-		candidates = nil
-		names, _ := fs.Glob(os.DirFS(r.Backup), "*"+datedSuffix(f, r)) // Glob fails only on a malformed pattern
-		for _, name := range names {
-			candidates = append(candidates, filepath.Join(r.Backup, name))
-		}
+		candidates = pathname.Glob(r.Backup, "*"+datedSuffix(f, r))
 	}
 	for _, path := range candidates {
 		if file, err := backup.Open(ctx, path); err == nil && file.OperationID == r.OperationID && file.Check(f.Place.GoalID()) == nil {

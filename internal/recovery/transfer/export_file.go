@@ -188,9 +188,8 @@ func wasRemovedAfterCreation(err error, folder string) bool {
 // must also be a day old.
 func removeAbandonedWork(f *cutover.Flow, dir string) {
 	const abandonedAfter = 24 * time.Hour
-	names, _ := fs.Glob(os.DirFS(dir), workPrefix+"backup-"+strings.Repeat("[0-9a-f]", 16)) // Glob fails only on a malformed pattern
-	for _, name := range names {
-		work := filepath.Join(dir, name)
+	for _, work := range pathname.Glob(dir, workPrefix+"backup-"+strings.Repeat("[0-9a-f]", 16)) {
+		name := filepath.Base(work)
 		info, err := os.Lstat(work)
 		if err != nil || !info.IsDir() {
 			continue

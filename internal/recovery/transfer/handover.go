@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -89,9 +87,9 @@ func notesOnEndedRollback(f *cutover.Flow) []cutover.Note {
 // notesOnMarkdownOriginals names the copies of Markdown files that migrations have saved. They may have lines that no
 // store has, and no backup includes them.
 func notesOnMarkdownOriginals(f *cutover.Flow) (notes []cutover.Note) {
-	names, _ := fs.Glob(os.DirFS(f.Folder.Frozen("")), "*/files.json") // Glob fails only on a malformed pattern
-	for _, name := range names {
-		notes = append(notes, newNote(LeftOut, "the original Markdown files stay on this machine; copy them if you need them: "+f.Folder.Frozen(name)))
+	for _, path := range pathname.Glob(f.Folder.Frozen(""), "*/files.json") {
+		notes = append(notes,
+			newNote(LeftOut, "the original Markdown files stay on this machine; copy them if you need them: "+path))
 	}
 	return notes
 }

@@ -3,13 +3,13 @@ package gateway
 import (
 	"context"
 	"encoding/json"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // LoopX keeps one background process for each temporary directory and finds it through a locator
@@ -23,7 +23,7 @@ func locatorsOfProcessesWithoutHook(tmp string) (locators []string) {
 	if _, err := os.Lstat(filepath.Join(filepath.Dir(tmp), settingsName)); err != nil {
 		return nil // the hook of an earlier release does not announce itself
 	}
-	for _, path := range glob(tmp, "loopx-effect-runtime-*/runtime-*.json") {
+	for _, path := range pathname.Glob(tmp, "loopx-effect-runtime-*/runtime-*.json") {
 		if strings.Count(filepath.Base(path), "-") > 1 {
 			continue // the installed hook adds its digest to the name
 		}
@@ -61,9 +61,9 @@ func removeLocatorsWithoutHook(tmp string) {
 
 // agentTempDirs lists every TMPDIR that this user's agents may have been given.
 func agentTempDirs() []string {
-	dirs := glob(execCommandsDir(), "*/tmp")
+	dirs := pathname.Glob(execCommandsDir(), "*/tmp")
 	if base, err := stateDir(); err == nil {
-		dirs = append(dirs, glob(base, "*/tmp")...)
+		dirs = append(dirs, pathname.Glob(base, "*/tmp")...)
 	}
 	return dirs
 }
@@ -97,13 +97,4 @@ func repeatEvery(ctx context.Context, pause time.Duration, do func()) {
 		case <-time.After(pause):
 		}
 	}
-}
-
-// glob matches a pattern below a directory whose own name may hold pattern characters.
-func glob(dir, pattern string) []string {
-	paths, _ := fs.Glob(os.DirFS(dir), pattern) // fails only for a bad pattern
-	for i, path := range paths {
-		paths[i] = filepath.Join(dir, filepath.FromSlash(path))
-	}
-	return paths
 }

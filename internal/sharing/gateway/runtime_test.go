@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 func TestOnlyAProcessWithoutTheHookIsEvicted(t *testing.T) {
@@ -28,7 +30,7 @@ func TestOnlyAProcessWithoutTheHookIsEvicted(t *testing.T) {
 		t.Error("status would not report it")
 	}
 	removeLocatorsWithoutHook(tmp)
-	if left := glob(tmp, "*/*.json"); len(left) != 1 || left[0] != locator("hooked") {
+	if left := pathname.Glob(tmp, "*/*.json"); len(left) != 1 || left[0] != locator("hooked") {
 		t.Errorf("the locators are %v", left)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/records/versioned"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // The files of a Goal that is shared through the service.
@@ -75,7 +76,7 @@ func ensureSecretDir(dir string) error {
 
 // goalsWithRecord lists the Goals of a runtime root that have the named service file.
 func goalsWithRecord(root, name string) (places []authority.Place) {
-	for _, path := range glob(root, "authority-transition/loopx-migrate/*/service/"+name) {
+	for _, path := range pathname.Glob(root, "authority-transition/loopx-migrate/*/service/"+name) {
 		var found header
 		if text, err := system.ReadFile(path); err != nil || json.Unmarshal(text, &found) != nil {
 			continue // the Goal's agents and the status command report the error

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,9 +27,8 @@ var ErrNotInstalled = errors.New("the hook is not installed")
 // after an upgrade of Python.
 func sitePackages(p loopx.Program) (dirs []string) {
 	prefix := filepath.Dir(filepath.Dir(pathname.Resolve(p.Path, "")))
-	found, _ := fs.Glob(os.DirFS(prefix), "lib/python*/*-packages/loopx/control_plane") // it fails only for a bad pattern
-	for _, path := range found {
-		dirs = append(dirs, filepath.Dir(filepath.Dir(filepath.Join(prefix, path))))
+	for _, path := range pathname.Glob(prefix, "lib/python*/*-packages/loopx/control_plane") {
+		dirs = append(dirs, filepath.Dir(filepath.Dir(path)))
 	}
 	return dirs
 }

@@ -3,6 +3,7 @@
 package pathname
 
 import (
+	"io/fs"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -45,9 +46,7 @@ func WorkingDirectory() (string, error) {
 // InShell returns $PWD if that names the given folder, and otherwise "". It keeps the links that the user has followed.
 func InShell(folder string) string {
 	typed := filepath.Clean(os.Getenv("PWD"))
-	first, errFirst := os.Stat(typed)
-	second, errSecond := os.Stat(folder)
-	if !filepath.IsAbs(typed) || errFirst != nil || errSecond != nil || !os.SameFile(first, second) {
+	if !filepath.IsAbs(typed) || !LeadToSameFile(typed, folder) {
 		return ""
 	}
 	return typed
@@ -165,6 +164,11 @@ func Same(a, b string) bool {
 	if a == b || !strings.EqualFold(a, b) {
 		return a == b
 	}
+	return LeadToSameFile(a, b)
+}
+
+// LeadToSameFile reports whether two paths lead to one existing file, through any links.
+func LeadToSameFile(a, b string) bool {
 	first, errFirst := os.Stat(a)
 	second, errSecond := os.Stat(b)
 	return errFirst == nil && errSecond == nil && os.SameFile(first, second)
@@ -190,4 +194,13 @@ func Foreign(path string) string {
 		return "Windows"
 	}
 	return ""
+}
+
+// Glob returns the paths that match a pattern below a folder whose own name may hold pattern characters.
+func Glob(dir, pattern string) []string {
+	paths, _ := fs.Glob(os.DirFS(dir), pattern) // it fails only for a malformed pattern
+	for i, path := range paths {
+		paths[i] = filepath.Join(dir, filepath.FromSlash(path))
+	}
+	return paths
 }

@@ -7,7 +7,6 @@ package record
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/records/versioned"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -205,9 +205,8 @@ func Under(root string) []*Record {
 }
 
 func readMatching(dir, pattern string) (records []*Record) {
-	names, _ := fs.Glob(os.DirFS(dir), pattern) // it fails only for a malformed pattern
-	for _, name := range names {
-		if r, err := readRecord(filepath.Join(dir, filepath.FromSlash(name))); err == nil && r != nil {
+	for _, path := range pathname.Glob(dir, pattern) {
+		if r, err := readRecord(path); err == nil && r != nil {
 			records = append(records, r)
 		}
 	}
