@@ -58,16 +58,7 @@ func (i *Installation) resolveProgram(ctx context.Context) (p Program, err error
 
 // readFirstBytes returns the first 4 KiB of a program, which may be a large executable. It returns nil if the file
 // cannot be read.
-func readFirstBytes(path string) []byte {
-	file, err := system.Open(path)
-	if err != nil {
-		return nil
-	}
-	defer func() { _ = file.Close() }() // it was only read
-	script := make([]byte, 4096)
-	n, _ := file.Read(script)
-	return script[:n]
-}
+func readFirstBytes(path string) []byte { return system.ReadBeginning(path, 4096) }
 
 // isEntryPoint reports whether a program is the script that pip writes, with a fixed interpreter.
 // Anything else can start another release than the one installed beside it.
@@ -97,7 +88,7 @@ func (i *Installation) probeLauncher(ctx context.Context, p *Program) (err error
 		s.command = []string{mise}
 		out, err := s.run(ctx, "which", filepath.Base(p.launcher))
 		if err == nil && out.exit == 0 {
-			p.python = &pythonProcess{Command: []string{strings.TrimSpace(out.stdout.text.String())}}
+			p.python = &pythonProcess{Command: []string{strings.TrimSpace(out.stdout.Text.String())}}
 		}
 	}
 	return nil
@@ -109,7 +100,7 @@ func (s *Session) Version(ctx context.Context) (Release, error) {
 	if err != nil {
 		return "", err
 	}
-	found := regexp.MustCompile(`^loopx(?:-core)? (\d[0-9A-Za-z.+-]{0,40})\s*$`).FindSubmatch(out.stdout.text.Bytes())
+	found := regexp.MustCompile(`^loopx(?:-core)? (\d[0-9A-Za-z.+-]{0,40})\s*$`).FindSubmatch(out.stdout.Text.Bytes())
 	if out.exit != 0 || found == nil {
 		failed := &RunError{Why: "it is not LoopX: --version does not print its name"}
 		if complaint := out.errorLine(); complaint != "" {

@@ -177,12 +177,16 @@ func (s *Session) writeFolder(dir string, files map[string][]byte) error {
 		return err
 	}
 	for name, text := range files {
-		path := filepath.Join(dir, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600)); err != nil {
+		if err := WriteDisposable(filepath.Join(dir, name), text); err != nil {
 			return err
 		}
 	}
 	return s.Give(dir)
+}
+
+// WriteDisposable writes a file and creates its folders. It does not flush, since the file is disposable.
+func WriteDisposable(path string, text []byte) error {
+	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600))
 }
 
 func (s *Session) fixedEnv() []string {
@@ -202,14 +206,14 @@ func (s *Session) Close() error {
 }
 
 type output struct {
-	stdout, stderr boundedBuffer
+	stdout, stderr BoundedBuffer
 	exit           int
 }
 
 // errorLine returns the most informative line of standard error: the last, or the first for a version manager, which
 // appends advice.
 func (o *output) errorLine() string {
-	lines := strings.Split(strings.TrimSpace(o.stderr.text.String()), "\n")
+	lines := strings.Split(strings.TrimSpace(o.stderr.Text.String()), "\n")
 	if strings.HasPrefix(lines[0], "pyenv:") || strings.HasPrefix(lines[0], "mise ") {
 		return lines[0]
 	}
@@ -223,7 +227,7 @@ func (s *Session) run(ctx context.Context, args ...string) (*output, error) {
 func (s *Session) runBefore(ctx context.Context, deadline time.Time, args []string) (*output, error) {
 	limited, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	out := &output{stdout: boundedBuffer{left: answerLimit}, stderr: boundedBuffer{left: stderrLimit}}
+	out := &output{stdout: BoundedBuffer{Left: answerLimit}, stderr: BoundedBuffer{Left: stderrLimit}}
 	var err error
 	if s.forks == nil || !s.forks.run(limited, s.workDir, s.forkEnv, args, out) {
 		err = s.execute(limited, args, out)
@@ -248,7 +252,7 @@ func (s *Session) Output(ctx context.Context, args ...string) (stdout, stderr st
 	if err != nil {
 		return "", "", 0, err
 	}
-	return out.stdout.text.String(), out.stderr.text.String(), out.exit, nil
+	return out.stdout.Text.String(), out.stderr.Text.String(), out.exit, nil
 }
 
 // execute runs a command in a new process. An error means that it did not start.
@@ -355,7 +359,7 @@ func (s *Session) runAndDecode(ctx context.Context, command, args []string) (Rep
 	if err != nil {
 		return Reply{}, err
 	}
-	r := Reply{Text: out.stdout.text.Bytes()}
+	r := Reply{Text: out.stdout.Text.Bytes()}
 	if err := json.Unmarshal(r.Text, &r); err != nil || r.OK == nil || *r.OK != (out.exit == 0) {
 		return r, &RunError{Why: "to " + Verb(command) + " it gave no answer that can be read", Unreadable: true,
 			Err: errors.New(cmp.Or(out.errorLine(), fmt.Sprintf("exit status %d", out.exit)))}
@@ -363,16 +367,16 @@ func (s *Session) runAndDecode(ctx context.Context, command, args []string) (Rep
 	return r, nil
 }
 
-// boundedBuffer keeps the beginning of what is written to it.
-type boundedBuffer struct {
-	text bytes.Buffer
-	left int
+// BoundedBuffer keeps the beginning of what is written to it.
+type BoundedBuffer struct {
+	Text bytes.Buffer
+	Left int // how many more bytes it keeps
 }
 
 // Write never fails, so that a program which prints too much is not blocked.
-func (b *boundedBuffer) Write(p []byte) (int, error) {
-	n := min(len(p), b.left)
-	b.left -= n
-	b.text.Write(p[:n])
+func (b *BoundedBuffer) Write(p []byte) (int, error) {
+	n := min(len(p), b.Left)
+	b.Left -= n
+	b.Text.Write(p[:n])
 	return len(p), nil
 }

@@ -44,11 +44,11 @@ func (s *Session) runUntilAnswered(ctx context.Context, command, args []string) 
 		if err != nil || out.exit == 0 {
 			return out, err
 		}
-		if isRepeatable(command) && bytes.Contains(out.stdout.text.Bytes(), []byte(overtakenRead)) {
+		if isRepeatable(command) && bytes.Contains(out.stdout.Text.Bytes(), []byte(overtakenRead)) {
 			continue
 		}
 		// A dry run that LoopX has given up on keeps the Goal's lock until the background process has finished it.
-		waitsForEarlierAttempt := attempt > 1 && bytes.Contains(out.stdout.text.Bytes(), []byte("lock timed out"))
+		waitsForEarlierAttempt := attempt > 1 && bytes.Contains(out.stdout.Text.Bytes(), []byte("lock timed out"))
 		if !waitsForEarlierAttempt && !s.isRuntimeSlow(out, time.Since(begun)) {
 			return out, nil
 		}
@@ -70,7 +70,7 @@ func (s *Session) isRuntimeSlow(out *output, elapsed time.Duration) bool {
 
 // findMissedBudget returns the budget of the request that a failed command got no answer to, or zero.
 func findMissedBudget(out *output) time.Duration {
-	text := slices.Concat(out.stdout.text.Bytes(), out.stderr.text.Bytes())
+	text := slices.Concat(out.stdout.Text.Bytes(), out.stderr.Text.Bytes())
 	if found := lostResponse.FindSubmatch(text); found != nil {
 		budget, _ := time.ParseDuration(string(found[1])) // zero if it is malformed
 		return budget

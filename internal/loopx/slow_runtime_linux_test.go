@@ -128,7 +128,7 @@ func TestTimeoutLimitsAllAttemptsTogether(t *testing.T) {
 
 func TestDryRunWithoutAResponseHadTheBudgetOfAWrite(t *testing.T) {
 	var out output
-	out.stdout.text.WriteString(`{"ok": false, "error_code": "todo_create_response_ambiguous"}`)
+	out.stdout.Text.WriteString(`{"ok": false, "error_code": "todo_create_response_ambiguous"}`)
 
 	assert.Equal(t, 45*time.Second, findMissedBudget(&out))
 }

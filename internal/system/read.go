@@ -125,3 +125,15 @@ func FileContains(path string, text []byte) (found bool, err error) {
 	}
 	return found, err
 }
+
+// ReadBeginning returns the first bytes of a file, or nil if it cannot be read, as with a lock file that is held
+// on Windows.
+func ReadBeginning(path string, most int64) []byte {
+	file, err := Open(path)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	text, _ := io.ReadAll(io.LimitReader(file, most))
+	return text
+}

@@ -2,7 +2,6 @@ package storecheck
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	_ "embed"
 	"encoding/json"
@@ -26,7 +25,7 @@ type process struct {
 	killed  context.Context
 	timeout time.Duration
 	stdout  *bufio.Reader
-	stderr  errorOutput
+	stderr  loopx.BoundedBuffer
 	relay   *relay // nil unless it runs the PostgreSQL adapter
 
 	writing sync.Mutex
@@ -64,7 +63,7 @@ type message struct {
 }
 
 func startProcess(ctx context.Context, s *loopx.Session) (*process, error) {
-	p := &process{timeout: s.Timeout()}
+	p := &process{timeout: s.Timeout(), stderr: loopx.BoundedBuffer{Left: 2 << 10}}
 	p.killed, p.kill = context.WithCancelCause(ctx)
 	if p.cmd = s.NodeCommand(p.killed, "--no-warnings", "--experimental-strip-types", "--input-type=module", "--eval", driver); p.cmd == nil {
 		p.kill(nil)
@@ -135,7 +134,7 @@ func (p *process) run(calls ...call) ([][]byte, error) {
 func (p *process) exitError(method string) error {
 	cause := context.Cause(p.killed)
 	p.stop()
-	switch said := p.stderr.text.String(); {
+	switch said := p.stderr.Text.String(); {
 	case cause != nil:
 		return cause
 	case strings.Contains(said, "heap out of memory"):
@@ -143,14 +142,4 @@ func (p *process) exitError(method string) error {
 	default:
 		return &loopx.RunError{Why: "Node.js ended during " + method, Err: errors.New(strings.Join(strings.Fields(said+" "+p.cmd.ProcessState.String()), " "))}
 	}
-}
-
-// errorOutput keeps the beginning of what is written to it.
-type errorOutput struct{ text bytes.Buffer }
-
-// Write never fails.
-func (o *errorOutput) Write(text []byte) (int, error) {
-	const limit = 2 << 10
-	o.text.Write(text[:min(len(text), limit-o.text.Len())])
-	return len(text), nil
 }

@@ -118,7 +118,7 @@ func (inv *Inventory) noteUnknownFiles() {
 	goal, budget := goalPattern(id), 2000 // files whose text is searched; after that, only names are matched
 	inv.noteUnknownFilesIn(parts.Root, s.Place.Root(), ".", func(file, name string) bool {
 		budget--
-		return goal.MatchString(name) || budget > 0 && goal.Match(readBeginning(file, system.MaxMarker))
+		return goal.MatchString(name) || budget > 0 && goal.Match(system.ReadBeginning(file, system.MaxMarker))
 	})
 	if s.Project != "" {
 		inv.noteUnknownFilesIn(parts.Project, s.Project, projectFolder, func(string, string) bool { return true })
@@ -189,7 +189,7 @@ func filesOfGoal(part parts.File, id, top string) (found []string) {
 			return nil //nolint:nilerr // a folder that cannot be read must not stop a backup that leaves it out
 		}
 		rest := file[len(resolved):]
-		if belongsToGoal(part, goal, filepath.ToSlash(rest), func() []byte { return readBeginning(file, system.MaxMarker) }) {
+		if belongsToGoal(part, goal, filepath.ToSlash(rest), func() []byte { return system.ReadBeginning(file, system.MaxMarker) }) {
 			found = append(found, top+rest)
 			if part != parts.Automations {
 				return fs.SkipAll
@@ -208,7 +208,7 @@ func countOpenRequests(dir, id string) (open int) {
 		var request struct {
 			GoalID string `json:"goal_id"`
 		}
-		if json.Unmarshal(readBeginning(filepath.Join(dir, name), system.MaxMarker), &request) != nil || request.GoalID != id {
+		if json.Unmarshal(system.ReadBeginning(filepath.Join(dir, name), system.MaxMarker), &request) != nil || request.GoalID != id {
 			continue
 		}
 		replies, _ := fs.ReadDir(inbox, "replies/"+strings.TrimSuffix(path.Base(name), ".json"))

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"io"
 	"io/fs"
 	"path/filepath"
 
@@ -54,17 +53,5 @@ func privateMode(executable bool) fs.FileMode {
 
 // Transient reports whether the file at a path is one of LoopX's locks or temporary files.
 func Transient(path string) bool {
-	return parts.Transient(filepath.Base(path), func() []byte { return readBeginning(path, parts.MaxLock) })
-}
-
-// readBeginning returns the first bytes of a file, or nil if it cannot be read, as with a lock file that is held
-// on Windows.
-func readBeginning(path string, most int64) []byte {
-	file, err := system.Open(path)
-	if err != nil {
-		return nil
-	}
-	defer file.Close()
-	text, _ := io.ReadAll(io.LimitReader(file, most))
-	return text
+	return parts.Transient(filepath.Base(path), func() []byte { return system.ReadBeginning(path, parts.MaxLock) })
 }

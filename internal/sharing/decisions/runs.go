@@ -15,7 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/parts"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
 
 // run is a line of LoopX's run index, with the fields that affect agents' turns.
@@ -129,16 +129,5 @@ func appendRun(place authority.Place, r run) error {
 	if err != nil {
 		return err
 	}
-	file, err := faultio.OpenFile(runIndexPath(place), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
-	if err != nil {
-		return err
-	}
-	if info, err := file.Stat(); err == nil && info.Size() > 0 {
-		last := make([]byte, 1)
-		if _, err := file.ReadAt(last, info.Size()-1); err != nil || last[0] != '\n' { // a crash left a partial line
-			line = append([]byte{'\n'}, line...)
-		}
-	}
-	_, err = file.Write(append(line, '\n'))
-	return errors.Join(err, file.Sync(), file.Close())
+	return atomicfile.AppendLine(runIndexPath(place), line)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/records/versioned"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
 
@@ -63,18 +64,7 @@ func (t *trail) append(e Event) error {
 			return err
 		}
 	}
-	file, err := faultio.OpenFile(t.path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
-	if err != nil {
-		return err
-	}
-	if info, err := file.Stat(); err == nil && info.Size() > 0 {
-		last := make([]byte, 1)
-		if _, err := file.ReadAt(last, info.Size()-1); err != nil || last[0] != '\n' { // a crash left a partial line
-			line = append([]byte{'\n'}, line...)
-		}
-	}
-	_, err = file.Write(append(line, '\n'))
-	return errors.Join(err, file.Sync(), file.Close())
+	return atomicfile.AppendLine(t.path, line)
 }
 
 // isRepeatedRefusal reports whether the host had the same refusal within the last minute. This keeps a revoked host,

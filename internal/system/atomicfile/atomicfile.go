@@ -33,10 +33,7 @@ const bufferSize = 256 << 10
 // Replace writes data to path, replacing any existing file. The umask applies to perm; the permissions of the old
 // file are not kept.
 func Replace(path string, perm fs.FileMode, data []byte) error {
-	return replace(path, perm, func(file *faultio.File) error {
-		_, err := file.Write(data)
-		return err
-	})
+	return replace(path, perm, writeBytes(data))
 }
 
 // ReplaceLeased is like Replace, but takes a kernel lease on the new file before renaming it into place. The lease
@@ -72,6 +69,13 @@ func withBuffer(write func(io.Writer) error) func(*faultio.File) error {
 	}
 }
 
+func writeBytes(data []byte) func(*faultio.File) error {
+	return func(file *faultio.File) error {
+		_, err := file.Write(data)
+		return err
+	}
+}
+
 func replace(path string, perm fs.FileMode, fill func(*faultio.File) error) error {
 	if err := replaceWithoutDirSync(path, perm, fill); err != nil {
 		return err
@@ -94,10 +98,7 @@ func replaceWithoutDirSync(path string, perm fs.FileMode, fill func(*faultio.Fil
 // several concurrent processes exactly one succeeds, unless the file system has neither hard links nor an
 // exclusive rename.
 func Create(path string, perm fs.FileMode, data []byte) error {
-	temp, err := writeTemp(path, perm, func(file *faultio.File) error {
-		_, err := file.Write(data)
-		return err
-	})
+	temp, err := writeTemp(path, perm, writeBytes(data))
 	if err != nil {
 		return fmt.Errorf("create %s: %w", path, err)
 	}

@@ -22,10 +22,7 @@ func ReplaceUnsettled(path string, old fs.FileInfo, data []byte) error {
 	if old != nil {
 		return replaceWithoutDirSync(path, old.Mode().Perm(), writeWithAttributes(old, data))
 	}
-	return replaceWithoutDirSync(path, 0o600, func(file *faultio.File) error {
-		_, err := file.Write(data)
-		return err
-	})
+	return replaceWithoutDirSync(path, 0o600, writeBytes(data))
 }
 
 func writeWithAttributes(old fs.FileInfo, data []byte) func(*faultio.File) error {
