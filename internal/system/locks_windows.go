@@ -2,7 +2,6 @@ package system
 
 import (
 	"errors"
-	"io/fs"
 	"os"
 	"time"
 
@@ -54,9 +53,6 @@ func lockByte(file uintptr, offset, flags uint32) (bool, error) {
 func unlockByte(file uintptr, offset uint32) error {
 	return os.NewSyscallError("UnlockFileEx", windows.UnlockFileEx(windows.Handle(file), 0, 1, 0, &windows.Overlapped{Offset: offset}))
 }
-
-// LockHolder returns 0: Windows does not list the holders of locks.
-func LockHolder(fs.FileInfo) int { return 0 }
 
 // Touch sets the modification time of an open file.
 func Touch(file uintptr, to time.Time) error {

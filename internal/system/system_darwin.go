@@ -34,9 +34,6 @@ func Changed(info fs.FileInfo) (content, inode int64) {
 	return s.Mtimespec.Nano(), s.Ctimespec.Nano()
 }
 
-// FileTime returns a lower bound for the timestamp of a file that is changed now, in nanoseconds since 1970.
-func FileTime() int64 { return estimatedFileTime() }
-
 // Network returns the name of the network file system that a path is on, or "" for a local one.
 func Network(path string) (string, error) {
 	var stat unix.Statfs_t
@@ -48,12 +45,6 @@ func Network(path string) (string, error) {
 	}
 	return unix.ByteSliceToString(stat.Fstypename[:]), nil
 }
-
-// NetworkType returns "": macOS identifies file systems by name, not by type number.
-func NetworkType(uint64) string { return "" }
-
-// LockHolder returns 0: macOS does not list the holders of locks.
-func LockHolder(fs.FileInfo) int { return 0 }
 
 func sharedLockHolders(fs.FileInfo) []int { return nil }
 
@@ -72,12 +63,6 @@ func Stopped(pid int) bool {
 	info, err := unix.SysctlKinfoProc("kern.proc.pid", pid)
 	return err == nil && info.Proc.P_stat == stopped
 }
-
-// EndWithParent does nothing: macOS cannot signal a child when its parent dies.
-func EndWithParent(*exec.Cmd) {}
-
-// KillWithParent does nothing.
-func KillWithParent(*exec.Cmd) {}
 
 // MachineID is the hardware UUID, which survives system updates. It is empty if it cannot be read.
 func MachineID() string { return hardwareUUID() }

@@ -67,9 +67,6 @@ func Changed(info fs.FileInfo) (content, inode int64) {
 	return info.ModTime().UnixNano(), info.ModTime().UnixNano()
 }
 
-// FileTime returns a lower bound for the timestamp of a file that is changed now, in nanoseconds since 1970.
-func FileTime() int64 { return estimatedFileTime() }
-
 // FreeSpace returns the bytes available to this user on the drive of path.
 func FreeSpace(path string) (free uint64, err error) {
 	name, err := utf16Path(path)
@@ -88,9 +85,6 @@ func Network(path string) (string, error) {
 	}
 	return "", err
 }
-
-// NetworkType returns "": Windows has no type numbers for file systems.
-func NetworkType(uint64) string { return "" }
 
 // Group shields a command from Ctrl-C, and kills its process tree when its context is canceled.
 func Group(command *exec.Cmd) {
@@ -119,12 +113,6 @@ func EnableEscapes(streams ...*os.File) {
 
 // As does nothing: a command runs as whoever started it.
 func As(*exec.Cmd, Account) {}
-
-// EndWithParent does nothing.
-func EndWithParent(*exec.Cmd) {}
-
-// KillWithParent does nothing.
-func KillWithParent(*exec.Cmd) {}
 
 // Pause is not supported on Windows.
 func Pause(*os.Process) error { return errors.ErrUnsupported }
