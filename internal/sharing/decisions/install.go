@@ -195,12 +195,13 @@ func (r *syncRound) syncParts(ctx context.Context) {
 			r.differingParts = append(r.differingParts, part.name)
 		}
 		if err != nil {
-			r.Failures[part.name] = errorText(err)
+			r.Failures[part.name] = Explain(err)
 		}
 	}
 }
 
-func errorText(err error) string {
+// Explain returns an error as a message for users, without its reason code.
+func Explain(err error) string {
 	if refusal, is := errors.AsType[*hold.Refusal](err); is {
 		return refusal.Sentence
 	}

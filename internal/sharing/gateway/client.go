@@ -39,11 +39,6 @@ type Description struct {
 	AddsAgents bool `json:"adds_agents,omitempty"`
 }
 
-func (d Description) toReply() (object, error) {
-	text, err := json.Marshal(d)
-	return newReply("described").raw("description", text), err
-}
-
 // transport sends a request to a gateway and returns its answer, each a line of JSON.
 type transport func(ctx context.Context, request []byte) ([]byte, error)
 

@@ -87,9 +87,6 @@ func recordsByTodoID(state authority.Canonical, name string) map[string][]byte {
 }
 
 func textField(record []byte, name string) string {
-	if record == nil {
-		return ""
-	}
 	return canonical.Text(canonical.Member(record, name))
 }
 

@@ -36,9 +36,7 @@ type contact struct {
 }
 
 func loadContacts(place authority.Place) (c contacts, err error) {
-	if err = readRecord(place, contactsName, contactsSchema, &c); errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
+	err = readOptionalRecord(place, contactsName, contactsSchema, &c)
 	if c.Hosts == nil {
 		c.Hosts = map[string]contact{}
 	}

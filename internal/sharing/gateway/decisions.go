@@ -12,7 +12,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/decisions"
 )
 
@@ -169,8 +168,5 @@ func Explain(err error) string {
 	if answer, is := errors.AsType[*authority.Error](err); is && answer.Detail != "" {
 		return answer.Detail
 	}
-	if refusal, is := errors.AsType[*hold.Refusal](err); is {
-		return refusal.Sentence
-	}
-	return hold.FirstLine(err)
+	return decisions.Explain(err)
 }

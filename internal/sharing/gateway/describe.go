@@ -30,7 +30,8 @@ func describeReply(d Description, err error) (object, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.toReply()
+	text, err := json.Marshal(d)
+	return newReply("described").raw("description", text), err
 }
 
 // describe answers the describe method. It returns what a joined host needs to stay current and to show its status,

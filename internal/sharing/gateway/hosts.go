@@ -6,7 +6,6 @@ import (
 	"crypto/subtle"
 	"encoding/hex"
 	"errors"
-	"io/fs"
 	"path/filepath"
 	"slices"
 	"time"
@@ -73,9 +72,7 @@ func (h Host) HasAccess() bool {
 
 // LoadHosts reads a Goal's hosts. The result is empty if no host was invited.
 func LoadHosts(place authority.Place) (h Hosts, err error) {
-	if err = readRecord(place, hostsName, hostsSchema, &h); errors.Is(err, fs.ErrNotExist) {
-		return Hosts{}, nil
-	}
+	err = readOptionalRecord(place, hostsName, hostsSchema, &h)
 	return h, err
 }
 

@@ -16,9 +16,6 @@ const HookSwitch = "LOOPX_MIGRATE_HOOK"
 // Hook returns the text of the hook.
 func Hook() []byte { return slices.Clone(hook) }
 
-// CanWrite reports whether this user can create files in a directory.
-func CanWrite(dir string) bool { return canWrite(dir) }
-
 // ServeWhileOpen runs the gateway that an installed hook starts. It prints the path of its socket, and serves until
 // its input is closed.
 func ServeWhileOpen(ctx context.Context, in io.Reader, out io.Writer, c Config) error {

@@ -17,7 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-func canWrite(dir string) bool { return unix.Access(dir, unix.W_OK) == nil }
+// CanWrite reports whether this user can create files in a directory.
+func CanWrite(dir string) bool { return unix.Access(dir, unix.W_OK) == nil }
 
 func isPrivate(_ string, info fs.FileInfo) bool {
 	file, known := system.Of(info)

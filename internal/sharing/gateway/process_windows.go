@@ -14,7 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-func canWrite(string) bool { return false }
+// CanWrite returns false: no caller needs the answer on Windows.
+func CanWrite(string) bool { return false }
 
 // isPrivate relies on the access list that a directory inherits from the user's temporary directory.
 func isPrivate(dir string, info fs.FileInfo) bool { return !system.Foreign(dir, info) }

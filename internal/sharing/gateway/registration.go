@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"regexp"
 	"slices"
 	"strings"
@@ -56,9 +55,7 @@ type agentRequest struct {
 }
 
 func loadAgentLog(place authority.Place) (l agentLog, err error) {
-	if err = readRecord(place, agentLogName, agentLogSchema, &l); errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
+	err = readOptionalRecord(place, agentLogName, agentLogSchema, &l)
 	l.header = (header{agentLogSchema, place.GoalID()})
 	if l.Requests == nil {
 		l.Requests = map[string]agentRequest{}

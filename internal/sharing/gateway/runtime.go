@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
@@ -70,12 +72,8 @@ func agentTempDirs() []string {
 
 // Unhooked reports whether agents of this user would use a background process without the hook.
 func Unhooked() bool {
-	for _, tmp := range agentTempDirs() {
-		if len(locatorsOfProcessesWithoutHook(tmp)) > 0 {
-			return true
-		}
-	}
-	return false
+	hasUnhookedProcess := func(tmp string) bool { return len(locatorsOfProcessesWithoutHook(tmp)) > 0 }
+	return slices.ContainsFunc(agentTempDirs(), hasUnhookedProcess)
 }
 
 // GuardAgents removes the locators of background processes without the hook, until ctx ends. A long-running gateway
@@ -92,9 +90,6 @@ func GuardAgents(ctx context.Context) {
 func repeatEvery(ctx context.Context, pause time.Duration, do func()) {
 	for ctx.Err() == nil {
 		do()
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		_ = lockfile.Pause(ctx, pause) // it fails only once ctx has ended
 	}
 }

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -82,9 +83,7 @@ func RecordOldTrail(place authority.Place, identity authority.Identity) error {
 	if err != nil || last.Versioned || last.Cursor <= seen.Cursor || absent == nil && !last.At.After(written.ModTime()) {
 		return err
 	}
-	if identity == "" {
-		identity = seen.Identity
-	}
+	identity = cmp.Or(identity, seen.Identity)
 	return folder.AdvanceSeen(manifest.Seen{Identity: identity, Cursor: last.Cursor, Epochs: seen.Epochs})
 }
 

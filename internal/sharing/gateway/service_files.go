@@ -58,6 +58,14 @@ func readRecord(place authority.Place, name, schema string, record any) error {
 	return nil
 }
 
+// readOptionalRecord is readRecord, except that a missing file leaves the record as it is.
+func readOptionalRecord(place authority.Place, name, schema string, record any) error {
+	if err := readRecord(place, name, schema, record); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
 // schema returns the file's schema version. It lets writeRecord accept any type that embeds a header.
 func (h header) schema() string { return h.Schema }
 

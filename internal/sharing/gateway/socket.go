@@ -113,7 +113,7 @@ func listSockets(address string) (paths []string) {
 func shortTempDir() string {
 	const short = 20
 	dir := os.TempDir()
-	if runtime.GOOS == "windows" || filepath.IsAbs(dir) && (len(dir) <= short || !canWrite("/tmp")) {
+	if runtime.GOOS == "windows" || filepath.IsAbs(dir) && (len(dir) <= short || !CanWrite("/tmp")) {
 		return dir
 	}
 	return "/tmp"

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -64,10 +65,7 @@ func (s *server) answerLocalCall(ctx context.Context, out io.Writer, r request) 
 // is read for each call, so that a migration takes effect at once.
 func (s *server) authorize(r request) (authority.Place, side.Ref, error) {
 	const notServed = "gateway_goal_not_served"
-	root := s.Root
-	if root == "" {
-		root = filepath.Clean(r.root)
-	}
+	root := cmp.Or(s.Root, filepath.Clean(r.root))
 	place, err := authority.NewPlace(root, r.goal)
 	if err != nil {
 		return place, side.Ref{}, failedCallError("gateway_request_invalid", "the request needs an absolute runtime root and a valid Goal id")
@@ -119,7 +117,7 @@ func (s *server) describeStore(ctx context.Context, store authority.Store, ref s
 	if clock, has := store.(capability.ClockSkewReader); has {
 		d.Skew, _ = clock.ClockSkew(ctx) // only for a warning
 	}
-	return d.toReply()
+	return describeReply(d, nil)
 }
 
 // checkCanCommit tests whether this gateway's own credential could commit.

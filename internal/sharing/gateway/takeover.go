@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
 // earlyTakeover is the error for a commit that takes over a lease which has not yet expired on the service's clock.
@@ -49,12 +50,8 @@ func hasScopes(lease []byte) bool {
 // after which the hook has LoopX decide again.
 func (g *servedGoal) awaitLeaseExpiry(ctx context.Context, early *earlyTakeover, deadline time.Time) error {
 	wait, left := early.until.Sub(g.Now()), time.Until(deadline)
-	select {
-	case <-time.After(min(wait, left)):
-		if wait <= left {
-			return nil
-		}
-	case <-ctx.Done():
+	if err := lockfile.Pause(ctx, min(wait, left)); err == nil && wait <= left {
+		return nil
 	}
 	return conflictError(early.current)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io/fs"
 	"maps"
 	"slices"
 
@@ -35,10 +34,7 @@ type offeredCommands struct {
 // in wanted.
 func OfferedValidations(place authority.Place, wanted []string) (map[string]validation.Command, error) {
 	var offered offeredCommands
-	err := readRecord(place, offeredName, offeredSchema, &offered)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
+	err := readOptionalRecord(place, offeredName, offeredSchema, &offered)
 	return validation.Verified(offered.Commands, wanted), err
 }
 
