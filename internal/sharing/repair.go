@@ -86,16 +86,9 @@ func newMembership(place authority.Place, link gateway.Link, copied registry.Obj
 	m := Membership{place: place, link: link, project: filepath.Dir(filepath.Dir(link.Registry))}
 	if repo := copied.Text("repo"); filepath.IsAbs(repo) && pathname.Same(cmp.Or(copied.Text("source_registry"), link.Registry), link.Registry) {
 		m.project = pathname.Resolve(repo, "")
-		m.entry = slices.DeleteFunc(slices.Clone(copied), func(f registry.Field) bool {
-			group, _ := parts.GroupOf(f.Key)
-			return group == parts.Derived || parts.Summarized(f.Key)
-		})
-		for _, f := range (decisions.Host{Place: place, Dir: filepath.Dir(gateway.LinkPath(place))}).LastPolicy() {
-			// Restore these keys, or their reinstallation would be reported as an undone local change.
-			if parts.Summarized(f.Key) {
-				m.entry.Set(f.Key, f.Value)
-			}
-		}
+		host := decisions.Host{Place: place, Dir: filepath.Dir(gateway.LinkPath(place))}
+		// Restore the summarized keys, or their reinstallation would be reported as an undone local change.
+		m.entry = parts.FromGlobal(copied, host.LastPolicy())
 	}
 	return m
 }

@@ -77,6 +77,21 @@ func GroupOf(path ...string) (group Group, known bool) {
 // Summarized reports whether the machine's registry has only LoopX's summary of a top-level key.
 func Summarized(key string) bool { return key == "authority_sources" || key == "authority_registry" }
 
+// FromGlobal rebuilds a project's entry from its copy in the machine's registry. The keys that the copy only
+// summarizes come from full.
+func FromGlobal(copied, full registry.Object) registry.Object {
+	entry := slices.DeleteFunc(slices.Clone(copied), func(f registry.Field) bool {
+		group, _ := GroupOf(f.Key)
+		return group == Derived || Summarized(f.Key)
+	})
+	for _, f := range full {
+		if Summarized(f.Key) {
+			entry.Set(f.Key, f.Value)
+		}
+	}
+	return entry
+}
+
 // Travelling returns the entry without the keys that stay on their host, and the names of the External keys that
 // it removed.
 func Travelling(entry registry.Object) (kept registry.Object, external []string) {

@@ -85,16 +85,7 @@ func (x *restore) hostEntry() registry.Object {
 	if x.here.synced == nil {
 		return nil
 	}
-	entry := slices.DeleteFunc(slices.Clone(x.here.synced), func(f registry.Field) bool {
-		group, _ := parts.GroupOf(f.Key)
-		return group == parts.Derived || parts.Summarized(f.Key)
-	})
-	for _, field := range x.backupEntry() {
-		if parts.Summarized(field.Key) {
-			entry.Set(field.Key, field.Value)
-		}
-	}
-	return entry
+	return parts.FromGlobal(x.here.synced, x.backupEntry())
 }
 
 // backupEntry returns the backup's entry without the keys that stay on their host, or nil.

@@ -353,7 +353,7 @@ func (x *restore) unpack(ctx context.Context) (err error) {
 		}
 		x.stage, err = stageOf(x.f, x.id)
 	} else {
-		x.stage, err = temporaryStage(os.TempDir(), x.goal.ID)
+		x.stage, err = temporaryStage("loopx-migrate-restore-", x.goal.ID)
 	}
 	if err == nil {
 		err = atomicfile.MkdirAll(x.stage.Dir, 0o700)
@@ -367,8 +367,8 @@ func (x *restore) unpack(ctx context.Context) (err error) {
 	return err
 }
 
-func temporaryStage(dir, goal string) (backup.Stage, error) {
-	dir, err := filepath.Abs(filepath.Join(dir, "loopx-migrate-restore-"+uuid.NewString()))
+func temporaryStage(prefix, goal string) (backup.Stage, error) {
+	dir, err := filepath.Abs(filepath.Join(os.TempDir(), prefix+uuid.NewString()))
 	if err != nil {
 		return backup.Stage{}, err
 	}

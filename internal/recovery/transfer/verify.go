@@ -3,10 +3,7 @@ package transfer
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
-
-	"github.com/google/uuid"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -42,18 +39,14 @@ func Verify(ctx context.Context, stores side.Drivers, file *backup.File, id stri
 	if err != nil {
 		return found, err
 	}
-	dir, err := filepath.Abs(filepath.Join(os.TempDir(), "loopx-migrate-verify-"+uuid.NewString()))
-	if err != nil {
-		return found, err
-	}
-	stage, err := backup.NewStage(dir, id)
+	stage, err := temporaryStage("loopx-migrate-verify-", id)
 	if err == nil {
-		err = faultio.Mkdir(dir, 0o700)
+		err = faultio.Mkdir(stage.Dir, 0o700)
 	}
 	if err != nil {
 		return found, err
 	}
-	defer func() { err = errors.Join(err, faultio.RemoveAll(dir)) }()
+	defer func() { err = errors.Join(err, faultio.RemoveAll(stage.Dir)) }()
 	contents, err := file.Extract(ctx, goal, stage)
 	if err != nil {
 		return found, err
