@@ -1,6 +1,7 @@
 package commandcheck
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -34,10 +35,7 @@ func hasAcceptanceChecks(h head.Head) bool {
 }
 
 func handoffMode(h head.Head) coordination.Mode {
-	if mode := h.Members.Text("handoff_mode"); mode != "" {
-		return coordination.Mode(mode)
-	}
-	return coordination.LegacyMode
+	return cmp.Or(coordination.Mode(h.Members.Text("handoff_mode")), coordination.LegacyMode)
 }
 
 // isOwnLeaseWithScopes reports whether a lease is one of the Goal's own, and may keep others from a path.

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -173,10 +174,7 @@ func (g *gzipReader) nextStream() error {
 		if err == nil {
 			_, err = io.Copy(io.Discard, g.in) // an outer gzip layer has its checksum at the end
 		}
-		if err == nil {
-			err = io.EOF
-		}
-		return err
+		return cmp.Or(err, io.EOF)
 	}
 	if g.stream == nil {
 		g.stream = new(gzip.Reader)

@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -98,17 +99,13 @@ func chooseRoot(at fence.Registration, given string, around fence.Surroundings) 
 	switch {
 	case named != "" && given != "" && !pathname.Same(named, given):
 		return "", hold.Refuse(hold.KindRefused, "two_runtime_roots", "--runtime-root differs from the registry's common_runtime_root")
-	case named != "":
-		return named, nil
-	case given != "":
-		return given, nil
+	case named != "" || given != "":
+		return cmp.Or(named, given), nil
 	case around.Home == "":
 		return "", hold.Refuse(hold.KindUsage, goals.RootOpen, "there is no home folder: give --runtime-root")
 	}
 	root, err := fence.DefaultRoot(around)
-	if root == "" {
-		root = filepath.Join(around.Home, ".loopx")
-	}
+	root = cmp.Or(root, filepath.Join(around.Home, ".loopx"))
 	return pathname.Resolve(root, ""), err
 }
 

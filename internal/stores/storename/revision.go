@@ -13,9 +13,6 @@ func CursorOf(revision authority.Revision) authority.Cursor {
 	if len(fields) > 1 && fields[0] == string(authority.KindFile) {
 		at = fields[1]
 	}
-	cursor, err := authority.ParseCursor(at)
-	if err != nil {
-		return 0
-	}
+	cursor, _ := authority.ParseCursor(at) // zero if it is invalid
 	return cursor
 }

@@ -67,12 +67,7 @@ func Unusable(target string) string {
 
 // MarkerOwner returns the process that holds target's marker lock, or 0 if none is seen to run. It changes nothing.
 func MarkerOwner(target string) int {
-	seen, err := openMarker(target + markerSuffix)
-	if err != nil {
-		return 0
-	}
-	defer func() { _ = seen.close() }() // the file was only read
-	if state, pid := seen.ownerLiveness(); state == alive {
+	if state, pid := markerOwner(target + markerSuffix); state == alive {
 		return pid
 	}
 	return 0
