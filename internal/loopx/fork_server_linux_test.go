@@ -84,7 +84,8 @@ func sharesImports(t *testing.T, s *Session) bool {
 		Runs, Child int
 		Shared      bool
 	}
-	if err := json.Unmarshal(out.stdout.Text.Bytes(), &said); err != nil || out.exit != 3 || said.Runs != 1 || said.Child != 1 {
+	if err := json.Unmarshal(out.stdout.Text.Bytes(), &said); err != nil || out.exit != 3 ||
+		said.Runs != 1 || said.Child != 1 {
 		t.Fatalf("exit status %d, %v: %s%s", out.exit, err, &out.stdout.Text, &out.stderr.Text)
 	}
 	return said.Shared

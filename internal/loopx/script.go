@@ -5,7 +5,6 @@ import (
 	"context"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -59,7 +58,9 @@ func findPackageDir(p Program, seen *pythonProcess) string {
 		return ""
 	}
 	prefix := filepath.Dir(filepath.Dir(path))
-	if found := slices.Concat(pathname.Glob(prefix, "lib/python*/*-packages/loopx"), pathname.Glob(prefix, "Lib/site-packages/loopx")); len(found) == 1 {
+	found := pathname.Glob(prefix, "lib/python*/*-packages/loopx")
+	found = append(found, pathname.Glob(prefix, "Lib/site-packages/loopx")...)
+	if len(found) == 1 {
 		return found[0]
 	}
 	return ""

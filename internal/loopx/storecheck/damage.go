@@ -90,7 +90,8 @@ func (c *checker) foreignIdentity() authority.Identity {
 
 // changeIdentityFile also removes the selector, so that only the journal itself shows the change.
 func (s *damagedStore) changeIdentityFile() error {
-	return errors.Join(loopx.WriteDisposable(s.place.StoreIdentity(), []byte(s.foreignIdentity())), system.RemoveAll(s.place.Selector()))
+	err := loopx.WriteDisposable(s.place.StoreIdentity(), []byte(s.foreignIdentity()))
+	return errors.Join(err, system.RemoveAll(s.place.Selector()))
 }
 
 // apply damages the store, and reports whether it could. A later release may forbid a change, as by a trigger.

@@ -189,7 +189,8 @@ func filesOfGoal(part parts.File, id, top string) (found []string) {
 			return nil //nolint:nilerr // a folder that cannot be read must not stop a backup that leaves it out
 		}
 		rest := file[len(resolved):]
-		if belongsToGoal(part, goal, filepath.ToSlash(rest), func() []byte { return system.ReadBeginning(file, system.MaxMarker) }) {
+		text := func() []byte { return system.ReadBeginning(file, system.MaxMarker) }
+		if belongsToGoal(part, goal, filepath.ToSlash(rest), text) {
 			found = append(found, top+rest)
 			if part != parts.Automations {
 				return fs.SkipAll
@@ -208,7 +209,8 @@ func countOpenRequests(dir, id string) (open int) {
 		var request struct {
 			GoalID string `json:"goal_id"`
 		}
-		if json.Unmarshal(system.ReadBeginning(filepath.Join(dir, name), system.MaxMarker), &request) != nil || request.GoalID != id {
+		text := system.ReadBeginning(filepath.Join(dir, name), system.MaxMarker)
+		if json.Unmarshal(text, &request) != nil || request.GoalID != id {
 			continue
 		}
 		replies, _ := fs.ReadDir(inbox, "replies/"+strings.TrimSuffix(path.Base(name), ".json"))

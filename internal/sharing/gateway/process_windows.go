@@ -14,7 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// CanWrite returns false: no caller needs the answer on Windows.
+// CanWrite returns false: the hook cannot be installed on Windows.
 func CanWrite(string) bool { return false }
 
 // isPrivate relies on the access list that a directory inherits from the user's temporary directory.
