@@ -3,7 +3,6 @@ package legacy
 import (
 	"slices"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 )
 
@@ -128,9 +127,5 @@ func startsWithWord(text string, w wordSet) bool {
 func isWordBoundary(text string, at int) bool {
 	before, _ := utf8.DecodeLastRuneInString(text[:at])
 	after, _ := utf8.DecodeRuneInString(text[at:])
-	return isWordRune(before) != isWordRune(after)
-}
-
-func isWordRune(r rune) bool {
-	return r == '_' || r != utf8.RuneError && (unicode.IsLetter(r) || unicode.IsNumber(r))
+	return isWord(before) != isWord(after)
 }

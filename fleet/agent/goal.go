@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/child"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
 // goal is a Goal of this host, with the program whose flags select it.
@@ -73,8 +74,5 @@ func interruptedRequest(status child.Answer) string {
 }
 
 func sleep(ctx context.Context, pause time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(pause):
-	}
+	_ = lockfile.Pause(ctx, pause) // the only error is that ctx has ended
 }

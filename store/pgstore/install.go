@@ -3,7 +3,6 @@ package pgstore
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	_ "embed" // the schema is SQL, to be read as such
 	"encoding/hex"
 	"errors"
@@ -289,6 +288,5 @@ func runAdminTransaction(ctx context.Context, server Server, label string, work 
 
 // hashFunctionBody returns the SHA-256 of an SQL function's source, for comparison with the catalog.
 func hashFunctionBody(text string) string {
-	sum := sha256.Sum256([]byte(text))
-	return hex.EncodeToString(sum[:])
+	return authority.DigestOf([]byte(text)).String()
 }

@@ -58,8 +58,8 @@ func defectError(field, detail string) *refusal {
 }
 
 // queryText returns the first column of a query's first row, or "" if there is no row.
-func (s *session) queryText(query string) (text string, err error) {
-	err = s.queryRow([]any{&text}, query)
+func (s *session) queryText(query string, args ...any) (text string, err error) {
+	err = s.queryRow([]any{&text}, query, args...)
 	if errors.Is(err, sql.ErrNoRows) {
 		return "", nil
 	}

@@ -100,12 +100,8 @@ func (s *Store) glanceWithDigests(in *session) (authority.Glance, error) {
 
 // commitDigestAt returns a transaction's commit digest, or "" if there is none at that cursor. The query is cheap,
 // because the digest precedes the row's large columns.
-func commitDigestAt(in *session, cursor authority.Cursor) (digest string, err error) {
-	err = in.queryRow([]any{&digest}, "SELECT commit_digest FROM commits WHERE cursor = ?", int64(cursor))
-	if errors.Is(err, sql.ErrNoRows) {
-		return "", nil
-	}
-	return digest, err
+func commitDigestAt(in *session, cursor authority.Cursor) (string, error) {
+	return in.queryText("SELECT commit_digest FROM commits WHERE cursor = ?", int64(cursor))
 }
 
 // glance reads the metadata, the fence and the head's cursor. The cursor precedes the state in the head's row, so

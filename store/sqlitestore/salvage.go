@@ -40,10 +40,8 @@ func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func
 			if err := p.verifyNext(r); err != nil {
 				return err
 			}
-			err := visit(authority.Row{StateDigest: authority.DigestOf(p.state), Transaction: authority.Transaction{
-				Cursor: authority.Cursor(r.cursor), Revision: revisionAt(p.identity, r.cursor), OperationID: r.operationID,
-				Events: r.events, Projection: p.state, Receipts: r.receipts}})
-			if err != nil {
+			row := authority.Row{StateDigest: authority.DigestOf(p.state), Transaction: in.transaction(r, p.state)}
+			if err := visit(row); err != nil {
 				return &authority.VisitError{Err: err}
 			}
 			return nil
