@@ -23,17 +23,6 @@ type goalCopy struct {
 	tenant       string // its tenant in the disposable server, if it has its own
 }
 
-// copyGoal copies a Goal's files into a new folder. It copies only content and permissions. Links are
-// refused, because they could lead back to the source.
-func copyGoal(
-	ctx context.Context,
-	place authority.Place,
-	registration fence.Registration,
-	dir string,
-) (goalCopy, error) {
-	return copyGoalWith(ctx, copyFile, place, registration, dir)
-}
-
 // duplicate copies a copy. The two share their run reports by hard links, since those can be most of a Goal's size.
 // LoopX gives each new report a new name; it rewrites only their index, which is copied.
 func (c goalCopy) duplicate(ctx context.Context, dir string) (goalCopy, error) {
@@ -46,10 +35,12 @@ func (c goalCopy) duplicate(ctx context.Context, dir string) (goalCopy, error) {
 		}
 		return copyFile(from, to)
 	}
-	return copyGoalWith(ctx, linkOrCopy, c.place, c.registration, dir)
+	return copyGoal(ctx, linkOrCopy, c.place, c.registration, dir)
 }
 
-func copyGoalWith(
+// copyGoal copies a Goal's files into a new folder, each with copyOne. It copies only content and permissions.
+// Links in the source are refused, because they could lead back to it.
+func copyGoal(
 	ctx context.Context,
 	copyOne func(from, to string) error,
 	place authority.Place,
@@ -126,7 +117,7 @@ func cloneSource(
 		if err != nil {
 			return goalCopy{}, nil, err
 		}
-		c, err := copyGoal(ctx, place, registration, dir)
+		c, err := copyGoal(ctx, copyFile, place, registration, dir)
 		if err != nil {
 			return c, nil, wrapCopyError(err)
 		}
@@ -147,8 +138,7 @@ func cloneSource(
 
 // wrapCopyError converts a linkError to a refusal, and returns other errors unchanged.
 func wrapCopyError(err error) error {
-	var link *linkError
-	if errors.As(err, &link) {
+	if link, is := errors.AsType[*linkError](err); is {
 		return hold.Refuse(hold.KindRefused, "source_holds_link",
 			"a copied link would still point to the source: %s is not a regular file", link.rel)
 	}

@@ -4,6 +4,7 @@ package board
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -177,7 +178,7 @@ func (b *Board) serveFleetPage(w http.ResponseWriter, r *http.Request, p ledger.
 		b.showError(w, &p, err)
 		return
 	}
-	order := sortOrderOrDefault(query.Get("sort"))
+	order := cmp.Or(query.Get("sort"), fleet.Orders[0])
 	from, _ := strconv.Atoi(query.Get("from")) // an invalid number means the first page
 	offset := max(from-1, 0)
 	list, total, err := b.ledger.Goals(r.Context(), f, order, offset, goalsPerPage)

@@ -1,7 +1,6 @@
 package board
 
 import (
-	"cmp"
 	_ "embed"
 	"fmt"
 	"html/template"
@@ -329,5 +328,3 @@ func listURL(f *fleet.Filter) string {
 	}
 	return "/?" + values.Encode() + "#goals"
 }
-
-func sortOrderOrDefault(text string) string { return cmp.Or(text, fleet.Orders[0]) }

@@ -154,7 +154,7 @@ func rewrittenError(cursor authority.Cursor) *refusal {
 
 // finish runs the checks that need all rows. projection is that of the last row.
 func (w *walk) finish(h header, projection []byte) error {
-	if err := w.checkCount(h); err != nil {
+	if err := checkRowCount(h, w.rows); err != nil {
 		return err
 	}
 	if w.rows < w.visited {
@@ -167,9 +167,7 @@ func (w *walk) finish(h header, projection []byte) error {
 	return nil
 }
 
-// checkCount compares the number of rows with the header's cursor.
-func (w *walk) checkCount(h header) error { return checkRowCount(h, w.rows) }
-
+// checkRowCount compares the number of rows with the header's cursor.
 func checkRowCount(h header, rows authority.Cursor) error {
 	if rows != 0 && !isCursor(h.cursor) {
 		return violation("provider cursor is invalid").Field("cursor")
