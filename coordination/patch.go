@@ -1,6 +1,7 @@
 package coordination
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -142,11 +143,7 @@ func (p *projection) patchTodo(change patch) (*mutation, error) {
 // dropUndeclaredFields removes the fields that the head's record contract does not list, so that an older
 // LoopX can still read its own head.
 func (p *projection) dropUndeclaredFields(o object) object {
-	for key := range o {
-		if !slices.Contains(p.fields, key) {
-			delete(o, key)
-		}
-	}
+	maps.DeleteFunc(o, func(key string, _ []byte) bool { return !slices.Contains(p.fields, key) })
 	return o
 }
 

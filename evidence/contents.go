@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -76,9 +77,7 @@ func (c Contents) Files() ([]File, error) {
 	if c.Manifest != nil {
 		m := withSelectorTextHashed(c.Manifest)
 		documents[fileManifest], documents[fileOutcomes] = m, wrapListInObject("outcomes", c.Outcomes)
-		for name, drawn := range derivedDocuments(m) {
-			documents[name] = drawn
-		}
+		maps.Copy(documents, derivedDocuments(m))
 	}
 	for _, m := range c.Earlier {
 		documents[earlierDir+m.MigrationID+".json"] = withSelectorTextHashed(m)

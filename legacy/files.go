@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -124,9 +125,7 @@ func (l limits) loadOnce(place authority.Place, stateFile string, logs map[strin
 
 func findEventLogs(stateFile string, logs map[string]string) ([]EventLog, error) {
 	candidates := map[string]string{"events.jsonl": filepath.Join(filepath.Dir(stateFile), "events.jsonl")}
-	for key, path := range logs {
-		candidates[key] = path
-	}
+	maps.Copy(candidates, logs)
 	var found []EventLog
 	for name, path := range candidates {
 		info, err := os.Stat(path)

@@ -51,11 +51,7 @@ func isExcludedFromCopy(rel string) bool {
 		excluded := []string{
 			"host.json", "grants.json", "operator", "outcomes/", "quarantine/", "seen.json", "staging/",
 		}
-		for _, name := range excluded {
-			if strings.HasPrefix(own, name) {
-				return true
-			}
-		}
+		return slices.ContainsFunc(excluded, func(name string) bool { return strings.HasPrefix(own, name) })
 	}
 	return false
 }

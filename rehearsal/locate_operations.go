@@ -2,6 +2,7 @@ package rehearsal
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -93,9 +94,7 @@ func (w Workload) describeOperationOf(d *parity.Difference) {
 		return
 	}
 	o := w.Operations[index]
-	if d.TodoID == "" {
-		d.TodoID = o.TodoID
-	}
+	d.TodoID = cmp.Or(d.TodoID, o.TodoID)
 	text := string(o.Verb)
 	if index < len(w.lines) {
 		text += fmt.Sprintf(", line %d of the workload", w.lines[index])

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -312,13 +313,8 @@ func (w workloadResult) countOutcomes() *evidence.WorkloadOutcomes {
 
 // latencies returns the latency of each kind of operation.
 func (w workloadResult) latencies(arm string) []evidence.Latency {
-	var verbs []coordination.Verb
-	for verb := range w.durations {
-		verbs = append(verbs, verb)
-	}
-	slices.Sort(verbs)
 	var all []evidence.Latency
-	for _, verb := range verbs {
+	for _, verb := range slices.Sorted(maps.Keys(w.durations)) {
 		all = append(all, evidence.LatencyOf(arm, string(verb), w.durations[verb]))
 	}
 	return all

@@ -1,6 +1,7 @@
 package soak
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -46,12 +47,8 @@ func (p Plan) Defaults() Plan {
 	if p.Pace == 0 && p.Kind == authority.KindFile {
 		p.Pace = 600
 	}
-	if p.Pace == 0 {
-		p.Pace = 30
-	}
-	if p.Bytes == 0 {
-		p.Bytes = 64 << 10
-	}
+	p.Pace = cmp.Or(p.Pace, 30)
+	p.Bytes = cmp.Or(p.Bytes, 64<<10)
 	return p
 }
 

@@ -59,9 +59,7 @@ func (a *agent) surveyGoals(ctx context.Context, strays bool) time.Duration {
 			continue
 		}
 		listed, trouble := a.listGoals(ctx, registry, file.IDs)
-		if trouble != "" {
-			problem = trouble
-		}
+		problem = cmp.Or(trouble, problem)
 		for _, found := range listed {
 			g, _ := a.findGoal(registry, found.ID)
 			one, frozen := g.toFleetGoal(ctx, found)

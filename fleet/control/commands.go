@@ -24,10 +24,8 @@ func Stop(ctx context.Context, l *ledger.Ledger, name string) error {
 // changePhase sets a plan's phase to to, provided that it is in one of the phases from.
 func changePhase(ctx context.Context, l *ledger.Ledger, name string, to fleet.Phase, from ...fleet.Phase) error {
 	return l.Change(ctx, name, func(c *ledger.Change) error {
-		for _, phase := range from {
-			if c.Phase == phase {
-				return setPhaseAndLog(ctx, c, to, c.Me+" "+string(to)+" it")
-			}
+		if slices.Contains(from, c.Phase) {
+			return setPhaseAndLog(ctx, c, to, c.Me+" "+string(to)+" it")
 		}
 		return hold.Refuse(hold.KindRefused, "plan_phase", "plan %s is not running: it is %s; nothing was changed", name, c.Phase)
 	})

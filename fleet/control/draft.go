@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -98,15 +99,8 @@ func (d Drafted) Without() string {
 
 // formatCounts lists counts with their labels, the highest first.
 func formatCounts(counts map[string]int) string {
-	var words []string
-	for what := range counts {
-		words = append(words, what)
-	}
-	slices.SortFunc(words, func(a, b string) int {
-		if counts[a] != counts[b] {
-			return counts[b] - counts[a]
-		}
-		return strings.Compare(a, b)
+	words := slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
+		return cmp.Or(counts[b]-counts[a], strings.Compare(a, b))
 	})
 	for i, what := range words {
 		words[i] = fmt.Sprintf("%d %s", counts[what], what)

@@ -3,6 +3,7 @@ package ledger
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"strings"
 	"sync"
 	"time"
@@ -63,11 +64,7 @@ type outageTracker struct {
 func (o *outageTracker) wasLoggedRecently(text string, now time.Time) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for old, at := range o.loggedAt {
-		if now.Sub(at) >= time.Minute {
-			delete(o.loggedAt, old)
-		}
-	}
+	maps.DeleteFunc(o.loggedAt, func(_ string, at time.Time) bool { return now.Sub(at) >= time.Minute })
 	_, told := o.loggedAt[text]
 	if !told {
 		o.loggedAt[text] = now

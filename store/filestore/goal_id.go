@@ -1,6 +1,7 @@
 package filestore
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -35,7 +36,7 @@ func readGoalID(ctx context.Context, path string) (string, error) {
 	}
 	id, err := d.readString(top.members["goal_id"])
 	if err != nil || !canonical.ValidID(id) {
-		return "", firstError(err, violation("goal id must be a non-empty trimmed string").Field("goal_id"))
+		return "", cmp.Or[error](err, violation("goal id must be a non-empty trimmed string").Field("goal_id"))
 	}
 	return id, nil
 }

@@ -2,6 +2,7 @@ package filestore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"os"
 	"strings"
@@ -216,7 +217,7 @@ func (o *topLevel) scanMembers(ctx context.Context, w *window) error {
 
 func (o *topLevel) scanMember(w *window) error {
 	if c, err := w.skipSpace(); err != nil || c != '"' {
-		return errOrSyntaxError(err, w, "expected a key")
+		return cmp.Or(err, w.syntaxError("expected a key"))
 	}
 	literal, err := w.readValue()
 	if err != nil {
@@ -227,7 +228,7 @@ func (o *topLevel) scanMember(w *window) error {
 		return err
 	}
 	if c, err := w.skipSpace(); err != nil || c != ':' {
-		return errOrSyntaxError(err, w, "expected a colon")
+		return cmp.Or(err, w.syntaxError("expected a colon"))
 	}
 	w.pos++
 	if _, err := w.skipSpace(); err != nil {
@@ -246,13 +247,6 @@ func (o *topLevel) scanMember(w *window) error {
 	}
 	o.members[key] = place
 	return err
-}
-
-func errOrSyntaxError(err error, w *window, reason string) error {
-	if err != nil {
-		return err
-	}
-	return w.syntaxError(reason)
 }
 
 // readValue reads the JSON value in a byte range and converts it to canonical form.
@@ -289,17 +283,17 @@ func (d *document) checkHeader(o topLevel) (layout, error) {
 		return f, mismatch
 	}
 	if goal, err := d.readString(o.members["goal_id"]); err != nil || goal != d.goal {
-		return f, firstError(err, violation("file authority store goal mismatch").Field("goal_id"))
+		return f, cmp.Or[error](err, violation("file authority store goal mismatch").Field("goal_id"))
 	}
 	if identity, err := d.readString(o.members["store_identity"]); err != nil || identity != string(d.identity) {
-		return f, firstError(err, violation("file authority store lineage mismatch").Field("store_identity"))
+		return f, cmp.Or[error](err, violation("file authority store lineage mismatch").Field("store_identity"))
 	}
 	if f.header.revision, err = d.readString(o.members["provider_revision"]); err != nil || !canonical.ValidID(f.header.revision) {
-		return f, firstError(err, violation("provider revision must be a non-empty trimmed string").
+		return f, cmp.Or[error](err, violation("provider revision must be a non-empty trimmed string").
 			Field("provider_revision"))
 	}
 	if f.header.cursor, err = d.readString(o.members["cursor"]); err != nil || !canonical.ValidID(f.header.cursor) {
-		return f, firstError(err, violation("provider cursor must be a non-empty trimmed string").Field("cursor"))
+		return f, cmp.Or[error](err, violation("provider cursor must be a non-empty trimmed string").Field("cursor"))
 	}
 	return d.checkHeadAndRows(o, f)
 }
@@ -327,12 +321,4 @@ func (d *document) readString(at span) (string, error) {
 		return "", err
 	}
 	return canonical.ParseString(value)
-}
-
-// firstError returns err if it is not nil, and otherwise refusal.
-func firstError(err error, refusal *refusal) error {
-	if err != nil {
-		return err
-	}
-	return refusal
 }

@@ -3,6 +3,7 @@ package nokvstore
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -103,9 +104,7 @@ type child struct {
 }
 
 func newClient(config Config) *client {
-	if config.Timeout == 0 {
-		config.Timeout = defaultReplyTimeout
-	}
+	config.Timeout = cmp.Or(config.Timeout, defaultReplyTimeout)
 	return &client{config: config, secrets: newSecretMasker(config.Client)}
 }
 

@@ -104,8 +104,7 @@ func (s *Store) callQuarantineFunction(ctx context.Context, label, id, function,
 			return in.queryRow(ctx, []any{&in.epoch}, `SELECT f.epoch FROM loopx_control_plane.loopx_migrate_fences AS f
 				WHERE f.tenant_id = $1 AND f.goal_id = $2`, in.tenant, in.goal)
 		})
-		var unknown *ambiguousCommitError
-		if errors.As(err, &unknown) && !settling {
+		if _, unknown := errors.AsType[*ambiguousCommitError](err); unknown && !settling {
 			continue
 		}
 		if class, _ := authority.DraftReason(err); err != nil && class == "" && settling {

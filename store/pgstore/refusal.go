@@ -52,8 +52,7 @@ func querySnapshot[T any](ctx context.Context, s *Store, verb string, read func(
 // not a refusal is reported as otherwise. Causes are redacted first, because the driver's text may
 // contain a password or a Todo's text.
 func wrapStoreError(verb, goal string, err error, otherwise authority.Error) error {
-	var connecting *connectError
-	if errors.As(err, &connecting) && otherwise.Class == authority.ClassFailed {
+	if _, is := errors.AsType[*connectError](err); is && otherwise.Class == authority.ClassFailed {
 		otherwise.Reason = authority.ReasonConnectionUnavailable
 		otherwise.Detail = "PostgreSQL connection is unavailable"
 	}

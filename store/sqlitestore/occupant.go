@@ -52,8 +52,7 @@ func foreignStoreError(detail string) *refusal {
 
 // classifyNotADatabase converts SQLITE_NOTADB to ReasonForeignStore.
 func classifyNotADatabase(err error) error {
-	var said *sqlite.Error
-	if errors.As(err, &said) && said.Code()&0xff == sqlite3.SQLITE_NOTADB {
+	if said, is := errors.AsType[*sqlite.Error](err); is && said.Code()&0xff == sqlite3.SQLITE_NOTADB {
 		return foreignStoreError("the file is not a SQLite database").Because(err)
 	}
 	return err

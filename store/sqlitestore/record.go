@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 	"unsafe"
 
@@ -131,13 +132,7 @@ func textColumn(name string, from any) ([]byte, error) {
 
 // columnInWords formats a column name as LoopX's messages do: "head.projection" becomes "head projection".
 func columnInWords(column string) string {
-	name := []byte(column)
-	for i, c := range name {
-		if c == '.' || c == '_' {
-			name[i] = ' '
-		}
-	}
-	return string(name)
+	return strings.NewReplacer(".", " ", "_", " ").Replace(column)
 }
 
 // jsonColumn returns a TEXT value as canonical JSON, and reports whether it had to be converted.
