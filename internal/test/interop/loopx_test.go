@@ -67,8 +67,10 @@ func prepare() error {
 		return err
 	}
 	installed.mark = strconv.Itoa(os.Getpid()) + "-" + filepath.Base(installed.home)
-	if err := os.Mkdir(filepath.Join(installed.home, "tmp"), 0o700); err != nil {
-		return err
+	for _, name := range []string{"tmp", "empty"} {
+		if err := os.Mkdir(filepath.Join(installed.home, name), 0o700); err != nil {
+			return err
+		}
 	}
 	bin := filepath.Join(folder, "node", "node_modules", ".bin") + ":" + filepath.Dir(installed.loopx)
 	for name, value := range map[string]string{

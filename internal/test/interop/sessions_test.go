@@ -5,6 +5,7 @@ package interop
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -49,6 +50,16 @@ func newSession(t testing.TB, program string, env ...string) *loopx.Session {
 	return s
 }
 
+// withoutSelfScan gives an earlier release's quota command an empty folder to scan for private material. By default
+// it scans LoopX's own source, which takes several seconds and does not depend on the Goal.
+func withoutSelfScan(program string, args []string) []string {
+	isEarlier := strings.HasPrefix(program, environmentOf(newest)+"-")
+	if !isEarlier || !slices.Contains(args, "quota") {
+		return args
+	}
+	return append(slices.Clone(args), "--scan-root", filepath.Join(installed.home, "empty"))
+}
+
 // runLoopX runs a command of LoopX that names its Goal by flags. An unchanged release runs as a fork, except in
 // benchmarks. Wrappers and private copies start a new Python, as do the commands of users and hosts.
 func runLoopX(t testing.TB, argv []string) clitest.Result {
@@ -57,7 +68,8 @@ func runLoopX(t testing.TB, argv []string) clitest.Result {
 		return testHost(t).RunJSON(argv...)
 	}
 	installation := (&loopx.Installation{Timeout: patience}).In(t.TempDir())
-	stdout, stderr, exit, err := sharedSession(t, argv[0]).For(installation).Output(context.Background(), argv[1:]...)
+	args := withoutSelfScan(argv[0], argv[1:])
+	stdout, stderr, exit, err := sharedSession(t, argv[0]).For(installation).Output(context.Background(), args...)
 	r := clitest.NewResult(argv, exit, stdout, stderr)
 	if err != nil || r.Fields == nil {
 		t.Fatalf("want a JSON object (%v)\n%s", err, r)

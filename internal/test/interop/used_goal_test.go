@@ -191,7 +191,7 @@ func (u *usedGoal) ask(words ...string) clitest.Result {
 }
 
 func (u *usedGoal) runLoopX(words []string) clitest.Result {
-	reply, err := u.session().Run(u.T.Context(), u.location(), words...)
+	reply, err := u.session().Run(u.T.Context(), u.location(), withoutSelfScan(u.loopx, words)...)
 	a := clitest.Result{Argv: words, Text: string(reply.Text)}
 	if json.Unmarshal(reply.Text, &a.Fields) != nil {
 		a.Text = loopx.Explain(err)
