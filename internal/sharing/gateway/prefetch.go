@@ -20,7 +20,14 @@ func prefetchedAnswer(method string, answer object) []byte {
 }
 
 func (o object) withPrefetchedAnswers(answers ...[]byte) object {
-	return o.raw("prefetched", canonical.List(answers...))
+	o = o.raw("prefetched", []byte("["))
+	for i, answer := range answers {
+		if i > 0 {
+			o = append(o, ',')
+		}
+		o = append(o, answer...)
+	}
+	return append(o, ']')
 }
 
 // answerReceiptWithHead reads the head before the receipt. LoopX's second receipt call exists to notice
