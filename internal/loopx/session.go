@@ -177,16 +177,12 @@ func (s *Session) writeFolder(dir string, files map[string][]byte) error {
 		return err
 	}
 	for name, text := range files {
-		if err := WriteDisposable(filepath.Join(dir, name), text); err != nil {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600)); err != nil {
 			return err
 		}
 	}
 	return s.Give(dir)
-}
-
-// WriteDisposable writes a file and creates its folders. It does not flush, since the file is disposable.
-func WriteDisposable(path string, text []byte) error {
-	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600))
 }
 
 func (s *Session) fixedEnv() []string {

@@ -138,7 +138,7 @@ func (c Checker) copyProject(dir string, l loopx.Layout, extraAgents ...string) 
 	for source, to := range map[string]string{from.Registration.StateFile: copied.StateFile(), from.Place.WriterFence(): place.WriterFence()} {
 		text, err := system.ReadFile(source)
 		if err == nil {
-			err = loopx.WriteDisposable(to, text)
+			err = writeFile(to, text)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return goal, err
@@ -155,6 +155,10 @@ func (c Checker) copyProject(dir string, l loopx.Layout, extraAgents ...string) 
 	default:
 		return goal, writers.Engage(place)
 	}
+}
+
+func writeFile(path string, text []byte) error {
+	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600))
 }
 
 // copyHead makes the copy's store, with the head as its only commit.

@@ -81,7 +81,12 @@ func (s *damagedStore) writeSelector(identity authority.Identity) error {
 	if err != nil {
 		return err
 	}
-	return loopx.WriteDisposable(s.place.Selector(), text)
+	return writeFile(s.place.Selector(), text)
+}
+
+// writeFile does not flush, since the file is disposable.
+func writeFile(path string, content []byte) error {
+	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, 0o600))
 }
 
 func (c *checker) foreignIdentity() authority.Identity {
@@ -90,8 +95,7 @@ func (c *checker) foreignIdentity() authority.Identity {
 
 // changeIdentityFile also removes the selector, so that only the journal itself shows the change.
 func (s *damagedStore) changeIdentityFile() error {
-	err := loopx.WriteDisposable(s.place.StoreIdentity(), []byte(s.foreignIdentity()))
-	return errors.Join(err, system.RemoveAll(s.place.Selector()))
+	return errors.Join(writeFile(s.place.StoreIdentity(), []byte(s.foreignIdentity())), system.RemoveAll(s.place.Selector()))
 }
 
 // apply damages the store, and reports whether it could. A later release may forbid a change, as by a trigger.
@@ -120,7 +124,7 @@ func (s *damagedStore) apply(ctx context.Context, d damage) bool {
 	}
 	document := canonical.MapOf(sound)
 	d.journal(document)
-	s.fail(loopx.WriteDisposable(s.store.Path, document.Spell()))
+	s.fail(writeFile(s.store.Path, document.Spell()))
 	return !bytes.Equal(document.Spell(), sound)
 }
 

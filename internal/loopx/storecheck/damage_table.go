@@ -8,7 +8,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
 
@@ -148,5 +147,5 @@ func setHeadBack(d canonical.Map) {
 }
 
 func overwrite(path string) error {
-	return loopx.WriteDisposable(path, bytes.Repeat([]byte("damaged "), 1<<10))
+	return writeFile(path, bytes.Repeat([]byte("damaged "), 1<<10))
 }
