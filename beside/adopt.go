@@ -631,7 +631,7 @@ func (a *adoption) updateManifest(context.Context) error {
 	if err != nil || !a.closesManifest && a.action != actionLeave {
 		return err
 	}
-	return a.flow.Folder.Close(saved)
+	return a.flow.Folder.CloseMigration(saved)
 }
 
 func (a *adoption) takeOwnershipAndAddChecksums(ctx context.Context) error {

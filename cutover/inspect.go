@@ -30,7 +30,7 @@ type Inspection struct {
 	Holds  []hold.Hold
 
 	record position.LoadedManifest
-	sight  position.Facts
+	facts  position.Facts
 }
 
 // StoreInspection describes a store at its default location after its whole history was verified.
@@ -91,16 +91,16 @@ func (f *Flow) inspectOnce(ctx context.Context) (Inspection, error) {
 	inspection.Holds = append(inspection.Holds, around...)
 	hold.Sort(inspection.Holds)
 	inspection.record = record
-	inspection.sight = gathered
+	inspection.facts = gathered
 	inspection.updateStateAndNextSteps(append(strays, inspection.Holds...))
 	return inspection, err
 }
 
 // updateStateAndNextSteps recomputes the inspection's state and next commands, given these holds.
 func (i *Inspection) updateStateAndNextSteps(holds []hold.Hold) {
-	i.sight.Holds = holds
-	i.sight.HoldsAsked = true
-	i.Position = position.Locate(i.record, i.sight)
+	i.facts.Holds = holds
+	i.facts.HoldsAsked = true
+	i.Position = position.Locate(i.record, i.facts)
 	i.Next = i.Position.NextSteps()
 }
 

@@ -135,7 +135,7 @@ func (f *Flow) dropHoldIfLoopXReadsFields(ctx context.Context, inspection *Inspe
 	_, err = findLoopXProblem(ctx, c, &p, layout, inspection.Stores[live].Head.Projection, false)
 	if len(p.Holds) < len(inspection.Holds) {
 		inspection.Holds = p.Holds
-		inspection.updateStateAndNextSteps(slices.DeleteFunc(inspection.sight.Holds, isUnknownFieldsHold))
+		inspection.updateStateAndNextSteps(slices.DeleteFunc(inspection.facts.Holds, isUnknownFieldsHold))
 	}
 	return err
 }

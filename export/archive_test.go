@@ -154,7 +154,7 @@ func TestAuditStopsWhenCancelled(t *testing.T) {
 	assert.ErrorIs(t, err, context.Canceled)
 }
 
-func TestProveRefusesAnArchiveOverwrittenAfterOpening(t *testing.T) {
+func TestVerifyRefusesAnArchiveOverwrittenAfterOpening(t *testing.T) {
 	path := writeTempFile(t, fixture.Read(t, "archive-tampered", archiveName))
 	archive := openArchive(t, path)
 	another := fixture.Read(t, "archive-traps-file", archiveName)

@@ -36,7 +36,7 @@ func BenchmarkWriteArchive(b *testing.B) {
 	}
 }
 
-func BenchmarkProveArchive(b *testing.B) {
+func BenchmarkVerifyFile(b *testing.B) {
 	path := newArchivePath(b)
 	_, err := export.WriteArchive(b.Context(), path, generatedSource(1000))
 	require.NoError(b, err)

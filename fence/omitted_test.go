@@ -72,7 +72,7 @@ func TestZeroPlaceIsNamedBeforeAnythingIsWritten(t *testing.T) {
 	_, err = Observe(t.Context(), place, nil)
 	assert.ErrorContains(t, err, want, "Observe")
 	_, err = FindOtherActivity(place, Registration{})
-	assert.ErrorContains(t, err, want, "Around")
+	assert.ErrorContains(t, err, want, "FindOtherActivity")
 	resume, err := Suspend(place, &manifest.Manifest{})
 	resume(nil)
 	assert.ErrorContains(t, err, want, "Suspend")

@@ -70,3 +70,18 @@ func (s Snapshot) Bound() Snapshot { return s.ForPlanDigest() }
 //
 //go:fix inline
 func (s Snapshot) Lead() *Ownership { return s.Ownership() }
+
+// Deprecated: Use [Folder.CloseMigration].
+//
+//go:fix inline
+func (f *Folder) Close(old Snapshot) error { return f.CloseMigration(old) }
+
+// Deprecated: Use [Ownership.RecordEpoch].
+//
+//go:fix inline
+func (l *Ownership) Done(epoch uint64) { l.RecordEpoch(epoch) }
+
+// Deprecated: Use [Phase.Describe].
+//
+//go:fix inline
+func (p Phase) Means() string { return p.Describe() }

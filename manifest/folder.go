@@ -338,9 +338,9 @@ func (f *Folder) Reinstate(m *Manifest) error {
 	return err
 }
 
-// Close marks the migration in old as aborted and moves its manifest to the closed ones, so that the Goal
+// CloseMigration marks the migration in old as aborted and moves its manifest to the closed ones, so that the Goal
 // has no current manifest. Repeating it changes nothing.
-func (f *Folder) Close(old Snapshot) error {
+func (f *Folder) CloseMigration(old Snapshot) error {
 	now, err := f.Load()
 	if err != nil || now.Manifest == nil {
 		return err

@@ -62,7 +62,7 @@ func TestStepIDAdvancesOnlyWhenSaveSucceeds(t *testing.T) {
 	m.Lead = NewOwnership()
 	saved := save(t, f, Snapshot{}, m)
 	savedStep := saved.Ownership().Step
-	m.Lead.Done(1)
+	m.Lead.RecordEpoch(1)
 
 	m.Intent = &Intent{At: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}
 	_, err := f.Save(saved, m)
@@ -80,7 +80,7 @@ func TestCloseKeepsAManifestThatChangedSinceItWasRead(t *testing.T) {
 	stale := save(t, f, Snapshot{}, newManifest(t, "mig-1", PhasePlanned))
 	current := save(t, f, stale, newManifest(t, "mig-1", PhaseFrozen))
 
-	err := f.Close(stale)
+	err := f.CloseMigration(stale)
 
 	assert.ErrorIs(t, err, ErrStale)
 	assertCurrent(t, f, current)
@@ -121,8 +121,8 @@ func TestCloseArchivesTheManifestAsAborted(t *testing.T) {
 	m.Begin(Intent{Command: "import", OperationID: "op-3"})
 	saved := save(t, f, Snapshot{}, m)
 
-	require.NoError(t, f.Close(saved))
-	require.NoError(t, f.Close(saved), "Close cannot be repeated")
+	require.NoError(t, f.CloseMigration(saved))
+	require.NoError(t, f.CloseMigration(saved), "Close cannot be repeated")
 
 	assertCurrent(t, f, Snapshot{})
 	closed, err := f.LoadClosed("mig-1")
@@ -251,8 +251,8 @@ func TestFolderOfTheZeroPlaceIsNeitherReadNorWritten(t *testing.T) {
 		"Outcomes":         errorOf(f.Outcomes()),
 		"SaveGrants":       errorOf(f.SaveGrants(authority.Digest{}, Grants{})),
 		"SaveHost":         f.SaveHost(Host{}),
-		"Bind":             f.EnsureRootID(&Host{}, time.Now()),
-		"Forget":           f.ResetSeen(Seen{}),
+		"EnsureRootID":     f.EnsureRootID(&Host{}, time.Now()),
+		"ResetSeen":        f.ResetSeen(Seen{}),
 		"StoreOutcome":     f.StoreOutcome(Command{}, Outcome{}),
 		"WriteTranslation": f.WriteTranslation("mig-1", nil),
 		"BeginAdoption":    f.BeginAdoption(),

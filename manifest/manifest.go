@@ -41,8 +41,8 @@ var phaseDescriptions = map[Phase]string{
 	PhaseAborted:      "the last migration was aborted",
 }
 
-// Means returns a description of the phase for people.
-func (p Phase) Means() string { return phaseDescriptions[p] }
+// Describe returns a description of the phase for people.
+func (p Phase) Describe() string { return phaseDescriptions[p] }
 
 // Closed reports whether there is no migration, or it was rolled back or aborted. A new migration may also
 // begin after a promoted one, but that is not closed: it stays current until then, because only the current

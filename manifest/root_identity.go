@@ -173,8 +173,8 @@ func (l *Ownership) Knows(epoch uint64, step string) bool {
 	return step == "" || l != nil && (l.Epoch == epoch || l.Step == step)
 }
 
-// Done notes the epoch of a change that was made in the server. The next Save records it.
-func (l *Ownership) Done(epoch uint64) { l.unsavedEpoch = epoch }
+// RecordEpoch notes the epoch of a change that was made in the server. The next Save records it.
+func (l *Ownership) RecordEpoch(epoch uint64) { l.unsavedEpoch = epoch }
 
 // nextForManifest returns the Ownership to save. After a change, it has that change's epoch and a new step id.
 func (l *Ownership) nextForManifest() *Ownership {

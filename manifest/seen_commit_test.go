@@ -38,15 +38,15 @@ func TestRememberRecordsALaterCommitOrAnotherStore(t *testing.T) {
 }
 
 // The later commit may be the only evidence that the store has lost commits.
-func TestOnlyForgetGoesBackToAnEarlierCommit(t *testing.T) {
+func TestOnlyResetSeenGoesBackToAnEarlierCommit(t *testing.T) {
 	f := folderThatSaw(t, fifthCommit)
 	earlier := Seen{Identity: "sqlite:1", Cursor: 4}
 
 	require.NoError(t, f.AdvanceSeen(earlier))
-	assert.Equal(t, fifthCommit, knownOf(t, f).Seen, "Remember dropped the later commit")
+	assert.Equal(t, fifthCommit, knownOf(t, f).Seen, "AdvanceSeen dropped the later commit")
 
 	require.NoError(t, f.ResetSeen(earlier))
-	assert.Equal(t, earlier, knownOf(t, f).Seen, "Forget kept the later commit")
+	assert.Equal(t, earlier, knownOf(t, f).Seen, "ResetSeen kept the later commit")
 }
 
 func TestRememberDoesNotCreateTheMigrationFolder(t *testing.T) {

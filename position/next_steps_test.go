@@ -81,7 +81,7 @@ func (w wanted) check(t *testing.T) {
 }
 
 // The states in which no migration or rollback is in progress.
-func TestWaysOfASettledGoal(t *testing.T) {
+func TestNextStepsOfASettledGoal(t *testing.T) {
 	for _, c := range []wanted{
 		{"live, never migrated", scene{selector: "absent", a: a5}, "cutover to sqlite -> sqlite; freeze to sqlite"},
 		{"live on B", onB, "rollback -> file"},
@@ -133,7 +133,7 @@ func TestWaysOfASettledGoal(t *testing.T) {
 }
 
 // The states in which the target was never published.
-func TestWaysForward(t *testing.T) {
+func TestNextStepsOfAMigration(t *testing.T) {
 	planned := scene{phase: manifest.PhasePlanned, selector: "absent", a: a5, b: staged(b5)}
 	frozen := scene{phase: manifest.PhaseFrozen, selector: "frozen", a: a5, b: nowhere}
 	verified := scene{phase: manifest.PhaseVerified, selector: "frozen", a: a5, b: staged(b5)}
@@ -182,7 +182,7 @@ func TestWaysForward(t *testing.T) {
 }
 
 // The states in which the target was published, and those of a rollback.
-func TestWaysOpenedAndBack(t *testing.T) {
+func TestNextStepsAfterPublicationAndInARollback(t *testing.T) {
 	opened := scene{phase: manifest.PhasePromoted, died: "promote", selector: "B", a: aside(a5), b: b5}
 	wrong := opened.with(func(s *scene) { s.selector = "frozen" })
 	back := scene{
@@ -219,7 +219,7 @@ func TestWaysOpenedAndBack(t *testing.T) {
 }
 
 // A command's result can change the next steps of a state.
-func TestWaysAfterAnAnswer(t *testing.T) {
+func TestNextStepsAfterAnAnswer(t *testing.T) {
 	live := scene{selector: "absent", a: a5}
 	verified := scene{phase: manifest.PhaseVerified, selector: "frozen", a: a5, b: staged(b5)}
 	cut := position.Request{

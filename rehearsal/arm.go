@@ -179,7 +179,7 @@ func closePlannedMigration(folder *manifest.Folder) error {
 	if err != nil || now.Phase() != manifest.PhasePlanned {
 		return err
 	}
-	return folder.Close(now)
+	return folder.CloseMigration(now)
 }
 
 func (r *run) migratedArms() []*arm { return migrated.filter(r.arms) }

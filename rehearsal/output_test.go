@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 )
 
-func TestVacantAcceptsOnlyANewFileInAnExistingFolder(t *testing.T) {
+func TestCheckResultPathAcceptsOnlyANewFileInAnExistingFolder(t *testing.T) {
 	dir, file := t.TempDir(), writeTempFile(t, "an earlier result")
 
 	assert.NoError(t, rehearsal.CheckResultPath(filepath.Join(dir, "result.json")), "a new file was refused")

@@ -33,15 +33,15 @@ func (w Readers) validate() error {
 
 // Testify reads the stores concurrently, and then the Markdown files. It returns a refusal if the witness
 // finds a defect in one of them.
-func (w Readers) Testify(ctx context.Context, standing []WitnessArm) (t WitnessReport, err error) {
+func (w Readers) Testify(ctx context.Context, all []WitnessArm) (t WitnessReport, err error) {
 	if err := w.validate(); err != nil {
 		return t, err
 	}
 	var arms []WitnessArm
 	var files *WitnessArm
-	for i, a := range standing {
+	for i, a := range all {
 		if a.Ref.Kind == authority.KindLegacy {
-			files = &standing[i]
+			files = &all[i]
 			continue
 		}
 		arms = append(arms, a)

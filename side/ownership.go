@@ -24,7 +24,7 @@ func runtimeRootIdentity(f *manifest.Folder, m *manifest.Manifest) (lead authori
 	}
 	lead.Root, lead.Name = host.Place.ID, host.Place.Name
 	if m.Lead != nil {
-		lead.Epoch, lead.Step, lead.Done = m.Lead.Epoch, m.Lead.Step, m.Lead.Done
+		lead.Epoch, lead.Step, lead.Done = m.Lead.Epoch, m.Lead.Step, m.Lead.RecordEpoch
 	}
 	if i := m.Intent; i != nil {
 		lead.Doing = authority.Operation{Principal: i.Principal, ID: i.OperationID, Command: i.Command, Fingerprint: i.Fingerprint, Migration: m.MigrationID}
@@ -116,7 +116,7 @@ func RefreshFromServer(ctx context.Context, g *Goal, m *manifest.Manifest) {
 		ref := s.defaultLocationRef(AccessReadOnly)
 		seen, err := g.Stores.Glance(ctx, ref)
 		if err == nil && seen.Lead == ref.Lead.Root && seen.LeadStep == m.Lead.Step {
-			m.Lead.Done(seen.LeadEpoch)
+			m.Lead.RecordEpoch(seen.LeadEpoch)
 		}
 	}
 }

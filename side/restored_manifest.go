@@ -46,7 +46,7 @@ func CompleteRestoredManifest(ctx context.Context, g *Goal, record manifest.Snap
 	}
 	if sourceErr != nil || source.End.Cursor == 0 || source.Identity != m.Source.Identity || rows.Digest() != source.Logical {
 		m.Phase = manifest.PhaseAborted // the phase that the closed manifest records
-		return false, g.Folder.Close(record)
+		return false, g.Folder.CloseMigration(record)
 	}
 	// The original selector was not recorded, but it must have named the source.
 	if m.Fence == nil && !g.Endpoint(m, Source).Traits().IsMarkdown {

@@ -10,7 +10,7 @@ import (
 )
 
 // The id of a Goal, a lock file and the rows of a store reach the screen of a status as plain text.
-func TestNightObeysNothing(t *testing.T) {
+func TestStatusScreenEscapesControlCharacters(t *testing.T) {
 	const sly = "x\x1b]0;owned\a\u009b2J\u202e"
 	n := NewStatusScreen("goal"+sly, cutover.Status{})
 	n.health.Running, n.Notes = lockfile.Holder{PID: 1, Operation: sly}, []string{"note " + sly}

@@ -8,7 +8,7 @@ import (
 )
 
 // A lease passes over a higher epoch that was given out elsewhere, and over nothing a second time. A Todo in the archive gets none.
-func TestPassOver(t *testing.T) {
+func TestRaiseEpochs(t *testing.T) {
 	todo := func(id, state string) string {
 		return fmt.Sprintf(`{"archive_state":"%s","todo_id":"%s"}`, state, id)
 	}

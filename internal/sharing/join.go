@@ -376,7 +376,7 @@ func (j *joinRun) closeFormerOwnerRecords(ctx context.Context) error {
 	f := j.f
 	snap, err := f.Folder.Load()
 	if err == nil {
-		err = f.Folder.Close(snap)
+		err = f.Folder.CloseMigration(snap)
 	}
 	if err == nil {
 		err = gateway.RevokeAll(ctx, f.Place, f.LockWait)

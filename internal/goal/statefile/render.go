@@ -31,16 +31,16 @@ type Rendering struct {
 	After  legacy.Shown
 	// backupPath is where the old state file is saved before it is replaced.
 	backupPath string
-	// rebuilt is set if the Todo sections had to be added, because the file was missing, empty or
+	// Rebuilt is set if the Todo sections had to be added, because the file was missing, empty or
 	// truncated.
 	Rebuilt bool
 	// formatted is set if a formatter has changed the Todo sections.
 	formatted bool
-	// copies are the rows outside the sections that are removed.
+	// Copies are the rows outside the sections that are removed.
 	Copies []legacy.Copy
-	// recovered are validation commands from the saved originals, which are installed first.
+	// Recovered are validation commands from the saved originals, which are installed first.
 	Recovered []validation.Command
-	// unfit is set if no state file can show the newest commit. head may then be an earlier one.
+	// Unfit is set if no state file can show the newest commit. Head may then be an earlier one.
 	Unfit *UnfitValues
 }
 

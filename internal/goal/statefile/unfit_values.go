@@ -22,7 +22,7 @@ import (
 // UnfitValues says why no state file can show a head.
 type UnfitValues struct {
 	Code, Cause string
-	// repair is a clause that says how to end the cause. It is empty if LoopX cannot.
+	// Repair is a clause that says how to end the cause. It is empty if LoopX cannot.
 	Repair string
 }
 

@@ -270,7 +270,7 @@ func (in installation) closeManifest(ctx context.Context) error {
 	if _, damaged := errors.AsType[*manifest.TamperedError](err); damaged {
 		err = moveIfExists(filepath.Join(folder.Dir(), "manifest.json"), in.quarantinePath("manifest.json"))
 	} else if err == nil {
-		err = folder.Close(snap)
+		err = folder.CloseMigration(snap)
 	}
 	if err = errors.Join(err, folder.EndAdoption(), reconcile.Remember(in.f.Goal(), false)); err != nil {
 		return err

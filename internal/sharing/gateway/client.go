@@ -259,7 +259,7 @@ func Fallback(stores side.Drivers, place authority.Place, getenv func(string) st
 	return &routedStores{Drivers: stores, client: newClient(socketTransport(address), place.Root(), *selected)}
 }
 
-// routedStores reaches one Goal's store through a gateway, and passes all other references to the embedded Stores.
+// routedStores reaches one Goal's store through a gateway, and passes all other references to the embedded Drivers.
 type routedStores struct {
 	side.Drivers
 	client      *client
