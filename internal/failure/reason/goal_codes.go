@@ -50,14 +50,27 @@ func init() {
 
 // Codes that decide what status reports.
 const (
+	CandidateDiverged       = "candidate_diverged"
+	CertificateMismatch     = "certificate_mismatch"
+	ExportDiffers           = "export_differs"
 	FenceUnreadable         = "fence_unreadable"
 	FileTooLarge            = "file_too_large"
+	GatewayUnreachable      = "gateway_unreachable"
 	GoalFrozen              = "goal_frozen"
+	HistoryRewritten        = "history_rewritten"
+	Incident                = "incident"
 	NoPermission            = "no_permission"
+	ParityDiffers           = "parity_differs"
+	ReadBackDiffers         = "read_back_differs"
 	SectionMissing          = "section_missing"
 	SelectedStoreUnreadable = "selected_store_unreadable"
 	SelectorUnreadable      = "selector_unreadable"
+	ServiceFileUnusable     = "service_file_unusable"
+	SourceMovedWhileFrozen  = "source_moved_while_frozen"
 	StoreIdentityMismatch   = "store_identity_mismatch"
+	StoreNotAsBound         = "store_not_as_bound"
+	TargetMovedWhileFrozen  = "target_moved_while_frozen"
 	Timeout                 = "timeout"
+	TokenRefused            = "token_refused"
 	TwoStateFiles           = "two_state_files"
 )

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -49,13 +50,14 @@ func (x examination) checkSharedGoal() {
 		cause = cmp.Or(answer.Detail, cause)
 	}
 	const again = "get a new invitation from the serving host, and run loopx-migrate join"
+	const elsewhere = "get an invitation from the machine that restored the Goal, and run loopx-migrate join"
 	remedies := map[string]string{
-		"gateway_unreachable":   "start loopx-migrate gateway --listen on the serving host, or restore the network",
-		"goal_frozen":           "wait for the migration on the serving host",
-		"token_refused":         again,
-		"service_file_unusable": again,
-		"handed_over":           "get an invitation from the machine that restored the Goal, and run loopx-migrate join",
-		"certificate_mismatch":  "find out why the service's key has changed; then " + again,
+		reason.GatewayUnreachable:  "start loopx-migrate gateway --listen on the serving host, or restore the network",
+		reason.GoalFrozen:          "wait for the migration on the serving host",
+		reason.TokenRefused:        again,
+		reason.ServiceFileUnusable: again,
+		statename.HandedOver:       elsewhere,
+		reason.CertificateMismatch: "find out why the service's key has changed; then " + again,
 	}
 	h.Answer = No
 	h.Reason = refusal.Reason
@@ -90,13 +92,14 @@ func (x examination) checkJoinedHosts() {
 	}
 	hasHosts := slices.ContainsFunc(members, gateway.Member.HasAccess)
 	if hasHosts && gateway.ServiceState(x.env.Place.Root()) == gateway.ServiceStopped {
-		h.warn("gateway_unreachable",
+		h.warn(reason.GatewayUnreachable,
 			"the service is not running, so no other host can work; start it with loopx-migrate gateway --listen")
 		x.Idle = false
 	}
 	if lockedOut != nil {
-		h.warn("certificate_mismatch", "the service's key has changed, which locks out "+strings.Join(lockedOut, ", ")+
-			"; restart it with the previous key, or revoke each host and invite it again")
+		h.warn(reason.CertificateMismatch,
+			"the service's key has changed, which locks out "+strings.Join(lockedOut, ", ")+
+				"; restart it with the previous key, or revoke each host and invite it again")
 		x.Idle = false
 	}
 }

@@ -81,7 +81,7 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 		summary := cannotUpdate + "a validation command is only in the Markdown files that the migration saved"
 		x.warnOfStateFile(reason.ValidationMissing, summary, "")
 	case rendered.Rebuilt:
-		x.warnOfStateFile("section_missing", cannotUpdate+"it has no Todo sections", "")
+		x.warnOfStateFile(reason.SectionMissing, cannotUpdate+"it has no Todo sections", "")
 	case typed != 0:
 		summary := describeTypedEdit(typed) + ", and LoopX's next write erases the edit"
 		x.warnOfStateFile("state_file_edited", summary, repeatTheEdit)

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -25,15 +26,15 @@ const (
 // mismatchReasons are the reason codes that can result when a store is consistent in itself but has
 // the wrong content.
 var mismatchReasons = []string{
-	"store_not_as_bound",
-	"incident",
-	"candidate_diverged",
-	"parity_differs",
-	"export_differs",
-	"read_back_differs",
-	"history_rewritten",
-	"source_moved_while_frozen",
-	"target_moved_while_frozen",
+	reason.StoreNotAsBound,
+	reason.Incident,
+	reason.CandidateDiverged,
+	reason.ParityDiffers,
+	reason.ExportDiffers,
+	reason.ReadBackDiffers,
+	reason.HistoryRewritten,
+	reason.SourceMovedWhileFrozen,
+	reason.TargetMovedWhileFrozen,
 	hold.CommitsMissing,
 }
 

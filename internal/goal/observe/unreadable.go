@@ -36,7 +36,7 @@ func PreferReadError(o fence.Observation, refusalErr error) error {
 	case errors.Is(o.SelectedErr, context.Canceled):
 		return o.SelectedErr
 	case v.Reason == reason.SelectedStoreUnreadable && diagnosis.IsUnread(o.SelectedErr):
-		return hold.Unreachable("selected_store_unreadable", v.Detail, o.SelectedErr)
+		return hold.Unreachable(reason.SelectedStoreUnreadable, v.Detail, o.SelectedErr)
 	case v.Reason == reason.SelectorUnreadable, v.Reason == reason.FenceUnreadable:
 		return hold.Refuse(hold.KindUnproved, v.Reason, "the authority is unknown: %s", v.Detail)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
@@ -95,7 +96,7 @@ func markdownSizeWarnings(g *side.Goal) []hold.Hold {
 	_, err := g.AdmitFiles()
 	if limit, is := errors.AsType[*system.LimitError](err); is {
 		return []hold.Hold{{
-			Code:   "file_too_large",
+			Code:   reason.FileTooLarge,
 			Record: limit.Name,
 			Detail: "the Goal is too large to migrate: " + limit.Sentence(),
 		}}
@@ -254,7 +255,7 @@ func warningsDespiteStateFileError(g *side.Goal, seen observe.State, err error) 
 	found := findRollbackObstacles(g, seen.Snapshot.Manifest)
 	if limit, is := errors.AsType[*system.LimitError](err); is {
 		found = append(found, hold.Hold{
-			Code:   "file_too_large",
+			Code:   reason.FileTooLarge,
 			Record: "state_file",
 			Detail: "the state file was not checked: it " + limit.Error(),
 		})
