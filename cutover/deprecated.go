@@ -12,6 +12,8 @@ import (
 )
 
 // Deprecated: Use the names of package side.
+//
+//go:fix inline
 type (
 	Access      = side.Access
 	Appender    = side.Appender
@@ -30,6 +32,8 @@ type (
 )
 
 // Deprecated: Use the names of package side.
+//
+//go:fix inline
 const (
 	AccessCreate    = side.AccessCreate
 	AccessLive      = side.AccessLive
@@ -38,6 +42,8 @@ const (
 )
 
 // Deprecated: Use the names of package hold.
+//
+//go:fix inline
 type (
 	Hold            = hold.Hold
 	Kind            = hold.Kind
@@ -47,6 +53,8 @@ type (
 )
 
 // Deprecated: Use the names of package hold.
+//
+//go:fix inline
 const (
 	HoldRehearsalMissing  = hold.RehearsalMissing
 	HoldRehearsalOutdated = hold.RehearsalOutdated
@@ -63,11 +71,15 @@ const (
 )
 
 // Deprecated: Use hold.AsRefusal.
+//
+//go:fix inline
 func AsRefusal(err error) *hold.Refusal {
 	return hold.AsRefusal(err)
 }
 
 // Deprecated: Use manifest.ParsePrincipal.
+//
+//go:fix inline
 func ParsePrincipal(text string) (string, error) {
 	return manifest.ParsePrincipal(text)
 }
@@ -78,11 +90,15 @@ func Principal() (string, error) {
 }
 
 // Deprecated: Use manifest.RolePrincipal.
+//
+//go:fix inline
 func RolePrincipal(role string) string {
 	return manifest.RolePrincipal(role)
 }
 
 // Deprecated: Use f.Goal().VerifyManifest.
+//
+//go:fix inline
 func (f *Flow) ProveRecord(ctx context.Context) (side.ManifestCheck, error) {
 	return f.Goal().VerifyManifest(ctx)
 }

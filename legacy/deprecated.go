@@ -8,12 +8,16 @@ import (
 )
 
 // Deprecated: Use the names of package head.
+//
+//go:fix inline
 type (
 	Contract    = head.Contract
 	RecordError = head.RecordError
 )
 
 // Deprecated: Use the names of package head.
+//
+//go:fix inline
 const (
 	DomainReadRecord = head.DomainReadRecord
 	ItemLegacy       = head.ItemLegacy
@@ -22,21 +26,29 @@ const (
 )
 
 // Deprecated: Use head.Check.
+//
+//go:fix inline
 func CheckHead(projection authority.Canonical) error {
 	return head.Check(projection)
 }
 
 // Deprecated: Use head.LegacyContract.
+//
+//go:fix inline
 func LegacyContract() head.Contract {
 	return head.LegacyContract()
 }
 
 // Deprecated: Use head.NativeContract.
+//
+//go:fix inline
 func NativeContract() head.Contract {
 	return head.NativeContract()
 }
 
 // Deprecated: Use head.New.
+//
+//go:fix inline
 func NewHead(goal, mode string, todos, leases authority.Canonical) authority.Canonical {
 	return head.New(goal, mode, todos, leases)
 }

@@ -9,6 +9,8 @@ import (
 )
 
 // Deprecated: Use coordination.Verb.
+//
+//go:fix inline
 type Verb = coordination.Verb
 
 // Deprecated: Write out the function type.

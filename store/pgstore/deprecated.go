@@ -10,6 +10,8 @@ import (
 )
 
 // Deprecated: Use the names of package authority.
+//
+//go:fix inline
 const (
 	ReasonFenceHeld = authority.ReasonFenceHeld
 	ReasonFenceID   = authority.ReasonFenceID

@@ -9,12 +9,16 @@ import (
 )
 
 // Deprecated: Use the names of package authority.
+//
+//go:fix inline
 const (
 	ReasonFenceHeld = authority.ReasonFenceHeld
 	ReasonFenceID   = authority.ReasonFenceID
 )
 
 // Deprecated: Use ReadWrite, which creates no database either.
+//
+//go:fix inline
 const ExistingOnly = ReadWrite
 
 // MintIdentity makes a new identity from 128 random bits.
