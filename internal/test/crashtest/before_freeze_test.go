@@ -69,6 +69,7 @@ func TestAnAbortNeedsNoCopyOfTheMarkdownFiles(t *testing.T) {
 
 func TestTheDefaultStallLimitFollowsTheDisk(t *testing.T) {
 	s := prepareSmallScenario(t, scenarioNamed("cutover"))
+	s.program = e2e.WithRealLimits
 	before := fixture.TreeHash(t, s.world.root)
 	for _, c := range []struct {
 		flush       string

@@ -87,7 +87,7 @@ type crashGoal struct {
 
 // checkedProgram returns the path of the program under test. Like this file, it is built with fault injection.
 func checkedProgram(t *testing.T) string {
-	path, err := exec.LookPath(e2e.WithRealLimits)
+	path, err := exec.LookPath("loopx-migrate")
 	clitest.Must(t, err)
 	return path
 }
