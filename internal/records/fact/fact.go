@@ -1,6 +1,6 @@
 // Package fact reads the facts of a result, an outcome or a manifest's step. They are stored as strings, whose
-// names and forms cannot change. Each fact that decides something has one accessor here, which returns zero if the
-// fact is absent. Facts that are only printed have none.
+// names and forms cannot change. Each fact that decides something has one accessor, which returns zero if the
+// fact is absent. Those for restores and adoptions are in packages transfer and reconcile.
 package fact
 
 import (
