@@ -11,6 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	heads "github.com/loopx-project/loopx-migrate/authority/head"
 )
 
 // TestProjectionIsLoopXs: the whole head, byte for byte, is the one that LoopX's own import stored, in the mode
@@ -26,7 +27,7 @@ func TestProjectionIsLoopXs(t *testing.T) {
 		if got, want := authority.DigestOf(head).String(), decode[about](t, fixtures+"legacy-2.1.1/"+name+"/about.json").States[0]; got != want {
 			t.Errorf("%s: digest %s, LoopX's %s", name, got, want)
 		}
-		if err := CheckHead(head); err != nil {
+		if err := heads.Check(head); err != nil {
 			t.Error(err)
 		}
 	}
@@ -222,7 +223,7 @@ func TestContractIsLoopXs(t *testing.T) {
 	for _, field := range elements(members(members(storedHead(t, "small", "imported.json"))["todo_read_model"])["contract_fields"]) {
 		stored = append(stored, text(field))
 	}
-	ours := LegacyContract().Fields
+	ours := heads.LegacyContract().Fields
 	if !slices.Equal(ours, stored) {
 		t.Errorf("ours %v, LoopX's %v", ours, stored)
 	}
@@ -230,7 +231,7 @@ func TestContractIsLoopXs(t *testing.T) {
 	if !slices.Equal(slices.DeleteFunc(ours, func(f string) bool { return f == "completion_receipt_id" }), older) {
 		t.Error("the older list differs by more than completion_receipt_id")
 	}
-	if native := NativeContract(); len(native.Fields) != 68 || slices.Contains(native.Fields, "index") {
+	if native := heads.NativeContract(); len(native.Fields) != 68 || slices.Contains(native.Fields, "index") {
 		t.Errorf("%v", native.Fields)
 	}
 }

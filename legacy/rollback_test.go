@@ -12,6 +12,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	heads "github.com/loopx-project/loopx-migrate/authority/head"
 )
 
 // keptOf is what a freeze of an imported Goal keeps.
@@ -103,7 +104,7 @@ func withTodos(head authority.Canonical, todos [][]byte) authority.Canonical {
 	slices.SortFunc(todos, func(a, b []byte) int {
 		return canonical.CompareKeys(text(members(a)["todo_id"]), text(members(b)["todo_id"]))
 	})
-	made := members(NewHead("", "", array(todos), []byte("[]")))
+	made := members(heads.New("", "", array(todos), []byte("[]")))
 	h["todos"], h["todo_read_model"] = made["todos"], made["todo_read_model"]
 	return object(h)
 }
@@ -186,7 +187,8 @@ func mutateOnce(head authority.Canonical, random *rand.Rand, n int) authority.Ca
 		m["successor_todo_ids"] = distinctJSONList([]string{"todo_next_" + decimal(n), "todo_abc"})
 	default:
 		id := fmt.Sprintf("todo_new_%03d", n)
-		return withTodos(head, append(todos, object(map[string][]byte{"schema_version": jsonString(ItemLegacy), "todo_id": jsonString(id),
+		return withTodos(head, append(todos, object(map[string][]byte{
+			"schema_version": jsonString(heads.ItemLegacy), "todo_id": jsonString(id),
 			"role": jsonString([]string{"user", "agent"}[n%2]), "status": jsonString("open"), "done": jsonBool(false), "text": jsonString("Made in the store"),
 			"archive_state": jsonString("active"), "source_section": jsonString(HeadingAgent), "task_class": jsonString("continuous_monitor")})))
 	}
@@ -259,6 +261,7 @@ func TestReturnRefusals(t *testing.T) {
 		return object(h)
 	}
 	todos := elements(members(head)["todos"])
+	makeNative := func(m map[string][]byte) { m["schema_version"] = jsonString(heads.ItemNative) }
 	for reason, wrong := range map[string]authority.Canonical{
 		"text_not_expressible":      on(func(m map[string][]byte) { m["text"] = jsonString("a\u2028b") }),
 		"validation_missing":        on(func(m map[string][]byte) { m["completion_validation_required"] = jsonBool(true) }),
@@ -266,7 +269,7 @@ func TestReturnRefusals(t *testing.T) {
 		"parity_mismatch":           on(func(m map[string][]byte) { m["done"], m["note"] = jsonBool(false), jsonString("open but done") }),
 		"field_unknown":             on(func(m map[string][]byte) { m["colour"] = jsonString("red") }),
 		"field_missing":             on(func(m map[string][]byte) { delete(m, "source_section") }),
-		"records_mixed":             on(func(m map[string][]byte) { m["schema_version"] = jsonString(ItemNative) }),
+		"records_mixed":             on(makeNative),
 		CodeTodoVanished:            withTodos(head, todos[1:]),
 		CodeLeaseBackwards:          lease("version", "0"),
 		"lease_without_todo":        lease("todo_id", `"todo_nobody"`),
@@ -308,12 +311,12 @@ func TestReturnOfANativeHead(t *testing.T) {
 		t.Fatal(err)
 	}
 	native := members(mutate(head, func(_ string, m map[string][]byte) {
-		m["schema_version"], m["created_by"] = jsonString(ItemNative), []byte("null")
+		m["schema_version"], m["created_by"] = jsonString(heads.ItemNative), []byte("null")
 		delete(m, "index")
 		delete(m, "source_section")
 	}))
 	model := members(native["todo_read_model"])
-	model["schema_version"] = jsonString(DomainReadRecord)
+	model["schema_version"] = jsonString(heads.DomainReadRecord)
 	native["todo_read_model"] = object(model)
 	back, err := Return(kept, object(native), nil, caseClock)
 	if err != nil || !bytes.Equal(back.State, kept.State) || back.Findings != nil {

@@ -24,7 +24,7 @@ func filesWith(sections string) Files {
 
 // newTodo returns a Todo as LoopX adds it in a store: without an index.
 func newTodo(id string, more record) record {
-	todo := record{"schema_version": ItemLegacy, "todo_id": id, "role": "agent", "status": "open", "text": "Bake",
+	todo := record{"schema_version": head.ItemLegacy, "todo_id": id, "role": "agent", "status": "open", "text": "Bake",
 		"archive_state": "active", "source_section": HeadingAgent, "task_class": "advancement_task"}
 	maps.Copy(todo, more)
 	todo["done"] = todo["status"] == "done" || todo["status"] == "deferred"

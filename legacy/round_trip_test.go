@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	heads "github.com/loopx-project/loopx-migrate/authority/head"
 )
 
 // stateFiles are all state files of the fixtures and cases.
@@ -92,7 +93,7 @@ func FuzzRoundTrip(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if err := CheckHead(head); err != nil {
+		if err := heads.Check(head); err != nil {
 			t.Fatalf("our own head: %v", err)
 		}
 		back, err := Return(kept, head, nil, clock)
@@ -126,8 +127,10 @@ func fuzzReturn(t *testing.T, kept Files, head authority.Canonical, clock time.T
 			delete(m, "title")
 		}
 	})
-	changed = withTodos(changed, append(elements(members(changed)["todos"]), object(map[string][]byte{"schema_version": jsonString(ItemLegacy),
-		"todo_id": jsonString("todo_fresh"), "role": jsonString("user"), "status": jsonString("open"), "done": jsonBool(false), "text": jsonString("fresh"),
+	changed = withTodos(changed, append(elements(members(changed)["todos"]), object(map[string][]byte{
+		"schema_version": jsonString(heads.ItemLegacy),
+		"todo_id":        jsonString("todo_fresh"), "role": jsonString("user"), "status": jsonString("open"),
+		"done": jsonBool(false), "text": jsonString("fresh"),
 		"archive_state": jsonString("active"), "source_section": jsonString(HeadingUser)})))
 	back, err := Return(kept, changed, nil, clock)
 	if err != nil {
