@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
 	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/internal/verify/rehearsalsetup"
@@ -170,7 +171,7 @@ func newFlowOfCopy(source *cutover.Flow, home goals.Home, server *rehearsal.Serv
 		o.Tenant = server.Tenant
 	}
 	flow := At(home, o).Flow
-	flow.Stores = source.Stores
+	flow.Stores = rehearsalsetup.ConfineStores(plain.WithoutFallback(source.Stores), flow.Server)
 	flow.Clock = source.Clock
 	flow.LoopX = source.LoopX.ByTable() // the rehearsal has its own checks
 	return flow
