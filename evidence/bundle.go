@@ -97,7 +97,7 @@ func Verify(dir string) (Checked, error) {
 	}
 	text, index, err := loadIndex(dir)
 	if invalid, is := errors.AsType[*BundleError](err); is && !hasFilesOfBundle(dir) {
-		err = noBundleError{invalid}
+		invalid.isNoBundle = true
 	}
 	if err != nil {
 		return Checked{}, err
@@ -110,7 +110,7 @@ func Verify(dir string) (Checked, error) {
 	var files []File
 	for _, entry := range index.Entries {
 		if !there[entry.Name] || strings.HasSuffix(entry.Name, "/") {
-			return checked, &BundleError{entry.Name, "it is missing"}
+			return checked, &BundleError{File: entry.Name, Detail: "it is missing"}
 		}
 		for name := entry.Name; name != "./"; name = path.Dir(strings.TrimSuffix(name, "/")) + "/" {
 			delete(there, name) // also removes the file's parent folders
@@ -120,13 +120,14 @@ func Verify(dir string) (Checked, error) {
 			return checked, err
 		}
 		if int64(len(content)) != entry.Size || authority.DigestOf(content) != entry.SHA256 {
-			return checked, &BundleError{entry.Name, "its bytes are not those of the index"}
+			return checked, &BundleError{File: entry.Name, Detail: "its bytes are not those of the index"}
 		}
 		files = append(files, File{entry.Name, content})
 		checked.Bytes += entry.Size
 	}
 	if len(there) > 0 { // name a file rather than the folder that contains it
-		return checked, &BundleError{slices.Max(slices.Collect(maps.Keys(there))), "the index does not list it"}
+		extra := slices.Max(slices.Collect(maps.Keys(there)))
+		return checked, &BundleError{File: extra, Detail: "the index does not list it"}
 	}
 	for _, f := range append(files, File{indexName, text}) {
 		if err := (Private{}).Scan(f.Name, f.Content); err != nil {
@@ -135,12 +136,6 @@ func Verify(dir string) (Checked, error) {
 	}
 	return checked, checked.verifyContents(files)
 }
-
-// noBundleError is the error for a path that has neither a valid index nor any other part of a bundle.
-type noBundleError struct{ *BundleError }
-
-// Unwrap returns the fault of the index, and fs.ErrNotExist.
-func (e noBundleError) Unwrap() []error { return []error{e.BundleError, fs.ErrNotExist} }
 
 // hasFilesOfBundle ignores the manifest and the page, whose names are common elsewhere.
 func hasFilesOfBundle(dir string) bool {
@@ -154,9 +149,9 @@ func loadIndex(dir string) (text []byte, index Index, err error) {
 	text, err = system.ReadFile(filepath.Join(dir, indexName))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		err = &BundleError{indexName, "it is missing"}
+		err = &BundleError{File: indexName, Detail: "it is missing"}
 	case errors.Is(err, syscall.ENOTDIR):
-		err = &BundleError{indexName, "it is missing: a file was named where a bundle is a folder"}
+		err = &BundleError{File: indexName, Detail: "it is missing: a file was named where a bundle is a folder"}
 	}
 	if err == nil {
 		index, err = parseIndex(text)
@@ -181,7 +176,7 @@ func listFiles(dir string) (map[string]bool, error) {
 		case entry.IsDir():
 			found[name+"/"] = true
 		case !entry.Type().IsRegular():
-			return &BundleError{name, "it is no plain file"}
+			return &BundleError{File: name, Detail: "it is no plain file"}
 		case name != indexName:
 			found[name] = true
 		}

@@ -3,11 +3,16 @@ package evidence
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -194,4 +199,15 @@ func TestWriteLeavesAFullFolderAlone(t *testing.T) {
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 1 {
 		t.Errorf("%d entries, %v", len(entries), err)
 	}
+}
+
+func TestPathWithoutABundleGivesAPlainBundleError(t *testing.T) {
+	dir := t.TempDir()
+	_, err := Verify(dir)
+	assert.Equal(t, "*evidence.BundleError", fmt.Sprintf("%T", err))
+	assert.ErrorIs(t, err, fs.ErrNotExist)
+
+	require.NoError(t, os.WriteFile(filepath.Join(dir, fileRehearsal), nil, 0o600))
+	_, err = Verify(dir)
+	assert.NotErrorIs(t, err, fs.ErrNotExist, "a bundle that has lost its index counts as none")
 }

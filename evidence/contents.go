@@ -181,17 +181,17 @@ func (c *Checked) verifyContents(files []File) error {
 		byName[f.Name] = f.Content
 	}
 	if byName[fileManifest] == nil && byName[fileRehearsal] == nil {
-		return &BundleError{fileManifest, "there is neither a manifest nor a rehearsal"}
+		return &BundleError{File: fileManifest, Detail: "there is neither a manifest nor a rehearsal"}
 	}
 	for _, f := range files {
 		switch {
 		case f.Name == fileRehearsal:
 			r, err := DecodeRehearsal(f.Content)
 			if err != nil {
-				return &BundleError{f.Name, err.Error()}
+				return &BundleError{File: f.Name, Detail: err.Error()}
 			}
 			if r.GoalID != c.Index.GoalID {
-				return &BundleError{f.Name, "it is of another goal"}
+				return &BundleError{File: f.Name, Detail: "it is of another goal"}
 			}
 			c.Rehearsal = r.Result
 		case f.Name == fileHealth:
@@ -229,7 +229,7 @@ func decodeDocument(f File, schema string, document any) error {
 	}
 	err := errors.Join(json.Unmarshal(f.Content, &header), canonical.DecodeStrict(f.Content, document))
 	if err != nil || header.SchemaVersion != schema {
-		return &BundleError{f.Name, "it is not what this program writes"}
+		return &BundleError{File: f.Name, Detail: "it is not what this program writes"}
 	}
 	return nil
 }
@@ -242,13 +242,13 @@ func (c *Checked) verifyManifest(f File, files map[string][]byte) error {
 	}
 	var m manifest.Manifest
 	if err := canonical.DecodeStrict(f.Content, &m); err != nil || !slices.Contains(schemas, m.SchemaVersion) {
-		return &BundleError{f.Name, "it is not a manifest of this version"}
+		return &BundleError{File: f.Name, Detail: "it is not a manifest of this version"}
 	}
 	if m.GoalID != c.Index.GoalID {
-		return &BundleError{f.Name, "it is of another goal"}
+		return &BundleError{File: f.Name, Detail: "it is of another goal"}
 	}
 	if err := m.VerifySteps(); err != nil {
-		return &BundleError{f.Name, err.Error()}
+		return &BundleError{File: f.Name, Detail: err.Error()}
 	}
 	c.Steps += len(m.Steps)
 	if f.Name != fileManifest {
@@ -260,7 +260,7 @@ func (c *Checked) verifyManifest(f File, files map[string][]byte) error {
 			return err
 		}
 		if !bytes.Equal(files[name], append(want, '\n')) {
-			return &BundleError{name, "it is not what " + fileManifest + " says"}
+			return &BundleError{File: name, Detail: "it is not what " + fileManifest + " says"}
 		}
 	}
 	return nil

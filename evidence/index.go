@@ -3,6 +3,7 @@ package evidence
 import (
 	"bytes"
 	"fmt"
+	"io/fs"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -39,7 +40,12 @@ type Entry struct {
 type BundleError struct {
 	File   string
 	Detail string
+
+	isNoBundle bool // the path has neither a valid index nor any other part of a bundle
 }
+
+// Is matches fs.ErrNotExist if the path is no bundle at all.
+func (e *BundleError) Is(target error) bool { return e.isNoBundle && target == fs.ErrNotExist }
 
 // Error names the file.
 func (e *BundleError) Error() string {
@@ -70,7 +76,7 @@ func (x Index) encode() ([]byte, error) {
 
 // parseIndex parses an index and verifies its encoding, its chain of entries and its seal.
 func parseIndex(text []byte) (Index, error) {
-	refuse := func(detail string) (Index, error) { return Index{}, &BundleError{indexName, detail} }
+	refuse := func(detail string) (Index, error) { return Index{}, &BundleError{File: indexName, Detail: detail} }
 	if err := manifest.CheckFormat(indexName, text, BundleSchema); err != nil {
 		return Index{}, err
 	}

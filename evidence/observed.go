@@ -31,7 +31,7 @@ type Trip struct {
 func validateObservedFile(f File) error {
 	var o Observed
 	if err := canonical.DecodeStrict(f.Content, &o); err != nil || o.At.IsZero() {
-		return &BundleError{f.Name, "it is not what this program writes"}
+		return &BundleError{File: f.Name, Detail: "it is not what this program writes"}
 	}
 	return nil
 }
