@@ -16,12 +16,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/build"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
 	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/internal/verify/rehearsalsetup"
+	"github.com/loopx-project/loopx-migrate/internal/verify/resultfile"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -69,8 +71,15 @@ type RehearsalResult struct {
 // Goal itself is only read. The error is nil only if the rehearsal passed. For one that ran and did not pass, its
 // reason is rehearsal_failed or rehearsal_incomplete, and the report is still returned and written.
 func (g *Goal) Rehearse(ctx context.Context, o RehearsalOptions) (RehearsalResult, error) {
+	ctx = reason.WithOptionNames(ctx, reason.APINames)
 	result, err := g.rehearse(ctx, o)
-	return result, rehearsalsetup.NameOptions(err)
+	if reason.Options(ctx) == reason.FlagNames { // the command line builds its next step from the error's own type
+		return result, err
+	}
+	if refusal, is := errors.AsType[*Error](err); is {
+		return result, refusal
+	}
+	return result, err
 }
 
 func (g *Goal) rehearse(ctx context.Context, o RehearsalOptions) (RehearsalResult, error) {
@@ -93,19 +102,23 @@ func (g *Goal) rehearse(ctx context.Context, o RehearsalOptions) (RehearsalResul
 		err = &Error{Kind: hold.KindInterrupted, Reason: "interrupted", Err: err,
 			Sentence: "the rehearsal was stopped and gives no result; the source was only read, and the copies are gone unless they were to be kept"}
 	}
+	names := reason.Options(ctx)
+	if _, isRefusal := errors.AsType[*Error](err); !isRefusal && errors.Is(err, context.DeadlineExceeded) {
+		err = hold.Unreachable("timeout", "the time limit set with "+names.Timeout+" was reached", err)
+	}
 	if err != nil {
 		return RehearsalResult{Copies: result.Copies}, asAPIError(err)
 	}
 	if o.Output != "" {
-		if err := rehearsal.Save(result.Report, o.Output); err != nil {
+		if err := resultfile.Save(result.Report, o.Output, names.Output); err != nil {
 			return result, asAPIError(err)
 		}
 	}
-	return result, checkRehearsalPassed(result.Report)
+	return result, checkRehearsalPassed(result.Report, names)
 }
 
 func runRehearsal(ctx context.Context, source *cutover.Flow, o RehearsalOptions) (result RehearsalResult, err error) {
-	if err := checkRehearsalCanStart(source, o); err != nil {
+	if err := checkRehearsalCanStart(ctx, source, o); err != nil {
 		return result, err
 	}
 	config, err := newRehearsalConfig(ctx, source, o)
@@ -127,8 +140,9 @@ func runRehearsal(ctx context.Context, source *cutover.Flow, o RehearsalOptions)
 	return result, errors.Join(err, stop())
 }
 
-func checkRehearsalCanStart(source *cutover.Flow, o RehearsalOptions) error {
-	return cmp.Or(checkServer(o.Server), hiddenstore.Check(source.Goal()), rehearsal.CheckResultPath(o.Output))
+func checkRehearsalCanStart(ctx context.Context, source *cutover.Flow, o RehearsalOptions) error {
+	return cmp.Or(checkServer(o.Server), hiddenstore.Check(source.Goal()),
+		resultfile.CheckPath(o.Output, reason.Options(ctx).Output))
 }
 
 // newRehearsalConfig returns a Config that lacks only Server and Flow. It starts and writes nothing.
@@ -178,13 +192,13 @@ func newFlowOfCopy(source *cutover.Flow, home goals.Home, server *rehearsal.Serv
 }
 
 // checkRehearsalPassed returns the refusal for a rehearsal that failed or is incomplete.
-func checkRehearsalPassed(report *evidence.Rehearsal) error {
+func checkRehearsalPassed(report *evidence.Rehearsal, names reason.OptionNames) error {
 	if report.Result == evidence.Passed {
 		return nil
 	}
 	if report.Result != evidence.Incomplete {
 		return hold.Refuse(hold.KindDiffers, "rehearsal_failed", "%s", failures.Summary(report)).
-			WithRemedy(failures.Remedy(report))
+			WithRemedy(failures.ChooseRemedy(report, names))
 	}
 	cause := failures.WhyIncomplete(report)
 	refusal := hold.Refuse(hold.KindRefused, "rehearsal_incomplete", "nothing differs, but %s", cause)

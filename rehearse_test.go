@@ -161,6 +161,7 @@ func TestRehearsalErrorsNameTheOptionsOfTheAPI(t *testing.T) {
 
 		var refusal *migrate.Error
 		require.ErrorAs(t, err, &refusal)
+		assert.Same(t, refusal, err, "a type assertion would fail")
 		assert.Contains(t, err.Error(), want)
 		assert.NotContains(t, refusal.Sentence+refusal.Remedy, "--")
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -74,6 +75,7 @@ func (r *run) createArms(ctx context.Context) error {
 		r.noteUnchecked("lease of "+todo,
 			"it is active in the source, and moved as it is with the copies; the migration itself waits for its end")
 	}
+	option := reason.Options(ctx).Arms
 	added := r.chooseAddedArm(ctx)
 	kinds := []authority.Kind{r.kind}
 	order := []authority.Kind{
@@ -96,7 +98,8 @@ func (r *run) createArms(ctx context.Context) error {
 		case kind == authority.KindLegacy:
 			return hold.Refuse(hold.KindUsage, "arm_not_possible",
 				"only a Goal in Markdown files has a legacy arm, and this one is in %s", r.kind.Called()).
-				WithRemedy("remove legacy from --arms, or rehearse the Goal in Markdown that `demo --keep` leaves")
+				WithRemedy("remove legacy from " + option +
+					", or rehearse the Goal in Markdown that `demo --keep` leaves")
 		case kind == authority.KindPostgreSQL && r.Server == nil:
 			return hold.Refuse(hold.KindUsage, "server_required",
 				"a postgresql arm needs a server for copies")
@@ -118,8 +121,8 @@ func (r *run) createArms(ctx context.Context) error {
 	}
 	if len(r.migratedArms()) == 0 {
 		return hold.Refuse(hold.KindUsage, "arm_required",
-			"no arm would be migrated: --arms names no store that the Goal can move to from %s", r.kind.Called()).
-			WithRemedy("add another of file, sqlite and postgresql to --arms")
+			"no arm would be migrated: %s names no store that the Goal can move to from %s", option, r.kind.Called()).
+			WithRemedy("add another of file, sqlite and postgresql to " + option)
 	}
 	return nil
 }

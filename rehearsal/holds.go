@@ -1,6 +1,7 @@
 package rehearsal
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -43,14 +44,14 @@ func checkMarkdownHasHead(goal *legacy.Goal) error {
 
 // reportHolds adds the holds that ended an arm to the report. Their paths become those of the source, where the
 // owner has to act.
-func (r *run) reportHolds(a *arm, holds []hold.Hold) {
+func (r *run) reportHolds(ctx context.Context, a *arm, holds []hold.Hold) {
 	for _, h := range holds {
 		if !a.isEndedBy(h) {
 			continue
 		}
 		h.Local = strings.ReplaceAll(h.Local, a.goalCopy.place.Root(), r.Place.Root())
 		if h.Code == loopx.TooOld {
-			h.Remedy = "upgrade LoopX, or name the one that agents use with `--loopx`"
+			h.Remedy = reason.Options(ctx).UpgradeLoopX()
 		}
 		h.Acceptable = false // rehearse takes no --accept
 		if !slices.Contains(r.report.Holds, h) {

@@ -41,7 +41,7 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 	r.installed = r.LoopX.installation(r.Registration.Project).Knowing(known)
 	r.installed = r.installed.ForGoal(r.Registration.StateFile, r.historySize)
 	if r.program, err = r.installed.Find(ctx); err != nil {
-		return wrapLoopXError(err)
+		return explainLoopXError(ctx, err)
 	}
 	if r.program.Release == "" {
 		return notUsableError(r.program.Missing, nil)
@@ -69,7 +69,7 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 		return nil // the store check of the control arm reports this
 	}
 	if err != nil {
-		return wrapLoopXError(err)
+		return explainLoopXError(ctx, err)
 	}
 	why := "LoopX " + r.report.Environment.LoopX + " cannot read the Goal: todo list answered " + t.Refusal(list)
 	return notUsableError(why, nil)
@@ -163,7 +163,7 @@ func (r *run) checkListAfterRollback(ctx context.Context, a *arm) error {
 func (t *trial) checkTodoList(ctx context.Context, name string) error {
 	list, err := t.List(ctx)
 	if err != nil {
-		return wrapLoopXError(err)
+		return explainLoopXError(ctx, err)
 	}
 	return t.compareTodoList(ctx, name, list)
 }

@@ -35,7 +35,7 @@ func (r *run) checkLoopXStoreCode(ctx context.Context) error {
 	arms := slices.DeleteFunc(r.healthyArms(), func(a *arm) bool { return a.role == copyOnly })
 	err := r.runInParallel("loopx_store", arms, func(r *run, a *arm) error {
 		return r.runPhase(ctx, a, "loopx_store", func() error {
-			return wrapLoopXError(r.checkLoopXStoreCodeOnArm(ctx, a))
+			return explainLoopXError(ctx, r.checkLoopXStoreCodeOnArm(ctx, a))
 		})
 	})
 	r.compareRetries()

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -29,7 +30,8 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 	if r.Server == nil {
 		return hold.Refuse(hold.KindRefused, "source_not_copied",
 			"a Goal in PostgreSQL needs a disposable server for its copies").
-			WithRemedy("install PostgreSQL's server programs, or give --server a disposable database")
+			WithRemedy("install PostgreSQL's server programs, or give " + reason.Options(ctx).Server +
+				" a disposable database")
 	}
 	source := side.Goal{Place: r.Place, Folder: manifest.Open(r.Place), Stores: r.Stores, Server: r.SourceServer}
 	selected := manifest.Binding{

@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
@@ -47,7 +48,10 @@ func notUsableError(why string, err error) *hold.Refusal {
 	}
 }
 
-func wrapLoopXError(err error) error {
+func wrapLoopXError(err error) error { return explainLoopXError(context.Background(), err) }
+
+// explainLoopXError returns the refusal for a LoopX that gave no answer, and any other error unchanged.
+func explainLoopXError(ctx context.Context, err error) error {
 	run, is := errors.AsType[*loopx.RunError](err)
 	if !is {
 		return err
@@ -55,7 +59,8 @@ func wrapLoopXError(err error) error {
 	refusal := notUsableError(explainRunError(run), run.Err)
 	switch {
 	case run.TimedOut:
-		return refusal.WithRemedy("allow more time with `--loopx-timeout`, or wait until the machine is less busy")
+		option := reason.Options(ctx).LoopXTimeout
+		return refusal.WithRemedy("allow more time with `" + option + "`, or wait until the machine is less busy")
 	case run.GaveUp:
 		return refusal.WithRemedy("wait until the machine is less busy")
 	}

@@ -43,7 +43,7 @@ func listTodos(t *testing.T, program Program) error {
 	require.NoError(t, err)
 	session, err := program.installation(t.TempDir()).Isolated(t.Context())
 	if err != nil {
-		return wrapLoopXError(err)
+		return explainLoopXError(t.Context(), err)
 	}
 	driver := check.Driver{
 		Session: session,
@@ -51,7 +51,7 @@ func listTodos(t *testing.T, program Program) error {
 		Dir:     place.Root(),
 	}
 	_, err = driver.List(t.Context())
-	return errors.Join(wrapLoopXError(err), session.Close())
+	return errors.Join(explainLoopXError(t.Context(), err), session.Close())
 }
 
 func requireNotUsable(t *testing.T, err error, cause string) {

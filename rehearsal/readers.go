@@ -71,7 +71,7 @@ func (r *run) compareReadCommands(ctx context.Context) error {
 			"each takes a command; the arms' records were compared in full")
 	}
 	if err := r.compareReaderAnswers(ctx, p, questions); err != nil {
-		return wrapLoopXError(err)
+		return explainLoopXError(ctx, err)
 	}
 	r.recordPhase("source", "readers", start)
 	return nil

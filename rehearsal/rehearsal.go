@@ -235,7 +235,7 @@ func (r *run) reportPhase(ctx context.Context, a *arm, p evidence.Phase) error {
 	for _, h := range refusal.Holds {
 		why += "; " + h.Code + " " + h.Record
 	}
-	r.reportHolds(a, refusal.Holds)
+	r.reportHolds(ctx, a, refusal.Holds)
 	r.report.Phases = append(r.report.Phases, p)
 	r.noteUnchecked(failures.After(a.name, p.Name), why)
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
 
 // Servers identifies PostgreSQL servers, and starts private ones.
@@ -27,10 +28,11 @@ func (s Servers) Forbid(ctx context.Context, guard *Guard, servers []string) err
 		at, err := s.Locate(ctx, server)
 		if err != nil {
 			return &hold.Refusal{
-				Kind:     hold.KindUnreachable,
-				Reason:   "production_unreachable",
-				Err:      err,
-				Sentence: "the production server's identity cannot be read, so --server cannot be verified to be a different server",
+				Kind:   hold.KindUnreachable,
+				Reason: "production_unreachable",
+				Err:    err,
+				Sentence: "the production server's identity cannot be read, so " + reason.Options(ctx).Server +
+					" cannot be verified to be a different server",
 			}
 		}
 		guard.Servers = append(guard.Servers, at)

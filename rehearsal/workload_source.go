@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -30,8 +31,8 @@ func FromHistory(n int, now func() time.Time) Source {
 	return func(ctx context.Context, source authority.Reader) (Workload, error) {
 		if source.Kind() == authority.KindLegacy {
 			return Workload{}, hold.Refuse(hold.KindUsage, "workload_not_recorded",
-				"Markdown files have no history for --workload recorded to replay").
-				WithRemedy("omit --workload to use the built-in one")
+				"Markdown files have no history for %s to replay", reason.Options(ctx).RecordedWorkload).
+				WithRemedy("omit " + reason.Options(ctx).Workload + " to use the built-in one")
 		}
 		return Recorded(ctx, source, n, now())
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/internal/verify/rehearsalsetup"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
@@ -69,8 +70,7 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 	goal.Flow.LoopX = g.installation
 	goal.OnProgress = e.progressCallback()
 	gcHeadroom.Store(96 << 20) // each operation leaves several whole states as garbage
-	result, err := goal.Rehearse(ctx, options)
-	err = rehearsalsetup.NameFlags(err)
+	result, err := goal.Rehearse(reason.WithOptionNames(ctx, reason.FlagNames), options)
 	if failed, is := errors.AsType[rehearsalsetup.ServerError](err); is {
 		failed.Remedy = cmp.Or(remedyForRehearsalServer(options.Server, failed.Cause), failed.Remedy)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/verify/rehearsalsetup"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
@@ -92,7 +93,7 @@ func parseArms(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.
 			arms, nokv = append(arms, at.Kind), &rehearsal.Workbench{Name: at.Workbench, Config: nokvConfig}
 			continue
 		}
-		kind, err := rehearsalsetup.ParseArm(strings.TrimSpace(name))
+		kind, err := rehearsalsetup.ParseArm(strings.TrimSpace(name), reason.FlagNames)
 		if err != nil {
 			return nil, nil, err
 		}

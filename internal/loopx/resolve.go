@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -212,7 +213,8 @@ func (s *Session) chooseCommand(ctx context.Context, p Program) error {
 			return nil
 		}
 		if p.python == nil {
-			return &RunError{Why: "it starts LoopX " + string(p.Release) + " only in the project, and does not show from where; name that installation with --loopx", Err: err}
+			why := "it starts LoopX " + string(p.Release) + " only in the project, and does not show from where"
+			return &RunError{Why: why + "; name that installation with " + reason.Options(ctx).LoopX, Err: err}
 		}
 	}
 	s.command = p.python.Command

@@ -11,12 +11,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 )
-
-const upgradeLoopX = "upgrade LoopX, or name the one that agents use with `--loopx`"
 
 // UnusableArmError says that the installed LoopX could not open the store of an arm.
 type UnusableArmError struct {
@@ -28,7 +27,7 @@ type UnusableArmError struct {
 func (e UnusableArmError) Unwrap() error { return e.Refusal }
 
 // ParseArm returns the kind of store that an arm's name means.
-func ParseArm(name string) (authority.Kind, error) {
+func ParseArm(name string, names reason.OptionNames) (authority.Kind, error) {
 	if kind, known := storename.Parse(name); known {
 		return kind, nil
 	}
@@ -36,7 +35,7 @@ func ParseArm(name string) (authority.Kind, error) {
 		return authority.KindLegacy, nil
 	}
 	return "", hold.Refuse(hold.KindUsage, "flag_value",
-		"there is no arm %q; --arms takes legacy, file, sqlite, postgresql and nokv:WORKBENCH", name)
+		"there is no arm %q; %s takes legacy, file, sqlite, postgresql and nokv:WORKBENCH", name, names.Arms)
 }
 
 // ChooseArms returns the arms for a source: the named ones, or else a journal and SQLite. A source in PostgreSQL is
@@ -44,7 +43,7 @@ func ParseArm(name string) (authority.Kind, error) {
 func ChooseArms(ctx context.Context, source *cutover.Flow, named []authority.Kind) (arms []authority.Kind, err error) {
 	for _, kind := range named {
 		if kind != authority.KindNoKV {
-			if kind, err = ParseArm(string(kind)); err != nil {
+			if kind, err = ParseArm(string(kind), reason.Options(ctx)); err != nil {
 				return nil, err
 			}
 		}
@@ -66,7 +65,7 @@ func ChooseArms(ctx context.Context, source *cutover.Flow, named []authority.Kin
 	if len(named) == 0 && slices.ContainsFunc(arms, fit.isTarget) {
 		arms = slices.DeleteFunc(arms, fit.isUnusable)
 	}
-	return arms, fit.checkArms(arms)
+	return arms, fit.checkArms(arms, reason.Options(ctx))
 }
 
 // releaseFit judges to which stores a source can move with a LoopX release.
@@ -84,7 +83,7 @@ func (f releaseFit) isTarget(kind authority.Kind) bool {
 }
 
 // checkArms refuses the first arm to which no move is possible.
-func (f releaseFit) checkArms(arms []authority.Kind) error {
+func (f releaseFit) checkArms(arms []authority.Kind, names reason.OptionNames) error {
 	first := slices.IndexFunc(arms, f.isUnusable)
 	if first < 0 {
 		return nil
@@ -95,13 +94,13 @@ func (f releaseFit) checkArms(arms []authority.Kind) error {
 	}
 	remedy := "leave that arm out"
 	if len(instead) == 0 {
-		remedy = upgradeLoopX
+		remedy = names.UpgradeLoopX()
 	}
 	problem := findNewStoreProblem(f.release, arms[first])
 	refusal := hold.Refuse(hold.KindRefused, "rehearsal_incomplete", "the arm %s cannot pass", arms[first]).
 		WithRemedy(remedy)
 	refusal.Holds = []hold.Hold{
-		{Code: problem.Code, Record: string(f.release), Detail: problem.Detail, Remedy: upgradeLoopX},
+		{Code: problem.Code, Record: string(f.release), Detail: problem.Detail, Remedy: names.UpgradeLoopX()},
 	}
 	return UnusableArmError{refusal, instead}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/privateserver"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -69,10 +70,12 @@ func (e ServerError) Unwrap() error { return e.Refusal }
 // caller calls stop, also after an error.
 func SetServer(ctx context.Context, config *rehearsal.Config, given string) (stop func() error, err error) {
 	stop = func() error { return nil }
+	names := reason.Options(ctx)
 	isWanted := slices.Contains(config.Arms, authority.KindPostgreSQL)
 	switch {
 	case !isWanted && given != "":
-		return stop, hold.Refuse(hold.KindUsage, "flag_without_effect", "--server goes with --arms postgresql only")
+		return stop, hold.Refuse(hold.KindUsage, "flag_without_effect",
+			"%s goes with %s postgresql only", names.Server, names.Arms)
 	case !isWanted:
 		return stop, nil
 	}
@@ -83,15 +86,15 @@ func SetServer(ctx context.Context, config *rehearsal.Config, given string) (sto
 	if err == nil {
 		_, err = pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: given})
 	}
-	return stop, blameGivenServer(err)
+	return stop, blameGivenServer(err, names)
 }
 
-func blameGivenServer(err error) error {
+func blameGivenServer(err error, names reason.OptionNames) error {
 	cause := diagnosis.Of(err)
 	if cause.Condition == "" {
 		return err
 	}
 	refusal := *hold.AsRefusal(err)
-	refusal.Sentence = "--server cannot be used: " + cause.What
+	refusal.Sentence = names.Server + " cannot be used: " + cause.What
 	return ServerError{&refusal, cause}
 }

@@ -1,0 +1,19 @@
+package failures
+
+import (
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+)
+
+// ChooseRemedy returns what to do about a failed rehearsal.
+func ChooseRemedy(r *evidence.Rehearsal, names reason.OptionNames) string {
+	if all := rankFindings(r.Verdicts); len(all) > 0 {
+		return all[0].blame().remedy + "; `" + names.Keep + "` leaves the copies for inspection"
+	}
+	if slices.ContainsFunc(r.Phases, OfSource) {
+		return "find out what else writes to the Goal's files, and stop it before you rehearse again"
+	}
+	return reportIt
+}
