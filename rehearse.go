@@ -52,6 +52,8 @@ type RehearsalOptions struct {
 	// With Keep, they are not removed afterwards.
 	WorkDir string
 	Keep    bool
+	// Strict sends LoopX all the requests that it must refuse, instead of the most important ones.
+	Strict bool
 	// NoKV is the workbench for an arm of authority.KindNoKV, which requires it.
 	NoKV *rehearsal.Workbench
 	// Probes, if set, returns the test writers for the fence of a copy, whose engine it is given. The default is a
@@ -162,6 +164,7 @@ func newRehearsalConfig(ctx context.Context, source *cutover.Flow, o RehearsalOp
 		Workload:     o.Workload,
 		MaxStall:     max(0, cmp.Or(o.MaxStall, time.Minute)),
 		Parent:       o.WorkDir,
+		Strict:       o.Strict,
 		Keep:         o.Keep,
 		Output:       o.Output,
 	}

@@ -140,8 +140,8 @@ func DecodeRehearsal(text []byte) (*Rehearsal, error) {
 	if err := canonical.DecodeStrict(text, &r); err != nil {
 		return nil, fmt.Errorf("rehearsal result: %w", err)
 	}
-	if r.SchemaVersion != RehearsalSchema && r.SchemaVersion != RehearsalSchemaV2 {
-		return nil, fmt.Errorf("rehearsal result: its schema %q is not %s", r.SchemaVersion, RehearsalSchemaV2)
+	if !slices.Contains([]string{RehearsalSchema, RehearsalSchemaV2, RehearsalSchemaV3}, r.SchemaVersion) {
+		return nil, fmt.Errorf("rehearsal result: its schema %q is not %s", r.SchemaVersion, RehearsalSchemaV3)
 	}
 	again, err := r.Encode()
 	if err != nil {

@@ -14,8 +14,10 @@ import (
 const (
 	// RehearsalSchema is what releases up to 0.9.0 wrote. It can pass without a commit, a receipt or a scan.
 	RehearsalSchema = "loopx_migrate_rehearsal_v1"
-	// RehearsalSchemaV2 is what this release writes.
+	// RehearsalSchemaV2 is what releases up to 0.13.0 wrote. It says only in words what was not checked.
 	RehearsalSchemaV2 = "loopx_migrate_rehearsal_v2"
+	// RehearsalSchemaV3 is what this release writes.
+	RehearsalSchemaV3 = "loopx_migrate_rehearsal_v3"
 )
 
 // Result is the overall result of a rehearsal.
@@ -36,7 +38,7 @@ const (
 // Rehearsal is the result of one rehearsal: ids, counts, times and digests. It is
 // stored and shared as JSON; times are UTC, durations whole milliseconds.
 type Rehearsal struct {
-	SchemaVersion string    `json:"schema_version"` // RehearsalSchemaV2 or RehearsalSchema
+	SchemaVersion string    `json:"schema_version"` // RehearsalSchemaV3, or an earlier one
 	RehearsalID   string    `json:"rehearsal_id"`
 	GoalID        string    `json:"goal_id"`
 	StartedAt     time.Time `json:"started_at"`
@@ -218,9 +220,20 @@ type CheckVerdict struct {
 	// Accepted counts the differences that an entry of the operator's file covers.
 	Accepted uint64   `json:"accepted,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
+	// Commands are the commands of LoopX that ran, and whose effects were judged. Version 2 has them in Notes.
+	Commands []string `json:"commands,omitempty"`
+	// Requests is set if the check sent LoopX requests that must not commit.
+	Requests *ProbedRequests `json:"requests,omitempty"`
 	// Diff is a short unified diff of the first commit that differs. It may contain Todo text, and is for the
 	// terminal only.
 	Diff string `json:"-"`
+}
+
+// ProbedRequests counts the wrong and the repeated requests that the installed LoopX got.
+type ProbedRequests struct {
+	Refused  uint64 `json:"refused"`  // wrong requests that it refused
+	Repeated uint64 `json:"repeated"` // repeated or idle requests that changed nothing
+	Omitted  uint64 `json:"omitted"`  // requests that only a strict rehearsal sends
 }
 
 // Planted is a difference that was made on purpose, on a copy.
@@ -280,7 +293,26 @@ type AcceptedUse struct {
 type NotChecked struct {
 	What string `json:"what"`
 	Why  string `json:"why"`
+
+	// The remaining fields are new in version 3.
+	Kind    UncheckedKind `json:"kind,omitempty"`
+	Arm     string        `json:"arm,omitempty"`
+	Command string        `json:"command,omitempty"` // set for UncheckedCommand
+	// Required says that a strict rehearsal must check it.
+	Required bool `json:"required,omitempty"`
 }
+
+// UncheckedKind says which part of LoopX was not checked. It is empty for any other entry.
+type UncheckedKind string
+
+// The parts of LoopX that a strict rehearsal can require.
+const (
+	UncheckedLoopX     UncheckedKind = "loopx"      // all of it
+	UncheckedStoreCode UncheckedKind = "store_code" // a store's class, or the selector
+	UncheckedSchema    UncheckedKind = "schema"     // the installation of its PostgreSQL schema
+	UncheckedWork      UncheckedKind = "work"       // all commands on one arm
+	UncheckedCommand   UncheckedKind = "command"    // one command on one arm
+)
 
 // Environment describes the program and machine, as far as they affect timings and formats.
 type Environment struct {

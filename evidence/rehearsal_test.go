@@ -111,7 +111,7 @@ func TestRehearsalIsReadBackStrictly(t *testing.T) {
 	}
 	for name, bad := range map[string]string{
 		"an unknown field": strings.Replace(string(text), `{"arms"`, `{"aaaa":1,"arms"`, 1),
-		"another schema":   strings.Replace(string(text), "rehearsal_v2", "rehearsal_v3", 1),
+		"another schema":   strings.Replace(string(text), "rehearsal_v2", "rehearsal_v4", 1),
 		"another spelling": strings.Replace(string(text), `{"arms"`, `{ "arms"`, 1),
 		"a finer result":   strings.Replace(string(text), `"found":true`, `"found":false`, 1),
 		"text behind it":   string(text) + "{}",

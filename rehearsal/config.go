@@ -64,6 +64,8 @@ type Config struct {
 	Watch  func(side.Progress)
 	// LoopX is run on copies of the arms; nil skips those checks.
 	LoopX *Program
+	// Strict sends LoopX all the requests that it must refuse, instead of the most important ones.
+	Strict bool
 	// Witness verifies the arms a second time, with independent code; see [Readers]. Without one, the rehearsal is
 	// incomplete.
 	Witness Witness

@@ -57,7 +57,7 @@ func (r *run) mergeBranchReport(b *run) {
 	r.report.Phases = append(r.report.Phases, b.report.Phases...)
 	r.report.Verdicts = append(r.report.Verdicts, b.report.Verdicts...)
 	for _, n := range b.report.NotChecked {
-		r.noteUncheckedOnce(n.What, n.Why)
+		r.addUnchecked(n)
 	}
 }
 

@@ -109,7 +109,7 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 	}
 	r := &run{Config: c, ignoredHolds: map[string]string{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
 	r.report = &evidence.Rehearsal{
-		SchemaVersion: evidence.RehearsalSchemaV2,
+		SchemaVersion: evidence.RehearsalSchemaV3,
 		RehearsalID:   c.ID,
 		GoalID:        c.Place.GoalID(),
 		StartedAt:     r.now(),
@@ -254,18 +254,6 @@ func (r *run) shareableMessage(message, substitute string) string {
 func (r *run) recordPhase(arm, name string, start int64) {
 	r.report.Phases = append(r.report.Phases,
 		evidence.Phase{Arm: arm, Name: name, StartMillis: start, DurationMillis: r.elapsedMillis() - start})
-}
-
-// noteUnchecked records in the report that something was not checked, and why.
-func (r *run) noteUnchecked(what, why string) {
-	r.report.NotChecked = append(r.report.NotChecked, evidence.NotChecked{What: what, Why: why})
-}
-
-// noteUncheckedOnce is noteUnchecked without duplicates, for notes that several arms or phases can add.
-func (r *run) noteUncheckedOnce(what, why string) {
-	if !slices.Contains(r.report.NotChecked, evidence.NotChecked{What: what, Why: why}) {
-		r.noteUnchecked(what, why)
-	}
 }
 
 // copySource makes the copy from which the arms are made.

@@ -20,7 +20,7 @@ func Read(path string) (*hold.Rehearsed, error) {
 	if err != nil {
 		return nil, hold.Unreachable("rehearsal_unreachable", "the result of the rehearsal cannot be read", err)
 	}
-	if err := manifest.CheckFormat(filepath.Base(path), text, evidence.RehearsalSchemaV2); err != nil {
+	if err := manifest.CheckFormat(filepath.Base(path), text, evidence.RehearsalSchemaV3); err != nil {
 		return nil, err
 	}
 	r, err := evidence.DecodeRehearsal(text)

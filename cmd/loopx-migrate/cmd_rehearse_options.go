@@ -28,6 +28,7 @@ func (e *env) readRehearsalOptions(c *cli.Context, g globals) (o migrate.Rehears
 		MaxStall:   cmp.Or(c.Duration("max-stall"), -1), // with 0, each preview chooses
 		WorkDir:    c.String("work-dir"),
 		Keep:       c.Bool("keep"),
+		Strict:     c.Bool("strict"),
 		Probes:     e.writerProbesOfCopy,
 	}
 	if c.Duration("max-stall") < 0 {

@@ -17,13 +17,14 @@ const (
 	CheckWorks        = "loopx_works"
 	CheckArchive      = "loopx_archive"
 	CheckArchiveOrder = "loopx_archive_order" // compares the Todos that remain on two arms
+	CheckRefusals     = "loopx_refusals"      // sends wrong and repeated requests
 )
 
 // RanCommand begins a check's note that names a command which LoopX ran, and whose effect was judged.
 const RanCommand = "ran loopx "
 
 func judgesCommands(v evidence.CheckVerdict) bool {
-	return v.Check == CheckWorks || v.Check == CheckArchive || v.Check == CheckArchiveOrder
+	return slices.Contains([]string{CheckWorks, CheckArchive, CheckArchiveOrder, CheckRefusals}, v.Check)
 }
 
 // The states of a command on an arm.
