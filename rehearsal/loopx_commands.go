@@ -40,7 +40,7 @@ func (r *run) checkLoopXCommands(ctx context.Context) error {
 	err := r.runInParallel("loopx_commands", arms, func(r *run, a *arm) error {
 		return r.runPhase(ctx, a, "loopx", func() (err error) {
 			runs[slices.Index(arms, a)], err = r.runCommandsOnArm(ctx, a)
-			return wrapLoopXError(err)
+			return explainLoopXError(ctx, err)
 		})
 	})
 	if err != nil {
@@ -182,6 +182,9 @@ func (r *run) addOutcomes(v *verdict, outcomes []commandcheck.Outcome) {
 		notes := o.Notes
 		if o.Unchecked == "" {
 			notes = append(notes, failures.RanCommand+o.Command)
+			if !slices.Contains(v.Commands, o.Command) {
+				v.Commands = append(v.Commands, o.Command)
+			}
 		}
 		for _, note := range notes {
 			if !slices.Contains(v.Notes, note) {
@@ -191,15 +194,16 @@ func (r *run) addOutcomes(v *verdict, outcomes []commandcheck.Outcome) {
 		v.addFirstDifferences(o.Differences)
 	}
 	for _, o := range outcomes {
-		hasRunElsewhere := slices.Contains(v.Notes, failures.RanCommand+o.Command)
+		hasRunElsewhere := slices.Contains(v.Commands, o.Command)
 		if o.Unchecked == "" || o.IsExpected && hasRunElsewhere {
 			continue
 		}
-		substitute := "LoopX refused it"
+		substitute, need := "LoopX refused it", required
 		if notchecked.IsExcused(o.Unchecked) {
 			substitute = notchecked.ByGoalRule + substitute
+			need = excused
 		}
-		r.noteUncheckedOnce(notchecked.Command(o.Command, v.Arms[0]), r.shareableMessage(o.Unchecked, substitute))
+		r.noteUncheckedCommand(o.Command, v.Arms[0], r.shareableMessage(o.Unchecked, substitute), need)
 	}
 }
 
@@ -248,14 +252,14 @@ func (r *run) noteCommandsNotRun() {
 	for _, a := range r.healthyArms() {
 		switch {
 		case a.kind == authority.KindLegacy && !r.program.Release.WritesLegacy():
-			r.noteUnchecked(notchecked.Work(a.name), notchecked.ByRelease+release+" does not write to Markdown files")
+			r.noteUncheckedWork(a.name, notchecked.ByRelease+release+" does not write to Markdown files", excused)
 		case a.kind == authority.KindLegacy && a.forArchive != nil:
 			r.noteUnchecked("LoopX's other writes to Markdown", "only the archive is compared with the stores")
 		case a.kind == authority.KindLegacy || a.afterWorkload != nil:
 		case a.isAdded && r.program.Release.Known():
-			r.noteUnchecked(notchecked.Work(a.name), notchecked.ByRelease+release+" cannot open the store that was added")
+			r.noteUncheckedWork(a.name, notchecked.ByRelease+release+" cannot open the store that was added", excused)
 		default:
-			r.noteUnchecked(notchecked.Work(a.name), release+" cannot open this store")
+			r.noteUncheckedWork(a.name, release+" cannot open this store", required)
 		}
 	}
 	r.noteUnchecked(notchecked.OtherCommands, otherCommands)

@@ -77,7 +77,7 @@ func (r *run) makeArchiveCopies(ctx context.Context) error {
 			continue
 		}
 		t.remove()
-		r.noteUnchecked(notchecked.Work(a.name), notchecked.ByGoalRule+obstacle)
+		r.noteUncheckedWork(a.name, notchecked.ByGoalRule+obstacle, excused)
 	}
 	return nil
 }

@@ -65,7 +65,7 @@ func (r *run) sessionFor(ctx context.Context, at goalCopy, kind authority.Kind) 
 func (r *run) startSession(ctx context.Context, variables []string) (*loopx.Session, error) {
 	s, err := r.installed.Isolated(ctx)
 	if err != nil {
-		return nil, wrapLoopXError(err)
+		return nil, explainLoopXError(ctx, err)
 	}
 	s.Env = append(s.Env, variables...)
 	s.ShareImports()

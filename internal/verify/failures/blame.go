@@ -37,17 +37,6 @@ func (f finding) blame() blame {
 	return blame{"one of these arms, as loopx-migrate writes and reads them; LoopX had no part", reportIt}
 }
 
-// Remedy returns what to do about a failed rehearsal.
-func Remedy(r *evidence.Rehearsal) string {
-	if all := rankFindings(r.Verdicts); len(all) > 0 {
-		return all[0].blame().remedy + "; `--keep` leaves the copies for inspection"
-	}
-	if slices.ContainsFunc(r.Phases, OfSource) {
-		return "find out what else writes to the Goal's files, and stop it before you rehearse again"
-	}
-	return reportIt
-}
-
 // Diff returns the short diff for the most informative difference, or "" if its check made none.
 func Diff(r *evidence.Rehearsal) string {
 	all := rankFindings(r.Verdicts)
