@@ -8,6 +8,7 @@ import (
 var (
 	_ authority.Glancer              = (*Store)(nil)
 	_ capability.SchemaChecker       = (*Store)(nil)
+	_ capability.HeadVerifier        = (*Store)(nil)
 	_ capability.HeadFencer          = (*Store)(nil)
 	_ capability.ForeignObjectLister = (*Store)(nil)
 	_ capability.RoleLister          = (*Store)(nil)

@@ -24,7 +24,8 @@ var revisionShape = &authority.RevisionShape{
 }
 
 // Commit appends one transaction. It checks in the same order as LoopX: request, size, metadata,
-// revision, operation id. A repeated operation id is a conflict, whatever the commit contains.
+// revision, operation id. A repeated operation id is a conflict, whatever the commit contains. In format v1 it
+// then refuses a head that fails [Store.VerifyHead].
 //
 // If the server does not answer the COMMIT, Commit takes the head row's lock on a new connection and
 // looks up the receipt, so the result is normally still definite. ClassAmbiguous means that this was not
@@ -56,8 +57,8 @@ func (s *Store) commit(ctx context.Context, request authority.CommitRequest) (au
 	return applied, nil
 }
 
-// CheckCommit makes the same checks as Commit, without writing or locking. If the Goal is fenced, it
-// returns the error that the write would get.
+// CheckCommit makes the same checks as Commit, except that of the head's state, without writing or locking. If the
+// Goal is fenced, it returns the error that the write would get.
 func (s *Store) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
 	return s.checkCommit(ctx, request, s.withSnapshot)
 }
@@ -77,6 +78,7 @@ func (s *Store) checkCommit(ctx context.Context, request authority.CommitRequest
 type pendingCommit struct {
 	authority.Offer
 	head           *headRow
+	baseDigest     string // v1: see stateDigestQuery
 	uploadedDigest string // see queueStateUpload
 }
 
@@ -118,10 +120,11 @@ func (s *session) queueConflictCheck(o *pendingCommit, how lockClause) {
 		s.queue(insertEmptyHeadSQL, s.tenant, s.goal)
 	}
 	if how == withHeadLock && s.format == FormatV1 {
-		// The state is the base of the row's delta. A conflict has no delta, and neither has a checkpoint.
+		// The state is the base of the commit. A conflict needs none.
 		revision := o.Expected[strings.LastIndexByte(string(o.Expected), ':')+1:]
-		o.head = s.queueHeadWithState(how, "provider_revision::text = $4 AND cursor % $5 <> 0",
-			revision, checkpointInterval)
+		o.head = s.queueHeadWithState(how, "provider_revision::text = $4", revision)
+		// A statement of its own also sees a commit for whose lock the previous one has waited.
+		s.queueScan([]any{&o.baseDigest}, stateDigestQuery+headCursor, s.tenant, s.goal)
 	} else {
 		o.head = s.queueHeadRow("NULL::text", string(how))
 	}
@@ -205,20 +208,18 @@ func (s *session) queueRow(cursor, revision int64, o *pendingCommit) error {
 			VALUES ($1, $2, $3::jsonb, $4, $5, $6)`, cursor, revision, o.OperationID)
 		return nil
 	}
-	var delta []byte
+	if err := s.decodeAndVerifyBase(o); err != nil {
+		return err
+	}
+	delta, err := computeDelta(cursor, o.head.projection, o.Projection)
+	if err != nil {
+		return err
+	}
 	digest := authority.DigestOf(o.Projection).String()
 	if hasCheckpoint(cursor) {
 		s.queueStateUpload(o, "projection", `INSERT INTO loopx_control_plane.authority_checkpoints
 			(tenant_id, goal_id, projection, cursor, projection_digest)
 			VALUES ($1, $2, $3::jsonb, $4, $5)`, cursor, digest)
-	} else {
-		err := s.decodeHeadState(o.head)
-		if err != nil {
-			return err
-		}
-		if delta, err = computeDelta(cursor, o.head.projection, o.Projection); err != nil {
-			return err
-		}
 	}
 	s.queue(`INSERT INTO loopx_control_plane.authority_commits (tenant_id, goal_id, cursor, provider_revision, operation_id, delta, projection_digest)
 		VALUES ($1, $2, $3, $4, $5, $6::jsonb, $7)`, s.tenant, s.goal, cursor, revision, o.OperationID, delta, digest)

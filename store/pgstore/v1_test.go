@@ -116,7 +116,9 @@ func TestDamagedV1_Slow(t *testing.T) {
 				t.Errorf("load: %v, %v", head.Cursor, err)
 			}
 			applied, err := s.Commit(t.Context(), newCommitRequest(authority.Applied{Revision: head.Revision}, "after"))
-			if err != nil || applied.Cursor.String() != c.Commit.Cursor {
+			if c.Name == "head edited" { // LoopX acknowledges a delta that never replays
+				requireReason(t, "commit", err, authority.ClassFailed, authority.ReasonProtocolViolation)
+			} else if err != nil || applied.Cursor.String() != c.Commit.Cursor {
 				t.Errorf("commits go on above damage: %v, %v", applied, err)
 			}
 		})

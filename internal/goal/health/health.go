@@ -219,11 +219,7 @@ func examineHealth(ctx context.Context, env *observe.Env, s *Status, seen observ
 	if !seen.Verdict.Blocked && s.Position.Live() {
 		head = x.checkStoreTakesWrites(ctx)
 	} else if h.Agents == position.AgentsUnknown && env.InStore(seen) {
-		// LoopX cannot read a damaged store either.
-		if _, err := env.LoadHead(ctx, side.QuickReadRef(env.Goal(), seen.Authority())); diagnosis.IsDamaged(err) {
-			h.downgradeAnswer(No, h.Reason, "its store is damaged")
-			h.Agents = position.AgentsNothing
-		}
+		x.checkHeadOfDoubtfulStore(ctx)
 	}
 	// Skip the state file in two cases. If the hook uses another server, the file is rendered from that
 	// server and cannot be compared with this one. After an interrupted restore, resume has yet to write the
@@ -241,6 +237,23 @@ func examineHealth(ctx context.Context, env *observe.Env, s *Status, seen observ
 	}
 	isHealthy := h.err == nil && h.Answer != No
 	s.Idle = (s.Idle || x.needsNoMigration()) && isHealthy && h.Running.PID == 0
+}
+
+// checkHeadOfDoubtfulStore answers "no" if agents can either not read the head, or not commit on it.
+func (x examination) checkHeadOfDoubtfulStore(ctx context.Context) {
+	h := &x.Health
+	g := x.env.Goal()
+	live := x.seen.Authority()
+	head, err := x.env.LoadHead(ctx, side.QuickReadRef(g, live))
+	if diagnosis.IsDamaged(err) {
+		h.downgradeAnswer(No, h.Reason, "its store is damaged")
+		h.Agents = position.AgentsNothing
+		return
+	}
+	if edited, _ := writable.FindEditedHead(ctx, g, live, head); edited != nil { // after an error, the doubt stays
+		h.downgradeAnswer(No, h.Reason, edited.Cause)
+		h.Agents = position.AgentsRead
+	}
 }
 
 // needsNoMigration reports whether a Goal that was never migrated is healthy where it is.
@@ -283,7 +296,12 @@ func (x examination) markWritesBlocked(f writable.Finding) {
 	h.Live = false
 	h.Agents = position.AgentsRead
 	h.err = hold.Refuse(hold.KindUnproved, f.Code, "%s", f.Cause)
-	x.suggestNextStep(f.Remedy, position.Request{Command: "status"})
+	if f.Code == writable.NeedsAdopt && !h.Joined && x.Position.Lead != position.OwnerAnother {
+		x.suggestNextStep("", position.Request{Command: position.CommandAdopt})
+		x.Next[len(x.Next)-1].Ends = "" // its preview chooses the store
+	} else {
+		x.suggestNextStep(f.Remedy, position.Request{Command: "status"})
+	}
 	last := len(x.Next) - 1 // move the new step to the front: the obstacle would stop the others too
 	x.Next = append([]position.NextStep{x.Next[last]}, x.Next[:last]...)
 }

@@ -125,7 +125,7 @@ func (s *server) checkCanCommit(ctx context.Context, place authority.Place, ref 
 	g := &side.Goal{Place: place, Folder: manifest.Open(place), Stores: s.Stores, Server: ref.Server}
 	live := manifest.Binding{Kind: ref.Kind, Identity: ref.Identity, Tenant: ref.Tenant}
 	if ref.Tenant != "" { // skip the local files: the gateway's runtime root may be a read-only copy
-		return writable.Server(ctx, g, live)
+		return writable.ServerWithHead(ctx, g, live, head)
 	}
 	return writable.Check(ctx, g, live, head)
 }

@@ -14,6 +14,11 @@ type HeadFencer interface {
 	EngageFenceAtHead(ctx context.Context, fenceID string) error
 }
 
+// HeadVerifier is a store that returns an edited head, but refuses to commit on it.
+type HeadVerifier interface {
+	VerifyHead(context.Context, authority.Head) error
+}
+
 // ForeignObjectLister is a store that lists the database objects that others have attached to its tables.
 type ForeignObjectLister interface {
 	ForeignObjects(context.Context) (all, onDelete []string, err error)

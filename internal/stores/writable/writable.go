@@ -85,7 +85,7 @@ func CheckQuickly(ctx context.Context, g *side.Goal, live manifest.Binding, head
 			err = c.checkForeignTriggers(ctx, live)
 		}
 	case authority.KindPostgreSQL:
-		err = c.checkPostgres(ctx, live)
+		err = c.checkHeadAndPostgres(ctx, live, head)
 	}
 	return r, err
 }
