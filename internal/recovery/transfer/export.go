@@ -48,6 +48,9 @@ func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 		if busy := moment.Of(ctx).Explain(err); busy != nil && !isPublished {
 			return cutover.Result{}, busy
 		}
+		if isWrittenNow(ctx, r) && diagnosis.IsDamaged(err) {
+			rememberDamage(f)
+		}
 		return result, err
 	})
 }

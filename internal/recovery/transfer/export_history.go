@@ -9,7 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -19,6 +21,19 @@ type executionFollowsKey struct{}
 // backup then reads only the head, since the execution verifies every commit while it writes the file.
 func WithImmediateExecution(ctx context.Context) context.Context {
 	return context.WithValue(ctx, executionFollowsKey{}, true)
+}
+
+// isWrittenNow reports whether r is an execution, or a preview that is executed without a question.
+func isWrittenNow(ctx context.Context, r cutover.Request) bool {
+	return r.Execute || ctx.Value(executionFollowsKey{}) != nil
+}
+
+// rememberDamage makes status verify the Goal's stores from now on. A backup may run on a read-only runtime root, and
+// reports the damage itself, so an error is ignored.
+func rememberDamage(f *cutover.Flow) {
+	if atomicfile.MkdirAll(f.Folder.Dir(), 0o700) == nil { // a Goal that was never migrated may lack the folder
+		_ = reconcile.Remember(f.Goal(), true)
+	}
 }
 
 // historySurvey is what the plan of a backup needs to know about the history.
@@ -33,10 +48,9 @@ type historySurvey struct {
 // surveyHistory audits the source, unless a plain backup is about to do that.
 func surveyHistory(ctx context.Context, f *cutover.Flow, r cutover.Request, s exportSource) (historySurvey, error) {
 	isPlain := !r.HandOver && s.State == ""
-	isWrittenNow := r.Execute || ctx.Value(executionFollowsKey{}) != nil
 	g := f.Goal()
 	return side.ReadWithFallback(ctx, g.Live(s.Store, side.AccessReadOnly), func(ref side.Ref) (historySurvey, error) {
-		if isPlain && isWrittenNow {
+		if isPlain && isWrittenNow(ctx, r) {
 			found, err := side.Query(ctx, f.Stores, ref, surveyHead)
 			if err == nil || errors.Is(err, authority.ErrUnavailable) {
 				return found, err
