@@ -10,7 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -91,7 +90,7 @@ func (f *Flow) previewNotesOnAddress(ctx context.Context, m *manifest.Manifest, 
 	if err != nil || host.Postgres == "" || pgurl.SameAddress(pgurl.Effective(f.Server), host.Postgres) {
 		return nil
 	}
-	text := health.DescribeOutdatedAddress(ctx, f.env(), m.Target, reconcile.LoginAtOldAddress(host.Postgres, f.Server))
+	text := health.DescribeOutdatedAddress(ctx, f.env(), m.Target, host.Postgres)
 	if text == "" {
 		return nil
 	}

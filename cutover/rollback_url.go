@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -57,7 +58,7 @@ func (r *run) chooseAgentsURL(ctx context.Context, saved, given string) string {
 
 func (r *run) isSourceAt(ctx context.Context, url string) (bool, error) {
 	ref := r.g.Live(r.m.Source, side.AccessReadOnly)
-	ref.Server = url
+	ref.Server = reconcile.LoginAtOldAddress(url, r.f.Server)
 	now, err := r.g.Stores.Glance(ctx, ref)
 	return err == nil && now.Identity == r.m.Source.Identity && !now.Standby, err
 }

@@ -18,7 +18,11 @@ func StartPasswordCollector(t *testing.T) (port int, passwords chan string) {
 	go func() {
 		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
 			backend := pgproto3.NewBackend(client, client)
-			_, _ = backend.ReceiveStartupMessage() // after any failure, no password arrives
+			first, _ := backend.ReceiveStartupMessage() // after any failure, no password arrives
+			if _, asksForTLS := first.(*pgproto3.SSLRequest); asksForTLS {
+				_, _ = client.Write([]byte("N"))
+				_, _ = backend.ReceiveStartupMessage()
+			}
 			backend.Send(&pgproto3.AuthenticationCleartextPassword{})
 			_ = backend.Flush()
 			reply, _ := backend.Receive()

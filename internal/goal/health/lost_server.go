@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
@@ -130,7 +131,7 @@ func choicesForReturnedServer(s *Status, server reconcile.GivenUpServer,
 	if empty || server.CheckCanContinue(s.Manifest, s.Observation, s.State) != nil {
 		return []position.NextStep{here}
 	}
-	to := position.Target{Kind: server.Ref.Kind, Server: server.Ref.Server, Tenant: server.Tenant}
+	to := position.Target{Kind: server.Ref.Kind, Server: pgurl.Conceal(server.Ref.Server), Tenant: server.Tenant}
 	there := position.NextStep{Do: position.Request{Command: position.CommandAdopt, To: to}, Ends: to.Kind}
 	if s.Position.Row().ID == statename.AdoptInterrupted || compared.FavoursServer() && !server.IsClosedByAdoption() {
 		return []position.NextStep{there, here}

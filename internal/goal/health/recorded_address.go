@@ -43,6 +43,7 @@ func checkRecordedAddress(ctx context.Context, env *observe.Env, s *Status) {
 // DescribeOutdatedAddress returns a warning if commands without this one's URL would not find the store at the
 // recorded one, and otherwise "".
 func DescribeOutdatedAddress(ctx context.Context, env *observe.Env, store manifest.Binding, recorded string) string {
+	recorded = reconcile.LoginAtOldAddress(recorded, env.Server)
 	var identity authority.Identity
 	err := reconcile.AskBriefly(ctx, recorded, func(ctx context.Context) (err error) {
 		identity, err = reconcile.ReadIdentityAt(ctx, env.Goal(), store.Tenant, recorded)

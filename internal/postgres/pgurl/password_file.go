@@ -65,20 +65,35 @@ func WithSavedPassword(text, home string) string {
 	return url + emptyPassword
 }
 
-// WithoutPasswordOf returns a URL that logs in as text does, but without PGPASSWORD if that was meant for the URL given
-// at another server. Passwords in URLs, password files and service files name their servers, and still apply.
+// WithoutPasswordOf returns a URL that logs in as text does, but without the password of PGPASSWORD or PGSERVICE if
+// that was meant for the URL given at another server. Passwords in URLs, in password files and in text's own service
+// name their servers, and still apply.
 func WithoutPasswordOf(text, given, home string) string {
 	a, err := Parse(text)
-	if err != nil || os.Getenv("PGPASSWORD") == "" || HasConcealedPassword(text) {
+	if err != nil || given == "" || !a.takesPasswordFromEnvironment() {
 		return text
 	}
 	other, _ := Parse(given) // an invalid string names no server
 	own := a.resolveParameters(a.parametersFromEnvironment())
 	named := other.resolveParameters(other.parametersFromEnvironment())
-	isSameServer := own["host"] == named["host"] && cmp.Or(own["port"], "5432") == cmp.Or(named["port"], "5432")
-	if isSameServer || own[password] != "" {
+	if isSameServer(own, named) {
 		return text
 	}
 	file := cmp.Or(own["passfile"], os.Getenv("PGPASSFILE"), filepath.Join(home, ".pgpass"))
 	return a.withParameters(map[string]string{"passfile": file}) + emptyPassword
+}
+
+// takesPasswordFromEnvironment reports whether a login would send a password that is not tied to this address.
+func (a Address) takesPasswordFromEnvironment() bool {
+	if a.HasPassword() || a.usesOnlyPasswordFile() || HasConcealedPassword(a.public) {
+		return false
+	}
+	if a.parametersFromService(a.parametersFromEnvironment())[password] != "" {
+		return a.settings["service"] == ""
+	}
+	return os.Getenv("PGPASSWORD") != ""
+}
+
+func isSameServer(a, b map[string]string) bool {
+	return a["host"] == b["host"] && cmp.Or(a["port"], "5432") == cmp.Or(b["port"], "5432")
 }

@@ -81,7 +81,7 @@ func readRecord(g *side.Goal) (r record, found bool) {
 // Each keeps its role, and so does the hook. It asks no server if every record has that URL already.
 func PlanAddressChange(ctx context.Context, goals []*side.Goal, hook plain.User, url string) (AddressChange, error) {
 	// PGPASSWORD may be the only way to see that the original still answers, and no hold would warn of that.
-	return planAddresses(ctx, goals, hook, url, func(recorded, _ string) string { return recorded })
+	return planAddresses(ctx, goals, hook, url, pgurl.WithProtectionOf)
 }
 
 // PlanWithOwnPasswords is like PlanAddressChange, but sends PGPASSWORD to no other server than url's.
@@ -240,7 +240,7 @@ func (r record) checkReplacement(ctx context.Context, url string, change GoalAdd
 	}
 	isOriginal, err := isOriginalDatabase(ctx, &g, there.Tenant)
 	if err != nil { // the agents' role cannot ask
-		g.Server = change.To
+		g.Server = pgurl.WithProtectionOf(change.To, url)
 		isOriginal, err = isOriginalDatabase(ctx, &g, there.Tenant)
 	}
 	switch {

@@ -16,9 +16,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// LoginAtOldAddress returns the URL with which an adoption of the database at url asks the recorded address.
+// LoginAtOldAddress returns the URL with which a command that was given url asks a recorded address. The password for
+// url goes to no other server, and over no weaker connection.
 func LoginAtOldAddress(recorded, url string) string {
-	return pgurl.WithoutPasswordOf(recorded, url, plain.CurrentUser().Home)
+	return pgurl.WithProtectionOf(pgurl.WithoutPasswordOf(recorded, url, plain.CurrentUser().Home), url)
 }
 
 // CheckOriginalIsGone refuses to replace a store's database by a copy at url while the original answers at the recorded

@@ -67,7 +67,13 @@ func AskGivenUpServers(ctx context.Context, g *side.Goal, m *manifest.Manifest) 
 func askGivenUpServer(ctx context.Context, g *side.Goal, server records.LostServer, urls []string) GivenUpServer {
 	s := GivenUpServer{LostServer: server}
 	for _, url := range urls {
-		ref := side.Ref{Kind: authority.KindPostgreSQL, Goal: g.Place.GoalID(), Server: url, Tenant: server.Tenant, Identity: server.Identity}
+		ref := side.Ref{
+			Kind:     authority.KindPostgreSQL,
+			Goal:     g.Place.GoalID(),
+			Server:   LoginAtOldAddress(url, g.Server),
+			Tenant:   server.Tenant,
+			Identity: server.Identity,
+		}
 		now, err := g.Stores.Glance(ctx, ref)
 		switch {
 		case err == nil && now.Identity == server.Identity && !now.Standby:

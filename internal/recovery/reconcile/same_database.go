@@ -66,9 +66,10 @@ func identifyDatabase(ctx context.Context, g *side.Goal, tenant, url string) (fo
 	return found, err
 }
 
+// refAt returns the Goal's store at another URL than the command's, whose protection it keeps.
 func refAt(g *side.Goal, tenant, url string) side.Ref {
 	ref := g.Ref(authority.KindPostgreSQL, side.AccessReadOnly)
-	ref.Server = url
+	ref.Server = pgurl.WithProtectionOf(url, g.Server)
 	ref.Tenant = tenant
 	return ref
 }

@@ -152,6 +152,9 @@ func (l *SecondLook) findDatabase(ctx context.Context) {
 
 func (l *SecondLook) askRecordedAddress(ctx context.Context) {
 	url := LoginAtOldAddress(l.recordedURL, l.g.Server)
+	if url == l.used.url { // the two differ only in their protection
+		return
+	}
 	login.SetSource(url, login.Recorded)
 	isSameAddress := pgurl.SameAddress(pgurl.Effective(l.used.url), l.recordedURL)
 	err := AskBriefly(ctx, url, func(ctx context.Context) error {
@@ -287,8 +290,9 @@ func (l *SecondLook) compareWithRecorded(ctx context.Context, symptom Symptom) {
 // recorded login from being tried must be corrected first.
 func (l *SecondLook) refuseLoss() error {
 	wasPasswordWithheld := l.inputs.url != "" && l.recorded.cause.IsWrongPassword() &&
-		LoginAtOldAddress(l.recordedURL, l.g.Server) != l.recordedURL
-	isRecordedTried := len(l.inputs.variables) == 0 && l.inputs.owner == "" && !wasPasswordWithheld
+		pgurl.WithoutPasswordOf(l.recordedURL, l.g.Server, "") != l.recordedURL
+	isRecordedTried := len(l.inputs.variables) == 0 && l.inputs.owner == "" && !wasPasswordWithheld &&
+		!l.failsAddedProtection()
 	switch {
 	case l.MovedTo != "":
 		return hold.Refuse(hold.KindUnreachable, unreadable, "%s; the Goal's database answers at %s",
@@ -297,6 +301,9 @@ func (l *SecondLook) refuseLoss() error {
 		return nil
 	case l.Err == nil:
 		l.blameShell()
+	}
+	if l.failsAddedProtection() && !l.found.hasStore() {
+		l.Err.Remedy += "; only without " + login.NameSetting(l.inputs.url) + " can the server be given up"
 	}
 	return hold.Unreachable(unreadable, l.Err.Cause, l.Err).WithRemedy(l.Err.Remedy)
 }

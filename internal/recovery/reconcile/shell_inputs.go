@@ -112,6 +112,12 @@ func FindHookOfOtherHome(g *side.Goal) string {
 	return ""
 }
 
+// failsAddedProtection reports whether the recorded server fails a protection that only the command's URL demands.
+func (l *SecondLook) failsAddedProtection() bool {
+	plainLogin := pgurl.WithoutPasswordOf(l.recordedURL, l.inputs.url, "")
+	return l.recorded.cause.Condition == diagnosis.TLS && pgurl.WithProtectionOf(plainLogin, l.inputs.url) != plainLogin
+}
+
 // describeInputs returns a clause that names the differing inputs, and then what the command has found with them.
 func (l *SecondLook) describeInputs() string {
 	var clauses []string
@@ -122,7 +128,9 @@ func (l *SecondLook) describeInputs() string {
 	if l.inputs.home != "" {
 		clauses = append(clauses, "HOME is not the folder that has the agents' login")
 	}
-	if l.inputs.url != "" {
+	if l.failsAddedProtection() {
+		clauses = append(clauses, login.NameSource(l.inputs.url)+" demands more protection than the recorded one")
+	} else if l.inputs.url != "" {
 		clauses = append(clauses, login.NameSource(l.inputs.url)+" is not the Goal's recorded URL")
 	}
 	if len(l.inputs.variables) > 0 {
@@ -154,7 +162,7 @@ func (l *SecondLook) adviseCorrection() string {
 	// The password may be all that is wrong. Any other remedy of the finding would concern another database or role.
 	isAtRecorded := pgurl.SameAddress(pgurl.Effective(l.used.url), l.recordedURL)
 	switch {
-	case remedy == "":
+	case remedy == "", l.failsAddedProtection(): // the recorded URL would hide what may be an attack
 		return cmp.Or(l.finding.Remedy, "check this command's connection to PostgreSQL")
 	case l.finding.IsWrongPassword() && isAtRecorded:
 		return remedy + "; or " + l.finding.Remedy
