@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -46,15 +47,29 @@ func listRelevantVariables(reply serverReply, recorded string) []string {
 		return nil
 	}
 	return slices.DeleteFunc(pgurl.VariablesThatChange(reply.url, recorded), func(name string) bool {
-		switch c := reply.cause.Condition; {
-		case name == "PGCONNECT_TIMEOUT":
-			_, wasWaitedFor := errors.AsType[*deadline.Error](reply.err)
-			return c != diagnosis.NoAnswer || !wasWaitedFor && !errors.Is(reply.err, context.DeadlineExceeded)
-		case reply.err == nil, c != "" && c != diagnosis.TLS && c != diagnosis.Login, reply.cause.IsWrongPassword():
-			return !slices.Contains(addressVariables, name)
-		}
-		return false
+		return !canVariableCause(name, reply)
 	})
+}
+
+// onlySettings matches options that select no project at a pooler. PostgreSQL applies them after the login.
+var onlySettings = regexp.MustCompile(`^(\s*-c\s*[\w.-]+=(\\.|\S)*)+\s*$`)
+
+func canVariableCause(name string, reply serverReply) bool {
+	found := reply.cause.Condition
+	isSilent := found == diagnosis.NoAnswer || found == diagnosis.Slow
+	hasNoDatabase := found == diagnosis.NoDatabase || found == diagnosis.Closed || found == diagnosis.Suspended
+	switch {
+	case name == "PGCONNECT_TIMEOUT":
+		_, wasWaitedFor := errors.AsType[*deadline.Error](reply.err)
+		return found == diagnosis.NoAnswer && (wasWaitedFor || errors.Is(reply.err, context.DeadlineExceeded))
+	case isSilent && slices.Contains([]string{"PGOPTIONS", "PGUSER", "PGDATABASE"}, name): // no server has read them
+		return false
+	case hasNoDatabase && name == "PGOPTIONS":
+		return !onlySettings.MatchString(os.Getenv(name))
+	case reply.err == nil, found != "" && !found.RefusesClient(), reply.cause.IsWrongPassword():
+		return slices.Contains(addressVariables, name)
+	}
+	return true
 }
 
 // hasOwnPassword reports whether this process logs in at url with another password than that in ~/.pgpass.

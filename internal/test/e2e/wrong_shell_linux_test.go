@@ -168,10 +168,17 @@ func TestHarmlessVariableIsNotBlamedForARealFault_Slow(t *testing.T) {
 	readOnly := m.Expect("PGOPTIONS='-c statement_timeout=1min' loopx-migrate status", 6, "refuses writes")
 	assert.NotContains(t, readOnly, "this shell")
 
+	m.renameDatabase(t)
+	m.Shell("PGOPTIONS='-c search_path=app' loopx-migrate status").Want(t, 7).WantAbsent(t, "PGOPTIONS")
+	m.Expect("PGOPTIONS=endpoint=other loopx-migrate status", 7, "PGOPTIONS")
+
 	stopped := pgtest.NewProxy(t, m.DB.Cluster, nil)
 	stopped.Close()
 	m.recordPort(t, m.Root, "harbour-crane", stopped.Port())
 
 	outage := m.Expect("PGCONNECT_TIMEOUT=10 loopx-migrate status", 7, "roll back to the journal")
 	assert.NotContains(t, outage, "PGCONNECT_TIMEOUT")
+	withOptions := m.With("PGOPTIONS=-c statement_timeout=60s")
+	withOptions.RunCLI("status").Want(t, 7, "gents cannot work").WantAbsent(t, "PGOPTIONS")
+	withOptions.Sh(giveUpAcme)
 }
