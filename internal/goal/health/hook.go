@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -111,12 +112,16 @@ func (x examination) reportOtherLoopX(ctx context.Context) {
 		origin = "of --loopx or LOOPX_MIGRATE_LOOPX"
 		remedy = "name " + filepath.Join(hooked, "loopx") + " there"
 	}
-	if !reach.Unfit && !reach.NeedsExec {
-		remedy += "; agents that use this command's LoopX instead need the hook in it too"
+	canTakeHook := !reach.Unfit && !reach.NeedsExec
+	if canTakeHook {
+		remedy = "only if agents still use the other installation, " + remedy
 	}
 	release := string(x.findLoopXRelease(ctx))
 	cause := "the LoopX " + origin + ", release " + release + ", is not the installation that has the hook"
 	x.blameLoopXOfShell(cause, remedy)
+	if canTakeHook { // it may be an upgrade, and a second hook harms nothing
+		x.Next = slices.Insert(x.Next, max(0, len(x.Next)-1), x.Position.Remedy("", position.Request{Command: "hook"}))
+	}
 }
 
 // blameLoopXOfShell makes the status fail without a verdict, because this shell does not run LoopX as agents do.

@@ -313,3 +313,17 @@ func TestHookSendsTheNewServersPasswordToNoOther_Slow(t *testing.T) {
 		assert.NotEqual(t, "of-the-new-server", <-passwords)
 	}
 }
+
+func TestNewInstallationOfLoopXLeadsToTheHook_Slow(t *testing.T) {
+	t.Parallel()
+	c := newCustomerInPostgreSQL(t)
+	loopx, _ := privateLoopX(t)
+	upgraded := c.With(c.pathWith(loopx))
+	c.restartLoopX()
+	require.NotZero(t, upgraded.Shell(agentWrite()).Exit, "agents work without the hook")
+
+	status := upgraded.RunJSON("loopx-migrate", "--output=json", "status").Want(t, 6)
+	require.Contains(t, status.Next(t), "hook")
+	upgraded.Run(append(status.Next(t), "--yes")...).OK(t)
+	upgraded.Sh(agentWrite() + " && loopx-migrate status --strict")
+}
