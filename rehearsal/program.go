@@ -48,8 +48,6 @@ func notUsableError(why string, err error) *hold.Refusal {
 	}
 }
 
-func wrapLoopXError(err error) error { return explainLoopXError(context.Background(), err) }
-
 // explainLoopXError returns the refusal for a LoopX that gave no answer, and any other error unchanged.
 func explainLoopXError(ctx context.Context, err error) error {
 	run, is := errors.AsType[*loopx.RunError](err)
