@@ -17,7 +17,7 @@ const laterRelease = "2.4.1"
 
 // laterLoopX returns the program of a private installation that imitates LoopX 2.4.1, and may be given the hook.
 //
-// It lacks what cannot be derived from 2.1.1: the lease that comes with a claim, the new answer of quota should-run,
+// It lacks what cannot be derived from 2.1.1: the lease that comes with a claim, the saved file of a turn's decision,
 // monitors with a scope, todo list --include-archived, and the conversion of pause values.
 func laterLoopX(t testing.TB) string {
 	t.Helper()
@@ -28,7 +28,7 @@ func laterLoopX(t testing.TB) string {
 
 // laterBehaviour lists the functions of testdata/imitation.py by the module that each one changes.
 var laterBehaviour = map[string][]string{
-	"cli_runtime.py":                                    {"refer_to_listed_todos"},
+	"cli_runtime.py":                                    {"refer_to_listed_todos", "deliver_turn_by_reference"},
 	"control_plane/effect_runtime.py":                   {"offer_stdio_transport"},
 	"control_plane/projects/registry_codec.py":          {"refuse_pause_values", "keep_registry_preimages"},
 	"control_plane/todos/list_readback.py":              {"refuse_markdown"},
@@ -139,7 +139,9 @@ func TestImitationDiffersFromTheNewestRelease_Slow(t *testing.T) {
 	d.works("sqlite_v0")
 	requireTexts(t, d.stateText(), "archived_count=3 active_done_omitted=5", "todo_id=todo_long omitted_fields=text", "...\n")
 	requireTexts(t, d.ask("todo", "list").OK(t).Text, `"$ref"`, "The end.")
-	requireTexts(t, d.ask("quota", "should-run", "--agent-id", "agent-north").OK(t).Text, `"should_run":true`)
+	turn := d.releaseArgv(d.path, "quota", "should-run", "--agent-id", "agent-north")
+	testHost(t).With("LOOPX_CONTEXT_DELIVERY=").RunJSON(turn...).Want(t, 0, "total_bytes").WantAbsent(t, "should_run")
+	testHost(t).With("LOOPX_CONTEXT_DELIVERY=off").RunJSON(turn...).Want(t, 0, `"should_run":true`)
 	testHost(t).With("LOOPX_EFFECT_RUNTIME_TRANSPORT=stdio").RunJSON(d.releaseArgv(d.path, "todo", "list")...).OK(t)
 	replaceIn(t, d.registry(), `"status": "active"`, `"status": "paused"`)
 	requireTexts(t, d.ask("todo", "list").Text, "authority-archive upgrade")

@@ -172,6 +172,19 @@ def refer_to_listed_todos(module):
     module.print_payload = print_with_references
 
 
+def deliver_turn_by_reference(module):
+    print_payload = module.print_payload
+
+    def print_reference(payload, form, renderer):
+        is_decision = form == "json" and "should-run" in sys.argv and "should_run" in payload
+        if is_decision and os.environ.get("LOOPX_CONTEXT_DELIVERY") != "off":
+            size = len(json.dumps(payload))
+            payload = {"ok": payload["ok"], "schema_version": "context_capture_navigation_v1", "total_bytes": size}
+        print_payload(payload, form, renderer)
+
+    module.print_payload = print_reference
+
+
 def offer_stdio_transport(module):
     """Each command has a Node.js child of its own, with another entry file. It is still reached over TCP."""
     if os.environ.get("LOOPX_EFFECT_RUNTIME_TRANSPORT") != "stdio":
