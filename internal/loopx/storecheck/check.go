@@ -123,16 +123,14 @@ type checker struct {
 	process      *process
 	store        Store
 	location     location
-	hasBatchRead bool // the store has readReceipts
-	hasOpener    bool // the store can be opened through its selector, as LoopX's commands open it
+	schema       string // the schema version that a PostgreSQL adapter exports
+	hasBatchRead bool   // the store has readReceipts
+	hasOpener    bool   // the store can be opened through its selector, as LoopX's commands open it
 }
 
 func (r *Runner) run(ctx context.Context, s *loopx.Session, store Store, check func(*checker)) (_ Result, err error) {
 	c := &checker{store: store, location: location{Goal: store.Goal, Tenant: store.Tenant}}
 	if err := c.locateStoreCode(s.Package); err != nil {
-		return c.Result, err
-	}
-	if err := c.checkAdapterKnowsFormat(ctx); err != nil {
 		return c.Result, err
 	}
 	if c.process, err = r.takeProcess(ctx, s); err != nil {
@@ -158,6 +156,10 @@ func (r *Runner) run(ctx context.Context, s *loopx.Session, store Store, check f
 	if problem != "" {
 		problem, _, _ = strings.Cut(problem, "\n")
 		return c.Result, &UnavailableError{c.Code + " cannot be loaded: " + strings.ReplaceAll(problem, cmp.Or(s.Package, "loopx"), "loopx")}
+	}
+	c.schema = described.Text("schema")
+	if err := c.checkAdapterKnowsFormat(ctx); err != nil {
+		return c.Result, err
 	}
 	c.hasBatchRead = string(described["batches"]) == "true"
 	c.hasOpener = string(described["opens"]) == "true"

@@ -133,6 +133,9 @@ func (s *damagedStore) expectDamageRefused(d damage) {
 	if d.whileOpen {
 		handle = 0
 	}
+	if s.schema == schemaV1 {
+		d.trusted |= d.trustedInV1
+	}
 	try := func(p probes, method string, args ...any) {
 		if d.refused&p == 0 || s.stopped() {
 			return

@@ -40,6 +40,8 @@ type damage struct {
 	refused probes
 	// trusted are those of the calls that a store with the weakness rowsAreTrusted answers all the same.
 	trusted probes
+	// trustedInV1 are the further calls that the adapter for format v1 answers.
+	trustedInV1 probes
 	// whileOpen sends the calls to an instance that was opened before the change.
 	whileOpen     bool
 	needsSelector bool
@@ -79,6 +81,8 @@ var damages = []damage{
 	{name: "the head was edited", cursor: newestCommit, refused: usingHead, trusted: loadHead | addCommit,
 		journal: editMember("head", "state-4"), sqlite: editText("head", "projection", "state-4"), postgresql: editJSONB("heads", "head", "state-4")},
 	{name: "the head was set back", cursor: newestCommit, refused: usingHead, trusted: loadHead,
+		trustedInV1: scanCommit, // it answers a scan at the head's cursor without reading a row
+
 		journal:    setHeadBack,
 		sqlite:     "UPDATE head SET cursor = 3, projection = replace(projection, 'state-4', 'state-3'), state_digest = (SELECT state_digest FROM commits WHERE cursor = 3)",
 		postgresql: "UPDATE loopx_control_plane.authority_heads SET cursor = 3, provider_revision = 3, head = replace(head::text, 'state-4', 'state-3')::jsonb WHERE GOAL"},

@@ -100,7 +100,9 @@ const OWN_CALLS = {
       (opened) => METHODS.every((name) => name in Object(opened)),
       (error) => ![undefined, "local_authority_provider_unavailable"].includes(refusalCode(error)),
     );
-    return {status: "ready", lacks: METHODS.filter((name) => typeof store[name] !== "function"), batches: "readReceipts" in store, opens};
+    const lacks = METHODS.filter((name) => typeof store[name] !== "function");
+    const schema = at.module && (await import(pathToFileURL(at.module).href)).POSTGRESQL_SCHEMA_VERSION;
+    return {status: "ready", lacks, batches: "readReceipts" in store, opens, schema};
   },
   async installSchema(at, identity) {
     const install = (await import(pathToFileURL(at.module ?? "").href)).installPostgreSqlAuthorityStoreSchema;

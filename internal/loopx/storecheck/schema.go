@@ -1,7 +1,7 @@
 package storecheck
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -13,7 +13,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // InstallSchema has LoopX's adapter install its schema in an empty database. It must be able to repeat that, as a
@@ -34,8 +33,15 @@ func (r *Runner) InstallSchema(ctx context.Context, s *loopx.Session, store Stor
 	})
 }
 
-// checkAdapterKnowsFormat keeps an adapter that names only format v0 away from a database of another format. It
-// would rightly refuse every call, which is no fault of its own.
+// The schema versions of LoopX's PostgreSQL store.
+const (
+	schemaPrefix = "loopx_postgresql_authority_store_"
+	schemaV0     = schemaPrefix + "v0"
+	schemaV1     = schemaPrefix + "v1"
+)
+
+// checkAdapterKnowsFormat keeps an adapter away from a database of another format than its own. It would rightly
+// refuse every call, which is no fault of its own.
 func (c *checker) checkAdapterKnowsFormat(ctx context.Context) error {
 	if c.store.Database == nil || c.store.Admin != nil || c.store.GatewayRoot != "" {
 		return nil
@@ -45,14 +51,12 @@ func (c *checker) checkAdapterKnowsFormat(ctx context.Context) error {
 	if err := c.store.Database.QueryRowContext(ctx, query).Scan(&version); err != nil {
 		return err
 	}
-	code, err := system.ReadFile(c.location.Module)
-	if err != nil {
-		return &UnavailableError{c.Code + " cannot be read"}
+	known := cmp.Or(c.schema, schemaV0) // early releases do not export it
+	if version == known {
+		return nil
 	}
-	if bytes.Contains(code, []byte("loopx_postgresql_authority_store_v0")) && !bytes.Contains(code, []byte(version)) {
-		return &UnavailableError{"it knows only format v0, and the database of --server has v1"}
-	}
-	return nil
+	return &UnavailableError{fmt.Sprintf("it knows only format %s, and the copies' database has %s",
+		strings.TrimPrefix(known, schemaPrefix), strings.TrimPrefix(version, schemaPrefix))}
 }
 
 // historyColumns are the tables that hold a history, in the order of their foreign keys, with their own columns.
