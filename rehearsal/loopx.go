@@ -15,7 +15,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
-	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -48,8 +47,8 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 	}
 	r.report.Environment.LoopX = string(r.program.Release)
 	r.checkHookCompatible()
-	if reads, err := r.loopxCanRead(ctx, r.base, r.kind, "source"); !reads {
-		return err
+	if !r.loopxCanRead(ctx, r.kind, "source") {
+		return nil
 	}
 	t, err := r.newTrial(ctx, r.base, r.kind, "source", "source", nil)
 	if err != nil {
@@ -92,7 +91,7 @@ func (r *run) checkHookCompatible() {
 
 // loopxCanRead reports whether the installed LoopX can read a copy. If not, that is only noted and fails
 // nothing, because a format that LoopX no longer reads is a reason to migrate.
-func (r *run) loopxCanRead(ctx context.Context, at goalCopy, kind authority.Kind, armName string) (bool, error) {
+func (r *run) loopxCanRead(ctx context.Context, kind authority.Kind, armName string) bool {
 	why := ""
 	isAdded := slices.ContainsFunc(r.arms, func(a *arm) bool { return a.isAdded && a.kind == kind })
 	switch {
@@ -102,26 +101,13 @@ func (r *run) loopxCanRead(ctx context.Context, at goalCopy, kind authority.Kind
 		why = "LoopX opens PostgreSQL through the gateway, which does not run on this system"
 	case kind == authority.KindPostgreSQL:
 		why = r.hookProblem
-	case kind == authority.KindFile || kind == authority.KindLegacy:
-		c := check.Checker{
-			Program: r.program,
-			Goal:    &side.Goal{Place: at.place, Folder: manifest.Open(at.place), Stores: r.Stores},
-		}
-		problem, err := c.Current(ctx, manifest.Binding{Kind: kind}, fence.Observation{})
-		if err != nil {
-			return false, err
-		}
-		isOutdated := problem != nil && problem.Code == loopx.JournalOutdated
-		isUnreadableMarkdown := problem != nil && problem.Code == loopx.LegacyReadOnly &&
-			!r.program.Release.ReadsLegacy()
-		if isOutdated || isUnreadableMarkdown {
-			why = problem.Detail
-		}
+	case kind == authority.KindLegacy && !r.program.Release.ReadsLegacy():
+		why = r.program.Release.Problem(loopx.Layout{Kind: kind}).Detail
 	}
 	if why != "" {
 		r.noteUncheckedOnce("LoopX on the "+string(kind)+" copy of arm "+armName, why)
 	}
-	return why == "", nil
+	return why == ""
 }
 
 // whyLoopXCannotOpenNewStore returns "" if the installed LoopX can open a local store that a cutover creates, or if
@@ -146,8 +132,8 @@ func (r *run) whyLoopXCannotOpenNewStore(ctx context.Context, kind authority.Kin
 
 // checkListAfterRollback has LoopX list a copy of the store that a rollback restored.
 func (r *run) checkListAfterRollback(ctx context.Context, a *arm) error {
-	if reads, err := r.loopxCanRead(ctx, a.goalCopy, r.kind, a.name); !reads {
-		return err
+	if !r.loopxCanRead(ctx, r.kind, a.name) {
+		return nil
 	}
 	t, err := r.newTrial(ctx, a.goalCopy, r.kind, a.name, "back-"+a.name, nil)
 	if err != nil {

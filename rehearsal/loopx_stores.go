@@ -48,8 +48,8 @@ func (r *run) checkLoopXStoreCode(ctx context.Context) error {
 // checkLoopXStoreCodeOnArm has LoopX's store code read a copy of the arm from after the workload, and write the
 // workload to a copy from before it.
 func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) {
-	if reads, err := r.loopxCanRead(ctx, a.goalCopy, a.kind, a.name); !reads {
-		return err
+	if !r.loopxCanRead(ctx, a.kind, a.name) {
+		return nil
 	}
 	prepare := func(t *trial) error { return t.addWorkSamples(ctx) }
 	a.afterWorkload, err = r.newTrial(ctx, a.goalCopy, a.kind, a.name, a.name, prepare)

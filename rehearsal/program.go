@@ -92,6 +92,9 @@ func (r *run) newTrial(
 	if err := r.Guard.Copy(t.at.dir); err != nil {
 		return nil, err
 	}
+	if err := t.upgradeJournalForLoopX(ctx); err != nil {
+		return nil, err
+	}
 	t.Dir = t.at.dir
 	if t.Goal, err = t.at.register(r.loopxRegistry); err != nil {
 		return nil, err

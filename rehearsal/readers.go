@@ -78,8 +78,8 @@ func (r *run) compareReadCommands(ctx context.Context) error {
 }
 
 // makeReaderCopies makes the copies and pairs. Each store is compared with the first store. That is the
-// source, unless the source is Markdown files or has a format that this LoopX cannot read. In that case
-// each store is also compared with a copy of itself that lacks the state file.
+// source, unless the source is Markdown files. In that case each store is also compared with a copy of
+// itself that lacks the state file.
 func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 	add := func(a *arm, bare bool) (int, error) {
 		folder := "readers-" + a.name
@@ -108,14 +108,7 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 	files, first, firstBare := -1, -1, -1
 	sourceIsStore := false
 	for _, a := range r.healthyArms() {
-		if a.role == copyOnly {
-			continue
-		}
-		reads, err := r.loopxCanRead(ctx, a.goalCopy, a.kind, a.name)
-		if err != nil {
-			return err
-		}
-		if !reads {
+		if a.role == copyOnly || !r.loopxCanRead(ctx, a.kind, a.name) {
 			continue
 		}
 		whole, err := add(a, false)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
@@ -51,4 +52,16 @@ func TestOnlyStoreCodeForV1MayAnswerAScanAtTheHeadUnread_Slow(t *testing.T) {
 	a, report := d.rehearsesWith(t, c.program, "postgresql")
 	a.OK(t)
 	assert.Contains(t, storeChecks(report), "loopx writes postgresql")
+}
+
+func TestStrictRehearsalOfAJournalInFormatV0_Slow(t *testing.T) {
+	t.Parallel()
+	d := installedFixture(t, promotedV0, newest)
+
+	a, report := rehearse(t, d.root, goalID, d.path, "--strict", "--arms=file,sqlite,postgresql")
+
+	a.Want(t, 0, "it got a copy in v1")
+	assert.Equal(t, authority.FormatFileV0, report.Arms[0].Format, "the control did not keep its format")
+	assert.Equal(t, allStoreChecks, storeChecks(report))
+	assert.Subset(t, checked(report, "loopx_works"), []string{"file", "sqlite", "postgresql"})
 }
