@@ -52,7 +52,9 @@ type RehearsalOptions struct {
 	// With Keep, they are not removed afterwards.
 	WorkDir string
 	Keep    bool
-	// Strict sends LoopX all the requests that it must refuse, instead of the most important ones.
+	// Strict sends LoopX all the requests that it must refuse, instead of the most important ones. The
+	// rehearsal is then incomplete unless LoopX's store code and commands were checked. If it is known beforehand
+	// that they cannot be, there is no report.
 	Strict bool
 	// NoKV is the workbench for an arm of authority.KindNoKV, which requires it.
 	NoKV *rehearsal.Workbench
@@ -116,7 +118,10 @@ func (g *Goal) rehearse(ctx context.Context, o RehearsalOptions) (RehearsalResul
 			return result, asAPIError(err)
 		}
 	}
-	return result, checkRehearsalPassed(result.Report, names)
+	if err := checkRehearsalPassed(result.Report, names); err != nil || !o.Strict {
+		return result, err
+	}
+	return result, failures.CheckNoGaps(result.Report, o.Server, names)
 }
 
 func runRehearsal(ctx context.Context, source *cutover.Flow, o RehearsalOptions) (result RehearsalResult, err error) {
@@ -171,6 +176,9 @@ func newRehearsalConfig(ctx context.Context, source *cutover.Flow, o RehearsalOp
 	c.Environment.SQLite = sqlitestore.Version().Version
 	if c.LoopX, err = rehearsalsetup.ChooseLoopX(ctx, source); err != nil {
 		return c, err
+	}
+	if o.Strict && c.LoopX == nil {
+		return c, rehearsalsetup.RefuseWithoutLoopX(source, reason.Options(ctx))
 	}
 	if c.Arms, err = rehearsalsetup.ChooseArms(ctx, source, o.Arms); err != nil {
 		return c, err

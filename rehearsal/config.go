@@ -64,7 +64,8 @@ type Config struct {
 	Watch  func(side.Progress)
 	// LoopX is run on copies of the arms; nil skips those checks.
 	LoopX *Program
-	// Strict sends LoopX all the requests that it must refuse, instead of the most important ones.
+	// Strict sends LoopX all the requests that it must refuse, instead of the most important ones. Run then
+	// refuses arms on which it knows that LoopX cannot be checked.
 	Strict bool
 	// Witness verifies the arms a second time, with independent code; see [Readers]. Without one, the rehearsal is
 	// incomplete.
@@ -99,6 +100,8 @@ func (c *Config) validate() error {
 		omitted = "Config.Flow"
 	case len(c.Arms) == 0:
 		return hold.Refuse(hold.KindUsage, "arm_required", "a rehearsal needs Config.Arms")
+	case c.Strict && c.LoopX == nil:
+		omitted = "Config.LoopX to be strict"
 	case c.LoopX != nil && cmp.Or(c.LoopX.Registry, c.Registration.Path) == "":
 		omitted = "Config.LoopX.Registry to run LoopX"
 	case slices.Contains(c.Arms, authority.KindNoKV) && (c.NoKV == nil || c.NoKV.Name == "" || c.NoKV.Config == ""):

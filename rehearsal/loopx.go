@@ -98,7 +98,7 @@ func (r *run) loopxCanRead(ctx context.Context, kind authority.Kind, armName str
 	case isAdded:
 		why = r.whyLoopXCannotOpenNewStore(ctx, kind)
 	case kind == authority.KindPostgreSQL && gateway.Supported() != nil:
-		why = "LoopX opens PostgreSQL through the gateway, which does not run on this system"
+		why = systemLacksGateway
 	case kind == authority.KindPostgreSQL:
 		why = r.hookProblem
 	case kind == authority.KindLegacy && !r.program.Release.ReadsLegacy():

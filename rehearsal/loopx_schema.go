@@ -25,7 +25,7 @@ func (r *run) checkLoopXSchema(ctx context.Context, runner *storecheck.Runner, a
 	differs, err = r.installLoopXSchema(ctx, runner, a)
 	if unavailable, is := errors.AsType[*storecheck.UnavailableError](err); is {
 		r.adapterDatabase = nil
-		r.noteUnchecked("LoopX's PostgreSQL schema", r.shareableMessage(unavailable.Why, "it cannot be installed here"))
+		r.addUnchecked(r.describeUncheckedSchema(r.shareableMessage(unavailable.Why, "it cannot be installed here")))
 		return false, ctx.Err()
 	}
 	return differs, err
@@ -34,7 +34,7 @@ func (r *run) checkLoopXSchema(ctx context.Context, runner *storecheck.Runner, a
 func (r *run) installLoopXSchema(ctx context.Context, runner *storecheck.Runner, a *arm) (differs bool, err error) {
 	t := a.afterWorkload
 	if !r.Server.private {
-		return false, &storecheck.UnavailableError{Why: "nothing is installed in the server that --server names"}
+		return false, &storecheck.UnavailableError{Why: givenServerGetsNoSchema}
 	}
 	if why := t.storeCodeProblem(); why != "" {
 		return false, &storecheck.UnavailableError{Why: why}

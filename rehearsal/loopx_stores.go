@@ -97,7 +97,7 @@ func (r *run) runStoreCheck(
 	t *trial,
 	check func(storecheck.Store) (storecheck.Result, error),
 ) (result storecheck.Result, err error) {
-	what := "LoopX's store code on arm " + t.arm
+	whole := r.describeUncheckedStoreCode(t.kind, "")
 	by := byLoopX
 	store := t.describeStore()
 	if why := t.storeCodeProblem(); why != "" {
@@ -107,14 +107,16 @@ func (r *run) runStoreCheck(
 	}
 	if unavailable, is := errors.AsType[*storecheck.UnavailableError](err); is && t.kind == authority.KindPostgreSQL {
 		why := r.shareableMessage(unavailable.Why, "it cannot be loaded")
-		r.noteUncheckedOnce(what, why+"; the gateway was checked in its place")
-		what = "the gateway on arm " + t.arm
+		r.addUnchecked(r.describeUncheckedStoreCode(t.kind, why+"; the gateway was checked in its place"))
+		whole.What = "the gateway on arm " + t.arm
+		whole.Required = true
 		by = byGateway
 		store.GatewayRoot = t.at.place.Root()
 		result, err = check(store)
 	}
 	if unavailable, is := errors.AsType[*storecheck.UnavailableError](err); is {
-		r.noteUncheckedOnce(what, r.shareableMessage(unavailable.Why, "it cannot be loaded"))
+		whole.Why = r.shareableMessage(unavailable.Why, "it cannot be loaded")
+		r.addUnchecked(whole)
 		return storecheck.Result{}, nil
 	}
 	if err != nil {
@@ -122,7 +124,11 @@ func (r *run) runStoreCheck(
 	}
 	r.addStoreVerdict(name, by, t.arm, result)
 	for _, s := range result.Skipped {
-		r.noteUncheckedOnce(what+": "+s.What, s.Why)
+		part := whole
+		part.What += ": " + s.What
+		part.Why = s.Why
+		part.Required = s.IsRequired
+		r.addUnchecked(part)
 	}
 	return result, nil
 }
@@ -155,21 +161,27 @@ func (t *trial) storeSession(store storecheck.Store) *loopx.Session {
 
 // storeCodeProblem says why LoopX's store code must not run on a copy, or "" if it may.
 func (t *trial) storeCodeProblem() string {
-	if problem := t.run.program.Release.Problem(loopx.Layout{Kind: t.kind}); problem != nil {
-		return problem.Detail
+	if why := t.run.whyStoreCodeCannotRun(t.kind); why != "" || t.kind != authority.KindFile {
+		return why
 	}
 	size := storeSizeFunc(t.run.storeRef(t.at, t.kind, side.AccessReadOnly))
-	switch {
-	case t.kind == authority.KindFile:
-		if bytes, err := size(); err == nil && bytes > t.run.Stores.JournalLimit() {
-			return "the journal is longer than LoopX can read"
-		}
-	case t.kind == authority.KindPostgreSQL && t.run.Database == nil:
-		return "the caller gave no connection for its statements"
-	case t.kind == authority.KindPostgreSQL && t.Session.Account() != nil:
-		return "LoopX runs as another user, whose statements must not run with this user's rights in the server"
+	if bytes, err := size(); err == nil && bytes > t.run.Stores.JournalLimit() {
+		return "the journal is longer than LoopX can read"
 	}
 	return ""
+}
+
+// whyStoreCodeCannotRun returns what keeps LoopX's code for a kind of store from running on any copy, or "".
+func (r *run) whyStoreCodeCannotRun(kind authority.Kind) string {
+	switch problem := r.program.Release.Problem(loopx.Layout{Kind: kind}); {
+	case problem != nil:
+		return problem.Detail
+	case kind == authority.KindPostgreSQL && r.Database == nil:
+		return "the caller gave no connection for its statements"
+	case kind == authority.KindPostgreSQL && r.sessions.local.Account() != nil:
+		return "LoopX runs as another user, whose statements must not run with this user's rights in the server"
+	}
+	return storecheck.WhyCodeIsMissing(r.sessions.local.Package, kind)
 }
 
 // withDatabase runs a check with the connections that LoopX's PostgreSQL adapter needs, if the store is of that kind.

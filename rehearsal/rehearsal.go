@@ -149,7 +149,7 @@ type stage func(context.Context) error
 // listSteps returns the stages of a rehearsal, grouped into the steps that its progress counts.
 func (r *run) listSteps() [][]stage {
 	steps := [][]stage{
-		{r.copySource, r.inspectSource, r.createArms},
+		{r.copySource, r.inspectSource, r.refuseKnownGap, r.createArms},
 		{r.migrateArms, r.copyForLoopX},
 		{r.runWorkloads},
 		{r.startReadCommands, r.compareAllArms},
@@ -417,7 +417,7 @@ func (r *run) finish(ctx context.Context) error {
 		}
 	}
 	if r.LoopX == nil {
-		r.noteUnchecked(notchecked.LoopX, "no LoopX or no registry was found, or the checks were switched off")
+		r.addUnchecked(uncheckedLoopX)
 	}
 	for _, h := range slices.Sorted(maps.Keys(r.ignoredHolds)) {
 		r.noteUnchecked(notchecked.Hold(h),

@@ -39,13 +39,17 @@ func (r *run) noteUncheckedCommand(command, arm, why string, need necessity) {
 
 // noteUncheckedWork records that LoopX ran none of its commands on an arm.
 func (r *run) noteUncheckedWork(arm, why string, need necessity) {
-	r.addUnchecked(evidence.NotChecked{
+	r.addUnchecked(describeUncheckedWork(arm, why, need))
+}
+
+func describeUncheckedWork(arm, why string, need necessity) evidence.NotChecked {
+	return evidence.NotChecked{
 		What:     notchecked.Work(arm),
 		Why:      why,
 		Kind:     evidence.UncheckedWork,
 		Arm:      arm,
 		Required: need == required,
-	})
+	}
 }
 
 func (r *run) addUnchecked(entry evidence.NotChecked) {

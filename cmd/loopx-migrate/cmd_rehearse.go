@@ -81,9 +81,6 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 	if err != nil {
 		return a, err
 	}
-	if gaps := failures.Gaps(result.Report); c.Bool("strict") && len(gaps) > 0 {
-		return a, e.refuseStrictRehearsal(a, options, gaps)
-	}
 	leadOnFromRehearsal(a, g, options, result.Report)
 	return a, nil
 }
@@ -126,6 +123,10 @@ func (e *env) rehearsalAnswer(
 	}
 	paths := screen.Pairs("", "Result", out, "Copies", result.Copies) // on the terminal only: facts carry no path
 	a.Tables[0].Rows = append(a.Tables[0].Rows, paths.Rows...)
+	if strict, is := errors.AsType[failures.GapError](err); is {
+		e.showGaps(a, options, strict)
+		return a, err
+	}
 	if report.Result == evidence.Passed {
 		return a, nil
 	}
@@ -177,17 +178,14 @@ func (e *env) offerToRehearseAgain(a *answer.Answer, options migrate.RehearsalOp
 	a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: remedy})
 }
 
-// refuseStrictRehearsal turns the answer of a passed rehearsal into the refusal of --strict. The result stays as it is.
-func (e *env) refuseStrictRehearsal(a *answer.Answer, o migrate.RehearsalOptions, gaps []evidence.NotChecked) error {
+// showGaps turns the answer of a passed rehearsal into that of --strict. The result stays as it is.
+func (e *env) showGaps(a *answer.Answer, options migrate.RehearsalOptions, strict failures.GapError) {
 	a.Headline = "The rehearsal is incomplete."
-	a.Fact("unchecked", gaps)
-	if len(gaps) > 1 {
-		a.Show(gapsTable(gaps[1:]))
+	a.Fact("unchecked", strict.Gaps)
+	if len(strict.Gaps) > 1 {
+		a.Show(gapsTable(strict.Gaps[1:]))
 	}
-	remedy := remedyForGap(gaps[0], o.Server)
-	e.offerToRehearseAgain(a, o, remedy)
-	return hold.Refuse(hold.KindRefused, "rehearsal_incomplete", "nothing differs, but %s", describeGap(gaps[0])).
-		WithRemedy(remedy)
+	e.offerToRehearseAgain(a, options, strict.Remedy)
 }
 
 // staysInPostgreSQL reports whether a Goal is in PostgreSQL, and the named arms show no wish to leave it. Its local

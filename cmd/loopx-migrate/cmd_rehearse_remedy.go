@@ -19,7 +19,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/verify/rehearsalsetup"
 )
 
@@ -59,28 +58,6 @@ func remedyForFailedPhase(phase evidence.Phase, server string) string {
 	return ""
 }
 
-// describeGap says in a clause what --strict misses.
-func describeGap(gap evidence.NotChecked) string {
-	if gap.What == notchecked.LoopX {
-		return "the rehearsal ran without LoopX: " + gap.Why
-	}
-	return gap.What + " was not checked: " + gap.Why
-}
-
-// remedyForGap returns what lets a rehearsal check something that --strict requires. server is the value of --server.
-func remedyForGap(gap evidence.NotChecked, server string) string {
-	_, isCommand := notchecked.CutCommand(gap.What)
-	switch {
-	case gap.What == notchecked.LoopX:
-		return "put LoopX on PATH or name it with `--loopx PATH`, use the Goal's registry, and leave its checks on"
-	case isCommand:
-		return "correct that command in LoopX; if it was changed on purpose, upgrade loopx-migrate"
-	case server != "" && strings.HasSuffix(gap.What, "schema"):
-		return "omit `--server`, so that a private server is started"
-	}
-	return "rehearse a Goal and arms that this LoopX can open; if its code has moved, upgrade loopx-migrate"
-}
-
 // remedyForRehearsalServer returns the remedy for a fault of the server in --server, or "". Two of the usual remedies
 // concern the configured server, which is production.
 func remedyForRehearsalServer(url string, cause diagnosis.Cause) string {
@@ -97,7 +74,15 @@ func remedyForRehearsalServer(url string, cause diagnosis.Cause) string {
 func (e *env) offerOtherRehearsal(err error) *answer.Answer {
 	a := &answer.Answer{}
 	unusable, isUnusable := errors.AsType[rehearsalsetup.UnusableArmError](err)
+	strict, isStrict := errors.AsType[failures.GapError](err)
 	switch {
+	case isStrict:
+		a.Fact("unchecked", strict.Gaps)
+		retry := e.retry()
+		if strict.Gaps[0].Kind == evidence.UncheckedSchema {
+			retry = retry.Without("server")
+		}
+		a.SetNext(answer.NextStep{Argv: retry.Argv(), Need: strict.Remedy})
 	case isUnusable && len(unusable.Instead) > 0:
 		var names []string
 		for _, kind := range unusable.Instead {

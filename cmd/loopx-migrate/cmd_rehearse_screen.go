@@ -86,9 +86,9 @@ func summarizeUnchecked(r *evidence.Rehearsal) screen.Table {
 			holds = append(holds, describeIgnoredHold(code))
 		case n.What == notchecked.ShadowCapture:
 			shadow = n.Why
-		case isCommand && !notchecked.IsExcused(n.Why) && r.Result == evidence.Passed:
+		case isCommand && n.Required && r.Result == evidence.Passed:
 			refused = append(refused, command)
-		case isCommand && notchecked.IsExcused(n.Why) && strings.HasPrefix(command, "task-lease "):
+		case isCommand && !n.Required && strings.HasPrefix(command, "task-lease "):
 			unchecked = append(unchecked, "LoopX's commands for leases")
 		case isCommand:
 			unchecked = append(unchecked, "loopx "+command)

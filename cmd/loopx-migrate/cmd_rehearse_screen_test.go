@@ -201,18 +201,26 @@ func TestRehearsalEndsAShadowOnItsCopiesUnlessWritesArePending(t *testing.T) {
 	e2e.Run(t, rehearse...).Want(t, 3, "shadow_outbox_pending")
 }
 
-func TestStrictRehearsalWithoutLoopXFailsButStoresItsResult(t *testing.T) {
+func TestStrictRehearsalWithoutLoopXIsRefusedAtOnceWithItsCause(t *testing.T) {
 	t.Parallel()
-	b, out := fixture.NewBakery(t, fixture.BakeryState), filepath.Join(t.TempDir(), "result.json")
+	b, copies := fixture.NewBakery(t, fixture.BakeryState), t.TempDir()
+	user := clitest.Local(t).With("PATH="+t.TempDir(), "LOOPX_MIGRATE_LOOPX=")
+	rehearse := []string{"--output=json", "rehearse", "--strict", "--keep",
+		"--work-dir", copies, "--out", copies + "/r"}
+	for cause, flags := range map[string][]string{
+		"no LoopX was found":          {"--registry", b.Registry},
+		"--loopx is none":             {"--registry", b.Registry, "--loopx=none"},
+		"its checks are switched off": {"--registry", b.Registry, "--no-loopx-check"},
+		"without a registry":          {"--runtime-root", filepath.Join(b.Dir, "runtime"), "--goal-id=bakery"},
+	} {
+		got := user.RunJSON(slices.Concat([]string{e2e.BuiltProgram(t)}, flags, rehearse)...)
 
-	got := e2e.Run(t, "--registry", b.Registry, "--output=json", "rehearse", "--operations=1", "--strict", "--out", out)
-
-	got.Want(t, 3, "rehearsal_incomplete", "ran without LoopX").WantAbsent(t, "The rehearsal passed", `"done"`)
-	text, err := os.ReadFile(out)
+		got.Want(t, 3, "rehearsal_incomplete", cause)
+		assert.Len(t, got.At("facts", "unchecked"), 1, cause)
+	}
+	left, err := os.ReadDir(copies)
 	require.NoError(t, err)
-	stored, err := evidence.DecodeRehearsal(text)
-	require.NoError(t, err)
-	assert.Equal(t, evidence.Passed, stored.Result)
+	assert.Empty(t, left, "copies were made, or a result was written")
 }
 
 func TestRefusalsOfALegacyArmPointToTheDemo(t *testing.T) {

@@ -10,6 +10,7 @@ type OptionNames struct {
 	Arms, Keep, Output, Server   string
 	Workload, RecordedWorkload   string
 	LoopX, LoopXTimeout, Timeout string
+	SkipLoopXCheck, Registry     string
 }
 
 // The names on the command line, and in the Go API.
@@ -24,6 +25,8 @@ var (
 		LoopX:            "--loopx",
 		LoopXTimeout:     "--loopx-timeout",
 		Timeout:          "--timeout",
+		SkipLoopXCheck:   "--no-loopx-check",
+		Registry:         "--registry",
 	}
 	APINames = OptionNames{
 		Arms:             "RehearsalOptions.Arms",
@@ -35,6 +38,8 @@ var (
 		LoopX:            "Options.LoopX",
 		LoopXTimeout:     "Goal.Flow.LoopX.Timeout",
 		Timeout:          "the context",
+		SkipLoopXCheck:   "Options.SkipLoopXCheck",
+		Registry:         "Options.Registry",
 	}
 )
 

@@ -67,7 +67,10 @@ type Result struct {
 }
 
 // Skipped is what a check left out, and why.
-type Skipped struct{ What, Why string }
+type Skipped struct {
+	What, Why  string
+	IsRequired bool // by a strict rehearsal
+}
 
 // UnavailableError says why store code cannot be checked. That is not a fault of the code.
 type UnavailableError struct{ Why string }
@@ -165,7 +168,8 @@ func (r *Runner) run(ctx context.Context, s *loopx.Session, store Store, check f
 	c.hasOpener = string(described["opens"]) == "true"
 	if !c.hasOpener && store.GatewayRoot == "" {
 		c.location.Root = ""
-		c.skip("the selector", "this LoopX opens its stores in an unknown way, so their classes were used directly")
+		const why = "this LoopX opens its stores in an unknown way, so their classes were used directly"
+		c.Skipped = append(c.Skipped, Skipped{What: "the selector", Why: why, IsRequired: true})
 	}
 	check(c)
 	return c.Result, cmp.Or(ctx.Err(), c.err)
@@ -183,13 +187,22 @@ func (c *checker) locateStoreCode(pythonPackage string) error {
 	if c.store.Path != "" {
 		c.location.Directory, c.location.Tenant = filepath.Dir(c.store.Path), ""
 	}
-	if pythonPackage == "" {
-		return &UnavailableError{"the program does not show where LoopX's package is; name LoopX's own script with --loopx"}
-	}
-	if _, err := os.Stat(c.location.Module); err != nil {
-		return &UnavailableError{"this LoopX has no control_plane/coordination/" + file}
+	if why := WhyCodeIsMissing(pythonPackage, c.store.Kind); why != "" {
+		return &UnavailableError{why}
 	}
 	return nil
+}
+
+// WhyCodeIsMissing returns "" if LoopX's package has the module for a kind of store.
+func WhyCodeIsMissing(pythonPackage string, kind authority.Kind) string {
+	if pythonPackage == "" {
+		return "the program does not show where LoopX's package is; name LoopX's own script with --loopx"
+	}
+	file := "control_plane/coordination/" + modules[kind][0]
+	if _, err := os.Stat(filepath.Join(pythonPackage, file)); err != nil {
+		return "this LoopX has no " + file
+	}
+	return ""
 }
 
 func (c *checker) stopped() bool { return c.err != nil || c.Difference != nil }
@@ -200,7 +213,9 @@ func (c *checker) fail(err error) {
 	}
 }
 
-func (c *checker) skip(what, why string) { c.Skipped = append(c.Skipped, Skipped{what, why}) }
+func (c *checker) skip(what, why string) {
+	c.Skipped = append(c.Skipped, Skipped{What: what, Why: why})
+}
 
 // call returns the answer of a method in canonical form, or nil once the check has ended.
 func (c *checker) call(method string, args ...any) []byte {

@@ -89,7 +89,8 @@ var layers = []layer{
 	{"evidence/... internal/verify/failures internal/build",
 		base + records + "manifest parity hold witness evidence internal/verify/failures",
 		"evidence is checked offline, without a store"},
-	{"internal/verify/rehearsalsetup", engine + privateserver + "internal/loopx rehearsal store store/pgstore",
+	{"internal/verify/rehearsalsetup", engine + privateserver + `internal/loopx rehearsal store store/pgstore
+		evidence internal/verify/failures`,
 		"it connects a rehearsal to the installed LoopX and to servers"},
 	{"rehearsal report" + verify,
 		engine + loopx + verify + `internal/recovery/reconcile internal/sharing/gateway internal/cli/strict

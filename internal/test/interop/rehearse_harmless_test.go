@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
@@ -83,9 +85,10 @@ func TestRehearsalPassesWithTheImitationOfALaterRelease_Slow(t *testing.T) {
 	d := markdownScene(t)
 	d.addDoneRows(12) // the next completion archives
 
-	a, report := d.rehearsesWith(t, laterLoopX(t), "", "--strict")
+	a, report := d.rehearsesWith(t, laterLoopX(t), "file,sqlite,postgresql", "--strict")
 
 	a.Want(t, 0, "also archived finished Todos")
+	assert.Contains(t, storeChecks(report), "gateway writes postgresql")
 	wantEveryCommandChecked(t, report)
 }
 

@@ -1,12 +1,9 @@
 package failures
 
 import (
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -65,54 +62,11 @@ func findCommandState(r *evidence.Rehearsal, command, arm string) string {
 		case !judgesCommands(v) || !slices.Contains(v.Arms, arm):
 		case slices.ContainsFunc(v.Differences, isOfCommand):
 			return CommandDiffers
-		case slices.Contains(v.Notes, RanCommand+command):
+		case slices.Contains(v.Commands, command):
+			state = CommandChecked
+		case r.SchemaVersion == evidence.RehearsalSchemaV2 && slices.Contains(v.Notes, RanCommand+command):
 			state = CommandChecked
 		}
 	}
 	return state
-}
-
-// wholeStoreCheck matches the entries which say that LoopX's store code, schema or selector was left out.
-var wholeStoreCheck = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^LoopX's .*(store code( on arm [a-z]+)?|schema|selector)$`)
-})
-
-// Gaps lists what a strict rehearsal must have checked, and this one has not.
-func Gaps(r *evidence.Rehearsal) (gaps []evidence.NotChecked) {
-	for _, n := range r.NotChecked {
-		_, isCommand := notchecked.CutCommand(n.What)
-		if wholeStoreCheck().MatchString(n.What) || isCommand && !notchecked.IsExcused(n.Why) {
-			gaps = append(gaps, n)
-		}
-	}
-	if r.Environment.LoopX == "" {
-		return gaps
-	}
-	for _, arm := range r.Arms {
-		if gap, found := findUnexplainedCommand(r, arm); found {
-			gaps = append(gaps, gap)
-		}
-	}
-	return gaps
-}
-
-// findUnexplainedCommand finds a command that was not checked on an arm, and has no entry of its own.
-func findUnexplainedCommand(r *evidence.Rehearsal, arm evidence.RehearsedArm) (_ evidence.NotChecked, found bool) {
-	entry := func(what string) int {
-		return slices.IndexFunc(r.NotChecked, func(n evidence.NotChecked) bool { return n.What == what })
-	}
-	if i := entry(notchecked.Work(arm.Name)); i >= 0 {
-		return r.NotChecked[i], !notchecked.IsExcused(r.NotChecked[i].Why)
-	}
-	required := notchecked.ArchiveCommands
-	if arm.Kind != authority.KindLegacy {
-		required = slices.Concat(notchecked.WorkCommands, required)
-	}
-	for _, command := range required {
-		what := notchecked.Command(command, arm.Name)
-		if entry(what) < 0 && findCommandState(r, command, arm.Name) == CommandNotChecked {
-			return evidence.NotChecked{What: what, Why: "LoopX did not run it"}, true
-		}
-	}
-	return evidence.NotChecked{}, false
 }

@@ -20,7 +20,7 @@ func rehearsalWithout(omitted string, entries ...evidence.NotChecked) *evidence.
 	v := evidence.CheckVerdict{By: "loopx", Check: "loopx_works", Arms: []string{"sqlite"}}
 	for command := range strings.SplitSeq(everyCommand, ",") {
 		if command = strings.TrimSpace(command); command != omitted {
-			v.Notes = append(v.Notes, "ran loopx "+command)
+			v.Commands = append(v.Commands, command)
 		}
 	}
 	return &evidence.Rehearsal{
@@ -32,26 +32,27 @@ func rehearsalWithout(omitted string, entries ...evidence.NotChecked) *evidence.
 }
 
 func TestGapsOfAStrictRehearsal(t *testing.T) {
-	const renew, entry = "task-lease renew", "command loopx task-lease renew on arm sqlite"
+	const renew = "task-lease renew"
+	type entry = evidence.NotChecked
 	for name, c := range map[string]struct {
-		omitted, what, why string
-		isGap              bool
+		omitted string
+		entry   entry
+		isGap   bool
 	}{
-		"sampled receipts":      {"", "LoopX's store code on arm sqlite: 5 of 9 receipts", "sampled", false},
-		"commands never run":    {"", "LoopX's other commands that commit", "handoff", false},
-		"a moved module":        {"", "LoopX's store code on arm sqlite", "it cannot be loaded", true},
-		"the selector":          {"", "LoopX's store code on arm sqlite: the selector", "unknown", true},
-		"the schema":            {"", "LoopX's PostgreSQL schema", "a given server", true},
-		"no LoopX":              {"", "LoopX's commands and store code", "none was found", true},
-		"a rule of the Goal":    {renew, entry, "the Goal's rules: soft claims", false},
-		"a release's lack":      {renew, entry, "this release: it has none", false},
-		"a shared refusal":      {renew, entry, "it answers lease_not_active", true},
-		"refused only once":     {"", entry, "it answers lease_not_active", true},
-		"omitted silently":      {renew, "something else", "", true},
-		"an arm without LoopX":  {renew, "work of LoopX on arm sqlite", "it cannot open this store", true},
-		"an arm with an excuse": {renew, "work of LoopX on arm sqlite", "this release: it was added", false},
+		"sampled receipts":      {"", entry{Kind: "store_code", Arm: "sqlite"}, false},
+		"commands never run":    {"", entry{What: "LoopX's other commands that commit"}, false},
+		"a moved module":        {"", entry{Kind: "store_code", Arm: "sqlite", Required: true}, true},
+		"the schema":            {"", entry{Kind: "schema", Required: true}, true},
+		"no LoopX":              {"", entry{Kind: "loopx", Required: true}, true},
+		"an excused command":    {renew, entry{Kind: "command", Arm: "sqlite", Command: renew}, false},
+		"excused elsewhere":     {renew, entry{Kind: "command", Arm: "file", Command: renew}, true},
+		"a shared refusal":      {renew, entry{Kind: "command", Arm: "sqlite", Command: renew, Required: true}, true},
+		"refused only once":     {"", entry{Kind: "command", Arm: "sqlite", Command: renew, Required: true}, true},
+		"omitted silently":      {renew, entry{Kind: "store_code", Arm: "sqlite"}, true},
+		"an arm without LoopX":  {renew, entry{Kind: "work", Arm: "sqlite", Required: true}, true},
+		"an arm with an excuse": {renew, entry{Kind: "work", Arm: "sqlite"}, false},
 	} {
-		gaps := Gaps(rehearsalWithout(c.omitted, evidence.NotChecked{What: c.what, Why: c.why}))
+		gaps := Gaps(rehearsalWithout(c.omitted, c.entry))
 		assert.Equal(t, c.isGap, len(gaps) > 0, "%s: %v", name, gaps)
 	}
 }

@@ -1,0 +1,53 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+)
+
+func TestStrictRehearsalRefusesAKnownGapBeforeItRuns(t *testing.T) {
+	t.Parallel()
+	dir, c, s := fixture.ShortCopy(t, "goal-file-v1"), newCheckout(t), newSharedServer(t, "v0")
+	server := "--server=" + s.Cluster.Cluster.URL(s.Name, pgtest.Admin)
+
+	a, report := rehearse(t, dir, goalID, c.program, "--strict", "--arms=postgresql", server)
+
+	a.Want(t, 3, "rehearsal_incomplete", "only in a private server")
+	assert.Nil(t, report, "it ran")
+	assert.NotContains(t, a.Next(t), server)
+
+	// Only a release after 2.4.0 may lack the class.
+	const public, private = "postgresql_authority_store.ts", "private_store.ts"
+	rewriteFiles(t, filepath.Join(c.coordination, "..", "*", "*.ts"), strings.NewReplacer(public, private).Replace)
+	require.NoError(t, os.Rename(filepath.Join(c.coordination, public), filepath.Join(c.coordination, private)))
+
+	a, report = rehearse(t, dir, goalID, c.program, "--strict", "--arms=postgresql")
+
+	a.Want(t, 3, "rehearsal_incomplete", "has no control_plane/coordination/"+public)
+	assert.Nil(t, report, "it ran")
+}
+
+func TestRehearsalComparesDecisionsThatALaterReleaseWouldSave_Slow(t *testing.T) {
+	t.Parallel()
+	later, site := privateLoopX(t)
+	upgradeToLater(t, site)
+	const delivers = "        if is_decision and "
+	replaceIn(t, filepath.Join(site, "loopx", "imitation.py"), delivers, `        if is_decision:
+            payload["should_run"] = "sqlite_v0" in json.dumps(payload)
+`+delivers)
+
+	a, report := newInstalledGoal(t, newest).rehearsesWith(t, later, "file")
+
+	a.Want(t, 4)
+	assert.Contains(t, report.First.Field, ": should_run")
+}
