@@ -75,6 +75,8 @@ func prepare() error {
 	bin := filepath.Join(folder, "node", "node_modules", ".bin") + ":" + filepath.Dir(installed.loopx)
 	for name, value := range map[string]string{
 		runMark: installed.mark, "HOME": installed.home, "PATH": bin + ":" + os.Getenv("PATH"),
+		"LOOPX_CONTEXT_DELIVERY": "off", // the tests read the decisions of the imitation of a later release
+
 		"LOOPX_USAGE_PING": "0", "LOOPX_EFFECT_RUNTIME_IDLE_MS": "120000",
 		// Compiling LoopX's TypeScript is most of what each new background process costs.
 		"NODE_COMPILE_CACHE": filepath.Join(folder, "home", "node-cache"),
