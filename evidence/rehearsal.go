@@ -302,8 +302,11 @@ type NotChecked struct {
 	Required bool `json:"required,omitempty"`
 }
 
-// UncheckedKind says which part of LoopX was not checked. It is empty for any other entry.
+// UncheckedKind classifies an entry of NotChecked. It is empty for one that only informs.
 type UncheckedKind string
+
+// UncheckedObstacle is a hold that did not stop the copies, and that the real move cannot accept.
+const UncheckedObstacle UncheckedKind = "obstacle"
 
 // The parts of LoopX that a strict rehearsal can require.
 const (

@@ -314,14 +314,6 @@ func (r *run) arisesOnlyOnCopy(h hold.Hold) bool {
 	return isNew || strings.HasPrefix(todo, syntheticTodoPrefix) || slices.Contains(r.leasedTodos, h.Record)
 }
 
-func (r *run) noteIgnoredHold(h hold.Hold, command string) {
-	name := h.Code + ":" + h.Record
-	if r.Server != nil && strings.HasPrefix(h.Record, r.Server.Tenant) { // the real tenant has another name
-		name = h.Code
-	}
-	r.ignoredHolds[name] = cmp.Or(r.ignoredHolds[name], command)
-}
-
 func acceptHoldOnCopy(hold, record string) manifest.Accepted {
 	return manifest.Accepted{Hold: hold, Record: record, Owner: "rehearsal", Reason: "on a disposable copy"}
 }

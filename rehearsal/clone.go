@@ -47,7 +47,7 @@ func copyGoal(
 	registration fence.Registration,
 	dir string,
 ) (goalCopy, error) {
-	c := goalCopy{dir: dir}
+	c := goalCopy{dir: dir, registration: fence.Registration{Agents: registration.Agents}}
 	var err error
 	if c.place, err = authority.NewPlace(filepath.Join(dir, runtimeRel), place.GoalID()); err != nil {
 		return c, err

@@ -31,7 +31,7 @@ type Config struct {
 	// migration folder is used.
 	SourceServer string
 	// Flow returns the migration engine for a copy, acting as the user who runs the rehearsal; see the example.
-	// Run refuses an engine with another Place or Folder, or with the source's state file.
+	// Run refuses an engine with another Place or Folder, or with the source's state file or registry.
 	Flow  func(place authority.Place, registration fence.Registration) (*cutover.Flow, error)
 	Clock func() time.Time // nil means time.Now
 	// ID names the rehearsal. The default is a random one.

@@ -139,6 +139,10 @@ func TestRunRefusesAFlowThatIsNotForTheCopy(t *testing.T) {
 			flow.Folder = manifest.Open(source.Place)
 			return flow
 		}, production},
+		"the source's registry": {func(flow *cutover.Flow, source rehearsal.Config) *cutover.Flow {
+			flow.Registration.Path = source.Registration.Path
+			return flow
+		}, production},
 		"the source's state file": {func(flow *cutover.Flow, source rehearsal.Config) *cutover.Flow {
 			flow.Registration.StateFile = source.Registration.StateFile
 			return flow
@@ -149,6 +153,7 @@ func TestRunRefusesAFlowThatIsNotForTheCopy(t *testing.T) {
 				s := newTestSetup(t, authority.KindSQLite)
 				s.config.Registration.StateFile = filepath.Join(s.root, "goals", goal, "ACTIVE_GOAL_STATE.md")
 				require.NoError(t, os.WriteFile(s.config.Registration.StateFile, []byte("# Goal\n"), 0o600))
+				s.config.Registration.Path = filepath.Join(s.root, "registry.json")
 				var calls atomic.Int32
 				s.config.Flow = func(place authority.Place, r fence.Registration) (*cutover.Flow, error) {
 					flow, err := s.newFlow(place, r)

@@ -2,6 +2,7 @@ package rehearsal
 
 import (
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // openFlow returns the caller's engine for a copy. It refuses an engine for other files, because the rehearsal would
@@ -24,6 +25,9 @@ func (r *run) openFlow(copied goalCopy) (*cutover.Flow, error) {
 func (r *run) worksOnCopy(flow *cutover.Flow, copied goalCopy) bool {
 	stateFile := flow.Registration.StateFile
 	usesStateFileOfSource := stateFile != "" && stateFile == r.Registration.StateFile
+	registry := flow.Registration.Path // a cutover would lock it
+	usesRegistryOfSource := registry != "" && pathname.Same(registry, r.Registration.Path)
 	folder := copied.place.Migration()
-	return flow.Place.Migration() == folder && flow.Folder.Dir() == folder && !usesStateFileOfSource
+	isInCopy := flow.Place.Migration() == folder && flow.Folder.Dir() == folder
+	return isInCopy && !usesStateFileOfSource && !usesRegistryOfSource
 }

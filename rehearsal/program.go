@@ -77,7 +77,7 @@ type trial struct {
 }
 
 // newTrial duplicates a copy of the Goal and sets up LoopX for it. prepare, if not nil, can change the
-// duplicate first.
+// duplicate first. The duplicate has only the Goal's agents, since another one can change their turns.
 func (r *run) newTrial(
 	ctx context.Context,
 	from goalCopy,
@@ -96,7 +96,7 @@ func (r *run) newTrial(
 		return nil, err
 	}
 	t.Dir = t.at.dir
-	if t.Goal, err = t.at.register(r.loopxRegistry); err != nil {
+	if t.Goal, err = t.at.writeRegistry(r.loopxRegistry); err != nil {
 		return nil, err
 	}
 	if prepare != nil {
@@ -118,9 +118,14 @@ func (t *trial) remove() {
 	}
 }
 
-// register creates a LoopX registry for a copy, from the Goal's entry in the source's registry. It lists check.Agent
-// and any further agents.
+// register is writeRegistry for a copy that takes trial writes, which also lists check.Agent.
 func (c goalCopy) register(source []byte, agents ...string) (loopx.Goal, error) {
+	return c.writeRegistry(source, append([]string{check.Agent}, agents...)...)
+}
+
+// writeRegistry creates a LoopX registry for a copy, from the Goal's entry in the source's registry. It lists the
+// Goal's agents and any further ones.
+func (c goalCopy) writeRegistry(source []byte, agents ...string) (loopx.Goal, error) {
 	// LoopX binds this file to the path of the source's runtime root, and would refuse every write to the copy.
 	if err := system.RemoveAll(filepath.Join(c.place.ShadowManagement(), "state.json")); err != nil {
 		return loopx.Goal{}, err
@@ -129,7 +134,7 @@ func (c goalCopy) register(source []byte, agents ...string) (loopx.Goal, error) 
 		Project:   filepath.Join(c.dir, "project"),
 		Place:     c.place,
 		EventLogs: c.registration.EventLogs,
-		Agents:    append([]string{check.Agent}, agents...),
+		Agents:    agents,
 	}
 	return described.Register(source)
 }

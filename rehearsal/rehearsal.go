@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +20,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/witness"
@@ -74,7 +71,7 @@ type run struct {
 	private           evidence.Private // the source's texts, which must not appear in the result
 	arms              []*arm
 	workload          Workload
-	ignoredHolds      map[string]string // for each CODE:RECORD, the first command that raised it
+	ignoredHolds      map[string]evidence.NotChecked // by CODE:RECORD
 	// mayBeHealedByMove says that LoopX may find the Goal healthier after the move.
 	mayBeHealedByMove bool
 	orphanedWaiters   []string // see check.FindOrphanedWaiters
@@ -107,7 +104,11 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 	if err := c.setDefaults(); err != nil {
 		return nil, "", err
 	}
-	r := &run{Config: c, ignoredHolds: map[string]string{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
+	r := &run{
+		Config:       c,
+		ignoredHolds: map[string]evidence.NotChecked{},
+		sessions:     &sessions{hooked: map[string]*loopx.Session{}},
+	}
 	r.report = &evidence.Rehearsal{
 		SchemaVersion: evidence.RehearsalSchemaV3,
 		RehearsalID:   c.ID,
@@ -156,7 +157,8 @@ func (r *run) listSteps() [][]stage {
 		{r.runIndependentReaders, r.locateMarkdownDifferences},
 	}
 	if r.LoopX != nil {
-		steps = append(steps, []stage{r.checkLoopXStoreCode}, []stage{r.awaitReadCommands, r.checkLoopXCommands})
+		steps = append(steps, []stage{r.checkLoopXStoreCode},
+			[]stage{r.awaitReadCommands, r.noteLostTurns, r.checkLoopXCommands})
 	}
 	return append(steps, []stage{r.rollBackArms})
 }
@@ -335,6 +337,9 @@ func (r *run) inspectSource(ctx context.Context) error {
 	if r.report.Workload, err = r.workload.summary(); err != nil {
 		return err
 	}
+	if err := r.noteHoldsOfSource(seen.Legacy); err != nil {
+		return err
+	}
 	return r.checkLoopXReadsSource(ctx, flow.LoopX)
 }
 
@@ -419,10 +424,7 @@ func (r *run) finish(ctx context.Context) error {
 	if r.LoopX == nil {
 		r.addUnchecked(uncheckedLoopX)
 	}
-	for _, h := range slices.Sorted(maps.Keys(r.ignoredHolds)) {
-		r.noteUnchecked(notchecked.Hold(h),
-			"it was ignored on the copies; if a real "+r.ignoredHolds[h]+" raises it, you must decide on it there")
-	}
+	r.reportIgnoredHolds()
 	r.describeOperations()
 	if r.report.First = failures.First(r.report.Verdicts); r.report.First != nil {
 		r.report.OddArm = r.report.First.Arm

@@ -159,6 +159,7 @@ func (j *journey) rehearse() {
 	if a.Exit != 0 && !j.rehearsalLostTurns {
 		j.T.Errorf("the rehearsal ended with %d\n%s", a.Exit, a)
 	}
+	j.checkHoldsWereRehearsed(a)
 }
 
 // differsOnlyInTurns reports whether a rehearsal failed only for LoopX's health and turns after leaving Markdown.
