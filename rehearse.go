@@ -38,7 +38,7 @@ type RehearsalOptions struct {
 	// Output is the file to write the result to, for Request.Demand.File. It must not exist yet.
 	Output string
 	// Server is the URL of a disposable database for the PostgreSQL arm, with this program's schema. Without it, a
-	// private server is started.
+	// private server is started, in the format of the database in Options.Postgres, or else in v1.
 	Server string
 	// Production lists further paths and store URLs that no copy may use. The Goal's files, Options.Postgres and the
 	// server that the Goal remembers are always protected.
@@ -69,6 +69,8 @@ type RehearsalResult struct {
 	Report *evidence.Rehearsal
 	// Copies is the folder of the copies, if they were kept.
 	Copies string
+	// Warning says why the private server's data was not beside the copies. It is empty if it was.
+	Warning string
 }
 
 // Rehearse migrates disposable copies of the Goal, gives each the same work, compares them and rolls them back. The
@@ -132,7 +134,7 @@ func runRehearsal(ctx context.Context, source *cutover.Flow, o RehearsalOptions)
 	if err != nil {
 		return result, err
 	}
-	stop, err := rehearsalsetup.SetServer(ctx, &config, o.Server)
+	deviations, stop, err := rehearsalsetup.SetServer(ctx, source, &config, o.Server)
 	if err != nil {
 		return result, errors.Join(err, stop())
 	}
@@ -144,6 +146,10 @@ func runRehearsal(ctx context.Context, source *cutover.Flow, o RehearsalOptions)
 		return flow, nil
 	}
 	result.Report, result.Copies, err = rehearsal.Run(ctx, config)
+	if err == nil {
+		result.Report.NotChecked = append(result.Report.NotChecked, deviations.NotChecked...)
+		result.Warning = deviations.Warning
+	}
 	return result, errors.Join(err, stop())
 }
 

@@ -35,6 +35,8 @@ type Rehearsed struct {
 	LoopX      string // the release that checked the copies, or "" if none did
 	// HandoffMode is the mode in which the copies worked, or "" if the result does not say.
 	HandoffMode string
+	// ServerFormat is the format of the arm in PostgreSQL, or "" if there was none.
+	ServerFormat authority.Format
 }
 
 // Prerequisites holds the rehearsal and the qualification that were given for a promotion, and the

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/url"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -86,23 +87,41 @@ func (r *run) createAdapterDatabase(ctx context.Context) (err error) {
 	return nil
 }
 
-func (r *run) fillAdapterDatabase(ctx context.Context, a *arm) (err error) {
-	from, err := r.Database(r.Server.URL)
-	if err != nil {
-		return err
-	}
-	defer side.Closing(from, &err)
-	to, err := r.Database(r.adapterDatabase.asAdmin)
-	if err != nil {
-		return err
-	}
-	defer side.Closing(to, &err)
+func (r *run) fillAdapterDatabase(ctx context.Context, a *arm) error {
 	for _, t := range []*trial{a.afterWorkload, a.beforeWorkload} {
-		if err := storecheck.CopyTenant(ctx, from, to, t.at.tenant); err != nil {
+		if err := r.importIntoAdapterDatabase(ctx, r.storeRef(t.at, t.kind, side.AccessReadOnly)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// importIntoAdapterDatabase commits a tenant's history again, since that database may have the other format. The bulk
+// import of a migration would need this program's tables there.
+func (r *run) importIntoAdapterDatabase(ctx context.Context, from side.Ref) (err error) {
+	to := from
+	to.Server = r.adapterDatabase.asAdmin
+	to.Access = side.AccessWrite
+	target, err := r.Stores.Open(ctx, to)
+	if err != nil {
+		return err
+	}
+	defer side.Closing(target, &err)
+	var last authority.Applied
+	commit := func(row authority.Row) (err error) {
+		last, err = target.Commit(ctx, authority.CommitRequest{
+			Expected:    last.Revision,
+			OperationID: row.OperationID,
+			Events:      row.Events,
+			Projection:  slices.Clone(row.Projection), // the store keeps it, and the audit reuses its buffer
+			Receipts:    row.Receipts,
+		})
+		return err
+	}
+	return (&side.Goal{Stores: r.Stores}).With(ctx, from, func(source side.History) error {
+		_, err := source.Audit(ctx, nil, commit)
+		return err
+	})
 }
 
 // readAdapterDatabase passes a view of a Goal in the adapter's database to use.

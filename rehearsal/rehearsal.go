@@ -183,16 +183,7 @@ func (r *run) elapsedMillis() int64 { return r.now().Sub(r.report.StartedAt).Mil
 // checkNotProduction refuses a working folder, output file or server that could be production. It runs
 // before anything is created.
 func (r *run) checkNotProduction() error {
-	r.Guard.Paths = append(r.Guard.Paths, r.Place.Root())
-	if registry := r.Registration.Path; registry != "" {
-		r.Guard.Paths = append(r.Guard.Paths, registry)
-	}
-	if state := r.Registration.StateFile; state != "" {
-		r.Guard.Paths = append(r.Guard.Paths, filepath.Dir(state))
-	}
-	for _, path := range r.Registration.EventLogs {
-		r.Guard.Paths = append(r.Guard.Paths, path)
-	}
+	r.Guard.Paths = append(r.Guard.Paths, loopx.ListGoalPaths(r.Place, r.Registration)...)
 	if err := errors.Join(r.Guard.Folder(r.Parent), r.Guard.Output(r.Output)); err != nil {
 		return err
 	}

@@ -33,17 +33,27 @@ func Read(path string) (*hold.Rehearsed, error) {
 		}
 	}
 	return &hold.Rehearsed{
-		Digest:      authority.DigestOf(text),
-		Passed:      r.Result == evidence.Passed,
-		FinishedAt:  r.FinishedAt,
-		Program:     r.Environment.Build(),
-		GoalID:      r.GoalID,
-		Kind:        r.Plan.SourceKind,
-		Identity:    r.Plan.SourceIdentity,
-		Cursor:      r.Plan.Cursor,
-		Revision:    r.Plan.Revision,
-		Targets:     r.Plan.Targets,
-		LoopX:       r.Environment.LoopX,
-		HandoffMode: r.Plan.HandoffMode,
+		Digest:       authority.DigestOf(text),
+		Passed:       r.Result == evidence.Passed,
+		FinishedAt:   r.FinishedAt,
+		Program:      r.Environment.Build(),
+		GoalID:       r.GoalID,
+		Kind:         r.Plan.SourceKind,
+		Identity:     r.Plan.SourceIdentity,
+		Cursor:       r.Plan.Cursor,
+		Revision:     r.Plan.Revision,
+		Targets:      r.Plan.Targets,
+		LoopX:        r.Environment.LoopX,
+		HandoffMode:  r.Plan.HandoffMode,
+		ServerFormat: findServerFormat(r),
 	}, nil
+}
+
+func findServerFormat(r *evidence.Rehearsal) authority.Format {
+	for _, a := range r.Arms {
+		if a.Kind == authority.KindPostgreSQL {
+			return a.Format
+		}
+	}
+	return ""
 }

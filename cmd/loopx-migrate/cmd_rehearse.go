@@ -121,7 +121,8 @@ func (e *env) rehearsalAnswer(
 	if err != nil && !slices.Contains([]string{"rehearsal_failed", "rehearsal_incomplete"}, hold.AsRefusal(err).Reason) {
 		return a, err // the result could not be written
 	}
-	paths := screen.Pairs("", "Result", out, "Copies", result.Copies) // on the terminal only: facts carry no path
+	// On the terminal only: facts carry no path.
+	paths := screen.Pairs("", "Note", result.Warning, "Result", out, "Copies", result.Copies)
 	a.Tables[0].Rows = append(a.Tables[0].Rows, paths.Rows...)
 	if strict, is := errors.AsType[failures.GapError](err); is {
 		e.showGaps(a, options, strict)

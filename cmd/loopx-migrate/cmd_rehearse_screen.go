@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
@@ -15,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/stores/serverformat"
 	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -234,6 +236,9 @@ func armSummary(r *evidence.Rehearsal, arm evidence.RehearsedArm) string {
 		parts = append(parts, "added to compare receipts and scans")
 	case arm.Transactions > 0:
 		parts = append(parts, screen.Count(arm.Transactions, "commit"))
+	}
+	if arm.Kind == authority.KindPostgreSQL && arm.Format != "" {
+		parts = append(parts, "format "+serverformat.Name(arm.Format))
 	}
 	for _, s := range r.Stalls {
 		if s.Arm == arm.Name && s.Phase != "rollback" && !arm.Added {

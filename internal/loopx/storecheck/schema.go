@@ -3,13 +3,8 @@ package storecheck
 import (
 	"cmp"
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
-	"io"
 	"strings"
-
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -57,45 +52,6 @@ func (c *checker) checkAdapterKnowsFormat(ctx context.Context) error {
 	}
 	return &UnavailableError{fmt.Sprintf("it knows only format %s, and the copies' database has %s",
 		strings.TrimPrefix(known, schemaPrefix), strings.TrimPrefix(version, schemaPrefix))}
-}
-
-// historyColumns are the tables that hold a history, in the order of their foreign keys, with their own columns.
-var historyColumns = [][2]string{
-	{"authority_heads", "provider_revision, head"},
-	{"authority_commits", "provider_revision, operation_id, projection"},
-	{"authority_events", "event_index, event"},
-	{"authority_receipts", "receipt_index, receipt"},
-}
-
-// CopyTenant streams a tenant's rows from one database to another. Both connections must be a superuser's.
-func CopyTenant(ctx context.Context, from, to *sql.DB, tenant string) error {
-	for _, c := range historyColumns {
-		table, columns := "loopx_control_plane."+c[0], "tenant_id, goal_id, cursor, "+c[1]
-		reader, writer := io.Pipe()
-		read := make(chan error, 1)
-		go func() {
-			err := runCopy(ctx, from, func(pg *pgconn.PgConn) (pgconn.CommandTag, error) {
-				return pg.CopyTo(ctx, writer, fmt.Sprintf("COPY (SELECT %s FROM %s WHERE tenant_id = %s) TO STDOUT", columns, table, quoteLiteral(tenant)))
-			})
-			read <- errors.Join(err, writer.CloseWithError(err))
-		}()
-		err := runCopy(ctx, to, func(pg *pgconn.PgConn) (pgconn.CommandTag, error) {
-			return pg.CopyFrom(ctx, reader, fmt.Sprintf("COPY %s (%s) FROM STDIN", table, columns))
-		})
-		if err := errors.Join(err, reader.Close(), <-read); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func runCopy(ctx context.Context, db *sql.DB, run func(*pgconn.PgConn) (pgconn.CommandTag, error)) error {
-	conn, err := db.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	unusable := withPgConn(conn, func(pg *pgconn.PgConn) { _, err = run(pg) })
-	return errors.Join(err, unusable, conn.Close())
 }
 
 func quoteLiteral(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }

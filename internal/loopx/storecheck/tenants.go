@@ -31,8 +31,8 @@ func (w *writeCheck) checkTenants(ctx context.Context) {
 	if w.store.Admin == nil {
 		return
 	}
-	for _, c := range historyColumns {
-		w.fail(w.checkRowSecurity(ctx, c[0], second))
+	for _, c := range historyTables {
+		w.fail(w.checkRowSecurity(ctx, c, second))
 	}
 }
 
@@ -72,3 +72,6 @@ func (c *checker) checkRowSecurity(ctx context.Context, table, tenant string) (e
 	}
 	return nil
 }
+
+// historyTables hold a history in both of LoopX's formats.
+var historyTables = []string{"authority_heads", "authority_commits", "authority_events", "authority_receipts"}

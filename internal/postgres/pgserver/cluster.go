@@ -5,10 +5,12 @@ package pgserver
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"os/exec"
@@ -41,8 +43,9 @@ type Cluster struct {
 	Password string          // of the superuser
 	Owner    *system.Account // the user that the server runs as; nil for the current user
 
-	process *os.Process
-	exited  chan struct{}
+	dataHome string // holds the data in place of Dir, unless it is empty
+	process  *os.Process
+	exited   chan struct{}
 }
 
 // Programs returns the folder that has initdb and postgres, or "" if there is none.
@@ -78,14 +81,18 @@ func tempParentDir() string {
 }
 
 // New creates a cluster with the programs in the folder bin, and starts it.
-func New(bin string) (*Cluster, error) {
+func New(bin string) (*Cluster, error) { return NewIn(bin, "") }
+
+// NewIn is New with the data in a new folder below the absolute path parent, unless that is empty. The socket stays in
+// the temporary folder, because its path must be short.
+func NewIn(bin, parent string) (*Cluster, error) {
 	dir, err := os.MkdirTemp(tempParentDir(), "lmpg")
 	if err != nil {
 		return nil, err
 	}
 	c := &Cluster{Bin: bin, Dir: dir, Password: rand.Text()}
-	if err := c.initDataDir(); err != nil {
-		return nil, errors.Join(err, os.RemoveAll(dir))
+	if err := c.initDataDir(parent); err != nil {
+		return nil, errors.Join(err, c.Remove())
 	}
 	if err := c.Start(); err != nil {
 		return nil, errors.Join(err, c.Remove())
@@ -93,7 +100,7 @@ func New(bin string) (*Cluster, error) {
 	return c, nil
 }
 
-func (c *Cluster) initDataDir() error {
+func (c *Cluster) initDataDir(parent string) error {
 	if os.Geteuid() == 0 {
 		owner, err := unprivilegedAccount()
 		if err != nil {
@@ -103,6 +110,9 @@ func (c *Cluster) initDataDir() error {
 		if err := os.Chown(c.Dir, owner.UID, owner.GID); err != nil {
 			return err
 		}
+	}
+	if err := c.makeDataHome(parent); err != nil {
+		return err
 	}
 	secret := filepath.Join(c.Dir, "password")
 	if err := os.WriteFile(secret, []byte(c.Password+"\n"), 0o644); err != nil {
@@ -115,6 +125,28 @@ func (c *Cluster) initDataDir() error {
 	initdb.Dir = c.Dir
 	if out, err := initdb.CombinedOutput(); err != nil {
 		return fmt.Errorf("initdb: %w\n%s", err, out)
+	}
+	return nil
+}
+
+// ErrFolderClosed says that the server's user has no access to the folder that was chosen for its data.
+var ErrFolderClosed = errors.New("PostgreSQL does not run as root, and its own user may not enter that folder")
+
+func (c *Cluster) makeDataHome(parent string) (err error) {
+	if parent == "" {
+		return nil
+	}
+	if c.dataHome, err = os.MkdirTemp(parent, "lmpg-data"); err != nil || c.Owner == nil {
+		return err
+	}
+	if err := os.Lchown(c.dataHome, c.Owner.UID, c.Owner.GID); err != nil {
+		return err
+	}
+	enter := exec.Command(filepath.Join(c.Bin, "initdb"), "--version")
+	c.prepareCommand(enter)
+	enter.Dir = c.dataHome
+	if errors.Is(enter.Run(), fs.ErrPermission) { // initdb itself reports any other failure
+		return ErrFolderClosed
 	}
 	return nil
 }
@@ -148,7 +180,7 @@ func (c *Cluster) prepareCommand(command *exec.Cmd) {
 	}
 }
 
-func (c *Cluster) dataDir() string { return filepath.Join(c.Dir, "data") }
+func (c *Cluster) dataDir() string { return filepath.Join(cmp.Or(c.dataHome, c.Dir), "data") }
 
 // Start starts the server, on the port it had before if it had one, and waits until it
 // answers.
@@ -268,7 +300,7 @@ func (c *Cluster) signal(signal os.Signal) {
 // Remove stops the server and removes its folder.
 func (c *Cluster) Remove() error {
 	c.Stop()
-	return os.RemoveAll(c.Dir)
+	return errors.Join(os.RemoveAll(c.dataHome), os.RemoveAll(c.Dir))
 }
 
 // Log returns the last lines of the server's log.

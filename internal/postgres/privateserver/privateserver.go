@@ -6,24 +6,29 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
 // Start starts a private PostgreSQL server and installs LoopX's schema in it. The caller removes the server.
-func Start(ctx context.Context) (*pgserver.Cluster, error) {
+func Start(ctx context.Context) (*pgserver.Cluster, error) { return StartIn(ctx, "", "") }
+
+// StartIn is Start with the data below the folder parent, and with tables of the given format. Either may be empty for
+// the default.
+func StartIn(ctx context.Context, parent string, format authority.Format) (*pgserver.Cluster, error) {
 	programs := pgserver.Programs()
 	if programs == "" {
 		return nil, hold.Refuse(hold.KindUnreachable, "server_programs_missing",
 			"no PostgreSQL server programs were found (Debian: apt-get install postgresql); sqlite needs none")
 	}
-	cluster, err := pgserver.New(programs)
+	cluster, err := pgserver.NewIn(programs, parent)
 	if err != nil {
 		return nil, explainFailedStart(err)
 	}
 	_, err = pgstore.Install(ctx, pgstore.Server{DSN: cluster.IsolatedURL("postgres", pgserver.Admin)},
-		pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
+		pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Format: format})
 	if err != nil {
 		return nil, errors.Join(err, cluster.Remove())
 	}

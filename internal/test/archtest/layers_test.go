@@ -90,7 +90,7 @@ var layers = []layer{
 		base + records + "manifest parity hold witness evidence internal/verify/failures",
 		"evidence is checked offline, without a store"},
 	{"internal/verify/rehearsalsetup", engine + privateserver + `internal/loopx rehearsal store store/pgstore
-		evidence internal/verify/failures`,
+		evidence internal/verify/failures` + pgserver,
 		"it connects a rehearsal to the installed LoopX and to servers"},
 	{"rehearsal report" + verify,
 		engine + loopx + verify + `internal/recovery/reconcile internal/sharing/gateway internal/cli/strict

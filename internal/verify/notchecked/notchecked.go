@@ -10,6 +10,9 @@ const (
 	remarkSeparator = "; "
 )
 
+// TargetFormat names the entry which says that the private server may have another format than the real target.
+const TargetFormat = "the format of your PostgreSQL database"
+
 // Hold names the entry for a hold, given as CODE or CODE:RECORD, that a rehearsal ignored.
 func Hold(hold string) string { return holdPrefix + hold }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/privateserver"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -23,7 +22,6 @@ var servers = rehearsal.Servers{
 		at, err := pgstore.Locate(ctx, pgstore.Server{DSN: url})
 		return rehearsal.DatabaseIdentity(at), err
 	},
-	Start: privateserver.StartAtURL,
 }
 
 // NewGuard returns the guard of the locations that no copy may use: the paths and stores in production, the source's
@@ -68,25 +66,32 @@ func (e ServerError) Unwrap() error { return e.Refusal }
 
 // SetServer sets the server for the PostgreSQL arm, if there is one: the given server, or else a new private one. The
 // caller calls stop, also after an error.
-func SetServer(ctx context.Context, config *rehearsal.Config, given string) (stop func() error, err error) {
+func SetServer(
+	ctx context.Context,
+	source *cutover.Flow,
+	config *rehearsal.Config,
+	given string,
+) (_ Deviations, stop func() error, err error) {
 	stop = func() error { return nil }
 	names := reason.Options(ctx)
 	isWanted := slices.Contains(config.Arms, authority.KindPostgreSQL)
 	switch {
 	case !isWanted && given != "":
-		return stop, hold.Refuse(hold.KindUsage, "flag_without_effect",
+		return Deviations{}, stop, hold.Refuse(hold.KindUsage, "flag_without_effect",
 			"%s goes with %s postgresql only", names.Server, names.Arms)
 	case !isWanted:
-		return stop, nil
+		return Deviations{}, stop, nil
 	}
-	config.Server, stop, err = servers.Choose(ctx, given, config.ID)
+	private := &privateServer{source: source, config: config}
+	available := rehearsal.Servers{Locate: servers.Locate, Start: private.start}
+	config.Server, stop, err = available.Choose(ctx, given, config.ID)
 	if given == "" {
-		return stop, err
+		return private.Deviations, stop, err
 	}
 	if err == nil {
 		_, err = pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: given})
 	}
-	return stop, blameGivenServer(err, names)
+	return Deviations{}, stop, blameGivenServer(err, names)
 }
 
 func blameGivenServer(err error, names reason.OptionNames) error {

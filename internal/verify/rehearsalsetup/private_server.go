@@ -1,0 +1,106 @@
+package rehearsalsetup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/privateserver"
+	"github.com/loopx-project/loopx-migrate/internal/stores/serverformat"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/rehearsal"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+)
+
+// formatWait is how long the configured database may take to name its format.
+const formatWait = 5 * time.Second
+
+// Deviations say how a private server differs from what the user may expect.
+type Deviations struct {
+	NotChecked []evidence.NotChecked // for the result
+	Warning    string                // may name paths
+}
+
+// privateServer starts a server like the configured one, beside a rehearsal's other copies.
+type privateServer struct {
+	Deviations
+	source *cutover.Flow
+	config *rehearsal.Config
+}
+
+func (s *privateServer) start(ctx context.Context) (url string, remove func() error, err error) {
+	parent, err := filepath.Abs(cmp.Or(s.config.Parent, os.TempDir()))
+	if err != nil {
+		return "", nil, err
+	}
+	// The rehearsal checks this folder too, but only after the server has written there.
+	production := slices.Concat(s.config.Guard.Paths, loopx.ListGoalPaths(s.config.Place, s.config.Registration))
+	if err := (&rehearsal.Guard{Paths: production}).Folder(parent); err != nil {
+		return "", nil, err
+	}
+	cluster, err := s.startPreferablyIn(ctx, parent, s.chooseFormat(ctx))
+	if err != nil {
+		return "", nil, err
+	}
+	return cluster.IsolatedURL("postgres", pgserver.Admin), cluster.Remove, nil
+}
+
+// startPreferablyIn falls back to the temporary folder, because PostgreSQL asks more of a folder than the copies do.
+func (s *privateServer) startPreferablyIn(
+	ctx context.Context,
+	parent string,
+	format authority.Format,
+) (*pgserver.Cluster, error) {
+	cluster, errInParent := privateserver.StartIn(ctx, parent, format)
+	if errInParent == nil || ctx.Err() != nil {
+		return cluster, errInParent
+	}
+	cluster, err := privateserver.StartIn(ctx, "", format)
+	if err != nil {
+		return nil, err
+	}
+	cause := hold.FirstLine(cmp.Or(hold.AsRefusal(errInParent).Err, errInParent))
+	s.Warning = fmt.Sprintf("the private server kept its data in %s instead of %s: %s",
+		filepath.Dir(cluster.Dir), parent, cause)
+	return cluster, nil
+}
+
+// chooseFormat returns the format of the configured database, or of the one that the Goal is in. If that is not known,
+// it returns the format that the manual installs.
+func (s *privateServer) chooseFormat(ctx context.Context) authority.Format {
+	database := manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: cmp.Or(s.source.Tenant, "default")}
+	selected := fence.ReadSelector(s.source.Place).Selection
+	if selected != nil && selected.Provider == database.Kind {
+		database.Tenant = selected.TenantID
+		database.Identity = selected.StoreIdentity
+	} else if s.source.Server == "" {
+		return s.assumeFormat("no database is configured")
+	}
+	ctx, cancel := context.WithTimeout(ctx, formatWait)
+	defer cancel()
+	format, err := serverformat.Read(ctx, s.source.Goal(), database)
+	if err != nil || format == "" {
+		return s.assumeFormat("the configured database could not be read, or has no tables yet")
+	}
+	return format
+}
+
+func (s *privateServer) assumeFormat(cause string) authority.Format {
+	s.NotChecked = append(s.NotChecked, evidence.NotChecked{
+		What: notchecked.TargetFormat,
+		Why:  cause + ", so format v1 was assumed",
+	})
+	return pgstore.FormatV1
+}
