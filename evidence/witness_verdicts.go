@@ -30,7 +30,10 @@ func WitnessedFiles(c witness.Comparison) (verdicts []CheckVerdict, not []NotChe
 		placed = placed || verdicts[i].Check == witness.CheckPlaces
 	}
 	if !placed {
-		not = []NotChecked{{What: "order of the Todos of arms " + c.Left + " and " + c.Right, Why: "the records do not know their place"}}
+		not = []NotChecked{{
+			What: "order of the Todos of arms " + c.Left + " and " + c.Right,
+			Why:  "the store records a position for too few Todos to compare their order with the Markdown file",
+		}}
 	}
 	return verdicts, not
 }

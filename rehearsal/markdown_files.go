@@ -76,7 +76,7 @@ func (r *run) prepareMarkdownCopy(ctx context.Context) error {
 		return err
 	}
 	if mode := hold.SuggestMode(files); mode != "" {
-		r.noteUnchecked("handoff mode legacy", "no store takes it: all copies worked in mode "+mode)
+		r.noteUnchecked("handoff mode legacy", "stores lack the handoff mode legacy, so all copies worked in "+mode)
 		r.report.Plan.HandoffMode = mode
 		if err := r.base.writeFiles(legacy.Returned{State: legacy.InMode(files.State, mode)}); err != nil {
 			return err

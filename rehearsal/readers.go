@@ -68,7 +68,7 @@ func (r *run) compareReadCommands(ctx context.Context) error {
 	questions, left := check.Questions(now.Projection, r.Registration.Agents)
 	if len(left) > 0 {
 		r.noteUnchecked("LoopX's readers on "+strings.Join(left, " and "),
-			"each takes a command; the arms' records were compared in full")
+			"LoopX was asked only about a sample, to save time; the stored records were all compared")
 	}
 	if err := r.compareReaderAnswers(ctx, p, questions); err != nil {
 		return explainLoopXError(ctx, err)
@@ -166,7 +166,7 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 		asked := p.forQuestion(q)
 		if len(asked.pairs) < len(p.pairs) {
 			r.noteUncheckedOnce("filtered Todo lists of two stores without their state file",
-				"their full lists were compared, and so were the filters with the file")
+				"filtered lists were compared only with that file in place; full lists also without it")
 		}
 		found, err := check.Ask(ctx, q, drivers, asked.pairs, r.controlMaker(p, n))
 		if err != nil {

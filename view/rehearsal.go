@@ -18,7 +18,7 @@ func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 	top := screen.Pairs("REHEARSAL", "result", string(r.Result), "rehearsal", r.RehearsalID, "source", string(r.Plan.SourceIdentity)+" at cursor "+r.Plan.Cursor.String(),
 		"source untouched", yesOrNo(r.Source.LeftAlone()), "workload", r.Workload.Name+", "+r.Workload.Origin, "arm at fault", r.OddArm)
 	if refusals := failures.Refusals(r.Workload); refusals != "" {
-		top.Add("refused operations", refusals)
+		top.Add("simulator refused", refusals)
 	}
 	if n := r.Source.Meanwhile; n > 0 {
 		top.Add("concurrent commits", strconv.FormatUint(n, 10)+", by agents")
@@ -39,7 +39,11 @@ func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 	if commands := commandCoverageTable(r); len(commands.Rows) > 0 {
 		tables = append(tables, commands)
 	}
-	return append(tables, skippedChecksTable(r))
+	left := failures.ListOmissions(r)
+	if holds := slices.Concat(left.ResolveFirst, left.AcceptLater); len(holds) > 0 {
+		tables = append(tables, laterHoldsTable(holds))
+	}
+	return append(tables, skippedChecksTable(left.NotChecked))
 }
 
 func commandCoverageTable(r *evidence.Rehearsal) screen.Table {
@@ -97,13 +101,23 @@ func rehearsalVerdictTables(r *evidence.Rehearsal) []screen.Table {
 	return slices.DeleteFunc([]screen.Table{checks, planted}, func(t screen.Table) bool { return len(t.Rows) == 0 })
 }
 
-func skippedChecksTable(r *evidence.Rehearsal) screen.Table {
+func laterHoldsTable(holds []failures.Omission) screen.Table {
+	table := screen.Table{Title: "holds of the real move"}
+	for _, o := range holds {
+		for _, name := range o.Holds {
+			table.Add(name, o.Why())
+		}
+	}
+	return table
+}
+
+func skippedChecksTable(skipped []failures.Omission) screen.Table {
 	table := screen.Table{Title: "not checked"}
-	if len(r.NotChecked) == 0 {
+	if len(skipped) == 0 {
 		table.Rows = []screen.Row{{Cells: []string{"nothing", "every check could run"}}}
 	}
-	for _, n := range r.NotChecked {
-		table.Add(n.What, n.Why)
+	for _, n := range skipped {
+		table.Add(n.Title, n.Why())
 	}
 	return table
 }

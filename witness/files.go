@@ -88,7 +88,7 @@ func ReadFiles(name string, f Files) (*FilesReading, error) {
 	}
 	if r.classless > 0 {
 		r.skipped = append(r.skipped, Unjudged{"task_class of " + itoa(r.classless) + " Todos of arm " + r.Name,
-			"their lines name none, and this reader does not know what LoopX assumes"})
+			"some Todos name no class in Markdown, and the independent reader does not infer one as LoopX does"})
 	}
 	return r, r.addLeases()
 }

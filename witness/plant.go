@@ -112,7 +112,7 @@ func (r *Reading) checkDetectsCorruption(ctx context.Context, p corruption, rows
 	case err != nil:
 		return err
 	case at == 0:
-		proof.Unplanted = append(proof.Unplanted, Unplanted{p.name, "the copied rows have nothing to change in this way"})
+		proof.Unplanted = append(proof.Unplanted, Unplanted{p.name, nothingToAlter})
 	default:
 		proof.Planted = append(proof.Planted, p.matchFinding(authority.Cursor(at), found))
 	}
@@ -280,3 +280,5 @@ func swapLastTodos(rows []*row) ([]*row, uint64) {
 	}
 	return rows, 0
 }
+
+const nothingToAlter = "a self-test alters one kind of data on purpose, and the copy has no data of that kind"

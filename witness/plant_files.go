@@ -54,7 +54,7 @@ func ProveFiles(r *FilesReading, stale *Files, store *Reading) (Proof, error) {
 		spoilt := Files{Goal: r.files.Goal, State: r.files.State, Leases: maps.Clone(r.files.Leases)}
 		field := planting.corrupt(&spoilt, &p)
 		if field == "" {
-			proof.Unplanted = append(proof.Unplanted, Unplanted{planting.name, "the files have nothing to change in this way"})
+			proof.Unplanted = append(proof.Unplanted, Unplanted{planting.name, nothingToAlter})
 			continue
 		}
 		found, err := p.checkCopy(spoilt)
@@ -64,7 +64,8 @@ func ProveFiles(r *FilesReading, stale *Files, store *Reading) (Proof, error) {
 		proof.Planted = append(proof.Planted, p.matchFinding(planting.name, planting.check, field, found))
 	}
 	if stale == nil || stale.Same(r.files) {
-		proof.Unplanted = append(proof.Unplanted, Unplanted{"stale_files", "no earlier files were kept"})
+		const why = "there is no older version of the Markdown files to test with"
+		proof.Unplanted = append(proof.Unplanted, Unplanted{"stale_files", why})
 		return proof, nil
 	}
 	found, err = p.checkCopy(*stale)

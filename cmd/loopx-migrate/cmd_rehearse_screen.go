@@ -11,10 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/stores/serverformat"
 	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
@@ -63,6 +60,7 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	if r.Result == evidence.Passed {
 		t.Rows = append(t.Rows, parityTable(r).Rows...)
 	}
+	add("Refusals", failures.DescribeProbes(r))
 	add("Checks", summarizePassedChecks(r))
 	weaknesses, inAdapter := failures.KnownWeaknesses(r)
 	if details {
@@ -76,34 +74,42 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	return t
 }
 
-// summarizeUnchecked has the rows for what a rehearsal left out. Only --details lists what every rehearsal does.
-func summarizeUnchecked(r *evidence.Rehearsal) screen.Table {
-	var holds, refused, unchecked []string
-	shadow := ""
+// summarizeUnchecked has the rows for what a rehearsal left out.
+func summarizeUnchecked(r *evidence.Rehearsal) (t screen.Table) {
+	var refused []string
 	for _, n := range r.NotChecked {
-		code, isHold := notchecked.HoldCode(n.What)
-		command, isCommand := notchecked.CutCommand(n.What)
 		switch {
-		case isHold:
-			holds = append(holds, describeIgnoredHold(code))
 		case n.What == notchecked.ShadowCapture:
-			shadow = n.Why
-		case isCommand && n.Required && r.Result == evidence.Passed:
-			refused = append(refused, command)
-		case isCommand && !n.Required && strings.HasPrefix(command, "task-lease "):
-			unchecked = append(unchecked, "LoopX's commands for leases")
-		case isCommand:
-			unchecked = append(unchecked, "loopx "+command)
-		case !notchecked.IsPlantedDifference(n.What) && n.What != notchecked.OtherCommands:
-			unchecked = append(unchecked, describeUnchecked(n.What))
+			t.Add("Shadow", n.Why)
+		case n.What == notchecked.TargetFormat:
+			t.Add("Format", n.Why)
+		case n.Kind == evidence.UncheckedCommand && n.Required && r.Result == evidence.Passed:
+			refused = append(refused, n.Command)
 		}
 	}
-	warning := ""
 	if len(refused) > 0 {
-		warning = "these commands of LoopX could not be checked, and --details says why: " + joinFirstDistinct(refused)
+		t.Add(screen.WarningLabel,
+			"these commands of LoopX could not be checked, and --details says why: "+joinFirstDistinct(refused))
 	}
-	return screen.Pairs("", screen.WarningLabel, warning, "Shadow", shadow,
-		acceptLaterLabel, joinFirstDistinct(holds), notCheckedLabel, joinFirstDistinct(unchecked))
+	left := failures.ListOmissions(r)
+	unchecked := joinTitles(left.NotChecked)
+	if len(left.NotChecked) > 1 {
+		unchecked = fmt.Sprintf("%d items (--details says why): %s", len(left.NotChecked), unchecked)
+	}
+	lists := screen.Pairs("",
+		"Resolve first", joinTitles(left.ResolveFirst),
+		acceptLaterLabel, joinTitles(left.AcceptLater),
+		notCheckedLabel, unchecked)
+	t.Rows = append(t.Rows, lists.Rows...)
+	return t
+}
+
+func joinTitles(omissions []failures.Omission) string {
+	var titles []string
+	for _, o := range omissions {
+		titles = append(titles, o.Title)
+	}
+	return strings.Join(titles, "; ")
 }
 
 func gapsTable(gaps []evidence.NotChecked) screen.Table {
@@ -140,40 +146,6 @@ func refusedOperations(all []evidence.RefusedOperation, details bool) (t screen.
 		}
 	}
 	return t
-}
-
-// uncheckedDescriptions explains the entries of not_checked that most rehearsals have. Scripts select entries by these
-// names, so the result keeps them.
-var uncheckedDescriptions = map[string]string{
-	"LoopX on the file copy of arm source":                       "LoopX's reading of the journal",
-	"LoopX on the file copy of arm file":                         "LoopX's reading of the journal",
-	"handoff mode legacy":                                        "the old rules for claims, which the move replaces",
-	"filtered Todo lists of two stores without their state file": "Todo filters without the Markdown file",
-	"order of the Todos of arms legacy and file":                 "the order of the Todos",
-	"order of the Todos of arms legacy and sqlite":               "the order of the Todos",
-	"order of the Todos of arms legacy and postgresql":           "the order of the Todos",
-	"work of LoopX on arm file":                                  "LoopX's writes to the journal",
-	"work of LoopX on arm legacy":                                "LoopX's writes to Markdown",
-}
-
-func describeUnchecked(name string) string {
-	if strings.HasPrefix(name, "task_class of ") { // a count follows
-		return "inferred task classes"
-	}
-	return cmp.Or(uncheckedDescriptions[name], name)
-}
-
-// usualHoldDescriptions says when the holds that most rehearsals ignore apply, which the catalogue leaves to the context.
-var usualHoldDescriptions = map[string]string{
-	loopx.LegacyReadOnly:      "after a rollback, LoopX 2 cannot write to Markdown",
-	"receipts_not_replayable": "a rollback moves receipts to an archive",
-	serversetup.NeedsHook:     "LoopX needs a hook to reach PostgreSQL",
-}
-
-// describeIgnoredHold says what the owner will be asked to accept in the real cutover or rollback.
-func describeIgnoredHold(code string) string {
-	meaning, _, _ := strings.Cut(reason.Of(code).Meaning, ". ")
-	return cmp.Or(usualHoldDescriptions[code], strings.TrimSuffix(meaning, "."), code)
 }
 
 func rehearsalHolds(holds []hold.Hold) screen.Table {

@@ -1,6 +1,8 @@
 package page
 
 import (
+	"slices"
+
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -28,13 +30,28 @@ func buildParityRows(r *evidence.Rehearsal) (rows []parityRow) {
 			if v.By == "parity" && v.Check == string(kind.check) {
 				row := parityRow{Name: kind.name, Arms: v.Arms, Compared: pluralize(v.Compared, kind.unit)}
 				row.Outcome, row.Class = describeParity(v)
-				rows = append(rows, row)
+				rows = addParityRow(rows, row)
 			}
 		}
 		if len(rows) == before {
 			rows = append(rows, parityRow{Name: kind.name, Outcome: "not compared", Class: "so"})
 		}
 	}
+	return rows
+}
+
+// addParityRow merges a row into the previous one if both found the same thing identical, and have a store in common.
+func addParityRow(rows []parityRow, row parityRow) []parityRow {
+	if len(rows) == 0 {
+		return append(rows, row)
+	}
+	last := &rows[len(rows)-1]
+	further := slices.DeleteFunc(slices.Clone(row.Arms), func(a string) bool { return slices.Contains(last.Arms, a) })
+	areIdentical := last.Class == "yes" && row.Class == "yes"
+	if last.Name != row.Name || !areIdentical || len(further) == len(row.Arms) {
+		return append(rows, row)
+	}
+	last.Arms = slices.Concat(last.Arms, further)
 	return rows
 }
 

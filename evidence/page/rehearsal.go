@@ -20,6 +20,8 @@ type rehearsalDetails struct {
 	Commands  []commandRow
 	Plantings plantedTable
 	Plots     []plot
+	// LaterHolds are those that the real move or its rollback will raise.
+	LaterHolds []failures.Omission
 	// Unrated says that no import took long enough for its rate to be measured.
 	Unrated bool
 }
@@ -75,6 +77,9 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	if outcomes := failures.WorkloadOutcomes(r.Workload); outcomes != "" {
 		p.Summary += " Each copy ran " + outcomes + "."
 	}
+	if probes := failures.DescribeProbes(r); probes != "" {
+		p.Summary += " " + probes + "."
+	}
 	p.About = fmt.Sprintf("%s, %s UTC, planned at cursor %s", r.RehearsalID, formatTime(r.StartedAt), r.Plan.Cursor)
 	d := &rehearsalDetails{Rehearsal: r, Checks: slices.Clone(r.Verdicts), Plantings: buildPlantedDifferencesTable(r)}
 	slices.SortStableFunc(d.Checks, func(a, b evidence.CheckVerdict) int { return cmp.Compare(verdictSortOrder(a), verdictSortOrder(b)) })
@@ -90,14 +95,10 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	for _, a := range r.Accepted {
 		p.addAcceptedHold(accepted{What: a.ID, By: a.Owner}, pluralize(a.Used, "difference"))
 	}
-	for _, n := range r.NotChecked {
-		if code, is := notchecked.HoldCode(n.What); is {
-			p.addUncheckedItem(n.What, code+": "+n.Why) // one row for each code
-			continue
-		}
-		if !slices.ContainsFunc(r.Phases, func(p evidence.Phase) bool { return p.Failed && n.What == failures.After(p.Arm, p.Name) }) {
-			p.addUncheckedItem(n.What, n.Why)
-		}
+	left := failures.ListOmissions(r)
+	d.LaterHolds = slices.Concat(left.ResolveFirst, left.AcceptLater)
+	for _, o := range left.NotChecked {
+		p.Unchecked = append(p.Unchecked, unchecked{What: []string{o.Title}, Why: o.Why()})
 	}
 	p.Pictures = rehearsalTimelines(r)
 	p.setKeyFigures(longestRehearsedStall(r))
@@ -118,10 +119,25 @@ func verdictSortOrder(c evidence.CheckVerdict) int {
 	return 4
 }
 
+// phaseNames explains the phases whose stored names are no plain words.
+var phaseNames = map[string]string{
+	"loopx":                "LoopX's commands",
+	"loopx_store":          "LoopX's store code",
+	"loopx_after_rollback": "LoopX after rollback",
+	"readers":              "LoopX's readers",
+	"witness":              "independent reader",
+}
+
 func rehearsalTimelines(r *evidence.Rehearsal) []timeline {
 	var spans []span
 	for _, p := range r.Phases {
-		spans = append(spans, span{Lane: p.Arm, Name: p.Name, Start: p.StartMillis, Took: p.DurationMillis, Failed: p.Failed || failures.FoundIn(r, p)})
+		spans = append(spans, span{
+			Lane:   p.Arm,
+			Name:   cmp.Or(phaseNames[p.Name], p.Name),
+			Start:  p.StartMillis,
+			Took:   p.DurationMillis,
+			Failed: p.Failed || failures.FoundIn(r, p),
+		})
 	}
 	for _, s := range r.Stalls {
 		note := s.Phase

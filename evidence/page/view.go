@@ -205,10 +205,14 @@ func (p *part) setKeyFigures(stall fact) {
 		problems.Note = pluralize(uint64(len(p.Refused)), "refused command")
 		problems.Href = cmp.Or(problems.Href, "refused")
 	}
+	holdsFigure := keyFigureForCount("Holds accepted", "accepted", holds, holdsKind)
+	if p.Rehearsal != nil && (holds == 0 || len(p.Rehearsal.LaterHolds) > 0) {
+		holdsFigure = keyFigureForCount("Holds of the real move", "later", len(p.Rehearsal.LaterHolds), needsReview)
+	}
 	p.Facts = []fact{
 		stall,
 		problems,
-		keyFigureForCount("Holds accepted", "accepted", holds, holdsKind),
+		holdsFigure,
 		keyFigureForCount("Not checked", "unchecked", left, leftKind),
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 // WorkloadOutcomes counts a workload's operations by their answers. It returns "" if the result has no counts.
@@ -24,7 +25,7 @@ func WorkloadOutcomes(w evidence.Workload) string {
 	if total == 1 {
 		noun = "operation"
 	}
-	text := fmt.Sprintf("%d %s: %d applied, %d refused", total, noun, applied, refused)
+	text := fmt.Sprintf("%d %s: %d applied, %d refused by the simulator", total, noun, applied, refused)
 	if total > applied+refused {
 		text += fmt.Sprintf(", %d replayed or read", total-applied-refused)
 	}
@@ -41,6 +42,27 @@ func Refusals(w evidence.Workload) string {
 		counts = append(counts, fmt.Sprintf("%d %s", w.Outcomes.Refusals[reason], reason))
 	}
 	return strings.Join(counts, ", ")
+}
+
+// DescribeProbes says how the installed LoopX answered the requests that must not commit, or "" if it got none.
+func DescribeProbes(r *evidence.Rehearsal) string {
+	var sum evidence.ProbedRequests
+	for _, v := range r.Verdicts {
+		if v.Requests != nil {
+			sum.Refused += v.Requests.Refused
+			sum.Repeated += v.Requests.Repeated
+			sum.Omitted += v.Requests.Omitted
+		}
+	}
+	if sum.Refused+sum.Repeated == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("LoopX refused %s, and %s changed nothing",
+		screen.Count(sum.Refused, "wrong request"), screen.Count(sum.Repeated, "repeated request"))
+	if sum.Omitted > 0 {
+		text += fmt.Sprintf("; --strict sends %d more", sum.Omitted)
+	}
+	return text
 }
 
 // OfRollback says how an arm's rollback ended.
