@@ -25,6 +25,7 @@ import (
 
 // Bundle holds the inputs of a report.
 type Bundle struct {
+	// Flow is the Goal. If it is nil, the bundle has only Rehearsal, which is then required, and Soak.
 	Flow        *cutover.Flow
 	Environment evidence.Environment
 	// Rehearsal is the path of a rehearsal's result to include. If it is "", the bundle includes the rehearsal that
@@ -39,6 +40,9 @@ type Bundle struct {
 // Write writes the bundle into a folder that is empty or does not exist. It writes nothing if any file
 // would contain private data.
 func (b Bundle) Write(ctx context.Context, dir string) (index evidence.Index, err error) {
+	if b.Flow == nil {
+		return b.writeWithoutGoal(ctx, dir)
+	}
 	if b.Rehearsal != "" {
 		return b.write(ctx, dir)
 	}
@@ -189,7 +193,7 @@ func loadRehearsal(c *evidence.Contents, path string) error {
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: "rehearsal_invalid", Err: err,
 			Sentence: filepath.Base(path) + " is no result of a rehearsal, or was edited"}
 	}
-	if c.Rehearsal.GoalID != c.GoalID {
+	if c.GoalID != "" && c.Rehearsal.GoalID != c.GoalID {
 		return hold.Refuse(hold.KindRefused, "rehearsal_of_another_goal",
 			"the rehearsal is of goal %s", c.Rehearsal.GoalID)
 	}

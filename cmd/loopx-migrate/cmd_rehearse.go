@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -124,6 +126,7 @@ func (e *env) rehearsalAnswer(
 	// On the terminal only: facts carry no path.
 	paths := screen.Pairs("", "Note", result.Warning, "Result", out, "Copies", result.Copies)
 	a.Tables[0].Rows = append(a.Tables[0].Rows, paths.Rows...)
+	defer e.showReportCommand(a, out) // below the tables that follow
 	if strict, is := errors.AsType[failures.GapError](err); is {
 		e.showGaps(a, options, strict)
 		return a, err
@@ -139,6 +142,22 @@ func (e *env) rehearsalAnswer(
 	}
 	a.Show(rehearsalHolds(report.Holds))
 	return a, err
+}
+
+// showReportCommand shows the command that turns a result file into a page, unless out is empty.
+func (e *env) showReportCommand(a *answer.Answer, out string) {
+	if out == "" {
+		return
+	}
+	extension := filepath.Ext(out)
+	if slices.Contains([]string{".html", ".htm"}, strings.ToLower(extension)) {
+		a.Show(screen.Pairs("", screen.WarningLabel, "--out has written JSON, not HTML; report makes a page from it"))
+	}
+	folder := strings.TrimSuffix(out, extension) + "-report"
+	report := cmdline.New("report", cmdline.Separate("rehearsal", out), cmdline.Separate("to", folder))
+	table := screen.Table{Title: "To see the result as a page", Commands: true}
+	table.Add(screen.Shell(e.commandFormatter().Line(report.Argv())))
+	a.Show(table)
 }
 
 // leadOnFromRehearsal adds the move that a passed rehearsal has tested to its answer.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -11,10 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/evidence/page"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/verify/checklist"
+	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/report"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
@@ -44,7 +48,9 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 		return nil, usageError("target_required", "report needs --to DIR, a folder that is empty or not there")
 	}
 	flow, err := e.openFlow(g)
-	if err != nil {
+	if isRehearsedGoalElsewhere(c, g, flow, err) {
+		flow = nil
+	} else if err != nil {
 		return nil, err
 	}
 	bundle := report.Bundle{Flow: flow, Environment: buildEnvironment(), Page: page.Render,
@@ -62,8 +68,41 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	a.Fact("files", len(index.Entries)+1, "seal", index.Seal)
 	a.Show(screen.Pairs("EVIDENCE of "+index.GoalID, "folder", dir, "files", fmt.Sprint(len(index.Entries)+1),
 		"page", filepath.Join(dir, evidence.FilePage), "seal", index.Seal.String()))
-	showChecklist(a, written.Checklist.Items)
+	if flow == nil {
+		a.Tables[0].Add("contents", "only the rehearsal; the Goal itself was not examined")
+	}
+	isPromoted := written.Manifest != nil && written.Manifest.Promotion != nil
+	if written.Rehearsal == nil || isPromoted || bundle.Qualification+bundle.Soak != "" {
+		showChecklist(a, written.Checklist.Items)
+		return a, nil
+	}
+	// The table would call missing what no promotion has needed yet.
+	a.Fact("evidence", written.Checklist.Items)
+	result := string(written.Rehearsal.Result)
+	if written.Rehearsal.Environment.LoopX == "" {
+		result += " without LoopX"
+	}
+	a.Tables[0].Add("rehearsal", result)
 	return a, nil
+}
+
+// isRehearsedGoalElsewhere reports whether a report is of a rehearsal alone, because the search for a Goal has found
+// none, several or another one. Flags that name a Goal or its location keep their errors.
+func isRehearsedGoalElsewhere(c *cli.Context, g globals, found *cutover.Flow, errOpen error) bool {
+	if c.String("rehearsal") == "" || c.String("qualification") != "" || g.Registry+g.RuntimeRoot+g.StateFile != "" {
+		return false
+	}
+	rehearsed, err := rehearsal.Read(c.String("rehearsal"))
+	switch {
+	case err != nil: // the bundle reports it
+		return errOpen != nil
+	case g.GoalID != "" && g.GoalID != rehearsed.GoalID:
+		return false
+	case found != nil:
+		return found.Place.GoalID() != rehearsed.GoalID
+	}
+	notFound := []string{goals.GoalOpen, goals.RootOpen, goals.RegistryOpen, "goal_not_registered"}
+	return slices.Contains(notFound, hold.AsRefusal(errOpen).Reason)
 }
 
 // showChecklist adds the table of a promotion's evidence to an answer, unless it has no items.
