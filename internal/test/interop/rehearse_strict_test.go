@@ -5,6 +5,7 @@ package interop
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -50,4 +51,35 @@ func TestRehearsalComparesDecisionsThatALaterReleaseWouldSave_Slow(t *testing.T)
 
 	a.Want(t, 4)
 	assert.Contains(t, report.First.Field, ": should_run")
+}
+
+func TestMoveWithALaterReleaseSeesARepairTurn_Slow(t *testing.T) {
+	t.Parallel()
+	script := "$old configure-goal --clear-registered-agents --execute" + onShop +
+		"; $old" + addsUserTodo + "user_gate; $old" + registersBen
+	m, move := turnCondition{inMarkdown: true, script: script}.prepare(t)
+
+	m.Expect("LOOPX_CONTEXT_DELIVERY= "+move+" --loopx "+laterLoopX(t), 0, "first have an agent repair a Todo")
+}
+
+func TestRehearsalNamesTheHoldForLostTurns_Slow(t *testing.T) {
+	t.Parallel()
+	i := slices.IndexFunc(turnConditions, func(c turnCondition) bool {
+		return c.name == "archived Todo names a former agent"
+	})
+	m, _ := turnConditions[i].prepare(t)
+
+	m.Expect("loopx-migrate rehearse --operations 1 --details", 4, "hold loopx_no_turn:todo_")
+}
+
+// With a second agent, LoopX would find all copies of this Goal unhealthy, and so compare no turn.
+func TestRehearsalAsksAboutTurnsWithOnlyTheGoalsAgents_Slow(t *testing.T) {
+	t.Parallel()
+	m, _ := turnCondition{inMarkdown: true, script: "$old" + addsUserTodo + "user_action"}.prepare(t)
+	work := t.TempDir()
+
+	m.Sh("loopx-migrate rehearse --operations 1 --keep --work-dir " + work)
+
+	m.Expect("loopx --format json --registry "+work+"/*/loopx-readers-sqlite/project/.loopx/registry.json "+
+		"quota should-run --agent-id ana --runtime-profile generic_cli"+onShop, 0, `"should_run":true`)
 }
