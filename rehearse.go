@@ -110,7 +110,9 @@ func (g *Goal) rehearse(ctx context.Context, o RehearsalOptions) (RehearsalResul
 	}
 	names := reason.Options(ctx)
 	if _, isRefusal := errors.AsType[*Error](err); !isRefusal && errors.Is(err, context.DeadlineExceeded) {
-		err = hold.Unreachable("timeout", "the time limit set with "+names.Timeout+" was reached", err)
+		expired := hold.AsRefusal(err)
+		expired.Sentence = "the time limit set with " + names.Timeout + " was reached"
+		err = expired
 	}
 	if err != nil {
 		return RehearsalResult{Copies: result.Copies}, asAPIError(err)

@@ -181,7 +181,7 @@ func (r *run) whyStoreCodeCannotRun(kind authority.Kind) string {
 	case kind == authority.KindPostgreSQL && r.sessions.local.Account() != nil:
 		return "LoopX runs as another user, whose statements must not run with this user's rights in the server"
 	}
-	return storecheck.WhyCodeIsMissing(r.sessions.local.Package, kind)
+	return ""
 }
 
 // withDatabase runs a check with the connections that LoopX's PostgreSQL adapter needs, if the store is of that kind.

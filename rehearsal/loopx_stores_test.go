@@ -75,6 +75,7 @@ func TestJournalBeyondLoopXLimitIsNotChecked(t *testing.T) {
 func TestAnotherUsersLoopXGetsOnlyTheGateway(t *testing.T) {
 	owner := &system.Account{UID: os.Getuid(), GID: os.Getgid()}
 	trial := newTestTrial(t, authority.KindPostgreSQL, owner)
+	trial.run.sessions = &sessions{local: trial.Session}
 	storeCheck := func(s storecheck.Store) (storecheck.Result, error) {
 		assert.Nil(t, s.Database, "LoopX got a database connection")
 		assert.NotEmpty(t, s.GatewayRoot, "LoopX got no gateway")

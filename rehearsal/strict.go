@@ -1,6 +1,7 @@
 package rehearsal
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -62,7 +63,8 @@ func (r *run) predictGap(kind authority.Kind) evidence.NotChecked {
 	case kind == authority.KindPostgreSQL && gateway.Supported() != nil:
 		return describeUncheckedWork(string(kind), systemLacksGateway, required)
 	}
-	if why := r.whyStoreCodeCannotRun(kind); why != "" {
+	missing := storecheck.WhyCodeIsMissing(r.sessions.local.Package, kind)
+	if why := cmp.Or(r.whyStoreCodeCannotRun(kind), missing); why != "" {
 		return r.describeUncheckedStoreCode(kind, why)
 	}
 	if kind == authority.KindPostgreSQL && r.givenServer() != "" {

@@ -21,7 +21,7 @@ func TestRehearsalNamesTheHoldForAFormerAgentsClaim(t *testing.T) {
 
 	got := e2e.Run(t, e2e.WithArgs(goal, "rehearse", "--arms=sqlite", "--operations=24", "--out", out)...).OK(t)
 
-	assert.Regexp(t, "Accept later .*regist.* Not checked", got.Unwrapped())
+	assert.Regexp(t, "Accept later .*not an agent of the Goal.* Not checked", got.Unwrapped())
 	stored, err := os.ReadFile(out)
 	require.NoError(t, err)
 	assert.Equal(t, 1, strings.Count(string(stored), "hold claim_owner_not_registered:todo_"))

@@ -78,11 +78,13 @@ func (e *env) offerOtherRehearsal(err error) *answer.Answer {
 	switch {
 	case isStrict:
 		a.Fact("unchecked", strict.Gaps)
-		retry := e.retry()
-		if strict.Gaps[0].Kind == evidence.UncheckedSchema {
-			retry = retry.Without("server")
+		switch strict.Gaps[0].Kind { // the retry must not repeat the cause
+		case evidence.UncheckedSchema:
+			e.typed = e.typed.Without("server")
+		case evidence.UncheckedLoopX:
+			e.typed = e.typed.Without("no-loopx-check")
 		}
-		a.SetNext(answer.NextStep{Argv: retry.Argv(), Need: strict.Remedy})
+		a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: strict.Remedy})
 	case isUnusable && len(unusable.Instead) > 0:
 		var names []string
 		for _, kind := range unusable.Instead {

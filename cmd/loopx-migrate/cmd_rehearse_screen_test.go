@@ -217,6 +217,7 @@ func TestStrictRehearsalWithoutLoopXIsRefusedAtOnceWithItsCause(t *testing.T) {
 
 		got.Want(t, 3, "rehearsal_incomplete", cause)
 		assert.Len(t, got.At("facts", "unchecked"), 1, cause)
+		assert.NotContains(t, got.Next(t), "--no-loopx-check")
 	}
 	left, err := os.ReadDir(copies)
 	require.NoError(t, err)

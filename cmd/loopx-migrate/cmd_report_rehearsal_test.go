@@ -37,7 +37,7 @@ func TestPageOfARehearsalIsOneStepAwayAnywhere(t *testing.T) {
 	for goals := range 3 {
 		other := e2e.NewEmptyHome(t)
 		if goals > 0 {
-			other = e2e.NewManyGoals(t, goals).Host
+			other = e2e.NewManyGoals(t, goals)
 		}
 		report := "report --rehearsal " + out + " --to " + filepath.Join(t.TempDir(), "page")
 		assert.NotZero(t, other.RunCLI(report+" --goal-id=another").Exit, "the named Goal was ignored")

@@ -69,7 +69,7 @@ func TestPassedPageSaysSo(t *testing.T) {
 	page := mustRender(t, "passed", sample())
 	assertContains(t, "passed", page, `<span class="badge good">passed</span>`, "from the JSON journal to SQLite and PostgreSQL was tried on copies", "The real Goal was not touched",
 		`<dt>Problems</dt><dd class="value">none</dd>`, `<dd class="value">4.3 s</dd><dd class="note">PostgreSQL, cutover; 5 s allowed</dd>`,
-		"3\u202f420 of 3\u202f420", "1 (1 accepted)", "maria", "not planted", "they stay with their own ledgers")
+		"3\u202f420 of 3\u202f420", "1 (1 accepted)", "maria", "not planted", "They stay with their own ledgers")
 	if strings.Contains(page, `class="no"`) {
 		t.Error("something is marked as wrong")
 	}
@@ -90,7 +90,7 @@ func TestAFailedPhaseSaysWhy(t *testing.T) {
 	if err != nil || len(p.Problems) == 0 || p.Problems[0] != (problem{"Failed: cutover of arm sqlite", "", "lease_active: a hold stands", bad}) {
 		t.Errorf("%v %+v", err, p.Problems)
 	}
-	if len(p.Unchecked) != 1 || p.Unchecked[0].Why != "another" {
+	if len(p.Unchecked) != 1 || p.Unchecked[0].Why != "Another." {
 		t.Errorf("not checked: %+v", p.Unchecked)
 	}
 }
@@ -261,7 +261,7 @@ func TestTimelineMarksTheStepThatFoundADifference(t *testing.T) {
 			marked = append(marked, row.Lane+" "+row.Name)
 		}
 	}
-	if len(marked) != 1 || marked[0] != "sqlite loopx_store" {
+	if len(marked) != 1 || marked[0] != "sqlite LoopX's store code" {
 		t.Errorf("marked as failed: %q", marked)
 	}
 }

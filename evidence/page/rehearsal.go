@@ -124,6 +124,7 @@ var phaseNames = map[string]string{
 	"loopx":                "LoopX's commands",
 	"loopx_store":          "LoopX's store code",
 	"loopx_after_rollback": "LoopX after rollback",
+	"loopx_probes":         "wrong and repeated requests",
 	"readers":              "LoopX's readers",
 	"witness":              "independent reader",
 }

@@ -68,15 +68,17 @@ func CheckNoGaps(r *evidence.Rehearsal, server string, names reason.OptionNames)
 		return nil
 	}
 	refusal := hold.Refuse(hold.KindRefused, "rehearsal_incomplete",
-		"nothing differs, but %s was not checked: %s", gaps[0].What, gaps[0].Why)
-	return GapError{refusal.WithRemedy(chooseRemedyForGap(gaps[0], server, names)), gaps}
+		"nothing differs, but %s was not checked: %s", gaps[0].What, gaps[0].Why).
+		WithRemedy(chooseRemedyForGap(gaps[0], server, names))
+	return GapError{refusal, gaps}
 }
 
 // RefuseKnownGap returns the GapError for a rehearsal that has not started.
 func RefuseKnownGap(gap evidence.NotChecked, server string, names reason.OptionNames) error {
 	refusal := hold.Refuse(hold.KindRefused, "rehearsal_incomplete",
-		"a strict rehearsal must check %s, and this one could not: %s", gap.What, gap.Why)
-	return GapError{refusal.WithRemedy(chooseRemedyForGap(gap, server, names)), []evidence.NotChecked{gap}}
+		"a strict rehearsal must check %s, and this one could not: %s", gap.What, gap.Why).
+		WithRemedy(chooseRemedyForGap(gap, server, names))
+	return GapError{refusal, []evidence.NotChecked{gap}}
 }
 
 func chooseRemedyForGap(gap evidence.NotChecked, server string, names reason.OptionNames) string {

@@ -48,8 +48,7 @@ func ListOmissions(r *evidence.Rehearsal) (all Omissions) {
 			all.ResolveFirst = addOmission(all.ResolveFirst, describeHold(code), n.Why, n.What)
 		case isHold:
 			all.AcceptLater = addOmission(all.AcceptLater, describeHold(code), n.Why, n.What)
-		case slices.ContainsFunc(r.Phases, isAfter): // its error is shown with the failure
-			all.NotChecked = addOmission(all.NotChecked, n.What, "that step failed")
+		case slices.ContainsFunc(r.Phases, isAfter): // it is shown as a failure
 		case notchecked.IsPlantedDifference(n.What):
 			all.NotChecked = addOmission(all.NotChecked, "some self-tests of the comparison", n.Why)
 		default:

@@ -26,6 +26,7 @@ func RefuseWithoutLoopX(source *cutover.Flow, names reason.OptionNames) error {
 		remedy = "name the Goal's registry with `" + names.Registry + "`"
 	}
 	gap := evidence.NotChecked{What: notchecked.LoopX, Why: why, Kind: evidence.UncheckedLoopX, Required: true}
-	refusal := hold.Refuse(hold.KindRefused, "rehearsal_incomplete", "a strict rehearsal must run LoopX, but %s", why)
-	return failures.GapError{Refusal: refusal.WithRemedy(remedy), Gaps: []evidence.NotChecked{gap}}
+	refusal := hold.Refuse(hold.KindRefused, "rehearsal_incomplete", "a strict rehearsal must run LoopX, but %s", why).
+		WithRemedy(remedy)
+	return failures.GapError{Refusal: refusal, Gaps: []evidence.NotChecked{gap}}
 }
