@@ -32,7 +32,7 @@ func WitnessedFiles(c witness.Comparison) (verdicts []CheckVerdict, not []NotChe
 	if !placed {
 		not = []NotChecked{{
 			What: "order of the Todos of arms " + c.Left + " and " + c.Right,
-			Why:  "the store records a position for too few Todos to compare their order with the Markdown file",
+			Why:  "too few Todos have an index in the store to compare their order with the Markdown file",
 		}}
 	}
 	return verdicts, not

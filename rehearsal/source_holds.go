@@ -79,7 +79,7 @@ func (r *run) noteIgnoredHold(h hold.Hold, command string) {
 	}
 	entry := evidence.NotChecked{
 		What: notchecked.Hold(name),
-		Why:  "it was ignored on the copies; if it still applies, the real " + command + " asks you to accept it",
+		Why:  "it was ignored on the copies; if it still applies, a real " + command + " asks you to accept it",
 	}
 	if !h.Acceptable {
 		entry.Kind = evidence.UncheckedObstacle

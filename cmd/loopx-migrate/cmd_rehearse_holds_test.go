@@ -16,7 +16,9 @@ import (
 
 func TestRehearsalNamesTheHoldForAFormerAgentsClaim(t *testing.T) {
 	t.Parallel()
-	goal := e2e.GoalFlags(fixture.Case(t, "192-rehearsal-with-a-former-agents-claim"), "bakery")
+	dir := fixture.Case(t, "192-rehearsal-with-a-former-agents-claim")
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "runtime"), 0o700))
+	goal := e2e.GoalFlags(dir, "bakery")
 	out := filepath.Join(t.TempDir(), "result.json")
 
 	got := e2e.Run(t, e2e.WithArgs(goal, "rehearse", "--arms=sqlite", "--operations=24", "--out", out)...).OK(t)
