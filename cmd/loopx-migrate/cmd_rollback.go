@@ -15,6 +15,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -24,7 +27,8 @@ func (e *env) rollbackCommand() *command {
 		Usage: "revert a migration, keeping all later commits",
 		Description: "Copies the commits made since the migration to the original store, compares both,\n" +
 			"and only then makes the original the authority again. A failure before that is\n" +
-			"undone automatically. After a failed cutover, it says how to go back.",
+			"undone automatically. After a failed cutover, --confirm or --since with --yes also\n" +
+			"aborts an unfinished move, or finishes it and rolls it back.",
 		Flags: append([]cli.Flag{
 			&cli.DurationFlag{
 				Name:  "max-stall",
@@ -43,14 +47,26 @@ func (e *env) rollbackCommand() *command {
 }
 
 func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+	var since time.Time
 	if c.IsSet("since") {
-		if err := e.checkMigratedSince(g, c.String("since")); err != nil {
+		var err error
+		if since, err = parseSince(c.String("since"), e.now()); err != nil {
 			return &answer.Answer{}, err
 		}
 	}
+	if err := e.checkMigratedSince(g, since); err != nil {
+		return &answer.Answer{}, err
+	}
 	a, err := e.runMigrationCommand(ctx, c, g, r)
-	if a == nil || e.outcome.Result.Plan == nil {
+	if a == nil || r.Execute {
 		return a, err
+	}
+	if e.outcome.Result.Plan == nil {
+		return a, e.noteUnfinishedMove(g, since, err)
+	}
+	// During the preview, another command's abort may have made an earlier migration current.
+	if err := e.checkMigratedSince(g, since); err != nil {
+		return &answer.Answer{}, err
 	}
 	isUndecidedLoss := func(h hold.Hold) bool { return h.Code == reason.ServerLost && !h.Accepted }
 	if slices.ContainsFunc(e.outcome.Plan().Holds, isUndecidedLoss) { // its steps would read like a loss in progress
@@ -65,10 +81,9 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover
 
 // checkMigratedSince refuses to undo a migration from before --since. A script that rolls back after a refused
 // cutover would otherwise undo the migration before it.
-func (e *env) checkMigratedSince(g globals, value string) error {
-	since, err := parseSince(value, e.now())
-	if err != nil {
-		return err
+func (e *env) checkMigratedSince(g globals, since time.Time) error {
+	if since.IsZero() {
+		return nil
 	}
 	flow, err := e.openFlow(g)
 	if err != nil {
@@ -85,6 +100,35 @@ func (e *env) checkMigratedSince(g globals, value string) error {
 	return hold.Refuse(hold.KindRefused, "wrong_phase", "its last migration, to %s, was on %s, which is before --since",
 		m.Target.Kind.Called(), m.Promotion.PublishedAt.Local().Format(screen.TimeLayout)).
 		WithRemedy("a cutover that was refused needs no rollback. To undo that earlier migration, omit --since")
+}
+
+// noteUnfinishedMove tells a dialog of the unfinished move that a refused rollback is meant to undo, if there is one.
+// It returns the refusal, to which it adds that a move is too old for --since.
+func (e *env) noteUnfinishedMove(g globals, since time.Time, refusal error) error {
+	if refusal == nil || hold.AsRefusal(refusal).Kind == hold.KindUsage {
+		return refusal
+	}
+	flow, err := e.openFlow(g)
+	if err != nil {
+		return refusal
+	}
+	snapshot, err := flow.Folder.Load()
+	if err != nil {
+		return refusal
+	}
+	move := records.FindUnfinishedMove(snapshot)
+	isBusy := lockfile.Running(flow.Folder.OperatorLock()).PID != 0
+	if move == nil || isBusy || transfer.Pending(flow) {
+		return refusal
+	}
+	if move.LastBegun.Before(since) {
+		dated := *hold.AsRefusal(refusal)
+		begun := move.LastBegun.Local().Format(screen.TimeLayout)
+		dated.Sentence += "; the move's last command began on " + begun + ", which is before --since"
+		return &dated
+	}
+	e.outcome.Unfinished = move
+	return refusal
 }
 
 // parseSince parses the value of --since: a date, a date and a time, or an age.

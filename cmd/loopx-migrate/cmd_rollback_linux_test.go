@@ -41,3 +41,38 @@ func TestAGuessedGoalIsOnlyPreviewed(t *testing.T) {
 	l.RunCLI("rollback --yes --goal-id g000").Want(t, 3).WantMatch(t, `--goal-id=g00 rollback\n$`)
 	l.RunCLI("rollback --yes").Want(t, 2).WantMatch(t, `--goal-id=g01 rollback\n$`)
 }
+
+func TestRollbackSinceAbortsAMoveByItsLatestCommand(t *testing.T) {
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 1)
+	l.RunCLI("cutover --to sqlite --yes" + noQuestions).OK(t)
+	l.RunCLI("freeze --to file --yes").OK(t)
+	rollback := "rollback --yes --since " + time.Now().Format(time.RFC3339Nano)
+
+	l.RunCLI(rollback).Want(t, 3, "before --since", "wrong_phase")
+	l.RunCLI("rollback --since 1h").Want(t, 3, "wrong_phase")
+	l.RunCLI("rollback --all --since 1h --yes").WantAbsent(t, "Aborted")
+	l.RunCLI("status").Want(t, 6, "FROZEN")
+
+	l.RunCLI("import --yes").OK(t)
+	l.RunCLI(rollback).Want(t, 0, "Aborted the migration")
+	l.RunCLI(rollback).Want(t, 3, "its last migration, to SQLite")
+}
+
+func TestRollbackSinceLeavesAFollowedImportAlone(t *testing.T) {
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 1)
+	l.RunCLI("cutover --to file --yes" + noQuestions).OK(t)
+	l.RunCLI("import --to sqlite --follow --for 1ms --yes").OK(t)
+	l.RunCLI("rollback --since 1h --yes").Want(t, 3, "wrong_phase")
+}
+
+func TestConfirmedAbortIsRefusedIfTheMoveHasGoneOnMeanwhile(t *testing.T) {
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 1)
+	l.RunCLI("freeze --to sqlite --yes" + noQuestions).OK(t)
+	asking := l.AtTerminal("rollback --since 1h --confirm").TypeAfter("Run abort now?", "")
+	l.RunCLI("import --yes").OK(t)
+	asking.TypeAfter("[y/N]", "y\n").ExpectExit(5, "plan_changed")
+	l.RunCLI("status").Want(t, 6, "FROZEN")
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 )
 
 // Env is what dialogs need of the running program.
@@ -111,6 +112,9 @@ type Outcome struct {
 	Rehearsal  *evidence.Rehearsal // rehearse
 	Hosts      []string            // pg rotate-identity: those that must adopt afterwards
 	TakeOthers *cmdline.Line       // restore: the command that takes the versions which it did not choose
+
+	// Unfinished is the move that has kept a rollback from being planned, if that rollback is meant to undo it.
+	Unfinished *records.UnfinishedMove
 }
 
 // failedOutcome stands for a command that could not be started.

@@ -39,6 +39,8 @@ type Dialog struct {
 	tenant      string          // the tenant that the operator entered
 	offeredHook bool
 	declined    hold.Group // the holds at whose question the dialog has ended
+
+	hasChangedGoal bool // one of the extra commands has
 }
 
 // New returns a dialog for the typed command.
@@ -63,8 +65,11 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 		return &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}, s.Choice, err
 	}
 	move, canMoveInstead := AdviseMoveInsteadOfRollback(preview.Plan())
-	s, preview = d.offerAbortForRollback(ctx, s, preview)
-	result, err := d.confirmAndExecute(ctx, s, preview)
+	execute := d.confirmAndExecute
+	if d.mayUndoUnfinishedMove(s, preview) {
+		execute = d.undoUnfinishedMove
+	}
+	result, err := execute(ctx, s, preview)
 	if err != nil {
 		ended := &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}
 		if canMoveInstead && hold.AsRefusal(err).Reason == "not_confirmed" {
@@ -80,7 +85,7 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 		d.offerHookAfterCommand(ctx, s, result)
 	}
 	if result.Refusal != nil && d.effect != "" {
-		result.Effect = d.effect + " " + cmp.Or(result.Effect, "No Goal was changed.")
+		result.Effect = d.effect + " " + cmp.Or(result.Effect, d.describeWhatIsUnchanged())
 	}
 	return result.Answer, s.Choice, nil
 }
@@ -95,7 +100,14 @@ func (d *Dialog) describeChangesMade() string {
 	if d.effect == "" {
 		return ""
 	}
-	return d.effect + " No Goal was changed."
+	return d.effect + " " + d.describeWhatIsUnchanged()
+}
+
+func (d *Dialog) describeWhatIsUnchanged() string {
+	if d.hasChangedGoal {
+		return "Nothing else was changed."
+	}
+	return "No Goal was changed."
 }
 
 // confirmAndExecute takes a command from its first preview to its result: it resolves holds, asks for

@@ -30,7 +30,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
@@ -46,7 +48,8 @@ type fakeProgram struct {
 	needsSchema     bool
 	lacksPassword   bool // the hook's login is refused
 	isHookInstalled bool
-	isUnfinished    bool // a migration is open, so that rollback advises abort
+	isUnfinished    bool // a migration is open, so that rollback is refused
+	isPublished     bool // that migration cannot be aborted
 	isOtherFolder   bool // a restore finds no sign of the project
 
 	executed []string
@@ -62,12 +65,18 @@ func (p *fakeProgram) run(_ context.Context, s *Command) *Outcome {
 		p.needsSchema = p.needsSchema && name != "pg install"
 		o.Status, o.Health.Summary = answer.Done, "agents can work"
 		o.Rehearsal = &evidence.Rehearsal{}
+		p.isUnfinished = false
+		if name == "resume" {
+			o.Result = cutover.Result{Command: name, Phase: manifest.PhasePromoted}
+		}
 	case name == "prune" && !line.Has("free"):
 		o.Leftovers = p.leftovers
 	case name == "hook" && p.isHookInstalled:
 	case name == "rollback" && p.isUnfinished:
 		o.Refuse(hold.Refuse(hold.KindRefused, "wrong_phase", "its move has not finished"))
-		o.Ways, o.NextLine = []answer.NextStep{{}}, cmdline.New("abort")
+		o.Unfinished = &records.UnfinishedMove{}
+	case name == "abort" && p.isPublished:
+		o.Refuse(hold.Refuse(hold.KindRefused, "already_published", "it has already moved"))
 	case name == "cutover" && p.needsTenant && !s.Line.Has("tenant"):
 		o.Refuse(hold.Refuse(hold.KindUsage, serversetup.NoTenant, "no tenant was given"))
 	case name == "cutover" && p.needsSchema:
@@ -255,6 +264,8 @@ var questions = []questionCase{
 	{typed: "rollback", question: "Roll back now?", afterYes: "rollback"},
 	{typed: "rollback --all", question: "Roll back 1 Goal now?", afterYes: "rollback"},
 	{typed: "rollback", question: "Run abort now?", program: fakeProgram{isUnfinished: true}, afterYes: "abort"},
+	{typed: "rollback", question: "Run resume now?", afterYes: "resume, rollback",
+		program: fakeProgram{isUnfinished: true, isPublished: true}},
 	{typed: "compare", question: "Record this comparison now?", afterYes: "compare"},
 	{typed: "export --all", question: "Back up 1 Goal now?", afterYes: "export"},
 	{typed: "restore --all", question: "Restore 1 Goal now?", afterYes: "restore"},

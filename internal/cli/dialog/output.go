@@ -59,5 +59,10 @@ func withoutMissingLoopX(rows []screen.Row) (kept []screen.Row) {
 
 func (d *Dialog) printLine(text string) { d.write(screen.Wrap(text, screen.Width) + "\n") }
 
+func (d *Dialog) printParagraph(text string) {
+	d.printLine(text)
+	d.printLine("")
+}
+
 // write ignores errors: a closed terminal fails the next question, and a closed pipe must not stop a move.
 func (d *Dialog) write(text string) { _, _ = io.WriteString(d.Out, text) }
