@@ -74,7 +74,7 @@ func isFailed(name string) func(pgstore.Check) bool {
 // adviseInstallation returns the pg install command that repairs failed checks, or the zero value if it repairs none.
 func adviseInstallation(ctx context.Context, server pgstore.Server,
 	o pgstore.DoctorOptions, failed pgstore.Checkup) (answer.NextStep, error) {
-	repairable := slices.IndexFunc(failed, serversetup.IsFixedByInstall)
+	repairable := slices.IndexFunc(failed, func(c pgstore.Check) bool { return c.NeedsInstall })
 	if copied := slices.IndexFunc(failed, isFailed(capability.OriginalCheck)); repairable < 0 && copied >= 0 {
 		return adviseDeclaringSameDatabase(failed[copied]), nil
 	}

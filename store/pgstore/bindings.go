@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 )
 
 //go:embed sql/bind.sql
@@ -75,7 +74,8 @@ func (d *doctor) checkBindings(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.addCheck("row_security_bound", len(open) == 0, capability.InstallFix, "tables that do not restrict bound roles to their tenants: %s", strings.Join(open, ", "))
+	d.addInstallCheck("row_security_bound", len(open) == 0, "",
+		"tables that do not restrict bound roles to their tenants: %s", strings.Join(open, ", "))
 	readable, err := d.queryStrings(ctx, `SELECT 'yes' WHERE has_table_privilege(to_regclass('loopx_control_plane.loopx_migrate_bindings'), 'SELECT')
 		AND to_regproc('loopx_control_plane.loopx_migrate_bound') IS NOT NULL`)
 	if err != nil {
@@ -86,7 +86,8 @@ func (d *doctor) checkBindings(ctx context.Context) error {
 		switch {
 		case role == "":
 		case len(readable) == 0:
-			d.addCheck(name, false, capability.InstallFix+" with the role that you connect as", "what %s is bound to cannot be read", role)
+			d.addInstallCheck(name, false, " with the role that you connect as",
+				"what %s is bound to cannot be read", role)
 		default:
 			if err := d.checkTenantsOfRole(ctx, name, role); err != nil {
 				return err

@@ -13,7 +13,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 )
 
 // Check is the result of one of Doctor's checks.
@@ -23,6 +22,11 @@ type Check struct {
 	Detail string `json:"detail"`
 	Fix    string `json:"fix,omitempty"`  // what to do when it is not OK; advice when it is
 	Role   string `json:"role,omitempty"` // the role that can apply Fix, if the connecting one cannot
+
+	// NeedsInstall is set for a failed check that Install repairs. InstallFormat is the format to give it, which is
+	// empty if the database has LoopX's tables already.
+	NeedsInstall  bool             `json:"-"`
+	InstallFormat authority.Format `json:"-"`
 }
 
 // Checkup is the results of all of Doctor's checks, in a fixed order.
@@ -92,18 +96,32 @@ func (d *doctor) run(ctx context.Context, server Server) error {
 			return err
 		}
 	}
-	d.nameFormatInFixes()
 	_, err = d.conn.Exec(ctx, "ROLLBACK") // or a pooler would have to clean up the open transaction
 	return err
 }
 
-// nameFormatInFixes advises format v1 for a database without LoopX's tables.
-func (d *doctor) nameFormatInFixes() {
-	if d.format != "" {
-		return
+// formatToInstall returns format v1 for a database without LoopX's tables, and otherwise "".
+func (d *doctor) formatToInstall() authority.Format {
+	if d.format == "" {
+		return FormatV1
 	}
-	for i, c := range d.checks {
-		d.checks[i].Fix = strings.Replace(c.Fix, capability.InstallFix, capability.InstallV1Fix, 1)
+	return ""
+}
+
+func (d *doctor) adviseInstall() string {
+	if d.formatToInstall() == FormatV1 {
+		return "run pg install --store-format v1"
+	}
+	return "run pg install"
+}
+
+// addInstallCheck adds a check that pg install repairs. how continues the advice to run that command.
+func (d *doctor) addInstallCheck(name string, ok bool, how, detail string, args ...any) {
+	d.addCheck(name, ok, d.adviseInstall()+how, detail, args...)
+	if !ok {
+		added := &d.checks[len(d.checks)-1]
+		added.NeedsInstall = true
+		added.InstallFormat = d.formatToInstall()
 	}
 }
 
@@ -232,19 +250,20 @@ func (d *doctor) checkSchema(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.addCheck("schema", len(found) == len(d.tables)+1, capability.InstallFix, "%d of %d tables of LoopX are there", len(found), len(d.tables)+1)
+	d.addInstallCheck("schema", len(found) == len(d.tables)+1, "",
+		"%d of %d tables of LoopX are there", len(found), len(d.tables)+1)
 	if len(found) <= len(d.tables) {
 		return nil
 	}
 	// Test the privilege first, so that a role without it gets a failed check instead of an error.
 	readable, err := d.queryStrings(ctx, "SELECT 'yes' WHERE has_table_privilege('loopx_control_plane.authority_store_metadata', 'SELECT')")
 	if err != nil || len(readable) == 0 {
-		d.addCheck("metadata", false, capability.InstallFix+" with this role", "the metadata cannot be read")
+		d.addInstallCheck("metadata", false, " with this role", "the metadata cannot be read")
 		return err
 	}
 	identities, err := d.queryStrings(ctx, "SELECT store_identity FROM loopx_control_plane.authority_store_metadata WHERE singleton AND schema_version = ANY ($1)", slices.Collect(maps.Keys(formats)))
 	ok := len(identities) == 1 && authority.Identity(identities[0]).Valid(authority.KindPostgreSQL)
-	d.addCheck("metadata", ok, capability.InstallFix, "identity %s", strings.Join(identities, ", "))
+	d.addInstallCheck("metadata", ok, "", "identity %s", strings.Join(identities, ", "))
 	return err
 }
 
@@ -290,7 +309,8 @@ func (d *doctor) checkRowSecurity(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.addCheck("row_security_forced", len(forced) == len(d.tables), capability.InstallFix, "forced on %s", strings.Join(forced, ", "))
+	d.addInstallCheck("row_security_forced", len(forced) == len(d.tables), "",
+		"forced on %s", strings.Join(forced, ", "))
 	right, wrong := 0, []string{}
 	var table, policy, kind, using, check string
 	err = d.forEachRow(ctx, []any{&table, &policy, &kind, &using, &check}, func() {
@@ -303,7 +323,7 @@ func (d *doctor) checkRowSecurity(ctx context.Context) error {
 		}
 	}, `SELECT tablename::text, policyname::text, permissive || ' ' || cmd || ' ' || array_to_string(roles, ','), qual, coalesce(with_check, '')
 		FROM pg_catalog.pg_policies WHERE schemaname = 'loopx_control_plane' AND tablename = ANY ($1)`, d.tables)
-	d.addCheck("row_security_policies", right == len(d.tables) && len(wrong) == 0, capability.InstallFix+" and drop other policies",
+	d.addInstallCheck("row_security_policies", right == len(d.tables) && len(wrong) == 0, " and drop other policies",
 		"%d tenant policies as they should be, others: %v", right, wrong)
 	return err
 }

@@ -86,7 +86,7 @@ func (d *doctor) noteFunctionsOfOtherOwner(ctx context.Context) error {
 			AND c.relname = 'loopx_migrate_fences' AND NOT pg_has_role(c.relowner, p.proowner, 'USAGE') ORDER BY 1`)
 	if len(owners) > 0 {
 		d.addNote(capability.FunctionOwnersCheck,
-			"run pg install as "+owners[0]+", or have that role hand the functions over as in docs/postgresql.md",
+			d.adviseInstall()+" as "+owners[0]+", or have that role hand the functions over as in docs/postgresql.md",
 			"the functions in loopx_control_plane belong to the role "+strings.Join(owners, ", ")+
 				", so the owner of the tables cannot replace them")
 	}
@@ -113,7 +113,7 @@ func (d *doctor) nameOwnerInFixes(ctx context.Context) error {
 		return err
 	}
 	for i, c := range d.checks {
-		needsOwner := strings.HasPrefix(c.Fix, capability.InstallFix) || c.Name == capability.OriginalCheck || c.Name == "table_definitions"
+		needsOwner := c.NeedsInstall || c.Name == capability.OriginalCheck || c.Name == "table_definitions"
 		if !c.OK && needsOwner {
 			d.checks[i].Role = owner[0]
 		}

@@ -53,9 +53,12 @@ func (d *doctor) checkWhoCanFence(ctx context.Context) error {
 	}
 	const name = capability.FencingRolesCheck
 	detail := "besides superusers, these roles can alter fences: " + cmp.Or(strings.Join(all, ", "), "none")
+	runtimeCanFence := slices.Contains(all, d.namedRuntime)
 	switch {
-	case slices.Contains(all, d.namedRuntime):
-		d.addCheck(name, false, d.adviseOnFencingRuntime(), "%s", detail)
+	case runtimeCanFence && d.hasPassed("runtime_memberships") && !d.hasPassed("runtime_privileges"):
+		d.addInstallCheck(name, false, " with this runtime role", "%s", detail)
+	case runtimeCanFence:
+		d.addCheck(name, false, "for "+d.namedRuntime+", "+revokeFencing, "%s", detail)
 	case len(unexpected) > 0:
 		d.addNote(name, "run pg install --runtime-role ROLE for a role of agents; for another, "+revokeFencing,
 			detail+". These are not operators: "+strings.Join(unexpected, ", "))
@@ -66,10 +69,3 @@ func (d *doctor) checkWhoCanFence(ctx context.Context) error {
 }
 
 const revokeFencing = "REVOKE the membership or grant that gives it the functions and tables named loopx_migrate_*"
-
-func (d *doctor) adviseOnFencingRuntime() string {
-	if d.hasPassed("runtime_memberships") && !d.hasPassed("runtime_privileges") {
-		return capability.InstallFix + " with this runtime role"
-	}
-	return "for " + d.namedRuntime + ", " + revokeFencing
-}

@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 )
 
 // allowedRuntimePrivileges lists, by table, all privileges that the runtime role may have.
@@ -40,7 +39,8 @@ func (d *doctor) checkRuntimeRole(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.addCheck("runtime_role", len(rows) == 1, capability.InstallFix+" with this runtime role", "role %s exists: %t", role, len(rows) == 1)
+	d.addInstallCheck("runtime_role", len(rows) == 1, " with this runtime role",
+		"role %s exists: %t", role, len(rows) == 1)
 	if len(rows) != 1 {
 		return nil
 	}
@@ -120,14 +120,7 @@ func (d *doctor) checkExcessPrivileges(ctx context.Context, role string) error {
 	if len(functions) > 0 {
 		excess = append(excess, "EXECUTE on "+screen.Count(len(functions), "function"))
 	}
-	fix := capability.InstallFix + ", which revokes them"
-	if !d.hasPassed("runtime_memberships") {
-		fix = "REVOKE its memberships first, since pg install leaves inherited privileges"
-	} else if len(inheritedFrom) > 0 {
-		fix = "REVOKE the membership or grant by which it inherits them from " + strings.Join(inheritedFrom, ", ") +
-			"; pg install leaves inherited privileges"
-	}
-	d.addCheck("runtime_privileges", len(excess) == 0, fix, "more than it needs: %s", cmp.Or(strings.Join(excess, ", "), "nothing"))
+	d.addExcessPrivilegesCheck(excess, inheritedFrom)
 	var creates bool
 	err = d.conn.QueryRow(ctx, `SELECT coalesce(bool_or(has_schema_privilege($1, oid, 'CREATE')), FALSE) FROM pg_catalog.pg_namespace
 		WHERE nspname = 'loopx_control_plane'`, role).Scan(&creates)
@@ -175,20 +168,22 @@ func (d *doctor) checkFunctionsAndTriggers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.addCheck("functions", right == len(want) && len(wrong) == 0, capability.InstallFix, "%d of %d are unchanged, others: %v", right, len(want), wrong)
+	d.addInstallCheck("functions", right == len(want) && len(wrong) == 0, "",
+		"%d of %d are unchanged, others: %v", right, len(want), wrong)
 	var found triggers
 	if err := d.conn.QueryRow(ctx, triggersQuery).Scan(found.scanTargets()...); err != nil {
 		return err
 	}
 	if found.check() == nil && d.format == FormatV1 && !found.coverCheckpoints {
-		d.addNote("triggers", capability.InstallFix, "LoopX has added "+checkpointsTable+", which has none yet")
+		d.addNote("triggers", d.adviseInstall(), "LoopX has added "+checkpointsTable+", which has none yet")
 	} else {
-		d.addCheck("triggers", found.check() == nil, capability.InstallFix,
+		d.addInstallCheck("triggers", found.check() == nil, "",
 			"there must be %d triggers, enabled ALWAYS", found.required())
 	}
 	refuses, err := d.queryStrings(ctx, `SELECT t.tgname::text FROM pg_catalog.pg_trigger AS t
 		WHERE t.tgrelid = to_regclass('loopx_control_plane.authority_commits') AND t.tgname = 'loopx_migrate_refuse_lost' AND t.tgenabled = 'A'`)
-	d.addCheck("lost_operations", len(refuses) == 1, capability.InstallFix, "a retry of an operation whose commit was lost is refused: %t", len(refuses) == 1)
+	d.addInstallCheck("lost_operations", len(refuses) == 1, "",
+		"a retry of an operation whose commit was lost is refused: %t", len(refuses) == 1)
 	return err
 }
 
@@ -225,7 +220,6 @@ func (d *doctor) checkRequiredPrivileges(ctx context.Context) error {
 		if len(lacks) > 0 {
 			said = role + " lacks: " + strings.Join(lacks, ", ")
 		}
-		fix := capability.InstallFix + " with this role"
 		if len(lacks) > 0 && !slices.ContainsFunc(lacks, func(what string) bool { return !strings.HasSuffix(what, " on the database") }) {
 			// The owner of the tables need not own the database, and pg install then grants nothing on it.
 			grants, err := d.queryStrings(ctx, `SELECT format('as %s, run GRANT %s ON DATABASE %I TO %I', datdba::regrole, $1::text, datname, $2::text)
@@ -234,9 +228,27 @@ func (d *doctor) checkRequiredPrivileges(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			fix = strings.Join(grants, "")
+			d.addCheck(name, false, strings.Join(grants, ""), "%s", said)
+			continue
 		}
-		d.addCheck(name, len(lacks) == 0, fix, "%s", said)
+		d.addInstallCheck(name, len(lacks) == 0, " with this role", "%s", said)
 	}
 	return nil
+}
+
+func (d *doctor) addExcessPrivilegesCheck(excess, inheritedFrom []string) {
+	const name, detail = "runtime_privileges", "more than it needs: %s"
+	ok := len(excess) == 0
+	found := cmp.Or(strings.Join(excess, ", "), "nothing")
+	switch {
+	case !d.hasPassed("runtime_memberships"):
+		const fix = "REVOKE its memberships first, since pg install leaves inherited privileges"
+		d.addCheck(name, ok, fix, detail, found)
+	case len(inheritedFrom) > 0:
+		fix := "REVOKE the membership or grant by which it inherits them from " + strings.Join(inheritedFrom, ", ") +
+			"; pg install leaves inherited privileges"
+		d.addCheck(name, ok, fix, detail, found)
+	default:
+		d.addInstallCheck(name, ok, ", which revokes them", detail, found)
+	}
 }

@@ -21,7 +21,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
-	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -72,13 +71,8 @@ func (e *Examiner) Examine(ctx context.Context, url string) *Report {
 
 func (s *Report) lacksSchema() bool {
 	return slices.ContainsFunc(s.checks, func(c pgstore.Check) bool {
-		return IsFixedByInstall(c) && c.Name != "operator_rights" && c.Name != "runtime_rights"
+		return c.NeedsInstall && c.Name != "operator_rights" && c.Name != "runtime_rights"
 	})
-}
-
-// IsFixedByInstall reports whether a check has failed, and pg install repairs that.
-func IsFixedByInstall(c pgstore.Check) bool {
-	return !c.OK && strings.HasPrefix(c.Fix, capability.InstallFix)
 }
 
 // Notes describes the problems of the server, and of the hook's connection to it. configured is the value of
@@ -98,7 +92,7 @@ func (s *Report) Notes(configured string) (notes []cutover.Note) {
 			add("Privileges", c.Detail+". If agents use this role, connect with an operator's URL. "+
 				"Otherwise, as the owner of the tables, run loopx-migrate pg install --operator-role "+s.role+" --confirm")
 		}
-		if !c.OK && !IsFixedByInstall(c) {
+		if !c.OK && !c.NeedsInstall {
 			add("Warning", "the server fails the check "+c.Name+" of pg doctor ("+c.Detail+"): "+c.Fix)
 		}
 	}
@@ -128,8 +122,8 @@ func InstallV1Command(url, configured string) string {
 // FormatToInstall returns the format that pg install must be given to repair the failed checks, or "" if it needs none.
 func FormatToInstall(checks pgstore.Checkup) authority.Format {
 	for _, c := range checks {
-		if !c.OK && strings.HasPrefix(c.Fix, capability.InstallV1Fix) {
-			return pgstore.FormatV1
+		if c.NeedsInstall {
+			return c.InstallFormat
 		}
 	}
 	return ""

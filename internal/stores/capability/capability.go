@@ -52,12 +52,6 @@ const ReaderObstacle = "this role may use the schema, but has no privilege to co
 // FencingRolesCheck is the check of pg doctor that names the roles which can alter fences.
 const FencingRolesCheck = "fencing_roles"
 
-// InstallFix begins the fix of each check of pg doctor that pg install repairs.
-const InstallFix = "run pg install"
-
-// InstallV1Fix replaces InstallFix for a database without LoopX's tables.
-const InstallV1Fix = InstallFix + " --store-format v1"
-
 // RoleLister is a store that can list the database roles that are able to commit, and what blocks the others.
 type RoleLister interface {
 	Writers(context.Context, time.Duration) (able, obstacles []string, err error)
