@@ -143,7 +143,8 @@ func explainRefusedInstallation(ctx context.Context, server pgstore.Server, err 
 		return hold.Refuse(refusal.Kind, refusal.Reason, "%s", checks[i].Detail).WithRemedy(checks[i].Fix)
 	}
 	if at < 0 && checks != nil { // the role can log in. The usual remedy for a missing privilege is this very command
-		return hold.AsRefusal(err).WithRemedy("have an administrator make this role the owner of the database, " +
+		return hold.AsRefusal(err).WithRemedy("have an administrator give this role the schema loopx_control_plane, " +
+			"or GRANT CREATE ON DATABASE if that schema is missing, " +
 			"and create any role that the command names; or put the owner's role into the URL")
 	}
 	if at < 0 {

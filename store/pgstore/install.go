@@ -220,14 +220,33 @@ func Install(ctx context.Context, server Server, o InstallOptions) (authority.Id
 		if plan, err = InstallPlan(o); err != nil {
 			return err
 		}
-		for _, script := range plan.SQL {
-			if _, err := conn.PgConn().Exec(ctx, script).ReadAll(); err != nil {
-				return err
-			}
+		if err := runInstallScripts(ctx, conn, plan); err != nil {
+			return err
 		}
 		return checkIdentity(ctx, conn, o.Identity)
 	})
 	return o.Identity, wrapStoreError("install", "", translateAdminCommitError(err), defaultWriteError)
+}
+
+const createSchemaSQL = "CREATE SCHEMA IF NOT EXISTS loopx_control_plane;"
+
+// runInstallScripts skips createSchemaSQL if the schema exists. That statement would then do nothing, but still need
+// the CREATE privilege on the database. It stays in the plan, so that the digest is the same after a first execution.
+func runInstallScripts(ctx context.Context, conn *pgx.Conn, plan Plan) error {
+	var hasSchema bool
+	err := conn.QueryRow(ctx, "SELECT to_regnamespace('loopx_control_plane') IS NOT NULL").Scan(&hasSchema)
+	if err != nil {
+		return err
+	}
+	for _, script := range plan.SQL {
+		if hasSchema {
+			script = strings.Replace(script, "\n"+createSchemaSQL, "", 1)
+		}
+		if _, err := conn.PgConn().Exec(ctx, script).ReadAll(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkIdentity locks the metadata row, and fails unless the database has the wanted identity.
