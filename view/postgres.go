@@ -13,11 +13,7 @@ import (
 
 // SQL shows the statements that a plan would run on a PostgreSQL server.
 func SQL(plan pgstore.Plan) screen.Table {
-	table := screen.Table{Title: "SQL for " + plan.Title}
-	for line := range strings.Lines(plan.Text()) {
-		table.Add(strings.TrimRight(line, "\n"))
-	}
-	return table
+	return screen.Script("SQL for "+plan.Title, plan.Text())
 }
 
 // Checkup shows the result of each check of a PostgreSQL server, with advice for those that failed.

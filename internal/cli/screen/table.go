@@ -23,6 +23,7 @@ type Table struct {
 	Summarizes []string
 
 	isVerbatim bool
+	margin     string // before each line of a verbatim table
 }
 
 // ReleaseLabel is the label of a note whose text is LoopX's command that releases a lease.
@@ -58,6 +59,13 @@ func Pairs(title string, cells ...string) Table {
 
 // Verbatim builds a table of the lines of a text, which keep their indentation and are never wrapped.
 func Verbatim(title, text string) Table {
+	b := Script(title, text)
+	b.margin = "  "
+	return b
+}
+
+// Script is like Verbatim without a margin, for a text that must be copied exactly.
+func Script(title, text string) Table {
 	b := Table{Title: title, isVerbatim: true}
 	for line := range strings.Lines(text) {
 		b.Add(strings.TrimSuffix(line, "\n"))
@@ -82,7 +90,7 @@ func (b Table) render(out *bytes.Buffer, fancy bool, columns int) error {
 	switch {
 	case b.isVerbatim:
 		for _, cells := range rows {
-			out.WriteString("  " + cells[0] + "\n")
+			out.WriteString(b.margin + cells[0] + "\n")
 		}
 		return nil
 	case !fancy, b.Commands:

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"regexp"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
@@ -19,4 +20,13 @@ func TestCase194SchemaPreparedByTheAdministrator(t *testing.T) {
 	user.RunCLI(install).OK(t)
 	user.RunCLI("cutover --to postgres --tenant acme --writers-stopped --handoff-mode auto"+waiveAndMove).
 		Want(t, 0, "Migrated bakery")
+}
+
+func TestSQLOnTheScreenInstallsUnchangedFunctions(t *testing.T) {
+	t.Parallel()
+	m := NewServerUser(t)
+	shown := m.RunCLI("pg install --store-format v1 --details").OK(t).Text
+	script := regexp.MustCompile(`(?s)BEGIN;\n.*COMMIT;\n`).FindString(shown)
+	m.DB.Exec(t, "SET ROLE "+m.role+";"+script)
+	m.RunCLI("pg doctor --details").WantMatch(t, `functions +yes`)
 }
