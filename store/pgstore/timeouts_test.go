@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
@@ -62,5 +65,23 @@ func TestIdleInTransactionTimeout_Slow(t *testing.T) {
 	}
 	if _, err := plain.PgConn().Conn().Read(make([]byte, 1)); err != nil {
 		t.Errorf("the server did not end an idle transaction: %v", err)
+	}
+}
+
+func TestOnlyTheReadOfAHistoryLiftsTheTransactionTimeout(t *testing.T) {
+	b := newTestDB(t)
+	const query = "SELECT coalesce(current_setting('transaction_timeout', TRUE), 'none')"
+	want := map[txOptions]string{streamingTx: "none", writeTx: "none"} // before PostgreSQL 17
+	if b.Text(t, query) != "none" {
+		b.Exec(t, "ALTER ROLE "+b.operator+" SET transaction_timeout = '1h'")
+		want = map[txOptions]string{streamingTx: "0", writeTx: "1h"}
+	}
+	s := b.store(t, freshGoal())
+	for _, how := range []txOptions{streamingTx, writeTx} {
+		var limit string
+		require.NoError(t, s.runner.withRolledBackTx(t.Context(), how, func(in *session) error {
+			return in.queryRow(t.Context(), []any{&limit}, query)
+		}))
+		assert.Equal(t, want[how], limit)
 	}
 }

@@ -196,6 +196,11 @@ const settingsQuery = `SELECT pg_is_in_recovery(), set_config('loopx.tenant_id',
 const writerSettings = `, set_config('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'on'), TRUE),
 	set_config('tcp_keepalives_idle', '10', TRUE), set_config('tcp_keepalives_interval', '2', TRUE)`
 
+// historySettings lift transaction_timeout, which PostgreSQL has since version 17. A history is read in one snapshot,
+// so no choice of pages can keep within that limit.
+const historySettings = `, CASE WHEN current_setting('transaction_timeout', TRUE) IS NOT NULL
+	THEN set_config('transaction_timeout', '0', TRUE) END`
+
 const metadataQuery = `SELECT current_setting('loopx.tenant_id', TRUE),
 	to_regclass('loopx_control_plane.loopx_migrate_fences') IS NOT NULL AND to_regclass('loopx_control_plane.loopx_migrate_seals') IS NOT NULL,
 	m.schema_version, m.store_identity, transaction_timestamp(), ` + versionColumn + `
@@ -217,6 +222,7 @@ func (s *session) queueBegin(ctx context.Context) {
 	if s.options.lock {
 		begin, settings = "BEGIN ISOLATION LEVEL READ COMMITTED", settingsQuery+writerSettings
 	} else if s.options.stream {
+		settings += historySettings
 		statement = 0 // no time-out of ours: a page lasts as long as the network needs, and blocks no writer
 	}
 	s.queue(begin)
