@@ -42,7 +42,7 @@ func CheckRow(tenant, goal string, row authority.Row) authority.Findings {
 	}
 	for _, id := range []struct{ name, text string }{{"tenant_id", tenant}, {"goal_id", goal}, {"operation_id", row.OperationID}} {
 		if code := unstorableReason(id.text); code != "" {
-			note(code, id.name, "")
+			note(code, id.name, "it has "+unstorableCharacters[code])
 		}
 	}
 	if n := len(tenant) + len(goal) + len(row.OperationID); n > maxIndexKeyBytes {
@@ -60,6 +60,12 @@ func CheckRow(tenant, goal string, row authority.Row) authority.Findings {
 		note(FindingSize, "", fmt.Sprintf("the canonical commit has %d bytes, more than %d", n, Capacity))
 	}
 	return found
+}
+
+// unstorableCharacters describes the results of unstorableReason.
+var unstorableCharacters = map[string]string{
+	FindingNUL:       "a NUL character, which PostgreSQL cannot store",
+	FindingSurrogate: "half of a surrogate pair, which PostgreSQL cannot store",
 }
 
 func hasNUL(text string) bool { return strings.IndexByte(text, 0) >= 0 }
@@ -99,7 +105,7 @@ func findUnstorableStrings(path string, text []byte, note func(code, field, deta
 	case canonical.String:
 		value, err := canonical.ParseString(text)
 		if code := unstorableReason(value); err == nil && code != "" {
-			note(code, path, "")
+			note(code, path, "it has "+unstorableCharacters[code])
 		}
 	case canonical.Array:
 		i := 0
@@ -112,7 +118,7 @@ func findUnstorableStrings(path string, text []byte, note func(code, field, deta
 			at := path + "." + key
 			if code := unstorableReason(key); code != "" {
 				at = path + "[" + string(canonical.AppendString(nil, key)) + "]"
-				note(code, at, "the key itself")
+				note(code, at, "the key itself has "+unstorableCharacters[code])
 			}
 			findUnstorableStrings(at, value, note)
 		}

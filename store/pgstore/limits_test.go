@@ -11,6 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -166,5 +169,17 @@ func TestLimits(t *testing.T) {
 	long := strings.Repeat("é", (maxIndexKeyBytes-len("tenant-a")-len("goal-long"))/2)
 	if _, err := b.store(t, "goal-long").Commit(context.Background(), newCommitRequest(authority.Applied{}, long)); err != nil {
 		t.Errorf("the longest id that the check lets pass: %v", err)
+	}
+}
+
+func TestEachUnstorableCharacterIsNamed(t *testing.T) {
+	row := authority.Row{Transaction: authority.Transaction{
+		OperationID: "op\x00",
+		Projection:  []byte(`{"\u0000":1,"a":"\u0000","b":"\ud800"}`),
+	}}
+	found := CheckRow("t", "g", row)
+	require.Len(t, found, 4)
+	for i, want := range []string{"it has a NUL", "the key itself has a NUL", "it has a NUL", "surrogate pair"} {
+		assert.Contains(t, found[i].Detail, want)
 	}
 }
