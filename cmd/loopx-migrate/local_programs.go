@@ -39,14 +39,17 @@ func findLocalNode(ctx context.Context, i *loopx.Installation) []programs.Progra
 	return []programs.Program{p}
 }
 
-// showIncompatibleNode adds a warning to a preview if the installed Node.js cannot open SQLite. The plan has
-// a hold for this only if a LoopX was found. --loopx none disables both the warning and the hold.
+// showIncompatibleNode adds a warning to a preview if the installed Node.js cannot open SQLite. Without a
+// LoopX, this Node.js need not be the agents', so the plan has no hold, and only JSON output names it. --loopx none
+// disables all three.
 func showIncompatibleNode(ctx context.Context, a *answer.Answer, i *loopx.Installation) {
 	if i.Program == loopx.None {
 		return
 	}
 	if node := findLocalNode(ctx, i); len(node) > 0 && node[0].Reason != "" {
 		a.Fact("local_programs", node)
-		a.Show(view.Programs(node))
+		if installed, _ := i.Find(ctx); installed.Release != "" { // the plan reports a --loopx that does not exist
+			a.Show(view.Programs(node))
+		}
 	}
 }
