@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
@@ -250,6 +251,10 @@ func (g *Goal) LoadFiles() (legacy.Files, error) { return g.loadMarkdownFiles(le
 func (g *Goal) AdmitFiles() (legacy.Files, error) { return g.loadMarkdownFiles(legacy.Load) }
 
 func (g *Goal) loadMarkdownFiles(load func(authority.Place, string, map[string]string) (legacy.Files, error)) (legacy.Files, error) {
+	if g.Registration.StateFile == "" && g.Registration.Path != "" {
+		return legacy.Files{}, hold.Refuse(hold.KindUsage, "state_file_required", registry.NoStateFile).
+			WithRemedy(registry.NoStateFileRemedy)
+	}
 	if g.Registration.StateFile == "" {
 		return legacy.Files{}, hold.Refuse(hold.KindUsage, "state_file_required",
 			"the path of the Goal's state file is unknown: give --registry or --state-file")

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
@@ -223,6 +224,10 @@ func previewFileNotes(ctx context.Context, f *cutover.Flow, r cutover.Request, s
 	files, err := newBackupSource(ctx, f, &source.Record, source.omissions)
 	if err != nil {
 		return nil, err
+	}
+	if source.Store.Kind == authority.KindLegacy && source.StateFile == "" {
+		return nil, hold.Refuse(hold.KindRefused, "state_file_missing", registry.NoStateFile).
+			WithRemedy(registry.NoStateFileRemedy)
 	}
 	if source.Store.Kind == authority.KindLegacy && !pathname.Exists(source.StateFile) {
 		return nil, hold.Refuse(hold.KindRefused, "state_file_missing", "the Goal is in Markdown files, and its state file %q does not exist", source.StateFile)
