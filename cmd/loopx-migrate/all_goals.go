@@ -61,6 +61,7 @@ func (e *env) forSelectedGoals(run batchAction) action {
 			return nil, err
 		}
 		a, err := run(ctx, c, g, selected)
+		e.noteOutOfSyncGoals(a, selected)
 		e.nameOtherGoals(a, others)
 		return a, err
 	}
@@ -138,6 +139,7 @@ func (e *env) checkAllGoalsStrictly(ctx context.Context, g globals) (*answer.Ans
 		return nil, err
 	}
 	a.Headline += " " + describeStrictVerdict(err)
+	e.noteOutOfSyncGoals(a, selected)
 	e.nameOtherGoals(a, others)
 	return a, err
 }

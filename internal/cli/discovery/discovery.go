@@ -32,6 +32,8 @@ type Found struct {
 	InOtherProject bool
 	// Original is the Goal's project, if SelectGoals has excluded the Goal in a copy of that project.
 	Original string
+	// IsOutOfSync is set if the machine's registry has another state file for the Goal. Set is then the project's.
+	IsOutOfSync bool
 
 	inTransfer   bool // it was handed over, or is being restored
 	isHandedOver bool
@@ -103,11 +105,39 @@ func (s *goalSearch) addMachine(root string, c goals.Choice, around fence.Surrou
 func (s *goalSearch) add(set *goals.Set) {
 	s.opened[set.Choice.Registry] = true
 	for _, id := range set.IDs {
-		if key := goalKey(set, id); !s.listed[key] {
+		found := Found{ID: id, Set: set}
+		if project := s.findProjectOfStaleEntry(set, id); project != nil {
+			found = Found{ID: id, Set: project, IsOutOfSync: true}
+		}
+		if key := goalKey(found.Set, id); !s.listed[key] {
 			s.listed[key], s.listed[[3]string{set.Root, id}] = true, true
-			s.found = append(s.found, Found{ID: id, Set: set})
+			s.found = append(s.found, found)
 		}
 	}
+}
+
+// findProjectOfStaleEntry returns the Goals of a project's registry, which agents follow, if the machine's registry
+// contradicts it about one Goal of the same runtime root. Otherwise it returns nil.
+func (s *goalSearch) findProjectOfStaleEntry(machine *goals.Set, id string) *goals.Set {
+	if filepath.Base(machine.Choice.Registry) != registry.Global {
+		return nil
+	}
+	if _, err := machine.Home(id); err == nil || hold.AsRefusal(err).Reason != "registry_ambiguous" {
+		return nil
+	}
+	entries, _ := registry.Read(machine.Choice.Registry) // the set was read from it
+	entry := entries.Entry(id)
+	ids := entries.IDs()
+	hasTwin := slices.Contains(ids[slices.Index(ids, id)+1:], id) // it may be another project's Goal
+	if hasTwin || entry.Text("source_registry") == "" {
+		return nil
+	}
+	path := pathname.Resolve(entry.Text("source_registry"), entry.Text("repo"))
+	project, err := goals.Open(goals.Choice{Registry: path}, s.surroundings)
+	if err != nil || !pathname.Same(project.Root, machine.Root) {
+		return nil
+	}
+	return project
 }
 
 // goalKey identifies a Goal by its runtime root, id and project.

@@ -38,7 +38,8 @@ func SelectGoals(c goals.Choice, around fence.Surroundings) (selected, others []
 		case found.Set.Choice.Registry == project && project != "" && isCopyFromElsewhere(found, around.Home):
 			found.Excluded = "this project's registry has the paths of another machine or folder"
 			found.Original = findOriginalProject(found, around.Folder)
-		case found.Set == first, found.Set.Choice.Registry == project && project != "" && !isForeign:
+		case found.Set == first, found.IsOutOfSync,
+			found.Set.Choice.Registry == project && project != "" && !isForeign:
 			selected = append(selected, found)
 			continue
 		default:

@@ -1,9 +1,13 @@
 package e2e
 
 import (
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
 func TestCase189EntryWithoutAStateFile(t *testing.T) {
@@ -15,4 +19,36 @@ func TestCase189EntryWithoutAStateFile(t *testing.T) {
 
 	user.Sh(`sed -i 's|"repo"|"state_file": "` + bakeryStateFile + `", &|' .loopx/registry.json`)
 	user.Expect(migrateBakery, 0, "Migrated bakery")
+}
+
+// openHomeWithMovedStateFile returns the user of case 195, in the project.
+func openHomeWithMovedStateFile(t *testing.T) clitest.Host {
+	t.Helper()
+	user := NewEmptyHome(t).Host
+	user.Home = filepath.Join(fixture.Case(t, "195-state-file-moved-to-an-archive-folder"), "home")
+	return user.In(filepath.Join(user.Home, "bakery"))
+}
+
+const syncMachineRegistry = "sed -i s/current/archive/ ~/.loopx/registry.global.json"
+
+func TestCase195MovedStateFileIsOneGoal(t *testing.T) {
+	t.Parallel()
+	user := openHomeWithMovedStateFile(t)
+	const note = "loopx sync-global --replace-state"
+	user.Expect(migrateBakery+" --all", 0, "Migrated bakery", note)
+	for _, command := range []string{"status --all", "export --all --to backup:" + t.TempDir() + " --yes"} {
+		for _, folder := range []string{user.Dir, user.Home} {
+			user.In(folder).RunCLI(command).Want(t, 0, note).WantAbsent(t, "2 Goals", "Not included")
+		}
+	}
+
+	user.Sh(syncMachineRegistry)
+	user.RunCLI("status --all").OK(t).WantAbsent(t, note)
+}
+
+func TestRegistriesThatNameTwoRuntimeRootsAreStillRefused(t *testing.T) {
+	t.Parallel()
+	user := openHomeWithMovedStateFile(t)
+	user.Sh(`sed -i '/common_runtime_root/s/\.loopx/other/' .loopx/registry.json`)
+	user.In(user.Home).Expect(migrateBakery+" --all", 3, "registry_ambiguous")
 }
