@@ -19,6 +19,9 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 		a.Next, a.Alone = mistaken.Meant, true
 	}
 	a.Refuse(err)
+	if len(a.Next) == 0 && a.Refusal.Reason == "goal_not_registered" {
+		e.adviseMachineRegistry(a)
+	}
 	if reason := a.Refusal.Reason; len(a.Next) == 0 && (reason == "goal_not_found" || reason == "goal_not_registered") {
 		a.Next, a.Alone = e.suggestSimilarGoal(e.globals.GoalID)
 	}

@@ -1,9 +1,16 @@
 package main
 
 import (
+	"path/filepath"
+	"slices"
+
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 )
 
 // noteOutOfSyncGoals names LoopX's command for each Goal whose entry in the machine's registry is outdated.
@@ -20,4 +27,23 @@ func (e *env) noteOutOfSyncGoals(a *answer.Answer, all []discovery.Found) {
 		}
 	}
 	e.showNotes(a, "", notes)
+}
+
+// adviseMachineRegistry leads to a Goal that the project's registry lacks, if the machine's registry has it. That may
+// be another project's Goal, so the command only previews.
+func (e *env) adviseMachineRegistry(a *answer.Answer) {
+	choice := e.globals.Choice
+	set, err := goals.Open(choice, e.readSurroundings)
+	if err != nil || choice.Registry != "" || slices.Contains(set.IDs, choice.GoalID) {
+		return
+	}
+	machine := filepath.Join(set.Root, registry.Global)
+	if _, err := fence.ReadRegistry(machine, choice.GoalID); err != nil || len(e.findUnlistedFiles(choice)) > 0 {
+		return
+	}
+	a.Refuse(hold.Refuse(a.Refusal.Kind, a.Refusal.Reason,
+		"this project's registry has no Goal %q, but the machine's has", choice.GoalID).
+		WithRemedy("name the machine's registry"))
+	a.Next = e.typed.Without("yes").WithGlobal("registry", machine).Argv()
+	a.Alone = true
 }

@@ -52,3 +52,12 @@ func TestRegistriesThatNameTwoRuntimeRootsAreStillRefused(t *testing.T) {
 	user.Sh(`sed -i '/common_runtime_root/s/\.loopx/other/' .loopx/registry.json`)
 	user.In(user.Home).Expect(migrateBakery+" --all", 3, "registry_ambiguous")
 }
+
+func TestGoalThatOnlyTheMachinesRegistryHasIsFoundThere(t *testing.T) {
+	t.Parallel()
+	user := openHomeWithMovedStateFile(t)
+	user.Sh(syncMachineRegistry + ` && sed -i '/"id"/s/bakery/bread/' .loopx/registry.json`)
+	user.RunCLI("cutover --goal-id bakery --to sqlite --yes").
+		Want(t, 3, "but the machine's has", "registry.global.json").WantAbsent(t, "--yes")
+	user.RunCLI("status --goal-id garden").Want(t, 3, "Check the id")
+}
