@@ -47,7 +47,7 @@ func describeStoreFormat(o pgstore.InstallOptions) string {
 
 // adviseKeepingFormat leads from a refused format to the one that the database has.
 func adviseKeepingFormat(o pgstore.InstallOptions, err error) (*answer.Answer, error) {
-	const need = "decide to keep this database's format; the other one needs a new database"
+	const need = "decide to keep this database's format; the other one needs new tables (docs/postgresql.md)"
 	o.Format = ""
 	o.Identity = ""
 	a := &answer.Answer{}

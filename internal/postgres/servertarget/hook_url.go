@@ -99,7 +99,11 @@ func (t hookTrial) findFault(ctx context.Context, g *side.Goal, store manifest.B
 	case login.Fault != "":
 		return HookFault{Cause: login.Fault, Remedy: correctURL}
 	case login.Identity != store.Identity:
-		return HookFault{Cause: "it names another database", Remedy: correctURL}
+		return HookFault{
+			Cause: "it names another database",
+			Remedy: correctURL + "; or, to change databases, first move every Goal out of the old one " +
+				"with `cutover --to sqlite`, and migrate each again once the hook has the new URL",
+		}
 	}
 	there := *g
 	if there.Server = pgurl.WithSavedPassword(url, t.hook.Home); there.Server == "" {
