@@ -70,7 +70,9 @@ func (d *Dialog) rollBackResumedMove(ctx context.Context, rollback *Command, res
 	rollback.Line = rollback.Line.Without("since") // an age may have run out meanwhile
 	preview := rollback.Run(ctx)
 	if plan := preview.Result.Plan; plan != nil && plan.MigrationID != resumed.Result.MigrationID {
-		return nil, hold.Refuse(hold.KindConflict, "plan_changed", "another migration has followed the interrupted one")
+		const cause = "another migration has followed the interrupted one"
+		return nil, hold.Refuse(hold.KindConflict, "plan_changed", cause).
+			WithRemedy("decide whether that later migration should be undone")
 	}
 	return d.confirmAndExecute(ctx, rollback, preview)
 }
