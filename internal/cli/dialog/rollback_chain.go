@@ -34,7 +34,7 @@ func (d *Dialog) undoUnfinishedMove(ctx context.Context, rollback *Command, refu
 			d.printParagraph(subject + " is unfinished, so abort undoes it. Nothing is lost.")
 			return d.confirmAndExecute(ctx, abort, preview)
 		}
-		if preview.Refusal == nil || preview.Refusal.Reason != "already_published" {
+		if !isTooLateToAbort(preview) {
 			return refused, nil
 		}
 	}
@@ -54,6 +54,12 @@ func (d *Dialog) undoUnfinishedMove(ctx context.Context, rollback *Command, refu
 		return resumed, err
 	}
 	return d.rollBackResumedMove(ctx, rollback, resumed)
+}
+
+// isTooLateToAbort reports whether abort has refused because the selector, or also the manifest, has the new store.
+func isTooLateToAbort(preview *Outcome) bool {
+	refusal := preview.Refusal
+	return refusal != nil && (refusal.Reason == "already_published" || refusal.Reason == "wrong_phase")
 }
 
 // canExecuteOn reports whether a preview can be executed, and has seen the very manifest by which the move was judged.

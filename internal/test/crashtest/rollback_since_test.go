@@ -39,8 +39,24 @@ func rollbackSinceNow() []string {
 	return []string{"rollback", "--yes", "--since", time.Now().Format(time.RFC3339Nano)}
 }
 
-// The sample kills a cutover on three routes, where it freezes or publishes the selector. The long form kills it after
-// every effect, and also fails each effect that changes a store, the selector or the manifest.
+// chooseCutoverFaults kills a cutover where it freezes or publishes the selector, and before it saves the manifest for
+// the last time. The long form kills it after every effect, and also fails each that changes what is stored.
+func chooseCutoverFaults(effects []string) (faults []string) {
+	lastSave := 0
+	for i, effect := range effects {
+		if fixture.Long() || strings.Contains(effect, "-> authority/provider-") {
+			faults = append(faults, fmt.Sprint("kill-after:", i+1))
+		}
+		if fixture.Long() && changesStoredState(effect) {
+			faults = append(faults, fmt.Sprintf("error:%d:EIO", i+1))
+		}
+		if strings.Contains(effect, " rename ") && strings.HasSuffix(effect, "/manifest.json") {
+			lastSave = i + 1
+		}
+	}
+	return append(faults, fmt.Sprint("kill:", lastSave))
+}
+
 func TestOneRollbackCommandLeadsBackFromABrokenCutover(t *testing.T) {
 	t.Parallel()
 	for _, c := range listCutoverRoutes() {
@@ -50,16 +66,8 @@ func TestOneRollbackCommandLeadsBackFromABrokenCutover(t *testing.T) {
 		t.Run(c.undo+" to "+c.ends, func(t *testing.T) {
 			t.Parallel()
 			from := prepareScenario(t, c)
-			var faults []string
-			for i, effect := range undisturbed(t, c, from) {
-				if fixture.Long() || strings.Contains(effect, "-> authority/provider-") {
-					faults = append(faults, fmt.Sprint("kill-after:", i+1))
-				}
-				if fixture.Long() && changesStoredState(effect) {
-					faults = append(faults, fmt.Sprintf("error:%d:EIO", i+1))
-				}
-			}
-			require.NotEmpty(t, faults)
+			faults := chooseCutoverFaults(undisturbed(t, c, from))
+			require.GreaterOrEqual(t, len(faults), 3)
 			for _, fault := range faults {
 				t.Log(fault)
 				s, drop := from.copy()
