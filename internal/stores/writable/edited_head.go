@@ -25,7 +25,7 @@ func FindEditedHead(ctx context.Context, g *side.Goal, live manifest.Binding, he
 		}
 		return nil
 	})
-	if !diagnosis.IsDamaged(err) {
+	if !diagnosis.IsDamaged(err) || diagnosis.IsUnread(err) { // a corrupt page is no edit
 		return nil, err
 	}
 	return &Finding{
