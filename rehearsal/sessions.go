@@ -68,6 +68,7 @@ func (r *run) startSession(ctx context.Context, variables []string) (*loopx.Sess
 		return nil, explainLoopXError(ctx, err)
 	}
 	s.Env = append(s.Env, variables...)
+	s.BorrowCompileCache()
 	s.ShareImports()
 	r.sessions.cleanUp = append(r.sessions.cleanUp, s.Close)
 	return s, nil
