@@ -17,7 +17,7 @@ import (
 )
 
 // otherCommands are the commands of LoopX 2.1.1 that commit, and that no rehearsal runs.
-const otherCommands = "a user Todo's completion, quota monitor-poll, handoff, handoff-mode, goal-acceptance, goal-direction, goal-amendment-proposal, team plans, bootstrap, coordination-shadow and authority-archive are not run"
+const otherCommands = "a user action's completion, quota monitor-poll, handoff, handoff-mode, goal-acceptance, goal-direction, goal-amendment-proposal, team plans, bootstrap, coordination-shadow and authority-archive are not run"
 
 // commandRun is the result of LoopX's commands on the copies of one arm.
 type commandRun struct {
@@ -47,8 +47,15 @@ func (r *run) checkLoopXCommands(ctx context.Context) error {
 		return err
 	}
 	runs = slices.DeleteFunc(runs, func(c *commandRun) bool { return c == nil })
-	r.reportWork(ctx, slices.DeleteFunc(slices.Clone(runs), func(c *commandRun) bool { return c.work == nil }))
-	r.reportArchives(slices.DeleteFunc(runs, func(c *commandRun) bool { return c.archive == nil }))
+	works := slices.DeleteFunc(slices.Clone(runs), func(c *commandRun) bool { return c.work == nil })
+	archives := slices.DeleteFunc(runs, func(c *commandRun) bool { return c.archive == nil })
+	probes, err := r.checkOnProbeCopy(ctx, works, archives)
+	if err != nil {
+		return explainLoopXError(ctx, err)
+	}
+	r.reportWork(ctx, works)
+	r.reportArchives(archives)
+	r.reportProbes(probes)
 	r.noteCommandsNotRun()
 	return ctx.Err()
 }
@@ -135,7 +142,7 @@ func (r *run) reportArchives(runs []*commandRun) {
 		if v.Compared+v.Total > 0 {
 			r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
 		}
-		isRefused := slices.ContainsFunc(c.archive, func(o commandcheck.Outcome) bool { return o.Code != "" })
+		isRefused := hasRefusal(c.archive)
 		switch {
 		case first != nil && !isRefused:
 			r.compareRemainingTodos(first, c)
@@ -177,33 +184,36 @@ func idAt(ids []string, i int) string {
 
 // addOutcomes adds the commands that ran and their differences to a verdict, and notes the others as not checked.
 func (r *run) addOutcomes(v *verdict, outcomes []commandcheck.Outcome) {
+	v.addFindings(outcomes)
+	for _, o := range outcomes {
+		if o.Unchecked == "" && !slices.Contains(v.Commands, o.Command) {
+			v.Commands = append(v.Commands, o.Command)
+			v.Notes = append(v.Notes, failures.RanCommand+o.Command)
+		}
+	}
+	for _, o := range outcomes {
+		isCoveredElsewhere := (o.IsSkipped || o.IsExcused) && slices.Contains(v.Commands, o.Command)
+		if o.Unchecked == "" || isCoveredElsewhere {
+			continue
+		}
+		need := required
+		if o.IsExcused {
+			need = excused
+		}
+		r.noteUncheckedCommand(o.Command, v.Arms[0], r.shareableMessage(o.Unchecked, "LoopX refused it"), need)
+	}
+}
+
+// addFindings adds the differences and the notes of commands.
+func (v *verdict) addFindings(outcomes []commandcheck.Outcome) {
 	for _, o := range outcomes {
 		v.Compared += o.Compared
-		notes := o.Notes
-		if o.Unchecked == "" {
-			notes = append(notes, failures.RanCommand+o.Command)
-			if !slices.Contains(v.Commands, o.Command) {
-				v.Commands = append(v.Commands, o.Command)
-			}
-		}
-		for _, note := range notes {
+		for _, note := range o.Notes {
 			if !slices.Contains(v.Notes, note) {
 				v.Notes = append(v.Notes, note)
 			}
 		}
 		v.addFirstDifferences(o.Differences)
-	}
-	for _, o := range outcomes {
-		hasRunElsewhere := slices.Contains(v.Commands, o.Command)
-		if o.Unchecked == "" || o.IsExpected && hasRunElsewhere {
-			continue
-		}
-		substitute, need := "LoopX refused it", required
-		if notchecked.IsExcused(o.Unchecked) {
-			substitute = notchecked.ByGoalRule + substitute
-			need = excused
-		}
-		r.noteUncheckedCommand(o.Command, v.Arms[0], r.shareableMessage(o.Unchecked, substitute), need)
 	}
 }
 
@@ -252,12 +262,12 @@ func (r *run) noteCommandsNotRun() {
 	for _, a := range r.healthyArms() {
 		switch {
 		case a.kind == authority.KindLegacy && !r.program.Release.WritesLegacy():
-			r.noteUncheckedWork(a.name, notchecked.ByRelease+release+" does not write to Markdown files", excused)
+			r.noteUncheckedWork(a.name, release+" does not write to Markdown files", excused)
 		case a.kind == authority.KindLegacy && a.forArchive != nil:
 			r.noteUnchecked("LoopX's other writes to Markdown", "only the archive is compared with the stores")
 		case a.kind == authority.KindLegacy || a.afterWorkload != nil:
 		case a.isAdded && r.program.Release.Known():
-			r.noteUncheckedWork(a.name, notchecked.ByRelease+release+" cannot open the store that was added", excused)
+			r.noteUncheckedWork(a.name, release+" cannot open the store that was added", excused)
 		default:
 			r.noteUncheckedWork(a.name, release+" cannot open this store", required)
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -24,10 +23,8 @@ func (t *trial) addWorkSamples(ctx context.Context) error {
 	return t.commitSamples(ctx, commandcheck.AddWorkSamples, time.Now())
 }
 
-type sampleAdder func(authority.Canonical, time.Time) (authority.Canonical, commandcheck.Samples)
-
 // commitSamples adds samples to a copy's store in one commit, and registers their second agent.
-func (t *trial) commitSamples(ctx context.Context, add sampleAdder, now time.Time) (err error) {
+func (t *trial) commitSamples(ctx context.Context, add commandcheck.SampleAdder, now time.Time) (err error) {
 	if t.Goal, err = t.at.register(t.run.loopxRegistry, commandcheck.Peer); err != nil {
 		return err
 	}
@@ -77,7 +74,7 @@ func (r *run) makeArchiveCopies(ctx context.Context) error {
 			continue
 		}
 		t.remove()
-		r.noteUncheckedWork(a.name, notchecked.ByGoalRule+obstacle, excused)
+		r.noteUncheckedWork(a.name, obstacle, excused)
 	}
 	return nil
 }

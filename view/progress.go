@@ -46,6 +46,7 @@ var rehearsalSteps = map[string]string{
 	"witness":              "reading with the witness:",
 	"loopx_store":          "running LoopX's store code on",
 	"loopx_commands":       "running LoopX's commands on",
+	"loopx_probes":         "trying wrong requests:",
 	"roll_back":            "rolling back",
 	"loopx_after_rollback": "reading with LoopX after the rollback of",
 }

@@ -21,3 +21,6 @@ func (r Release) IsAfterNewest() bool { return Newest.before(r) }
 // UpdateNeedsLease reports whether todo update needs a lease in a store with hard leases. In Markdown files it needs
 // none.
 func (r Release) UpdateNeedsLease() bool { return r.before("2.0.0") }
+
+// IsBetween reports whether the release is since or later, and earlier than until. An empty bound is no limit.
+func (r Release) IsBetween(since, until Release) bool { return r.inRange(releaseRange{since, until}) }

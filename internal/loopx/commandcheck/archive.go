@@ -90,7 +90,7 @@ func (r *runner) archiveRole(ctx context.Context, name, role string) error {
 	}
 	selected := movable[:slices.Index(movable, r.Samples.id(lastArchived[role]))+1]
 	if len(selected) == 0 {
-		r.skip(name, "the Todos to choose from were gone")
+		r.skip(name, Outcome{Unchecked: "the Todos to choose from were gone"})
 		return nil
 	}
 	limit := strconv.Itoa(finished - len(selected))

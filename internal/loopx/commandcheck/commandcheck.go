@@ -1,6 +1,8 @@
 // Package commandcheck runs LoopX's commands that commit on a disposable copy of a Goal, and judges each by its
 // intended effect and by what it must leave alone. All of LoopX's stores share these commands, so a comparison of
 // stores cannot find a fault in them. The head is read with this program's code; LoopX's answer proves nothing.
+//
+// A probe is a wrong or repeated request, which must change nothing. A Prober sends those.
 package commandcheck
 
 import (
@@ -36,14 +38,22 @@ type Outcome struct {
 	check.Step
 	// Unchecked says why the command was not run, was refused, or could not be judged in full; "" if it was checked.
 	Unchecked string
-	// IsExpected says that the command was not run, or was refused by a rule of the Goal.
-	IsExpected bool
+	// IsSkipped says that the command was not run.
+	IsSkipped bool
+	// IsExcused says that the Goal's rules or the release's limits kept the command from being checked.
+	IsExcused bool
 	// Compared counts the Todos and leases that were judged.
 	Compared uint64
 	// Differences have the key "expected" and the key "loopx" in their values.
 	Differences []parity.Difference
 	// Notes name the changes that were not judged.
 	Notes []string
+
+	// stoppedBy is the refusal of this command, or of an earlier one that it needs.
+	stoppedBy check.Step
+	// form names the way in which a probe is wrong or repeated.
+	form  string
+	reply loopx.Reply
 }
 
 // runner runs commands on a copy, and keeps its newest head.
@@ -71,47 +81,60 @@ type observation struct {
 
 // run runs a command and judges it. A refused command is judged only if it has changed a Todo or a lease.
 func (r *runner) run(ctx context.Context, c command) (Outcome, error) {
-	seen := observation{before: r.now, began: time.Now()}
-	step, err := r.ask(ctx, c)
+	o, seen, err := r.observe(ctx, c)
 	if err != nil {
-		return Outcome{}, err
+		return o, err
 	}
-	seen.ended = time.Now()
-	if r.now, err = r.Load(ctx); err != nil {
-		return Outcome{}, err
-	}
-	seen.after = r.now
-	o := Outcome{Step: step}
-	if step.Code == "" || !hasSameRecords(seen.before, seen.after) {
+	if o.Code == "" || !hasSameRecords(seen.before, seen.after) {
 		judge(&o, seen, c.effect(seen))
 	}
-	if step.Code != "" {
-		o.Unchecked, o.IsExpected = r.explainRefusal(step)
+	if o.Code != "" {
+		o.Unchecked = o.Command + " answers " + strings.TrimSuffix(o.Refusal, ".")
+		o.stoppedBy = o.Step
 	}
 	r.outcomes = append(r.outcomes, o)
 	return o, nil
 }
 
-func (r *runner) ask(ctx context.Context, c command) (check.Step, error) {
-	step := check.Step{Command: c.name}
-	reply, err := r.Session.Run(ctx, r.Goal, c.args...)
-	if failure, is := errors.AsType[*loopx.RunError](err); is && failure.Unreadable && !c.mustAnswer {
-		step.Code = loopx.NotUsable // as after an unknown flag, or a crash
-		step.Refusal = "nothing that can be read: " + failure.Err.Error()
-		return step, nil
-	}
+// observe runs a command, and reads the head after it.
+func (r *runner) observe(ctx context.Context, c command) (Outcome, observation, error) {
+	seen := observation{before: r.now, began: time.Now()}
+	o, err := r.ask(ctx, c)
 	if err != nil {
-		return step, err
+		return o, seen, err
 	}
-	step.Code = reply.Code()
-	step.Refusal = r.Refusal(reply)
-	if i := slices.Index(c.args, "--todo-id"); i >= 0 { // the id of an added Todo differs between copies
-		step.Refusal = strings.ReplaceAll(step.Refusal, c.args[i+1], "TODO")
-	}
-	return step, nil
+	seen.ended = time.Now()
+	r.now, err = r.Load(ctx)
+	seen.after = r.now
+	return o, seen, err
 }
 
-// skip records that a command was not run.
-func (r *runner) skip(name, why string) {
-	r.outcomes = append(r.outcomes, Outcome{Step: check.Step{Command: name}, Unchecked: why, IsExpected: true})
+func (r *runner) ask(ctx context.Context, c command) (o Outcome, err error) {
+	o.Command = c.name
+	o.reply, err = r.Session.Run(ctx, r.Goal, c.args...)
+	if failure, is := errors.AsType[*loopx.RunError](err); is && failure.Unreadable && !c.mustAnswer {
+		o.Code = loopx.NotUsable // as after an unknown flag, or a crash
+		o.Refusal = "nothing that can be read: " + failure.Err.Error()
+		return o, nil
+	}
+	if err != nil {
+		return o, err
+	}
+	o.Code = o.reply.Code()
+	o.Refusal = r.Refusal(o.reply)
+	if i := slices.Index(c.args, "--todo-id"); i >= 0 { // the id of an added Todo differs between copies
+		o.Refusal = strings.ReplaceAll(o.Refusal, c.args[i+1], "TODO")
+	}
+	return o, nil
+}
+
+// skip records that a command was not run. cause has the reason.
+func (r *runner) skip(name string, cause Outcome) {
+	r.outcomes = append(r.outcomes, Outcome{
+		Step:      check.Step{Command: name},
+		Unchecked: cause.Unchecked,
+		IsSkipped: true,
+		IsExcused: cause.IsExcused,
+		stoppedBy: cause.stoppedBy,
+	})
 }

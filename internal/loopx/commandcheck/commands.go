@@ -14,10 +14,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// The lengths of leases differ from each other and from LoopX's default, so that an ignored one shows.
+// The lengths of leases differ from each other and from LoopX's defaults, so that an ignored one shows. Those are
+// 45 minutes, and three hours in later releases.
 const (
 	acquiredFor    = 2 * time.Hour
-	renewedFor     = 3 * time.Hour
+	renewedFor     = 5 * time.Hour
 	transferredFor = 4 * time.Hour
 )
 
@@ -143,11 +144,12 @@ func (r *runner) todoArgs(verb, id string, flags ...string) []string {
 	return args
 }
 
+const acquiredKey = "acquired"
+
 // acquire takes a lease. Its version and epoch must exceed those of an earlier one, which fences that one's holder.
 func (r *runner) acquire(id string, scopes []string) command {
-	const key = "acquired"
 	earlier := r.leaseOf(id)
-	args := []string{"task-lease", "acquire", "--todo-id", id, "--owner", check.Agent, "--idempotency-key", key,
+	args := []string{"task-lease", "acquire", "--todo-id", id, "--owner", check.Agent, "--idempotency-key", acquiredKey,
 		"--ttl-seconds", formatSeconds(acquiredFor)}
 	for _, scope := range scopes {
 		args = append(args, "--write-scope", scope)
@@ -158,7 +160,7 @@ func (r *runner) acquire(id string, scopes []string) command {
 			"goal_id":             seen.before.Members.Text("goal_id"),
 			"todo_id":             id,
 			"owner":               check.Agent,
-			"idempotency_key":     key,
+			"idempotency_key":     acquiredKey,
 			"status":              "active",
 			"version":             earlier.version + 1,
 			"lease_epoch":         earlier.epoch + 1,

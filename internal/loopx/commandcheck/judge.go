@@ -58,7 +58,7 @@ var (
 		write_scopes write_repository acquire_ttl_seconds version lease_epoch acquired_at updated_at expires_at status
 		released_at`)}
 	headRecord = recordKind{"head", "head.", strings.Fields(`schema_version goal_id handoff_mode source_authority
-		partitions goal_acceptance goal_acceptance_lifecycle`)}
+		partitions goal_acceptance goal_acceptance_lifecycle goal_objective`)}
 )
 
 func hasSameRecords(a, b head.Head) bool {
@@ -106,6 +106,8 @@ func (o *Outcome) compareRecords(kind recordKind, before, after head.Records, wa
 func (o *Outcome) compareFields(kind recordKind, id string, was, is canonical.Map, want fields) {
 	names := slices.Concat(slices.Collect(maps.Keys(was)), slices.Collect(maps.Keys(is)), slices.Collect(maps.Keys(want)))
 	slices.SortFunc(names, compareTimesLast)
+	// A later LoopX may remove a field of its own from a record that the command changes, but from nothing else.
+	mustKeepUnknown := id == "" || want == nil
 	for _, name := range slices.Compact(names) {
 		value, isIntended := want[name]
 		switch {
@@ -114,6 +116,8 @@ func (o *Outcome) compareFields(kind recordKind, id string, was, is canonical.Ma
 		case loopx.SameField(was, is, name):
 		case slices.Contains(kind.known, name):
 			o.addValues(id, kind.fieldPrefix+name, was[name], is[name])
+		case mustKeepUnknown && head.Absent(is[name]):
+			o.addDifference(id, kind.fieldPrefix+jsondiff.Segment(name), "present", jsondiff.Absent)
 		default:
 			o.addNote("changed " + kind.fieldPrefix + jsondiff.Segment(name) + ", which this program does not know")
 		}
@@ -168,6 +172,9 @@ func (o *Outcome) addValues(id, field string, want, got []byte) {
 }
 
 func (o *Outcome) addDifference(id, field, want, got string) {
+	if o.form != "" {
+		field += ", when sent " + o.form
+	}
 	o.Differences = append(o.Differences, parity.Difference{
 		Code:   "loopx_differs",
 		TodoID: id,

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/parity"
 )
 
 const headBefore = `{"goal_id":"g","handoff_mode":"hard_lease",
@@ -79,19 +80,47 @@ func TestOnlyLaterReleasesMayArchiveOnCompletionAndOnlyFinishedTodos(t *testing.
 	}
 }
 
-func TestARefusalIsExcusedOnlyIfTheHeadHasTheRule(t *testing.T) {
-	for code, edit := range map[string][]string{
-		"goal_acceptance_unbound": {`"goal_id"`, `"goal_acceptance":{"enabled":true},"goal_id"`},
-		"handoff_mode_retired":    {"hard_lease", "legacy"},
-		"write_scope_conflict":    {`"version":1`, `"version":1,"write_scopes":["**"]`},
+func TestUnknownFieldMayVanishOnlyFromARecordThatTheCommandChanges(t *testing.T) {
+	for before, want := range map[string]string{
+		`"goal_id"`:       ": head.later",
+		`"version"`:       "todo_b: lease.later",
+		`"status":"done"`: "todo_c: later",
+		`"note"`:          "",
 	} {
-		r := &runner{Copy: Copy{Samples: Samples{prefix: "todo_sample_"}}, now: parseHead(t)}
-		_, isExcused := r.explainRefusal(check.Step{Code: code})
-		assert.False(t, isExcused, code)
+		var o Outcome
+		seen := observation{before: parseHead(t, before, `"later":"private words",`+before), after: parseHead(t)}
 
-		r.now = parseHead(t, edit...)
-		_, isExcused = r.explainRefusal(check.Step{Code: code})
-		assert.True(t, isExcused, code)
+		judge(&o, seen, effect{todos: map[string]fields{"todo_a": {"status": "open"}}})
+
+		assert.Equal(t, want, strings.Join(listDifferences(o), ", "), before)
+	}
+}
+
+func TestARefusalIsExcusedOnlyIfItsCommandPassesWithoutTheGoalsRestrictions(t *testing.T) {
+	unrestricted := Unrestricted{
+		{Step: check.Step{Command: "passes"}},
+		{Step: check.Step{Command: "fails once"}},
+		{Step: check.Step{Command: "fails once"}, Unchecked: "refused"},
+		{Step: check.Step{Command: "harms"}, Differences: []parity.Difference{{}}},
+	}
+	for _, c := range []struct {
+		command, stoppedBy, code string
+		want                     bool
+	}{
+		{"passes", "passes", "a_rule", true},
+		{"passes", "passes", loopx.NotUsable, false},
+		{"passes", "", "", false},
+		{"passes", "fails once", "a_rule", false},
+		{"fails once", "passes", "a_rule", false},
+		{"harms", "harms", "a_rule", false},
+		{"not run", "not run", "a_rule", false},
+	} {
+		refusal := check.Step{Command: c.stoppedBy, Code: c.code}
+		outcomes := []Outcome{{Step: check.Step{Command: c.command}, stoppedBy: refusal}}
+
+		unrestricted.Excuse(outcomes)
+
+		assert.Equal(t, c.want, outcomes[0].IsExcused, "%+v", c)
 	}
 }
 

@@ -2,9 +2,9 @@ package commandcheck
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -23,8 +23,6 @@ type Samples struct {
 
 func (s Samples) id(name string) string { return s.prefix + name }
 
-func (s Samples) has(id string) bool { return strings.HasPrefix(id, s.prefix) }
-
 // title returns a title that no Todo of the Goal has. LoopX would take an equal one for the same Todo.
 func (s Samples) title(name string) string { return "Rehearse " + s.id(name) }
 
@@ -32,6 +30,17 @@ func (s Samples) scopes(name string) []string { return []string{s.id(name) + "/*
 
 // blocker is the task class to which a Goal's acceptance checks do not apply.
 const blocker = "blocker"
+
+func hasAcceptanceChecks(h head.Head) bool {
+	return !head.Absent(h.Members["goal_acceptance"]) || !head.Absent(h.Members["goal_acceptance_lifecycle"])
+}
+
+func handoffMode(h head.Head) coordination.Mode {
+	return cmp.Or(coordination.Mode(h.Members.Text("handoff_mode")), coordination.LegacyMode)
+}
+
+// SampleAdder is AddWorkSamples or AddArchiveSamples.
+type SampleAdder func(projection authority.Canonical, now time.Time) (authority.Canonical, Samples)
 
 // sampleWriter adds samples to a head.
 type sampleWriter struct {

@@ -1,7 +1,6 @@
 package commandcheck
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -113,7 +112,7 @@ func (r *runner) workOnNewTodo(ctx context.Context) (work check.Work, err error)
 			return work, err
 		}
 		for _, o := range r.outcomes[start:] {
-			if o.Code != "" || !o.IsExpected {
+			if !o.IsSkipped {
 				work.Steps = append(work.Steps, o.Step)
 			}
 		}
@@ -149,38 +148,38 @@ func (r *runner) workOnSamples(ctx context.Context) error {
 
 // runSteps runs commands of which each needs the one before it, and reports whether none was refused.
 func (r *runner) runSteps(ctx context.Context, mustAnswer bool, steps []step) (isDone bool, err error) {
-	stoppedBy := ""
+	var last Outcome
 	for _, s := range steps {
-		if why := cmp.Or(r.whyModeForbids(s.name), stoppedBy); why != "" {
-			r.skip(s.name, why)
+		if why := r.whyModeForbids(s.name); why != "" {
+			r.skip(s.name, Outcome{Unchecked: why, IsExcused: true})
 			continue
 		}
 		c := s.build()
-		if slices.Contains(c.args, noTodo) {
-			stoppedBy = notchecked.Add + " has added no Todo"
-			r.skip(s.name, stoppedBy)
+		if last.Unchecked == "" && slices.Contains(c.args, noTodo) {
+			last.Unchecked = notchecked.Add + " has added no Todo"
+		}
+		if last.Unchecked != "" {
+			r.skip(s.name, last)
 			continue
 		}
 		c.name = s.name
 		c.mustAnswer = mustAnswer
-		o, err := r.run(ctx, c)
-		if err != nil {
+		if last, err = r.run(ctx, c); err != nil {
 			return false, err
 		}
-		stoppedBy = o.Unchecked
 	}
-	return stoppedBy == "", nil
+	return last.Unchecked == "", nil
 }
 
 // whyModeForbids says why there is no such command in the Goal's handoff mode, or returns "".
 func (r *runner) whyModeForbids(name string) string {
 	switch mode := handoffMode(r.now); {
 	case mode == coordination.SoftClaim && strings.HasPrefix(name, "task-lease "):
-		return notchecked.ByGoalRule + "the handoff mode soft_claim has no leases"
+		return "the handoff mode soft_claim has no leases"
 	case mode == coordination.LegacyMode && name == notchecked.TransferClaim:
-		return notchecked.ByGoalRule + "the handoff mode legacy does not transfer claims"
+		return "the handoff mode legacy does not transfer claims"
 	case mode == coordination.HardLease && name == notchecked.Block && r.Release.UpdateNeedsLease():
-		return notchecked.ByRelease + "in a store, it updates no Todo without a lease"
+		return "in a store, this release updates no Todo without a lease"
 	}
 	return ""
 }

@@ -1,8 +1,11 @@
 // Package testlimit lets tests raise the default limits for the downtime and for LoopX, so that a busy machine fails
-// none of them. A user's program has no way to raise them.
+// none of them. It also spares their rehearsals the probes. A user's program has no way to do either.
 package testlimit
 
-import "time"
+import (
+	"os"
+	"time"
+)
 
 const raisedLimit = 5 * time.Minute
 
@@ -27,3 +30,7 @@ func Extend(limit time.Duration) time.Duration {
 	}
 	return max(limit, raisedLimit)
 }
+
+// SkipsProbes reports whether a rehearsal leaves out its wrong and repeated requests. They do not depend on the Goal,
+// so outside a long run only their own tests ask for them.
+func SkipsProbes() bool { return state == raised && os.Getenv("LOOPX_MIGRATE_LONG") != "1" }

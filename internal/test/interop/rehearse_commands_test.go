@@ -251,7 +251,7 @@ func wantEveryCommandChecked(t *testing.T, report *evidence.Rehearsal) {
 	assert.Contains(t, checked(report, "loopx_archive"), "sqlite")
 	for _, n := range report.NotChecked {
 		if strings.HasPrefix(n.What, "command loopx ") {
-			assert.Regexp(t, "^(the Goal's rules|this release): ", n.Why, n.What)
+			assert.False(t, n.Required, "%s: %s", n.What, n.Why)
 		}
 	}
 }

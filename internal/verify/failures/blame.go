@@ -25,6 +25,8 @@ func (f finding) blame() blame {
 	case f.check.By == "loopx" && hasMarkdown && f.Arm == "":
 		return blame{"not known: LoopX answers differently after the move",
 			"do not migrate yet: check whether a hold that `cutover` previews explains the difference"}
+	case f.check.Check == CheckRefusals:
+		return blame{"LoopX: it handles this request wrongly", changeLoopX}
 	case f.command() != "":
 		return blame{"LoopX: this command has the wrong effect", changeLoopX}
 	case f.check.By == "loopx":

@@ -16,6 +16,9 @@ import (
 // StoreChecks is the name prefix of the checks that run LoopX's store code.
 const StoreChecks = "loopx_store_"
 
+// ProbesPhase names the phase in which LoopX gets wrong and repeated requests.
+const ProbesPhase = "loopx_probes"
+
 // KnownWeakness begins a check's note about a weakness that the LoopX under test is known to have.
 const KnownWeakness = "known weakness: "
 
@@ -163,6 +166,9 @@ func describeFindingGroup(r *evidence.Rehearsal, group []finding) Cause {
 	verdict := "arms " + strings.Join(f.check.Arms, " and ") + " disagree in"
 	if name := cmp.Or(f.Arm, strings.Join(f.check.Arms, "")); f.Arm != "" || len(f.check.Arms) == 1 {
 		verdict = "arm " + strings.Replace(name, "source", string(r.Plan.SourceKind), 1) + " failed"
+	}
+	if f.check.Check == CheckRefusals { // it is no arm, and the fault is the same on every store
+		verdict = "a copy with sample Todos failed"
 	}
 	c := Cause{Title: fmt.Sprintf("%s check %s, run with %s", verdict, f.check.Check, Code(r, *f.check))}
 	add := func(label, text string) {
@@ -320,6 +326,8 @@ func phaseOfCheck(v evidence.CheckVerdict) string {
 		return "rollback"
 	case v.Check == "loopx_reads_after_rollback":
 		return "loopx_after_rollback"
+	case v.Check == CheckRefusals:
+		return ProbesPhase
 	case v.Check == "loopx_reads", judgesCommands(v), v.Check == "loopx_hook":
 		return "loopx"
 	case v.By == "loopx":

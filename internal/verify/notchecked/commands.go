@@ -38,17 +38,6 @@ const (
 // ShadowCapture names the entry which says that the Goal has a running shadow, and that its copies had none.
 const ShadowCapture = "LoopX's shadow capture"
 
-// The beginnings of the reasons that excuse a command which was not checked.
-const (
-	ByGoalRule = "the Goal's rules: "
-	ByRelease  = "this release: "
-)
-
-// IsExcused reports whether a command could not have been checked with any sound build of that release.
-func IsExcused(why string) bool {
-	return strings.HasPrefix(why, ByGoalRule) || strings.HasPrefix(why, ByRelease)
-}
-
 const (
 	commandPrefix = "command loopx "
 	armSeparator  = " on arm "
