@@ -3,12 +3,18 @@
 package interop
 
 import (
+	"encoding/binary"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -22,17 +28,21 @@ import (
 // smallGoal is made by LoopX, in SQLite, with two agents and one Todo.
 func smallGoal(b *testing.B) goal {
 	g := goal{b, b.TempDir(), fixture.SHA256([]byte(goalID))}
+	g.bootstrapSmall(installed.loopx)
+	return g
+}
+
+func (g goal) bootstrapSmall(loopx string) {
 	project := filepath.Join(g.root, "project")
-	clitest.Must(b, os.Mkdir(project, 0o700))
+	clitest.Must(g.t, os.Mkdir(project, 0o700))
 	for _, words := range [][]string{
 		{"bootstrap", "--project", project, "--objective", "Ship it"},
 		{"register-agent", "--agent-id", "ana", "--execute"},
 		{"register-agent", "--agent-id", "ben", "--execute"},
 		{"todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", "[P2] Paint the crane"},
 	} {
-		runLoopX(b, g.releaseArgv(installed.loopx, words...)).OK(b)
+		runLoopX(g.t, g.releaseArgv(loopx, words...)).OK(g.t)
 	}
-	return g
 }
 
 func (g goal) rehearsal(program, arms string) *exec.Cmd {
@@ -128,4 +138,49 @@ func (g goal) repeatLastCommit(length authority.Cursor) {
 		clitest.Must(g.t, err)
 	}
 	clitest.Must(g.t, s.Close())
+}
+
+// BenchmarkInteropRehearsalProbes compares the processor time of README's rehearsal with that of release 0.13.0, which
+// sent no probes. The targets for "x" and "x-strict" are 1.4 and 2.2. No agent has left a compile cache.
+func BenchmarkInteropRehearsalProbes(b *testing.B) {
+	g := goal{b, b.TempDir(), fixture.SHA256([]byte(goalID))}
+	g.bootstrapSmall(earlier("1.2.0"))
+	measure := func(program string, flags ...string) float64 {
+		cmd := g.rehearsal(program, "file,sqlite")
+		cmd.Args = slices.Concat(cmd.Args, []string{"--operations=24"}, flags)
+		cmd.Env = append(cmd.Env, "LOOPX_MIGRATE_LONG=1", "TMPDIR="+b.TempDir())
+		return measureProcessTree(b, cmd).Seconds()
+	}
+	now, then := program(b, built), released.Program(b, "770f89a0", "loopx-migrate")
+	var before, ordinary, strict float64
+	for b.Loop() {
+		ordinary += measure(now)
+		before += measure(then)
+		strict += measure(now, "--strict")
+	}
+	b.ReportMetric(before/float64(b.N), "cpu-s-0.13.0")
+	b.ReportMetric(ordinary/before, "x")
+	b.ReportMetric(strict/before, "x-strict")
+}
+
+// measureProcessTree returns the processor time of a command and all its descendants. Resource usage would miss
+// LoopX's forks and its background process, for which nobody waits.
+func measureProcessTree(b *testing.B, cmd *exec.Cmd) time.Duration {
+	runtime.LockOSThread() // only this thread's children inherit the counter
+	defer runtime.UnlockOSThread()
+	clock := unix.PerfEventAttr{
+		Type:   unix.PERF_TYPE_SOFTWARE,
+		Config: unix.PERF_COUNT_SW_TASK_CLOCK,
+		Bits:   unix.PerfBitInherit,
+	}
+	descriptor, err := unix.PerfEventOpen(&clock, 0, -1, -1, unix.PERF_FLAG_FD_CLOEXEC)
+	clitest.Must(b, err)
+	counter := os.NewFile(uintptr(descriptor), "task clock")
+	defer counter.Close()
+	if screen, err := cmd.CombinedOutput(); err != nil {
+		b.Fatalf("%v\n%s", err, screen)
+	}
+	var nanoseconds int64
+	clitest.Must(b, binary.Read(counter, binary.NativeEndian, &nanoseconds))
+	return time.Duration(nanoseconds)
 }
