@@ -39,5 +39,5 @@ var guards = []struct{ guard, reason, functions string }{
 	{"sharing.planLeave", "the commits stay with the serving host", "sharing.leave"},
 
 	{"", "they work on scratch copies",
-		"check.copyHead rehearsal.copyRows rehearsal.openCandidate soak.verifyAndUnfence"},
+		"check.copyHead commandcheck.createStore rehearsal.copyRows rehearsal.openCandidate soak.verifyAndUnfence"},
 }
