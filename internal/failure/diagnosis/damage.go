@@ -20,6 +20,9 @@ func IsDamaged(err error) bool {
 	if !is {
 		return false
 	}
+	if Of(err).Condition == Corrupt {
+		return true
+	}
 	// LoopX reports a corrupt database as unavailable, and so does the SQLite store.
 	const missingColumn, corrupt, notADatabase = 1, 11, 26
 	if driver, is := errors.AsType[sqliteError](err); is && storeErr.Kind == authority.KindSQLite {
@@ -39,8 +42,11 @@ func IsDamagedWhileFrozen(err error) bool {
 }
 
 // IsUnread reports whether an error only prevented a store or a file from being read, so that its content is
-// unknown. It is false if the store or file is missing or damaged.
+// unknown. It is false if the store or file is missing or damaged, unless a server refuses to return the damaged rows.
 func IsUnread(err error) bool {
+	if Of(err).Condition == Corrupt {
+		return true
+	}
 	storeErr, ofStore := errors.AsType[*authority.Error](err)
 	ofServer := ofStore && storeErr.Kind == authority.KindPostgreSQL // a stopped server's socket gives ErrNotExist too
 	if err == nil || IsDamaged(err) || errors.Is(err, fs.ErrNotExist) && !ofServer {

@@ -26,6 +26,7 @@ const (
 	TLS        Condition = "tls"         // client and server disagree on encryption or certificates
 	ReadOnly   Condition = "read_only"   // a standby, a full disk or a setting refuses writes
 	Cancelled  Condition = "cancelled"   // one of the server's own timeouts ended the statement or session
+	Corrupt    Condition = "corrupt"     // the server finds its own data damaged, or one of LoopX's tables was dropped
 )
 
 // Gone reports whether the Goal's database may be permanently lost. It is false if the server responds in a way
@@ -40,6 +41,9 @@ func (c Condition) RefusesClient() bool { return c == Login || c == TLS }
 
 // ReachServer is the remedy for a server that does not answer, if its cause has no other.
 const ReachServer = "make PostgreSQL reachable: check the server, and the host and port in its URL"
+
+// RecoverDatabase is the remedy that keeps a damaged Goal in its server.
+const RecoverDatabase = "put PostgreSQL back as it was, from a dump or another backup of the server"
 
 // The causes that other packages name or look for.
 var (
@@ -147,8 +151,12 @@ var causesByMessage = []struct {
 var tlsRequired = Cause{"PostgreSQL does not admit this role from this host without TLS",
 	"set sslmode=verify-full or require in the URL; if that is set, check pg_hba.conf", TLS}
 
-// OfAnswer returns the cause of a server's error, or the zero value. The result never quotes the server's message.
+// OfAnswer returns the cause of a server's error, or the zero value. The result quotes the server's message only for
+// corrupt data, where it names a page or an index and no value.
 func OfAnswer(sqlState, message string) Cause {
+	if damage := diagnoseDamage(sqlState, message); damage.What != "" {
+		return damage
+	}
 	message = strings.ToLower(message)
 	switch {
 	case sqlState == "28000" && strings.Contains(message, "no encryption"): // the server does not say whether TLS would have helped
@@ -165,6 +173,26 @@ func OfAnswer(sqlState, message string) Cause {
 		for _, phrase := range known.phrases {
 			if strings.Contains(message, phrase) {
 				return known.cause
+			}
+		}
+	}
+	return Cause{}
+}
+
+// historyTables are read only once LoopX's other tables have been found, so a database that lacks one is not empty.
+var historyTables = []string{"authority_commits", "authority_events", "authority_receipts", "authority_checkpoints"}
+
+func diagnoseDamage(sqlState, message string) Cause {
+	const dataCorrupted, indexCorrupted, undefinedTable = "XX001", "XX002", "42P01"
+	switch sqlState {
+	case dataCorrupted:
+		return Cause{"PostgreSQL reports corrupt data: " + message, RecoverDatabase, Corrupt}
+	case indexCorrupted:
+		return Cause{"PostgreSQL reports a corrupt index: " + message, "rebuild that index with REINDEX", Corrupt}
+	case undefinedTable:
+		for _, table := range historyTables {
+			if strings.Contains(message, "loopx_control_plane."+table) {
+				return Cause{"LoopX's table " + table + " is missing from PostgreSQL", RecoverDatabase, Corrupt}
 			}
 		}
 	}
