@@ -41,6 +41,25 @@ func (l Lines) adaptCommandForPeople(argv []string) []string {
 	return l.matchStyleOfTypedCommand(next).Argv()
 }
 
+// stageCommands continue or undo a move that has begun.
+var stageCommands = []string{
+	cutover.CommandImport,
+	cutover.CommandCompare,
+	cutover.CommandPromote,
+	cutover.CommandAbort,
+	cutover.CommandResume,
+	cutover.CommandRollback,
+}
+
+// withConfirmation adds --confirm to a stage of a move that would only be previewed, unless it accepts a hold.
+func withConfirmation(argv []string) []string {
+	line := cmdline.Split(argv)
+	if !slices.Contains(stageCommands, commandOf(line)) || line.Has("confirm", "yes", "execute", "accept", "follow") {
+		return argv
+	}
+	return line.With(cmdline.On("confirm")).Argv()
+}
+
 // convertToDialog returns a command with --confirm, and without the answers that the operator has not given.
 func (l Lines) convertToDialog(next cmdline.Line) cmdline.Line {
 	if kind, path, hasColon := strings.Cut(next.Value("to"), ":"); hasColon && path == "" {

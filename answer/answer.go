@@ -65,6 +65,8 @@ type NextStep struct {
 	Need, Ends string
 	// AfterPrevious is set if Need asks only that the previous step has finished. This step is no alternative to it.
 	AfterPrevious bool
+	// Loses says what a way back gives up, such as "nothing". It is empty for other steps.
+	Loses string
 
 	hidden     bool // an optional step that only JSON output lists
 	isVerbatim bool // the screen shows Argv as it is
@@ -165,6 +167,7 @@ func (a *Answer) encodeJSON(out io.Writer, lines Lines) error {
 		Shell string   `json:"shell"`
 		Need  string   `json:"need,omitempty"` // what the operator must do first
 		Ends  string   `json:"ends_on,omitempty"`
+		Loses string   `json:"loses,omitempty"`
 	}
 	a.Fact("goal_id", a.Goal)
 	object := struct {
@@ -202,7 +205,7 @@ func (a *Answer) encodeJSON(out io.Writer, lines Lines) error {
 	}
 	for i, w := range lines.completeSteps(a) {
 		argv := lines.nextCommand(a, w.Argv)
-		object.Ways = append(object.Ways, next{argv, screen.Shell(argv), w.Need, w.Ends})
+		object.Ways = append(object.Ways, next{argv, screen.Shell(argv), w.Need, w.Ends, w.Loses})
 		if i == 0 {
 			object.Next = &object.Ways[0]
 		}

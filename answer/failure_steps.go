@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
@@ -50,9 +49,12 @@ func (l Lines) listStepsForPeople(a *Answer) []NextStep {
 		steps = []NextStep{{Argv: a.Next}}
 	}
 	var cures, others []NextStep
-	for _, step := range steps {
+	for i, step := range steps {
 		if !step.isVerbatim {
 			step.Argv = l.adaptCommandForPeople(step.Argv)
+		}
+		if i+1 < len(steps) && steps[i+1].AfterPrevious { // after a mere preview, the next step would fail
+			step.Argv = withConfirmation(step.Argv)
 		}
 		needsReading := reason.Of(a.Refusal.Reason).NeedsNewPreview || len(l.listAcceptedHolds(a, step)) > 0
 		if needsReading {
@@ -72,7 +74,15 @@ func (l Lines) listStepsForPeople(a *Answer) []NextStep {
 		others[0].Need = strings.TrimSuffix(remaining, "; ")
 		others[0].AfterPrevious = remaining == ""
 	}
-	return append(cures, others...)
+	return append(cures, l.moveLossBehindAlternatives(a, others)...)
+}
+
+// moveLossBehindAlternatives puts a restore that gives up commits after the commands that keep them.
+func (l Lines) moveLossBehindAlternatives(a *Answer, steps []NextStep) []NextStep {
+	if a.Command != "restore" || len(steps) < 2 || !slices.ContainsFunc(l.listAcceptedHolds(a, steps[0]), hold.ByRecord) {
+		return steps
+	}
+	return slices.Concat(steps[1:], steps[:1])
 }
 
 // findRemedy returns the remedy that a failure's screen gives, or "".
@@ -160,18 +170,21 @@ func (l Lines) describePurpose(a *Answer, step NextStep) string {
 	purpose := wording.Purpose(command, authority.Kind(step.Ends))
 	adds := func(flag string) bool { return next.Has(flag) && !l.typed().Has(flag) }
 	acceptsMore := len(l.listAcceptedHolds(a, step)) > 0
+	if !acceptsMore { // otherwise the hold has said it
+		purpose += wording.Loss(step.Loses)
+	}
 	isPreviewAdvised := reason.Of(a.Refusal.Reason).NeedsNewPreview
 	switch {
 	case next.Has("without-record"):
 		return "unfreeze the Goal without its manifest"
+	case adds("take"):
+		return "take the backup's version"
 	case adds("follow"):
 		return "copy new commits while agents work, until you press Ctrl-C"
 	case acceptsMore && next.HasValue("reason", ReasonToFill):
 		return "accept this as it is and " + purpose + ", fill in and run"
 	case acceptsMore:
 		return "accept this as it is and " + purpose
-	case command == cutover.CommandAbort && a.Command == cutover.CommandRollback && step.Need == "":
-		return purpose + ", which loses nothing"
 	case command != a.Command, step.AfterPrevious:
 		return purpose
 	case isPreviewAdvised && !next.Has("confirm", "execute"):

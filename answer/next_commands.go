@@ -36,6 +36,7 @@ func (l Lines) SetNext(a *Answer, steps []cutover.NextStep, idle bool) {
 			Need:          w.Need,
 			Ends:          string(w.Ends),
 			AfterPrevious: w.AfterPrevious,
+			Loses:         w.Loses,
 			hidden:        idle && !w.IsShownWhenIdle(),
 		})
 	}

@@ -55,7 +55,8 @@ func IsBrokenPipe(err error) bool { return system.BrokenPipe(err) }
 func (p Printer) RenderStatus(a *Answer, now time.Time) []string {
 	var commands []string
 	for _, w := range a.Night.NextSteps() {
-		commands = append(commands, screen.Shell(p.Lines.Line(p.Lines.adaptCommandForPeople(p.Lines.Spell(w.Do)))))
+		argv := withConfirmation(p.Lines.adaptCommandForPeople(p.Lines.Spell(w.Do)))
+		commands = append(commands, screen.Shell(p.Lines.Line(argv)))
 	}
 	return a.Night.Screen(now, commands, screen.WantColor(a.Color, screen.Terminal(p.Stdout)))
 }

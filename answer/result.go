@@ -120,6 +120,9 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 	}
 	if fact.HasClosedServerCopy(rest) {
 		a.Sentence = "Closed the second copy of " + cmp.Or(l.Goal, "the Goal") + "; its rows are in that database's quarantine."
+		if rest["damaged_rows"] != "" {
+			a.Sentence = "Closed the second copy of " + cmp.Or(l.Goal, "the Goal") + "."
+		}
 	}
 	if through := result.Facts["copied_through"]; r.Follow && fact.HasCopied(result.Facts) {
 		a.Sentence = fmt.Sprintf("Stopped. The copy is verified through cursor %s, %s behind the source. Run the same command to continue.", through, rest["behind"])

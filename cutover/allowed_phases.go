@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
@@ -44,10 +45,11 @@ func startsMigration(command string, phase manifest.Phase) bool {
 }
 
 // refuseInPhase is wrongPhaseError for a Goal whose earlier migrations can be read. A second rollback is meant for
-// the migration before m, so its refusal says what became of that rollback.
-func (f *Flow) refuseInPhase(command string, m *manifest.Manifest) error {
+// the migration before, so its refusal says what became of that rollback.
+func (f *Flow) refuseInPhase(command string, seen State) error {
+	m := seen.Snapshot.Manifest
 	if command == CommandRollback && m == nil {
-		return cmp.Or(history.ManifestDeleted(f.Folder), f.refuseRollbackWithoutMigration())
+		return cmp.Or(history.ManifestDeleted(f.Folder), f.refuseRollbackWithoutMigration(seen.Verdict.Kind))
 	}
 	if command != CommandRollback || m.Phase != manifest.PhaseRolledBack {
 		return wrongPhaseError(command, m)
@@ -56,18 +58,33 @@ func (f *Flow) refuseInPhase(command string, m *manifest.Manifest) error {
 	if previous == nil {
 		return wrongPhaseError(command, m)
 	}
-	return hold.Refuse(hold.KindRefused, "wrong_phase", "%s, and because of that move %s",
-		describePhase(command, m), reversal.DescribeEnd(previous.Source.Kind)).
-		WithRemedy("to move it to another store, use `cutover`")
+	origin := previous.Source.Kind
+	cause := describePhase(command, m) + ", and because of that move " + reversal.DescribeEnd(origin)
+	return reversal.RefuseEnded(cause, origin)
 }
 
-func (f *Flow) refuseRollbackWithoutMigration() error {
-	if loopx.HasImported(f.Place) {
-		return hold.Refuse(hold.KindRefused, "wrong_phase", loopx.ImportIsFinal).
-			WithRemedy("`cutover` can move it to another store, but not to the Markdown files")
+// refuseRollbackWithoutMigration says why a Goal without a current manifest has no rollback.
+func (f *Flow) refuseRollbackWithoutMigration(present authority.Kind) error {
+	// restore and adopt close the manifest as aborted, although its move was published.
+	closed := records.Manifests(f.Folder, nil)
+	if len(closed) > 0 && closed[0].Phase == manifest.PhaseAborted && closed[0].Promotion != nil {
+		origin := closed[0].Source.Kind
+		cause := "a restore or an adoption has replaced its store, so " + reversal.DescribeEnd(origin)
+		return reversal.RefuseEnded(cause, origin)
 	}
-	return hold.Refuse(hold.KindRefused, "wrong_phase", "%s", describePhase(CommandRollback, nil)).
-		WithRemedy("only a migration by loopx-migrate can be rolled back; `cutover` can move the Goal to another store")
+	remedy := "`cutover` can move the Goal to another store"
+	if loopx.HasImported(f.Place) {
+		remedy += ", but not to the Markdown files: LoopX's own import cannot be rolled back"
+	}
+	// The owner of a database that LoopX has imported means that import. Anyone else means a cutover that was refused.
+	if present != authority.KindSQLite || !loopx.HasImported(f.Place) {
+		remedy = "there is nothing to undo. " + remedy
+	}
+	cause := describePhase(CommandRollback, nil)
+	if present != "" {
+		cause = "it is still in " + present.Called() + ", and " + cause
+	}
+	return hold.Refuse(hold.KindRefused, "wrong_phase", "%s", cause).WithRemedy(remedy)
 }
 
 // wrongPhaseError says why a command does not apply to migration m, which may be nil.
@@ -76,13 +93,11 @@ func wrongPhaseError(command string, m *manifest.Manifest) error {
 	isPromoted := m != nil && m.Phase == manifest.PhasePromoted
 	isClosed := m == nil || m.Phase.Closed()
 	switch {
-	case isPromoted && command == CommandAbort && !m.Final():
-		refusal.Remedy = "`rollback` would undo that migration, and return the Goal to " + m.Source.Kind.Called()
 	case isClosed && (command == CommandCompare || command == CommandPromote):
 		refusal.Remedy = "to migrate stage by stage, begin with `freeze --to STORE`"
 	case isClosed, isPromoted && command != CommandAbort:
 		refusal.Remedy = reason.NothingToDo
-	case isPromoted:
+	case isPromoted && m.Final():
 		refusal.Remedy = "only `cutover` can move the Goal now, since prune has ended its rollback"
 	}
 	return refusal

@@ -53,6 +53,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 		return result, err
 	}
 	result, err = f.blameShell(statusCtx, r, s, result, err)
+	result.Next, err = health.AdviseStoppedAgents(s, result.Next, err)
 	if checked.Unusable() && result.Phase == manifest.PhaseRolledBack && statusErr == nil {
 		result.Next = s.Next // the repair of LoopX, and not the migration that was just undone
 	}

@@ -95,6 +95,11 @@ func (m *model) countRecoveryCommands(s modelState, limit int) int {
 
 // followAdvice meets the prerequisite of a printed command, and runs the command.
 func (m *model) followAdvice(s modelState, next cutover.NextStep) (after modelState, ok bool) {
+	if next.AfterPrevious {
+		if s, ok = m.followAdvice(s, m.advise(m.diagnose(s))[0]); !ok {
+			return s, false
+		}
+	}
 	if next.Need != "" {
 		s = m.meetPrerequisite(s, next.Need)
 	}

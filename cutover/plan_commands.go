@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -322,13 +323,15 @@ func (pl planner) addRollbackEffects(p *Plan, m *manifest.Manifest, onto manifes
 		p.Effects = append(p.Effects, "rewrite the whole journal in format "+format)
 		p.Notes = append(p.Notes, Note{
 			Label: "Journal",
-			Text:  "rewritten in format " + format + ", with the same commits and revisions",
+			Text: "rewritten in format " + format + ", with the same commits and revisions; " +
+				loopx.DescribeExcludedReleases(onto.Format),
 		})
 	}
 }
 
 func (pl planner) targetNotAuthorityError() error {
-	if unusable := pl.seen.Observation.SelectedErr; diagnosis.IsDamaged(unusable) {
+	unusable := pl.seen.Observation.SelectedErr
+	if diagnosis.IsDamaged(unusable) && !diagnosis.IsUnread(unusable) {
 		return hold.Refuse(hold.KindUnproved, "target_not_authority", "%s", diagnosis.Describe(unusable))
 	}
 	return observe.PreferReadError(pl.seen.Observation, hold.Refuse(hold.KindUnproved, "target_not_authority",

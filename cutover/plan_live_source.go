@@ -241,10 +241,11 @@ func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) (
 func adviseRehearsal(p Plan, h hold.Hold) string {
 	rehearse := reason.QuoteRehearse(string(p.Target.Kind))
 	if p.Command == CommandPromote && h.Record == "another_program" {
-		return "promote with the build that has rehearsed; or run `abort` and " + rehearse + ", and freeze again"
+		return "promote with the build that has rehearsed; or run `abort --confirm` and " +
+			rehearse + ", and freeze again"
 	}
 	if p.Command == CommandPromote {
-		return "give `--rehearsal FILE` a result from before the freeze; without one, run `abort` and " +
+		return "give `--rehearsal FILE` a result from before the freeze; without one, run `abort --confirm` and " +
 			rehearse + ", and freeze again"
 	}
 	return "run " + rehearse + " with a new FILE, and give that as `--rehearsal FILE`"

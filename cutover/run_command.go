@@ -497,7 +497,7 @@ func (f *Flow) checkCommandMayBegin(r Request, seen State) error {
 	if unknown, _ := f.env().IsUnknownGoal(seen.Observation); unknown && m == nil {
 		return health.GoalNotFoundError()
 	}
-	return f.refuseInPhase(r.Command, m)
+	return f.refuseInPhase(r.Command, seen)
 }
 
 // recordCompletion appends the finished command to the manifest's chain of steps, clears its mark

@@ -5,6 +5,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -136,8 +137,7 @@ func (p Position) Refusal(r Request) error {
 	s := p.authorityStore()
 	switch {
 	case p.rollbackPruned && r.Command == CommandRollback:
-		return hold.Refuse(hold.KindRefused, "wrong_phase", "prune has made a rollback of this migration impossible").
-			WithRemedy("`cutover` can still move the Goal to another store, with every commit")
+		return reversal.RefuseEnded("prune has made a rollback of this migration impossible", p.A.Kind)
 	case p.conflict == rootOrServerRestored, p.conflict == adoptInterrupted:
 		return hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.Describe())
 	case p.conflict == storeOutdated:

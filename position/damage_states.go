@@ -45,21 +45,10 @@ func (p Position) damagedStore() StoreState {
 func statesOfDamagedStore() []Row {
 	return []Row{{ID: statename.StoreDamaged, Name: "a store does not verify",
 		Means:   "{damaged} is damaged: it does not verify, or is not the history that was recorded",
-		Ways:    "`adopt` rebuilds it from the commits that verify; or restore it, then `status`",
+		Ways:    "`adopt` rebuilds it from the commits that verify; or put it back, then `status`; or `restore`",
 		applies: func(p Position) bool { return p.damagedStore().Damaged },
 		nextSteps: func(p Position) []NextStep {
-			s := p.damagedStore()
-			adopt, restore := newNextStep(CommandAdopt, ""), newNextStep(commandStatus, "").withPrerequisite(s.recoveryAdviceWithRestore())
-			switch {
-			case p.repair == "":
-				return p.addAdoptIfServerHasCopy(restore)
-			case p.Lead == OwnerAnother, p.repair == RepairAsIs && !p.hasNoAuthority() && !p.inDowntime() && p.interrupted == "":
-				return []NextStep{restore}
-			case p.repair == RepairWhole && (s.How != StoreDamaged || p.inDowntime() && !p.Incident):
-				// Otherwise the store may have had later commits.
-				return []NextStep{adopt}
-			}
-			return []NextStep{restore, adopt}
+			return p.waysFromDamagedStore(p.damagedStore())
 		}}}
 }
 

@@ -284,6 +284,7 @@ func newStoreStatus(b manifest.Binding, g StoreStatus) StoreState {
 		location: g.Name, missingPrivilege: g.Lacks, inServer: b.Tenant != "", tenant: b.Tenant, viaService: b.Tenant == storename.ServiceTenant,
 		otherIdentity: g.Asked && g.Err == nil && b.Identity != "" && g.Identity != b.Identity, writable: g.classifyFence() == FenceNone && g.End.Cursor > 0, expectedID: b.Identity, pinned: b.Cursor != 0, lastCursor: g.End.Cursor,
 		lastDigest: g.Mark, diverged: g.Other, actualID: g.Identity, missingCommits: g.Missing}
+	s.hasOwner = g.Lead != ""
 	if s.How == StoreUnreachable {
 		s.cause = explainUnreadStore(g.Err)
 	}

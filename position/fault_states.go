@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
 )
 
@@ -42,7 +41,8 @@ func statesOfManifestProblems() []Row {
 				steps := []NextStep{next.withPrerequisite(unreachable.recoveryAdvice())}
 				if p.Selector == SelectsTarget && p.Reached == StageFinished &&
 					p.Leg == Forward && !p.B.inServer && p.cause.What != "" && p.cause.Remedy == "" {
-					steps = append(steps, newNextStep(CommandRollback, p.A.Kind).withPrerequisite("if "+p.B.location+" stays unreadable, move it away"))
+					rollback := p.adviseRollback().losing(losesSinceMigration)
+					steps = append(steps, rollback.withPrerequisite("if "+p.B.location+" stays unreadable, move it away"))
 				}
 				return append(steps, p.adviseFollowingOwner()...)
 			}},
@@ -122,13 +122,13 @@ func statesOfLostAuthority() []Row {
 			nextSteps: func(p Position) []NextStep {
 				return []NextStep{newNextStep(commandStatus, p.A.Kind).withPrerequisite("move away the file at " + p.B.location)}
 			}},
-		{ID: "store_truncated", Name: "the selected store's rows are gone or short",
+		{ID: statename.StoreTruncated, Name: "the selected store's rows are gone or short",
 			Means: "the selected store is missing, or lacks commits that it had",
 			Ways:  "`resume` or `adopt` recovers a quarantined copy; restore it, then `status`; or `rollback`, accepting the loss",
 			applies: func(p Position) bool {
 				return p.authorityInManifest().isMissing() || p.authorityInManifest().How == StoreShorter
 			},
-			nextSteps: nextStepsIfStoreTruncated},
+			nextSteps: Position.waysFromTruncatedStore},
 		{ID: "store_replaced", Name: "the selected store's identity changed",
 			Means:   "the selected store was restored, replaced by a copy, or given a new identity",
 			Ways:    "`adopt`; or restore the right store, then `status`; `rollback` from an empty one",
@@ -136,7 +136,7 @@ func statesOfLostAuthority() []Row {
 			nextSteps: func(p Position) []NextStep {
 				s := p.authorityInManifest()
 				if p.Leg == Forward && !s.inServer && s.otherIdentity && s.lastCursor == 0 {
-					return nextStepsIfStoreTruncated(p)
+					return p.waysFromTruncatedStore()
 				}
 				if s.lastCursor == 0 {
 					return p.addAdoptIfServerHasCopy(s.nextStepsIfReplaced()...)
@@ -177,30 +177,6 @@ func (s StoreState) nextStepsIfReplaced() []NextStep {
 	return []NextStep{restore}
 }
 
-func nextStepsIfStoreTruncated(p Position) []NextStep {
-	s := p.authorityInManifest()
-	backup := newNextStep(commandStatus, s.Kind).withPrerequisite(s.recoveryAdviceWithRestore())
-	switch {
-	case s.Where == WhereAside:
-		backup = newNextStep(CommandResume, s.Kind)
-	case p.selectsFormerStore(): // a rollback needs the target's selector
-		return []NextStep{backup, newNextStep(CommandAdopt, "")}
-	case p.Leg == Backward && s.isMissing() && p.B.Where == WhereAside:
-		// The quarantined target has the commits up to the rollback.
-		return []NextStep{
-			backup,
-			newNextStep(CommandAdopt, "").withPrerequisite("make sure that no backup is newer than the rollback"),
-		}
-	case p.Leg != Forward:
-		return p.addAdoptIfServerHasCopy(s.addAdoptIfCommitsLost(backup)...)
-	}
-	rollback := newNextStep(CommandRollback, p.A.Kind).withAcceptedHold(hold.TargetRewound, s.lastCursorText())
-	if p.rollbackPruned || !p.A.inServer && p.A.isUnusable() {
-		return append(p.addAdoptIfServerHasCopy(backup), rollback)
-	}
-	return []NextStep{backup, rollback}
-}
-
 // addAdoptIfServerHasCopy appends adopt to the steps for a lost local store, if the Goal has left a copy in PostgreSQL.
 func (p Position) addAdoptIfServerHasCopy(steps ...NextStep) []NextStep {
 	offered := slices.ContainsFunc(steps, func(w NextStep) bool { return w.Do.Command == CommandAdopt })
@@ -225,7 +201,7 @@ func statesOfOtherwiseBlockedGoal() []Row {
 				return s.nextStepsIfReplaced()
 			}
 			if s.Kind != "" && s.isUnusable() {
-				return p.addAdoptIfServerHasCopy(status.withPrerequisite(s.recoveryAdviceWithRestore()))
+				return p.addAdoptIfServerHasCopy(s.advisePuttingBack(s.Kind))
 			}
 			if p.lacksSelector() {
 				return p.adviseChoosingStore()

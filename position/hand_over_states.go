@@ -43,12 +43,3 @@ func statesOfRestoreOrHandOver() []Row {
 			}},
 	}
 }
-
-// recoveryAdviceWithRestore is like recoveryAdvice, but also offers the restore command if that can
-// replace the store.
-func (s StoreState) recoveryAdviceWithRestore() string {
-	if s.inServer || s.How == StoreUnreachable {
-		return s.recoveryAdvice()
-	}
-	return s.recoveryAdvice() + ", or run restore FILE with a file that export wrote"
-}

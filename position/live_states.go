@@ -13,7 +13,7 @@ func statesOfLiveGoal() []Row {
 			p.seemsWritable() && p.Selector == SelectsTarget
 	}
 	rollback := func(p Position) NextStep {
-		w := newNextStep(CommandRollback, p.A.Kind).adjustedForHolds(p.holds)
+		w := p.adviseRollback().adjustedForHolds(p.holds)
 		if p.A.How == StoreUnreachable {
 			return w.withPrerequisite(p.A.recoveryAdvice())
 		}

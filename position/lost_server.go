@@ -1,7 +1,6 @@
 package position
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -22,9 +21,13 @@ func (p Position) lostServer() (StoreState, bool) {
 		s = p.A
 	}
 	gone := s.cause.Condition.Gone() || s.refusesClient() || s.otherIdentity && s.lastCursor == 0
-	owned := p.Record == ManifestGood || p.Record == ManifestNone && p.adoptedServer
-	return s, gone && s.inServer && !s.viaService && owned &&
-		p.Lead != OwnerOriginal && p.root.ID != "" && p.transfer == ""
+	return s, gone && p.mayGiveUpServer(s)
+}
+
+// mayGiveUpServer reports whether s is in a server, and this runtime root's records make it the Goal's owner there.
+func (p Position) mayGiveUpServer(s StoreState) bool {
+	owned := p.Record == ManifestGood || (p.Record == ManifestNone && p.adoptedServer)
+	return s.inServer && !s.viaService && owned && p.Lead != OwnerOriginal && p.root.ID != "" && p.transfer == ""
 }
 
 // refusesClient reports whether the store's server refuses the login or the certificate. A server that names a missing
@@ -38,8 +41,7 @@ func (p Position) cleanUpNeedsServer() bool {
 	return p.interrupted != "" && p.A.inServer && p.Selector == SelectsTarget
 }
 
-// nextStepsIfServerLost returns the choices that a lost server leaves, or nil if it is not lost: to bring it
-// back, or to give it up for a backup or a local copy.
+// nextStepsIfServerLost fits the ways back from a lost server to the last command. It returns nil if no server is lost.
 func (p Position) nextStepsIfServerLost() []NextStep {
 	var last commandResult
 	if p.lastResult != nil {
@@ -52,48 +54,39 @@ func (p Position) nextStepsIfServerLost() []NextStep {
 	if !offered && (!lost || p.conflict == adoptInterrupted || restoring && !restoreNeedsHold) {
 		return nil
 	}
-	bringBack := newNextStep(commandStatus, server.Kind)
-	if p.interrupted != "" {
-		bringBack = p.adviseResume()
-	} else if last.failed() && p.canRepeat(last) {
-		bringBack = p.adviseRetry(last)
+	ways := p.waysFromLostServer(server)
+	if p.interrupted == "" && last.failed() && p.canRepeat(last) {
+		ways[0] = p.adviseRetry(last).withPrerequisite(ways[0].Need)
 		// Once the server is back, no hold gives it up.
-		bringBack.Do.Accept = slices.DeleteFunc(slices.Clone(bringBack.Do.Accept), func(a manifest.Accepted) bool { return a.Hold == reason.ServerLost })
+		ways[0].Do.Accept = slices.DeleteFunc(slices.Clone(ways[0].Do.Accept), func(a manifest.Accepted) bool {
+			return a.Hold == reason.ServerLost
+		})
 	}
-	bringBack = bringBack.withPrerequisite(cmp.Or(server.cause.Remedy, "make PostgreSQL reachable, with the database that had the Goal"))
-	if server.refusesClient() && !offered && isMigrationCommand(last.request.Command) && last.reason != "store_missing" {
-		// A wrong password is far likelier than a lost server, so only status says how to give that up.
-		return []NextStep{bringBack, newNextStep(commandStatus, "")}
-	}
-	giveUp := newNextStep(CommandRollback, "")
-	switch {
-	case offered, restoreNeedsHold:
-		giveUp = NextStep{Do: last.request}.adjustedForHolds(last.holds)
-	case p.cleanUpNeedsServer():
-		giveUp.Do.Command = CommandAdopt
-	case p.rollbackPruned, last.reason == "store_missing":
-		giveUp.Do = Request{Command: commandRestore, Backup: "BACKUP"}
+	hasNoLocalCopy := last.reason == "store_missing"
+	giveUp := &ways[len(ways)-1]
+	if offered || restoreNeedsHold {
+		accepting := NextStep{Do: last.request}.adjustedForHolds(last.holds)
+		if !offered {
+			accepting = accepting.withAcceptedHold(reason.ServerLost, server.tenant)
+		}
+		giveUp.Do = accepting.Do
+		giveUp.Need = accepting.withPrerequisite(reason.ConfirmServerGone).Need
 	}
 	switch {
-	case giveUp.Do.Command == commandRestore:
+	case restoring:
 		giveUp.Ends = authority.KindSQLite
-	case p.A.inServer:
-		giveUp.Ends = p.B.Kind
-	default:
-		giveUp.Ends = p.A.Kind
+		return []NextStep{ways[0], giveUp.losing(losesSinceBackup)}
+	case offered:
+	case hasNoLocalCopy:
+		ways[1].Need = reason.ConfirmServerGone
+		return ways[:2]
+	case server.refusesClient() && isMigrationCommand(last.request.Command):
+		// A wrong password is far likelier than a lost server, so only status says how to give that up.
+		return []NextStep{ways[0], newNextStep(commandStatus, "")}
+	case last.reason == "backup_outdated":
+		return []NextStep{ways[0], *giveUp}
 	}
-	if server.refusesClient() && !offered { // no command raises the hold for such a server unless it is accepted
-		giveUp = giveUp.withAcceptedHold(reason.ServerLost, server.tenant)
-	}
-	steps := []NextStep{bringBack, giveUp.withPrerequisite(reason.ConfirmServerGone)}
-	if p.lastResult != nil || giveUp.Do.Command != CommandRollback {
-		return steps
-	}
-	restore := NextStep{
-		Do:   Request{Command: commandRestore, Backup: "BACKUP", Accept: giveUp.Do.Accept},
-		Ends: authority.KindSQLite,
-	}
-	return slices.Insert(steps, 1, restore.withPrerequisite("if the server will not return, find the newest backup"))
+	return ways
 }
 
 // adviseFollowingOwner returns the step with which a host that shares another host's Goal leaves a server that may be

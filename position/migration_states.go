@@ -183,7 +183,7 @@ func statesOfUnfinishedPromotion() []Row {
 			}},
 		{ID: "verification_interrupted", Name: "B selected, died before settled",
 			Means:     "{target} is published, but the final verification was interrupted",
-			Ways:      "`resume`",
+			Ways:      "`resume`; afterwards `rollback` reverses the migration",
 			applies:   func(Position) bool { return true },
 			nextSteps: func(p Position) []NextStep { return []NextStep{p.adviseResume()} }},
 	}

@@ -26,6 +26,9 @@ type NextStep struct {
 	Ends authority.Kind
 	// AfterPrevious is set if Need asks only that the previous step has finished. This step is no alternative to it.
 	AfterPrevious bool
+	// Loses says what a way back gives up, such as "nothing". It is empty for other steps, and if only the command's
+	// preview can tell.
+	Loses string
 }
 
 // Other commands that a next step can name.
@@ -136,7 +139,7 @@ func (p Position) NextSteps() []NextStep {
 		steps = p.nextStepsAfterCommand(*p.lastResult)
 	}
 	if steps == nil {
-		steps = p.Row().nextSteps(p)
+		steps = p.nextStepsOfState()
 		if p.lastResult != nil && p.lastResult.failed() {
 			steps = p.fitStepsToRequest(steps, *p.lastResult)
 		}
@@ -155,6 +158,17 @@ func (p Position) NextSteps() []NextStep {
 		}
 	}
 	return steps[:min(len(steps), 3)]
+}
+
+// nextStepsOfState returns the steps of the Goal's row in the table of states, or its ways back where they say more.
+func (p Position) nextStepsOfState() []NextStep {
+	awaitsVerification := p.lastResult == nil && p.Row().ID == "verification_interrupted"
+	if awaitsVerification || p.hasUnreadableTables() {
+		if ways := p.WaysBack(Findings{}); ways != nil {
+			return ways
+		}
+	}
+	return p.Row().nextSteps(p)
 }
 
 // IsShownWhenIdle reports whether the step is worth showing when no action is needed. It is false for a step
@@ -197,7 +211,7 @@ func (w NextStep) withAcceptedHold(hold, record string) NextStep {
 	if one := (manifest.Accepted{Hold: hold, Record: record}); !slices.Contains(w.Do.Accept, one) {
 		w.Do.Accept = append(slices.Clone(w.Do.Accept), one)
 	}
-	return w
+	return w.losing(cmp.Or(lossesByHold[hold], w.Loses))
 }
 
 // leaseWait is how long a suggested cutover or rollback waits for active leases to end.
@@ -321,7 +335,11 @@ func (p Position) adviseResume() NextStep {
 // adviseAbort returns the abort command, which undoes the migration or rollback in progress.
 func (p Position) adviseAbort() NextStep {
 	oldStore, _ := p.oldAndNewStore()
-	return p.withPrerequisiteToClearLocation(newNextStep(CommandAbort, oldStore.Kind), oldStore)
+	abort := newNextStep(CommandAbort, oldStore.Kind)
+	if !oldStore.isUnusable() { // otherwise it depends on the backup from which that store is put back
+		abort.Loses = losesNothing
+	}
+	return p.withPrerequisiteToClearLocation(abort, oldStore)
 }
 
 // adviseResumeOrAbort returns the next steps after an interrupted command. It leaves out abort if
@@ -342,6 +360,7 @@ func (p Position) adviseUndo() NextStep {
 		return step
 	}
 	step.Do.Command = CommandResume
+	step.Loses = "" // the interrupted command may have accepted a loss
 	_, newStore := p.oldAndNewStore()
 	tookCommits := newStore.How == StoreLonger && newStore.Where == WhereHome && p.Reached >= StageCompared
 	switch {

@@ -2,6 +2,7 @@ package position
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
 	"github.com/loopx-project/loopx-migrate/internal/stores/downtime"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -21,6 +23,7 @@ type commandResult struct {
 	holds   []manifest.Hold
 	advice  advice.Advice
 	policy  reason.Policy
+	found   Findings
 }
 
 func (r commandResult) failed() bool { return r.reason != manifest.Done && r.reason != ReasonReplayed }
@@ -40,6 +43,9 @@ func (p Position) AfterRefusal(r Request, refusal *hold.Refusal) Position {
 		holds:   refusal.Holds,
 		advice:  advice.For(refusal),
 		policy:  reason.Of(refusal.Reason).Policy,
+	}
+	if ended, is := errors.AsType[*reversal.EndedError](refusal); is {
+		p.lastResult.found.Origin = ended.Destination
 	}
 	return p
 }
@@ -143,14 +149,25 @@ func (p Position) nextStepsAfterHolds(result commandResult) []NextStep {
 	return []NextStep{retry}
 }
 
+// nextStepsIfNothingIsOpen returns the ways back after an abort or a rollback that had nothing to undo. status comes
+// first, so that a script which runs the next command does not move a healthy Goal.
+func (p Position) nextStepsIfNothingIsOpen(result commandResult) []NextStep {
+	steps := []NextStep{newNextStep(commandStatus, p.authorityStore().Kind)}
+	for _, way := range p.WaysBack(result.found) {
+		if way.Do.Command != result.request.Command {
+			steps = append(steps, way.withPrerequisite("make sure that you want to undo that finished migration"))
+		}
+	}
+	return steps
+}
+
 // adviseOtherStore returns the step that leaves the present store without a rollback.
 func (p Position) adviseOtherStore() NextStep {
 	other := authority.KindSQLite
 	if p.authorityStore().Kind == other {
 		other = authority.KindFile
 	}
-	move := newNextStep(CommandCutover, other)
-	move.Do.To = Target{Kind: other}
+	move := adviseMoveTo(other)
 	return move.withPrerequisite("decide that the Goal is to leave its store; that ends the rollback to Markdown")
 }
 

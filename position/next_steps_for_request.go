@@ -14,7 +14,7 @@ func (p Position) fitStepsToRequest(steps []NextStep, result commandResult) []Ne
 	}
 	isUndoing := typed == CommandRollback && p.Leg == Forward || typed == CommandAbort
 	if isUndoing && p.inProgress() {
-		return p.stepsLeadingBack(steps, typed)
+		return p.WaysBack(Findings{})
 	}
 	steps = p.replaceStatusByRetry(steps, result)
 	if p.commitsAreAtRisk(result) || !p.inProgress() {
@@ -81,7 +81,7 @@ func (p Position) addRollbackAfterFinishing(steps []NextStep, result commandResu
 	if result.request.Command != CommandRollback || len(steps) != 1 || steps[0].Ends != p.B.Kind {
 		return steps
 	}
-	return append(steps, p.adviseRollbackAfterwards())
+	return append(steps, p.adviseRollback().afterPreviousStep())
 }
 
 func isMigrationCommand(command string) bool {
@@ -95,26 +95,4 @@ func (p Position) canRepeat(result commandResult) bool {
 	isOwnedElsewhere := p.Lead == OwnerAnother || p.Lead == OwnerOriginal
 	isOutOfTurn := result.reason == "wrong_phase" || typed == CommandResume && p.interrupted == ""
 	return isMigrationCommand(typed) && !isOutOfTurn && !isOwnedElsewhere
-}
-
-// stepsLeadingBack returns the steps that take an unfinished move back. That is abort if the state offers it, and
-// otherwise what completes the promotion, followed by rollback.
-func (p Position) stepsLeadingBack(steps []NextStep, typed string) []NextStep {
-	// resume would finish this undo too, but report it as a failure of the move, and advise moving again.
-	moveWasUndoingItself := p.Row().ID == "abort_interrupted" && p.interrupted != CommandAbort && steps[0].Ends == p.A.Kind
-	switch {
-	case moveWasUndoingItself:
-		return []NextStep{p.adviseAbort()}
-	case slices.ContainsFunc(steps, NextStep.abortsWithoutLoss):
-		return slices.DeleteFunc(steps, func(w NextStep) bool {
-			return w.Do.Command != CommandAbort && isMigrationCommand(w.Do.Command)
-		})
-	case typed == CommandRollback && len(steps) == 1 && steps[0].Do.Command == CommandResume && steps[0].Ends == p.B.Kind:
-		return append(steps, p.adviseRollbackAfterwards())
-	}
-	return steps
-}
-
-func (p Position) adviseRollbackAfterwards() NextStep {
-	return newNextStep(CommandRollback, p.A.Kind).afterPreviousStep()
 }

@@ -197,7 +197,7 @@ func TestNextStepsAfterPublicationAndInARollback(t *testing.T) {
 		func(s *scene) { s.phase, s.a, s.b = manifest.PhaseExported, home(idA, 7), aside(home(idB, 7)) },
 	)
 	for _, c := range []wanted{
-		{"B selected, not settled", opened, "resume -> sqlite"},
+		{"B selected, not settled", opened, "resume -> sqlite; [let the previous command finish] rollback -> file"},
 		{"B found wrong", wrong, "abort -> file"},
 		{"B found wrong, with commits", wrong.with(func(s *scene) { s.b = home(idB, 8) }),
 			"abort accept commits_lost:8 -> file"},

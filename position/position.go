@@ -203,6 +203,7 @@ type StoreState struct {
 	missingPrivilege string             // PostgreSQL's message about a privilege that it denied
 	inServer         bool               // the store is in a server, not in the runtime root
 	tenant           string             // the Goal's tenant in that server
+	hasOwner         bool               // the server names a runtime root as the Goal's owner
 	viaService       bool               // the store is reached through the service of another host
 	writable         bool               // the store has commits and no fence
 	otherIdentity    bool               // actualID differs from expectedID

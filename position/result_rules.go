@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -70,6 +71,22 @@ func rulesForMigrationStages() []resultRule {
 		{name: "rollback of an unfinished migration", // a retry would be resume, which leads forward
 			applies: func(p Position, r commandResult) bool {
 				return r.request.Command == CommandRollback && p.Leg == Forward && p.inProgress()
+			}},
+		{name: "abort or rollback has nothing to undo",
+			applies: func(p Position, r commandResult) bool {
+				goesBack := r.request.Command == CommandAbort || r.request.Command == CommandRollback
+				return goesBack && r.reason == "wrong_phase" && p.isAtRest()
+			},
+			steps: Position.nextStepsIfNothingIsOpen},
+		{name: "restore during a migration",
+			applies: func(p Position, r commandResult) bool {
+				isMigrating := p.Leg == Forward && p.inProgress() && p.transfer == ""
+				return r.request.Command == commandRestore && r.reason == "goal_exists" && isMigrating
+			},
+			steps: func(p Position, _ commandResult) []NextStep {
+				ways := p.WaysBack(Findings{})
+				ways[0] = ways[0].withPrerequisite(advice.DecideToUndoMove)
+				return ways
 			}},
 		{name: "too few commits were followed",
 			applies: func(p Position, r commandResult) bool {

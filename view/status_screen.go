@@ -237,18 +237,21 @@ func (n StatusScreen) linesBelowHeadline(commands []string) []string {
 			lines = append(lines, wrapPrerequisite(w.Need)...)
 			lines = append(lines, "then:  "+commands[i])
 		case w.Need != "":
-			lines = append(lines, name)
+			lines = append(lines, wrapLabel(name)...)
 			for _, line := range append(wrapPrerequisite(w.Need), "then:  "+commands[i]) {
 				lines = append(lines, "  "+line)
 			}
 		case fits:
 			lines = append(lines, fmt.Sprintf("%-*s %s", widest, name, commands[i]))
 		default:
-			lines = append(lines, name, "  "+commands[i])
+			lines = append(lines, wrapLabel(name)...)
+			lines = append(lines, "  "+commands[i])
 		}
 	}
 	return lines
 }
+
+func wrapLabel(label string) []string { return strings.Split(screen.Wrap(label, screen.Width-2), "\n") }
 
 func lockHolderCommand(h lockfile.Holder) string {
 	return strings.TrimPrefix(h.Operation, "loopx-migrate ")
@@ -282,7 +285,7 @@ func (n StatusScreen) describeNextStep(w position.NextStep) string {
 	case command == position.CommandAdopt && n.health.Joined:
 		return "accept the loss:"
 	case command == position.CommandAdopt:
-		return n.adoptNextStepLabel(w.Do) + describeEnd(w) + ":"
+		return n.adoptNextStepLabel(w.Do) + describeEnd(w) + wording.Loss(w.Loses) + ":"
 	case command == position.CommandAbort && n.pos.Leads == position.RoleOther:
 		return "close the migration:"
 	case command == position.CommandAbort && n.pos.Record == position.ManifestNone:
@@ -290,7 +293,7 @@ func (n StatusScreen) describeNextStep(w position.NextStep) string {
 	case command == position.CommandResume && n.pos.Walk == position.NotInterrupted:
 		return "repair" + describeEnd(w) + ":"
 	}
-	return wording.Purpose(w.Do.Command, w.Ends) + ":"
+	return wording.Purpose(w.Do.Command, w.Ends) + wording.Loss(w.Loses) + ":"
 }
 
 func describeEnd(w position.NextStep) string {

@@ -158,6 +158,15 @@ func (r Release) Journal() authority.Format {
 	return ""
 }
 
+// DescribeExcludedReleases says which releases cannot read a journal that a rollback rewrites in this format.
+func DescribeExcludedReleases(format authority.Format) string {
+	readers := journalReleases[format]
+	if readers.until != "" {
+		return "LoopX " + string(readers.until) + " and later cannot read it"
+	}
+	return "LoopX before " + string(readers.since) + " cannot read it, so to return to such a release, install that first"
+}
+
 // Layout is how a Goal is stored. Members that are left empty are not checked.
 type Layout struct {
 	Kind     authority.Kind

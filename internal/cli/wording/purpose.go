@@ -19,12 +19,19 @@ var purposes = map[string]string{
 	"export":          "write a backup",
 	"hook":            "install the hook",
 	"prune":           "free the space",
-	"restore":         "restore a backup",
 	"project":         "update the state file",
 	"rehearse":        "rehearse",
 	"manifest verify": "check both stores of that move",
 	"pg install":      "prepare the database",
 	"pg goals":        "list the database's Goals",
+}
+
+// Loss returns the clause that follows a command's purpose and says what it loses, or "" if loses is empty.
+func Loss(loses string) string {
+	if loses == "" {
+		return ""
+	}
+	return ", which loses " + loses
 }
 
 // Purpose says what a next command is for, in words that complete "To ...". ends is the store that takes writes
@@ -45,6 +52,8 @@ func Purpose(command string, ends authority.Kind) string {
 		return "roll back" + ending(" to ")
 	case cutover.CommandAbort:
 		return "cancel the move" + ending(" and stay in ")
+	case "restore":
+		return "restore a backup" + ending(" to ")
 	case cutover.CommandResume:
 		return "finish it" + ending(", with the Goal in ")
 	}

@@ -51,10 +51,11 @@ func applyDamageToHealth(ctx context.Context, env *observe.Env, r position.Reque
 		report, _ = writable.Check(ctx, env.Goal(), live, head) // after an error, nothing more is known
 	}
 	isMove := slices.Contains(observe.MigrationCommands, r.Command)
+	hasReadAuthority := isMove || r.Command == "export" || (r.Command == "restore" && live.Tenant != "")
 	switch {
 	case report.Obstacle != nil:
 		examination{Status: s, env: env}.markWritesBlocked(*report.Obstacle)
-	case isMove || r.Command == "export": // any other command may have read a second store of that kind
+	case hasReadAuthority: // any other command may have read a second store of that kind
 		h.Answer = Yes // so that this doubt replaces a lesser one
 		h.downgradeAnswer(Unknown, writable.Damaged().Code, writable.Damaged().Cause)
 	}

@@ -228,6 +228,7 @@ func examineHealth(ctx context.Context, env *observe.Env, s *Status, seen observ
 		x.checkStateFile(ctx, head)
 	}
 	x.checkLoopXCanUseGoal(ctx, head, freshReport)
+	x.checkServerForDamage(ctx, head)
 	x.checkTodosFitLoopXRequest(ctx, head)
 	x.checkRegistriesLeadHere()
 	x.checkGoalIsRegistered()

@@ -3,7 +3,6 @@ package health
 import (
 	"context"
 	"os"
-	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -41,12 +40,12 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 		return
 	}
 	if known != nil && x.Position.Live() {
-		x.applyLoopXReport(known)
+		x.applyLoopXReport(known, head)
 	}
 }
 
 // applyLoopXReport records a report's findings in the health of a live Goal.
-func (x examination) applyLoopXReport(report *loopx.Report) {
+func (x examination) applyLoopXReport(report *loopx.Report, head authority.Head) {
 	h := &x.Health
 	recheck := position.Request{Command: "status", CheckLoopX: true}
 	switch {
@@ -77,7 +76,7 @@ func (x examination) applyLoopXReport(report *loopx.Report) {
 		fallthrough
 	default:
 		if h.downgradeAnswer(No, report.Reason, report.Summary) {
-			x.suggestLoopXFix(report, recheck)
+			x.suggestLoopXFix(report, head)
 			if loopx.BlamesNode(report) {
 				h.Summary = "agents cannot work on " + h.goal + " with this command's Node.js: " + h.Cause
 			} else if loopx.BlamesEnvironment(report) {
@@ -97,10 +96,9 @@ func isLoopXKnownIncompatible(known *loopx.Report) bool {
 }
 
 // suggestLoopXFix names the next step for a LoopX that cannot work on the Goal.
-func (x examination) suggestLoopXFix(report *loopx.Report, recheck position.Request) {
-	steps := x.Position.NextSteps()
+func (x examination) suggestLoopXFix(report *loopx.Report, head authority.Head) {
 	if report.Reason == loopx.LegacyReadOnly || report.Reason == loopx.JournalOutdated {
-		x.Next = steps // suggest the usual migration, which solves these problems
+		x.Next = x.Position.NextSteps() // suggest the usual migration, which solves these problems
 		return
 	}
 	if report.Reason == loopx.ShadowMoved { // every installation refuses this Goal, in any store
@@ -123,11 +121,9 @@ func (x examination) suggestLoopXFix(report *loopx.Report, recheck position.Requ
 	case reach.UnderExec && !gateway.Serves(os.Environ()):
 		need = "leave the environment of the exec that has ended, and start a new one"
 	case reach.ByHook() && !x.Health.Joined:
-		need = "correct what LoopX reports; the hook takes passwords only from ~/.pgpass"
+		need = "correct what LoopX reports; the hook takes passwords only from ~/.pgpass. " +
+			"If its role was dropped, give it another with `loopx-migrate hook --postgres URL --confirm`"
 	}
-	x.suggestNextStep(need, recheck)
-	i := slices.IndexFunc(steps, func(w position.NextStep) bool { return w.Do.Command == position.CommandRollback })
-	if i >= 0 && len(x.Next) == 1 {
-		x.Next = append(x.Next, steps[i])
-	}
+	x.suggestNextStep(need, position.Request{Command: "status", CheckLoopX: true})
+	x.addWaysBackForLoopX(report, head)
 }

@@ -30,7 +30,8 @@ func checkRecordedAddress(ctx context.Context, env *observe.Env, s *Status) {
 	switch {
 	case askedRecorded && found.Gone() && s.Health.look.MovedTo == "":
 		s.Health.warn("", "if the database was renamed or moved, "+reconcile.AdviseRecordingAddress("URL"))
-	case askedRecorded && diagnosis.Of(s.Observation.SelectedErr).IsWrongPassword() && env.Server == "":
+	case askedRecorded && diagnosis.Of(s.Observation.SelectedErr).IsWrongPassword() && env.Server == "" &&
+		!reconcile.OwnsGoalIn(env.Goal(), s.Manifest, store): // the owner's first step says so
 		s.Health.warn("",
 			"if the role was renamed or dropped, run `loopx-migrate adopt --all --postgres URL --confirm` with another")
 	case !askedRecorded && s.Observation.SelectedErr == nil && s.Observation.Selected == store.Identity:

@@ -16,6 +16,7 @@ const (
 	NotMigrated          = "not_migrated"
 	AuthorityUnreachable = "authority_unreachable"
 	StoreDamaged         = "store_damaged"
+	StoreTruncated       = "store_truncated"
 	AdoptInterrupted     = "adopt_interrupted"
 	RestoreInterrupted   = "restore_interrupted"
 	HandOverInterrupted  = "hand_over_interrupted"

@@ -67,6 +67,11 @@ func (c Checker) Planned(ctx context.Context, l loopx.Layout, projection authori
 	return c.Installation.NodeProblem(ctx), ctx.Err()
 }
 
+// CanUse reports whether the table of releases lets a release work on a head in that layout.
+func CanUse(release loopx.Release, l loopx.Layout, projection authority.Canonical) bool {
+	return release.Problem(plannedLayout(l, projection)) == nil
+}
+
 func plannedLayout(l loopx.Layout, projection authority.Canonical) loopx.Layout {
 	if l.Kind == authority.KindFile && l.Format == "" {
 		l.Format = authority.FormatFileV1 // the format of every new journal

@@ -1,0 +1,47 @@
+package health
+
+import (
+	"context"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
+	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// checkServerForDamage leads out of a server whose damage has made an earlier check fail.
+func (x examination) checkServerForDamage(ctx context.Context, head authority.Head) {
+	h := &x.Health
+	if x.seen.Authority().Tenant == "" || h.Joined || !x.Position.Live() {
+		return
+	}
+	switch {
+	case diagnosis.IsDamaged(h.err): // the check of a write could not be finished
+		h.Answer = Yes // so that the cause is not repeated as a warning
+		h.downgradeAnswer(No, h.Reason, diagnosis.Describe(h.err))
+	case h.Reason == writable.Damaged().Code:
+	case h.Reason == loopx.CheckFailed && x.isLastCommitDamaged(ctx, head):
+	default:
+		return
+	}
+	h.Live = false
+	if h.Agents == position.AgentsWork {
+		h.Agents = position.AgentsUnknown
+	}
+	x.Next = x.Position.WaysBack(position.Findings{Damaged: true})
+	x.Idle = false
+}
+
+// isLastCommitDamaged reads the tables that hold the commits, of which the head shows nothing.
+func (x examination) isLastCommitDamaged(ctx context.Context, head authority.Head) bool {
+	if head.Cursor == 0 {
+		return false
+	}
+	g := x.env.Goal()
+	return diagnosis.IsDamaged(g.With(ctx, g.Live(x.seen.Authority(), side.AccessReadOnly), func(s side.History) error {
+		_, err := s.Scan(ctx, head.Cursor-1, 1)
+		return err
+	}))
+}
