@@ -139,6 +139,7 @@ type adoption struct {
 
 	returned        records.LostServer   // the server that was given up and has come back, if any
 	leftInServer    reconcile.Comparison // what that server had when it was closed
+	rowsStayInPlace bool                 // the server's copy is fenced, and too damaged to be quarantined
 	authorityIsLive bool                 // this host's store takes writes while that server is closed
 }
 

@@ -135,6 +135,9 @@ func (a *adoption) addLostServerFacts(facts map[string]string) {
 		text, _ := json.Marshal(a.givenUp) // these fields always encode
 		facts[reconcile.FactGivenUpCopies] = string(text)
 	}
+	if a.rowsStayInPlace {
+		facts["damaged_rows"] = "fenced where they are, since the server cannot move them to its quarantine"
+	}
 	if a.savedStateFile != "" {
 		facts["saved_state_file"] = a.savedStateFile
 	}

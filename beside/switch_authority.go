@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -97,8 +98,12 @@ func (a *adoption) quarantineServerCopy(ctx context.Context, server side.ServerS
 	case a.serverState.Candidate != "":
 		err = server.FenceCandidateOf(ctx, id, a.serverState.End.Cursor)
 	}
-	if err == nil {
-		_, err = server.SetAside(ctx, id)
+	if err != nil {
+		return err
+	}
+	if _, err = server.SetAside(ctx, id); diagnosis.IsDamaged(err) { // the fence alone keeps every writer out
+		a.rowsStayInPlace = true
+		return nil
 	}
 	return err
 }

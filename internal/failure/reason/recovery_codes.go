@@ -90,8 +90,8 @@ func init() {
 			onScreen("if you have a backup of that store, restore it instead").
 			acceptIf("no copy has the later commits"),
 		acceptableHold(ServerLost,
-			"The Goal's PostgreSQL server is unreachable, empty or refuses this host, or was given up.",
-			"Accept only if it is gone for good. If a backup has more commits, `restore` that instead. If it is back, run `status`.").alsoExits(6).acceptedPerRecord().ofWholeGoal(),
+			"The Goal's PostgreSQL server is unreachable, empty or damaged, refuses this host, or was given up.",
+			"Accept only if it is gone for good or cannot be repaired. If a backup has more commits, `restore` that instead. If it is back, run `status`.").alsoExits(6).acceptedPerRecord().ofWholeGoal(),
 		acceptableHold("commits_lost",
 			"The store being abandoned has commits that no other has.",
 			"Look for a backup first. Accepting loses commits.").acceptedPerRecord().ofWholeGoal().

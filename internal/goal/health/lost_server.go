@@ -69,6 +69,8 @@ func reportGivenUpServer(ctx context.Context, env *observe.Env, s *Status, serve
 	name := "the PostgreSQL server that " + server.Owner + " gave up on " + server.At.Format(time.DateOnly)
 	switch {
 	case server.IsSelected(s.Observation): // the Goal's state reports the interrupted adoption
+	case server.IsUnreadable:
+		h.warn(reason.ServerLost, name+" is too damaged to be closed, and takes no commit of the Goal: "+server.Unknown)
 	case server.Unknown != "":
 		h.warn(reason.ServerLost, name+" was not checked, so it is unknown whether it is back: "+server.Unknown)
 	case server.Now.Identity == "":
@@ -110,12 +112,21 @@ func reportReturnedServer(
 	default:
 		s.Next = choices
 	}
+	if compared.IsServerDamaged() && !closed {
+		text := "the Goal's damaged rows are still open in " + name + ". This host does not use them, but others may"
+		reportOpenCopy(h, text)
+		return
+	}
 	if closed {
 		h.warn(reason.ServerLost, name+" answers again, and its copy is closed: "+compared.String())
 		return
 	}
 	text := "a second copy of the Goal is open: " + name + " is back; " + compared.String() + ". " +
 		"This host does not use it, but others may"
+	reportOpenCopy(h, text)
+}
+
+func reportOpenCopy(h *Health, text string) {
 	h.warn(reason.ServerLost, text)
 	if h.err == nil {
 		h.err = hold.Refuse(hold.KindUnproved, reason.ServerLost, "%s", text)
@@ -128,7 +139,7 @@ func choicesForReturnedServer(s *Status, server reconcile.GivenUpServer,
 	compared reconcile.Comparison) []position.NextStep {
 	here := s.Position.Remedy("", position.Request{Command: position.CommandAdopt})
 	empty := server.Now.End.Cursor == 0 && server.Now.Fence == ""
-	if empty || server.CheckCanContinue(s.Manifest, s.Observation, s.State) != nil {
+	if empty || compared.IsServerDamaged() || server.CheckCanContinue(s.Manifest, s.Observation, s.State) != nil {
 		return []position.NextStep{here}
 	}
 	to := position.Target{Kind: server.Ref.Kind, Server: pgurl.Conceal(server.Ref.Server), Tenant: server.Tenant}

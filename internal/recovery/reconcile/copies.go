@@ -41,7 +41,8 @@ type Copy struct {
 	Fence   string
 	GivenUp bool
 
-	rewritten bool // see Separate
+	rewritten bool  // see Separate
+	defect    error // why a damaged copy does not verify
 }
 
 // Read verifies a store from its first commit.
@@ -65,6 +66,7 @@ func Examine(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
 	if c.Damaged = diagnosis.IsDamaged(err) || frozen || err != nil && isEmptyFile(ref); !c.Damaged {
 		return c, err
 	}
+	c.defect = err
 	now, err := g.Stores.Glance(ctx, ref)
 	if c.Endless = err != nil; !c.Endless {
 		c.Claimed, c.Ref.Identity = now.End.Cursor, now.Identity

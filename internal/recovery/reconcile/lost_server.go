@@ -25,12 +25,14 @@ const FactOwnsGoal = "owner"
 
 func recordsOwnership(o manifest.Outcome) bool { return o.Facts[FactOwnsGoal] != "" }
 
-// LostServer is a PostgreSQL server that the Goal depends on, and that is unreachable, refuses this host or no
-// longer has the Goal.
+// LostServer is a PostgreSQL server that the Goal depends on, and that is unreachable, refuses this host, no
+// longer has the Goal, or has it damaged.
 type LostServer struct {
 	records.LostServer
 	Cause string // what was found at its address instead
-	Err   error  // the connection error; nil if an empty database answered
+	Err   error  // the connection error or the damage; nil if an empty database answered
+	// Damaged is what could be read of the Goal, if the server answers and is given up for its damage.
+	Damaged *Copy
 
 	refusal diagnosis.Cause  // set if a login or a certificate was refused
 	seen    []string         // the operation ids of the last commits that this host saw in the server
@@ -42,10 +44,16 @@ type LostServer struct {
 // that refuses the login or the certificate is lost only if accepted has the hold server_lost. m may be nil.
 func FindLostServer(ctx context.Context, g *side.Goal, m *manifest.Manifest, accepted []manifest.Accepted) (*LostServer, error) {
 	store := side.LocateInServer(g, m)
-	if store.Identity == "" || store.Tenant == storename.ServiceTenant || !dependsOnServer(g, m, store) || !OwnsGoalIn(g, m, store) {
+	if !mayGiveUp(g, m, store) {
 		return nil, nil
 	}
 	return AskWhetherLost(ctx, g, m, store, accepted)
+}
+
+// mayGiveUp reports whether the Goal depends on a store in PostgreSQL, and this runtime root owns it there.
+func mayGiveUp(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool {
+	isServer := store.Identity != "" && store.Tenant != storename.ServiceTenant
+	return isServer && dependsOnServer(g, m, store) && OwnsGoalIn(g, m, store)
 }
 
 // AskWhetherLost is [FindLostServer] for a caller that has shown by its own records that this runtime root owns
@@ -66,11 +74,9 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 	if err := cmp.Or(ctx.Err(), look.refuseLoss()); err != nil {
 		return nil, err
 	}
-	lost := &LostServer{Cause: given.What, Err: used.err}
-	lost.LostServer = records.LostServer{Identity: store.Identity, Tenant: store.Tenant, URLs: []string{used.url}}
-	if host.Postgres != "" && host.Postgres != pgurl.Effective(used.url) {
-		lost.URLs = append(lost.URLs, host.Postgres)
-	}
+	lost := newLostServer(g, m, store, used.url, host.Postgres)
+	lost.Cause = given.What
+	lost.Err = used.err
 	switch recorded := look.recorded.signOfLoss(); {
 	case recorded.Condition.RefusesClient() && !ownerDecided:
 		refusal := hold.Refuse(hold.KindUnreachable, unreadable,
@@ -83,11 +89,21 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 	case given.Condition.RefusesClient():
 		lost.refusal = given
 	}
+	return lost, nil
+}
+
+// newLostServer returns a server with its addresses, and with the last commits that this host knows it to have had.
+func newLostServer(g *side.Goal, m *manifest.Manifest, store manifest.Binding, url, recordedURL string) *LostServer {
+	lost := &LostServer{}
+	lost.LostServer = records.LostServer{Identity: store.Identity, Tenant: store.Tenant, URLs: []string{url}}
+	if recordedURL != "" && recordedURL != pgurl.Effective(url) {
+		lost.URLs = append(lost.URLs, recordedURL)
+	}
 	lost.Cursor = max(store.Cursor, LastKnownCursor(g, m, store))
 	if seen, err := g.Folder.Seen(); err == nil && seen.Identity == store.Identity {
 		lost.seen = seen.Operations
 	}
-	return lost, nil
+	return lost
 }
 
 // explainsRefusal reports whether what another role found at the same address is why the recorded role was refused:
@@ -178,6 +194,9 @@ func (s *LostServer) CountLost(end authority.Cursor) authority.Cursor {
 func (s *LostServer) Hold(end authority.Cursor) hold.Hold {
 	detail := fmt.Sprintf("if you give up the server, the Goal continues from cursor %s: %s. Other hosts may still be writing there, and nothing stops them",
 		end, DescribeLoss(end+s.CountLost(end), end))
+	if s.Damaged != nil {
+		detail = s.describeLossAfterDamage(end)
+	}
 	if s.refusal.What != "" {
 		detail += ". The server may be live, since it only refuses this host"
 	}
@@ -186,6 +205,9 @@ func (s *LostServer) Hold(end authority.Cursor) hold.Hold {
 
 // Describe says for a preview what was found at the server's address, and what to try before giving it up.
 func (s *LostServer) Describe() string {
+	if s.Damaged != nil {
+		return "only this Goal leaves the database, and nothing is deleted there"
+	}
 	if s.refusal.What == "" {
 		return s.Cause + ". If the database has only moved, " + AdviseRecordingAddress("URL")
 	}

@@ -27,6 +27,8 @@ type GivenUpServer struct {
 	Owned bool
 	// Unknown says why it is not known whether the server is back, or is "".
 	Unknown string
+	// IsUnreadable is set if that is because the server finds the Goal's head or fence corrupt.
+	IsUnreadable bool
 }
 
 // MayCloseServer reports whether adopt would close a server that was given up and is back, or that cannot be ruled out.
@@ -82,6 +84,7 @@ func askGivenUpServer(ctx context.Context, g *side.Goal, server records.LostServ
 			s.Unknown = "it did not answer in time"
 		case err != nil && !diagnosis.Of(err).Condition.Gone():
 			s.Unknown = diagnosis.Describe(err)
+			s.IsUnreadable = diagnosis.Of(err).Condition == diagnosis.Corrupt
 		}
 	}
 	return s
@@ -192,7 +195,7 @@ func CompareWithAuthority(ctx context.Context, g *side.Goal, server Copy, live m
 	}
 	switch {
 	case server.Damaged:
-		return Comparison{Err: errors.New("the server's copy is damaged")}
+		return Comparison{Err: errServerDamaged}
 	case live.Kind == "":
 		return Comparison{Err: errors.New("no store on this host is the authority")}
 	case live.Kind == authority.KindLegacy:
@@ -215,6 +218,11 @@ func (s GivenUpServer) Compare(ctx context.Context, g *side.Goal, live manifest.
 	}
 	return CompareWithAuthority(ctx, g, server, live)
 }
+
+var errServerDamaged = errors.New("the server's copy is damaged")
+
+// IsServerDamaged reports whether the server's copy does not verify, so that the Goal cannot continue with it.
+func (c Comparison) IsServerDamaged() bool { return errors.Is(c.Err, errServerDamaged) }
 
 // FavoursServer reports whether the server has all of this host's work, and more.
 func (c Comparison) FavoursServer() bool { return c.OnlyServer > 0 && c.OnlyHere == 0 && !c.Markdown }

@@ -205,7 +205,7 @@ func (x *restore) addHoldForMissingCommits() {
 	case d.damaged:
 		x.addNote("Warning", "commits that only the damaged store has cannot be counted")
 	}
-	if d.damagedVerifiedTo > end {
+	if d.damagedVerifiedTo > end && !d.hasDamagedServer() {
 		x.addNote("Warning", "adopt can save more commits from the damaged store than the backup has")
 	}
 }

@@ -54,7 +54,7 @@ type destination struct {
 	seen          manifest.Seen
 	epochs        map[string]int64
 
-	lostServer *reconcile.LostServer // the Goal's server, if it is gone and the restore gives it up
+	lostServer *reconcile.LostServer // the Goal's server, if the restore gives it up
 	lastServer manifest.Binding      // where the Goal is or was in PostgreSQL, if this host knows
 }
 
@@ -123,7 +123,7 @@ func (x *restore) examineDestination(ctx context.Context, open *record.Record) (
 	if d.status, err = x.f.Status(ctx); err != nil {
 		return err
 	}
-	if err = x.findServer(ctx); err == nil && d.server == nil {
+	if err = x.findServer(ctx); err == nil && d.server == nil && d.lostServer == nil {
 		err = x.checkNotInServer(ctx)
 	}
 	if err := errors.Join(err, x.checkIDNotTaken()); err != nil {
@@ -134,6 +134,12 @@ func (x *restore) examineDestination(ctx context.Context, open *record.Record) (
 	}
 	if err := x.readCopies(ctx); err != nil {
 		return err
+	}
+	if isDamaged := d.damaged || d.hasDamagedServer(); isDamaged && d.status.Position.Live() {
+		// The quick checks have missed the damage, and so cannot say what adopt would save.
+		if d.status, err = x.f.Status(reconcile.Thoroughly(ctx)); err != nil {
+			return err
+		}
 	}
 	d.seen, err = x.f.Folder.Seen()
 	if _, damaged := errors.AsType[*manifest.TamperedError](err); damaged {
@@ -182,8 +188,8 @@ func (x *restore) readRegistryEntries() (err error) {
 	return nil
 }
 
-// checkNotInServer refuses a Goal whose authority is a server or a service. The exceptions are a lost server,
-// which the Goal's owner may give up, and a hand-over from a service that this host had joined.
+// checkNotInServer refuses a Goal whose authority is a server or a service. The exceptions are a lost or damaged
+// server, which the Goal's owner may give up, and a hand-over from a service that this host had joined.
 func (x *restore) checkNotInServer(ctx context.Context) error {
 	d, g := &x.here, x.f.Goal()
 	if away := d.handedOver; away != nil {
@@ -195,6 +201,9 @@ func (x *restore) checkNotInServer(ctx context.Context) error {
 	m := d.status.Manifest
 	var err error
 	if d.lostServer, err = reconcile.FindLostServer(ctx, g, m, x.r.Accept); err != nil || d.lostServer != nil {
+		return err
+	}
+	if err := x.findDamagedServer(ctx); err != nil || d.lostServer != nil {
 		return err
 	}
 	selected, _ := position.LoadedManifest{}.Stores(d.status.Observation)
@@ -210,7 +219,7 @@ func (x *restore) checkNotInServer(ctx context.Context) error {
 	}
 	if served {
 		return hold.Refuse(hold.KindRefused, "goal_in_server", "the authority of Goal %s is a server or a service, and a restore would make a second one", x.goal.ID).
-			WithRemedy("go on using the Goal there; restore only if that server is gone for good, as docs/lost-server.md describes")
+			WithRemedy("its owner can restore it only if that server is lost or damaged, as docs/lost-server.md describes")
 	}
 	return nil
 }
@@ -267,8 +276,7 @@ func (x *restore) checkNotFrozen() error {
 	case frozen == nil, d.handedOver != nil, d.lostServer != nil:
 	case frozen.From == authority.KindLegacy && d.entry != nil && d.state != nil,
 		d.status.Position.Record == position.ManifestGood && !d.damaged && len(d.copies) > 0:
-		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is frozen by a migration, and its store is intact", x.goal.ID).
-			WithRemedy("finish or abort that migration; a restore is not needed to end the freeze")
+		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is frozen by a migration, and its store is intact", x.goal.ID)
 	}
 	return nil
 }
@@ -278,9 +286,8 @@ func (x *restore) checkNotFrozen() error {
 // or an unused store, unless --take asks for its history.
 func (x *restore) keepsAuthority(ctx context.Context) (bool, error) {
 	d, ofMarkdown := &x.here, x.contents.Kind == authority.KindLegacy
-	if d.server != nil && x.choices.history {
-		return false, hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, whose history a restore never replaces", x.goal.ID).
-			WithRemedy("move it out with rollback or cutover first")
+	if d.server != nil && x.choices.history && ofMarkdown {
+		return false, refuseToReplaceServer(x.goal.ID)
 	}
 	if d.liveStore() != nil {
 		return ofMarkdown && !d.isStoreUnused() && !x.choices.history, nil

@@ -10,8 +10,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -55,6 +57,12 @@ func checkRestoreWithLoopX(ctx context.Context, f *cutover.Flow, done *record.Re
 	if done.Store.Tenant != "" && fence.ReadSelector(f.Place).State == fence.SelectorAbsent { // LoopX cannot find the server yet
 		result.Next, result.Idle = adoptServerCommand(f, done.Store), false
 		return result, nil
+	}
+	if reconcile.Accepts(done.Accepted, reason.ServerLost) && reconcile.MayCloseServer(ctx, f.Goal()) {
+		closeServer := cutover.NextStep{Do: cutover.Request{Command: cutover.CommandAdopt}, Ends: done.Store.Kind}
+		result.Next = []cutover.NextStep{closeServer}
+		result.Idle = false
+		result.Notes = append(result.Notes, newNote("Server", "the Goal's rows there stay as they are until adopt closes them"))
 	}
 	if slices.ContainsFunc(done.Accepted, func(a manifest.Accepted) bool { return loopx.IsProblem(a.Hold) }) {
 		return result, nil

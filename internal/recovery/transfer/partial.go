@@ -56,7 +56,7 @@ func (x *restore) refuseIfNothingToRestore(context.Context) error {
 		state += "; it has " + screen.Count(later, "later commit")
 	}
 	refusal := hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s %s", x.goal.ID, state)
-	if x.unrestorable == "" && len(others) == 0 {
+	if x.unrestorable == "" && len(others) == 0 && len(x.listBetterWays()) == 0 {
 		refusal.Remedy = "to look at the backup, restore it in another folder with another --runtime-root"
 	}
 	if finding != "" {

@@ -43,6 +43,7 @@ func (x *restore) describePlan() {
 	p.Notes = append(p.Notes, x.warningNotes()...)
 	p.Notes = append(p.Notes, details...)
 	x.noteOmissions()
+	x.noteBetterWay()
 	switch {
 	case x.needsToSelectServer():
 		x.addNote("History", "stays in PostgreSQL, under tenant "+x.here.server.binding.Tenant+"; agents on this host can work after adopt --to")

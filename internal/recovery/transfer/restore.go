@@ -136,7 +136,13 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 		result.Next = x.betterRecovery
 	}
 	if x.writesNothing {
-		return x.adviseOtherBackups(x.explainNothingMissing(result)), err
+		result = x.adviseOtherBackups(x.explainNothingMissing(result))
+	}
+	if err != nil {
+		result.Next = x.addBetterWays(result.Next, hold.AsRefusal(err))
+	}
+	if refusal, is := errors.AsType[*hold.Refusal](err); is && refusal.Err == nil && x.here.hasDamagedServer() {
+		refusal.Err = x.here.lostServer.Err // so that the Goal's health takes the damage into account
 	}
 	if !r.Execute || err != nil {
 		return result, err

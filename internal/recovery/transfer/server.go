@@ -52,12 +52,34 @@ func (x *restore) findServer(ctx context.Context) (err error) {
 	if s.binding.Tenant == "" || err != nil || !now.Open || now.End.Cursor == 0 {
 		return ctx.Err() // checkNotInServer handles this case
 	}
-	if s.Copy, err = reconcile.Read(ctx, g, ref); err != nil {
+	s.Copy, err = reconcile.Read(ctx, g, ref)
+	if isDamaged := diagnosis.IsDamaged(err) || s.Contradicts(d.status.Manifest); isDamaged && !s.unselected {
+		if err := x.findDamagedServer(ctx); err != nil || d.lostServer != nil {
+			return err
+		}
+	}
+	if err != nil {
 		return err
 	}
 	s.Selected, s.binding.Identity = true, now.Identity
 	d.server = &s
 	return nil
+}
+
+// findDamagedServer sets x.here.lostServer if the Goal is damaged in its server, and its owner may give that up.
+func (x *restore) findDamagedServer(ctx context.Context) (err error) {
+	d := &x.here
+	if d.lostServer, err = reconcile.FindDamagedServer(ctx, x.f.Goal(), d.status.Manifest); d.lostServer == nil {
+		return err
+	}
+	damaged := d.lostServer.Damaged
+	d.damagedVerifiedTo = damaged.End()
+	d.noteCursorAndEpochs(damaged.Claimed, damaged.Epochs)
+	return nil
+}
+
+func (d *destination) hasDamagedServer() bool {
+	return d.lostServer != nil && d.lostServer.Damaged != nil
 }
 
 // checkServerOfHandOver requires that the server which a hand-over fenced is still fenced, or is lost. If the Goal is
@@ -99,11 +121,20 @@ func (x *restore) compareWithServer() error {
 		return hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, with other commits than the backup has", x.goal.ID).
 			WithRemedy("to replace it, hand it over or roll it back first")
 	}
+	if x.choices.history {
+		return refuseToReplaceServer(x.goal.ID)
+	}
 	x.keepsStore = true
 	if shared < x.history.workEnd {
 		x.unrestorable = fmt.Sprintf("the backup has %s after cursor %s that the server lacks", screen.Count(end-shared, "commit"), shared)
 	}
 	return nil
+}
+
+func refuseToReplaceServer(goal string) error {
+	return hold.Refuse(hold.KindRefused, "goal_in_server",
+		"Goal %s is open in PostgreSQL, whose history a restore never replaces", goal).
+		WithRemedy("move it out with rollback or cutover first")
 }
 
 // needsToSelectServer reports whether this host will have the Goal's parts, and has yet to select its server.

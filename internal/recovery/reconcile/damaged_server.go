@@ -1,0 +1,128 @@
+package reconcile
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// FindDamagedServer verifies the Goal in its server, and returns that server if the Goal is damaged there, so that a
+// restore may give it up. It returns nil if the Goal verifies or cannot be read, and if another runtime root owns it.
+// Damage anywhere but in the agents' primary is an error. m may be nil.
+func FindDamagedServer(ctx context.Context, g *side.Goal, m *manifest.Manifest) (*LostServer, error) {
+	store := side.LocateInServer(g, m)
+	selected := fence.ReadSelector(g.Place).Selection
+	hasLeft := selected != nil && selected.TenantID == ""
+	if hasLeft || !mayGiveUp(g, m, store) {
+		return nil, nil
+	}
+	ref := g.Live(store, side.AccessReadOnly)
+	damaged, cause := findDamageInServer(ctx, g, m, ref)
+	if cause == "" || ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	host, err := g.Folder.LoadHost()
+	if err != nil {
+		return nil, err
+	}
+	if err := checkIsAgentsPrimary(ctx, g, ref, host.Postgres); err != nil {
+		return nil, err
+	}
+	lost := newLostServer(g, m, store, ref.Server, host.Postgres)
+	lost.Cause = cause
+	lost.Err = damaged.defect
+	lost.Damaged = &damaged
+	lost.Cursor = max(lost.Cursor, damaged.Claimed)
+	return lost, nil
+}
+
+// findDamageInServer returns what could be read of a damaged Goal, and what is wrong with it. The cause is empty
+// without damage. The Goal's status reports any other error.
+func findDamageInServer(ctx context.Context, g *side.Goal, m *manifest.Manifest, ref side.Ref) (Copy, string) {
+	now, err := g.Stores.Glance(ctx, ref)
+	switch {
+	case diagnosis.Of(err).Condition == diagnosis.Corrupt:
+		return Copy{Ref: ref, Damaged: true, Endless: true}, diagnosis.Describe(err)
+	case err != nil, now.Identity != ref.Identity, !records.IsOwner(g.Folder, now):
+		return Copy{}, ""
+	case now.Open && now.End.Cursor == 0: // a role that sees the Goal's owner would see its rows too
+		return Copy{Ref: ref, Damaged: true, Endless: true}, "the Goal's rows were deleted from PostgreSQL"
+	}
+	c, err := Examine(ctx, g, ref)
+	switch {
+	case err != nil:
+	case c.Damaged:
+		return c, diagnosis.Describe(c.defect)
+	case c.Contradicts(m), c.End() < records.ServerOf(m).Cursor:
+		return c, "the history in PostgreSQL is not the one that was migrated"
+	}
+	return Copy{}, ""
+}
+
+// describeLossAfterDamage says what is given up if the Goal continues from a backup that ends at cursor end.
+func (s *LostServer) describeLossAfterDamage(end authority.Cursor) string {
+	loss := DescribeLoss(end+s.CountLost(end), end)
+	if s.CountLost(end) == 0 && !s.Damaged.Endless {
+		loss = "the server shows no later commit"
+	}
+	detail := s.Cause + ". If you give up the server, the Goal continues from cursor " + end.String() + ": " + loss
+	if s.Damaged.Endless { // no host can commit on a head that is unreadable
+		return detail
+	}
+	return detail + ". Hosts that connect to it directly are not stopped until adopt closes the Goal there"
+}
+
+// checkIsAgentsPrimary refuses a standby, and a database other than the one at the recorded URL or the hook's. Their
+// damage says nothing about the Goal.
+func checkIsAgentsPrimary(ctx context.Context, g *side.Goal, ref side.Ref, recordedURL string) error {
+	damaged, err := locateDamagedDatabase(ctx, g, ref)
+	if err != nil {
+		return err
+	}
+	if damaged.primary == "" {
+		return diagnosis.ErrStandby
+	}
+	refuse := func(why, remedy string) error {
+		return hold.Refuse(hold.KindRefused, "goal_in_server",
+			"the Goal is damaged in the database that this command has reached, but %s", why).WithRemedy(remedy)
+	}
+	isRecorded := pgurl.SameProject(pgurl.Effective(ref.Server), recordedURL)
+	if !isRecorded && recordedURL != "" {
+		recorded, err := locateDamagedDatabase(ctx, g, refAt(g, ref.Tenant, LoginAtOldAddress(recordedURL, ref.Server)))
+		isRecorded = err == nil && recorded == damaged
+	}
+	if !isRecorded || damaged.identity != ref.Identity {
+		return cmp.Or(ctx.Err(), refuse("that is not known to be the Goal's recorded database",
+			"give the recorded URL; if the database has moved, "+AdviseRecordingAddress("URL")))
+	}
+	if user := plain.CurrentUser(); user.Consented() {
+		agents := databaseOf(user.Locate(ctx, recordedURL, ref.Tenant))
+		if agents.identity == ref.Identity && agents.place != "" && !agents.isSameAs(damaged) {
+			return refuse("the hook connects agents to another copy of that database",
+				"if the database has moved, "+AdviseRecordingAddress(user.Server(recordedURL)))
+		}
+	}
+	return ctx.Err()
+}
+
+// locateDamagedDatabase identifies a database without reading any of the Goal's rows.
+func locateDamagedDatabase(ctx context.Context, g *side.Goal, ref side.Ref) (found database, err error) {
+	err = g.With(ctx, ref, func(store side.History) (err error) {
+		found.identity, err = store.Identity(ctx)
+		if server, able := store.(capability.Locator); able && err == nil {
+			found.place, found.primary, err = server.Locate(ctx)
+		}
+		return err
+	})
+	return found, err
+}

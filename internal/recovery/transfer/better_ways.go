@@ -1,0 +1,132 @@
+package transfer
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/position"
+)
+
+// listBetterWays returns those of the Goal's ways back that keep more than this restore would.
+func (x *restore) listBetterWays() []cutover.NextStep {
+	d := &x.here
+	p := d.status.Position
+	switch {
+	case p.Record == "", x.file.HandOver: // the restore has not examined the Goal, or is no attempt to go back
+		return nil
+	case d.damaged || d.hasDamagedServer():
+		return x.listRepairs()
+	case !p.Live(), d.unrelatedStore, p.Leg != position.Forward:
+		return nil
+	}
+	origin := x.kindOfBackedUpStore()
+	if origin == "" {
+		return nil
+	}
+	ways := p.WaysBack(position.Findings{Origin: origin})
+	if len(ways) == 0 || ways[len(ways)-1].Ends != origin {
+		return nil
+	}
+	if ways[0].Need == "" {
+		ways[0].Need = advice.DecideToUndoMove
+	}
+	return ways
+}
+
+// listRepairs returns adopt if it saves every commit of the damaged store, or more than the backup has.
+func (x *restore) listRepairs() []cutover.NextStep {
+	ways := x.here.status.Position.WaysBack(position.Findings{})
+	i := slices.IndexFunc(ways, func(w cutover.NextStep) bool { return w.Do.Command == cutover.CommandAdopt })
+	savesMore := i > 0 && x.here.damagedVerifiedTo > x.history.End.Cursor
+	if i != 0 && !savesMore {
+		return nil
+	}
+	return ways[i : i+1]
+}
+
+// kindOfBackedUpStore returns the kind of store that the Goal was in when the backup was written, or "" if its
+// history has not been read.
+func (x *restore) kindOfBackedUpStore() authority.Kind {
+	if x.contents.Kind == authority.KindLegacy {
+		return authority.KindLegacy
+	}
+	kind, _, _ := strings.Cut(string(x.history.Identity), ":")
+	return authority.Kind(kind)
+}
+
+// noteBetterWay names in a preview the command that keeps more.
+func (x *restore) noteBetterWay() {
+	ways := x.listBetterWays()
+	if len(ways) == 0 {
+		return
+	}
+	way := ways[len(ways)-1]
+	if way.Do.Command == cutover.CommandAdopt {
+		x.addNote("Instead", "adopt rebuilds the store from the commits that verify, and needs no backup")
+		return
+	}
+	x.addNote("Instead", "a restore does not undo the migration; "+way.Do.Command+" takes the Goal back to "+
+		way.Ends.Called()+", and loses "+way.Loses)
+}
+
+// adviseLeavingDamagedServer returns the way back that needs a backup, with this backup and its holds filled in.
+func (x *restore) adviseLeavingDamagedServer(holds []hold.Hold) (steps []cutover.NextStep) {
+	p := x.here.status.Position
+	for _, way := range p.WaysBack(position.Findings{Damaged: true}) {
+		if way.Do.Command == CommandRestore {
+			way.Do = p.Remedy("", x.r).Do
+			way.Do.Accept = slices.Concat(x.r.Accept, hold.Acceptances(holds))
+			way.Need = "make sure that the database cannot be repaired, and that no backup is newer"
+			steps = append(steps, way)
+		}
+	}
+	return steps
+}
+
+// adviseLeavingServerFirst returns the move out of a healthy server, followed by this restore. It returns otherwise if
+// this host cannot move the Goal.
+func (x *restore) adviseLeavingServerFirst(otherwise []cutover.NextStep) []cutover.NextStep {
+	if better := x.listBetterWays(); len(better) > 0 {
+		return better
+	}
+	p := x.here.status.Position
+	ways := p.WaysBack(position.Findings{Origin: authority.KindSQLite})
+	if len(ways) != 1 || x.needsToSelectServer() {
+		return otherwise
+	}
+	ways[0].Need = "decide that the Goal is to leave PostgreSQL"
+	again := p.Remedy(advice.AfterPreviousStep, x.r)
+	again.AfterPrevious = true
+	again.Ends = authority.KindSQLite
+	return append(ways, again)
+}
+
+// addBetterWays adds to the steps of a refused restore those that keep more.
+func (x *restore) addBetterWays(steps []cutover.NextStep, refusal *hold.Refusal) []cutover.NextStep {
+	losesCommits := slices.ContainsFunc(hold.Blocking(refusal.Holds), func(h hold.Hold) bool {
+		return h.Code == hold.CommitsMissing || h.Code == reason.ServerLost
+	})
+	if x.here.hasDamagedServer() && len(refusal.Holds) > 0 {
+		steps = x.adviseLeavingDamagedServer(refusal.Holds)
+	}
+	better := x.listBetterWays()
+	switch {
+	case x.here.server != nil && x.choices.history && refusal.Reason == "goal_in_server":
+		return x.adviseLeavingServerFirst(steps)
+	case len(better) == 0:
+		return steps
+	case losesCommits && x.here.hasDamagedServer():
+		return append(better, steps...)
+	case losesCommits: // scripts fill in the first step of a held preview; the screen shows that one last
+		return append(steps, better...)
+	case x.writesNothing:
+		isNoRestore := func(w cutover.NextStep) bool { return w.Do.Command != CommandRestore }
+		return append(better, slices.DeleteFunc(steps, isNoRestore)...)
+	}
+	return steps
+}

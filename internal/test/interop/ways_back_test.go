@@ -1,0 +1,118 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
+)
+
+func TestGoalFollowsLoopXToAnOlderRelease(t *testing.T) {
+	t.Parallel()
+	d := installedFixture(t, promotedV0, newest)
+	d.execute("--no-loopx-check", "cutover", "--to", "sqlite:").OK(t)
+	d.migrate("rollback").Want(t, 0, "LoopX before 1.2.1 cannot read it")
+	d.execute("--no-loopx-check", "rollback").OK(t)
+	d.install("1.2.0")
+
+	for _, command := range []string{"status", "rollback", "abort", "resume"} {
+		answer := d.migrate(command).WantAbsent(t, "nothing has to be done", "nothing to do")
+		assert.Contains(t, answer.Str("next", "shell"), "cutover --to sqlite", command)
+	}
+	preview := d.run(d.migrate("status").Next(t)...).OK(t)
+	d.run(preview.Next(t)...).OK(t)
+	d.migrate("rollback").Want(t, 0, "LoopX 1.2.1 and later cannot read it")
+	d.execute("rollback").OK(t)
+	d.addTodo().OK(t)
+
+	d.install("1.0.5") // it can take leases in no store
+	d.migrate("status").Want(t, 0, "upgrade LoopX to").WantAbsent(t, "cutover")
+}
+
+func TestLoopXWritesAfterACorruptPage(t *testing.T) {
+	t.Parallel()
+	leaveDamagedServer(t, "v0", func(w *lostServer) {
+		w.server.CorruptFirstPage(t, "loopx_control_plane.authority_commits")
+	})
+}
+
+func TestLoopXWritesAfterOtherDamage_Slow(t *testing.T) {
+	t.Parallel()
+	for name, statement := range map[string]string{
+		"an edited row":        "UPDATE loopx_control_plane.authority_commits SET operation_id = 'x' WHERE cursor = 2",
+		"a deleted checkpoint": "DELETE FROM loopx_control_plane.authority_checkpoints WHERE cursor = 65",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			leaveDamagedServer(t, "v1", func(w *lostServer) {
+				w.server.Exec(t, "SET session_replication_role = replica; "+statement)
+				require.NotZero(t, w.migrateAsOperator("verify").Exit)
+			})
+		})
+	}
+	t.Run("a corrupt page", func(t *testing.T) {
+		t.Parallel()
+		leaveDamagedServer(t, "v1", func(w *lostServer) {
+			w.server.CorruptFirstPage(t, "loopx_control_plane.authority_commits")
+			require.NotZero(t, w.migrateAsOperator("verify").Exit)
+		})
+	})
+}
+
+// leaveDamagedServer damages a Goal that has one commit more than its backup, and follows the printed commands.
+func leaveDamagedServer(t *testing.T, format string, damage func(*lostServer)) {
+	w := &lostServer{host: newHost(bootstrapped(t, installed.loopx), newSharedServer(t, format))}
+	w.moveToServer()
+	if format == "v1" {
+		w.commitPastSecondCheckpoint()
+	}
+	w.asAgent(addTodo("before-the-backup")...).OK(t)
+	backup := w.backUp()
+	w.asAgent(addTodo("after-the-backup")...).OK(t)
+	damage(w)
+
+	w.migrateAsOperator("status").Want(t, 6, "restore BACKUP").WantAbsent(t, `"rollback"`)
+	w.migrateAsOperator("restore", backup).Want(t, 3, "at least 1 commit lost")
+	restored := w.execute("restore", backup)
+	require.True(t, strings.HasSuffix(restored.Str("next", "shell"), " adopt"), restored.Text)
+	w.follow(restored).OK(t)
+
+	assert.Equal(t, "fenced", w.server.Text(t, "SELECT state FROM loopx_control_plane.loopx_migrate_fences"))
+	w.keptTodo()
+	w.continuesWith(map[string]bool{"before-the-backup": true, "after-the-backup": false}, "file:")
+}
+
+// commitPastSecondCheckpoint repeats the head, which is much faster than as many commands of LoopX.
+func (w *lostServer) commitPastSecondCheckpoint() {
+	t := w.t
+	server, err := store.Remembering().Open(t.Context(), side.Ref{
+		Kind:   authority.KindPostgreSQL,
+		Goal:   goalID,
+		Server: w.server.Cluster.Cluster.URL(w.server.Name, pgtest.Admin),
+		Tenant: "acme",
+		Access: side.AccessWrite,
+	})
+	require.NoError(t, err)
+	defer server.Close()
+	for i := range 65 {
+		head, err := server.Load(t.Context())
+		require.NoError(t, err)
+		_, err = server.Commit(t.Context(), authority.CommitRequest{
+			Expected:    head.Revision,
+			OperationID: fmt.Sprint("filler-", i),
+			Events:      []byte("[]"),
+			Projection:  head.Projection,
+			Receipts:    []byte("[]"),
+		})
+		require.NoError(t, err)
+	}
+}
