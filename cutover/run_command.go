@@ -60,6 +60,7 @@ func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
 	p.Effects = append(p.Effects, affected...)
 	p.Notes = append(p.Notes, pl.previewNotesOnOptions()...)
 	p.Notes = append(p.Notes, pl.previewNotesOnRehearsedMode(p)...)
+	p.Notes = append(p.Notes, pl.previewNotesOnRehearsedFormat(ctx, p)...)
 	for _, text := range append(hints, affected...) {
 		p.Notes = append(p.Notes, Note{"Server", text})
 	}
