@@ -246,6 +246,9 @@ func (h *galleryHost) runPrintedCommand(command string) clitest.Result {
 var advisedCommand = regexp.MustCompile(`(?m)^ +(?:[a-z][^:\n]*: +)?(loopx-migrate .*)$`)
 
 func firstPrintedCommand(screen string) string {
+	if _, next, found := strings.Cut(screen, "\nnext:"); found { // a success may show optional commands above it
+		screen = next
+	}
 	if found := advisedCommand.FindStringSubmatch(screen); found != nil {
 		return found[1]
 	}
