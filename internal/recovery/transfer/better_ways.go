@@ -118,6 +118,10 @@ func (x *restore) addBetterWays(steps []cutover.NextStep, refusal *hold.Refusal)
 	switch {
 	case x.here.server != nil && x.choices.history && refusal.Reason == "goal_in_server":
 		return x.adviseLeavingServerFirst(steps)
+	case x.here.hasDamagedServer() && refusal.Reason == "backup_outdated":
+		const need = "find a newer backup, or make one of the retired store as docs/lost-server.md describes"
+		newer := cutover.Request{Command: CommandRestore, Backup: "BACKUP"}
+		return append(better, cutover.NextStep{Do: newer, Need: need, Ends: authority.KindSQLite})
 	case len(better) == 0:
 		return steps
 	case losesCommits && x.here.hasDamagedServer():

@@ -276,7 +276,8 @@ func (x *restore) checkNotFrozen() error {
 	case frozen == nil, d.handedOver != nil, d.lostServer != nil:
 	case frozen.From == authority.KindLegacy && d.entry != nil && d.state != nil,
 		d.status.Position.Record == position.ManifestGood && !d.damaged && len(d.copies) > 0:
-		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is frozen by a migration, and its store is intact", x.goal.ID)
+		return hold.Refuse(hold.KindRefused, "goal_exists",
+			"Goal %s is frozen by a migration, and its store is intact", x.goal.ID)
 	}
 	return nil
 }

@@ -62,7 +62,8 @@ func checkRestoreWithLoopX(ctx context.Context, f *cutover.Flow, done *record.Re
 		closeServer := cutover.NextStep{Do: cutover.Request{Command: cutover.CommandAdopt}, Ends: done.Store.Kind}
 		result.Next = []cutover.NextStep{closeServer}
 		result.Idle = false
-		result.Notes = append(result.Notes, newNote("Server", "the Goal's rows there stay as they are until adopt closes them"))
+		const stillOpen = "the Goal's rows there stay as they are until adopt closes them"
+		result.Notes = append(result.Notes, newNote("Server", stillOpen))
 	}
 	if slices.ContainsFunc(done.Accepted, func(a manifest.Accepted) bool { return loopx.IsProblem(a.Hold) }) {
 		return result, nil

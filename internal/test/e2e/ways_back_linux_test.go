@@ -83,6 +83,17 @@ func TestRestoreLeavesAServerThatCannotBeRead_Slow(t *testing.T) {
 		user.RunCLI("status").Want(t, 0, "LIVE on SQLite", "too damaged to be closed")
 		user.RunCLI("cutover --to file --yes").OK(t)
 	})
+	t.Run("a corrupt page whose commits the retired store has", func(t *testing.T) {
+		t.Parallel()
+		user, _ := newBackedUpServerGoal(t, pgtest.Own(t).Database(t))
+		user.Sh("loopx-migrate rollback --yes && loopx-migrate cutover --to postgres --tenant t1" + waiveAndMove)
+		user.DB.Exec(t, "VACUUM FULL loopx_control_plane.authority_commits") // the live rows move to the first page
+		user.DB.CorruptFirstPage(t, "loopx_control_plane.authority_commits")
+
+		user.RunCLI(restoreNightly).Want(t, 3, "backup_outdated", "loses nothing: loopx-migrate adopt")
+		user.RunCLI("adopt --accept store_damaged:postgresql --reason damaged --yes").Want(t, 0, "fenced where they are")
+		user.RunCLI("status").Want(t, 0, "LIVE on the journal")
+	})
 	t.Run("a dropped table", func(t *testing.T) {
 		t.Parallel()
 		user, _ := newBackedUpServerGoal(t, pgtest.New(t))
