@@ -237,7 +237,7 @@ func requireREADMEScreen(t *testing.T, term terminal, command string) {
 
 func TestREADMERehearsal(t *testing.T) { // not parallel: the terminal waits only three minutes
 	o := workForAnAfternoon(t)
-	requireREADMEScreen(t, openTerminal(o.project("thesis")), "rehearse")
+	requireREADMEScreen(t, openTerminal(o.project("thesis").With("LOOPX_MIGRATE_LONG=1")), "rehearse")
 }
 
 func TestREADMERollback(t *testing.T) {
