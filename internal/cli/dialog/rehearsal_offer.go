@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -27,7 +28,11 @@ func (d *Dialog) offerRehearsal(ctx context.Context, s *Command, plan cutover.Pl
 		return nil, err
 	}
 	result := filepath.Join(os.TempDir(), "loopx-rehearsal-"+plan.OperationID+".json")
-	a := s.Derive(wording.RehearseCommand(plan.Target.Kind, result).Without("server")).Run(ctx)
+	rehearse := s.Derive(wording.RehearseCommand(plan.Target.Kind, result).Without("server"))
+	if target := s.Line.Value("to"); pgurl.Is(target) { // the private server takes that database's format
+		rehearse.Line = rehearse.Line.WithGlobal("postgres", target)
+	}
+	a := rehearse.Run(ctx)
 	switch {
 	case a.Refusal == nil:
 		passed := wording.RehearsalPassed(a.Rehearsal.Environment.LoopX)
