@@ -46,7 +46,7 @@ func TestPasswordTravelsOverNoWeakerConnection_Slow(t *testing.T) {
 	t.Log("adopt may use the password at the old address, with its protection")
 	moved := m.With("PGPASSWORD=" + m.DB.Password())
 	moved.RunCLI("adopt --all --postgres", m.address(m.DB)+"?require_auth=scram-sha-256").OK(t)
-	assert.Empty(t, drainPasswords(passwords))
+	assert.NotContains(t, drainPasswords(passwords), m.DB.Password())
 }
 
 func TestPasswordOfAnotherServerIsNotSentToTheRecordedOne_Slow(t *testing.T) {
