@@ -233,7 +233,7 @@ func (a *adoption) compareStoresWithRecords(ctx context.Context) error {
 		a.planDetachFromOwner()
 		return nil
 	}
-	status, err := a.flow.Status(reconcile.WithoutSecondLook(reconcile.Thoroughly(ctx)))
+	status, err := a.flow.Status(reconcile.WithoutDatabaseCheck(reconcile.Thoroughly(ctx)))
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func (e *env) blameShell(ctx context.Context, a *answer.Answer, err error) (*ans
 		if !mayConcernRecord && !reconcile.IsInServer(e.goal.Flow.Goal(), snapshot.Manifest) {
 			return a, err
 		}
-		shell = reconcile.TakeSecondLook(ctx, e.goal.Flow.Goal(), snapshot.Manifest, reconcile.Symptom{}).Err
+		shell = reconcile.CheckDatabase(ctx, e.goal.Flow.Goal(), snapshot.Manifest, reconcile.Symptom{}).Err
 		if shell == nil {
 			return a, err
 		}

@@ -58,7 +58,7 @@ type Health struct {
 
 	goal      string
 	needsExec bool
-	look      reconcile.SecondLook
+	look      reconcile.DatabaseCheck
 	err       error
 }
 

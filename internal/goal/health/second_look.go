@@ -29,7 +29,7 @@ func takeSecondLook(ctx context.Context, env *observe.Env,
 	if s.Health.err == nil {
 		return
 	}
-	look := reconcile.TakeSecondLook(ctx, env.Goal(), record.Manifest, findSymptom(ctx, env, s))
+	look := reconcile.CheckDatabase(ctx, env.Goal(), record.Manifest, findSymptom(ctx, env, s))
 	s.Health.look = look
 	if look.Err == nil {
 		if look.Origin != "" {
@@ -140,11 +140,11 @@ func FindShellError(ctx context.Context, env *observe.Env, r position.Request, s
 			return nil
 		}
 	case cause.Condition == diagnosis.ReadOnly && s.Health.look.Err == nil:
-		return reconcile.TakeSecondLook(ctx, env.Goal(), s.Manifest, reconcile.Symptom{Cause: cause}).Err
+		return reconcile.CheckDatabase(ctx, env.Goal(), s.Manifest, reconcile.Symptom{Cause: cause}).Err
 	case cause.Condition == diagnosis.Login && s.Health.look.Err == nil && s.Position.Live():
 		isOtherRole := func(url string) bool { return pgurl.RoleOf(url) != pgurl.RoleOf(env.Server) }
 		symptom := reconcile.Symptom{Cause: cause, IsAbsentAt: isOtherRole}
-		return reconcile.TakeSecondLook(ctx, env.Goal(), s.Manifest, symptom).Err
+		return reconcile.CheckDatabase(ctx, env.Goal(), s.Manifest, symptom).Err
 	}
 	return s.Health.look.Err
 }

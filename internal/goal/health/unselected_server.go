@@ -33,7 +33,7 @@ func takeSecondLookAtUnselectedServer(
 	if failure == nil && (!needsServer || isServerAsRecorded(m, first.Position)) {
 		return first, nil
 	}
-	look := reconcile.TakeSecondLook(ctx, env.Goal(), m, reconcile.Symptom{})
+	look := reconcile.CheckDatabase(ctx, env.Goal(), m, reconcile.Symptom{})
 	if look.Err == nil {
 		if look.Origin != "" {
 			first.Health.warn("", look.Origin)

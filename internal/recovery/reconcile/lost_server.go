@@ -69,7 +69,7 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 	if used.url == "" || given.What == "" || given.Condition.RefusesClient() && !ownerDecided || ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	look := SecondLook{g: g, store: store}
+	look := DatabaseCheck{g: g, store: store}
 	look.examine(WithFullWaits(ctx), used, Symptom{})
 	if err := cmp.Or(ctx.Err(), look.refuseLoss()); err != nil {
 		return nil, err

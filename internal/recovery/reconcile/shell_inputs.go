@@ -128,87 +128,87 @@ func FindHookOfOtherHome(g *side.Goal) string {
 }
 
 // failsAddedProtection reports whether the recorded server fails a protection that only the command's URL demands.
-func (l *SecondLook) failsAddedProtection() bool {
-	plainLogin := pgurl.WithoutPasswordOf(l.recordedURL, l.inputs.url, "")
-	return l.recorded.cause.Condition == diagnosis.TLS && pgurl.WithProtectionOf(plainLogin, l.inputs.url) != plainLogin
+func (d *DatabaseCheck) failsAddedProtection() bool {
+	plainLogin := pgurl.WithoutPasswordOf(d.recordedURL, d.inputs.url, "")
+	return d.recorded.cause.Condition == diagnosis.TLS && pgurl.WithProtectionOf(plainLogin, d.inputs.url) != plainLogin
 }
 
 // describeInputs returns a clause that names the differing inputs, and then what the command has found with them.
-func (l *SecondLook) describeInputs() string {
+func (d *DatabaseCheck) describeInputs() string {
 	var clauses []string
-	if l.inputs.owner != "" {
+	if d.inputs.owner != "" {
 		clauses = append(clauses,
-			"this command runs as "+manifest.Principal()+", and the Goal belongs to "+l.inputs.owner)
+			"this command runs as "+manifest.Principal()+", and the Goal belongs to "+d.inputs.owner)
 	}
-	if l.inputs.home != "" {
+	if d.inputs.home != "" {
 		clauses = append(clauses, "HOME is not the folder that has the agents' login")
 	}
-	if l.failsAddedProtection() {
-		clauses = append(clauses, login.NameSource(l.inputs.url)+" demands more protection than the recorded one")
-	} else if l.inputs.url != "" {
-		clauses = append(clauses, login.NameSource(l.inputs.url)+" is not the Goal's recorded URL")
+	if d.failsAddedProtection() {
+		clauses = append(clauses, login.NameSource(d.inputs.url)+" demands more protection than the recorded one")
+	} else if d.inputs.url != "" {
+		clauses = append(clauses, login.NameSource(d.inputs.url)+" is not the Goal's recorded URL")
 	}
-	if len(l.inputs.variables) > 0 {
+	if len(d.inputs.variables) > 0 {
 		clauses = append(clauses,
-			"this shell changes the recorded connection with "+strings.Join(l.inputs.variables, " and "))
+			"this shell changes the recorded connection with "+strings.Join(d.inputs.variables, " and "))
 	}
 	if len(clauses) == 0 {
-		return l.finding.What
+		return d.finding.What
 	}
-	return strings.Join(clauses, ", and ") + ": " + l.finding.What
+	return strings.Join(clauses, ", and ") + ": " + d.finding.What
 }
 
 // adviseCorrection returns the remedy for the differing inputs.
-func (l *SecondLook) adviseCorrection() string {
+func (d *DatabaseCheck) adviseCorrection() string {
 	var steps []string
-	if l.inputs.owner != "" {
-		steps = append(steps, "run this command as "+l.inputs.owner)
+	if d.inputs.owner != "" {
+		steps = append(steps, "run this command as "+d.inputs.owner)
 	}
-	if l.inputs.home != "" {
-		steps = append(steps, "set HOME to "+l.inputs.home)
+	if d.inputs.home != "" {
+		steps = append(steps, "set HOME to "+d.inputs.home)
 	}
-	if len(l.inputs.variables) > 0 {
-		steps = append(steps, "unset "+strings.Join(l.inputs.variables, " and "))
+	if len(d.inputs.variables) > 0 {
+		steps = append(steps, "unset "+strings.Join(d.inputs.variables, " and "))
 	}
-	if l.inputs.url != "" {
-		steps = append(steps, "correct or remove "+login.NameSetting(l.inputs.url))
+	if d.inputs.url != "" {
+		steps = append(steps, "correct or remove "+login.NameSetting(d.inputs.url))
 	}
 	remedy := strings.Join(steps, ", and ")
 	// The password may be all that is wrong. Any other remedy of the finding would concern another database or role.
-	isAtRecorded := pgurl.SameAddress(pgurl.Effective(l.used.url), l.recordedURL)
+	isAtRecorded := pgurl.SameAddress(pgurl.Effective(d.used.url), d.recordedURL)
 	switch {
-	case remedy == "", l.failsAddedProtection(): // the recorded URL would hide what may be an attack
-		return cmp.Or(l.finding.Remedy, "check this command's connection to PostgreSQL")
-	case l.finding.IsWrongPassword() && isAtRecorded:
-		return remedy + "; or " + l.finding.Remedy
-	case l.inputs.url == "" || l.recordedURL == "":
+	case remedy == "", d.failsAddedProtection(): // the recorded URL would hide what may be an attack
+		return cmp.Or(d.finding.Remedy, "check this command's connection to PostgreSQL")
+	case d.finding.IsWrongPassword() && isAtRecorded:
+		return remedy + "; or " + d.finding.Remedy
+	case d.inputs.url == "" || d.recordedURL == "":
 		return remedy
-	case l.recorded.hasStore():
-		return remedy + "; the database answers at " + l.recordedURL
-	case l.recorded.cause.IsWrongPassword():
-		return remedy + "; the recorded URL is " + l.recordedURL + ", and needs its password"
+	case d.recorded.hasStore():
+		return remedy + "; the database answers at " + d.recordedURL
+	case d.recorded.cause.IsWrongPassword():
+		return remedy + "; the recorded URL is " + d.recordedURL + ", and needs its password"
 	}
-	return remedy + "; the recorded URL is " + l.recordedURL
+	return remedy + "; the recorded URL is " + d.recordedURL
 }
 
-// blameShell sets Err.
-func (l *SecondLook) blameShell() {
-	cause := l.describeInputs()
+// reportInputs sets Err.
+func (d *DatabaseCheck) reportInputs() {
+	cause := d.describeInputs()
 	switch {
-	case l.foundByHook:
+	case d.foundByHook:
 		cause += ". The Goal's database still answers the hook"
-	case l.found.hasStore() && l.found.url == l.recorded.url:
+	case d.found.hasStore() && d.found.url == d.recorded.url:
 		cause += ". The Goal's database still answers at the recorded URL"
-	case l.found.hasStore():
+	case d.found.hasStore():
 		cause += ". The Goal's database still answers with the saved password"
 	}
-	hooksRole := pgurl.RoleOf(plain.CurrentUser().Server(l.recordedURL))
-	isRoleRefused := l.recorded.cause.Condition.RefusesClient() && len(l.inputs.variables) == 0 && l.inputs.home == ""
-	l.Err = &login.ShellError{
+	hooksRole := pgurl.RoleOf(plain.CurrentUser().Server(d.recordedURL))
+	isRoleRefused := d.recorded.cause.Condition.RefusesClient() && len(d.inputs.variables) == 0 && d.inputs.home == ""
+	d.Err = &login.ShellError{
 		Cause:          cause,
-		Remedy:         l.adviseCorrection(),
-		IsURLTyped:     l.inputs.url != "" && login.SourceOf(l.inputs.url) == login.Typed,
-		OnlyHookLogsIn: l.foundByHook && !l.isUnselected && isRoleRefused && hooksRole != pgurl.RoleOf(l.recordedURL),
+		Remedy:         d.adviseCorrection(),
+		IsURLTyped:     d.inputs.url != "" && login.SourceOf(d.inputs.url) == login.Typed,
+		OnlyHookLogsIn: d.foundByHook && !d.isUnselected && isRoleRefused && hooksRole != pgurl.RoleOf(d.recordedURL),
 	}
 }
 

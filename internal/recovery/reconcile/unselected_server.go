@@ -11,15 +11,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// lookAtUnselectedServer takes the second look at a database that the Goal has left or is moving into. Such a database
+// checkUnselectedServer takes the second look at a database that the Goal has left or is moving into. Such a database
 // may well be gone, and its password with it, so only an input that differs from the record is blamed.
-func lookAtUnselectedServer(
+func checkUnselectedServer(
 	ctx context.Context,
 	g *side.Goal,
 	m *manifest.Manifest,
 	store manifest.Binding,
 	symptom Symptom,
-) SecondLook {
+) DatabaseCheck {
 	var leftAt authority.Cursor
 	for _, former := range ListFormerServers(g, m) {
 		if former.Tenant == store.Tenant && (store.Identity == "" || store.Identity == former.Identity) {
@@ -28,23 +28,23 @@ func lookAtUnselectedServer(
 		}
 	}
 	if store.Identity == "" {
-		return SecondLook{}
+		return DatabaseCheck{}
 	}
 	used := readServerBriefly(ctx, g, g.Live(store, side.AccessReadOnly))
 	isSilent := used.cause.Condition.Gone() || errors.Is(used.err, ErrLate)
 	if isSilent && isRecordedConnection(g, used) {
-		return SecondLook{} // a search at other addresses would delay every status
+		return DatabaseCheck{} // a search at other addresses would delay every status
 	}
-	l := SecondLook{g: g, store: store, isUnselected: true}
-	l.examine(ctx, used, symptom)
-	hasStalePassword := l.found.hasStore() && used.cause.IsWrongPassword() && hasOwnPassword(used.url)
+	d := DatabaseCheck{g: g, store: store, isUnselected: true}
+	d.examine(ctx, used, symptom)
+	hasStalePassword := d.found.hasStore() && used.cause.IsWrongPassword() && hasOwnPassword(used.url)
 	switch {
-	case l.hasSeenLaterWork(leftAt):
-		return SecondLook{Origin: l.Origin}
-	case l.inputs.isEmpty() && !hasStalePassword:
-		return SecondLook{}
+	case d.hasSeenLaterWork(leftAt):
+		return DatabaseCheck{Origin: d.Origin}
+	case d.inputs.isEmpty() && !hasStalePassword:
+		return DatabaseCheck{}
 	}
-	return SecondLook{Err: l.Err}
+	return DatabaseCheck{Err: d.Err}
 }
 
 func readServerBriefly(ctx context.Context, g *side.Goal, ref side.Ref) (reply serverReply) {
@@ -65,14 +65,14 @@ func isRecordedConnection(g *side.Goal, reply serverReply) bool {
 
 // hasSeenLaterWork reports whether the command's own login has found more than the records know of. The runtime root
 // may have been restored, so that they are outdated, and the shell is right.
-func (l *SecondLook) hasSeenLaterWork(leftAt authority.Cursor) bool {
-	seen := l.used.now
-	if l.used.err != nil || seen.End.Cursor == 0 || l.inputs.url == "" {
+func (d *DatabaseCheck) hasSeenLaterWork(leftAt authority.Cursor) bool {
+	seen := d.used.now
+	if d.used.err != nil || seen.End.Cursor == 0 || d.inputs.url == "" {
 		return false
 	}
-	if !l.used.hasStore() {
-		root, isCopied, _ := l.g.Folder.Root() // without an id, any owner may be this root
+	if !d.used.hasStore() {
+		root, isCopied, _ := d.g.Folder.Root() // without an id, any owner may be this root
 		return isCopied || root.ID == "" || root.ID == seen.Lead
 	}
-	return seen.LeadEpoch > l.found.now.LeadEpoch || seen.End.Cursor > max(leftAt, l.found.now.End.Cursor)
+	return seen.LeadEpoch > d.found.now.LeadEpoch || seen.End.Cursor > max(leftAt, d.found.now.End.Cursor)
 }

@@ -27,8 +27,8 @@ import (
 // unreadable is the reason code of a server that this command could not read, and that may not be given up.
 const unreadable = "selected_store_unreadable"
 
-// SecondLook is the result of [TakeSecondLook]. The zero value means that the command's finding stands.
-type SecondLook struct {
+// DatabaseCheck is the result of [CheckDatabase]. The zero value means that the command's finding stands.
+type DatabaseCheck struct {
 	// Err is set if the finding depends on this shell.
 	Err *login.ShellError
 	// MovedTo is another URL of this host at which the database answers, if it has left the recorded one.
@@ -56,11 +56,11 @@ type Symptom struct {
 	IsAbsentAt func(url string) bool
 }
 
-type skipSecondLookKey struct{}
+type skipDatabaseCheckKey struct{}
 
-// WithoutSecondLook marks a command that is meant to examine another database than the recorded one.
-func WithoutSecondLook(ctx context.Context) context.Context {
-	return context.WithValue(ctx, skipSecondLookKey{}, true)
+// WithoutDatabaseCheck marks a command that is meant to examine another database than the recorded one.
+func WithoutDatabaseCheck(ctx context.Context) context.Context {
+	return context.WithValue(ctx, skipDatabaseCheckKey{}, true)
 }
 
 // IsInServer reports whether agents need PostgreSQL for the Goal, or will once it is unfrozen. m may be nil.
@@ -73,119 +73,119 @@ func IsInServer(g *side.Goal, m *manifest.Manifest) bool {
 	return store.Identity != "" && dependsOnServer(g, m, store)
 }
 
-// TakeSecondLook finds out whether a finding in PostgreSQL is due to this shell. The Goal may be there, have left it,
+// CheckDatabase finds out whether a finding in PostgreSQL is due to this shell. The Goal may be there, have left it,
 // or be moving into it. It returns the zero value for any other Goal. m may be nil.
-func TakeSecondLook(ctx context.Context, g *side.Goal, m *manifest.Manifest, symptom Symptom) SecondLook {
+func CheckDatabase(ctx context.Context, g *side.Goal, m *manifest.Manifest, symptom Symptom) DatabaseCheck {
 	store := side.LocateInServer(g, m)
 	switch {
 	case store.Tenant == "", store.Tenant == storename.ServiceTenant:
-		return SecondLook{}
-	case ctx.Value(skipSecondLookKey{}) != nil, ctx.Err() != nil:
-		return SecondLook{}
+		return DatabaseCheck{}
+	case ctx.Value(skipDatabaseCheckKey{}) != nil, ctx.Err() != nil:
+		return DatabaseCheck{}
 	case !IsInServer(g, m):
-		return lookAtUnselectedServer(ctx, g, m, store, symptom)
+		return checkUnselectedServer(ctx, g, m, store, symptom)
 	}
-	l := SecondLook{g: g, store: store}
-	l.examine(ctx, readServer(ctx, g, g.Live(store, side.AccessReadOnly)), symptom)
-	return l
+	d := DatabaseCheck{g: g, store: store}
+	d.examine(ctx, readServer(ctx, g, g.Live(store, side.AccessReadOnly)), symptom)
+	return d
 }
 
 // examine compares what the command's own login has found with what this host's records lead to.
-func (l *SecondLook) examine(ctx context.Context, used serverReply, symptom Symptom) {
-	g := l.g
+func (d *DatabaseCheck) examine(ctx context.Context, used serverReply, symptom Symptom) {
+	g := d.g
 	host, err := g.Folder.LoadHost()
 	if err != nil || used.url == "" {
 		return
 	}
-	l.recordedURL = host.Postgres
-	l.used = used
-	l.recorded = used
-	l.finding = used.fault()
+	d.recordedURL = host.Postgres
+	d.used = used
+	d.recorded = used
+	d.finding = used.fault()
 	known := cmp.Or(host.Postgres, plain.CurrentUser().Server(""))
 	if g.Server != "" && known != "" && pgurl.Effective(g.Server) != pgurl.Effective(known) {
-		l.inputs.url = g.Server
+		d.inputs.url = g.Server
 	}
 	if used.hasStore() {
-		l.compareWithRecorded(ctx, symptom)
+		d.compareWithRecorded(ctx, symptom)
 	} else {
-		l.findDatabase(ctx)
-		l.judgeFailure()
+		d.findDatabase(ctx)
+		d.judgeFailure()
 	}
-	if l.inputs.url != "" && !pgurl.SameAddress(pgurl.Effective(g.Server), known) {
-		l.Origin = "this command used " + login.NameSource(g.Server) + ", which is not the Goal's recorded address"
+	if d.inputs.url != "" && !pgurl.SameAddress(pgurl.Effective(g.Server), known) {
+		d.Origin = "this command used " + login.NameSource(g.Server) + ", which is not the Goal's recorded address"
 	}
 }
 
 // findDatabase tries the recorded login, and then those that need nothing from this shell.
-func (l *SecondLook) findDatabase(ctx context.Context) {
-	if l.inputs.url != "" && l.recordedURL != "" {
-		l.askRecordedAddress(ctx)
-		if l.recorded.hasStore() {
-			l.found = l.recorded
-			l.inputs.variables = listRelevantVariables(l.used, l.recordedURL)
+func (d *DatabaseCheck) findDatabase(ctx context.Context) {
+	if d.inputs.url != "" && d.recordedURL != "" {
+		d.askRecordedAddress(ctx)
+		if d.recorded.hasStore() {
+			d.found = d.recorded
+			d.inputs.variables = listRelevantVariables(d.used, d.recordedURL)
 			return
 		}
 	}
-	l.inputs.variables = listRelevantVariables(l.used, l.recordedURL)
-	for _, name := range listRelevantVariables(l.recorded, l.recordedURL) {
-		if !slices.Contains(l.inputs.variables, name) {
-			l.inputs.variables = append(l.inputs.variables, name)
+	d.inputs.variables = listRelevantVariables(d.used, d.recordedURL)
+	for _, name := range listRelevantVariables(d.recorded, d.recordedURL) {
+		if !slices.Contains(d.inputs.variables, name) {
+			d.inputs.variables = append(d.inputs.variables, name)
 		}
 	}
-	if l.recorded.isGone() && len(l.inputs.variables) == 0 {
-		l.MovedTo = FindAtKnownAddress(ctx, l.g, l.store, l.listSilentURLs()...)
+	if d.recorded.isGone() && len(d.inputs.variables) == 0 {
+		d.MovedTo = FindAtKnownAddress(ctx, d.g, d.store, d.listSilentURLs()...)
 		return
 	}
-	for _, home := range listHomes(l.g) {
-		if l.askWithSavedLogins(ctx, plain.User{Home: home}) {
+	for _, home := range listHomes(d.g) {
+		if d.askWithSavedLogins(ctx, plain.User{Home: home}) {
 			if home != plain.CurrentUser().Home {
-				l.inputs.home = home
+				d.inputs.home = home
 			}
 			return
 		}
 	}
-	if l.recorded.cause.Condition.RefusesClient() && l.recordedURL != "" {
-		l.MovedTo = FindAtKnownAddress(ctx, l.g, l.store, l.listSilentURLs()...)
-		l.inputs.owner = findOtherOwner(l.g)
+	if d.recorded.cause.Condition.RefusesClient() && d.recordedURL != "" {
+		d.MovedTo = FindAtKnownAddress(ctx, d.g, d.store, d.listSilentURLs()...)
+		d.inputs.owner = findOtherOwner(d.g)
 	}
 }
 
-func (l *SecondLook) askRecordedAddress(ctx context.Context) {
-	url := LoginAtOldAddress(l.recordedURL, l.g.Server)
-	if url == l.used.url { // the two differ only in their protection
+func (d *DatabaseCheck) askRecordedAddress(ctx context.Context) {
+	url := LoginAtOldAddress(d.recordedURL, d.g.Server)
+	if url == d.used.url { // the two differ only in their protection
 		return
 	}
 	login.SetSource(url, login.Recorded)
-	isSameAddress := pgurl.SameAddress(pgurl.Effective(l.used.url), l.recordedURL)
+	isSameAddress := pgurl.SameAddress(pgurl.Effective(d.used.url), d.recordedURL)
 	err := AskBriefly(ctx, url, func(ctx context.Context) error {
-		l.recorded = l.readAt(ctx, url)
-		return l.recorded.err
+		d.recorded = d.readAt(ctx, url)
+		return d.recorded.err
 	})
-	l.recorded.err = err
-	l.recorded.cause = diagnosis.Of(err)
-	if isSameAddress && l.used.isGone() && explainsRefusal(l.used.signOfLoss(), l.recorded.cause) {
-		l.recorded = l.used
+	d.recorded.err = err
+	d.recorded.cause = diagnosis.Of(err)
+	if isSameAddress && d.used.isGone() && explainsRefusal(d.used.signOfLoss(), d.recorded.cause) {
+		d.recorded = d.used
 	}
 }
 
 // askWithSavedLogins tries the recorded URL and the hook's, with a home folder's passwords only.
-func (l *SecondLook) askWithSavedLogins(ctx context.Context, user plain.User) (isFound bool) {
-	hooks := user.Server(l.recordedURL)
+func (d *DatabaseCheck) askWithSavedLogins(ctx context.Context, user plain.User) (isFound bool) {
+	hooks := user.Server(d.recordedURL)
 	isOwnHome := user == plain.CurrentUser()
 	// Another home's hook may serve quite other Goals.
-	hasHook := user.Consented() && hooks != "" && (isOwnHome || pgurl.SameAddress(hooks, l.recordedURL))
+	hasHook := user.Consented() && hooks != "" && (isOwnHome || pgurl.SameAddress(hooks, d.recordedURL))
 	var urls []string
-	if l.recorded.cause.IsWrongPassword() && (!isOwnHome || hasOwnPassword(l.recordedURL)) {
-		urls = append(urls, l.recordedURL)
+	if d.recorded.cause.IsWrongPassword() && (!isOwnHome || hasOwnPassword(d.recordedURL)) {
+		urls = append(urls, d.recordedURL)
 	}
-	if hasHook && !slices.Contains(urls, hooks) && !l.isSilent(hooks) {
+	if hasHook && !slices.Contains(urls, hooks) && !d.isSilent(hooks) {
 		urls = append(urls, hooks)
 	}
 	for _, url := range urls {
 		if saved := pgurl.WithSavedPassword(url, user.Home); saved != "" {
-			if reply := l.readAt(ctx, saved); reply.hasStore() {
-				l.found = reply
-				l.foundByHook = hasHook && url == hooks
+			if reply := d.readAt(ctx, saved); reply.hasStore() {
+				d.found = reply
+				d.foundByHook = hasHook && url == hooks
 				return true
 			}
 		}
@@ -193,23 +193,23 @@ func (l *SecondLook) askWithSavedLogins(ctx context.Context, user plain.User) (i
 	if !hasHook || len(pgurl.VariablesThatChange(hooks, hooks)) == 0 {
 		return false
 	}
-	if identity := user.Locate(ctx, l.recordedURL, l.store.Tenant).Identity; identity == l.store.Identity {
-		l.found = serverReply{expected: identity, now: authority.Glance{Identity: identity}}
-		l.foundByHook = true
+	if identity := user.Locate(ctx, d.recordedURL, d.store.Tenant).Identity; identity == d.store.Identity {
+		d.found = serverReply{expected: identity, now: authority.Glance{Identity: identity}}
+		d.foundByHook = true
 	}
-	return l.foundByHook
+	return d.foundByHook
 }
 
-func (l *SecondLook) readAt(ctx context.Context, url string) serverReply {
-	reply := serverReply{url: url, expected: l.store.Identity}
+func (d *DatabaseCheck) readAt(ctx context.Context, url string) serverReply {
+	reply := serverReply{url: url, expected: d.store.Identity}
 	// Without an expected identity, the stores do not fall back to another login.
-	reply.now, reply.err = l.g.Stores.Glance(ctx, refAt(l.g, l.store.Tenant, url))
+	reply.now, reply.err = d.g.Stores.Glance(ctx, refAt(d.g, d.store.Tenant, url))
 	reply.cause = diagnosis.Of(reply.err)
 	return reply
 }
 
-func (l *SecondLook) listSilentURLs() (urls []string) {
-	for _, reply := range []serverReply{l.used, l.recorded} {
+func (d *DatabaseCheck) listSilentURLs() (urls []string) {
+	for _, reply := range []serverReply{d.used, d.recorded} {
 		if c := reply.cause.Condition; c == diagnosis.NoAnswer || c == diagnosis.Slow {
 			urls = append(urls, reply.url)
 		}
@@ -217,28 +217,28 @@ func (l *SecondLook) listSilentURLs() (urls []string) {
 	return urls
 }
 
-func (l *SecondLook) isSilent(url string) bool {
-	return slices.ContainsFunc(l.listSilentURLs(), func(silent string) bool {
+func (d *DatabaseCheck) isSilent(url string) bool {
+	return slices.ContainsFunc(d.listSilentURLs(), func(silent string) bool {
 		return pgurl.SameAddress(pgurl.Effective(silent), url)
 	})
 }
 
 // judgeFailure decides whether the shell is why the command has not found the Goal's database.
-func (l *SecondLook) judgeFailure() {
+func (d *DatabaseCheck) judgeFailure() {
 	// An answer from the recorded address counts, whichever role has got it.
-	isAtRecorded := pgurl.SameProject(pgurl.Effective(l.used.url), l.recordedURL)
-	isConfirmed := isAtRecorded && !l.used.cause.Condition.RefusesClient()
-	wasRecordedRead := l.recorded.isGone() || l.recorded.err == nil || l.recordedURL == ""
+	isAtRecorded := pgurl.SameProject(pgurl.Effective(d.used.url), d.recordedURL)
+	isConfirmed := isAtRecorded && !d.used.cause.Condition.RefusesClient()
+	wasRecordedRead := d.recorded.isGone() || d.recorded.err == nil || d.recordedURL == ""
 	switch {
-	case l.found.hasStore(), len(l.inputs.variables) > 0, l.inputs.owner != "":
-		l.blameShell()
-	case l.MovedTo != "" && l.MovedTo == plain.CurrentUser().Server(""):
-		l.Err = &login.ShellError{
-			Cause:  l.finding.What + "; the Goal's database answers at the hook's address",
-			Remedy: AdviseRecordingAddress(l.MovedTo),
+	case d.found.hasStore(), len(d.inputs.variables) > 0, d.inputs.owner != "":
+		d.reportInputs()
+	case d.MovedTo != "" && d.MovedTo == plain.CurrentUser().Server(""):
+		d.Err = &login.ShellError{
+			Cause:  d.finding.What + "; the Goal's database answers at the hook's address",
+			Remedy: AdviseRecordingAddress(d.MovedTo),
 		}
-	case l.inputs.url != "" && !isConfirmed && !wasRecordedRead:
-		l.blameShell()
+	case d.inputs.url != "" && !isConfirmed && !wasRecordedRead:
+		d.reportInputs()
 	}
 }
 
@@ -247,65 +247,65 @@ var readOnlyOption = regexp.MustCompile(`(?i)read[_-]only`)
 
 // compareWithRecorded examines a command that has read a database with the Goal's identity. That may be a copy, and the
 // role or its settings may hide the Goal or keep it from being written.
-func (l *SecondLook) compareWithRecorded(ctx context.Context, symptom Symptom) {
-	l.finding = symptom.Cause
-	changing := pgurl.VariablesThatChange(l.used.url, l.recordedURL)
+func (d *DatabaseCheck) compareWithRecorded(ctx context.Context, symptom Symptom) {
+	d.finding = symptom.Cause
+	changing := pgurl.VariablesThatChange(d.used.url, d.recordedURL)
 	setsReadOnly := slices.Contains(changing, "PGOPTIONS") && readOnlyOption.MatchString(os.Getenv("PGOPTIONS"))
-	if symptom.Cause.Condition == diagnosis.ReadOnly && !l.used.now.Standby && setsReadOnly {
-		l.inputs = shellInputs{variables: []string{"PGOPTIONS"}}
-		l.blameShell()
+	if symptom.Cause.Condition == diagnosis.ReadOnly && !d.used.now.Standby && setsReadOnly {
+		d.inputs = shellInputs{variables: []string{"PGOPTIONS"}}
+		d.reportInputs()
 		return
 	}
-	isAtRecorded := pgurl.SameProject(pgurl.Effective(l.used.url), l.recordedURL)
-	seesCommits := l.used.now.End.Cursor > 0
-	if l.inputs.url == "" || isAtRecorded && seesCommits && symptom.IsAbsentAt == nil {
+	isAtRecorded := pgurl.SameProject(pgurl.Effective(d.used.url), d.recordedURL)
+	seesCommits := d.used.now.End.Cursor > 0
+	if d.inputs.url == "" || isAtRecorded && seesCommits && symptom.IsAbsentAt == nil {
 		return
 	}
 	// A copy of the runtime root is meant to run beside the original, on a copy of the database.
-	if _, isCopied, _ := l.g.Folder.Root(); isCopied || WasDetached(l.g) {
+	if _, isCopied, _ := d.g.Folder.Root(); isCopied || WasDetached(d.g) {
 		return
 	}
-	l.findDatabase(ctx)
-	hasCommits := l.found.now.End.Cursor > 0
-	if l.found.url == "" || !hasCommits && !l.isUnselected {
-		l.MovedTo = ""
+	d.findDatabase(ctx)
+	hasCommits := d.found.now.End.Cursor > 0
+	if d.found.url == "" || !hasCommits && !d.isUnselected {
+		d.MovedTo = ""
 		return
 	}
-	isSame, err := IsSameDatabase(ctx, l.g, l.store.Tenant, l.used.url, l.found.url)
+	isSame, err := IsSameDatabase(ctx, d.g, d.store.Tenant, d.used.url, d.found.url)
 	switch {
 	case err == nil && !isSame:
-		l.finding = diagnosis.Cause{What: "a copy of the Goal's database answers there"}
-	case l.used.now.Standby && !l.found.now.Standby:
-		l.finding = diagnosis.Standby
+		d.finding = diagnosis.Cause{What: "a copy of the Goal's database answers there"}
+	case d.used.now.Standby && !d.found.now.Standby:
+		d.finding = diagnosis.Standby
 	case !seesCommits && hasCommits:
-		l.finding = diagnosis.Cause{What: "its role sees none of the Goal's commits"}
-	case symptom.IsAbsentAt == nil || !symptom.IsAbsentAt(l.found.url):
+		d.finding = diagnosis.Cause{What: "its role sees none of the Goal's commits"}
+	case symptom.IsAbsentAt == nil || !symptom.IsAbsentAt(d.found.url):
 		return
 	}
-	l.inputs = shellInputs{url: l.inputs.url}
-	l.blameShell()
+	d.inputs = shellInputs{url: d.inputs.url}
+	d.reportInputs()
 }
 
 // refuseLoss returns an error unless the server may be given up as far as this look has shown. An input that kept the
 // recorded login from being tried must be corrected first.
-func (l *SecondLook) refuseLoss() error {
-	wasPasswordWithheld := l.inputs.url != "" && l.recorded.cause.IsWrongPassword() &&
-		pgurl.WithoutPasswordOf(l.recordedURL, l.g.Server, "") != l.recordedURL
-	isRecordedTried := len(l.inputs.variables) == 0 && l.inputs.owner == "" && !wasPasswordWithheld &&
-		!l.failsAddedProtection()
+func (d *DatabaseCheck) refuseLoss() error {
+	wasPasswordWithheld := d.inputs.url != "" && d.recorded.cause.IsWrongPassword() &&
+		pgurl.WithoutPasswordOf(d.recordedURL, d.g.Server, "") != d.recordedURL
+	isRecordedTried := len(d.inputs.variables) == 0 && d.inputs.owner == "" && !wasPasswordWithheld &&
+		!d.failsAddedProtection()
 	switch {
-	case l.MovedTo != "":
+	case d.MovedTo != "":
 		return hold.Refuse(hold.KindUnreachable, unreadable, "%s; the Goal's database answers at %s",
-			l.finding.What, l.MovedTo).WithRemedy(AdviseRecordingAddress(l.MovedTo))
-	case isRecordedTried && !l.found.hasStore() && l.recorded.signOfLoss().What != "":
+			d.finding.What, d.MovedTo).WithRemedy(AdviseRecordingAddress(d.MovedTo))
+	case isRecordedTried && !d.found.hasStore() && d.recorded.signOfLoss().What != "":
 		return nil
-	case l.Err == nil:
-		l.blameShell()
+	case d.Err == nil:
+		d.reportInputs()
 	}
-	if l.failsAddedProtection() && !l.found.hasStore() {
-		l.Err.Remedy += "; only without " + login.NameSetting(l.inputs.url) + " can the server be given up"
+	if d.failsAddedProtection() && !d.found.hasStore() {
+		d.Err.Remedy += "; only without " + login.NameSetting(d.inputs.url) + " can the server be given up"
 	}
-	return hold.Unreachable(unreadable, l.Err.Cause, l.Err).WithRemedy(l.Err.Remedy)
+	return hold.Unreachable(unreadable, d.Err.Cause, d.Err).WithRemedy(d.Err.Remedy)
 }
 
 // serverReply is what one login has found.
