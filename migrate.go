@@ -34,6 +34,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/goal/health"
+	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
@@ -101,6 +102,7 @@ type Goal struct {
 	OnFollow func(follow.Stand)
 
 	backup *backup.File // the backup that OpenBackup verified
+	guess  error        // why the Goal, which nobody has named, may be the wrong one
 }
 
 // Error describes a failure. Reason is a stable code from docs/errors.md, Kind is the exit status
@@ -143,6 +145,9 @@ func Open(o Options) (*Goal, error) {
 	goal := At(home, o)
 	goal.Found = set.Choice
 	goal.Found.GoalID = home.Place.GoalID()
+	if around, err := o.environment(); err == nil && cmp.Or(o.GoalID, o.Registry, o.RuntimeRoot, o.StateFile) == "" {
+		goal.guess = preflight.AskGoal(around, goal.Found.GoalID, home.Registration.Project)
+	}
 	return goal, nil
 }
 

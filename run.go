@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
@@ -70,6 +71,9 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	r, err := g.completeRequest(r)
 	if err != nil {
 		return Result{}, asAPIError(err)
+	}
+	if g.guess != nil && preflight.RuleOf(r).Goal == preflight.Refuse {
+		return Result{}, g.guess
 	}
 	if err := checkForHiddenStore(g.Flow, r); err != nil {
 		return Result{}, err

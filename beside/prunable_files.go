@@ -12,6 +12,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/parts"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
@@ -157,7 +158,8 @@ func (s *leftoverSurvey) isNeededForRollback(l *Leftover) bool {
 // hasHealthProblem reports whether status found a problem that a rollback may solve.
 func (s *leftoverSurvey) hasHealthProblem() bool {
 	h := s.status.Health
-	return h.Answer == "no" || slices.ContainsFunc(h.Warnings, func(w cutover.Warning) bool { return w.Reason == side.WorkOutside })
+	lacksWork := func(w cutover.Warning) bool { return w.Reason == side.WorkOutside || w.Reason == hold.CommitsMissing }
+	return h.Answer == "no" || slices.ContainsFunc(h.Warnings, lacksWork)
 }
 
 // rollbackSourceName returns the name of the leftover that a rollback would start from. It is empty

@@ -46,7 +46,7 @@ func (f *Flow) Once(ctx context.Context, r Request, d Action) (Result, error) {
 		result, err = f.executeUnderOperatorLock(ctx, r, func(op Operation) (Result, error) {
 			return op.executeAndStoreOutcome(ctx, r, d)
 		})
-	} else if plan, failed := d.Plan(ctx); failed != nil {
+	} else if plan, failed := f.planAction(ctx, r, d); failed != nil {
 		err = failed
 	} else if denied, failed := side.PermissionHolds(f.Goal(), f.Principal); failed != nil {
 		err = failed
@@ -64,7 +64,7 @@ func (op Operation) executeAndStoreOutcome(ctx context.Context, r Request, d Act
 			return op.storeSuccess(ctx, *found)
 		}
 	}
-	plan, err := d.Plan(ctx)
+	plan, err := op.f.planAction(ctx, r, d)
 	if err == nil {
 		err = errors.Join(CheckHolds(plan), CheckSamePlan(plan, r))
 	}

@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/ending"
 	"github.com/loopx-project/loopx-migrate/internal/goal/health"
+	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/records/fact"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -47,12 +46,17 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	if err == nil {
 		return withStatusSteps(r, result, s), nil
 	}
+	_, isStoppedCheck := errors.AsType[stoppedCheckError](err)
+	if !isStoppedCheck {
+		failure := preflight.Failure{Goal: f.Goal(), LoopX: f.LoopX, Request: r, Err: err, Database: health.DatabaseOf(h)}
+		err = failure.NameCause(statusCtx)
+	}
 	h.Summary = health.SummarizeAfterFailure(s, h, hold.AsRefusal(err))
-	if _, done := errors.AsType[stoppedCheckError](err); done {
+	if isStoppedCheck {
 		result.Next = []NextStep{s.Position.Remedy("", Request{Command: "status", CheckLoopX: true})}
 		return result, err
 	}
-	result, err = f.blameShell(statusCtx, r, s, result, err)
+	result = f.adviseAfterPreflight(r, s, result, err)
 	result.Next, err = health.AdviseStoppedAgents(s, result.Next, err)
 	if checked.Unusable() && result.Phase == manifest.PhaseRolledBack && statusErr == nil {
 		result.Next = s.Next // the repair of LoopX, and not the migration that was just undone
@@ -144,24 +148,4 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 	result.Next = p.AfterRefusal(r, ending).NextSteps()
 	result.Idle = succeeded && idle
 	return result, err
-}
-
-// blameShell corrects the result and the error of a command that has failed because of this shell. s is the Goal's
-// status after the command.
-func (f *Flow) blameShell(ctx context.Context, r Request, s Status, result Result, err error) (Result, error) {
-	shell := health.FindShellError(ctx, f.env(), r, s, err)
-	if shell == nil {
-		return result, err
-	}
-	blamed, concernsServer := reconcile.BlameShell(hold.AsRefusal(err), shell)
-	if !concernsServer {
-		result.Next = s.Position.AfterRefusal(r, blamed).NextSteps()
-		return result, blamed
-	}
-	result.Health.Summary = strings.TrimSuffix(result.Health.Summary, ": "+shell.Cause)
-	if result.Plan != nil { // it describes another database
-		result = Result{Health: result.Health, Agents: result.Agents}
-	}
-	result.Next = health.AdviseCorrectingShell(f.env(), r, s, shell)
-	return result, blamed
 }

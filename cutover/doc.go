@@ -111,7 +111,8 @@
 //
 //	package     methods of Flow
 //	observe     ReadState, InStore, StuckLocks
-//	health      Status, Check, CheckLoopX, CheckHasAllWork; the health that Conclude adds to a result
+//	health      Status, Check, CheckLoopX; the health that Conclude adds to a result
+//	preflight   CheckHasAllWork; the questions before each plan
 //	statefile   Display, Project
 //	grants      Grants, ChangeGrants
 //	headchange  ChangeHead

@@ -2,16 +2,12 @@ package cutover
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/goal/health"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/legacy"
-	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -77,22 +73,4 @@ func previewNotesOnOldLeases(goal *legacy.Goal) (notes []Note) {
 		}
 	}
 	return notes
-}
-
-// previewNotesOnAddress warns if the target of the open migration has left its recorded address. Only a migration's
-// first stage records one, so agents would not find the Goal after the promotion.
-func (f *Flow) previewNotesOnAddress(ctx context.Context, m *manifest.Manifest, p Plan) []Note {
-	leadsIntoTarget := p.Command == CommandFreeze || p.Command == CommandPromote || p.Command == CommandCutover
-	if !leadsIntoTarget || m == nil || m.MigrationID != p.MigrationID || m.Target.Tenant == "" || f.Server == "" {
-		return nil
-	}
-	host, err := f.Folder.LoadHost()
-	if err != nil || host.Postgres == "" || pgurl.SameAddress(pgurl.Effective(f.Server), host.Postgres) {
-		return nil
-	}
-	text := health.DescribeOutdatedAddress(ctx, f.env(), m.Target, host.Postgres)
-	if text == "" {
-		return nil
-	}
-	return []Note{{screen.WarningLabel, text + " after the promotion, or agents may not find the Goal"}}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
@@ -39,13 +40,18 @@ type stepCommand struct {
 // makePlan plans the command, applies the request's acceptances to its holds, and adds its effects
 // on other hosts of a server.
 func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
+	found := preflight.Check(ctx, pl.f.env(), pl.r)
 	p, err := c.plan(pl, ctx)
 	if err != nil {
 		return p, err
 	}
+	p.Holds = found.AddHold(p.Holds)
 	accepted, err := hold.Accept(p.Holds, pl.r.Accept)
 	p.Accepted = append(accepted, p.Accepted...)
 	if err != nil {
+		return p, err
+	}
+	if p, err = applyPreflight(found, p); err != nil {
 		return p, err
 	}
 	from := manifest.Binding{}
@@ -166,7 +172,6 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 	}
 	plan.Summary = planner{f, seen, r}.summarizePlan(plan)
 	plan.Notes = append(plan.Notes, f.previewNotesOnSizes(ctx, plan)...)
-	plan.Notes = append(plan.Notes, f.previewNotesOnAddress(ctx, seen.Snapshot.Manifest, plan)...)
 	result, err := f.buildPreviewResult(r, plan, denied...)
 	result.Phase = seen.Snapshot.Phase()
 	if len(result.Next) > 0 && plan.Manifest.IsZero() {

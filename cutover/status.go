@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/loopx-project/loopx-migrate/internal/goal/health"
+	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/goal/statefile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
@@ -42,7 +43,7 @@ func (f *Flow) Check(ctx context.Context) (Status, error) {
 // store is the store that the caller has read, and its Cursor the last commit read, or zero for all. lastSeen is what
 // Folder.Seen returned before that, since agents may have committed meanwhile.
 func (f *Flow) CheckHasAllWork(ctx context.Context, store manifest.Binding, lastSeen manifest.Seen) error {
-	return health.CheckHasAllWork(ctx, f.env(), store, lastSeen)
+	return preflight.CheckWhatWasRead(ctx, f.env(), store, lastSeen)
 }
 
 // CheckLoopX has the installed LoopX read the Goal, compares its answer with the head, and records the result

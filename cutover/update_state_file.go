@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/goal/health"
+	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/goal/statefile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -28,7 +28,7 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	if err := f.Permitted(ctx, r); err != nil {
 		return Result{}, err
 	}
-	if next, err := health.RefuseIfWorkIsMissing(ctx, f.env()); err != nil {
+	if next, err := preflight.RefuseIfWorkIsMissing(ctx, f.env()); err != nil {
 		return Result{Next: next}, err
 	}
 	if f.alreadyInstalledValidationCommands(r) {

@@ -42,7 +42,8 @@ func (g *Goal) findWorkOnlyInMarkdown(ctx context.Context, live manifest.Binding
 	// LoopX commits first and renders the state file afterwards. If the store took commits since the
 	// given head was read, the files may show them, and that is not work outside the store.
 	ref := QuickReadRef(g, live)
-	if now, err := g.Stores.Glance(ctx, ref); err != nil || now.End.Cursor > head.Cursor && lastRenderedCursor(files.State) > head.Cursor {
+	ref.Marked = lastRenderedCursor(files.State) // no earlier answer is cached for this question
+	if now, err := g.Stores.Glance(ctx, ref); err != nil || min(now.End.Cursor, ref.Marked) > head.Cursor {
 		return legacy.Stray{}
 	}
 	heads := []authority.Canonical{head.Projection}

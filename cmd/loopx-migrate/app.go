@@ -121,7 +121,7 @@ func (e *env) newAction(run action) cli.ActionFunc {
 		}
 		log.Info("begins", "command", commandPath(c), "goal", g.GoalID)
 		a, err := e.dispatchByFlags(ctx, c, g, run)
-		a, err = e.blameShell(ctx, a, err)
+		a, err = e.explainFailure(ctx, a, err)
 		log.Info("ends", "command", commandPath(c), "milliseconds", e.now().Sub(began).Milliseconds(), "error", err)
 		if a != nil {
 			a.Command, a.Color = commandPath(c), g.color

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/strict"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -142,6 +143,9 @@ func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Stat
 		return a, s.Health.Err()
 	}
 	e.commandFormatter().SetNext(a, s.Next, s.Idle)
+	if health.NeedsNewAddress(s) {
+		e.adviseNewAddress(a, goal.Flow.Server)
+	}
 	place := goal.Flow.Place
 	seen := view.GoalStatus{Status: s, Root: place.Root(), Folder: place.Rel(goal.Flow.Folder.Dir())}
 	statusScreen := seen.StatusScreen(place.GoalID())

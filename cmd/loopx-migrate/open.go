@@ -32,11 +32,11 @@ func (e *env) openGoal(g globals) (goal *migrate.Goal, err error) {
 		e.goal = e.configureGoal(g, migrate.At(home, g.options()))
 		return e.goal, nil
 	}
-	if err := e.refuseMoveOfOtherProject(g.Choice); err != nil {
-		return nil, err
-	}
 	o := e.optionsWithLocation(g)
 	goal, err = migrate.Open(o)
+	if refusal := e.refuseGuessedGoal(g.Choice, goal); refusal != nil {
+		return nil, refusal
+	}
 	if err == nil && g.LoopX && goal.Found.Registry == "" {
 		return nil, usageError(goals.RegistryOpen, "--loopx needs --registry: LoopX finds the Goal through it")
 	}

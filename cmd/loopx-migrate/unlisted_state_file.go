@@ -67,17 +67,6 @@ func (e *env) findUnlistedProject(c goals.Choice) []discovery.UnlistedFile {
 	return e.findUnlistedFilesNearby(c)
 }
 
-// refuseMoveOfOtherProject keeps a migration that is typed in an unlisted project from moving another project's Goal.
-func (e *env) refuseMoveOfOtherProject(c goals.Choice) error {
-	if !e.declared.BeginsMigration || e.typed.Has("from") {
-		return nil
-	}
-	if files := e.findUnlistedProject(c); len(files) > 0 {
-		return e.refuseUnlistedFile(hold.KindUsage, goals.GoalOpen, files[0])
-	}
-	return nil
-}
-
 // printUnlistedFiles names the unlisted state files of the enclosing project, when a command has chosen another Goal.
 // If that Goal is of another project, the commands that are printed later name it.
 func (e *env) printUnlistedFiles(g globals, chosen string) {

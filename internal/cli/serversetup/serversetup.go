@@ -22,6 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
@@ -150,19 +151,27 @@ func TryLoginAndReport(ctx context.Context, url, tenant string) (*answer.Answer,
 	if report.Identity, err = pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url}); err != nil {
 		report.Fault, report.PasswordRefused = diagnosis.Describe(err), diagnosis.Of(err).IsWrongPassword()
 	} else if tenant != "" {
-		report.Place, report.Primary, _ = locateDatabase(ctx, url, tenant) // both stay empty after an error
+		_ = examineDatabase(ctx, url, tenant, &report) // what could not be read stays empty
 	}
 	text, err := json.Marshal(report)
 	return &answer.Answer{Status: answer.Done, Raw: text}, err
 }
 
-func locateDatabase(ctx context.Context, url, tenant string) (place, primary string, err error) {
+func examineDatabase(ctx context.Context, url, tenant string, report *plain.Login) (err error) {
 	store, err := pgstore.Open(pgstore.Options{Server: pgstore.Server{DSN: url}, Tenant: tenant, GoalID: "any"})
 	if err != nil {
-		return "", "", err
+		return err
 	}
 	defer side.Closing(store, &err)
-	return store.Locate(ctx)
+	place, primary, err := store.Locate(ctx)
+	if err != nil {
+		return err
+	}
+	report.Place = place
+	report.Primary = primary
+	roles, err := writable.Roles(ctx, store)
+	report.Obstacle = roles.Obstacle
+	return err
 }
 
 // TryHookLogin connects to the server as the hook will, even if the hook is not installed yet. recorded is

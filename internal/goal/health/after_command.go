@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
@@ -68,6 +69,8 @@ func SummarizeAfterFailure(s Status, h Health, failure *hold.Refusal) string {
 	switch {
 	case s.Nothing:
 		return "the Goal's state is unknown"
+	case preflight.FindWrongDatabase(failure) != nil && h.Answer == Unknown && h.database.Err != nil && !h.Live:
+		h.withholdVerdict()
 	case h.Answer == Unknown && h.Live && onlyLacksLoopX:
 		return "the Goal is in " + s.Position.AuthorityBinding().Kind.Called() +
 			" and is not frozen (not checked with LoopX: " + h.Cause + ")"

@@ -58,7 +58,7 @@ type Health struct {
 
 	goal      string
 	needsExec bool
-	look      reconcile.DatabaseCheck
+	database  reconcile.DatabaseCheck
 	err       error
 }
 
@@ -221,6 +221,10 @@ func examineHealth(ctx context.Context, env *observe.Env, s *Status, seen observ
 	} else if h.Agents == position.AgentsUnknown && env.InStore(seen) {
 		x.checkHeadOfDoubtfulStore(ctx)
 	}
+	if h.database.Err != nil && seen.Authority().Tenant != "" { // no further check would be about the agents
+		s.Idle = false
+		return
+	}
 	// Skip the state file in two cases. If the hook uses another server, the file is rendered from that
 	// server and cannot be compared with this one. After an interrupted restore, resume has yet to write the
 	// file.
@@ -374,9 +378,12 @@ func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.
 	} else if err == nil {
 		report, err = writable.CheckQuickly(ctx, g, live, head)
 	}
+	if err == nil && report.Obstacle == nil && x.checkHookCanWrite(ctx) {
+		report = writable.Report{} // it describes this command's connection
+	}
 	switch {
 	case report.Obstacle != nil:
-		x.markWritesBlocked(*report.Obstacle)
+		x.reportObstacle(ctx, report)
 	case err != nil:
 		h.markUnexamined("the store", err)
 		return head

@@ -136,6 +136,24 @@ func (x examination) blameLoopXOfShell(cause, remedy string) {
 	}
 }
 
+// checkHookCanWrite reports whether the hook's writes are refused, although this command's would not be.
+func (x examination) checkHookCanWrite(ctx context.Context) (fails bool) {
+	h := &x.Health
+	if !h.Shared.Reach.ByHook() || x.seen.Authority().Tenant == "" {
+		return false
+	}
+	obstacle := h.database.FindObstacleOfHook(ctx)
+	if obstacle == nil {
+		return false
+	}
+	obstacle.Cause = "through the hook's URL, " + obstacle.Cause
+	if plain.CurrentUser().Server("") != "" {
+		obstacle.Remedy += ". `loopx-migrate hook --postgres URL --confirm` changes the hook's URL"
+	}
+	x.markWritesBlocked(*obstacle)
+	return true
+}
+
 // checkHookCanLogIn tests the login to PostgreSQL the way the installed hook logs in, and reports whether that fails.
 // This process's own connection does not show that, because the hook gets none of its passwords. If LoopX has just
 // been run through the hook, its report stands, unless a refused password explains its failure.
@@ -192,12 +210,12 @@ func (x examination) checkHookFindsDatabase(attempt plain.Login, recorded string
 	return true
 }
 
-// checkHookUsesThisServer reports false, and adds a warning, if the hook connects to another PostgreSQL
-// server than this command does. That happens when the operator points the command at a restored copy, for
-// example. Findings on such a server say nothing about the agents.
+// checkHookUsesThisServer reports false, and adds a warning, if the hook may connect to another PostgreSQL
+// server than this command does. That happens when its address does not answer, and in a test copy of the runtime
+// root. Findings on such a server say nothing about the agents.
 func (x examination) checkHookUsesThisServer() bool {
 	h := &x.Health
-	if !h.Shared.Reach.ByHook() || h.Joined || x.env.Server == "" {
+	if !h.Shared.Reach.ByHook() || h.Joined || x.env.Server == "" || h.database.SharesDatabaseWithHook() {
 		return true
 	}
 	host, _ := x.env.Folder.LoadHost() // status reports an unreadable host record elsewhere

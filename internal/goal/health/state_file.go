@@ -69,7 +69,7 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 				const remedy = "copy the state file, if you want to repeat that work"
 				x.suggestNextStep(remedy, position.Request{Command: statefile.CommandProject})
 			} else if remark.Code == hold.CommitsMissing {
-				const remedy = "put back a newer copy of the database if there is one, and run status; otherwise give those commits up"
+				const remedy = "put back a newer copy of the store if there is one, and run status; otherwise give those commits up"
 				x.suggestNextStep(remedy, position.Request{Command: statefile.CommandProject})
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
@@ -42,7 +43,7 @@ type Status struct {
 func Examine(ctx context.Context, env *observe.Env) (Status, error) {
 	return AtOneMoment(ctx, env.Place, func(ctx context.Context) (s Status, err error) {
 		defer askGivenUpServers(ctx, env)(&s)
-		defer checkRecordedAddress(ctx, env, &s)
+		defer reportRecordedAddress(env, &s)
 		return buildStatus(ctx, env, nil)
 	})
 }
@@ -52,7 +53,7 @@ func Examine(ctx context.Context, env *observe.Env) (Status, error) {
 func ExamineWithLoopX(ctx context.Context, env *observe.Env) (Status, error) {
 	return AtOneMoment(ctx, env.Place, func(ctx context.Context) (s Status, err error) {
 		defer askGivenUpServers(ctx, env)(&s)
-		defer checkRecordedAddress(ctx, env, &s)
+		defer reportRecordedAddress(env, &s)
 		asking := *env
 		asking.LoopX = env.LoopX.With(loopx.DryRunEachGoal)
 		checked, err := CheckLoopX(ctx, &asking)
@@ -94,14 +95,9 @@ func buildStatusOnce(ctx context.Context, env *observe.Env, freshReport *loopx.R
 	} else {
 		env.FindDamage(ctx, record, &seen)
 	}
-	s, err := deriveStatus(ctx, env, record, seen, freshReport)
+	s, err := observation{env: env, record: record, facts: seen, freshReport: freshReport}.toStatus(ctx)
 	if s.Nothing {
 		return s, nil
-	}
-	if !reconcile.IsInServer(env.Goal(), record.Manifest) {
-		s, err = takeSecondLookAtUnselectedServer(ctx, env, s, err, record, seen, freshReport)
-	} else if err == nil {
-		takeSecondLook(ctx, env, &s, record, seen)
 	}
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		s.Health = Unexamined(env.Place.GoalID(), err)
@@ -114,14 +110,45 @@ func buildStatusOnce(ctx context.Context, env *observe.Env, freshReport *loopx.R
 	return s, err
 }
 
+// observation is what a status is derived from.
+type observation struct {
+	env         *observe.Env
+	record      position.LoadedManifest
+	facts       position.Facts
+	database    reconcile.DatabaseCheck
+	freshReport *loopx.Report // of a LoopX check that the caller has just run, or nil
+}
+
+func (o observation) state() observe.State {
+	return observe.State{
+		Snapshot:    manifest.Snapshot{Manifest: o.record.Manifest},
+		Observation: o.facts.Observation,
+		Verdict:     o.facts.Authority(),
+	}
+}
+
+// toStatus first asks which database was observed, so that nothing is concluded from a wrong one.
+func (o observation) toStatus(ctx context.Context) (Status, error) {
+	isInServer := reconcile.IsInServer(o.env.Goal(), o.record.Manifest)
+	if isInServer || o.hasDoubtfulServer() {
+		o.database = preflight.AskDatabase(ctx, o.env.Goal(), o.record.Manifest, o.env.LoopX)
+	}
+	switch {
+	case o.database.Err != nil && isInServer:
+		return o.statusOfWrongDatabase(ctx), nil
+	case o.database.Err != nil:
+		return o.statusWithoutServer(ctx)
+	}
+	s, err := o.deriveStatus(ctx)
+	if s.Health.err != nil || !isInServer {
+		nameOtherAddresses(&s)
+	}
+	return s, err
+}
+
 // deriveStatus derives the Goal's state from what was observed, and runs the health checks.
-func deriveStatus(
-	ctx context.Context,
-	env *observe.Env,
-	record position.LoadedManifest,
-	seen position.Facts,
-	freshReport *loopx.Report,
-) (s Status, err error) {
+func (o observation) deriveStatus(ctx context.Context) (s Status, err error) {
+	env, record, seen := o.env, o.record, o.facts
 	p := position.Locate(record, seen)
 	s = Status{
 		Health:      FromState(env.Place.GoalID(), p),
@@ -133,6 +160,7 @@ func deriveStatus(
 		Next:        p.NextSteps(),
 		Idle:        p.Row().Idle,
 	}
+	s.Health.database = o.database
 	if s.Nothing, err = env.IsUnknownGoal(seen.Observation); s.Nothing {
 		s.Next = nil
 		s.Idle = false
@@ -146,12 +174,7 @@ func deriveStatus(
 		s.Tripped = slices.DeleteFunc(s.Tripped, func(t side.Violation) bool { return t.Where == seen.Outdated.Where })
 	}
 	if err == nil {
-		current := observe.State{
-			Snapshot:    manifest.Snapshot{Manifest: record.Manifest},
-			Observation: seen.Observation,
-			Verdict:     seen.Observation.Authority(),
-		}
-		examineHealth(ctx, env, &s, current, freshReport)
+		examineHealth(ctx, env, &s, o.state(), o.freshReport)
 	}
 	return s, err
 }

@@ -114,8 +114,8 @@ func findStatusWarnings(ctx context.Context, g *side.Goal, seen observe.State, h
 	found := side.StrayWork(ctx, g, seen.Authority(), head)
 	state, _ := legacy.ReadState(g.Registration.StateFile) // checkStateFile reports a file that cannot be read
 	var origin []hold.Hold
-	if found != nil || isShortenedFromLaterCommit(ctx, g, seen, state, head) {
-		origin = findCommitsThatOnlyStateFileShows(state, head)
+	if reconcile.ShownCursor(state) > head.Cursor {
+		origin, _ = FindLostCommits(ctx, g, seen.Authority(), state) // the store has just been read
 	}
 	project := screen.GoalCommand(ctx, g.Place.GoalID(), "project --confirm")
 	for i := range found {
@@ -197,50 +197,6 @@ func isWrittenByOtherStore(
 	}
 	_, sameTodos, _ := legacy.Shows(state, own.Projection) // Watermarks has parsed the file
 	return !sameTodos
-}
-
-// isShortenedFromLaterCommit reports whether a shortened state file is ahead of the store. The work of lost commits
-// may be just what such a file leaves out.
-func isShortenedFromLaterCommit(
-	ctx context.Context,
-	g *side.Goal,
-	seen observe.State,
-	state []byte,
-	head authority.Head,
-) bool {
-	shown := reconcile.ShownCursor(state)
-	if shown <= head.Cursor {
-		return false
-	}
-	if found, err := legacy.CheckDisplay(state, authority.Head{}); err != nil || !found.Shortened {
-		return false
-	}
-	// Agents may have committed since head was read.
-	now, err := g.Stores.Glance(ctx, side.QuickReadRef(g, seen.Authority()))
-	return err == nil && now.End.Cursor < shown
-}
-
-// findCommitsThatOnlyStateFileShows returns a warning if the state file was rendered from a later commit of
-// this database than the database now has. That happens when a file sync tool replaces the database with an
-// older copy. The check relies on a database's revisions having the form IDENTITY:CURSOR.
-func findCommitsThatOnlyStateFileShows(state []byte, head authority.Head) []hold.Hold {
-	store, isDatabase := strings.CutSuffix(string(head.Revision), ":"+head.Cursor.String())
-	marks, _ := legacy.Watermarks(state) // a file with broken markers still has them
-	for _, mark := range marks {
-		text, same := strings.CutPrefix(string(mark.Revision), store+":")
-		shown, err := authority.ParseCursor(text)
-		isOwnCommit := isDatabase && same && err == nil
-		if isOwnCommit && shown > head.Cursor {
-			return []hold.Hold{{
-				Code:   hold.CommitsMissing,
-				Record: "state_file",
-				Detail: "the store has lost commits: the state file shows it at cursor " + shown.String() +
-					", and it ends at " + head.Cursor.String() + ". " +
-					"Before agents write again, put back a newer copy if there is one, such as a sync tool's conflict copy beside the database",
-			}}
-		}
-	}
-	return nil
 }
 
 // isStateFileMalformed reports whether the state file has a syntax that we cannot render into.

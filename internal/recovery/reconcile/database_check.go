@@ -3,9 +3,9 @@ package reconcile
 import (
 	"cmp"
 	"context"
-	"os"
-	"regexp"
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -19,18 +19,35 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// A command reaches PostgreSQL with what its shell supplies, and agents with what this host has recorded. So before a
-// failure is reported or a server is given up, the second look asks whether the Goal's database answers without the
-// shell's inputs. It never weakens a connection that carries one of the shell's passwords: if libpq's variables are in
-// the way, only the hook is asked, in a process of its own.
+// A command reaches PostgreSQL with what its shell supplies, and agents with what this host has recorded. This check
+// finds out whether both lead to one database. It never weakens a connection that carries one of the shell's passwords:
+// if libpq's variables are in the way, only the hook is asked, in a process of its own.
 
 // unreadable is the reason code of a server that this command could not read, and that may not be given up.
 const unreadable = "selected_store_unreadable"
 
-// DatabaseCheck is the result of [CheckDatabase]. The zero value means that the command's finding stands.
+// DatabaseFinding says how the database that a command reaches relates to that of the agents.
+type DatabaseFinding int
+
+// The findings. Unread and Unconfirmed mean that it could not be found out.
+const (
+	SameDatabase    DatabaseFinding = iota // also for a Goal without a database
+	Unread                                 // the command does not find the Goal's database, and its shell is not why
+	Unconfirmed                            // the recorded address could not be asked
+	AddressOutdated                        // the recorded address no longer has the primary, and the command's URL has
+	StandbyDatabase                        // the command's URL names a standby
+	WrongShell                             // an input of the shell hides the Goal's database or its commits
+	CopiedDatabase                         // the command's URL names a copy
+	AgentsElsewhere                        // the hook's URL and the recorded one name two copies
+)
+
+// DatabaseCheck is the result of [CheckDatabase].
 type DatabaseCheck struct {
-	// Err is set if the finding depends on this shell.
+	Finding DatabaseFinding
+	// Err is set if what the command reads says nothing about the agents.
 	Err *login.ShellError
+	// Warning is the cause of Unconfirmed and AddressOutdated.
+	Warning string
 	// MovedTo is another URL of this host at which the database answers, if it has left the recorded one.
 	MovedTo string
 	// Origin is a warning that names the command's URL, if that is not the recorded one. Err includes it.
@@ -39,6 +56,7 @@ type DatabaseCheck struct {
 	g           *side.Goal
 	store       manifest.Binding
 	recordedURL string
+	hookURL     string          // empty unless agents connect through this user's hook
 	finding     diagnosis.Cause // what the command found in place of the Goal
 	inputs      shellInputs
 	// isUnselected is set if agents do not use the database, which then need not have any commits.
@@ -47,13 +65,7 @@ type DatabaseCheck struct {
 	// These are the answers to the command's own login, to the recorded one, and to one that reaches the database.
 	used, recorded, found serverReply
 	foundByHook           bool
-}
-
-// Symptom is a fault that a command has met although it could read the Goal's database.
-type Symptom struct {
-	Cause diagnosis.Cause
-	// IsAbsentAt reports whether a connection to url does not have the fault.
-	IsAbsentAt func(url string) bool
+	hook                  sameness
 }
 
 type skipDatabaseCheckKey struct{}
@@ -73,25 +85,26 @@ func IsInServer(g *side.Goal, m *manifest.Manifest) bool {
 	return store.Identity != "" && dependsOnServer(g, m, store)
 }
 
-// CheckDatabase finds out whether a finding in PostgreSQL is due to this shell. The Goal may be there, have left it,
-// or be moving into it. It returns the zero value for any other Goal. m may be nil.
-func CheckDatabase(ctx context.Context, g *side.Goal, m *manifest.Manifest, symptom Symptom) DatabaseCheck {
-	store := side.LocateInServer(g, m)
+// CheckDatabase compares the database that a command reaches with the recorded one, and with that at hookURL unless
+// it is empty. The Goal may be in PostgreSQL, have left it, or be moving into it. m may be nil.
+func CheckDatabase(ctx context.Context, g *side.Goal, m *manifest.Manifest, hookURL string) DatabaseCheck {
+	d := DatabaseCheck{g: g, store: side.LocateInServer(g, m), hookURL: hookURL}
 	switch {
-	case store.Tenant == "", store.Tenant == storename.ServiceTenant:
-		return DatabaseCheck{}
+	case d.store.Tenant == "", d.store.Tenant == storename.ServiceTenant:
 	case ctx.Value(skipDatabaseCheckKey{}) != nil, ctx.Err() != nil:
-		return DatabaseCheck{}
-	case !IsInServer(g, m):
-		return checkUnselectedServer(ctx, g, m, store, symptom)
+	case IsInServer(g, m):
+		d.examine(ctx, readServer(ctx, g, g.Live(d.store, side.AccessReadOnly)))
+	default:
+		d.examineUnselectedServer(ctx, m)
 	}
-	d := DatabaseCheck{g: g, store: store}
-	d.examine(ctx, readServer(ctx, g, g.Live(store, side.AccessReadOnly)), symptom)
 	return d
 }
 
+// WasMade reports whether d is a result of [CheckDatabase].
+func (d DatabaseCheck) WasMade() bool { return d.g != nil }
+
 // examine compares what the command's own login has found with what this host's records lead to.
-func (d *DatabaseCheck) examine(ctx context.Context, used serverReply, symptom Symptom) {
+func (d *DatabaseCheck) examine(ctx context.Context, used serverReply) {
 	g := d.g
 	host, err := g.Folder.LoadHost()
 	if err != nil || used.url == "" {
@@ -106,8 +119,9 @@ func (d *DatabaseCheck) examine(ctx context.Context, used serverReply, symptom S
 		d.inputs.url = g.Server
 	}
 	if used.hasStore() {
-		d.compareWithRecorded(ctx, symptom)
+		d.compareAddresses(ctx)
 	} else {
+		d.Finding = Unread
 		d.findDatabase(ctx)
 		d.judgeFailure()
 	}
@@ -233,61 +247,29 @@ func (d *DatabaseCheck) judgeFailure() {
 	case d.found.hasStore(), len(d.inputs.variables) > 0, d.inputs.owner != "":
 		d.reportInputs()
 	case d.MovedTo != "" && d.MovedTo == plain.CurrentUser().Server(""):
+		d.Finding = WrongShell
 		d.Err = &login.ShellError{
 			Cause:  d.finding.What + "; the Goal's database answers at the hook's address",
-			Remedy: AdviseRecordingAddress(d.MovedTo),
+			Remedy: d.AdviseRecording(d.MovedTo),
 		}
 	case d.inputs.url != "" && !isConfirmed && !wasRecordedRead:
 		d.reportInputs()
 	}
 }
 
-// readOnlyOption matches default_transaction_read_only, in which PostgreSQL also takes capitals and dashes.
-var readOnlyOption = regexp.MustCompile(`(?i)read[_-]only`)
-
-// compareWithRecorded examines a command that has read a database with the Goal's identity. That may be a copy, and the
-// role or its settings may hide the Goal or keep it from being written.
-func (d *DatabaseCheck) compareWithRecorded(ctx context.Context, symptom Symptom) {
-	d.finding = symptom.Cause
-	changing := pgurl.VariablesThatChange(d.used.url, d.recordedURL)
-	setsReadOnly := slices.Contains(changing, "PGOPTIONS") && readOnlyOption.MatchString(os.Getenv("PGOPTIONS"))
-	if symptom.Cause.Condition == diagnosis.ReadOnly && !d.used.now.Standby && setsReadOnly {
-		d.inputs = shellInputs{variables: []string{"PGOPTIONS"}}
-		d.reportInputs()
-		return
+// AdviseRecording is [AdviseRecordingAddress] for a URL that may have the agents' role, with which adopt would fail.
+func (d DatabaseCheck) AdviseRecording(url string) string {
+	operator, role := pgurl.RoleOf(d.recordedURL), pgurl.RoleOf(url)
+	operator = strings.TrimSuffix(operator, path.Ext(operator)) + path.Ext(role) // a pooler takes ROLE.PROJECT
+	if d.recordedURL == "" || operator == role || pgurl.SameProject(url, d.recordedURL) {
+		return AdviseRecordingAddress(url)
 	}
-	isAtRecorded := pgurl.SameProject(pgurl.Effective(d.used.url), d.recordedURL)
-	seesCommits := d.used.now.End.Cursor > 0
-	if d.inputs.url == "" || isAtRecorded && seesCommits && symptom.IsAbsentAt == nil {
-		return
-	}
-	// A copy of the runtime root is meant to run beside the original, on a copy of the database.
-	if _, isCopied, _ := d.g.Folder.Root(); isCopied || WasDetached(d.g) {
-		return
-	}
-	d.findDatabase(ctx)
-	hasCommits := d.found.now.End.Cursor > 0
-	if d.found.url == "" || !hasCommits && !d.isUnselected {
-		d.MovedTo = ""
-		return
-	}
-	isSame, err := IsSameDatabase(ctx, d.g, d.store.Tenant, d.used.url, d.found.url)
-	switch {
-	case err == nil && !isSame:
-		d.finding = diagnosis.Cause{What: "a copy of the Goal's database answers there"}
-	case d.used.now.Standby && !d.found.now.Standby:
-		d.finding = diagnosis.Standby
-	case !seesCommits && hasCommits:
-		d.finding = diagnosis.Cause{What: "its role sees none of the Goal's commits"}
-	case symptom.IsAbsentAt == nil || !symptom.IsAbsentAt(d.found.url):
-		return
-	}
-	d.inputs = shellInputs{url: d.inputs.url}
-	d.reportInputs()
+	url = pgurl.WithRole(pgurl.WithRoleOf(url, d.recordedURL), operator)
+	return AdviseRecordingAddress(url) + ", with that role's password in PGPASSWORD"
 }
 
-// refuseLoss returns an error unless the server may be given up as far as this look has shown. An input that kept the
-// recorded login from being tried must be corrected first.
+// refuseLoss returns an error unless the server may be given up as far as this check has shown. An input that kept
+// the recorded login from being tried must be corrected first.
 func (d *DatabaseCheck) refuseLoss() error {
 	wasPasswordWithheld := d.inputs.url != "" && d.recorded.cause.IsWrongPassword() &&
 		pgurl.WithoutPasswordOf(d.recordedURL, d.g.Server, "") != d.recordedURL
@@ -296,7 +278,7 @@ func (d *DatabaseCheck) refuseLoss() error {
 	switch {
 	case d.MovedTo != "":
 		return hold.Refuse(hold.KindUnreachable, unreadable, "%s; the Goal's database answers at %s",
-			d.finding.What, d.MovedTo).WithRemedy(AdviseRecordingAddress(d.MovedTo))
+			d.finding.What, d.MovedTo).WithRemedy(d.AdviseRecording(d.MovedTo))
 	case isRecordedTried && !d.found.hasStore() && d.recorded.signOfLoss().What != "":
 		return nil
 	case d.Err == nil:

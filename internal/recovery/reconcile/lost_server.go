@@ -70,7 +70,7 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 		return nil, ctx.Err()
 	}
 	look := DatabaseCheck{g: g, store: store}
-	look.examine(WithFullWaits(ctx), used, Symptom{})
+	look.examine(WithFullWaits(ctx), used)
 	if err := cmp.Or(ctx.Err(), look.refuseLoss()); err != nil {
 		return nil, err
 	}

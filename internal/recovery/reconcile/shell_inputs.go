@@ -11,8 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
@@ -191,7 +189,7 @@ func (d *DatabaseCheck) adviseCorrection() string {
 	return remedy + "; the recorded URL is " + d.recordedURL
 }
 
-// reportInputs sets Err.
+// reportInputs makes the differing inputs the cause.
 func (d *DatabaseCheck) reportInputs() {
 	cause := d.describeInputs()
 	switch {
@@ -204,37 +202,11 @@ func (d *DatabaseCheck) reportInputs() {
 	}
 	hooksRole := pgurl.RoleOf(plain.CurrentUser().Server(d.recordedURL))
 	isRoleRefused := d.recorded.cause.Condition.RefusesClient() && len(d.inputs.variables) == 0 && d.inputs.home == ""
+	d.Finding = WrongShell
 	d.Err = &login.ShellError{
 		Cause:          cause,
 		Remedy:         d.adviseCorrection(),
 		IsURLTyped:     d.inputs.url != "" && login.SourceOf(d.inputs.url) == login.Typed,
 		OnlyHookLogsIn: d.foundByHook && !d.isUnselected && isRoleRefused && hooksRole != pgurl.RoleOf(d.recordedURL),
 	}
-}
-
-// localReasons are the codes of failures that follow from this host's files alone. Any other may follow from what a
-// command has read in the wrong server, so a new code cannot keep a false cause by being forgotten here.
-var localReasons = []string{
-	"wrong_phase", "nothing_to_resume", "folder_missing", "file_missing", "no_space", "no_permission", "lock_timeout",
-	"record_tampered", "format_newer", "timeout", hold.Denied,
-}
-
-// BlameShell returns a refusal with the same exit status and code, which names the shell's input as its cause. A
-// refusal that does not concern the server keeps its own cause, and names the input after it.
-func BlameShell(r *hold.Refusal, shell *login.ShellError) (blamed *hold.Refusal, concernsServer bool) {
-	store, ofStore := errors.AsType[*authority.Error](r)
-	isLocal := slices.Contains(localReasons, r.Reason) || strings.HasPrefix(r.Reason, "backup_")
-	if ofStore {
-		isLocal = store.Kind != authority.KindPostgreSQL
-	}
-	if isLocal {
-		kept := *r
-		kept.Err = errors.Join(r.Err, shell)
-		return &kept, false
-	}
-	blamed = &hold.Refusal{Kind: r.Kind, Reason: r.Reason, Sentence: shell.Cause, Remedy: shell.Remedy, Err: shell}
-	if diagnosis.Of(r).Condition != "" { // the server's own message
-		blamed.Err = errors.Join(shell, store)
-	}
-	return blamed, true
 }

@@ -11,40 +11,38 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// checkUnselectedServer takes the second look at a database that the Goal has left or is moving into. Such a database
-// may well be gone, and its password with it, so only an input that differs from the record is blamed.
-func checkUnselectedServer(
-	ctx context.Context,
-	g *side.Goal,
-	m *manifest.Manifest,
-	store manifest.Binding,
-	symptom Symptom,
-) DatabaseCheck {
+// examineUnselectedServer checks a database that the Goal has left or is moving into. Such a database may well be gone,
+// and its password with it, so only an input that differs from the record is a cause.
+func (d *DatabaseCheck) examineUnselectedServer(ctx context.Context, m *manifest.Manifest) {
 	var leftAt authority.Cursor
-	for _, former := range ListFormerServers(g, m) {
-		if former.Tenant == store.Tenant && (store.Identity == "" || store.Identity == former.Identity) {
-			store.Identity = former.Identity
+	for _, former := range ListFormerServers(d.g, m) {
+		if former.Tenant == d.store.Tenant && (d.store.Identity == "" || d.store.Identity == former.Identity) {
+			d.store.Identity = former.Identity
 			leftAt = former.Cursor
 		}
 	}
-	if store.Identity == "" {
-		return DatabaseCheck{}
+	if d.store.Identity == "" {
+		return
 	}
-	used := readServerBriefly(ctx, g, g.Live(store, side.AccessReadOnly))
+	used := readServerBriefly(ctx, d.g, d.g.Live(d.store, side.AccessReadOnly))
 	isSilent := used.cause.Condition.Gone() || errors.Is(used.err, ErrLate)
-	if isSilent && isRecordedConnection(g, used) {
-		return DatabaseCheck{} // a search at other addresses would delay every status
+	if isSilent && isRecordedConnection(d.g, used) {
+		d.Finding = Unread
+		return // a search at other addresses would delay every status
 	}
-	d := DatabaseCheck{g: g, store: store, isUnselected: true}
-	d.examine(ctx, used, symptom)
+	d.isUnselected = true
+	d.examine(ctx, used)
+	d.MovedTo = ""
+	hasLaterWork := d.hasSeenLaterWork(leftAt)
+	if !hasLaterWork {
+		d.Origin = ""
+	}
 	hasStalePassword := d.found.hasStore() && used.cause.IsWrongPassword() && hasOwnPassword(used.url)
-	switch {
-	case d.hasSeenLaterWork(leftAt):
-		return DatabaseCheck{Origin: d.Origin}
-	case d.inputs.isEmpty() && !hasStalePassword:
-		return DatabaseCheck{}
+	isAsRecorded := d.inputs.isEmpty() && !hasStalePassword
+	if d.Err != nil && (hasLaterWork || isAsRecorded) {
+		d.Finding = Unread
+		d.Err = nil
 	}
-	return DatabaseCheck{Err: d.Err}
 }
 
 func readServerBriefly(ctx context.Context, g *side.Goal, ref side.Ref) (reply serverReply) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
 )
 
 // ConnectWord is the argument that makes the exec-gateway command connect once and print a [Login].
@@ -22,6 +23,8 @@ type Login struct {
 	// Place and Primary are those of capability.Locator. Only [User.Locate] asks for them.
 	Place   string `json:"place,omitempty"`
 	Primary string `json:"primary,omitempty"`
+	// Obstacle is what would refuse a commit to any Goal of the tenant. It too is set only by [User.Locate].
+	Obstacle *writable.Finding `json:"obstacle,omitempty"`
 }
 
 // TryLogin starts program as the hook does, without this process's environment, secrets and directory, and has

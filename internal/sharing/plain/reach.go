@@ -54,11 +54,18 @@ func CurrentUser() User {
 	return User{home}
 }
 
+// IsUnderExec reports whether LoopX would use the gateway of an enclosing "loopx-migrate exec", and not the hook.
+func (u User) IsUnderExec() bool {
+	env := os.Environ()
+	hasHook := u.Home != "" && u.Consented()
+	return gateway.UnderExec(env) && (!hasHook || gateway.Serves(env))
+}
+
 // FindReach determines the Reach from the environment and the installed files. It does not start LoopX.
 func FindReach(ctx context.Context, i *loopx.Installation) (r Reach) {
-	u, env := CurrentUser(), os.Environ()
+	u := CurrentUser()
 	consented := u.Home != "" && u.Consented()
-	r.UnderExec = gateway.UnderExec(env) && (!consented || gateway.Serves(env))
+	r.UnderExec = u.IsUnderExec()
 	p, err := i.Find(ctx)
 	switch {
 	case err != nil || p.Release == "" || u.Home == "" || runtime.GOOS == "windows":

@@ -36,6 +36,8 @@ type Report struct {
 	// Readers are the PostgreSQL roles that may use the schema but cannot commit. The server cannot tell a dashboard's
 	// role from an agents' role that has lost all of its privileges.
 	Readers []string `json:"-"`
+	// Condition is ReadOnly if a setting of PostgreSQL is the obstacle.
+	Condition diagnosis.Condition `json:"-"`
 }
 
 const restorePrivileges = "correct that in PostgreSQL; pg install restores any missing privilege"
@@ -267,7 +269,6 @@ func Server(ctx context.Context, g *side.Goal, live manifest.Binding) (r Report,
 }
 
 func (c checker) checkPostgres(ctx context.Context, live manifest.Binding) error {
-	const code = string(authority.ReasonWriteUnavailable)
 	return c.goal.With(ctx, c.goal.Live(live, side.AccessReadOnly), func(store side.History) error {
 		if g, is := store.(gatewayStore); is {
 			found, err := g.Writability(ctx)
@@ -281,26 +282,41 @@ func (c checker) checkPostgres(ctx context.Context, live manifest.Binding) error
 		if !able {
 			return nil
 		}
-		roles, found, err := s.Writers(ctx, stuckAfter)
-		var obstacles []string
-		for _, obstacle := range found {
-			if role, isReader := strings.CutPrefix(obstacle, capability.ReaderObstacle); isReader {
-				c.report.Readers = append(c.report.Readers, role)
-			} else {
-				obstacles = append(obstacles, obstacle)
-			}
-		}
-		if err == nil && len(roles) == 0 {
-			cause := strings.Join(obstacles, "; ")
-			c.setObstacle(code, "PostgreSQL refuses writes: "+cause, chooseRemedy(cause))
-			return nil
-		}
-		c.report.Evidence = "PostgreSQL lets these roles commit: " + strings.Join(roles, ", ")
-		for _, obstacle := range obstacles {
-			c.report.Warnings = append(c.report.Warnings, Finding{Code: code, Cause: "PostgreSQL refuses the writes of some agents: " + obstacle})
-		}
-		return err
+		return c.checkRoles(ctx, s)
 	})
+}
+
+// Roles is [Server] for a store that is open.
+func Roles(ctx context.Context, s capability.RoleLister) (r Report, err error) {
+	err = checker{report: &r}.checkRoles(ctx, s)
+	return r, err
+}
+
+func (c checker) checkRoles(ctx context.Context, s capability.RoleLister) error {
+	const code = string(authority.ReasonWriteUnavailable)
+	roles, found, err := s.Writers(ctx, stuckAfter)
+	var obstacles []string
+	for _, obstacle := range found {
+		if role, isReader := strings.CutPrefix(obstacle, capability.ReaderObstacle); isReader {
+			c.report.Readers = append(c.report.Readers, role)
+		} else {
+			obstacles = append(obstacles, obstacle)
+		}
+	}
+	if err == nil && len(roles) == 0 {
+		cause := strings.Join(obstacles, "; ")
+		c.setObstacle(code, "PostgreSQL refuses writes: "+cause, chooseRemedy(cause))
+		if strings.HasPrefix(cause, capability.ReadOnlyObstacle) {
+			c.report.Condition = diagnosis.ReadOnly
+		}
+		return nil
+	}
+	c.report.Evidence = "PostgreSQL lets these roles commit: " + strings.Join(roles, ", ")
+	for _, obstacle := range obstacles {
+		cause := "PostgreSQL refuses the writes of some agents: " + obstacle
+		c.report.Warnings = append(c.report.Warnings, Finding{Code: code, Cause: cause})
+	}
+	return err
 }
 
 // chooseRemedy returns the remedy for the obstacles of a capability.RoleLister. Only a missing privilege calls for
@@ -310,7 +326,8 @@ func chooseRemedy(obstacles string) string {
 	case strings.HasPrefix(obstacles, capability.StandbyObstacle):
 		return diagnosis.Standby.Remedy
 	case strings.HasPrefix(obstacles, capability.ReadOnlyObstacle):
-		return diagnosis.OfAnswer("25006", "").Remedy
+		return "turn that setting off; providers set it when storage is full. " +
+			"To move the Goal out instead, add the parameter options=-c%20default_transaction_read_only%3Doff to the URL of that command"
 	case strings.HasSuffix(obstacles, capability.LockObstacle):
 		return "have that session end its transaction; pg_stat_activity shows whose it is"
 	case strings.HasPrefix(obstacles, capability.PrivilegeObstacle):

@@ -81,7 +81,8 @@ var layers = []layer{
 		"it tells two databases apart, whereas the engine knows one server"},
 	{"programs", "internal/loopx store/sqlitestore", "it only asks what is installed"},
 	{".", engine + loopx + postgres + recovery + sharing + `beside follow rehearsal store/... internal/build
-		evidence internal/goal/health internal/verify/failures internal/verify/rehearsalsetup
+		evidence internal/goal/health internal/goal/preflight
+		internal/verify/failures internal/verify/rehearsalsetup
 		internal/verify/resultfile`,
 		"the API connects the engine to the stores"},
 

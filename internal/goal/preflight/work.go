@@ -1,8 +1,7 @@
-package health
+package preflight
 
 import (
 	"context"
-	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
@@ -11,17 +10,60 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/goal/statefile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// CheckHasAllWork returns commits_missing or record_outdated if the Goal's store may lack work, by the signs that
-// [Examine] uses. Any other error means that this could not be found out.
+// Work answers whether the store has all the work. The zero value means that it has.
+type Work struct {
+	// Loss is commits_missing or record_outdated if there is a sign of work that the store lacks.
+	Loss *hold.Refusal
+	// IsOnlyInStateFile is set if no record and no other store shows that loss.
+	IsOnlyInStateFile bool
+	// Unknown says why it could not be found out.
+	Unknown error
+}
+
+// askWork is for a command that holds the operator lock, or has found no other one running.
+func askWork(ctx context.Context, env *observe.Env, r position.Request) Work {
+	record, seen, err := env.Observe(reconcile.WithBriefWaits(ctx))
+	if err != nil {
+		return Work{Unknown: err}
+	}
+	return judgeWork(ctx, env, r, record, seen)
+}
+
+func judgeWork(
+	ctx context.Context,
+	env *observe.Env,
+	r position.Request,
+	record position.LoadedManifest,
+	seen position.Facts,
+) Work {
+	if missing := findMissingWork(r, record, seen, hold.KindUnproved); missing != nil {
+		return Work{Loss: missing}
+	}
+	now := observe.State{Observation: seen.Observation, Verdict: seen.Authority()}
+	mayReplaceFiles := record.Manifest != nil && record.Manifest.Intent != nil
+	if !env.InStore(now) || mayReplaceFiles {
+		return Work{}
+	}
+	state, _ := legacy.ReadState(env.Registration.StateFile) // an unreadable state file is no sign of a loss
+	lost, err := statefile.FindLostCommits(ctx, env.Goal(), now.Authority(), state)
+	if len(lost) == 0 {
+		return Work{Unknown: err}
+	}
+	return Work{Loss: hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "%s", lost[0].Detail), IsOnlyInStateFile: true}
+}
+
+// CheckWhatWasRead asks the second and third question for a backup or a verification. It returns commits_missing or
+// record_outdated if the Goal's store may lack work. Any other error means that this could not be found out.
 //
 // store is the store that the caller has read, and its Cursor the last commit read, or zero for all. lastSeen is what
 // Folder.Seen returned before that, since agents may have committed meanwhile.
-func CheckHasAllWork(ctx context.Context, env *observe.Env, store manifest.Binding, lastSeen manifest.Seen) error {
+func CheckWhatWasRead(ctx context.Context, env *observe.Env, store manifest.Binding, lastSeen manifest.Seen) error {
 	if err := checkHasSeenCommits(ctx, env, store, lastSeen); err != nil {
 		return err
 	}
@@ -39,21 +81,33 @@ func CheckHasAllWork(ctx context.Context, env *observe.Env, store manifest.Bindi
 	if store.Cursor != 0 && store.Kind == seen.Outdated.Kind { // the caller has copied the store with the later work
 		return nil
 	}
-	if missing := findMissingWork(record, seen, hold.KindUnproved); missing != nil {
-		return missing
-	}
-	shown, _ := statefile.Compare(ctx, env) // an unreadable state file is no sign of a loss
-	isLoss := func(remark hold.Hold) bool { return remark.Code == hold.CommitsMissing }
-	if shown != nil && slices.ContainsFunc(shown.Remarks, isLoss) {
+	switch work := judgeWork(ctx, env, position.Request{}, record, seen); {
+	case work.IsOnlyInStateFile:
 		return missingCommitsError("commits that the state file shows")
+	case work.Loss != nil:
+		return work.Loss
+	case work.Unknown != nil, store.Tenant == "":
+		return work.Unknown
+	}
+	found := AskDatabase(ctx, env.Goal(), record.Manifest, env.LoopX)
+	if found.Finding == reconcile.CopiedDatabase || found.Finding == reconcile.AgentsElsewhere {
+		return RefuseDatabase(found, nil)
 	}
 	return nil
 }
 
 // findMissingWork returns a refusal if an observation shows that the authority may lack work, or nil.
-func findMissingWork(record position.LoadedManifest, seen position.Facts, kind hold.Kind) *hold.Refusal {
+func findMissingWork(
+	r position.Request,
+	record position.LoadedManifest,
+	seen position.Facts,
+	kind hold.Kind,
+) *hold.Refusal {
 	const remedy = "stop the agents, and let `adopt` compare the stores"
-	obstacle := hold.AsRefusal(position.Locate(record, seen).Refusal(position.Request{Command: position.CommandCutover}))
+	if r.Command != position.CommandRollback { // only a rollback can repair some of these states
+		r.Command = position.CommandCutover
+	}
+	obstacle := hold.AsRefusal(position.Locate(record, seen).Refusal(r))
 	selected := seen.Selector.Selection
 	isLocal := selected == nil || selected.TenantID == ""
 	switch {
@@ -104,7 +158,7 @@ func RefuseIfWorkIsMissing(ctx context.Context, env *observe.Env) (next []positi
 	if observe.RunsMigrationSteps(env.FindRunningCommand()) {
 		observe.IgnoreStoresBeingMoved(record, &seen)
 	}
-	if missing := findMissingWork(record, seen, hold.KindRefused); missing != nil {
+	if missing := findMissingWork(position.Request{}, record, seen, hold.KindRefused); missing != nil {
 		return position.Locate(record, seen).NextSteps(), missing
 	}
 	return nil, nil

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+)
+
+// The Go API runs the preflight of each request. This file connects the commands that are no requests.
+
+// typedRequest returns as much of the typed command as selects its preflight rule.
+func (e *env) typedRequest() cutover.Request {
+	name := cmp.Or(strings.Join(e.typed.Words, " "), e.declared.Name)
+	return cutover.Request{Command: name, HandOver: e.typed.Has("hand-over")}
+}
+
+// refuseGuessedGoal keeps a command from changing another project's Goal. goal is nil if none was found.
+func (e *env) refuseGuessedGoal(c goals.Choice, goal *migrate.Goal) error {
+	isNamed := cmp.Or(c.GoalID, c.Registry, c.RuntimeRoot, c.StateFile) != "" || e.typed.Has("from", "left", "right")
+	if isNamed || preflight.RuleOf(e.typedRequest()).Goal != preflight.Refuse {
+		return nil
+	}
+	if files := e.findUnlistedProject(c); len(files) > 0 && e.declared.BeginsMigration {
+		return e.refuseUnlistedFile(hold.KindUsage, goals.GoalOpen, files[0]) // it says how to register that Goal
+	}
+	if goal == nil {
+		return nil
+	}
+	around, _ := e.readSurroundings() // the Goal was found with them
+	return preflight.AskGoal(around, goal.Found.GoalID, goal.Flow.Registration.Project)
+}
+
+// explainFailure has the preflight name the cause of a reader's failure, and keeps a wrong --postgres out of the
+// commands that are printed.
+func (e *env) explainFailure(ctx context.Context, a *answer.Answer, err error) (*answer.Answer, error) {
+	if err != nil && e.hasFailedUnexamined(err) {
+		flow := e.goal.Flow
+		err = preflight.Failure{
+			Goal:      flow.Goal(),
+			LoopX:     flow.LoopX,
+			Request:   e.typedRequest(),
+			Err:       err,
+			OnlyReads: !e.typed.Has("to", "arms", "right"),
+		}.NameCause(ctx)
+		if input := preflight.FindWrongDatabase(err); input != nil {
+			a = e.answerOfWrongDatabase(a, input)
+		}
+	}
+	if input, is := errors.AsType[*login.ShellError](err); is && (input.IsURLTyped || input.OnlyHookLogsIn) {
+		e.typed = e.typed.Without("postgres")
+	}
+	return a, err
+}
+
+// hasFailedUnexamined reports whether a command has failed on the Goal's own stores, without asking the preflight.
+func (e *env) hasFailedUnexamined(err error) bool {
+	refusal := hold.AsRefusal(err)
+	_, isExplained := errors.AsType[*login.ShellError](err)
+	namesStore := len(e.typed.Arguments) > 0 || e.typed.Has("from", "left", "server") || pgurl.Is(e.typed.Value("to"))
+	if e.goal == nil || isExplained || namesStore || e.outcome.Rehearsal != nil || refusal.Kind == hold.KindUsage {
+		return false
+	}
+	onlyReads := e.declared.ChangesNoGoal || e.declared.ReadsWithHookLogin
+	return (onlyReads && e.outcome.Health.Answer == "") || refusal.Reason == string(pgstore.ReasonDSN)
+}
+
+// answerOfWrongDatabase shows nothing of what a command has read in another database. Scripts keep its facts.
+func (e *env) answerOfWrongDatabase(own *answer.Answer, input *login.ShellError) *answer.Answer {
+	a := &answer.Answer{Goal: e.globals.GoalID}
+	if own != nil {
+		a.Facts = own.Facts
+	}
+	if h := e.outcome.Health; h.Answer != "" {
+		h.Summary = "this command cannot tell whether agents can work on " + a.Goal
+		a.Fact("health", h)
+	}
+	a.SetNext(answer.NextStep{Argv: answer.Previewed(e.retry().Argv()), Need: input.Remedy})
+	return a
+}
+
+// adviseNewAddress makes recording the command's URL the next step. It applies to all of the database's Goals.
+func (e *env) adviseNewAddress(a *answer.Answer, url string) {
+	e.typed = e.typed.Without("postgres", "goal-id")
+	record := cmdline.New(cutover.CommandAdopt, cmdline.On("all"), cmdline.Separate("postgres", url))
+	a.SetNext(answer.NextStep{
+		Argv: record.Argv(),
+		Need: "make sure that the database has moved to this address for good",
+		Ends: string(authority.KindPostgreSQL),
+	})
+}

@@ -1,0 +1,75 @@
+package preflight
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// AskDatabase compares the command's database with the recorded one and the hook's. m may be nil. installed is nil for
+// a disposable Goal, which has no agents.
+func AskDatabase(
+	ctx context.Context,
+	g *side.Goal,
+	m *manifest.Manifest,
+	installed *loopx.Installation,
+) reconcile.DatabaseCheck {
+	return reconcile.CheckDatabase(ctx, g, m, findHookURL(g, installed))
+}
+
+// findHookURL returns the URL with which the Goal's agents connect, or "" unless they use this user's hook.
+func findHookURL(g *side.Goal, installed *loopx.Installation) string {
+	user := plain.CurrentUser()
+	if installed == nil || user.Home == "" || !user.Consented() || user.IsUnderExec() {
+		return ""
+	}
+	host, _ := g.Folder.LoadHost() // status reports an unreadable record
+	return user.Server(host.Postgres)
+}
+
+// findHookURLForMove leaves the hook out if only its own process could ask, and LoopX is not to be run. A rehearsal
+// confines the stores of its copies, but could not keep that process from production.
+func findHookURLForMove(g *side.Goal, installed *loopx.Installation) string {
+	url := findHookURL(g, installed)
+	if url != "" && installed.SkipCheck && reconcile.LoginOfHook(url) == "" {
+		return ""
+	}
+	return url
+}
+
+// describeDoubt returns the warning of a command that goes on although its database may be the wrong one, or "".
+func describeDoubt(found reconcile.DatabaseCheck, m *manifest.Manifest) string {
+	isMovingIn := IsMovingWithServer(m) && m.Target.Tenant != ""
+	switch {
+	case found.Err != nil:
+		return found.Err.Cause
+	case found.Warning != "" && isMovingIn && !found.IsRecordedLoginRefused(): // only a first stage records a URL
+		return found.Warning + " after the promotion, or agents may not find the Goal"
+	}
+	return found.Warning
+}
+
+// IsMovingWithServer reports whether a move from or to PostgreSQL is unfinished. m may be nil.
+func IsMovingWithServer(m *manifest.Manifest) bool {
+	return m.UsesServer() && (m.Intent != nil || (!m.Phase.Closed() && m.Phase != manifest.PhasePromoted))
+}
+
+// CanRollBackIntoServer reports whether a rollback would end in PostgreSQL. m may be nil.
+func CanRollBackIntoServer(m *manifest.Manifest) bool {
+	return m.UsesServer() && m.Source.Tenant != "" && m.Phase == manifest.PhasePromoted && !m.Final()
+}
+
+// usesRecordedServer reports whether a command needs the database that the Goal has recorded. A new move may lead into
+// any other.
+func usesRecordedServer(g *side.Goal, r position.Request, m *manifest.Manifest) bool {
+	continuesMove := slices.Contains(observe.MigrationCommands, r.Command) && IsMovingWithServer(m)
+	returnsToServer := r.Command == position.CommandRollback && CanRollBackIntoServer(m)
+	return continuesMove || returnsToServer || reconcile.IsInServer(g, m)
+}

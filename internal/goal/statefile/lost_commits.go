@@ -1,0 +1,61 @@
+package statefile
+
+import (
+	"context"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// FindLostCommits returns a warning if a state file was rendered from a later commit than its store now has, as after
+// an older copy of the store was put back. LoopX commits before it renders, so the store is asked after the file was
+// read.
+func FindLostCommits(ctx context.Context, g *side.Goal, live manifest.Binding, state []byte) ([]hold.Hold, error) {
+	ref := side.QuickReadRef(g, live)
+	ref.Marked = reconcile.ShownCursor(state) // no earlier answer is cached for this question
+	if ref.Marked == 0 {
+		return nil, nil
+	}
+	now, err := side.ReadWithFallback(ctx, ref, func(ref side.Ref) (authority.Glance, error) {
+		return g.Stores.Glance(ctx, ref)
+	})
+	shown := findShownCursorOf(state, live.Kind, now.End)
+	if err != nil || shown <= now.End.Cursor {
+		return nil, err
+	}
+	cursors := "the state file shows it at cursor " + shown.String() + ", and it ends at " + now.End.Cursor.String()
+	detail := "the store has lost commits: " + cursors + ". " +
+		"Before agents write again, put back a newer copy if there is one"
+	switch {
+	case now.Standby:
+		detail = "this standby lags behind the Goal: " + cursors
+	case live.Tenant == "":
+		detail += ", such as a sync tool's conflict copy beside the store"
+	}
+	if live.Kind == authority.KindFile {
+		detail += ". If another machine's journal wrote the file, `join` that machine"
+	}
+	return []hold.Hold{{Code: hold.CommitsMissing, Record: "state_file", Detail: detail}}, nil
+}
+
+// findShownCursorOf returns the last commit that a state file shows of the store which ends at end, or 0. A database's
+// revisions have the form IDENTITY:CURSOR. A journal's do not name it, so all of them count.
+func findShownCursorOf(state []byte, kind authority.Kind, end authority.Applied) (shown authority.Cursor) {
+	store := strings.TrimSuffix(string(end.Revision), ":"+end.Cursor.String())
+	if kind == authority.KindFile {
+		store = string(kind)
+	}
+	marks, _ := legacy.Watermarks(state) // a file with broken markers still has them
+	for _, mark := range marks {
+		if strings.HasPrefix(string(mark.Revision), store+":") {
+			shown = max(shown, storename.CursorOf(mark.Revision))
+		}
+	}
+	return shown
+}

@@ -1,0 +1,180 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+)
+
+// sameness says whether another URL reaches the database that the command has read.
+type sameness int
+
+const (
+	notCompared sameness = iota // the URL does not lead to the Goal from here
+	isSameOne
+	isOtherCopy
+)
+
+// isSameRoute reports whether two URLs differ in nothing that can select a database.
+func isSameRoute(a, b string) bool {
+	return pgurl.SameProject(a, b) && pgurl.Equivalent(pgurl.WithRoleOf(a, b), b)
+}
+
+// compareAddresses examines a command that has read a database with the Goal's identity, which a copy has too. It opens
+// no connection if all URLs take the same route.
+func (d *DatabaseCheck) compareAddresses(ctx context.Context) {
+	if d.used.now.Standby {
+		d.Finding = StandbyDatabase
+	}
+	own := pgurl.Effective(d.used.url)
+	mayHideCommits := d.used.now.End.Cursor == 0
+	asksRecord := d.inputs.url != "" && (mayHideCommits || !isSameRoute(own, d.recordedURL))
+	asksHook := d.hookURL != "" && !isSameRoute(own, d.hookURL)
+	if d.hookURL != "" && !asksHook {
+		d.hook = isSameOne
+	}
+	if (!asksRecord && !asksHook) || d.isTestCopy() {
+		return
+	}
+	recorded := isSameOne
+	if asksRecord {
+		recorded = d.compareWithRecord(ctx)
+	}
+	switch {
+	case recorded != notCompared && (d.isUnselected || isSameRoute(d.hookURL, d.recordedURL)):
+		d.hook = recorded
+	case asksHook, d.hookURL != "" && mayHideCommits:
+		d.hook = d.compareWithHook(ctx)
+	}
+	d.judgeAddresses(recorded)
+}
+
+// isTestCopy reports whether the runtime root is a copy. It is meant to run on a copy of the database.
+func (d *DatabaseCheck) isTestCopy() bool {
+	_, isCopied, _ := d.g.Folder.Root() // status reports an unreadable record
+	return isCopied || WasDetached(d.g)
+}
+
+func (d *DatabaseCheck) compareWithRecord(ctx context.Context) sameness {
+	if d.recordedURL == "" {
+		return notCompared
+	}
+	d.askRecordedAddress(ctx)
+	if d.recorded.hasStore() {
+		d.found = d.recorded
+	}
+	return d.compareWithReply(ctx, d.recorded)
+}
+
+func (d *DatabaseCheck) compareWithHook(ctx context.Context) sameness {
+	if d.isSilent(d.hookURL) {
+		return notCompared
+	}
+	url := LoginOfHook(d.hookURL)
+	if url == "" {
+		return d.compareWith(ctx, databaseOf(plain.CurrentUser().Locate(ctx, d.recordedURL, d.store.Tenant)))
+	}
+	reply := d.readAt(ctx, url)
+	if reply.hasStore() && !d.found.hasStore() {
+		d.found = reply
+		d.foundByHook = true
+	}
+	return d.compareWithReply(ctx, reply)
+}
+
+// LoginOfHook returns the URL with which this process connects as the hook does, or "" if its variables are in the way.
+func LoginOfHook(url string) string {
+	if len(pgurl.VariablesThatChange(url, url)) > 0 {
+		return ""
+	}
+	return pgurl.WithSavedPassword(url, plain.CurrentUser().Home)
+}
+
+func (d *DatabaseCheck) compareWithReply(ctx context.Context, reply serverReply) sameness {
+	hasGoal := reply.hasStore() && (reply.now.End.Cursor > 0 || d.isUnselected)
+	if !hasGoal {
+		return notCompared
+	}
+	other, err := identifyDatabase(ctx, d.g, d.store.Tenant, reply.url)
+	if err != nil {
+		return notCompared
+	}
+	return d.compareWith(ctx, other)
+}
+
+func (d *DatabaseCheck) compareWith(ctx context.Context, other database) sameness {
+	own, err := identifyDatabase(ctx, d.g, d.store.Tenant, d.used.url)
+	switch {
+	case err != nil, own.place == "", other.place == "", other.identity != d.store.Identity:
+		return notCompared
+	case own.isSameAs(other):
+		return isSameOne
+	}
+	return isOtherCopy
+}
+
+func (d *DatabaseCheck) judgeAddresses(recorded sameness) {
+	switch {
+	case recorded != notCompared && d.hook != notCompared && recorded != d.hook:
+		d.Finding = AgentsElsewhere
+		d.Err = &login.ShellError{
+			Cause: "the hook's URL and the Goal's recorded URL name two copies of its database",
+			Remedy: "stop or drop the copy that lacks work. If the recorded one remains, give its address to " +
+				"`loopx-migrate hook --postgres URL --confirm`; if the hook's does, " + d.AdviseRecording(d.hookURL),
+		}
+	case d.inputs.url == "":
+	case recorded == isOtherCopy, d.hook == isOtherCopy:
+		d.reportURL(CopiedDatabase, diagnosis.Cause{What: "a copy of the Goal's database answers there"})
+	case d.used.now.Standby && d.found.hasStore() && !d.found.now.Standby:
+		d.reportURL(StandbyDatabase, diagnosis.Standby)
+	case d.used.now.End.Cursor == 0 && d.found.now.End.Cursor > 0:
+		d.reportURL(WrongShell, diagnosis.Cause{What: "its role sees none of the Goal's commits"})
+	case !d.used.now.Standby && !pgurl.SameAddress(pgurl.Effective(d.used.url), d.recordedURL):
+		d.judgeRecordedAddress()
+	}
+}
+
+func (d *DatabaseCheck) reportURL(finding DatabaseFinding, cause diagnosis.Cause) {
+	d.finding = cause
+	d.inputs = shellInputs{url: d.inputs.url}
+	d.reportInputs()
+	d.Finding = finding
+}
+
+// judgeRecordedAddress warns if the primary was not found there. An operator may have another route to it.
+func (d *DatabaseCheck) judgeRecordedAddress() {
+	address := " the address that this host uses when no URL is given. If it has moved, " +
+		AdviseRecordingAddress(pgurl.Conceal(d.g.Server))
+	switch reply := d.recorded; {
+	case errors.Is(reply.err, ErrLate):
+		d.Finding = Unconfirmed
+		d.Warning = "the database did not answer within a second at" + address
+	case reply.cause.Condition.Gone(), reply.err == nil && !reply.hasStore():
+		d.Finding = AddressOutdated
+		d.Warning = "the database is not at" + address
+	case reply.now.Standby:
+		d.Finding = AddressOutdated
+		d.Warning = "the database has only a standby at" + address
+	case reply.err != nil && d.hook == notCompared:
+		d.Finding = Unconfirmed
+		d.Warning = "it is unknown whether " + login.NameSource(d.g.Server) +
+			" names the agents' database or a copy: " + reply.fault().What
+	}
+}
+
+// IsRecordedLoginRefused reports whether the recorded address answers, but does not admit this process.
+func (d DatabaseCheck) IsRecordedLoginRefused() bool {
+	return d.recorded.cause.Condition.RefusesClient()
+}
+
+// IsAtStandby reports whether the command has read a standby at the recorded address.
+func (d DatabaseCheck) IsAtStandby() bool {
+	return d.used.now.Standby && pgurl.SameAddress(pgurl.Effective(d.used.url), d.recordedURL)
+}
+
+// SharesDatabaseWithHook reports whether the hook is known to reach the database that the command has read.
+func (d DatabaseCheck) SharesDatabaseWithHook() bool { return d.hook == isSameOne }
