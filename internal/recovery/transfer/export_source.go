@@ -99,7 +99,10 @@ func mostCompleteStore(ctx context.Context, f *cutover.Flow, now cutover.State) 
 		return nil, nil
 	}
 	copies, err := reconcile.Local(ctx, f.Goal(), m, o)
-	copies = slices.DeleteFunc(copies, func(c reconcile.Copy) bool { return c.Unfenced })
+	copies = slices.DeleteFunc(copies, func(c reconcile.Copy) bool {
+		isRetiredMarkdown := c.Ref.Kind == authority.KindLegacy && o.Selector.Selection != nil
+		return c.Unfenced || isRetiredMarkdown
+	})
 	for _, c := range copies {
 		behind := slices.ContainsFunc(copies, func(other reconcile.Copy) bool { return c.Shared(other.History) < max(other.End(), other.Claimed) })
 		if !c.Damaged && !behind && reconcile.InPlace(f.Goal(), c.Ref) {
