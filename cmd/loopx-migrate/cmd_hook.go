@@ -136,6 +136,9 @@ func (e *env) previewEffectOfHook(ctx context.Context, flows []*cutover.Flow, ur
 				goals, fault.Cause).WithRemedy(fault.Remedy)
 		}
 		text := "agents cannot use " + goals + " through this URL: " + fault.Cause
+		if fault.IsCopy {
+			text = "the agents of " + goals + " may lose work through this URL: " + fault.Cause
+		}
 		notes = append(notes, cutover.Note{Label: screen.WarningLabel, Text: text})
 	}
 	return notes, ctx.Err()

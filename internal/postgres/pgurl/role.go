@@ -53,6 +53,9 @@ func SameProject(a, b string) bool {
 	return SameAddress(a, b) && path.Ext(RoleOf(a)) == path.Ext(RoleOf(b))
 }
 
+// SameRoute is like Equivalent, but allows another role of the same project.
+func SameRoute(a, b string) bool { return SameProject(a, b) && Equivalent(WithRoleOf(a, b), b) }
+
 func isLoginParameter(pair string) bool {
 	name, _, _ := strings.Cut(pair, "=")
 	return slices.Contains([]string{"user", "passfile", "sslcert", "sslkey"}, name)

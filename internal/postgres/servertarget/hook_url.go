@@ -20,6 +20,8 @@ type HookFault struct {
 	Cause, Remedy string
 	// WorksNow is set if those Goals work through the installed hook's present URL.
 	WorksNow bool
+	// IsCopy is set if agents could write there, but not to the Goals' own database.
+	IsCopy bool
 }
 
 // TryHookURL returns what would keep the agents of the Goals from working if the hook had this URL. It logs in as the
@@ -41,6 +43,10 @@ func TryHookURL(ctx context.Context, goals []*side.Goal, hook plain.User, progra
 		if fault.WorksNow && fault.Cause == "" {
 			fault.Cause = "it names a copy of the database, and the original still takes their writes"
 			fault.Remedy = "stop or drop the original, once the copy has all its commits"
+		}
+		if fault.Cause == "" && t.isCopy(ctx, store, url, host.Postgres, present) {
+			fault.IsCopy = true
+			fault.Cause = "it names a copy of the database, and the original still answers and may have later commits"
 		}
 		if fault.Cause != "" {
 			faults = addFault(faults, fault, g.Place.GoalID())
@@ -118,4 +124,18 @@ func (t hookTrial) findFault(ctx context.Context, g *side.Goal, store manifest.B
 func (t hookTrial) areTwoDatabases(ctx context.Context, store manifest.Binding, first, second string) bool {
 	return !pgurl.Equivalent(first, second) &&
 		reconcile.AreTwoDatabases(t.logIn(ctx, store, first), t.logIn(ctx, store, second))
+}
+
+// isCopy reports whether url reaches another database than the recorded one. The hook may have a password for that only
+// under another role, or at its present address.
+func (t hookTrial) isCopy(ctx context.Context, store manifest.Binding, url, recorded, present string) bool {
+	if recorded == "" || pgurl.SameRoute(recorded, url) {
+		return false
+	}
+	for _, original := range []string{recorded, pgurl.WithRoleOf(recorded, url), present} {
+		if t.logIn(ctx, store, original).Identity == store.Identity {
+			return t.areTwoDatabases(ctx, store, original, url)
+		}
+	}
+	return false
 }

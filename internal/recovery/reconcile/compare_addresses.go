@@ -19,11 +19,6 @@ const (
 	isOtherCopy
 )
 
-// isSameRoute reports whether two URLs differ in nothing that can select a database.
-func isSameRoute(a, b string) bool {
-	return pgurl.SameProject(a, b) && pgurl.Equivalent(pgurl.WithRoleOf(a, b), b)
-}
-
 // compareAddresses examines a command that has read a database with the Goal's identity, which a copy has too. It opens
 // no connection if all URLs take the same route.
 func (d *DatabaseCheck) compareAddresses(ctx context.Context) {
@@ -32,8 +27,8 @@ func (d *DatabaseCheck) compareAddresses(ctx context.Context) {
 	}
 	own := pgurl.Effective(d.used.url)
 	mayHideCommits := d.used.now.End.Cursor == 0
-	asksRecord := d.inputs.url != "" && (mayHideCommits || !isSameRoute(own, d.recordedURL))
-	asksHook := d.hookURL != "" && !isSameRoute(own, d.hookURL)
+	asksRecord := d.inputs.url != "" && (mayHideCommits || !pgurl.SameRoute(own, d.recordedURL))
+	asksHook := d.hookURL != "" && !pgurl.SameRoute(own, d.hookURL)
 	if d.hookURL != "" && !asksHook {
 		d.hook = isSameOne
 	}
@@ -45,7 +40,7 @@ func (d *DatabaseCheck) compareAddresses(ctx context.Context) {
 		recorded = d.compareWithRecord(ctx)
 	}
 	switch {
-	case recorded != notCompared && (d.isUnselected || isSameRoute(d.hookURL, d.recordedURL)):
+	case recorded != notCompared && (d.isUnselected || pgurl.SameRoute(d.hookURL, d.recordedURL)):
 		d.hook = recorded
 	case asksHook, d.hookURL != "" && mayHideCommits:
 		d.hook = d.compareWithHook(ctx)
