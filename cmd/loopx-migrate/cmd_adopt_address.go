@@ -99,7 +99,9 @@ func (e *env) keepHookForOtherGoals(g globals, change servertarget.AddressChange
 
 // dropAnsweringAddresses keeps only the changes without which a Goal's commands fail.
 func dropAnsweringAddresses(change servertarget.AddressChange) servertarget.AddressChange {
-	change.Goals = slices.DeleteFunc(change.Goals, func(one servertarget.GoalAddress) bool { return one.StillAnswers })
+	change.Goals = slices.DeleteFunc(change.Goals, func(one servertarget.GoalAddress) bool {
+		return one.StillAnswers && !one.IsStandby
+	})
 	return change
 }
 

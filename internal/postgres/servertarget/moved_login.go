@@ -51,7 +51,7 @@ func findRole(ctx context.Context, url, name string) (role, session string, err 
 
 // LeavesAnsweringAddress reports whether the change replaces an address at which the database may still be.
 func (a GoalAddress) LeavesAnsweringAddress() bool {
-	return a.StillAnswers && !pgurl.SameAddress(a.From, a.To)
+	return a.StillAnswers && !a.IsStandby && !pgurl.SameAddress(a.From, a.To)
 }
 
 // checkLogins tries each new URL once. url is the one that was given.

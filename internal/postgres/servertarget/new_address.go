@@ -38,6 +38,8 @@ type GoalAddress struct {
 	From, To string
 	// StillAnswers is set unless the database is known to have left From.
 	StillAnswers bool
+	// IsStandby is set if what answers there is a standby, as after a switchover.
+	IsStandby bool
 
 	record record
 }
@@ -180,9 +182,10 @@ func (r record) planChange(ctx context.Context, url, oldLogin string) GoalAddres
 	if change.To == change.From {
 		return change
 	}
-	identity, err := reconcile.ReadIdentityAt(ctx, r.goal, r.store.Tenant, oldLogin)
+	now, err := reconcile.GlanceAt(ctx, r.goal, r.store.Tenant, oldLogin)
 	found := diagnosis.Of(err).Condition
-	change.StillAnswers = !found.Gone() && (err != nil || identity == r.store.Identity)
+	change.StillAnswers = !found.Gone() && (err != nil || now.Identity == r.store.Identity)
+	change.IsStandby = now.Standby
 	return change
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
@@ -43,8 +44,10 @@ func CheckOriginalIsGone(ctx context.Context, g *side.Goal, store manifest.Bindi
 		return err
 	}
 	return hold.Refuse(hold.KindRefused, "goal_is_here",
-		"the original database still answers at the recorded address, and may have later commits").
-		WithRemedy("stop or drop the original, once the copy has all its commits")
+		"%s names a copy, and the original database still answers at the recorded address, perhaps with later commits",
+		login.NameSource(url)).
+		WithRemedy("correct or remove " + login.NameSetting(url) +
+			". Only if the copy has all commits and is to replace the original, stop or drop the original")
 }
 
 // hasLostGoal reports whether the database at url is known to have no commits of the Goal. Row-level security hides

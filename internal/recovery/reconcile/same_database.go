@@ -74,9 +74,14 @@ func refAt(g *side.Goal, tenant, url string) side.Ref {
 	return ref
 }
 
+// GlanceAt queries the Goal in the database at url.
+func GlanceAt(ctx context.Context, g *side.Goal, tenant, url string) (authority.Glance, error) {
+	return g.Stores.Glance(ctx, refAt(g, tenant, url))
+}
+
 // ReadIdentityAt returns the store identity of the database at url.
 func ReadIdentityAt(ctx context.Context, g *side.Goal, tenant, url string) (authority.Identity, error) {
-	now, err := g.Stores.Glance(ctx, refAt(g, tenant, url))
+	now, err := GlanceAt(ctx, g, tenant, url)
 	return now.Identity, err
 }
 
