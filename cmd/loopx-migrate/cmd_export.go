@@ -173,6 +173,9 @@ func (e *env) resolveExportSource(ctx context.Context, g globals, url string) (s
 			"the Goal is in Markdown files, which have no history to copy").
 			WithRemedy("to back up the files, give --to backup:FILE")
 	}
+	if loss := hold.AsRefusal(status.Health.Err()); loss.Reason == hold.CommitsMissing {
+		e.warnAlways("This copy of the history lacks work: " + loss.Sentence + ".")
+	}
 	if status.Verdict.Kind == authority.KindPostgreSQL {
 		return flow.Goal().Live(side.LocateInServer(flow.Goal(), status.Manifest), side.AccessReadOnly), nil
 	}

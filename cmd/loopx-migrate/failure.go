@@ -25,6 +25,9 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 	if reason := a.Refusal.Reason; len(a.Next) == 0 && (reason == "goal_not_found" || reason == "goal_not_registered") {
 		a.Next, a.Alone = e.suggestSimilarGoal(e.globals.GoalID)
 	}
+	if len(a.Next) == 0 {
+		e.explainRegistry(a.Refusal)
+	}
 	e.commandFormatter().AdviseAfterFailure(a)
 	return a
 }
