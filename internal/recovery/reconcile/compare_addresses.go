@@ -59,6 +59,12 @@ func (d *DatabaseCheck) compareWithRecord(ctx context.Context) sameness {
 		return notCompared
 	}
 	d.askRecordedAddress(ctx)
+	if d.recorded.cause.IsWrongPassword() && hasOwnPassword(d.recordedURL) { // it has hidden ~/.pgpass
+		saved := pgurl.WithSavedPassword(pgurl.WithProtectionOf(d.recordedURL, d.g.Server), plain.CurrentUser().Home)
+		if saved != "" && saved != d.recorded.url {
+			d.recorded = d.readAt(ctx, saved)
+		}
+	}
 	if d.recorded.hasStore() {
 		d.found = d.recorded
 	}

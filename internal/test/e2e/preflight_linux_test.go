@@ -4,6 +4,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 func TestEmptiedDatabaseGivesNoBackupOfTheOldMarkdown(t *testing.T) {
@@ -23,4 +30,84 @@ func TestFailureToFindTheGoalNamesTheRegistry(t *testing.T) {
 	bakery.Expect("LOOPX_REGISTRY=/nonexistent loopx-migrate status", 3, "unset LOOPX_REGISTRY")
 	bakery.Expect("LOOPX_MIGRATE_RUNTIME_ROOT=~/.loopx loopx-migrate export --goal-id bakery --to backup:$HOME", 2,
 		"without --runtime-root and LOOPX_MIGRATE_RUNTIME_ROOT")
+}
+
+func TestNoCommandChangesTheGoalOfAnotherProject(t *testing.T) {
+	t.Parallel()
+	bakery, garden := openHomeWithUnlistedFiles(t)
+	for _, command := range []string{"rollback --yes", "rollback --since 2020-01-01T00:00:00Z --yes", "abort --yes",
+		"resume", "promote", "adopt", "prune", "project", "export --hand-over --to backup:$HOME --yes", "leave"} {
+		garden.Expect("loopx-migrate "+command, 2, "goal_id_required", "garden", "--goal-id")
+	}
+	garden.Expect("loopx-migrate abort --goal-id bakery", 3, "wrong_phase")
+	bakery.Expect("mkdir -p a/b && cd a/b && loopx-migrate abort", 3, "wrong_phase")
+	bakery.Expect("cd ~ && loopx-migrate abort", 3, "wrong_phase")
+
+	goal, err := migrate.Open(migrate.Options{Surroundings: &fence.Surroundings{Folder: garden.Dir, Home: garden.Home}})
+	require.NoError(t, err)
+	_, err = goal.Preview(t.Context(), migrate.Request{Command: migrate.Rollback})
+	assert.Equal(t, "goal_id_required", hold.AsRefusal(err).Reason)
+}
+
+// promoteCopy returns a physical copy of the user's database, which has every commit and takes writes.
+func (m ServerUser) promoteCopy(t *testing.T) *pgtest.Database {
+	clone := m.DB.Standby(t)
+	m.DB.WaitForNobody(t)
+	clone.Promote(t)
+	return m.DB.On(clone)
+}
+
+func newUserOfOwnServer(t *testing.T) ServerUser {
+	fixture.SkipIfShort(t)
+	m := newServerUserOf(t, pgtest.Own(t).Database(t))
+	m.Sh("loopx-migrate pg install --yes && loopx-migrate cutover --to postgres --tenant acme" + waiveAndMove)
+	return m
+}
+
+// The copy is complete, so only the comparison of the databases can refuse these commands.
+func TestNothingMovesThroughACopy_Slow(t *testing.T) {
+	t.Parallel()
+	m := newUserOfOwnServer(t)
+	copied := m.promoteCopy(t)
+	stale := m.withURL(copied.URL(m.role, 0))
+	stale.Expect("loopx-migrate rollback", 0, "names the agents' database or a copy")
+
+	m.addPasswordLine(m.DB.Port(), m.role, m.DB.Password())
+	for _, command := range []string{"status", "rollback --yes", "cutover --to sqlite --yes", "freeze --to sqlite --yes",
+		"import --to sqlite --yes", "export --to backup:.. --yes"} {
+		stale.wantURLBlamed(t, command, 6)
+	}
+	stale.wantURLBlamed(t, "export --hand-over --to backup:.. --yes", 3)
+	t.Log("an execution asks again")
+	stale.Run(m.Ask("rollback").Next(t)...).Want(t, 6, "a copy")
+
+	t.Log("nor does the Goal move while agents work in the copy")
+	agents := copied.Role(t, "agents")
+	stale.Sh("loopx-migrate pg install --yes --runtime-role " + agents)
+	m.addPasswordLine(copied.Port(), agents, copied.Password())
+	PointHookAt(t, m.Host, loopbackURL(agents, copied.Port(), copied.Name))
+	for _, variables := range []string{"", "PGCONNECT_TIMEOUT=30"} { // with a variable, the hook's own process asks
+		m.Expect(variables+" loopx-migrate rollback --yes", 6, "two copies", "postgres://"+m.role+"@")
+	}
+	PointHookAt(t, m.Host, "")
+
+	t.Log("nor does it return into a copy")
+	m.Sh(moveToSQLite)
+	m.withURL(m.promoteCopy(t).URL(m.role, 0)).wantURLBlamed(t, "rollback --yes", 6)
+	m.Sh("loopx-migrate rollback --yes")
+}
+
+func TestJSONKeepsItsFieldsInAWrongShell_Slow(t *testing.T) {
+	t.Parallel()
+	m := NewServerUserInPostgreSQL(t).underCron()
+	m.addPasswordLine(m.DB.Port(), m.role, m.DB.Password())
+	m.Host = m.With("PGPASSWORD=old")
+
+	status := m.Ask("status").Want(t, 7, "PGPASSWORD")
+	assert.NotNil(t, status.At("facts", "loopx"))
+	assert.Equal(t, "postgresql", status.Str("next", "ends_on"))
+	verified := m.Ask("manifest verify").Want(t, 7, "PGPASSWORD")
+	for _, fact := range []string{"sides", "files", "migration_id"} {
+		assert.NotNil(t, verified.At("facts", fact), fact)
+	}
 }
