@@ -5,15 +5,24 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
-	"slices"
 	"syscall"
 )
 
+// FaultSource says where the fault lies that makes LoopX unusable.
+type FaultSource int
+
+// The sources. Agents need not share this process's Node.js or its other settings.
 const (
-	pythonHomeRemedy = "unset PYTHONHOME"
-	tempRemedy       = "create that folder, or unset TMPDIR"
-	limitRemedy      = "raise that limit with ulimit -n"
+	InGoalOrLoopX FaultSource = iota
+	InNode
+	InEnvironment
 )
+
+// Fault is a known reason why LoopX does not run. The zero value means that none is known.
+type Fault struct {
+	Cause, Remedy string
+	Source        FaultSource
+}
 
 // failedPythonStart matches the last line of a Python that has not found its standard library.
 var failedPythonStart = regexp.MustCompile(`<no Python frame>|No module named 'encodings'`)
@@ -24,11 +33,11 @@ func FindEnvironmentFault(err error) (cause, remedy string) {
 	file, ofFile := errors.AsType[*fs.PathError](err)
 	switch {
 	case ofFile && file.Path == os.Getenv("TMPDIR") && errors.Is(err, fs.ErrNotExist):
-		return "the folder that TMPDIR names does not exist", tempRemedy
+		return "the folder that TMPDIR names does not exist", "create that folder, or unset TMPDIR"
 	case errors.Is(err, syscall.EMFILE):
-		return "this shell's limit on open files is too low to run LoopX", limitRemedy
+		return "this shell's limit on open files is too low to run LoopX", "raise that limit with ulimit -n"
 	case hasRun && os.Getenv("PYTHONHOME") != "" && failedPythonStart.MatchString(Explain(run)):
-		return "LoopX's Python does not start with this PYTHONHOME", pythonHomeRemedy
+		return "LoopX's Python does not start with this PYTHONHOME", "unset PYTHONHOME"
 	}
 	return "", ""
 }
@@ -36,6 +45,12 @@ func FindEnvironmentFault(err error) (cause, remedy string) {
 // BlamesEnvironment reports whether LoopX is unusable because of this process's environment, which agents need not
 // share.
 func BlamesEnvironment(r *Report) bool {
-	remedies := []string{pythonHomeRemedy, tempRemedy, limitRemedy}
-	return BlamesNode(r) || r.Unusable() && slices.Contains(remedies, r.Remedy)
+	return BlamesNode(r) || (r.Unusable() && r.source == InEnvironment)
+}
+
+// AddTo gives a report the fault's remedy and source, and returns it.
+func (f Fault) AddTo(r *Report) *Report {
+	r.Remedy = f.Remedy
+	r.source = f.Source
+	return r
 }

@@ -68,7 +68,7 @@ func (n Node) toProblem() Problem {
 // BlamesNode reports whether LoopX is unusable with the Node.js of this process's environment. Agents may have
 // another one, as they often do if this process was started by cron.
 func BlamesNode(r *Report) bool {
-	return r.Unusable() && (r.Reason == NodeTooOld || r.Remedy == nodeRemedy || r.Remedy == nodeOptionsRemedy)
+	return r.Unusable() && (r.Reason == NodeTooOld || r.source == InNode)
 }
 
 // Node is the Node.js that LoopX starts in the project: the first on the PATH of its process.

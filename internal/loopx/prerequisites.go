@@ -17,15 +17,24 @@ import (
 // minimumNode is the oldest Node.js that LoopX starts its background process with, newest release first.
 var minimumNode = []struct{ since, node Release }{{"1.2.0", "22.22.3"}, {"0.5.2", "22.6.0"}}
 
-// Lacks reports a missing or outdated prerequisite of LoopX: its Python or its Node.js. It returns empty strings if
-// both are usable, or if a wrapper hides which ones LoopX uses. It does not run LoopX.
+// Lacks returns the texts of [FindMissingPrerequisite].
 func (i *Installation) Lacks(ctx context.Context, p Program) (cause, remedy string) {
+	fault := FindMissingPrerequisite(ctx, i, p)
+	return fault.Cause, fault.Remedy
+}
+
+// FindMissingPrerequisite reports a missing or outdated Python or Node.js. It finds none if a wrapper hides which ones
+// LoopX uses. It does not run LoopX.
+func FindMissingPrerequisite(ctx context.Context, i *Installation, p Program) Fault {
 	name := "LoopX " + string(p.Release)
 	if p.python == nil && p.interpreter == "" {
-		return "", ""
+		return Fault{}
 	}
 	if _, err := os.Stat(p.interpreter); p.interpreter != "" && errors.Is(err, fs.ErrNotExist) {
-		return "the Python that " + name + " was installed with is gone", "install LoopX again, or restore " + p.interpreter
+		return Fault{
+			Cause:  "the Python that " + name + " was installed with is gone",
+			Remedy: "install LoopX again, or restore " + p.interpreter,
+		}
 	}
 	for _, needs := range minimumNode {
 		if p.Release.before(needs.since) || i.AdmitsSQLite == nil {
@@ -39,9 +48,10 @@ func (i *Installation) Lacks(ctx context.Context, p Program) (cause, remedy stri
 		if node.Version != "" {
 			found = "the one on PATH is " + node.Version
 		}
-		return fmt.Sprintf("%s needs Node.js %s or later, and %s", name, needs.node, found), remedy
+		cause := fmt.Sprintf("%s needs Node.js %s or later, and %s", name, needs.node, found)
+		return Fault{Cause: cause, Remedy: remedy, Source: InNode}
 	}
-	return "", ""
+	return Fault{}
 }
 
 // nodeVersionCache holds the results of node --version by path. It lasts as long as the process, which may serve a

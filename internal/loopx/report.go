@@ -25,6 +25,8 @@ type Report struct {
 	// Plain is set if LoopX ran as the user would start it, and not in a session with a gateway of its own.
 	Plain bool `json:"-"`
 	Turn  Turn `json:"-"`
+
+	source FaultSource
 }
 
 // Turn is LoopX's answer to whether a Goal is healthy enough for a turn. It is zero if LoopX was not asked, or did

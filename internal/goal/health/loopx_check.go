@@ -48,9 +48,9 @@ func LookUpLoopXCompatibility(
 	}
 	problem, unread := c.Current(ctx, seen.Authority(), seen.Observation)
 	last, err := c.Recorded(ctx)
-	var lacks, remedy string
+	var missing loopx.Fault
 	if problem == nil {
-		lacks, remedy = c.Installation.Lacks(ctx, c.Program)
+		missing = loopx.FindMissingPrerequisite(ctx, c.Installation, c.Program)
 	}
 	var report *loopx.Report
 	failureRemains := last != nil && (last.Reason == loopx.CheckFailed || problem != nil && problem.Code == last.Reason)
@@ -59,10 +59,8 @@ func LookUpLoopXCompatibility(
 		report = c.Report(loopx.Failed, last.Reason, last.Summary)
 	case problem != nil:
 		return c.Report(loopx.Incompatible, problem.Code, problem.Detail)
-	case lacks != "":
-		report = c.Report(loopx.Incompatible, loopx.NotUsable, lacks)
-		report.Remedy = remedy
-		return report
+	case missing.Cause != "":
+		return missing.AddTo(c.Report(loopx.Incompatible, loopx.NotUsable, missing.Cause))
 	case unread != nil:
 		return doubt(hold.AsRefusal(unread).Reason, hold.AsRefusal(unread).Sentence)
 	case err != nil:

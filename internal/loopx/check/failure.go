@@ -41,11 +41,11 @@ func (c Checker) failureReport(ctx context.Context, kind authority.Kind, err err
 		report.Remedy = remedy
 		return report
 	}
-	if lacks, remedy := c.Installation.Lacks(ctx, c.Program); lacks != "" {
-		return failed(lacks, remedy)
+	if missing := loopx.FindMissingPrerequisite(ctx, c.Installation, c.Program); missing.Cause != "" {
+		return missing.AddTo(failed(missing.Cause, ""))
 	}
 	if cause, remedy := loopx.FindEnvironmentFault(err); cause != "" {
-		return failed(cause, remedy)
+		return loopx.Fault{Remedy: remedy, Source: loopx.InEnvironment}.AddTo(failed(cause, ""))
 	}
 	if noTurn, is := errors.AsType[noTurnError](err); is {
 		report := failed(c.Name()+" gives no turn: "+noTurn.cause, cmp.Or(noTurn.remedy, "correct what `loopx status` reports"))
