@@ -266,6 +266,12 @@ func OfUnrecognized(err error) Cause {
 	return Cause{What: "PostgreSQL could not be read: " + firstError(store.Err).Error()} // the store has redacted it
 }
 
+// IsOfServer reports whether err is an error of a store in PostgreSQL.
+func IsOfServer(err error) bool {
+	store, is := errors.AsType[*authority.Error](err)
+	return is && store.Kind == authority.KindPostgreSQL
+}
+
 type networkError interface {
 	error
 	Unanswered() bool

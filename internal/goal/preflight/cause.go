@@ -104,7 +104,6 @@ func (f Failure) concernsRecordedServer(m *manifest.Manifest) bool {
 	_, isOwnersChoice := errors.AsType[*reconcile.RefusedError](f.Err)
 	namesOtherTarget := r.To.Server != "" && (r.To.Server != f.Goal.Server || reconcile.IsInServer(f.Goal, m))
 	adoptsOther := r.Command == position.CommandAdopt && diagnosis.Of(f.Err).Condition == ""
-	store, ofStore := errors.AsType[*authority.Error](f.Err)
 	switch {
 	case refusal.Reason == "invalid_connection_string": // a variable of libpq can cause this
 		return r.To.Server == "" || reconcile.IsInServer(f.Goal, m)
@@ -112,7 +111,7 @@ func (f Failure) concernsRecordedServer(m *manifest.Manifest) bool {
 		return false
 	case slices.ContainsFunc(refusal.Holds, func(h hold.Hold) bool { return h.Code == reason.ServerLost }):
 		return false // that hold is raised only after this check
-	case f.OnlyReads && ofStore && store.Kind == authority.KindPostgreSQL:
+	case f.OnlyReads && diagnosis.IsOfServer(f.Err):
 		return true
 	}
 	return usesRecordedServer(f.Goal, r, m) || refusal.Reason == hold.Outdated || refusal.Reason == hold.RetiredWritten
@@ -126,8 +125,8 @@ var localReasons = []string{
 }
 
 func isLocal(r *hold.Refusal) bool {
-	if store, ofStore := errors.AsType[*authority.Error](r); ofStore {
-		return store.Kind != authority.KindPostgreSQL
+	if _, ofStore := errors.AsType[*authority.Error](r); ofStore {
+		return !diagnosis.IsOfServer(r)
 	}
 	return slices.Contains(localReasons, r.Reason) || strings.HasPrefix(r.Reason, "backup_")
 }

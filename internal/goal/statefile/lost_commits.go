@@ -25,7 +25,13 @@ func FindLostCommits(ctx context.Context, g *side.Goal, live manifest.Binding, s
 	now, err := side.ReadWithFallback(ctx, ref, func(ref side.Ref) (authority.Glance, error) {
 		return g.Stores.Glance(ctx, ref)
 	})
-	shown := findShownCursorOf(state, live.Kind, now.End)
+	// A database's revisions have the form IDENTITY:CURSOR. A journal's do not name it, so all of them count.
+	store := strings.TrimSuffix(string(now.End.Revision), ":"+now.End.Cursor.String())
+	isJournal := reconcile.Traits(g, live.Kind).HasNoFence
+	if isJournal {
+		store = string(live.Kind)
+	}
+	shown := findShownCursor(state, store+":")
 	if err != nil || shown <= now.End.Cursor {
 		return nil, err
 	}
@@ -38,22 +44,17 @@ func FindLostCommits(ctx context.Context, g *side.Goal, live manifest.Binding, s
 	case live.Tenant == "":
 		detail += ", such as a sync tool's conflict copy beside the store"
 	}
-	if live.Kind == authority.KindFile {
+	if isJournal {
 		detail += ". If another machine's journal wrote the file, `join` that machine"
 	}
 	return []hold.Hold{{Code: hold.CommitsMissing, Record: "state_file", Detail: detail}}, nil
 }
 
-// findShownCursorOf returns the last commit that a state file shows of the store which ends at end, or 0. A database's
-// revisions have the form IDENTITY:CURSOR. A journal's do not name it, so all of them count.
-func findShownCursorOf(state []byte, kind authority.Kind, end authority.Applied) (shown authority.Cursor) {
-	store := strings.TrimSuffix(string(end.Revision), ":"+end.Cursor.String())
-	if kind == authority.KindFile {
-		store = string(kind)
-	}
+// findShownCursor returns the last commit that a state file shows among the revisions with a prefix, or 0.
+func findShownCursor(state []byte, prefix string) (shown authority.Cursor) {
 	marks, _ := legacy.Watermarks(state) // a file with broken markers still has them
 	for _, mark := range marks {
-		if strings.HasPrefix(string(mark.Revision), store+":") {
+		if strings.HasPrefix(string(mark.Revision), prefix) {
 			shown = max(shown, storename.CursorOf(mark.Revision))
 		}
 	}

@@ -130,6 +130,7 @@ func (d *DatabaseCheck) judgeAddresses(recorded sameness) {
 	case d.inputs.url == "":
 	case recorded == isOtherCopy, d.hook == isOtherCopy:
 		d.reportURL(CopiedDatabase, diagnosis.Cause{What: "a copy of the Goal's database answers there"})
+		d.Err.Remedy = "unless you mean to record a new address (docs/postgresql.md), " + d.Err.Remedy
 	case d.used.now.Standby && d.found.hasStore() && !d.found.now.Standby:
 		d.reportURL(StandbyDatabase, diagnosis.Standby)
 	case d.used.now.End.Cursor == 0 && d.found.now.End.Cursor > 0:

@@ -122,7 +122,8 @@ var layers = []layer{
 		store/pgstore`, "they print the results that they are given"},
 	{"cmd/...", engine + cli + failure + loopx + postgres + recovery + sharing + verify + `. internal/build answer view
 		beside follow programs writer store/... rehearsal report evidence/... canary/... demo ladder qualify soak
-		cmd/internal/... testdata/fixtures`, "the program contains neither the fleet nor test support"},
+		cmd/internal/... internal/goal/health internal/goal/preflight testdata/fixtures`,
+		"the program contains neither the fleet nor test support"},
 
 	// Test support.
 	{"internal/test/fixture/damagetest", "authority side", "it damages stores through the openers of its test"},

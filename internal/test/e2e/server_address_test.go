@@ -263,12 +263,16 @@ func TestCopiedDatabaseWithAGoalThatHasLeft_Slow(t *testing.T) {
 	m := NewServerUserInPostgreSQL(t)
 	m.Sh("loopx-migrate cutover --to sqlite --max-stall 5m --yes && loopx-migrate pg doctor")
 	m.Expect("loopx-migrate pg rotate-identity", 3, "Goals that have left it (1)", "Keep the identity")
-	m.Host = m.With("LOOPX_MIGRATE_POSTGRES=" + m.copyDatabase(t).URL(m.role, 0))
+	copied := m.copyDatabase(t)
+	m.Host = m.With("LOOPX_MIGRATE_POSTGRES=" + copied.URL(m.role, 0))
 
 	m.Expect("loopx-migrate pg doctor", 3, "the database is a copy", "pg install --same-database")
 	refusal := m.Expect("loopx-migrate pg rotate-identity --yes", 3, "Goals that have left it (1)", "pg install --same-database")
 	assert.NotContains(t, strings.ToLower(refusal), "finish")
 
 	m.Run(append(m.Ask("pg rotate-identity").Next(t), "--yes")...).OK(t)
+	t.Log("agents would still connect to the original")
+	m.Expect("loopx-migrate rollback --yes", 6, "a copy", "record a new address")
+	m.Sh("loopx-migrate adopt --all --yes --postgres " + m.address(copied))
 	m.Sh("loopx-migrate pg doctor && loopx-migrate rollback --max-stall 5m --yes")
 }
