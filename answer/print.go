@@ -56,6 +56,9 @@ func (p Printer) RenderStatus(a *Answer, now time.Time) []string {
 	var commands []string
 	for _, w := range a.Night.NextSteps() {
 		argv := withConfirmation(p.Lines.adaptCommandForPeople(p.Lines.Spell(w.Do)))
+		if next := cmdline.Split(a.Next); next.Has("all") && commandOf(next) == "adopt" { // no request can say that
+			argv = next.With(cmdline.On("confirm")).Argv()
+		}
 		commands = append(commands, screen.Shell(p.Lines.Line(argv)))
 	}
 	return a.Night.Screen(now, commands, screen.WantColor(a.Color, screen.Terminal(p.Stdout)))

@@ -144,7 +144,7 @@ func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Stat
 	}
 	e.commandFormatter().SetNext(a, s.Next, s.Idle)
 	if health.NeedsNewAddress(s) {
-		e.adviseNewAddress(a, goal.Flow.Server)
+		e.adviseNewAddress(a, &s, goal.Flow.Server)
 	}
 	place := goal.Flow.Place
 	seen := view.GoalStatus{Status: s, Root: place.Root(), Folder: place.Rel(goal.Flow.Folder.Dir())}

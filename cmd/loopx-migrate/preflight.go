@@ -8,11 +8,9 @@ import (
 
 	"github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
@@ -91,13 +89,11 @@ func (e *env) answerOfWrongDatabase(own *answer.Answer, input *login.ShellError)
 	return a
 }
 
-// adviseNewAddress makes recording the command's URL the next step. It applies to all of the database's Goals.
-func (e *env) adviseNewAddress(a *answer.Answer, url string) {
+// adviseNewAddress makes recording url the next step. No request can say that, since it applies to all Goals.
+func (e *env) adviseNewAddress(a *answer.Answer, s *cutover.Status, url string) {
+	const need = "make sure that the database has moved to this address for good"
+	s.Next = []cutover.NextStep{s.Position.Remedy(need, cutover.Request{Command: cutover.CommandAdopt})}
 	e.typed = e.typed.Without("postgres", "goal-id")
-	record := cmdline.New(cutover.CommandAdopt, cmdline.On("all"), cmdline.Separate("postgres", url))
-	a.SetNext(answer.NextStep{
-		Argv: record.Argv(),
-		Need: "make sure that the database has moved to this address for good",
-		Ends: string(authority.KindPostgreSQL),
-	})
+	e.commandFormatter().SetNext(a, s.Next, false)
+	a.InsertFlags([]string{"--all", "--postgres", url})
 }

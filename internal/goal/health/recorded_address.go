@@ -6,6 +6,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
 )
 
 // reportRecordedAddress tells the operator to record a new address, if the Goal's database is not at the one that this
@@ -20,6 +22,7 @@ func reportRecordedAddress(env *observe.Env, s *Status) {
 	if err != nil || host.Postgres == "" || database.Err != nil {
 		return
 	}
+	store := manifest.Binding{Identity: selected.StoreIdentity, Tenant: selected.TenantID}
 	askedRecorded := env.Server == "" || pgurl.SameAddress(pgurl.Effective(env.Server), host.Postgres)
 	found := diagnosis.Of(s.Observation.SelectedErr).Condition
 	switch {
@@ -32,6 +35,9 @@ func reportRecordedAddress(env *observe.Env, s *Status) {
 	case database.IsAtStandby() && len(s.Next) > 0:
 		s.Next[0].Need = "promote that standby; or, if another server is the primary now, " +
 			reconcile.AdviseRecordingAddress("URL")
+	case NeedsNewAddress(*s):
+		need := "if the database has moved, " + reconcile.AdviseRecordingAddress(pgurl.Conceal(env.Server))
+		s.Next = []position.NextStep{s.Position.Remedy(need, position.Request{Command: "status"})}
 	case database.Warning != "": // an operator need not have the recorded role's password
 		doubt := Warning{Summary: database.Warning, NoRemedy: database.IsRecordedLoginRefused()}
 		s.Health.Warnings = append(s.Health.Warnings, doubt)
