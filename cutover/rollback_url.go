@@ -37,7 +37,8 @@ func (r *run) chooseAgentsURL(ctx context.Context, saved, given string) string {
 		return saved
 	}
 	reaches, err := r.isSourceAt(ctx, saved)
-	if reaches {
+	wasPasswordWithheld := reconcile.LoginAtOldAddress(saved, given) != saved
+	if reaches || (wasPasswordWithheld && diagnosis.Of(err).Condition.RefusesClient() && !r.hasTriedAnotherDatabase()) {
 		return saved
 	}
 	moved := pgurl.WithRoleOf(given, saved)
