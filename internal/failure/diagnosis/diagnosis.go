@@ -20,6 +20,8 @@ import (
 type Cause struct {
 	What, Remedy string
 	Condition    Condition
+
+	refusal loginRefusal
 }
 
 type serverError interface {

@@ -47,22 +47,57 @@ const RecoverDatabase = "put PostgreSQL back as it was, from a dump or another b
 
 // The causes that other packages name or look for.
 var (
-	Standby       = Cause{"the URL names a standby of PostgreSQL, which takes no writes and may lag behind", "give the URL of the primary", ReadOnly}
-	WrongPassword = Cause{"PostgreSQL's " + passwordFault,
-		"correct the password in LOOPX_MIGRATE_POSTGRES, PGPASSWORD or ~/.pgpass", Login}
-	Starting = Cause{"PostgreSQL is starting, stopping or recovering", "wait until PostgreSQL accepts connections", Closed}
-	Empty    = Cause{"this PostgreSQL database has no LoopX tables",
-		"check the database's name in the URL; loopx-migrate pg install --store-format v1 prepares a new one", NoSchema}
-	BadCertificate = Cause{"PostgreSQL's certificate could not be verified",
-		"check the host name in the URL, and name the provider's CA file with sslrootcert", TLS}
-	NoTLS       = Cause{"PostgreSQL does not offer TLS, which the connection requires", "turn ssl on in the server, or check the host, port and sslmode in the URL", TLS}
-	Unprotected = Cause{"PostgreSQL does not meet channel_binding, require_auth or sslcertmode",
-		"check the host and port in the URL; a pooler may not support what the server does", TLS}
-	TLSFailed = Cause{"the TLS handshake with PostgreSQL failed", "check sslcert, sslkey and sslnegotiation", TLS}
-	NoRoute   = Cause{"PostgreSQL is unreachable: this host has no route to it",
-		"check the network; if the server has only an IPv6 address, use the URL of the provider's pooler", NoAnswer}
-	ServerDiskFull = Cause{"PostgreSQL's disk is full",
-		"free some space on the server, or raise the storage limit of the provider's plan", ReadOnly}
+	Standby = Cause{
+		What:      "the URL names a standby of PostgreSQL, which takes no writes and may lag behind",
+		Remedy:    "give the URL of the primary",
+		Condition: ReadOnly,
+	}
+	WrongPassword = Cause{
+		What:      "PostgreSQL's " + passwordFault,
+		Remedy:    "correct the password in LOOPX_MIGRATE_POSTGRES, PGPASSWORD or ~/.pgpass",
+		Condition: Login,
+		refusal:   badPassword,
+	}
+	Starting = Cause{
+		What:      "PostgreSQL is starting, stopping or recovering",
+		Remedy:    "wait until PostgreSQL accepts connections",
+		Condition: Closed,
+	}
+	Empty = Cause{
+		What:      "this PostgreSQL database has no LoopX tables",
+		Remedy:    "check the database's name in the URL; loopx-migrate pg install --store-format v1 prepares a new one",
+		Condition: NoSchema,
+	}
+	BadCertificate = Cause{
+		What:      "PostgreSQL's certificate could not be verified",
+		Remedy:    "check the host name in the URL, and name the provider's CA file with sslrootcert",
+		Condition: TLS,
+	}
+	NoTLS = Cause{
+		What:      "PostgreSQL does not offer TLS, which the connection requires",
+		Remedy:    "turn ssl on in the server, or check the host, port and sslmode in the URL",
+		Condition: TLS,
+	}
+	Unprotected = Cause{
+		What:      "PostgreSQL does not meet channel_binding, require_auth or sslcertmode",
+		Remedy:    "check the host and port in the URL; a pooler may not support what the server does",
+		Condition: TLS,
+	}
+	TLSFailed = Cause{
+		What:      "the TLS handshake with PostgreSQL failed",
+		Remedy:    "check sslcert, sslkey and sslnegotiation",
+		Condition: TLS,
+	}
+	NoRoute = Cause{
+		What:      "PostgreSQL is unreachable: this host has no route to it",
+		Remedy:    "check the network; if the server has only an IPv6 address, use the URL of the provider's pooler",
+		Condition: NoAnswer,
+	}
+	ServerDiskFull = Cause{
+		What:      "PostgreSQL's disk is full",
+		Remedy:    "free some space on the server, or raise the storage limit of the provider's plan",
+		Condition: ReadOnly,
+	}
 	NoAddress = Cause{
 		What: "the address of the Goal's PostgreSQL server is unknown, because this host has no record of it",
 		Remedy: "put its URL into LOOPX_MIGRATE_POSTGRES, or give it with --postgres. " +
@@ -73,57 +108,122 @@ var (
 const (
 	passwordFault   = "password is missing or wrong, or the role has expired or does not exist"
 	roleNotAdmitted = "PostgreSQL does not let this role log in"
-	notAnOperator   = " is not an operator in this database"
+)
+
+// loginRefusal tells apart the causes with the condition Login that need different handling.
+type loginRefusal int
+
+const (
+	badPassword loginRefusal = iota + 1
+	badRole
+	notOperator
 )
 
 // NotOperator returns the cause for a login that lacks an operator's privileges. login is a noun phrase.
-func NotOperator(login, remedy string) Cause { return Cause{login + notAnOperator, remedy, Login} }
+func NotOperator(login, remedy string) Cause {
+	return Cause{
+		What:      login + " is not an operator in this database",
+		Remedy:    remedy,
+		Condition: Login,
+		refusal:   notOperator,
+	}
+}
 
 // IsNotOperator reports whether c is a result of NotOperator.
-func (c Cause) IsNotOperator() bool { return strings.HasSuffix(c.What, notAnOperator) }
+func (c Cause) IsNotOperator() bool { return c.refusal == notOperator }
 
 // IsWrongPassword reports whether c is WrongPassword, for whichever login.
-func (c Cause) IsWrongPassword() bool { return strings.HasSuffix(c.What, passwordFault) }
+func (c Cause) IsWrongPassword() bool { return c.refusal == badPassword }
 
 // ForLogin names a refused login in its cause. login is a noun phrase. Other causes are returned unchanged.
 func (c Cause) ForLogin(login string) Cause {
 	switch {
 	case c.IsWrongPassword():
 		c.What = "PostgreSQL refuses " + login + ": its " + passwordFault
-	case c.What == roleNotAdmitted, c.Condition == TLS:
+	case c.refusal == badRole, c.Condition == TLS:
 		c.What = strings.Replace(c.What, "this role", login, 1)
 	}
 	return c
 }
 
 var (
-	noDatabase         = Cause{"PostgreSQL has no such database", "check the database's name in the server's URL", NoDatabase}
-	tooManyConnections = Cause{"PostgreSQL has too many connections", "close some, raise the limit of the server or the role, or use the URL of a pooler", Busy}
+	noDatabase = Cause{
+		What:      "PostgreSQL has no such database",
+		Remedy:    "check the database's name in the server's URL",
+		Condition: NoDatabase,
+	}
+	tooManyConnections = Cause{
+		What:      "PostgreSQL has too many connections",
+		Remedy:    "close some, raise the limit of the server or the role, or use the URL of a pooler",
+		Condition: Busy,
+	}
 )
 
 // causesBySQLState maps the SQLSTATE codes that operators commonly meet to their causes.
 var causesBySQLState = map[string]Cause{
-	"25006": {"PostgreSQL is read-only", "use the primary server's URL. If its default_transaction_read_only is on, as providers set it when storage is full, " +
-		"add the parameter options=-c%20default_transaction_read_only%3Doff to the URL", ReadOnly},
-	"25P03": {"PostgreSQL ended an idle transaction", "retry; if it recurs, raise idle_in_transaction_session_timeout for this role", Cancelled},
-	"25P04": {"PostgreSQL ended the transaction at its transaction_timeout", "raise transaction_timeout for this role", Cancelled},
-	"28000": {roleNotAdmitted, "check that the role exists, has LOGIN, and is allowed by pg_hba.conf", Login},
+	"25006": {
+		What: "PostgreSQL is read-only",
+		Remedy: "use the primary server's URL. If its default_transaction_read_only is on, as providers set it when storage is full, " +
+			"add the parameter options=-c%20default_transaction_read_only%3Doff to the URL",
+		Condition: ReadOnly,
+	},
+	"25P03": {
+		What:      "PostgreSQL ended an idle transaction",
+		Remedy:    "retry; if it recurs, raise idle_in_transaction_session_timeout for this role",
+		Condition: Cancelled,
+	},
+	"25P04": {
+		What:      "PostgreSQL ended the transaction at its transaction_timeout",
+		Remedy:    "raise transaction_timeout for this role",
+		Condition: Cancelled,
+	},
+	"28000": {
+		What:      roleNotAdmitted,
+		Remedy:    "check that the role exists, has LOGIN, and is allowed by pg_hba.conf",
+		Condition: Login,
+		refusal:   badRole,
+	},
 	"28P01": WrongPassword,
 	"3D000": noDatabase,
-	"42501": {"PostgreSQL denies this role a privilege", "as the owner of the database and its tables, run loopx-migrate pg install with " +
-		"--operator-role for a role that migrates, or --runtime-role for one of agents", Login},
-	"428C9": {"a generated column was added to LoopX's tables, and the installed functions cannot fill it",
-		"as the owner of the tables, run loopx-migrate pg install", ""},
+	"42501": {
+		What: "PostgreSQL denies this role a privilege",
+		Remedy: "as the owner of the database and its tables, run loopx-migrate pg install with " +
+			"--operator-role for a role that migrates, or --runtime-role for one of agents",
+		Condition: Login,
+	},
+	"428C9": {
+		What:   "a generated column was added to LoopX's tables, and the installed functions cannot fill it",
+		Remedy: "as the owner of the tables, run loopx-migrate pg install",
+	},
 	"53100": ServerDiskFull,
 	"53300": tooManyConnections,
-	"55000": {"PostgreSQL accepts no connections to this database", "set ALLOW_CONNECTIONS for the database", Closed},
-	"55P03": {"another session of PostgreSQL holds a lock", "end the open transaction that pg_stat_activity lists", Busy},
-	"57014": {"PostgreSQL cancelled the statement", "end any transaction that blocks it, or raise statement_timeout for this role", Cancelled},
-	"57P01": {"PostgreSQL ended the session", "make PostgreSQL reachable", Closed},
+	"55000": {
+		What:      "PostgreSQL accepts no connections to this database",
+		Remedy:    "set ALLOW_CONNECTIONS for the database",
+		Condition: Closed,
+	},
+	"55P03": {
+		What:      "another session of PostgreSQL holds a lock",
+		Remedy:    "end the open transaction that pg_stat_activity lists",
+		Condition: Busy,
+	},
+	"57014": {
+		What:      "PostgreSQL cancelled the statement",
+		Remedy:    "end any transaction that blocks it, or raise statement_timeout for this role",
+		Condition: Cancelled,
+	},
+	"57P01": {What: "PostgreSQL ended the session", Remedy: "make PostgreSQL reachable", Condition: Closed},
 	"57P02": Starting,
 	"57P03": Starting,
-	"P0001": {"a trigger or rule that is neither LoopX's nor this program's raised an error", "find it in the server's log, and disable it until the command has ended", ""},
-	"57P05": {"PostgreSQL ended the session at its idle_session_timeout", "retry, or raise idle_session_timeout for this role", Cancelled},
+	"P0001": {
+		What:   "a trigger or rule that is neither LoopX's nor this program's raised an error",
+		Remedy: "find it in the server's log, and disable it until the command has ended",
+	},
+	"57P05": {
+		What:      "PostgreSQL ended the session at its idle_session_timeout",
+		Remedy:    "retry, or raise idle_session_timeout for this role",
+		Condition: Cancelled,
+	},
 }
 
 // causesByMessage recognizes errors by their text, because poolers and hosting providers report nearly everything
@@ -133,23 +233,40 @@ var causesByMessage = []struct {
 	cause   Cause
 }{
 	{[]string{"authentication failed", "wrong password", "empty password returned by client"}, WrongPassword},
-	{[]string{"login rejected", "no such user"}, Cause{roleNotAdmitted,
-		"check that the role exists, has LOGIN, and is allowed by the pooler's auth_hba_file and its list of users", Login}},
+	{[]string{"login rejected", "no such user"}, Cause{
+		What:      roleNotAdmitted,
+		Remedy:    "check that the role exists, has LOGIN, and is allowed by the pooler's auth_hba_file and its list of users",
+		Condition: Login,
+		refusal:   badRole,
+	}},
 	{[]string{"no such database", `" does not exist`}, noDatabase},
-	{[]string{"tenant or user not found", "tenant/user"}, Cause{"the provider's pooler knows no such project or role",
-		"resume the project if it is paused, and compare host and role with the provider's connection string", NoDatabase}},
-	{[]string{"enoidentifier", "no tenant identifier"}, Cause{"the provider's pooler needs the project's name",
-		"give the role as ROLE.PROJECT, as in the provider's connection string", NoDatabase}},
-	{[]string{"quota", "endpoint has been disabled", "endpoint is disabled"}, Cause{"the provider has suspended the database",
-		"enable it or raise the plan's quota in the provider's console", Suspended}},
+	{[]string{"tenant or user not found", "tenant/user"}, Cause{
+		What:      "the provider's pooler knows no such project or role",
+		Remedy:    "resume the project if it is paused, and compare host and role with the provider's connection string",
+		Condition: NoDatabase,
+	}},
+	{[]string{"enoidentifier", "no tenant identifier"}, Cause{
+		What:      "the provider's pooler needs the project's name",
+		Remedy:    "give the role as ROLE.PROJECT, as in the provider's connection string",
+		Condition: NoDatabase,
+	}},
+	{[]string{"quota", "endpoint has been disabled", "endpoint is disabled"}, Cause{
+		What:      "the provider has suspended the database",
+		Remedy:    "enable it or raise the plan's quota in the provider's console",
+		Condition: Suspended,
+	}},
 	{[]string{"max client connections", "max clients reached", "no more connections allowed", "too many", "query_wait_timeout"}, tooManyConnections},
 	{[]string{"connect to compute node", "starting up"}, Starting},
 	{[]string{"ssl required", "ssl connection is required", "connection is insecure"}, tlsRequired},
-	{[]string{"login has been failing", "cannot connect to server", "server down"}, Cause{"PostgreSQL is unreachable behind its pooler", "", NoAnswer}},
+	{[]string{"login has been failing", "cannot connect to server", "server down"},
+		Cause{What: "PostgreSQL is unreachable behind its pooler", Condition: NoAnswer}},
 }
 
-var tlsRequired = Cause{"PostgreSQL does not admit this role from this host without TLS",
-	"set sslmode=verify-full or require in the URL; if that is set, check pg_hba.conf", TLS}
+var tlsRequired = Cause{
+	What:      "PostgreSQL does not admit this role from this host without TLS",
+	Remedy:    "set sslmode=verify-full or require in the URL; if that is set, check pg_hba.conf",
+	Condition: TLS,
+}
 
 // OfAnswer returns the cause of a server's error, or the zero value. The result quotes the server's message only for
 // corrupt data, where it names a page or an index and no value.
@@ -160,8 +277,11 @@ func OfAnswer(sqlState, message string) Cause {
 	message = strings.ToLower(message)
 	switch {
 	case sqlState == "28000" && strings.Contains(message, "no encryption"): // the server does not say whether TLS would have helped
-		return Cause{"PostgreSQL's pg_hba.conf does not admit this role from this host, at least not without TLS",
-			"add an entry to pg_hba.conf and reload it or, if the server has TLS, set sslmode=require in the URL", TLS}
+		return Cause{
+			What:      "PostgreSQL's pg_hba.conf does not admit this role from this host, at least not without TLS",
+			Remedy:    "add an entry to pg_hba.conf and reload it or, if the server has TLS, set sslmode=require in the URL",
+			Condition: TLS,
+		}
 	case sqlState == "28000" && strings.Contains(message, "connection is insecure"):
 		return tlsRequired
 	case sqlState == "40001" && strings.Contains(message, "conflict with recovery"):
@@ -186,13 +306,25 @@ func diagnoseDamage(sqlState, message string) Cause {
 	const dataCorrupted, indexCorrupted, undefinedTable = "XX001", "XX002", "42P01"
 	switch sqlState {
 	case dataCorrupted:
-		return Cause{"PostgreSQL reports corrupt data: " + message, RecoverDatabase, Corrupt}
+		return Cause{
+			What:      "PostgreSQL reports corrupt data: " + message,
+			Remedy:    RecoverDatabase,
+			Condition: Corrupt,
+		}
 	case indexCorrupted:
-		return Cause{"PostgreSQL reports a corrupt index: " + message, "rebuild that index with REINDEX", Corrupt}
+		return Cause{
+			What:      "PostgreSQL reports a corrupt index: " + message,
+			Remedy:    "rebuild that index with REINDEX",
+			Condition: Corrupt,
+		}
 	case undefinedTable:
 		for _, table := range historyTables {
 			if strings.Contains(message, "loopx_control_plane."+table) {
-				return Cause{"LoopX's table " + table + " is missing from PostgreSQL", RecoverDatabase, Corrupt}
+				return Cause{
+					What:      "LoopX's table " + table + " is missing from PostgreSQL",
+					Remedy:    RecoverDatabase,
+					Condition: Corrupt,
+				}
 			}
 		}
 	}
@@ -240,9 +372,9 @@ func diagnosePostgres(store *authority.Error) Cause {
 	waited, is := errors.AsType[*deadline.Error](store)
 	switch {
 	case is && waited.Blockers != "":
-		return Cause{waited.Error(), causesBySQLState["55P03"].Remedy, Busy}
+		return Cause{What: waited.Error(), Remedy: causesBySQLState["55P03"].Remedy, Condition: Busy}
 	case is && waited.Silent:
-		return Cause{silent, raise, NoAnswer}
+		return Cause{What: silent, Remedy: raise, Condition: NoAnswer}
 	case is, errors.Is(store, context.DeadlineExceeded):
 		return Cause{What: silent, Condition: Slow}
 	}

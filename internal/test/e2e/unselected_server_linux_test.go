@@ -24,7 +24,7 @@ func (m ServerUser) wantURLBlamed(t *testing.T, command string, exit int) {
 	got.WantAbsent(t, "restored", "adopt", "pg install", "rollback_given_up", "grant")
 }
 
-func TestGoalThatHasLeftPostgreSQLGetsASecondLook_Slow(t *testing.T) {
+func TestGoalThatHasLeftPostgreSQLHasItsDatabaseChecked_Slow(t *testing.T) {
 	t.Parallel()
 	m := NewServerUserInPostgreSQL(t).withoutURL()
 	dump := m.withURL(m.address(m.copyDatabase(t)))
@@ -45,7 +45,7 @@ func TestGoalThatHasLeftPostgreSQLGetsASecondLook_Slow(t *testing.T) {
 	t.Log("a new move may lead into another database")
 	staging.RunCLI("cutover --to postgres --tenant acme").Want(t, 3, "rehearsal_missing").WantAbsent(t, blamesURL)
 
-	t.Log("the look is also taken if only an earlier manifest names the server")
+	t.Log("the database is also checked if only an earlier manifest names the server")
 	m.Sh("loopx-migrate cutover --to file --max-stall 5m --yes")
 	dump.wantURLBlamed(t, "status", 6)
 
@@ -54,7 +54,7 @@ func TestGoalThatHasLeftPostgreSQLGetsASecondLook_Slow(t *testing.T) {
 	dump.Expect("loopx-migrate status", 6, "BLOCKED", "from a backup")
 }
 
-func TestGoalThatMovesIntoPostgreSQLGetsASecondLook_Slow(t *testing.T) {
+func TestGoalThatMovesIntoPostgreSQLHasItsDatabaseChecked_Slow(t *testing.T) {
 	t.Parallel()
 	m := NewServerUser(t)
 	m.Sh("loopx-migrate pg install --yes")

@@ -134,7 +134,7 @@ func (m ServerUser) recordPort(t *testing.T, root, goal string, port int) {
 	require.NoError(t, manifest.Open(place).SaveHost(host))
 }
 
-func TestSecondLookSendsAnotherServersPasswordToNoKnownAddress_Slow(t *testing.T) {
+func TestStatusSendsAnotherServersPasswordToNoKnownAddress_Slow(t *testing.T) {
 	t.Parallel()
 	m := NewServerUser(t)
 	m.Host = NewManyGoals(t, 2).With("PGPASSWORD=" + m.DB.Password())

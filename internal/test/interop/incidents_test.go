@@ -273,6 +273,7 @@ func TestSwitchoverLeadsToRecordingTheAddress_Slow(t *testing.T) {
 	c := newCustomerInPostgreSQL(t)
 	next := c.startStandby(t)
 	c.whileServerIsDown(t, "touch data/standby.signal")
+	defer c.db.Promote(t) // so that its database can be dropped
 	next.Promote(t)
 	require.NotZero(t, c.Shell(agentWrite()).Exit)
 	t.Log(c.Expect("loopx-migrate status", 6, "adopt --all --postgres URL"))
