@@ -54,7 +54,7 @@ var rules = []struct {
 	{Rule{Skip, Print, Print}, []string{"loopx-migrate", "status", "goals", "report"}},
 	{Rule{Skip, Explain, Print}, []string{"manifest verify"}},
 	{Rule{Skip, Explain, Skip}, []string{
-		"inspect", "read", "verify", "grants", "rehearse", "manifest", "manifest show", "manifest list",
+		"inspect", "read", "verify", "grants", "rehearse", "manifest", "manifest show", "manifest export",
 	}},
 	// These name other databases on purpose, or act on no Goal.
 	{Rule{}, []string{

@@ -83,7 +83,8 @@ func CheckWhatWasRead(ctx context.Context, env *observe.Env, store manifest.Bind
 	}
 	switch work := judgeWork(ctx, env, position.Request{}, record, seen); {
 	case work.IsOnlyInStateFile:
-		return missingCommitsError("commits that the state file shows")
+		return missingCommitsError("commits that the state file shows").
+			WithRemedy("put back a newer copy of the store, or give those commits up with `project`")
 	case work.Loss != nil:
 		return work.Loss
 	case work.Unknown != nil, store.Tenant == "":

@@ -31,6 +31,7 @@ func (d *DatabaseCheck) compareAddresses(ctx context.Context) {
 	asksHook := d.hookURL != "" && !pgurl.SameRoute(own, d.hookURL)
 	if d.hookURL != "" && !asksHook {
 		d.hook = isSameOne
+		d.hookCursor = d.used.now.End.Cursor
 	}
 	if (!asksRecord && !asksHook) || d.isTestCopy() {
 		return
@@ -80,6 +81,7 @@ func (d *DatabaseCheck) compareWithHook(ctx context.Context) sameness {
 		return d.compareWith(ctx, databaseOf(plain.CurrentUser().Locate(ctx, d.recordedURL, d.store.Tenant)))
 	}
 	reply := d.readAt(ctx, url)
+	d.hookCursor = reply.now.End.Cursor
 	if reply.hasStore() && !d.found.hasStore() {
 		d.found = reply
 		d.foundByHook = true
@@ -123,9 +125,10 @@ func (d *DatabaseCheck) judgeAddresses(recorded sameness) {
 	case recorded != notCompared && d.hook != notCompared && recorded != d.hook:
 		d.Finding = AgentsElsewhere
 		d.Err = &login.ShellError{
-			Cause: "the hook's URL and the Goal's recorded URL name two copies of its database",
-			Remedy: "stop or drop the copy that lacks work. If the recorded one remains, give its address to " +
-				"`loopx-migrate hook --postgres URL --confirm`; if the hook's does, " + d.AdviseRecording(d.hookURL),
+			Cause: "the hook's URL and the Goal's recorded URL name two copies of its database" + d.describeEnds(),
+			Remedy: "stop the copy that lacks work, and keep its data. If the recorded one remains, " +
+				"give its address to `loopx-migrate hook --postgres URL --confirm`; if the hook's does, " +
+				d.AdviseRecording(d.hookURL),
 		}
 	case d.inputs.url == "":
 	case recorded == isOtherCopy, d.hook == isOtherCopy:
@@ -138,6 +141,14 @@ func (d *DatabaseCheck) judgeAddresses(recorded sameness) {
 	case !d.used.now.Standby && !pgurl.SameAddress(pgurl.Effective(d.used.url), d.recordedURL):
 		d.judgeRecordedAddress()
 	}
+}
+
+// describeEnds helps to choose between the hook's copy and the recorded one.
+func (d *DatabaseCheck) describeEnds() string {
+	if d.hookCursor == 0 { // the hook's own process reports none
+		return ""
+	}
+	return ", which end at cursors " + d.hookCursor.String() + " and " + d.recorded.now.End.Cursor.String()
 }
 
 func (d *DatabaseCheck) reportURL(finding DatabaseFinding, cause diagnosis.Cause) {

@@ -66,6 +66,7 @@ type DatabaseCheck struct {
 	used, recorded, found serverReply
 	foundByHook           bool
 	hook                  sameness
+	hookCursor            authority.Cursor
 }
 
 type skipDatabaseCheckKey struct{}

@@ -134,7 +134,7 @@ func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s 
 	if incomplete != nil {
 		cause := hold.AsRefusal(incomplete)
 		refusal := hold.Refuse(cause.Kind, cause.Reason, "%s", describeDoubtfulBackup(incomplete))
-		if cause.Reason == hold.Outdated {
+		if cause.Reason == hold.Outdated || cause.Reason == hold.CommitsMissing {
 			refusal.Remedy = cause.Remedy
 		}
 		if errors.Is(incomplete, diagnosis.ErrStandby) {

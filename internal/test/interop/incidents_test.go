@@ -128,13 +128,13 @@ var incidents = []incident{
 		name:    "an older store",
 		stores:  []string{"sqlite", "file"},
 		prepare: replaceLocalStore("rm -r " + localStores + " && mv ~/older " + localStores),
-		cause:   "lost commits|commits_missing",
+		cause:   "lost commits|commits_missing|missing commits",
 	},
 	{
 		name:    "an older store",
 		stores:  []string{"postgres"},
 		prepare: replaceServerData("rm -r data && mv older data"),
-		cause:   "lost commits|commits_missing",
+		cause:   "lost commits|commits_missing|missing commits",
 	},
 	{
 		name:   "an emptied store",
@@ -249,7 +249,7 @@ func TestOwnerCanAcceptALossThatOnlyTheStateFileShows_Slow(t *testing.T) {
 		putBack := incidents[0].prepare(t, c)
 		c.Sh(agentWrite())
 		putBack()
-		c.Expect("loopx-migrate status", 6, "commits_missing", "loopx-migrate project")
+		c.Expect("loopx-migrate status", 6, "has lost commits", "loopx-migrate project")
 		c.Expect("loopx-migrate "+handOverShop, 6, "commits_missing", "loopx-migrate project")
 		c.Sh(script)
 	}
