@@ -7,14 +7,19 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/backuptest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
@@ -162,11 +167,15 @@ func TestCommandThatMeetsDamageDoesNotSayThatAgentsCanWork(t *testing.T) {
 	user.RunCLI("cutover --to sqlite --yes").OK(t)
 	database := strings.TrimSpace(user.Sh("ls " + dir + "/runtime/authority/sqlite-v0/*.sqlite"))
 	healthy := e2e.ContentOf(t, database)
+	place, err := authority.NewPlace(filepath.Join(dir, "runtime"), "harbour-crane")
+	require.NoError(t, err)
 	const pageSize = 4096
 	for page := 1; page <= 9; page++ {
 		damaged := bytes.Clone(healthy)
 		clear(damaged[page*pageSize:][:pageSize])
 		e2e.WriteFile(t, database, damaged)
+		// Otherwise status would fail for the damage that the previous backup has met.
+		require.NoError(t, reconcile.Remember(&side.Goal{Folder: manifest.Open(place)}, false))
 		want := "unknown" // the next write may not touch this page
 		if user.RunCLI("status").Exit != 0 {
 			want = "no"

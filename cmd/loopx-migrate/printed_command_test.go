@@ -91,6 +91,9 @@ func TestPrintedLinesNameWhatAServerNeeds_Slow(t *testing.T) {
 	defer drop()
 	e2e.SavePassword(t, elsewhere, s.Operator)
 	dump := e2e.ServerCase{Database: elsewhere, Goal: s.Goal, Operator: s.Operator}
+	beside := e2e.RunJSON(t, 3, e2e.WithArgs(dump.Flags(dir, "t1"), "rollback")...)
+	assert.Contains(t, beside.Ways[0].Need, "remove --postgres", "the original still answers")
+	elsewhere.Exec(t, "ALTER DATABASE "+s.Name+" ALLOW_CONNECTIONS false")
 	copied := e2e.RunJSON(t, 3, e2e.WithArgs(dump.Flags(dir, "t1"), "rollback")...)
 	if copied.ReasonCode != "database_copy" || len(copied.Ways) == 0 || !strings.Contains(copied.Ways[0].Need, "pg rotate-identity") {
 		t.Errorf("in a dump that was restored: %s, %+v", copied.ReasonCode, copied.Ways)

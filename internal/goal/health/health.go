@@ -255,8 +255,12 @@ func (x examination) checkHeadOfDoubtfulStore(ctx context.Context) {
 		h.Agents = position.AgentsNothing
 		return
 	}
-	if edited, _ := writable.FindEditedHead(ctx, g, live, head); edited != nil { // after an error, the doubt stays
-		h.downgradeAnswer(No, h.Reason, edited.Cause)
+	if err != nil {
+		return
+	}
+	report, _ := writable.Check(ctx, g, live, head) // after an error, the doubt stays
+	if o := report.Obstacle; o != nil && (o.Code == writable.NeedsAdopt || o.Code == writable.Damaged().Code) {
+		h.downgradeAnswer(No, h.Reason, o.Cause)
 		h.Agents = position.AgentsRead
 	}
 }

@@ -14,8 +14,8 @@ import (
 // NeedsAdopt is the code of an obstacle that adopt removes.
 const NeedsAdopt = "store_damaged"
 
-// FindEditedHead returns the obstacle of a server that refuses to commit on the given head, or nil.
-func FindEditedHead(ctx context.Context, g *side.Goal, live manifest.Binding, head authority.Head) (*Finding, error) {
+// findEditedHead returns the obstacle of a server that refuses to commit on the given head, or nil.
+func findEditedHead(ctx context.Context, g *side.Goal, live manifest.Binding, head authority.Head) (*Finding, error) {
 	if live.Kind != authority.KindPostgreSQL || head.Cursor == 0 {
 		return nil, nil
 	}
@@ -49,7 +49,7 @@ func (c checker) checkHeadAndPostgres(ctx context.Context, live manifest.Binding
 	if isUnread || c.report.Obstacle != nil {
 		return err
 	}
-	edited, unchecked := FindEditedHead(ctx, c.goal, live, head)
+	edited, unchecked := findEditedHead(ctx, c.goal, live, head)
 	if edited == nil {
 		return cmp.Or(err, unchecked)
 	}
