@@ -152,7 +152,8 @@ var sideEffectsOfLaterReleases = []storeFault{
 	fault("", "a later release", "", `"`+newest+`"`, `"2.4.1"`).in("../../__init__.py"),
 	fault("", "a claim extends the lease", "", `...(leaseChanged && lease !== null`+"\n", `...(
 		projection.leases.has(input.todo_id) ? [{kind: "lease_upsert" as const,
-		lease: {...projection.leases.get(input.todo_id), expires_at: "2099-01-01T00:00:00Z"}}] : false`+"\n").
+		lease: {...projection.leases.get(input.todo_id), expires_at: "2099-01-01T00:00:00Z"}}] :
+		leaseChanged && lease !== null`+"\n").
 		in("todo_claim.ts"),
 	fault("", "a completion archives", "", endedLease, endedLease+`...[...projection.todos.values()].filter(
 		t => t.status === "done" && t.archive_state === "active" && t.role === "agent").map(
