@@ -39,7 +39,7 @@ func reportRecordedAddress(env *observe.Env, s *Status) {
 		need := "if the database has moved, " + reconcile.AdviseRecordingAddress(pgurl.Conceal(env.Server))
 		s.Next = []position.NextStep{s.Position.Remedy(need, position.Request{Command: "status"})}
 	case database.Warning != "": // an operator need not have the recorded role's password
-		doubt := Warning{Summary: database.Warning, NoRemedy: database.IsRecordedLoginRefused()}
+		doubt := Warning{Summary: database.Warning, NoRemedy: !database.SuggestsNewAddress()}
 		s.Health.Warnings = append(s.Health.Warnings, doubt)
 	}
 }

@@ -50,7 +50,7 @@ func describeDoubt(found reconcile.DatabaseCheck, m *manifest.Manifest) string {
 	switch {
 	case found.Err != nil:
 		return found.Err.Cause
-	case found.Warning != "" && isMovingIn && !found.IsRecordedLoginRefused(): // only a first stage records a URL
+	case found.Warning != "" && isMovingIn && found.SuggestsNewAddress(): // only a first stage records a URL
 		return found.Warning + " after the promotion, or agents may not find the Goal"
 	}
 	return found.Warning

@@ -37,16 +37,18 @@ func Check(ctx context.Context, env *observe.Env, r position.Request) Report {
 	snapshot, _ := env.Folder.Load() // the plan reports an unreadable manifest
 	m := snapshot.Manifest
 	isFrozen := fence.ReadSelector(env.Place).Frozen != nil
-	if isFrozen { // the freeze had its preflight, and nothing may prolong the downtime
-		report.rule = Rule{}
-	}
-	if usesRecordedServer(g, r, m) && !(isFrozen && r.Execute) {
+	entersServer := r.Command == position.CommandPromote && m.UsesServer() && m.Target.Tenant != ""
+	if usesRecordedServer(g, r, m) && (!isFrozen || !r.Execute || entersServer) {
 		asking := reconcile.WithFullWaits(ctx)
 		if isFrozen || r.Follow {
 			asking = reconcile.WithBriefWaits(ctx)
 		}
 		report.Database = reconcile.CheckDatabase(asking, g, m, findHookURLForMove(g, env.LoopX))
 		report.Warning = describeDoubt(report.Database, m)
+	}
+	// Nothing may prolong the downtime, but a promotion in a copy would not end it.
+	if entersCopy := entersServer && report.Database.Finding == reconcile.CopiedDatabase; isFrozen && !entersCopy {
+		report.rule = Rule{}
 	}
 	if report.rule.Work.canStop() && !report.isWrongDatabase() {
 		report.Work = askWork(ctx, env, r)

@@ -90,7 +90,7 @@ func CheckWhatWasRead(ctx context.Context, env *observe.Env, store manifest.Bind
 	case work.Unknown != nil, store.Tenant == "":
 		return work.Unknown
 	}
-	found := AskDatabase(ctx, env.Goal(), record.Manifest, env.LoopX)
+	found := AskDatabase(reconcile.WithFullWaits(ctx), env.Goal(), record.Manifest, env.LoopX)
 	if found.Finding == reconcile.CopiedDatabase || found.Finding == reconcile.AgentsElsewhere {
 		return RefuseDatabase(found, nil)
 	}

@@ -28,17 +28,20 @@ func (d *DatabaseCheck) compareAddresses(ctx context.Context) {
 	own := pgurl.Effective(d.used.url)
 	mayHideCommits := d.used.now.End.Cursor == 0
 	asksRecord := d.inputs.url != "" && (mayHideCommits || !pgurl.SameRoute(own, d.recordedURL))
+	isRedirected := d.inputs.url == "" && d.recordedURL != "" && !pgurl.SameProject(own, d.recordedURL)
 	asksHook := d.hookURL != "" && !pgurl.SameRoute(own, d.hookURL)
 	if d.hookURL != "" && !asksHook {
 		d.hook = isSameOne
 		d.hookCursor = d.used.now.End.Cursor
 	}
-	if (!asksRecord && !asksHook) || d.isTestCopy() {
+	if (!asksRecord && !asksHook && !isRedirected) || d.isTestCopy() {
 		return
 	}
 	recorded := isSameOne
 	if asksRecord {
 		recorded = d.compareWithRecord(ctx)
+	} else if isRedirected {
+		recorded = d.compareWithoutVariables(ctx)
 	}
 	switch {
 	case recorded != notCompared && (d.isUnselected || pgurl.SameRoute(d.hookURL, d.recordedURL)):
@@ -69,6 +72,17 @@ func (d *DatabaseCheck) compareWithRecord(ctx context.Context) sameness {
 	if d.recorded.hasStore() {
 		d.found = d.recorded
 	}
+	return d.compareWithReply(ctx, d.recorded)
+}
+
+// compareWithoutVariables is for a recorded URL that a variable such as PGPORT has led elsewhere.
+func (d *DatabaseCheck) compareWithoutVariables(ctx context.Context) sameness {
+	d.inputs.variables = pgurl.VariablesThatChange(d.used.url, d.recordedURL)
+	url := pgurl.WithSavedPassword(d.recordedURL, plain.CurrentUser().Home)
+	if url == "" {
+		return notCompared
+	}
+	d.recorded = d.readAt(ctx, url)
 	return d.compareWithReply(ctx, d.recorded)
 }
 
@@ -130,10 +144,14 @@ func (d *DatabaseCheck) judgeAddresses(recorded sameness) {
 				"give its address to `loopx-migrate hook --postgres URL --confirm`; if the hook's does, " +
 				d.AdviseRecording(d.hookURL),
 		}
-	case d.inputs.url == "":
 	case recorded == isOtherCopy, d.hook == isOtherCopy:
 		d.reportURL(CopiedDatabase, diagnosis.Cause{What: "a copy of the Goal's database answers there"})
 		d.Err.Remedy = "unless you mean to record a new address (docs/postgresql.md), " + d.Err.Remedy
+	case len(d.inputs.variables) > 0 && recorded == notCompared && d.hook == notCompared:
+		d.finding = diagnosis.Cause{What: "it is unknown whether it reaches the agents' database or a copy"}
+		d.Finding = Unconfirmed
+		d.Warning = d.describeInputs()
+	case d.inputs.url == "":
 	case d.used.now.Standby && d.found.hasStore() && !d.found.now.Standby:
 		d.reportURL(StandbyDatabase, diagnosis.Standby)
 	case d.used.now.End.Cursor == 0 && d.found.now.End.Cursor > 0:
@@ -153,7 +171,9 @@ func (d *DatabaseCheck) describeEnds() string {
 
 func (d *DatabaseCheck) reportURL(finding DatabaseFinding, cause diagnosis.Cause) {
 	d.finding = cause
-	d.inputs = shellInputs{url: d.inputs.url}
+	if d.inputs.url != "" {
+		d.inputs = shellInputs{url: d.inputs.url}
+	}
 	d.reportInputs()
 	d.Finding = finding
 }
@@ -176,12 +196,16 @@ func (d *DatabaseCheck) judgeRecordedAddress() {
 		d.Finding = Unconfirmed
 		d.Warning = "it is unknown whether " + login.NameSource(d.g.Server) +
 			" names the agents' database or a copy: " + reply.fault().What
+		if reply.cause.IsWrongPassword() {
+			d.Warning += ". To have them compared, put that password into a password file"
+		}
 	}
 }
 
-// IsRecordedLoginRefused reports whether the recorded address answers, but does not admit this process.
-func (d DatabaseCheck) IsRecordedLoginRefused() bool {
-	return d.recorded.cause.Condition.RefusesClient()
+// SuggestsNewAddress reports whether the Warning says that the database may have moved. Any other only says that this
+// shell cannot ask the recorded address.
+func (d DatabaseCheck) SuggestsNewAddress() bool {
+	return d.Finding == AddressOutdated || errors.Is(d.recorded.err, ErrLate)
 }
 
 // IsAtStandby reports whether the command has read a standby at the recorded address.

@@ -111,3 +111,31 @@ func TestJSONKeepsItsFieldsInAWrongShell_Slow(t *testing.T) {
 		assert.NotNil(t, verified.At("facts", fact), fact)
 	}
 }
+
+func TestGoalIsNotPromotedInACopy_Slow(t *testing.T) {
+	t.Parallel()
+	fixture.SkipIfShort(t)
+	m := newServerUserOf(t, pgtest.Own(t).Database(t))
+	m.addPasswordLine(m.DB.Port(), m.role, m.DB.Password())
+	m.Sh("loopx-migrate pg install --yes")
+	m.Sh("loopx-migrate freeze --to postgres --tenant acme --accept needs_service_runtime --reason test --yes")
+	m.Sh("loopx-migrate import --yes && loopx-migrate compare --yes")
+
+	const promote = "promote --accept rehearsal_missing --reason test --yes"
+	m.withURL(m.promoteCopy(t).URL(m.role, 0)).wantURLBlamed(t, promote, 6)
+	m.RunCLI(promote).OK(t)
+}
+
+func TestVariableThatLeadsToACopyIsNamed_Slow(t *testing.T) {
+	t.Parallel()
+	m := NewServerUserInPostgreSQL(t).underCron()
+	m.addPasswordLine(m.DB.Port(), m.role, m.DB.Password())
+	stale := m.With("PGDATABASE=" + m.copyDatabase(t).Name)
+	unnamed := m
+	unnamed.DB = &pgtest.Database{}
+	unnamed.recordPort(t, m.Root, "harbour-crane", m.DB.Port()) // a URL without the database's name
+
+	stale.Expect("loopx-migrate status", 0, "PGDATABASE", "or a copy")
+	PointHookAt(t, m.Host, m.address(m.DB))
+	stale.Expect("loopx-migrate status", 6, "unset PGDATABASE", "a copy")
+}
