@@ -30,11 +30,17 @@ func CheckOriginalIsGone(ctx context.Context, g *side.Goal, store manifest.Bindi
 		return nil
 	}
 	original, err := identifyDatabase(ctx, g, store.Tenant, recorded)
+	failsProtection := diagnosis.Of(err).Condition == diagnosis.TLS && pgurl.WithProtectionOf(recorded, url) != recorded
 	if diagnosis.Of(err).Condition.RefusesClient() { // the environment's password applies only to the new address
 		host, _ := g.Folder.LoadHost() // the caller has read it; recorded may name this process's password file
 		hook := plain.CurrentUser()
 		original = databaseOf(hook.Locate(ctx, host.Postgres, store.Tenant))
 		recorded = pgurl.WithSavedPassword(hook.Server(host.Postgres), hook.Home)
+	}
+	if original.place == "" && failsProtection {
+		return hold.Refuse(hold.KindRefused, "goal_is_here",
+			"a server answers at the recorded address, but without the protection that this password needs").
+			WithRemedy("stop the original if it still runs; otherwise give the password in LOOPX_MIGRATE_POSTGRES, and unset PGPASSWORD")
 	}
 	if original.place == "" || original.identity != store.Identity {
 		return ctx.Err()

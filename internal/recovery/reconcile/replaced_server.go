@@ -6,7 +6,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -27,7 +26,7 @@ func ServerOfOtherOwner(g *side.Goal, m *manifest.Manifest) (side.Ref, bool) {
 		return side.Ref{}, false
 	}
 	ref := g.Live(store, side.AccessReadOnly)
-	ref.Server = pgurl.WithProtectionOf(host.Postgres, g.Server)
+	ref.Server = LoginAtOldAddress(host.Postgres, g.Server)
 	return ref, true
 }
 

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -108,10 +109,7 @@ func readIdentityAtKnownURL(ctx context.Context, g *side.Goal, tenant, url strin
 		return ReadIdentityAsHook(ctx, g, tenant)
 	}
 	own, _ := g.Folder.LoadHost() // the caller has read it
-	if g.Server != "" && !pgurl.SameAddress(pgurl.Effective(g.Server), own.Postgres) {
-		url = LoginAtOldAddress(url, g.Server) // PGPASSWORD may belong to an unrelated server
-	}
-	return ReadIdentityAt(ctx, g, tenant, url)
+	return ReadIdentityAt(ctx, g, tenant, LoginAtOldAddress(url, cmp.Or(g.Server, own.Postgres)))
 }
 
 // ReadIdentityAsHook returns the store identity at the hook's own URL. It sends none of this process's passwords.

@@ -45,7 +45,9 @@ func TestPasswordTravelsOverNoWeakerConnection_Slow(t *testing.T) {
 
 	t.Log("adopt may use the password at the old address, with its protection")
 	moved := m.With("PGPASSWORD=" + m.DB.Password())
-	moved.RunCLI("adopt --all --postgres", m.address(m.DB)+"?require_auth=scram-sha-256").OK(t)
+	moved.RunCLI("adopt --all --postgres", m.address(m.DB)+"?require_auth=scram-sha-256").Want(t, 3, "goal_is_here")
+	protected := m.withURL(m.DB.URL(m.role, 0) + "&require_auth=scram-sha-256")
+	protected.RunCLI("adopt --all --postgres", m.address(m.DB)+"?require_auth=scram-sha-256").OK(t)
 	assert.NotContains(t, drainPasswords(passwords), m.DB.Password())
 }
 
