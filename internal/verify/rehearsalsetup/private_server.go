@@ -84,7 +84,9 @@ func (s *privateServer) chooseFormat(ctx context.Context) authority.Format {
 	selected := fence.ReadSelector(s.source.Place).Selection
 	if selected != nil && selected.Provider == database.Kind {
 		database.Tenant = selected.TenantID
-		database.Identity = selected.StoreIdentity
+		if s.source.Server == "" { // a given URL may name the next database
+			database.Identity = selected.StoreIdentity
+		}
 	} else if s.source.Server == "" {
 		return s.assumeFormat("no database is configured")
 	}
