@@ -311,11 +311,10 @@ func diagnoseDamage(sqlState, message string) Cause {
 			Remedy:    RecoverDatabase,
 			Condition: Corrupt,
 		}
-	case indexCorrupted:
+	case indexCorrupted: // the rows are intact, so nothing may be given up for this
 		return Cause{
-			What:      "PostgreSQL reports a corrupt index: " + message,
-			Remedy:    "rebuild that index with REINDEX",
-			Condition: Corrupt,
+			What:   "PostgreSQL reports a corrupt index: " + message,
+			Remedy: "rebuild that index with REINDEX",
 		}
 	case undefinedTable:
 		for _, table := range historyTables {

@@ -70,7 +70,7 @@ func reportGivenUpServer(ctx context.Context, env *observe.Env, s *Status, serve
 	switch {
 	case server.IsSelected(s.Observation): // the Goal's state reports the interrupted adoption
 	case server.IsUnreadable:
-		h.warn(reason.ServerLost, name+" is too damaged to be closed, and takes no commit of the Goal: "+server.Unknown)
+		h.warn(reason.ServerLost, name+" is too damaged to be closed, so keep other hosts from using it: "+server.Unknown)
 	case server.Unknown != "":
 		h.warn(reason.ServerLost, name+" was not checked, so it is unknown whether it is back: "+server.Unknown)
 	case server.Now.Identity == "":

@@ -76,10 +76,20 @@ func (s *LostServer) describeLossAfterDamage(end authority.Cursor) string {
 		loss = "the server shows no later commit"
 	}
 	detail := s.Cause + ". If you give up the server, the Goal continues from cursor " + end.String() + ": " + loss
-	if s.Damaged.Endless { // no host can commit on a head that is unreadable
-		return detail
-	}
 	return detail + ". Hosts that connect to it directly are not stopped until adopt closes the Goal there"
+}
+
+// CheckHasNotGrown refuses if a damaged server has taken commits that its hold has not counted.
+func (s *LostServer) CheckHasNotGrown(ctx context.Context, g *side.Goal) error {
+	if s.Damaged == nil || s.Damaged.Endless {
+		return nil
+	}
+	now, err := g.Stores.Glance(ctx, s.Damaged.Ref)
+	if err != nil || now.End.Cursor <= max(s.Cursor, s.Damaged.End()) {
+		return err
+	}
+	return hold.Refuse(hold.KindConflict, "plan_changed", "the server has taken commits while the backup was read").
+		WithRemedy("stop the agents of every host")
 }
 
 // checkIsAgentsPrimary refuses a standby, and a database other than the one at the recorded URL or the hook's. Their

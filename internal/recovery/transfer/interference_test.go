@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -181,4 +182,41 @@ func TestBackupOfAnUnknownFormatIsNotRestored(t *testing.T) {
 	if _, err := os.Lstat(m.place.Database()); err == nil {
 		t.Error("the Goal was restored")
 	}
+}
+
+// beforeOpen calls a function before a store is opened.
+type beforeOpen struct {
+	side.Drivers
+	do func(side.Ref)
+}
+
+func (s beforeOpen) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	s.do(ref)
+	return s.Drivers.Open(ctx, ref)
+}
+
+func TestDamagedServerIsNotGivenUpWithUncountedCommits(t *testing.T) {
+	d := pgtest.New(t)
+	m, server := changeServerStore(t, d)
+	file := m.export(false)
+	require.NoError(t, m.direct(server, "edited"))
+	require.NoError(t, m.direct(server, "last"))
+	d.Exec(t, "SET session_replication_role = replica; "+
+		"UPDATE loopx_control_plane.authority_commits SET operation_id = 'x' WHERE operation_id = 'edited'")
+	goal, err := migrate.OpenBackup(t.Context(), file, m.options)
+	require.NoError(t, err)
+	giveUp := accepting(migrate.Request{Command: migrate.Restore, Backup: file}, "server_lost:acme")
+	plan, err := goal.Preview(t.Context(), giveUp)
+	require.NoError(t, err)
+	commitElsewhere := sync.OnceFunc(func() { require.NoError(t, m.direct(server, "late")) })
+	goal.Flow.Stores = beforeOpen{goal.Flow.Stores, func(ref side.Ref) {
+		if ref.Kind == migrate.SQLite && ref.Access != side.AccessReadOnly { // the new store is being built
+			commitElsewhere()
+		}
+	}}
+
+	_, err = goal.Execute(t.Context(), plan)
+
+	require.ErrorContains(t, err, "the server has taken commits")
+	require.NoError(t, m.restoreWith(giveUp))
 }

@@ -412,6 +412,9 @@ func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Re
 				WithRemedy("stop this host's agents")
 		}
 		if lost := x.here.lostServer; lost != nil {
+			if err := lost.CheckHasNotGrown(ctx, x.f.Goal()); err != nil {
+				return err
+			}
 			if err := lost.GiveUp(x.f.Goal(), x.plan.Accepted); err != nil {
 				return err
 			}
