@@ -27,7 +27,7 @@ type customer struct {
 
 const rentedPassword = `s3:c\ret`
 
-func newCustomer(t *testing.T) *customer {
+func newCustomer(t testing.TB) *customer {
 	t.Helper()
 	cluster := pgtest.Own(t)
 	c := &customer{Host: clitest.Host{T: t, Home: publicDir(t), Bare: true, Timeout: patience}, ca: cluster.UseTLS(t, false)}

@@ -40,7 +40,7 @@ var (
 )
 
 // newCustomerInPostgreSQL has the manual's set-up with one role and the hook. Its server offers no TLS.
-func newCustomerInPostgreSQL(t *testing.T) *customer {
+func newCustomerInPostgreSQL(t testing.TB) *customer {
 	c := newCustomer(t)
 	c.db.Restart(t, "ssl = off")
 	c.setPassword(rentedPassword)
