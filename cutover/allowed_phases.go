@@ -7,11 +7,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -60,7 +62,7 @@ func (f *Flow) refuseInPhase(command string, seen State) error {
 	}
 	origin := previous.Source.Kind
 	cause := describePhase(command, m) + ", and because of that move " + reversal.DescribeEnd(origin)
-	return reversal.RefuseEnded(cause, origin)
+	return advice.RefuseEndedRollback(cause, origin)
 }
 
 // refuseRollbackWithoutMigration says why a Goal without a current manifest has no rollback.
@@ -70,14 +72,15 @@ func (f *Flow) refuseRollbackWithoutMigration(present authority.Kind) error {
 	if len(closed) > 0 && closed[0].Phase == manifest.PhaseAborted && closed[0].Promotion != nil {
 		origin := closed[0].Source.Kind
 		cause := "a restore or an adoption has replaced its store, so " + reversal.DescribeEnd(origin)
-		return reversal.RefuseEnded(cause, origin)
+		return advice.RefuseEndedRollback(cause, origin)
 	}
 	remedy := "`cutover` can move the Goal to another store"
 	if loopx.HasImported(f.Place) {
 		remedy += ", but not to the Markdown files: LoopX's own import cannot be rolled back"
 	}
 	// The owner of a database that LoopX has imported means that import. Anyone else means a cutover that was refused.
-	if present != authority.KindSQLite || !loopx.HasImported(f.Place) {
+	isJournal := present != "" && reconcile.Traits(f.Goal(), present).HasNoFence
+	if isJournal || !loopx.HasImported(f.Place) {
 		remedy = "there is nothing to undo. " + remedy
 	}
 	cause := describePhase(CommandRollback, nil)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
+	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -137,7 +137,7 @@ func (p Position) Refusal(r Request) error {
 	s := p.authorityStore()
 	switch {
 	case p.rollbackPruned && r.Command == CommandRollback:
-		return reversal.RefuseEnded("prune has made a rollback of this migration impossible", p.A.Kind)
+		return advice.RefuseEndedRollback("prune has made a rollback of this migration impossible", p.A.Kind)
 	case p.conflict == rootOrServerRestored, p.conflict == adoptInterrupted:
 		return hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.Describe())
 	case p.conflict == storeOutdated:

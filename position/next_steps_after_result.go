@@ -11,7 +11,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
 	"github.com/loopx-project/loopx-migrate/internal/stores/downtime"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -44,7 +43,7 @@ func (p Position) AfterRefusal(r Request, refusal *hold.Refusal) Position {
 		advice:  advice.For(refusal),
 		policy:  reason.Of(refusal.Reason).Policy,
 	}
-	if ended, is := errors.AsType[*reversal.EndedError](refusal); is {
+	if ended, is := errors.AsType[*advice.EndedRollbackError](refusal); is {
 		p.lastResult.found.Origin = ended.Destination
 	}
 	return p

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -85,7 +84,7 @@ func rulesForMigrationStages() []resultRule {
 			},
 			steps: func(p Position, _ commandResult) []NextStep {
 				ways := p.WaysBack(Findings{})
-				ways[0] = ways[0].withPrerequisite(advice.DecideToUndoMove)
+				ways[0] = ways[0].withPrerequisite(reason.DecideToUndoMove)
 				return ways
 			}},
 		{name: "too few commits were followed",

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -89,12 +90,10 @@ func (p Position) waysFromFinishedMove(found Findings) []NextStep {
 	}
 	origin := cmp.Or(found.Origin, source)
 	present := p.authorityStore().Kind
-	// Only a rollback leads to Markdown files, and only the operator knows which server is to be used.
-	isLocalStore := origin == authority.KindFile || origin == authority.KindSQLite
 	switch {
 	case source != "" && origin == source && isUsable(source) && !p.rollbackPruned:
 		return p.Row().nextSteps(p)
-	case isLocalStore && origin != present && isUsable(origin):
+	case storename.SufficesAsTarget(origin) && origin != present && isUsable(origin):
 		return []NextStep{adviseMoveTo(origin).losing(losesNothing)}
 	case !isUsable(present) && isUsable(authority.KindSQLite):
 		return []NextStep{adviseMoveTo(authority.KindSQLite).losing(losesNothing)}
@@ -216,7 +215,7 @@ func (s StoreState) advisePuttingBack(ends authority.Kind) NextStep {
 
 func (p Position) adviseRollback() NextStep {
 	rollback := newNextStep(CommandRollback, p.A.Kind)
-	if p.A.Kind == authority.KindLegacy {
+	if !storename.KeepsHistory(p.A.Kind) {
 		return rollback.losing(losesInMarkdown)
 	}
 	return rollback.losing(losesNothing)

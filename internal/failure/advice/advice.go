@@ -15,9 +15,6 @@ import (
 // AfterPreviousStep is the prerequisite of a step that follows the one before it, and is no alternative to that.
 const AfterPreviousStep = "let the previous command finish"
 
-// DecideToUndoMove is the prerequisite of a step that undoes a move in place of the restore that was typed.
-const DecideToUndoMove = "decide whether you want to undo the move, which needs no backup"
-
 // UseAnotherRole follows the remedy for a login that the Goal's server refuses.
 const UseAnotherRole = "If the role was renamed or dropped, record another with `loopx-migrate adopt --all --postgres URL --confirm`"
 

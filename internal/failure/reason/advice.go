@@ -3,6 +3,9 @@ package reason
 // NothingToDo is the remedy if the user already has what was asked for. It is no prerequisite of a step.
 const NothingToDo = "nothing has to be done"
 
+// DecideToUndoMove is the prerequisite of a step that undoes a move in place of the restore that was typed.
+const DecideToUndoMove = "decide whether you want to undo the move, which needs no backup"
+
 // Step is a kind of next step after a failure.
 type Step int
 

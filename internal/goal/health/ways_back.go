@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
@@ -22,7 +23,8 @@ func (x examination) addWaysBackForLoopX(report *loopx.Report, head authority.He
 		found.Unusable = x.listUnusableStores(report.Version, head)
 	}
 	ways := x.Position.WaysBack(found)
-	if report.Reason == loopx.TooOld && x.Verdict.Kind == authority.KindFile {
+	isJournal := reconcile.Traits(x.env.Goal(), x.Verdict.Kind).HasNoFence
+	if report.Reason == loopx.TooOld && isJournal {
 		// Later releases can use SQLite too, so this move does no harm if agents have another LoopX.
 		x.Next = append(ways, x.Next...)
 		return

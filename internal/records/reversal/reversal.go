@@ -4,7 +4,6 @@ package reversal
 
 import (
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -32,26 +31,6 @@ func DescribeEnd(destination authority.Kind) string {
 		return "the Goal can never return to the Markdown files"
 	}
 	return "the earlier migration from " + destination.Called() + " can no longer be rolled back"
-}
-
-// EndedError is the cause of a refusal to roll back a migration whose rollback another command has ended.
-type EndedError struct {
-	Destination authority.Kind // where that rollback would have led
-	cause       string
-}
-
-// Error says why the rollback has ended.
-func (e *EndedError) Error() string { return e.cause }
-
-// RefuseEnded refuses a rollback to destination that has ended. It has a remedy only if no cutover to that store can
-// be printed.
-func RefuseEnded(cause string, destination authority.Kind) error {
-	refusal := hold.Refuse(hold.KindRefused, "wrong_phase", "%s", cause)
-	refusal.Err = &EndedError{Destination: destination, cause: cause}
-	if destination == authority.KindLegacy || destination == authority.KindPostgreSQL {
-		refusal.Remedy = "`cutover` can still move the Goal to another store, with every commit"
-	}
-	return refusal
 }
 
 // DescribeClosing is the step of a plan that closes the manifest m because another store takes over.

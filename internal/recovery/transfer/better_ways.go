@@ -7,7 +7,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -33,7 +32,7 @@ func (x *restore) listBetterWays() []cutover.NextStep {
 		return nil
 	}
 	if ways[0].Need == "" {
-		ways[0].Need = advice.DecideToUndoMove
+		ways[0].Need = reason.DecideToUndoMove
 	}
 	return ways
 }
@@ -100,7 +99,7 @@ func (x *restore) adviseLeavingServerFirst(otherwise []cutover.NextStep) []cutov
 		return otherwise
 	}
 	ways[0].Need = "decide that the Goal is to leave PostgreSQL"
-	again := p.Remedy(advice.AfterPreviousStep, x.r)
+	again := p.Remedy("let the Goal leave the server", x.r)
 	again.AfterPrevious = true
 	again.Ends = authority.KindSQLite
 	return append(ways, again)
@@ -120,8 +119,9 @@ func (x *restore) addBetterWays(steps []cutover.NextStep, refusal *hold.Refusal)
 		return x.adviseLeavingServerFirst(steps)
 	case x.here.hasDamagedServer() && refusal.Reason == "backup_outdated":
 		const need = "find a newer backup, or make one of the retired store as docs/lost-server.md describes"
-		newer := cutover.Request{Command: CommandRestore, Backup: "BACKUP"}
-		return append(better, cutover.NextStep{Do: newer, Need: need, Ends: authority.KindSQLite})
+		newer := x.here.status.Position.Remedy(need, cutover.Request{Command: CommandRestore, Backup: "BACKUP"})
+		newer.Ends = authority.KindSQLite
+		return append(better, newer)
 	case len(better) == 0:
 		return steps
 	case losesCommits && x.here.hasDamagedServer():

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/parts"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
@@ -277,7 +278,8 @@ func (x *restore) checkNotFrozen() error {
 	case frozen.From == authority.KindLegacy && d.entry != nil && d.state != nil,
 		d.status.Position.Record == position.ManifestGood && !d.damaged && len(d.copies) > 0:
 		return hold.Refuse(hold.KindRefused, "goal_exists",
-			"Goal %s is frozen by a migration, and its store is intact", x.goal.ID)
+			"Goal %s is frozen by a migration, and its store is intact", x.goal.ID).
+			WithRemedy(reason.DecideToUndoMove)
 	}
 	return nil
 }

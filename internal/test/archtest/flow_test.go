@@ -69,6 +69,7 @@ var stepsMadeElsewhere = map[string]string{
 	"transfer.Resume":                   "a restore or hand-over has its own sequencer",
 	"transfer.adoptServerCommand":       "the step names the server of a Goal that is being restored",
 	"transfer.adviseOtherBackups":       "the steps name other backup files",
+	"transfer.checkRestoreWithLoopX":    "a server that was given up is no part of the Goal's state",
 	"transfer.explainNothingMissing":    "the steps depend on the backup's content",
 }
 
