@@ -143,6 +143,12 @@ func TestHarmlessFailuresAdviseNoMove(t *testing.T) {
 		for _, r := range []migrate.Request{{Command: "resume"}, {Command: "abort"}, {Command: "promote"}, {Command: "compare"},
 			{Command: "rebind"}, {Command: "upgrade-head"}, {Command: "revoke", Principal: "os:nobody"}, {Command: "revoke", Principal: goal.Flow.Principal}} {
 			result, err := goal.Run(t.Context(), r)
+			if r.Command == "abort" && len(result.Next) == 2 { // whoever aborts a finished move is shown its rollback
+				if back := result.Next[1]; back.Do.Command != migrate.Rollback || back.Need == "" {
+					t.Errorf("abort advises %+v", back)
+				}
+				result.Next = result.Next[:1]
+			}
 			if err == nil || len(result.Next) != 1 || !slices.Contains([]string{"status", "grants", "inspect"}, result.Next[0].Do.Command) {
 				t.Errorf("%s: %v, next %+v", r.Command, err, result.Next)
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
@@ -21,6 +22,9 @@ func (x examination) checkServerForDamage(ctx context.Context, head authority.He
 	case diagnosis.IsDamaged(h.err): // the check of a write could not be finished
 		h.Answer = Yes // so that the cause is not repeated as a warning
 		h.downgradeAnswer(No, h.Reason, diagnosis.Describe(h.err))
+		refusal := *hold.AsRefusal(h.err)
+		refusal.Sentence = h.Cause
+		h.err = &refusal
 	case h.Reason == writable.Damaged().Code:
 	case h.Reason == loopx.CheckFailed && x.isLastCommitDamaged(ctx, head):
 	default:

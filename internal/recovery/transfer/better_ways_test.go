@@ -33,6 +33,6 @@ func TestRestoreOffersRollbackOnlyForABackupFromBeforeTheMove(t *testing.T) {
 
 	assert.Equal(t, []string{"rollback", "restore"}, stepsAfter(before))
 	assert.Equal(t, []string{"restore", "rollback"}, stepsAfter(before, transfer.TakeHistory), "scripts fill in the first")
-	assert.Equal(t, []string{"restore"}, stepsAfter(after))
+	assert.Equal(t, []string{"status", "restore"}, stepsAfter(after))
 	assert.Equal(t, []string{"restore"}, stepsAfter(after, transfer.TakeHistory))
 }

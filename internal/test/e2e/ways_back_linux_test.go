@@ -175,7 +175,8 @@ func TestRestoreOfTheMarkdownFilesNamesRollback(t *testing.T) {
 	user.RunCLI("export --to backup:nightly.tar.gz --yes").OK(t)
 	user.RunCLI("cutover --to sqlite --writers-stopped --handoff-mode soft_claim --yes").OK(t)
 
-	user.RunCLI(restoreNightly).Want(t, 3, "roll back to the Markdown files, which loses what Markdown cannot hold")
+	user.In(user.Home+"/project0").RunCLI("restore ../nightly.tar.gz").
+		Want(t, 3, "roll back to the Markdown files, which loses what Markdown cannot hold")
 }
 
 func TestCase193MigrationLoginDropped(t *testing.T) {

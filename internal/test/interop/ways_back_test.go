@@ -55,7 +55,6 @@ func TestLoopXWritesAfterOtherDamage_Slow(t *testing.T) {
 			t.Parallel()
 			leaveDamagedServer(t, "v1", func(w *lostServer) {
 				w.server.Exec(t, "SET session_replication_role = replica; "+statement)
-				require.NotZero(t, w.migrateAsOperator("verify").Exit)
 			})
 		})
 	}
@@ -63,7 +62,7 @@ func TestLoopXWritesAfterOtherDamage_Slow(t *testing.T) {
 		t.Parallel()
 		leaveDamagedServer(t, "v1", func(w *lostServer) {
 			w.server.CorruptFirstPage(t, "loopx_control_plane.authority_commits")
-			require.NotZero(t, w.migrateAsOperator("verify").Exit)
+			w.migrateAsOperator("status").Want(t, 7, "restore BACKUP").WantAbsent(t, "unknown whether")
 		})
 	})
 }
@@ -79,6 +78,7 @@ func leaveDamagedServer(t *testing.T, format string, damage func(*lostServer)) {
 	backup := w.backUp()
 	w.asAgent(addTodo("after-the-backup")...).OK(t)
 	damage(w)
+	require.NotZero(t, w.migrateAsOperator("verify", w.server.operator).Exit)
 
 	w.migrateAsOperator("status").Want(t, 6, "restore BACKUP").WantAbsent(t, `"rollback"`)
 	w.migrateAsOperator("restore", backup).Want(t, 3, "at least 1 commit lost")
