@@ -47,6 +47,9 @@ func (m *model) checkAdvice(s modelState, diagnosis cutover.Position, next cutov
 	if command == "status" && next.Ends == "" {
 		return // it promises nothing
 	}
+	if command == "restore" {
+		return // the model has no backups; package e2e follows this step
+	}
 	startsMigration := isFreezeOrCutover(command) || isFreezeOrCutover(s.manifest.intent)
 	if startsMigration && (s.selector != storeA || s.b.fault == faultUnreachable) {
 		return // the preview reports these as holds

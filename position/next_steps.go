@@ -163,7 +163,10 @@ func (p Position) NextSteps() []NextStep {
 // nextStepsOfState returns the steps of the Goal's row in the table of states, or its ways back where they say more.
 func (p Position) nextStepsOfState() []NextStep {
 	awaitsVerification := p.lastResult == nil && p.Row().ID == "verification_interrupted"
-	if awaitsVerification || p.hasUnreadableTables() {
+	// With a fault in either store, only the state after resume shows what a rollback needs.
+	isSourceReady := p.A.seemsUnchanged() && !p.A.isUnusable() && p.A.Where != WhereTwo
+	mayRollBack := isSourceReady && p.B.Where != WhereTwo
+	if (awaitsVerification && mayRollBack) || p.hasUnreadableTables() {
 		if ways := p.WaysBack(Findings{}); ways != nil {
 			return ways
 		}

@@ -176,7 +176,7 @@ func TestRestoreOfTheMarkdownFilesNamesRollback(t *testing.T) {
 	user.RunCLI("cutover --to sqlite --writers-stopped --handoff-mode soft_claim --yes").OK(t)
 
 	user.In(user.Home+"/project0").RunCLI("restore ../nightly.tar.gz").
-		Want(t, 3, "roll back to the Markdown files, which loses what Markdown cannot hold")
+		Want(t, 0, "rollback takes the Goal back to the Markdown files, and loses what Markdown cannot hold")
 }
 
 func TestCase193MigrationLoginDropped(t *testing.T) {
