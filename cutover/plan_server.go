@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -73,23 +74,8 @@ func foreignObjectHolds(objects []string, consequence string) (holds []hold.Hold
 	return holds
 }
 
-// checkServerCanFence refuses a server that is read-only, was restored from a dump, or whose fence triggers are
-// missing or disabled. It ignores all other errors: ownership is checked elsewhere, and a lock that a writer holds now
-// may be free later.
 func (pl planner) checkServerCanFence(ctx context.Context, server manifest.Binding) error {
-	g := pl.f.Goal()
-	server.Identity = ""
-	store := g.Endpoint(&manifest.Manifest{Source: server, Lead: pl.seen.Snapshot.Ownership()}, side.Source)
-	err := side.AwaitTransactions(ctx, store)
-	if hold.AsRefusal(err).Reason == "database_copy" {
-		return err
-	}
-	refusal := hold.AsRefusal(err)
-	isNotInstalled := refusal.Kind == hold.KindRefused && refusal.Reason == "loopx_migrate_not_installed"
-	if isNotInstalled || diagnosis.IsUnread(err) && diagnosis.Of(err).Condition == diagnosis.ReadOnly {
-		return err
-	}
-	return nil
+	return preflight.CheckServerCanFence(ctx, pl.f.Goal(), pl.seen.Snapshot, server)
 }
 
 // checkServerOfSource refuses a rollback into a server that does not answer, or that is another database. An aborted

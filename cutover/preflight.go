@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // A preview and an execution both make their plan after the preflight, the execution under the operator lock. A stored
@@ -29,6 +30,11 @@ func (f *Flow) planAction(ctx context.Context, r Request, d Action) (Plan, error
 	}
 	found := preflight.Check(ctx, f.env(), r)
 	p, err := d.Plan(ctx)
+	if err == nil && r.HandOver && p.Source.Tenant != "" {
+		snapshot, _ := f.Folder.Load() // the plan has read it
+		server := manifest.Binding{Kind: p.Source.Kind, Tenant: p.Source.Tenant}
+		err = preflight.CheckServerCanFence(ctx, f.Goal(), snapshot, server)
+	}
 	if err != nil {
 		return p, err
 	}

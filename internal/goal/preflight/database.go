@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
@@ -72,4 +74,22 @@ func usesRecordedServer(g *side.Goal, r position.Request, m *manifest.Manifest) 
 	continuesMove := slices.Contains(observe.MigrationCommands, r.Command) && IsMovingWithServer(m)
 	returnsToServer := r.Command == position.CommandRollback && CanRollBackIntoServer(m)
 	return continuesMove || returnsToServer || reconcile.IsInServer(g, m)
+}
+
+// CheckServerCanFence refuses a server that is read-only, was restored from a dump, or whose fence triggers are
+// missing or disabled. It ignores all other errors: ownership is checked elsewhere, and a lock that a writer holds now
+// may be free later.
+func CheckServerCanFence(ctx context.Context, g *side.Goal, snapshot manifest.Snapshot, server manifest.Binding) error {
+	server.Identity = ""
+	store := g.Endpoint(&manifest.Manifest{Source: server, Lead: snapshot.Ownership()}, side.Source)
+	err := side.AwaitTransactions(ctx, store)
+	if hold.AsRefusal(err).Reason == "database_copy" {
+		return err
+	}
+	refusal := hold.AsRefusal(err)
+	isNotInstalled := refusal.Kind == hold.KindRefused && refusal.Reason == "loopx_migrate_not_installed"
+	if isNotInstalled || (diagnosis.IsUnread(err) && diagnosis.Of(err).Condition == diagnosis.ReadOnly) {
+		return err
+	}
+	return nil
 }

@@ -139,3 +139,11 @@ func TestVariableThatLeadsToACopyIsNamed_Slow(t *testing.T) {
 	PointHookAt(t, m.Host, m.address(m.DB))
 	stale.Expect("loopx-migrate status", 6, "unset PGDATABASE", "a copy")
 }
+
+func TestHandOverDoesNotBeginOnAReadOnlyServer_Slow(t *testing.T) {
+	t.Parallel()
+	m := NewServerUserInPostgreSQL(t)
+	m.DB.Exec(t, "ALTER DATABASE "+m.DB.Name+" SET default_transaction_read_only = on")
+	m.Expect("loopx-migrate export --hand-over --to backup:.. --yes", 7, "read-only", "Nothing was changed")
+	m.Sh(backUp)
+}
