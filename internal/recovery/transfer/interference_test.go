@@ -210,7 +210,7 @@ func TestDamagedServerIsNotGivenUpWithUncountedCommits(t *testing.T) {
 	require.NoError(t, err)
 	commitElsewhere := sync.OnceFunc(func() { require.NoError(t, m.direct(server, "late")) })
 	goal.Flow.Stores = beforeOpen{goal.Flow.Stores, func(ref side.Ref) {
-		if ref.Kind == migrate.SQLite && ref.Access != side.AccessReadOnly { // the new store is being built
+		if filepath.Base(ref.Path) == "restored.sqlite" { // the new store is being verified
 			commitElsewhere()
 		}
 	}}
