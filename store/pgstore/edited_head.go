@@ -11,18 +11,22 @@ import (
 const stateDigestQuery = `SELECT coalesce(c.projection_digest, '') FROM loopx_control_plane.authority_commits AS c
 	WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor = `
 
+// commitPageQuery returns no digest. It reads the page of a v0 commit's row, which the next commit is likely to need.
+// No index has ctid, so the table itself is read.
+const commitPageQuery = `SELECT left(c.ctid::text, 0) FROM loopx_control_plane.authority_commits AS c
+	WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor = $3`
+
 // VerifyHead compares a head that Load has returned with the digest in its commit's row. A difference is ClassFailed
 // with ReasonProtocolViolation, and makes Commit fail too. Only rows that were written in format v1 have a digest;
-// any other head passes.
+// any other head passes if the server can read that row.
 func (s *Store) VerifyHead(ctx context.Context, head authority.Head) error {
-	if s.runner.lastObservation().format == FormatV0 {
-		return nil
-	}
 	var digest string
 	err := s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error {
-		if in.format == FormatV1 {
-			in.queueScan([]any{&digest}, stateDigestQuery+"$3", in.tenant, in.goal, int64(head.Cursor))
+		query := stateDigestQuery + "$3"
+		if in.format != FormatV1 {
+			query = commitPageQuery
 		}
+		in.queueScan([]any{&digest}, query, in.tenant, in.goal, int64(head.Cursor))
 		return nil
 	})
 	if err == nil {

@@ -42,6 +42,7 @@ func TestLoopXWritesAfterACorruptPage(t *testing.T) {
 	t.Parallel()
 	leaveDamagedServer(t, "v0", func(w *lostServer) {
 		w.server.CorruptFirstPage(t, "loopx_control_plane.authority_commits")
+		w.migrateAsOperator("status").Want(t, 7, "restore BACKUP").WantAbsent(t, "accepts writes")
 	})
 }
 
