@@ -1,6 +1,8 @@
 package position
 
 import (
+	"cmp"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
 )
@@ -39,7 +41,8 @@ func statesOfRestoreOrHandOver() []Row {
 				if p.transfer == "taking_back" {
 					return []NextStep{newNextStep(CommandResume, p.A.Kind)}
 				}
-				return []NextStep{newNextStep(CommandResume, ""), newNextStep(CommandAbort, p.A.Kind)}
+				staysIn := cmp.Or(p.authorityStore().Kind, p.A.Kind) // before the freeze, A is a migration's source
+				return []NextStep{newNextStep(CommandResume, ""), newNextStep(CommandAbort, staysIn)}
 			}},
 	}
 }
