@@ -38,7 +38,9 @@ func (r *run) chooseAgentsURL(ctx context.Context, saved, given string) string {
 	}
 	reaches, err := r.isSourceAt(ctx, saved)
 	wasPasswordWithheld := reconcile.LoginAtOldAddress(saved, given) != saved
-	if reaches || (wasPasswordWithheld && diagnosis.Of(err).Condition.RefusesClient() && !r.hasTriedAnotherDatabase()) {
+	isSameName := pgurl.Resolve(saved).Database == pgurl.Resolve(given).Database
+	mayReach := wasPasswordWithheld && isSameName && diagnosis.Of(err).Condition.RefusesClient()
+	if reaches || (mayReach && !r.hasTriedAnotherDatabase()) {
 		return saved
 	}
 	moved := pgurl.WithRoleOf(given, saved)
