@@ -15,11 +15,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
@@ -343,5 +346,18 @@ func (s *crashGoal) copy() (*crashGoal, func()) {
 	var drop func()
 	to.world.database, drop = s.world.database.Copy(s.t)
 	to.world.database.Exec(s.t, e2e.AtHome)
+	to.recordOwnDatabase()
 	return to, drop
+}
+
+// recordOwnDatabase replaces the original's address, beside which the preflight would refuse a copy.
+func (s *crashGoal) recordOwnDatabase() {
+	place, err := authority.NewPlace(s.world.root, fixture.HistoryGoal)
+	require.NoError(s.t, err)
+	host, err := manifest.Open(place).LoadHost()
+	require.NoError(s.t, err)
+	if host.Postgres != "" {
+		host.Postgres = e2e.ServerURL(s.world.database)
+		require.NoError(s.t, manifest.Open(place).SaveHost(host))
+	}
 }
