@@ -45,7 +45,8 @@ func readManual(t *testing.T, section string) string {
 // ShownCommands returns the loopx-migrate commands of a page or section.
 func ShownCommands(t *testing.T, section string) (commands []string) {
 	t.Helper()
-	text := readManual(t, section)
+	statusScreen := regexp.MustCompile("(?s)```text\nFROZEN .*?```") // its commands are alternatives in that state
+	text := statusScreen.ReplaceAllString(readManual(t, section), "")
 	for _, match := range regexp.MustCompile(`(?m)^(?: *\$ |    )(loopx-migrate [a-z-].*)$`).FindAllStringSubmatch(text, -1) {
 		commands = append(commands, match[1])
 	}
