@@ -166,7 +166,7 @@ func TestRestoreGivesUpOnlyTheAgentsPrimary_Slow(t *testing.T) {
 	user.With("LOOPX_MIGRATE_POSTGRES="+standby.URL(user.role, 0)).RunCLI(giveUpForNightly).Want(t, 7, "standby")
 
 	PointHookAt(t, user.Host, ServerURL(healthy.Database))
-	user.RunCLI(giveUpForNightly).Want(t, 3, "another copy")
+	user.RunCLI(giveUpForNightly).Want(t, 3, "two copies")
 }
 
 func TestRestoreOfTheMarkdownFilesNamesRollback(t *testing.T) {
