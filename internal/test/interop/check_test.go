@@ -183,8 +183,8 @@ func (d *installedGoal) rehearses() clitest.Result {
 func TestRehearsalGoesByTheRelease(t *testing.T) {
 	t.Parallel()
 	a := installedFixture(t, promotedV0, newest).rehearses().OK(t)
-	if !strings.Contains(a.Text, "cannot open a journal in format v0") || !strings.Contains(a.Text, "loopx_works") {
-		t.Errorf("the v0 copy is not skipped, or the migrated one not judged\n%s", a)
+	if strings.Contains(a.Text, "cannot open a journal in format v0") || !strings.Contains(a.Text, "loopx_works") {
+		t.Errorf("the v0 copy is skipped, or the migrated one not judged\n%s", a)
 	}
 	if !fixture.Long() {
 		return
