@@ -81,13 +81,17 @@ func (o Options) environment() (fence.Surroundings, error) {
 	return *o.Surroundings, nil
 }
 
-// Progress is a command's progress report: Act names its activity, and Done counts the rows finished out of
-// Total.
+// Progress is a command's progress report. Its main fields:
+//
+//	Act          string  the activity, such as "verify" or "copy"
+//	Done, Total  uint64  commits; Total is 0 if unknown
 type Progress = side.Progress
 
 // Goal is an opened Goal. It holds no lock or connection between calls and need not be closed.
 // Commands on one Goal exclude each other, also across processes. It remembers the registry's entry and the installed
-// LoopX, so open it again after either has changed.
+// LoopX, so open it again after either has changed. The examples use one method of its engine:
+//
+//	Flow.Folder.Retired  func(migrationID string) string  the folder that keeps the old store for a rollback
 type Goal struct {
 	// Flow is the engine. Set its fields before the first command to replace the clock, the stores
 	// or the fence probe.
@@ -105,19 +109,26 @@ type Goal struct {
 	guess  error        // why the Goal, which nobody has named, may be the wrong one
 }
 
-// Error describes a failure. Reason is a stable code from docs/errors.md, Kind is the exit status
-// of the command line, and Holds lists what blocks the request.
+// Error describes a failure. Its main fields:
+//
+//	Reason               string     a stable code from docs/errors.md
+//	Kind                 hold.Kind  the exit status of the command line
+//	Holds[i].Code        string     a condition that blocks the request
+//	Holds[i].Record      string     the Todo, lease, operation or file concerned
+//	Holds[i].Acceptable  bool       an Acceptance can lift it
 type Error = hold.Refusal
 
-// Status is the state of a Goal. Its main fields:
+// Status is the state of a Goal. Its main fields and methods:
 //
-//	Health.Answer    "yes", "no" or "unknown": can agents work?
-//	Health.Summary   that answer with its cause, for people; Health.Reason is its code
-//	Health.Warnings  what needs attention although it stops nobody
-//	Health.Err()     the error that the status command exits with, or nil
-//	Verdict.Kind     the store that is the authority
-//	Next             the possible next requests (Do), best first, and what to do before each (Need)
-//	Idle             nothing has to be done
+//	Health.Answer    string             "yes", "no" or "unknown": can agents work?
+//	Health.Summary   string             that answer with its cause, for people
+//	Health.Reason    string             the code of any answer but "yes"
+//	Health.Warnings  []cutover.Warning  what needs attention although it stops nobody
+//	Health.Err       func() error       the error that the status command exits with, or nil
+//	Verdict.Kind     authority.Kind     the store that is the authority
+//	Next[i].Do       Request            a possible next request, best first
+//	Next[i].Need     string             what to do before it
+//	Idle             bool               nothing has to be done
 type Status = cutover.Status
 
 // Open finds a Goal by LoopX's rules. If those do not identify exactly one Goal, it uses the project that

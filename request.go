@@ -14,28 +14,33 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // Request is a command with its arguments. Its main fields:
 //
-//	Command         [Cutover], [Rollback], [Resume], [Abort], or a stage such as [Freeze]; required
-//	To              the [Target] of a new migration
-//	Accept          the holds that are accepted
-//	MaxStall        the downtime after which a move is undone; the preview chooses one if it is zero
-//	WritersStopped  for Markdown files: you have stopped every writer that ignores the fence
-//	HandoffMode     for Markdown files: "soft_claim", "hard_lease", or "auto" for the suggested one
-//	Wait            for Markdown files: how long to wait for active leases
-//	Demand.File     the result file of [Goal.Rehearse], which a move to PostgreSQL asks for
-type Request = cutover.Request
+//	Command         string         Cutover, Rollback, Resume, Abort, or a stage such as Freeze; required
+//	To              Target         where a new migration goes
+//	Accept          []Acceptance   the holds that are accepted
+//	MaxStall        time.Duration  the downtime after which a move is undone; if zero, a cutover chooses one
+//	WritersStopped  bool           for Markdown: you have stopped every writer that ignores the fence
+//	HandoffMode     string         for Markdown: "soft_claim", "hard_lease", or "auto" for the suggested one
+//	Wait            time.Duration  for Markdown: how long to wait for active leases
+//	Demand.File     string         the result file of Goal.Rehearse, which a move to PostgreSQL asks for
+type Request = position.Request
 
-// Target is the store that a migration goes to. Kind ([File], [SQLite] or [PostgreSQL]) alone means
-// LoopX's default location. For PostgreSQL, Server and Tenant default to those of the [Options].
-type Target = cutover.Target
+// Target is the store that a migration goes to. Its main fields:
+//
+//	Kind            authority.Kind  File, SQLite or PostgreSQL; alone it means LoopX's default location
+//	Server, Tenant  string          for PostgreSQL; the defaults are those of the Options
+type Target = position.Target
 
-// Acceptance accepts all holds whose code is Hold or, if Record is set, just that one. Reason is required;
-// Owner defaults to the system user.
+// Acceptance lets a request proceed despite a hold. Its main fields:
+//
+//	Hold, Record   string  the hold's Code and Record; without Record, all holds with that code
+//	Reason, Owner  string  why (required), and who accepts it (by default the system user)
 type Acceptance = manifest.Accepted
 
 // The usual values of Request.Command. Package cutover names the others.

@@ -22,7 +22,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-// Plan is the preview of a request.
+// Plan is the preview of a request. Its main fields:
+//
+//	MigrationID  string          the migration that it starts or continues
+//	Holds        []hold.Hold     the conditions found, as in Error
+//	Notes        []cutover.Note  remarks and warnings, for people
 type Plan struct {
 	cutover.Plan
 
@@ -31,12 +35,13 @@ type Plan struct {
 
 // Result is the outcome of a command. Its main fields and methods:
 //
-//	Status       "done", or "replayed" for a plan that had been executed before
-//	Authority()  the store that a move ended in
-//	Downtime()   how long it kept agents from writing
-//	Health       whether agents can work now, as in [Status]; also set with an error
-//	Effect       after an error, what the command has changed; empty for nothing
-//	Next         after an error, the requests that recover from it
+//	Status     string                 "done", or "replayed" for a plan that had been executed before
+//	Phase      manifest.Phase         the migration's phase, such as "promoted" or "rolled_back"
+//	Authority  func() authority.Kind  the store that a move ended in
+//	Downtime   func() time.Duration   how long it kept agents from writing
+//	Health     *cutover.Health        whether agents can work now, as in Status; also set with an error
+//	Effect     string                 after an error, what the command has changed; empty for nothing
+//	Next       []position.NextStep    after an error, the requests that recover from it, as in Status
 type Result = cutover.Result
 
 // Preview verifies the Goal and returns what the request would do. It changes nothing.

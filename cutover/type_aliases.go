@@ -40,41 +40,47 @@ const (
 	CommandAdopt       = position.CommandAdopt
 )
 
-// Status is the state of a Goal. Its main fields are:
+// Status is the state of a Goal. The main fields of [health.Status]:
 //
-//	Health    whether agents can work
-//	State     the Goal's state in one word; Position has the details
-//	Verdict   which store is the authority, and why
-//	Manifest  the latest migration, or nil
-//	Next      the possible next commands, best first; Idle is set if all of them are optional
-//	Nothing   set if no file of the Goal was found
-//
-// [health.Status] documents all fields.
+//	Health    Health              whether agents can work
+//	State     string              the Goal's state in one word; Position has the details
+//	Verdict   fence.Verdict       which store is the authority, and why
+//	Manifest  *manifest.Manifest  the latest migration, or nil
+//	Next      []NextStep          the possible next commands, best first; with Idle, all are optional
+//	Nothing   bool                no file of the Goal was found
 type Status = health.Status
 
-// Health answers the question "can agents work on this Goal?". Its main members are:
+// Health says whether agents can work on a Goal. The main fields and the method of [health.Health]:
 //
-//	Answer    "yes", "no", or "unknown" if something could not be examined
-//	Reason    the reason code of any answer but "yes"
-//	Summary   the answer and its cause, as a clause
-//	Warnings  findings that need attention, but do not decide the answer
-//	Err()     the error that the status command ends with
-//
-// [health.Health] documents all members.
+//	Answer    string        "yes", "no", or "unknown" if something could not be examined
+//	Reason    string        the reason code of any answer but "yes"
+//	Summary   string        the answer and its cause, as a clause
+//	Warnings  []Warning     what needs attention, but does not decide the answer
+//	Err       func() error  the error of the status command, or nil; also set if work is about to be lost
 type Health = health.Health
 
-// Warning is a finding that does not decide whether agents can work. It has a Summary, and may have a Reason code and
-// a Path. NoRemedy is set if the owner cannot end it.
+// Warning is a finding that does not decide whether agents can work.
+//
+//	Summary, Reason, Path  string  the finding and, if it has them, its code and its file
+//	NoRemedy               bool    the owner cannot end it
 type Warning = health.Warning
 
-// Displayed says how the state file compares with the Goal's store. Committed is the newest commit, Shown the last one
-// that the file shows, and Pending reports whether the file is behind. [statefile.Displayed] documents all members.
+// Displayed compares the state file with the Goal's store. The main fields and the method of [statefile.Displayed]:
+//
+//	Committed, Shown  authority.Cursor  the newest commit, and the last one that the file shows
+//	Pending           func() bool       whether the file is behind
 type Displayed = statefile.Displayed
 
-// State is the Goal's state at one moment: a Snapshot of its manifest, an Observation of its selector and fences, and
-// the Verdict on which store they make the authority. Its method Authority identifies that store.
+// State is the Goal's state at one moment.
+//
+//	Snapshot     manifest.Snapshot        its manifest
+//	Observation  fence.Observation        its selector and fences
+//	Verdict      fence.Verdict            which store they make the authority
+//	Authority    func() manifest.Binding  that store, as a manifest records it
 type State = observe.State
 
-// GrantList lists who may run commands that change the Goal: the Owner of the runtime root, and the Holders of a
-// grant. Changes has every grant and revocation, oldest first.
+// GrantList lists who may run commands that change the Goal.
+//
+//	Owner             string                  the owner of the runtime root, who always may
+//	Holders, Changes  []manifest.GrantChange  the current grants; every grant and revocation, oldest first
 type GrantList = grants.List

@@ -32,6 +32,8 @@ type pkg struct {
 	fset    *token.FileSet
 	files   []*ast.File
 	info    *types.Info
+
+	importer types.Importer // shared by all packages, so that the types from it can be compared
 }
 
 type listed struct {
@@ -111,6 +113,7 @@ func newImporter(exports map[string]string) types.Importer {
 
 // check finds out what each name means.
 func (p *pkg) check(path string, imports types.Importer) {
+	p.importer = imports
 	p.info = &types.Info{Uses: map[*ast.Ident]types.Object{}, Types: map[ast.Expr]types.TypeAndValue{}}
 	config := types.Config{
 		Importer: imports,
