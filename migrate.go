@@ -1,5 +1,5 @@
-// Package migrate moves a LoopX Goal between Markdown files, a JSON journal, SQLite and
-// PostgreSQL. It is the API that the loopx-migrate command uses.
+// Package migrate moves a LoopX Goal between Markdown files, a JSON journal, SQLite and PostgreSQL. The API is this
+// package, which the command line uses, and the stages: fence, bootstrap, parity, export, manifest and rehearsal.
 //
 // # Basics
 //

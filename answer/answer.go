@@ -1,6 +1,5 @@
-// Package answer builds and prints the final output of every command: tables for people or one JSON
-// object for programs, the error if there is one, and the next commands in a form that can be
-// pasted into a shell.
+// Package answer prints the final output of every command, as tables or as one JSON object, with any error and the next
+// commands, ready to paste into a shell. It is not part of the API.
 package answer
 
 import (

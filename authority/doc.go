@@ -1,4 +1,4 @@
-// Package authority defines the interfaces, data types and errors that all stores of a Goal share.
+// Package authority defines the interfaces, types and errors that all stores share. It is not part of the API.
 //
 // A Goal's coordination state is a history of transactions (commits). Each transaction has a cursor (1, 2, 3, ...
 // without gaps), the operation id that its caller chose, its events and receipts, and a projection: the Goal's

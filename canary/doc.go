@@ -1,5 +1,4 @@
-// Package canary tests a promoted Goal by running two agents on it. It is for tests only, and works only on
-// Goals that are marked disposable.
+// Package canary tests a promoted, disposable Goal by running two agents on it. It is not part of the API.
 //
 // The agents, each in its own process, claim Todos, perform effects (simulated steps of work), renew their
 // leases and complete the Todos. One agent lets its first lease expire, and the other takes over that Todo.

@@ -1,11 +1,9 @@
-// Package coordination implements the commands with which agents share a Goal: LoopX's claim, renew,
-// release, reclaim and complete, and the further commands that a test workload needs.
+// Package coordination implements the commands with which agents share a Goal: LoopX's claim, renew, release, reclaim
+// and complete, and those that a test workload needs. It is not part of the API.
 //
-// The package stores nothing itself. An [Authority] reads the head from any authority.Store, decides from
-// that head and the clock it was given, and commits state and receipt in one step. Three layers are kept
-// apart. The decision is a pure function from a head, a command and a time to the next head or a refusal.
-// The execution loads, replays, commits and reads back. The store's answers are only observations, and
-// never replace a decision.
+// An [Authority] reads the head from any authority.Store, and commits state and receipt in one step. The decision is a
+// pure function from a head, a command and a time to the next head or a refusal. The execution loads, replays, commits
+// and reads back. The store's answers never replace a decision.
 //
 // A head has one of two shapes (docs/coordination.md). A coordination head, loopx_coordination_head_v1,
 // holds its own counters and receipts, and names the store that may act on it. A projection head, which

@@ -1,6 +1,5 @@
-// Package cutover moves a Goal from one store to another, and rolls such a migration back. It consists
-// of the planner and the engine. Read docs/concepts.md first, then step_table.go (the steps), sequencer.go
-// (how they run), undo.go and run_command.go.
+// Package cutover plans and runs a Goal's move to another store, and its rollback. It is not part of the API. Read
+// docs/concepts.md first, then step_table.go (the steps), sequencer.go (how they run), undo.go and run_command.go.
 //
 // # Terms
 //

@@ -1,5 +1,5 @@
-// Package demo demonstrates a migration on a disposable copy of a sample Goal: it migrates the Goal, makes new
-// commits, and rolls back. Each step is previewed and executed as the matching command would do it.
+// Package demo migrates a disposable sample Goal, makes new commits, and rolls back. It is not part of the API. Each
+// step is previewed and executed as by its command.
 package demo
 
 import (

@@ -1,5 +1,5 @@
-// Package goals finds the Goals that a command refers to. It resolves their runtime root, registry
-// and state file, and uses LoopX's defaults for whatever the command's flags leave out.
+// Package goals finds the runtime root, registry and state file of a command's Goals, with LoopX's defaults for
+// whatever the flags leave out. It is not part of the API.
 package goals
 
 import (

@@ -1,5 +1,4 @@
-// Package ladder tests the claims that the manual makes about this program, by running scripts against its
-// command line.
+// Package ladder tests the manual's claims by running scripts against the command line. It is not part of the API.
 //
 // Each claim is a file scripts/ID.txtar for testscript (github.com/rogpeppe/go-internal). It begins with two
 // comments, the claim and the section of the manual that makes it, followed by the commands that test it. A third

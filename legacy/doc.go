@@ -1,9 +1,7 @@
-// Package legacy reads and writes a Goal's Markdown files: the state file ACTIVE_GOAL_STATE.md and the
-// JSON lease files.
+// Package legacy reads and writes a Goal's ACTIVE_GOAL_STATE.md and its JSON lease files. It is not part of the API.
 //
-// [Parse] keeps a state file whole. It classifies the lines as front matter, prose, code fences or
-// comments, and joining them gives the file again, byte for byte. Text that is not a Todo is never
-// changed.
+// [Parse] classifies a state file's lines as front matter, prose, code fences or comments. Joining them gives the file
+// again, byte for byte. Text that is not a Todo is never changed.
 //
 // LoopX has had two grammars for that file: release 0.5.1 does not know code fences or marked regions,
 // and later releases do. [Document.Read] parses with either [Reading]. [Inspect] reports where they

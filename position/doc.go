@@ -1,11 +1,8 @@
-// Package position determines the state of a Goal and the commands that apply to it. It performs no
-// I/O: the caller gathers the facts.
+// Package position determines a Goal's state and the commands that apply, without I/O. It is not part of the API.
 //
-// [Locate] builds a [Position] from the manifest and from what was observed of LoopX's selector,
-// its writer fence and both stores. [Position.NextSteps] returns the possible next steps, best first.
-// The table in docs/states.md is generated from [PositionsTable].
+// [Locate] builds a [Position] from the manifest and from observations of LoopX's selector, its writer fence and both
+// stores. [Position.NextSteps] returns the next steps, best first. [PositionsTable] generates docs/states.md's table.
 //
-// Throughout the package, A is the source of the migration and B is its target, also during a
-// rollback. The "old" store is the one that the Goal is leaving and the "new" store the one that it
-// is moving to, so a rollback exchanges those two.
+// A is the migration's source and B its target, also during a rollback. The Goal moves from the "old" store to the
+// "new" one, so a rollback exchanges those two.
 package position

@@ -1,5 +1,5 @@
-// Package programs finds the LoopX and Node.js installations on this machine, and reports whether each Node.js can
-// open a SQLite store.
+// Package programs finds the LoopX and Node.js installations on this machine, and reports whether each Node.js can open
+// a SQLite store. It is not part of the API.
 package programs
 
 import (

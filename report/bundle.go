@@ -1,5 +1,4 @@
-// Package report collects the manifests, outcomes and current state of a Goal's migration, and writes them
-// as an evidence bundle.
+// Package report writes a Goal's manifests, outcomes and state as an evidence bundle. It is not part of the API.
 package report
 
 import (

@@ -1,17 +1,12 @@
-// Package side implements the steps of a migration for each kind of store: Markdown files, a JSON
-// journal, SQLite and PostgreSQL. Package cutover decides the order of the steps, and goes by a
-// store's [StoreTraits] instead of its kind.
+// Package side implements the steps of a migration for each kind of store. It is not part of the API. Package cutover
+// orders the steps, and goes by a store's [StoreTraits] instead of its kind.
 //
-// An [Endpoint] is one side of a migration, the source or the target. It can be copied into, fenced,
-// installed at its default location, retired and quarantined. A [Goal] knows the locations of one
-// Goal's stores, and opens, verifies and compares them through [Drivers].
+// Start with two types. An [Endpoint] is the source or the target. It can be copied into, fenced, installed at its
+// default location, retired and quarantined. A [Goal] locates, opens, verifies and compares its stores through
+// [Drivers]. Functions named ...Holds return what blocks a command. Skip the index's aliases and the functions of
+// deprecated.go: they are former names.
 //
-// A row is one commit of a history. A store is pinned when the manifest records its last commit and
-// the digest of its history (a [manifest.Binding]); later steps check the store against that
-// record. The saved copy is the single file in which a freeze preserves the Markdown files.
-//
-// NoKV is a further kind of store, whose namespaces are called workbenches. It can receive a copy for
-// a comparison, but cannot be the target of a migration.
-//
-// A function whose name ends in Holds returns the conditions that block a command; see package hold.
+// A row is one commit. A store is pinned when the manifest records its last commit and the digest of its history (a
+// manifest.Binding), against which later steps check it. The saved copy is the file in which a freeze preserves the
+// Markdown files. A workbench is a namespace of NoKV, which can take a copy for a comparison, but not a migration.
 package side

@@ -1,6 +1,5 @@
-// Package store opens a Goal's store of any kind, from a URL that an operator types ([Parse]) or from a reference
-// that the engine uses ([Opener]). It is the only package that knows which driver handles which kind of store. The
-// command line and the root package import it.
+// Package store opens a store of any kind, from an operator's URL ([Parse]) or the engine's reference ([Opener]). It is
+// not part of the API. No other package knows which driver handles which kind.
 //
 // # URLs
 //

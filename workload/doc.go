@@ -1,4 +1,4 @@
-// Package workload generates simulated agent activity on a Goal, reproducibly from a seed.
+// Package workload simulates agents' activity on a Goal, reproducibly from a seed. It is not part of the API.
 //
 // A [Crew] of agents claims, renews, releases, completes, transfers, creates and archives Todos, and
 // repeats operations. This package only chooses the commands; package coordination applies them. [Begin]

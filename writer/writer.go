@@ -1,6 +1,5 @@
-// Package writer simulates a LoopX writer, to test that a fence refuses writes. It finds the authority as
-// LoopX does and commits there. If no fence stops it, it really writes, because nothing else shows whether
-// the fence works.
+// Package writer simulates a LoopX writer, to test that a fence refuses writes. It is not part of the API. It finds the
+// authority as LoopX does and, if no fence stops it, really commits: nothing else shows whether the fence works.
 package writer
 
 import (

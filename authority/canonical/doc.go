@@ -1,4 +1,4 @@
-// Package canonical converts JSON text to LoopX's canonical form, and checks, reads and diffs text in that form.
+// Package canonical writes, checks, reads and diffs LoopX's canonical JSON. It is not part of the API.
 //
 // LoopX hashes, compares and stores each JSON value in a single form: the one that its TypeScript gets by parsing
 // the value, sorting the keys and printing it. This package converts any valid JSON to that form (Append), checks

@@ -1,6 +1,6 @@
-// Package head parses, validates and builds the head of a Goal: its newest state, as LoopX's stores hold it. A
-// head contains the Todos, the leases and the read model, which lists the allowed Todo fields and has the count
-// and digest of the Todos (docs/formats.md).
+// Package head parses, validates and builds a Goal's head: its newest state. It is not part of the API. A head has the
+// Todos, the leases and the read model: the allowed Todo fields, and the count and digest of the Todos
+// (docs/formats.md).
 //
 // Heads of LoopX's reference implementation have a different shape; package coordination handles both.
 package head

@@ -1,5 +1,5 @@
-// Package arms prepares Goals for the canary: either an existing Goal that is marked disposable, or
-// temporary copies of the demo's Goal, each promoted to one kind of store.
+// Package arms prepares the canary's Goals: one that is marked disposable, or copies of the demo's Goal, each promoted
+// to one kind of store. It is not part of the API.
 package arms
 
 import (

@@ -1,5 +1,5 @@
-// Package accepted reads an operator's file of accepted differences and applies it to a rehearsal's verdicts. No
-// command takes such a file yet.
+// Package accepted applies a file of accepted differences to a rehearsal's verdicts. It is not part of the API. No
+// command takes such a file.
 package accepted
 
 import (

@@ -1,5 +1,5 @@
-// Package agent is the fleet's agent, which runs on each host. It runs loopx-migrate for each request, reports the
-// progress, and makes sure that no Goal stays frozen.
+// Package agent runs a fleet's requests on one host, reports their progress, and makes sure that no Goal stays frozen.
+// It is not part of the API.
 package agent
 
 import (

@@ -1,5 +1,5 @@
-// Package child runs loopx-migrate as a child process, the way an operator does: first a preview, then the command
-// that the preview printed. A fleet changes Goals in no other way.
+// Package child runs loopx-migrate as an operator does: a preview, then the command that it printed. It is not part of
+// the API. A fleet changes Goals in no other way.
 package child
 
 import (

@@ -1,4 +1,3 @@
-// Package control implements the operators' commands on a fleet's plans, and the server loop that releases waves.
-// Each command is validated, refused with a reason if necessary, and logged with the role that gave it. It moves
-// no Goal: agents do that, once Run has released a wave.
+// Package control validates and runs the operators' commands on a fleet's plans, and releases waves. It is not part of
+// the API. Each command is logged with the role that gave it. Only agents move Goals.
 package control

@@ -1,5 +1,5 @@
-// Package demo runs a fleet on one machine: a private PostgreSQL server, and folders that simulate hosts, each
-// with disposable Goals and its own agent.
+// Package demo runs a fleet on one machine, with a private PostgreSQL server and a folder of disposable Goals and an
+// agent for each simulated host. It is not part of the API.
 package demo
 
 import (

@@ -1,5 +1,5 @@
-// Package report writes the report of a fleet's plan into a folder, and verifies it offline. A report has an HTML
-// page, the same data as JSON, and each Goal's evidence bundle as its host made it.
+// Package report writes the report of a fleet's plan, and verifies it offline. It is not part of the API. A report is a
+// folder with an HTML page, the same data as JSON, and each Goal's evidence bundle as its host made it.
 //
 // It contains no absolute path and no address: a text that had one is left out.
 package report

@@ -1,5 +1,4 @@
-// Package wave divides the Goals of a plan into waves, and decides a plan's next step. It does no I/O and reads no
-// clock.
+// Package wave divides a plan into waves and decides its next step, without I/O or a clock. It is not part of the API.
 package wave
 
 import (

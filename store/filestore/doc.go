@@ -1,6 +1,6 @@
-// Package filestore reads, writes and verifies LoopX's JSON journal, a store with one document per Goal. It
-// supports the physical formats loopx_file_authority_store_v0 (the whole projection in every transaction) and _v1
-// (a checkpoint every 64 transactions, and deltas in between).
+// Package filestore reads, writes and verifies LoopX's JSON journal, one document per Goal. It is not part of the API.
+// Format loopx_file_authority_store_v0 has the whole projection in every transaction; _v1 has a checkpoint every 64
+// transactions, and deltas in between.
 //
 // Both formats hold the same rows under the same revisions:
 //

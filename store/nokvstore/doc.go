@@ -1,4 +1,4 @@
-// Package nokvstore reads and writes LoopX's NoKV store, which keeps each Goal as one document in a NoKV workbench.
+// Package nokvstore reads and writes LoopX's NoKV store, one document per Goal. It is not part of the API.
 //
 // The package reaches NoKV through a child process, with which it exchanges one JSON object per line.
 // That is usually LoopX's own helper with its pinned SDK. [Config] says how to start it. The server's

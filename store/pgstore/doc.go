@@ -1,6 +1,5 @@
-// Package pgstore reads, writes, verifies, bulk-loads and fences a Goal in LoopX's PostgreSQL store. It
-// also installs and checks the schema, loopx_postgresql_authority_store_v0 or _v1. It contains no LoopX code;
-// docs/formats.md describes the format.
+// Package pgstore reads, writes, verifies, bulk-loads and fences a Goal in PostgreSQL. It is not part of the API. It
+// installs and checks LoopX's schema, loopx_postgresql_authority_store_v0 or _v1 (docs/formats.md), without LoopX code.
 //
 // # Tenants
 //

@@ -1,4 +1,4 @@
-// Package storetest is the conformance test suite for the store interfaces of package authority.
+// Package storetest tests that a store conforms to the interfaces of package authority. It is not part of the API.
 //
 // A store's test calls Run with a Harness that creates empty stores of its kind. Where kinds of store really
 // behave differently, Differences declares it and gives the reason; no check is skipped silently.

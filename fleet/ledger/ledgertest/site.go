@@ -1,5 +1,5 @@
-// Package ledgertest gives tests a fleet in a real PostgreSQL server. A package that uses it calls
-// pgtest.Main in its TestMain.
+// Package ledgertest gives tests a fleet in a real PostgreSQL server. It is not part of the API. A package that uses it
+// calls pgtest.Main in its TestMain.
 package ledgertest
 
 import (

@@ -112,6 +112,27 @@ func TestExportedNamesAreDocumented(t *testing.T) {
 	}
 }
 
+func TestPackageCommentsSayWhatIsNotTheAPI(t *testing.T) {
+	const notice = "It is not part of the API."
+	for _, s := range tree(t) {
+		dir := filepath.Dir(s.path)
+		if s.isTest() || s.file.Doc == nil || !isImportable(dir, s.file) {
+			continue // TestExportedNamesAreDocumented reports a package without a comment
+		}
+		text := strings.Join(strings.Fields(s.file.Doc.Text()), " ")
+		job, rest, _ := strings.Cut(text, ". ")
+		isAPI := matches(dir, ". fence bootstrap parity export manifest rehearsal")
+		switch {
+		case !strings.HasPrefix(job, "Package "+s.file.Name.Name+" "):
+			t.Errorf("%s: the first sentence must name the package and say its job", s.path)
+		case isAPI && strings.Contains(text, notice):
+			t.Errorf("%s: the package is part of the API, but denies it", s.path)
+		case !isAPI && !strings.HasPrefix(rest, notice):
+			t.Errorf("%s: the second sentence must be %q", s.path, notice)
+		}
+	}
+}
+
 // undocumented lists exported names without a comment. One comment may serve a
 // group of constants or variables.
 func undocumented(decl ast.Decl) []string {
