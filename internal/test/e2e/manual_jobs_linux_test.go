@@ -21,6 +21,7 @@ var manualJourneys = map[string]struct {
 	endsIn string
 }{
 	"one command":          {[]string{"migrate.md#In one command", "migrate.md#Afterwards", "rollback.md#After a finished migration"}, "file"},
+	"live stages":          {[]string{"migrate.md#Step by step while agents work", "migrate.md#Afterwards"}, "sqlite"},
 	"stages":               {[]string{"rehearsal.md#Run a rehearsal", "migrate.md#Step by step", "migrate.md#Afterwards"}, "sqlite"},
 	"stages to PostgreSQL": {[]string{"migrate.md#Step by step to PostgreSQL", "migrate.md#Afterwards"}, "postgresql"},
 	"rehearsed cutover":    {[]string{"rehearsal.md#Rehearse a move to PostgreSQL"}, "postgresql"},
