@@ -59,7 +59,13 @@ func TestManualTasks_Slow(t *testing.T) {
 		goal, answers, endsIn string
 		sections              []string
 	}{
-		{"goal-file-v1", "", "JSON journal", []string{"../README.md#Migrate", "troubleshooting.md", "evidence.md", "administration.md", "rollback.md#After a finished migration"}},
+		{"goal-file-v1", "", "JSON journal", []string{
+			"../README.md#loopx-migrate",
+			"troubleshooting.md",
+			"evidence.md",
+			"administration.md",
+			"rollback.md#After a finished migration",
+		}},
 		{"goal-file-v1", "", "JSON journal", []string{"command-line.md#All Goals at once"}},
 		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Step by step"}},
 		{"goal-file-v1", "", "SQLite", []string{"migration-reference.md#Following a live Goal"}},
@@ -149,7 +155,7 @@ func TestManualSelectsTestsThatExist(t *testing.T) {
 	assert.Positive(t, checked, "no command was found")
 }
 
-// README's demo runs as written, and its test command is the one that CI runs.
+// README's demo and stages run as written, and its test command is the one that CI runs.
 func TestREADMECommands(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
@@ -173,6 +179,25 @@ func TestREADMECommands(t *testing.T) {
 	if err != nil || !strings.Contains(string(ci), "\ntimed "+test+" RUN=.\n") {
 		t.Errorf(".ci/run does not run the README's test command: %v", err)
 	}
+	// A parallel test would build bin/loopx-migrate while this one runs it.
+	checkREADMEStages(t, outsideMake.With("TMPDIR="+clitest.TempDir(t)))
+}
+
+// checkREADMEStages pastes README's stages in the clone, and then the rollback that its text offers.
+func checkREADMEStages(t *testing.T, user clitest.Host) {
+	t.Helper()
+	stages := e2e.CodeBlocks(t, filepath.Join(fixture.Root(t), "README.md"), "sh")[1]
+	printed := user.Sh("set -e\n" + stages + `echo "demo=$demo"`)
+	require.Regexp(t, `(?s)Froze .*Copied .*The stores match.*Migrated .*LIVE on SQLite`, printed)
+
+	_, folder, _ := strings.Cut(strings.TrimSpace(printed), "demo=")
+	define := regexp.MustCompile(`(?m)^lm\(\).*\n`).FindString(stages)
+	user = user.With("demo=" + folder)
+	const registry = ` --registry "$demo/project/.loopx/registry.json"`
+	user.Expect(define+"lm status --output json", 0, `"format": "file-v0"`)
+	assert.Empty(t, statusWarnings(t, user, registry), "after the promotion")
+	user.Expect(define+"lm rollback --yes && lm status", 0, "LIVE on the journal")
+	assert.Empty(t, statusWarnings(t, user, registry), "after the rollback")
 }
 
 // Every link of the documentation to a file, or to a heading of a page, leads there.
