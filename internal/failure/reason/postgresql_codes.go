@@ -16,7 +16,7 @@ func init() {
 			"Follow the advice of `pg doctor`."),
 		failure("server_programs_missing", 7,
 			"No PostgreSQL server programs are installed.",
-			"Install PostgreSQL 15 or later.").adviseHelp(),
+			"Install PostgreSQL 14 or later; a fleet needs 15 or later.").adviseHelp(),
 		failure("private_server_failed", 7,
 			"The private PostgreSQL server for a test cannot start.",
 			"Remove the cause that PostgreSQL names. `rehearse` and `qualify` can use another server with `--server`.").
