@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -83,6 +84,10 @@ func (g *Goal) Observe(ctx context.Context) (fence.Observation, error) {
 			var err error
 			if ref.Server, err = g.serverURL(); err != nil {
 				return "", err
+			}
+			if s.TenantID != storename.ServiceTenant { // one round trip then serves LocateStore too
+				known, _ := g.Folder.Seen() // damage to this file is reported separately
+				ref.Marked = known.Cursor
 			}
 		}
 		glance, err := g.Stores.Glance(ctx, ref)

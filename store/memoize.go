@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -67,6 +68,9 @@ func (m *memoizedStores) findOrAddGlance(asked memoKey) (answer *glanceResult, i
 		return m.glances[asked], false
 	}
 	m.glances[asked] = &glanceResult{done: make(chan struct{})}
+	unmarked := asked
+	unmarked.marked = 0 // the answer serves that question too
+	m.glances[unmarked] = cmp.Or(m.glances[unmarked], m.glances[asked])
 	return m.glances[asked], true
 }
 
