@@ -220,18 +220,21 @@ func (d *doctor) checkRequiredPrivileges(ctx context.Context) error {
 		if len(lacks) > 0 {
 			said = role + " lacks: " + strings.Join(lacks, ", ")
 		}
-		if len(lacks) > 0 && !slices.ContainsFunc(lacks, func(what string) bool { return !strings.HasSuffix(what, " on the database") }) {
-			// The owner of the tables need not own the database, and pg install then grants nothing on it.
-			grants, err := d.queryStrings(ctx, `SELECT format('as %s, run GRANT %s ON DATABASE %I TO %I', datdba::regrole, $1::text, datname, $2::text)
-				FROM pg_catalog.pg_database WHERE datname = current_database()`,
-				strings.ReplaceAll(strings.Join(lacks, ", "), " on the database", ""), role)
-			if err != nil {
-				return err
-			}
-			d.addCheck(name, false, strings.Join(grants, ""), "%s", said)
-			continue
+		// The owner of the tables need not own the database, and pg install then grants nothing on it.
+		grants, err := d.queryStrings(ctx, `SELECT format('as %s, run GRANT %s ON DATABASE %I TO %I',
+				d.datdba::regrole, string_agg(p, ', ' ORDER BY p), d.datname, o.rolname)
+			FROM pg_catalog.pg_database AS d, pg_catalog.pg_roles AS o, unnest(ARRAY['CONNECT', 'TEMPORARY']) AS p
+			WHERE d.datname = current_database() AND o.rolname = $1 AND (p = 'CONNECT' OR $2)
+				AND NOT has_database_privilege(o.oid, d.oid, p)
+			GROUP BY d.datdba, d.datname, o.rolname HAVING count(*) = $3`, role, operates, int64(len(lacks)))
+		switch {
+		case err != nil:
+			return err
+		case len(grants) > 0: // nothing else is missing
+			d.addCheck(name, false, grants[0], "%s", said)
+		default:
+			d.addInstallCheck(name, len(lacks) == 0, " with this role", "%s", said)
 		}
-		d.addInstallCheck(name, len(lacks) == 0, " with this role", "%s", said)
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
@@ -11,7 +12,7 @@ import (
 )
 
 // writersQuery lists this session's role and the runtime roles, each with the reason why its
-// commit would be refused. A runtime role is recognized by the grants of pg install, or by what
+// commit would be refused, as KIND:TEXT. A runtime role is recognized by the grants of pg install, or by what
 // a REVOKE has left of them; unlike an operator's role, it cannot read the outcomes.
 // The last two columns say whether a role has kept any grant of pg install on a table, and whether it reads any table.
 const writersQuery = `
@@ -27,27 +28,27 @@ roles AS (SELECT r.*, r.rolname = session_user AS own,
 				AND NOT has_table_privilege(r.oid, heads, 'SELECT')), FALSE) AS runtime
 	FROM pg_catalog.pg_roles AS r, here)
 SELECT r.rolname::text, r.own, r.runtime, r.rolcanlogin, coalesce(CASE
-	WHEN pg_is_in_recovery() THEN '` + capability.StandbyObstacle + `'
-	WHEN NOT r.rolcanlogin OR r.rolconnlimit = 0 AND NOT r.rolsuper THEN 'the role may not log in'
-	WHEN NOT r.own AND r.rolvaliduntil < now() THEN 'the role''s password has expired'
-	WHEN NOT has_database_privilege(r.oid, db, 'CONNECT') THEN 'the role lacks CONNECT on the database'
-	WHEN NOT has_schema_privilege(r.oid, schema, 'USAGE') THEN 'the role lacks USAGE on loopx_control_plane'
+	WHEN pg_is_in_recovery() THEN 'standby:the server is a standby'
+	WHEN NOT r.rolcanlogin OR r.rolconnlimit = 0 AND NOT r.rolsuper THEN ':the role may not log in'
+	WHEN NOT r.own AND r.rolvaliduntil < now() THEN ':the role''s password has expired'
+	WHEN NOT has_database_privilege(r.oid, db, 'CONNECT') THEN 'privilege:the role lacks CONNECT on the database'
+	WHEN NOT has_schema_privilege(r.oid, schema, 'USAGE') THEN 'privilege:the role lacks USAGE on loopx_control_plane'
 	WHEN CASE WHEN r.own THEN current_setting('default_transaction_read_only') ELSE coalesce(
 		(SELECT split_part(item, '=', 2) FROM pg_catalog.pg_db_role_setting AS s, unnest(s.setconfig) AS item
 			WHERE starts_with(item, 'default_transaction_read_only=') AND s.setrole IN (0, r.oid) AND s.setdatabase IN (0, db)
 			ORDER BY s.setrole DESC, s.setdatabase DESC LIMIT 1),
 		(SELECT setting FROM pg_catalog.pg_settings
 			WHERE name = 'default_transaction_read_only' AND source NOT IN ('user', 'database user', 'client', 'session')))
-		END::boolean THEN '` + capability.ReadOnlyObstacle + `'
+		END::boolean THEN 'read_only:default_transaction_read_only is on'
 	WHEN current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') <> 'local'
 		AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_replication WHERE coalesce(sync_state, 'sync') IN ('sync', 'quorum'))
-		THEN 'commits wait for a synchronous standby, and none is connected'
-	WHEN NOT has_column_privilege(r.oid, heads, 'head', 'UPDATE') THEN 'the role lacks UPDATE on authority_heads'
-	ELSE coalesce((SELECT 'the role lacks ' || privilege || ' on ' || name
+		THEN ':commits wait for a synchronous standby, and none is connected'
+	WHEN NOT has_column_privilege(r.oid, heads, 'head', 'UPDATE') THEN 'privilege:the role lacks UPDATE on authority_heads'
+	ELSE coalesce((SELECT 'privilege:the role lacks ' || privilege || ' on ' || name
 		FROM unnest(ARRAY['authority_heads', 'authority_commits', 'authority_events', 'authority_receipts', 'authority_checkpoints']) AS name,
 			unnest(ARRAY['SELECT', 'INSERT']) AS privilege
 		WHERE NOT has_table_privilege(r.oid, to_regclass('loopx_control_plane.' || name), privilege) LIMIT 1),
-		(SELECT 'the role lacks USAGE on the sequence ' || s.sequence::regclass FROM ` + defaultSequences + ` AS s
+		(SELECT 'privilege:the role lacks USAGE on the sequence ' || s.sequence::regclass FROM ` + defaultSequences + ` AS s
 		WHERE NOT has_sequence_privilege(r.oid, s.sequence, 'USAGE, UPDATE') LIMIT 1))
 	END, ''),
 	has_table_privilege(r.oid, fences, 'SELECT') IS TRUE OR has_any_column_privilege(r.oid, heads, 'INSERT, UPDATE') IS TRUE,
@@ -74,6 +75,7 @@ type writerRole struct {
 	name                string
 	own, runtime, login bool
 	obstacle            string
+	kind                capability.ObstacleKind
 	keepsGrants, reads  bool
 	// reader is set if only its USAGE on the schema makes the role look like the agents', as a dashboard's does.
 	reader bool
@@ -90,6 +92,15 @@ type blocker struct {
 // commits nothing, and takes a lock only to test a third-party trigger or constraint. A role that may use the
 // schema, and has no other mark of a runtime role, is listed among the obstacles but is not counted as the agents'.
 func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obstacles []string, err error) {
+	able, found, err := s.CheckWriters(ctx, patience)
+	for _, obstacle := range found {
+		obstacles = append(obstacles, obstacle.Text)
+	}
+	return able, obstacles, err
+}
+
+// CheckWriters is [Store.Writers] with the kind of each obstacle.
+func (s *Store) CheckWriters(ctx context.Context, patience time.Duration) ([]string, []capability.Obstacle, error) {
 	roles, first, guards, err := s.readRolesAndBlockers(ctx)
 	held := first
 	for end := time.Now().Add(patience); err == nil && held == first && held.transaction != "" && time.Now().Before(end); {
@@ -101,17 +112,22 @@ func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obst
 		return nil, nil, s.wrapError("glance", err, defaultReadError)
 	}
 	if held == first && held.transaction != "" {
-		return nil, []string{fmt.Sprintf("session %d%s", held.pid, capability.LockObstacle)}, nil
+		text := fmt.Sprintf("session %d holds a lock that writers wait for", held.pid)
+		return nil, []capability.Obstacle{{Kind: capability.HeldLock, Text: text}}, nil
 	}
+	var able []string
+	var obstacles []capability.Obstacle
 	agentsLogIn := slices.ContainsFunc(roles, func(r writerRole) bool { return r.login && !r.reader })
 	for _, r := range roles {
 		switch {
 		case r.reader:
-			obstacles = append(obstacles, capability.ReaderObstacle+r.name)
+			text := "this role may use the schema, but has no privilege to commit: " + r.name
+			obstacles = append(obstacles, capability.Obstacle{Kind: capability.OnlyReads, Role: r.name, Text: text})
 		case r.obstacle == "":
 			able = append(able, r.name)
 		case r.login || !agentsLogIn: // skip group roles
-			obstacles = append(obstacles, fmt.Sprintf("%s (role %q)", r.obstacle, r.name))
+			text := fmt.Sprintf("%s (role %q)", r.obstacle, r.name)
+			obstacles = append(obstacles, capability.Obstacle{Kind: r.kind, Role: r.name, Text: text})
 		}
 	}
 	if len(able) == 0 || len(guards) == 0 {
@@ -119,7 +135,7 @@ func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obst
 	}
 	obstacle, err := s.dryRunCommit(ctx, guards)
 	if obstacle != "" {
-		return nil, []string{obstacle}, nil
+		return nil, []capability.Obstacle{{Text: obstacle}}, nil
 	}
 	return able, obstacles, err
 }
@@ -132,9 +148,16 @@ func (s *Store) readRolesAndBlockers(ctx context.Context) (roles []writerRole, h
 	err = s.runner.withRolledBackTx(ctx, glanceTx, func(in *session) error {
 		roles, hasTenant, guards = nil, map[string]bool{}, nil
 		in.queueQueryWithVisitor(func(v [][]byte) error {
+			kind, obstacle, _ := strings.Cut(string(v[4]), ":")
 			roles = append(roles, writerRole{
-				name: string(v[0]), own: v[1][0] == 1, runtime: v[2][0] == 1, login: v[3][0] == 1,
-				obstacle: string(v[4]), keepsGrants: v[5][0] == 1, reads: v[6][0] == 1,
+				name:        string(v[0]),
+				own:         v[1][0] == 1,
+				runtime:     v[2][0] == 1,
+				login:       v[3][0] == 1,
+				obstacle:    obstacle,
+				kind:        capability.ObstacleKind(kind),
+				keepsGrants: v[5][0] == 1,
+				reads:       v[6][0] == 1,
 			})
 			return nil
 		}, writersQuery)
@@ -153,7 +176,7 @@ func (s *Store) readRolesAndBlockers(ctx context.Context) (roles []writerRole, h
 		return nil
 	})
 	// Ignore an unreadable table of bindings; LoopX's own schema has none.
-	if code := sqlStateOf(err); err != nil && (!read || code != codeUndefinedTable && code != codeNoPrivilege) {
+	if code := sqlStateOf(err); err != nil && (!read || (code != codeUndefinedTable && code != codeNoPrivilege)) {
 		return nil, held, nil, err
 	}
 	return selectRolesOfTenant(roles, hasTenant), held, guards, nil
@@ -168,6 +191,7 @@ func selectRolesOfTenant(roles []writerRole, hasTenant map[string]bool) []writer
 		switch {
 		case r.own && isForeign:
 			r.obstacle = "the role is bound to other tenants"
+			r.kind = ""
 			return []writerRole{r}
 		case r.own && r.runtime:
 			return []writerRole{r}

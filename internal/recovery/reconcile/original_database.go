@@ -83,7 +83,7 @@ func hasLostGoal(ctx context.Context, g *side.Goal, tenant, url string) bool {
 			return err
 		}
 		// The tables' owner sees the Goal's owner even if it is bound to other tenants, but then finds no writers.
-		writers, _, err := server.Writers(ctx, 0)
+		writers, _, err := server.CheckWriters(ctx, 0)
 		hidesNothing = len(writers) > 0
 		return err
 	})

@@ -35,26 +35,30 @@ type SchemaChecker interface {
 	CheckSchema(context.Context) (authority.Findings, error)
 }
 
-// The beginnings of those obstacles of a RoleLister that have a remedy of their own. They are used in SQL literals.
+// Obstacle is why a database role cannot commit.
+type Obstacle struct {
+	Kind       ObstacleKind
+	Role, Text string // Role is empty if all roles are stopped
+}
+
+// ObstacleKind tells apart the obstacles that have a remedy of their own. The values are used in SQL literals.
+type ObstacleKind string
+
+// The kinds. Any other obstacle has the zero value.
 const (
-	StandbyObstacle   = "the server is a standby"
-	ReadOnlyObstacle  = "default_transaction_read_only is on"
-	PrivilegeObstacle = "the role lacks "
+	Standby          ObstacleKind = "standby"
+	ReadOnly         ObstacleKind = "read_only"
+	MissingPrivilege ObstacleKind = "privilege"
+	HeldLock         ObstacleKind = "lock"
+	OnlyReads        ObstacleKind = "reader" // the role shows no sign of ever having been the agents'
 )
-
-// LockObstacle ends a RoleLister's obstacle that names a session.
-const LockObstacle = " holds a lock that writers wait for"
-
-// ReaderObstacle, followed by a role's name, is a RoleLister's obstacle for a role that cannot commit, and shows no
-// sign of ever having been the agents'.
-const ReaderObstacle = "this role may use the schema, but has no privilege to commit: "
 
 // FencingRolesCheck is the check of pg doctor that names the roles which can alter fences.
 const FencingRolesCheck = "fencing_roles"
 
 // RoleLister is a store that can list the database roles that are able to commit, and what blocks the others.
 type RoleLister interface {
-	Writers(context.Context, time.Duration) (able, obstacles []string, err error)
+	CheckWriters(context.Context, time.Duration) (able []string, obstacles []Obstacle, err error)
 }
 
 // ClockSkewReader is a store that knows its server's time minus this host's.

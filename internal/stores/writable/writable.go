@@ -294,19 +294,20 @@ func Roles(ctx context.Context, s capability.RoleLister) (r Report, err error) {
 
 func (c checker) checkRoles(ctx context.Context, s capability.RoleLister) error {
 	const code = string(authority.ReasonWriteUnavailable)
-	roles, found, err := s.Writers(ctx, stuckAfter)
+	roles, found, err := s.CheckWriters(ctx, stuckAfter)
 	var obstacles []string
 	for _, obstacle := range found {
-		if role, isReader := strings.CutPrefix(obstacle, capability.ReaderObstacle); isReader {
-			c.report.Readers = append(c.report.Readers, role)
+		if obstacle.Kind == capability.OnlyReads {
+			c.report.Readers = append(c.report.Readers, obstacle.Role)
 		} else {
-			obstacles = append(obstacles, obstacle)
+			obstacles = append(obstacles, obstacle.Text)
 		}
 	}
 	if err == nil && len(roles) == 0 {
-		cause := strings.Join(obstacles, "; ")
-		c.setObstacle(code, "PostgreSQL refuses writes: "+cause, chooseRemedy(cause))
-		if strings.HasPrefix(cause, capability.ReadOnlyObstacle) {
+		kind := cmp.Or(found...).Kind // of the first obstacle; readers come last
+		remedy := cmp.Or(obstacleRemedies[kind], "correct that in PostgreSQL")
+		c.setObstacle(code, "PostgreSQL refuses writes: "+strings.Join(obstacles, "; "), remedy)
+		if kind == capability.ReadOnly {
 			c.report.Condition = diagnosis.ReadOnly
 		}
 		return nil
@@ -319,21 +320,12 @@ func (c checker) checkRoles(ctx context.Context, s capability.RoleLister) error 
 	return err
 }
 
-// chooseRemedy returns the remedy for the obstacles of a capability.RoleLister. Only a missing privilege calls for
-// pg install.
-func chooseRemedy(obstacles string) string {
-	switch {
-	case strings.HasPrefix(obstacles, capability.StandbyObstacle):
-		return diagnosis.Standby.Remedy
-	case strings.HasPrefix(obstacles, capability.ReadOnlyObstacle):
-		return "turn that setting off; providers set it when storage is full. " +
-			"To move the Goal out instead, add the parameter options=-c%20default_transaction_read_only%3Doff to the URL of that command"
-	case strings.HasSuffix(obstacles, capability.LockObstacle):
-		return "have that session end its transaction; pg_stat_activity shows whose it is"
-	case strings.HasPrefix(obstacles, capability.PrivilegeObstacle):
-		return restorePrivileges
-	}
-	return "correct that in PostgreSQL"
+var obstacleRemedies = map[capability.ObstacleKind]string{
+	capability.Standby:          diagnosis.Standby.Remedy,
+	capability.HeldLock:         "have that session end its transaction; pg_stat_activity shows whose it is",
+	capability.MissingPrivilege: restorePrivileges,
+	capability.ReadOnly: "turn that setting off; providers set it when storage is full. To move the Goal out " +
+		"instead, add the parameter options=-c%20default_transaction_read_only%3Doff to the URL of that command",
 }
 
 // ServerDown reports whether an error shows that PostgreSQL is unavailable to every user on this host. An error
