@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/records/fact"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -87,10 +85,11 @@ func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover
 // why LoopX did not check the Goal.
 func healthExplainsMissingCheck(result cutover.Result) bool {
 	h := result.Health
-	if h == nil || h.Cause == "" {
+	if h == nil || h.QuotedReport == nil || result.LoopX.Passed() || result.LoopX.Unusable() {
 		return false
 	}
-	return result.LoopX.Summary == notchecked.Summary(h.Cause) && strings.HasSuffix(h.Summary, h.Cause)
+	isLoopXMissing := h.QuotedReport.Version == "" && result.LoopX.Version == ""
+	return isLoopXMissing || h.QuotedReport == result.LoopX
 }
 
 // detailFacts are the facts of a migration step that text output shows only with --details.

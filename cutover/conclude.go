@@ -51,7 +51,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 		failure := preflight.Failure{Goal: f.Goal(), LoopX: f.LoopX, Request: r, Err: err, Database: health.DatabaseOf(h)}
 		err = failure.NameCause(statusCtx)
 	}
-	h.Summary = health.SummarizeAfterFailure(s, h, hold.AsRefusal(err))
+	health.SummarizeAfterFailure(s, &h, hold.AsRefusal(err))
 	if isStoppedCheck {
 		result.Next = []NextStep{s.Position.Remedy("", Request{Command: "status", CheckLoopX: true})}
 		return result, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
 )
 
 // statesBeforePromotion returns the states of a migration that has not published the target yet.
@@ -15,7 +16,7 @@ func statesBeforePromotion() []Row {
 		return p.Leg == Forward && p.Reached < StagePublished && (p.freezeRecorded || p.Leads != RoleNone)
 	}
 	rows := []Row{
-		{ID: "source_unavailable", Name: "A cannot be given back",
+		{ID: statename.SourceUnavailable, Name: "A cannot be given back",
 			Means:   "{source lost}",
 			Ways:    "restore the source, then `abort`, `resume` or `status`; or `adopt`",
 			applies: func(p Position) bool { return p.A.isUnusable() },
@@ -67,7 +68,7 @@ func statesBlockedByTarget() []Row {
 					p.adviseAbort(),
 				}
 			}},
-		{ID: "target_unreachable", Name: "server away, B never selected",
+		{ID: statename.TargetUnreachable, Name: "server away, B never selected",
 			Means:   "{target unreachable}, and the Goal has not moved",
 			Ways:    "`abort` leaves the copy behind; or reconnect, then `cutover`, `import`, `compare`, `promote` or `resume`",
 			applies: func(p Position) bool { return p.B.How == StoreUnreachable },

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
@@ -82,7 +83,7 @@ func (e *env) answerOfWrongDatabase(own *answer.Answer, input *login.ShellError)
 		a.Facts = own.Facts
 	}
 	if h := e.outcome.Health; h.Answer != "" {
-		h.Summary = "this command cannot tell whether agents can work on " + a.Goal
+		h.Summary = health.WithheldVerdict(a.Goal)
 		a.Fact("health", h)
 	}
 	a.SetNext(answer.NextStep{Argv: answer.Previewed(e.retry().Argv()), Need: input.Remedy})

@@ -16,6 +16,7 @@ const (
 	InGoalOrLoopX FaultSource = iota
 	InNode
 	InEnvironment
+	InMissingProvider // LoopX has no code to open the store
 )
 
 // Fault is a known reason why LoopX does not run. The zero value means that none is known.
@@ -47,6 +48,9 @@ func FindEnvironmentFault(err error) (cause, remedy string) {
 func BlamesEnvironment(r *Report) bool {
 	return BlamesNode(r) || (r.Unusable() && r.source == InEnvironment)
 }
+
+// LacksProvider reports whether LoopX has failed because it has no code to open the store.
+func LacksProvider(r *Report) bool { return r.source == InMissingProvider }
 
 // AddTo gives a report the fault's remedy and source, and returns it.
 func (f Fault) AddTo(r *Report) *Report {

@@ -31,7 +31,7 @@ func Show(a *answer.Answer, found []goals.State) {
 			other.Add(one.Goal, "step_unfinished", "a command was begun and did not finish")
 		}
 		for _, w := range h.Warnings {
-			if strict.Tolerates(*h, w) && h.Err() == nil {
+			if strict.Tolerates(w) && h.Err() == nil {
 				tolerated.Add(one.Goal, w.Reason, w.Summary)
 			} else {
 				other.Add(one.Goal, w.Reason, w.Summary)
@@ -48,10 +48,7 @@ func Show(a *answer.Answer, found []goals.State) {
 	}
 }
 
-func dependsOnNode(one goals.State) bool {
-	h := one.Health
-	return h.Answer == "no" && loopx.BlamesNode(h.LoopX) && h.Cause == h.LoopX.Summary
-}
+func dependsOnNode(one goals.State) bool { return loopx.BlamesNode(one.Health.QuotedReport) }
 
 // Summarize says on how many of the Goals agents can work.
 func Summarize(found []goals.State) string {

@@ -48,14 +48,14 @@ func HasServerReturned(s cutover.Status) bool {
 func HasFailingWarning(h cutover.Health) bool { return findFailingWarning(h) >= 0 }
 
 func findFailingWarning(h cutover.Health) int {
-	return slices.IndexFunc(h.Warnings, func(w cutover.Warning) bool { return !Tolerates(h, w) })
+	return slices.IndexFunc(h.Warnings, func(w cutover.Warning) bool { return !Tolerates(w) })
 }
 
 // Tolerates reports whether the owner has accepted a warning, or cannot end it.
-func Tolerates(h cutover.Health, w cutover.Warning) bool {
+func Tolerates(w cutover.Warning) bool {
 	// The state file falls behind with each commit in PostgreSQL, and for a moment in any store.
 	isBehind := w.Reason == hold.ConsumerBehind
-	return isBehind || w.NoRemedy || isAboutGivenUpServer(w) || h.Shared.IsNotice(w.Summary)
+	return isBehind || w.NoRemedy || isAboutGivenUpServer(w)
 }
 
 func isAboutGivenUpServer(w cutover.Warning) bool { return w.Reason == reason.ServerLost }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -64,24 +63,31 @@ func applyDamageToHealth(ctx context.Context, env *observe.Env, r position.Reque
 
 // SummarizeAfterFailure words the Goal's health so that it neither repeats the failure's cause nor reads as a
 // second one.
-func SummarizeAfterFailure(s Status, h Health, failure *hold.Refusal) string {
-	onlyLacksLoopX := h.LoopX != nil && h.LoopX.Version == "" && h.Cause == h.LoopX.Doubt
+func SummarizeAfterFailure(s Status, h *Health, failure *hold.Refusal) {
+	quotesCheck := h.LoopX != nil && h.QuotedReport == h.LoopX
 	switch {
 	case s.Nothing:
-		return "the Goal's state is unknown"
+		h.Summary = "the Goal's state is unknown"
 	case preflight.FindWrongDatabase(failure) != nil && h.Answer == Unknown && h.database.Err != nil && !h.Live:
-		h.withholdVerdict()
-	case h.Answer == Unknown && h.Live && onlyLacksLoopX:
-		return "the Goal is in " + s.Position.AuthorityBinding().Kind.Called() +
+		h.Summary = WithheldVerdict(h.goal)
+	case h.Answer == Unknown && h.Live && quotesCheck && h.LoopX.Version == "":
+		h.Summary = "the Goal is in " + s.Position.AuthorityBinding().Kind.Called() +
 			" and is not frozen (not checked with LoopX: " + h.Cause + ")"
 	case h.Reason == statename.FenceLost && h.Agents == position.AgentsWork:
-		return "agents can write to " + h.goal + ", but its migration is not closed"
+		h.Summary = "agents can write to " + h.goal + ", but its migration is not closed"
 	case h.Answer == No && h.Reason == failure.Reason && len(failure.Holds) > 0:
-		return "agents cannot work on " + h.goal
-	case failure.Reason == loopx.CheckFailed && strings.HasSuffix(failure.Sentence, h.Cause):
-		return strings.TrimSuffix(h.Summary, ": "+h.Cause)
+		h.Summary = "agents cannot work on " + h.goal
+	case failure.Reason == loopx.CheckFailed && quotesCheck:
+		h.Summary = h.verdict
+	default:
+		return
 	}
-	return h.Summary
+	h.QuotedReport = nil
+}
+
+// WithheldVerdict is the summary of a command that has not reached the agents' database.
+func WithheldVerdict(goal string) string {
+	return "this command cannot tell whether agents can work on " + goal
 }
 
 // MayShowGivenUpWork reports whether a command has accepted a loss of commits, and the state file shows work that the

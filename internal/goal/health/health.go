@@ -55,7 +55,10 @@ type Health struct {
 	Display  statefile.Displayed `json:"-"`
 	Rollback side.Headroom       `json:"-"`
 	Shared   sharedgoal.Report   `json:"-"`
+	// QuotedReport is the report on LoopX that Summary gives as the cause, if it does.
+	QuotedReport *loopx.Report `json:"-"`
 
+	verdict   string // Summary without its cause
 	goal      string
 	needsExec bool
 	database  reconcile.DatabaseCheck
@@ -154,11 +157,17 @@ func (h *Health) downgradeAnswer(answer, reason, cause string) (decides bool) {
 	h.Answer = answer
 	h.Reason = reason
 	h.Cause = cause
-	h.Summary = "agents cannot work on " + h.goal + ": " + cause
+	h.QuotedReport = nil
+	h.setVerdict("agents cannot work on " + h.goal)
 	if answer == Unknown {
-		h.Summary = "it is unknown whether agents can work on " + h.goal + ": " + cause
+		h.setVerdict("it is unknown whether agents can work on " + h.goal)
 	}
 	return true
+}
+
+func (h *Health) setVerdict(verdict string) {
+	h.verdict = verdict
+	h.Summary = verdict + ": " + h.Cause
 }
 
 // describeGoal names the Goal, and how agents reach it if plain LoopX does not.
@@ -405,7 +414,7 @@ func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.
 	h.Shared.Reach = reach
 	x.reportPendingOwnerDecisions(cmp.Or(obstacle, h.Shared.DecisionsObstacle()))
 	for _, text := range h.Shared.Warnings() {
-		h.warn("", text)
+		h.Warnings = append(h.Warnings, Warning{Summary: text, NoRemedy: h.Shared.IsNotice(text)})
 	}
 	x.warnOfWeakerHookConnection()
 	x.checkRollbackJournalSize(ctx)

@@ -45,9 +45,6 @@ func FindAgentsReach(ctx context.Context, env *observe.Env) plain.Reach {
 	return plain.FindReach(ctx, env.LoopX)
 }
 
-// codeProviderUnavailable is LoopX's error for a store that it has no code to open.
-const codeProviderUnavailable = "local_authority_provider_unavailable"
-
 // checkHook reports whether agents depend on a hook that does not work, and updates the health accordingly.
 // It uses the state of the hook's files, and the result of running LoopX (freshReport, which may be nil).
 func (x examination) checkHook(ctx context.Context, freshReport *loopx.Report) (broken bool) {
@@ -58,7 +55,7 @@ func (x examination) checkHook(ctx context.Context, freshReport *loopx.Report) (
 	}
 	ran := freshReport != nil && freshReport.Plain
 	reach.Seen = ran && freshReport.Passed()
-	lacksProvider := ran && strings.Contains(freshReport.Summary, codeProviderUnavailable)
+	lacksProvider := ran && loopx.LacksProvider(freshReport)
 	if lacksProvider && os.Getenv(gateway.HookSwitch) == "off" {
 		x.blameLoopXOfShell(gateway.HookSwitch+" switches the hook off in this shell", "unset "+gateway.HookSwitch)
 		return true

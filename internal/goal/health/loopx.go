@@ -48,6 +48,12 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 func (x examination) applyLoopXReport(report *loopx.Report, head authority.Head) {
 	h := &x.Health
 	recheck := position.Request{Command: "status", CheckLoopX: true}
+	downgrade := func(answer, cause string) (decides bool) {
+		if decides = h.downgradeAnswer(answer, report.Reason, cause); decides {
+			h.QuotedReport = report
+		}
+		return decides
+	}
 	switch {
 	case report.Status == loopx.Compatible || report.Status == loopx.Checked:
 		h.Evidence = append(h.Evidence, report.Summary)
@@ -56,13 +62,13 @@ func (x examination) applyLoopXReport(report *loopx.Report, head authority.Head)
 		h.Answer = ""
 		h.downgradeAnswer(No, h.Reason, h.Cause)
 	case report.TimedOut:
-		if h.downgradeAnswer(Unknown, report.Reason, report.Doubt) && h.err == nil {
+		if downgrade(Unknown, report.Doubt) && h.err == nil {
 			h.err = hold.Refuse(hold.KindUnproved, report.Reason, "%s", report.Doubt)
 			const remedy = "allow more time with --loopx-timeout, or wait until the machine is less busy"
 			x.suggestNextStep(remedy, position.Request{Command: "status"})
 		}
 	case report.Status == loopx.NotChecked:
-		decides := report.Doubt != "" && h.downgradeAnswer(Unknown, report.Reason, report.Doubt)
+		decides := report.Doubt != "" && downgrade(Unknown, report.Doubt)
 		if decides && report.Version != "" && h.err == nil {
 			if report.Reason == legacy.CodeStateUnreadable {
 				recheck = position.Request{Command: "inspect"}
@@ -75,12 +81,12 @@ func (x examination) applyLoopXReport(report *loopx.Report, head authority.Head)
 		}
 		fallthrough
 	default:
-		if h.downgradeAnswer(No, report.Reason, report.Summary) {
+		if downgrade(No, report.Summary) {
 			x.suggestLoopXFix(report, head)
 			if loopx.BlamesNode(report) {
-				h.Summary = "agents cannot work on " + h.goal + " with this command's Node.js: " + h.Cause
+				h.setVerdict(h.verdict + " with this command's Node.js")
 			} else if loopx.BlamesEnvironment(report) {
-				h.Summary = "agents cannot work on " + h.goal + " with this command's environment: " + h.Cause
+				h.setVerdict(h.verdict + " with this command's environment")
 			}
 		}
 		if h.Agents == position.AgentsWork {

@@ -61,6 +61,9 @@ func (x examination) reportRefusedTurn(ctx context.Context, freshReport *loopx.R
 		next.Command = "inspect" // it names the line
 	}
 	h.downgradeAnswer(No, loopx.CheckFailed, turn.Refusal)
+	if freshReport != nil && freshReport.Passed() {
+		h.QuotedReport = freshReport
+	}
 	x.suggestNextStep(turn.Remedy, next)
 }
 

@@ -2,9 +2,9 @@ package health
 
 import (
 	"context"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -36,7 +36,11 @@ func (o observation) statusWithoutServer(ctx context.Context) (Status, error) {
 		s.Idle = false
 	case preflight.IsMovingWithServer(m): // in this shell, even an abort would not reach the server
 		s.Next = retry
-		if !strings.Contains(s.Position.Describe(), input.Cause) {
+		stateWithCause := statename.TargetUnreachable
+		if m.Source.Tenant != "" {
+			stateWithCause = statename.SourceUnavailable
+		}
+		if s.Position.Row().ID != stateWithCause {
 			h.warn("", input.Cause)
 		}
 	case preflight.CanRollBackIntoServer(m):

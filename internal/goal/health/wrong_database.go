@@ -66,7 +66,7 @@ func (o observation) statusOfWrongDatabase(ctx context.Context) Status {
 func (h *Health) withholdVerdict() {
 	h.Answer = Unknown
 	h.Agents = position.AgentsUnknown
-	h.Summary = "this command cannot tell whether agents can work on " + h.goal
+	h.Summary = WithheldVerdict(h.goal)
 }
 
 // findFailureInServer returns the exit status and the reason code that the database which the command has read would

@@ -15,6 +15,8 @@ const (
 const (
 	NotMigrated          = "not_migrated"
 	AuthorityUnreachable = "authority_unreachable"
+	SourceUnavailable    = "source_unavailable"
+	TargetUnreachable    = "target_unreachable"
 	StoreDamaged         = "store_damaged"
 	StoreTruncated       = "store_truncated"
 	AdoptInterrupted     = "adopt_interrupted"

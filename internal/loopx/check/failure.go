@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -37,9 +38,11 @@ func timedOut(err error) bool {
 // which names only a symptom.
 func (c Checker) failureReport(ctx context.Context, kind authority.Kind, err error) *loopx.Report {
 	failed := func(summary, remedy string) *loopx.Report {
-		report := c.Report(loopx.Failed, loopx.CheckFailed, summary)
-		report.Remedy = remedy
-		return report
+		fault := loopx.Fault{Remedy: remedy}
+		if strings.Contains(loopx.Explain(err), "local_authority_provider_unavailable") {
+			fault.Source = loopx.InMissingProvider
+		}
+		return fault.AddTo(c.Report(loopx.Failed, loopx.CheckFailed, summary))
 	}
 	if missing := loopx.FindMissingPrerequisite(ctx, c.Installation, c.Program); missing.Cause != "" {
 		return missing.AddTo(failed(missing.Cause, ""))

@@ -58,7 +58,7 @@ func (a Attempt) describeDowntime() string {
 
 func (a Attempt) describeReason() string {
 	cause := strings.ReplaceAll(a.ReasonCode, "_", " ")
-	if a.Result == Done && cause == interrupted {
+	if a.Result == Done && a.ReasonCode == interrupted {
 		cause = "interrupted, and resumed"
 	}
 	reasons := append([]string{cause}, a.Reasons...)
