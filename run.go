@@ -3,7 +3,6 @@ package migrate
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -11,7 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
@@ -107,9 +105,6 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	result, err = flow.Conclude(ctx, r, result, err)
 	if r.Command == Restore && err != nil {
 		result = transfer.AfterRefusal(flow, result)
-	}
-	if refused, is := errors.AsType[*reconcile.RefusedError](err); is {
-		result.Next = adviseAfterRefusedLogin(r, refused)
 	}
 	for _, text := range warnings {
 		result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: text})
@@ -222,17 +217,6 @@ func isRollbackFromLostServer(ctx context.Context, flow *cutover.Flow, r Request
 	snap, _ := flow.Folder.Load() // the rollback reports an unreadable manifest
 	lost, err := reconcile.FindLostServer(ctx, flow.Goal(), snap.Manifest, r.Accept)
 	return lost != nil, err
-}
-
-// adviseAfterRefusedLogin returns the next steps if the request named another server than the Goal's, and the Goal's
-// refuses this host. The Goal's state, from which next steps usually follow, describes only the named server.
-func adviseAfterRefusedLogin(r Request, refused *reconcile.RefusedError) []cutover.NextStep {
-	giveUp := Request{Command: r.Command, Backup: r.Backup, Take: r.Take}
-	giveUp.Accept = append(slices.Clone(r.Accept), Acceptance{Hold: reason.ServerLost, Record: refused.Tenant})
-	return []cutover.NextStep{
-		{Do: Request{Command: "status"}, Need: "name that server in --postgres; " + refused.Cause.Remedy},
-		{Do: giveUp, Need: reason.ConfirmServerGone},
-	}
 }
 
 func orNoOp[T any](callback func(T)) func(T) {

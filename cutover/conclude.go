@@ -1,16 +1,11 @@
 package cutover
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/ending"
 	"github.com/loopx-project/loopx-migrate/internal/goal/health"
-	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
-	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -46,45 +41,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	if err == nil {
 		return withStatusSteps(r, result, s), nil
 	}
-	_, isStoppedCheck := errors.AsType[stoppedCheckError](err)
-	if !isStoppedCheck {
-		failure := preflight.Failure{Goal: f.Goal(), LoopX: f.LoopX, Request: r, Err: err, Database: health.DatabaseOf(h)}
-		err = failure.NameCause(statusCtx)
-	}
-	health.SummarizeAfterFailure(s, &h, hold.AsRefusal(err))
-	if isStoppedCheck {
-		result.Next = []NextStep{s.Position.Remedy("", Request{Command: "status", CheckLoopX: true})}
-		return result, err
-	}
-	result = f.adviseAfterPreflight(r, s, result, err)
-	result.Next, err = health.AdviseStoppedAgents(s, result.Next, err)
-	if checked.Unusable() && result.Phase == manifest.PhaseRolledBack && statusErr == nil {
-		result.Next = s.Next // the repair of LoopX, and not the migration that was just undone
-	}
-	if r.Follow && fact.HasCopied(result.Facts) {
-		result.Effect = "the copy made so far is kept"
-	} else if result.begunOperation != "" {
-		r.OperationID = result.begunOperation
-		result.Effect = cmp.Or(ending.Effect(r, s.Manifest, s.Position), result.Effect)
-		if _, runsSteps := migrationCommands()[r.Command]; statusErr != nil || !runsSteps {
-			unfinished := "the " + position.Noun(r.Command) + " did not finish, and may have changed something"
-			result.Effect = cmp.Or(result.Effect, unfinished)
-		}
-	}
-	// A signal can make the command fail with an unrelated error, so report any error after a signal as an
-	// interruption. Keep the original error if the operator has to act: the Goal is unwritable, a command is
-	// unfinished, or LoopX cannot use the Goal.
-	stopped := hold.AsRefusal(err).Kind == hold.KindInterrupted ||
-		s.Position.Live() && s.Position.Walk == position.NotInterrupted
-	if errors.Is(ctx.Err(), context.Canceled) && stopped && !result.LoopX.Unusable() {
-		err = &hold.Refusal{
-			Kind:     hold.KindInterrupted,
-			Reason:   "interrupted",
-			Err:      errors.Join(err, ctx.Err()),
-			Sentence: "stopped: " + cmp.Or(result.Effect, "nothing was changed"),
-		}
-	}
-	return result, err
+	return failedCommand{f, r, s, statusErr}.finish(ctx, statusCtx, result, err)
 }
 
 // withStatusSteps gives a successful result the status's next steps if the Goal is otherwise idle and has a problem

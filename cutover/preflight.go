@@ -2,13 +2,9 @@ package cutover
 
 import (
 	"context"
-	"errors"
 
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -39,23 +35,4 @@ func (f *Flow) planAction(ctx context.Context, r Request, d Action) (Plan, error
 		return p, err
 	}
 	return applyPreflight(found, p)
-}
-
-// adviseAfterPreflight chooses the next steps of a failure that the preflight has explained. s is the Goal's status.
-func (f *Flow) adviseAfterPreflight(r Request, s Status, result Result, err error) Result {
-	_, namesInput := errors.AsType[*login.ShellError](err)
-	refusal := hold.AsRefusal(err)
-	isLoss := refusal.Reason == hold.CommitsMissing && preflight.RuleOf(r).Work == preflight.Refuse
-	switch input := preflight.FindWrongDatabase(err); {
-	case input != nil:
-		if result.Plan != nil { // it describes another database
-			result = Result{Health: result.Health, Agents: result.Agents}
-		}
-		result.Next = health.AdviseCorrectingShell(f.env(), r, s, input)
-	case namesInput:
-		result.Next = s.Position.AfterRefusal(r, refusal).NextSteps()
-	case isLoss && s.Position.Live(): // only the state file shows it
-		result.Next = []NextStep{s.Position.Remedy(refusal.Remedy, Request{Command: CommandProject})}
-	}
-	return result
 }
