@@ -85,7 +85,7 @@ func (g *Goal) Observe(ctx context.Context) (fence.Observation, error) {
 			if ref.Server, err = g.serverURL(); err != nil {
 				return "", err
 			}
-			if s.TenantID != storename.ServiceTenant { // one round trip then serves LocateStore too
+			if g.Folder != nil && s.TenantID != storename.ServiceTenant { // one round trip then serves LocateStore too
 				known, _ := g.Folder.Seen() // damage to this file is reported separately
 				ref.Marked = known.Cursor
 			}
