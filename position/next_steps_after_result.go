@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
 	"github.com/loopx-project/loopx-migrate/internal/stores/downtime"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -72,7 +73,7 @@ func (p Position) adviseRetry(result commandResult) NextStep {
 		return p.adviseResume() // no new command can begin while the manifest records an unfinished one
 	case typed == CommandResume && p.isWritableAndIdle() && !resumeUndidMove(result):
 		return newNextStep(commandStatus, p.authorityStore().Kind)
-	case typed == CommandResume && p.Row().ID == "target_unreachable":
+	case typed == CommandResume && p.Row().ID == statename.TargetUnreachable:
 		return p.adviseContinuing()
 	case typed == CommandResume: // it undid the command, so nothing is left to resume
 		return p.Row().nextSteps(p)[0]
@@ -130,7 +131,7 @@ func (p Position) commitsAreAtRisk(result commandResult) bool {
 
 // copyIsNotInDatabase reports whether an open migration's target has no tables any more, as after it was recreated.
 func (p Position) copyIsNotInDatabase() bool {
-	return p.B.cause.Condition == diagnosis.NoSchema && p.Row().ID == "target_unreachable"
+	return p.B.cause.Condition == diagnosis.NoSchema && p.Row().ID == statename.TargetUnreachable
 }
 
 func (p Position) nextStepsAfterHolds(result commandResult) []NextStep {

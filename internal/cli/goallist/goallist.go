@@ -48,7 +48,9 @@ func Show(a *answer.Answer, found []goals.State) {
 	}
 }
 
-func dependsOnNode(one goals.State) bool { return loopx.BlamesNode(one.Health.QuotedReport) }
+func dependsOnNode(one goals.State) bool {
+	return loopx.BlamesNode(one.Health.LoopX) && one.Health.QuotedReport == one.Health.LoopX
+}
 
 // Summarize says on how many of the Goals agents can work.
 func Summarize(found []goals.State) string {

@@ -21,7 +21,8 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 	}
 	known := LookUpLoopXCompatibility(ctx, x.env, x.seen, head.Projection)
 	needsDryRun := freshReport == nil && x.runsLoopXDryRun() && h.Answer == Yes
-	if needsDryRun && !isLoopXKnownIncompatible(known) {
+	isKnownIncompatible := known.Unusable() && loopx.IsProblem(known.Reason)
+	if needsDryRun && !isKnownIncompatible {
 		freshReport = testLoopXCanWrite(ctx, x.env, x.seen)
 	}
 	defer x.reportRefusedTurn(ctx, freshReport) // any other finding comes first
@@ -55,7 +56,7 @@ func (x examination) applyLoopXReport(report *loopx.Report, head authority.Head)
 		return decides
 	}
 	switch {
-	case report.Status == loopx.Compatible || report.Status == loopx.Checked:
+	case report.Passed():
 		h.Evidence = append(h.Evidence, report.Summary)
 	case h.Display.Elsewhere != "" && report.Reason == loopx.LegacyReadOnly && h.Answer == Unknown:
 		// LoopX's problem is only a symptom of the missing store.
@@ -93,12 +94,6 @@ func (x examination) applyLoopXReport(report *loopx.Report, head authority.Head)
 			h.Agents = position.AgentsUnknown // agents may use another installation
 		}
 	}
-}
-
-// isLoopXKnownIncompatible reports whether the installed LoopX is already known to be unable to use
-// the Goal, so that it need not be run.
-func isLoopXKnownIncompatible(known *loopx.Report) bool {
-	return known.Unusable() && loopx.IsProblem(known.Reason)
 }
 
 // suggestLoopXFix names the next step for a LoopX that cannot work on the Goal.

@@ -33,7 +33,9 @@ func (o observation) statusOfWrongDatabase(ctx context.Context) Status {
 	p := position.Locate(o.record, withUnreadServer(o.record, o.facts, input))
 	h := FromState(o.env.Place.GoalID(), p)
 	if p.Selector != position.SelectorFrozen {
-		h.withholdVerdict()
+		h.Answer = Unknown
+		h.Agents = position.AgentsUnknown
+		h.Summary = WithheldVerdict(h.goal)
 	}
 	refusal := preflight.RefuseDatabase(o.database, o.findFailureInServer(ctx))
 	h.Reason = refusal.Reason
@@ -61,12 +63,6 @@ func (o observation) statusOfWrongDatabase(ctx context.Context) Status {
 		State:       p.State(),
 		Next:        []position.NextStep{next},
 	}
-}
-
-func (h *Health) withholdVerdict() {
-	h.Answer = Unknown
-	h.Agents = position.AgentsUnknown
-	h.Summary = WithheldVerdict(h.goal)
 }
 
 // findFailureInServer returns the exit status and the reason code that the database which the command has read would

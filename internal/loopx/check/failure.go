@@ -39,7 +39,7 @@ func timedOut(err error) bool {
 func (c Checker) failureReport(ctx context.Context, kind authority.Kind, err error) *loopx.Report {
 	failed := func(summary, remedy string) *loopx.Report {
 		fault := loopx.Fault{Remedy: remedy}
-		if strings.Contains(loopx.Explain(err), "local_authority_provider_unavailable") {
+		if strings.Contains(summary, "local_authority_provider_unavailable") { // LoopX's code, unless it was a symptom
 			fault.Source = loopx.InMissingProvider
 		}
 		return fault.AddTo(c.Report(loopx.Failed, loopx.CheckFailed, summary))
