@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/request"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 // Spell converts a request to the command-line arguments that express it.
@@ -36,8 +37,8 @@ func (l Lines) sourceFlagsForExport(identity authority.Identity) []cmdline.Optio
 
 // Placeholders in a printed command, which the operator replaces with who accepts a hold, and why.
 const (
-	OwnerToFill  = request.OwnerToFill
-	ReasonToFill = request.ReasonToFill
+	OwnerToFill  = screen.OwnerToFill
+	ReasonToFill = screen.ReasonToFill
 )
 
 // Unowned is the reason code for a hold that was accepted without an owner or a reason.

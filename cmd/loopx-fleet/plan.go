@@ -256,7 +256,7 @@ func (e *env) suggestNextSteps(p fleet.Plan, found fleet.Forecast) {
 		e.answer.addNextCommand("plan", p.Name)
 	case len(found.Clashes) > 0:
 		e.answer.sentence = fmt.Sprintf("%s and %s have the same id, and one PostgreSQL tenant cannot hold both.", found.Clashes[0], found.Clashes[1])
-		e.answer.addNextCommand("skip", p.Name, found.Clashes[1].String(), "--reason", "THE REASON")
+		e.answer.addNextCommand("skip", p.Name, found.Clashes[1].String(), "--reason", screen.ReasonToFill)
 	case found.States[fleet.Ready] < found.Goals:
 		e.answer.sentence = "It can start when every Goal is ready. Resolve what holds the others, on their hosts or with these commands, or skip them."
 		e.suggestHoldRemedies(p, found.Holds)
@@ -288,9 +288,9 @@ func (e *env) suggestHoldRemedies(p fleet.Plan, holds []fleet.HoldCount) {
 		e.answer.addNextCommand(change...)
 	}
 	if len(accept) > 2 {
-		e.answer.addNextCommand(append(accept, "--owner", "YOUR NAME", "--reason", "THE REASON")...)
+		e.answer.addNextCommand(append(accept, "--owner", screen.OwnerToFill, "--reason", screen.ReasonToFill)...)
 	}
-	e.answer.addNextCommand("skip", p.Name, "held", "--reason", "THE REASON")
+	e.answer.addNextCommand("skip", p.Name, "held", "--reason", screen.ReasonToFill)
 	if draft {
 		e.answer.addNextCommand("plan", p.Name, "--again")
 	} else {

@@ -49,7 +49,7 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, l *ledger.Ledger) er
 	}
 	if err != nil {
 		for _, other := range back.Waiting {
-			e.answer.addNextCommand("skip", other.Plan, other.Key.String(), "--reason", "THE REASON")
+			e.answer.addNextCommand("skip", other.Plan, other.Key.String(), "--reason", screen.ReasonToFill)
 		}
 		if len(back.Goals) > 0 {
 			e.answer.addNextCommand("rollback", name, part.String())

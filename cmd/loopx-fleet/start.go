@@ -147,7 +147,7 @@ func (e *env) continueCommand() *cli.Command {
 			first, err := control.Continue(ctx, l, name)
 			if first != nil {
 				e.answer.addNextCommand("retry", name, first.Key.String())
-				e.answer.addNextCommand("skip", name, first.Key.String(), "--reason", "THE REASON")
+				e.answer.addNextCommand("skip", name, first.Key.String(), "--reason", screen.ReasonToFill)
 			}
 			return err
 		})

@@ -6,12 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/hold"
-)
-
-// Placeholders that an operator must replace in a suggested command.
-const (
-	ownerToFill  = "YOUR NAME"
-	reasonToFill = "THE REASON"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 // displayState returns the state of a request as lists show it.
@@ -97,10 +92,11 @@ func Next(i fleet.Item) (lines [][]string) {
 		for _, f := range i.Progress.Findings {
 			if f.Acceptable && !hold.ByRecord(f.Code) && !seen[f.Code] {
 				seen[f.Code] = true
-				lines = append(lines, []string{"accept", i.Plan, f.Code, "--owner", ownerToFill, "--reason", reasonToFill})
+				accept := []string{"accept", i.Plan, f.Code}
+				lines = append(lines, append(accept, "--owner", screen.OwnerToFill, "--reason", screen.ReasonToFill))
 			}
 		}
-		return append(lines, []string{"skip", i.Plan, key, "--reason", reasonToFill})
+		return append(lines, []string{"skip", i.Plan, key, "--reason", screen.ReasonToFill})
 	case s.Surprise() && i.Health.Waived == "":
 		return retryOrSkipCommands(i.Plan, i.Key)
 	case i.Verb == fleet.Cutover && (s == fleet.Moved || s == fleet.Settled):

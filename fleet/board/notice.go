@@ -95,7 +95,7 @@ func Alarm(s fleet.Snapshot) error {
 
 // retryOrSkipCommands returns the two commands between which an operator chooses after a failure.
 func retryOrSkipCommands(plan string, goal fleet.Key) [][]string {
-	return [][]string{{"retry", plan, goal.String()}, {"skip", plan, goal.String(), "--reason", reasonToFill}}
+	return [][]string{{"retry", plan, goal.String()}, {"skip", plan, goal.String(), "--reason", screen.ReasonToFill}}
 }
 
 // waitNotice says what a running plan is waiting for while none of its Goals moves.

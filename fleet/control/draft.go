@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/wave"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -247,7 +248,7 @@ func isObsoleteHold(code string) bool {
 // to loopx-migrate, which would refuse them only later.
 func checkLabelsShareable(labels ...string) error {
 	for _, label := range labels {
-		if slices.Contains([]string{"YOUR NAME", "THE REASON"}, strings.ToUpper(strings.TrimSpace(label))) {
+		if slices.Contains([]string{screen.OwnerToFill, screen.ReasonToFill}, strings.ToUpper(strings.TrimSpace(label))) {
 			return hold.Refuse(hold.KindUsage, "placeholder_unfilled", "%q is a placeholder: replace it, because it goes on record; nothing was changed", label)
 		}
 	}

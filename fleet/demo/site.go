@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -164,8 +165,7 @@ func (s *Site) Serve() (page string, err error) {
 	}()
 	line, err := bufio.NewReader(said).ReadString('\n')
 	go func() { _, _ = io.Copy(io.Discard, said) }() // its later output is not needed
-	_, page, _ = strings.Cut(strings.TrimSpace(line), " at ")
-	return page, err
+	return regexp.MustCompile(`https?://\S+`).FindString(line), err
 }
 
 // command builds a loopx-fleet command with the database password in its environment.

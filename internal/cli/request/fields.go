@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
@@ -102,13 +103,6 @@ var freeField = field{flag: "free", commands: onlyFor("prune"),
 	},
 	format: func(r Request) options { return cmdline.Each("free", r.Free...) }}
 
-// Placeholders in a printed command, which the operator replaces with who accepts a hold, and why. Both
-// contain a space, so that they are printed in quotes and can be replaced by any text.
-const (
-	OwnerToFill  = "YOUR NAME"
-	ReasonToFill = "THE REASON"
-)
-
 var acceptField = field{flag: "accept",
 	read: func(flags Flags, r *Request) error {
 		for _, text := range flags.StringSlice("accept") {
@@ -126,8 +120,8 @@ var acceptField = field{flag: "accept",
 			line = append(line, cmdline.Separate("accept", hold.FormatAccepted(a)))
 		}
 		if line != nil { // one owner and one reason apply to all holds
-			line = append(line, cmdline.Separate("owner", cmp.Or(r.Accept[0].Owner, OwnerToFill)),
-				cmdline.Separate("reason", cmp.Or(r.Accept[0].Reason, ReasonToFill)))
+			line = append(line, cmdline.Separate("owner", cmp.Or(r.Accept[0].Owner, screen.OwnerToFill)),
+				cmdline.Separate("reason", cmp.Or(r.Accept[0].Reason, screen.ReasonToFill)))
 		}
 		return line
 	},

@@ -12,7 +12,14 @@ const (
 // TodoLabels lists those labels. A screen shows one row for each.
 var TodoLabels = []string{BoxLabel, NoTurnLabel, OldLeaseLabel, AwaitedLabel, DiffersLabel}
 
-// The labels by which one package finds a note or row that another has written.
+// Placeholders in a printed command, which the operator replaces with who accepts a hold, and why. Both
+// contain a space, so that they are printed in quotes and can be replaced by any text.
+const (
+	OwnerToFill  = "YOUR NAME"
+	ReasonToFill = "THE REASON"
+)
+
+// The labels by which one package finds a note or row that another has written. JSON has them too, so they are fixed.
 const (
 	// UndoesLabel dates the migration that a rollback undoes.
 	UndoesLabel = "Undoes"
