@@ -2,8 +2,6 @@ package discovery
 
 import (
 	"cmp"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -30,7 +28,7 @@ type UnlistedFile struct {
 // project, if the registries know neither the file nor its Goal's id. It finds none if a registry cannot be read.
 func FindUnlistedFiles(c goals.Choice, around fence.Surroundings) (unlisted []UnlistedFile) {
 	project := findProjectFolder(around)
-	paths := listDefaultStateFiles(project)
+	paths := registry.ListDefaultStateFiles(project)
 	if c.StateFile != "" {
 		paths = []string{pathname.Resolve(c.StateFile, around.Folder)}
 	}
@@ -73,22 +71,11 @@ func findProjectFolder(around fence.Surroundings) string {
 			break
 		}
 		has := func(name string) bool { return pathname.Exists(filepath.Join(folder, name)) }
-		if has(".loopx/registry.json") || has(".git") || len(listDefaultStateFiles(folder)) > 0 {
+		if has(".loopx/registry.json") || has(".git") || len(registry.ListDefaultStateFiles(folder)) > 0 {
 			return folder
 		}
 	}
 	return around.Folder
-}
-
-func listDefaultStateFiles(project string) (paths []string) {
-	for _, folder := range []string{".loopx", ".codex"} {
-		// Glob fails only on a malformed pattern.
-		names, _ := fs.Glob(os.DirFS(project), folder+"/goals/*/ACTIVE_GOAL_STATE.md")
-		for _, name := range names {
-			paths = append(paths, filepath.Join(project, filepath.FromSlash(name)))
-		}
-	}
-	return paths
 }
 
 // openKnownRegistries opens the registry that was named, the project's and the machine's, as far as they exist. It

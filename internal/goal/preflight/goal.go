@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
@@ -37,10 +38,8 @@ func listGoalsOfProject(folder string) (ids []string) {
 	if own, err := fence.OpenRegistry(filepath.Join(folder, ".loopx", "registry.json")); err == nil {
 		ids = own.IDs()
 	}
-	for _, name := range []string{".loopx", ".codex"} {
-		for _, file := range pathname.Glob(folder, name+"/goals/*/ACTIVE_GOAL_STATE.md") {
-			ids = append(ids, filepath.Base(filepath.Dir(file)))
-		}
+	for _, file := range registry.ListDefaultStateFiles(folder) {
+		ids = append(ids, filepath.Base(filepath.Dir(file)))
 	}
 	return ids
 }

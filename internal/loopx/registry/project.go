@@ -3,6 +3,8 @@ package registry
 import (
 	"encoding/json"
 	"slices"
+
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // The keys of the lists that loopx project register and bind-session store in a registry, beside the Goals.
@@ -93,4 +95,10 @@ func (r Registry) UnknownKeys() (keys []string) {
 		}
 	}
 	return keys
+}
+
+// ListDefaultStateFiles returns the state files that a project has where LoopX creates them.
+func ListDefaultStateFiles(project string) []string {
+	const pattern = "/goals/*/ACTIVE_GOAL_STATE.md"
+	return append(pathname.Glob(project, ".loopx"+pattern), pathname.Glob(project, ".codex"+pattern)...)
 }
