@@ -24,7 +24,7 @@ func (f *Flow) planAction(ctx context.Context, r Request, d Action) (Plan, error
 	if r.Command == CommandRollback { // from a lost server, which is an adoption
 		r.Command = CommandAdopt
 	}
-	found := preflight.Check(ctx, f.env(), r)
+	found := preflight.Check(ctx, f.env(), r, nil)
 	p, err := d.Plan(ctx)
 	if err == nil && r.HandOver && p.Source.Tenant != "" {
 		snapshot, _ := f.Folder.Load() // the plan has read it

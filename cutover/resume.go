@@ -14,7 +14,7 @@ import (
 // its original operation id, so that a retry of it gets the outcome.
 func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 	r.Command = CommandResume
-	if err := f.checkOwnedAndConsistent(ctx, r); err != nil {
+	if _, err := f.checkOwnedAndConsistent(ctx, r); err != nil {
 		return f.replayOutcomeOrRefuse(ctx, r, err)
 	}
 	before, _ := f.Folder.Load() // planResume reports an unreadable manifest

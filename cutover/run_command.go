@@ -39,8 +39,8 @@ type stepCommand struct {
 
 // makePlan plans the command, applies the request's acceptances to its holds, and adds its effects
 // on other hosts of a server.
-func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
-	found := preflight.Check(ctx, pl.f.env(), pl.r)
+func (c stepCommand) makePlan(ctx context.Context, pl planner, recent *preflight.Observation) (Plan, error) {
+	found := preflight.Check(ctx, pl.f.env(), pl.r, recent)
 	p, err := c.plan(pl, ctx)
 	if err != nil {
 		return p, err
@@ -115,7 +115,8 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	if err := f.validateAndSetDefaults(r); err != nil {
 		return Result{}, err
 	}
-	if err := f.checkOwnedAndConsistent(ctx, r); err != nil {
+	observed, err := f.checkOwnedAndConsistent(ctx, r)
+	if err != nil {
 		return f.replayOutcomeOrRefuse(ctx, r, err)
 	}
 	if abort, err := f.planAbortWithoutManifest(ctx, r); abort != nil || err != nil {
@@ -126,13 +127,12 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	}
 	ctx, endLoopX := check.Share(ctx)
 	var result Result
-	var err error
 	if r.Execute {
 		result, err = f.executeUnderOperatorLock(ctx, r, func(op Operation) (Result, error) {
 			return op.executeSteps(ctx, c, r)
 		})
 	} else {
-		result, err = f.previewCommand(ctx, c, r)
+		result, err = f.previewCommand(ctx, c, r, observed)
 	}
 	if err == nil && (r.Command == CommandCutover || r.Command == CommandPromote) {
 		result.Notes = append(result.Notes, f.renderStateFileAfterImport(ctx, r, result)...)
@@ -151,7 +151,12 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	return result, err
 }
 
-func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Result, error) {
+func (f *Flow) previewCommand(
+	ctx context.Context,
+	c stepCommand,
+	r Request,
+	observed preflight.Observation,
+) (Result, error) {
 	seen, err := f.ReadState(ctx)
 	if err != nil {
 		return Result{}, err
@@ -159,7 +164,7 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 	if err := f.checkCommandMayBegin(r, seen); err != nil {
 		return Result{}, err
 	}
-	plan, err := c.makePlan(ctx, planner{f, seen, r})
+	plan, err := c.makePlan(ctx, planner{f, seen, r}, &observed)
 	if err != nil {
 		return Result{}, err
 	}
@@ -417,7 +422,7 @@ func (f *Flow) checkPlanMatchesPreview(ctx context.Context, c stepCommand, r Req
 	if err := f.checkCommandMayBegin(r, seen); err != nil {
 		return Plan{}, err
 	}
-	plan, err := c.makePlan(ctx, planner{f, seen, r})
+	plan, err := c.makePlan(ctx, planner{f, seen, r}, nil)
 	if err != nil {
 		return Plan{}, err
 	}

@@ -15,9 +15,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
+	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/writer"
 )
@@ -121,15 +123,14 @@ func (s simulatedWriter) Probe(ctx context.Context) (manifest.Probe, error) {
 
 // checkOwnedAndConsistent refuses a command unless this runtime root owns the Goal and the manifest
 // and the stores agree on its history.
-func (f *Flow) checkOwnedAndConsistent(ctx context.Context, r Request) error {
+func (f *Flow) checkOwnedAndConsistent(ctx context.Context, r Request) (now preflight.Observation, err error) {
 	if err := side.CheckOwner(ctx, f.Goal(), movingCommands[r.Command]); err != nil {
-		return err
+		return now, err
 	}
-	p, err := f.env().ReadState(ctx)
-	if err != nil {
-		return err
+	if now.Record, now.Facts, err = f.env().Observe(ctx); err != nil {
+		return now, err
 	}
-	return p.Refusal(r)
+	return now, position.Locate(now.Record, now.Facts).Refusal(r)
 }
 
 // checkNoOpenRestoreOrHandOver refuses a command that could unfence or move a store while a restore

@@ -27,8 +27,9 @@ type Report struct {
 	rule Rule
 }
 
-// Check asks the questions whose answers can stop a request. It changes nothing.
-func Check(ctx context.Context, env *observe.Env, r position.Request) Report {
+// Check asks the questions whose answers can stop a request. It changes nothing. A preview may pass an observation
+// that it has just made; an execution passes nil, so that the Goal is observed under its lock.
+func Check(ctx context.Context, env *observe.Env, r position.Request, recent *Observation) Report {
 	report := Report{rule: RuleOf(r)}
 	if !report.rule.Database.canStop() && !report.rule.Work.canStop() {
 		return report
@@ -51,7 +52,7 @@ func Check(ctx context.Context, env *observe.Env, r position.Request) Report {
 		report.rule = Rule{}
 	}
 	if report.rule.Work.canStop() && !report.isWrongDatabase() {
-		report.Work = askWork(ctx, env, r)
+		report.Work = askWork(ctx, env, r, recent)
 	}
 	return report
 }

@@ -26,8 +26,17 @@ type Work struct {
 	Unknown error
 }
 
+// Observation is what [observe.Env.Observe] has returned.
+type Observation struct {
+	Record position.LoadedManifest
+	Facts  position.Facts
+}
+
 // askWork is for a command that holds the operator lock, or has found no other one running.
-func askWork(ctx context.Context, env *observe.Env, r position.Request) Work {
+func askWork(ctx context.Context, env *observe.Env, r position.Request, recent *Observation) Work {
+	if recent != nil {
+		return judgeWork(ctx, env, r, recent.Record, recent.Facts)
+	}
 	record, seen, err := env.Observe(reconcile.WithBriefWaits(ctx))
 	if err != nil {
 		return Work{Unknown: err}
