@@ -2,6 +2,8 @@ package headchange_test
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -269,4 +271,30 @@ func TestRebindIsRefusedWhileAMigrationIsOpen(t *testing.T) {
 	r.Run(rig.RequestToSQLite(cutover.CommandImport))
 
 	r.RequireRefusalWithoutChange(rig.RebindRequest(), hold.KindRefused, "wrong_phase")
+}
+
+// Either commit would take the cursor of the lost one, and so hide the loss.
+func TestHeadIsNotChangedWhileTheStateFileShowsALostCommit(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := rig.NewWithHead(t, rig.ClaimedHeadV0())
+	stateFile := filepath.Join(t.TempDir(), "ACTIVE_GOAL_STATE.md")
+	runAfterRefusal := func(request cutover.Request, lostRevision string) {
+		text := "## Agent Todo\n<!-- loopx:todo-region-v0 role=agent begin -->\n" +
+			"<!-- loopx:todo-section-projection-v0 role=agent provider_revision=" + lostRevision +
+			" records_sha256=" + strings.Repeat("0", 64) + " -->\n<!-- loopx:todo-region-v0 role=agent end -->\n"
+		require.NoError(t, os.WriteFile(stateFile, []byte(text), 0o600))
+		registered := r.Flow.Registration
+		r.Flow.Registration.StateFile = stateFile
+		r.RequireRefusal(request, hold.KindUnproved, "commits_missing")
+		r.Flow.Registration = registered
+		r.Run(request)
+	}
+
+	runAfterRefusal(rig.UpgradeHeadRequest(r.ReadIdentity(authority.KindFile)), "file:2:"+strings.Repeat("0", 24))
+	r.Run(rig.FreezeToSQLite())
+	for _, stage := range []string{cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote} {
+		r.Run(cutover.Request{Command: stage})
+	}
+	runAfterRefusal(rig.RebindRequest(), string(r.ReadIdentity(authority.KindSQLite))+":3")
 }
