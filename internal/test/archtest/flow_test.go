@@ -60,7 +60,7 @@ func (p *pkg) isKind(e ast.Expr) bool {
 // stepsMadeElsewhere names the functions that may build a next step, each with the reason why package position cannot.
 var stepsMadeElsewhere = map[string]string{
 	"migrate.refuseTargetServer":        "only the API compares two databases",
-	"migrate.adviseAfterRefusedLogin":   "the steps depend on a server's answer to this login",
+	"cutover.adviseAfterRefusedLogin":   "the steps depend on a server's answer to this login",
 	"beside.adviseFollowing":            "the step names a replacement server, which only adopt examines",
 	"beside.noCopyLeftError":            "the steps depend on the copies that adopt has searched for",
 	"cutover.buildPreviewResult":        "the step executes its own preview",
