@@ -293,7 +293,7 @@ func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Req
 			// The real migration's own check of LoopX clears this hold.
 			tried := h.Code == "contract_unknown" && r.LoopX != nil && !r.program.Release.Known()
 			if !tried && !r.arisesOnlyOnCopy(h) && !a.isAdded {
-				r.noteIgnoredHold(h, request.Command)
+				r.noteHoldOfCopy(h, request.Command)
 			}
 		}
 		preview, err = a.flow.Run(ctx, request)

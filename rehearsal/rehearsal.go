@@ -72,6 +72,7 @@ type run struct {
 	arms              []*arm
 	workload          Workload
 	ignoredHolds      map[string]evidence.NotChecked // by CODE:RECORD
+	fileHolds         []hold.Hold                    // of the source's Markdown files
 	// mayBeHealedByMove says that LoopX may find the Goal healthier after the move.
 	mayBeHealedByMove bool
 	orphanedWaiters   []string // see check.FindOrphanedWaiters

@@ -30,7 +30,8 @@ func (r *run) noteHoldsOfSource(markdown *legacy.Goal) error {
 		id := r.Place.GoalID()
 		// The copies raise these themselves, unless an earlier migration's acceptance covers them.
 		isLeftToCopies := func(h hold.Hold) bool { return h.Acceptable && h.Code != "claim_owner_not_registered" }
-		ofFiles := slices.DeleteFunc(hold.Files(markdown, id, r.Registration), isLeftToCopies)
+		r.fileHolds = hold.Files(markdown, id, r.Registration)
+		ofFiles := slices.DeleteFunc(slices.Clone(r.fileHolds), isLeftToCopies)
 		holds = slices.Concat(holds, hold.Outside(r.Registration, id), ofFiles)
 	}
 	for _, h := range holds {
@@ -69,6 +70,19 @@ func (r *run) noteLostTurns(ctx context.Context) error {
 		r.noteIgnoredHold(h, cutover.CommandCutover)
 	}
 	return nil
+}
+
+// noteHoldOfCopy names the source's lines in place of the copy's, which its new handoff mode has shifted.
+func (r *run) noteHoldOfCopy(h hold.Hold, command string) {
+	holds := slices.DeleteFunc(slices.Clone(r.fileHolds), func(source hold.Hold) bool {
+		return source.Code != h.Code || !reason.IsLineRecord(source.Record)
+	})
+	if len(holds) == 0 || !reason.IsLineRecord(h.Record) {
+		holds = []hold.Hold{h}
+	}
+	for _, h := range holds {
+		r.noteIgnoredHold(h, command)
+	}
 }
 
 // noteIgnoredHold keeps a hold for the report, with the first command that raised it.

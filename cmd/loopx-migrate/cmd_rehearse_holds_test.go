@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,4 +49,21 @@ func TestRehearsalNamesHoldsAboutTheRealProject(t *testing.T) {
 
 	got.Want(t, 0, "second_state_file", "state_file_shared", "until you resolve it")
 	got.WantAbsent(t, "claim_owner_not_registered")
+}
+
+func TestRehearsalNamesTheLinesOfTheRealStateFile(t *testing.T) {
+	t.Parallel()
+	dir := fixture.Copy(t, "legacy/small")
+	goal := e2e.GoalFlags(dir, "demo-small")
+	state := filepath.Join(dir, "project", ".codex", "goals", "demo-small", "ACTIVE_GOAL_STATE.md")
+	text, err := os.ReadFile(state)
+	require.NoError(t, err)
+	edited := string(text) + "\n## Completed Work Archive\n\n- [x] Typed by hand\n"
+	e2e.WriteFile(t, state, []byte(edited))
+
+	got := e2e.Run(t, e2e.WithArgs(goal, "--output=json", "rehearse", "--operations=1")...).OK(t)
+
+	named := regexp.MustCompile(`hold archived_without_identity:line \d+`).FindAllString(got.Stdout, -1)
+	want := fmt.Sprint("hold archived_without_identity:line ", strings.Count(edited, "\n"))
+	assert.Equal(t, []string{want}, slices.Compact(named))
 }
