@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -14,12 +13,8 @@ import (
 // examineUnselectedServer checks a database that the Goal has left or is moving into. Such a database may well be gone,
 // and its password with it, so only an input that differs from the record is a cause.
 func (d *DatabaseCheck) examineUnselectedServer(ctx context.Context, m *manifest.Manifest) {
-	var leftAt authority.Cursor
-	for _, former := range ListFormerServers(d.g, m) {
-		if former.Tenant == d.store.Tenant && (d.store.Identity == "" || d.store.Identity == former.Identity) {
-			d.store.Identity = former.Identity
-			leftAt = former.Cursor
-		}
+	if d.store.Identity == "" {
+		d.store.Identity = d.findFormerServer(m).Identity
 	}
 	if d.store.Identity == "" {
 		return
@@ -33,7 +28,7 @@ func (d *DatabaseCheck) examineUnselectedServer(ctx context.Context, m *manifest
 	d.isUnselected = true
 	d.examine(ctx, used)
 	d.MovedTo = ""
-	hasLaterWork := d.hasSeenLaterWork(leftAt)
+	hasLaterWork := d.hasSeenLaterWork(m)
 	if !hasLaterWork {
 		d.Origin = ""
 	}
@@ -43,6 +38,18 @@ func (d *DatabaseCheck) examineUnselectedServer(ctx context.Context, m *manifest
 		d.Finding = Unread
 		d.Err = nil
 	}
+}
+
+// findFormerServer returns what the records say of the database. It reads all earlier migrations, so it is slow.
+func (d *DatabaseCheck) findFormerServer(m *manifest.Manifest) FormerServer {
+	var found FormerServer
+	found.Identity = d.store.Identity
+	for _, former := range ListFormerServers(d.g, m) {
+		if former.Tenant == d.store.Tenant && (found.Identity == "" || found.Identity == former.Identity) {
+			found = former
+		}
+	}
+	return found
 }
 
 func readServerBriefly(ctx context.Context, g *side.Goal, ref side.Ref) (reply serverReply) {
@@ -63,7 +70,7 @@ func isRecordedConnection(g *side.Goal, reply serverReply) bool {
 
 // hasSeenLaterWork reports whether the command's own login has found more than the records know of. The runtime root
 // may have been restored, so that they are outdated, and the shell is right.
-func (d *DatabaseCheck) hasSeenLaterWork(leftAt authority.Cursor) bool {
+func (d *DatabaseCheck) hasSeenLaterWork(m *manifest.Manifest) bool {
 	seen := d.used.now
 	if d.used.err != nil || seen.End.Cursor == 0 || d.inputs.url == "" {
 		return false
@@ -72,5 +79,6 @@ func (d *DatabaseCheck) hasSeenLaterWork(leftAt authority.Cursor) bool {
 		root, isCopied, _ := d.g.Folder.Root() // without an id, any owner may be this root
 		return isCopied || root.ID == "" || root.ID == seen.Lead
 	}
+	leftAt := d.findFormerServer(m).Cursor
 	return seen.LeadEpoch > d.found.now.LeadEpoch || seen.End.Cursor > max(leftAt, d.found.now.End.Cursor)
 }
