@@ -53,9 +53,14 @@ func markdownFindingAsJSON(f legacy.Finding) map[string]any {
 // Legacy shows how many Todos and leases the Markdown files contain.
 func Legacy(g *legacy.Goal) screen.Table {
 	counts := g.Counts()
-	return screen.Pairs("Markdown files (the authority)", "user Todos", formatCountsByStatus(counts.Active[legacy.RoleUser]), "agent Todos", formatCountsByStatus(counts.Active[legacy.RoleAgent]),
-		"archived", formatCountsByStatus(counts.Archived), "not migrated", strconv.Itoa(counts.Outside), "leases", formatCountsByStatus(counts.Leases),
-		"clock", g.Clock.UTC().Format(time.RFC3339), "digest", g.Files.Digest().String())
+	table := screen.Pairs("Markdown files (the authority)",
+		"user Todos", formatCountsByStatus(counts.Active[legacy.RoleUser]),
+		"agent Todos", formatCountsByStatus(counts.Active[legacy.RoleAgent]),
+		"archived", formatCountsByStatus(counts.Archived),
+		"not migrated", strconv.Itoa(counts.Outside),
+		"leases", formatCountsByStatus(counts.Leases))
+	table.AddDetails("clock", g.Clock.UTC().Format(time.RFC3339), "digest", g.Files.Digest().String())
+	return table
 }
 
 func formatFindingLocation(f legacy.Finding) string {

@@ -94,7 +94,7 @@ func Store(s cutover.StoreInspection) screen.Table {
 	if s.NoKV.Full != 0 {
 		fits = "does not fit: the document reaches its size limit at cursor " + s.NoKV.Full.String()
 	}
-	table.Add("in NoKV", fits)
+	table.AddDetails("in NoKV", fits)
 	return table
 }
 
@@ -113,9 +113,16 @@ func noteTodosTooLargeForLoopX(s cutover.StoreInspection) []hold.Hold {
 func Lineage(title, where string, l authority.Lineage) screen.Table {
 	rows := screen.Count(l.Transactions, "transaction") + ", " + screen.Count(l.Events, "event") + ", " +
 		screen.Count(l.Receipts, "receipt")
-	table := screen.Pairs(title, "where", where, "format", string(l.Format), "identity", string(l.Identity), "cursor", l.End.Cursor.String(),
-		"revision", string(l.End.Revision), "rows", rows,
-		"logical digest", l.Logical.String(), "size", fmt.Sprintf("%d bytes", l.Bytes), "verified", "yes, every row")
+	table := screen.Table{Title: title}
+	table.AddDetails("where", where)
+	if l.Format != "" {
+		table.Add("format", string(l.Format))
+	}
+	table.AddDetails("identity", string(l.Identity), "cursor", l.End.Cursor.String(), "revision", string(l.End.Revision))
+	table.Add("rows", rows)
+	table.AddDetails("logical digest", l.Logical.String())
+	table.Add("size", fmt.Sprintf("%d bytes", l.Bytes))
+	table.Add("verified", "yes, every row")
 	for _, f := range l.Findings {
 		table.Add("finding", describeStoreFinding(f))
 	}

@@ -94,19 +94,14 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 // storeInspectionTables returns a table for each store. Without --details, it shows only the contents and any
 // defects.
 func (e *env) storeInspectionTables(seen cutover.Inspection) (tables []screen.Table) {
-	shown := func(t screen.Table, details ...string) screen.Table {
-		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return !e.details && slices.Contains(details, row.Cells[0]) })
-		return t
-	}
 	for _, s := range seen.Stores {
-		t := view.Store(s)
-		if s.Defect == nil {
-			t = shown(t, "where", "identity", "cursor", "revision", "logical digest", "in NoKV")
-		}
-		tables = append(tables, t)
+		tables = append(tables, view.Store(s))
 	}
 	if seen.Legacy != nil {
-		tables = append(tables, shown(view.Legacy(seen.Legacy), "clock", "digest"), view.Findings(seen.Legacy, e.globals.GoalID, e.details))
+		tables = append(tables, view.Legacy(seen.Legacy), view.Findings(seen.Legacy, e.globals.GoalID, e.details))
+	}
+	for i, t := range tables {
+		tables[i].Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return row.IsDetail && !e.details })
 	}
 	return tables
 }

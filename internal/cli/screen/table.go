@@ -36,6 +36,8 @@ const RepairLabel = "Repair"
 type Row struct {
 	Cells   []string
 	Failing bool
+	// IsDetail marks a row that a brief screen omits.
+	IsDetail bool
 }
 
 // Add adds a row.
@@ -43,7 +45,14 @@ func (b *Table) Add(cells ...string) { b.Mark(false, cells...) }
 
 // Mark adds a row. If failing is set, the row is printed before the others.
 func (b *Table) Mark(failing bool, cells ...string) {
-	b.Rows = append(b.Rows, Row{cells, failing})
+	b.Rows = append(b.Rows, Row{Cells: cells, Failing: failing})
+}
+
+// AddDetails adds rows like those of Pairs, and marks them as details.
+func (b *Table) AddDetails(cells ...string) {
+	for _, row := range Pairs("", cells...).Rows {
+		b.Rows = append(b.Rows, Row{Cells: row.Cells, IsDetail: true})
+	}
 }
 
 // Pairs builds a table from alternating names and values. It omits pairs whose value is empty.
