@@ -59,7 +59,8 @@ func planOverviewTable(p cutover.Plan) screen.Table {
 	if from, to := wording.Direction(p); from != "" && to != "" && (wording.Moves(p.Command) || wording.Stepwise(p)) {
 		title += ": " + wording.Store(from) + " -> " + wording.Store(to)
 	}
-	t := screen.Pairs(title, screen.DataLabel, wording.Data(p), "Tenant", cmp.Or(p.Target.Tenant, p.Source.Tenant), "Principal", p.Principal)
+	t := screen.Pairs(title, screen.DataLabel, wording.Data(p),
+		screen.TenantLabel, cmp.Or(p.Target.Tenant, p.Source.Tenant), "Principal", p.Principal)
 	if text := wording.Irreversible(p); text != "" {
 		var first screen.Table
 		first.Mark(true, screen.WarningLabel, text)

@@ -53,7 +53,7 @@ func findTenantOfResult(flow *cutover.Flow, r cutover.Request, result cutover.Re
 func insertDatabaseRow(a *answer.Answer, database cutover.Note) {
 	added := screen.Pairs("", database.Label, database.Text)
 	for i, t := range a.Tables {
-		if at := slices.IndexFunc(t.Rows, func(row screen.Row) bool { return row.Cells[0] == "Tenant" }); at >= 0 {
+		if at := slices.IndexFunc(t.Rows, func(row screen.Row) bool { return row.Cells[0] == screen.TenantLabel }); at >= 0 {
 			a.Tables[i].Rows = slices.Insert(t.Rows, at, added.Rows...)
 			return
 		}

@@ -24,7 +24,7 @@ func (e *env) showMissingPrerequisites(ctx context.Context, g globals, r cutover
 	add := func(label, text string) { notes = append(notes, cutover.Note{Label: label, Text: text}) }
 	refusal := hold.AsRefusal(err)
 	if refusal.Reason == serversetup.NoTenant {
-		add("Tenant", "is a name of your choice for your Goals in this database: --tenant NAME")
+		add(screen.TenantLabel, "is a name of your choice for your Goals in this database: --tenant NAME")
 	} else {
 		install := e.servers().Examine(ctx, r.To.Server).InstallLine()
 		if r.To.Server != g.postgres {

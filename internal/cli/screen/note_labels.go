@@ -31,6 +31,8 @@ const (
 	NotListedLabel   = "Not listed"
 	// DataLabel says what a move copies, or has verified.
 	DataLabel = "Data"
+	// TenantLabel names the Goal's tenant in PostgreSQL.
+	TenantLabel = "Tenant"
 	// AcceptedLabel lists the accepted holds.
 	AcceptedLabel = "Accepted"
 	// LoopXLabel gives the result of LoopX's check of a command.

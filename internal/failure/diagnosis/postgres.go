@@ -107,7 +107,8 @@ var (
 
 const (
 	passwordFault   = "password is missing or wrong, or the role has expired or does not exist"
-	roleNotAdmitted = "PostgreSQL does not let this role log in"
+	roleNotAdmitted = "PostgreSQL does not let " + unnamedRole + " log in"
+	unnamedRole     = "this role" // ForLogin replaces it
 )
 
 // loginRefusal tells apart the causes with the condition Login that need different handling.
@@ -141,7 +142,7 @@ func (c Cause) ForLogin(login string) Cause {
 	case c.IsWrongPassword():
 		c.What = "PostgreSQL refuses " + login + ": its " + passwordFault
 	case c.refusal == badRole, c.Condition == TLS:
-		c.What = strings.Replace(c.What, "this role", login, 1)
+		c.What = strings.Replace(c.What, unnamedRole, login, 1)
 	}
 	return c
 }
@@ -263,7 +264,7 @@ var causesByMessage = []struct {
 }
 
 var tlsRequired = Cause{
-	What:      "PostgreSQL does not admit this role from this host without TLS",
+	What:      "PostgreSQL does not admit " + unnamedRole + " from this host without TLS",
 	Remedy:    "set sslmode=verify-full or require in the URL; if that is set, check pg_hba.conf",
 	Condition: TLS,
 }
@@ -278,7 +279,7 @@ func OfAnswer(sqlState, message string) Cause {
 	switch {
 	case sqlState == "28000" && strings.Contains(message, "no encryption"): // the server does not say whether TLS would have helped
 		return Cause{
-			What:      "PostgreSQL's pg_hba.conf does not admit this role from this host, at least not without TLS",
+			What:      "PostgreSQL's pg_hba.conf does not admit " + unnamedRole + " from this host, at least not without TLS",
 			Remedy:    "add an entry to pg_hba.conf and reload it or, if the server has TLS, set sslmode=require in the URL",
 			Condition: TLS,
 		}
