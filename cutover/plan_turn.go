@@ -67,7 +67,7 @@ func (pl planner) forecastTurn(
 				Detail:     "after the move, " + c.Name() + " would give agents no turn: " + quote,
 			})
 		} else {
-			if strings.Contains(fault.Message, "registered") {
+			if fault.IsAboutRegistration() {
 				quote += " (registered: " + cmp.Or(strings.Join(at.Agents, ", "), "none") + ")"
 			}
 			text := cmp.Or(fault.TodoID, p.GoalID) + ": LoopX gives no turn for ordinary work: " + quote +

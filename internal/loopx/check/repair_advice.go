@@ -129,7 +129,7 @@ func (a repairAdvisor) repairTodo(id string, fault noTurnError, cursor authority
 	todo := a.todos[at]
 	registrations := a.register(append(canonical.Texts(todo["excluded_agents"]), todo.Text("bound_agent"), todo.Text("blocks_agent")))
 	switch {
-	case registrations != nil && strings.Contains(fault.cause, "registered"):
+	case registrations != nil && (Fault{Message: fault.cause}).IsAboutRegistration():
 		return "run " + strings.Join(registrations, ", ")
 	case todo.Text("status") == "done" || todo.Text("archive_state") == "archive" || slices.ContainsFunc(a.leases, hasID):
 		return "roll back to the Markdown files, if the Goal came from there, and correct the row of " + id +

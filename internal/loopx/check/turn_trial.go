@@ -31,6 +31,9 @@ type Fault struct {
 	TodoID  string // the Todo that the message names, if any
 }
 
+// IsAboutRegistration reports whether LoopX complains of an agent that is not registered.
+func (f Fault) IsAboutRegistration() bool { return strings.Contains(f.Message, "registered") }
+
 // ForecastTurn asks LoopX about a turn on a copy of the migrated Goal and, if it gives none, on a copy of the
 // Markdown files. Within a Share, it asks only once about the same files.
 func (c Checker) ForecastTurn(ctx context.Context, l loopx.Layout, projection authority.Canonical) (forecast TurnForecast, err error) {
