@@ -212,6 +212,13 @@ func checkIncident(t *testing.T, i incident, store string, hasSeenWork bool) {
 		require.NotZero(t, got.Exit, command)
 		assert.Regexp(t, i.cause, got.Unwrapped(), command)
 	}
+	archived := operator.Shell("loopx-migrate export --to archive:$HOME/history.jsonl --yes")
+	t.Log(archived)
+	if i.allowsBackup {
+		archived.OK(t).WantAbsent(t, "lacks work")
+	} else if archived.Exit == 0 {
+		assert.Contains(t, archived.Unwrapped(), "lacks work")
+	}
 	operator.Shell("loopx-migrate " + endRollback) // the rollback below shows that it has freed nothing
 
 	end()
