@@ -216,10 +216,11 @@ func (d *doctor) checkRequiredPrivileges(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		said := role + " has what it needs"
-		if len(lacks) > 0 {
-			said = role + " lacks: " + strings.Join(lacks, ", ")
+		if len(lacks) == 0 {
+			d.addCheck(name, true, "", "%s has what it needs", role)
+			continue
 		}
+		said := role + " lacks: " + strings.Join(lacks, ", ")
 		// The owner of the tables need not own the database, and pg install then grants nothing on it.
 		grants, err := d.queryStrings(ctx, `SELECT format('as %s, run GRANT %s ON DATABASE %I TO %I',
 				d.datdba::regrole, string_agg(p, ', ' ORDER BY p), d.datname, o.rolname)
@@ -233,7 +234,7 @@ func (d *doctor) checkRequiredPrivileges(ctx context.Context) error {
 		case len(grants) > 0: // nothing else is missing
 			d.addCheck(name, false, grants[0], "%s", said)
 		default:
-			d.addInstallCheck(name, len(lacks) == 0, " with this role", "%s", said)
+			d.addInstallCheck(name, false, " with this role", "%s", said)
 		}
 	}
 	return nil
