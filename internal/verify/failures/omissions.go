@@ -80,8 +80,8 @@ var uncheckedDescriptions = map[string]string{
 	"order of the Todos of arms legacy and file":                 "the order of the Todos",
 	"order of the Todos of arms legacy and sqlite":               "the order of the Todos",
 	"order of the Todos of arms legacy and postgresql":           "the order of the Todos",
-	"work of LoopX on arm file":                                  "LoopX's writes to the journal",
-	"work of LoopX on arm legacy":                                "LoopX's writes to Markdown",
+	notchecked.Work("file"):                                      "LoopX's writes to the journal",
+	notchecked.Work("legacy"):                                    "LoopX's writes to Markdown",
 }
 
 func describeUnchecked(n evidence.NotChecked) string {
