@@ -67,7 +67,7 @@ func prepare() error {
 		return err
 	}
 	installed.mark = strconv.Itoa(os.Getpid()) + "-" + filepath.Base(installed.home)
-	for _, name := range []string{"tmp", "empty"} {
+	for _, name := range []string{"tmp", "archive-tmp", "empty"} {
 		if err := os.Mkdir(filepath.Join(installed.home, name), 0o700); err != nil {
 			return err
 		}

@@ -15,14 +15,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
-// sessions has one session for each LoopX, which all Goals share as those of a machine do.
+// sessionKey names a LoopX, and the TMPDIR in which it keeps its background process.
+type sessionKey struct{ program, tmp string }
+
+// sessions are shared by all Goals, as a machine's background process is.
 var sessions = struct {
 	sync.Mutex
-	byPath map[string]*loopx.Session
-}{byPath: map[string]*loopx.Session{}}
+	byKey map[sessionKey]*loopx.Session
+}{byKey: map[sessionKey]*loopx.Session{}}
 
 func closeSessions() (err error) {
-	for _, s := range sessions.byPath {
+	for _, s := range sessions.byKey {
 		err = errors.Join(err, s.Close())
 	}
 	return err
@@ -30,12 +33,26 @@ func closeSessions() (err error) {
 
 // sharedSession uses the same background process as the commands of a testHost.
 func sharedSession(t testing.TB, program string) *loopx.Session {
+	return findOrStartSession(t, sessionKey{program, "tmp"})
+}
+
+// chooseSession gives authority-archive a background process of its own. While it works on a history, that process
+// answers nothing else for many seconds, and LoopX gives up on most other requests after ten.
+func chooseSession(t testing.TB, argv []string) *loopx.Session {
+	if slices.Contains(argv, "authority-archive") {
+		return findOrStartSession(t, sessionKey{argv[0], "archive-tmp"})
+	}
+	return sharedSession(t, argv[0])
+}
+
+func findOrStartSession(t testing.TB, key sessionKey) *loopx.Session {
 	sessions.Lock()
 	defer sessions.Unlock()
-	if sessions.byPath[program] == nil {
-		sessions.byPath[program] = newSession(t, program, append(testHost(t).Env, "LOOPX_EFFECT_RUNTIME_IDLE_MS=600000")...)
+	if sessions.byKey[key] == nil {
+		tmp := filepath.Join(installed.home, key.tmp)
+		sessions.byKey[key] = newSession(t, key.program, "TMPDIR="+tmp, "LOOPX_EFFECT_RUNTIME_IDLE_MS=600000")
 	}
-	return sessions.byPath[program]
+	return sessions.byKey[key]
 }
 
 // newSession runs commands as forks of one Python, which takes a third of the time.
@@ -69,7 +86,7 @@ func runLoopX(t testing.TB, argv []string) clitest.Result {
 	}
 	installation := (&loopx.Installation{Timeout: patience}).In(t.TempDir())
 	args := withoutSelfScan(argv[0], argv[1:])
-	stdout, stderr, exit, err := sharedSession(t, argv[0]).For(installation).Output(context.Background(), args...)
+	stdout, stderr, exit, err := chooseSession(t, argv).For(installation).Output(context.Background(), args...)
 	r := clitest.NewResult(argv, exit, stdout, stderr)
 	if err != nil || r.Fields == nil {
 		t.Fatalf("want a JSON object (%v)\n%s", err, r)
