@@ -213,10 +213,12 @@ func checkIncident(t *testing.T, i incident, store string, hasSeenWork bool) {
 		assert.Regexp(t, i.cause, got.Unwrapped(), command)
 	}
 	archived := operator.Shell("loopx-migrate export --to archive:$HOME/history.jsonl --yes")
-	t.Log(archived)
-	if i.allowsBackup {
-		archived.OK(t).WantAbsent(t, "lacks work")
-	} else if archived.Exit == 0 {
+	switch {
+	case archived.Exit != 0:
+		assert.Regexp(t, i.cause, archived.Unwrapped())
+	case i.allowsBackup:
+		archived.WantAbsent(t, "lacks work")
+	default:
 		assert.Contains(t, archived.Unwrapped(), "lacks work")
 	}
 	operator.Shell("loopx-migrate " + endRollback) // the rollback below shows that it has freed nothing
