@@ -50,7 +50,7 @@ type Facts struct {
 	// it the owner of the Goal in the selected server.
 	AdoptedServer bool
 	// FormerServer is the last cursor of a copy that the Goal has left in PostgreSQL, and that was not given up. It is
-	// zero if there is none or the Goal is live in PostgreSQL, and matters only if a local store is lost or damaged.
+	// zero if there is none, and matters only if the authority is lost or damaged.
 	FormerServer authority.Cursor
 	// Outdated is the result of comparing the store that [Position.Continues] names with the others.
 	Outdated Outdated

@@ -84,16 +84,13 @@ func (env *Env) observeOnce(ctx context.Context) (position.LoadedManifest, posit
 		}
 	}
 	seen.AdoptedServer = record.Manifest == nil && a.Tenant != "" && reconcile.OwnsGoalIn(g, nil, a)
-	seen.Begin = env.SuggestedMigration(a)
-	state := position.Locate(record, seen)
-	// This reads every earlier manifest, and matters only if a local store is lost.
-	isLiveInServer := state.Live() && state.Authority.Kind == authority.KindPostgreSQL
-	if seen.Root.ID != "" && !isLiveInServer { // only a root that has used a server has an id
+	if seen.Root.ID != "" { // only a root that has used a server has an id
 		for _, former := range reconcile.ListFormerServers(g, record.Manifest) {
 			seen.FormerServer = max(seen.FormerServer, former.Cursor)
 		}
 	}
-	stores := storeComparison{g: g, m: record.Manifest, ends: m, seen: seen, state: state}
+	seen.Begin = env.SuggestedMigration(a)
+	stores := storeComparison{g: g, m: record.Manifest, ends: m, seen: seen, state: position.Locate(record, seen)}
 	seen.Outdated, err = stores.findOutdatedStore(ctx)
 	return record, seen, err
 }
