@@ -2,10 +2,12 @@ package statefile
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -32,7 +34,7 @@ func FindLostCommits(ctx context.Context, g *side.Goal, live manifest.Binding, s
 		store = string(live.Kind)
 	}
 	shown := findShownCursor(state, store+":")
-	if err != nil || shown <= now.End.Cursor {
+	if err != nil || shown <= now.End.Cursor || wasImported(g, state) {
 		return nil, err
 	}
 	cursors := "the state file shows it at cursor " + shown.String() + ", and it ends at " + now.End.Cursor.String()
@@ -59,4 +61,16 @@ func findShownCursor(state []byte, prefix string) (shown authority.Cursor) {
 		}
 	}
 	return shown
+}
+
+// wasImported reports whether a migration has started a new history from the state file as another store rendered it.
+func wasImported(g *side.Goal, state []byte) bool {
+	marks, _ := legacy.Watermarks(state) // a file with broken markers still has them
+	snapshot, _ := g.Folder.Load()       // status reports an unreadable manifest
+	isOfThisFile := func(a manifest.Accepted) bool {
+		return a.Hold == ShowsOtherStore && len(marks) > 0 && a.Record == string(marks[0].Revision)
+	}
+	return slices.ContainsFunc(records.Manifests(g.Folder, snapshot.Manifest), func(m *manifest.Manifest) bool {
+		return slices.ContainsFunc(m.Accepted, isOfThisFile)
+	})
 }
