@@ -57,16 +57,21 @@ func Check(ctx context.Context, env *observe.Env, r position.Request, recent *Ob
 	return report
 }
 
-// waysOut are the holds under which a rollback repairs a loss. Such a plan gets no further one.
-var waysOut = []string{hold.TargetRewound, reason.ServerLost, hold.RetiredWritten, "newer_files_kept"}
+// coversStateFile reports whether a rollback's hold names the loss of what only the state file shows, or keeps that.
+func coversStateFile(h hold.Hold) bool {
+	return h.Code == hold.TargetRewound || h.Code == reason.ServerLost || h.Code == "newer_files_kept"
+}
 
+// isWayOut reports whether a plan is a rollback that repairs a loss, which must not be refused.
 func isWayOut(holds []hold.Hold) bool {
-	return slices.ContainsFunc(holds, func(h hold.Hold) bool { return slices.Contains(waysOut, h.Code) })
+	return slices.ContainsFunc(holds, func(h hold.Hold) bool {
+		return coversStateFile(h) || h.Code == hold.RetiredWritten
+	})
 }
 
 // AddHold adds to a plan's holds the one for a loss that only the state file shows.
 func (report Report) AddHold(holds []hold.Hold) []hold.Hold {
-	if report.rule.Work != Hold || !report.Work.IsOnlyInStateFile || isWayOut(holds) {
+	if report.rule.Work != Hold || !report.Work.IsOnlyInStateFile || slices.ContainsFunc(holds, coversStateFile) {
 		return holds
 	}
 	// Scripts accept such a loss under the code that a cutover has always given it.

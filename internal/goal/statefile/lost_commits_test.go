@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -34,4 +35,23 @@ func TestJournalThatWasRebuiltFromItsStateFileHasLostNothing(t *testing.T) {
 	restoreJournal()
 	restoreSeenFile()
 	rig.AssertErrorReason(t, r.ReadHealth().Err(), "commits_missing")
+}
+
+func TestRollbackWithoutItsRetiredStoreStillHasALossAccepted(t *testing.T) {
+	t.Parallel()
+	r := rig.NewMigratedMarkdown(t)
+	r.MigrateToJournal()
+	r.Run(rig.CutoverTo(authority.KindSQLite))
+	restoreDatabase := r.BackUpFile(r.Flow.Place.Database())
+	restoreSeenFile := r.BackUpFile(r.MigrationFile("seen.json"))
+	r.ChangeTodos(authority.KindSQLite, "lost", 2)
+	r.RunProject()
+	restoreDatabase()
+	restoreSeenFile()
+	r.RemoveFiles(r.RetiredJournalPath())
+
+	accepted, err := r.TryRunAcceptingHolds(rig.RollbackRequest())
+
+	require.NoError(t, err)
+	assert.ElementsMatch(t, []string{"retired_store_written", "work_outside_authority"}, accepted)
 }
