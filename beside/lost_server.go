@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -79,10 +80,25 @@ func (a *adoption) planGivingUpLostServer(ctx context.Context) error {
 		"close the migration, and stop using that server; status reports it if it comes back",
 	}, func(effect string) bool { return effect == "" })
 	a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "Server", Text: a.lost.Describe()})
-	if a.storeTraits(kind).IsMarkdown {
-		a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "LoopX", Text: "LoopX 2 cannot write to Markdown files: run cutover afterwards"})
-	}
+	a.warnIfLoopXCannotUseChosenCopy(ctx)
 	return nil
+}
+
+// warnIfLoopXCannotUseChosenCopy is needed because the copy continues in the format in which it was retired.
+func (a *adoption) warnIfLoopXCannotUseChosenCopy(ctx context.Context) {
+	warn := func(text string) { a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "LoopX", Text: text}) }
+	if a.storeTraits(a.chosen.Ref.Kind).IsMarkdown {
+		warn("LoopX 2 cannot write to Markdown files: run cutover afterwards")
+		return
+	}
+	installed, err := a.flow.LoopX.Find(ctx)
+	if err != nil || installed.Release == "" { // a recovery does not need LoopX
+		return
+	}
+	layout := loopx.Layout{Kind: a.chosen.Ref.Kind, Format: a.chosen.Format}
+	if problem := installed.Release.Problem(layout); problem != nil {
+		warn("agents will need one more step: " + problem.Detail)
+	}
 }
 
 // lastCursorOfChosenCopy returns the last cursor of the chosen copy. Writable Markdown files have no cursor, so for them it
