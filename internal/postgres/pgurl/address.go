@@ -93,7 +93,8 @@ func SameAddress(a, b string) bool {
 func Equivalent(a, b string) bool {
 	first, errFirst := Parse(a)
 	second, errSecond := Parse(b)
-	return errFirst == nil && errSecond == nil && first.location() == second.location() && first.login() == second.login()
+	return errFirst == nil && errSecond == nil && first.location() == second.location() &&
+		first.login() == second.login() && first.choiceOfHost() == second.choiceOfHost()
 }
 
 // Role is the role's name. It is empty if the environment or a service file decides.
@@ -108,4 +109,12 @@ func (a Address) location() [4]string {
 
 func (a Address) login() [3]string {
 	return [3]string{a.Role(), a.settings["options"], a.settings["servicefile"]}
+}
+
+// choiceOfHost returns the rule by which one of several hosts is chosen, or "" if there is only one.
+func (a Address) choiceOfHost() string {
+	if !strings.Contains(a.Host(), ",") {
+		return ""
+	}
+	return cmp.Or(a.settings["target_session_attrs"], "any")
 }

@@ -26,3 +26,13 @@ func TestWhichPartsOfAURLSelectADatabase(t *testing.T) {
 	}
 	assert.False(t, SameAddress("postgres://a@db.example", "postgres://b@db.example"), "each role has its own database")
 }
+
+func TestChoiceAmongHostsCanSelectADatabase(t *testing.T) {
+	const oneHost, twoHosts = "postgres://team@a/loopx", "postgres://team@a:5432,b:5432/loopx"
+	const primary = "?target_session_attrs=read-write"
+
+	assert.False(t, Equivalent(twoHosts, twoHosts+primary))
+	assert.False(t, SameRoute(twoHosts, twoHosts+primary))
+	assert.True(t, Equivalent(twoHosts, twoHosts+"?target_session_attrs=any"))
+	assert.True(t, Equivalent(oneHost, oneHost+primary))
+}
