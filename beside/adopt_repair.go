@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
@@ -31,6 +33,9 @@ func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (er
 	}
 	r := &a.repair
 	name, kind := a.describeCopy(r.Store), string(r.Store.Ref.Kind)
+	if diagnosis.Of(r.Store.Defect()).MayBeIndexDamage() {
+		a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "Warning", Text: "first " + diagnosis.RebuildIndexes})
+	}
 	isDamaged := " is damaged"
 	if r.Store.Endless {
 		isDamaged = " is damaged, and may have newer commits that cannot be read"

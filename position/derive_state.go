@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
@@ -85,6 +86,7 @@ type StoreStatus struct {
 	Superseded bool             // this runtime root took ownership from the root that Lead names
 	// Verified or Damaged is set if the caller also read the store in full.
 	Verified, Damaged bool
+	Defect            error // the error of that read, if it has found damage
 }
 
 // Locate determines the state of a Goal. It is a pure function and never fails.
@@ -288,6 +290,7 @@ func newStoreStatus(b manifest.Binding, g StoreStatus) StoreState {
 	if s.How == StoreUnreachable {
 		s.cause = explainUnreadStore(g.Err)
 	}
+	s.mayBeIndexDamage = diagnosis.Of(cmp.Or(g.Defect, g.Err)).MayBeIndexDamage()
 	if s.Where == "" {
 		s.Where = WhereUnasked
 	}

@@ -215,6 +215,7 @@ type StoreState struct {
 	actualID         authority.Identity // the identity that the store reported
 	missingCommits   authority.Cursor   // see StoreStatus.Missing
 	cause            diagnosis.Cause    // why the store is unreachable
+	mayBeIndexDamage bool               // its server cannot read a page or a file
 }
 
 // Where is the location at which a store's files or rows were found.

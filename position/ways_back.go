@@ -22,6 +22,8 @@ type Findings struct {
 	Unusable []authority.Kind
 	// Damaged is set if the authority has turned out to be damaged.
 	Damaged bool
+	// Defect is the error that has shown the damage, if there was one.
+	Defect error
 }
 
 // What a way back loses, in words that follow "loses".
@@ -48,7 +50,11 @@ func (p Position) WaysBack(found Findings) []NextStep {
 	case state == statename.StoreDamaged:
 		return p.waysFromDamagedStore(p.damagedStore())
 	case found.Damaged, p.hasUnreadableTables():
-		return p.waysFromDamagedStore(p.selectedStore())
+		damaged := p.selectedStore()
+		if diagnosis.Of(found.Defect).MayBeIndexDamage() {
+			damaged.mayBeIndexDamage = true
+		}
+		return p.waysFromDamagedStore(damaged)
 	case state == statename.StoreTruncated:
 		return p.waysFromTruncatedStore()
 	case p.inProgress():
@@ -101,8 +107,17 @@ func (p Position) waysFromFinishedMove(found Findings) []NextStep {
 	return nil
 }
 
-// waysFromDamagedStore returns adopt first if that saves every commit, and otherwise begins with the backups.
+// waysFromDamagedStore begins with REINDEX if that may repair the store where it is.
 func (p Position) waysFromDamagedStore(s StoreState) []NextStep {
+	ways := p.waysToReplaceDamagedStore(s)
+	if !s.mayBeIndexDamage {
+		return ways
+	}
+	return slices.Insert(ways, 0, newNextStep(commandStatus, s.Kind).withPrerequisite(diagnosis.RebuildIndexes))
+}
+
+// waysToReplaceDamagedStore returns adopt first if that saves every commit, and otherwise begins with the backups.
+func (p Position) waysToReplaceDamagedStore(s StoreState) []NextStep {
 	adopt := newNextStep(CommandAdopt, "")
 	restore := p.adviseLeavingDamagedServer(s)
 	backups := append([]NextStep{s.advisePuttingBack("")}, restore...)
@@ -204,7 +219,7 @@ func (p Position) adviseLeavingDamagedServer(s StoreState) []NextStep {
 func (s StoreState) advisePuttingBack(ends authority.Kind) NextStep {
 	need := s.recoveryAdvice()
 	switch {
-	case s.How == StoreUnreachable:
+	case s.How == StoreUnreachable && s.cause.Condition != diagnosis.Corrupt:
 	case s.inServer:
 		need = diagnosis.RecoverDatabase
 	default:

@@ -25,3 +25,14 @@ func (d *Database) CorruptFirstPage(t testing.TB, table string) {
 		t.Fatal(err)
 	}
 }
+
+// RemoveFile deletes the file of a table or an index, and restarts the server.
+func (d *Database) RemoveFile(t testing.TB, relation string) {
+	t.Helper()
+	path := filepath.Join(d.dataDir(), d.Text(t, "SELECT pg_relation_filepath($1::text)", relation))
+	d.Exec(t, "CHECKPOINT") // otherwise the recovery would create the file again
+	d.Stop()
+	if err := errors.Join(os.Remove(path), d.Start()); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"regexp"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -44,6 +45,10 @@ const ReachServer = "make PostgreSQL reachable: check the server, and the host a
 
 // RecoverDatabase is the remedy that keeps a damaged Goal in its server.
 const RecoverDatabase = "put PostgreSQL back as it was, from a dump or another backup of the server"
+
+// RebuildIndexes is the first remedy for an unreadable page or file. PostgreSQL does not say whether that belongs to a
+// table or only to an index.
+const RebuildIndexes = "try `REINDEX SCHEMA loopx_control_plane` as the tables' owner, in case only an index is damaged"
 
 // The causes that other packages name or look for.
 var (
@@ -303,14 +308,21 @@ func OfAnswer(sqlState, message string) Cause {
 // historyTables are read only once LoopX's other tables have been found, so a database that lacks one is not empty.
 var historyTables = []string{"authority_commits", "authority_events", "authority_receipts", "authority_checkpoints"}
 
+// relationFile matches the path of a table or an index. A missing library has the same SQLSTATE.
+var relationFile = regexp.MustCompile(`(base|pg_tblspc/\d+/\w+)/\d+/\d+`)
+
 func diagnoseDamage(sqlState, message string) Cause {
-	const dataCorrupted, indexCorrupted, undefinedTable = "XX001", "XX002", "42P01"
+	const dataCorrupted, indexCorrupted, undefinedTable, undefinedFile = "XX001", "XX002", "42P01", "58P01"
 	switch sqlState {
 	case dataCorrupted:
 		return Cause{
 			What:      "PostgreSQL reports corrupt data: " + message,
-			Remedy:    RecoverDatabase,
+			Remedy:    RebuildIndexes,
 			Condition: Corrupt,
+		}
+	case undefinedFile:
+		if file := relationFile.FindString(message); file != "" {
+			return Cause{What: "PostgreSQL has lost its file " + file, Remedy: RebuildIndexes, Condition: Corrupt}
 		}
 	case indexCorrupted: // the rows are intact, so nothing may be given up for this
 		return Cause{
@@ -330,6 +342,9 @@ func diagnoseDamage(sqlState, message string) Cause {
 	}
 	return Cause{}
 }
+
+// MayBeIndexDamage reports whether REINDEX may remove the cause.
+func (c Cause) MayBeIndexDamage() bool { return c.Remedy == RebuildIndexes }
 
 // diagnosedError is an error whose cause was determined before its details were redacted.
 type diagnosedError interface {

@@ -18,6 +18,10 @@ func (x examination) checkServerForDamage(ctx context.Context, head authority.He
 	if x.seen.Authority().Tenant == "" || h.Joined || !x.Position.Live() {
 		return
 	}
+	defect := h.err
+	if h.Reason == loopx.CheckFailed && !diagnosis.IsDamaged(defect) {
+		defect = x.readLastCommit(ctx, head)
+	}
 	switch {
 	case diagnosis.IsDamaged(h.err): // the check of a write could not be finished
 		h.Answer = Yes // so that the cause is not repeated as a warning
@@ -26,7 +30,7 @@ func (x examination) checkServerForDamage(ctx context.Context, head authority.He
 		refusal.Sentence = h.Cause
 		h.err = &refusal
 	case h.Reason == writable.Damaged().Code:
-	case h.Reason == loopx.CheckFailed && x.isLastCommitDamaged(ctx, head):
+	case diagnosis.IsDamaged(defect):
 	default:
 		return
 	}
@@ -34,18 +38,18 @@ func (x examination) checkServerForDamage(ctx context.Context, head authority.He
 	if h.Agents == position.AgentsWork {
 		h.Agents = position.AgentsUnknown
 	}
-	x.Next = x.Position.WaysBack(position.Findings{Damaged: true})
+	x.Next = x.Position.WaysBack(position.Findings{Damaged: true, Defect: defect})
 	x.Idle = false
 }
 
-// isLastCommitDamaged reads the tables that hold the commits, of which the head shows nothing.
-func (x examination) isLastCommitDamaged(ctx context.Context, head authority.Head) bool {
+// readLastCommit reads the tables that hold the commits, of which the head shows nothing.
+func (x examination) readLastCommit(ctx context.Context, head authority.Head) error {
 	if head.Cursor == 0 {
-		return false
+		return nil
 	}
 	g := x.env.Goal()
-	return diagnosis.IsDamaged(g.With(ctx, g.Live(x.seen.Authority(), side.AccessReadOnly), func(s side.History) error {
+	return g.With(ctx, g.Live(x.seen.Authority(), side.AccessReadOnly), func(s side.History) error {
 		_, err := s.Scan(ctx, head.Cursor-1, 1)
 		return err
-	}))
+	})
 }

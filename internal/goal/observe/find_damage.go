@@ -131,6 +131,7 @@ func (env *Env) FindDamage(ctx context.Context, record position.LoadedManifest, 
 			if g.Where(c.Ref) == glance.Name {
 				glance.Damaged = c.Damaged || c.Contradicts(m)
 				glance.Verified = !glance.Damaged
+				glance.Defect = c.Defect()
 			}
 		}
 	}

@@ -52,6 +52,9 @@ func Read(ctx context.Context, g *side.Goal, ref side.Ref) (c Copy, err error) {
 	return c, err
 }
 
+// Defect returns why a damaged copy does not verify, or nil.
+func (c Copy) Defect() error { return c.defect }
+
 // isEmptyFile reports whether a store's file has zero length, as after a power loss. SQLite takes such a file for
 // a database of an unknown format.
 func isEmptyFile(ref side.Ref) bool {

@@ -52,7 +52,7 @@ func findDamageInServer(ctx context.Context, g *side.Goal, m *manifest.Manifest,
 	now, err := g.Stores.Glance(ctx, ref)
 	switch {
 	case diagnosis.Of(err).Condition == diagnosis.Corrupt:
-		return Copy{Ref: ref, Damaged: true, Endless: true}, diagnosis.Describe(err)
+		return Copy{Ref: ref, Damaged: true, Endless: true, defect: err}, diagnosis.Describe(err)
 	case err != nil, now.Identity != ref.Identity, !records.IsOwner(g.Folder, now):
 		return Copy{}, ""
 	case now.Open && now.End.Cursor == 0: // a role that sees the Goal's owner would see its rows too
@@ -75,7 +75,11 @@ func (s *LostServer) describeLossAfterDamage(end authority.Cursor) string {
 	if s.CountLost(end) == 0 && !s.Damaged.Endless {
 		loss = "the server shows no later commit"
 	}
-	detail := s.Cause + ". If you give up the server, the Goal continues from cursor " + end.String() + ": " + loss
+	detail := s.Cause
+	if diagnosis.Of(s.Err).MayBeIndexDamage() {
+		detail += ". First " + diagnosis.RebuildIndexes
+	}
+	detail += ". If you give up the server, the Goal continues from cursor " + end.String() + ": " + loss
 	return detail + ". Hosts that connect to it directly are not stopped until adopt closes the Goal there"
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -40,6 +41,7 @@ func (x *restore) listBetterWays() []cutover.NextStep {
 // listRepairs returns adopt if it saves every commit of the damaged store, or more than the backup has.
 func (x *restore) listRepairs() []cutover.NextStep {
 	ways := x.here.status.Position.WaysBack(position.Findings{})
+	ways = slices.DeleteFunc(ways, func(w cutover.NextStep) bool { return w.Need == diagnosis.RebuildIndexes })
 	i := slices.IndexFunc(ways, func(w cutover.NextStep) bool { return w.Do.Command == cutover.CommandAdopt })
 	savesMore := i > 0 && x.here.damagedVerifiedTo > x.history.End.Cursor
 	if i != 0 && !savesMore {

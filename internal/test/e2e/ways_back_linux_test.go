@@ -117,6 +117,33 @@ func TestRestoreLeavesAServerThatCannotBeRead_Slow(t *testing.T) {
 	})
 }
 
+func TestDamagedIndexLeadsToReindexFirst_Slow(t *testing.T) {
+	t.Parallel()
+	user, agent := newBackedUpServerGoal(t, pgtest.Own(t).Database(t))
+	for _, index := range []string{"authority_commits_pkey", "authority_heads_pkey"} {
+		for _, damage := range []func(testing.TB, string){user.DB.CorruptFirstPage, user.DB.RemoveFile} {
+			damage(t, "loopx_control_plane."+index)
+			assert.Contains(t, user.Ask("status").Str("next", "need"), "REINDEX SCHEMA", index)
+			assert.NotZero(t, user.RunCLI("export --to backup:. --yes").Exit)
+			assert.Contains(t, user.Ask("status").Str("next", "need"), "REINDEX SCHEMA", "after a backup")
+			user.RunCLI(restoreNightly).Want(t, 3).WantMatch(t, `(?s)REINDEX.*--accept server_lost`)
+
+			user.DB.Exec(t, "SET ROLE "+user.role, "REINDEX SCHEMA loopx_control_plane")
+			user.RunCLI("status").Want(t, 0, "LIVE on PostgreSQL")
+		}
+	}
+	agent.CommitTo(t, "after the repair")
+}
+
+func TestRestoreLeavesAServerThatLostATablesFile_Slow(t *testing.T) {
+	t.Parallel()
+	user, _ := newBackedUpServerGoal(t, pgtest.Own(t).Database(t))
+	user.DB.RemoveFile(t, "loopx_control_plane.authority_commits")
+
+	user.RunCLI("status").Want(t, 7, "has lost its file", "restore BACKUP").WantAbsent(t, "rollback")
+	user.RunCLI(giveUpForNightly).Want(t, 0, "at least 2 commits lost")
+}
+
 func TestRestoreGivesUpNoHealthyServer(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
