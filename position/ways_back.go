@@ -33,6 +33,7 @@ const (
 	losesSinceBackup    = "the commits that the backup lacks"
 	losesSinceMigration = "the commits since the migration"
 	losesUnverified     = "the commits that no copy has intact"
+	losesInDatabase     = "the later commits of every Goal in it"
 	losesWithServer     = "the commits that only the server has"
 )
 
@@ -120,7 +121,7 @@ func (p Position) waysFromDamagedStore(s StoreState) []NextStep {
 func (p Position) waysToReplaceDamagedStore(s StoreState) []NextStep {
 	adopt := newNextStep(CommandAdopt, "")
 	restore := p.adviseLeavingDamagedServer(s)
-	backups := append([]NextStep{s.advisePuttingBack("")}, restore...)
+	backups := slices.Concat(restore, []NextStep{s.advisePuttingBack("")})
 	agentsCanStay := p.repair == RepairAsIs && !p.hasNoAuthority() && !p.inDowntime() && p.interrupted == ""
 	wasFrozen := p.inDowntime() && !p.Incident
 	switch {
@@ -152,7 +153,7 @@ func (p Position) waysFromTruncatedStore() []NextStep {
 	case p.Leg != Forward:
 		return p.addAdoptIfServerHasCopy(s.addAdoptIfCommitsLost(backups...)...)
 	case s.hasOwner:
-		backups = append(backups, p.adviseLeavingDamagedServer(s)...)
+		backups = append(p.adviseLeavingDamagedServer(s), backups...)
 	}
 	rollback := p.adviseRollback().withAcceptedHold(hold.TargetRewound, s.lastCursorText())
 	switch {
@@ -221,7 +222,7 @@ func (s StoreState) advisePuttingBack(ends authority.Kind) NextStep {
 	switch {
 	case s.How == StoreUnreachable && s.cause.Condition != diagnosis.Corrupt:
 	case s.inServer:
-		need = diagnosis.RecoverDatabase
+		need = diagnosis.RecoverDatabase + ", which loses " + losesInDatabase
 	default:
 		need += ", or run restore FILE with a file that export wrote"
 	}

@@ -117,6 +117,20 @@ func TestRestoreLeavesAServerThatCannotBeRead_Slow(t *testing.T) {
 	})
 }
 
+func TestRestoreComesBeforePuttingTheWholeServerBack(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	user, _ := newBackedUpServerGoal(t, pgtest.New(t))
+	user.RunCLI("prune --accept rollback_given_up --reason test --yes").OK(t)
+	user.DB.Exec(t, editMigratedEvent)
+	assert.NotZero(t, user.RunCLI("export --to backup:. --yes").Exit)
+
+	status := user.RunCLI("status").WantAbsent(t, "REINDEX")
+
+	assert.Regexp(t, "restore BACKUP.*put PostgreSQL back", status.Unwrapped())
+	assert.Contains(t, status.Unwrapped(), "the later commits of every Goal")
+}
+
 func TestDamagedIndexLeadsToReindexFirst_Slow(t *testing.T) {
 	t.Parallel()
 	user, agent := newBackedUpServerGoal(t, pgtest.Own(t).Database(t))
