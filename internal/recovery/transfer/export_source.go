@@ -84,8 +84,12 @@ func (s *exportSource) findStore(ctx context.Context, f *cutover.Flow) error {
 	case unfenced:
 		return nil
 	}
+	remedy := "follow `status` until the Goal takes writes again"
+	if o.Selector.Frozen != nil {
+		remedy = "back this Goal up before the freeze, or after `abort` or `promote`"
+	}
 	return hold.Refuse(hold.KindRefused, "no_store_is_authority", "no store is the authority now: %s", cause).
-		WithRemedy("follow `status` until the Goal takes writes again")
+		WithRemedy(remedy)
 }
 
 // mostCompleteStore returns the local store that contains the commits of all others. It returns nil if the newest
