@@ -25,6 +25,22 @@ func NotIntoServer(from, to string, v fence.Verdict, journal string) (*Answer, e
 		a.SetNext(NextStep{Argv: export.With(cmdline.Separate("to", "file:"+journal)).Argv()}, move)
 	case v.Kind != "" && !v.Blocked && v.Kind != authority.KindLegacy:
 		a.SetNext(move)
+	case v.Kind == "" && !v.Blocked:
+		const archive = "history.jsonl"
+		move.Need = "wait until the restore has made the Goal"
+		move.Ends = string(authority.KindPostgreSQL)
+		move.AfterPrevious = true
+		a.SetNext(NextStep{
+			Argv: export.With(cmdline.Separate("to", "archive:"+archive)).Argv(),
+			Need: "make sure that this folder is to become the Goal's project",
+		}, NextStep{
+			Argv:          []string{"restore", archive},
+			Need:          "wait until the export has written the archive",
+			AfterPrevious: true,
+		}, move)
+		return a, hold.Refuse(hold.KindRefused, "pair_not_supported",
+			"only a Goal can move into PostgreSQL, so this store must first be restored as one").
+			WithRemedy(a.Ways[0].Need)
 	default:
 		a.SetNext(NextStep{Argv: export.With(cmdline.Separate("to", "file:goal.json")).Argv()})
 	}
