@@ -23,7 +23,8 @@ func (e *env) importCommand() *command {
 		Name:  "import",
 		Usage: "copy the history into the target and verify the copy",
 		Description: "Before freeze it copies a source that is still live (--to is needed the first time).\n" +
-			"With --from it copies one store into another, outside any migration.",
+			"With --from it copies one store into another, outside any migration.\n" +
+			"--from postgres --to sqlite:FILE --follow keeps a local copy, which restore takes.",
 		Flags: append(append([]cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, file, postgres or a URL"},
 			&cli.StringFlag{Name: "from", Usage: "copy this `STORE` without a migration: nothing is fenced or recorded"},
@@ -40,7 +41,7 @@ func (e *env) importCommand() *command {
 func (e *env) runImport(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	from := c.String("from")
 	if r.Follow && from != "" {
-		return nil, usageError("flag_without_effect", "--follow cannot be used with --from")
+		return e.followServer(ctx, g, r, from, c.String("to"))
 	}
 	if from == "" {
 		return e.runMigrationCommand(ctx, c, g, r)

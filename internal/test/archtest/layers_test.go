@@ -72,6 +72,7 @@ var layers = []layer{
 	// What the engine uses, and what runs under its protocol.
 	{"beside internal/sharing internal/recovery/transfer", engine + loopx + sharing + recovery,
 		"their commands run under the engine's protocol"},
+	{"internal/recovery/localcopy", engine + recovery, "it is previewed like any command, and only reads the Goal"},
 	{"internal/recovery/backup internal/loopx/parts internal/loopx/validation",
 		formats + stages + "hold internal/loopx/parts", "they handle files, without a store, a network or LoopX"},
 	{loopx + sharing + recovery, belowEngine + loopx + sharing + "internal/recovery/backup",

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/follow"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/localcopy"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/view"
+)
+
+// followServer keeps a local copy of the selected Goal in PostgreSQL current.
+func (e *env) followServer(ctx context.Context, g globals, r cutover.Request, from, to string) (*answer.Answer, error) {
+	kind, _ := storename.Parse(from)
+	at, err := store.Parse(to)
+	isFromServer := kind == authority.KindPostgreSQL || pgurl.Is(from)
+	if !isFromServer || err != nil || at.Kind != authority.KindSQLite || at.Own() {
+		return nil, usageError("flag_without_effect", "with --from, --follow needs --from postgres --to sqlite:FILE")
+	}
+	if r.Through != 0 {
+		return nil, usageError("flag_without_effect", "a copy that follows the server has no --through")
+	}
+	flow, err := e.openFlow(g)
+	if err != nil {
+		return nil, err
+	}
+	file, err := at.Ref(flow.Place.GoalID(), nil)
+	if err != nil {
+		return nil, err
+	}
+	if pgurl.Is(from) {
+		flow.Server = from
+	} else if g.postgres == "" { // as for a backup, so that a service needs no operator's password
+		flow.Stores = plain.CurrentUser().WithFallback(flow.Stores, login.Read)
+	}
+	r.To = cutover.Target{Kind: file.Kind, Path: file.Path}
+	result, err := localcopy.Run(ctx, flow, r, func(p localcopy.Progress) {
+		e.progress.Watch(view.Following(follow.Stand{Proved: p.Copied, Source: p.Server, Waits: p.Waits}))
+	})
+	a := e.resultAnswer(r, result)
+	if len(result.Next) > 0 && result.Next[0].Do.Follow {
+		a.InsertFlags(cmdline.Spell(cmdline.Each("from", from)))
+	}
+	return a, err
+}

@@ -1,0 +1,160 @@
+package localcopy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/bootstrap"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+var (
+	errServerBehind = errors.New("the server ends before the file")
+	errFileReplaced = errors.New("the file was removed or replaced")
+)
+
+// copyNewCommits appends the server's later commits to the file, and reads them back.
+func (c *copier) copyNewCommits(ctx context.Context, server side.Ref) error {
+	if c.lastStat == nil {
+		if err := c.openFile(ctx); err != nil {
+			return err
+		}
+	}
+	source, err := c.appendCommits(ctx, server, c.compared)
+	if _, reason := authority.ReasonOf(err); reason == authority.ReasonRewritten {
+		// The same commits have other checksums after a restore, and other revisions under a new identity.
+		source, err = c.appendCommits(ctx, server, nil)
+	}
+	c.compared = nil
+	// The file keeps what a failing server has sent.
+	if err := cmp.Or(c.verifyFile(ctx), err); err != nil {
+		return err
+	}
+	if source.End.Cursor < c.verified.End.Cursor {
+		return c.serverBehindError(source.End.Cursor)
+	}
+	if source.Logical != c.verified.Logical {
+		return hold.Refuse(hold.KindUnproved, "read_back_differs", "the file differs from what was written to it").
+			WithRemedy("check the disk, and give --to a new file")
+	}
+	c.compared = &source.End
+	c.serverEnd = source.End.Cursor
+	return nil
+}
+
+// openFile creates the file if need be, and verifies all of it.
+func (c *copier) openFile(ctx context.Context) error {
+	file, err := c.g.Stores.Candidate(ctx, c.file)
+	if err != nil {
+		return err
+	}
+	if err := file.Close(); err != nil {
+		return err
+	}
+	return c.verifyFile(ctx)
+}
+
+// verifyFile reads the commits that have not been verified yet.
+func (c *copier) verifyFile(ctx context.Context) error {
+	var from *authority.Bookmark
+	if c.verified.End.Cursor > 0 {
+		from = &c.verified.End
+	}
+	verified, err := c.g.Reread(ctx, c.file, from, nil)
+	if err != nil {
+		return err
+	}
+	c.verified = verified
+	c.file.Proved = verified.End.Cursor
+	c.lastStat, err = os.Stat(c.file.Path)
+	return err
+}
+
+// appendCommits reads the server from a bookmark at the file's last commit. If from is nil, it first compares all of
+// the file's commits, where bootstrap.Copy would compare only the last state. It leaves the file unsealed, since
+// sealing fails beside a reader.
+func (c *copier) appendCommits(ctx context.Context, server side.Ref,
+	from *authority.Bookmark) (source authority.Lineage, err error) {
+	var file bootstrap.Candidate
+	end := c.verified.End.Cursor
+	earlier := authority.NewLogicalHash()
+	visit := func(row authority.Row) (err error) {
+		if row.Cursor <= end {
+			earlier.Add(row)
+			if row.Cursor == end && earlier.Digest() != c.verified.Logical {
+				return divergedError(end)
+			}
+			return nil
+		}
+		if file == nil {
+			if file, err = c.g.Stores.Candidate(ctx, c.file); err != nil {
+				return err
+			}
+		}
+		return file.Append(ctx, row)
+	}
+	err = c.g.With(ctx, server, func(store side.History) (err error) {
+		source, err = c.g.Audit(ctx, store, from, visit)
+		return err
+	})
+	if file != nil {
+		err = errors.Join(err, file.Flush(context.WithoutCancel(ctx)), file.Close())
+	}
+	return source, err
+}
+
+func divergedError(end authority.Cursor) error {
+	return hold.Refuse(hold.KindConflict, "history_rewritten",
+		"the server has other commits up to cursor %s than the file, as after a failover that lost some", end).
+		WithRemedy("keep the file, which may have lost work, and follow the server into a new one")
+}
+
+func (c *copier) serverBehindError(end authority.Cursor) error {
+	refusal := hold.Refuse(hold.KindConflict, "history_rewritten",
+		"the server ends at cursor %s, and lacks at least %s that the file has",
+		end, screen.Count(c.verified.End.Cursor-end, "commit"))
+	refusal.Err = errServerBehind
+	return refusal.WithRemedy("keep the file, and stop the agents of other hosts")
+}
+
+// checkFileNotReplaced keeps a new time from being set on a file that lacks the copied commits.
+func (c *copier) checkFileNotReplaced(ctx context.Context) error {
+	if c.lastStat == nil {
+		return nil
+	}
+	now, err := os.Stat(c.file.Path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err == nil && os.SameFile(now, c.lastStat) {
+		if now.ModTime().Equal(c.lastStat.ModTime()) && now.Size() == c.lastStat.Size() {
+			return nil
+		}
+		// Another program's checkpoint changes the file too.
+		if found, err := c.g.Reread(ctx, c.file, nil, nil); err == nil && found.Logical == c.verified.Logical {
+			c.lastStat = now
+			return nil
+		}
+	}
+	refusal := hold.Refuse(hold.KindConflict, "candidate_diverged", "%s while the copy ran", errFileReplaced)
+	refusal.Err = errFileReplaced
+	return refusal.WithRemedy("find out what changed the file")
+}
+
+func (c *copier) setFileTime() error {
+	if err := os.Chtimes(c.file.Path, time.Time{}, time.Now()); err != nil {
+		return err
+	}
+	now, err := os.Stat(c.file.Path)
+	if err == nil && os.SameFile(now, c.lastStat) && now.Size() == c.lastStat.Size() { // or the next poll examines it
+		c.lastStat = now
+	}
+	return err
+}

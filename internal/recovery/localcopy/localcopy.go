@@ -1,0 +1,171 @@
+// Package localcopy keeps a SQLite file current with a Goal in PostgreSQL, so that restore can bring back the commits
+// that the server loses.
+//
+// The copy is no migration. It has no manifest and takes none of the Goal's locks, and the file alone shows how far it
+// has come. Commits are only ever appended, and only to a history that the server has too.
+package localcopy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path/filepath"
+	"strconv"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// Identity returns the store identity of every local copy of a Goal. It must never change: it lets a later command
+// continue the file, and keeps that command from writing to any other store.
+func Identity(goal string) authority.Identity {
+	return side.MintIdentity(authority.KindSQLite, goal, "local copy")
+}
+
+// Progress is the state of a copy after a poll.
+type Progress struct {
+	Copied authority.Cursor // the last commit that was read back from the file
+	Server authority.Cursor // the server's newest commit at its last answer
+	Waits  string           // why the last poll has not succeeded, or ""
+}
+
+// Run previews a copy into the file r.To.Path, or keeps it current until ctx ends or r.For has passed.
+func Run(ctx context.Context, f *cutover.Flow, r cutover.Request, show func(Progress)) (cutover.Result, error) {
+	c := newCopier(f.Goal(), r.To.Path)
+	if err := f.Permitted(ctx, r); err != nil {
+		return cutover.Result{}, err
+	}
+	if err := c.checkFile(ctx); err != nil {
+		return cutover.Result{Next: adviseRetry(r, err)}, err
+	}
+	if err := c.checkServer(ctx); err != nil {
+		return cutover.Result{Next: c.adviseAfterFailure(err)}, err
+	}
+	plan := c.makePlan(r)
+	if !r.Execute {
+		return f.PreviewCopy(r, plan)
+	}
+	if err := cutover.CheckSamePlan(plan, r); err != nil {
+		return cutover.Result{}, err
+	}
+	lock, err := lockfile.AcquireKernel(ctx, c.file.Path, pollInterval, "loopx-migrate import --follow")
+	if _, isBusy := errors.AsType[*lockfile.BusyError](err); isBusy {
+		err = hold.Refuse(hold.KindUnreachable, "lock_timeout", "another process already keeps this file current").
+			WithRemedy("stop that process, or give --to another file")
+	}
+	if err != nil {
+		return cutover.Result{}, err
+	}
+	err = errors.Join(c.follow(ctx, r.For, show), lock.Release())
+	return c.buildResult(r, err), err
+}
+
+// checkFile refuses a path at which no copy may be begun or continued.
+func (c *copier) checkFile(ctx context.Context) error {
+	const remedy = "give --to a new file, such as sqlite:copy.sqlite"
+	if pathname.Resolve(c.file.Path, "") == pathname.Resolve(c.g.Place.Database(), "") {
+		return hold.Refuse(hold.KindRefused, "target_not_standalone", "a copy does not go to LoopX's default location").
+			WithRemedy(remedy)
+	}
+	if folder := filepath.Dir(c.file.Path); !pathname.Exists(folder) {
+		return hold.Refuse(hold.KindRefused, "folder_missing", "the folder %s does not exist", folder).
+			WithRemedy(backup.MissingFolderRemedy)
+	}
+	// Opening it for writing refuses anything else, except a copy whose creation was interrupted.
+	if found, err := c.g.Stores.Glance(ctx, c.file); err == nil && found.Identity != c.file.Identity {
+		return hold.Refuse(hold.KindRefused, "foreign_store", "the file is a store that --follow has not written").
+			WithRemedy(remedy)
+	}
+	return c.g.CheckCopyTarget(c.file)
+}
+
+// checkServer refuses a database in which the agents do not commit. A copy of it would only look current.
+func (c *copier) checkServer(ctx context.Context) error {
+	_, now, err := c.askServer(ctx)
+	_, isPaused := errors.AsType[pausedError](err)
+	switch {
+	case err != nil && !isPaused:
+		return err
+	case now.Standby:
+		return diagnosis.ErrStandby
+	}
+	return reconcile.CheckIsAgentsDatabase(ctx, c.g, c.server)
+}
+
+func (c *copier) makePlan(r cutover.Request) cutover.Plan {
+	return cutover.Plan{
+		SchemaVersion: cutover.PlanSchema,
+		Command:       r.Command,
+		GoalID:        c.file.Goal,
+		OperationID:   r.OperationID,
+		Source:        cutover.PlanSide{Kind: authority.KindPostgreSQL},
+		Target: cutover.PlanSide{
+			Kind:      c.file.Kind,
+			Identity:  c.file.Identity,
+			Elsewhere: true,
+			Place:     r.To.LocationDigest(),
+		},
+		Effects: []string{
+			"compare the file with the server, and copy the commits that it lacks",
+			"copy and read back each new commit, until this command is stopped",
+			"the authority, its fences and the manifest are not changed",
+		},
+	}
+}
+
+func (c *copier) buildResult(r cutover.Request, err error) cutover.Result {
+	copied := c.verified.End.Cursor
+	result := cutover.Result{
+		Command:     r.Command,
+		Status:      "done",
+		OperationID: r.OperationID,
+		Facts: map[string]string{
+			"copied_through": copied.String(),
+			"source_cursor":  c.serverEnd.String(),
+			"behind":         strconv.FormatUint(uint64(max(c.serverEnd, copied)-copied), 10),
+		},
+	}
+	if err == nil {
+		if c.waitsFor != nil {
+			text := "the copy may lack later commits, since " + diagnosis.Describe(c.waitsFor)
+			result.Notes = []cutover.Note{{Label: "Warning", Text: text}}
+		}
+		return result
+	}
+	result.Status = "ended"
+	result.Next = c.adviseAfterFailure(err)
+	switch {
+	case errors.Is(err, errFileReplaced):
+		return cutover.Result{Next: adviseRetry(r, err), Effect: "nothing more was copied"}
+	case copied == 0:
+		return cutover.Result{Next: result.Next}
+	}
+	result.Effect = "the file keeps its commits, through cursor " + copied.String()
+	return result
+}
+
+func adviseRetry(r cutover.Request, err error) []cutover.NextStep {
+	need := cmp.Or(hold.AsRefusal(err).Remedy, "give --to a file on a local disk")
+	return []cutover.NextStep{position.Position{}.Remedy(need, r)}
+}
+
+// adviseAfterFailure replaces the advice of the reason codes that the copy shares with migrations.
+func (c *copier) adviseAfterFailure(err error) []cutover.NextStep {
+	next := cutover.Request{Command: "status"}
+	refusal := hold.AsRefusal(err)
+	switch {
+	case errors.Is(err, errServerBehind):
+		next = cutover.Request{Command: "restore", Backup: c.file.Path}
+	case refusal.Reason != "history_rewritten" && refusal.Reason != "authority_changed":
+		return nil
+	}
+	return []cutover.NextStep{position.Position{}.Remedy(refusal.Remedy, next)}
+}

@@ -1,0 +1,180 @@
+package localcopy
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// pollInterval does not grow with the work, as a migration's does: what a pause leaves uncopied can be lost.
+const pollInterval = time.Second
+
+// copier is the state of one running copy.
+type copier struct {
+	g *side.Goal
+
+	server    manifest.Binding // the store that the selector last named
+	serverEnd authority.Cursor
+	// compared is the server's bookmark at the file's last commit. It is nil until both have been compared in full.
+	compared *authority.Bookmark
+	waitsFor error // the error of the last poll
+
+	file     side.Ref
+	verified authority.Lineage // of the file
+	lastStat fs.FileInfo       // of the file; nil until it has been opened
+}
+
+func newCopier(g *side.Goal, path string) *copier {
+	goal := g.Place.GoalID()
+	return &copier{g: g, file: side.Ref{Kind: authority.KindSQLite, Goal: goal, Path: path, Identity: Identity(goal)}}
+}
+
+// pausedError describes a state of the Goal that another command will end.
+type pausedError string
+
+func (e pausedError) Error() string { return string(e) }
+
+const errFrozen pausedError = "the Goal is frozen"
+
+// follow polls until ctx ends, a limit other than zero has passed, or waiting cannot help.
+func (c *copier) follow(ctx context.Context, limit time.Duration, show func(Progress)) error {
+	began := time.Now()
+	for ctx.Err() == nil {
+		err := c.poll(ctx)
+		if ctx.Err() != nil {
+			break
+		}
+		if err != nil && !isTemporary(err) {
+			return err
+		}
+		c.waitsFor = err
+		c.g.Watch = nil // only the first poll is long
+		show(c.describeProgress())
+		pause := pollInterval
+		if limit != 0 {
+			pause = min(pause, limit-time.Since(began))
+		}
+		if pause <= 0 {
+			return c.checkLastPoll()
+		}
+		_ = lockfile.Pause(ctx, pause) // it fails only when ctx ends
+	}
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) || c.verified.End.Cursor == 0 {
+		return ctx.Err()
+	}
+	return nil
+}
+
+// checkLastPoll fails a copy with a time limit, whose caller takes success to mean that the file is current.
+func (c *copier) checkLastPoll() error {
+	if paused, is := errors.AsType[pausedError](c.waitsFor); is {
+		return hold.Refuse(hold.KindUnreachable, "source_busy", "the copy may lack commits, since %s", paused).
+			WithRemedy("follow `status` until the Goal takes writes again")
+	}
+	return c.waitsFor
+}
+
+func (c *copier) describeProgress() Progress {
+	progress := Progress{Copied: c.verified.End.Cursor, Server: c.serverEnd}
+	if c.waitsFor != nil {
+		progress.Waits = diagnosis.Describe(c.waitsFor)
+	}
+	return progress
+}
+
+// isTemporary is false for a refused login, since servers ban a client that repeats one every second.
+func isTemporary(err error) bool {
+	if _, isPaused := errors.AsType[pausedError](err); isPaused {
+		return true
+	}
+	failed, ofStore := errors.AsType[*authority.Error](err)
+	return ofStore && failed.Kind == authority.KindPostgreSQL && diagnosis.IsUnread(err) &&
+		!diagnosis.IsDamaged(err) && !diagnosis.Of(err).Condition.RefusesClient()
+}
+
+// poll copies the new commits. It sets the file's time if the file then has all that agents can have committed.
+func (c *copier) poll(ctx context.Context) error {
+	if err := c.checkFileNotReplaced(ctx); err != nil {
+		return err
+	}
+	ref, now, err := c.askServer(ctx)
+	switch {
+	case err != nil:
+		return err
+	case now.Standby:
+		return pausedError("the server is a standby")
+	case !now.Open && now.End.Cursor <= c.verified.End.Cursor, now.Candidate != "":
+		return errFrozen
+	}
+	c.serverEnd = now.End.Cursor
+	if c.compared == nil || !now.EndsAt(*c.compared) {
+		if err := c.copyNewCommits(ctx, ref); err != nil {
+			return c.excuseIfFrozen(ctx, ref, err)
+		}
+	}
+	return c.setFileTime()
+}
+
+// excuseIfFrozen replaces an error if a move has meanwhile fenced the Goal, and may have set its rows aside.
+func (c *copier) excuseIfFrozen(ctx context.Context, ref side.Ref, err error) error {
+	if now, unread := c.g.Stores.Glance(ctx, ref); unread == nil && !now.Open && errors.Is(err, errServerBehind) {
+		return errFrozen
+	}
+	return err
+}
+
+// askServer reads the selector and the recorded address each time, so that the copy follows an adoption.
+func (c *copier) askServer(ctx context.Context) (ref side.Ref, now authority.Glance, err error) {
+	if err := c.readSelector(); err != nil {
+		return ref, now, err
+	}
+	ref = c.g.Live(c.server, side.AccessReadOnly)
+	now, err = c.g.Stores.Glance(ctx, ref)
+	switch {
+	case err != nil:
+	case now.Identity != c.server.Identity:
+		err = pausedError("the database has another identity than the Goal's selector names")
+	case now.Went != "":
+		err = refuseToFollow("the Goal has moved to " + now.Went.Called())
+	}
+	return ref, now, err
+}
+
+// readSelector sets c.server. A frozen Goal keeps the server that it had.
+func (c *copier) readSelector() error {
+	selector := fence.ReadSelector(c.g.Place)
+	switch s := selector.Selection; {
+	case s != nil && s.TenantID == storename.ServiceTenant:
+		return refuseToFollow("this host reaches the Goal through another host's service")
+	case s != nil && s.TenantID != "":
+		c.server = manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID}
+		return nil
+	case selector.State == fence.SelectorUnreadable:
+		return pausedError("the Goal's selector cannot be read")
+	case selector.Frozen == nil:
+		return refuseToFollow("the Goal is not in PostgreSQL")
+	}
+	if open, err := record.Open(c.g.Folder); err == nil && open != nil && open.State == record.HandedOver {
+		return refuseToFollow("the Goal was handed over")
+	}
+	if c.server.Tenant == "" {
+		return errFrozen
+	}
+	return nil
+}
+
+func refuseToFollow(cause string) error {
+	return hold.Refuse(hold.KindRefused, "authority_changed", "%s, so there is nothing to follow", cause).
+		WithRemedy("run the copy only while this host connects to the Goal in PostgreSQL")
+}
