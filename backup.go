@@ -35,7 +35,7 @@ func OpenBackup(ctx context.Context, path string, o Options) (*Goal, error) {
 	if path, err = backup.Abs(path); err != nil {
 		return nil, asAPIError(err)
 	}
-	file, err := backup.Open(ctx, path)
+	file, err := openBackupFile(ctx, path)
 	if err != nil {
 		return nil, asAPIError(err)
 	}
@@ -83,7 +83,7 @@ func (g *Goal) exportOrRestore(ctx context.Context, flow *cutover.Flow, r Reques
 	}
 	file := g.backup
 	if file == nil || file.Path != r.Backup {
-		if file, err = backup.Open(ctx, r.Backup); err != nil {
+		if file, err = openBackupFile(ctx, r.Backup); err != nil {
 			return Result{}, err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
@@ -27,7 +28,8 @@ func (e *env) restoreCommand() *command {
 	return &command{
 		Name: migrate.Restore, Usage: "bring a Goal, or the parts that it lacks, back from a backup", ArgsUsage: "FILE",
 		Description: "Run it in the project's folder. FILE is from export --to backup:FILE, loopx backup-state\n" +
-			"or LoopX's own import, or is a portable archive. Of a folder of backups it takes the Goal's newest.\n" +
+			"or LoopX's own import, or is a portable archive or a SQLite copy. Of a folder it takes the newest.\n" +
+			"A server that is behind gets the commits that it lacks.\n" +
 			"It restores each part that is missing, names each one that differs, and keeps whatever it replaces.\n" +
 			"A healthy store stays, unless --take backup:history gives up its later commits.",
 		Flags: slices.Concat([]cli.Flag{handoffModeFlag(),
@@ -59,6 +61,9 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	others := transfer.OtherVersions(result.Facts)
 	a := e.resultAnswer(r, result)
 	e.showConsequences(a, e.goal.Flow, result)
+	if err == nil && needsOnlyNewAddress(result) {
+		e.adviseNewAddress(a, &cutover.Status{}, e.goal.Flow.Server)
+	}
 	if len(others) > 0 {
 		file, _ := backup.Abs(r.Backup) // cannot fail: the restore has resolved the same path
 		take := request.Spell(cutover.Request{Command: migrate.Restore, Backup: file, Take: others}).WithGlobalsOf(e.typed).WithGlobal("goal-id", id)
@@ -67,6 +72,8 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	}
 	switch {
 	case a.Status != answer.Done:
+	case transfer.CaughtUpServer(result):
+		a.Sentence = "Restored the file's later commits of " + id + " to PostgreSQL, and read them back."
 	case transfer.ReplacedNoPart(result):
 		a.Sentence = "No part of " + id + " was missing, and none was replaced. The backup's other versions are in the quarantine."
 	case transfer.KeptHistory(result) && transfer.IsPartial(result):
@@ -81,8 +88,18 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	return a, err
 }
 
+// needsOnlyNewAddress reports whether a server has all commits again, but at an address that is not yet recorded.
+func needsOnlyNewAddress(result cutover.Result) bool {
+	return transfer.CaughtUpServer(result) && health.DatabaseOf(*result.Health).SuggestsNewAddress() &&
+		len(result.Next) == 1 && result.Next[0].Do.Command == "status"
+}
+
 func backupArgument(c *cli.Context) string {
-	return pathname.Expand(strings.TrimPrefix(strings.TrimPrefix(c.Args().First(), backupScheme), archiveScheme))
+	path := c.Args().First()
+	for _, scheme := range []string{backupScheme, archiveScheme, "sqlite:"} {
+		path = strings.TrimPrefix(path, scheme)
+	}
+	return pathname.Expand(path)
 }
 
 // suggestFolderOfBackups corrects a restore or verify whose pattern has matched several backups of one folder.

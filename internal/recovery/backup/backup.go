@@ -39,6 +39,8 @@ type File struct {
 	SHA256 authority.Digest
 	// Portable marks a portable archive, which has a history and nothing else.
 	Portable bool
+	// FromDatabase marks a portable archive that [OpenDatabase] has made.
+	FromDatabase bool
 	// HandOver marks a file whose writer retired its own copy of the Goal.
 	HandOver bool
 	// HandOverID is the same in every file of one hand-over. It is "" before format version 3.
@@ -57,7 +59,7 @@ type File struct {
 	size       int64
 	folder     string      // where the manifest of an unpacked backup is
 	topEntries []string    // the entries of that folder that belong to the backup
-	spool      io.ReaderAt // temporary copy of a backup that was read from a pipe
+	spool      io.ReaderAt // temporary copy of a backup that was read from a pipe or a database
 	members    map[string]*member
 	names      []string // sorted names of the members
 	registries []string // the members that may be registries, in order of preference

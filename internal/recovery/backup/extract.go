@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -91,6 +92,20 @@ func (f *File) ReadStateFile(ctx context.Context, g Goal) (state []byte, err err
 		return nil, cmp.Or(err, errChanged)
 	}
 	return state, nil
+}
+
+// ReadLastCursor returns the cursor that the header of a Goal's history states, or 0. It verifies nothing.
+func (f *File) ReadLastCursor(ctx context.Context, id string) authority.Cursor {
+	var header struct {
+		Cursor authority.Cursor `json:"cursor,string"`
+	}
+	_ = f.eachMember(ctx, func(h *tar.Header, content io.Reader) error { // the result is only for advice
+		if h.Name != captureFolder(id)+"/authority.jsonl" {
+			return nil
+		}
+		return cmp.Or(json.NewDecoder(io.LimitReader(content, bufferSize)).Decode(&header), io.EOF)
+	})
+	return header.Cursor
 }
 
 func (f *File) extractHistoryArchive(ctx context.Context, stage Stage) (Contents, error) {

@@ -65,7 +65,7 @@ var otherFormats = []struct {
 	{regexp.MustCompile(`(?s)^\{.*"(archive_path|backup_id|` + manifestSchema + `)"`), "only the manifest of a backup",
 		"give the tar.gz, or the folder that it was unpacked into"},
 	{regexp.MustCompile(`^SQLite format 3\x00`), "a SQLite database and no backup",
-		"decompress it if need be. Then give it to verify as sqlite:FILE, or convert it for restore with export --from sqlite:FILE --to archive:ARCHIVE"},
+		"decompress it if need be. Then give it to verify as sqlite:FILE, or to restore as a file and without --all"},
 }
 
 const giveBackupFile = "give a file that export --to backup:FILE or loopx backup-state has written"

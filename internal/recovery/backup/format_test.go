@@ -126,7 +126,7 @@ func TestOtherFormsAreNamedWithTheirRemedy(t *testing.T) {
 		text("H4sIAAAAAAAA"):                                               "base64 -d",
 		text("version https://git-lfs.github.com/spec/v1\n"):               "git lfs pull",
 		text("\n<!DOCTYPE html>"):                                          "web page",
-		text("SQLite format 3\x00"):                                        "export --from sqlite:",
+		text("SQLite format 3\x00"):                                        "verify as sqlite:FILE",
 		saveBackup(t, all[len(all)-1].Content):                             "only the manifest",
 		saveBackup(t, backuptest.Gzip(t, []byte(`{"kind":"header"}`))):     "gzip -dk",
 		saveBackup(t, under("monday/").With(under("tuesday/")...).Pack(t)): "several backups",

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/localcopy"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
@@ -20,8 +21,10 @@ func (x *restore) listBetterWays() []cutover.NextStep {
 	case p.Record == "", x.file.HandOver: // the restore has not examined the Goal, or is no attempt to go back
 		return nil
 	case d.damaged || d.hasDamagedServer():
-		return x.listRepairs()
-	case !p.Live(), d.unrelatedStore, p.Leg != position.Forward:
+		return append(x.listRepairs(), x.adviseLongerBackup()...)
+	case x.longerBackup != "":
+		return x.adviseLongerBackup()
+	case !p.Live(), x.catchesUp, d.unrelatedStore, p.Leg != position.Forward:
 		return nil
 	}
 	origin := x.kindOfBackedUpStore()
@@ -56,13 +59,16 @@ func (x *restore) kindOfBackedUpStore() authority.Kind {
 	if x.contents.Kind == authority.KindLegacy {
 		return authority.KindLegacy
 	}
+	if x.history.Identity == localcopy.Identity(x.goal.ID) {
+		return authority.KindPostgreSQL
+	}
 	kind, _, _ := strings.Cut(string(x.history.Identity), ":")
 	return authority.Kind(kind)
 }
 
 // noteBetterWay names in a preview the command that keeps more.
 func (x *restore) noteBetterWay() {
-	ways := x.listBetterWays()
+	ways := slices.DeleteFunc(x.listBetterWays(), isRestore) // a warning names a longer backup
 	if len(ways) == 0 {
 		return
 	}
@@ -129,10 +135,12 @@ func (x *restore) addBetterWays(steps []cutover.NextStep, refusal *hold.Refusal)
 	case losesCommits && x.here.hasDamagedServer():
 		return append(better, steps...)
 	case losesCommits: // scripts fill in the first step of a held preview; the screen shows that one last
-		return append(steps, better...)
+		return slices.Insert(steps, min(1, len(steps)), better...)
 	case x.writesNothing:
 		isNoRestore := func(w cutover.NextStep) bool { return w.Do.Command != CommandRestore }
 		return append(better, slices.DeleteFunc(steps, isNoRestore)...)
 	}
 	return steps
 }
+
+func isRestore(w cutover.NextStep) bool { return w.Do.Command == CommandRestore }

@@ -73,7 +73,7 @@ func (x *restore) listCommands(ctx context.Context) error {
 	if x.entry != nil {
 		brought.noteIfScanFailed("the "+partEntry, brought.addJSON(x.entry.JSON(), parts.IsCommandKey))
 	}
-	if !x.keepsStore { // LoopX runs the acceptance criteria in the head
+	if !x.keepsStore || x.catchesUp { // LoopX runs the acceptance criteria in the head
 		brought.noteIfScanFailed("the history", brought.addJSON(x.head, parts.IsCommandKey))
 	}
 	own := [][]byte{x.hostEntry().JSON(), x.here.head}

@@ -20,7 +20,7 @@ import (
 func (x *restore) compareHistories(ctx context.Context) error {
 	d, end := &x.here, x.history.End.Cursor
 	if d.server != nil {
-		return x.compareWithServer()
+		return x.compareWithServer(ctx)
 	}
 	defer func() {
 		d.hasLaterCommits = d.highestCursor > end && !x.hasHold(hold.OtherCommits) && !x.handsGoalBack()

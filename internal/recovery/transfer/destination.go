@@ -190,7 +190,8 @@ func (x *restore) readRegistryEntries() (err error) {
 }
 
 // checkNotInServer refuses a Goal whose authority is a server or a service. The exceptions are a lost or damaged
-// server, which the Goal's owner may give up, and a hand-over from a service that this host had joined.
+// server, which the Goal's owner may give up, a server that may be behind, and a hand-over from a service that this
+// host had joined.
 func (x *restore) checkNotInServer(ctx context.Context) error {
 	d, g := &x.here, x.f.Goal()
 	if away := d.handedOver; away != nil {
@@ -205,6 +206,9 @@ func (x *restore) checkNotInServer(ctx context.Context) error {
 		return err
 	}
 	if err := x.findDamagedServer(ctx); err != nil || d.lostServer != nil {
+		return err
+	}
+	if err := x.findBlockedServer(ctx); err != nil || d.server != nil {
 		return err
 	}
 	selected, _ := position.LoadedManifest{}.Stores(d.status.Observation)

@@ -35,6 +35,8 @@ type backupHistory struct {
 	operations []string
 	// differsFromSeen is set if the backup has another commit at the last cursor that this host saw.
 	differsFromSeen bool
+	// unfitForServer is the refusal of a commit that the Goal's server lacks and cannot hold, or nil.
+	unfitForServer error
 	// imported is the manifest of the import in the stage, if the backup is of Markdown files.
 	imported *manifest.Manifest
 }
@@ -146,6 +148,7 @@ func (r *historyReader) recordRow(row authority.Row) error {
 	if unfit := hold.UnholdableInSQLite(row); len(unfit) > 0 { // this also bounds the state in memory
 		return hold.Refuse(hold.KindRefused, unfit[0].Code, "commit %s does not fit into SQLite: %s", row.Cursor, unfit[0].Detail)
 	}
+	x.noteIfUnfitForServer(row)
 	if row.Cursor == 1 {
 		for event := range canonical.Elements(slices.Clone(row.Events)) {
 			h.firstEvent = canonical.MapOf(event)

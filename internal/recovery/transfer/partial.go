@@ -30,6 +30,9 @@ func (e *NothingMissingError) Error() string { return e.finding }
 // refuseIfNothingToRestore refuses a restore that would change neither the store nor any other part. The first
 // restore of a file with differing versions still proceeds, and saves them in the quarantine.
 func (x *restore) refuseIfNothingToRestore(context.Context) error {
+	if x.catchesUp {
+		return nil
+	}
 	others, fenced := x.partNamesWithOutcome(kept, obstructed), x.here.status.Observation.WriterFence.State == fence.WriterFenceEngaged
 	if !x.keepsStore || x.changesNonStoreParts() || len(others) > 0 && !x.isRepeatedRestore() || x.needsToSelectServer() && !fenced {
 		return nil
@@ -43,6 +46,8 @@ func (x *restore) refuseIfNothingToRestore(context.Context) error {
 	}
 	var finding string
 	switch {
+	case x.longerBackup != "":
+		state = "has lost commits that this backup lacks too"
 	case x.unrestorable != "":
 		state += ", but " + x.unrestorable
 	case len(others) > 0:

@@ -22,7 +22,9 @@ import (
 func (x *restore) describePlan() {
 	p, details := &x.plan, x.plan.Notes
 	made := "a portable archive, which has no prose, agents or run history"
-	if !x.file.Portable {
+	if x.file.FromDatabase {
+		made = "a SQLite store, which has no prose, agents or run history"
+	} else if !x.file.Portable {
 		made = "written " + strings.Replace(x.file.Created[:min(len(x.file.Created), len("2006-01-02T15:04"))], "T", " ", 1) + " UTC"
 	}
 	p.Notes = []cutover.Note{newNote("Backup", made), newNote("Project", x.f.Registration.Project), newNote("Runtime root", x.f.Place.Root())}
@@ -47,6 +49,8 @@ func (x *restore) describePlan() {
 	switch {
 	case x.needsToSelectServer():
 		x.addNote("History", "stays in PostgreSQL, under tenant "+x.here.server.binding.Tenant+"; agents on this host can work after adopt --to")
+	case x.catchesUp:
+		x.describeCatchUp()
 	case x.keepsStore:
 		x.addNote("History", "stays as it is; agents can go on working")
 		p.Notes = append(p.Notes, x.laterCommitsNotes()...)
@@ -116,6 +120,7 @@ func (x *restore) listEffects() (effects []string) {
 	replaces, markdown := !x.keepsStore, x.contents.Kind == authority.KindLegacy
 	add(replaces && !markdown, "copy the history to a new SQLite store and verify the copy")
 	add(replaces && markdown, "import the Todos and leases of the Markdown files into a new SQLite store, and compare both")
+	add(x.catchesUp, "append the commits that the server lacks, with their receipts, and compare both histories")
 	add(x.keepsStore || len(x.differences) > 0 || len(x.here.status.Observation.Stores()) > 0 || x.here.state != nil,
 		"keep each version that loses in the Goal's quarantine folder")
 	if m := x.here.status.Manifest; m != nil && replaces {

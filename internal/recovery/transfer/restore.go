@@ -46,6 +46,10 @@ type restore struct {
 	// keepsStore says that this host's authority stays. Otherwise an execution fills the staged store.
 	keepsStore bool
 	store      side.Ref
+	// catchesUp says that the authority, which stays, is a server that gets the backup's later commits.
+	catchesUp bool
+	// longerBackup is a file beside the backup that has commits which this host has lost, or "".
+	longerBackup string
 	// givesUp describes the work that --take backup:history leaves behind, after the cursor givesUpAfter, or is "".
 	givesUp      string
 	givesUpAfter authority.Cursor
@@ -86,7 +90,7 @@ type restore struct {
 	// serverToAdopt is the server that has the Goal, if the restore was refused because this host has not selected
 	// it.
 	serverToAdopt *manifest.Binding
-	// betterRecovery leads to a former server's copy, if the restore was refused because that has more commits.
+	// betterRecovery replaces the steps of a refused restore, as when a former server's copy has more commits.
 	betterRecovery []cutover.NextStep
 
 	// open is the restore's record, from the moment that it may be on disk. Until then the stage is disposable.
@@ -155,6 +159,13 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 			return result, err
 		}
 	}
+	if CaughtUpServer(result) {
+		if steps, err := x.adviseAfterCatchUp(ctx); err != nil || steps != nil {
+			result.Next = steps
+			result.Idle = false
+			return result, err
+		}
+	}
 	if result, err = checkRestoreWithLoopX(ctx, f, x.open, result, nil); err != nil {
 		return result, err
 	}
@@ -218,7 +229,9 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	if err := x.examineDestination(ctx, open); err != nil {
 		return err
 	}
-	if err := runInOrder(ctx, x.unpack, x.chooseHistory, x.choosePartVersions, x.findPartsInOtherBackups); err != nil {
+	err = runInOrder(ctx, x.unpack, x.chooseHistory, x.checkServerIsUsable, x.choosePartVersions,
+		x.findPartsInOtherBackups)
+	if err != nil {
 		return err
 	}
 	if err := x.choices.checkAllKnown(); err != nil {
@@ -264,9 +277,12 @@ func (x *restore) chooseHistory(ctx context.Context) (err error) {
 		if err := x.compareHistories(ctx); err != nil {
 			return err
 		}
+		x.findLongerBackup(ctx)
 	}
 	x.head = x.history.head
-	if x.keepsStore {
+	if x.catchesUp {
+		x.plan.Target = cutover.PlanSide{Kind: authority.KindPostgreSQL, Identity: x.here.server.binding.Identity}
+	} else if x.keepsStore {
 		x.head, x.plan.Target.Kind = x.here.head, x.here.currentAuthority().Kind
 		if x.head != nil && x.contents.Kind == authority.KindLegacy {
 			if lacking := legacy.Unknown(x.backupState, x.head); len(lacking) > 0 {
@@ -396,6 +412,9 @@ func (x *restore) intentRecord(op cutover.Operation, store manifest.Binding) rec
 func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
 	if x.open != nil {
 		return runInstallation(ctx, x.f, x.open)
+	}
+	if x.catchesUp {
+		return x.catchUpServer(ctx, op)
 	}
 	if x.keepsStore {
 		return x.installNonStoreParts(ctx, op)

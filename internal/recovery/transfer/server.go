@@ -22,7 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// If the Goal is open in PostgreSQL, its history stays there, and a restore writes only the other parts.
+// If the Goal is open in PostgreSQL, its history stays there, and a restore at most appends to it (catch_up.go).
 
 // serverGoal is the Goal in a reachable PostgreSQL server.
 type serverGoal struct {
@@ -31,6 +31,9 @@ type serverGoal struct {
 	// unselected says that this is a new machine, which has not selected the server yet. The restore fences its
 	// Markdown files, and adopt then selects the server.
 	unselected bool
+	// isBlocked says that this host cannot use the server, because it has lost commits or has a new identity.
+	isBlocked bool
+	glance    authority.Glance // from before the history was read
 }
 
 // findServer looks for the Goal in the server that this host uses, or that a new machine is configured for.
@@ -62,8 +65,60 @@ func (x *restore) findServer(ctx context.Context) (err error) {
 		return err
 	}
 	s.Selected, s.binding.Identity = true, now.Identity
+	s.glance = now
 	d.server = &s
 	return nil
+}
+
+// findBlockedServer sets x.here.server if the Goal is open in the selected database, or in a restored dump of it.
+func (x *restore) findBlockedServer(ctx context.Context) error {
+	d, g := &x.here, x.f.Goal()
+	selected := d.status.Observation.Selector.Selection
+	isServed := gateway.Joined(x.f.Place) || registry.IsRemote(d.projectOrGlobalEntry())
+	if selected == nil || selected.TenantID == "" || isServed {
+		return nil
+	}
+	s := serverGoal{binding: side.LocateInServer(g, nil), isBlocked: true}
+	ref := g.Live(s.binding, side.AccessReadOnly)
+	now, err := x.f.Stores.Glance(ctx, ref)
+	if err != nil || !now.Open || now.End.Cursor == 0 {
+		return ctx.Err() // the Goal's health names the cause
+	}
+	if now.Identity != ref.Identity {
+		if had, err := reconcile.HadIdentity(ctx, g, ref, ref.Identity); err != nil || !had {
+			return ctx.Err()
+		}
+	}
+	ref.Identity = now.Identity
+	if s.Copy, err = reconcile.Read(ctx, g, ref); err != nil {
+		if diagnosis.IsDamaged(err) { // and this host may not give it up
+			return nil
+		}
+		return err
+	}
+	s.Selected = true
+	s.binding.Identity = now.Identity
+	s.glance = now
+	d.server = &s
+	return nil
+}
+
+// checkServerIsUsable refuses a restore that would leave a blocked server as it is.
+func (x *restore) checkServerIsUsable(context.Context) error {
+	server := x.here.server
+	if server == nil || !server.isBlocked || x.catchesUp {
+		return nil
+	}
+	cause := cmp.Or(x.unrestorable, "the backup has no commit that the server lacks")
+	refusal := hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s stays in PostgreSQL, and %s", x.goal.ID, cause)
+	if x.longerBackup != "" {
+		x.betterRecovery = x.adviseLongerBackup()
+		return refusal.WithRemedy(x.betterRecovery[0].Need)
+	}
+	if x.unrestorable != "" { // no other backup could be appended either
+		x.betterRecovery = slices.DeleteFunc(slices.Clone(x.here.status.Next), isRestore)
+	}
+	return refusal.WithRemedy(`keep the file, and see "When the server is behind" in docs/lost-server.md`)
 }
 
 // findDamagedServer sets x.here.lostServer if the Goal is damaged in its server, and its owner may give that up.
@@ -115,18 +170,27 @@ func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record
 
 // compareWithServer keeps the server's history. It refuses a backup of another Goal, and a hand-over with commits
 // that the server lacks.
-func (x *restore) compareWithServer() error {
+func (x *restore) compareWithServer(ctx context.Context) error {
 	shared, end := x.here.server.Shared(x.history.digests), x.history.End.Cursor
 	if shared == 0 || shared < end && x.file.HandOver {
 		return hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, with other commits than the backup has", x.goal.ID).
 			WithRemedy("to replace it, hand it over or roll it back first")
 	}
+	x.keepsStore = true
+	hasOwnCommits := shared < x.here.server.End()
+	switch {
+	case shared < end && !hasOwnCommits && !x.needsToSelectServer():
+		if err := x.planCatchUp(ctx); err != nil || x.catchesUp {
+			return err
+		}
+	case shared < x.history.workEnd:
+		x.unrestorable = fmt.Sprintf("the backup has %s after cursor %s that the server lacks", screen.Count(end-shared, "commit"), shared)
+		if hasOwnCommits {
+			x.unrestorable += "; the server has taken others since, and the two cannot be merged"
+		}
+	}
 	if x.choices.history {
 		return refuseToReplaceServer(x.goal.ID)
-	}
-	x.keepsStore = true
-	if shared < x.history.workEnd {
-		x.unrestorable = fmt.Sprintf("the backup has %s after cursor %s that the server lacks", screen.Count(end-shared, "commit"), shared)
 	}
 	return nil
 }

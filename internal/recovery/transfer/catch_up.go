@@ -1,0 +1,217 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// If the server's whole history is the beginning of the backup's, a restore appends the rest. Each commit is
+// conditional on the one before, as an agent's is, so the server's history is valid wherever the restore ends. It
+// therefore needs no fence and no record, and its plan omits the server's cursor, so that a repeat continues.
+
+// factAppended is the result fact that counts the commits which the server got back.
+const factAppended = "appended_commits"
+
+// CaughtUpServer reports whether a restore has appended commits to the Goal in PostgreSQL.
+func CaughtUpServer(r cutover.Result) bool { return r.Facts[factAppended] != "" }
+
+// planCatchUp sets x.catchesUp, unless the commits that the server lacks were given up.
+func (x *restore) planCatchUp(ctx context.Context) error {
+	server := x.here.server
+	if server.glance.Standby {
+		return diagnosis.ErrStandby
+	}
+	g := x.f.Goal()
+	if err := reconcile.CheckIsAgentsDatabase(ctx, g, side.LocateInServer(g, nil)); err != nil {
+		return err
+	}
+	if isGivenUp, err := x.wasLossAccepted(ctx); err != nil || isGivenUp {
+		x.unrestorable = "the backup's commits after cursor " + server.End().String() + " were given up"
+		return err
+	}
+	if x.history.unfitForServer != nil {
+		return x.history.unfitForServer
+	}
+	x.catchesUp = true
+	if known := max(x.here.seen.Cursor, reconcile.ShownCursor(x.here.state)); known > x.history.End.Cursor {
+		x.warnings = append(x.warnings, fmt.Sprintf("the file ends at cursor %s, and this host saw cursor %s, "+
+			"so commits are still missing afterwards", x.history.End.Cursor, known))
+	}
+	return nil
+}
+
+// wasLossAccepted reports whether any host has given up the backup's commits that the server lacks.
+func (x *restore) wasLossAccepted(ctx context.Context) (isReserved bool, err error) {
+	missing := x.history.operations[x.here.server.End():]
+	err = x.f.Goal().With(ctx, x.here.server.Ref, func(store side.History) (err error) {
+		if server, able := store.(capability.ReservationReader); able {
+			isReserved, err = server.HasReserved(ctx, missing)
+		}
+		return err
+	})
+	if err != nil || isReserved {
+		return isReserved, err
+	}
+	// Accepting a loss makes the host forget its commits, so one that it still remembers is later work.
+	if slices.ContainsFunc(x.here.seen.Operations, func(id string) bool { return slices.Contains(missing, id) }) {
+		return false, nil
+	}
+	if err := x.countRevivedCommits(ctx); err != nil {
+		return false, err
+	}
+	return x.revived > 0 || slices.ContainsFunc(x.listAcceptedHolds(), x.coversMissingCommits), nil
+}
+
+func (x *restore) listAcceptedHolds() (accepted []manifest.Accepted) {
+	for _, m := range records.Manifests(x.f.Folder, x.here.status.Manifest) {
+		accepted = append(accepted, m.Accepted...)
+	}
+	for _, earlier := range record.History(x.f.Folder) {
+		if earlier.ReplacedStore() {
+			accepted = append(accepted, earlier.Accepted...)
+		}
+	}
+	return accepted
+}
+
+// coversMissingCommits is for a loss whose operation ids the server has not reserved.
+func (x *restore) coversMissingCommits(a manifest.Accepted) bool {
+	serverEnd := x.here.server.End()
+	switch a.Hold {
+	case hold.CommitsMissing: // its record is the last cursor that was kept
+		kept, err := authority.ParseCursor(a.Record)
+		return err == nil && serverEnd <= kept && kept < x.history.End.Cursor
+	case reason.ServerLost, hold.TargetRewound, hold.CommitsLost, hold.OtherCommits:
+		// The Goal continued in a local store, so any commit since its return to a server parts it from that work.
+		m := x.here.status.Manifest
+		return m.UsesServer() && serverEnd <= m.Target.Cursor
+	}
+	return false
+}
+
+// noteIfUnfitForServer remembers the first commit that could not be appended to the server.
+func (x *restore) noteIfUnfitForServer(row authority.Row) {
+	server := x.here.server
+	if server == nil || row.Cursor <= server.End() || x.history.unfitForServer != nil {
+		return
+	}
+	if unfit := x.f.Stores.Unholdable(server.Ref, row); len(unfit) > 0 {
+		x.history.unfitForServer = hold.Refuse(hold.KindRefused, "goal_in_server",
+			"commit %s of the backup does not fit into PostgreSQL: %s", row.Cursor, unfit[0].Detail).
+			WithRemedy("move the Goal out with rollback or cutover first")
+	}
+}
+
+func (x *restore) describeCatchUp() {
+	end := x.here.server.End()
+	x.addNote("History", fmt.Sprintf("stays in PostgreSQL, which gets back %s after cursor %s",
+		screen.Count(x.history.End.Cursor-end, "commit"), end))
+}
+
+// catchUpServer appends the missing commits, and then restores the other parts.
+func (x *restore) catchUpServer(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
+	var appended authority.Cursor
+	// Otherwise this host's agents would write as soon as the commits that they saw are back.
+	err := withLoopXLocks(ctx, x.f, x.stateFile, CommandRestore, func() (err error) {
+		appended, err = x.appendToServer(ctx)
+		return err
+	})
+	if err == nil {
+		err = x.compareAfterCatchUp(ctx)
+	}
+	var result cutover.Result
+	if err == nil {
+		result, err = x.installNonStoreParts(ctx, op)
+	}
+	if err != nil {
+		if appended > 0 {
+			result.Effect = "the server got back " + screen.Count(appended, "commit") + " before the restore ended"
+		}
+		return result, err
+	}
+	delete(result.Facts, FactStore)
+	delete(result.Facts, FactParts)
+	result.Facts[factAppended] = appended.String()
+	result.Facts["cursor"] = x.history.End.Cursor.String()
+	return result, nil
+}
+
+// appendToServer commits from the staged store, which unlike the backup cannot have changed since it was compared.
+func (x *restore) appendToServer(ctx context.Context) (appended authority.Cursor, err error) {
+	g, server := x.f.Goal(), x.here.server
+	ref := server.Ref
+	ref.Access = side.AccessWrite
+	last := server.glance.End
+	err = g.With(ctx, ref, func(store side.History) error {
+		_, err := g.Reread(ctx, x.store, nil, func(row authority.Row) (err error) {
+			if row.Cursor <= server.End() {
+				return nil
+			}
+			last, err = store.Commit(ctx, authority.CommitRequest{
+				Expected:    last.Revision,
+				OperationID: row.OperationID,
+				Events:      row.Events,
+				Projection:  row.Projection,
+				Receipts:    row.Receipts,
+			})
+			if err == nil {
+				appended++
+			}
+			return err
+		})
+		return err
+	})
+	if errors.Is(err, authority.ErrConflict) {
+		end := server.End() + appended
+		err = hold.Refuse(hold.KindConflict, "plan_changed",
+			"another writer has committed to the server after cursor %s, so %s of the file could not be appended",
+			end, screen.Count(x.history.End.Cursor-end, "commit")).WithRemedy("stop the agents of every host")
+	}
+	return appended, err
+}
+
+func (x *restore) compareAfterCatchUp(ctx context.Context) error {
+	digest, _, err := x.f.Goal().DigestThrough(ctx, x.here.server.Ref, x.history.End.Cursor)
+	if err != nil || digest == x.history.Logical {
+		return err
+	}
+	return hold.Refuse(hold.KindUnproved, "read_back_differs", "the server's history differs from the restored one").
+		WithRemedy("keep the file, and find out whether the server has failed over again")
+}
+
+// adviseAfterCatchUp returns the steps without which agents cannot use the server, or nil.
+func (x *restore) adviseAfterCatchUp(ctx context.Context) ([]cutover.NextStep, error) {
+	var err error
+	if x.f.Registration, err = fence.ReadRegistry(x.open.Registry, x.open.GoalID); err != nil {
+		return nil, err
+	}
+	status, err := x.f.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !status.Position.Live() {
+		return status.Next, nil
+	}
+	if reconcile.CheckDatabase(ctx, x.f.Goal(), status.Manifest, "").SuggestsNewAddress() {
+		need := reconcile.AdviseRecordingAddress(pgurl.Conceal(x.f.Server))
+		return []cutover.NextStep{status.Position.Remedy(need, cutover.Request{Command: "status"})}, nil
+	}
+	return nil, nil
+}

@@ -1,0 +1,163 @@
+package e2e
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+)
+
+const (
+	rowsOfDump = "28 rows, last 28"
+	rowsOfCopy = "30 rows, last 30"
+	acceptLoss = "adopt --accept commits_missing:28 --reason failover --yes"
+)
+
+// workAfterDump returns a dump that lacks two commits, which this host has seen and copied.
+func (g copiedGoal) workAfterDump() *ServerCase {
+	dump := g.agent.Dump(g.t)
+	g.agent.CommitTo(g.t, "first lost")
+	g.agent.CommitTo(g.t, "second lost")
+	g.Sh("loopx-migrate status && loopx-migrate " + copyOnce)
+	return dump
+}
+
+func TestRestoreCatchesUpAServerAndKeepsTheRollback(t *testing.T) {
+	g := newCopiedGoal(t)
+	g.failOverTo(g.workAfterDump())
+
+	g.RunCLI(restoreNightly).Want(t, 3, "no commit that the server lacks")
+	g.RunCLI("restore copy.sqlite").Want(t, 0, "gets back 2 commits").WantAbsent(t, "rollback")
+	assert.Equal(t, rowsOfDump, g.agent.Count(t))
+	g.RunCLI(restoreCopy).Want(t, 0, "to PostgreSQL, and read them back")
+
+	g.RunCLI(restoreCopy).Want(t, 3, "lacks nothing")
+	for _, command := range []string{"status", compareCopy, "manifest verify", copyOnce} {
+		g.RunCLI(command).OK(t)
+	}
+	running := g.startCopy()
+	g.RunCLI("rollback --yes").OK(t)
+	running.Wait().Want(t, 3, "nothing to follow")
+	g.RunCLI("compare --left file --right sqlite:copy.sqlite").OK(t)
+}
+
+func TestKilledCatchUpContinues(t *testing.T) {
+	g := newCopiedGoal(t)
+	g.failOverTo(g.workAfterDump())
+	g.DB.Exec(t, "CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(600); END'",
+		"CREATE TRIGGER pause BEFORE INSERT ON loopx_control_plane.authority_commits "+
+			"FOR EACH ROW WHEN (NEW.cursor = 30) EXECUTE FUNCTION pause()")
+	const paused = " FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'"
+	execute := g.Ask("restore copy.sqlite").OK(t).Next(t)
+	running := g.Start(execute...)
+	clitest.Await(t, "the second commit", func() bool { return g.DB.Text(t, "SELECT count(*)::text"+paused) == "1" })
+	running.Kill()
+	running.Wait()
+	g.DB.Exec(t, "SELECT pg_terminate_backend(pid, 5000)"+paused, "DROP FUNCTION pause CASCADE")
+	require.Equal(t, "29 rows, last 29", g.agent.Count(t))
+	g.RunCLI("status").Want(t, 6)
+
+	g.Run(execute...).OK(t)
+
+	g.Sh("loopx-migrate status && loopx-migrate " + compareCopy)
+}
+
+func TestCatchUpAtANewAddressNeedsTheOriginalGone(t *testing.T) {
+	for name, isRotated := range map[string]bool{"same identity": false, "new identity": true} {
+		t.Run(name, func(t *testing.T) {
+			g := newCopiedGoal(t)
+			dump := g.workAfterDump()
+			operator := g.ServerUser
+			operator.Host = g.With("LOOPX_MIGRATE_POSTGRES=" + dump.URL(g.role, 0))
+			if isRotated {
+				operator.RunCLI("pg rotate-identity --yes").OK(t)
+			}
+			operator.RunCLI(restoreCopy).Want(t, 7, "LOOPX_MIGRATE_POSTGRES")
+			require.Equal(t, rowsOfDump, dump.Count(t))
+			g.loseServer()
+
+			operator.RunCLI(restoreCopy).Want(t, 0, "loopx-migrate adopt")
+
+			assert.Equal(t, rowsOfCopy, dump.Count(t))
+			adoption := operator.Ask("adopt").WantAbsent(t, "commits_missing")
+			if isRotated {
+				operator.Run(append(adoption.NextAccepted(t), "--yes")...).OK(t)
+			} else {
+				operator.RunCLI("adopt --all --yes").OK(t)
+			}
+			g.With("LOOPX_MIGRATE_POSTGRES=").Sh("loopx-migrate status && loopx-migrate " + copyOnce)
+		})
+	}
+}
+
+func TestStandbyIsNeitherFollowedNorCaughtUp_Slow(t *testing.T) {
+	t.Parallel()
+	user, agent := newBackedUpServerGoal(t, pgtest.Own(t).Database(t))
+	standby := user.DB.On(user.DB.Standby(t))
+	user.DB.WaitForNobody(t)
+	standby.Exec(t, "SELECT pg_wal_replay_pause()")
+	clitest.Await(t, "the pause", func() bool {
+		return standby.Text(t, "SELECT pg_get_wal_replay_pause_state()") == "paused"
+	})
+	agent.CommitTo(t, "not replayed")
+	user.RunCLI(copyOnce).OK(t)
+
+	for _, command := range []string{"restore copy.sqlite", copyOnce} {
+		user.With("LOOPX_MIGRATE_POSTGRES="+standby.URL(user.role, 0)).RunCLI(command).Want(t, 7, "standby")
+	}
+}
+
+func TestCatchUpRevivesNoAcceptedLoss(t *testing.T) {
+	g := newCopiedGoal(t)
+	unreserved := g.agent.Dump(t)
+	g.failOverTo(g.workAfterDump())
+	g.Sh("cp -a " + g.Root + "/authority-transition before")
+	g.RunCLI(acceptLoss).OK(t)
+	g.RunCLI(restoreCopy).Want(t, 3, "were given up")
+
+	g.failOverTo(unreserved)
+	g.RunCLI(restoreCopy).Want(t, 3, "were given up") // only this host knows
+
+	g.agent.CommitTo(t, "new work")
+	g.Sh("mv copy.sqlite given-up.sqlite && loopx-migrate status && loopx-migrate " + copyOnce)
+	g.failOverTo(unreserved)
+	g.RunCLI("restore copy.sqlite").Want(t, 0, "gets back 1 commit") // a second loss at the same cursor
+
+	g.Sh("cd before && for f in */*/seen.json */*/manifest.json; do cp $f " + g.Root + "/authority-transition/$f; done")
+	g.RunCLI("restore given-up.sqlite").Want(t, 3, "were given up") // only the server knows
+	assert.Equal(t, rowsOfDump, g.agent.Count(t))
+}
+
+func TestCommitsThatTheCopyLacksTooAreStillReported(t *testing.T) {
+	g := newCopiedGoal(t)
+	dump := g.workAfterDump()
+	g.agent.CommitTo(t, "not copied")
+	g.RunCLI("status").OK(t)
+	g.failOverTo(dump)
+
+	g.RunCLI(restoreCopy).Want(t, 0, "still missing", "loopx-migrate adopt")
+
+	g.RunCLI("status").Want(t, 6)
+	g.RunCLI("adopt").Want(t, 3, "at least 1 commit", "commits_missing:30")
+}
+
+func TestRestoreOfAFolderLeadsToTheBackupWithTheLostCommits(t *testing.T) {
+	g := newCopiedGoal(t)
+	dump := g.workAfterDump()
+	g.Sh("mkdir backups && loopx-migrate export --to backup:backups/complete.tar.gz --yes")
+	g.failOverTo(dump)
+	for range 2 {
+		g.RunCLI("export --to backup:backups --yes").Want(t, 6, "incomplete")
+	}
+	bringBack := g.loseServer()
+	g.RunCLI("restore backups").Want(t, 3).WantMatch(t, `(?s)restore \S*complete.tar.gz.*--accept server_lost`)
+	bringBack()
+
+	refused := g.Ask("restore backups").Want(t, 3)
+	g.Run(append(refused.Next(t), "--yes")...).OK(t)
+
+	g.Sh("loopx-migrate status && loopx-migrate " + compareCopy)
+}

@@ -1,0 +1,205 @@
+package e2e
+
+import (
+	"database/sql"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
+)
+
+const (
+	followServer = "import --from postgres --to sqlite:copy.sqlite --follow --yes"
+	copyOnce     = followServer + " --for 1ms"
+	restoreCopy  = "restore copy.sqlite --yes"
+	compareCopy  = "--tenant t1 compare --left postgres --right sqlite:copy.sqlite"
+)
+
+// copiedGoal is a Goal in PostgreSQL whose local copy is copy.sqlite in its project.
+type copiedGoal struct {
+	ServerUser
+	t     *testing.T
+	agent *ServerCase
+}
+
+func newCopiedGoal(t *testing.T) copiedGoal {
+	t.Helper()
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	user, agent := newBackedUpServerGoal(t, pgtest.New(t))
+	return copiedGoal{user, t, agent}
+}
+
+func (g copiedGoal) startCopy() *clitest.Process {
+	process := g.Start("sh", "-c", "exec loopx-migrate "+followServer)
+	process.AwaitText("0 behind")
+	return process
+}
+
+func (g copiedGoal) readFileTime() time.Time {
+	info, err := os.Stat(filepath.Join(g.Dir, "copy.sqlite"))
+	require.NoError(g.t, err)
+	return info.ModTime()
+}
+
+// commitAndAwaitCopy reads the file beside the running copy.
+func (g copiedGoal) commitAndAwaitCopy(operation string) {
+	g.agent.CommitTo(g.t, operation)
+	clitest.Await(g.t, "the copy of "+operation, func() bool { return g.hasCopied(operation) })
+}
+
+func (g copiedGoal) hasCopied(operation string) bool {
+	file := side.Ref{Kind: authority.KindSQLite, Goal: g.agent.Goal, Path: filepath.Join(g.Dir, "copy.sqlite")}
+	opened, err := store.Opener{}.Open(g.t.Context(), file)
+	require.NoError(g.t, err)
+	defer opened.Close()
+	_, err = opened.Receipt(g.t.Context(), operation)
+	return err == nil
+}
+
+func (g copiedGoal) renameDatabase(from, to string) {
+	cluster := &pgtest.Database{Cluster: g.DB.Cluster, Name: "postgres"}
+	cluster.Exec(g.t, "ALTER DATABASE "+from+" ALLOW_CONNECTIONS false",
+		"SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE datname = '"+from+"'",
+		"ALTER DATABASE "+from+" RENAME TO "+to,
+		"ALTER DATABASE "+to+" ALLOW_CONNECTIONS true")
+}
+
+// loseServer removes the database from its address until bringBack is called, or the test ends.
+func (g copiedGoal) loseServer() (bringBack func()) {
+	g.renameDatabase(g.DB.Name, g.DB.Name+"_lost")
+	bringBack = sync.OnceFunc(func() { g.renameDatabase(g.DB.Name+"_lost", g.DB.Name) })
+	g.t.Cleanup(bringBack)
+	return bringBack
+}
+
+// failOverTo puts a dump at the Goal's address.
+func (g copiedGoal) failOverTo(dump *ServerCase) {
+	g.renameDatabase(g.DB.Name, g.DB.Name+"_old")
+	g.renameDatabase(dump.Name, g.DB.Name)
+	g.renameDatabase(g.DB.Name+"_old", dump.Name)
+}
+
+func TestLocalCopySurvivesAKillAndAnOutage_Slow(t *testing.T) {
+	g := newCopiedGoal(t)
+	running := g.startCopy()
+	g.RunCLI(copyOnce).Want(t, 7, "already keeps this file current")
+	g.RunCLI("status").Want(t, 0, "The migration is complete")
+	running.Kill()
+	running.Wait()
+	g.agent.CommitTo(t, "while stopped")
+
+	running = g.startCopy()
+	began := g.readFileTime()
+	clitest.Await(t, "an idle poll", func() bool { return g.readFileTime().After(began) })
+	bringBack := g.loseServer()
+	running.AwaitText("waiting")
+	lastPoll := g.readFileTime()
+	g.RunCLI("restore copy.sqlite").Want(t, 3, "server_lost")
+	assert.Equal(t, lastPoll, g.readFileTime())
+	bringBack()
+	g.commitAndAwaitCopy("after the outage")
+	running.AwaitText("cursor 30, 0 behind")
+	running.Signal(syscall.SIGTERM)
+
+	running.Wait().Want(t, 0, "verified through cursor 30")
+	g.RunCLI(compareCopy).OK(t)
+}
+
+func TestLocalCopyReplacesALostServerWhileItRuns_Slow(t *testing.T) {
+	g := newCopiedGoal(t)
+	running := g.startCopy()
+	reader, err := sql.Open("sqlite", filepath.Join(g.Dir, "copy.sqlite"))
+	require.NoError(t, err)
+	defer reader.Close()
+	_, err = reader.Exec("SELECT count(*) FROM commits") // an open connection keeps later commits in the log
+	require.NoError(t, err)
+	g.commitAndAwaitCopy("only in the log")
+	g.Sh("test -s copy.sqlite-wal")
+	g.loseServer()
+
+	g.RunCLI(restoreCopy+" --accept server_lost:t1 --reason gone").Want(t, 0, "Restored harbour-crane to SQLite")
+
+	running.Wait().Want(t, 3, "is not in PostgreSQL")
+	g.RunCLI("compare --left sqlite --right sqlite:copy.sqlite").OK(t)
+}
+
+func TestLocalCopyWaitsThroughAFreezeAndEndsWhenTheGoalLeaves_Slow(t *testing.T) {
+	for _, leave := range []string{"cutover --to file --yes", "export --hand-over --to backup:away.tar.gz --yes"} {
+		t.Run(strings.Fields(leave)[0], func(t *testing.T) {
+			g := newCopiedGoal(t)
+			running := g.startCopy()
+			g.RunCLI("freeze --to file --yes").OK(t)
+			running.AwaitText("the Goal is frozen")
+			g.RunCLI("abort --yes").OK(t)
+			g.commitAndAwaitCopy("after the freeze")
+
+			g.RunCLI(leave).OK(t)
+
+			running.Wait().Want(t, 3, "nothing to follow", "through cursor 29").WantAbsent(t, "Nothing was changed")
+			g.RunCLI(copyOnce).Want(t, 3, "nothing to follow")
+		})
+	}
+}
+
+func TestLocalCopyStopsIfItsFileIsReplaced_Slow(t *testing.T) {
+	g := newCopiedGoal(t)
+	g.Sh("loopx-migrate " + copyOnce + " && cp copy.sqlite older")
+	g.agent.CommitTo(t, "later")
+	for _, replace := range []string{"cp older copy.sqlite", "mv older copy.sqlite", "rm copy.sqlite"} {
+		running := g.startCopy()
+		g.Sh(replace)
+		running.Wait().Want(t, 5, "removed or replaced").WantAbsent(t, "abort")
+	}
+}
+
+// These commits all leave the same state, so only their operation ids tell the two histories apart.
+func TestLocalCopyTakesNoCommitOfAnotherHistory(t *testing.T) {
+	g := newCopiedGoal(t)
+	dump := g.agent.Dump(t)
+	g.agent.CommitTo(t, "lost")
+	g.RunCLI(copyOnce).OK(t)
+	lastPoll := g.readFileTime()
+	g.failOverTo(dump)
+	g.RunCLI(copyOnce).Want(t, 5, "lacks at least 1 commit", "loopx-migrate restore")
+	g.agent.CommitTo(t, "other")
+	g.agent.CommitTo(t, "another")
+
+	g.RunCLI(copyOnce).Want(t, 5, "other commits").WantAbsent(t, "abort")
+
+	assert.True(t, g.hasCopied("lost"))
+	assert.False(t, g.hasCopied("another"))
+	assert.Equal(t, lastPoll, g.readFileTime())
+	g.RunCLI(restoreCopy).Want(t, 3, "cannot be merged")
+}
+
+func TestLocalCopyRefusesOtherFilesAndDatabases(t *testing.T) {
+	g := newCopiedGoal(t)
+	g.Sh("seq 1000 >notes && loopx-migrate export --to sqlite:other.sqlite --yes && cksum notes other.sqlite >sums")
+	const follow = "import --follow --for 1ms --yes --from postgres --to "
+
+	g.RunCLI(follow+"sqlite:other.sqlite").Want(t, 3, "foreign_store")
+	assert.Equal(t, "foreign_store", g.Ask(follow+"sqlite:notes").Reason())
+	g.RunCLI(follow+"sqlite:unmounted/copy.sqlite").Want(t, 3, "folder_missing")
+	g.RunCLI(follow+"sqlite").Want(t, 2, "sqlite:FILE")
+	g.RunCLI(follow+"file:copy.json").Want(t, 2, "sqlite:FILE")
+	g.With("LOOPX_MIGRATE_POSTGRES="+g.agent.Dump(t).URL(g.role, 0)).RunCLI(copyOnce).Want(t, 7, "a copy")
+
+	g.Sh("cksum notes other.sqlite | cmp - sums && test ! -e copy.sqlite")
+	g.Sh("head -c 20000 other.sqlite >cut.sqlite")
+	g.RunCLI("restore cut.sqlite").Want(t, 3, "backup_invalid")
+	g.RunCLI("restore sqlite:other.sqlite").Want(t, 3, "lacks nothing")
+}
