@@ -18,7 +18,9 @@ import (
 func (f *Follower) checkFollowable(now cutover.State) error {
 	m, v := now.Snapshot.Manifest, now.Verdict
 	switch {
-	case m == nil || m.MigrationID != f.Migration || m.Phase == manifest.PhaseAborted:
+	case m == nil || m.MigrationID != f.Migration:
+		return refuseToFollow("migration_over", "another command has closed migration %s", f.Migration)
+	case m.Phase == manifest.PhaseAborted:
 		return refuseToFollow("migration_over", "migration %s was aborted, and its copy was quarantined", f.Migration)
 	case m.Promotion != nil:
 		return refuseToFollow("already_authority", "the Goal was promoted, so the copy is now the authority")

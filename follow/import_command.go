@@ -3,10 +3,13 @@ package follow
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Import runs an import and then follows the source until ctx ends or r.For has passed. The import
@@ -40,10 +43,31 @@ func withNextSteps(ctx context.Context, flow *cutover.Flow, r cutover.Request, r
 	if failed != nil {
 		return result // the result is still valid without next steps
 	}
-	result.Phase, result.Next, result.Idle = s.Manifest.Phase, s.Next, false
+	result.Phase, result.Next, result.Idle = s.Position.Phase, s.Next, false
 	if err != nil {
 		refusal := hold.AsRefusal(err)
 		result.Next = s.Position.AfterRefusal(r, refusal).NextSteps()
+		if refusal.Reason == "history_rewritten" && s.Manifest != nil {
+			result.Next = adviseSavingCopiedCommits(flow, s, result.Next)
+		}
 	}
 	return result
+}
+
+// adviseSavingCopiedCommits corrects the steps after the source has lost commits that the candidate has.
+func adviseSavingCopiedCommits(flow *cutover.Flow, s cutover.Status, steps []cutover.NextStep) []cutover.NextStep {
+	for i := range steps {
+		if steps[i].Do.Command == cutover.CommandAbort { // the source may have as many commits again
+			steps[i].Loses = reason.LosesWithCopy
+		}
+	}
+	target := flow.Goal().Endpoint(s.Manifest, side.Target)
+	candidate, err := target.Ref(side.Staged, side.AccessReadOnly)
+	isDatabase := candidate.Path != "" && !target.Traits().HasNoFence
+	if err != nil || s.Manifest.Source.Tenant == "" || !isDatabase {
+		return steps
+	}
+	restore := cutover.Request{Command: "restore", Backup: candidate.Path}
+	steps = slices.DeleteFunc(steps, func(w cutover.NextStep) bool { return w.Do.Command == restore.Command })
+	return slices.Insert(steps, 0, s.Position.Remedy("stop the agents, so that the server can get them back", restore))
 }

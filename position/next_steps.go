@@ -11,6 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -342,7 +344,16 @@ func (p Position) adviseAbort() NextStep {
 	if !oldStore.isUnusable() { // otherwise it depends on the backup from which that store is put back
 		abort.Loses = losesNothing
 	}
+	if p.isCopyAheadOfSource() {
+		abort.Loses = reason.LosesWithCopy
+	}
 	return p.withPrerequisiteToClearLocation(abort, oldStore)
+}
+
+// isCopyAheadOfSource reports whether a live source has lost commits since they were copied.
+func (p Position) isCopyAheadOfSource() bool {
+	isCopying := p.Leg == Forward && p.Leads == RoleSource && p.B.pinned && p.B.How == StoreMatches
+	return isCopying && storename.KeepsHistory(p.A.Kind) && p.A.seemsIntact() && p.A.lastCursor < p.B.lastCursor
 }
 
 // adviseResumeOrAbort returns the next steps after an interrupted command. It leaves out abort if

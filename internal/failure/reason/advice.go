@@ -74,3 +74,6 @@ func (e Entry) adviseRetryTo(purpose string) Entry {
 	e.Advice = Advice{Step: Retry, Purpose: purpose}
 	return e
 }
+
+// LosesWithCopy is what an abort loses once the source lacks commits that were copied.
+const LosesWithCopy = "the commits that only the copy has"
