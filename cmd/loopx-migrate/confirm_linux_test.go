@@ -9,9 +9,13 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -122,18 +126,52 @@ func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	l, db := e2e.NewManyGoals(t, 1), pgtest.New(t)
+	l.Host = l.With("TMPDIR=" + t.TempDir())
 	c := l.AtTerminal("cutover --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions)
-	c.TypeAfter("Still needed to move g00", "").TypeAfter("Tenant?", "shop\n").TypeAfter("--details shows them", "").TypeAfter("Run pg install now?", "y\n").
-		TypeAfter("Rehearse the move", "y\n").TypeAfter("The rehearsal passed", "").
-		TypeAfter("Accept this hold?", "y\n").TypeAfter("Migrate now?", "y\n")
-	t.Cleanup(func() {
-		c.Check(os.Remove(filepath.Join(os.TempDir(), regexp.MustCompile(`loopx-rehearsal-\S+`).FindString(c.Read))))
-	})
+	c.TypeAfter("Tenant?", "shop\n").TypeAfter("Prepare now?", "y\n").TypeAfter("The database was prepared", "").
+		TypeAfter("The hook cannot be installed", "").TypeAfter("Accept this hold?", "y\n").
+		TypeAfter("The rehearsal passed", "").TypeAfter("Migrate now?", "y\n")
 	c.ExpectExit(0, "Migrated g00 to PostgreSQL.")
 	l.RunCLI(newReportCommand(l)).OK(t).WantMatch(t, `rehearsal +passed +arms .*postgresql`)
 	again := "cutover --all --to postgres --postgres " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin)
 	l.RunCLI(again+" --tenant shop").OK(t).WantMatch(t, "1 skipped")
 	l.RunCLI(again+" --tenant other").Want(t, 3).WantMatch(t, "1 blocked")
+}
+
+func TestCommandsAfterADeclinedPreparationLeadToPostgreSQL_Slow(t *testing.T) {
+	t.Parallel()
+	user, db := e2e.NewManyGoals(t, 1), pgtest.New(t)
+	declined := user.AtTerminal("cutover --confirm --to "+db.Cluster.Cluster.URL(db.Name, pgtest.Admin)+noQuestions).
+		TypeAfter("Tenant?", "shop\n").TypeAfter("Prepare now?", "n\n")
+	declined.ExpectExit(3, "Nothing was changed.")
+	assert.Empty(t, db.Text(t, "SELECT to_regnamespace('loopx_control_plane')::text"))
+	commands := regexp.MustCompile(`(?m)^  \S*loopx-migrate [^\r]*`).FindAllString(declined.Read, -1)
+	require.Len(t, commands, 4, "pg install, rehearse, and the move with and without its result")
+	paste := func(command string) clitest.Result {
+		return e2e.StartAtTerminal(t, user.Command("sh", "-c", e2e.FilledIn(command))).AgreeToEverything().OK(t)
+	}
+
+	paste(commands[0])
+	paste(commands[1] + " --operations 1")
+	paste(commands[2]).Want(t, 0, "Migrated g00 to PostgreSQL").WantAbsent(t, "Tenant?", "Prepare now?")
+	paste("loopx-migrate rollback --confirm")
+	paste(commands[3]).Want(t, 0, "Migrated g00 to PostgreSQL").WantAbsent(t, "Tenant?", "Prepare now?")
+}
+
+func TestCutoverAfterAnImportRehearsesOnlyOnce_Slow(t *testing.T) {
+	t.Parallel()
+	user := e2e.ManyGoals{Host: e2e.NewServerUser(t).With("TMPDIR=" + t.TempDir())}
+	const underExec = " --accept needs_service_runtime --reason exec --confirm"
+	user.AtTerminal("import --to postgres"+underExec).AgreeToEverything().
+		Want(t, 0, "The database was prepared").WantAbsent(t, "disposable copy")
+
+	interrupted := user.AtTerminal("cutover"+underExec).TypeAfter("Prepare now?", "y\n").
+		TypeAfter("The rehearsal passed", "").TypeAfter("Migrate now?", "\x03")
+	interrupted.ExpectExit(130, "--confirm")
+
+	retry := regexp.MustCompile(`loopx-migrate (cutover .* --confirm)`).FindStringSubmatch(interrupted.Read)
+	require.NotNil(t, retry, interrupted.Read)
+	user.AtTerminal(retry[1]).AgreeToEverything().Want(t, 0, "Migrated").WantAbsent(t, "Prepare now?")
 }
 
 func TestConfirmAllAsksOnceForTenantAndInstall_Slow(t *testing.T) {
@@ -143,7 +181,7 @@ func TestConfirmAllAsksOnceForTenantAndInstall_Slow(t *testing.T) {
 	command := "cutover --all --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions
 	l.AtTerminal(command).TypeAfter("Tenant?", "\n").TypeAfter("Run pg install now?", "y\n").TypeAfter("Accept this hold?", "n\n").ExpectExit(3, "2 unconfirmed")
 	l.AtTerminal(command).TypeAfter("Tenant?", "Shop\n").TypeAfter("rehearsal_missing", "y\n").TypeAfter("needs_service_runtime", "y\n").
-		TypeAfter("Migrate 2 Goals now?", "y\n").ExpectExit(0, "2 Goals")
+		TypeAfter("Migrate 2 Goals now?", "y\n").TypeAfter("lost-server.md#prepare", "").ExpectExit(0, "2 Goals")
 	if got := db.Text(t, "SELECT string_agg(tenant_id, ' ') FROM loopx_control_plane.authority_heads"); got != "Shop Shop" {
 		t.Errorf("the Goals' tenants: %s", got)
 	}

@@ -29,6 +29,9 @@ func (e *env) showDatabase(a *answer.Answer, flow *cutover.Flow, r cutover.Reque
 	}
 	url, _ := e.commandFormatter().Served()
 	e.outcome.Database = pgurl.Resolve(cmp.Or(r.To.Server, url)).String()
+	if e.declared.BeginsMigration && e.outcome.Plan().Target.Tenant != "" {
+		e.outcome.TargetServer = cmp.Or(r.To.Server, url)
+	}
 	insertDatabaseRow(a, wording.Database(e.outcome.Database, result))
 }
 

@@ -5,6 +5,8 @@ package dialog
 import (
 	"cmp"
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/answer"
@@ -79,6 +81,13 @@ func (s *Command) addFlags(options ...cmdline.Option) (added bool) {
 	return added
 }
 
+// accepts reports whether the command accepts a hold with this code.
+func (s *Command) accepts(code string) bool {
+	return slices.ContainsFunc(s.Line.Select("accept"), func(o cmdline.Option) bool {
+		return o.Value == code || strings.HasPrefix(o.Value, code+":")
+	})
+}
+
 // Run runs the command.
 func (s *Command) Run(ctx context.Context) *Outcome {
 	outcome := s.env.Run(ctx, s)
@@ -106,6 +115,8 @@ type Outcome struct {
 	Health   cutover.Health
 	Notes    []cutover.Note
 	Database string // the PostgreSQL database that it has used, for the terminal only
+	// TargetServer is the URL of the server that a previewed move goes to, also if an earlier import has named it.
+	TargetServer string
 
 	Store      authority.Kind      // status and inspect: the authority
 	Leftovers  []beside.Leftover   // prune
@@ -139,6 +150,14 @@ func (o *Outcome) holds() []hold.Hold {
 		return nil
 	}
 	return hold.Blocking(o.Refusal.Holds)
+}
+
+func (o *Outcome) holdsExcept(codes ...string) []hold.Hold {
+	return slices.DeleteFunc(o.holds(), func(h hold.Hold) bool { return slices.Contains(codes, h.Code) })
+}
+
+func (o *Outcome) hasHold(code string) bool {
+	return slices.ContainsFunc(o.holds(), func(h hold.Hold) bool { return h.Code == code })
 }
 
 // Summary returns the first table, which describes a plan without its holds, or none.

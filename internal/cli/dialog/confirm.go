@@ -3,6 +3,7 @@ package dialog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -40,12 +41,18 @@ type Dialog struct {
 	offeredHook bool
 	declined    hold.Group // the holds at whose question the dialog has ended
 
-	hasChangedGoal bool // one of the extra commands has
+	hasChangedGoal  bool // one of the extra commands has
+	hasShownPreview bool // with a question about its holds
+
+	pending        preparation       // the steps that were agreed to, while they are executed
+	shownInPlan    []cutover.Note    // the rows of their plan, which the move's preview omits
+	whyHoldRemains map[string]string // by code, for a hold that no step could end
+	isReporting    bool              // the last line was about a step, so that other output begins a paragraph
 }
 
 // New returns a dialog for the typed command.
 func New(e *Env, o Options) *Dialog {
-	d := &Dialog{Env: e, Options: o, shownRows: map[string]bool{}}
+	d := &Dialog{Env: e, Options: o, shownRows: map[string]bool{}, whyHoldRemains: map[string]string{}}
 	if o.Terminal != nil {
 		d.prompt = newPrompt(o.Terminal, o.Out)
 	}
@@ -60,8 +67,10 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 		s.addFlags(d.ownerAndReasonFlags()...)
 	}
 	d.postponeLeaseWait(s)
-	preview, err := d.prepareServer(ctx, s, s.Run(ctx))
-	if err != nil {
+	preview, err := d.prepareMove(ctx, s, s.Run(ctx))
+	if failed, is := errors.AsType[stepError](err); is {
+		return d.addChangesMade(failed.outcome), s.Choice, nil
+	} else if err != nil {
 		return &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}, s.Choice, err
 	}
 	move, canMoveInstead := AdviseMoveInsteadOfRollback(preview.Plan())
@@ -72,6 +81,7 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 	result, err := execute(ctx, s, preview)
 	if err != nil {
 		ended := &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}
+		d.adviseKeepingRehearsal(ended, s)
 		if canMoveInstead && hold.AsRefusal(err).Reason == "not_confirmed" {
 			ended.SetNext(answer.NextStep{Argv: move.Argv(), Need: "decide whether the Goal should continue in SQLite"})
 		}
@@ -80,14 +90,19 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 		}
 		return ended, s.Choice, err
 	}
-	result.Warnings = d.warnings
 	if d.prompt != nil && result.Refusal == nil {
 		d.offerHookAfterCommand(ctx, s, result)
 	}
+	return d.addChangesMade(result), s.Choice, nil
+}
+
+// addChangesMade completes the dialog's last answer with what was printed and changed before it.
+func (d *Dialog) addChangesMade(result *Outcome) *answer.Answer {
+	result.Warnings = d.warnings
 	if result.Refusal != nil && d.effect != "" {
 		result.Effect = d.effect + " " + cmp.Or(result.Effect, d.describeWhatIsUnchanged())
 	}
-	return result.Answer, s.Choice, nil
+	return result.Answer
 }
 
 func (d *Dialog) recordChangeMade(sentence string) {
@@ -158,14 +173,15 @@ func chooseImperative(command string, line cmdline.Line) string {
 }
 
 // resolveHolds asks about the handoff mode and each kind of hold, and returns a new preview that includes the
-// replies. If it offered a rehearsal and that failed, it returns the rehearsal's answer instead.
+// replies.
 func (d *Dialog) resolveHolds(ctx context.Context, s *Command, preview *Outcome) (*Outcome, error) {
-	for d.prompt != nil && (preview.CanExecute() || canResolveInteractively(preview.holds())) {
-		groups, before := acceptableHoldGroups(preview.holds()), s.Line.Options
+	for d.prompt != nil && canProceedWithout(preview, d.pending.curedHolds()...) {
+		groups, before := acceptableHoldGroups(d.holdsToAskAbout(preview)), s.Line.Options
 		if s.suggestedMode == "" && len(groups) == 0 {
 			break
 		}
 		d.printNewRows(preview.Summary()...)
+		d.hasShownPreview = true
 		if s.suggestedMode != "" {
 			if err := d.chooseHandoffMode(ctx, s); err != nil {
 				return nil, err
@@ -174,42 +190,44 @@ func (d *Dialog) resolveHolds(ctx context.Context, s *Command, preview *Outcome)
 				groups = nil // the other mode may have other holds
 			}
 		}
-		hadOfferedHook := d.offeredHook
 		for _, group := range groups {
-			if failed, err := d.resolveHoldGroup(ctx, s, preview, group); failed != nil || err != nil {
-				return failed, err
+			if err := d.resolveHoldGroup(ctx, s, group); err != nil {
+				return nil, err
 			}
 		}
-		if slices.Equal(before, s.Line.Options) && d.offeredHook == hadOfferedHook {
+		if slices.Equal(before, s.Line.Options) {
 			break
 		}
-		preview = d.previewWithAssumedAnswers(ctx, s, s.Run(ctx))
-		if len(preview.Tables) > 0 { // the operator has just accepted them
-			listsAcceptedHolds := func(row screen.Row) bool { return row.Cells[0] == screen.AcceptedLabel }
-			preview.Tables[0].Rows = slices.DeleteFunc(preview.Tables[0].Rows, listsAcceptedHolds)
-		}
+		preview = d.previewAfterReplies(ctx, s)
 	}
 	return preview, nil
 }
 
-func (d *Dialog) resolveHoldGroup(ctx context.Context, s *Command, preview *Outcome, group hold.Group) (failed *Outcome, err error) {
-	if group.Code == hold.RehearsalMissing {
-		switch rehearsed, err := d.offerRehearsal(ctx, s, preview.Plan()); {
-		case err != nil || rehearsed != nil && rehearsed.Refusal != nil:
-			return rehearsed, err
-		case rehearsed != nil:
-			return nil, nil
-		}
+// previewAfterReplies previews a command again. It omits the accepted holds if the operator has seen a preview before,
+// and so has either read or just accepted them.
+func (d *Dialog) previewAfterReplies(ctx context.Context, s *Command) *Outcome {
+	preview := d.previewWithAssumedAnswers(ctx, s, s.Run(ctx))
+	if len(preview.Tables) > 0 && d.hasShownPreview {
+		listsAcceptedHolds := func(row screen.Row) bool { return row.Cells[0] == screen.AcceptedLabel }
+		preview.Tables[0].Rows = slices.DeleteFunc(preview.Tables[0].Rows, listsAcceptedHolds)
 	}
-	reply, err := d.askAboutHolds(ctx, s, group)
-	if reply == holdsDeclined {
+	return preview
+}
+
+// resolveHoldGroup asks whether to accept one kind of hold, and returns an error unless the reply is yes.
+func (d *Dialog) resolveHoldGroup(ctx context.Context, s *Command, group hold.Group) error {
+	if group.Code == hold.RehearsalMissing && s.Line.Name() != cutover.CommandCutover {
+		d.printLine("A frozen Goal cannot be rehearsed. If you rehearsed before the freeze, answer no and add --rehearsal FILE.")
+	}
+	if cause := d.whyHoldRemains[group.Code]; cause != "" {
+		d.printLine(cause)
+	}
+	if yes, err := d.askToAcceptHolds(ctx, group); !yes {
 		d.declined = group
-		return nil, cmp.Or(err, notConfirmedError())
+		return cmp.Or(err, notConfirmedError())
 	}
-	if reply == holdsAccepted {
-		s.addFlags(d.acceptanceFlags(group)...)
-	}
-	return nil, nil
+	s.addFlags(d.acceptanceFlags(group)...)
+	return nil
 }
 
 // askForConfirmation asks a yes-or-no question, and returns an error unless the reply is yes. With --yes it

@@ -48,9 +48,11 @@ type fakeProgram struct {
 	needsSchema     bool
 	lacksPassword   bool // the hook's login is refused
 	isHookInstalled bool
-	isUnfinished    bool // a migration is open, so that rollback is refused
-	isPublished     bool // that migration cannot be aborted
-	isOtherFolder   bool // a restore finds no sign of the project
+	isUnfinished    bool              // a migration is open, so that rollback is refused
+	isPublished     bool              // that migration cannot be aborted
+	isOtherFolder   bool              // a restore finds no sign of the project
+	hookCures       bool              // installing the hook ends its hold
+	failures        map[string]string // the reason with which each of these commands fails when it is executed
 
 	executed []string
 }
@@ -59,8 +61,11 @@ func (p *fakeProgram) run(_ context.Context, s *Command) *Outcome {
 	line := s.step()
 	name := strings.Join(line.Words, " ")
 	o := &Outcome{Answer: &answer.Answer{Command: name, Tables: []screen.Table{{}}}, Choice: goals.Choice{GoalID: "shop"}}
-	switch {
-	case line.Has("execute") || name == "rehearse":
+	switch executes := line.Has("execute") || name == "rehearse"; {
+	case executes && p.failures[name] != "":
+		o.Refuse(hold.Refuse(hold.KindRefused, p.failures[name], "it has failed"))
+	case executes:
+		p.isHookInstalled = p.isHookInstalled || name == "hook"
 		p.executed = append(p.executed, strings.Join(cmdline.New(name, line.Select("free")...).Argv(), " "))
 		p.needsSchema = p.needsSchema && name != "pg install"
 		o.Status, o.Health.Summary = answer.Done, "agents can work"
@@ -95,8 +100,11 @@ func (p *fakeProgram) preview(line cmdline.Line, o *Outcome) {
 	if line.Has("wait") {
 		p.holds = p.holdsAfterLease
 	}
-	standing := slices.DeleteFunc(slices.Clone(p.holds), func(h hold.Hold) bool { return resolves(line, h) })
-	if len(standing) > 0 && o.Command != "hook" {
+	standing := slices.DeleteFunc(slices.Clone(p.holds), func(h hold.Hold) bool {
+		isCured := h.Code == serversetup.NeedsHook && p.hookCures && p.isHookInstalled
+		return isCured || resolves(line, h)
+	})
+	if len(standing) > 0 && o.Command != "hook" && o.Command != "pg install" {
 		o.Refuse(&hold.Refusal{Kind: hold.KindRefused, Reason: standing[0].Code, Holds: standing})
 		return
 	}
@@ -111,7 +119,9 @@ func resolves(line cmdline.Line, h hold.Hold) bool {
 	case hold.WritersRunning:
 		return line.Has("writers-stopped")
 	case hold.RehearsalMissing:
-		return line.Has("rehearsal", "accept")
+		if line.Has("rehearsal") {
+			return true
+		}
 	}
 	return line.HasValue("accept", h.Code) || line.HasValue("accept", h.Code+":"+h.Record)
 }
@@ -154,6 +164,7 @@ type operator struct {
 
 	unread   strings.Builder // what was printed since the last reply
 	wasAsked bool
+	asked    []string // what was printed up to each question
 }
 
 func (o *operator) Write(text []byte) (int, error) { return o.unread.Write(text) }
@@ -161,6 +172,7 @@ func (o *operator) Write(text []byte) (int, error) { return o.unread.Write(text)
 func (o *operator) Read(line []byte) (int, error) {
 	shown := strings.Join(strings.Fields(o.unread.String()), " ")
 	o.unread.Reset()
+	o.asked = append(o.asked, shown)
 	reply := "\n" // takes the suggestion
 	switch {
 	case o.wasAsked && o.hangsUp:
@@ -170,7 +182,7 @@ func (o *operator) Read(line []byte) (int, error) {
 		if o.onAsked != nil {
 			o.onAsked()
 		}
-	case strings.HasSuffix(shown, "[y/N]"), strings.HasSuffix(shown, "[Y/n]"):
+	case strings.HasSuffix(shown, "[y/N]"):
 		reply = "y\n"
 	}
 	if reply == "" {
@@ -250,11 +262,11 @@ type questionCase struct {
 	typed, question string
 	program         fakeProgram
 	takesText       bool // "n" is no refusal, so that only the end of the input is tried
-	enterAgrees     bool // the question offers a step that changes nothing
 	withAll         bool // the command with --all asks the same
 	// What is changed if every question is agreed to, and if all but this one are. afterNo is empty unless the
 	// question offers something extra.
 	afterYes, afterNo string
+	before            string // what earlier questions have changed
 }
 
 // questions has every question of the package.
@@ -289,19 +301,23 @@ var questions = []questionCase{
 
 	{typed: "cutover", question: "Tenant?", takesText: true, withAll: true, afterYes: "cutover",
 		program: fakeProgram{needsTenant: true}},
-	{typed: "cutover", question: "Run pg install now?", withAll: true, afterYes: "pg install, cutover",
+	{typed: "cutover --all", question: "Run pg install now?", afterYes: "pg install, cutover",
 		program: fakeProgram{needsSchema: true}},
-	{typed: "cutover", question: "Rehearse the move", afterYes: "rehearse, cutover", afterNo: "cutover",
-		enterAgrees: true,
-		program:     fakeProgram{holds: heldBy(hold.RehearsalMissing)}},
+	{typed: "cutover", question: "Prepare now?", afterYes: everyStep + ", cutover", program: newUnpreparedProgram()},
+	{typed: "cutover", question: "Migrate now?", afterYes: everyStep + ", cutover", afterNo: everyStep,
+		before: everyStep, program: newUnpreparedProgram()},
+	{typed: "cutover", question: "Accept this hold?", afterYes: everyStep + ", cutover", afterNo: "pg install",
+		before: "pg install", program: newUnpreparedProgram("text_over_500")},
+	{typed: "cutover", question: "Handoff mode?", afterYes: everyStep + ", cutover", afterNo: "pg install",
+		before: "pg install", program: newUnpreparedProgram(hold.ModeUnsaid), takesText: true},
 
 	{typed: "hook", question: "Install the hook now?", afterYes: "hook"},
 	{typed: "hook --remove", question: "Remove the hook now?", afterYes: "hook"},
 	{typed: "join", question: "Install the hook now?", afterYes: "hook"},
-	{typed: "cutover", question: "Install the hook now?", withAll: true,
+	{typed: "cutover --all", question: "Install the hook now?",
 		afterYes: "hook, cutover", afterNo: "cutover",
 		program: fakeProgram{holds: heldBy(serversetup.NeedsHook), server: "postgres:///unused"}},
-	{typed: "cutover", question: "Store the password now?", withAll: true,
+	{typed: "cutover --all", question: "Store the password now?",
 		afterYes: ".pgpass, cutover", afterNo: "cutover",
 		program: fakeProgram{holds: heldBy(serversetup.NeedsHook), isHookInstalled: true, lacksPassword: true}},
 
@@ -344,14 +360,10 @@ func (q questionCase) check(t *testing.T, typed string) {
 	} else {
 		try("yes", "y\n", false, q.afterYes)
 		try("no", "n\n", false, q.afterNo)
-		afterEnter := q.afterNo
-		if q.enterAgrees {
-			afterEnter = q.afterYes
-		}
-		try("Enter", "\n", false, afterEnter)
+		try("Enter", "\n", false, q.afterNo)
 	}
 	try("one Ctrl-D", "", false, q.afterNo)
-	try("the end of the input", "", true, "")
+	try("the end of the input", "", true, q.before)
 }
 
 func TestYesAcceptsOnlyTheHoldsThatWereShown(t *testing.T) {

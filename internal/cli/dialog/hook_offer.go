@@ -3,7 +3,7 @@ package dialog
 import (
 	"cmp"
 	"context"
-	"os"
+	"errors"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/answer"
@@ -17,11 +17,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -84,7 +82,11 @@ func reportHookAfterMove(ctx context.Context, flow *cutover.Flow, result *Outcom
 		return
 	}
 	result.Fact("hook", state)
-	result.Show(screen.Pairs("", "Hook", text))
+	if len(result.Tables) == 1 {
+		result.Tables[0].Add("Hook", text)
+	} else {
+		result.Show(screen.Pairs("", "Hook", text))
+	}
 	if s, _ := flow.Status(ctx); s.Health.Answer == "no" || result.Health.Answer == "no" {
 		result.Fact("health", s.Health)
 	}
@@ -129,61 +131,36 @@ func (d *Dialog) offerHookAfterCommand(ctx context.Context, s *Command, result *
 // far as they are missing. It reports whether LoopX can then connect, without exec, to the server that a Goal
 // records as url.
 func (d *Dialog) offerHookWithPassword(ctx context.Context, s *Command, url string) (ready bool, err error) {
-	hook := s.Derive(cmdline.New("hook"))
-	hook.Line = hook.Line.Without("postgres") // the hook would use it for every Goal
-	files := &Outcome{Answer: &answer.Answer{}}
-	// The hook command has just run. Without its --postgres, it would take PGPASSWORD for that of the old address.
-	if d.Typed.Name() != "hook" {
-		files = hook.Run(ctx)
-	}
-	if files.Refusal != nil {
-		d.printLine("The hook cannot be installed: " + files.Refusal.Sentence + ".")
+	setup, err := d.planHookSetup(ctx, s, url)
+	if err != nil {
+		d.printLine(describeHookObstacle(err))
 		return false, nil
 	}
 	d.offeredHook = true
-	login := d.Servers.TryHookLogin(ctx, url)
-	prefix, secret := pgurl.PasswordLine(login.URL)
-	store := login.PasswordRefused && secret != "" && canLogIn(ctx, login.URL)
-	if !files.CanExecute() && !store {
-		return login.Succeeded(), nil
+	if !setup.hasSteps() {
+		return setup.login.Succeeded(), nil
 	}
-	table, question := screen.Pairs("Let the hook connect"), "Store the password now?"
-	if files.CanExecute() {
-		table, question = files.Tables[0], "Install the hook now?"
+	question := "Store the password now?"
+	if setup.hook != nil {
+		question = "Install the hook now?"
 	}
-	if store {
-		table.Add("Password", "is added to ~/.pgpass, where your agents can read it, as "+prefix+"PASSWORD")
-	}
-	d.printNewRows(table)
+	d.printNewRows(setup.table())
 	defer d.printLine("")
 	if yes, err := d.prompt.confirm(ctx, question); !yes {
 		return false, err
 	}
-	if store {
-		home, _ := os.UserHomeDir() // cannot fail: TryHookLogin has used it
-		if err := (plain.User{Home: home}).StorePassword(prefix, secret); err != nil {
-			return false, err
-		}
-		d.recordChangeMade("The password was added to ~/.pgpass.")
-		d.Servers.Forget()
-		login = d.Servers.TryHookLogin(ctx, url)
+	err = d.setUpHook(ctx, setup)
+	if failed, is := errors.AsType[stepError](err); is {
+		d.printLine(view.Sentence(failed.Error()) + " " + failed.outcome.Effect)
+		return false, nil
+	} else if err != nil {
+		return false, err
 	}
-	if files.CanExecute() {
-		if done := hook.ExecutePreview(ctx, files); done.Refusal != nil {
-			d.printLine(view.Sentence(done.Refusal.Sentence) + " " + done.Effect)
-			return false, nil
-		}
-		d.recordChangeMade("The hook was installed.")
+	if setup.storesPassword {
+		setup.login = d.Servers.TryHookLogin(ctx, url)
 	}
-	for _, note := range login.Notes() {
+	for _, note := range setup.login.Notes() {
 		d.printLine(note.Label + ": " + note.Text)
 	}
-	return login.Succeeded(), nil
-}
-
-// canLogIn reports whether this process's password is valid for the URL's role. PGPASSWORD may belong to
-// another role, and agents must not get that password.
-func canLogIn(ctx context.Context, url string) bool {
-	_, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url})
-	return err == nil
+	return setup.login.Succeeded(), nil
 }

@@ -40,18 +40,7 @@ func newHostWithoutHook(t *testing.T, hookCures bool) *Env {
 	return e
 }
 
-func TestHoldForTheHookIsAcceptedOnlyIfItRemains(t *testing.T) {
-	dialogs := map[string]func(*Dialog, *Command) (*Outcome, error){
-		"one Goal": func(d *Dialog, s *Command) (*Outcome, error) {
-			return d.resolveHolds(t.Context(), s, s.Run(t.Context()))
-		},
-		"all Goals": func(d *Dialog, s *Command) (*Outcome, error) {
-			b := &batch{Dialog: d, rows: []*goalRow{{command: s}}}
-			b.previewRow(t.Context(), b.rows[0])
-			err := b.askToResolveHolds(t.Context())
-			return b.rows[0].outcome, err
-		},
-	}
+func TestAllAcceptsTheHoldForTheHookOnlyIfItRemains(t *testing.T) {
 	for name, c := range map[string]struct {
 		replies                              string
 		hookCures, skipsCheck, asks, accepts bool
@@ -61,21 +50,20 @@ func TestHoldForTheHookIsAcceptedOnlyIfItRemains(t *testing.T) {
 		"the hook cannot write": {replies: "y\ny\n", asks: true, accepts: true},
 		"LoopX is not checked":  {replies: "y\n", skipsCheck: true, accepts: true},
 	} {
-		for kind, resolve := range dialogs {
-			t.Run(name+", "+kind, func(t *testing.T) {
-				e := newHostWithoutHook(t, c.hookCures)
-				e.LoopX = &loopx.Installation{SkipCheck: c.skipsCheck}
-				var out strings.Builder
-				d := New(e, Options{Out: &out, Terminal: strings.NewReader(c.replies), Server: "postgres:///unused"})
-				move := e.NewCommand(goals.Choice{}, nil)
+		t.Run(name, func(t *testing.T) {
+			e := newHostWithoutHook(t, c.hookCures)
+			e.LoopX = &loopx.Installation{SkipCheck: c.skipsCheck}
+			var out strings.Builder
+			d := New(e, Options{Out: &out, Terminal: strings.NewReader(c.replies), Server: "postgres:///unused"})
+			move := e.NewCommand(goals.Choice{}, nil)
+			b := &batch{Dialog: d, rows: []*goalRow{{command: move}}}
+			b.previewRow(t.Context(), b.rows[0])
 
-				preview, err := resolve(d, move)
+			require.NoError(t, b.askToResolveHolds(t.Context()))
 
-				require.NoError(t, err)
-				assert.True(t, preview.CanExecute(), "the move is still held")
-				assert.Equal(t, c.accepts, move.Line.Has("accept"), "whether the hold was accepted")
-				assert.Equal(t, c.asks, strings.Contains(out.String(), "Accept this hold?"), out.String())
-			})
-		}
+			assert.True(t, b.rows[0].outcome.CanExecute(), "the move is still held")
+			assert.Equal(t, c.accepts, move.Line.Has("accept"), "whether the hold was accepted")
+			assert.Equal(t, c.asks, strings.Contains(out.String(), "Accept this hold?"), out.String())
+		})
 	}
 }

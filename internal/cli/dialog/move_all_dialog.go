@@ -3,6 +3,7 @@ package dialog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -29,10 +31,14 @@ func (b *batch) prepareServerForAll(ctx context.Context) (failed *answer.Answer,
 		return nil, nil
 	}
 	first := b.rows[i]
-	if last, err := b.prepareServer(ctx, first.command, first.outcome); err != nil {
+	preview, err := b.previewWithTenant(ctx, first.command, first.outcome, b.Server)
+	if err == nil && serversetup.IsNeeded(preview.Refusal) {
+		err = b.offerSchema(ctx, first.command)
+	}
+	if install, is := errors.AsType[stepError](err); is {
+		return install.outcome.Answer, nil
+	} else if err != nil {
 		return nil, err
-	} else if last.Refusal != nil && last.Command != b.request.Command {
-		return last.Answer, nil
 	}
 	b.request.To.Tenant = cmp.Or(b.tenant, b.request.To.Tenant)
 	for _, row := range b.rows {
@@ -79,6 +85,34 @@ func (b *batch) askToResolveHolds(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+// resolution is how the questions about one kind of hold have ended.
+type resolution int
+
+const (
+	holdsDeclined resolution = iota
+	holdsAccepted
+	holdsCured // their cause was removed, which the next preview must confirm
+)
+
+// askAboutHolds asks whether to accept one kind of hold. For the hold that LoopX needs the hook, it first offers to
+// install the hook.
+func (b *batch) askAboutHolds(ctx context.Context, s *Command, group hold.Group) (resolution, error) {
+	if group.Code == serversetup.NeedsHook && b.Server != "" && !b.offeredHook {
+		switch ready, err := b.offerHookWithPassword(ctx, s, pgurl.Effective(b.Server)); {
+		case err != nil:
+			return holdsDeclined, err
+		case ready && b.skipsLoopXCheck(): // such a preview does not try the hook
+			return holdsAccepted, nil
+		case ready:
+			return holdsCured, nil
+		}
+	}
+	if yes, err := b.askToAcceptHolds(ctx, group); !yes {
+		return holdsDeclined, err
+	}
+	return holdsAccepted, nil
 }
 
 func (b *batch) askHandoffMode(ctx context.Context) error {
@@ -287,6 +321,9 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 	}
 	if row.Status == goalMoved && row.store == authority.KindLegacy {
 		notes = append(notes, wording.BackupAdvice)
+	}
+	if row.Status == goalMoved && row.outcome.Result.Authority() == authority.KindPostgreSQL {
+		notes = append(notes, wording.FailoverAdvice)
 	}
 	if row.Status == goalMoved { // the overview has shown the consequences
 		return slices.DeleteFunc(notes, func(n cutover.Note) bool { return sharedgoal.IsConsequence(n.Label, n.Text) })

@@ -20,6 +20,9 @@ func (d *Dialog) printNewRows(tables ...screen.Table) {
 	var fresh []screen.Table
 	for _, t := range tables {
 		t.Rows = slices.DeleteFunc(slices.Clone(t.Rows), func(row screen.Row) bool {
+			if d.isCoveredByPlan(row) {
+				return true
+			}
 			key := t.Title + "\n" + strings.Join(row.Cells, "\n")
 			d.shownRows[key] = true
 			return earlier[key]
@@ -65,4 +68,26 @@ func (d *Dialog) printParagraph(text string) {
 }
 
 // write ignores errors: a closed terminal fails the next question, and a closed pipe must not stop a move.
-func (d *Dialog) write(text string) { _, _ = io.WriteString(d.Out, text) }
+func (d *Dialog) write(text string) {
+	if d.isReporting && text != "\n" {
+		text = "\n" + text
+	}
+	d.isReporting = false
+	_, _ = io.WriteString(d.Out, text)
+}
+
+// reportStep prints the outcome of a step directly below that of the previous one.
+func (d *Dialog) reportStep(sentence string) {
+	d.isReporting = false
+	d.printLine(sentence)
+	d.isReporting = true
+}
+
+// reportChange reports a step, and remembers it for a dialog that ends before its command.
+func (d *Dialog) reportChange(sentence string) {
+	d.reportStep(sentence)
+	d.recordChangeMade(sentence)
+}
+
+// endReports separates the steps' outcomes from what the program prints after the dialog.
+func (d *Dialog) endReports() { d.write("") }

@@ -25,24 +25,15 @@ func newPrompt(in io.Reader, out io.Writer) *prompt { return &prompt{bufio.NewRe
 
 // confirm asks a question whose default answer is no.
 func (p *prompt) confirm(ctx context.Context, question string) (bool, error) {
-	return p.askYesOrNo(ctx, question, "[y/N]", "no")
-}
-
-// offer asks a question whose default answer is yes. It is for a step that changes nothing and makes the next safer.
-func (p *prompt) offer(ctx context.Context, question string) (bool, error) {
-	return p.askYesOrNo(ctx, question, "[Y/n]", "yes")
-}
-
-func (p *prompt) askYesOrNo(ctx context.Context, question, choices, suggested string) (bool, error) {
 	for {
-		reply, typed, err := p.ask(ctx, question+" "+choices+" ")
+		reply, typed, err := p.ask(ctx, question+" [y/N] ")
 		if !typed {
 			return false, err
 		}
-		switch cmp.Or(reply, suggested) {
+		switch reply {
 		case "y", "yes":
 			return true, nil
-		case "n", "no":
+		case "n", "no", "":
 			return false, nil
 		}
 		question = "Please answer yes or no."

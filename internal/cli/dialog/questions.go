@@ -15,7 +15,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -53,7 +52,7 @@ func acceptableHoldGroups(holds []hold.Hold) []hold.Group {
 // were stopped, so that the operator sees the whole plan before any question. The command records which
 // questions remain, and nothing is executed before confirmMove has asked them.
 func (d *Dialog) previewWithAssumedAnswers(ctx context.Context, s *Command, preview *Outcome) *Outcome {
-	if d.prompt == nil || !canResolveInteractively(preview.holds()) {
+	if d.prompt == nil || !canResolveInteractively(d.holdsToAskAbout(preview)) {
 		return preview
 	}
 	assumed := false
@@ -96,34 +95,6 @@ func (d *Dialog) chooseHandoffMode(ctx context.Context, commands ...*Command) er
 		}
 	}
 	return nil
-}
-
-// resolution is how the questions about one kind of hold have ended.
-type resolution int
-
-const (
-	holdsDeclined resolution = iota
-	holdsAccepted
-	holdsCured // their cause was removed, which the next preview must confirm
-)
-
-// askAboutHolds asks whether to accept one kind of hold. For the hold that LoopX needs the hook, it first offers to
-// install the hook.
-func (d *Dialog) askAboutHolds(ctx context.Context, s *Command, group hold.Group) (resolution, error) {
-	if group.Code == serversetup.NeedsHook && d.Server != "" && !d.offeredHook {
-		switch ready, err := d.offerHookWithPassword(ctx, s, pgurl.Effective(d.Server)); {
-		case err != nil:
-			return holdsDeclined, err
-		case ready && d.LoopX != nil && d.LoopX.SkipCheck: // such a preview does not try the hook
-			return holdsAccepted, nil
-		case ready:
-			return holdsCured, nil
-		}
-	}
-	if yes, err := d.askToAcceptHolds(ctx, group); !yes {
-		return holdsDeclined, err
-	}
-	return holdsAccepted, nil
 }
 
 func (d *Dialog) askToAcceptHolds(ctx context.Context, group hold.Group) (bool, error) {

@@ -7,43 +7,64 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// offerRehearsal offers the rehearsal that a plan lacks, and adds its result to the command.
-// It returns nil if none was run.
-func (d *Dialog) offerRehearsal(ctx context.Context, s *Command, plan cutover.Plan) (*Outcome, error) {
-	if plan.Command != cutover.CommandCutover {
-		d.printLine("A frozen Goal cannot be rehearsed. If you rehearsed before the freeze, answer no and add --rehearsal FILE.")
-		return nil, nil
+// checkRehearsalIsPossible reports whether this machine can start a private server, and notes the cause if it cannot.
+func (d *Dialog) checkRehearsalIsPossible() bool {
+	needsServer := wording.RehearseCommand(authority.KindPostgreSQL, "FILE").Has("server")
+	if needsServer {
+		d.whyHoldRemains[hold.RehearsalMissing] = "PostgreSQL's server programs were not found. " + rehearseElsewhere
 	}
-	if yes, err := d.prompt.offer(ctx, "Rehearse the move on a disposable copy first?"); !yes {
-		return nil, err
+	return !needsServer
+}
+
+const rehearseElsewhere = "To rehearse in a disposable database, answer no and run rehearse with --server URL."
+
+// rehearseMove runs the rehearsal that a preview lacks, and adds its result to the command.
+func (d *Dialog) rehearseMove(ctx context.Context, s *Command, preview *Outcome) error {
+	file := filepath.Join(os.TempDir(), "loopx-rehearsal-"+preview.Plan().OperationID+".json")
+	oneCycle := cmdline.Separate("operations", "1") // it is rounded up, and a cycle has every kind of operation
+	rehearse := s.Derive(wording.RehearseCommand(authority.KindPostgreSQL, file).With(oneCycle))
+	rehearse.Line = withServerOfMove(rehearse.Line, s.Line) // the private server takes that database's format
+	result := rehearse.Run(ctx)
+	if result.Refusal != nil {
+		return d.askToDoWithoutRehearsal(ctx, s, preview, result)
 	}
-	result := filepath.Join(os.TempDir(), "loopx-rehearsal-"+plan.OperationID+".json")
-	rehearse := s.Derive(wording.RehearseCommand(plan.Target.Kind, result).Without("server"))
-	if target := s.Line.Value("to"); pgurl.Is(target) { // the private server takes that database's format
-		rehearse.Line = rehearse.Line.WithGlobal("postgres", target)
+	report := wording.RehearsalPassed(result.Rehearsal.Environment.LoopX) + "."
+	if d.Typed.Has("details") {
+		report += " Its result is in " + file
 	}
-	a := rehearse.Run(ctx)
-	switch {
-	case a.Refusal == nil:
-		passed := wording.RehearsalPassed(a.Rehearsal.Environment.LoopX)
-		d.write(passed + ". Its result is in " + screen.Clean(result) + "\n")
-		s.addFlags(cmdline.Attached("rehearsal", result))
-	case a.Refusal.Reason == "server_programs_missing", a.Refusal.Reason == "private_server_failed":
-		d.printLine(view.Sentence(a.Refusal.Sentence))
-		a = nil
+	d.reportStep(report)
+	s.addFlags(cmdline.Attached("rehearsal", file))
+	return nil
+}
+
+// askToDoWithoutRehearsal asks about the hold if the private server did not start, which says nothing about the move.
+// Any other failure of a rehearsal ends the dialog.
+func (d *Dialog) askToDoWithoutRehearsal(ctx context.Context, s *Command, preview, failed *Outcome) error {
+	hasNoServer := slices.Contains([]string{"server_programs_missing", "private_server_failed"}, failed.Refusal.Reason)
+	for _, group := range acceptableHoldGroups(preview.holds()) {
+		if hasNoServer && group.Code == hold.RehearsalMissing {
+			d.whyHoldRemains[group.Code] = view.Sentence(failed.Refusal.Sentence) + " " + rehearseElsewhere
+			return d.resolveHoldGroup(ctx, s, group)
+		}
 	}
-	d.printLine("")
-	return a, nil
+	return stepError{failed}
+}
+
+// adviseKeepingRehearsal gives a dialog that has ended after its rehearsal the command that need not repeat it.
+func (d *Dialog) adviseKeepingRehearsal(ended *answer.Answer, s *Command) {
+	if s.Line.Has("rehearsal") && !d.Typed.Has("rehearsal") {
+		retry := d.typedWithTenant().WithoutGlobals().With(s.Line.Select("rehearsal")...)
+		ended.SetNext(answer.NextStep{Argv: retry.Argv()})
+	}
 }
 
 // rehearsalCommandsTable has the commands that rehearse and migrate each Goal that lacks a rehearsal. --all takes no

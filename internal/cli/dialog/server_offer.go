@@ -12,47 +12,28 @@ import (
 
 const suggestedTenant = "default"
 
-// prepareServer asks for the tenant and offers pg install, if the preview of a move to d.Server failed
-// because either was missing. It returns the preview to continue with.
-func (d *Dialog) prepareServer(ctx context.Context, s *Command, preview *Outcome) (*Outcome, error) {
-	if d.prompt == nil || d.Server == "" || !serversetup.IsNeeded(preview.Refusal) {
+// previewWithTenant asks for the tenant if the preview of a move has failed without one, and repeats that preview.
+func (d *Dialog) previewWithTenant(ctx context.Context, s *Command, preview *Outcome, server string) (*Outcome, error) {
+	if !serversetup.IsNeeded(preview.Refusal) {
 		return preview, nil
 	}
-	if err := d.Servers.Examine(ctx, d.Server).Err; err != nil {
+	if err := d.Servers.Examine(ctx, server).Err; err != nil { // no reply would help
 		return nil, err
 	}
-	d.printNewRows(preview.Tables...)
-	if preview.Refusal.Reason == serversetup.NoTenant {
-		if err := d.askTenant(ctx); err != nil {
-			return nil, err
-		}
-		s.Line = s.Line.WithGlobal("tenant", d.tenant)
-		if preview = s.Run(ctx); !serversetup.IsNeeded(preview.Refusal) {
-			return preview, nil
-		}
+	if preview.Refusal.Reason != serversetup.NoTenant {
+		return preview, nil
 	}
-	install := s.Derive(d.Servers.Examine(ctx, d.Server).InstallLine())
-	install.Line = install.Line.WithGlobal("postgres", d.Server)
-	sql := install.Run(ctx)
-	if !sql.CanExecute() {
-		return sql, nil
-	}
-	d.printNewRows(sql.Tables...)
-	d.printLine("To read the SQL first, or to choose the roles or the format, answer no and run pg install yourself.")
-	if err := d.askForConfirmation(ctx, wording.Question(sql.Command)); err != nil {
+	if err := d.askTenant(ctx); err != nil {
 		return nil, err
 	}
-	if done := install.ExecutePreview(ctx, sql); done.Refusal != nil {
-		return done, nil
-	}
-	d.recordChangeMade("The database was prepared.")
-	d.Servers.Forget()
+	s.Line = s.Line.WithGlobal("tenant", d.tenant)
 	return s.Run(ctx), nil
 }
 
 func (d *Dialog) askTenant(ctx context.Context) error {
 	defer d.printLine("")
-	for question := "Tenant?"; ; question = "That is not a usable name. Tenant?" {
+	const first = "Choose a name for your Goals in this database. Tenant?"
+	for question := first; ; question = "That is not a usable name. Tenant?" {
 		reply, typed, err := d.prompt.askText(ctx, question+" [Enter: "+suggestedTenant+"] ")
 		if !typed {
 			return cmp.Or(err, notConfirmedError())
@@ -61,4 +42,33 @@ func (d *Dialog) askTenant(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+func (d *Dialog) newInstallCommand(ctx context.Context, s *Command, server string) *Command {
+	install := s.Derive(d.Servers.Examine(ctx, server).InstallLine())
+	install.Line = install.Line.WithGlobal("postgres", server).With(s.Line.Select("details")...)
+	return install
+}
+
+// offerSchema offers pg install in a question of its own, once for all Goals.
+func (b *batch) offerSchema(ctx context.Context, s *Command) error {
+	install, err := previewStep(ctx, b.newInstallCommand(ctx, s, b.Server))
+	if install == nil {
+		return err
+	}
+	b.printNewRows(install.preview.Tables...)
+	b.printLine("To read the SQL first, or to choose the roles or the format, answer no and run pg install yourself.")
+	if err := b.askForConfirmation(ctx, wording.Question(install.preview.Command)); err != nil {
+		return err
+	}
+	return b.installSchema(ctx, install)
+}
+
+func (d *Dialog) installSchema(ctx context.Context, install *step) error {
+	if err := install.execute(ctx); err != nil {
+		return err
+	}
+	d.reportChange("The database was prepared.")
+	d.Servers.Forget()
+	return nil
 }

@@ -43,6 +43,12 @@ var BackupAdvice = cutover.Note{
 	Text:  "the store is outside git; back it up with loopx-migrate export --all --to backup:FOLDER",
 }
 
+// FailoverAdvice follows a move to PostgreSQL, whose standby may lag.
+var FailoverAdvice = cutover.Note{
+	Label: "Failover",
+	Text:  "can lose commits; to prepare, see docs/lost-server.md#prepare",
+}
+
 // Consequences says what a move changes for the user, where the data is afterwards, and where the
 // original is kept. The notes have paths, and are for the terminal only.
 func (m Move) Consequences() (notes []cutover.Note) {
@@ -68,6 +74,9 @@ func (m Move) Consequences() (notes []cutover.Note) {
 	}
 	if m.Done && m.From == authority.KindLegacy {
 		notes = append(notes, BackupAdvice)
+	}
+	if m.Done && m.To == authority.KindPostgreSQL {
+		notes = append(notes, FailoverAdvice)
 	}
 	if m.Several {
 		original = filepath.Dir(folder.Dir())

@@ -14,18 +14,26 @@ type Note = struct{ Label, Text string }
 // WithoutHook is the warning for a machine that has a shared Goal but no hook.
 const WithoutHook = "Plain loopx cannot open shared Goals, and outside a project its status, quota plan and dashboard fail for all your Goals."
 
+// Limits says what stops working in PostgreSQL, even with the hook.
+var Limits = Note{"Limits", "LoopX's shared-goal-alignment and checkpoint-context do not work; backup-state omits the server's rows"}
+
+// NotesWithoutHook returns those of the Consequences that the hook ends.
+func NotesWithoutHook() []Note {
+	return []Note{
+		{"Agents", "need a hook that LoopX does not support: install it with loopx-migrate hook --confirm, or use loopx-migrate exec -- COMMAND"},
+		{"Listings", "without the hook, LoopX's status, quota plan and dashboard fail for all your Goals"},
+	}
+}
+
 // Consequences returns the notes that a preview shows before a Goal is moved to PostgreSQL.
 func Consequences() (notes []Note) {
 	if u := plain.CurrentUser(); u.Home == "" || !u.Consented() {
-		notes = []Note{
-			{"Agents", "need a hook that LoopX does not support: install it with loopx-migrate hook --confirm, or use loopx-migrate exec -- COMMAND"},
-			{"Listings", "without the hook, LoopX's status, quota plan and dashboard fail for all your Goals"},
-		}
+		notes = NotesWithoutHook()
 	}
 	return append(notes, []Note{
 		{"Server", "stores all Todo text, receipts and history"},
 		{"Hosts", "that connect to the database share Todos and leases, but not stops, settings, gates or prose"},
-		{"Limits", "LoopX's shared-goal-alignment and checkpoint-context do not work; backup-state omits the server's rows"},
+		Limits,
 	}...)
 }
 

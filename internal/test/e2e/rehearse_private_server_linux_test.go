@@ -32,7 +32,8 @@ func TestOfferedRehearsalHasTheFormatOfTheTypedTarget_Slow(t *testing.T) {
 	user.RunCLI("pg install --store-format v0 --yes --postgres " + url).OK(t)
 
 	user.AtTerminal("cutover --confirm --tenant acme --writers-stopped --handoff-mode soft_claim --to "+url).
-		TypeAfter("Rehearse the move", "y\n").TypeAfter("Accept this hold?", "n\n").ExpectExit(3, "")
+		TypeAfter("Prepare now?", "y\n").TypeAfter("Accept this hold?", "y\n").
+		TypeAfter("Migrate now?", "n\n").ExpectExit(3, "")
 
 	user.Expect("cat $TMPDIR/loopx-rehearsal-*.json", 0, `"format":"postgresql-v0"`)
 }

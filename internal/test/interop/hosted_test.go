@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
@@ -106,9 +109,8 @@ func TestInteropPostgreSQLInOneCommand(t *testing.T) {
 
 	command, _, _ := strings.Cut(strings.TrimPrefix(firstBlock(t, "docs/postgresql.md", "console", "cutover"), "$ "), "\n")
 	term := openTerminal(c.With(env...))
-	for _, turn := range [][2]string{{"$", command + " --max-stall 5m"}, {"[Enter: default]", ""}, {"pg install now? [y/N]", "y"},
-		{"copy first? [Y/n]", "n"}, {"Accept this hold? [y/N]", "y"}, {"Install the hook now? [y/N]", "y"},
-		{"Migrate now? [y/N]", "y"}} {
+	for _, turn := range [][2]string{{"$", command + " --max-stall 5m"}, {"[Enter: default]", ""},
+		{"Prepare now? [y/N]", "y"}, {"Migrate now? [y/N]", "y"}} {
 		if screen := term.await(turn[0]); strings.Contains(screen, "is not needed here") {
 			t.Errorf("the dialog warns of a flag that nobody has typed:\n%s", screen)
 		}
@@ -118,6 +120,7 @@ func TestInteropPostgreSQLInOneCommand(t *testing.T) {
 	if screen := term.await("$"); strings.Contains(screen, "s3:c") || strings.Contains(screen, "s3%") || !strings.Contains(screen, "Migrated shop to PostgreSQL") {
 		t.Fatal(screen)
 	}
+	assertDialogIsShort(t, term.await("$"))
 	if c.db.Text(t, "SELECT to_regclass('loopx_control_plane.authority_checkpoints')::text") == "" {
 		t.Error("the dialog has not installed format v1")
 	}
@@ -139,6 +142,16 @@ func TestInteropPostgreSQLInOneCommand(t *testing.T) {
 	c.Sh("loopx-migrate rollback --yes")
 	if listed := c.Shell("loopx --format json todo list --goal-id shop | grep -o '\"Order [0-9]*' | sort -u | wc -l").OK(t).Unwrapped(); listed != "3" {
 		t.Errorf("after the rollback LoopX lists %s Todos, want 3", listed)
+	}
+}
+
+// assertDialogIsShort judges the screen between two prompts. It does not count the warnings about the tests' server.
+func assertDialogIsShort(t *testing.T, screen string) {
+	t.Helper()
+	withoutWarnings := regexp.MustCompile(`(?m)^  Warning .*\n(   .*\n)*`).ReplaceAllString(screen, "")
+	assert.LessOrEqual(t, strings.Count(withoutWarnings, "\n")-1, 45, "lines of\n%s", screen)
+	for _, text := range []string{"does not support", "agents can read it", "do not work", "lost-server.md#prepare"} {
+		assert.Equal(t, 1, strings.Count(strings.Join(strings.Fields(screen), " "), text), "%q in\n%s", text, screen)
 	}
 }
 
