@@ -48,6 +48,18 @@ func TestPreviewInACopyOfTheProjectNamesTheOriginal(t *testing.T) {
 	trial.Expect("loopx-migrate cutover --max-stall 5m --yes"+flags, 0, "not to this folder", "Migrated bakery")
 }
 
+func TestRenamedProjectIsNotCalledACopy(t *testing.T) {
+	t.Parallel()
+	dir := fixture.ShortCopy(t, "goal-file-v1")
+	user := e2e.NewEmptyHome(t).In(dir)
+	user.Sh("cd project && loopx-migrate cutover --to sqlite --yes && cp -R . ../renamed")
+	user.Expect("cd renamed && loopx-migrate rollback", 0, "not to this folder")
+
+	user.Sh("rm -r project")
+
+	assert.NotContains(t, user.Sh("cd renamed && loopx-migrate rollback"), "not to this folder")
+}
+
 func TestProjectIsFoundThroughALinkThatLeadsOutOfIt(t *testing.T) {
 	t.Parallel()
 	l := e2e.NewManyGoals(t, 3)

@@ -7,10 +7,10 @@ import (
 )
 
 // IsInCopyOfProject reports whether folder is in a project whose own registry places the Goal in another folder. That
-// is so in a copy of the project, and in a git worktree.
+// is so in a copy of the project, and in a git worktree. A project that was renamed has no original.
 func IsInCopyOfProject(folder string, goal goals.Home) bool {
 	path := registry.Enclosing(folder)
-	if path == "" {
+	if path == "" || !pathname.Exists(goal.Registration.Project) {
 		return false
 	}
 	entries, _ := registry.Read(path) // an unreadable registry has not selected the Goal

@@ -108,7 +108,7 @@ func SplitOffTwins(selected []Found) (unique, twins []Found) {
 // findOriginalProject returns the project on this machine of which folder is a copy, or "".
 func findOriginalProject(found Found, folder string) string {
 	goal, err := found.Set.Home(found.ID)
-	if err != nil || !pathname.Exists(goal.Registration.Project) || !IsInCopyOfProject(folder, goal) {
+	if err != nil || !IsInCopyOfProject(folder, goal) {
 		return ""
 	}
 	return goal.Registration.Project
