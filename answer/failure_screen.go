@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -116,12 +117,27 @@ func (a *Answer) listsOnlyRefusalsHolds(t screen.Table) bool {
 	return slices.Equal(t.Summarizes, wording.HoldKeys(a.Refusal.Holds))
 }
 
-// tablesToPrint returns the tables, except one that the failure screen would repeat.
+// tablesToPrint returns the tables, without what the failure screen would repeat.
 func (a *Answer) tablesToPrint() []screen.Table {
 	if _, isCause := a.soleHold(); !isCause {
-		return a.Tables
+		return a.tablesWithoutRequiredCure()
 	}
 	return slices.DeleteFunc(slices.Clone(a.Tables), a.listsOnlyRefusalsHolds)
+}
+
+// tablesWithoutRequiredCure omits a hold's remedy if the failure screen gives it as a command.
+func (a *Answer) tablesWithoutRequiredCure() []screen.Table {
+	if !a.hasFailureScreen() || len(a.Ways) == 0 || listRequiredCures(a, a.Ways[0]) == nil {
+		return a.Tables
+	}
+	obstacle, _ := advice.OnlyObstacle(a.Refusal.Holds)
+	remedy := []string{"", view.Sentence(advice.ForHold(obstacle))}
+	isRemedy := func(row screen.Row) bool { return slices.Equal(row.Cells, remedy) }
+	tables := slices.Clone(a.Tables)
+	for i, t := range tables {
+		tables[i].Rows = slices.DeleteFunc(slices.Clone(t.Rows), isRemedy)
+	}
+	return tables
 }
 
 // describeHolds returns what neither the refusal's sentence nor a table says of its holds.

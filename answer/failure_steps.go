@@ -20,7 +20,8 @@ func (p Printer) describeRemedyAndSteps(a *Answer) string {
 	steps := p.Lines.listStepsForPeople(a)
 	var text strings.Builder
 	say := func(sentences string) { text.WriteString(screen.Prose(p.Stderr, screen.Clean(sentences)) + "\n") }
-	if remedy := p.Lines.remedyBesideSteps(a, steps); remedy != "" {
+	commandsAreRemedy := len(steps) > 0 && steps[0].isRequired
+	if remedy := p.Lines.remedyBesideSteps(a, steps); remedy != "" && !commandsAreRemedy {
 		say(view.Sentence(remedy))
 	}
 	previous := ""

@@ -137,3 +137,15 @@ func TestRequiredRehearsalLeavesOnlyTheOtherPrerequisites(t *testing.T) {
 	e2e.NewManyGoals(t, 1).RunCLI("cutover --to sqlite --require-rehearsal").Errors().
 		Want(t, 3, "To rehearse:", "editors and scripts. Then").WantAbsent(t, "resolve the hold")
 }
+
+func TestRehearsalOfAnotherTargetGetsItsRemedyOnce_Slow(t *testing.T) {
+	t.Parallel()
+	user := e2e.NewServerUser(t)
+	user.Sh("loopx-migrate pg install --yes && loopx-migrate rehearse --operations 1 --out local.json")
+	const move = "cutover --to postgres --tenant acme --rehearsal local.json"
+
+	held := user.Expect("loopx-migrate "+move, 3, "another kind of target", "--rehearsal FILE")
+
+	assert.Equal(t, 1, strings.Count(held, "rehearse --arms postgresql"), held)
+	assert.Contains(t, user.Ask(move).Str("remedy"), "rehearse --arms postgresql")
+}
