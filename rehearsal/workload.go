@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -143,6 +144,9 @@ func (w Workload) Encode() ([]byte, error) {
 	return out.Bytes(), nil
 }
 
+// byteOrderMark is what some Windows programs put before UTF-8.
+const byteOrderMark = "\uFEFF"
+
 // ReadWorkload parses the format that Encode writes. It returns a *WorkloadError for an unknown field, an
 // invalid command, a repeated id, or a reference to an operation that does not come earlier.
 func ReadWorkload(in io.Reader) (Workload, error) {
@@ -153,14 +157,18 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 	known := map[string]bool{}
 	n := 1
 	for ; lines.Scan(); n++ {
-		if len(bytes.TrimSpace(lines.Bytes())) == 0 {
+		line := bytes.TrimPrefix(lines.Bytes(), []byte(byteOrderMark))
+		if len(bytes.TrimSpace(line)) == 0 {
 			continue
 		}
+		if !utf8.Valid(line) { // package json would replace such bytes silently
+			return w, &WorkloadError{n, "its encoding is not UTF-8; save the file as UTF-8"}
+		}
 		if w.Name == "" {
-			if err := manifest.CheckFormat("the workload", lines.Bytes(), WorkloadSchema); err != nil {
+			if err := manifest.CheckFormat("the workload", line, WorkloadSchema); err != nil {
 				return w, err
 			}
-			h, reason := parseWorkloadHeader(lines.Bytes())
+			h, reason := parseWorkloadHeader(line)
 			if reason != "" {
 				return w, &WorkloadError{n, reason}
 			}
@@ -170,7 +178,7 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 			continue
 		}
 		var o Operation
-		if err := canonical.DecodeStrict(lines.Bytes(), &o); err != nil {
+		if err := canonical.DecodeStrict(line, &o); err != nil {
 			return w, &WorkloadError{n, "no operation: " + err.Error()}
 		}
 		if reason := o.invalidReason(known); reason != "" {

@@ -1,6 +1,7 @@
 package rehearsal
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -31,7 +32,11 @@ func parseWorkloadHeader(line []byte) (h workloadHeader, reason string) {
 		if fields[name] == nil {
 			return h, fmt.Sprintf("the header has the unknown field %q", key)
 		}
-		if json.Unmarshal(members[key], fields[name]) != nil {
+		value := members[key]
+		if name == "begins_at" { // RFC 3339 allows a space, as date and Python print it, but package time does not
+			value = bytes.Replace(value, []byte(" "), []byte("T"), 1)
+		}
+		if json.Unmarshal(value, fields[name]) != nil {
 			return h, describeHeaderField(name)
 		}
 	}

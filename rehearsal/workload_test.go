@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -149,4 +150,28 @@ func readOperation(verb coordination.Verb, arguments []string) error {
 	line["with"] = with.Spell()
 	_, err := ReadWorkload(strings.NewReader(headerLine + archiveLine + "\n" + string(line.Spell())))
 	return err
+}
+
+const lineWithAccent = `{"operation_id":"w-1","op":"update_todo","agent":"ana","todo_id":"todo_1",` +
+	`"with":{"set":{"note":"café"}}}` + "\n"
+
+func TestWorkloadMayHaveAByteOrderMarkOrASpaceInItsTime(t *testing.T) {
+	for _, header := range []string{"\xef\xbb\xbf" + headerLine, strings.Replace(headerLine, "T09", " 09", 1)} {
+		workload, err := ReadWorkload(strings.NewReader(header + lineWithAccent))
+
+		require.NoError(t, err)
+		assert.Equal(t, time.Date(2026, 11, 3, 9, 0, 0, 0, time.UTC), workload.Begins)
+		assert.Contains(t, string(workload.Operations[0].With), "café")
+	}
+}
+
+func TestWorkloadInAnotherEncodingIsRefused(t *testing.T) {
+	for line, text := range map[string]string{
+		"line 1": "\xff\xfe{\x00",                                              // UTF-16
+		"line 2": headerLine + strings.Replace(lineWithAccent, "é", "\xe9", 1), // Windows-1252
+	} {
+		_, err := ReadWorkload(strings.NewReader(text))
+
+		assert.ErrorContains(t, err, line+": its encoding is not UTF-8")
+	}
 }
