@@ -186,6 +186,9 @@ func (c *Checked) verifyContents(files []File) error {
 	for _, f := range files {
 		switch {
 		case f.Name == fileRehearsal:
+			if err := manifest.CheckFormat(f.Name, f.Content, RehearsalSchemaV3); err != nil {
+				return err
+			}
 			r, err := DecodeRehearsal(f.Content)
 			if err != nil {
 				return &BundleError{File: f.Name, Detail: err.Error()}

@@ -188,6 +188,9 @@ func loadRehearsal(c *evidence.Contents, path string) error {
 	if err != nil {
 		return unreachableError("rehearsal_unreachable", "--rehearsal cannot be read", err)
 	}
+	if err := manifest.CheckFormat(filepath.Base(path), text, evidence.RehearsalSchemaV3); err != nil {
+		return err
+	}
 	if c.Rehearsal, err = evidence.DecodeRehearsal(text); err != nil {
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: "rehearsal_invalid", Err: err,
 			Sentence: filepath.Base(path) + " is no result of a rehearsal, or was edited"}

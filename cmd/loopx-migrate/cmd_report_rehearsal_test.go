@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -42,5 +43,24 @@ func TestPageOfARehearsalIsOneStepAwayAnywhere(t *testing.T) {
 		report := "report --rehearsal " + out + " --to " + filepath.Join(t.TempDir(), "page")
 		assert.NotZero(t, other.RunCLI(report+" --goal-id=another").Exit, "the named Goal was ignored")
 		other.RunCLI(report).Want(t, 0, "bakery", "only the rehearsal")
+	}
+}
+
+func TestRehearsalOfALaterVersionIsNotCalledEdited(t *testing.T) {
+	t.Parallel()
+	later := strings.TrimRight(evidence.RehearsalSchema, "0123456789") + "99"
+	for schema, want := range map[string]struct{ report, verify string }{
+		later:                    {"format_newer", "format_newer"},
+		evidence.RehearsalSchema: {"rehearsal_invalid", "evidence_altered"},
+	} {
+		user := e2e.NewEmptyHome(t)
+		file := evidence.File{Name: "rehearsal.json", Content: []byte(`{"new":1,"schema_version":"` + schema + `"}`)}
+		bundle := filepath.Join(user.Home, "bundle")
+		_, err := evidence.Write(bundle, "shop", time.Now().UTC(), []evidence.File{file}, evidence.Private{})
+		require.Error(t, err, "the bundle is read back after it is written")
+
+		reported := user.Shell("loopx-migrate report --rehearsal ~/bundle/rehearsal.json --to ~/page")
+		assert.Contains(t, reported.Text, want.report)
+		assert.Contains(t, user.Shell("loopx-migrate evidence verify ~/bundle").Text, want.verify)
 	}
 }
