@@ -83,6 +83,9 @@ func (l Lines) nextStepsText(a *Answer, to io.Writer) []string {
 		if w.hidden {
 			continue
 		}
+		if len(lines) > 0 && !w.AfterPrevious && !a.isStatusOfSeveralGoals() { // those steps are for different Goals
+			lines = append(lines, "or")
+		}
 		if w.Need != "" {
 			need := "first " + screen.Clean(w.Need) + ", then:"
 			if screen.Terminal(to) {

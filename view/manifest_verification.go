@@ -9,11 +9,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
+// fileLabels has words for people, where a file's name in JSON says too little.
+var fileLabels = map[string]string{"translation": "revision list", "frozen": "saved Markdown"}
+
 // ManifestCheck shows the result of verifying a manifest. sides is the JSON form of its stores; the table also has its
 // other files. problem describes what does not match, and is empty if everything that could be read does.
 func ManifestCheck(proof side.ManifestCheck) (sides []map[string]any, table screen.Table, problem string) {
 	table.Title = "MANIFEST " + proof.Manifest.MigrationID
-	table.Head = []string{"side", "verified prefix", "later rows", "intact", "where"}
+	table.Head = []string{"part", "verified prefix", "later rows", "intact", "where"}
 	var storeProblem, fileProblem string
 	for _, s := range proof.Sides {
 		sides = append(sides, sideFacts(s))
@@ -33,7 +36,8 @@ func ManifestCheck(proof side.ManifestCheck) (sides []map[string]any, table scre
 		table.Mark(s.Problem != "", s.Side, prefix, fmt.Sprint(s.Later), intact, s.Where)
 	}
 	for _, f := range proof.Files {
-		table.Mark(f.Problem != "", f.File, "", "", describeIntegrity(f.Problem, f.Pruned, f.Unread), f.Where)
+		part := cmp.Or(fileLabels[f.File], f.File)
+		table.Mark(f.Problem != "", part, "", "", describeIntegrity(f.Problem, f.Pruned, f.Unread), f.Where)
 		if f.Problem != "" {
 			fileProblem = cmp.Or(fileProblem, f.Describe()+" does not match the manifest: "+f.Problem)
 		}
