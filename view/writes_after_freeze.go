@@ -17,7 +17,7 @@ func ViolationFacts(violations []side.Violation) []map[string]any {
 // Violations lists what happened to a fenced or retired source, which should not have changed: writes,
 // damage or its removal.
 func Violations(violations []side.Violation) screen.Table {
-	table := screen.Table{Title: "UNEXPECTED WRITES", Head: []string{"where", "cursor", "operation", "detail"}}
+	table := screen.Table{Title: "UNEXPECTED CHANGES", Head: []string{"where", "cursor", "operation", "detail"}}
 	for _, t := range violations {
 		table.Mark(true, t.Where, t.Cursor.String(), t.OperationID, t.Detail)
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
@@ -208,8 +207,7 @@ func findWritesToRetiredStore(
 	remedy := ""
 	if m.Source.Tenant != "" && m.Phase == manifest.PhasePromoted {
 		remedy = ". If that database has moved, " + reconcile.AdviseRecordingAddress("URL") +
-			"; if it is gone for good, run " +
-			screen.GoalCommand(ctx, env.Place.GoalID(), "prune --accept rollback_given_up --reason WHY --confirm")
+			"; if it is gone for good, run " + spellGivingUpRollback(ctx, env)
 	}
 	switch {
 	case m.Final():
