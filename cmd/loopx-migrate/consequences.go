@@ -27,7 +27,7 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 	case len(a.Tables) == 0:
 		return
 	case p != nil && wording.Moves(p.Command) && wording.Stepwise(*p):
-		at, move.Rollback = 0, p.Command == cutover.CommandRollback
+		at, move.Rollback = 0, p.Command == cutover.CommandRollback || p.Target.Kind == authority.KindLegacy
 		move.From, move.To = wording.Direction(*p)
 	case p == nil && result.Status == answer.Done && fact.HasMoved(result.Facts):
 		snap, err := flow.Folder.Load()
