@@ -20,6 +20,9 @@ func inListingOrder(todos []canonical.Map) []canonical.Map {
 	entries := make([]entry, len(todos))
 	for i, todo := range todos {
 		index, hasIndex := canonical.Integer(todo["index"])
+		if todo.Text("schema_version") == head.ItemNative { // LoopX numbers these by their place in the head
+			index, hasIndex = int64(i+1), true
+		}
 		entries[i] = entry{todo: todo, index: index, id: todo.Text("todo_id")}
 		if !hasIndex {
 			entries[i].index = math.MaxInt64
