@@ -15,6 +15,9 @@ func (r Release) ArchivesOnCompletion() bool { return r.inRange(archivesOnComple
 // DerivesPriority reports whether todo add and todo update store the priority and the title that follow from a text.
 func (r Release) DerivesPriority() bool { return !r.before("1.2.0") }
 
+// UpdatesStateFile reports whether the release is known to render a new Todo of a local store into the state file.
+func (r Release) UpdatesStateFile() bool { return !r.before("1.2.0") }
+
 // IsAfterNewest reports whether the release is later than any that has been tested.
 func (r Release) IsAfterNewest() bool { return Newest.before(r) }
 

@@ -43,6 +43,9 @@ func (p *Prober) ListChecks(depth Depth) (checks []ProbeCheck) {
 			checks = append(checks, ProbeCheck{c.name, run})
 		}
 	}
+	if p.Release.UpdatesStateFile() {
+		checks = append(checks, ProbeCheck{"the state file", p.checkStateFileUpdate})
+	}
 	return append(checks, ProbeCheck{"task-lease inspect", p.inspectLeases}, ProbeCheck{"a lost store", p.loseStore})
 }
 

@@ -39,8 +39,9 @@ type ProbeCopy struct {
 // Prober sends LoopX requests that must not commit, or only once.
 type Prober struct {
 	runner
-	stores side.Drivers
-	store  side.Ref
+	stores    side.Drivers
+	store     side.Ref
+	stateFile string
 	// empty is the head to which each request's samples are added.
 	empty authority.Canonical
 	// samples and commits make ids unique, so that no request finds another one's receipt.
@@ -53,13 +54,15 @@ func NewProber(ctx context.Context, c ProbeCopy) (*Prober, error) {
 	if err != nil {
 		return nil, err
 	}
-	goal, err := createProject(filepath.Join(c.Dir, "project"), place)
+	project := filepath.Join(c.Dir, "project")
+	goal, err := createProject(project, place)
 	if err != nil {
 		return nil, err
 	}
 	p := &Prober{stores: c.Stores, empty: emptyHeadLike(c.Head)}
 	p.store = (&side.Goal{Place: place}).Ref(c.Kind, side.AccessWrite)
 	p.Driver = check.Driver{Session: c.Session, Goal: goal, Dir: c.Dir}
+	p.stateFile = loopx.Copy{Project: project, Place: place}.StateFile()
 	p.Release = c.Release
 	p.Load = p.loadHead
 	if err := p.createStore(ctx); err != nil {

@@ -146,6 +146,15 @@ func TestOrdinaryRehearsalFindsAStolenLeaseAndAFallbackToMarkdown_Slow(t *testin
 		"todo list: answer, when sent without the store")
 }
 
+func TestOrdinaryRehearsalFindsAStaleStateFile_Slow(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t)
+	c.plant(t, fault("", "rendering fails", "", `delivery = project_current`, `delivery = 1 / 0 or project_current`).
+		in("../todos/provider_projection.py"))
+
+	wantCauses(t, newInstalledGoal(t, newest).rehearsesWithProbes(t, c.program), "todo add: state file")
+}
+
 var fallbackToMarkdown = fault("", "a lost store counts as none", "", "def read_canonical_todos_if_promoted(", `
 def read_canonical_todos_if_promoted(**arguments):
     try:
