@@ -49,7 +49,7 @@ func (e *GuardError) refusal() error {
 		Kind:     hold.KindRefused,
 		Reason:   "rehearsal_on_production",
 		Err:      e,
-		Sentence: "a copy would be production itself (" + e.Way + "): " + e.Detail,
+		Sentence: "a rehearsal must not write to production: " + e.Detail,
 	}
 }
 
@@ -144,7 +144,7 @@ func (g *Guard) Folder(path string) error {
 		return err
 	}
 	if g.checkResolvedPath(beneath) != nil {
-		return (&GuardError{"overlay", "an overlay writes what is written there into it"}).refusal()
+		return (&GuardError{"overlay", "the folder is on an overlay mount that writes into it"}).refusal()
 	}
 	return nil
 }
@@ -228,7 +228,7 @@ func (g *Guard) Output(path string) error {
 func (g *Guard) Server(at DatabaseIdentity) error {
 	for _, production := range g.Servers {
 		if production.System == at.System && production.Database == at.Database {
-			const detail = "the server given for copies is the same database, by its system identifier"
+			const detail = "the server given for copies is the production database, or a physical copy of it"
 			return (&GuardError{"database", detail}).refusal()
 		}
 	}

@@ -54,6 +54,7 @@ func requireGuardRefusal(t *testing.T, err error, way string) {
 	var refusal *GuardError
 	require.ErrorAs(t, err, &refusal, "the guard did not refuse")
 	assert.Equal(t, way, refusal.Way, "production was detected in the wrong way")
+	assert.NotContains(t, hold.AsRefusal(err).Sentence, "("+way+")", "the message has an internal name")
 	assert.Equal(t, "rehearsal_on_production", hold.AsRefusal(err).Reason, "wrong reason code")
 }
 

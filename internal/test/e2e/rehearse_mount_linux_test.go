@@ -73,10 +73,11 @@ func TestRehearseOnMountsOfProduction(t *testing.T) {
 		"the result through such an overlay":   {over(runtime), []string{"--out", filepath.Join(place, "result.json")}, "overlay"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			wordsOf := map[string]string{"ancestor_inode": "a folder above is", "overlay": "on an overlay mount"}
 			mounting(t, c.script)
 			words := append(append([]string{program}, flags...), append([]string{"rehearse"}, c.more...)...)
 			r := hostWithOwnMounts(t).RunJSON(append([]string{"sh", "-ec", c.script + "\nexec \"$@\"", "sh"}, words...)...)
-			if r.Reason() != "rehearsal_on_production" || !strings.Contains(r.Stdout, "("+c.way+")") {
+			if r.Reason() != "rehearsal_on_production" || !strings.Contains(r.Stdout, wordsOf[c.way]) {
 				t.Errorf("want rehearsal_on_production, found by %s\n%s", c.way, r)
 			}
 		})
