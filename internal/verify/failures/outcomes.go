@@ -27,7 +27,7 @@ func WorkloadOutcomes(w evidence.Workload) string {
 	}
 	text := fmt.Sprintf("%d %s: %d applied, %d refused by the simulator", total, noun, applied, refused)
 	if total > applied+refused {
-		text += fmt.Sprintf(", %d other", total-applied-refused) // replays and reads
+		text += fmt.Sprintf(", %d replayed or read-only", total-applied-refused)
 	}
 	return text
 }
