@@ -167,7 +167,7 @@ func TestRehearsalErrorsNameTheOptionsOfTheAPI(t *testing.T) {
 	}
 }
 
-func TestRefusalOfALegacyArmKeepsTheFlagOfAnotherCommand(t *testing.T) {
+func TestRefusalOfALegacyArmNamesTheOption(t *testing.T) {
 	t.Parallel()
 	options := migrate.RehearsalOptions{Arms: []authority.Kind{authority.KindLegacy, migrate.SQLite}}
 
@@ -175,5 +175,5 @@ func TestRefusalOfALegacyArmKeepsTheFlagOfAnotherCommand(t *testing.T) {
 
 	var refusal *migrate.Error
 	require.ErrorAs(t, err, &refusal)
-	assert.Regexp(t, "from RehearsalOptions.Arms, .* `demo --keep` leaves", refusal.Remedy)
+	assert.Regexp(t, "remove legacy from RehearsalOptions.Arms$", refusal.Remedy)
 }

@@ -30,6 +30,7 @@ const (
 	control  role = iota // has the source's kind, and is never migrated
 	migrated             // is promoted, runs the workload, and is rolled back
 	copyOnly             // gets a copy of the history, in a store that LoopX's selector cannot name
+	rendered             // is Markdown files made from the head of a store, and is never migrated
 )
 
 // arm is one disposable copy of the Goal, with its store and its results.
@@ -96,10 +97,7 @@ func (r *run) createArms(ctx context.Context) error {
 		case kind == r.kind:
 			a.role = control
 		case kind == authority.KindLegacy:
-			return hold.Refuse(hold.KindUsage, "arm_not_possible",
-				"only a Goal in Markdown files has a legacy arm, and this one is in %s", r.kind.Called()).
-				WithRemedy("remove legacy from " + option +
-					", or rehearse the Goal in Markdown that `demo --keep` leaves")
+			a.role = rendered
 		case kind == authority.KindPostgreSQL && r.Server == nil:
 			return hold.Refuse(hold.KindUsage, "server_required",
 				"a postgresql arm needs a server for copies")
@@ -146,6 +144,9 @@ func (r *run) chooseAddedArm(ctx context.Context) authority.Kind {
 
 func (r *run) createArm(ctx context.Context, a *arm) (err error) {
 	r.reportActivity("copy_arms", a)
+	if a.role == rendered {
+		return r.createRenderedArm(ctx, a)
+	}
 	if a.goalCopy, err = r.duplicateGoalCopy(ctx, r.base, r.kind, filepath.Join(r.dir, a.name)); err != nil {
 		return err
 	}

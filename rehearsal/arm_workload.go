@@ -89,6 +89,7 @@ func (r *run) runWorkload(ctx context.Context, a *arm, h workloadRunner) (err er
 			return err
 		}
 		h.store = store
+		h.isRendered = a.role == rendered
 		a.work, err = h.runAll(ctx, r.workload)
 		a.files = store
 		return err

@@ -37,7 +37,8 @@ type Config struct {
 	// ID names the rehearsal. The default is a random one.
 	ID string
 	// Arms are the kinds of store to rehearse. The source's own kind is always included. If the source is in
-	// Markdown files and Arms names one store, a second, local one is added.
+	// Markdown files and Arms names one store, a second, local one is added. For a source in a store,
+	// authority.KindLegacy adds Markdown files that are rendered from its head.
 	Arms []authority.Kind
 	// Server is the disposable server for a PostgreSQL arm; nil if there is none.
 	Server *Server

@@ -18,14 +18,14 @@ import (
 // locateMarkdownDifferences finds the operation behind each difference between Markdown files and a store. Those are
 // compared only at their end, so the difference itself has none.
 func (r *run) locateMarkdownDifferences(ctx context.Context) error {
-	files := r.arms[0].files
-	if files == nil {
+	markdown := putMarkdownFirst(r.arms)[0]
+	if markdown.files == nil {
 		return nil
 	}
 	for _, v := range r.report.Verdicts {
 		for i := range v.Differences {
-			if d := &v.Differences[i]; d.OperationID == "" && d.Values[r.arms[0].name] != "" {
-				r.locateDifference(ctx, files, d)
+			if d := &v.Differences[i]; d.OperationID == "" && d.Values[markdown.name] != "" {
+				r.locateDifference(ctx, markdown.files, d)
 			}
 		}
 	}
@@ -35,7 +35,7 @@ func (r *run) locateMarkdownDifferences(ctx context.Context) error {
 // locateDifference sets the first commit after which the difference's Todo differs between the files and its store.
 // If there is none, only the Todo's spelling in the files differs, and it sets the last commit that changed it.
 func (r *run) locateDifference(ctx context.Context, files *filesStore, d *parity.Difference) {
-	at := slices.IndexFunc(r.arms, func(a *arm) bool { return a.role == migrated && d.Values[a.name] != "" })
+	at := slices.IndexFunc(r.arms, func(a *arm) bool { return a.files == nil && d.Values[a.name] != "" })
 	if at < 0 {
 		return
 	}

@@ -35,7 +35,7 @@ func (r *run) checkLoopXCommands(ctx context.Context) error {
 	if !r.runCommands {
 		return nil
 	}
-	arms := slices.DeleteFunc(r.healthyArms(), func(a *arm) bool { return a.afterWorkload == nil })
+	arms := slices.DeleteFunc(putMarkdownFirst(r.healthyArms()), func(a *arm) bool { return a.afterWorkload == nil })
 	runs := make([]*commandRun, len(arms))
 	err := r.runInParallel("loopx_commands", arms, func(r *run, a *arm) error {
 		return r.runPhase(ctx, a, "loopx", func() (err error) {

@@ -57,6 +57,8 @@ func (r *run) makeArchiveCopies(ctx context.Context) error {
 			return errors.Join(t.forgetArchiveAttempts(), t.commitSamples(ctx, commandcheck.AddArchiveSamples, now))
 		}
 		switch {
+		case a.role == rendered && r.program.Release.WritesLegacy():
+			prepare = func(t *trial) error { return t.renderArchiveSamples(ctx, now) }
 		case a.kind == authority.KindLegacy && r.program.Release.WritesLegacy():
 			prepare = func(t *trial) (err error) {
 				obstacle, err = t.writeArchiveSamples(now)
@@ -125,6 +127,24 @@ func (t *trial) writeArchiveSamples(now time.Time) (obstacle string, err error) 
 		return "the Markdown files cannot take the Todos that the check adds", nil
 	}
 	return "", t.at.writeFiles(edited)
+}
+
+// renderArchiveSamples renders the source's head with the samples into a copy of the rendered arm. Appending them would
+// not do: in a store, they come before those of the Goal's Todos that have no index.
+func (t *trial) renderArchiveSamples(ctx context.Context, now time.Time) (err error) {
+	if t.Goal, err = t.at.register(t.run.loopxRegistry, commandcheck.Peer); err != nil {
+		return err
+	}
+	source, err := side.Query(ctx, t.run.Stores, t.run.source, side.History.Load)
+	if err != nil {
+		return err
+	}
+	source.Projection, t.samples = commandcheck.AddArchiveSamples(source.Projection, now)
+	files, err := t.run.renderHead(ctx, commandcheck.NumberInArchiveOrder(source.Projection))
+	if err != nil {
+		return err
+	}
+	return t.at.writeFiles(files)
 }
 
 // commandCopy describes a copy with samples for package commandcheck.

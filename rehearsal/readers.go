@@ -107,7 +107,11 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 	}
 	files, first, firstBare := -1, -1, -1
 	sourceIsStore := false
-	for _, a := range r.healthyArms() {
+	fromFiles := check.FromRendered
+	if r.kind == authority.KindLegacy {
+		fromFiles = check.FromMarkdown
+	}
+	for _, a := range putMarkdownFirst(r.healthyArms()) {
 		if a.role == copyOnly || !r.loopxCanRead(ctx, a.kind, a.name) {
 			continue
 		}
@@ -126,7 +130,7 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 		if err != nil {
 			return err
 		}
-		pair(files, whole, check.FromMarkdown)
+		pair(files, whole, fromFiles)
 		pair(first, whole, check.BetweenStores)
 		pair(firstBare, bare, check.BetweenStores)
 		if first < 0 {
@@ -228,7 +232,7 @@ func (p readerCopies) armAtFault(found []check.Comparison, pair int, d check.Dif
 			continue
 		}
 		if slices.Contains(found[i].Differences, d) {
-			if other.Across == check.FromMarkdown {
+			if other.Across.HasMarkdown() {
 				return "" // LoopX reads all stores with the same code, so two of them do not outvote the files
 			}
 			return p.copies[want].arm

@@ -46,7 +46,7 @@ func (r *run) noteLostTurns(ctx context.Context) error {
 	differsFromMarkdown := func(v evidence.CheckVerdict) bool {
 		return v.By == byLoopX && v.Total > 0 && slices.Contains(v.Arms, string(authority.KindLegacy))
 	}
-	if !slices.ContainsFunc(r.report.Verdicts, differsFromMarkdown) {
+	if r.kind != authority.KindLegacy || !slices.ContainsFunc(r.report.Verdicts, differsFromMarkdown) {
 		return nil
 	}
 	projection, err := r.base.headFromFiles()

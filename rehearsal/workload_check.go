@@ -27,8 +27,7 @@ func (e *operationError) Unwrap() error { return e.err }
 // errNoSuchCommit is the error of a commit_again whose cursor is beyond the head.
 var errNoSuchCommit = errors.New("commit_again names a commit that does not exist yet")
 
-// checkWorkloadFitsSource refuses a workload that an arm could not run, before any arm is made. For Markdown files it
-// runs the workload on the base copy, and then restores that.
+// checkWorkloadFitsSource refuses a workload that an arm could not run, before any arm is made.
 func (r *run) checkWorkloadFitsSource(ctx context.Context) error {
 	if r.workload.Origin == builtInOrigin {
 		return nil
@@ -44,7 +43,15 @@ func (r *run) checkWorkloadFitsSource(ctx context.Context) error {
 	if r.kind != authority.KindLegacy {
 		return nil
 	}
-	store, err := openFilesStore(r.base)
+	return r.checkWorkloadFitsMarkdown(ctx, r.base)
+}
+
+// checkWorkloadFitsMarkdown runs a workload of the user's on a copy of Markdown files, and then restores that.
+func (r *run) checkWorkloadFitsMarkdown(ctx context.Context, files goalCopy) error {
+	if r.workload.Origin == builtInOrigin {
+		return nil
+	}
+	store, err := openFilesStore(files)
 	if err != nil {
 		return err
 	}

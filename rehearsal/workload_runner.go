@@ -38,6 +38,8 @@ type workloadRunner struct {
 	// isImported says that the store's last commit before the workload imported Markdown files.
 	isImported        bool
 	importedRevisions map[string]int64 // by Todo id
+	// isRendered says that the store is Markdown files without the earlier commits that the other arms have.
+	isRendered bool
 
 	authority *coordination.Authority
 	now       time.Time                        // the simulated time of the current operation
@@ -209,6 +211,9 @@ func (h *workloadRunner) commitDirectly(ctx context.Context, o Operation) (strin
 	from := h.countRetainedCommits() + o.Cursor
 	if o.Verb == RevisionConflict {
 		from = head.Cursor - 1
+	}
+	if from == 0 && h.isRendered {
+		return notAsked, nil
 	}
 	if from == h.countRetainedCommits() {
 		return "nothing_to_repeat", nil

@@ -98,7 +98,7 @@ func markdownNameError(name string) error {
 		return err
 	}
 	return hold.AsRefusal(err).WithRemedy(
-		"name a store; only a Goal in Markdown, such as the one that `demo --keep` leaves, has a legacy arm in `rehearse`")
+		"name a store; `rehearse --arms legacy,file,sqlite` compares Markdown files with stores")
 }
 
 func invalidURL(sentence string) error {

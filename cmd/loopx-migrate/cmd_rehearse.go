@@ -36,7 +36,7 @@ func (e *env) rehearseCommand() *command {
 			"refused. The result is what cutover and promote take as --rehearsal.\n" +
 			"To test a changed LoopX, name its program with --loopx PATH, and add --strict.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "arms", Value: "file,sqlite", Usage: "`KINDS` to rehearse beside the source's own: file, sqlite, postgresql, nokv:WORKBENCH; only a Goal in Markdown also has a legacy arm"},
+			&cli.StringFlag{Name: "arms", Value: "file,sqlite", Usage: "`KINDS` to rehearse beside the source's own: file, sqlite, postgresql, nokv:WORKBENCH, or legacy for Markdown files rendered from the store"},
 			&cli.StringFlag{Name: "server", Usage: "a disposable `URL` for the postgresql arm; without it a private server is started"},
 			&cli.StringSliceFlag{Name: "production", Usage: "a `PATH|URL` that no copy may be (can be repeated)"},
 			&cli.StringFlag{Name: "workload", Usage: "`FILE` of operations, or recorded: the end of the source's own history"},

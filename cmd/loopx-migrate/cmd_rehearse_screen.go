@@ -201,7 +201,9 @@ func summarizePassedChecks(r *evidence.Rehearsal) string {
 
 func armSummary(r *evidence.Rehearsal, arm evidence.RehearsedArm) string {
 	var parts []string
-	switch {
+	switch rendering := failures.DescribeRendering(r, arm); {
+	case rendering != "":
+		parts = append(parts, rendering, "for comparison")
 	case arm.Kind == r.Plan.SourceKind && !slices.Contains(r.Plan.Targets, arm.Kind):
 		parts = append(parts, "not migrated, for comparison")
 	case arm.Added:

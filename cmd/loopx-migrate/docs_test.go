@@ -277,7 +277,14 @@ func TestFixturesREADMECommandsRunAsWritten_Slow(t *testing.T) {
 	user := clitest.New(t).In(fixture.Path(t)).With("TMPDIR=" + t.TempDir())
 	scripts := e2e.CodeBlocks(t, fixture.Path(t, "README.md"), "sh")
 	user.Expect("set -e\n"+scripts[0], 0, "The stores match.")
-	user.Expect("set -e\n"+scripts[1], 0, "Migrated harbour-crane")
+	user.Expect("set -e\n"+scripts[2], 0, "Migrated harbour-crane")
+
+	db := pgtest.New(t)
+	user = user.With("LOOPX_MIGRATE_POSTGRES="+db.Cluster.URL(db.Name, pgtest.Admin), "LOOPX_MIGRATE_TENANT=trial")
+	user.Expect("loopx-migrate pg install --yes", 0)
+	user.Expect("set -e\n"+scripts[1], 0, "The stores match.", "PostgreSQL")
+	user.Expect("set -e\n"+scripts[3], 0, "The rehearsal passed", "rendered from commit 14", "PostgreSQL")
+	user.Expect(`cat "$TMPDIR"/*/report/report.html`, 0, "The Markdown files were rendered from commit 14")
 }
 
 func TestREADMEDiffIsPartOfTheGoldenScreen(t *testing.T) {

@@ -70,6 +70,9 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 		p.Summary += " The real Goal was not touched."
 	}
 	for _, arm := range r.Arms {
+		if rendering := failures.DescribeRendering(r, arm); rendering != "" {
+			p.Summary += " The Markdown files were " + rendering + ", so they are not an independent baseline."
+		}
 		if arm.Added {
 			p.Summary += " A copy in " + storeNameWithArticle(arm.Kind) + " was added to compare receipts and scans."
 		}
@@ -145,9 +148,6 @@ func rehearsalTimelines(r *evidence.Rehearsal) []timeline {
 		if s.PredictedMillis > 0 {
 			note += "; " + formatMillis(s.PredictedMillis) + " expected"
 		}
-		if s.BudgetMillis > 0 {
-			note += "; " + formatMillis(s.BudgetMillis) + " allowed"
-		}
 		spans = append(spans, span{Lane: s.Arm, Name: "downtime", Note: note, Start: s.StartMillis, Took: s.DurationMillis, Frozen: true, Failed: exceedsLimit(s)})
 	}
 	return buildTimelines(spans, r.StartedAt)
@@ -164,9 +164,6 @@ func longestRehearsedStall(r *evidence.Rehearsal) fact {
 	}
 	s := slices.MaxFunc(r.Stalls, func(a, b evidence.Stall) int { return cmp.Compare(a.DurationMillis, b.DurationMillis) })
 	f := fact{Value: formatMillis(s.DurationMillis), Note: storeName(s.Arm) + ", " + s.Phase, Kind: neutral}
-	if s.BudgetMillis > 0 {
-		f.Note += "; " + formatMillis(s.BudgetMillis) + " allowed"
-	}
 	if exceedsLimit(s) {
 		f.Kind = bad
 	}

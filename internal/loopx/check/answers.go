@@ -111,7 +111,7 @@ func compareAnswers(reader Reader, across Across, want, got answer) Comparison {
 		return Comparison{Differences: []Difference{newRefusalDifference(want.refusal, got.refusal)}}
 	case want.refusal != "":
 		return Comparison{Refusal: want.refusal}
-	case across == FromMarkdown && want.valueAt("not_found") == true && got.valueAt("todo", "archive_state") == "archive":
+	case across.HasMarkdown() && want.valueAt("not_found") == true && got.valueAt("todo", "archive_state") == "archive":
 		return Comparison{Excepted: []string{exceptNoRole}}
 	}
 	c := comparer{reader: reader, across: across, partial: want.partial}
@@ -183,8 +183,12 @@ func (c *comparer) compareObjects(at memberPath, want, got map[string]any) {
 			}
 			return absent{}
 		}
-		if name == "index" && c.across == FromMarkdown && want["archive_state"] == "archive" && want[name] != got[name] {
+		if name == "index" && c.across.HasMarkdown() && want["archive_state"] == "archive" && want[name] != got[name] {
 			c.noteException(exceptArchivedIndex)
+			continue
+		}
+		if reason := c.reasonRenderedFieldMayDiffer(name, want, got); reason != "" {
+			c.noteException(reason)
 			continue
 		}
 		label := name
@@ -196,7 +200,7 @@ func (c *comparer) compareObjects(at memberPath, want, got map[string]any) {
 }
 
 func (c *comparer) compareLists(at memberPath, want, got []any) {
-	if c.across == FromMarkdown {
+	if c.across.HasMarkdown() {
 		before := slices.Clone(got)
 		if want, got = sortCompletedTodosByID(want), sortCompletedTodosByID(got); !reflect.DeepEqual(before, got) {
 			c.noteException(exceptDoneOrder)

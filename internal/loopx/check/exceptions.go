@@ -15,7 +15,11 @@ const (
 	BetweenStores    Across = iota
 	FromMarkdown            // Markdown files against a store
 	WithoutStateFile        // one store, with its state file and without
+	FromRendered            // Markdown files that were rendered from a store's head, against a store
 )
+
+// HasMarkdown reports whether the first copy is Markdown files.
+func (a Across) HasMarkdown() bool { return a == FromMarkdown || a == FromRendered }
 
 // The exceptions: the only reasons for which answers may differ. docs/rehearsal-reference.md lists them.
 const (
@@ -125,11 +129,11 @@ func (c *comparer) reasonMemberMayDiffer(names []string, want, got any) string {
 		return exceptStore
 	case digestPattern.MatchString(wantText) && digestPattern.MatchString(gotText):
 		return exceptDigests
-	case c.across == FromMarkdown && slices.Contains(sectionMembers, name) && areTexts(want, got):
+	case c.across.HasMarkdown() && slices.Contains(sectionMembers, name) && areTexts(want, got):
 		return exceptSectionName
-	case c.across == FromMarkdown && slices.Equal(names, []string{"lease", "schema_version"}) && want == (absent{}):
+	case c.across.HasMarkdown() && slices.Equal(names, []string{"lease", "schema_version"}) && want == (absent{}):
 		return exceptLeaseSchema
-	case c.across == FromMarkdown && wantObject == nil && gotObject["total_count"] == json.Number("0"):
+	case c.across.HasMarkdown() && wantObject == nil && gotObject["total_count"] == json.Number("0"):
 		return exceptSummaries // of a section without Todos
 	case c.across == BetweenStores, totalPaths[c.reader].covers(names, holds):
 		return ""

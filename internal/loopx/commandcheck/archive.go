@@ -159,6 +159,30 @@ func listActive(h head.Head, role string) (todos []canonical.Map) {
 	return todos
 }
 
+// NumberInArchiveOrder returns a store's head as rows whose indexes have the order in which that store archives. That
+// can differ from the order in which it lists, while Markdown has one order for both.
+func NumberInArchiveOrder(projection authority.Canonical) authority.Canonical {
+	h := head.Of(projection)
+	indexes := map[string][]byte{}
+	for _, role := range Roles {
+		for i, todo := range listActive(h, role) {
+			indexes[todo.Text("todo_id")] = []byte(strconv.Itoa(i + 1))
+		}
+	}
+	var rows [][]byte
+	for _, record := range h.Todos {
+		todo := canonical.MapOf(record.Text)
+		section := sectionOf(fields{"role": todo.Text("role"), "archive_state": todo.Text("archive_state")})
+		todo.SetText("schema_version", head.ItemLegacy)
+		todo.SetText("source_section", section)
+		if index, isActive := indexes[record.TodoID]; isActive {
+			todo["index"] = index
+		}
+		rows = append(rows, todo.Spell())
+	}
+	return head.New(h.Members.Text("goal_id"), string(handoffMode(h)), canonical.List(rows...), h.Members["leases"])
+}
+
 var (
 	scopeKinds = []string{"private_read", "write_scope", "resource", "production", "public_claim", "direction", "other"}
 	scopeKey   = sync.OnceValue(func() *regexp.Regexp {

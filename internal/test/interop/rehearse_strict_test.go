@@ -69,7 +69,8 @@ func TestRehearsalNamesTheHoldForLostTurns_Slow(t *testing.T) {
 	})
 	m, _ := turnConditions[i].prepare(t)
 
-	m.Expect("loopx-migrate rehearse --operations 1 --details", 4, "hold loopx_no_turn:todo_")
+	m.Expect("loopx-migrate rehearse --operations 1 --details", 4, "hold loopx_no_turn:todo_",
+		"no turn after the move", "its health check refuses todo_")
 }
 
 // With a second agent, LoopX would find all copies of this Goal unhealthy, and so compare no turn.

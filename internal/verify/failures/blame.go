@@ -3,6 +3,7 @@ package failures
 import (
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 )
 
@@ -11,7 +12,7 @@ type blame struct{ culprit, remedy string }
 
 const reportIt = "do not migrate, and report this screen to the maintainers of loopx-migrate"
 
-func (f finding) blame() blame {
+func (f finding) blame(source authority.Kind) blame {
 	const changeLoopX = "do not migrate with this LoopX: install another release, or correct this one"
 	hasMarkdown := slices.Contains(f.check.Arms, "legacy")
 	switch {
@@ -22,6 +23,9 @@ func (f finding) blame() blame {
 		return blame{"the gateway of loopx-migrate", reportIt}
 	case f.inStoreCode():
 		return blame{"LoopX: its store code breaks the store contract", changeLoopX}
+	case f.check.By == "loopx" && hasMarkdown && f.Arm == "" && source != authority.KindLegacy:
+		return blame{"not known: LoopX answers differently from the rendered Markdown files",
+			"do not export to Markdown yet; for a move between stores, rehearse without the legacy arm"}
 	case f.check.By == "loopx" && hasMarkdown && f.Arm == "":
 		return blame{"not known: LoopX answers differently after the move",
 			"do not migrate yet: check whether a hold that `cutover` previews explains the difference"}

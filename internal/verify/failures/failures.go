@@ -115,7 +115,8 @@ func First(verdicts []evidence.CheckVerdict) *parity.Difference {
 // the result is stored; afterwards texts appear as digests.
 func Causes(r *evidence.Rehearsal) (causes []Cause) {
 	var groups [][]finding
-	for _, f := range rankFindings(r.Verdicts) {
+	findings, lostTurns := separateLostTurns(r)
+	for _, f := range findings {
 		i := slices.IndexFunc(groups, func(g []finding) bool { return slices.ContainsFunc(g, f.sharesCauseWith) })
 		if i < 0 {
 			i, groups = len(groups), append(groups, nil)
@@ -124,6 +125,9 @@ func Causes(r *evidence.Rehearsal) (causes []Cause) {
 	}
 	for _, g := range groups {
 		causes = append(causes, describeFindingGroup(r, g))
+	}
+	if lostTurns != nil {
+		causes = append(causes, *lostTurns)
 	}
 	return causes
 }
@@ -194,7 +198,7 @@ func describeFindingGroup(r *evidence.Rehearsal, group []finding) Cause {
 	for _, key := range slices.SortedFunc(maps.Keys(f.Values), compareExpectedFirst) {
 		add(f.valueLabel(key), cmp.Or(shorten(f.Readable[key]), shortDigest(f.Values[key]), "none"))
 	}
-	add("at fault", f.blame().culprit)
+	add("at fault", f.blame(r.Plan.SourceKind).culprit)
 	add("also", summarizeOtherFindings(group))
 	return c
 }

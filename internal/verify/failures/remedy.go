@@ -9,11 +9,15 @@ import (
 
 // ChooseRemedy returns what to do about a failed rehearsal.
 func ChooseRemedy(r *evidence.Rehearsal, names reason.OptionNames) string {
-	if all := rankFindings(r.Verdicts); len(all) > 0 {
-		return all[0].blame().remedy + "; `" + names.Keep + "` leaves the copies for inspection"
+	all, lostTurns := separateLostTurns(r)
+	if len(all) > 0 {
+		return all[0].blame(r.Plan.SourceKind).remedy + "; `" + names.Keep + "` leaves the copies for inspection"
 	}
 	if slices.ContainsFunc(r.Phases, OfSource) {
 		return "find out what else writes to the Goal's files, and stop it before you rehearse again"
+	}
+	if lostTurns != nil {
+		return "preview `cutover`, whose hold " + reason.NoTurn + " says what to repair, and then rehearse again"
 	}
 	return reportIt
 }

@@ -54,7 +54,7 @@ func ChooseArms(ctx context.Context, source *cutover.Flow, named []authority.Kin
 	}
 	if s := fence.ReadSelector(source.Place).Selection; s != nil && s.Provider == authority.KindPostgreSQL {
 		arms = slices.DeleteFunc(arms, func(kind authority.Kind) bool { return kind == s.Provider })
-		if len(arms) == 0 {
+		if !slices.ContainsFunc(arms, func(kind authority.Kind) bool { return kind != authority.KindLegacy }) {
 			arms = append(arms, authority.KindSQLite) // at least one store must differ from the source
 		}
 		arms = append(arms, s.Provider)

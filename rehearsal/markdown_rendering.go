@@ -1,0 +1,174 @@
+package rehearsal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// captureMembers record how LoopX's shadow made a head. No command of an agent reads them.
+var captureMembers = []string{"capture_lineage_id", "capture_profile", "source_root_digest"}
+
+// createRenderedArm makes the legacy arm of a Goal in a store: a copy whose Markdown files have exactly the head's
+// Todos and leases, and are its authority.
+func (r *run) createRenderedArm(ctx context.Context, a *arm) error {
+	if err := r.checkWorkloadNeedsNoHistory(ctx); err != nil {
+		return err
+	}
+	now, err := side.Query(ctx, r.Stores, r.source, side.History.Load)
+	if err != nil {
+		return err
+	}
+	files, err := r.renderHead(ctx, now.Projection)
+	if err != nil {
+		return err
+	}
+	if err := r.checkOmittedFields(ctx, files.Findings); err != nil {
+		return err
+	}
+	if a.goalCopy, err = r.base.duplicate(ctx, filepath.Join(r.dir, a.name)); err != nil {
+		return err
+	}
+	if err := r.Guard.Copy(a.goalCopy.dir); err != nil {
+		return err
+	}
+	if err := a.goalCopy.removeAuthority(); err != nil {
+		return err
+	}
+	if err := a.goalCopy.writeFiles(files); err != nil {
+		return err
+	}
+	return r.checkWorkloadFitsMarkdown(ctx, a.goalCopy)
+}
+
+// checkWorkloadNeedsNoHistory refuses a workload that counts the source's commits, which rendered files lack.
+func (r *run) checkWorkloadNeedsNoHistory(ctx context.Context) error {
+	for _, o := range r.workload.Operations {
+		statesRevision := r.sourceTodos[o.TodoID] && o.arguments()[revisionArgument] != nil
+		if o.Verb == CommitAgain || statesRevision {
+			return refuseRenderedArm(ctx, "operation "+o.ID+" of the workload needs the history, and Markdown has none")
+		}
+	}
+	return nil
+}
+
+// renderHead renders a head into the prose of the source's state file. Unlike a rollback it alters no value to
+// make it fit, because the arms would then start from different Goals.
+func (r *run) renderHead(ctx context.Context, projection authority.Canonical) (legacy.Returned, error) {
+	if !r.hasProjectionHead {
+		return legacy.Returned{}, refuseRenderedArm(ctx, "Markdown cannot hold a head of this schema")
+	}
+	if r.base.registration.StateFile == "" {
+		return legacy.Returned{}, refuseRenderedArm(ctx, "no registry names the Goal's state file")
+	}
+	live, err := r.base.loadFiles()
+	if err != nil {
+		return legacy.Returned{}, err
+	}
+	prose, err := removeDisplayedTodos(live, projection)
+	if err != nil {
+		return legacy.Returned{}, refuseRenderedArm(ctx, "the state file is missing, or its Todo sections are damaged").
+			WithRemedy("repair the file as `status` says, or remove legacy from " + reason.Options(ctx).Arms)
+	}
+	files, err := legacy.Return(prose, projection, listValidations(live), farFuture)
+	if err != nil {
+		return files, refuseRenderedArm(ctx, explainRenderError(err))
+	}
+	return files, nil
+}
+
+// removeDisplayedTodos returns files with only the prose of the live ones, in the head's handoff mode. The displayed
+// rows may be stale or edited, and need not be in the order of LoopX's listing.
+func removeDisplayedTodos(live legacy.Files, projection authority.Canonical) (legacy.Files, error) {
+	mode := canonical.MapOf(projection).Text("handoff_mode")
+	empty := head.New(live.Goal, mode, canonical.List(), canonical.List())
+	state, _ := legacy.RemoveCopies(legacy.UndoFormatting(live.State, projection), projection)
+	shown, err := legacy.Display(state, empty, "none", nil)
+	return legacy.Files{Goal: live.Goal, State: legacy.InMode(shown.State, mode)}, err
+}
+
+// listValidations returns the validation commands in a Goal's declaration files and in its rows.
+func listValidations(files legacy.Files) []legacy.Validation {
+	known := files.Declarations()
+	if listing, err := legacy.Parse(files.State).Read(legacy.Later); err == nil {
+		for _, row := range listing.Rows {
+			known = append(known, row.Validation())
+		}
+	}
+	return known
+}
+
+func explainRenderError(err error) string {
+	unfit, is := errors.AsType[*legacy.RenderError](err)
+	switch {
+	case !is || unfit.TodoID == "" || unfit.Field == "":
+		return err.Error()
+	case unfit.Reason == reason.ValidationMissing:
+		return "this host lacks the validation command of " + unfit.TodoID
+	}
+	return fmt.Sprintf("Markdown cannot hold the %s of %s", unfit.Field, unfit.TodoID)
+}
+
+// checkOmittedFields refuses a head with a rule that Markdown lacks, such as an acceptance contract. It notes the
+// fields of Todos that legacy.Compatible leaves out of the comparison.
+func (r *run) checkOmittedFields(ctx context.Context, findings []legacy.Finding) error {
+	var fields []string
+	for _, f := range findings {
+		switch {
+		case f.Code != legacy.CodeFieldNotHeld, slices.Contains(captureMembers, f.Key):
+		case f.TodoID == "":
+			return refuseRenderedArm(ctx, "Markdown cannot hold the Goal's "+f.Key)
+		case !slices.Contains(fields, f.Key):
+			fields = append(fields, f.Key)
+		}
+	}
+	if len(fields) > 0 {
+		r.noteUnchecked(strings.Join(fields, ", ")+" on the legacy arm", "Markdown has no place for these fields")
+	}
+	return nil
+}
+
+func refuseRenderedArm(ctx context.Context, why string) *hold.Refusal {
+	return hold.Refuse(hold.KindUsage, "arm_not_possible", "the legacy arm cannot be made: %s", why).
+		WithRemedy("remove legacy from " + reason.Options(ctx).Arms)
+}
+
+// removeAuthority removes a copy's store, selector and fence. It also removes the lease files and event logs from
+// before the promotion, which LoopX would read again.
+func (c goalCopy) removeAuthority() error {
+	paths := []string{
+		c.place.Selector(),
+		c.place.FileDir(),
+		c.place.SQLiteDir(),
+		c.place.WriterFence(),
+		c.place.ShadowManagement(),
+		c.place.ShadowOutbox(),
+		c.place.Migration(),
+		c.place.LeaseDir(),
+		filepath.Join(c.dir, filepath.FromSlash(logsRel)),
+	}
+	for _, path := range paths {
+		if err := system.RemoveAll(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// putMarkdownFirst returns the arms with the legacy one first: LoopX's answers there are the reference for the stores.
+func putMarkdownFirst(arms []*arm) []*arm {
+	others := slices.DeleteFunc(slices.Clone(arms), func(a *arm) bool { return a.role == rendered })
+	return append(rendered.filter(arms), others...)
+}

@@ -1,0 +1,159 @@
+package rehearsal_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/rehearsal"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// boomTodo is the open Todo "Repaint the boom" of the promoted fixture.
+const boomTodo = "todo_c72f5733011d"
+
+// newPromotedSetup rehearses the journal that LoopX 1.2.0 has promoted, with a legacy arm.
+func newPromotedSetup(t *testing.T) *testSetup {
+	t.Helper()
+	s := newTestSetup(t, authority.KindLegacy, authority.KindSQLite)
+	s.root = fixture.Copy(t, "promoted-1.2.0")
+	var err error
+	s.config.Registration, err = fence.ReadRegistry(filepath.Join(s.root, "project", ".loopx", "registry.json"), goal)
+	require.NoError(t, err)
+	s.config.Place, err = authority.NewPlace(s.config.Registration.RuntimeRoot, goal)
+	require.NoError(t, err)
+	return s
+}
+
+// editHead commits to the source's journal, and leaves its state file behind.
+func (s *testSetup) editHead(edit func(*head.Head)) {
+	s.Helper()
+	ref := (&side.Goal{Place: s.config.Place}).Ref(authority.KindFile, side.AccessWrite)
+	source, err := s.config.Stores.Open(s.Context(), ref)
+	require.NoError(s, err)
+	defer source.Close()
+	now, err := source.Load(s.Context())
+	require.NoError(s, err)
+	edited := head.Of(now.Projection)
+	edit(&edited)
+	_, err = source.Commit(s.Context(), authority.CommitRequest{
+		Expected:    now.Revision,
+		OperationID: "edit",
+		Events:      []byte("[]"),
+		Projection:  edited.Spell(),
+		Receipts:    []byte("[]"),
+	})
+	require.NoError(s, err)
+}
+
+func (s *testSetup) setTodoField(field, value string) {
+	s.editHead(func(h *head.Head) {
+		todo := h.Todos.Of(boomTodo)
+		todo.SetText(field, value)
+		h.Todos.Put(boomTodo, todo.Spell())
+	})
+}
+
+func (s *testSetup) replaceInFile(path, from, to string) {
+	s.Helper()
+	text, err := os.ReadFile(path)
+	require.NoError(s, err)
+	require.Contains(s, string(text), from)
+	require.NoError(s, os.WriteFile(path, []byte(strings.ReplaceAll(string(text), from, to)), 0o600))
+}
+
+func TestLegacyArmOfAStoreIsRenderedFromItsHead(t *testing.T) {
+	fixture.SkipIfShort(t)
+	for name, prepare := range map[string]func(*testSetup){
+		"as promoted":        func(*testSetup) {},
+		"a stale state file": func(s *testSetup) { s.setTodoField("note", "only in the store") },
+		"a Todo's creator":   func(s *testSetup) { s.setTodoField("created_by", "agent-north") },
+		"a typed Todo": func(s *testSetup) {
+			s.replaceInFile(s.config.Registration.StateFile, "- [ ] [P2] Repaint", "- [ ] Typed\n- [ ] [P2] Repaint")
+		},
+		"another handoff mode": func(s *testSetup) {
+			s.editHead(func(h *head.Head) { h.Members.SetText("handoff_mode", "soft_claim") })
+		},
+		"a conflict before the first commit": func(s *testSetup) {
+			s.useWorkload(`{"operation_id":"w-1","op":"revision_conflict"}`, updateBoom(`"set":{"note":"n"}`))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newPromotedSetup(t)
+			prepare(s)
+
+			report, err := s.run(t.Context())
+
+			require.NoError(t, err)
+			requireOnlyWitnessMissing(t, report)
+			assert.Equal(t, []authority.Kind{authority.KindSQLite}, report.Plan.Targets, "wrong rehearsed moves")
+			comparesMarkdown := func(v evidence.CheckVerdict) bool {
+				return v.Check == "head" && v.Compared > 0 && slices.Contains(v.Arms, "legacy")
+			}
+			assert.True(t, slices.ContainsFunc(report.Verdicts, comparesMarkdown), "the legacy arm was not compared")
+		})
+	}
+}
+
+func updateBoom(with string) string {
+	return `{"operation_id":"w-2","op":"update_todo","agent":"owner","todo_id":"` + boomTodo + `","with":{` + with + `}}`
+}
+
+func TestRenderedArmThatDiffersFailsTheRehearsal(t *testing.T) {
+	s := newPromotedSetup(t)
+	edit := sync.OnceFunc(func() {
+		paths, err := filepath.Glob(filepath.Join(s.config.Parent, "*", "legacy", "project", "*.md"))
+		require.NoError(t, err)
+		s.replaceInFile(paths[0], "rope%20replaced", "rope%20lost")
+	})
+	s.config.Watch = func(p side.Progress) {
+		if p.Act == "cut_over" {
+			edit()
+		}
+	}
+
+	report, err := s.run(t.Context())
+
+	require.NoError(t, err)
+	requireResult(t, report, evidence.Failed)
+	assert.Equal(t, "legacy", report.OddArm, "the wrong arm is blamed")
+}
+
+func TestWhatMarkdownCannotHoldIsNamedBeforeAnyArmIsMigrated(t *testing.T) {
+	for cause, prepare := range map[string]func(*testSetup){
+		"the note of " + boomTodo:     func(s *testSetup) { s.setTodoField("note", "two\nlines") },
+		"the priority of " + boomTodo: func(s *testSetup) { s.setTodoField("priority", "P0") },
+		"the Goal's goal_acceptance": func(s *testSetup) {
+			s.editHead(func(h *head.Head) { h.Members["goal_acceptance"] = []byte(`{"enabled":true}`) })
+		},
+		"the state file is missing": func(s *testSetup) {
+			require.NoError(s, os.Remove(s.config.Registration.StateFile))
+		},
+		"recorded-14 of the workload": func(s *testSetup) { s.config.Workload = rehearsal.FromHistory(1, nil) },
+		"w-2 of the workload": func(s *testSetup) {
+			s.useWorkload(updateBoom(`"expected_todo_revision":1,"set":{"note":"n"}`))
+		},
+	} {
+		t.Run(cause, func(t *testing.T) {
+			s := newPromotedSetup(t)
+			prepare(s)
+			s.config.Watch = func(p side.Progress) { assert.NotEqual(t, "cut_over", p.Act) }
+
+			_, err := s.run(t.Context())
+
+			requireReason(t, err, "arm_not_possible")
+			assert.ErrorContains(t, err, cause)
+		})
+	}
+}
