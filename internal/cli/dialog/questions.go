@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -147,7 +148,7 @@ func (d *Dialog) confirmMove(ctx context.Context, action string, leases []hold.H
 		for _, h := range leases {
 			d.printLine("On " + h.Record + ", " + h.Detail + ".")
 		}
-		if commands[0].Line.Name() == cutover.CommandCutover {
+		if move := commands[0].Line; move.Name() == cutover.CommandCutover && !storename.IsMarkdown(move.Value("to")) {
 			d.printLine("LoopX 2 can release such a lease (loopx task-lease release), but not complete its Todo.")
 		}
 		wait := "wait for " + screen.Count(len(leases), "lease")
