@@ -99,7 +99,8 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	}
 	a.Sentence = "The hook is installed, and LoopX loads it. Restart a LoopX dashboard that is running."
 	if _, err := e.checkInstalledHook(ctx, g, a); err != nil {
-		return &answer.Answer{Effect: "The files were written; hook --remove removes them. exec works without them."}, err
+		const effect = "The hook's files were written; hook --remove removes them. exec works without them."
+		return &answer.Answer{Effect: effect}, err
 	}
 	return a, nil
 }
@@ -114,6 +115,9 @@ func digestOfHookPlan(plan plain.Plan, addresses servertarget.AddressChange) str
 // checkInstalledHook fails unless LoopX loads the hook, and adds notes to the answer if the hook cannot connect.
 func (e *env) checkInstalledHook(ctx context.Context, g globals, a *answer.Answer) (*answer.Answer, error) {
 	if err := plain.Probe(ctx, g.installation); err != nil {
+		if ctx.Err() != nil { // an interrupted probe says nothing about the hook
+			return nil, ctx.Err()
+		}
 		if cause, remedy := loopx.FindEnvironmentFault(err); cause != "" {
 			return nil, hold.Refuse(hold.KindUnproved, "loopx_hook_mismatch", "%s", cause).WithRemedy(remedy)
 		}

@@ -158,6 +158,16 @@ func TestCommandsAfterADeclinedPreparationLeadToPostgreSQL_Slow(t *testing.T) {
 	paste(commands[3]).Want(t, 0, "Migrated g00 to PostgreSQL").WantAbsent(t, "Tenant?", "Prepare now?")
 }
 
+func TestRefusedInstallationLeadsBackToTheMove_Slow(t *testing.T) {
+	t.Parallel()
+	user := e2e.NewServerUser(t)
+	user.DB.Exec(t, "ALTER DATABASE "+user.DB.Name+" OWNER TO "+pgtest.Admin)
+
+	e2e.ManyGoals{Host: user.Host}.AtTerminal("cutover --to postgres --confirm").AgreeToEverything().
+		WantMatch(t, `permission denied`, `pg install .*\nAfterwards, to migrate:\n.* cutover .*--tenant default`).
+		WantAbsent(t, "The rehearsal")
+}
+
 func TestCutoverAfterAnImportRehearsesOnlyOnce_Slow(t *testing.T) {
 	t.Parallel()
 	user := e2e.ManyGoals{Host: e2e.NewServerUser(t).With("TMPDIR=" + t.TempDir())}

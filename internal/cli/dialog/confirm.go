@@ -3,7 +3,6 @@ package dialog
 import (
 	"cmp"
 	"context"
-	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -68,10 +67,9 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 	}
 	d.postponeLeaseWait(s)
 	preview, err := d.prepareMove(ctx, s, s.Run(ctx))
-	if failed, is := errors.AsType[stepError](err); is {
-		return d.addChangesMade(failed.outcome), s.Choice, nil
-	} else if err != nil {
-		return &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}, s.Choice, err
+	if err != nil {
+		ended, err := d.endPreparation(ctx, s, err)
+		return ended, s.Choice, err
 	}
 	move, canMoveInstead := AdviseMoveInsteadOfRollback(preview.Plan())
 	execute := d.confirmAndExecute

@@ -3,10 +3,13 @@ package dialog
 import (
 	"cmp"
 	"context"
+	"errors"
 
+	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 )
 
@@ -160,6 +163,37 @@ func (d *Dialog) executePreparation(
 		d.whyHoldRemains[serversetup.NeedsHook] = "With --no-loopx-check the hook is not tried, so this hold remains."
 	}
 	return d.previewAfterReplies(ctx, s), nil
+}
+
+// endPreparation returns the answer of a dialog that err has ended before the move. A failed step gives its own, but
+// an interrupted one is continued by the typed command.
+func (d *Dialog) endPreparation(ctx context.Context, s *Command, err error) (*answer.Answer, error) {
+	if failed, is := errors.AsType[stepError](err); is {
+		if ctx.Err() == nil {
+			d.adviseMoveAfterRepair(failed.outcome)
+			return d.addChangesMade(failed.outcome), nil
+		}
+		d.recordChangeMade(failed.outcome.Effect)
+		err = ctx.Err()
+	}
+	ended := &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}
+	if ctx.Err() != nil {
+		d.adviseKeepingRehearsal(ended, s)
+	}
+	return ended, err
+}
+
+// adviseMoveAfterRepair leads from the command that repairs the database or the hook back to the typed one.
+func (d *Dialog) adviseMoveAfterRepair(failed *Outcome) {
+	if name := failed.NextLine.Name(); name != "pg" && name != "hook" {
+		return
+	}
+	move := answer.NextStep{
+		Argv:          d.typedWithTenant().WithoutGlobals().Argv(),
+		Need:          advice.AfterPreviousStep,
+		AfterPrevious: true,
+	}
+	failed.SetNext(append(failed.Ways, move)...)
 }
 
 // holdsToAskAbout returns the holds of a preview that no pending step is meant to end.

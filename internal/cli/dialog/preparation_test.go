@@ -127,6 +127,28 @@ func TestInterruptionAfterTheRehearsalStoresNoPassword(t *testing.T) {
 	assert.Equal(t, "pg install, rehearse", program.listChanges())
 }
 
+func TestInterruptedStepIsContinuedByTheMove(t *testing.T) {
+	program := newUnpreparedProgram()
+	program.failures = map[string]string{"hook": "loopx_hook_mismatch"}
+	d, _ := newPreparationDialog(t, &program, "cutover --confirm", "")
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	d.Run = func(ctx context.Context, s *Command) *Outcome {
+		outcome := program.run(ctx, s)
+		if s.Line.Name() == "hook" && s.Line.Has("execute") {
+			outcome.Effect = "Its files were written."
+			interrupt()
+		}
+		return outcome
+	}
+
+	a, _, err := d.Confirm(ctx, goals.Choice{})
+
+	require.ErrorIs(t, err, context.Canceled)
+	assert.Contains(t, a.Effect, "~/.pgpass. Its files were written.")
+	assert.Contains(t, strings.Join(a.Next, " "), "cutover --confirm --tenant default --rehearsal=")
+}
+
 func TestBlockedMoveIsNotPreparedFurther(t *testing.T) {
 	for needsSchema, want := range map[bool]string{true: "pg install", false: ""} {
 		program := newUnpreparedProgram("commits_lost")
