@@ -251,13 +251,10 @@ func (a *adoption) skipEpochsOfClosedServer(ctx context.Context) error {
 		liveRef := g.Live(a.observed.Authority(), side.AccessWrite)
 		return side.RaiseLeaseEpochs(ctx, g, liveRef, a.req.OperationID, a.lostEpochs)
 	}
-	seen, err := a.flow.Folder.Seen()
-	if err != nil {
+	if _, err := a.flow.Folder.Seen(); err != nil {
 		return nil //nolint:nilerr // a damaged file has its own hold, which replacing it here would hide
 	}
-	a.noteLostOperationsAndEpochs(nil, seen.Epochs)
-	seen.Epochs = a.lostEpochs
-	return a.flow.Folder.ResetSeen(seen)
+	return a.flow.Folder.UpdateSeen(func(seen manifest.Seen) manifest.Seen { return seen.WithEpochs(a.lostEpochs) })
 }
 
 func (a *adoption) forgetReturnedServer(context.Context) error {

@@ -1,15 +1,20 @@
 package manifest
 
 import (
+	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
 // Seen is the newest commit that this host has seen in a database. It is kept to detect lost commits: after
@@ -86,29 +91,91 @@ func (f *Folder) Seen() (Seen, error) {
 	return d.Seen, nil
 }
 
-// AdvanceSeen stores s unless the remembered commit already covers it. It fails if the migration folder does
-// not exist.
-func (f *Folder) AdvanceSeen(s Seen) error {
-	before, err := f.Seen()
-	if err == nil && before.Covers(s) {
-		return nil
+// WithEpochs returns s with each Todo's lease epoch raised to at least the given one.
+func (s Seen) WithEpochs(epochs map[string]int64) Seen {
+	if len(epochs) == 0 {
+		return s
 	}
+	raised := maps.Clone(epochs)
+	for todo, epoch := range s.Epochs {
+		raised[todo] = max(raised[todo], epoch)
+	}
+	s.Epochs = raised
+	return s
+}
+
+// AdvanceSeen stores s unless the remembered commit already covers it. It lowers no lease epoch of the same store, and
+// fails if the migration folder does not exist.
+func (f *Folder) AdvanceSeen(s Seen) error {
 	if _, err := os.Stat(f.dir); err != nil {
 		return err
 	}
-	return f.ResetSeen(s)
+	return f.withSeenLock(func() error {
+		before, err := f.Seen()
+		if err == nil && before.Covers(s) {
+			return nil
+		}
+		if before.Identity == s.Identity {
+			s = s.WithEpochs(before.Epochs)
+		}
+		return f.writeSeen(s)
+	})
+}
+
+// UpdateSeen replaces the record with what change makes of it, under the lock that all its writers share. change must
+// neither query a store nor modify its argument's map or slice. A damaged record is an error, and stays as it is.
+func (f *Folder) UpdateSeen(change func(Seen) Seen) error {
+	return f.withSeenLock(func() error {
+		before, err := f.Seen()
+		if err != nil {
+			return err
+		}
+		if after := change(before); !reflect.DeepEqual(after, before) {
+			return f.writeSeen(after)
+		}
+		return nil
+	})
 }
 
 // ResetSeen replaces the record of the last seen commit with s, even if a later commit was seen before.
 func (f *Folder) ResetSeen(s Seen) error {
+	return f.overrideSeen(func() error { return f.writeSeen(s) })
+}
+
+func (f *Folder) writeSeen(s Seen) error {
 	return f.writeDocument(seenFormat, f.lastSeenCommitPath(), seenDocument{seenSchema, s})
+}
+
+func (f *Folder) withSeenLock(do func() error) (err error) {
+	const wait = 5 * time.Second
+	if err := f.checkPlace(); err != nil {
+		return err
+	}
+	lock, err := lockfile.AcquireFolderOf(context.Background(), f.lastSeenCommitPath(), wait, "loopx-migrate")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Release()) }()
+	return do()
+}
+
+// overrideSeen is like withSeenLock, but goes on if the lock stays taken. A suspended reader must fail no command.
+func (f *Folder) overrideSeen(do func() error) error {
+	if _, err := os.Stat(f.dir); err != nil { // the write creates the folder durably, which the lock would not
+		return do()
+	}
+	err := f.withSeenLock(do)
+	if _, isBusy := errors.AsType[*lockfile.BusyError](err); isBusy {
+		return do()
+	}
+	return err
 }
 
 // clearSeenCommit forgets the commit that was seen in a store which a new migration is about to fill again.
 // That happens if the Goal was in Markdown files in between, for which no commit is remembered.
 func (f *Folder) clearSeenCommit(target authority.Identity) error {
 	if seen, err := f.Seen(); err == nil && seen.Cursor != 0 && seen.Identity == target {
-		return atomicfile.Remove(f.lastSeenCommitPath())
+		return f.overrideSeen(func() error { return atomicfile.Remove(f.lastSeenCommitPath()) })
 	}
 	return nil
 }

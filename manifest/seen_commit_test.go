@@ -74,3 +74,16 @@ func TestNewMigrationForgetsOnlyACommitOfItsTarget(t *testing.T) {
 		assert.Equal(t, want, knownOf(t, f).Seen, "wrong commit after planning a move to %s", target)
 	}
 }
+
+func TestAdvancingTheSeenCommitLowersNoEpoch(t *testing.T) {
+	place, err := authority.NewPlace(t.TempDir(), "shop")
+	require.NoError(t, err)
+	folder := Open(place)
+	require.NoError(t, folder.ResetSeen(Seen{Identity: "sqlite:1", Cursor: 1, Epochs: map[string]int64{"a": 5}}))
+
+	require.NoError(t, folder.AdvanceSeen(Seen{Identity: "sqlite:1", Cursor: 2, Epochs: map[string]int64{"a": 4, "b": 1}}))
+
+	seen, err := folder.Seen()
+	require.NoError(t, err)
+	assert.Equal(t, Seen{Identity: "sqlite:1", Cursor: 2, Epochs: map[string]int64{"a": 5, "b": 1}}, seen)
+}

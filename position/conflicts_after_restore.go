@@ -2,6 +2,7 @@ package position
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -154,6 +155,8 @@ func (p Position) Refusal(r Request) error {
 	case s.diverged:
 		return hold.Refuse(hold.KindUnproved, "selected_store_mismatch", "%s lacks the commit that this host saw at cursor %s: "+
 			"it was restored, or replaced by a copy", s.Kind.Called(), p.seenCursor)
+	case p.missingCommits != 0 && s.inServer && slices.ContainsFunc(r.Accept, acceptsWorkInStateFile):
+		return nil // the preflight requires that the state file shows this loss
 	case p.missingCommits != 0:
 		where := s.Kind.Called()
 		if s.inServer {
@@ -167,6 +170,12 @@ func (p Position) Refusal(r Request) error {
 			s.Kind.Called(), s.lastCursor)
 	}
 	return nil
+}
+
+// acceptsWorkInStateFile matches the holds under which scripts have left a server that lost commits, from before the
+// agents' commits were recorded.
+func acceptsWorkInStateFile(a manifest.Accepted) bool {
+	return a.Hold == "work_outside_authority" || a.Hold == "newer_files_kept"
 }
 
 func formatCommitCountWithVerb(n authority.Cursor) string {

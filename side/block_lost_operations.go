@@ -17,10 +17,6 @@ import (
 // commit therefore reserves the operation id, and refuses it from then on. Journals and SQLite
 // cannot do that.
 
-// maxRememberedOperations is how many of a server's newest operation ids a host saves. If the server
-// loses commits, these ids tell which operations were lost.
-const maxRememberedOperations = 100
-
 // SaveLastSeen saves the newest commit that this host has seen in the authority, so that a later loss of
 // commits is noticed. It also saves the lease epochs, which it reads from the store if
 // lastSeen.Epochs is nil. For PostgreSQL it saves the ids of the most recent operations as well.
@@ -30,9 +26,6 @@ func SaveLastSeen(ctx context.Context, g *Goal, lastSeen manifest.Seen) error {
 		return nil
 	}
 	hasEpochs := lastSeen.Epochs != nil
-	if err == nil && before.Identity == lastSeen.Identity && !hasEpochs {
-		lastSeen.Epochs = before.Epochs // keep the known epochs in case the head cannot be read now
-	}
 	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.Provider != authority.KindFile {
 		live := QuickReadRef(g, manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID})
 		if !hasEpochs {
@@ -42,7 +35,7 @@ func SaveLastSeen(ctx context.Context, g *Goal, lastSeen manifest.Seen) error {
 		}
 		_ = Outcomes{g}.withServerCommandLog(ctx, s.TenantID, authority.Lead{}, AccessReadOnly,
 			func(ctx context.Context, t CommandLog) (err error) {
-				lastSeen.Operations, err = t.Newest(ctx, maxRememberedOperations)
+				lastSeen.Operations, err = t.Newest(ctx, capability.RememberedOperations)
 				return err
 			})
 	} else if !hasEpochs {
@@ -116,7 +109,7 @@ func BlockAbandonedOperations(ctx context.Context, g *Goal, m *manifest.Manifest
 func operationIDsAfterCursor(ctx context.Context, g *Goal, ref Ref, cursor authority.Cursor) (operations []string) {
 	_ = g.With(ctx, ref, func(store History) error {
 		for more := true; more; {
-			page, err := store.Scan(ctx, cursor, maxRememberedOperations)
+			page, err := store.Scan(ctx, cursor, capability.RememberedOperations)
 			if err != nil {
 				return err
 			}

@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
@@ -45,6 +46,7 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	}
 	launch := gateway.Launch{Argv: c.Args().Slice(), Env: os.Environ(), Config: gateway.Config{Stores: e.stores, Server: g.postgres}, Explicit: e.typed.Has("postgres"),
 		Gateway: slices.Concat([]string{e.executablePath}, cmdline.Spell(e.typed.Globals), []string{"--timeout=0s", "exec-gateway"})}
+	launch.Config.IdentifyDatabase = preflight.IdentifyDatabaseOfExec
 	var err error
 	if launch.Path, err = exec.LookPath(launch.Argv[0]); err != nil {
 		return nil, usageError("command_not_executable", "cannot run %q: %s", launch.Argv[0], errors.Unwrap(err))
@@ -143,6 +145,7 @@ func (e *env) execGatewayCommand() *command {
 			if err != nil {
 				return nil, usageError("argument_invalid", "%q is not a process id", c.Args().First())
 			}
+			config.IdentifyDatabase = preflight.IdentifyDatabaseOfExec
 			config.Follow = e.defaultRoot(g)
 			return done, gateway.ServeParent(ctx, parent, config)
 		}),

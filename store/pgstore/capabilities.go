@@ -15,6 +15,7 @@ var (
 	_ capability.ClockSkewReader     = (*Store)(nil)
 	_ capability.UnverifiedReader    = (*Store)(nil)
 	_ capability.Locator             = (*Store)(nil)
+	_ capability.RecentCommitLister  = (*Store)(nil)
 	_ capability.ViewResumer         = (*Store)(nil)
 	_ capability.Salvager            = (*Store)(nil)
 	_ capability.LastOperationReader = (*view)(nil)

@@ -102,3 +102,23 @@ func (s *Store) ClockSkew(ctx context.Context) (time.Duration, error) {
 	}
 	return s.runner.lastObservation().offset, nil
 }
+
+// RecentCommits returns, in one round trip, the operation ids of at most limit commits that end at a cursor, the
+// newest first. mark is the seal of the commit at that cursor, or "" if it has none that this role can read.
+func (s *Store) RecentCommits(
+	ctx context.Context,
+	through authority.Cursor,
+	limit int,
+) (operations []string, mark string, err error) {
+	const query = `SELECT ARRAY(SELECT c.operation_id FROM loopx_control_plane.authority_commits AS c
+		WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor <= $3 ORDER BY c.cursor DESC LIMIT $4)`
+	err = s.runner.withRolledBackTx(ctx, glanceTx, func(in *session) error {
+		in.queueScan([]any{&operations}, query, in.tenant, in.goal, int64(through), limit)
+		in.queueScan([]any{&mark}, sealAtQuery+"$3", in.tenant, in.goal, int64(through))
+		return nil
+	})
+	if code := sqlStateOf(err); len(operations) > 0 && (code == codeUndefinedTable || code == codeNoPrivilege) {
+		return operations, "", nil
+	}
+	return operations, mark, s.wrapError("glance", err, defaultReadError)
+}

@@ -20,7 +20,7 @@ import (
 type Work struct {
 	// Loss is commits_missing or record_outdated if there is a sign of work that the store lacks.
 	Loss *hold.Refusal
-	// IsOnlyInStateFile is set if no record and no other store shows that loss.
+	// IsOnlyInStateFile is set if no record and no other store shows that loss, or if the request accepts it as such.
 	IsOnlyInStateFile bool
 	// Unknown says why it could not be found out.
 	Unknown error
@@ -62,7 +62,8 @@ func judgeWork(
 	state, _ := legacy.ReadState(env.Registration.StateFile) // an unreadable state file is no sign of a loss
 	lost, err := statefile.FindLostCommits(ctx, env.Goal(), now.Authority(), state)
 	if len(lost) == 0 {
-		return Work{Unknown: err}
+		r.Accept = nil // they cover only a loss that the state file shows
+		return Work{Loss: findMissingWork(r, record, seen, hold.KindUnproved), Unknown: err}
 	}
 	return Work{Loss: hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "%s", lost[0].Detail), IsOnlyInStateFile: true}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
@@ -256,6 +257,9 @@ func writeBackup(ctx context.Context, f *cutover.Flow, r *record.Record, lost []
 		return atomicfile.ReplaceFrom(unpublishedPath(r), 0o600, func(out io.Writer) error { return backup.Write(ctx, out, inventory) })
 	}
 	seen, _ := f.Folder.Seen() // status reports a damaged file
+	if g := f.Goal(); r.Store.Tenant != "" {
+		lastseen.Check{Goal: g, Seen: seen}.AwaitOnStandby(ctx, g.Live(r.Store, side.AccessReadOnly))
+	}
 	noteMissingWork := func() {
 		if incomplete = markIfUnchecked(f.CheckHasAllWork(ctx, r.Store, seen)); incomplete != nil {
 			source.Omitted = append(source.Omitted, hold.AsRefusal(incomplete).Sentence)

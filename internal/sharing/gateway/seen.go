@@ -11,11 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
-	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
-	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -23,41 +19,6 @@ import (
 // The serving host and each joined host record the newest commit in seen.json, where status, adopt and restore look
 // for it. Neither overwrites the entry of a commit that the store has lost: only adopt and restore do, after a person
 // has accepted the loss.
-
-var errCommitsMissing = failedCallError(hold.CommitsMissing, "the serving host's store lacks commits that were acknowledged; see loopx-migrate status --all there")
-
-func (g *servedGoal) sideGoal(ref side.Ref) *side.Goal {
-	return &side.Goal{Place: g.place, Folder: manifest.Open(g.place), Stores: g.Stores, Server: ref.Server}
-}
-
-// checkHasLastSeenCommit returns errCommitsMissing if the store lacks the commit in seen.json, since it would issue
-// lease epochs a second time. Any other error means that the check could not be made.
-func (g *servedGoal) checkHasLastSeenCommit(ctx context.Context, ref side.Ref) error {
-	goal := g.sideGoal(ref)
-	seen, err := goal.Folder.Seen()
-	if err != nil || seen.Cursor == 0 {
-		return err
-	}
-	check := lastseen.Check{Goal: goal, Seen: seen, AllowsNoChecksums: ref.Tenant != ""}
-	missing, _, err := check.CountMissing(ctx, ref)
-	if missing > 0 && err == nil {
-		return errCommitsMissing
-	}
-	return err
-}
-
-// recordHeadAsLastSeen stores the head and its lease epochs in seen.json.
-func (g *servedGoal) recordHeadAsLastSeen(ctx context.Context, ref side.Ref, state authority.Canonical) error {
-	now, err := g.Stores.Glance(ctx, ref)
-	if err != nil {
-		return err
-	}
-	newest := manifest.Seen{Identity: now.Identity, Cursor: now.End.Cursor, Mark: now.Mark, Epochs: head.Of(state).Epochs()}
-	if ref.Kind == authority.KindFile {
-		newest.Mark = string(now.End.Revision)
-	}
-	return side.SaveLastSeen(ctx, g.sideGoal(ref), newest)
-}
 
 // RecordOldTrail adds to seen.json the last commit of a service of release 0.4.0, which wrote only the audit trail.
 // identity is the selected store's identity, if known. A commit that is older than seen.json is skipped: either the
@@ -131,31 +92,21 @@ func recordSeenCommit(ctx context.Context, place authority.Place, c *client, new
 			return
 		}
 	}
-	_ = mergeSeenCommit(ctx, place, newest)
+	_ = mergeSeenCommit(place, newest)
 }
 
 // mergeSeenCommit keeps the later commit and the higher lease epochs in seen.json. The background poll and relayCommit
 // record an agent's commit at the same time, possibly in two gateways, and only relayCommit knows its lease epochs.
-func mergeSeenCommit(ctx context.Context, place authority.Place, newest manifest.Seen) (err error) {
-	lock, err := lockfile.AcquireKernel(context.WithoutCancel(ctx), LinkPath(place), lockWait, "loopx-migrate gateway")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, lock.Release()) }()
-	folder := manifest.Open(place)
-	seen, err := folder.Seen()
-	if err != nil {
-		return err
-	}
-	if seen.Identity != newest.Identity {
-		seen = manifest.Seen{}
-	}
-	epochs := higherEpochs(seen.Epochs, newest.Epochs)
-	if seen.Covers(newest) {
-		newest = seen
-	}
-	newest.Epochs = epochs
-	return folder.ResetSeen(newest)
+func mergeSeenCommit(place authority.Place, newest manifest.Seen) error {
+	return manifest.Open(place).UpdateSeen(func(seen manifest.Seen) manifest.Seen {
+		switch {
+		case seen.Identity != newest.Identity:
+			return newest
+		case seen.Covers(newest):
+			return seen.WithEpochs(newest.Epochs)
+		}
+		return newest.WithEpochs(seen.Epochs)
+	})
 }
 
 // linkedStores read a joined Goal from its service.

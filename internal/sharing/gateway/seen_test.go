@@ -18,7 +18,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -226,16 +225,14 @@ func TestGatewaysOfOneHostKeepEachOthersEpochs(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	place, _ := r.joined()
-	other, err := lockfile.AcquireKernel(t.Context(), LinkPath(place), 0, "another gateway")
-	require.NoError(t, err)
 	merged := make(chan error)
-	go func() {
-		merged <- mergeSeenCommit(t.Context(), place, manifest.Seen{Identity: r.alias(), Cursor: 2, Epochs: map[string]int64{"ours": 1}})
-	}()
-	time.Sleep(100 * time.Millisecond) // a merge that ignores the lock is then overwritten
-	lastSeen := manifest.Seen{Identity: r.alias(), Cursor: 3, Epochs: map[string]int64{"theirs": 2}}
-	require.NoError(t, manifest.Open(place).ResetSeen(lastSeen))
-	require.NoError(t, other.Release())
+	require.NoError(t, manifest.Open(place).UpdateSeen(func(manifest.Seen) manifest.Seen {
+		go func() {
+			merged <- mergeSeenCommit(place, manifest.Seen{Identity: r.alias(), Cursor: 2, Epochs: map[string]int64{"ours": 1}})
+		}()
+		time.Sleep(100 * time.Millisecond) // a merge that ignores the lock is then overwritten
+		return manifest.Seen{Identity: r.alias(), Cursor: 3, Epochs: map[string]int64{"theirs": 2}}
+	}))
 	require.NoError(t, <-merged)
 	if seen := seenAt(t, place); seen.Cursor != 3 || !maps.Equal(seen.Epochs, map[string]int64{"ours": 1, "theirs": 2}) {
 		t.Errorf("the host remembers %+v", seen)

@@ -196,9 +196,9 @@ func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canoni
 		if ref.Tenant == "" && !locked {
 			return errFrozen // the Goal left PostgreSQL after lockForCommit looked
 		}
-		unchecked := g.checkHasLastSeenCommit(ctx, ref)
-		if errors.Is(unchecked, errCommitsMissing) {
-			return unchecked
+		guard, err := g.admitCommit(ctx, g.place, ref)
+		if err != nil {
+			return errCommitsMissing
 		}
 		head, err := store.Load(ctx)
 		if err != nil {
@@ -220,16 +220,8 @@ func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canoni
 		limit := g.commitLimit(len(request.Projection), time.Since(received))
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 		defer cancel()
-		if applied, err = store.Commit(ctx, request); err != nil {
-			return err
-		}
-		if unchecked == nil { // otherwise seen.json may be the only evidence of a loss
-			unchecked = g.recordHeadAsLastSeen(ctx, ref, request.Projection)
-		}
-		if unchecked != nil {
-			g.Log.Error("cannot record the commit in seen.json", "goal", g.place.GoalID(), "error", unchecked)
-		}
-		return nil
+		applied, err = g.commitAndRecord(ctx, guard, store, request)
+		return err
 	})
 	// answerError records the other refusals. It skips these two as normal, but the audit trail already lists the
 	// commit, so record that it failed.
@@ -341,7 +333,7 @@ func (g *servedGoal) checkWritable(ctx context.Context, c caller) (r writable.Re
 	}
 	g.files.Lock()
 	defer g.files.Unlock()
-	if errors.Is(g.checkHasLastSeenCommit(ctx, ref), errCommitsMissing) {
+	if _, err := g.admitCommit(ctx, g.place, ref); err != nil {
 		r.Obstacle = &writable.Finding{Code: hold.CommitsMissing, Cause: "the serving host's store lacks commits that were acknowledged",
 			Remedy: "run " + screen.PortableGoalCommand(g.place.GoalID(), "status") + " on the serving host, and follow it"}
 		return r, nil

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -30,6 +31,9 @@ type Config struct {
 	Stores side.Drivers
 	// Server is the URL of the database. If empty, each Goal's migration names it.
 	Server string
+	// IdentifyDatabase says whether Server reaches a Goal's own database, if it is not the recorded address. It is nil
+	// if Server is the agents' standing URL, as for the hook and the service.
+	IdentifyDatabase func(context.Context, *side.Goal) lastseen.Database
 	// Root is the runtime root whose selectors name the Goals to serve. If empty, each request
 	// names its own root, which suits only a gateway that admits no other user.
 	Root string
@@ -56,6 +60,8 @@ type server struct {
 	Config
 	calls chan struct{}
 	roots sync.Map // runtime roots whose joined Goals are kept current
+	// databases has an identifiedDatabase for each migration folder.
+	databases sync.Map
 	// Only the service uses the remaining fields.
 	goals            sync.Map // *servedGoal by Goal id
 	semaphores       sync.Map // by name; see semaphore

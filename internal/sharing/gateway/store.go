@@ -46,12 +46,12 @@ func (s *server) answerLocalCall(ctx context.Context, out io.Writer, r request) 
 		answer, err = answerReceipt(ctx, store, r.arguments)
 	case "commit":
 		var applied authority.Applied
-		applied, err = s.commitAndRecordEpochs(ctx, place, ref, store, parseCommit(r.arguments))
+		applied, err = s.commitDirectly(ctx, place, ref, store, parseCommit(r.arguments))
 		answer = newReply("applied").withPosition(applied.Cursor, applied.Revision)
 	case "describe":
 		answer, err = s.describeStore(ctx, store, ref, r)
 	case "check":
-		answer, err = replyWithReport(s.checkCanCommit(ctx, place, ref, authority.Head{}))
+		answer, err = replyWithReport(s.checkDirectCommit(ctx, place, ref))
 	case "scan":
 		return s.answerScan(ctx, out, store, r)
 	}

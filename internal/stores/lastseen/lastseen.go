@@ -1,10 +1,13 @@
-// Package lastseen checks that a store still has the newest commit that this host has seen in it.
+// Package lastseen checks that a store still has the newest commit that this host has seen in it, and records
+// the commits of its agents.
 package lastseen
 
 import (
 	"context"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -27,8 +30,20 @@ func (c Check) CountMissing(ctx context.Context, ref side.Ref) (authority.Cursor
 	}
 	if c.AllowsNoChecksums && now.Mark == "" {
 		c.Seen.Mark = ""
-		c.Seen.Operations = nil
 	}
 	missing, _, err := side.CountMissingCommits(ctx, c.Goal, ref, now, c.Seen)
 	return missing, now, err
+}
+
+// AwaitOnStandby gives a standby a few seconds to receive the seen commit, since ordinary lag is no loss. The caller
+// still has to check what it then reads.
+func (c Check) AwaitOnStandby(ctx context.Context, ref side.Ref) {
+	const patience, interval = 5 * time.Second, 100 * time.Millisecond
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
+		now, err := c.Goal.Stores.Glance(ctx, ref)
+		lags := err == nil && now.Standby && now.Identity == c.Seen.Identity && now.End.Cursor < c.Seen.Cursor
+		if !lags || lockfile.Pause(ctx, interval) != nil {
+			return
+		}
+	}
 }

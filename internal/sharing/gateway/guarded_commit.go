@@ -1,0 +1,100 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
+	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+var (
+	errCommitsMissing = failedCallError(hold.CommitsMissing,
+		"the serving host's store lacks commits that were acknowledged; see loopx-migrate status --all there")
+	errServerLacksCommits = failedCallError(hold.CommitsMissing,
+		"PostgreSQL lacks commits that this host has seen, as after a failover; see loopx-migrate status --all")
+)
+
+// admitCommit returns the guard for one commit, or lastseen.ErrCommitsMissing.
+func (s *server) admitCommit(ctx context.Context, place authority.Place, ref side.Ref) (lastseen.Guard, error) {
+	g := &side.Goal{Place: place, Folder: manifest.Open(place), Stores: s.Stores, Server: ref.Server}
+	return lastseen.Admit(ctx, g, ref, s.identifyDatabase(ctx, g))
+}
+
+// commitAndRecord applies a commit that guard has admitted.
+func (s *server) commitAndRecord(
+	ctx context.Context,
+	guard lastseen.Guard,
+	store authority.Store,
+	commit authority.CommitRequest,
+) (authority.Applied, error) {
+	applied, err := store.Commit(ctx, commit)
+	if err != nil && !errors.Is(err, authority.ErrAmbiguous) {
+		return applied, err
+	}
+	// The runtime root may be a read-only copy, and then every commit fails here.
+	if err := guard.Record(ctx, commit, applied); err != nil && !s.throttleLog() {
+		s.Log.Error("cannot record the commit in seen.json", "goal", store.GoalID(), "error", err)
+	}
+	return applied, err
+}
+
+// commitDirectly applies the commit of an agent of this host to PostgreSQL.
+func (s *server) commitDirectly(
+	ctx context.Context,
+	place authority.Place,
+	ref side.Ref,
+	store authority.Store,
+	commit authority.CommitRequest,
+) (authority.Applied, error) {
+	guard, err := s.admitCommit(ctx, place, ref)
+	if err != nil {
+		return authority.Applied{}, errServerLacksCommits
+	}
+	return s.commitAndRecord(ctx, guard, store, commit)
+}
+
+// checkDirectCommit tests whether commitDirectly would succeed.
+func (s *server) checkDirectCommit(ctx context.Context, place authority.Place, ref side.Ref) (writable.Report, error) {
+	if _, err := s.admitCommit(ctx, place, ref); err != nil {
+		return writable.Report{Obstacle: &writable.Finding{
+			Code:   hold.CommitsMissing,
+			Cause:  "PostgreSQL lacks commits that the gateway has seen",
+			Remedy: "run " + screen.PortableGoalCommand(place.GoalID(), "status") + " in its runtime root, and follow it",
+		}}, nil
+	}
+	return s.checkCanCommit(ctx, place, ref, authority.Head{})
+}
+
+type identifiedDatabase struct {
+	database lastseen.Database
+	until    time.Time
+}
+
+// identifyDatabase reuses the answer of Config.IdentifyDatabase for a while, because that may open connections.
+func (s *server) identifyDatabase(ctx context.Context, g *side.Goal) lastseen.Database {
+	const validity = time.Minute
+	if s.IdentifyDatabase == nil {
+		return lastseen.OwnDatabase
+	}
+	host, err := g.Folder.LoadHost()
+	if err != nil || host.Postgres == "" || pgurl.SameProject(pgurl.Effective(g.Server), host.Postgres) {
+		return lastseen.OwnDatabase
+	}
+	cached, _ := s.databases.Load(g.Folder.Dir())
+	if known, _ := cached.(identifiedDatabase); s.Now().Before(known.until) {
+		return known.database
+	}
+	asking, cancel := context.WithTimeout(ctx, s.Timeout/3) // the commit needs the rest
+	defer cancel()
+	database := s.IdentifyDatabase(asking, g)
+	s.databases.Store(g.Folder.Dir(), identifiedDatabase{database, s.Now().Add(validity)})
+	return database
+}

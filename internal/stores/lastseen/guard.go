@@ -1,0 +1,155 @@
+package lastseen
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// A server that has lost commits looks healthy, and the next write replaces the state file. So the host that got the
+// acknowledgement remembers it, and lets no agent build on a history without it.
+
+// ErrCommitsMissing means that a store is proven to lack the last commit that this host saw in it.
+var ErrCommitsMissing = errors.New("the store lacks commits that were acknowledged")
+
+// Database says whether a connection reaches the database that seen.json is about. A copy has the same identity.
+type Database int
+
+// The answers.
+const (
+	OwnDatabase         Database = iota // also for a local store
+	UnconfirmedDatabase                 // it must have the seen commit, but its own are not recorded
+	CopiedDatabase                      // it is neither checked nor recorded
+)
+
+// recordTimeout limits the query that identifies an applied commit, for which its agent waits.
+const recordTimeout = 3 * time.Second
+
+// Guard surrounds one commit of an agent. Each of [Admit] and [Guard.Record] costs one round trip.
+type Guard struct {
+	goal     *side.Goal
+	ref      side.Ref
+	database Database
+	selector []byte
+	before   manifest.Seen
+	// identity is the store's, if it is known to have the commit in before.
+	identity authority.Identity
+	// unchecked says why that could not be found out.
+	unchecked error
+}
+
+// Admit returns the guard for a commit to the store at ref. Its only error is [ErrCommitsMissing]: a record or a store
+// that cannot be read stops no agent.
+func Admit(ctx context.Context, g *side.Goal, ref side.Ref, database Database) (Guard, error) {
+	guard := Guard{goal: g, ref: ref, database: database, selector: fence.ReadSelector(g.Place).Text}
+	if !guard.applies() {
+		return guard, nil
+	}
+	if guard.before, guard.unchecked = g.Folder.Seen(); guard.unchecked != nil {
+		return guard, nil
+	}
+	missing, now, err := Check{Goal: g, Seen: guard.before, AllowsNoChecksums: ref.Tenant != ""}.CountMissing(ctx, ref)
+	switch {
+	case err != nil:
+		guard.unchecked = err
+	case missing == 0:
+		guard.identity = now.Identity
+	case now.Standby, now.Candidate != "", now.Fence != "": // it may only be behind, and refuses commits by itself
+	default:
+		return guard, ErrCommitsMissing
+	}
+	return guard, nil
+}
+
+func (g Guard) applies() bool {
+	return g.database != CopiedDatabase && pathname.Exists(g.goal.Folder.Dir())
+}
+
+// Record remembers a commit before its agent learns of it. applied is zero if the outcome is ambiguous. The error is
+// only for the log.
+//
+// The lease epochs are always recorded, so that a store which continues without the commit can skip them.
+func (g Guard) Record(ctx context.Context, commit authority.CommitRequest, applied authority.Applied) error {
+	if !g.applies() {
+		return nil
+	}
+	epochs := head.Head{Leases: head.RecordsOf(canonical.Member(commit.Projection, "leases"))}.Epochs()
+	var newest manifest.Seen
+	// After a failed check, the recorded commit may be the only evidence of a loss.
+	if applied.Cursor != 0 && g.identity != "" && g.database == OwnDatabase {
+		newest = g.identifyCommit(ctx, commit.OperationID, applied)
+	}
+	err := g.goal.Folder.UpdateSeen(func(seen manifest.Seen) manifest.Seen {
+		if g.mayReplace(seen, newest) {
+			seen = newest.WithEpochs(seen.Epochs)
+		}
+		if seen.Identity == "" && len(seen.Epochs) == 0 && len(epochs) > 0 {
+			seen.Identity = cmp.Or(g.identity, g.ref.Identity)
+		}
+		return seen.WithEpochs(epochs)
+	})
+	return cmp.Or(err, g.unchecked)
+}
+
+// mayReplace reports whether newest is to replace the commit that the record has now.
+func (g Guard) mayReplace(seen, newest manifest.Seen) bool {
+	hasChangedStore := seen.Identity != "" && seen.Identity != g.before.Identity
+	wasReset := seen.Cursor < g.before.Cursor && !hasChangedStore
+	// Epochs without an identity are those of a lost store, which the running migration has yet to skip.
+	awaitsMigration := seen.Identity == "" && len(seen.Epochs) > 0
+	if newest.Cursor == 0 || wasReset || awaitsMigration {
+		return false
+	}
+	isLater := seen.Identity != newest.Identity || seen.Cursor < newest.Cursor
+	return isLater && bytes.Equal(fence.ReadSelector(g.goal.Place).Text, g.selector)
+}
+
+// identifyCommit returns the record of an applied commit. If the store no longer answers, that has no checksum.
+func (g Guard) identifyCommit(ctx context.Context, operation string, applied authority.Applied) manifest.Seen {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
+	defer cancel()
+	newest := manifest.Seen{Identity: g.identity, Cursor: applied.Cursor}
+	ref := g.ref
+	ref.Access = side.AccessReadOnly
+	ref.Marked = applied.Cursor
+	switch {
+	case ref.Tenant != "":
+		newest.Operations, newest.Mark = g.readRecentCommits(ctx, ref, operation)
+	case ref.Kind == authority.KindFile:
+		newest.Mark = string(applied.Revision)
+	default:
+		now, _ := g.goal.Stores.Glance(ctx, ref)
+		newest.Mark = now.Marked
+	}
+	return newest
+}
+
+// readRecentCommits returns a server's operation ids up to ref.Marked, where operation was applied, and its checksum.
+func (g Guard) readRecentCommits(ctx context.Context, ref side.Ref, operation string) (recent []string, mark string) {
+	err := g.goal.With(ctx, ref, func(store side.History) (err error) {
+		if server, able := store.(capability.RecentCommitLister); able {
+			recent, mark, err = server.RecentCommits(ctx, ref.Marked, capability.RememberedOperations)
+		}
+		return err
+	})
+	if err == nil && len(recent) > 0 && recent[0] == operation {
+		return recent, mark
+	}
+	// The server has failed since, or another one has answered.
+	recent = []string{operation}
+	if g.before.Identity == g.identity && g.before.Cursor+capability.RememberedOperations > ref.Marked {
+		recent = append(recent, g.before.Operations...)
+	}
+	return recent[:min(len(recent), capability.RememberedOperations)], ""
+}
