@@ -137,6 +137,8 @@ type adoption struct {
 	lost           *reconcile.LostServer // the server that is given up, if any
 	savedStateFile string                // where a copy of the state file was saved
 
+	replacesStateFile bool // it may show commits that a server has lost, and that are given up
+
 	returned        records.LostServer   // the server that was given up and has come back, if any
 	leftInServer    reconcile.Comparison // what that server had when it was closed
 	rowsStayInPlace bool                 // the server's copy is fenced, and too damaged to be quarantined
@@ -173,6 +175,9 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 		err = findHolds(ctx)
 	}
 	if err != nil {
+		return a, err
+	}
+	if err := a.planAcceptingServersLoss(ctx); err != nil {
 		return a, err
 	}
 	a.reportUnreadServers()
@@ -513,6 +518,9 @@ func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 			steps = steps[1:]
 		}
 	}
+	if a.replacesStateFile {
+		steps = slices.Insert(steps, 0, a.saveStateFile) // the command renders it anew when it ends
+	}
 	// If the Goal has no owner yet, save this root's id before claiming it. A crash could otherwise
 	// lose the id that the server knows as the owner, and an operator's database role may not claim a
 	// Goal that has an owner.
@@ -609,6 +617,9 @@ func (a *adoption) updateManifest(context.Context) error {
 		if err := a.flow.Folder.ResetSeen(a.seenFileAfterReset()); err != nil {
 			return err
 		}
+	}
+	if err := a.forgetCommitOfOriginal(); err != nil {
+		return err
 	}
 	m := a.snap.Manifest
 	if m == nil {

@@ -78,7 +78,14 @@ func (all *Adoptions) previewOrExecute(r, next cutover.Request, executions []fun
 	switch {
 	case len(next.Accept) > len(r.Accept):
 		next.OperationID, all.Next = "", &next
-		return all, hold.Refuse(hold.KindRefused, next.Accept[len(r.Accept)].Hold, "each hold must be accepted, with your name and a reason")
+		code := next.Accept[len(r.Accept)].Hold
+		refusal := hold.Refuse(hold.KindRefused, code, "each hold must be accepted, with your name and a reason")
+		for _, h := range all.Holds {
+			if h.Code == hold.CommitsMissing && h.Remedy != "" && !h.Accepted {
+				return all, refusal.WithRemedy(h.Remedy)
+			}
+		}
+		return all, refusal
 	case !r.Execute:
 		next.Execute, next.PlanDigest, all.Next = true, all.Digest, &next
 		return all, nil

@@ -93,7 +93,8 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 	}
 	f.env().FindDamageAfterCommand(ctx, executed, err, record, &seen)
 	p := position.Locate(record, seen)
-	if newest := p.Newest(); r.Execute && succeeded && newest.Cursor != 0 {
+	// A detached copy is about to get a database of its own, which may be older.
+	if newest := p.Newest(); r.Execute && succeeded && newest.Cursor != 0 && !r.Detach {
 		// If this fails, a later loss of commits may go unnoticed.
 		_ = side.SaveLastSeen(context.WithoutCancel(ctx), f.Goal(), newest)
 	}

@@ -3,6 +3,7 @@ package position
 import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -135,10 +136,14 @@ func statesOfMissingCommitsOrUnowned() []Row {
 			applies: func(p Position) bool { return p.missingCommits != 0 && p.authorityStore().inServer },
 			nextSteps: func(p Position) []NextStep {
 				kind := p.authorityStore().Kind
-				return []NextStep{
-					newNextStep(CommandAdopt, kind),
-					newNextStep(commandStatus, kind).withPrerequisite("bring back the server that has the missing commits"),
+				adopt := newNextStep(CommandAdopt, kind).losing("the missing commits")
+				recheck := newNextStep(commandStatus, kind)
+				const bringBack = "bring back the server that has the missing commits"
+				if p.Lead == OwnerAnother {
+					return []NextStep{recheck.withPrerequisite(bringBack + ", or have the Goal's owner restore them"), adopt}
 				}
+				restore := p.Remedy(reason.FindCopyWithLostCommits, Request{Command: commandRestore, Backup: "BACKUP"})
+				return []NextStep{restore, recheck.withPrerequisite(bringBack), adopt}
 			}},
 		{ID: "commits_missing", Name: "the store lacks commits that were seen",
 			Means:   "an older copy of the store was restored, and agents may hold receipts for missing commits",

@@ -234,10 +234,10 @@ func examineHealth(ctx context.Context, env *observe.Env, s *Status, seen observ
 		s.Idle = false
 		return
 	}
-	// Skip the state file in two cases. If the hook uses another server, the file is rendered from that
-	// server and cannot be compared with this one. After an interrupted restore, resume has yet to write the
-	// file.
-	if x.checkHookUsesThisServer() && s.Position.Row().ID != statename.RestoreInterrupted {
+	// Skip the state file in two cases. If the hook uses another server that is still the primary, the file is rendered
+	// from that server and cannot be compared with this one. After an interrupted restore, resume has yet to write it.
+	isOfThisServer := x.checkHookUsesThisServer() || h.database.Finding == reconcile.AddressOutdated
+	if isOfThisServer && s.Position.Row().ID != statename.RestoreInterrupted {
 		x.checkStateFile(ctx, head)
 	}
 	x.checkLoopXCanUseGoal(ctx, head, freshReport)
@@ -245,6 +245,7 @@ func examineHealth(ctx context.Context, env *observe.Env, s *Status, seen observ
 	x.checkTodosFitLoopXRequest(ctx, head)
 	x.checkRegistriesLeadHere()
 	x.checkGoalIsRegistered()
+	x.reportServerBehind(ctx)
 	if h.Answer == Yes && seen.Authority().Tenant != "" && !h.Shared.Reach.ByHook() {
 		h.needsExec = true
 		h.Summary = "agents can work on " + h.describeGoal()

@@ -45,11 +45,11 @@ func reportRecordedAddress(env *observe.Env, s *Status) {
 }
 
 // NeedsNewAddress reports whether agents are stopped because the primary has left the recorded address, and answers at
-// the command's URL.
+// the command's URL with all commits.
 func NeedsNewAddress(s Status) bool {
 	h := s.Health
 	return h.database.Finding == reconcile.AddressOutdated && h.Answer == No && s.Position.Live() &&
-		h.Shared.Reach.ByHook() && h.Running.PID == 0
+		h.Shared.Reach.ByHook() && h.Running.PID == 0 && !h.showsLostCommits()
 }
 
 // nameOtherAddresses adds to a failing status which URL the command has used, and where else the database answers.

@@ -174,6 +174,11 @@ func isWrittenByOtherStore(
 	stores := []manifest.Binding{seen.Authority()}
 	for _, m := range records.Manifests(g.Folder, seen.Snapshot.Manifest) {
 		stores = append(stores, m.Source, m.Target)
+		for _, a := range m.Accepted {
+			if a.Hold == hold.IdentityRotated {
+				stores = append(stores, manifest.Binding{Identity: authority.Identity(a.Record)})
+			}
+		}
 	}
 	for _, transfer := range record.History(g.Folder) {
 		stores = append(stores, transfer.Store)

@@ -9,7 +9,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -33,9 +32,12 @@ func FindLostCommits(ctx context.Context, g *side.Goal, live manifest.Binding, s
 	if isJournal {
 		store = string(live.Kind)
 	}
-	shown := findShownCursor(state, store+":")
-	if err != nil || shown <= now.End.Cursor || wasImported(g, state) {
+	if err != nil || ref.Marked <= now.End.Cursor {
 		return nil, err
+	}
+	shown := reconcile.ShownCursorOf(state, append(listFormerIdentities(g, live), store)...)
+	if shown <= now.End.Cursor || wasImported(g, state) {
+		return nil, nil
 	}
 	cursors := "the state file shows it at cursor " + shown.String() + ", and it ends at " + now.End.Cursor.String()
 	detail := "the store has lost commits: " + cursors + ". " +
@@ -52,15 +54,23 @@ func FindLostCommits(ctx context.Context, g *side.Goal, live manifest.Binding, s
 	return []hold.Hold{{Code: hold.CommitsMissing, Record: "state_file", Detail: detail}}, nil
 }
 
-// findShownCursor returns the last commit that a state file shows among the revisions with a prefix, or 0.
-func findShownCursor(state []byte, prefix string) (shown authority.Cursor) {
-	marks, _ := legacy.Watermarks(state) // a file with broken markers still has them
-	for _, mark := range marks {
-		if strings.HasPrefix(string(mark.Revision), prefix) {
-			shown = max(shown, storename.CursorOf(mark.Revision))
+// listFormerIdentities returns the identities that a database had before pg rotate-identity, which the state file keeps
+// until the next write. It leaves out those whose lost commits the owner has given up.
+func listFormerIdentities(g *side.Goal, live manifest.Binding) (former []string) {
+	snapshot, _ := g.Folder.Load() // status reports an unreadable manifest
+	m := snapshot.Manifest
+	if !m.UsesServer() || records.ServerOf(m).Identity != live.Identity {
+		return nil
+	}
+	for _, rotation := range m.Accepted {
+		acceptsLoss := func(a manifest.Accepted) bool {
+			return a.Hold == hold.CommitsMissing && a.OperationID == rotation.OperationID
+		}
+		if rotation.Hold == hold.IdentityRotated && !slices.ContainsFunc(m.Accepted, acceptsLoss) {
+			former = append(former, rotation.Record)
 		}
 	}
-	return shown
+	return former
 }
 
 // wasImported reports whether a migration has started a new history from the state file as another store rendered it.

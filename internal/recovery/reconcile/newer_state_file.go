@@ -3,6 +3,8 @@ package reconcile
 import (
 	"bytes"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
@@ -41,6 +43,18 @@ func ShownCursor(state []byte) (cursor authority.Cursor) {
 	marks, _ := legacy.Watermarks(state) // an unreadable file shows no cursor
 	for _, mark := range marks {
 		cursor = max(cursor, storename.CursorOf(mark.Revision))
+	}
+	return cursor
+}
+
+// ShownCursorOf is like [ShownCursor], but counts only the revisions that begin with one of these names. A database's
+// revisions begin with its identity, and a journal's with its kind.
+func ShownCursorOf(state []byte, stores ...string) (cursor authority.Cursor) {
+	marks, _ := legacy.Watermarks(state) // a file with broken markers still has them
+	for _, mark := range marks {
+		if slices.ContainsFunc(stores, func(s string) bool { return strings.HasPrefix(string(mark.Revision), s+":") }) {
+			cursor = max(cursor, storename.CursorOf(mark.Revision))
+		}
 	}
 	return cursor
 }

@@ -248,6 +248,152 @@ func TestInteropNoTodoLeavesAfterAnIncident(t *testing.T) {
 	}
 }
 
+// serverLoss is an incident in which PostgreSQL loses commits for good.
+type serverLoss struct {
+	name string
+	// prepare runs before those commits. It returns the function that loses them, and returns the operator's shell.
+	prepare func(*testing.T, *customer) (lose func() clitest.Host)
+	// isGone is set if no database replaces the Goal's.
+	isGone bool
+}
+
+var serverLosses = []serverLoss{
+	{name: "a failover at the same address", prepare: failOverAtSameAddress},
+	{name: "a failover at a new address", prepare: failOverAtNewAddress},
+	{name: "a restored dump", prepare: replaceDatabaseByDump},
+	{name: "a lost server", prepare: loseServerForGood, isGone: true},
+}
+
+func failOverAtSameAddress(t *testing.T, c *customer) func() clitest.Host {
+	c.whileServerIsDown(t, "cp -a data older")
+	return func() clitest.Host {
+		c.whileServerIsDown(t, "rm -r data && mv older data")
+		c.requireAgentIsStoppedByLoss()
+		return c.operatorAt(c.db.Port())
+	}
+}
+
+func failOverAtNewAddress(t *testing.T, c *customer) func() clitest.Host {
+	lagging := c.startStandby(t)
+	lagging.Promote(t)
+	return func() clitest.Host {
+		operator := c.operatorAt(lagging.Port())
+		operator.Expect("loopx-migrate adopt", 3, "LOOPX_MIGRATE_POSTGRES names a copy")
+		loseServerForGood(t, c)()
+		return operator
+	}
+}
+
+func replaceDatabaseByDump(t *testing.T, c *customer) func() clitest.Host {
+	c.Sh(fmt.Sprintf("%s '%s' >~/dump.sql", c.db.Program("pg_dump"), c.db.DSN(pgtest.Admin)))
+	return func() clitest.Host {
+		maintenance := pgtest.Database{Cluster: c.db.Cluster, Name: "postgres"}
+		maintenance.Exec(t, "DROP DATABASE "+c.db.Name+" WITH (FORCE)", "CREATE DATABASE "+c.db.Name+" OWNER "+c.role)
+		c.Sh(fmt.Sprintf("%s -q -v ON_ERROR_STOP=1 '%s' <~/dump.sql", c.db.Program("psql"), c.db.DSN(pgtest.Admin)))
+		c.requireAgentIsStoppedByLoss()
+		operator := c.operatorAt(c.db.Port())
+		operator.Sh("loopx-migrate pg rotate-identity --yes")
+		return operator
+	}
+}
+
+func loseServerForGood(t *testing.T, c *customer) func() clitest.Host {
+	return func() clitest.Host {
+		c.db.Stop()
+		t.Cleanup(func() { assert.NoError(t, c.db.Start()) }) // its database is dropped afterwards
+		require.NotZero(t, c.Shell(agentWrite()).Exit)
+		return c.operatorAt(c.db.Port())
+	}
+}
+
+func (c *customer) requireAgentIsStoppedByLoss() {
+	c.T.Helper()
+	c.Expect(agentWrite(), 1, "lacks commits", "loopx-migrate status")
+	require.NotEmpty(c.T, c.listOrders(), "agents cannot read")
+}
+
+// newCustomerInFormat is newCustomerInPostgreSQL with a database in the format "v0" or "v1".
+func newCustomerInFormat(t *testing.T, format string) *customer {
+	c := newCustomer(t)
+	c.db.Restart(t, "ssl = off")
+	c.setPassword(rentedPassword)
+	c.operatorAt(c.db.Port()).Sh("loopx-migrate pg install --yes --store-format " + format +
+		" && loopx-migrate hook --yes && " + scriptedCutover + " --no-loopx-check")
+	return c
+}
+
+// onSecondHost begins a script that runs in another home, and with the URL of the shell that runs it.
+const onSecondHost = "mkdir -p ~/laptop/shop && cd ~/laptop/shop && export HOME=~/laptop TMPDIR=~/laptop && "
+
+// connectSecondHost connects that host directly to the database. Its agents run under exec.
+func (c *customer) connectSecondHost() {
+	c.operatorAt(c.db.Port()).Sh(onSecondHost + "git init -q && loopx bootstrap --goal-id shop --objective Other && " +
+		"loopx-migrate adopt --to postgres --tenant shop --yes")
+}
+
+// writeOnSecondHost first adopts a new identity, if there is one. That host has seen none of the lost commits.
+func writeOnSecondHost(operator clitest.Host) {
+	preview := operator.Shell(onSecondHost + "loopx-migrate adopt --no-loopx-check").Text
+	if rotated := regexp.MustCompile(`identity_rotated:postgresql:\w+`).FindString(preview); rotated != "" {
+		operator.Sh(onSecondHost + "loopx-migrate adopt --yes --reason test --accept " + rotated)
+	}
+	operator.Sh(onSecondHost + "loopx-migrate exec -- " + agentWrite())
+}
+
+func checkLossWithoutCopy(t *testing.T, loss serverLoss, format string, hasSecondHost bool) {
+	c := newCustomerInFormat(t, format)
+	if hasSecondHost {
+		c.connectSecondHost()
+	}
+	lose := loss.prepare(t, c)
+	c.Sh("loopx todo add --goal-id shop --role agent --text 'Acknowledged and lost'")
+	operator := lose()
+	if hasSecondHost {
+		writeOnSecondHost(operator)
+		require.NotZero(t, c.Shell(agentWrite()).Exit, "the other host's commit hides the loss")
+	}
+
+	status := operator.Shell("loopx-migrate status --strict")
+	t.Log(status.Text)
+	require.NotZero(t, status.Exit)
+	assert.Regexp(t, "loopx-migrate restore .*loopx-migrate (adopt|rollback)", status.Unwrapped())
+	for _, command := range []string{"rollback --yes", backUpShop, "adopt --all --yes"} {
+		require.NotZero(t, operator.Shell("loopx-migrate "+command).Exit, command)
+	}
+	giveUp := []string{"loopx-migrate", "--output=json", "adopt", "--all"}
+	if loss.isGone {
+		operator.Expect("loopx-migrate rollback", 7, "at least 1 commit")
+		operator.Sh("loopx-migrate rollback --accept server_lost:shop --reason test --yes")
+	} else {
+		t.Log(operator.Expect("loopx-migrate adopt", 3, "commits_missing", "restore FILE"))
+		t.Log(operator.Expect("loopx-migrate adopt --all", 3, "commits_missing", "restore FILE"))
+		operator.Run(append(operator.RunJSON(giveUp...).NextAccepted(t), "--yes")...).OK(t)
+	}
+
+	c.Shell("loopx-migrate status --strict").OK(t).WantAbsent(t, "lost commits", "nother store")
+	c.Sh("grep -rq 'Acknowledged and lost' ~/.loopx/authority-transition/loopx-migrate/*/quarantine")
+	c.Sh(agentWrite() + " && loopx-migrate " + backUpShop)
+}
+
+func TestInteropLostCommitsAreReportedUntilAccepted(t *testing.T) {
+	t.Parallel()
+	const sample = "a failover at the same address, v1, false"
+	for _, loss := range serverLosses {
+		for _, format := range []string{"v0", "v1"} {
+			for _, hasSecondHost := range []bool{false, true} {
+				name := fmt.Sprintf("%s, %s, %t", loss.name, format, hasSecondHost)
+				if (!fixture.Long() && name != sample) || (loss.isGone && hasSecondHost) {
+					continue
+				}
+				t.Run(name, func(t *testing.T) {
+					t.Parallel()
+					checkLossWithoutCopy(t, loss, format, hasSecondHost)
+				})
+			}
+		}
+	}
+}
+
 func TestOwnerCanAcceptALossThatOnlyTheStateFileShows_Slow(t *testing.T) {
 	t.Parallel()
 	for _, script := range []string{

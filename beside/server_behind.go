@@ -1,0 +1,79 @@
+package beside
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// planAcceptingServersLoss completes the plan for a Goal that stays in a server which may have lost commits. Once the
+// loss is accepted, the state file must not report it again.
+func (a *adoption) planAcceptingServersLoss(ctx context.Context) error {
+	staysInServer := a.action == actionKeep || (a.action == actionReconcile && a.chosen.Ref.Tenant != "")
+	if !staysInServer || a.serverState.Identity == "" || a.serverRef.Tenant == storename.ServiceTenant {
+		return nil
+	}
+	state, _ := legacy.ReadState(a.flow.Registration.StateFile) // an unreadable file is no sign of a loss
+	shown := reconcile.ShownCursorOf(state, string(a.knownIdentity))
+	isLoss := func(h hold.Hold) bool { return h.Code == hold.CommitsMissing }
+	if !slices.ContainsFunc(a.plan.Holds, isLoss) && a.leadsAgentsToOtherDatabase() {
+		if err := a.addHoldIfShownCommitsLost(ctx, shown); err != nil {
+			return err
+		}
+	}
+	i := slices.IndexFunc(a.plan.Holds, isLoss)
+	if i < 0 {
+		return nil
+	}
+	a.plan.Holds[i].Remedy = "if a backup or a following copy has those commits, run " +
+		screen.GoalCommand(ctx, a.flow.Place.GoalID(), "restore FILE") + " on this database first"
+	if a.host.Place == nil || a.host.Place.ID != a.serverState.Lead {
+		a.plan.Holds[i].Remedy += ", from the host that owns the Goal"
+	}
+	if a.replacesStateFile = shown > 0; a.replacesStateFile {
+		a.addPlanEffect("save the state file in the quarantine, since it may show Todos of lost commits, and update it")
+	}
+	return nil
+}
+
+// leadsAgentsToOtherDatabase reports whether the adoption records a new address or identity for a live Goal. A detached
+// copy is meant to run on an older dump.
+func (a *adoption) leadsAgentsToOtherDatabase() bool {
+	isNewAddress := a.flow.Server != "" && !pgurl.SameProject(pgurl.Effective(a.flow.Server), a.host.Postgres)
+	isLive := a.selectorNamesServer() && a.serverState.Open && a.serverState.End.Cursor > 0
+	return isLive && (isNewAddress || a.newIdentity != "") && !reconcile.WasDetached(a.flow.Goal())
+}
+
+// addHoldIfShownCommitsLost covers commits that only the state file shows, because the agents' next write would erase
+// that sign. LoopX commits before it renders, so the server is asked again after the file was read.
+func (a *adoption) addHoldIfShownCommitsLost(ctx context.Context, shown authority.Cursor) error {
+	if shown <= a.serverState.End.Cursor {
+		return nil
+	}
+	now, err := a.flow.Stores.Glance(ctx, a.serverRef)
+	if err != nil || shown <= now.End.Cursor {
+		return err
+	}
+	a.resetSeen = true
+	a.noteLostOperationsAndEpochs(nil, a.lastSeen.Epochs)
+	detail := describeMissingCommits(shown-now.End.Cursor, shown)
+	a.addHold(hold.CommitsMissing, now.End.Cursor.String(), detail, skipMissingEffect)
+	return nil
+}
+
+// forgetCommitOfOriginal lets the agents of a detached copy write to an older dump. The lease epochs stay.
+func (a *adoption) forgetCommitOfOriginal() error {
+	seen, _ := a.flow.Folder.Seen() // status reports a damaged file
+	if !a.req.Detach || seen.Cursor == 0 || seen.Identity != a.knownIdentity || !a.selectorNamesServer() {
+		return nil
+	}
+	return a.flow.Folder.ResetSeen(manifest.Seen{Identity: seen.Identity, Epochs: seen.Epochs})
+}

@@ -1,0 +1,74 @@
+package health
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// reportServerBehind handles a server that has lost commits. restore can bring them back, so it comes before the step
+// that gives them up.
+func (x examination) reportServerBehind(ctx context.Context) {
+	h := &x.Health
+	selected := x.Observation.Selector.Selection
+	if selected == nil || selected.TenantID == "" || h.Joined {
+		return
+	}
+	switch {
+	case x.Position.Row().ID == "server_commits_missing": // that state has its own steps
+		if h.Answer == Unknown {
+			h.Answer = No
+			h.Agents = position.AgentsRead
+			h.Summary = "agents on this host can read " + h.goal + " and cannot write it"
+		}
+		return
+	case h.showsLostCommits() && h.database.Finding == reconcile.AddressOutdated:
+		x.Next = []position.NextStep{x.Position.Remedy("", position.Request{Command: position.CommandAdopt})}
+	case h.showsLostCommits():
+	case x.hasLostCommitsOfFormerIdentity(ctx, *selected):
+		h.warn(hold.CommitsMissing, "the database also lacks commits that this host has seen")
+	default:
+		return
+	}
+	if x.Position.Lead != position.OwnerAnother {
+		restore := x.Position.Remedy(reason.FindCopyWithLostCommits, position.Request{Command: "restore", Backup: "BACKUP"})
+		restore.Ends = selected.Provider
+		x.Next = slices.Insert(x.Next[:min(2, len(x.Next))], 0, restore)
+	}
+}
+
+// showsLostCommits reports whether the state file is from a commit that the store lacks.
+func (h Health) showsLostCommits() bool {
+	return slices.ContainsFunc(h.Display.Remarks, func(r hold.Hold) bool { return r.Code == hold.CommitsMissing })
+}
+
+// hasLostCommitsOfFormerIdentity examines a database whose new identity this host has not adopted yet. After an error
+// it reports false, since adopt asks again.
+func (x examination) hasLostCommitsOfFormerIdentity(ctx context.Context, selected fence.Selection) bool {
+	present := x.Observation.Selected
+	g := x.env.Goal()
+	if present == "" || present == selected.StoreIdentity || reconcile.WasDetached(g) {
+		return false
+	}
+	ref := g.Live(manifest.Binding{Kind: selected.Provider, Tenant: selected.TenantID}, side.AccessReadOnly)
+	if had, _ := reconcile.HadIdentity(ctx, g, ref, selected.StoreIdentity); !had {
+		return false
+	}
+	state, _ := legacy.ReadState(g.Registration.StateFile)
+	shown := reconcile.ShownCursorOf(state, string(selected.StoreIdentity))
+	seen, _ := g.Folder.Seen()
+	if seen.Identity == selected.StoreIdentity {
+		seen.Identity = present
+	}
+	missing, now, err := lastseen.Check{Goal: g, Seen: seen}.CountMissing(ctx, ref)
+	return err == nil && now.Open && !now.Standby && (missing > 0 || shown > now.End.Cursor)
+}
