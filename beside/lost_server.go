@@ -80,6 +80,9 @@ func (a *adoption) planGivingUpLostServer(ctx context.Context) error {
 		"close the migration, and stop using that server; status reports it if it comes back",
 	}, func(effect string) bool { return effect == "" })
 	a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "Server", Text: a.lost.Describe()})
+	if text := a.lost.DescribeAbortedCopy(ctx, a.flow.Goal(), end); text != "" {
+		a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "Warning", Text: text})
+	}
 	a.warnIfLoopXCannotUseChosenCopy(ctx)
 	return nil
 }
