@@ -223,7 +223,7 @@ func examineHealth(ctx context.Context, env *observe.Env, s *Status, seen observ
 	h.Shared.Reach = x.findHowAgentsConnect(ctx)
 	x.checkRegisteredAfterHandOverAbort()
 	x.warnOfStuckLocks()
-	x.warnOfRetiredStoreWrites()
+	x.warnOfRetiredStoreChanges(ctx)
 	var head authority.Head
 	if !seen.Verdict.Blocked && s.Position.Live() {
 		head = x.checkStoreTakesWrites(ctx)
@@ -356,17 +356,6 @@ func (x examination) warnOfStuckLocks() {
 				Cause:  fmt.Sprintf("a lock of process %d keeps writers out", lock.PID),
 				Remedy: "release that lock",
 			})
-		}
-	}
-}
-
-func (x examination) warnOfRetiredStoreWrites() {
-	h := &x.Health
-	for _, violation := range x.Tripped {
-		h.warn(hold.RetiredWritten, "a retired store was written to: "+violation.Detail)
-		if h.err == nil {
-			h.err = hold.Refuse(hold.KindRefused, hold.RetiredWritten,
-				"a retired store was written to: %s", violation.Detail)
 		}
 	}
 }
