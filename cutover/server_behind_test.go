@@ -132,8 +132,10 @@ func TestDetachedCopyForgetsTheSeenCommitAndKeepsTheEpochs(t *testing.T) {
 	original, err := r.Flow.Folder.Seen()
 	require.NoError(t, err)
 	require.NotEmpty(t, original.Epochs)
-	copied := &rig.MarkdownRig{Rig: r.CopyRoot(), Dir: r.Dir}
-	copied.UseGoal(rig.MarkdownGoal)
+	copied := r.CopyRoot()
+	copied.Flow.Place, err = authority.NewPlace(copied.Flow.Place.Root(), r.Flow.Place.GoalID())
+	require.NoError(t, err)
+	copied.Flow.Folder = manifest.Open(copied.Flow.Place)
 
 	_, err = copied.TryRunAcceptingHolds(cutover.Request{Command: cutover.CommandAdopt, Detach: true})
 

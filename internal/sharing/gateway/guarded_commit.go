@@ -36,7 +36,9 @@ func (s *server) commitAndRecord(
 	commit authority.CommitRequest,
 ) (authority.Applied, error) {
 	applied, err := store.Commit(ctx, commit)
-	if err != nil && !errors.Is(err, authority.ErrAmbiguous) {
+	if errors.Is(err, authority.ErrAmbiguous) {
+		applied = authority.Applied{}
+	} else if err != nil {
 		return applied, err
 	}
 	// The runtime root may be a read-only copy, and then every commit fails here.

@@ -3,7 +3,6 @@ package lockfile
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"runtime"
 	"time"
@@ -29,7 +28,7 @@ func tryFolderLock(target, operation string) (*Lock, error) {
 	if runtime.GOOS == "windows" {
 		return tryKernelLock(target+kernelSuffix, operation)
 	}
-	folder, err := os.Open(filepath.Dir(target))
+	folder, err := system.Open(filepath.Dir(target))
 	if err != nil {
 		return nil, err
 	}

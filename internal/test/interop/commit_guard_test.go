@@ -70,7 +70,7 @@ func TestGuardTellsATestDumpFromAnotherRoute_Slow(t *testing.T) {
 	c.cutConnections()
 	dump, drop := c.db.Copy(t)
 	t.Cleanup(drop)
-	inDump := c.With("LOOPX_MIGRATE_POSTGRES=" + strings.Replace(c.url(c.db.Port(), ""), "/"+c.db.Name, "/"+dump.Name, 1))
+	inDump := c.With("LOOPX_MIGRATE_POSTGRES=" + strings.TrimSuffix(c.url(c.db.Port(), ""), c.db.Name) + dump.Name)
 	writeUnderExec := func() string { return "loopx-migrate exec -- " + agentWrite() }
 	c.Sh(agentWrite())
 	seen := c.Sh("cat " + seenFileOfShop)
@@ -134,8 +134,8 @@ func TestNewAddressNeedsALossInTheStateFileAccepted_Slow(t *testing.T) {
 	c.Sh("loopx-migrate status --strict && " + agentWrite())
 }
 
-// BenchmarkGuardedCommit compares todo add on the reference Goal, in format v1, with 0.14.0, which does not guard direct
-// commits. It reports the ratio of medians, measured in turns. Run it with -benchtime=9x.
+// BenchmarkGuardedCommit compares todo add on the reference Goal, in format v1, with 0.14.0, which does not guard
+// direct commits. It reports the ratio of medians, measured in turns. Run it with -benchtime=9x.
 func BenchmarkGuardedCommit(b *testing.B) {
 	programs := []string{program(b, built), released.Program(b, "19632708", "loopx-migrate")}
 	var agents [2]func(command string)
