@@ -134,7 +134,7 @@ func (l Location) Ref(goal string, place *authority.Place) (side.Ref, error) {
 	}
 	ref.Path = path
 	if l.Kind == authority.KindFile {
-		ref.IdentityFile = filestore.IdentityPath(filepath.Dir(path))
+		ref.IdentityFile = findIdentityFile(path, goal)
 	}
 	return ref, nil
 }
