@@ -167,6 +167,9 @@ func comparePairs(reader Reader, answers []answer, pairs []Pair) []Comparison {
 	found := make([]Comparison, len(pairs))
 	for i, p := range pairs {
 		found[i] = compareAnswers(reader, p.Across, answers[p.Want], answers[p.Got])
+		if p.Across == FromRendered {
+			found[i].dropHealthOfUnhealthyStore(reader, answers[p.Want], answers[p.Got])
+		}
 		if p.MayBeHealedByMove {
 			found[i].dropBetterHealth(reader, p.Across, answers[p.Want], answers[p.Got])
 		}

@@ -33,3 +33,24 @@ func TestExceptionsOfRenderedTodosApplyToNoOtherCopies(t *testing.T) {
 		assert.False(t, agrees(BetweenStores), "%s is excused between stores", name)
 	}
 }
+
+func TestOnlyAStoreThatIsAlreadyUnhealthyMayGiveOtherTurnsThanItsRendering(t *testing.T) {
+	const healthy, unhealthy = `{"ok":true,"should_run":true}`, `{"ok":false,"should_run":false}`
+	compare := func(across Across, texts ...string) Comparison {
+		var answers []answer
+		for _, text := range texts {
+			a, err := decodeAnswer([]byte(text), strings.Clone)
+			require.NoError(t, err)
+			answers = append(answers, a)
+		}
+		return comparePairs(Quota, answers, []Pair{{Got: 1, Across: across}})[0]
+	}
+
+	excused := compare(FromRendered, healthy, unhealthy)
+
+	assert.Empty(t, excused.Differences)
+	assert.NotEmpty(t, excused.WhyTurnsWereNotCompared(), "the omission is not reported")
+	assert.NotEmpty(t, compare(FromRendered, unhealthy, healthy).Differences, "unhealthy files are excused")
+	assert.NotEmpty(t, compare(FromRendered, healthy, `{"ok":false,"error_code":"x"}`).Differences, "an error is excused")
+	assert.NotEmpty(t, compare(FromMarkdown, healthy, unhealthy).Differences, "turns that a move loses are excused")
+}

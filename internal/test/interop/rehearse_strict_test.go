@@ -67,10 +67,14 @@ func TestRehearsalNamesTheHoldForLostTurns_Slow(t *testing.T) {
 	i := slices.IndexFunc(turnConditions, func(c turnCondition) bool {
 		return c.name == "archived Todo names a former agent"
 	})
-	m, _ := turnConditions[i].prepare(t)
+	m, move := turnConditions[i].prepare(t)
 
 	m.Expect("loopx-migrate rehearse --operations 1 --details", 4, "hold loopx_no_turn:todo_",
 		"no turn after the move", "its health check refuses todo_")
+
+	// Once the turns are lost, no further move takes any away.
+	m.Expect(move, 0)
+	m.Expect("loopx-migrate rehearse --operations 1 --arms legacy,file --details", 0, "already gives no turn")
 }
 
 // With a second agent, LoopX would find all copies of this Goal unhealthy, and so compare no turn.
