@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -31,7 +30,8 @@ import (
 //	Demand.File     string         the result file of Goal.Rehearse, which a move to PostgreSQL asks for
 type Request = position.Request
 
-// Target is the store that a migration goes to. Its main fields:
+// Target is the store that a migration goes to. A [Cutover] also takes the Kind "legacy", which exports the Goal to its
+// Markdown files. Its main fields:
 //
 //	Kind            authority.Kind  File, SQLite or PostgreSQL; alone it means LoopX's default location
 //	Server, Tenant  string          for PostgreSQL; the defaults are those of the Options
@@ -68,11 +68,12 @@ const (
 
 // ParseTarget parses a target in the syntax of --to: the name of a kind of store, or a store's URL.
 func (g *Goal) ParseTarget(text string) (Target, error) {
-	if _, named := storename.Parse(text); named || text == "" {
+	if _, named := parseTargetKind(text); named || text == "" {
 		return g.completeTarget(Target{Kind: authority.Kind(text)})
 	}
 	if storename.IsMarkdown(text) {
-		return Target{}, g.markdownTargetError()
+		return Target{}, hold.Refuse(hold.KindUsage, "store_url_invalid",
+			"a Markdown file cannot be a target: `cutover --to legacy` exports the Goal to its own state file")
 	}
 	at, err := store.Parse(text)
 	if err = cmp.Or(err, hold.Selectable(at.Kind)); err != nil {
@@ -89,22 +90,16 @@ func (g *Goal) ParseTarget(text string) (Target, error) {
 	return Target{Kind: at.Kind, Path: ref.Path}, asAPIError(err)
 }
 
-// markdownTargetError refuses the Markdown files as a target, and says whether a rollback still leads to them.
-func (g *Goal) markdownTargetError() error {
-	refuse := func(cause string) *Error {
-		return hold.Refuse(hold.KindUsage, "store_url_invalid", "Markdown files cannot be a target: %s", cause)
+// parseTargetKind is storename.Parse, and also knows the names of the Markdown files.
+func parseTargetKind(text string) (authority.Kind, bool) {
+	if storename.IsMarkdown(text) && filepath.Ext(text) == "" {
+		return authority.KindLegacy, true
 	}
-	if g.Flow.Folder != nil && reversal.IsMarkdownOutOfReach(g.Flow.Folder) {
-		return refuse(reversal.DescribeEnd(authority.KindLegacy) + ", since its latest migration has no rollback to them")
-	}
-	if loopx.HasImported(g.Flow.Place) {
-		return refuse(loopx.ImportIsFinal)
-	}
-	return refuse("only the `rollback` of a migration from them returns a Goal there")
+	return storename.Parse(text)
 }
 
 func (g *Goal) completeTarget(t Target) (Target, error) {
-	if kind, named := storename.Parse(string(t.Kind)); named {
+	if kind, named := parseTargetKind(string(t.Kind)); named {
 		t.Kind = kind
 	}
 	if t.Kind != PostgreSQL {
@@ -140,6 +135,9 @@ func (g *Goal) completeRequest(r Request) (_ Request, err error) {
 	switch {
 	case r.To != Target{} && slices.Contains([]string{Rollback, Abort, Resume, Promote}, r.Command):
 		return r, hold.Refuse(hold.KindUsage, "flag_without_effect", "%s takes no target; the manifest names both stores", r.Command)
+	case !storename.KeepsHistory(r.To.Kind) && r.Command != Cutover:
+		return r, hold.Refuse(hold.KindUsage, "store_url_invalid",
+			"Markdown files cannot be a target of %s: `cutover --to legacy` exports a Goal to them", r.Command)
 	case r.Command == cutover.CommandGrant:
 		if r.Principal, err = manifest.ParsePrincipal(r.Principal); err != nil {
 			return r, err

@@ -107,9 +107,10 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 	if fact.HasMoved(rest) {
 		goal, to := cmp.Or(l.Goal, "the Goal"), result.Authority().Called()
 		a.Sentence = "Migrated " + goal + " to " + to + "."
-		if result.Phase == manifest.PhaseRolledBack {
+		if result.Phase == manifest.PhaseRolledBack && !fact.HasExported(rest) {
 			a.Sentence = "Rolled " + goal + " back to " + to + "."
 		}
+		delete(rest, "exported_from")
 		a.authorityChanged, done = true, migrationSummary(rest, result.Downtime())
 	}
 	if rest["commits_known_lost"] != "" {

@@ -56,6 +56,9 @@ func (f *Flow) refuseInPhase(command string, seen State) error {
 	if command != CommandRollback || m.Phase != manifest.PhaseRolledBack {
 		return wrongPhaseError(command, m)
 	}
+	if records.IsExport(m) {
+		return advice.RefuseEndedRollback(describePhase(command, m)+", and an export has no rollback", m.Target.Kind)
+	}
 	previous := reversal.Previous(f.Folder, m)
 	if previous == nil {
 		return wrongPhaseError(command, m)
@@ -68,20 +71,17 @@ func (f *Flow) refuseInPhase(command string, seen State) error {
 // refuseRollbackWithoutMigration says why a Goal without a current manifest has no rollback.
 func (f *Flow) refuseRollbackWithoutMigration(present authority.Kind) error {
 	// restore and adopt close the manifest as aborted, although its move was published.
-	closed := records.Manifests(f.Folder, nil)
+	closed := slices.DeleteFunc(records.Manifests(f.Folder, nil), records.IsExport)
 	if len(closed) > 0 && closed[0].Phase == manifest.PhaseAborted && closed[0].Promotion != nil {
 		origin := closed[0].Source.Kind
 		cause := "a restore or an adoption has replaced its store, so " + reversal.DescribeEnd(origin)
 		return advice.RefuseEndedRollback(cause, origin)
 	}
-	remedy := "`cutover` can move the Goal to another store"
-	if loopx.HasImported(f.Place) {
-		remedy += ", but not to the Markdown files: LoopX's own import cannot be rolled back"
-	}
+	remedy := "there is nothing to undo. `cutover` can move the Goal to another store"
 	// The owner of a database that LoopX has imported means that import. Anyone else means a cutover that was refused.
 	isJournal := present != "" && reconcile.Traits(f.Goal(), present).HasNoFence
-	if isJournal || !loopx.HasImported(f.Place) {
-		remedy = "there is nothing to undo. " + remedy
+	if loopx.HasImported(f.Place) && !isJournal {
+		remedy = "use `cutover` to move it, since LoopX itself took it out of the Markdown files"
 	}
 	cause := describePhase(CommandRollback, nil)
 	if present != "" {
@@ -115,6 +115,8 @@ func describePhase(command string, m *manifest.Manifest) string {
 	}
 	move := "its move to " + m.Target.Kind.Called()
 	switch {
+	case records.IsExport(m):
+		return "it was exported from " + m.Target.Kind.Called() + " to the Markdown files"
 	case records.PromotionAwaitsVerification(m):
 		return move + " is published, and only its final verification is unfinished"
 	case m.Phase == manifest.PhasePromoted && m.Promotion != nil:

@@ -69,6 +69,9 @@
 // At most one store accepts writes at any instant. Only a change of the selector passes that right
 // from one store to another, and the selector is frozen in between.
 //
+// A cutover to the Markdown files is an export. It runs the steps in the direction of a rollback, although no
+// migration precedes it (export_to_markdown.go).
+//
 // # Failures
 //
 // A command saves its intent before it changes a store or the selector. After a kill, nothing

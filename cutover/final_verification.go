@@ -256,7 +256,11 @@ func (d direction) finishRollback(ctx context.Context) error {
 	d.run.m.Phase = manifest.PhaseRolledBack
 	d.run.facts["authority"] = string(d.run.m.Source.Kind)
 	d.run.facts["cursor"] = back.RolledBackFrom.Cursor.String()
-	d.run.facts["exported_transactions"] = strconv.FormatUint(back.Exported, 10)
+	if d.run.m.Export != nil {
+		d.run.finishExport(ctx)
+	} else {
+		d.run.facts["exported_transactions"] = strconv.FormatUint(back.Exported, 10)
+	}
 	d.run.facts["outage_ms"] = strconv.FormatInt(back.StallMillis, 10)
 	if a := back.Archive; a != nil {
 		d.run.facts["archive"] = a.Where

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
@@ -23,7 +24,7 @@ func nameCheckedMove(result Result) string {
 	switch {
 	case result.Status == "replayed":
 		return ""
-	case result.Phase == manifest.PhaseRolledBack:
+	case result.Phase == manifest.PhaseRolledBack && !fact.HasExported(result.Facts):
 		return history.Rollback
 	}
 	return history.Migration
@@ -36,7 +37,7 @@ func (c stoppedCheckError) Unwrap() error { return c.error }
 
 // describeMove says in a clause what a finished migration or rollback did.
 func (f *Flow) describeMove(result Result) string {
-	if result.Phase == manifest.PhaseRolledBack {
+	if result.Phase == manifest.PhaseRolledBack && !fact.HasExported(result.Facts) {
 		return "rolled " + f.Place.GoalID() + " back to " + result.Authority().Called()
 	}
 	return "migrated " + f.Place.GoalID() + " to " + result.Authority().Called()

@@ -23,6 +23,9 @@ func (op Operation) findCompletionInManifests(seen State) (manifest.Snapshot, er
 		return seen.Snapshot, nil
 	}
 	for _, id := range observe.ClosedMigrationIDs(seen) {
+		if m := seen.Snapshot.Manifest; m != nil && m.MigrationID == id {
+			continue // an export is open for as long as it is current
+		}
 		snap, err := op.f.Folder.LoadClosed(id)
 		if err != nil || snap.Manifest != nil && snap.Manifest.StepOf(op.Principal, op.OperationID) != nil {
 			return snap, err
@@ -43,6 +46,7 @@ func (op Operation) storeCompletedOutcome(ctx context.Context, run *run, phase m
 		Phase:       phase,
 		Facts:       run.facts,
 		Report:      run.report,
+		Notes:       run.notes,
 	})
 }
 

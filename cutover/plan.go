@@ -46,6 +46,7 @@ type Plan struct {
 	Notes   []Note  `json:"-"`
 	Summary Summary `json:"-"`
 
+	export        *manifest.Manifest // the manifest with which an export to Markdown files begins
 	verifiedFiles *side.Verification // the result of reading the Markdown files while planning
 	retained      *manifest.Archive  // the history that an earlier rollback to Markdown files archived
 	sizes         *footprint.History // of the verified history; nil unless the move has a server

@@ -16,6 +16,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -166,6 +168,9 @@ func (pl planner) planCutover(ctx context.Context) (Plan, error) {
 	if err := pl.checkSameTarget(); err != nil {
 		return Plan{}, err
 	}
+	if isExport(pl.r) {
+		return pl.planExport(ctx)
+	}
 	if err := checkSchemaOfLocalCopy(ctx, pl.f.Goal(), pl.seen.Snapshot.Manifest); err != nil {
 		return Plan{}, err
 	}
@@ -222,8 +227,16 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 		lifting := source.IsMarkdown && m.Phase == manifest.PhaseExported &&
 			observe.IsOriginalSelector(pl.seen.Observation.Selector, m) && v.Reason == "authority_missing"
 		restored := !v.Blocked && v.Kind == m.Source.Kind || lifting
+		move := "rollback"
+		if m.Export != nil {
+			move = "export"
+			p.Effects = []string{
+				"put back the Markdown files as they were before the export",
+				"unfreeze the Goal in " + m.Target.Kind.Called() + ", with every commit",
+			}
+		}
 		return p, refuseIfPublished(restored, "already_restored",
-			"the rollback has already returned it to "+m.Source.Kind.Called())
+			"the "+move+" has already returned it to "+m.Source.Kind.Called())
 	}
 	restore := "leave the selector as it is"
 	back := "put " + m.Source.Kind.Called() + " back if a promotion had moved it"
@@ -252,9 +265,9 @@ func refuseIfPublished(published bool, reason, sentence string) error {
 
 func describeSelectorRestore(s manifest.Selector) string {
 	if s.Present {
-		return "restore the previous selector"
+		return "unfreeze the Goal, and select its previous store again"
 	}
-	return "remove the frozen selector"
+	return "unfreeze the Goal"
 }
 
 func (pl planner) planRollback(ctx context.Context) (Plan, error) {
@@ -287,6 +300,13 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	if pl.seen.Verdict.Identity != m.Target.Identity {
 		return p, pl.targetNotAuthorityError()
 	}
+	return pl.planReturnToSource(ctx, p, installed)
+}
+
+// planReturnToSource completes the plan of a rollback or an export whose target is the authority.
+func (pl planner) planReturnToSource(ctx context.Context, p Plan, installed check.Checker) (Plan, error) {
+	m := pl.seen.Snapshot.Manifest
+	g := pl.f.Goal()
 	onto, err := sourceAfterRollback(m, pl.r, installed.Release)
 	if err != nil {
 		return p, err
@@ -422,8 +442,11 @@ func selectorFor(m *manifest.Manifest, store manifest.Binding) fence.Selection {
 	}
 }
 
-// selectorNamesTarget reports whether the selector names a migration's target.
+// selectorNamesTarget reports whether the selector, or its absence, leads to a migration's target.
 func selectorNamesTarget(v fence.SelectorView, m *manifest.Manifest) bool {
+	if v.State == fence.SelectorAbsent {
+		return records.ExportsUnselectedJournal(m)
+	}
 	return v.State == fence.SelectorSelection && v.Selection.StoreIdentity == m.Target.Identity
 }
 

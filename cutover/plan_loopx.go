@@ -292,7 +292,7 @@ func (r *run) chooseStoreFileFormats() {
 	release := r.f.env().LoopXOfProject().Found()
 	intent := r.m.Intent
 	switch {
-	case release == "" || intentGivesUpTarget(r.m):
+	case release == "" || intentGivesUpTarget(r.m) || r.m.Export != nil:
 	case intent.Command == CommandRollback:
 		if onto, err := sourceAfterRollback(r.m, r.request, release); err == nil && onto.Format != r.m.Source.Format {
 			intent.UpgradeJournal = onto.Format == authority.FormatFileV1

@@ -52,7 +52,7 @@ func (f *Flow) previewNotesOnSizes(ctx context.Context, p Plan) []Note {
 	switch {
 	case err != nil || s.format == "":
 		return []Note{{"Room", "unknown, because the server did not report its sizes"}}
-	case p.Command == CommandRollback && isTarget:
+	case p.Command == CommandRollback && isTarget, p.export != nil:
 		return s.describeRollback()
 	case p.Command == CommandRollback:
 		return []Note{s.describeRoom()}

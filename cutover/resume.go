@@ -36,6 +36,10 @@ func keepOptionsOfUndoneCommand(next []NextStep, m *manifest.Manifest) {
 	for i := range next {
 		if do := &next[i].Do; m != nil && m.Intent != nil && do.Command == m.Intent.Command {
 			do.MaxStall = max(do.MaxStall, time.Duration(m.Intent.MaxStallMillis)*time.Millisecond)
+			if m.Export != nil {
+				do.To = Target{Kind: m.Source.Kind}
+				next[i].Ends = m.Source.Kind
+			}
 			do.Parity = parityOptionsFromManifest(m.Intent.Parity)
 			if m.Mode != nil && do.Command != CommandRollback {
 				do.HandoffMode = m.Mode.To

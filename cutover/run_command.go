@@ -64,6 +64,7 @@ func (c stepCommand) makePlan(ctx context.Context, pl planner, recent *preflight
 	hints, errHints := side.DescribeOtherUsers(ctx, pl.f.Goal(), manifest.Binding{}, to)
 	affected, err := side.DescribeOtherUsers(ctx, pl.f.Goal(), from, manifest.Binding{})
 	p.Effects = append(p.Effects, affected...)
+	p.Notes = append(p.Notes, pl.previewNotesOnReturnToMarkdown(p)...)
 	p.Notes = append(p.Notes, pl.previewNotesOnOptions()...)
 	p.Notes = append(p.Notes, pl.previewNotesOnRehearsedMode(p)...)
 	p.Notes = append(p.Notes, pl.previewNotesOnRehearsedFormat(ctx, p)...)
@@ -274,6 +275,9 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 	}
 	if err := errors.Join(err, run.releaseLoopXLocks()); err != nil {
 		failed := Result{Report: run.report, Facts: run.facts, fittingLimit: run.estimate.Limit}
+		if run.m.Export != nil && run.m.Intent == nil { // the current manifest no longer shows that
+			failed.Effect = "the export was undone"
+		}
 		return failed, op.storeOrExplainFailure(ctx, err, run)
 	}
 	if err := op.recordCompletion(run); err != nil {
@@ -360,7 +364,7 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 	run.verifiedFiles = plan.verifiedFiles
 	run.report = plan.report
 	if run.m == nil || run.m.MigrationID != plan.MigrationID {
-		run.m = newManifest(plan, seen.Snapshot)
+		run.m = cmp.Or(plan.export, newManifest(plan, seen.Snapshot))
 		if err := run.continueOwnership(ctx, seen.Snapshot.Manifest); err != nil {
 			return nil, err
 		}
@@ -500,8 +504,7 @@ func (f *Flow) checkCommandMayBegin(r Request, seen State) error {
 			describePhase(r.Command, m)).WithRemedy("`resume` writes the right selector")
 	}
 	// In any other phase, abort may undo this migration's freeze or an unfinished rollback.
-	rollsBack := m != nil && m.Intent != nil && m.Intent.Command == CommandRollback
-	undoable := m != nil && isFrozenByMigration(seen.Observation.Selector, m) || rollsBack
+	undoable := (m != nil && isFrozenByMigration(seen.Observation.Selector, m)) || records.IsRollingBack(m)
 	if allowedInPhase(r.Command, seen.Snapshot.Phase()) || r.Command == CommandAbort && undoable {
 		return f.useRecordedStateFile(seen, r)
 	}
@@ -523,7 +526,7 @@ func (op Operation) recordCompletion(run *run) error {
 		run.facts["fence_id"] = run.m.Fence.ID
 	}
 	for _, kept := range run.m.Quarantine {
-		leavesTarget := run.request.Command == CommandRollback || run.request.Command == CommandAbort
+		leavesTarget := records.IsRollingBack(run.m) || run.request.Command == CommandAbort
 		if kept.Kind == run.m.Target.Kind && leavesTarget {
 			run.facts["quarantine"] = kept.Where
 		}

@@ -31,6 +31,7 @@ type run struct {
 	facts    map[string]string
 	evidence map[string]string
 	report   *Report
+	notes    []Note
 	// oldVerified and newVerified say how far this run has verified the old and the new store. Each is nil if
 	// this run has not verified that store.
 	oldVerified, newVerified *side.Verification
@@ -226,7 +227,7 @@ func (r *run) saveHostPaths() error {
 		return err
 	}
 	host.RuntimeRoot = r.f.Place.Root()
-	if r.direction().from.Traits().IsMarkdown {
+	if r.direction().from.Traits().IsMarkdown || r.m.Export != nil {
 		host.StateFile = r.f.Registration.StateFile
 	}
 	if to := r.request.To; to.Elsewhere() {
@@ -263,7 +264,11 @@ func (r *run) saveManifest() error {
 func (r *run) clearIntent() error {
 	intent := r.m.Intent
 	r.m.Intent = nil
-	err := r.saveManifest()
+	save := r.saveManifest
+	if r.m.Export != nil {
+		save = r.closeExport
+	}
+	err := save()
 	if err != nil {
 		r.m.Intent = intent
 	}
@@ -402,6 +407,9 @@ func (r *run) prepareForFreeze(ctx context.Context) error {
 		return err
 	}
 	if err := r.direction().writeJournalIdentity(); err != nil {
+		return err
+	}
+	if err := r.direction().stageJournalIdentity(); err != nil {
 		return err
 	}
 	return r.direction().prepareMarkdownCutover(ctx)

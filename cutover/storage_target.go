@@ -10,16 +10,16 @@ import (
 )
 
 // If LoopX created a Goal in a store, `loopx connect` looks for the receipt of that creation. A store that is rebuilt
-// from the state file lacks it, so the registry must stop asking for it.
+// from the state file lacks it, as do the Markdown files, so the registry must stop asking for it.
 
 const registryLabel = "Registry"
 
-// previewNotesOnStorageTarget announces dropStorageTargetAfterImport.
+// previewNotesOnStorageTarget announces dropStorageTarget.
 func (f *Flow) previewNotesOnStorageTarget() []Note {
 	if registry.FindCreationTarget(f.Registration.Path, f.Place.GoalID()) == "" {
 		return nil
 	}
-	const text = "coordination.storage_target will be removed, since loopx connect would look for the lost store"
+	const text = "coordination.storage_target will be removed, since loopx connect would look for the former store"
 	return []Note{{registryLabel, text}}
 }
 
@@ -33,6 +33,10 @@ func (f *Flow) dropStorageTargetAfterImport(ctx context.Context, r Request, resu
 	if m := now.Manifest; m == nil || m.Kept == nil || m.MigrationID != result.MigrationID {
 		return nil
 	}
+	return f.dropStorageTarget(ctx)
+}
+
+func (f *Flow) dropStorageTarget(ctx context.Context) []Note {
 	path := registry.FindCreationTarget(f.Registration.Path, f.Place.GoalID())
 	if path == "" {
 		return nil

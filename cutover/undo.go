@@ -165,7 +165,9 @@ func (d direction) isFreezeRecorded() bool {
 // and then lifts its fence.
 func (d direction) unfreezeOldStore(ctx context.Context) error {
 	publish := d.restoreSourceSelector
-	if d.rollback {
+	if export := d.run.m.Export; export != nil {
+		publish = func() error { return fence.Restore(d.run.f.Place, export.Selector) }
+	} else if d.rollback {
 		publish = func() error { return fence.Select(d.run.f.Place, selectorFor(d.run.m, d.run.m.Target)) }
 	}
 	if err := publish(); err != nil {
@@ -321,7 +323,9 @@ func (r *run) performAbort(ctx context.Context) error {
 	r.facts["authority"] = string(old)
 	if d.rollback {
 		r.recordUndo(manifest.GivenUp)
-		return nil
+		if r.m.Export == nil {
+			return nil // the migration stays promoted
+		}
 	}
 	r.m.Phase = manifest.PhaseAborted
 	r.m.Promotion = nil

@@ -42,7 +42,7 @@ func (f *Flow) Validate(r Request) error {
 	case r.Follow && r.Command != CommandImport, r.For != 0 && !r.Follow:
 		return hold.Refuse(hold.KindUsage, "flag_without_effect", "--for needs --follow, which applies to import only")
 	}
-	if err := cmp.Or(hold.Selectable(r.To.Kind), checkOperationID(r.OperationID)); err != nil {
+	if err := cmp.Or(checkTarget(r), checkOperationID(r.OperationID)); err != nil {
 		return err
 	}
 	return f.checkLabelsHaveNoPrivateText(r.Accept)

@@ -46,6 +46,9 @@ func FrozenBy(m *manifest.Manifest) (Frozen, error) {
 	})
 	f.FenceID = fenceid.OfRollback(m.MigrationID)
 	f.Original = manifest.Selector{Present: true, Text: string(text)}
+	if m.Export != nil {
+		f.Original = m.Export.Selector
+	}
 	f.From = m.Target.Kind
 	return f, err
 }

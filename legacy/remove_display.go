@@ -44,6 +44,10 @@ func Unmarked(state []byte) []byte {
 	if err != nil {
 		return state // reading the Todos reports this error later
 	}
+	return d.withoutMarkers(regions)
+}
+
+func (d *Document) withoutMarkers(regions []section) []byte {
 	var out []byte
 	at := 0
 	for _, r := range regions {

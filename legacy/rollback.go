@@ -155,6 +155,9 @@ func newEditor(kept Files, projection authority.Canonical, known []Validation, n
 	return e, nil
 }
 
+// captureFields name the shadow capture that LoopX promoted. No agent reads them, so the files need not hold them.
+var captureFields = []string{"capture_lineage_id", "capture_profile", "source_root_digest"}
+
 // checkHead returns the findings against a rollback, before anything is rendered.
 func (e *editor) checkHead() []Finding {
 	var findings []Finding
@@ -167,7 +170,7 @@ func (e *editor) checkHead() []Finding {
 	}
 	files := canonical.MapOf(head.New("", "", canonical.List(), canonical.List()))
 	for _, key := range slices.Sorted(maps.Keys(e.head)) {
-		if files[key] == nil && !head.Absent(e.head[key]) {
+		if files[key] == nil && !head.Absent(e.head[key]) && !slices.Contains(captureFields, key) {
 			findings = append(findings, Finding{Code: CodeFieldNotHeld, Weight: Acceptable, Key: key,
 				Detail: "the files have no place for it; the next migration takes it from the archive"})
 		}

@@ -53,7 +53,7 @@ func replaceWithUnknownKey(t *testing.T, path, schema string) {
 
 func TestNewerVersionIsNotReportedAsTampering(t *testing.T) {
 	for _, document := range storeEachDocument(t, newFolder(t)) {
-		for _, schema := range []string{document.schema + "_v3", document.schema + "_v10"} {
+		for _, schema := range []string{document.schema + "_v4", document.schema + "_v10"} {
 			t.Run(schema, func(t *testing.T) {
 				replaceWithUnknownKey(t, document.path, schema)
 

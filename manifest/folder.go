@@ -351,6 +351,7 @@ func (f *Folder) CloseMigration(old Snapshot) error {
 	closed := *now.Manifest
 	closed.Phase = PhaseAborted
 	closed.Intent = nil
+	closed.Export = nil
 	closed.SchemaVersion = closed.oldestSchema()
 	if err := manifestFormat.write(filepath.Join(f.dir, "closed", closed.MigrationID+".json"), &closed); err != nil {
 		return err

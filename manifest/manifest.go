@@ -78,6 +78,7 @@ type Manifest struct {
 	Tripwires   []Tripwire    `json:"tripwires,omitempty"`
 	Promotion   *Promotion    `json:"promotion,omitempty"`
 	Rollback    *Rollback     `json:"rollback,omitempty"`
+	Export      *Export       `json:"export,omitempty"` // only while an export to Markdown files is open
 	Steps       []Step        `json:"steps"`
 	Undone      []Undone      `json:"undone,omitempty"`
 	Incidents   []Incident    `json:"incidents,omitempty"`

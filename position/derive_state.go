@@ -237,6 +237,8 @@ func (r LoadedManifest) classifySelector(o fence.Observation) Selected {
 		return SelectorForeign
 	case m != nil && selectsStore(view.Selection, m.Target):
 		return SelectsTarget
+	case view.State == fence.SelectorAbsent && o.Journal && records.ExportsUnselectedJournal(m):
+		return SelectsTarget
 	case m == nil || m.Fence == nil: // no migration has changed the selector
 		if view.State == fence.SelectorAbsent && o.Authority().Blocked {
 			return SelectorGone
@@ -355,6 +357,10 @@ func (p *Position) setProgressFromManifest(m *manifest.Manifest) {
 		if i.Command == CommandAbort {
 			p.Walk = InterruptedInUndo
 		}
+	}
+	p.isExport = records.IsExport(m)
+	if records.IsRollingBack(m) { // an export passes through the states of a rollback
+		p.interrupted = CommandRollback
 	}
 	verified := records.IsPromotionFinished(m)
 	switch {

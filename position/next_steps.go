@@ -68,9 +68,19 @@ var stateTable = sync.OnceValue(func() []Row {
 	return rows
 })
 
+// wordsOfExport adapts the descriptions of a rollback's states to an export, which passes through the same ones.
+var wordsOfExport = strings.NewReplacer(
+	"the rollback", "the export",
+	"{command}", "the export",
+	"the migration was {undone}", "the export is complete",
+)
+
 // fillStateDescription replaces the placeholders in a state's description with the names of the
 // stores and of the interrupted command. It uses general words for those that are unknown.
 func (p Position) fillStateDescription(template string) string {
+	if p.isExport {
+		template = wordsOfExport.Replace(template)
+	}
 	source, target, command := "the source", "the target", "a command"
 	if p.A.Kind != "" {
 		source = p.A.Kind.Called()

@@ -168,7 +168,7 @@ func (p Position) adviseOtherStore() NextStep {
 		other = authority.KindFile
 	}
 	move := adviseMoveTo(other)
-	return move.withPrerequisite("decide that the Goal is to leave its store; that ends the rollback to Markdown")
+	return move.withPrerequisite("decide that the Goal is to move to another store instead")
 }
 
 // withEndOfDowntime returns a step, followed by abort if agents are stopped and that loses nothing.

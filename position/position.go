@@ -39,6 +39,7 @@ type Position struct {
 	lossAccepted   bool                  // the interrupted command accepted the hold commits_lost
 	freezeRecorded bool                  // the manifest records the freeze, and so the original selector
 	rollbackPruned bool                  // prune has given up the rollback
+	isExport       bool                  // the manifest is that of an export to the Markdown files
 	hasJournal     bool                  // a journal is at its default location
 	hadNoSelector  bool                  // the source was the authority without a selector
 	missingCommits authority.Cursor      // at least this many commits that this host saw are gone from the authority

@@ -24,6 +24,9 @@ func SyncFolders(g *Goal, m *manifest.Manifest) error {
 	if state := g.Registration.StateFile; state != "" {
 		folders = append(folders, filepath.Dir(state))
 	}
+	if m.Export != nil {
+		folders = append(folders, g.Place.ShadowManagement())
+	}
 	for _, folder := range folders {
 		if err := faultio.SyncDir(folder); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

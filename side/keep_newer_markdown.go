@@ -60,6 +60,9 @@ func leasesByName(f legacy.Files) map[string]legacy.LeaseEntry {
 // keepsNewerFiles reports whether the operator accepted that this rollback leaves newer Markdown
 // files unchanged.
 func (s markdownStore) keepsNewerFiles(staged legacy.Kept) bool {
+	if s.m.Kept == nil {
+		return false
+	}
 	return staged.Files.Digest() == s.m.Kept.Files && FilesAreNewer(s.g, s.m, s.m.Rollback.RolledBackFrom.HeadDigest) &&
 		slices.ContainsFunc(s.m.Accepted, func(a manifest.Accepted) bool { return a.Hold == NewerFilesKept })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
@@ -46,7 +47,7 @@ func (s markdownStore) preRollbackCopyPath() string {
 // rendered, and leaves Ref.Retained empty because only their head is compared.
 func (s markdownStore) Ref(place Location, _ Access) (Ref, error) {
 	ref := Ref{Kind: s.binding.Kind, Goal: s.g.Place.GoalID(), Identity: s.binding.Identity}
-	ref.Live.FirstRules = s.importedByFirstRelease()
+	ref.Live.FirstRules = s.findImport().importedByFirstRelease()
 	if place == Staged {
 		ref.Path = s.rollbackCopyPath()
 		return ref, nil
@@ -193,6 +194,9 @@ func (s markdownStore) writeFrozenCopy(saved legacy.Kept) (err error) {
 
 // Unfence lifts the writer fence.
 func (s markdownStore) Unfence(context.Context, string) error {
+	if records.IsExport(s.m) {
+		return s.liftExportedFence()
+	}
 	if writerFence, engaged := s.recordedWriterFence(); engaged {
 		return writerFence.Lift(s.g.Place)
 	}

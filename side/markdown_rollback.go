@@ -8,11 +8,11 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -35,34 +35,38 @@ type rollbackFiles struct {
 // holds report what Markdown cannot express and what the operator must accept. If the head cannot be
 // rendered at all, the result has no files.
 func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollbackFiles, err error) {
-	saved, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
-	if diagnosis.IsUnread(err) {
-		return r, err
-	}
+	originals, err := s.loadOriginals()
 	if err != nil {
-		return r, &hold.Refusal{Kind: hold.KindUnproved, Reason: "kept_files_damaged",
-			Sentence: "the saved copy of the Markdown files has changed since the freeze", Err: err}
+		return r, err
 	}
 	if r.live, err = s.g.LoadFiles(); err != nil {
 		return r, err
 	}
 	if FilesAreNewer(s.g, s.m, authority.DigestOf(head)) {
-		r.result = saved.Files // only for the comparison with the store; nothing is written
+		r.result = *originals // only for the comparison with the store; nothing is written
 		r.holds = []hold.Hold{{Code: NewerFilesKept, Record: "state_file", Acceptable: true,
 			Detail: "the Markdown files hold newer work, and the store is as it was imported; if accepted, the files stay as they are"}}
 		return r, nil
 	}
-	r.live.FirstRules = s.importedByFirstRelease()
+	r.live.FirstRules = s.findImport().importedByFirstRelease()
 	base := r.live
-	base.Mode = saved.Files.Mode
-	if !sameLeases(saved.Files, r.live) {
-		names, written := revertLeasesInMemory(&base, saved.Files)
-		r.restoredLeases, r.holds = names, append(r.holds, written)
-	}
 	var edited []hold.Hold
-	r.rendered, edited, err = s.renderIntoBestStateFile(saved.Files, base, head)
+	var savedState []byte
+	var remedies map[string]string
+	if originals == nil {
+		remedies = remediesInLiveFiles
+		r.rendered, err = s.renderIntoDisplay(base, head)
+	} else {
+		savedState = originals.State
+		base.Mode = originals.Mode
+		if !sameLeases(*originals, r.live) {
+			names, written := revertLeasesInMemory(&base, *originals)
+			r.restoredLeases, r.holds = names, append(r.holds, written)
+		}
+		r.rendered, edited, err = s.renderIntoBestStateFile(*originals, base, head)
+	}
 	if err != nil {
-		r.holds = append(r.holds, holdsOfFailedRendering(err, s.g.Place.GoalID())...)
+		r.holds = append(r.holds, holdsOfFailedRendering(err, s.g.Place.GoalID(), remedies)...)
 		return r, nil
 	}
 	r.holds = append(r.holds, edited...)
@@ -73,13 +77,34 @@ func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollb
 	if !bytes.Equal(r.result.State, r.live.State) {
 		r.holds = append(r.holds, StateFileHolds(s.g)...)
 	}
-	if strays := findTodosAddedToStateFile(r.live.State, r.result.State, head); len(strays) > 0 && !slices.ContainsFunc(r.holds, holdCoversEditedStateFile) {
-		r.holds = append(r.holds, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
-			Detail: fmt.Sprintf("%d Todo(s) in the state file are not in the store (first at line %d); "+
-				"if accepted, they are left out, and the current file is saved in the migration folder", len(strays), strays[0])})
+	if !slices.ContainsFunc(r.holds, holdCoversEditedStateFile) {
+		r.holds = append(r.holds, holdsOfDroppedLines(r.live.State, r.result.State, savedState, head)...)
 	}
 	r.result.Mode = canonical.Text(canonical.Member(head, "handoff_mode")) // files and store are compared in the head's mode
 	return r, nil
+}
+
+// holdsOfDroppedLines returns a hold if the live state file has Todos or prose that the result lacks.
+func holdsOfDroppedLines(live, result, saved []byte, head authority.Canonical) []hold.Hold {
+	var dropped []string
+	if lines := findTodosAddedToStateFile(live, result, head); lines != nil {
+		const format = "%d Todo(s) in the state file are not in the store (first at line %d)"
+		dropped = append(dropped, fmt.Sprintf(format, len(lines), lines[0]))
+	}
+	lines := legacy.LostProse(live, result, saved)
+	if lines != nil { // most files need no second reading
+		lines = legacy.LostProse(legacy.UndoFormatting(live, head), result, saved)
+	}
+	if lines != nil {
+		const format = "%d line(s) of prose among the state file's Todos cannot be kept (first at line %d)"
+		dropped = append(dropped, fmt.Sprintf(format, len(lines), lines[0]))
+	}
+	if dropped == nil {
+		return nil
+	}
+	detail := strings.Join(dropped, ", and ") +
+		"; if accepted, they are left out, and the current file is saved in the migration folder"
+	return []hold.Hold{{Code: stateFileEdited, Record: "state_file", Acceptable: true, Detail: detail}}
 }
 
 // findTodosAddedToStateFile returns the lines of the Todos that only the live state file has.
@@ -165,7 +190,7 @@ func (g *Goal) RollbackHolds(ctx context.Context, m *manifest.Manifest, head aut
 	holds := append(append(found, rollback.holds...), hold.Hold{Code: "legacy_read_only_in_loopx_2_1", Record: g.Place.GoalID(), Acceptable: true,
 		Detail: "LoopX 2.0 and 2.1 only read a Goal in the Markdown files, and later releases refuse it; LoopX 1.4.2 or earlier can write to it"})
 	// Only commits made after the import raise this hold. Older receipts come from the archive of an
-	// earlier rollback, which has already raised it for them.
+	// earlier rollback, which has already raised it for them. The plan of an export has no import.
 	if head.Cursor > m.Target.Cursor {
 		holds = append(holds, hold.Hold{Code: "receipts_not_replayable", Record: g.Place.GoalID(), Acceptable: true,
 			Detail: "Markdown holds no receipts: they go to an archive that LoopX does not use for retries; a later migration restores them"})
@@ -221,6 +246,9 @@ func (g *Goal) IsStagedMarkdownStale(m *manifest.Manifest) (bool, error) {
 func (s markdownStore) Install(context.Context) error {
 	staged, err := readSavedCopy(s.rollbackCopyPath(), authority.Digest{})
 	if err != nil || s.keepsNewerFiles(staged) {
+		return err
+	}
+	if err := s.quarantineStaleJournal(); err != nil {
 		return err
 	}
 	if begun, err := Exists(s.preRollbackCopyPath()); err != nil {
@@ -296,6 +324,11 @@ func (s markdownStore) Retire(_ context.Context, to Location) error {
 	_ = s.removeStagedArchive() // nothing reads it, so it must not keep the Goal frozen
 	if to == Retired || s.m.Rollback == nil {
 		return nil // retired files stay, and a rollback that is not recorded has written nothing
+	}
+	if s.m.Export != nil {
+		if err := moveWithoutOverwrite(s.staleJournalPath(), s.g.Place.Journal()); err != nil {
+			return err
+		}
 	}
 	before, err := readSavedCopy(s.preRollbackCopyPath(), authority.Digest{})
 	if errors.Is(err, fs.ErrNotExist) {

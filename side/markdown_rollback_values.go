@@ -1,6 +1,7 @@
 package side
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -40,11 +41,12 @@ func holdOfRollbackFinding(finding legacy.Finding, goal string) hold.Hold {
 }
 
 // holdsOfFailedRendering returns the holds of a head that even the saved copy of the files cannot take.
-func holdsOfFailedRendering(err error, goal string) []hold.Hold {
+// remedies has the cures that exist, by code.
+func holdsOfFailedRendering(err error, goal string, remedies map[string]string) []hold.Hold {
 	holds := hold.Inexpressible(err, goal)
 	for i, h := range holds {
 		if h.Code != legacy.CodeHeadForeign { // a backup cures that
-			holds[i].Remedy = reason.NoRollbackRemedy
+			holds[i].Remedy = cmp.Or(remedies[h.Code], reason.NoRollbackRemedy)
 		}
 	}
 	return holds
@@ -63,7 +65,11 @@ func (s markdownStore) CompareStaged(
 	if !slices.ContainsFunc(s.m.Accepted, func(a manifest.Accepted) bool { return reason.Of(a.Hold).OfValue }) {
 		return s.g.Compare(ctx, options, names, refs...)
 	}
-	saved, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
+	originals, err := s.loadOriginals()
+	if originals == nil && err == nil {
+		originals = new(legacy.Files)
+		*originals, err = s.g.LoadFiles()
+	}
 	if err != nil {
 		return parity.Report{}, err
 	}
@@ -71,7 +77,7 @@ func (s markdownStore) CompareStaged(
 	if err != nil {
 		return parity.Report{}, err
 	}
-	known := knownValidations(saved.Files, staged.Files)
+	known := knownValidations(*originals, staged.Files)
 	return s.g.compareStores(ctx, options, names, refs, nil, func(head []byte) []byte {
 		fitted, _ := legacy.Fit(staged.Files.State, head, known) // CopyInto has checked that each finding is accepted
 		return legacy.Compatible(fitted)

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -197,7 +198,7 @@ func (s postgresStore) Retire(ctx context.Context, to Location) error {
 		return s.refenceSource(ctx)
 	}
 	return s.withServer(ctx, func(store History, server ServerStore) error {
-		if s.m.Phase == manifest.PhaseExported && s.m.Intent != nil && s.m.Intent.Command == "rollback" {
+		if s.m.Phase == manifest.PhaseExported && records.IsRollingBack(s.m) {
 			// Writers are waiting, so try the move first: the server checks the fence itself. Only
 			// a missing or different fence needs the checks below.
 			_, err := server.SetAside(ctx, fenceid.OfRollback(s.m.MigrationID))

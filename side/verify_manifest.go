@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -73,7 +74,11 @@ func (g *Goal) VerifyManifest(ctx context.Context) (ManifestCheck, error) {
 		})
 	}
 	if m.Target.Cursor != 0 {
-		verified.addStore("target", m.Target.Kind, func() (StoreCheck, error) {
+		name := "target"
+		if records.IsExport(m) {
+			name = "source"
+		}
+		verified.addStore(name, m.Target.Kind, func() (StoreCheck, error) {
 			return verifySourceOrTarget(ctx, g, m, Target)
 		})
 	}

@@ -8,12 +8,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
+// orientManifest makes the store of an export its source. The phase stays the stored one, as in the command's result.
+func orientManifest(m *manifest.Manifest) *manifest.Manifest {
+	shown := *records.AsMigration(m)
+	shown.Phase = m.Phase
+	return &shown
+}
+
 // MigrationFacts is the JSON form of [Migration].
 func MigrationFacts(m *manifest.Manifest) map[string]any {
+	m = orientManifest(m)
 	facts := map[string]any{"migration_id": m.MigrationID, "phase": m.Phase, "source": m.Source, "target": m.Target, "steps": len(m.Steps)}
 	if m.Intent != nil {
 		facts["intent"] = m.Intent
@@ -35,7 +44,7 @@ func MigrationFacts(m *manifest.Manifest) map[string]any {
 
 // Migration summarizes the manifest of a migration.
 func Migration(s cutover.Status) screen.Table {
-	m := s.Manifest
+	m := orientManifest(s.Manifest)
 	table := screen.Pairs("MIGRATION "+m.MigrationID, "state", s.State, "phase", string(m.Phase),
 		"source", describeManifestStore(m.Source), "target", describeManifestStore(m.Target))
 	if m.Intent != nil {
@@ -90,6 +99,7 @@ func VerifiedSteps(m *manifest.Manifest) screen.Table {
 
 // Sides shows what the manifest records of the source and of the target.
 func Sides(m *manifest.Manifest) screen.Table {
+	m = orientManifest(m)
 	table := screen.Table{Title: "stores", Head: []string{"side", "cursor", "transactions", "receipts", "logical digest", "identity"}}
 	for _, side := range []struct {
 		name  string

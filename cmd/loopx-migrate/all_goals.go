@@ -9,6 +9,7 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -169,6 +170,10 @@ func (e *env) newBatch(c *cli.Context, g globals) (d *dialog.Dialog, r cutover.R
 	if r.Command == cutover.CommandCutover {
 		if r.To, err = migrate.At(goals.Home{}, g.options()).ParseTarget(c.String("to")); err != nil {
 			return nil, r, err
+		}
+		if r.To.Kind == authority.KindLegacy {
+			return nil, r, usageError("store_url_invalid",
+				"Markdown files cannot be a target of --all: export one Goal at a time")
 		}
 		if r.To.Kind == "" || r.To.Elsewhere() {
 			return nil, r, usageError("target_required", "cutover --all needs --to sqlite, --to file or a PostgreSQL server")

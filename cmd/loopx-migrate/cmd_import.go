@@ -130,7 +130,7 @@ func (e *env) findMoveTo(ctx context.Context, g globals, to authority.Kind) []st
 	switch m := status.Manifest; {
 	case m != nil && m.Phase == manifest.PhasePromoted && !m.Final() && m.Source.Kind == to:
 		return cmdline.New(cutover.CommandRollback, cmdline.On("confirm")).Argv()
-	case to == authority.KindLegacy: // only a rollback leads there
+	case to == authority.KindLegacy && !mayOfferExport(ctx, flow, &status.Health):
 		return nil
 	}
 	return cmdline.New(cutover.CommandCutover, cmdline.Separate("to", string(to))).Argv()

@@ -10,13 +10,16 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -62,6 +65,10 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover
 		return a, err
 	}
 	if e.outcome.Result.Plan == nil {
+		refusal := hold.AsRefusal(err)
+		if since.IsZero() && refusal.Reason == "wrong_phase" && refusal.Remedy != reason.NothingToDo {
+			e.offerExport(ctx, g, a)
+		}
 		return a, e.noteUnfinishedMove(g, since, err)
 	}
 	// During the preview, another command's abort may have made an earlier migration current.
@@ -77,6 +84,34 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover
 		a.Tables[0].Add("Instead", "to leave PostgreSQL and keep agents working, run "+move)
 	}
 	return a, err
+}
+
+// mayOfferExport reports whether a Goal is healthy, is at rest in a store of this host, and has a known state file.
+func mayOfferExport(ctx context.Context, flow *cutover.Flow, health *cutover.Health) bool {
+	if health == nil || health.Answer == "no" || flow.Registration.StateFile == "" {
+		return false
+	}
+	seen, err := flow.ReadState(ctx)
+	if err != nil || !flow.InStore(seen) || seen.Authority().Tenant == storename.ServiceTenant {
+		return false
+	}
+	phase := seen.Snapshot.Phase()
+	isSettled := phase.Closed() || phase == manifest.PhasePromoted
+	return isSettled && cutover.CheckFinished(seen.Snapshot.Manifest) == nil
+}
+
+// offerExport adds the preview of an export to a rollback that has nothing to undo. It is never the first step, which
+// a script may run.
+func (e *env) offerExport(ctx context.Context, g globals, a *answer.Answer) {
+	flow, err := e.openFlow(g)
+	if err != nil || len(a.Ways) == 0 || !mayOfferExport(ctx, flow, e.outcome.Result.Health) {
+		return
+	}
+	a.SetNext(append(a.Ways, answer.NextStep{
+		Argv: cmdline.New(cutover.CommandCutover, cmdline.Separate("to", string(authority.KindLegacy))).Argv(),
+		Need: "make sure that you want the Goal in Markdown files, which LoopX 2 cannot write",
+		Ends: string(authority.KindLegacy),
+	})...)
 }
 
 // checkMigratedSince refuses to undo a migration from before --since. A script that rolls back after a refused

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -42,10 +43,11 @@ type migrationData struct {
 }
 
 func buildMigrationSection(c evidence.Contents) part {
-	r := migrationData{c.Manifest, currentOutcomes(c), c.Observed, c.MadeAt, c.Health, c.Integrity, goalHistory(c)}
+	m := records.AsMigration(c.Manifest)
+	r := migrationData{m, currentOutcomes(c), c.Observed, c.MadeAt, c.Health, c.Integrity, goalHistory(c)}
 	p := r.buildSection()
 	p.Title = "Migration of " + c.GoalID
-	p.Migration = &migrationDetails{Manifest: c.Manifest, From: storeName(r.Source.Kind), To: storeName(r.Target.Kind)}
+	p.Migration = &migrationDetails{Manifest: m, From: storeName(r.Source.Kind), To: storeName(r.Target.Kind)}
 	p.Migration.Retired = r.retiredStoreNote()
 	p.Migration.Files = r.findings()
 	p.History = r.history

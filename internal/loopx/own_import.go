@@ -10,9 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
-// ImportIsFinal says why a Goal that LoopX has imported has no rollback.
-const ImportIsFinal = "LoopX itself moved it out of the Markdown files, and LoopX's own import cannot be rolled back"
-
 // HasImported reports whether LoopX's own import or promotion took the Goal out of the Markdown files. This program
 // engages the same writer fence as that import, but keeps no plan in LoopX's folder.
 func HasImported(place authority.Place) bool {

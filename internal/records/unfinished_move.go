@@ -20,12 +20,18 @@ type UnfinishedMove struct {
 	// MayBeFollowing is set if import --follow was used, and no cutover or freeze has taken over. That command holds no
 	// lock between its batches, so it may still run.
 	MayBeFollowing bool
+	// IsExport is set for a move to the Markdown files, which has no rollback once it is finished.
+	IsExport bool
 }
 
 // FindUnfinishedMove returns the manifest's migration if it is unfinished, and otherwise nil. A rollback is no such
 // move, and neither is its abort.
 func FindUnfinishedMove(snapshot manifest.Snapshot) *UnfinishedMove {
 	m := snapshot.Manifest
+	isExport := m != nil && m.Export != nil
+	if isExport {
+		m = AsMigration(m)
+	}
 	if m == nil || m.Phase.Closed() || m.Rollback != nil {
 		return nil
 	}
@@ -38,6 +44,7 @@ func FindUnfinishedMove(snapshot manifest.Snapshot) *UnfinishedMove {
 	return &UnfinishedMove{
 		MigrationID:    m.MigrationID,
 		Manifest:       snapshot.ForPlanDigest().Digest,
+		IsExport:       isExport,
 		LastBegun:      begun,
 		IsBeingAborted: isInterrupted && command == "abort",
 		MayBeFollowing: m.Following != nil && m.Phase == manifest.PhasePlanned && command != "cutover",

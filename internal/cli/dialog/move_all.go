@@ -20,6 +20,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -147,12 +148,14 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 	}
 	row.store = s.Verdict.Kind
 	m, to, back := s.Manifest, b.request.To, b.request.Command == cutover.CommandRollback
-	if back && m != nil && m.Promotion != nil {
+	if back && m != nil && m.Promotion != nil && !records.IsExport(m) {
 		row.MigratedAt = m.Promotion.PublishedAt.In(flow.Clock().Location())
 	}
 	switch {
 	case !row.MigratedAt.IsZero() && row.MigratedAt.Before(b.since):
 		row.Sentence = "migrated earlier"
+	case m != nil && m.Export != nil: // --all never resumes an export
+		return true
 	case m != nil && m.Intent != nil:
 		if m.Intent.Command == b.request.Command && (back || m.Target.Kind == to.Kind && m.Target.Tenant == to.Tenant) {
 			row.command = row.command.Derive(cmdline.New(cutover.CommandResume))
@@ -161,7 +164,7 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 	case !s.Position.Live():
 		return true
 	case back && m == nil && loopx.HasImported(flow.Place):
-		row.Sentence = "LoopX's own import cannot be rolled back"
+		row.Sentence = "moved by LoopX itself, so there is no migration to roll back"
 	case back && (m == nil || m.Phase != manifest.PhasePromoted || m.Final()):
 		row.Sentence = "nothing to roll back"
 	case !back && s.Verdict.Kind == to.Kind &&

@@ -34,7 +34,7 @@ func (d *Dialog) undoUnfinishedMove(ctx context.Context, rollback *Command, refu
 			d.printParagraph(subject + " is unfinished, so abort undoes it. Nothing is lost.")
 			return d.confirmAndExecute(ctx, abort, preview)
 		}
-		if !isTooLateToAbort(preview) {
+		if move.IsExport || !isTooLateToAbort(preview) {
 			return refused, nil
 		}
 	}

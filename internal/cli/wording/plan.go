@@ -61,7 +61,7 @@ func Downtime(p cutover.Plan) string {
 	busy, quiet := p.Summary.Downtime.Round(precision), p.Summary.QuietDowntime.Round(precision)
 	text := "about " + screen.Duration(busy)
 	if busy-quiet > 10*precision {
-		text += ", or " + screen.Duration(quiet) + " if no agent commits during the rollback"
+		text += ", or " + screen.Duration(quiet) + " if no agent commits during the " + p.Command
 	}
 	if limit := p.Summary.MaxStall; limit > 0 {
 		text += "; undone automatically after " + screen.Duration(limit)
@@ -79,31 +79,25 @@ func Handoff(p cutover.Plan) string {
 
 // Changes says what agents will notice afterwards.
 func Changes(p cutover.Plan) string {
-	if p.Command == cutover.CommandRollback && p.Source.Kind == authority.KindLegacy && Stepwise(p) {
+	if _, to := Direction(p); to == authority.KindLegacy && Moves(p.Command) && Stepwise(p) {
 		return "the history goes to an archive; the files keep their handoff mode"
 	}
 	return ""
 }
 
-// Irreversible says what a plan ends for good, or returns "". It begins the preview.
+// Irreversible returns what a preview has to say first, or "".
 func Irreversible(p cutover.Plan) string {
-	if p.Summary.EndsRollbackTo != authority.KindLegacy {
+	if p.Target.Kind != authority.KindLegacy {
 		return ""
 	}
-	switch p.Command {
-	case cutover.CommandFreeze:
-		return "after promote, " + reversal.DescribeEnd(authority.KindLegacy)
-	case cutover.CommandCutover, cutover.CommandPromote:
-		return "after this move, " + reversal.DescribeEnd(authority.KindLegacy)
-	}
-	return ""
+	return "LoopX 2 cannot write to Markdown files; agents will need LoopX 1.4.2 or earlier"
 }
 
-// Rollback says how a plan can be reverted, and which earlier rollback it ends, unless Irreversible says that.
+// Rollback says how a plan can be reverted, and which earlier rollback it ends.
 func Rollback(p cutover.Plan) string {
 	ended := p.Summary.EndsRollbackTo
 	switch {
-	case p.Command == cutover.CommandFreeze && ended != "" && ended != authority.KindLegacy:
+	case p.Command == cutover.CommandFreeze && ended != "":
 		return "abort unfreezes the Goal; after promote, " + reversal.DescribeEnd(ended)
 	case p.Command == cutover.CommandFreeze && p.Source.Kind == authority.KindLegacy:
 		return "abort unfreezes the Goal; after promote and a rollback, agents need LoopX 1.4.2 or earlier"
@@ -111,8 +105,10 @@ func Rollback(p cutover.Plan) string {
 		return "abort unfreezes the Goal"
 	case p.Command != cutover.CommandCutover && p.Command != cutover.CommandPromote:
 		return ""
-	case ended == authority.KindLegacy:
-		return "to " + p.Source.Kind.Called() + " only, and keeps later commits"
+	case p.Target.Kind == authority.KindLegacy && ended != "" && ended != authority.KindLegacy:
+		return "none, and " + reversal.DescribeEnd(ended) + "; a later cutover restores the history"
+	case p.Target.Kind == authority.KindLegacy:
+		return "none; a later cutover restores the history"
 	case ended != "":
 		return "to " + p.Source.Kind.Called() + " only: " + reversal.DescribeEnd(ended)
 	case p.Source.Kind == authority.KindLegacy:

@@ -59,7 +59,7 @@ func (c storeComparison) describeMoveThatManifestLacks() string {
 		return ""
 	}
 	// These signs cost nothing, so a healthy Goal's outcomes are not read.
-	isRollingBack := c.m.Intent != nil && c.m.Intent.Command == position.CommandRollback
+	isRollingBack := records.IsRollingBack(c.m)
 	hasTargetAside := c.seen.B.Where == position.WhereAside || c.seen.B.Where == position.WhereTwo
 	hasSourceTwice := c.seen.A.Where == position.WhereTwo
 

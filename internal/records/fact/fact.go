@@ -24,6 +24,9 @@ func HasMoved(facts map[string]string) bool {
 	return found
 }
 
+// HasExported reports whether a command has finished an export to the Markdown files.
+func HasExported(facts map[string]string) bool { return facts["exported_from"] != "" }
+
 // Cursor returns the commit at which a command froze, verified or rendered the Goal.
 func Cursor(facts map[string]string) authority.Cursor {
 	cursor, _ := authority.ParseCursor(facts["cursor"])

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -58,7 +59,7 @@ func (r Records) Attempts(now time.Time) []Attempt {
 	all := []Attempt{}
 	undone := map[string]bool{}
 	for _, m := range r.manifests() {
-		reader := manifestReader{m: m, outcomes: r.Outcomes, now: now, isCurrent: m == r.Current}
+		reader := manifestReader{m: records.AsMigration(m), outcomes: r.Outcomes, now: now, isCurrent: m == r.Current}
 		all = append(all, reader.attempts()...)
 		for _, u := range m.Undone {
 			undone[u.OperationID] = true

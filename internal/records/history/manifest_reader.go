@@ -109,10 +109,12 @@ func (r manifestReader) findStep(phase manifest.Phase) *manifest.Step {
 func (r manifestReader) lastMigration(steps []manifest.Step, abort *manifest.Step) Attempt {
 	a := r.beginAttempt(Migration, steps)
 	promotion := r.m.Promotion
+	// The step of an export ends in the phase of a rollback.
+	isFinished := r.findStep(manifest.PhasePromoted) != nil || r.findStep(manifest.PhaseRolledBack) != nil
 	switch {
 	case abort != nil:
 		r.addAbort(&a, *abort)
-	case promotion != nil && (r.findStep(manifest.PhasePromoted) != nil || !r.isCurrent):
+	case promotion != nil && (isFinished || !r.isCurrent):
 		a.Result = Done
 		a.DowntimeMillis = &promotion.StallMillis
 	case promotion != nil:

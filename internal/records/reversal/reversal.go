@@ -9,7 +9,7 @@ import (
 
 // Destination returns the store that a rollback of m leads to, or "" if m has no rollback. m may be nil.
 func Destination(m *manifest.Manifest) authority.Kind {
-	if m == nil || m.Phase != manifest.PhasePromoted || m.Final() {
+	if m == nil || m.Phase != manifest.PhasePromoted || m.Final() || m.Export != nil {
 		return ""
 	}
 	return m.Source.Kind
@@ -24,12 +24,8 @@ func Previous(folder *manifest.Folder, m *manifest.Manifest) *manifest.Manifest 
 	return closed.Manifest
 }
 
-// DescribeEnd says what it means that the rollback to a store ends. cutover reaches every other store, but only a
-// rollback leads to the Markdown files.
+// DescribeEnd says that the rollback to a store ends.
 func DescribeEnd(destination authority.Kind) string {
-	if destination == authority.KindLegacy {
-		return "the Goal can never return to the Markdown files"
-	}
 	return "the earlier migration from " + destination.Called() + " can no longer be rolled back"
 }
 
@@ -40,18 +36,4 @@ func DescribeClosing(m *manifest.Manifest) string {
 		return step + ": " + DescribeEnd(destination)
 	}
 	return step
-}
-
-// IsMarkdownOutOfReach reports whether the manifest shows that no command leads the Goal to Markdown files.
-func IsMarkdownOutOfReach(folder *manifest.Folder) bool {
-	snapshot, _ := folder.Load() // an unreadable manifest shows nothing
-	m := snapshot.Manifest
-	if m == nil {
-		return false
-	}
-	if m.Source.Kind == authority.KindLegacy {
-		return m.Final()
-	}
-	isPublished := m.Promotion != nil
-	return isPublished || Destination(Previous(folder, m)) != authority.KindLegacy
 }

@@ -14,12 +14,20 @@ import (
 
 // PredatesRollback reports whether manifest m, which may be nil, was put back after its rollback had finished.
 func PredatesRollback(g *side.Goal, m *manifest.Manifest) bool {
-	return mayPredateRollback(m) && findOutcome(g, m, "rollback") != nil
+	return mayPredateRollback(m) && findRollbackOutcome(g, m) != nil
 }
 
 // PredatesPromotion reports whether manifest m, which may be nil, was put back after its promotion had finished.
 func PredatesPromotion(g *side.Goal, m *manifest.Manifest) bool {
 	return m != nil && m.Promotion == nil && !m.Phase.Closed() && findOutcome(g, m, "promote", "cutover") != nil
+}
+
+// findRollbackOutcome returns the outcome of m's finished rollback or export, or nil.
+func findRollbackOutcome(g *side.Goal, m *manifest.Manifest) *manifest.Outcome {
+	if m.Export != nil {
+		return findOutcome(g, m, "cutover")
+	}
+	return findOutcome(g, m, "rollback")
 }
 
 // findOutcome returns the outcome with which one of the commands has succeeded in migration m, or nil.
@@ -38,7 +46,7 @@ func findUnrecordedArchive(g *side.Goal, m *manifest.Manifest) *manifest.Archive
 	if !mayPredateRollback(m) {
 		return nil
 	}
-	rollback := findOutcome(g, m, "rollback")
+	rollback := findRollbackOutcome(g, m)
 	if rollback == nil {
 		return nil
 	}

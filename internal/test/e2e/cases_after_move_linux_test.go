@@ -65,7 +65,8 @@ func TestCase166BackupFromBeforeTheMove(t *testing.T) {
 	const restore = "loopx-migrate restore ../before.tar.gz --take backup:history --handoff-mode soft_claim"
 
 	preview := user.Shell(restore)
-	assert.Contains(t, preview.Unwrapped(), "close the manifest: the Goal can never return to the Markdown files")
+	assert.Contains(t, preview.Unwrapped(),
+		"close the manifest: the earlier migration from the Markdown files can no longer be rolled back")
 	assert.NotContains(t, preview.Text, ".lock")
 	assert.NotContains(t, preview.Text, "To choose")
 
@@ -192,26 +193,27 @@ func TestOldCopyOfTheRootDoesNotHideARolledBackGoal(t *testing.T) {
 
 func TestPreviewsAndRefusalsSayWhichRollbackEnds(t *testing.T) {
 	t.Parallel()
-	const never = "can never return to the Markdown files"
+	const ended = "the earlier migration from the Markdown files can no longer be rolled back"
 	user := openCase(t, "167-home-copied-to-a-new-laptop")
 	user = enterHome(user, filepath.Join(user.Dir, "ana"))
 	user.Expect(strings.Replace(migrateBakery, "cutover", "cutover --all", 1), 0,
 		"agents then need LoopX 1.4.2 or earlier", "export --all --to backup:FOLDER")
-	assert.NotContains(t, user.Expect("loopx-migrate cutover --to markdown", 2, "`rollback`"), "never")
+	assert.NotContains(t, user.Expect("loopx-migrate cutover --to markdown", 3, "SQLite -> Markdown files"), ended)
+	user.Expect("loopx-migrate cutover --all --to markdown", 2, "one Goal at a time")
 
 	for _, command := range []string{"cutover --to file", "cutover --all --to file", "freeze --to file",
 		"export --hand-over --to backup:b.tgz"} {
-		user.Expect("loopx-migrate "+command, 0, never)
+		user.Expect("loopx-migrate "+command, 0, ended)
 	}
-	user.RunCLI("cutover --to file").OK(t).WantMatch(t, "JSON journal\n +Warning +after this move, the Goal "+never)
+	user.RunCLI("cutover --to file").OK(t).WantMatch(t, "Rollback +to SQLite only: "+ended)
 	user.Sh("loopx-migrate freeze --to file --yes && loopx-migrate import --yes && loopx-migrate compare --yes")
-	assert.NotContains(t, user.Expect("loopx-migrate cutover --to markdown", 2), "never", "abort keeps that rollback")
-	assert.NotContains(t, user.Expect("loopx-migrate promote --yes", 0, never), "backup:FOLDER")
+	user.Expect("loopx-migrate cutover --to markdown", 3, "already frozen")
+	assert.NotContains(t, user.Expect("loopx-migrate promote --yes", 0, ended), "backup:FOLDER")
 	user.Expect("loopx-migrate cutover --to sqlite", 0, "the earlier migration from SQLite can no longer be rolled back")
 
 	user.Sh("loopx-migrate rollback --yes")
-	assert.NotContains(t, user.Expect("loopx-migrate rollback", 3, never), "Nothing has to be done")
-	user.Expect("loopx-migrate cutover --to markdown", 2, never)
+	assert.NotContains(t, user.Expect("loopx-migrate rollback", 3, ended, "--to legacy"), "Nothing has to be done")
+	user.Expect("loopx-migrate cutover --to markdown", 3, "SQLite -> Markdown files")
 	assert.NotContains(t, user.Sh("loopx-migrate cutover --to file"), " only", "no rollback is left to end")
 }
 
@@ -223,7 +225,8 @@ func TestPreviewDoesNotClaimToEndARollbackThatPruneHasEnded(t *testing.T) {
 	user.Sh("loopx-migrate prune --accept rollback_given_up --reason test --yes")
 
 	user.Expect("loopx-migrate cutover --to file", 0, "available, and keeps later commits")
-	user.Expect("loopx-migrate cutover --to markdown", 2, "can never return to the Markdown files")
+	user.Expect("loopx-migrate cutover --to markdown", 3, "SQLite -> Markdown files")
+	user.Expect("loopx-migrate rollback", 3, "cutover --to legacy")
 }
 
 func TestPreviewOfAMoveNotesSavedTurns(t *testing.T) {

@@ -85,11 +85,12 @@ func TestCase188RollbackAfterLoopXsOwnImport(t *testing.T) {
 	prepared := owner.Sh(fmt.Sprintf(importing, "prepare") + "--provider sqlite --target-handoff-mode soft_claim")
 	plan := regexp.MustCompile(`"plan_sha256": ?"(\w+)"`).FindStringSubmatch(prepared)
 	require.NotNil(t, plan, prepared)
-	const cannot = "LoopX's own import cannot be rolled back"
-	assert.NotContains(t, owner.Expect("loopx-migrate rollback", 3), cannot, "a prepared import has moved nothing")
+	const export = "cutover --to legacy"
+	assert.NotContains(t, owner.Expect("loopx-migrate rollback", 3), export, "a prepared import has moved nothing")
 	owner.Sh(fmt.Sprintf(importing, "apply") + "--writers-stopped --execute --plan-sha256 " + plan[1])
 
-	assert.NotContains(t, owner.Expect("loopx-migrate rollback", 3, cannot, "wrong_phase"), "nothing to undo")
-	owner.Expect("loopx-migrate rollback --all", 0, cannot)
-	owner.Expect("loopx-migrate cutover --to markdown", 2, cannot)
+	assert.NotContains(t, owner.Expect("loopx-migrate rollback", 3, export, "wrong_phase"), "nothing to undo")
+	assert.NotContains(t, owner.Expect("loopx-migrate rollback --all", 0, "moved by LoopX itself"), export)
+	owner.Expect("loopx-migrate "+export+toMarkdown+" --accept handoff_mode_differs --yes", 0, "to the Markdown files.")
+	owner.Sh(earlier("1.4.2") + " todo add --goal-id bakery --role agent --text 'Order flour'")
 }

@@ -97,6 +97,9 @@ func (j *journey) travel() {
 	if isInStateFile(j.addAgentTodo().OK(j.T)) || !j.isPromoted() { // only a journal keeps untidy values
 		j.checkStateFile()
 	}
+	if j.isPromoted() {
+		j.exportToMarkdown()
+	}
 }
 
 // keepHome copies the home to where go test -artifacts keeps it.
@@ -152,6 +155,9 @@ func (j *journey) rehearse() {
 	arms := "file,sqlite" // as in README
 	if j.server != nil {
 		arms += ",postgresql"
+	}
+	if j.isPromoted() {
+		arms = "legacy," + arms
 	}
 	out := filepath.Join(j.T.ArtifactDir(), "rehearsal.json")
 	a := j.migrate("rehearse", "--arms", arms, "--operations", "24", "--out", out)

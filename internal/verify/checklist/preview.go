@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -24,6 +25,9 @@ func ForPreview(
 ) []evidence.ChecklistItem {
 	plan := preview.Plan
 	if plan == nil || r.Execute || plan.Command != cutover.CommandCutover && plan.Command != cutover.CommandPromote {
+		return nil
+	}
+	if plan.Target.Kind == authority.KindLegacy { // like a rollback, an export takes no evidence
 		return nil
 	}
 	rehearsal := previewRehearsal(r.Demand.File)

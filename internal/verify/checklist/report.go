@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/soak"
@@ -60,11 +61,15 @@ type promotion struct {
 }
 
 func findPromotion(m *manifest.Manifest) promotion {
+	last := manifest.PhasePromoted
+	if records.IsExport(m) {
+		m, last = records.AsMigration(m), manifest.PhaseRolledBack
+	}
 	p := promotion{m: m, happened: m != nil && m.Promotion != nil}
 	if !p.happened {
 		return p
 	}
-	if i := slices.IndexFunc(m.Steps, func(s manifest.Step) bool { return s.Phase == manifest.PhasePromoted }); i >= 0 {
+	if i := slices.IndexFunc(m.Steps, func(s manifest.Step) bool { return s.Phase == last }); i >= 0 {
 		p.step = m.Steps[i]
 	}
 	return p

@@ -133,6 +133,9 @@ func describeComparison(m *manifest.Manifest) item {
 		i.State = passed
 	}
 	i.Detail = describeCompared(m.Source.Kind, m.Retained != nil)
+	if m.Target.Kind == authority.KindLegacy {
+		i.Detail = "Todos and leases, and the archived history"
+	}
 	if m.Source.Kind != authority.KindLegacy {
 		i.Detail += " through cursor " + last.Cursor.String()
 	}

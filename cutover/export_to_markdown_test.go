@@ -1,0 +1,201 @@
+package cutover_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/test/rig"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+func exportRequest(more ...manifest.Accepted) cutover.Request {
+	request := rig.CutoverTo(authority.KindLegacy)
+	request.Accept = rig.RollbackToMarkdown(more...).Accept
+	return request
+}
+
+// newGoalOfLoopX returns a displayed Goal in SQLite of which this program has no record, as after LoopX's own import.
+func newGoalOfLoopX(t *testing.T) *rig.MarkdownRig {
+	r := rig.NewPromotedMarkdown(t)
+	r.ChangeTodos(authority.KindSQLite, "later", 2)
+	r.RunProject()
+	require.NoError(t, os.RemoveAll(r.Flow.Folder.Dir()))
+	return r
+}
+
+func TestExportAfterTwoMovesKeepsTheHistoryForTheNextMigration(t *testing.T) {
+	t.Parallel()
+	r := rig.NewPromotedMarkdown(t)
+	r.Run(rig.CutoverTo(authority.KindFile))
+	last := r.ChangeTodos(authority.KindFile, "later", 2)
+	operations := r.ListOperations(authority.KindFile)
+
+	result := r.Run(exportRequest())
+
+	assert.Equal(t, "cutover", result.Command)
+	r.RequireMarkdownAuthority()
+	r.RequireNoFile(r.Flow.Place.Journal())
+	r.AssertMarkdownMatches(last.Projection)
+	r.RequireManifestVerifies()
+	assert.Equal(t, "loopx_migration_manifest_v1", r.ReadManifest().SchemaVersion)
+	r.RequireRefusal(exportRequest(), hold.KindRefused, "already_authority")
+
+	r.Run(rig.CutoverMarkdown())
+	assert.Equal(t, operations, r.ListOperations(authority.KindSQLite)[:len(operations)])
+}
+
+func TestExportRestoresRowsThatOnlyTheSavedCopyHas(t *testing.T) {
+	t.Parallel()
+	const row = "- [x] Archived before Todos had ids\n"
+	r := rig.NewMarkdown(t)
+	state := r.ReadStateFile()
+	const heading = "## Completed Work Archive\n"
+	if !strings.Contains(state, heading) {
+		state += "\n" + heading
+	}
+	rig.WriteFile(t, r.StatePath(), []byte(strings.Replace(state, heading, heading+"\n"+row, 1)))
+	r.FreezeAcceptingHolds()
+	r.FinishMigration()
+	r.ChangeTodos(authority.KindSQLite, "later", 1)
+	r.RunProject()
+	require.NotContains(t, r.ReadStateFile(), row)
+	r.Run(rig.CutoverTo(authority.KindFile))
+
+	r.Run(exportRequest())
+
+	assert.Contains(t, r.ReadStateFile(), row)
+}
+
+func TestExportAlwaysAsksAboutTheReceipts(t *testing.T) {
+	t.Parallel()
+	request := exportRequest()
+	request.Accept = rig.RollbackOfImportOnly(rig.MarkdownGoal).Accept
+	rig.NewPromotedMarkdown(t).RequireRefusalWithoutChange(request, hold.KindRefused, "receipts_not_replayable")
+}
+
+func TestAbortedExportLeavesTheEarlierManifestAsItWas(t *testing.T) {
+	t.Parallel()
+	r := rig.NewPromotedMarkdown(t)
+	r.Run(rig.CutoverTo(authority.KindFile))
+	before := r.ReadManifestDigest()
+	r.KillBehindFence(exportRequest())
+	assert.Equal(t, "loopx_migration_manifest_v3", r.ReadManifest().SchemaVersion)
+	assert.Equal(t, "the export was interrupted before the Goal left the journal", r.RunStatus().Position.Describe())
+
+	r.RunEach(cutover.CommandAbort)
+
+	assert.Equal(t, before, r.ReadManifestDigest())
+	r.Run(rig.RollbackRequest())
+	r.RequireAuthority(authority.KindSQLite)
+}
+
+func TestExportUndoesItselfIfALeaseIsTakenAfterThePlan(t *testing.T) {
+	t.Parallel()
+	r := newGoalOfLoopX(t)
+	r.AsSoonAs(r.HasBegun(cutover.CommandCutover), func() {
+		r.CommitToSQLite("late", func(h rig.DecodedHead) {
+			lease := h.Records("leases")[rig.LeasedTodoID]
+			lease["status"], lease["expires_at"] = "active", "2099-01-01T00:00:00Z"
+		})
+	})
+
+	result, err := r.TryRun(exportRequest())
+
+	rig.AssertErrorReason(t, err, hold.LeaseActive)
+	assert.Equal(t, "the export was undone", result.Effect)
+	r.RequireNoFile(r.MigrationFile("manifest.json"))
+	assert.NoError(t, r.TryCommit(authority.KindSQLite))
+	r.RequireRefusalWithoutChange(exportRequest(), hold.KindRefused, hold.LeaseActive)
+}
+
+func TestExportKeepsProseInAndBelowTheDisplay(t *testing.T) {
+	t.Parallel()
+	const inside, below = "A remark between the markers.\n", "\n  - an indented remark\n"
+	r := newGoalOfLoopX(t)
+	last := r.ReadHead(authority.KindSQLite)
+	r.TypeProse()
+	r.EditFile(r.StatePath(), rig.AgentRegionEnd, inside+rig.AgentRegionEnd+below)
+
+	r.Run(exportRequest())
+
+	for _, prose := range []string{rig.TypedProse, inside, below} {
+		assert.Contains(t, r.ReadStateFile(), prose)
+	}
+	r.AssertMarkdownMatches(last.Projection)
+}
+
+func TestExportHoldsATodoThatWasTypedIntoTheDisplay(t *testing.T) {
+	t.Parallel()
+	r := newGoalOfLoopX(t)
+	r.EditFile(r.StatePath(), rig.AgentRegionEnd, rig.TypedTodo+"\n"+rig.AgentRegionEnd)
+
+	r.RequireRefusalWithoutChange(exportRequest(), hold.KindRefused, "state_file_edited")
+	r.Run(exportRequest(rig.KnownHold("state_file_edited", "state_file")))
+
+	assert.NotContains(t, r.ReadStateFile(), rig.TypedTodo)
+}
+
+// The file is rendered from its saved copy, because it has lost a row that was never imported.
+func TestProseThatCannotBeKeptIsAHold(t *testing.T) {
+	t.Parallel()
+	const row = "- [x] Archived before Todos had ids\n"
+	r := rig.NewMarkdown(t)
+	rig.WriteFile(t, r.StatePath(), []byte(r.ReadStateFile()+"\n## Work Archive of 2025\n\n"+row))
+	r.FreezeAcceptingHolds()
+	r.FinishMigration()
+	r.ChangeTodos(authority.KindSQLite, "later", 1)
+	r.EditFile(r.StatePath(), row, "")
+	r.PreviewRequest(exportRequest(), "without-the-prose")
+	r.EditFile(r.StatePath(), "\n## Next Action", "\n  - an indented remark\n\n## Next Action")
+
+	for _, request := range []cutover.Request{exportRequest(), rig.RollbackToMarkdown()} {
+		refusal := r.RequireRefusalWithoutChange(request, hold.KindRefused, "state_file_edited")
+		assert.Contains(t, refusal.Holds[0].Detail, "1 line(s) of prose")
+	}
+}
+
+func TestExportNeedsTheStateFileOrItsSavedCopy(t *testing.T) {
+	t.Parallel()
+	r := newGoalOfLoopX(t)
+	r.RemoveFiles(r.StatePath())
+
+	refusal := r.RequireRefusalWithoutChange(exportRequest(), hold.KindRefused, legacy.CodeStateMissing)
+
+	assert.False(t, refusal.Holds[0].Acceptable)
+}
+
+func TestExportRefusesAStoreThatLacksCommits(t *testing.T) {
+	t.Parallel()
+	r := rig.NewPromotedMarkdown(t)
+	putBack := r.BackUpFile(r.Flow.Place.Database())
+	r.ChangeTodos(authority.KindSQLite, "later", 2)
+	r.RunStatus()
+
+	putBack()
+	assert.Empty(t, r.RequireRefusalWithoutChange(exportRequest(), hold.KindUnproved, hold.CommitsMissing).Holds)
+
+	r.RemoveFiles(r.Flow.Place.Database())
+	assert.Empty(t, r.RequireRefusalWithoutChange(exportRequest(), hold.KindUnproved, "selected_store_missing").Holds)
+}
+
+func TestExportLiftsNoOtherWriterFence(t *testing.T) {
+	t.Parallel()
+	r := newGoalOfLoopX(t)
+	r.KillBehindFence(exportRequest())
+	r.RemoveFiles(r.Flow.Place.WriterFence())
+	require.NoError(t, fence.ColdImport{OperationID: "another"}.Engage(r.Flow.Place))
+
+	_, err := r.TryRun(cutover.Request{Command: cutover.CommandResume})
+
+	assert.ErrorIs(t, err, fence.ErrForeignFence)
+	assert.FileExists(t, r.Flow.Place.WriterFence())
+}

@@ -1,0 +1,139 @@
+package side
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
+	"github.com/loopx-project/loopx-migrate/legacy"
+)
+
+// An export to Markdown files is a rollback without a migration. This file supplies what that migration would have
+// recorded, and removes what LoopX's own moves have left behind.
+
+// loadOriginals returns the Markdown files from before the Goal left them. For an export, these are the saved copy of
+// the import that engaged the writer fence, or nil if there is no intact one.
+func (s markdownStore) loadOriginals() (*legacy.Files, error) {
+	imported := s.findImport()
+	if imported.m.Kept == nil {
+		return nil, nil
+	}
+	saved, err := readSavedCopy(imported.frozenCopyPath(), imported.m.Kept.SHA256)
+	switch {
+	case err == nil:
+		return &saved.Files, nil
+	case diagnosis.IsUnread(err):
+		return nil, err
+	case s.m.Export != nil:
+		return nil, nil
+	}
+	return nil, &hold.Refusal{
+		Kind:     hold.KindUnproved,
+		Reason:   "kept_files_damaged",
+		Sentence: "the saved copy of the Markdown files has changed since the freeze",
+		Err:      err,
+	}
+}
+
+// findImport returns the source of the migration that took the Goal out of the files, or s if no other one did.
+func (s markdownStore) findImport() markdownStore {
+	if s.m.Export == nil {
+		return s
+	}
+	engaged, isImport := fence.EngagedImport(s.g.Place)
+	for _, m := range manifestsOfMarkdownImports(s.g.Folder, nil) {
+		earlier := markdownStore{baseStore{g: s.g, m: m, binding: m.Source, role: Source}}
+		if recorded, _ := earlier.recordedWriterFence(); isImport && recorded == engaged {
+			return earlier
+		}
+	}
+	return s
+}
+
+// renderIntoDisplay renders a head into the live files of a Goal that has no originals.
+func (s markdownStore) renderIntoDisplay(live legacy.Files, head authority.Canonical) (legacy.Returned, error) {
+	if live.StateMissing {
+		missing := legacy.Finding{
+			Code:   legacy.CodeStateMissing,
+			Weight: legacy.Blocking,
+			Detail: "the state file is missing, and the store has none of its prose",
+		}
+		return legacy.Returned{}, &legacy.HoldError{Holds: []legacy.Finding{missing}}
+	}
+	known := knownValidations(live, live)
+	live.State = legacy.FromDisplay(live.State, head)
+	return legacy.RollBack(live, head, known, s.g.now())
+}
+
+// remediesInLiveFiles cure the holds that the live files cause, if an export starts from them.
+var remediesInLiveFiles = map[string]string{
+	legacy.CodeStateMissing:    "put the state file back, from git or a backup",
+	legacy.CodeStateUnreadable: "correct that line of the state file",
+	legacy.CodeTodoIDTwice:     "delete one of that Todo's rows from the state file",
+	legacy.CodeLeaseVanished:   "move that Todo's lease file away, since the store has no such lease",
+	legacy.CodeLeaseBackwards:  "move that Todo's lease file away, since the store has no such lease",
+}
+
+func (s markdownStore) staleJournalPath() string {
+	return filepath.Join(s.g.Folder.Quarantine(s.m.MigrationID), "stale-"+filepath.Base(s.g.Place.Journal()))
+}
+
+// quarantineStaleJournal moves away the journal that LoopX's own migration leaves behind. LoopX would write to it
+// between the removal of the selector and that of the writer fence. No command begins while it has later work.
+func (s markdownStore) quarantineStaleJournal() error {
+	if s.m.Export == nil || s.m.Target.Kind == authority.KindFile {
+		return nil
+	}
+	return moveWithoutOverwrite(s.g.Place.Journal(), s.staleJournalPath())
+}
+
+// liftExportedFence removes the writer fence that an export found, whoever engaged it.
+func (s markdownStore) liftExportedFence() error {
+	recorded := s.m.LastMove().Evidence[records.WriterFenceEvidence]
+	if s.m.Export != nil {
+		recorded = s.m.Export.WriterFence.String()
+	}
+	digest, _, err := DigestFile(s.g.Place.WriterFence())
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case digest.String() != recorded:
+		return fence.ErrForeignFence
+	}
+	if err := s.endShadowCapture(); err != nil {
+		return err
+	}
+	return atomicfile.Remove(s.g.Place.WriterFence())
+}
+
+// endShadowCapture sets aside the state of a shadow capture, which LoopX leaves active after its promotion. Otherwise
+// each write to the files would pile up in the capture's outbox, and block the next migration.
+func (s markdownStore) endShadowCapture() error {
+	path := filepath.Join(s.g.Place.ShadowManagement(), "state.json")
+	text, err := system.ReadAtMost(path, system.MaxRecord)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	var state struct{ Status string }
+	if err := json.Unmarshal(text, &state); err != nil || state.Status != "active" {
+		return err
+	}
+	saved := filepath.Join(s.g.Folder.Frozen(s.m.MigrationID), "shadow-state.json")
+	if err := atomicfile.Replace(saved, 0o600, text); err != nil {
+		return err
+	}
+	return atomicfile.Remove(path)
+}
