@@ -132,7 +132,7 @@ func statesOfMissingCommitsOrUnowned() []Row {
 	return []Row{
 		{ID: "server_commits_missing", Name: "the server lacks commits that were seen",
 			Means:   "a standby took over or a backup was restored, and agents may hold receipts for missing commits",
-			Ways:    "bring back the server that has them, then `status`; or `adopt`",
+			Ways:    "`restore` a copy or bring back the server that has them; or `adopt`",
 			applies: func(p Position) bool { return p.missingCommits != 0 && p.authorityStore().inServer },
 			nextSteps: func(p Position) []NextStep {
 				kind := p.authorityStore().Kind
