@@ -28,6 +28,9 @@ func (e *env) followServer(ctx context.Context, g globals, r cutover.Request, fr
 	if r.Through != 0 {
 		return nil, usageError("flag_without_effect", "a copy that follows the server has no --through")
 	}
+	if _, err := store.Parse(from); err != nil && pgurl.Is(from) {
+		return nil, err
+	}
 	flow, err := e.openFlow(g)
 	if err != nil {
 		return nil, err

@@ -39,7 +39,7 @@ func init() {
 			"The copy lags behind the source.",
 			"Retry while `import --follow` runs."),
 		note("migration_over",
-			"The followed migration was aborted.",
+			"The followed migration was aborted or closed.",
 			"Start another if needed."),
 		failure("source_empty", 3,
 			"The source has no commits.",
@@ -54,7 +54,11 @@ func init() {
 			"The source changed during every attempt to read it, or another command is changing the Goal.",
 			"Retry when agents are quieter, or that command has finished.").
 			adviseRetryAfter("wait until agents are quieter"),
-		failure("plan_changed authority_changed manifest_changed grants_changed", 5,
+		failure("authority_changed", 5,
+			"The Goal is not in the store that was previewed or followed.",
+			"Preview again. A local copy can follow only a Goal in PostgreSQL.").
+			alsoExits(3).adviseRetryTo("preview it again").needsNewPreview(),
+		failure("plan_changed manifest_changed grants_changed", 5,
 			"Something changed since the preview.",
 			"Preview again.").
 			adviseRetryTo("preview it again").needsNewPreview(),

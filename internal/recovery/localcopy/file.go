@@ -119,9 +119,10 @@ func divergedError(end authority.Cursor) error {
 func (c *copier) serverBehindError(end authority.Cursor) error {
 	refusal := hold.Refuse(hold.KindConflict, "history_rewritten",
 		"the server ends at cursor %s, and lacks at least %s that the file has",
-		end, screen.Count(c.verified.End.Cursor-end, "commit"))
+		end, screen.Count(c.verified.End.Cursor-end, "commit")).
+		WithRemedy("keep the file, and stop the agents of other hosts")
 	refusal.Err = errServerBehind
-	return refusal.WithRemedy("keep the file, and stop the agents of other hosts")
+	return refusal
 }
 
 // checkFileNotReplaced keeps a new time from being set on a file that lacks the copied commits.
@@ -143,9 +144,10 @@ func (c *copier) checkFileNotReplaced(ctx context.Context) error {
 			return nil
 		}
 	}
-	refusal := hold.Refuse(hold.KindConflict, "candidate_diverged", "%s while the copy ran", errFileReplaced)
+	refusal := hold.Refuse(hold.KindConflict, "candidate_diverged", "%s while the copy ran", errFileReplaced).
+		WithRemedy("find out what changed the file")
 	refusal.Err = errFileReplaced
-	return refusal.WithRemedy("find out what changed the file")
+	return refusal
 }
 
 func (c *copier) setFileTime() error {

@@ -110,15 +110,19 @@ func (x *restore) checkServerIsUsable(context.Context) error {
 		return nil
 	}
 	cause := cmp.Or(x.unrestorable, "the backup has no commit that the server lacks")
-	refusal := hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s stays in PostgreSQL, and %s", x.goal.ID, cause)
+	remedy := `keep the file, and see "When the server is behind" in docs/lost-server.md`
 	if x.longerBackup != "" {
 		x.betterRecovery = x.adviseLongerBackup()
-		return refusal.WithRemedy(x.betterRecovery[0].Need)
+		remedy = x.betterRecovery[0].Need
+	} else if x.unrestorable != "" { // no other backup could be appended either, so status would only lead here again
+		for _, step := range x.here.status.Next {
+			if step.Do.Command == cutover.CommandAdopt {
+				x.betterRecovery = append(x.betterRecovery, step)
+			}
+		}
 	}
-	if x.unrestorable != "" { // no other backup could be appended either
-		x.betterRecovery = slices.DeleteFunc(slices.Clone(x.here.status.Next), isRestore)
-	}
-	return refusal.WithRemedy(`keep the file, and see "When the server is behind" in docs/lost-server.md`)
+	return hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s stays in PostgreSQL, and %s", x.goal.ID, cause).
+		WithRemedy(remedy)
 }
 
 // findDamagedServer sets x.here.lostServer if the Goal is damaged in its server, and its owner may give that up.

@@ -44,6 +44,17 @@ func TestRestoreCatchesUpAServerAndKeepsTheRollback(t *testing.T) {
 	g.RunCLI("compare --left file --right sqlite:copy.sqlite").OK(t)
 }
 
+func TestServerWithOtherCommitsIsNotCaughtUp(t *testing.T) {
+	g := newCopiedGoal(t)
+	g.failOverTo(g.workAfterDump())
+	g.agent.CommitTo(t, "from another host")
+
+	refused := g.Ask(restoreCopy).Want(t, 3, "cannot be merged")
+
+	assert.Equal(t, "adopt", CommandIn(refused.Next(t)))
+	assert.Equal(t, "29 rows, last 29", g.agent.Count(t))
+}
+
 func TestKilledCatchUpContinues(t *testing.T) {
 	g := newCopiedGoal(t)
 	g.failOverTo(g.workAfterDump())

@@ -40,3 +40,17 @@ func TestCandidateCatchesUpItsRewoundServer_Slow(t *testing.T) {
 	g.Sh(regexp.MustCompile(`loopx-migrate .*restore \S+`).FindString(ended.Text) + " --yes")
 	g.RunCLI("cutover --yes").Want(t, 0, "29 commits")
 }
+
+func TestRollbackFromALostServerNamesAnAbortedCopy(t *testing.T) {
+	g := newCopiedGoal(t)
+	bringBack := g.loseServer()
+	g.RunCLI("rollback").Want(t, 7).WantAbsent(t, "aborted migration")
+	bringBack()
+	g.Sh("loopx-migrate import --to sqlite --yes && loopx-migrate abort --yes")
+	g.loseServer()
+
+	preview := g.RunCLI("rollback").Want(t, 7, "an aborted migration has 3 later commits")
+
+	restore := regexp.MustCompile(`loopx-migrate restore \S+\.sqlite`).FindString(preview.Unwrapped())
+	g.Expect(restore+" --accept server_lost:t1 --reason gone --yes", 0, "28 commits", "Restored harbour-crane")
+}

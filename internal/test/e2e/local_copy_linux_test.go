@@ -98,6 +98,7 @@ func TestLocalCopySurvivesAKillAndAnOutage_Slow(t *testing.T) {
 	running := g.startCopy()
 	g.RunCLI(copyOnce).Want(t, 7, "already keeps this file current")
 	g.RunCLI("status").Want(t, 0, "The migration is complete")
+	g.Sh("loopx-migrate verify sqlite:copy.sqlite && loopx-migrate " + compareCopy)
 	running.Kill()
 	running.Wait()
 	g.agent.CommitTo(t, "while stopped")
@@ -197,9 +198,24 @@ func TestLocalCopyRefusesOtherFilesAndDatabases(t *testing.T) {
 	g.RunCLI(follow+"sqlite").Want(t, 2, "sqlite:FILE")
 	g.RunCLI(follow+"file:copy.json").Want(t, 2, "sqlite:FILE")
 	g.With("LOOPX_MIGRATE_POSTGRES="+g.agent.Dump(t).URL(g.role, 0)).RunCLI(copyOnce).Want(t, 7, "a copy")
+	g.RunCLI("import --follow --to sqlite:copy.sqlite --from", g.DB.URL(g.role, 0)).Want(t, 2).
+		WantAbsent(t, g.DB.Password())
 
 	g.Sh("cksum notes other.sqlite | cmp - sums && test ! -e copy.sqlite")
 	g.Sh("head -c 20000 other.sqlite >cut.sqlite")
 	g.RunCLI("restore cut.sqlite").Want(t, 3, "backup_invalid")
 	g.RunCLI("restore sqlite:other.sqlite").Want(t, 3, "lacks nothing")
+}
+
+func TestLocalCopyNeedsOnlyTheAgentsPassword(t *testing.T) {
+	g := newCopiedGoal(t)
+	runtime := g.DB.Role(t, "runtime")
+	g.RunCLI("pg install --yes --runtime-role " + runtime).OK(t)
+	service := g.With("LOOPX_MIGRATE_POSTGRES=", "PGPASSFILE=")
+	service.RunCLI(copyOnce).Want(t, 7, "password")
+
+	PointHookAt(t, g.Host, g.agent.URLForRole(runtime))
+	g.Sh("umask 077 && echo '*:*:*:" + runtime + ":" + g.DB.Password() + "' >~/.pgpass")
+
+	service.RunCLI(copyOnce).Want(t, 0, "through cursor 28")
 }
