@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -153,6 +154,18 @@ func TestOrdinaryRehearsalFindsAStaleStateFile_Slow(t *testing.T) {
 		in("../todos/provider_projection.py"))
 
 	wantCauses(t, newInstalledGoal(t, newest).rehearsesWithProbes(t, c.program), "todo add: state file")
+}
+
+func TestShortenedStateFileCountsAsUpdated_Slow(t *testing.T) {
+	t.Parallel()
+	checks := listStrictChecks(t, laterLoopX(t), authority.KindSQLite, readHeadInSQLite(t, newest))
+	i := slices.IndexFunc(checks, func(c commandcheck.ProbeCheck) bool { return c.Name == "the state file" })
+
+	result, err := checks[i].Run(t.Context())
+
+	require.NoError(t, err)
+	assert.Empty(t, result.Outcomes[0].Unchecked)
+	assert.Empty(t, result.Outcomes[0].Differences)
 }
 
 var fallbackToMarkdown = fault("", "a lost store counts as none", "", "def read_canonical_todos_if_promoted(", `
