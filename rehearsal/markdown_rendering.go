@@ -18,9 +18,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// captureMembers record how LoopX's shadow made a head. No command of an agent reads them.
-var captureMembers = []string{"capture_lineage_id", "capture_profile", "source_root_digest"}
-
 // createRenderedArm makes the legacy arm of a Goal in a store: a copy whose Markdown files have exactly the head's
 // Todos and leases, and are its authority.
 func (r *run) createRenderedArm(ctx context.Context, a *arm) error {
@@ -127,7 +124,7 @@ func (r *run) checkOmittedFields(ctx context.Context, findings []legacy.Finding)
 	var fields []string
 	for _, f := range findings {
 		switch {
-		case f.Code != legacy.CodeFieldNotHeld, slices.Contains(captureMembers, f.Key):
+		case f.Code != legacy.CodeFieldNotHeld:
 		case f.TodoID == "":
 			return refuseRenderedArm(ctx, "Markdown cannot hold the Goal's "+f.Key)
 		case !slices.Contains(fields, f.Key):
