@@ -209,6 +209,7 @@ func (g *Goal) Check(ctx context.Context) (Status, error) {
 }
 
 func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.Context) (Status, error)) (Status, error) {
+	ctx = login.WithURLs(ctx, g.Flow.Server)
 	flow, release := g.flowWithConnectionPool()
 	defer release()
 	g.allowHookLogin(flow)

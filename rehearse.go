@@ -18,9 +18,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/internal/verify/rehearsalsetup"
 	"github.com/loopx-project/loopx-migrate/internal/verify/resultfile"
@@ -102,6 +104,7 @@ func (g *Goal) rehearse(ctx context.Context, o RehearsalOptions) (RehearsalResul
 	g.allowHookLogin(&source)
 	source.LoopX = cmp.Or(source.LoopX, &loopx.Installation{Program: loopx.None}).In(source.Registration.Project)
 	o.Server = pgurl.Conceal(o.Server)
+	ctx = login.WithURLs(ctx, source.Server, append(storename.ListServers(o.Production), o.Server)...)
 
 	result, err := runRehearsal(ctx, &source, o)
 	if errors.Is(err, context.Canceled) {

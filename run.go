@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
@@ -75,6 +76,7 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	if err != nil {
 		return Result{}, asAPIError(err)
 	}
+	ctx = login.WithURLs(ctx, g.Flow.Server, r.To.Server)
 	if g.guess != nil && preflight.RuleOf(r).Goal == preflight.Refuse {
 		return Result{}, g.guess
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
@@ -36,6 +37,7 @@ import (
 // Finally, Adopt gives up a lost server; a rollback request can be passed for that purpose. If such a
 // server comes back, Adopt fences and quarantines the Goal in it, or continues with it if r.To names it.
 func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+	ctx = login.WithURLs(ctx, f.Server, r.To.Server) // a program may call this with a Flow of its own
 	var lost *reconcile.LostServer
 	var next []cutover.NextStep
 	result, err := f.Once(ctx, r, cutover.Action{
@@ -200,8 +202,7 @@ func (a *adoption) checkOriginalIsGone(ctx context.Context) error {
 	if !adoptsServer || !a.selectorNamesServer() || reconcile.IsDetachedCopy(g, store, a.serverState) {
 		return nil
 	}
-	original := reconcile.LoginAtOldAddress(a.host.Postgres, a.flow.Server)
-	err := reconcile.CheckOriginalIsGone(ctx, g, store, original, a.flow.Server)
+	err := reconcile.CheckOriginalIsGone(ctx, g, store, a.host.Postgres, a.flow.Server)
 	if err != nil {
 		a.next = []cutover.NextStep{position.Position{}.Remedy(hold.AsRefusal(err).Remedy, cutover.Request{
 			Command:  a.req.Command,

@@ -13,14 +13,14 @@ import (
 // forgetLostServerAt removes a server from the list of lost servers when a new migration uses its database.
 // That is safe because planning has checked that the database has no writable copy of the Goal. A server that was
 // given up under another role of the same address may be another database, and stays listed unless it says otherwise.
-func (r *run) forgetLostServerAt(url string) error {
+func (r *run) forgetLostServerAt(ctx context.Context, url string) error {
 	tenant := r.m.Target.Tenant
 	isTarget := func(known string) (isSame bool) {
 		if !pgurl.SameAddress(pgurl.Effective(known), url) {
 			return false
 		}
 		// A freeze has LoopX's locks by now, so agents may be waiting.
-		_ = reconcile.AskBriefly(context.Background(), known, func(ctx context.Context) (err error) {
+		_ = reconcile.AskBriefly(context.WithoutCancel(ctx), known, func(ctx context.Context) (err error) {
 			isSame, err = reconcile.IsSameDatabase(ctx, r.g, tenant, known, url)
 			return err
 		})

@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // saveURLOfRollback corrects the URL that this host remembers for its agents, if a rollback leads into a server that
@@ -37,7 +37,7 @@ func (r *run) chooseAgentsURL(ctx context.Context, saved, given string) string {
 		return saved
 	}
 	reaches, err := r.isSourceAt(ctx, saved)
-	wasPasswordWithheld := reconcile.LoginAtOldAddress(saved, given) != saved
+	wasPasswordWithheld := login.Restrict(login.WithURLs(ctx, given), saved).URL != saved
 	isSameName := pgurl.Resolve(saved).Database == pgurl.Resolve(given).Database
 	mayReach := wasPasswordWithheld && isSameName && diagnosis.Of(err).Condition.RefusesClient()
 	if reaches || (mayReach && !r.hasTriedAnotherDatabase()) {
@@ -60,9 +60,7 @@ func (r *run) chooseAgentsURL(ctx context.Context, saved, given string) string {
 }
 
 func (r *run) isSourceAt(ctx context.Context, url string) (bool, error) {
-	ref := r.g.Live(r.m.Source, side.AccessReadOnly)
-	ref.Server = reconcile.LoginAtOldAddress(url, r.f.Server)
-	now, err := r.g.Stores.Glance(ctx, ref)
+	now, err := reconcile.GlanceAt(ctx, r.g, r.m.Source.Tenant, url)
 	return err == nil && now.Identity == r.m.Source.Identity && !now.Standby, err
 }
 

@@ -268,7 +268,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 		return op.storeCompletedOutcome(ctx, run, step.Phase)
 	}
 	if run.m.EnsureOwnership() { // it has added Manifest.Lead, which an older release did not write
-		err = errors.Join(run.saveHostPaths(), run.saveManifest())
+		err = errors.Join(run.saveHostPaths(ctx), run.saveManifest())
 	}
 	if err == nil {
 		err = c.perform(run, run.reportReads(ctx))
@@ -377,7 +377,7 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 	}
 	err = errors.Join(op.f.checkAuthorityUnchanged(ctx, seen), run.flushInterruptedWrites(seen.Snapshot.Manifest))
 	if err == nil {
-		if err = run.recordIntent(plan, op.Fingerprint); err != nil && r.Command == CommandAbort {
+		if err = run.recordIntent(ctx, plan, op.Fingerprint); err != nil && r.Command == CommandAbort {
 			err = run.abortWithoutSavingManifest(ctx, plan, err)
 		}
 	}

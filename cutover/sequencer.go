@@ -184,7 +184,7 @@ func (r *run) releaseLoopXLocks() error {
 
 // recordIntent saves in the manifest that the command has begun, with everything that resume needs. File
 // paths are saved in a separate file for this host, because the manifest may be shared with others.
-func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
+func (r *run) recordIntent(ctx context.Context, plan Plan, fingerprint authority.Digest) error {
 	digest, err := plan.Digest()
 	if err != nil {
 		return err
@@ -194,7 +194,7 @@ func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
 		return err
 	}
 	if r.m.EnsureOwnership() || r.snap.Manifest == nil || r.snap.Manifest.MigrationID != r.m.MigrationID {
-		if err := r.saveHostPaths(); err != nil {
+		if err := r.saveHostPaths(ctx); err != nil {
 			return err
 		}
 	}
@@ -221,7 +221,7 @@ func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
 	return r.saveManifest()
 }
 
-func (r *run) saveHostPaths() error {
+func (r *run) saveHostPaths(ctx context.Context) error {
 	host, err := r.f.Folder.LoadHost()
 	if err != nil {
 		return err
@@ -240,7 +240,8 @@ func (r *run) saveHostPaths() error {
 		host.Postgres = pgurl.Effective(r.f.Server) // the hook and the service lack this process's PG variables
 	}
 	if r.m.UsesServer() {
-		if err := errors.Join(r.f.Folder.EnsureRootID(&host, r.f.Now()), r.forgetLostServerAt(host.Postgres)); err != nil {
+		err := errors.Join(r.f.Folder.EnsureRootID(&host, r.f.Now()), r.forgetLostServerAt(ctx, host.Postgres))
+		if err != nil {
 			return err
 		}
 	}

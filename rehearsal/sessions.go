@@ -50,7 +50,7 @@ func (r *run) sessionFor(ctx context.Context, at goalCopy, kind authority.Kind) 
 		config.Users = []int{as.UID}
 	}
 	if all.hooked[config.Root] == nil {
-		variables, stop, err := gateway.Start(config, nil)
+		variables, stop, err := gateway.Start(ctx, config, nil)
 		if err != nil {
 			return nil, err
 		}

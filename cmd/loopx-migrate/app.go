@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/verify/checksum"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -116,6 +117,7 @@ func (e *env) newAction(run action) cli.ActionFunc {
 		log, began := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: g.logLevel})), e.now()
 		e.stores = store.Logged(e.stores, log)
 		e.prepareLogins(c, g)
+		ctx = login.WithGiven(ctx, e.listGivenURLs(c, g))
 		if g.principalName, err = e.resolvePrincipal(ctx, g); err != nil {
 			return err
 		}

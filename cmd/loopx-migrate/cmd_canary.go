@@ -127,7 +127,10 @@ func (e *env) runCanaryOnStore(ctx context.Context, begin canarySetup, todos int
 	}
 	arm.Clock = e.now
 	arm.Open = func(ctx context.Context) (authority.Store, error) { return e.stores.Open(ctx, arm.Ref) }
-	agents := arms.Program{Command: []string{e.executablePath, "--output=json", "canary-agent"}, Environment: workerEnvironment(arm.Ref.Server)}
+	agents := arms.Program{
+		Command:     []string{e.executablePath, "--output=json", "canary-agent"},
+		Environment: workerEnvironment(ctx, arm.Ref.Server),
+	}
 	arm.Agent = func(ctx context.Context, errand canary.Errand) error {
 		return agents.Run(ctx, arms.Errand{Ref: arm.Ref, Errand: errand})
 	}

@@ -218,9 +218,6 @@ func (e *env) notePasswordsThatStay(g globals) (notes []cutover.Note) {
 // showHookLogin adds notes to an answer if the hook cannot connect to the selected Goal's server.
 func (e *env) showHookLogin(ctx context.Context, g globals, a *answer.Answer) {
 	if url := e.recordedServer(g); url != "" {
-		if e.typed.Has("postgres") {
-			url = reconcile.LoginAtOldAddress(url, g.postgres)
-		}
 		e.showNotes(a, "", e.servers().TryHookLogin(ctx, url).Notes())
 	}
 }

@@ -40,7 +40,8 @@ func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.A
 		return nil, err
 	}
 	ledger, err := qualify.Run(ctx, qualify.Config{Dir: c.String("dir"), Profile: qualify.Machine(version, buildEnvironment(), scratch.Dir), Stores: scratch,
-		Clock: e.now, Quick: c.Bool("quick"), History: c.Int("history"), Writer: qualify.Writer(e.executablePath, workerEnvironment(scratch.Server), scratch), Watch: e.progressCallback()})
+		Clock: e.now, Quick: c.Bool("quick"), History: c.Int("history"), Watch: e.progressCallback(),
+		Writer: qualify.Writer(e.executablePath, workerEnvironment(ctx, scratch.Server), scratch)})
 	err = errors.Join(err, stop())
 	if ledger == nil {
 		return nil, err

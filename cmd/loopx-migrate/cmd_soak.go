@@ -57,8 +57,11 @@ func (e *env) soakStart(ctx context.Context, c *cli.Context, g globals) (*answer
 func (e *env) soakResume(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	version, revision := build.Version()
 	r := soak.Runner{Dir: c.String("dir"), Stores: e.stores, Version: strings.TrimSpace(version + " " + revision), Now: e.now, Suspended: system.Suspended, Other: c.String("other-program"),
-		Worker: arms.Program{Command: []string{e.executablePath, "--output=json", "soak-worker"}, Environment: workerEnvironment(g.postgres)},
-		Tell:   func(p soak.Plan, a *soak.Account) { e.progress.Watch(view.SoakSign(p, a)) }}
+		Worker: arms.Program{
+			Command:     []string{e.executablePath, "--output=json", "soak-worker"},
+			Environment: workerEnvironment(ctx, g.postgres),
+		},
+		Tell: func(p soak.Plan, a *soak.Account) { e.progress.Watch(view.SoakSign(p, a)) }}
 	if err := r.Run(ctx); err != nil {
 		return nil, err
 	}

@@ -46,6 +46,8 @@ type env struct {
 	cache    *sharedCache
 	// origins names the variable or file that set each global flag which was not typed.
 	origins map[string]string
+	// configuredURL is the server in the environment or a configuration file, even if --postgres replaces it.
+	configuredURL string
 	// goal is the selected Goal; nil until openGoal has opened it.
 	goal *migrate.Goal
 	// displayRoot is the folder that paths are shown relative to, in a demo.

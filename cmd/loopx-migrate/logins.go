@@ -1,6 +1,8 @@
 package main
 
 import (
+	"slices"
+
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -10,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 )
 
 // prepareLogins notes where the command's URLs came from, and lets a reading command fall back to the hook's login.
@@ -28,6 +31,20 @@ func (e *env) prepareLogins(c *cli.Context, g globals) {
 	if g.postgres == "" && e.declared.ReadsWithHookLogin && !c.Bool("hand-over") {
 		e.stores = plain.CurrentUser().WithFallback(e.stores, login.Read)
 	}
+}
+
+// listGivenURLs returns the URLs that were typed or configured for this command.
+func (e *env) listGivenURLs(c *cli.Context, g globals) login.Given {
+	words := []string{g.postgres}
+	for _, flag := range e.typed.Options {
+		if slices.Contains(urlFlags, flag.Name) {
+			words = append(words, flag.Value)
+		}
+	}
+	if e.typed.Name() != "exec" { // its arguments are another program's
+		words = append(words, c.Args().Slice()...)
+	}
+	return login.Given{InUse: storename.ListServers(words), Configured: e.configuredURL}
 }
 
 func (e *env) findSourceOfGivenURL() login.Source {

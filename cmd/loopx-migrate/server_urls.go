@@ -10,13 +10,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
+// urlFlags are the flags that can take a connection string.
+var urlFlags = []string{"postgres", "to", "from", "left", "right", "server", "production"}
+
 // A user may have several URLs in flags, variables and files, and no error quotes one. It names the source instead.
 
 // checkTypedURLs refuses a malformed connection string in any flag that takes one.
 func checkTypedURLs(line cmdline.Line, declared *command) error {
-	names := []string{"postgres", "to", "from", "left", "right", "server", "production"}
 	for _, flag := range slices.Concat(line.Globals, line.Options) {
-		takesURL := slices.Contains(names, flag.Name) && !declared.takesFolder(flag.Name)
+		takesURL := slices.Contains(urlFlags, flag.Name) && !declared.takesFolder(flag.Name)
 		_, isStoreName := storename.Parse(flag.Value) // such as "postgres:"
 		if !takesURL || isStoreName || !pgurl.Is(flag.Value) {
 			continue

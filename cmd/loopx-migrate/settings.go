@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"os"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cmd/internal/words"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/config"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 )
 
@@ -18,10 +20,10 @@ import (
 func childEnvironment() []string { return config.Child(os.Environ(), globalFlagNames()) }
 
 // workerEnvironment is childEnvironment for a process of this program that connects to server, which may be empty. It
-// passes on the secrets that were configured for that server and role. No other program may get this environment.
-func workerEnvironment(server string) []string {
-	address, err := pgurl.Parse(server)
-	if err != nil || address.Reveal() == server {
+// passes on that URL, with its secrets and their protection. No other program may get this environment.
+func workerEnvironment(ctx context.Context, server string) []string {
+	address, err := pgurl.Parse(login.Restrict(ctx, server).URL)
+	if err != nil {
 		return childEnvironment()
 	}
 	return append(childEnvironment(), config.Variable("postgres")+"="+address.Reveal())
@@ -60,7 +62,7 @@ func (e *env) configuredFlags(program cmdline.Command, given cmdline.Line) (word
 	})
 	for _, s := range configured {
 		if s.Flag == "postgres" {
-			pgurl.Conceal(s.Value)
+			e.configuredURL = pgurl.Conceal(s.Value)
 		}
 	}
 	e.origins = map[string]string{}

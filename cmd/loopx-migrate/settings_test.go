@@ -116,9 +116,9 @@ func TestOnlyWorkersOfThatServerAndRoleGetItsPassword(t *testing.T) {
 	server := pgurl.Conceal(configured)
 	hasPassword := func(environment []string) bool { return strings.Contains(strings.Join(environment, " "), "hunter2") }
 
-	assert.True(t, hasPassword(workerEnvironment(server)))
-	assert.False(t, hasPassword(workerEnvironment("postgres://ben@workers.invalid/shop")), "another role")
-	assert.False(t, hasPassword(workerEnvironment("")), "a local store")
+	assert.True(t, hasPassword(workerEnvironment(t.Context(), server)))
+	assert.False(t, hasPassword(workerEnvironment(t.Context(), "postgres://ben@workers.invalid/shop")), "another role")
+	assert.False(t, hasPassword(workerEnvironment(t.Context(), "")), "a local store")
 	assert.False(t, hasPassword(childEnvironment()), "any other child, such as LoopX")
 }
 

@@ -44,13 +44,8 @@ func buildPoolConfig(server Server) (*pgxpool.Config, error) {
 	if server.ConnectWait != DefaultConnectWait {
 		c.ConnectTimeout = min(c.ConnectTimeout, server.ConnectWait)
 	}
-	config.BeforeConnect = func(_ context.Context, next *pgx.ConnConfig) error {
-		// Read the password and certificate files again, since they may have changed. If one is
-		// unreadable just now, try its previous content.
-		if now, err := buildPoolConfig(server); err == nil {
-			*next = *now.ConnConfig
-		}
-		return nil
+	config.BeforeConnect = func(ctx context.Context, next *pgx.ConnConfig) error {
+		return prepareLogin(ctx, server, next)
 	}
 	if err := pgurl.KeepSettings(c.RuntimeParams); err != nil {
 		return nil, invalid(err.Error())
@@ -59,4 +54,19 @@ func buildPoolConfig(server Server) (*pgxpool.Config, error) {
 	maps.Copy(c.RuntimeParams, sessionSettings)
 	c.RuntimeParams["application_name"] = cmp.Or(c.RuntimeParams["application_name"], "loopx-migrate")
 	return config, nil
+}
+
+// prepareLogin gives the next connection the login that the command may use at its address. It reads the password and
+// certificate files again, since they may have changed.
+func prepareLogin(ctx context.Context, server Server, next *pgx.ConnConfig) error {
+	restricted := server
+	restricted.DSN = login.Restrict(ctx, server.DSN).URL
+	now, err := buildPoolConfig(restricted)
+	switch {
+	case err == nil:
+		*next = *now.ConnConfig
+	case restricted.DSN != server.DSN:
+		return err
+	}
+	return nil // if a file is unreadable just now, its previous content is tried
 }

@@ -129,19 +129,19 @@ func awaitConnection[C any](ctx context.Context, e *endpoint, connect func(conte
 		}
 	}
 	if err = w.end(err); err != nil {
-		return conn, &connectError{e.explainRefusedLogin(err)}
+		return conn, &connectError{e.explainRefusedLogin(ctx, err)}
 	}
 	return conn, nil
 }
 
 // explainRefusedLogin says which of the host's logins the server has refused.
-func (e *endpoint) explainRefusedLogin(err error) error {
+func (e *endpoint) explainRefusedLogin(ctx context.Context, err error) error {
 	said, is := errors.AsType[*pgconn.PgError](err)
 	if !is {
 		return err
 	}
 	cause := diagnosis.OfAnswer(said.Code, said.Message)
-	return &diagnosedError{err, login.ExplainRefusal(cause, e.dsn, e.config.ConnConfig.User)}
+	return &diagnosedError{err, login.ExplainRefusal(ctx, cause, e.dsn, e.config.ConnConfig.User)}
 }
 
 func isServerStarting(err error) bool {

@@ -17,7 +17,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -106,9 +105,6 @@ func (d *Dialog) offerHookAfterCommand(ctx context.Context, s *Command, result *
 		return // the hook is also installed outside any project
 	}
 	url := serversetup.RecordedURL(flow)
-	if url != "" && hasInstalled && d.Typed.Has("postgres") {
-		url = reconcile.LoginAtOldAddress(url, d.Typed.Value("postgres"))
-	}
 	if url != "" && (hasInstalled || !d.offeredHook && plain.FindReach(ctx, d.LoopX).State != "") { // LoopX is installed
 		lackedPassword := hasInstalled && d.Servers.TryHookLogin(ctx, url).PasswordRefused
 		ready, err := d.offerHookWithPassword(ctx, s, url)

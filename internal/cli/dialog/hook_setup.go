@@ -6,6 +6,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -23,8 +24,7 @@ func (h hookSetup) hasSteps() bool { return h.hook != nil || h.storesPassword }
 // planHookSetup previews the hook and tries its login to the server that a Goal records as url. An error says why the
 // hook cannot be installed.
 func (d *Dialog) planHookSetup(ctx context.Context, s *Command, url string) (h hookSetup, err error) {
-	// The hook command has just run. Without its --postgres, it would take PGPASSWORD for that of the old address.
-	if d.Typed.Name() != "hook" {
+	if d.Typed.Name() != "hook" { // or it has just run
 		hook := s.Derive(cmdline.New("hook"))
 		hook.Line = hook.Line.Without("postgres") // the hook would use it for every Goal
 		if h.hook, err = previewStep(ctx, hook); err != nil {
@@ -44,6 +44,9 @@ func describeHookObstacle(err error) string {
 // canLogIn reports whether this process's password is valid for the URL's role. PGPASSWORD may belong to
 // another role, and agents must not get that password.
 func canLogIn(ctx context.Context, url string) bool {
+	if login.Restrict(ctx, url).URL != url { // the hook would send it without that restriction
+		return false
+	}
 	_, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url})
 	return err == nil
 }

@@ -42,7 +42,7 @@ func (c Checker) openLister(ctx context.Context, kind authority.Kind) (*lister, 
 		l.unusableReason = "LoopX opens PostgreSQL through the gateway, which does not run on this system"
 	default:
 		config.Stores = storesByGoal{c.Goal.Stores, &l.stores}
-		if s.Env, l.stopGateway, err = gateway.Start(config, s.Env); err != nil {
+		if s.Env, l.stopGateway, err = gateway.Start(ctx, config, s.Env); err != nil {
 			return nil, errors.Join(err, s.Close())
 		}
 	}

@@ -2,6 +2,7 @@ package login
 
 import (
 	"cmp"
+	"context"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -71,12 +72,15 @@ func SourceOf(url string) Source {
 
 // ExplainRefusal adds the role and the URL's source to the cause of a failed connection, if the server has refused the
 // login. It returns any other cause unchanged.
-func ExplainRefusal(cause diagnosis.Cause, url, role string) diagnosis.Cause {
+func ExplainRefusal(ctx context.Context, cause diagnosis.Cause, url, role string) diagnosis.Cause {
 	source := SourceOf(url)
 	if source == "" {
 		return cause
 	}
-	if cause.IsWrongPassword() {
+	switch {
+	case cause.IsWrongPassword() && Restrict(ctx, url).IsPasswordWithheld:
+		cause.Remedy = useOperatorsURL + ", since PGPASSWORD goes only to the servers that this command names"
+	case cause.IsWrongPassword():
 		cause.Remedy = advisePassword(url, source)
 	}
 	return cause.ForLogin("the role " + role + " of " + string(source))

@@ -65,20 +65,14 @@ func WithSavedPassword(text, home string) string {
 	return url + emptyPassword
 }
 
-// WithoutPasswordOf returns a URL that logs in as text does, but without the password of PGPASSWORD or PGSERVICE if
-// that was meant for the URL given at another server. Passwords in URLs, in password files and in text's own service
-// name their servers, and still apply.
-func WithoutPasswordOf(text, given, home string) string {
+// WithoutEnvironmentPassword returns a URL that logs in as text does, but without the password of PGPASSWORD or
+// PGSERVICE. Passwords in URLs, in password files and in text's own service name their servers, and still apply.
+func WithoutEnvironmentPassword(text, home string) string {
 	a, err := Parse(text)
-	if err != nil || given == "" || !a.takesPasswordFromEnvironment() {
+	if err != nil || !a.takesPasswordFromEnvironment() {
 		return text
 	}
-	other, _ := Parse(given) // an invalid string names no server
 	own := a.resolveParameters(a.parametersFromEnvironment())
-	named := other.resolveParameters(other.parametersFromEnvironment())
-	if isSameServer(own, named) {
-		return text
-	}
 	file := cmp.Or(own["passfile"], os.Getenv("PGPASSFILE"), filepath.Join(home, ".pgpass"))
 	return a.withParameters(map[string]string{"passfile": file}) + emptyPassword
 }
@@ -92,6 +86,15 @@ func (a Address) takesPasswordFromEnvironment() bool {
 		return a.settings["service"] == ""
 	}
 	return os.Getenv("PGPASSWORD") != ""
+}
+
+// SameServer reports whether two connection strings lead this process to the same hosts and ports.
+func SameServer(a, b string) bool {
+	first, errFirst := Parse(a)
+	second, errSecond := Parse(b)
+	return errFirst == nil && errSecond == nil && isSameServer(
+		first.resolveParameters(first.parametersFromEnvironment()),
+		second.resolveParameters(second.parametersFromEnvironment()))
 }
 
 func isSameServer(a, b map[string]string) bool {

@@ -77,6 +77,13 @@ func HasConcealedPassword(text string) bool {
 	return err == nil && isKnown
 }
 
+// ShareConcealedPassword reports whether connections to both strings get one password that was removed from a URL.
+func ShareConcealedPassword(a, b string) bool {
+	first, _ := Parse(a) // an invalid string has no password
+	second, err := Parse(b)
+	return err == nil && HasConcealedPassword(a) && first.secretKey(password) == second.secretKey(password)
+}
+
 // Conceal parses a connection string and calls Address.Conceal. A string that Parse refuses is returned
 // unchanged, so that a later check refuses it.
 func Conceal(text string) string {

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
@@ -41,7 +42,8 @@ type GoalAddress struct {
 	// IsStandby is set if what answers there is a standby, as after a switchover.
 	IsStandby bool
 
-	record record
+	record       record
+	atOldAddress oldAddressPolicy
 }
 
 // IsEmpty reports whether there is nothing to record.
@@ -83,21 +85,25 @@ func readRecord(g *side.Goal) (r record, found bool) {
 // Each keeps its role, and so does the hook. It asks no server if every record has that URL already.
 func PlanAddressChange(ctx context.Context, goals []*side.Goal, hook plain.User, url string) (AddressChange, error) {
 	// PGPASSWORD may be the only way to see that the original still answers, and no hold would warn of that.
-	return planAddresses(ctx, goals, hook, url, pgurl.WithProtectionOf)
+	return planAddresses(ctx, goals, hook, url, login.AllowOldAddress)
 }
 
 // PlanWithOwnPasswords is like PlanAddressChange, but sends PGPASSWORD to no other server than url's.
 func PlanWithOwnPasswords(ctx context.Context, goals []*side.Goal, hook plain.User, url string) (AddressChange, error) {
-	return planAddresses(ctx, goals, hook, url, reconcile.LoginAtOldAddress)
+	return planAddresses(ctx, goals, hook, url, func(ctx context.Context, _ string) context.Context { return ctx })
 }
+
+// oldAddressPolicy returns the context for a login at a recorded URL, which decides whether it gets PGPASSWORD.
+type oldAddressPolicy func(ctx context.Context, recorded string) context.Context
 
 func planAddresses(
 	ctx context.Context,
 	goals []*side.Goal,
 	hook plain.User,
 	url string,
-	oldLogin func(recorded, url string) string,
+	atOldAddress oldAddressPolicy,
 ) (change AddressChange, err error) {
+	ctx = login.WithURLs(ctx, url)
 	url = pgurl.Effective(url)
 	var records []record
 	for _, g := range goals {
@@ -121,7 +127,7 @@ func planAddresses(
 		}
 		one, known := planned[r.url]
 		if !known {
-			one = r.planChange(ctx, url, oldLogin(r.url, url))
+			one = r.planChange(ctx, url, atOldAddress)
 			planned[r.url] = one
 		}
 		one.Goal = r.goal
@@ -177,12 +183,12 @@ func (r record) isDetachedCopy(ctx context.Context, url, hooks string) bool {
 	return err == nil && reconcile.IsDetachedCopy(r.goal, r.store, now)
 }
 
-func (r record) planChange(ctx context.Context, url, oldLogin string) GoalAddress {
-	change := GoalAddress{From: r.url, To: r.chooseURL(ctx, url), StillAnswers: true}
+func (r record) planChange(ctx context.Context, url string, atOldAddress oldAddressPolicy) GoalAddress {
+	change := GoalAddress{From: r.url, To: r.chooseURL(ctx, url), StillAnswers: true, atOldAddress: atOldAddress}
 	if change.To == change.From {
 		return change
 	}
-	now, err := reconcile.GlanceAt(ctx, r.goal, r.store.Tenant, oldLogin)
+	now, err := reconcile.GlanceAt(atOldAddress(ctx, r.url), r.goal, r.store.Tenant, r.url)
 	found := diagnosis.Of(err).Condition
 	change.StillAnswers = !found.Gone() && (err != nil || now.Identity == r.store.Identity)
 	change.IsStandby = now.Standby
@@ -243,7 +249,7 @@ func (r record) checkReplacement(ctx context.Context, url string, change GoalAdd
 	}
 	isOriginal, err := isOriginalDatabase(ctx, &g, there.Tenant)
 	if err != nil { // the agents' role cannot ask
-		g.Server = pgurl.WithProtectionOf(change.To, url)
+		g.Server = change.To
 		isOriginal, err = isOriginalDatabase(ctx, &g, there.Tenant)
 	}
 	switch {
@@ -255,7 +261,7 @@ func (r record) checkReplacement(ctx context.Context, url string, change GoalAdd
 	case !change.StillAnswers || !r.isLive || reconcile.IsDetachedCopy(&g, r.store, now):
 		return nil
 	}
-	return reconcile.CheckOriginalIsGone(ctx, &g, r.store, change.From, url)
+	return reconcile.CheckOriginalIsGone(change.atOldAddress(ctx, change.From), &g, r.store, change.From, url)
 }
 
 // Apply records the new URLs. After an interruption, a new plan has what is left to do.

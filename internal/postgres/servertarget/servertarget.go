@@ -52,8 +52,7 @@ func isDatabaseOfGoal(ctx context.Context, g *side.Goal, selected fence.Selectio
 		return false, err
 	}
 	if host.Postgres != "" {
-		recorded := reconcile.LoginAtOldAddress(host.Postgres, g.Server)
-		if isSame, err := reconcile.IsSameDatabase(ctx, g, selected.TenantID, g.Server, recorded); err == nil {
+		if isSame, err := reconcile.IsSameDatabase(ctx, g, selected.TenantID, g.Server, host.Postgres); err == nil {
 			return isSame, nil
 		}
 	}

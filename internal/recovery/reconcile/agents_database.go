@@ -25,5 +25,5 @@ func CheckIsAgentsDatabase(ctx context.Context, g *side.Goal, store manifest.Bin
 	if d.Err != nil && (d.Finding == CopiedDatabase || d.Finding == AgentsElsewhere || isLiveElsewhere) {
 		return hold.Unreachable(unreadable, d.Err.Cause, d.Err).WithRemedy(d.Err.Remedy)
 	}
-	return CheckOriginalIsGone(ctx, g, store, LoginAtOldAddress(host.Postgres, g.Server), g.Server)
+	return CheckOriginalIsGone(ctx, g, store, host.Postgres, g.Server)
 }

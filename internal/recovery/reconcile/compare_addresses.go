@@ -64,7 +64,7 @@ func (d *DatabaseCheck) compareWithRecord(ctx context.Context) sameness {
 	}
 	d.askRecordedAddress(ctx)
 	if d.recorded.cause.IsWrongPassword() && hasOwnPassword(d.recordedURL) { // it has hidden ~/.pgpass
-		saved := pgurl.WithSavedPassword(pgurl.WithProtectionOf(d.recordedURL, d.g.Server), plain.CurrentUser().Home)
+		saved := pgurl.WithSavedPassword(d.recordedLogin.URL, plain.CurrentUser().Home)
 		if saved != "" && saved != d.recorded.url {
 			d.recorded = d.readAt(ctx, saved)
 		}

@@ -112,7 +112,7 @@ func checkIsAgentsPrimary(ctx context.Context, g *side.Goal, ref side.Ref, recor
 	}
 	isRecorded := pgurl.SameProject(pgurl.Effective(ref.Server), recordedURL)
 	if !isRecorded && recordedURL != "" {
-		recorded, err := locateDamagedDatabase(ctx, g, refAt(g, ref.Tenant, LoginAtOldAddress(recordedURL, ref.Server)))
+		recorded, err := locateDamagedDatabase(ctx, g, refAt(ctx, g, ref.Tenant, recordedURL))
 		isRecorded = err == nil && recorded == damaged
 	}
 	if !isRecorded || damaged.identity != ref.Identity {

@@ -59,6 +59,8 @@ type DatabaseCheck struct {
 	hookURL     string          // empty unless agents connect through this user's hook
 	finding     diagnosis.Cause // what the command found in place of the Goal
 	inputs      shellInputs
+	// recordedLogin is the login that this command may use at recordedURL.
+	recordedLogin login.Restricted
 	// isUnselected is set if agents do not use the database, which then need not have any commits.
 	isUnselected bool
 
@@ -112,6 +114,7 @@ func (d *DatabaseCheck) examine(ctx context.Context, used serverReply) {
 		return
 	}
 	d.recordedURL = host.Postgres
+	d.recordedLogin = loginAt(ctx, g, host.Postgres)
 	d.used = used
 	d.recorded = used
 	d.finding = used.fault()
@@ -166,7 +169,7 @@ func (d *DatabaseCheck) findDatabase(ctx context.Context) {
 }
 
 func (d *DatabaseCheck) askRecordedAddress(ctx context.Context) {
-	url := LoginAtOldAddress(d.recordedURL, d.g.Server)
+	url := d.recordedLogin.URL
 	if url == d.used.url { // the two differ only in their protection
 		return
 	}
@@ -218,7 +221,7 @@ func (d *DatabaseCheck) askWithSavedLogins(ctx context.Context, user plain.User)
 func (d *DatabaseCheck) readAt(ctx context.Context, url string) serverReply {
 	reply := serverReply{url: url, expected: d.store.Identity}
 	// Without an expected identity, the stores do not fall back to another login.
-	reply.now, reply.err = d.g.Stores.Glance(ctx, refAt(d.g, d.store.Tenant, url))
+	reply.now, reply.err = d.g.Stores.Glance(ctx, refAt(ctx, d.g, d.store.Tenant, url))
 	reply.cause = diagnosis.Of(reply.err)
 	return reply
 }
@@ -272,8 +275,7 @@ func (d DatabaseCheck) AdviseRecording(url string) string {
 // refuseLoss returns an error unless the server may be given up as far as this check has shown. An input that kept
 // the recorded login from being tried must be corrected first.
 func (d *DatabaseCheck) refuseLoss() error {
-	wasPasswordWithheld := d.inputs.url != "" && d.recorded.cause.IsWrongPassword() &&
-		pgurl.WithoutPasswordOf(d.recordedURL, d.g.Server, "") != d.recordedURL
+	wasPasswordWithheld := d.recorded.cause.IsWrongPassword() && d.recordedLogin.IsPasswordWithheld
 	isRecordedTried := len(d.inputs.variables) == 0 && d.inputs.owner == "" && !wasPasswordWithheld &&
 		!d.failsAddedProtection()
 	switch {

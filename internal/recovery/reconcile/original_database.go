@@ -17,12 +17,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// LoginAtOldAddress returns the URL with which a command that was given url asks a recorded address. The password for
-// url goes to no other server, and over no weaker connection.
-func LoginAtOldAddress(recorded, url string) string {
-	return pgurl.WithProtectionOf(pgurl.WithoutPasswordOf(recorded, url, plain.CurrentUser().Home), url)
-}
-
 // CheckOriginalIsGone refuses to replace a store's database by a copy at url while the original answers at the recorded
 // URL. An original that cannot be reached, or that refuses both this process and the hook, shows nothing.
 func CheckOriginalIsGone(ctx context.Context, g *side.Goal, store manifest.Binding, recorded, url string) error {
@@ -30,12 +24,11 @@ func CheckOriginalIsGone(ctx context.Context, g *side.Goal, store manifest.Bindi
 		return nil
 	}
 	original, err := identifyDatabase(ctx, g, store.Tenant, recorded)
-	failsProtection := diagnosis.Of(err).Condition == diagnosis.TLS && pgurl.WithProtectionOf(recorded, url) != recorded
+	failsProtection := diagnosis.Of(err).Condition == diagnosis.TLS && loginAt(ctx, g, recorded).IsProtectionAdded
 	if diagnosis.Of(err).Condition.RefusesClient() { // the environment's password applies only to the new address
-		host, _ := g.Folder.LoadHost() // the caller has read it; recorded may name this process's password file
 		hook := plain.CurrentUser()
-		original = databaseOf(hook.Locate(ctx, host.Postgres, store.Tenant))
-		recorded = pgurl.WithSavedPassword(hook.Server(host.Postgres), hook.Home)
+		original = databaseOf(hook.Locate(ctx, recorded, store.Tenant))
+		recorded = pgurl.WithSavedPassword(hook.Server(recorded), hook.Home)
 	}
 	if original.place == "" && failsProtection {
 		return hold.Refuse(hold.KindRefused, "goal_is_here",
@@ -62,7 +55,7 @@ func hasLostGoal(ctx context.Context, g *side.Goal, tenant, url string) bool {
 	if url == "" {
 		return false
 	}
-	ref := refAt(g, tenant, url)
+	ref := refAt(ctx, g, tenant, url)
 	now, err := g.Stores.Glance(ctx, ref)
 	if err != nil || now.Standby || now.End.Cursor > 0 || now.Lead == "" {
 		return false

@@ -26,7 +26,7 @@ func ServerOfOtherOwner(g *side.Goal, m *manifest.Manifest) (side.Ref, bool) {
 		return side.Ref{}, false
 	}
 	ref := g.Live(store, side.AccessReadOnly)
-	ref.Server = LoginAtOldAddress(host.Postgres, g.Server)
+	ref.Server = host.Postgres
 	return ref, true
 }
 

@@ -72,7 +72,7 @@ func askGivenUpServer(ctx context.Context, g *side.Goal, server records.LostServ
 		ref := side.Ref{
 			Kind:     authority.KindPostgreSQL,
 			Goal:     g.Place.GoalID(),
-			Server:   LoginAtOldAddress(url, g.Server),
+			Server:   loginAt(withGoalsURL(ctx, g), g, url).URL,
 			Tenant:   server.Tenant,
 			Identity: server.Identity,
 		}

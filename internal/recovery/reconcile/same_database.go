@@ -58,7 +58,7 @@ func identifyDatabase(ctx context.Context, g *side.Goal, tenant, url string) (fo
 	if found.identity, err = ReadIdentityAt(ctx, g, tenant, url); err != nil {
 		return found, err
 	}
-	err = g.With(ctx, refAt(g, tenant, url), func(store side.History) (err error) {
+	err = g.With(ctx, refAt(ctx, g, tenant, url), func(store side.History) (err error) {
 		if server, able := store.(capability.Locator); able {
 			found.place, found.primary, err = server.Locate(ctx)
 		}
@@ -67,17 +67,29 @@ func identifyDatabase(ctx context.Context, g *side.Goal, tenant, url string) (fo
 	return found, err
 }
 
-// refAt returns the Goal's store at another URL than the command's, whose protection it keeps.
-func refAt(g *side.Goal, tenant, url string) side.Ref {
+// loginAt returns the login at another URL than the command's. A program that builds its own Flow has declared no
+// URLs, so the Goal's stands in.
+func loginAt(ctx context.Context, g *side.Goal, url string) login.Restricted {
+	return login.Restrict(login.WithURLs(ctx, g.Server), url)
+}
+
+// withGoalsURL declares that PGPASSWORD is meant for the Goal's recorded server, unless the user has named another.
+func withGoalsURL(ctx context.Context, g *side.Goal) context.Context {
+	host, _ := g.Folder.LoadHost() // status reports an unreadable record
+	return login.WithURLs(ctx, cmp.Or(g.Server, host.Postgres))
+}
+
+// refAt returns the Goal's store at another URL than the command's.
+func refAt(ctx context.Context, g *side.Goal, tenant, url string) side.Ref {
 	ref := g.Ref(authority.KindPostgreSQL, side.AccessReadOnly)
-	ref.Server = pgurl.WithProtectionOf(url, g.Server)
+	ref.Server = loginAt(ctx, g, url).URL
 	ref.Tenant = tenant
 	return ref
 }
 
 // GlanceAt queries the Goal in the database at url.
 func GlanceAt(ctx context.Context, g *side.Goal, tenant, url string) (authority.Glance, error) {
-	return g.Stores.Glance(ctx, refAt(g, tenant, url))
+	return g.Stores.Glance(ctx, refAt(ctx, g, tenant, url))
 }
 
 // ReadIdentityAt returns the store identity of the database at url.
@@ -108,8 +120,7 @@ func readIdentityAtKnownURL(ctx context.Context, g *side.Goal, tenant, url strin
 	if url == plain.CurrentUser().Server("") {
 		return ReadIdentityAsHook(ctx, g, tenant)
 	}
-	own, _ := g.Folder.LoadHost() // the caller has read it
-	return ReadIdentityAt(ctx, g, tenant, LoginAtOldAddress(url, cmp.Or(g.Server, own.Postgres)))
+	return ReadIdentityAt(withGoalsURL(ctx, g), g, tenant, url)
 }
 
 // ReadIdentityAsHook returns the store identity at the hook's own URL. It sends none of this process's passwords.

@@ -127,8 +127,7 @@ func FindHookOfOtherHome(g *side.Goal) string {
 
 // failsAddedProtection reports whether the recorded server fails a protection that only the command's URL demands.
 func (d *DatabaseCheck) failsAddedProtection() bool {
-	plainLogin := pgurl.WithoutPasswordOf(d.recordedURL, d.inputs.url, "")
-	return d.recorded.cause.Condition == diagnosis.TLS && pgurl.WithProtectionOf(plainLogin, d.inputs.url) != plainLogin
+	return d.inputs.url != "" && d.recorded.cause.Condition == diagnosis.TLS && d.recordedLogin.IsProtectionAdded
 }
 
 // describeInputs returns a clause that names the differing inputs, and then what the command has found with them.

@@ -53,7 +53,8 @@ func TestLargeCommitGetsTimeForItsUpload(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, pgtest.New(t))
 	stores := limitRecorder{limits: make(chan time.Duration, 1)}
-	env, stop, err := Start(Config{Stores: stores, Server: r.db.DSN(r.role), Root: r.place.Root()}, nil)
+	config := Config{Stores: stores, Server: r.db.DSN(r.role), Root: r.place.Root()}
+	env, stop, err := Start(context.Background(), config, nil)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, stop()) }()
 	r.socket = lookupEnv(env, addressVariable)

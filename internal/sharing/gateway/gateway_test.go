@@ -58,7 +58,8 @@ func newRig(t *testing.T, db *pgtest.Database) *rig {
 func (r *rig) serve(server string, timeout time.Duration) {
 	stores := store.Opener{}.Pooled()
 	r.Cleanup(stores.Close)
-	env, stop, err := Start(Config{Stores: stores, Server: server, Root: r.place.Root(), Timeout: timeout}, nil)
+	config := Config{Stores: stores, Server: server, Root: r.place.Root(), Timeout: timeout}
+	env, stop, err := Start(context.Background(), config, nil)
 	require.NoError(r.T, err)
 	r.socket = lookupEnv(env, addressVariable)
 	r.Cleanup(func() { require.NoError(r.T, stop()) })

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 )
 
 // maxSocketPath is the limit of macOS; that of Linux is 107 bytes.
@@ -126,7 +127,7 @@ func execCommandsDir() string {
 
 // Start serves in this process until stop is called. It returns env with the hook added and
 // database credentials removed. The caller gives LoopX a TMPDIR with no background process in it.
-func Start(c Config, env []string) (_ []string, stop func() error, err error) {
+func Start(ctx context.Context, c Config, env []string) (_ []string, stop func() error, err error) {
 	if err := Supported(); err != nil {
 		return nil, nil, err
 	}
@@ -146,7 +147,7 @@ func Start(c Config, env []string) (_ []string, stop func() error, err error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(login.Detach(ctx))
 	served := make(chan error, 1)
 	c.checking = true
 	go func() { served <- Serve(ctx, listener, c) }()

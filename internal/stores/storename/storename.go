@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 )
 
 // ServiceTenant marks the selector of a joined host. LoopX calls the hook only for PostgreSQL, so
@@ -35,6 +36,16 @@ func URL(text, server string) (string, bool) {
 		return server, server != ""
 	}
 	return string(kind) + ":", true
+}
+
+// ListServers returns those words that are connection strings, without their passwords.
+func ListServers(words []string) (urls []string) {
+	for _, word := range words {
+		if _, isName := Parse(word); !isName && pgurl.Is(word) {
+			urls = append(urls, pgurl.Conceal(word))
+		}
+	}
+	return urls
 }
 
 // IsMarkdown reports whether text is an attempt to name the Markdown files, which have no name as a store.

@@ -127,7 +127,7 @@ func f(flags int) {
 
 func (p *pkg) excepted(file *ast.File, function string) bool {
 	name := filepath.Base(p.fset.Position(file.Package).Filename)
-	for _, e := range exceptions {
+	for _, e := range slices.Concat(exceptions, loginExceptions) {
 		if e.pkg != p.name || e.file != "" && e.file != name {
 			continue
 		}
@@ -201,7 +201,7 @@ func TestPolicyHasOneRuleForEachWithItsReason(t *testing.T) {
 	for _, l := range libraries {
 		row(l.module, l.reason)
 	}
-	for _, e := range exceptions {
+	for _, e := range slices.Concat(exceptions, loginExceptions) {
 		row(strings.Join([]string{e.pkg, e.file, "exception"}, " "), e.reason)
 	}
 }

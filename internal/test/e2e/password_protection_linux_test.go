@@ -71,3 +71,17 @@ func TestPasswordOfAnotherServerIsNotSentToTheRecordedOne_Slow(t *testing.T) {
 		}
 	}
 }
+
+func TestRehearsalServersPasswordLeavesProductionItsOwn_Slow(t *testing.T) {
+	t.Parallel()
+	m := NewServerUserInPostgreSQL(t).underCron()
+	spare := newServerUserOf(t, pgtest.Own(t).Database(t))
+	spare.RunCLI("pg install --yes").OK(t)
+	spare.DB.Exec(t, "ALTER ROLE "+spare.role+" PASSWORD 'of-the-spare'")
+	shell := m.With("PGPASSWORD=of-the-spare")
+	rehearse := "rehearse --operations 1 --arms postgresql --server " + spare.address(spare.DB)
+
+	shell.RunCLI(rehearse).Want(t, 7, "PGPASSWORD goes only to")
+	m.addPasswordLine(m.DB.Port(), m.role, m.DB.Password())
+	shell.RunCLI(rehearse).Want(t, 0, "The rehearsal passed")
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
@@ -51,6 +52,9 @@ func NewGuard(ctx context.Context, source *cutover.Flow, production []string, gi
 	host, err := manifest.Open(source.Place).LoadHost()
 	if err != nil || given == "" {
 		return guard, err
+	}
+	if !slices.Contains(urls, host.Postgres) {
+		login.SetSource(host.Postgres, login.Recorded)
 	}
 	return guard, servers.Forbid(ctx, guard, append(urls, host.Postgres))
 }
