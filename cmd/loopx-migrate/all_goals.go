@@ -62,7 +62,6 @@ func (e *env) forSelectedGoals(run batchAction) action {
 			return nil, err
 		}
 		a, err := run(ctx, c, g, selected)
-		e.noteOutOfSyncGoals(a, selected)
 		e.nameOtherGoals(a, others)
 		return a, err
 	}
@@ -140,7 +139,6 @@ func (e *env) checkAllGoalsStrictly(ctx context.Context, g globals) (*answer.Ans
 		return nil, err
 	}
 	a.Headline += " " + describeStrictVerdict(err)
-	e.noteOutOfSyncGoals(a, selected)
 	e.nameOtherGoals(a, others)
 	return a, err
 }

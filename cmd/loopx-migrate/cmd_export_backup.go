@@ -93,7 +93,6 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 		return nil, e.blameUnlistedFile(g.Choice, cmp.Or(err, noGoalFoundError("no backup was written")))
 	}
 	a, err := d.ExportAll(ctx, folder, found)
-	e.noteOutOfSyncGoals(a, found)
 	e.nameOtherGoals(a, nil)
 	return a, err
 }

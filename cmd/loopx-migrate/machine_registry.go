@@ -5,29 +5,11 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 )
-
-// noteOutOfSyncGoals names LoopX's command for each Goal whose entry in the machine's registry is outdated.
-func (e *env) noteOutOfSyncGoals(a *answer.Answer, all []discovery.Found) {
-	if a == nil {
-		return
-	}
-	var notes []cutover.Note
-	for _, found := range all {
-		if found.IsOutOfSync {
-			text := "the machine's registry has an outdated state file for " + found.ID +
-				"; in its project, run `loopx sync-global --replace-state`"
-			notes = append(notes, cutover.Note{Label: "Registry", Text: text})
-		}
-	}
-	e.showNotes(a, "", notes)
-}
 
 // adviseMachineRegistry leads to a Goal that the project's registry lacks, if the machine's registry has it. That may
 // be another project's Goal, so the command only previews.

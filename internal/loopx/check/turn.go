@@ -8,6 +8,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -78,7 +80,27 @@ func (c Checker) FindFaultInFiles(ctx context.Context, kind authority.Kind) *loo
 // checkFilesAllowTurn makes every check for a turn that needs no LoopX. It returns the result of goalInProject.
 func (c Checker) checkFilesAllowTurn() (loopx.Goal, error) {
 	goal, err := c.goalInProject()
-	return goal, cmp.Or(err, c.checkRunHistory())
+	return goal, cmp.Or(err, c.checkMachineEntry(), c.checkRunHistory())
+}
+
+// checkMachineEntry finds a state file that was moved without correcting the machine's registry. LoopX looks for the
+// file at the paths of both registries, but quota plan still calls the Goal eligible.
+func (c Checker) checkMachineEntry() error {
+	if !c.Release.NeedsStateFile() || !pathname.Exists(c.Goal.Registration.StateFile) { // status reports a missing one
+		return nil
+	}
+	root := c.Goal.Place.Root()
+	machine, _ := registry.Read(filepath.Join(root, registry.Global)) // LoopX reports a registry that cannot be read
+	entry := machine.Entry(c.Goal.Place.GoalID())
+	project := pathname.Resolve(entry.Text("repo"), c.Goal.Registration.Project)
+	path := pathname.Resolve(entry.Text("state_file"), cmp.Or(project, root))
+	if _, err := os.Stat(path); path == "" || !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return noTurnError{ // a list of Goals shows only the cause
+		cause:  "its state file has moved, and `loopx sync-global --replace-state` has not been run since",
+		remedy: "run that command in " + c.Goal.Registration.Project,
+	}
 }
 
 // goalInProject returns the Goal with the registry that agents use in its project. With the machine's registry,

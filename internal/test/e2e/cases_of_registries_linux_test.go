@@ -34,16 +34,15 @@ const syncMachineRegistry = "sed -i s/current/archive/ ~/.loopx/registry.global.
 func TestCase195MovedStateFileIsOneGoal(t *testing.T) {
 	t.Parallel()
 	user := openHomeWithMovedStateFile(t)
-	const note = "loopx sync-global --replace-state"
-	user.Expect(migrateBakery+" --all", 0, "Migrated bakery", note)
+	user.Expect(migrateBakery+" --all", 0, "Migrated bakery")
 	for _, command := range []string{"status --all", "export --all --to backup:" + t.TempDir() + " --yes"} {
 		for _, folder := range []string{user.Dir, user.Home} {
-			user.In(folder).RunCLI(command).Want(t, 0, note).WantAbsent(t, "2 Goals", "Not included")
+			user.In(folder).RunCLI(command).Want(t, 0, "bakery").WantAbsent(t, "2 Goals", "Not included")
 		}
 	}
 
 	user.Sh(syncMachineRegistry)
-	user.RunCLI("status --all").OK(t).WantAbsent(t, note)
+	user.RunCLI("status --all").OK(t).WantAbsent(t, "2 Goals")
 }
 
 func TestRegistriesThatNameTwoRuntimeRootsAreStillRefused(t *testing.T) {

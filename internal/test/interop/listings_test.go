@@ -94,3 +94,27 @@ func TestCase188RollbackAfterLoopXsOwnImport(t *testing.T) {
 	owner.Expect("loopx-migrate "+export+toMarkdown+" --accept handoff_mode_differs --yes", 0, "to the Markdown files.")
 	owner.Sh(earlier("1.4.2") + " todo add --goal-id bakery --role agent --text 'Order flour'")
 }
+
+func TestCase197MovedStateFileGivesNoTurn(t *testing.T) {
+	t.Parallel()
+	owner := newOwner(t, "desk")
+	owner.Home = filepath.Join(fixture.Case(t, "195-state-file-moved-to-an-archive-folder"), "home") // the same input
+	owner.Dir = filepath.Join(owner.Home, "bakery")
+	const sync, askForTurn = "loopx sync-global --replace-state", "loopx quota should-run --goal-id bakery --agent-id ana"
+	checks := []string{"loopx-migrate status --strict", "loopx-migrate status --all --strict"}
+
+	owner.Expect(migrates+" --all", 0, "Migrated bakery")
+	owner.Expect(askForTurn, 1, "state_file_missing")
+	for _, check := range checks {
+		owner.Expect(check, 6, sync)
+	}
+
+	t.Log("a file at the old path is enough for LoopX")
+	owner.Sh("mkdir -p plans/current && cp plans/archive/STATE.md plans/current && " + askForTurn)
+	owner.Sh(checks[0])
+
+	owner.Sh("rm -r plans/current && " + sync + " && " + askForTurn)
+	for _, check := range checks {
+		owner.Sh(check)
+	}
+}
