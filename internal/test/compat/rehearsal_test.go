@@ -11,7 +11,12 @@ import (
 
 func TestARehearsalOfAnEarlierReleaseStillVerifies(t *testing.T) {
 	t.Parallel()
-	for _, release := range released.Commits[4:] { // from 0.5.0
+	const withResultV1, withResultV2 = "dedd2185", "5a0f1264"
+	releases := []string{withResultV1, withResultV2, latestRelease}
+	if fixture.Long() {
+		releases = released.Commits[4:] // from 0.5.0
+	}
+	for _, release := range releases {
 		t.Run(release, func(t *testing.T) { verifyRehearsalOf(t, release) })
 	}
 }

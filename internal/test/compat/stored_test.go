@@ -34,12 +34,30 @@ var handovers = []struct {
 	{"rolled-back", "cutover rollback", "cutover", false},
 }
 
+// pinnedReleases are those that other tests name, so the short form builds them anyway.
+var pinnedReleases = []string{
+	unlimited, "b1effc32", firstWithService, firstWithDecisions, firstWithBackupV3, "5a0f1264", "7e91d283",
+}
+
+var latestRelease = released.Commits[len(released.Commits)-1]
+
+// isInShortForm keeps the number of builds and cases from growing with the releases.
+func isInShortForm(commit, handover string) bool {
+	if commit == released.Commits[0] || commit == latestRelease {
+		return true
+	}
+	return handover == "promoted" && slices.Contains(pinnedReleases, commit)
+}
+
 func TestGoalsLeftInEachPhase(t *testing.T) {
 	t.Parallel()
 	for _, commit := range released.Commits {
 		for i, r := range routes {
 			for _, h := range handovers {
 				if h.then == "ahead" && r.source == "legacy" || i > 0 && !h.everyRoute && !fixture.Long() {
+					continue
+				}
+				if !fixture.Long() && !isInShortForm(commit, h.name) {
 					continue
 				}
 				t.Run(path.Join(commit, r.source+"-"+r.target, h.name), func(t *testing.T) {
