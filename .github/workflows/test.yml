@@ -57,10 +57,14 @@ jobs:
           check-latest: true
       - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
 
-  # The whole suite, which is written for Linux.
+  # The targets of .ci/run, which are written for Linux.
   suite:
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [lint, test RUN=., race, crash-short, compat-short, test-windows-short, interop-short, test-install]
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 60
     container:
       image: golang:1.26-bookworm
       # The tests create namespaces, and Docker's /dev/shm is too small for their files.
@@ -75,4 +79,4 @@ jobs:
         with:
           node-version: 24
       - run: git config --global safe.directory '*'
-      - run: .ci/run # installs the rest
+      - run: .ci/run ${{ matrix.target }} # installs the rest

@@ -1,5 +1,5 @@
-# All tests with real LoopX, including the slow ones that .ci/run leaves out.
-name: interop
+# The whole form of two targets that .ci/run samples: real LoopX, and every earlier release.
+name: nightly
 
 on:
   schedule:
@@ -10,7 +10,11 @@ permissions:
   contents: read
 
 jobs:
-  interop:
+  suite:
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [interop, compat]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container:
@@ -36,4 +40,4 @@ jobs:
           apt-get update -qq && apt-get install -y -qq python3-pip
           echo "$PWD/.tools/pyenv/bin" >>"$GITHUB_PATH"
       - run: git config --global safe.directory '*'
-      - run: .ci/run interop
+      - run: .ci/run ${{ matrix.target }}
