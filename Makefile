@@ -17,7 +17,7 @@
 #   make real-size     README's commands with real LoopX on a generated Goal of 1,100 Todos; about an hour
 #   make walks         random sequences of operator commands, for SEEDS (default 1-15); WALK='...' replays one
 #   make crash         break every durable effect in turn (CI: crash-short)
-#   make race          concurrent packages under the race detector; needs a C compiler
+#   make race          the concurrent tests under the race detector; needs a C compiler
 #   make torture       random schedules for TIME (default 1m); SEED=N replays one
 #   make restores      2,000 schedules of backups and restores
 #   make fleet         many Goals on five hosts move while agents are killed and the database fails over
@@ -91,10 +91,18 @@ with_text = $(sort $(dir $(call files_with_text,$(1))))
 tests_in = $(shell grep -hoE '^func Test[A-Za-z0-9_]+' $(1) /dev/null | sed 's/^func //' | sort -u | paste -sd '|' -)
 tests_with_tag = $(call tests_in,$(call files_with_tag,$(1)))
 
-# The packages whose tests run under the race detector.
-CONCURRENT := ./cmd/... ./internal/cli/dialog ./internal/test/e2e ./internal/test/crashtest ./internal/goal/... \
-	./cutover ./fleet/agent ./fleet/control ./fleet/ledger ./internal/sharing/gateway ./internal/loopx/check \
-	./authority/canonical ./bootstrap ./fence ./internal/system/lockfile ./internal/system/faultio ./parity ./rehearsal ./store/filestore ./store/sqlitestore ./store/pgstore ./store/storetest
+# The packages that start goroutines in most of their tests. They run whole under the race detector.
+CONCURRENT := ./store/pgstore ./store/filestore ./store/sqlitestore ./store/storetest ./bootstrap ./parity ./fence \
+	./internal/sharing/gateway ./internal/loopx/check ./internal/cli/dialog ./internal/system/lockfile \
+	./internal/system/faultio ./cmd/loopx-fleet ./fleet/agent ./fleet/control ./fleet/ledger
+# The other tests of these packages repeat the same goroutines, and run without the detector.
+PARTLY_CONCURRENT := ./cmd/loopx-migrate ./cutover ./rehearsal
+CONCURRENT_TESTS := TestOneMoveAndRollbackOnEachRoute_Slow TestAllStopsAtAFailureAndSharesTheJournalIdentity \
+	TestACoprocessAnswersAsANewProcess TestBackupsThroughPipes TestCommandWithoutProgressSaysThatItIsRunning \
+	TestTimeoutEndsWhatHangs TestTimeoutOfWhatExecutes TestOnlyOneOfTwoRacingHostsGetsTheTenant \
+	TestMovesKeepExactlyTheAcknowledgedCommitsOfAWriter_Slow TestSoundDatabaseShowsNoDamageBesideAWriter \
+	TestProgressLineSaysFrozenWhileTheGoalIs TestRollbackWithoutALimitEndsAfter30SecondsWithoutProgress \
+	TestWorkloadOfTheManualPasses TestProgressCountsTheSteps TestInterruptedRehearsalLeavesNoCopiesAndNoReport
 
 # The archive for this machine is unpacked in an empty folder and has to run the demo there.
 SYSTEMS ?=
@@ -195,9 +203,10 @@ test-windows-short:
 RACE_GOFLAGS := $(RELEASE_GOFLAGS) -gcflags=all=-dwarf=false \
 	'-gcflags=modernc.org/sqlite/lib=-race=false -d=checkptr=0 -dwarf=false' \
 	'-gcflags=modernc.org/libc/...=-race=false -d=checkptr=0 -dwarf=false'
+RACE_TEST = GOFLAGS_WITHOUT_RACE="$$GOFLAGS" GOFLAGS="$(RACE_GOFLAGS)" CGO_ENABLED=1 $(GOTEST) -race
 race: $(GOTESTSUM)
-	GOFLAGS_WITHOUT_RACE="$$GOFLAGS" GOFLAGS="$(RACE_GOFLAGS)" CGO_ENABLED=1 \
-		$(GOTEST) -race -short -run . $(CONCURRENT)
+	$(RACE_TEST) -short -run . $(CONCURRENT)
+	$(RACE_TEST) -run "^($$(tr ' ' '|' <<<'$(CONCURRENT_TESTS)'))$$" $(PARTLY_CONCURRENT)
 
 GOALS ?= 200
 fleet:
@@ -240,7 +249,7 @@ golden: $(GOTESTSUM)
 
 # A failed installation or a skip is a failure.
 interop-short: INTEROP_FLAGS := -skip '$(SLOW)$$'
-crash interop: TIMEOUT := 4h
+crash compat interop: TIMEOUT := 4h
 interop interop-short: $(GOTESTSUM)
 	scripts/interop-install.sh >/dev/null
 	LOOPX_MIGRATE_NO_SKIPS=1 $(GOTEST) -tags interop $(INTEROP_FLAGS) -run '^($(call tests_with_tag,interop))$$' $(call with_tag,interop)
