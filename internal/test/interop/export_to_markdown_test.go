@@ -22,6 +22,7 @@ import (
 
 // exportToMarkdown follows the preview of an export. LoopX 1.4.2 judges both sides wherever it can use the store.
 func (j *journey) exportToMarkdown() {
+	j.install(j.judgeRelease, j.judge)
 	execute := j.followPreview("cutover", "--to", "legacy")
 	for _, falseAlarm := range []string{"state_file_edited", "capture_", "lease_files_written"} {
 		assert.NotContains(j.T, j.lastHeld.Text, falseAlarm)
