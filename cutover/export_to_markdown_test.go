@@ -199,3 +199,19 @@ func TestExportLiftsNoOtherWriterFence(t *testing.T) {
 	assert.ErrorIs(t, err, fence.ErrForeignFence)
 	assert.FileExists(t, r.Flow.Place.WriterFence())
 }
+
+func TestHoldNamesAChangedTodoBesideOtherEdits(t *testing.T) {
+	t.Parallel()
+	r := rig.NewPromotedMarkdown(t)
+	r.ChangeTodos(authority.KindSQLite, "later", 1)
+	r.RunProject()
+	r.RewordTodo()
+
+	for _, typed := range []string{"", rig.TypedTodo + "\n", "A remark between the markers.\n"} {
+		r.EditFile(r.StatePath(), rig.AgentRegionEnd, typed+rig.AgentRegionEnd)
+		for _, request := range []cutover.Request{exportRequest(), rig.RollbackToMarkdown()} {
+			refusal := r.RequireRefusal(request, hold.KindRefused, "state_file_edited")
+			assert.Contains(t, refusal.Holds[0].Detail, "changed todo_", "beside %q", typed)
+		}
+	}
+}

@@ -121,6 +121,24 @@ func holdCoversEditedStateFile(h hold.Hold) bool {
 	return h.Code == stateFileEdited || h.Code == NewerFilesKept
 }
 
+// addChangedTodos names the Todos whose edits in the state file are lost. The file has only one hold, since one
+// acceptance covers all of its edits.
+func (r *rollbackFiles) addChangedTodos(ids []string) {
+	if len(ids) == 0 {
+		return
+	}
+	changed := describeStrayWork(legacy.Stray{Changed: ids})
+	switch i := slices.IndexFunc(r.holds, holdCoversEditedStateFile); {
+	case i < 0:
+		detail := "an edit of the state file " + changed +
+			"; if accepted, the store's version wins, and the current file is saved in the migration folder"
+		edited := hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true, Detail: detail}
+		r.holds = append(r.holds, edited)
+	case r.holds[i].Code == stateFileEdited:
+		r.holds[i].Detail += "; the store's version also replaces an edit that " + changed
+	}
+}
+
 // renderIntoBestStateFile renders the head of a rollback into a state file. It
 // prefers the live file, whose prose may have been edited, and strips the Todo sections that were
 // rendered into it since the promotion.
@@ -176,11 +194,7 @@ func (g *Goal) RollbackHolds(ctx context.Context, m *manifest.Manifest, head aut
 	if err != nil {
 		return nil, err
 	}
-	if changed := g.findWorkOnlyInMarkdown(ctx, m.Target, head).Changed; len(changed) > 0 && !slices.ContainsFunc(rollback.holds, holdCoversEditedStateFile) {
-		found = append(found, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
-			Detail: "an edit of the state file " + describeStrayWork(legacy.Stray{Changed: changed}) +
-				"; if accepted, the store's version wins, and the current file is saved in the migration folder"})
-	}
+	rollback.addChangedTodos(g.findWorkOnlyInMarkdown(ctx, m.Target, head).Changed)
 	room, err := g.checkRollbackSpace(rollback, head.Projection)
 	if err != nil {
 		return nil, err
