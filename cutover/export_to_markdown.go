@@ -77,6 +77,10 @@ func (pl planner) planExport(ctx context.Context) (Plan, error) {
 	p.Source, p.Target = p.Target, p.Source
 	p.Source.Identity = m.Target.Identity
 	p.Notes = append(p.Notes, pl.f.previewNotesOnStorageTarget()...)
+	if pl.f.Goal().HasLostOriginals(m) {
+		const text = "the saved copy of the Markdown files is damaged or missing; rows that were never imported stay only if the state file still has them"
+		p.Notes = append(p.Notes, Note{screen.WarningLabel, text})
+	}
 	return p, nil
 }
 

@@ -1,7 +1,9 @@
 package cutover_test
 
 import (
+	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
 	"github.com/loopx-project/loopx-migrate/internal/test/rig"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -214,4 +217,23 @@ func TestHoldNamesAChangedTodoBesideOtherEdits(t *testing.T) {
 			assert.Contains(t, refusal.Holds[0].Detail, "changed todo_", "beside %q", typed)
 		}
 	}
+}
+
+func TestExportWarnsOfADamagedSavedCopy(t *testing.T) {
+	t.Parallel()
+	const warning = "the saved copy of the Markdown files is damaged"
+	previewNotes := func(r *rig.MarkdownRig) string {
+		request := exportRequest()
+		request.OperationID = "preview"
+		preview, err := r.TryDispatch(request)
+		require.NoError(t, err)
+		return fmt.Sprint(preview.Plan.Notes)
+	}
+	assert.NotContains(t, previewNotes(newGoalOfLoopX(t)), warning)
+	r := rig.NewPromotedMarkdown(t)
+	assert.NotContains(t, previewNotes(r), warning)
+
+	damagetest.Edit(t, filepath.Join(r.Flow.Place.Root(), r.ReadManifest().Kept.Where), flipMiddleBit)
+
+	assert.Contains(t, previewNotes(r), warning)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // An export to Markdown files is a rollback without a migration. This file supplies what that migration would have
@@ -41,6 +42,17 @@ func (s markdownStore) loadOriginals() (*legacy.Files, error) {
 		Sentence: "the saved copy of the Markdown files has changed since the freeze",
 		Err:      err,
 	}
+}
+
+// HasLostOriginals reports whether the export m must do without the copy of the Markdown files that their import
+// saved, because that copy is damaged or missing.
+func (g *Goal) HasLostOriginals(m *manifest.Manifest) bool {
+	s, isMarkdown := g.Endpoint(m, Source).(markdownStore)
+	if !isMarkdown || s.findImport().m.Kept == nil {
+		return false
+	}
+	originals, err := s.loadOriginals()
+	return originals == nil && err == nil
 }
 
 // findImport returns the source of the migration that took the Goal out of the files, or s if no other one did.
