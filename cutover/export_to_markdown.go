@@ -65,6 +65,11 @@ func (pl planner) planExport(ctx context.Context) (Plan, error) {
 	if p, err = back.planReturnToSource(ctx, back.newPlan(), installed); err != nil {
 		return p, err
 	}
+	if side.FilesAreNewer(pl.f.Goal(), pl.seen.Snapshot.Manifest, authority.DigestOf(p.verifiedStore.Head)) {
+		return pl.newPlan(), hold.Refuse(hold.KindRefused, side.WorkOutside,
+			"the Markdown files hold newer work than the store, and an export would discard it").
+			WithRemedy("run rollback, which keeps the files as they are")
+	}
 	m.Target = p.verifiedStore.Binding(m.Target)
 	m.Copied = &manifest.Copied{Bookmark: m.Target.End, TargetDigest: m.Target.LogicalDigest}
 	p.stallLimit = back.chooseStallLimit(ctx, &p, 0)

@@ -237,3 +237,20 @@ func TestExportWarnsOfADamagedSavedCopy(t *testing.T) {
 
 	assert.Contains(t, previewNotes(r), warning)
 }
+
+func TestExportLeadsToTheRollbackThatKeepsNewerFiles(t *testing.T) {
+	t.Parallel()
+	r := rig.NewPromotedMarkdown(t)
+	r.RewordTodo()
+	newer := r.ReadStateFile()
+
+	refused, err := r.TryRun(exportRequest())
+
+	rig.AssertErrorReason(t, err, "work_outside_authority")
+	require.NotEmpty(t, refused.Next)
+	require.Equal(t, cutover.CommandRollback, refused.Next[0].Do.Command, rig.FormatNextSteps(refused.Next))
+	_, err = r.TryRunAcceptingHolds(rig.RollbackRequest())
+	require.NoError(t, err)
+	r.RequireMarkdownAuthority()
+	assert.Equal(t, newer, r.ReadStateFile())
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -77,6 +78,14 @@ func rulesForMigrationStages() []resultRule {
 				return goesBack && r.reason == "wrong_phase" && p.isAtRest()
 			},
 			steps: Position.nextStepsIfNothingIsOpen},
+		{name: "an export would discard the newer files",
+			applies: func(_ Position, r commandResult) bool {
+				isExport := r.request.Command == CommandCutover && !storename.KeepsHistory(r.request.To.Kind)
+				return isExport && r.reason == "work_outside_authority" && len(r.holds) == 0
+			},
+			steps: func(p Position, _ commandResult) []NextStep {
+				return []NextStep{newNextStep(CommandRollback, p.A.Kind)}
+			}},
 		{name: "restore during a migration",
 			applies: func(p Position, r commandResult) bool {
 				isMigrating := p.Leg == Forward && p.inProgress() && p.transfer == ""
