@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/records"
@@ -171,6 +172,11 @@ func (r *run) closeExport() error {
 		}
 		return err
 	}
+	undone := records.AsMigration(r.m)
+	undone.Phase = manifest.PhaseAborted
+	if r.m.Phase == manifest.PhaseAborted && r.direction().selectorNamesThirdStore(fence.ReadSelector(r.f.Place)) {
+		return r.f.Folder.CloseExport(r.snap, undone, undone) // the replaced one no longer describes the Goal
+	}
 	var replaced manifest.Snapshot
 	if open.Replaced != "" {
 		var err error
@@ -178,7 +184,5 @@ func (r *run) closeExport() error {
 			return err
 		}
 	}
-	undone := records.AsMigration(r.m)
-	undone.Phase = manifest.PhaseAborted
 	return r.f.Folder.CloseExport(r.snap, undone, replaced.Manifest)
 }

@@ -254,3 +254,25 @@ func TestExportLeadsToTheRollbackThatKeepsNewerFiles(t *testing.T) {
 	r.RequireMarkdownAuthority()
 	assert.Equal(t, newer, r.ReadStateFile())
 }
+
+func TestAbortedExportReinstatesNoMigrationBesideAThirdStore(t *testing.T) {
+	t.Parallel()
+	r := rig.NewMarkdown(t)
+	toJournal := rig.CutoverMarkdown()
+	toJournal.To.Kind = authority.KindFile
+	r.Run(toJournal)
+	r.KillBehindFence(exportRequest())
+	other := rig.NewMarkdown(t)
+	other.Ops = 100 // the database's identity depends on the operation id
+	other.Run(rig.CutoverMarkdown())
+	require.NoError(t, os.MkdirAll(filepath.Dir(r.Flow.Place.Database()), 0o700))
+	rig.WriteFile(t, r.Flow.Place.Database(), other.ReadFile(other.Flow.Place.Database()))
+	rig.WriteFile(t, r.Flow.Place.Selector(), other.ReadFile(other.Flow.Place.Selector()))
+
+	r.RunEach(cutover.CommandAbort)
+
+	assert.Equal(t, manifest.PhaseAborted, r.ReadManifest().Phase)
+	assert.Empty(t, r.ReadManifest().Previous)
+	assert.Equal(t, authority.KindSQLite, r.RunStatus().Position.Authority.Kind)
+	r.RequireManifestVerifies()
+}
