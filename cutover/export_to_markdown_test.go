@@ -276,3 +276,25 @@ func TestAbortedExportReinstatesNoMigrationBesideAThirdStore(t *testing.T) {
 	assert.Equal(t, authority.KindSQLite, r.RunStatus().Position.Authority.Kind)
 	r.RequireManifestVerifies()
 }
+
+func TestPublishedExportIsNotAbortedBesideALeftoverDatabase(t *testing.T) {
+	t.Parallel()
+	r := rig.NewPromotedMarkdown(t)
+	leaveDatabase := r.BackUpFile(r.Flow.Place.Database())
+	r.Run(rig.CutoverTo(authority.KindFile))
+	r.KillBehindFence(exportRequest())
+	// Another writer fence stops the export right after it has removed the selector.
+	restoreFence := r.BackUpFile(r.Flow.Place.WriterFence())
+	r.RemoveFiles(r.Flow.Place.WriterFence())
+	require.NoError(t, fence.ColdImport{OperationID: "another"}.Engage(r.Flow.Place))
+	_, err := r.TryRun(cutover.Request{Command: cutover.CommandResume})
+	require.ErrorIs(t, err, fence.ErrForeignFence)
+	restoreFence()
+	leaveDatabase()
+	require.Equal(t, "selector_missing", r.RunStatus().Position.Authority.Reason)
+
+	r.RequireRefusalWithoutChange(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "already_restored")
+
+	r.RunEach(cutover.CommandResume)
+	r.RequireNoFile(r.Flow.Place.WriterFence())
+}

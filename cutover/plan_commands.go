@@ -225,7 +225,7 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 		// A rollback to Markdown files counts as published once it has restored the selector, even if it has
 		// not yet lifted the writer fence.
 		lifting := source.IsMarkdown && m.Phase == manifest.PhaseExported &&
-			observe.IsOriginalSelector(pl.seen.Observation.Selector, m) && v.Reason == "authority_missing"
+			observe.IsOriginalSelector(pl.seen.Observation.Selector, m) && pl.hasRemovedTarget(m)
 		restored := !v.Blocked && v.Kind == m.Source.Kind || lifting
 		move := "rollback"
 		if m.Export != nil {
@@ -252,6 +252,16 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 		!v.Blocked && v.Identity == m.Target.Identity
 	return p, refuseIfPublished(named, "already_published", "it has already moved to "+m.Target.Kind.Called()+
 		", and only a rollback can undo that once the move is finished")
+}
+
+// hasRemovedTarget reports whether LoopX finds neither a selector nor the target of m behind its writer fence.
+func (pl planner) hasRemovedTarget(m *manifest.Manifest) bool {
+	if pl.seen.Verdict.Reason == "selector_missing" { // there is a database, which may be a leftover
+		target := pl.f.Goal().Endpoint(m, side.Target).Traits()
+		isLeftover := target.InServer || target.HasNoFence
+		return isLeftover && !pl.seen.Observation.Journal
+	}
+	return pl.seen.Verdict.Reason == "authority_missing"
 }
 
 // refuseIfPublished refuses an abort once the new store is published, because LoopX may be writing
