@@ -298,3 +298,13 @@ func TestPublishedExportIsNotAbortedBesideALeftoverDatabase(t *testing.T) {
 	r.RunEach(cutover.CommandResume)
 	r.RequireNoFile(r.Flow.Place.WriterFence())
 }
+
+func TestExportRefusesADamagedStore(t *testing.T) {
+	t.Parallel()
+	r := newGoalOfLoopX(t)
+	r.DamageRow(damagetest.Byte, r.StoreRef(authority.KindSQLite), 2)
+
+	refusal := r.RequireRefusalWithoutChange(exportRequest(), hold.KindRefused, "provider_protocol_violation")
+
+	assert.Empty(t, refusal.Holds)
+}
