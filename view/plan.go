@@ -61,7 +61,7 @@ func planOverviewTable(p cutover.Plan) screen.Table {
 	}
 	t := screen.Pairs(title, screen.DataLabel, wording.Data(p),
 		screen.TenantLabel, cmp.Or(p.Target.Tenant, p.Source.Tenant), "Principal", p.Principal)
-	if text := wording.Irreversible(p); text != "" {
+	if text := wording.LeadingWarning(p); text != "" {
 		var first screen.Table
 		first.Mark(true, screen.WarningLabel, text)
 		t.Rows = append(first.Rows, t.Rows...)

@@ -338,7 +338,7 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 	}
 	notes = slices.Concat(notes, wording.Move{Place: home.Place, Registration: home.Registration, From: row.store, To: b.request.To.Kind,
 		Several: true, Shorten: b.ShortenPath}.Consequences())
-	if text := wording.Irreversible(row.outcome.Plan()); text != "" {
+	if text := wording.LeadingWarning(row.outcome.Plan()); text != "" {
 		notes = slices.Insert(notes, 0, cutover.Note{Label: screen.WarningLabel, Text: text})
 	}
 	if text := wording.Rollback(row.outcome.Plan()); text != "" {

@@ -85,8 +85,8 @@ func Changes(p cutover.Plan) string {
 	return ""
 }
 
-// Irreversible returns what a preview has to say first, or "".
-func Irreversible(p cutover.Plan) string {
+// LeadingWarning returns what a preview has to say first, or "".
+func LeadingWarning(p cutover.Plan) string {
 	if p.Target.Kind != authority.KindLegacy {
 		return ""
 	}
