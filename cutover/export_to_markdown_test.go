@@ -308,3 +308,24 @@ func TestExportRefusesADamagedStore(t *testing.T) {
 
 	assert.Empty(t, refusal.Holds)
 }
+
+func TestLineThatWasMovedBetweenTheMarkersIsAHold(t *testing.T) {
+	t.Parallel()
+	lines := []string{"A remark.\n", "  - an indented remark\n", "<!-- a comment -->\n", "- [ ] An item of a list\n"}
+	r := rig.NewMarkdown(t)
+	r.EditFile(r.StatePath(), rig.OriginalProse, rig.OriginalProse+"\n"+strings.Join(lines, ""))
+	r.FreezeAcceptingHolds()
+	r.FinishMigration()
+	r.ChangeTodos(authority.KindSQLite, "later", 1)
+	r.RunProject()
+	r.PreviewRequest(exportRequest(), "unedited")
+	putBack := r.BackUpFile(r.StatePath())
+
+	for _, line := range lines {
+		r.EditFile(r.StatePath(), line, "")
+		r.EditFile(r.StatePath(), rig.AgentRegionEnd, line+rig.AgentRegionEnd)
+		r.RequireRefusal(exportRequest(), hold.KindRefused, "state_file_edited")
+		r.RequireRefusal(rig.RollbackToMarkdown(), hold.KindRefused, "state_file_edited")
+		putBack()
+	}
+}
