@@ -224,10 +224,13 @@ func TestStrictRehearsalWithoutLoopXIsRefusedAtOnceWithItsCause(t *testing.T) {
 	assert.Empty(t, left, "copies were made, or a result was written")
 }
 
-func TestRefusalsOfALegacyArmPointToTheDemo(t *testing.T) {
+func TestRefusalsOfALegacyArmSayWhatWorks(t *testing.T) {
 	t.Parallel()
 	goal := e2e.GoalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
-	for _, command := range []string{"rehearse --arms legacy,file,sqlite", "compare --left legacy: --right file:"} {
-		e2e.Run(t, e2e.WithArgs(goal, strings.Fields(command)...)...).Want(t, 2, "a Goal in Markdown", "demo --keep")
+	for command, texts := range map[string][]string{
+		"rehearse --arms legacy,file,sqlite":   {"cannot hold the priority of todo_0001", "Remove legacy from --arms"},
+		"compare --left legacy: --right file:": {"rehearse --arms legacy,file,sqlite"},
+	} {
+		e2e.Run(t, e2e.WithArgs(goal, strings.Fields(command)...)...).Want(t, 2, texts...)
 	}
 }
