@@ -25,11 +25,7 @@ func WorkloadOutcomes(w evidence.Workload) string {
 	if total == 1 {
 		noun = "operation"
 	}
-	text := fmt.Sprintf("%d %s: %d applied, %d refused by the simulator", total, noun, applied, refused)
-	if total > applied+refused {
-		text += fmt.Sprintf(", %d replayed or read-only", total-applied-refused)
-	}
-	return text
+	return fmt.Sprintf("%d %s: %d applied, %d refused by the simulator", total, noun, applied, refused)
 }
 
 // Refusals counts a workload's refused operations by reason code. It returns "" if there are none.
