@@ -50,6 +50,9 @@ func dated(m *manifest.Manifest) {
 // The line of a way, short: how flags are spelled is the command line's.
 func spelled(w position.NextStep) string {
 	line := []string{"loopx-migrate", w.Do.Command}
+	if w.Do.Backup != "" {
+		line = append(line, w.Do.Backup)
+	}
 	if w.Do.To.Kind != "" {
 		line = append(line, "--to", string(w.Do.To.Kind)+":")
 	}
