@@ -619,7 +619,7 @@ func (a *adoption) updateManifest(context.Context) error {
 			return err
 		}
 	}
-	if err := a.forgetCommitOfOriginal(); err != nil {
+	if err := a.forgetCommitOfFormerHistory(); err != nil {
 		return err
 	}
 	m := a.snap.Manifest

@@ -12,7 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
@@ -155,4 +157,36 @@ func TestAdoptNeedsAServerThatHasAFence(t *testing.T) {
 	g.hideAbilities(func(ref side.Ref) bool { return ref.Lead.Epoch != 0 && ref.Access == side.AccessWrite })
 	_, err := g.Execute(t.Context(), g.previewAccepted(adopt))
 	requireRefusal(t, err, "store_cannot_stand", "")
+}
+
+func TestLeavingHostForgetsOnlyAHistoryThatHasEnded(t *testing.T) {
+	t.Parallel()
+	for name, leave := range map[string]migrate.Request{"Markdown": rollback, "SQLite": moveTo(migrate.SQLite)} {
+		t.Run(name, func(t *testing.T) {
+			s := newServer(t)
+			owner, g := s.owner(), s.joined()
+			g.commitTo(s.ref(), "seen", "", "")
+			g.seeHead()
+			epochs := map[string]int64{"a": 5}
+			require.NoError(t, g.Flow.Folder.UpdateSeen(func(seen manifest.Seen) manifest.Seen {
+				return seen.WithEpochs(epochs)
+			}))
+			owner.runAccepted(leave)
+
+			g.runAccepted(adopt)
+
+			seen, err := g.Flow.Folder.Seen()
+			require.NoError(t, err)
+			require.Equal(t, epochs, seen.Epochs)
+			require.Equal(t, name == "Markdown", seen.Cursor == 0)
+			if name == "Markdown" {
+				owner.run(toServer)
+			} else {
+				owner.runAccepted(rollback)
+			}
+			g.run(join)
+			_, err = lastseen.Admit(t.Context(), g.Flow.Goal(), s.ref(), lastseen.OwnDatabase)
+			require.NoError(t, err)
+		})
+	}
 }

@@ -69,10 +69,13 @@ func (a *adoption) addHoldIfShownCommitsLost(ctx context.Context, shown authorit
 	return nil
 }
 
-// forgetCommitOfOriginal lets the agents of a detached copy write to an older dump. The lease epochs stay.
-func (a *adoption) forgetCommitOfOriginal() error {
+// forgetCommitOfFormerHistory lets agents write to another history under the same identity: a detached copy's older
+// dump, or the new one that a Goal begins when it returns from Markdown. The lease epochs stay.
+func (a *adoption) forgetCommitOfFormerHistory() error {
+	went := a.serverState.Went
+	leavesHistory := a.req.Detach || (a.action == actionLeave && went != "" && a.storeTraits(went).IsMarkdown)
 	seen, _ := a.flow.Folder.Seen() // status reports a damaged file
-	if !a.req.Detach || seen.Cursor == 0 || seen.Identity != a.knownIdentity || !a.selectorNamesServer() {
+	if !leavesHistory || seen.Cursor == 0 || seen.Identity != a.knownIdentity || !a.selectorNamesServer() {
 		return nil
 	}
 	return a.flow.Folder.ResetSeen(manifest.Seen{Identity: seen.Identity, Epochs: seen.Epochs})
