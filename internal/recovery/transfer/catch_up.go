@@ -42,6 +42,9 @@ func (x *restore) planCatchUp(ctx context.Context) error {
 	if err := reconcile.CheckIsAgentsDatabase(ctx, g, side.LocateInServer(g, nil)); err != nil {
 		return err
 	}
+	if err := x.checkOwnsServer(); err != nil {
+		return err
+	}
 	if isGivenUp, err := x.wasLossAccepted(ctx); err != nil || isGivenUp {
 		x.unrestorable = "the backup's commits after cursor " + server.End().String() + " were given up"
 		return err
@@ -55,6 +58,23 @@ func (x *restore) planCatchUp(ctx context.Context) error {
 			"so commits are still missing afterwards", x.history.End.Cursor, known))
 	}
 	return nil
+}
+
+// checkOwnsServer keeps a test copy, whose record may still name the original's database, from appending there.
+func (x *restore) checkOwnsServer() error {
+	server := x.here.server.glance
+	root, isCopied, err := x.f.Folder.Root()
+	if err != nil || server.Lead == "" {
+		return err
+	}
+	hasLostTakeover := x.f.Folder.Supersedes(root, server.Lead) && !reconcile.WasDetached(x.f.Goal())
+	if !isCopied && (server.Lead == root.ID || hasLostTakeover) {
+		return nil
+	}
+	const remedy = "if the server has lost these commits, restore the file on the host that owns the Goal"
+	x.betterRecovery = []cutover.NextStep{x.here.status.Position.Remedy(remedy, cutover.Request{Command: "status"})}
+	return hold.Refuse(hold.KindRefused, hold.LedElsewhere,
+		"only %s, which owns the Goal, may append the file's commits to the server", server.LeadName).WithRemedy(remedy)
 }
 
 // wasLossAccepted reports whether any host has given up the backup's commits that the server lacks.

@@ -172,3 +172,20 @@ func TestRestoreOfAFolderLeadsToTheBackupWithTheLostCommits(t *testing.T) {
 
 	g.Sh("loopx-migrate status && loopx-migrate " + compareCopy)
 }
+
+func TestOnlyTheOwnerCatchesUpAServer(t *testing.T) {
+	for flag, want := range map[string]string{"--detach": rowsOfDump, "--take-the-lead": rowsOfCopy} {
+		t.Run(flag, func(t *testing.T) {
+			g := newCopiedGoal(t)
+			dump := g.workAfterDump()
+			g.Sh("mv " + g.Root + " ~/original && cp -a ~/original " + g.Root)
+			g.Run(append(g.Ask("adopt "+flag).NextAccepted(t), "--yes")...).OK(t)
+			g.failOverTo(dump) // it names the original as the owner
+
+			restored := g.Ask(restoreCopy)
+
+			assert.Equal(t, want, g.agent.Count(t), restored.Text)
+			assert.Equal(t, want == rowsOfDump, restored.Reason() == "led_elsewhere", restored.Text)
+		})
+	}
+}
