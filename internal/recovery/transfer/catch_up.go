@@ -46,7 +46,8 @@ func (x *restore) planCatchUp(ctx context.Context) error {
 		return err
 	}
 	if isGivenUp, err := x.wasLossAccepted(ctx); err != nil || isGivenUp {
-		x.unrestorable = "the backup's commits after cursor " + server.End().String() + " were given up"
+		x.unrestorable = "the backup's commits after cursor " + server.End().String() +
+			" include some that were given up"
 		return err
 	}
 	if x.history.unfitForServer != nil {
@@ -89,14 +90,23 @@ func (x *restore) wasLossAccepted(ctx context.Context) (isReserved bool, err err
 	if err != nil || isReserved {
 		return isReserved, err
 	}
-	// Accepting a loss makes the host forget its commits, so one that it still remembers is later work.
-	if slices.ContainsFunc(x.here.seen.Operations, func(id string) bool { return slices.Contains(missing, id) }) {
+	if x.findLastKeptCommit() == x.history.End.Cursor {
 		return false, nil
 	}
 	if err := x.countRevivedCommits(ctx); err != nil {
 		return false, err
 	}
 	return x.revived > 0 || slices.ContainsFunc(x.listAcceptedHolds(), x.coversMissingCommits), nil
+}
+
+// findLastKeptCommit returns the cursor up to which the backup cannot have been given up. Accepting a loss makes the
+// host forget its commits, so one that it remembers was kept. That says nothing about those after it.
+func (x *restore) findLastKeptCommit() authority.Cursor {
+	cursor := x.history.End.Cursor
+	for cursor > x.here.server.End() && !slices.Contains(x.here.seen.Operations, x.history.operations[cursor-1]) {
+		cursor--
+	}
+	return cursor
 }
 
 func (x *restore) listAcceptedHolds() (accepted []manifest.Accepted) {
@@ -113,15 +123,14 @@ func (x *restore) listAcceptedHolds() (accepted []manifest.Accepted) {
 
 // coversMissingCommits is for a loss whose operation ids the server has not reserved.
 func (x *restore) coversMissingCommits(a manifest.Accepted) bool {
-	serverEnd := x.here.server.End()
 	switch a.Hold {
 	case hold.CommitsMissing: // its record is the last cursor that was kept
 		kept, err := authority.ParseCursor(a.Record)
-		return err == nil && serverEnd <= kept && kept < x.history.End.Cursor
+		return err == nil && x.findLastKeptCommit() <= kept && kept < x.history.End.Cursor
 	case reason.ServerLost, hold.TargetRewound, hold.CommitsLost, hold.OtherCommits:
 		// The Goal continued in a local store, so any commit since its return to a server parts it from that work.
 		m := x.here.status.Manifest
-		return m.UsesServer() && serverEnd <= m.Target.Cursor
+		return m.UsesServer() && x.findLastKeptCommit() <= m.Target.Cursor
 	}
 	return false
 }

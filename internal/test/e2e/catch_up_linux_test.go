@@ -189,3 +189,17 @@ func TestOnlyTheOwnerCatchesUpAServer(t *testing.T) {
 		})
 	}
 }
+
+func TestCatchUpOfAnOlderDumpRevivesNoAcceptedLoss(t *testing.T) {
+	g := newCopiedGoal(t)
+	older := g.agent.Dump(t)
+	g.agent.CommitTo(t, "kept")
+	g.RunCLI("export --to sqlite:kept.sqlite --yes").OK(t)
+	g.failOverTo(g.workAfterDump())
+	g.Sh("loopx-migrate adopt --accept commits_missing:29 --reason failover --yes && loopx-migrate status")
+	g.failOverTo(older)
+
+	g.RunCLI(restoreCopy).Want(t, 3, "were given up")
+
+	g.RunCLI("restore kept.sqlite").Want(t, 0, "gets back 1 commit")
+}
