@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -12,9 +14,30 @@ import (
 // CheckIsAgentsDatabase refuses if the command reaches another database than the live one at the recorded address or
 // the hook's. It accepts a replacement for a database that is gone. store is what the selector names.
 func CheckIsAgentsDatabase(ctx context.Context, g *side.Goal, store manifest.Binding) error {
+	_, err := compareWithAgentsDatabase(ctx, g, store)
+	return err
+}
+
+// CheckMayAppend is [CheckIsAgentsDatabase] for a command that writes commits. It also refuses if a server at the
+// recorded address could not be compared, because that may be the live one.
+func CheckMayAppend(ctx context.Context, g *side.Goal, store manifest.Binding) error {
+	d, err := compareWithAgentsDatabase(ctx, g, store)
+	isUncompared := d.recorded.cause.Condition.RefusesClient() && d.hook == notCompared
+	if err != nil || !isUncompared || pgurl.SameProject(pgurl.Effective(d.used.url), d.recordedURL) {
+		return err
+	}
+	doubt := &login.ShellError{
+		Cause: "a server answers at the recorded address but refuses the login, so " + login.NameSource(g.Server) +
+			" may name a copy of a live database",
+		Remedy: "put the password for the recorded address into ~/.pgpass, or stop that server if it was replaced",
+	}
+	return hold.Unreachable(unreadable, doubt.Cause, doubt).WithRemedy(doubt.Remedy)
+}
+
+func compareWithAgentsDatabase(ctx context.Context, g *side.Goal, store manifest.Binding) (DatabaseCheck, error) {
 	host, err := g.Folder.LoadHost()
 	if err != nil || store.Tenant == "" {
-		return err
+		return DatabaseCheck{}, err
 	}
 	hookURL := ""
 	if user := plain.CurrentUser(); user.Home != "" && user.Consented() {
@@ -23,7 +46,7 @@ func CheckIsAgentsDatabase(ctx context.Context, g *side.Goal, store manifest.Bin
 	d := CheckDatabase(WithFullWaits(ctx), g, nil, hookURL)
 	isLiveElsewhere := !d.used.hasStore() && d.found.hasStore() && d.found.now.End.Cursor > 0
 	if d.Err != nil && (d.Finding == CopiedDatabase || d.Finding == AgentsElsewhere || isLiveElsewhere) {
-		return hold.Unreachable(unreadable, d.Err.Cause, d.Err).WithRemedy(d.Err.Remedy)
+		return d, hold.Unreachable(unreadable, d.Err.Cause, d.Err).WithRemedy(d.Err.Remedy)
 	}
-	return CheckOriginalIsGone(ctx, g, store, host.Postgres, g.Server)
+	return d, CheckOriginalIsGone(ctx, g, store, host.Postgres, g.Server)
 }

@@ -39,7 +39,7 @@ func (x *restore) planCatchUp(ctx context.Context) error {
 		return diagnosis.ErrStandby
 	}
 	g := x.f.Goal()
-	if err := reconcile.CheckIsAgentsDatabase(ctx, g, side.LocateInServer(g, nil)); err != nil {
+	if err := reconcile.CheckMayAppend(ctx, g, side.LocateInServer(g, nil)); err != nil {
 		return err
 	}
 	if err := x.checkOwnsServer(); err != nil {

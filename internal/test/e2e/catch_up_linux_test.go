@@ -203,3 +203,20 @@ func TestCatchUpOfAnOlderDumpRevivesNoAcceptedLoss(t *testing.T) {
 
 	g.RunCLI("restore kept.sqlite").Want(t, 0, "gets back 1 commit")
 }
+
+func TestCatchUpNeedsAnAnsweringAddressCompared(t *testing.T) {
+	g := newCopiedGoal(t)
+	dump := g.workAfterDump()
+	dump.ProxyPort = new(pgtest.Network).Start(t, g.DB.Cluster)
+	operator := g.With("LOOPX_MIGRATE_POSTGRES=", "PGPASSFILE=", "PGPASSWORD="+g.DB.Password())
+	restore := restoreCopy + " --postgres"
+
+	operator.RunCLI(restore, dump.URLForRole(g.role)).Want(t, 7, "refuses the login", "~/.pgpass")
+
+	require.Equal(t, rowsOfDump, dump.Count(t))
+	operator.With("LOOPX_MIGRATE_POSTGRES=" + g.DB.URL(g.role, dump.ProxyPort)).RunCLI(copyOnce).OK(t) // as by a pooler
+	g.Sh("umask 077 && echo '*:*:*:*:" + g.DB.Password() + "' >~/.pgpass")
+	g.loseServer()
+	operator.RunCLI(restore, dump.URLForRole(g.role)).OK(t)
+	assert.Equal(t, rowsOfCopy, dump.Count(t))
+}
