@@ -369,6 +369,9 @@ func (a *adoption) planAsNonOwner(ctx context.Context) error {
 	if err := a.addHoldIfSeenCommitsLost(ctx, a.serverRef); err != nil {
 		return err
 	}
+	if err := a.addHoldIfShownCommitsLost(ctx); err != nil {
+		return err
+	}
 	if len(a.plan.Holds) == 0 {
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "the Goal is owned by %s", a.serverState.LeadName)
 	}

@@ -1,6 +1,7 @@
 package beside_test
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -189,4 +190,24 @@ func TestLeavingHostForgetsOnlyAHistoryThatHasEnded(t *testing.T) {
 			require.NoError(t, err)
 		})
 	}
+}
+
+func TestOtherHostMustAcceptALossThatOnlyItsStateFileShows(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	s.owner().commitTo(s.ref(), "second", "", "")
+	g := s.joined()
+	g.run(migrate.Request{Command: cutover.CommandProject})
+	url := s.db.URL(pgtest.Admin, new(pgtest.Network).Start(t, s.db.Cluster))
+	g = openGoal(t, migrate.Options{Registry: g.Found.Registry, Postgres: url, Tenant: "shop"})
+	g.requirePreviewRefused(adopt, "led_elsewhere", "the Goal is owned by")
+	path := g.Flow.Registration.StateFile
+	identity := string(fence.ReadSelector(g.Flow.Place).Selection.StoreIdentity)
+	require.Contains(t, string(g.read(path)), identity+":2")
+	g.write(path, bytes.ReplaceAll(g.read(path), []byte(identity+":2"), []byte(identity+":3")))
+
+	g.requirePreviewRefused(adopt, "commits_missing", "at least 1 commit")
+
+	g.runAccepted(adopt)
+	require.NotContains(t, string(g.read(path)), identity+":3")
 }

@@ -21,13 +21,8 @@ func (a *adoption) planAcceptingServersLoss(ctx context.Context) error {
 	if !staysInServer || a.serverState.Identity == "" || a.serverRef.Tenant == storename.ServiceTenant {
 		return nil
 	}
-	state, _ := legacy.ReadState(a.flow.Registration.StateFile) // an unreadable file is no sign of a loss
-	shown := reconcile.ShownCursorOf(state, string(a.knownIdentity))
-	isLoss := func(h hold.Hold) bool { return h.Code == hold.CommitsMissing }
-	if !slices.ContainsFunc(a.plan.Holds, isLoss) && a.leadsAgentsToOtherDatabase() {
-		if err := a.addHoldIfShownCommitsLost(ctx, shown); err != nil {
-			return err
-		}
+	if err := a.addHoldIfShownCommitsLost(ctx); err != nil {
+		return err
 	}
 	i := slices.IndexFunc(a.plan.Holds, isLoss)
 	if i < 0 {
@@ -38,10 +33,17 @@ func (a *adoption) planAcceptingServersLoss(ctx context.Context) error {
 	if a.host.Place == nil || a.host.Place.ID != a.serverState.Lead {
 		a.plan.Holds[i].Remedy += ", from the host that owns the Goal"
 	}
-	if a.replacesStateFile = shown > 0; a.replacesStateFile {
+	if a.replacesStateFile = a.readShownCursor() > 0; a.replacesStateFile {
 		a.addPlanEffect("save the state file in the quarantine, since it may show Todos of lost commits, and update it")
 	}
 	return nil
+}
+
+func isLoss(h hold.Hold) bool { return h.Code == hold.CommitsMissing }
+
+func (a *adoption) readShownCursor() authority.Cursor {
+	state, _ := legacy.ReadState(a.flow.Registration.StateFile) // an unreadable file is no sign of a loss
+	return reconcile.ShownCursorOf(state, string(a.knownIdentity))
 }
 
 // leadsAgentsToOtherDatabase reports whether the adoption records a new address or identity for a live Goal. A detached
@@ -54,7 +56,12 @@ func (a *adoption) leadsAgentsToOtherDatabase() bool {
 
 // addHoldIfShownCommitsLost covers commits that only the state file shows, because the agents' next write would erase
 // that sign. LoopX commits before it renders, so the server is asked again after the file was read.
-func (a *adoption) addHoldIfShownCommitsLost(ctx context.Context, shown authority.Cursor) error {
+func (a *adoption) addHoldIfShownCommitsLost(ctx context.Context) error {
+	isServed := a.serverRef.Tenant == storename.ServiceTenant
+	if isServed || slices.ContainsFunc(a.plan.Holds, isLoss) || !a.leadsAgentsToOtherDatabase() {
+		return nil
+	}
+	shown := a.readShownCursor()
 	if shown <= a.serverState.End.Cursor {
 		return nil
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
@@ -164,7 +165,13 @@ func planAddressesForHook(
 	change, _ := servertarget.PlanWithOwnPasswords(ctx, listGoals(flows), plain.CurrentUser(), url)
 	change = dropAnsweringAddresses(change)
 	change.Hook = "" // it gets the URL as it was typed
-	if err := checkAddressChange(ctx, flows, change, url); err != nil {
+	err := checkAddressChange(ctx, flows, change, url)
+	for _, flow := range selectChangedFlows(flows, change) {
+		if err == nil { // only adopt can have a loss accepted
+			err = preflight.CheckServerHasShownCommits(ctx, flow.Goal(), flow.Registration.StateFile)
+		}
+	}
+	if err != nil {
 		refusal := hold.AsRefusal(err)
 		text := "backups and other commands keep the old address: " + refusal.Sentence + ". "
 		if refusal.Remedy != "" {

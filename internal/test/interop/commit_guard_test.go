@@ -134,6 +134,19 @@ func TestNewAddressNeedsALossInTheStateFileAccepted_Slow(t *testing.T) {
 	c.Sh("loopx-migrate status --strict && " + agentWrite())
 }
 
+func TestHookWarnsOfALossInTheStateFile_Slow(t *testing.T) {
+	t.Parallel()
+	c := newCustomerInFormat(t, "v0")
+	lose := failOverAtNewAddress(t, c)
+	c.Sh("cp " + seenFileOfShop + " ~/seen && " + agentWrite() + " && cp ~/seen " + seenFileOfShop)
+	operator := lose()
+	const withoutPassword = `"$(echo "$LOOPX_MIGRATE_POSTGRES" | sed 's|:[^:/]*@|@|')"`
+
+	t.Log(operator.Expect("loopx-migrate hook --yes --postgres "+withoutPassword, 0, "has lost commits", "adopt --all"))
+
+	operator.Expect("loopx-migrate adopt --all --yes", 3, "commits_missing")
+}
+
 // BenchmarkGuardedCommit compares todo add on the reference Goal, in format v1, with 0.14.0, which does not guard
 // direct commits. It reports the ratio of medians, measured in turns. Run it with -benchtime=9x.
 func BenchmarkGuardedCommit(b *testing.B) {
