@@ -97,7 +97,17 @@ func (c *copier) checkServer(ctx context.Context) error {
 	case now.Standby:
 		return diagnosis.ErrStandby
 	}
+	return c.checkIsAgentsDatabase(ctx)
+}
+
+func (c *copier) checkIsAgentsDatabase(ctx context.Context) error {
+	c.checkedRecord = c.readRecordedURL()
 	return reconcile.CheckIsAgentsDatabase(ctx, c.g, c.server)
+}
+
+func (c *copier) readRecordedURL() string {
+	host, _ := c.g.Folder.LoadHost() // the check of the database reports an unreadable record
+	return host.Postgres
 }
 
 func (c *copier) makePlan(r cutover.Request) cutover.Plan {

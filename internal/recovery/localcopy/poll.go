@@ -29,6 +29,8 @@ type copier struct {
 	// compared is the server's bookmark at the file's last commit. It is nil until both have been compared in full.
 	compared *authority.Bookmark
 	waitsFor error // the error of the last poll
+	// checkedRecord is the recorded URL with which the server was last compared.
+	checkedRecord string
 
 	file     side.Ref
 	verified authority.Lineage // of the file
@@ -116,6 +118,12 @@ func (c *copier) poll(ctx context.Context) error {
 		return pausedError("the server is a standby")
 	case !now.Open && now.End.Cursor <= c.verified.End.Cursor, now.Candidate != "":
 		return errFrozen
+	}
+	// A former primary may have come back, at an address that the agents have left.
+	if c.waitsFor != nil || c.readRecordedURL() != c.checkedRecord {
+		if err := c.checkIsAgentsDatabase(ctx); err != nil {
+			return err
+		}
 	}
 	c.serverEnd = now.End.Cursor
 	if c.compared == nil || !now.EndsAt(*c.compared) {

@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -218,4 +219,35 @@ func TestLocalCopyNeedsOnlyTheAgentsPassword(t *testing.T) {
 	g.Sh("umask 077 && echo '*:*:*:" + runtime + ":" + g.DB.Password() + "' >~/.pgpass")
 
 	service.RunCLI(copyOnce).Want(t, 0, "through cursor 28")
+}
+
+func TestLocalCopyStopsAtAFormerPrimary_Slow(t *testing.T) {
+	for name, moveAgents := range map[string]func(copiedGoal, *ServerCase, *clitest.Process){
+		"the hook moves during an outage": func(g copiedGoal, next *ServerCase, running *clitest.Process) {
+			bringBack := g.loseServer()
+			running.AwaitText("waiting")
+			g.Sh("umask 077 && echo '*:*:*:*:" + g.DB.Password() + "' >~/.pgpass")
+			PointHookAt(g.t, g.Host, next.URLForRole(g.role))
+			bringBack()
+		},
+		"the record moves without one": func(g copiedGoal, next *ServerCase, _ *clitest.Process) {
+			place, err := authority.NewPlace(g.Root, g.agent.Goal)
+			require.NoError(g.t, err)
+			host, err := manifest.Open(place).LoadHost()
+			require.NoError(g.t, err)
+			host.Postgres = next.URLForRole(g.role)
+			require.NoError(g.t, manifest.Open(place).SaveHost(host))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newCopiedGoal(t)
+			next := g.agent.Dump(t)
+			running := g.startCopy()
+
+			moveAgents(g, next, running)
+
+			clitest.Await(t, "the end of the copy", running.HasEnded)
+			running.Wait().Want(t, 7, "through cursor 28").WantMatch(t, `a\s+copy|two\s+copies`)
+		})
+	}
 }
