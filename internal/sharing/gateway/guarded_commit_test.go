@@ -242,3 +242,25 @@ func TestGuardCostsTwoRoundTrips(t *testing.T) {
 
 	assert.Equal(t, unguarded+2, countFewestTrips())
 }
+
+// unopenableStores answers only the guard's first query.
+type unopenableStores struct{ side.Drivers }
+
+func (unopenableStores) Open(context.Context, side.Ref) (side.History, error) {
+	return nil, context.DeadlineExceeded
+}
+
+func TestShorterHistoryIsALossEvenIfItsOperationsCannotBeRead(t *testing.T) {
+	t.Parallel()
+	r := newGuardedRig(t)
+	lagging := r.copyDatabase()
+	r.expect(r.call("commit", commitFields(2)), wasApplied)
+	g := &side.Goal{Place: r.place, Folder: manifest.Open(r.place), Stores: unopenableStores{store.Opener{}}}
+
+	_, err := lastseen.Admit(t.Context(), g, r.refIn(lagging), lastseen.OwnDatabase)
+	require.ErrorIs(t, err, lastseen.ErrCommitsMissing)
+
+	r.commitUnguarded(lagging, "op-2")
+	_, err = lastseen.Admit(t.Context(), g, r.refIn(lagging), lastseen.OwnDatabase)
+	assert.NoError(t, err, "another checksum alone proves nothing")
+}

@@ -60,8 +60,9 @@ func Admit(ctx context.Context, g *side.Goal, ref side.Ref, database Database) (
 		return guard, nil
 	}
 	missing, now, err := Check{Goal: g, Seen: guard.before, AllowsNoChecksums: ref.Tenant != ""}.CountMissing(ctx, ref)
+	isShorter := missing > 0 && now.End.Cursor < guard.before.Cursor // the first query alone proves that
 	switch {
-	case err != nil:
+	case err != nil && !isShorter:
 		guard.unchecked = err
 	case missing == 0:
 		guard.identity = now.Identity
