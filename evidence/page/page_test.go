@@ -68,7 +68,8 @@ func TestProblemsComeFirst(t *testing.T) {
 func TestPassedPageSaysSo(t *testing.T) {
 	page := mustRender(t, "passed", sample())
 	assertContains(t, "passed", page, `<span class="badge good">passed</span>`, "from the JSON journal to SQLite and PostgreSQL was tried on copies", "The real Goal was not touched",
-		`<dt>Problems</dt><dd class="value">none</dd>`, `<dd class="value">4.3 s</dd><dd class="note">PostgreSQL, cutover</dd>`,
+		`<dt>Problems</dt><dd class="value">none</dd>`,
+		`<dd class="value">4.3 s</dd><dd class="note">PostgreSQL, cutover</dd>`,
 		"3\u202f420 of 3\u202f420", "1 (1 accepted)", "maria", "not planted", "They stay with their own ledgers")
 	if strings.Contains(page, `class="no"`) {
 		t.Error("something is marked as wrong")
