@@ -6,6 +6,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // tlsStrength ranks how well parameters protect a connection, from no TLS to a verified host name.
@@ -92,7 +94,7 @@ func WithProtectionOf(text, given string) string {
 	if strength := tlsStrength(wants); strength > tlsStrength(has) { // prefer guarantees nothing, but may encrypt
 		added["sslmode"] = sslModes[strength]
 	}
-	if isSame && verifiesServer(wants) && has["sslrootcert"] != wants["sslrootcert"] {
+	if isSame && verifiesServer(wants) && !isSameFile(has["sslrootcert"], wants["sslrootcert"]) {
 		added["sslrootcert"] = cmp.Or(wants["sslrootcert"], "system")
 	}
 	if methods := wants["require_auth"]; methods != "" && methods != has["require_auth"] {
@@ -103,3 +105,6 @@ func WithProtectionOf(text, given string) string {
 	}
 	return a.withParameters(added)
 }
+
+// isSameFile allows for a recorded URL, which has the absolute form of a path that the user gave.
+func isSameFile(a, b string) bool { return pathname.Resolve(a, "") == pathname.Resolve(b, "") }

@@ -27,3 +27,10 @@ func TestPasswordKeepsItsProtection(t *testing.T) {
 		assert.Equal(t, c.want, WithProtectionOf(c.recorded, c.given), "%+v", c)
 	}
 }
+
+func TestRecordedFormOfAURLLacksNoProtection(t *testing.T) {
+	const given = "postgres://team@db/loopx?sslmode=verify-full&sslrootcert=../ca.crt"
+	recorded := Effective(given)
+	assert.NotEqual(t, given, recorded)
+	assert.Equal(t, recorded, WithProtectionOf(recorded, given))
+}
