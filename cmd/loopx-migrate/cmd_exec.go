@@ -74,7 +74,7 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 		launch.Config.Follow = set.Root
 		e.applyOwnerDecisions(ctx, set.Root, set.IDs...) // only this project's Goals: a suspended serving host must not delay other projects
 	}
-	status, err := launch.Exec()
+	status, err := launch.Exec(ctx)
 	if err != nil {
 		return nil, err
 	}

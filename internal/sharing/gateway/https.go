@@ -16,6 +16,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 )
 
 // The service takes a POST to /v1/goals/GOAL/ENDPOINT, with a secret as its bearer token.
@@ -57,6 +58,7 @@ func ServeTLS(ctx context.Context, listener net.Listener, certificate tls.Certif
 		IdleTimeout:       2 * idleTimeout,
 		MaxHeaderBytes:    4 << 10,
 		ErrorLog:          slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug),
+		BaseContext:       func(net.Listener) context.Context { return login.Detach(ctx) },
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
 			return context.WithValue(ctx, connectionKey{}, conn.(*tls.Conn).NetConn())
 		},

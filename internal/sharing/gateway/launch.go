@@ -39,8 +39,8 @@ type Launch struct {
 // Exec replaces this process with the command. As with ssh-agent, the gateway is a child that
 // watches its parent, so streams, signals, job control and the exit status need no forwarding.
 // Only on Windows does it return without an error, with the command's exit status.
-func (l Launch) Exec() (status int, err error) {
-	variables, stop, err := l.connect()
+func (l Launch) Exec(ctx context.Context) (status int, err error) {
+	variables, stop, err := l.connect(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -57,7 +57,7 @@ func (l Launch) Exec() (status int, err error) {
 
 // connect finds or starts a gateway, and returns the environment variables that lead to it. stop is nil unless the
 // gateway runs in this process.
-func (l Launch) connect() (variables []string, stop func(), err error) {
+func (l Launch) connect(ctx context.Context) (variables []string, stop func(), err error) {
 	if l.Socket != "" {
 		if err := Supported(); err != nil {
 			return nil, nil, err
@@ -89,7 +89,7 @@ func (l Launch) connect() (variables []string, stop func(), err error) {
 		}
 	}
 	// Socket names sort by age. The hook prefers the oldest gateway, so that only one needs database connections.
-	stop, err = l.startGateway(filepath.Join(dir, strconv.FormatInt(time.Now().Unix(), 36)+rand.Text()[:5]))
+	stop, err = l.startGateway(ctx, filepath.Join(dir, strconv.FormatInt(time.Now().Unix(), 36)+rand.Text()[:5]))
 	return agentVariables(l.Env, dir, dir), stop, err
 }
 

@@ -3,6 +3,7 @@
 package gateway
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"net"
@@ -26,7 +27,7 @@ func isPrivate(_ string, info fs.FileInfo) bool {
 }
 
 // startGateway passes a listening socket to a child process, so that the command need not wait for the gateway to start.
-func (l Launch) startGateway(path string) (stop func(), err error) {
+func (l Launch) startGateway(_ context.Context, path string) (stop func(), err error) {
 	listener, err := Listen(path + ".sock")
 	if err != nil {
 		return nil, err

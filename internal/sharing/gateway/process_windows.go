@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -23,12 +24,12 @@ func isPrivate(dir string, info fs.FileInfo) bool { return !system.Foreign(dir, 
 func peerUser(net.Conn) (int, error) { return 0, Supported() }
 
 // startGateway runs the gateway in this process, which lives as long as the command.
-func (l Launch) startGateway(path string) (stop func(), err error) {
+func (l Launch) startGateway(ctx context.Context, path string) (stop func(), err error) {
 	listener, err := listenLoopback(path + portSuffix)
 	if err != nil {
 		return nil, err
 	}
-	return runInBackground(context.Background(), func(ctx context.Context) {
+	return runInBackground(login.Detach(ctx), func(ctx context.Context) {
 		defer runInBackground(ctx, func(ctx context.Context) {
 			repeatEvery(ctx, 250*time.Millisecond, func() { removeLocatorsWithoutHook(filepath.Join(filepath.Dir(path), "tmp")) })
 		})()

@@ -22,8 +22,15 @@ var logins = []string{
 
 const (
 	newContext = "context.Background"
+	serveHTTP  = "(*net/http.Server).Serve"
 	harnesses  = "internal/test/... internal/pgtest"
 )
+
+// newContexts are the functions that begin a context without the user's URLs. An HTTP server does so for each request.
+var newContexts = []string{
+	newContext, "context.TODO", serveHTTP, serveHTTP + "TLS", "(*net/http.Server).ListenAndServe",
+	"(*net/http.Server).ListenAndServeTLS",
+}
 
 var loginExceptions = []exception{
 	{"internal/postgres/login", "restrict.go", pgurlPackage + ".*", "decides where a password may go"},
@@ -42,6 +49,7 @@ var loginExceptions = []exception{
 	{"internal/sharing/gateway", "launch.go", newContext, "a local socket"},
 	{"internal/sharing/gateway", "socket.go", newContext, "a local socket"},
 	{"internal/loopx/storecheck", "relay.go", newContext, "closes a connection"},
+	{"internal/sharing/gateway", "https.go", serveHTTP, "its BaseContext has the URLs"},
 }
 
 func TestEveryLoginIsRestricted(t *testing.T) {
@@ -63,7 +71,7 @@ func TestConnectionsKnowTheGivenURLs(t *testing.T) {
 		if matches(p.name, harnesses) || !slices.ContainsFunc(p.imports, opensStores) {
 			continue
 		}
-		for _, offence := range p.calls([]string{newContext, "context.TODO"}) {
+		for _, offence := range p.calls(newContexts) {
 			t.Errorf("%s drops the URLs that login.Restrict needs: use context.WithoutCancel or login.Detach", offence)
 		}
 	}

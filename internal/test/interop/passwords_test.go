@@ -4,6 +4,7 @@ package interop
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -37,7 +38,7 @@ var connectingCommands = []string{
 // These are connectingCommands that need LoopX. A gateway connects to one URL only, so one shell tests it.
 var (
 	hookCommands    = []string{"hook", "hook --yes", "hook --confirm"}
-	gatewayCommands = []string{"exec -- loopx todo list --goal-id shop", "gateway"}
+	gatewayCommands = []string{"exec -- loopx todo list --goal-id shop", "gateway", "gateway --listen 127.0.0.1:0"}
 )
 
 // commandsWithURL name a server themselves.
@@ -85,7 +86,9 @@ func (w watchedGoal) listPasswordsOf(shell clitest.Host, command string) (receiv
 	if slices.Contains(argv, "--confirm") {
 		argv = []string{"script", "-qec", "'" + strings.Join(argv, "' '") + "'", "/dev/null"}
 	}
-	if slices.Contains(argv, "gateway") { // it connects when an agent calls
+	if slices.Contains(argv, "--listen") { // it connects when another host calls
+		shell, argv = w.inviteHost(shell, argv)
+	} else if slices.Contains(argv, "gateway") { // it connects when an agent calls
 		socket := filepath.Join(publicDir(w.T), "socket")
 		defer shell.Start(append(argv, "--socket", socket)...).Kill()
 		clitest.Await(w.T, "the gateway listens", func() bool { return pathname.Exists(socket) })
@@ -97,6 +100,17 @@ func (w watchedGoal) listPasswordsOf(shell clitest.Host, command string) (receiv
 		received = append(received, <-w.passwords)
 	}
 	return received
+}
+
+// inviteHost starts a service, and returns another host and the command with which it joins.
+func (w watchedGoal) inviteHost(shell clitest.Host, service []string) (clitest.Host, []string) {
+	logged := append([]string{"sh", "-c", `exec "$@" 2>~/gateway.log`, "sh"}, service...)
+	w.T.Cleanup(shell.Start(logged...).Kill)
+	guest := newTeammate(w.T, publicDir(w.T), "laptop")
+	require.NoError(w.T, os.Mkdir(guest.Dir, 0o700))
+	w.operatorAt(w.db.Port()).Sh("loopx-migrate invite laptop --address " + user{shell}.address() +
+		" >" + filepath.Join(guest.Home, "invitation"))
+	return guest.Host, []string{"sh", "-c", joins}
 }
 
 func (w watchedGoal) wantPasswordKept(shell clitest.Host, commands []string, spell func(string) string) {
