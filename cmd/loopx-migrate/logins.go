@@ -18,14 +18,14 @@ import (
 // prepareLogins notes where the command's URLs came from, and lets a reading command fall back to the hook's login.
 func (e *env) prepareLogins(c *cli.Context, g globals) {
 	if e.asSubcommand == nil && !e.declared.IsService { // a subcommand gets its parent's URLs as flags
+		e.noteSourceOfConfiguredURL()
 		for _, word := range append(c.Args().Slice(), c.String("to"), c.String("from")) {
 			if pgurl.Is(word) {
 				login.SetSource(word, login.Typed)
 			}
 		}
-		login.SetSource(g.postgres, e.findSourceOfGivenURL())
-		if login.SourceOf(g.postgres) == login.Configured {
-			login.SetFile(g.postgres, e.origins["postgres"])
+		if e.typed.Has("postgres") {
+			login.SetSource(g.postgres, login.Typed)
 		}
 	}
 	if g.postgres == "" && e.declared.ReadsWithHookLogin && !c.Bool("hand-over") {
@@ -47,14 +47,14 @@ func (e *env) listGivenURLs(c *cli.Context, g globals) login.Given {
 	return login.Given{InUse: storename.ListServers(words), Configured: e.configuredURL}
 }
 
-func (e *env) findSourceOfGivenURL() login.Source {
-	switch {
-	case e.typed.Has("postgres"):
-		return login.Typed
-	case e.getenv(config.Variable("postgres")) != "":
-		return login.Variable
+// noteSourceOfConfiguredURL is needed even beside --postgres, which can get that URL's password and protection.
+func (e *env) noteSourceOfConfiguredURL() {
+	if e.getenv(config.Variable("postgres")) != "" {
+		login.SetSource(e.configuredURL, login.Variable)
+	} else if e.configuredURL != "" {
+		login.SetSource(e.configuredURL, login.Configured)
+		login.SetFile(e.configuredURL, e.origins["postgres"])
 	}
-	return login.Configured
 }
 
 // loginsTable shows the URLs with which agents and commands reach a Goal. It is empty unless that is in PostgreSQL.

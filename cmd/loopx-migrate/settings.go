@@ -60,12 +60,13 @@ func (e *env) configuredFlags(program cmdline.Command, given cmdline.Line) (word
 		}
 		return typed(name)
 	})
+	e.origins = map[string]string{}
 	for _, s := range configured {
 		if s.Flag == "postgres" {
 			e.configuredURL = pgurl.Conceal(s.Value)
+			e.origins[s.Flag] = s.From
 		}
 	}
-	e.origins = map[string]string{}
 	for _, s := range set {
 		if s.Flag == "postgres" {
 			s.Value = pgurl.Conceal(s.Value)

@@ -52,8 +52,8 @@ type Restricted struct {
 	URL string
 	// IsPasswordWithheld is set if the password in the environment was meant for another server.
 	IsPasswordWithheld bool
-	// IsProtectionAdded is set if a given URL demands more of the connection.
-	IsProtectionAdded bool
+	// ProtectedBy is the given URL that demands more of the connection, if any.
+	ProtectedBy string
 }
 
 // Restrict returns the login for a connection to url. It sends a password only to a server that the user gave it for,
@@ -89,9 +89,11 @@ func listAtServer(url string, given ...string) []string {
 
 // protect adds the protection of the given URLs. Where they contradict each other, the last one decides.
 func protect(url string, given ...string) Restricted {
-	protected := url
+	restricted := Restricted{URL: url}
 	for _, other := range given {
-		protected = pgurl.WithProtectionOf(protected, other)
+		if protected := pgurl.WithProtectionOf(restricted.URL, other); protected != restricted.URL {
+			restricted = Restricted{URL: protected, ProtectedBy: other}
+		}
 	}
-	return Restricted{URL: protected, IsProtectionAdded: protected != url}
+	return restricted
 }

@@ -49,7 +49,7 @@ func TestConfiguredPasswordKeepsItsProtectionInATypedURL(t *testing.T) {
 	const typed, otherRole = "postgres://team@configured/loopx", "postgres://other@configured/loopx"
 	configured := pgurl.Conceal("postgres://team:secret@configured/loopx" + encrypted)
 	ctx := WithGiven(t.Context(), Given{InUse: []string{typed, otherRole}, Configured: configured})
-	assert.Equal(t, Restricted{URL: typed + encrypted, IsProtectionAdded: true}, Restrict(ctx, typed))
+	assert.Equal(t, Restricted{URL: typed + encrypted, ProtectedBy: configured}, Restrict(ctx, typed))
 	assert.Equal(t, Restricted{URL: otherRole}, Restrict(ctx, otherRole))
 }
 

@@ -173,7 +173,9 @@ func (d *DatabaseCheck) askRecordedAddress(ctx context.Context) {
 	if url == d.used.url { // the two differ only in their protection
 		return
 	}
-	login.SetSource(url, login.Recorded)
+	if login.SourceOf(url) == "" { // with the added protection, it may equal the configured URL
+		login.SetSource(url, login.Recorded)
+	}
 	isSameAddress := pgurl.SameAddress(pgurl.Effective(d.used.url), d.recordedURL)
 	err := AskBriefly(ctx, url, func(ctx context.Context) error {
 		d.recorded = d.readAt(ctx, url)
@@ -256,7 +258,7 @@ func (d *DatabaseCheck) judgeFailure() {
 			Cause:  d.finding.What + "; the Goal's database answers at the hook's address",
 			Remedy: d.AdviseRecording(d.MovedTo),
 		}
-	case d.inputs.url != "" && !isConfirmed && !wasRecordedRead:
+	case d.inputs.url != "" && !isConfirmed && !wasRecordedRead, d.failsAddedProtection():
 		d.reportInputs()
 	}
 }
@@ -288,7 +290,8 @@ func (d *DatabaseCheck) refuseLoss() error {
 		d.reportInputs()
 	}
 	if d.failsAddedProtection() && !d.found.hasStore() {
-		d.Err.Remedy += "; only without " + login.NameSetting(d.inputs.url) + " can the server be given up"
+		setting := login.NameSetting(d.recordedLogin.ProtectedBy)
+		d.Err.Remedy += "; only without " + setting + " can the server be given up"
 	}
 	return hold.Unreachable(unreadable, d.Err.Cause, d.Err).WithRemedy(d.Err.Remedy)
 }

@@ -24,7 +24,7 @@ func CheckOriginalIsGone(ctx context.Context, g *side.Goal, store manifest.Bindi
 		return nil
 	}
 	original, err := identifyDatabase(ctx, g, store.Tenant, recorded)
-	failsProtection := diagnosis.Of(err).Condition == diagnosis.TLS && loginAt(ctx, g, recorded).IsProtectionAdded
+	failsProtection := diagnosis.Of(err).Condition == diagnosis.TLS && loginAt(ctx, g, recorded).ProtectedBy != ""
 	if diagnosis.Of(err).Condition.RefusesClient() { // the environment's password applies only to the new address
 		hook := plain.CurrentUser()
 		original = databaseOf(hook.Locate(ctx, recorded, store.Tenant))

@@ -125,9 +125,9 @@ func FindHookOfOtherHome(g *side.Goal) string {
 	return ""
 }
 
-// failsAddedProtection reports whether the recorded server fails a protection that only the command's URL demands.
+// failsAddedProtection reports whether the recorded server fails a protection that only a given URL demands.
 func (d *DatabaseCheck) failsAddedProtection() bool {
-	return d.inputs.url != "" && d.recorded.cause.Condition == diagnosis.TLS && d.recordedLogin.IsProtectionAdded
+	return d.recorded.cause.Condition == diagnosis.TLS && d.recordedLogin.ProtectedBy != ""
 }
 
 // describeInputs returns a clause that names the differing inputs, and then what the command has found with them.
@@ -141,7 +141,8 @@ func (d *DatabaseCheck) describeInputs() string {
 		clauses = append(clauses, "HOME is not the folder that has the agents' login")
 	}
 	if d.failsAddedProtection() {
-		clauses = append(clauses, login.NameSource(d.inputs.url)+" demands more protection than the recorded one")
+		clauses = append(clauses,
+			login.NameSource(d.recordedLogin.ProtectedBy)+" demands more protection than the recorded one")
 	} else if d.inputs.url != "" {
 		clauses = append(clauses, login.NameSource(d.inputs.url)+" is not the Goal's recorded URL")
 	}

@@ -40,7 +40,11 @@ func TestPasswordTravelsOverNoWeakerConnection_Slow(t *testing.T) {
 				assert.Empty(t, drainPasswords(passwords), "%s with %s", command, protection)
 			}
 		}
-		inURL.Expect(giveUpAcme, 7, "demands more protection", "only without LOOPX_MIGRATE_POSTGRES")
+		for _, flag := range []string{"", " --postgres postgres://" + m.role + address} {
+			inURL.Expect(giveUpAcme+flag, 7,
+				"LOOPX_MIGRATE_POSTGRES demands more protection", "only without LOOPX_MIGRATE_POSTGRES")
+			inURL.RunCLI("status"+flag).Want(t, 7, "demands more protection").WantAbsent(t, "server_lost")
+		}
 	}
 
 	t.Log("adopt may use the password at the old address, with its protection")
