@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/localcopy"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
@@ -54,9 +55,13 @@ func (x *restore) planCatchUp(ctx context.Context) error {
 		return x.history.unfitForServer
 	}
 	x.catchesUp = true
-	if known := max(x.here.seen.Cursor, reconcile.ShownCursor(x.here.state)); known > x.history.End.Cursor {
+	switch known := max(x.here.seen.Cursor, reconcile.ShownCursor(x.here.state)); {
+	case known > x.history.End.Cursor:
 		x.warnings = append(x.warnings, fmt.Sprintf("the file ends at cursor %s, and this host saw cursor %s, "+
 			"so commits are still missing afterwards", x.history.End.Cursor, known))
+	case known <= server.End() && x.history.Identity != localcopy.Identity(x.goal.ID):
+		x.warnings = append(x.warnings,
+			"this host has seen none of the commits that the server lacks; make sure that they are not from a test copy")
 	}
 	return nil
 }
@@ -127,7 +132,7 @@ func (x *restore) coversMissingCommits(a manifest.Accepted) bool {
 	case hold.CommitsMissing: // its record is the last cursor that was kept
 		kept, err := authority.ParseCursor(a.Record)
 		return err == nil && x.findLastKeptCommit() <= kept && kept < x.history.End.Cursor
-	case reason.ServerLost, hold.TargetRewound, hold.CommitsLost, hold.OtherCommits:
+	case reason.ServerLost, hold.TargetRewound, hold.CommitsLost, hold.OtherCommits, side.WorkOutside:
 		// The Goal continued in a local store, so any commit since its return to a server parts it from that work.
 		m := x.here.status.Manifest
 		return m.UsesServer() && x.findLastKeptCommit() <= m.Target.Cursor

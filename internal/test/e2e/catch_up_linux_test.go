@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -219,4 +220,36 @@ func TestCatchUpNeedsAnAnsweringAddressCompared(t *testing.T) {
 	g.loseServer()
 	operator.RunCLI(restore, dump.URLForRole(g.role)).OK(t)
 	assert.Equal(t, rowsOfCopy, dump.Count(t))
+}
+
+func TestCatchUpWarnsOfCommitsThatThisHostNeverSaw(t *testing.T) {
+	const warning = "not from a test copy"
+	g := newCopiedGoal(t)
+	dump := g.agent.Dump(t)
+	g.agent.CommitTo(t, "of another host")
+	g.Sh("loopx-migrate " + copyOnce + " && loopx-migrate export --to archive:later.jsonl --yes")
+	g.failOverTo(dump)
+
+	g.RunCLI("restore later.jsonl").Want(t, 0, "gets back 1 commit", warning)
+	g.RunCLI("restore copy.sqlite").Want(t, 0, "gets back 1 commit").WantAbsent(t, warning)
+}
+
+func TestCatchUpRevivesNoLossThatARollbackAccepted(t *testing.T) {
+	t.Parallel()
+	const toServer = "loopx-migrate project --yes && loopx-migrate cutover --to postgres --tenant t1" + waiveAndMove
+	user := NewServerUser(t)
+	// The state file of the usual Goal cannot be rendered.
+	user.Host = NewManyGoals(t, 1).With("LOOPX_MIGRATE_POSTGRES=" + user.DB.URL(user.role, 0))
+	user.Dir = filepath.Join(user.Home, "project0")
+	user.Sh("loopx-migrate pg install --yes && loopx-migrate " + MoveToSQLite + " && " + toServer)
+	SavePassword(t, user.DB, user.role)
+	g := copiedGoal{user, t, &ServerCase{Database: user.DB, Goal: "g00", Operator: user.role}}
+	dump := g.workAfterDump()
+	g.RunCLI("project --yes").OK(t)
+	g.failOverTo(dump)
+	g.Sh("loopx-migrate rollback --accept work_outside_authority:state_file --reason failover --yes && " + toServer)
+
+	g.RunCLI(restoreCopy).WantMatch(t, "were given up").WantAbsent(t, "gets back")
+
+	assert.Equal(t, "1 rows, last 1", g.agent.Count(t))
 }
