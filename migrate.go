@@ -218,11 +218,14 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 	examineAndRecord := func(ctx context.Context) (Status, error) {
 		s, err := examine(flow, ctx)
 		newest := s.Position.Newest()
-		// A hidden store's commits do not belong in the records of the root that the registry names.
-		if err == nil && newest.Cursor != 0 && !hiddenstore.Exists(flow.Place, flow.Registration) {
+		if err != nil || newest.Cursor == 0 {
+			return s, err
+		}
+		// Agents would be refused for lacking the commits of a hidden store, or of a copy of their database.
+		if !hiddenstore.Exists(flow.Place, flow.Registration) && !health.DatabaseOf(s.Health).MayBeCopy() {
 			_ = side.SaveLastSeen(ctx, flow.Goal(), newest) // status must work on a read-only disk
 		}
-		return s, err
+		return s, nil
 	}
 	s, err := health.AtOneMoment(reconcile.WithBriefWaits(ctx), flow.Place, examineAndRecord)
 	return s, asAPIError(err)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/goal/health"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -95,8 +96,7 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 	p := position.Locate(record, seen)
 	// A detached copy is about to get a database of its own, which may be older.
 	if newest := p.Newest(); r.Execute && succeeded && newest.Cursor != 0 && !r.Detach {
-		// If this fails, a later loss of commits may go unnoticed.
-		_ = side.SaveLastSeen(context.WithoutCancel(ctx), f.Goal(), newest)
+		f.recordSeenCommit(context.WithoutCancel(ctx), newest)
 	}
 	// A rollback from a lost server runs as an adoption.
 	adopted := r.Command == CommandAdopt || r.Command == CommandRollback
@@ -106,4 +106,12 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 	result.Next = p.AfterRefusal(r, ending).NextSteps()
 	result.Idle = succeeded && idle
 	return result, err
+}
+
+// recordSeenCommit skips a commit that may be in a copy of the database, since agents would be refused for lacking it.
+func (f *Flow) recordSeenCommit(ctx context.Context, newest manifest.Seen) {
+	g := f.Goal()
+	if !reconcile.MayReadCopy(ctx, g) {
+		_ = side.SaveLastSeen(ctx, g, newest) // if this fails, a later loss of commits may go unnoticed
+	}
 }

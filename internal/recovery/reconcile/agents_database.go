@@ -34,16 +34,31 @@ func CheckMayAppend(ctx context.Context, g *side.Goal, store manifest.Binding) e
 	return hold.Unreachable(unreadable, doubt.Cause, doubt).WithRemedy(doubt.Remedy)
 }
 
+// MayReadCopy reports whether the Goal is in PostgreSQL, and the command's URL is not known to reach the agents'
+// database. It opens no connection if that URL has the recorded address.
+func MayReadCopy(ctx context.Context, g *side.Goal) bool {
+	host, err := g.Folder.LoadHost()
+	if err != nil || g.Server == "" || !IsInServer(g, nil) || pgurl.SameProject(pgurl.Effective(g.Server), host.Postgres) {
+		return false
+	}
+	d := CheckDatabase(WithBriefWaits(ctx), g, nil, findHookURL(host.Postgres))
+	return d.Err != nil || d.MayBeCopy()
+}
+
+// findHookURL returns "" if this user has no hook.
+func findHookURL(recorded string) string {
+	if user := plain.CurrentUser(); user.Home != "" && user.Consented() {
+		return user.Server(recorded)
+	}
+	return ""
+}
+
 func compareWithAgentsDatabase(ctx context.Context, g *side.Goal, store manifest.Binding) (DatabaseCheck, error) {
 	host, err := g.Folder.LoadHost()
 	if err != nil || store.Tenant == "" {
 		return DatabaseCheck{}, err
 	}
-	hookURL := ""
-	if user := plain.CurrentUser(); user.Home != "" && user.Consented() {
-		hookURL = user.Server(host.Postgres)
-	}
-	d := CheckDatabase(WithFullWaits(ctx), g, nil, hookURL)
+	d := CheckDatabase(WithFullWaits(ctx), g, nil, findHookURL(host.Postgres))
 	isLiveElsewhere := !d.used.hasStore() && d.found.hasStore() && d.found.now.End.Cursor > 0
 	if d.Err != nil && (d.Finding == CopiedDatabase || d.Finding == AgentsElsewhere || isLiveElsewhere) {
 		return d, hold.Unreachable(unreadable, d.Err.Cause, d.Err).WithRemedy(d.Err.Remedy)

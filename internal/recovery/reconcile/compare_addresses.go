@@ -208,6 +208,11 @@ func (d DatabaseCheck) SuggestsNewAddress() bool {
 	return d.Finding == AddressOutdated || errors.Is(d.recorded.err, ErrLate)
 }
 
+// MayBeCopy reports whether the command has read a database that could not be compared with the recorded one.
+func (d DatabaseCheck) MayBeCopy() bool {
+	return d.Finding == Unconfirmed || d.Finding == AddressOutdated
+}
+
 // IsAtStandby reports whether the command has read a standby at the recorded address.
 func (d DatabaseCheck) IsAtStandby() bool {
 	return d.used.now.Standby && pgurl.SameAddress(pgurl.Effective(d.used.url), d.recordedURL)

@@ -253,3 +253,17 @@ func TestCatchUpRevivesNoLossThatARollbackAccepted(t *testing.T) {
 
 	assert.Equal(t, "1 rows, last 1", g.agent.Count(t))
 }
+
+func TestNoCommandRecordsACommitOfAnUncomparedCopy(t *testing.T) {
+	g := newCopiedGoal(t)
+	dump := g.agent.Dump(t)
+	dump.CommitTo(t, "in the test copy")
+	inDump := g.With("LOOPX_MIGRATE_POSTGRES=" + dump.URL(g.role, 0))
+	for _, command := range []string{"status", "grant os:nobody --yes"} {
+		bringBack := g.loseServer()
+		inDump.RunCLI(command).OK(t)
+		bringBack()
+
+		g.RunCLI("status").OK(t)
+	}
+}
