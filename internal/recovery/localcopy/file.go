@@ -38,7 +38,7 @@ func (c *copier) copyNewCommits(ctx context.Context, server side.Ref) error {
 		return err
 	}
 	if source.End.Cursor < c.verified.End.Cursor {
-		return c.serverBehindError(source.End.Cursor)
+		return c.explainShorterServer(ctx, source)
 	}
 	if source.Logical != c.verified.Logical {
 		return hold.Refuse(hold.KindUnproved, "read_back_differs", "the file differs from what was written to it").
@@ -116,7 +116,16 @@ func divergedError(end authority.Cursor) error {
 		WithRemedy("keep the file, which may have lost work, and follow the server into a new one")
 }
 
-func (c *copier) serverBehindError(end authority.Cursor) error {
+// explainShorterServer reports a loss only if the file continues the server's history.
+func (c *copier) explainShorterServer(ctx context.Context, server authority.Lineage) error {
+	end := server.End.Cursor
+	shared, _, err := c.g.DigestThrough(ctx, c.file, end)
+	if err != nil {
+		return err
+	}
+	if end > 0 && shared != server.Logical {
+		return divergedError(end)
+	}
 	refusal := hold.Refuse(hold.KindConflict, "history_rewritten",
 		"the server ends at cursor %s, and lacks at least %s that the file has",
 		end, screen.Count(c.verified.End.Cursor-end, "commit")).

@@ -98,6 +98,8 @@ func TestLocalCopySurvivesAKillAndAnOutage_Slow(t *testing.T) {
 	g := newCopiedGoal(t)
 	running := g.startCopy()
 	g.RunCLI(copyOnce).Want(t, 7, "already keeps this file current")
+	g.Sh("ln -s copy.sqlite link.sqlite")
+	g.RunCLI(strings.Replace(copyOnce, "copy.", "link.", 1)).Want(t, 7, "already keeps this file current")
 	g.RunCLI("status").Want(t, 0, "The migration is complete")
 	g.Sh("loopx-migrate verify sqlite:copy.sqlite && loopx-migrate " + compareCopy)
 	running.Kill()
@@ -173,14 +175,16 @@ func TestLocalCopyTakesNoCommitOfAnotherHistory(t *testing.T) {
 	g := newCopiedGoal(t)
 	dump := g.agent.Dump(t)
 	g.agent.CommitTo(t, "lost")
+	g.agent.CommitTo(t, "also lost")
 	g.RunCLI(copyOnce).OK(t)
 	lastPoll := g.readFileTime()
 	g.failOverTo(dump)
-	g.RunCLI(copyOnce).Want(t, 5, "lacks at least 1 commit", "loopx-migrate restore")
-	g.agent.CommitTo(t, "other")
-	g.agent.CommitTo(t, "another")
+	g.RunCLI(copyOnce).Want(t, 5, "lacks at least 2 commits", "loopx-migrate restore")
 
-	g.RunCLI(copyOnce).Want(t, 5, "other commits").WantAbsent(t, "abort")
+	for _, operation := range []string{"fewer", "as many", "another"} {
+		g.agent.CommitTo(t, operation)
+		g.RunCLI(copyOnce).Want(t, 5, "other commits").WantAbsent(t, "abort", "loopx-migrate restore")
+	}
 
 	assert.True(t, g.hasCopied("lost"))
 	assert.False(t, g.hasCopied("another"))
