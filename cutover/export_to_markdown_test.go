@@ -329,3 +329,16 @@ func TestLineThatWasMovedBetweenTheMarkersIsAHold(t *testing.T) {
 		putBack()
 	}
 }
+
+func TestExportHoldsARunningLeaseThatOnlyItsFileHas(t *testing.T) {
+	t.Parallel()
+	r := newGoalOfLoopX(t)
+	r.PreviewRequest(exportRequest(), "without-the-lease")
+	r.TakeLease()
+
+	refusal := r.RequireRefusalWithoutChange(exportRequest(), hold.KindRefused, "lease_files_written")
+
+	assert.Contains(t, refusal.Holds[0].Detail, rig.LeasedTodoID)
+	r.Run(exportRequest(rig.KnownHold("lease_files_written", "")))
+	assert.NotContains(t, string(r.ReadFile(r.LeasePath(rig.LeasedTodoID))), "2099")
+}

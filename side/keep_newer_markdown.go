@@ -17,11 +17,11 @@ import (
 const NewerFilesKept = "newer_files_kept"
 
 // FilesAreNewer reports whether the Markdown files are newer than the store, so that a rollback would
-// leave them unchanged. Two conditions must hold. The store's head, identified by headDigest, is
+// leave them unchanged. The migration must not be final. The store's head, identified by headDigest, is
 // still the imported one. The files contain all Todos and leases of that head, and newer work as
 // well.
 func FilesAreNewer(g *Goal, m *manifest.Manifest, headDigest authority.Digest) bool {
-	if m == nil || m.Kept == nil || headDigest != m.Source.HeadDigest {
+	if m == nil || m.Kept == nil || m.Final() || headDigest != m.Source.HeadDigest {
 		return false
 	}
 	s, isMarkdown := g.Endpoint(m, Source).(markdownStore)
@@ -71,8 +71,7 @@ func (s markdownStore) keepsNewerFiles(staged legacy.Kept) bool {
 // names of the files that differed, and a hold for them. The hold cannot be accepted if one of them
 // is a link or a folder, because only regular files can be saved and replaced.
 func revertLeasesInMemory(base *legacy.Files, kept legacy.Files) ([]string, hold.Hold) {
-	h := hold.Hold{Code: "lease_files_written", Record: "task-leases", Acceptable: true,
-		Detail: "lease files were written since the freeze; if accepted, the store's leases replace them, and a copy is saved in the migration folder"}
+	h := holdOfWrittenLeases("lease files were written since the freeze")
 	var names []string
 	live, frozen := leasesByName(*base), leasesByName(kept)
 	for _, e := range slices.Concat(base.Leases, kept.Leases) {
@@ -88,4 +87,13 @@ func revertLeasesInMemory(base *legacy.Files, kept legacy.Files) ([]string, hold
 	}
 	base.Leases = kept.Leases
 	return names, h
+}
+
+func holdOfWrittenLeases(finding string) hold.Hold {
+	return hold.Hold{
+		Code:       "lease_files_written",
+		Record:     "task-leases",
+		Acceptable: true,
+		Detail:     finding + "; if accepted, the store's leases replace them, and a copy is saved in the migration folder",
+	}
 }

@@ -29,6 +29,8 @@ type rollbackFiles struct {
 	// restoredLeases names the lease files that were written despite the fence, and that the
 	// rollback replaces.
 	restoredLeases []string
+	// hasOriginals is false for an export that has no saved copy to compare the lease files with.
+	hasOriginals bool
 }
 
 // renderFilesForRollback renders the target's head into the Markdown files, in memory. The result's
@@ -39,6 +41,7 @@ func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollb
 	if err != nil {
 		return r, err
 	}
+	r.hasOriginals = originals != nil
 	if r.live, err = s.g.LoadFiles(); err != nil {
 		return r, err
 	}
@@ -194,7 +197,12 @@ func (g *Goal) RollbackHolds(ctx context.Context, m *manifest.Manifest, head aut
 	if err != nil {
 		return nil, err
 	}
-	rollback.addChangedTodos(g.findWorkOnlyInMarkdown(ctx, m.Target, head).Changed)
+	stray := g.findWorkOnlyInMarkdown(ctx, m.Target, head)
+	rollback.addChangedTodos(stray.Changed)
+	if !rollback.hasOriginals && len(stray.Leased) > 0 {
+		finding := "lease files that the store lacks have " + describeStrayWork(legacy.Stray{Leased: stray.Leased})
+		rollback.holds = append(rollback.holds, holdOfWrittenLeases(finding))
+	}
 	room, err := g.checkRollbackSpace(rollback, head.Projection)
 	if err != nil {
 		return nil, err

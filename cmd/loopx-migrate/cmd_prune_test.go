@@ -196,3 +196,14 @@ func TestPruneAfterAHandOverAndARestore_Slow(t *testing.T) {
 	}
 	run("status")
 }
+
+func TestPrunedGoalWithNewerFilesIsNotSentToTheRollback(t *testing.T) {
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 1)
+	l.RunCLI(e2e.MoveToSQLite).OK(t)
+	l.RunCLI("prune" + e2e.GivingUp).OK(t)
+	l.Write(0, "legacy", "Ship it at once")
+
+	l.RunCLI("status").Want(t, 6).WantAbsent(t, "run rollback")
+	l.RunCLI("cutover --to legacy").Want(t, 3, "state_file_edited").WantAbsent(t, "run rollback")
+}
