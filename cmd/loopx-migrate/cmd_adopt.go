@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
@@ -42,6 +43,9 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 		if r.To, err = goal.ParseTarget(to); err != nil {
 			return nil, err
 		}
+	}
+	if !storename.KeepsHistory(r.To.Kind) {
+		return nil, usageError("store_url_invalid", "--to names a PostgreSQL server, and not the Markdown files")
 	}
 	if r.To.Server != "" && r.To.Tenant == "" {
 		return nil, usageError(string(pgstore.ReasonTenant), "under which tenant does that server have the goal? give --tenant")
