@@ -79,7 +79,7 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 	result, err := execute(ctx, s, preview)
 	if err != nil {
 		ended := &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}
-		d.adviseKeepingRehearsal(ended, s)
+		d.adviseContinuing(ctx, ended, s)
 		if canMoveInstead && hold.AsRefusal(err).Reason == "not_confirmed" {
 			ended.SetNext(answer.NextStep{Argv: move.Argv(), Need: "decide whether the Goal should continue in SQLite"})
 		}

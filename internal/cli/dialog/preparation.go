@@ -178,7 +178,7 @@ func (d *Dialog) endPreparation(ctx context.Context, s *Command, err error) (*an
 	}
 	ended := &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}
 	if ctx.Err() != nil {
-		d.adviseKeepingRehearsal(ended, s)
+		d.adviseContinuing(ctx, ended, s)
 	}
 	return ended, err
 }

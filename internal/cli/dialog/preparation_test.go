@@ -149,6 +149,24 @@ func TestInterruptedStepIsContinuedByTheMove(t *testing.T) {
 	assert.Contains(t, strings.Join(a.Next, " "), "cutover --confirm --tenant default --rehearsal=")
 }
 
+func TestInterruptedDialogKeepsItsTenant(t *testing.T) {
+	program := newUnpreparedProgram()
+	d, _ := newPreparationDialog(t, &program, "cutover --confirm", "")
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	d.Run = func(ctx context.Context, s *Command) *Outcome {
+		if s.Line.Name() == "pg" && s.Line.Has("execute") {
+			interrupt()
+		}
+		return program.run(ctx, s)
+	}
+
+	a, _, err := d.Confirm(ctx, goals.Choice{})
+
+	require.ErrorIs(t, err, context.Canceled)
+	assert.Contains(t, strings.Join(a.Next, " "), "cutover --confirm --tenant default")
+}
+
 func TestBlockedMoveIsNotPreparedFurther(t *testing.T) {
 	for needsSchema, want := range map[bool]string{true: "pg install", false: ""} {
 		program := newUnpreparedProgram("commits_lost")

@@ -59,9 +59,10 @@ func (d *Dialog) askToDoWithoutRehearsal(ctx context.Context, s *Command, previe
 	return stepError{failed}
 }
 
-// adviseKeepingRehearsal gives a dialog that has ended after its rehearsal the command that need not repeat it.
-func (d *Dialog) adviseKeepingRehearsal(ended *answer.Answer, s *Command) {
-	if s.Line.Has("rehearsal") && !d.Typed.Has("rehearsal") {
+// adviseContinuing gives an ended dialog the command that keeps its rehearsal and, after an interruption, its tenant.
+func (d *Dialog) adviseContinuing(ctx context.Context, ended *answer.Answer, s *Command) {
+	hasRehearsed := s.Line.Has("rehearsal") && !d.Typed.Has("rehearsal")
+	if hasRehearsed || (ctx.Err() != nil && d.tenant != "") {
 		retry := d.typedWithTenant().WithoutGlobals().With(s.Line.Select("rehearsal")...)
 		ended.SetNext(answer.NextStep{Argv: retry.Argv()})
 	}
