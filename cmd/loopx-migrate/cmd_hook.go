@@ -100,7 +100,7 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	}
 	a.Sentence = "The hook is installed, and LoopX loads it. Restart a LoopX dashboard that is running."
 	if _, err := e.checkInstalledHook(ctx, g, a); err != nil {
-		const effect = "The hook's files were written; hook --remove removes them. exec works without them."
+		const effect = "The hook is installed, but was not shown to work. hook --remove removes it, and exec works without it."
 		return &answer.Answer{Effect: effect}, err
 	}
 	return a, nil
