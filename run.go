@@ -111,7 +111,7 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	for _, text := range warnings {
 		result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: text})
 	}
-	if destinationKind(result) == PostgreSQL {
+	if destinationKind(result) == PostgreSQL && !transfer.CaughtUpServer(result) {
 		for _, note := range sharedgoal.Consequences() {
 			result.Notes = append(result.Notes, cutover.Note(note))
 		}

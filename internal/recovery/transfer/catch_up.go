@@ -59,12 +59,14 @@ func (x *restore) planCatchUp(ctx context.Context) error {
 	case known > x.history.End.Cursor:
 		x.warnings = append(x.warnings, fmt.Sprintf("the file ends at cursor %s, and this host saw cursor %s, "+
 			"so commits are still missing afterwards", x.history.End.Cursor, known))
-	case known <= server.End() && x.history.Identity != localcopy.Identity(x.goal.ID):
+	case known <= server.End() && !x.isFromLocalCopy():
 		x.warnings = append(x.warnings,
 			"this host has seen none of the commits that the server lacks; make sure that they are not from a test copy")
 	}
 	return nil
 }
+
+func (x *restore) isFromLocalCopy() bool { return x.history.Identity == localcopy.Identity(x.goal.ID) }
 
 // checkOwnsServer keeps a test copy, whose record may still name the original's database, from appending there.
 func (x *restore) checkOwnsServer() error {
@@ -184,6 +186,9 @@ func (x *restore) catchUpServer(ctx context.Context, op cutover.Operation) (cuto
 	delete(result.Facts, FactParts)
 	result.Facts[factAppended] = appended.String()
 	result.Facts["cursor"] = x.history.End.Cursor.String()
+	if x.isFromLocalCopy() {
+		result.Notes = append(result.Notes, newNote("Copy", "import --follow stops at a loss, so start it again"))
+	}
 	return result, nil
 }
 

@@ -121,7 +121,8 @@ func (x *restore) listEffects() (effects []string) {
 	add(replaces && !markdown, "copy the history to a new SQLite store and verify the copy")
 	add(replaces && markdown, "import the Todos and leases of the Markdown files into a new SQLite store, and compare both")
 	add(x.catchesUp, "append the commits that the server lacks, with their receipts, and compare both histories")
-	add(x.keepsStore || len(x.differences) > 0 || len(x.here.status.Observation.Stores()) > 0 || x.here.state != nil,
+	hasOwnParts := x.keepsStore || len(x.here.status.Observation.Stores()) > 0 || x.here.state != nil
+	add(len(x.differences) > 0 || (hasOwnParts && !x.catchesUp),
 		"keep each version that loses in the Goal's quarantine folder")
 	if m := x.here.status.Manifest; m != nil && replaces {
 		add(true, reversal.DescribeClosing(m))

@@ -31,9 +31,9 @@ func TestRestoreCatchesUpAServerAndKeepsTheRollback(t *testing.T) {
 	g.failOverTo(g.workAfterDump())
 
 	g.RunCLI(restoreNightly).Want(t, 3, "no commit that the server lacks")
-	g.RunCLI("restore copy.sqlite").Want(t, 0, "gets back 2 commits").WantAbsent(t, "rollback")
+	g.RunCLI("restore copy.sqlite").Want(t, 0, "gets back 2 commits").WantAbsent(t, "rollback", "quarantine")
 	assert.Equal(t, rowsOfDump, g.agent.Count(t))
-	g.RunCLI(restoreCopy).Want(t, 0, "to PostgreSQL, and read them back")
+	g.RunCLI(restoreCopy).Want(t, 0, "to PostgreSQL, and read them back", "start it again").WantAbsent(t, "Limits")
 
 	g.RunCLI(restoreCopy).Want(t, 3, "lacks nothing")
 	for _, command := range []string{"status", compareCopy, "manifest verify", copyOnce} {
