@@ -56,7 +56,8 @@ func Run(ctx context.Context, f *cutover.Flow, r cutover.Request, show func(Prog
 	if err := cutover.CheckSamePlan(plan, r); err != nil {
 		return cutover.Result{}, err
 	}
-	lock, err := lockfile.AcquireKernel(ctx, pathname.Resolve(c.file.Path, ""), pollInterval, "loopx-migrate import --follow")
+	realPath := pathname.Resolve(c.file.Path, "") // a link must lead to the same lock
+	lock, err := lockfile.AcquireKernel(ctx, realPath, pollInterval, "loopx-migrate import --follow")
 	if _, isBusy := errors.AsType[*lockfile.BusyError](err); isBusy {
 		err = hold.Refuse(hold.KindUnreachable, "lock_timeout", "another process already keeps this file current").
 			WithRemedy("stop that process, or give --to another file")
