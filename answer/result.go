@@ -75,8 +75,12 @@ func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover
 	if result.Plan == nil && (result.LoopX.Unusable() || result.LoopX.TimedOut) {
 		text = "the check did not pass" // the command's error gives the cause
 	}
-	if result.LoopX.Path != "" {
-		text += " (" + result.LoopX.Path + ")"
+	switch path := result.LoopX.Path; {
+	case path == "":
+	case result.Plan != nil && result.LoopX.Unusable(): // the summary may end with another release
+		text += " (this command asked " + path + ")"
+	default:
+		text += " (" + path + ")"
 	}
 	return append([]cutover.Note{{Label: screen.LoopXLabel, Text: text}}, notes...)
 }
