@@ -229,11 +229,11 @@ func (n StatusScreen) linesBelowHeadline(commands []string) []string {
 		fits = fits && (w.Need != "" || 2+widest+1+len(commands[i]) <= screen.Width)
 	}
 	for i, w := range n.nextSteps {
+		if i > 0 && (isManualRepair(w) || isManualRepair(n.nextSteps[i-1])) {
+			lines = append(lines, "or")
+		}
 		switch name := n.describeNextStep(w); {
-		case w.Need != "" && w.Do.Command == "status":
-			if i > 0 {
-				lines = append(lines, "or")
-			}
+		case isManualRepair(w):
 			lines = append(lines, wrapPrerequisite(w.Need)...)
 			lines = append(lines, "then:  "+commands[i])
 		case w.Need != "":
@@ -250,6 +250,10 @@ func (n StatusScreen) linesBelowHeadline(commands []string) []string {
 	}
 	return lines
 }
+
+// isManualRepair reports whether a step is the operator's own work, followed by status. Such a step has no label, and
+// would look like a part of its neighbour.
+func isManualRepair(w position.NextStep) bool { return w.Need != "" && w.Do.Command == "status" }
 
 func wrapLabel(label string) []string { return strings.Split(screen.Wrap(label, screen.Width-2), "\n") }
 
