@@ -21,11 +21,11 @@ func WorkloadOutcomes(w evidence.Workload) string {
 	}
 	applied := w.Outcomes.Applied
 	refused := w.Outcomes.Refused
-	noun := "operations"
-	if total == 1 {
-		noun = "operation"
+	counts := fmt.Sprintf("%d applied", applied)
+	if total > applied+refused {
+		counts += fmt.Sprintf(", %d read or replayed", total-applied-refused)
 	}
-	return fmt.Sprintf("%d %s: %d applied, %d refused by the simulator", total, noun, applied, refused)
+	return fmt.Sprintf("%s: %s, %d refused by the simulator", screen.Count(total, "operation"), counts, refused)
 }
 
 // Refusals counts a workload's refused operations by reason code. It returns "" if there are none.
