@@ -46,9 +46,8 @@ func (x *restore) planCatchUp(ctx context.Context) error {
 	if err := x.checkOwnsServer(); err != nil {
 		return err
 	}
-	if isGivenUp, err := x.wasLossAccepted(ctx); err != nil || isGivenUp {
-		x.unrestorable = "the backup's commits after cursor " + server.End().String() +
-			" include some that were given up"
+	if loss, err := x.describeAcceptedLoss(ctx); err != nil || loss != "" {
+		x.unrestorable = "the backup's commits after cursor " + server.End().String() + " " + loss
 		return err
 	}
 	if x.history.unfitForServer != nil {
@@ -85,8 +84,29 @@ func (x *restore) checkOwnsServer() error {
 		"only %s, which owns the Goal, may append the file's commits to the server", server.LeadName).WithRemedy(remedy)
 }
 
-// wasLossAccepted reports whether any host has given up the backup's commits that the server lacks.
-func (x *restore) wasLossAccepted(ctx context.Context) (isReserved bool, err error) {
+// describeAcceptedLoss returns "" unless a host may have given up the backup's commits that the server lacks.
+func (x *restore) describeAcceptedLoss(ctx context.Context) (string, error) {
+	const givenUp = "include some that were given up"
+	if isReserved, err := x.hasServerReservedMissingCommits(ctx); err != nil || isReserved {
+		return givenUp, err
+	}
+	if x.findLastKeptCommit() == x.history.End.Cursor {
+		return "", nil
+	}
+	if err := x.countRevivedCommits(ctx); err != nil {
+		return "", err
+	}
+	accepted := x.listAcceptedHolds()
+	if x.revived > 0 || slices.ContainsFunc(accepted, x.namesMissingCommits) {
+		return givenUp, nil
+	}
+	if i := slices.IndexFunc(accepted, x.mayCoverMissingCommits); i >= 0 {
+		return "may " + givenUp + " when " + accepted[i].Hold + " was accepted", nil
+	}
+	return "", nil
+}
+
+func (x *restore) hasServerReservedMissingCommits(ctx context.Context) (isReserved bool, err error) {
 	missing := x.history.operations[x.here.server.End():]
 	err = x.f.Goal().With(ctx, x.here.server.Ref, func(store side.History) (err error) {
 		if server, able := store.(capability.ReservationReader); able {
@@ -94,16 +114,7 @@ func (x *restore) wasLossAccepted(ctx context.Context) (isReserved bool, err err
 		}
 		return err
 	})
-	if err != nil || isReserved {
-		return isReserved, err
-	}
-	if x.findLastKeptCommit() == x.history.End.Cursor {
-		return false, nil
-	}
-	if err := x.countRevivedCommits(ctx); err != nil {
-		return false, err
-	}
-	return x.revived > 0 || slices.ContainsFunc(x.listAcceptedHolds(), x.coversMissingCommits), nil
+	return isReserved, err
 }
 
 // findLastKeptCommit returns the cursor up to which the backup cannot have been given up. Accepting a loss makes the
@@ -128,12 +139,15 @@ func (x *restore) listAcceptedHolds() (accepted []manifest.Accepted) {
 	return accepted
 }
 
-// coversMissingCommits is for a loss whose operation ids the server has not reserved.
-func (x *restore) coversMissingCommits(a manifest.Accepted) bool {
+// namesMissingCommits matches an accepted commits_missing, whose record is the last cursor that was kept.
+func (x *restore) namesMissingCommits(a manifest.Accepted) bool {
+	kept, err := authority.ParseCursor(a.Record)
+	return a.Hold == hold.CommitsMissing && err == nil && x.findLastKeptCommit() <= kept && kept < x.history.End.Cursor
+}
+
+// mayCoverMissingCommits matches the holds that do not say which commits were lost, if any.
+func (x *restore) mayCoverMissingCommits(a manifest.Accepted) bool {
 	switch a.Hold {
-	case hold.CommitsMissing: // its record is the last cursor that was kept
-		kept, err := authority.ParseCursor(a.Record)
-		return err == nil && x.findLastKeptCommit() <= kept && kept < x.history.End.Cursor
 	case reason.ServerLost, hold.TargetRewound, hold.CommitsLost, hold.OtherCommits, side.WorkOutside:
 		// The Goal continued in a local store, so any commit since its return to a server parts it from that work.
 		m := x.here.status.Manifest

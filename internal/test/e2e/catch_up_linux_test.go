@@ -234,24 +234,48 @@ func TestCatchUpWarnsOfCommitsThatThisHostNeverSaw(t *testing.T) {
 	g.RunCLI("restore copy.sqlite").Want(t, 0, "gets back 1 commit").WantAbsent(t, warning)
 }
 
-func TestCatchUpRevivesNoLossThatARollbackAccepted(t *testing.T) {
+const renderAndMoveToServer = "loopx-migrate project --yes && loopx-migrate cutover --to postgres --tenant t1" +
+	waiveAndMove
+
+// newRenderedGoal returns a Goal in SQLite beside a server. Unlike the usual Goal's, its state file can be rendered.
+func newRenderedGoal(t *testing.T) copiedGoal {
 	t.Parallel()
-	const toServer = "loopx-migrate project --yes && loopx-migrate cutover --to postgres --tenant t1" + waiveAndMove
 	user := NewServerUser(t)
-	// The state file of the usual Goal cannot be rendered.
 	user.Host = NewManyGoals(t, 1).With("LOOPX_MIGRATE_POSTGRES=" + user.DB.URL(user.role, 0))
 	user.Dir = filepath.Join(user.Home, "project0")
-	user.Sh("loopx-migrate pg install --yes && loopx-migrate " + MoveToSQLite + " && " + toServer)
+	user.Sh("loopx-migrate pg install --yes && loopx-migrate " + MoveToSQLite)
 	SavePassword(t, user.DB, user.role)
-	g := copiedGoal{user, t, &ServerCase{Database: user.DB, Goal: "g00", Operator: user.role}}
+	return copiedGoal{user, t, &ServerCase{Database: user.DB, Goal: "g00", Operator: user.role}}
+}
+
+func TestCatchUpRevivesNoLossThatARollbackAccepted(t *testing.T) {
+	g := newRenderedGoal(t)
+	g.Sh(renderAndMoveToServer)
 	dump := g.workAfterDump()
 	g.RunCLI("project --yes").OK(t)
 	g.failOverTo(dump)
-	g.Sh("loopx-migrate rollback --accept work_outside_authority:state_file --reason failover --yes && " + toServer)
+	g.Sh("loopx-migrate rollback --accept work_outside_authority:state_file --reason failover --yes && " +
+		renderAndMoveToServer)
 
 	g.RunCLI(restoreCopy).WantMatch(t, "were given up").WantAbsent(t, "gets back")
 
 	assert.Equal(t, "1 rows, last 1", g.agent.Count(t))
+}
+
+// The hold for a discarded edit has the code of an accepted loss, so restore cannot tell the two apart.
+func TestCatchUpAfterADiscardedEditClaimsNoLoss(t *testing.T) {
+	g := newRenderedGoal(t)
+	g.Sh(`loopx-migrate project --yes && sed -i 's/status=open/status=done/' g00.md &&
+		loopx-migrate cutover --to postgres --tenant t1 --accept work_outside_authority:state_file` + waiveAndMove)
+	dump := g.agent.Dump(t)
+	g.agent.CommitTo(t, "of another host")
+	g.RunCLI(copyOnce).OK(t)
+	g.failOverTo(dump)
+
+	g.RunCLI("restore copy.sqlite").WantMatch(t, "may include .* when work_outside_authority was accepted")
+
+	g.Sh("loopx-migrate rollback --yes && loopx-migrate " + restoreCopy)
+	g.RunCLI("compare --left sqlite --right sqlite:copy.sqlite").OK(t)
 }
 
 func TestNoCommandRecordsACommitOfAnUncomparedCopy(t *testing.T) {
