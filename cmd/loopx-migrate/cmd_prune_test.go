@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/backuptest"
@@ -206,4 +208,33 @@ func TestPrunedGoalWithNewerFilesIsNotSentToTheRollback(t *testing.T) {
 
 	l.RunCLI("status").Want(t, 6).WantAbsent(t, "run rollback")
 	l.RunCLI("cutover --to legacy").Want(t, 3, "state_file_edited").WantAbsent(t, "run rollback")
+}
+
+func TestPruneKeepsTheHistoryThatAnExportRetained(t *testing.T) {
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 1)
+	l.RunCLI(e2e.MoveToSQLite).OK(t)
+	l.RunCLI(e2e.MoveToJournal).OK(t)
+	l.RunCLI("cutover --to legacy --accept receipts_not_replayable --accept legacy_read_only_in_loopx_2_1" +
+		" --reason test --yes").OK(t)
+	archive := l.Leaves(1, "retained/*/*.archive.jsonl")[0]
+	history := e2e.ContentOf(t, archive)
+
+	l.RunCLI("prune --yes").OK(t)
+
+	assert.Equal(t, history, e2e.ContentOf(t, archive))
+	l.RunCLI("manifest verify").OK(t)
+	l.RunCLI(e2e.MoveToSQLite).Want(t, 0, "2 commits")
+}
+
+func TestRollbackOfAllPrunedGoalsOffersNoExport(t *testing.T) {
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 1)
+	l.RunCLI(e2e.MoveToSQLite).OK(t)
+	l.RunCLI("prune" + e2e.GivingUp).OK(t)
+
+	l.RunCLI("rollback").Want(t, 3, "cutover --to legacy")
+	l.RunCLI("rollback --all --yes").WantAbsent(t, "--to legacy", "--to=legacy")
+
+	l.RunCLI("status").Want(t, 0, "LIVE on SQLite")
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
@@ -27,4 +28,20 @@ func TestOnlyWhatAMoveDoesToOthersChangesItsPlan_Slow(t *testing.T) {
 	newSecondHost(t, first.export(false), server.Server) // it would lose access
 	_, err = first.goal().Execute(t.Context(), plan)
 	expectRefusal(t, err, "plan_changed")
+}
+
+func TestExportNamesTheHostsThatConnectDirectly(t *testing.T) {
+	const note = "agents on these other hosts lose access"
+	owner, server := changeServerStore(t, pgtest.New(t))
+	previewExport := func() string {
+		export := migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: authority.KindLegacy}}
+		plan, _ := owner.goal().Preview(t.Context(), export) // it is held for the receipts
+		require.NotEmpty(t, plan.Holds)
+		return notesOf(plan)
+	}
+	require.NotContains(t, previewExport(), note)
+
+	newSecondHost(t, owner.export(false), server.Server)
+
+	require.Contains(t, previewExport(), note)
 }
