@@ -77,10 +77,10 @@ func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover
 	}
 	switch path := result.LoopX.Path; {
 	case path == "":
-	case result.Plan != nil && result.LoopX.Unusable(): // the summary may end with another release
-		text += " (this command asked " + path + ")"
-	default:
+	case result.LoopX.Passed():
 		text += " (" + path + ")"
+	default: // the summary may end with another release
+		text += " (installed LoopX: " + path + ")"
 	}
 	return append([]cutover.Note{{Label: screen.LoopXLabel, Text: text}}, notes...)
 }

@@ -11,18 +11,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
-func TestPreviewDoesNotGiveThePathOfOneLoopXToAnother(t *testing.T) {
-	for want, report := range map[string]loopx.Report{
-		"1.4.2 or earlier can (this command asked /bin/loopx)": {
-			Status: loopx.Incompatible, Summary: "LoopX 2.1.1 cannot write; LoopX 1.4.2 or earlier can",
-		},
-		"can use the Goal (/bin/loopx)": {Status: loopx.Compatible, Summary: "LoopX 2.1.1 can use the Goal"},
+func TestScreenDoesNotGiveThePathOfOneLoopXToAnother(t *testing.T) {
+	const namesAnother = "LoopX 2.1.1 cannot write; LoopX 1.4.2 or earlier can"
+	preview := &cutover.Plan{Command: cutover.CommandRollback}
+	for _, c := range []struct {
+		plan                  *cutover.Plan
+		status, summary, want string
+	}{
+		{preview, loopx.Incompatible, namesAnother, "earlier can (installed LoopX: /bin/loopx)"},
+		{nil, loopx.NotChecked, namesAnother, "earlier can (installed LoopX: /bin/loopx)"},
+		{preview, loopx.Compatible, "LoopX 2.1.1 can use the Goal", "can use the Goal (/bin/loopx)"},
 	} {
-		report.Path = "/bin/loopx"
-		preview := cutover.Result{Plan: &cutover.Plan{Command: cutover.CommandRollback}, LoopX: &report}
+		report := &loopx.Report{Status: c.status, Summary: c.summary, Path: "/bin/loopx"}
+		result := cutover.Result{Command: cutover.CommandRollback, Plan: c.plan, LoopX: report}
 
-		shown := answer.Lines{}.Result(cutover.Request{}, preview, false)
+		shown := answer.Lines{}.Result(cutover.Request{}, result, false)
 
-		assert.Contains(t, fmt.Sprint(shown.Tables), want)
+		assert.Contains(t, fmt.Sprint(shown.Tables), c.want)
 	}
 }
