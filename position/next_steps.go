@@ -220,6 +220,12 @@ func (w NextStep) withPrerequisite(need string) NextStep {
 	return w
 }
 
+// withWritersStopped returns the step with --writers-stopped, and with the prerequisite that makes that true.
+func (w NextStep) withWritersStopped() NextStep {
+	w.Do.WritersStopped = true
+	return w.withPrerequisite("stop every writer of the files: old LoopX releases, editors and scripts")
+}
+
 // withAcceptedHold returns the step with an added --accept CODE:RECORD. The record is what the hold
 // concerns, such as a path or a cursor.
 func (w NextStep) withAcceptedHold(hold, record string) NextStep {
@@ -247,8 +253,7 @@ func (w NextStep) adjustedForHolds(holds []manifest.Hold) NextStep {
 			continue
 		}
 		if kind.Code == hold.WritersRunning { // without --writers-stopped the command would be refused again
-			w = w.withPrerequisite("stop every writer of the files: old LoopX releases, editors and scripts")
-			w.Do.WritersStopped = true
+			w = w.withWritersStopped()
 			continue
 		}
 		if !kind.Holds[0].Acceptable && kind.Code != hold.ModeUnsaid {

@@ -167,7 +167,7 @@ func (p Position) adviseOtherStore() NextStep {
 	if p.authorityStore().Kind == other {
 		other = authority.KindFile
 	}
-	move := adviseMoveTo(other)
+	move := p.adviseMoveTo(other)
 	return move.withPrerequisite("decide that the Goal is to move to another store instead")
 }
 

@@ -101,9 +101,9 @@ func (p Position) waysFromFinishedMove(found Findings) []NextStep {
 	case source != "" && origin == source && isUsable(source) && !p.rollbackPruned:
 		return p.Row().nextSteps(p)
 	case storename.SufficesAsTarget(origin) && origin != present && isUsable(origin):
-		return []NextStep{adviseMoveTo(origin).losing(losesNothing)}
+		return []NextStep{p.adviseMoveTo(origin).losing(losesNothing)}
 	case !isUsable(present) && isUsable(authority.KindSQLite):
-		return []NextStep{adviseMoveTo(authority.KindSQLite).losing(losesNothing)}
+		return []NextStep{p.adviseMoveTo(authority.KindSQLite).losing(losesNothing)}
 	}
 	return nil
 }
@@ -243,9 +243,14 @@ func adviseRestore() NextStep {
 	return restore.losing(losesSinceBackup)
 }
 
-func adviseMoveTo(kind authority.Kind) NextStep {
+// adviseMoveTo returns a cutover, with the answers that a move out of Markdown files needs.
+func (p Position) adviseMoveTo(kind authority.Kind) NextStep {
 	move := newNextStep(CommandCutover, kind)
 	move.Do.To = Target{Kind: kind}
+	move.Do.HandoffMode = p.newMigration.HandoffMode
+	if p.newMigration.WritersStopped {
+		return move.withWritersStopped()
+	}
 	return move
 }
 
