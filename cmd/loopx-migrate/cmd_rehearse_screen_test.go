@@ -130,7 +130,7 @@ func TestRehearsalWithoutACommitSaysWhyAndOpensNoGate(t *testing.T) {
 
 	got := e2e.Run(t, e2e.WithArgs(goal, "rehearse", "--workload", workload, "--out", out)...).Want(t, 3)
 
-	assert.Contains(t, got.Stdout, "1 operation: 0 applied, 1 refused")
+	assert.Contains(t, got.Stdout, "1 operation, of which the simulator applied 0 and refused 1")
 	assert.Contains(t, got.Stderr, "1 todo_unknown (rehearsal_incomplete)")
 	assert.Contains(t, got.Stderr, "Correct the workload")
 	held := e2e.Run(t, e2e.WithArgs(goal, "cutover", "--to=sqlite", "--require-rehearsal", "--rehearsal", out)...).Want(t, 3)

@@ -19,13 +19,8 @@ func WorkloadOutcomes(w evidence.Workload) string {
 	for _, n := range w.Operations {
 		total += n
 	}
-	applied := w.Outcomes.Applied
-	refused := w.Outcomes.Refused
-	counts := fmt.Sprintf("%d applied", applied)
-	if total > applied+refused {
-		counts += fmt.Sprintf(", %d read or replayed", total-applied-refused)
-	}
-	return fmt.Sprintf("%s: %s, %d refused by the simulator", screen.Count(total, "operation"), counts, refused)
+	return fmt.Sprintf("%s, of which the simulator applied %d and refused %d",
+		screen.Count(total, "operation"), w.Outcomes.Applied, w.Outcomes.Refused)
 }
 
 // Refusals counts a workload's refused operations by reason code. It returns "" if there are none.
