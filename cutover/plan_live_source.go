@@ -402,7 +402,7 @@ func (pl planner) verifyArchiveOfLastRollback(ctx context.Context, m *manifest.M
 			Reason: "retained_history_damaged",
 			Err:    err,
 			Sentence: "the archive " + archive.Where +
-				" from the last rollback is missing or damaged; a migration would lose its receipts",
+				" from the last return to Markdown is missing or damaged; a migration would lose its receipts",
 		}
 	}
 	return archive, nil

@@ -204,7 +204,7 @@ func (s *selection) selectRetainedArchive() error {
 		var sealed struct{ Body *manifest.Manifest }
 		text, err := s.readSmallFile(filepath.Join(s.stage.Place.Migration(), manifestName))
 		if err != nil || text != nil && json.Unmarshal(text, &sealed) != nil {
-			s.omitted.add("the record of the Goal's last migration cannot be read, so any receipts that a rollback kept are left out")
+			s.omitted.add("the record of the Goal's last migration cannot be read, so any retained receipts are left out")
 			return nil //nolint:nilerr // the Markdown files are complete without it
 		}
 		archive = sealed.Body.RetainedArchive()

@@ -150,7 +150,7 @@ func describeCompared(source authority.Kind, hasArchive bool) string {
 	case source != authority.KindLegacy:
 		return "heads, receipts and scans"
 	case hasArchive:
-		return "Todos and leases, and the receipts that a rollback retained"
+		return "Todos and leases, and the receipts retained from an earlier store"
 	}
 	return "Todos and leases; Markdown files have no receipts"
 }
