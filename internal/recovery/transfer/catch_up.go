@@ -101,7 +101,7 @@ func (x *restore) describeAcceptedLoss(ctx context.Context) (string, error) {
 		return givenUp, nil
 	}
 	if i := slices.IndexFunc(accepted, x.mayCoverMissingCommits); i >= 0 {
-		return "may " + givenUp + " when " + accepted[i].Hold + " was accepted", nil
+		return "may " + givenUp + " when " + accepted[i].Hold + " was accepted (docs/lost-server.md)", nil
 	}
 	return "", nil
 }

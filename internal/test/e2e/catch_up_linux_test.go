@@ -128,7 +128,7 @@ func TestCatchUpRevivesNoAcceptedLoss(t *testing.T) {
 	g.failOverTo(g.workAfterDump())
 	g.Sh("cp -a " + g.Root + "/authority-transition before")
 	g.RunCLI(acceptLoss).OK(t)
-	g.RunCLI(restoreCopy).Want(t, 3, "were given up")
+	g.RunCLI(restoreCopy).Want(t, 3, "were given up").WantAbsent(t, "may include")
 
 	g.failOverTo(unreserved)
 	g.RunCLI(restoreCopy).Want(t, 3, "were given up") // only this host knows
@@ -257,7 +257,7 @@ func TestCatchUpRevivesNoLossThatARollbackAccepted(t *testing.T) {
 	g.Sh("loopx-migrate rollback --accept work_outside_authority:state_file --reason failover --yes && " +
 		renderAndMoveToServer)
 
-	g.RunCLI(restoreCopy).WantMatch(t, "were given up").WantAbsent(t, "gets back")
+	g.RunCLI(restoreCopy).WantMatch(t, "may include some that were given up").WantAbsent(t, "gets back")
 
 	assert.Equal(t, "1 rows, last 1", g.agent.Count(t))
 }
