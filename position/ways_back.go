@@ -247,11 +247,11 @@ func adviseRestore() NextStep {
 func (p Position) adviseMoveTo(kind authority.Kind) NextStep {
 	move := newNextStep(CommandCutover, kind)
 	move.Do.To = Target{Kind: kind}
-	move.Do.HandoffMode = p.newMigration.HandoffMode
-	if p.newMigration.WritersStopped {
-		return move.withWritersStopped()
+	if p.authorityStore().Kind != authority.KindLegacy {
+		return move
 	}
-	return move
+	move.Do.HandoffMode = p.newMigration.HandoffMode
+	return move.withWritersStopped()
 }
 
 // lossesByHold says what a step loses if it accepts a hold.
