@@ -251,7 +251,8 @@ func previewFileNotes(ctx context.Context, f *cutover.Flow, r cutover.Request, s
 		notes = []cutover.Note{newNote("Folder", r.Backup), newNote("File", "is named after the Goal and the time")}
 	}
 	if files.Retained != nil {
-		notes = append(notes, newNote("Receipts", "includes "+screen.Count(int(files.Retained.Cursor), "commit")+" from an earlier store"))
+		retained := screen.Count(files.Retained.Cursor, "commit")
+		notes = append(notes, newNote("Receipts", "includes "+retained+" from an earlier store"))
 	}
 	for _, sentence := range inventory.Omitted() {
 		notes = append(notes, newNote(LeftOut, sentence))
