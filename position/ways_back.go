@@ -247,7 +247,7 @@ func adviseRestore() NextStep {
 func (p Position) adviseMoveTo(kind authority.Kind) NextStep {
 	move := newNextStep(CommandCutover, kind)
 	move.Do.To = Target{Kind: kind}
-	if p.authorityStore().Kind != authority.KindLegacy {
+	if storename.KeepsHistory(p.authorityStore().Kind) {
 		return move
 	}
 	move.Do.HandoffMode = p.newMigration.HandoffMode
