@@ -3,14 +3,13 @@ package reconcile
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/records/fact"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -84,32 +83,10 @@ func hasLostGoal(ctx context.Context, g *side.Goal, tenant, url string) bool {
 }
 
 // FactDetached is set in the outcome of adopt --detach.
-const FactDetached = "detached"
-
-func isDetachment(o manifest.Outcome) bool { return o.Facts[FactDetached] != "" }
+const FactDetached = detachment.FactDetached
 
 // WasDetached reports whether this runtime root got its present id from adopt --detach.
-func WasDetached(g *side.Goal) bool {
-	root, copied, err := g.Folder.Root()
-	if err != nil || copied || root.ID == "" {
-		return false
-	}
-	snap, _ := g.Folder.Load() // what cannot be read is no evidence
-	outcomes, _ := g.Folder.Outcomes()
-	return slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool {
-		return fact.AdoptingRoot(o.Facts) == root.Name && (isDetachment(o) || isOlderDetachment(o, snap.Manifest))
-	})
-}
-
-// isOlderDetachment recognizes adopt --detach of releases up to 0.10.0, which set no fact. No other command accepts
-// another owner without telling the server.
-func isOlderDetachment(o manifest.Outcome, m *manifest.Manifest) bool {
-	acceptsOwner := func(a manifest.Accepted) bool {
-		return a.OperationID == o.OperationID && a.Hold == hold.LedElsewhere
-	}
-	isLocal := o.Tenant == "" && fact.PreviousOwner(o.Facts) == ""
-	return isLocal && m != nil && slices.ContainsFunc(m.Accepted, acceptsOwner)
-}
+func WasDetached(g *side.Goal) bool { return detachment.WasDetached(g.Folder) }
 
 // IsDetachedCopy reports whether this runtime root is a detached copy of a store's owner, and the server names another
 // owner. now is the server's state.
