@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -15,7 +16,18 @@ import (
 // CountMissingCommits counts the commits that this host saw in a store and that the store now lacks. The count is
 // a lower bound. CountMissingCommits also returns the operation ids of those commits, if they are known. The
 // glance argument must come from Drivers.Glance with Ref.Marked set to seen.Cursor.
+//
+// A detached test copy misses no commits in a server.
 func CountMissingCommits(ctx context.Context, g *Goal, ref Ref, glance authority.Glance,
+	seen manifest.Seen) (n authority.Cursor, operations []string, err error) {
+	n, operations, err = compareWithSeen(ctx, g, ref, glance, seen)
+	if n > 0 && ref.Tenant != "" && g.Folder != nil && detachment.IsTestCopy(g.Folder, glance.Lead) {
+		return 0, nil, nil
+	}
+	return n, operations, err
+}
+
+func compareWithSeen(ctx context.Context, g *Goal, ref Ref, glance authority.Glance,
 	seen manifest.Seen) (n authority.Cursor, operations []string, err error) {
 	if seen.Identity != glance.Identity || glance.End.Cursor == 0 && !glance.Open { // quarantined rows are not missing
 		return 0, nil, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/internal/records/versioned"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
@@ -81,6 +82,10 @@ func (env *Env) observeOnce(ctx context.Context) (position.LoadedManifest, posit
 		env.discountGivenUpRows(store, o)
 		if store.Superseded && store.Fence != "" && env.hasHandedOverSinceTakeover(store.Lead) {
 			store.Superseded = false
+		}
+		isBehind := store.Identity == seen.Seen.Identity && store.End.Cursor < seen.Seen.Cursor
+		if isBehind && store.Lead != "" && detachment.IsTestCopy(env.Folder, store.Lead) {
+			seen.Seen = manifest.Seen{}
 		}
 	}
 	seen.AdoptedServer = record.Manifest == nil && a.Tenant != "" && reconcile.OwnsGoalIn(g, nil, a)

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/goal/statefile"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -144,7 +145,7 @@ func checkHasSeenCommits(ctx context.Context, env *observe.Env, store manifest.B
 	if store.Cursor != 0 && lastSeen.Identity == now.Identity { // a standby may have caught up since
 		n = max(n, lastSeen.Cursor-min(lastSeen.Cursor, store.Cursor))
 	}
-	if n == 0 {
+	if n == 0 || (store.Tenant != "" && detachment.IsTestCopy(g.Folder, now.Lead)) {
 		return nil
 	}
 	missing := missingCommitsError("at least " + screen.Count(n, "commit") + " that this host has seen")

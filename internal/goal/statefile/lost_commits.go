@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -37,6 +38,9 @@ func FindLostCommits(ctx context.Context, g *side.Goal, live manifest.Binding, s
 	}
 	shown := reconcile.ShownCursorOf(state, append(listFormerIdentities(g, live), store)...)
 	if shown <= now.End.Cursor || wasImported(g, state) {
+		return nil, nil
+	}
+	if live.Tenant != "" && detachment.IsTestCopy(g.Folder, now.Lead) {
 		return nil, nil
 	}
 	cursors := "the state file shows it at cursor " + shown.String() + ", and it ends at " + now.End.Cursor.String()

@@ -15,10 +15,24 @@ const FactDetached = "detached"
 // WasDetached reports whether this runtime root got its present id from adopt --detach.
 func WasDetached(f *manifest.Folder) bool {
 	snap, _ := f.Load() // what cannot be read is no evidence
-	return slices.ContainsFunc(listAdoptions(f), func(o manifest.Outcome) bool { return isDetachment(o, snap.Manifest) })
+	detaches := func(o manifest.Outcome) bool { return isDetachment(o, snap.Manifest) }
+	return slices.ContainsFunc(listAdoptions(f), detaches)
 }
 
-// listAdoptions returns the outcomes of adopt in this runtime root, oldest first. A copy that was not detached has none.
+// IsTestCopy reports whether this runtime root is detached, and has not made the database its own since, by owning the
+// Goal there or by another adoption. owner is the root that the database names. A test copy is meant to run on an older
+// dump, which may be loaded again at any time.
+func IsTestCopy(f *manifest.Folder, owner string) bool {
+	adoptions := slices.DeleteFunc(listAdoptions(f), func(o manifest.Outcome) bool { return o.Exit != 0 })
+	if len(adoptions) == 0 {
+		return false
+	}
+	root, _, _ := f.Root() // listAdoptions has read it
+	snap, _ := f.Load()    // what cannot be read is no evidence
+	return owner != root.ID && isDetachment(adoptions[len(adoptions)-1], snap.Manifest)
+}
+
+// listAdoptions returns the outcomes of adopt in this runtime root, oldest first. An undetached copy has none.
 func listAdoptions(f *manifest.Folder) []manifest.Outcome {
 	root, copied, err := f.Root()
 	if err != nil || copied || root.ID == "" {
