@@ -150,7 +150,7 @@ func DescribeLostAccess(ctx context.Context, g *Goal, server manifest.Binding) (
 		}
 		return err
 	})
-	if _, reason := authority.ReasonOf(err); reason == "not_installed" {
+	if _, reason := authority.ReasonOf(err); reason == "loopx_migrate_not_installed" {
 		return "run pg install again to see whether other hosts use the Goal there", nil
 	}
 	return note, err

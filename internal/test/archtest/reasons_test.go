@@ -3,6 +3,7 @@ package archtest
 import (
 	"go/ast"
 	"go/constant"
+	"go/token"
 	"go/types"
 	"regexp"
 	"slices"
@@ -26,7 +27,7 @@ type codeUse struct {
 }
 
 // codeUses finds the constants that flow into a parameter, field or variable named
-// for a reason or a code.
+// for a reason or a code, or are compared with one.
 func (p *pkg) codeUses() (uses []codeUse) {
 	add := func(e ast.Expr, beside []ast.Expr) {
 		if v := p.info.Types[e].Value; v != nil && v.Kind() == constant.String && codeSyntax.MatchString(constant.StringVal(v)) {
@@ -40,12 +41,22 @@ func (p *pkg) codeUses() (uses []codeUse) {
 			}
 		}
 	}
+	compared := func(holder ast.Expr, values ...ast.Expr) {
+		if holder == nil || !codeHolder.MatchString(lastName(holder)) {
+			return
+		}
+		for _, value := range values {
+			add(value, nil)
+		}
+	}
 	for _, file := range p.files {
 		ast.Inspect(file, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.CallExpr:
 				if lastName(n.Fun) == "append" && lastName(n.Args[0]) == "Findings" {
 					add(n.Args[1], nil)
+				} else if list, ok := listSearchedBy(n); ok {
+					compared(n.Args[1], list.Elts...)
 				} else if f, ok := p.info.Types[n.Fun].Type.(*types.Signature); ok {
 					named(n.Args, func(i int) string { return f.Params().At(min(i, f.Params().Len()-1)).Name() })
 				}
@@ -54,6 +65,15 @@ func (p *pkg) codeUses() (uses []codeUse) {
 			case *ast.CompositeLit:
 				names, values := p.fields(n)
 				named(values, func(i int) string { return names[i] })
+			case *ast.BinaryExpr:
+				if n.Op == token.EQL || n.Op == token.NEQ {
+					compared(n.X, n.Y)
+					compared(n.Y, n.X)
+				}
+			case *ast.SwitchStmt:
+				for _, clause := range n.Body.List {
+					compared(n.Tag, clause.(*ast.CaseClause).List...)
+				}
 			case *ast.ValueSpec:
 				for i, value := range n.Values {
 					if codeConst.MatchString(n.Names[i].Name) || p.name == "hold" && n.Names[i].IsExported() {
@@ -65,6 +85,15 @@ func (p *pkg) codeUses() (uses []codeUse) {
 		})
 	}
 	return uses
+}
+
+// listSearchedBy returns the literal in a call such as slices.Contains([]string{...}, code).
+func listSearchedBy(call *ast.CallExpr) (*ast.CompositeLit, bool) {
+	if types.ExprString(call.Fun) != "slices.Contains" {
+		return nil, false
+	}
+	list, ok := call.Args[0].(*ast.CompositeLit)
+	return list, ok
 }
 
 // fields lists the fields that a struct literal sets, keyed or not.
