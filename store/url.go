@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
@@ -28,8 +29,9 @@ type Location struct {
 // Own reports whether l means LoopX's default location.
 func (l Location) Own() bool { return l.Path == "" && l.Server == "" && l.Workbench == "" }
 
-// Parse parses a store URL. Relative paths start at the working folder. Its errors are *hold.Refusal of KindUsage,
-// with store_url_invalid or password_on_command_line. They never quote the URL, because it may contain a password.
+// Parse parses a store URL. Relative paths start at the working folder, and ~ is the home folder. Its errors are
+// *hold.Refusal of KindUsage, with store_url_invalid or password_on_command_line. They never quote the URL, because it
+// may contain a password.
 func Parse(text string) (Location, error) {
 	if pgurl.Is(text) {
 		return parseServerURL(text)
@@ -66,6 +68,7 @@ func Parse(text string) (Location, error) {
 			path = path[1:]
 		}
 	}
+	path, _ = pathname.ExpandTyped(path)
 	path = filepath.ToSlash(path)
 	abs, err := filepath.Abs(path)
 	if err != nil {

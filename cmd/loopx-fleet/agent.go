@@ -69,13 +69,14 @@ func (e *env) agentSettings(c *cli.Context) (s agent.Settings, err error) {
 	case c.String("state-dir") == "":
 		return s, hold.Refuse(hold.KindUsage, "state_dir_required", "the agent needs a directory for its state: give --state-dir")
 	}
-	if s.Folder, err = filepath.Abs(c.String("state-dir")); err != nil {
+	// These paths may come from variables, which the command line's expansion has not seen.
+	if s.Folder, err = filepath.Abs(cmdline.ExpandPath(c.String("state-dir"), e.warn)); err != nil {
 		return s, err
 	}
-	if s.Registries, err = parseRegistries(c.StringSlice("registry")); err != nil {
+	if s.Registries, err = parseRegistries(c.StringSlice("registry"), e.warn); err != nil {
 		return s, err
 	}
-	s.Program, err = findMigrateProgram(c.String("program"))
+	s.Program, err = findMigrateProgram(cmdline.ExpandPath(c.String("program"), e.warn))
 	return s, err
 }
 
@@ -90,14 +91,14 @@ func passwordInFlagError(flag string) error {
 // later agent may repeat this agent's commands. An unreadable registry, such as one on a disk that is mounted
 // late after a reboot, is an error only if all are unreadable, so that it does not keep the other registries'
 // Goals frozen.
-func parseRegistries(given []string) (map[string]string, error) {
+func parseRegistries(given []string, warn func(string)) (map[string]string, error) {
 	files, found, away := map[string]string{}, map[string]fs.FileInfo{}, []error{}
 	for _, text := range given {
 		name, file, _ := strings.Cut(text, "=")
 		if !fleet.Name(name) || file == "" || files[name] != "" {
 			return nil, hold.Refuse(hold.KindUsage, "flag_value", "--registry is %q and must be NAME=FILE, each name once: lower-case letters, digits, dots and hyphens", text)
 		}
-		path, err := filepath.Abs(file)
+		path, err := filepath.Abs(cmdline.ExpandPath(file, warn))
 		if err != nil {
 			return nil, err
 		}

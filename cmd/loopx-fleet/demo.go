@@ -21,7 +21,7 @@ func (e *env) demoCommand() *cli.Command {
 			if c.Int("goals") < 1 {
 				return hold.Refuse(hold.KindUsage, "flag_value", "--goals must be at least 1")
 			}
-			if _, err := findMigrateProgram(os.Getenv("LOOPX_FLEET_PROGRAM")); err != nil {
+			if _, err := findMigrateProgram(cmdline.ExpandPath(os.Getenv("LOOPX_FLEET_PROGRAM"), e.warn)); err != nil {
 				return hold.Refuse(hold.KindUnreachable, "program_missing",
 					"the demo needs loopx-migrate beside loopx-fleet or on PATH; in a clone, run: go build -o bin/ ./cmd/... && bin/loopx-fleet demo")
 			}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 // env holds the streams and the output of one run of the program.
@@ -82,6 +84,9 @@ func (e *env) run(ctx context.Context, args []string) int {
 	app := e.app()
 	program := words.Describe(app, nil)
 	line, err := cmdline.Read(program, args, nil)
+	if err == nil {
+		line = cmdline.ExpandPaths(program, line, e.warn)
+	}
 	e.typedGlobals = cmdline.Spell(line.Globals)
 	e.answer = &answer{}
 	switch {
@@ -103,6 +108,8 @@ func (e *env) run(ctx context.Context, args []string) int {
 	}
 	return e.printAnswer(err, words.WantsJSON(args, nil))
 }
+
+func (e *env) warn(text string) { _, _ = fmt.Fprintln(e.stderr, screen.Clean(text)) }
 
 // withLedger wraps a command that needs the fleet's database, which it opens and closes.
 func (e *env) withLedger(run func(context.Context, *cli.Context, *ledger.Ledger) error) cli.ActionFunc {

@@ -183,6 +183,9 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	own, secret := rejectInvitationArgument(pgurl.ConcealArguments(args[:end]))
 	args, end = slices.Concat(own, args[end:]), len(own)
 	line, err := cmdline.Read(program, args, e.goalIDSuggestions(program, args[:end]))
+	if err == nil {
+		line = cmdline.ExpandPaths(program, line, e.warnOfLiteralPath)
+	}
 	e.typed, e.declared = line, *root.find(line.Words)
 	if e.declared.SharesConnections && e.asSubcommand != nil && e.asSubcommand.Set != nil {
 		e.stores = e.parent.stores

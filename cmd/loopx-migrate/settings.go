@@ -77,7 +77,14 @@ func (e *env) configuredFlags(program cmdline.Command, given cmdline.Line) (word
 		if wrong, _ := program.Flags[i].Check(s.Value); wrong != "" {
 			return nil, usageError("flag_value", "%s is %q and %s", s.From, s.Value, wrong)
 		}
-		words = append(words, cmdline.Flagged(s.Flag, s.Value))
+		words = append(words, cmdline.Flagged(s.Flag, program.Flags[i].ExpandValue(s.Value, e.warnOfLiteralPath)))
 	}
 	return words, err
+}
+
+// warnOfLiteralPath warns once, although a dialog reads the settings again for each of its commands.
+func (e *env) warnOfLiteralPath(text string) {
+	if e.asSubcommand == nil {
+		e.warnAlways(text)
+	}
 }

@@ -19,12 +19,10 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // maxFileSize is the size limit of a configuration file, in bytes.
@@ -142,17 +140,12 @@ func parse(path, text string, known func(string) bool, settings map[string]Setti
 		if !closed {
 			return &Error{path, fmt.Sprintf("line %d: the value of %s has no closing quote, or text after it", n, name)}
 		}
-		if slices.Contains(pathFlags, name) {
-			value = pathname.Expand(value) // expand ~, which no shell does in this file
-		}
 		if value != "" {
 			settings[name] = Setting{value, path}
 		}
 	}
 	return lines.Err()
 }
-
-var pathFlags = []string{"registry", "runtime-root", "state-file", "loopx", "nokv-config"}
 
 // unquote removes quotes around a value and a comment after it. A backslash is literal, for Windows paths. A
 // # starts a comment only between spaces, so that "ops #2" stays a value.

@@ -3,6 +3,8 @@ package config
 import (
 	"slices"
 	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // Set is a flag whose value comes from the environment or a configuration file.
@@ -66,7 +68,7 @@ func Settings(files []string, getenv func(string) string, flags []string, typed 
 	elsewhere := slices.ContainsFunc([]string{"runtime-root", "registry", "goal-id"}, func(flag string) bool {
 		value, is := typed(flag)
 		set := getenv(Variable(flag))
-		return is && set != "" && set != value
+		return is && set != "" && set != value && pathname.Expand(set) != value
 	})
 	var all []Set
 	for _, flag := range flags {

@@ -27,6 +27,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // Admin is the superuser of every cluster.
@@ -51,6 +52,7 @@ type Cluster struct {
 // Programs returns the folder that has initdb and postgres, or "" if there is none.
 func Programs() string {
 	if named := os.Getenv("LOOPX_MIGRATE_PG_BIN"); named != "" {
+		named, _ = pathname.ExpandTyped(named)
 		return named
 	}
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")

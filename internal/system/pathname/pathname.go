@@ -36,6 +36,20 @@ func Expand(path string) string {
 	return path
 }
 
+// ExpandTyped is [Expand] for a path that a user has typed. Earlier releases made folders named ~, so if only the
+// literal path exists, it returns that one. The result is then absolute, so that nothing expands it later.
+func ExpandTyped(path string) (expanded string, isLiteral bool) {
+	expanded = Expand(path)
+	if expanded == path || Exists(expanded) || !Exists(path) {
+		return expanded, false
+	}
+	folder, err := os.Getwd()
+	if err != nil {
+		return expanded, false
+	}
+	return folder + separator + path, true
+}
+
 // WorkingDirectory returns the working directory as the system spells it, which is what LoopX sees. os.Getwd prefers
 // $PWD, in which a shell on macOS keeps the case that was typed.
 func WorkingDirectory() (string, error) {
