@@ -31,6 +31,8 @@ const COMMIT_TIMEOUT_MS = 30000;
 const READ_WAIT_MS = 8000;
 const WRITE_WAIT_MS = 25000;
 const POLL_MS = 150;
+// How many gateways of its own the hook tries for one request.
+const MOST_GATEWAYS = 3;
 // How long before its answer LoopX may have read the registry, where it does not say.
 const LONGEST_DECISION_MS = 10000;
 // LoopX sends these requests, in this order, while it decides on a turn.
@@ -76,6 +78,8 @@ function sockets() {
 
 /** @type {() => string[] | Promise<string[]>} */
 let findGateways = sockets;
+/** @type {(failed: string) => string[] | Promise<string[]>} */
+let replaceGateway = () => [];
 
 /**
  * Connects to a gateway. On Windows a private file names a loopback port and a key for each end.
@@ -149,7 +153,8 @@ async function ask(method, fields) {
   const commit = method === "commit";
   const request = `${JSON.stringify({...fields, protocol: 1, method})}\n`;
   let problem = "none is running";
-  for (const path of await findGateways()) {
+  const paths = await findGateways();
+  for (const path of paths) {
     const result = await exchange(path, request, commit ? COMMIT_TIMEOUT_MS : READ_TIMEOUT_MS)
       .catch(() => /** @type {Exchange} */ ({sent: false}));
     if (result.answer) return result.answer;
@@ -158,6 +163,8 @@ async function ask(method, fields) {
         reason: `the loopx-migrate gateway did not answer the commit (${result.problem}); read the receipt before any retry`};
     }
     problem = result.problem || problem;
+    // The gateway may be ending, as after an upgrade.
+    if (!result.sent && paths.length < MOST_GATEWAYS) paths.push(...await replaceGateway(path));
   }
   return {status: commit ? "failed" : "unavailable", reason_code: "gateway_unreachable", local: true,
     reason: `no loopx-migrate gateway answers (${problem}); start the service, or use loopx-migrate exec`};
@@ -546,6 +553,13 @@ if ((process.argv[1] || "").replaceAll("\\", "/").includes(PACKAGE)) install();
 
 module.exports = {
   openStore,
-  /** @param {typeof findGateways} find replaces the search, for a hook that starts its own gateway */
-  useGateways(find) { findGateways = find; },
+  /**
+   * Replaces the search, for a hook that starts its own gateway.
+   * @param {typeof findGateways} find
+   * @param {typeof replaceGateway} [replace] gives another gateway for one that did not take a request
+   */
+  useGateways(find, replace = replaceGateway) {
+    findGateways = find;
+    replaceGateway = replace;
+  },
 };

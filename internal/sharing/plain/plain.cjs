@@ -40,16 +40,17 @@ function startGateway() {
 
 /**
  * Replaces a gateway that has ended, or whose socket a cleaner of the temporary directory has removed.
+ * @param {string} [failed] the socket of a gateway that did not take a request, and is replaced too
  * @returns {Promise<string[]>}
  */
-async function ownGateway() {
+async function ownGateway(failed) {
   const earlier = running;
   const gateway = await earlier;
-  if (gateway && existsSync(gateway.socket)) return [gateway.socket];
+  if (gateway && gateway.socket !== failed && existsSync(gateway.socket)) return [gateway.socket];
   gateway?.stop();
   if (running === earlier) running = startGateway().catch(() => undefined);
   const started = await running;
   return started ? [started.socket] : [];
 }
 
-require(`${__dirname}/hook.cjs`).useGateways(ownGateway);
+require(`${__dirname}/hook.cjs`).useGateways(ownGateway, ownGateway);
