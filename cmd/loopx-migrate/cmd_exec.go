@@ -134,10 +134,10 @@ func (e *env) execGatewayCommand() *command {
 			case plain.ConnectWord:
 				login.ActAsHook()
 				return serversetup.TryLoginAndReport(ctx, g.postgres, g.tenant)
-			case "serve":
+			case plain.ServeWord:
 				login.ActAsHook()
 				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // ignore errors: another release's hook files use the same protocol
-				ctx, stop := plain.User{Home: e.getenv("HOME")}.WhileSettingsLast(ctx)
+				ctx, stop := plain.User{Home: e.getenv("HOME")}.WhileCurrent(ctx)
 				defer stop()
 				return done, gateway.ServeWhileOpen(ctx, os.Stdin, e.stdout, config)
 			}

@@ -70,7 +70,7 @@ type Warning struct {
 	Reason  string `json:"reason_code,omitempty"`
 	Summary string `json:"summary"`
 	Path    string `json:"-"` // the file that the warning concerns, if the reader needs it
-	// NoRemedy is set if the owner cannot end the warning.
+	// NoRemedy is set if the warning fails no monitor, mostly because the owner cannot end it.
 	NoRemedy bool `json:"-"`
 }
 
@@ -241,6 +241,7 @@ func examineHealth(ctx context.Context, env *observe.Env, s *Status, seen observ
 		x.checkStateFile(ctx, head)
 	}
 	x.checkLoopXCanUseGoal(ctx, head, freshReport)
+	x.warnOfEarlierGateway()
 	x.checkServerForDamage(ctx, head)
 	x.checkTodosFitLoopXRequest(ctx, head)
 	x.checkRegistriesLeadHere()

@@ -228,6 +228,14 @@ func (x examination) checkHookUsesThisServer() bool {
 	return false
 }
 
+// warnOfEarlierGateway fails no monitor, since an upgrade alone must not.
+func (x examination) warnOfEarlierGateway() {
+	if x.Health.Shared.Reach.State == plain.Installed && plain.CurrentUser().MayRunEarlierGateway() {
+		const text = "agents may still use an earlier release's gateway; replace it with `loopx-migrate hook --yes`"
+		x.Health.Warnings = append(x.Health.Warnings, Warning{Summary: text, NoRemedy: true})
+	}
+}
+
 func (x examination) warnOfWeakerHookConnection() {
 	if x.seen.Authority().Tenant == "" || x.Health.Joined {
 		return

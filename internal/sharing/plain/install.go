@@ -139,8 +139,7 @@ func writeWithMode(path string, mode fs.FileMode, content []byte) error {
 // Refresh replaces the files that another release has installed, and keeps the settings. The .pth files never change.
 func (u User) Refresh() error {
 	s, err := u.readSettings()
-	if err != nil || !pathname.Exists(u.path(loaderName)) ||
-		!slices.ContainsFunc(hookFiles(), func(f hookFile) bool { return s.Files[f.name] != authority.DigestOf(f.content) }) {
+	if err != nil || !pathname.Exists(u.path(loaderName)) || !slices.ContainsFunc(hookFiles(), s.lacks) {
 		return err
 	}
 	return Plan{Program: s.Program, Postgres: s.Postgres, user: u, pthPaths: s.Lines}.writeStateFiles()

@@ -3,7 +3,6 @@ package plain
 import (
 	"context"
 	"encoding/json"
-	"os/exec"
 	"sync"
 	"time"
 
@@ -47,9 +46,7 @@ func (u User) LocateWith(ctx context.Context, program, url, tenant string) (Logi
 }
 
 func (u User) runLogin(ctx context.Context, program string, flags ...string) (login Login, err error) {
-	child := exec.CommandContext(ctx, program, append(flags, "exec-gateway", ConnectWord)...)
-	child.Env, child.Dir = []string{"HOME=" + u.Home, "LOOPX_MIGRATE_CONFIG=off"}, "/" // as in plain.cjs
-	out, err := child.Output()
+	out, err := u.commandAsHook(ctx, program, append(flags, "exec-gateway", ConnectWord)...).Output()
 	if err != nil {
 		return login, err
 	}

@@ -87,6 +87,9 @@ type settings struct {
 	Files map[string]authority.Digest `json:"files_sha256"`
 }
 
+// lacks reports whether another version of the file was installed.
+func (s settings) lacks(f hookFile) bool { return s.Files[f.name] != authority.DigestOf(f.content) }
+
 // User is the user for whom the hook is installed, identified by the home folder.
 type User struct{ Home string }
 

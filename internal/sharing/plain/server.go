@@ -2,17 +2,14 @@ package plain
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
@@ -33,26 +30,6 @@ func (u User) SetServer(url string) error {
 	}
 	s.Postgres = url
 	return settingsFormat.Write(u.path(settingsName), s)
-}
-
-// WhileSettingsLast returns a context for the hook's gateway. It ends when the hook is removed, so that no connection
-// stays open, or gets another URL, for which the hook starts a new gateway.
-func (u User) WhileSettingsLast(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, stop := context.WithCancel(ctx)
-	first, err := u.readSettings()
-	if err != nil {
-		return ctx, stop
-	}
-	go func() {
-		defer stop()
-		for lockfile.Pause(ctx, 100*time.Millisecond) == nil {
-			now, err := u.readSettings()
-			if errors.Is(err, fs.ErrNotExist) || err == nil && now.Postgres != first.Postgres {
-				return
-			}
-		}
-	}()
-	return ctx, stop
 }
 
 // HasPassword reports whether ~/.pgpass has a line that begins with prefix.
