@@ -59,12 +59,17 @@ func buildPoolConfig(server Server) (*pgxpool.Config, error) {
 // prepareLogin gives the next connection the login that the command may use at its address. It reads the password and
 // certificate files again, since they may have changed.
 func prepareLogin(ctx context.Context, server Server, next *pgx.ConnConfig) error {
+	allowed := login.Restrict(ctx, server.DSN)
 	restricted := server
-	restricted.DSN = login.Restrict(ctx, server.DSN).URL
+	restricted.DSN = allowed.URL
 	now, err := buildPoolConfig(restricted)
 	switch {
 	case err == nil:
 		*next = *now.ConnConfig
+	case allowed.ProtectedBy != "":
+		// That URL has added the file, and its own error names the setting to correct.
+		_, ofSetting := buildPoolConfig(Server{DSN: allowed.ProtectedBy})
+		return cmp.Or(ofSetting, err)
 	case restricted.DSN != server.DSN:
 		return err
 	}
