@@ -33,10 +33,7 @@ func finishRollbacksOf(t *testing.T, earlier string) {
 				g := newGoal(t, earlier, route{"legacy", "sqlite"})
 				g.steps("cutover")
 				g.succeed("write", "probe-writer")
-				killed := exec.Command(earlier, g.previewOnly("rollback", "--max-stall", "5m")...)
-				killed.Env = slices.Concat(g.env,
-					[]string{"LM_FAULT=kill-after:1", "LM_FAULT_OP=rename,link", "LM_FAULT_MATCH=" + written})
-				require.ErrorContains(t, killed.Run(), "killed")
+				g.killAfterWriting(written, g.previewOnly("rollback", "--max-stall", "5m"))
 
 				g.program = fixture.Program(t, "loopx-migrate")
 				g.execute(command)
@@ -47,4 +44,38 @@ func finishRollbacksOf(t *testing.T, earlier string) {
 			})
 		}
 	}
+}
+
+// Release 0.15.0 is the first with version 3 of the manifest.
+func TestExportToMarkdownThatAReleaseLeftOpen(t *testing.T) {
+	t.Parallel()
+	earlier := released.Program(t, "b2871b89", "loopx-migrate", "faultinject")
+	for _, written := range []string{"return/files.json", "before-rollback"} {
+		for command, store := range map[string]string{"resume": "legacy", "abort": "sqlite"} {
+			t.Run(command+" after "+written, func(t *testing.T) {
+				t.Parallel()
+				g := newGoal(t, earlier, route{"legacy", "sqlite"})
+				g.steps("cutover")
+				g.succeed("write", "probe-writer")
+				g.killAfterWriting(written, g.previewOnly("cutover", "--to", "legacy", "--max-stall", "5m"))
+				manifest := read(t, g.dir+"/runtime/authority-transition/loopx-migrate/*/manifest.json")
+				require.Contains(t, manifest, "manifest_v3")
+
+				g.program = fixture.Program(t, "loopx-migrate")
+				g.execute(command)
+
+				require.Contains(t, string(g.succeed("list", "goals").text), `"authority": "`+store+`"`)
+				g.succeed("status", "status")
+				g.succeed("verify", "manifest", "verify")
+			})
+		}
+	}
+}
+
+// killAfterWriting needs a program with the tag faultinject.
+func (g *goal) killAfterWriting(file string, args []string) {
+	killed := exec.Command(g.program, args...)
+	killed.Env = slices.Concat(g.env,
+		[]string{"LM_FAULT=kill-after:1", "LM_FAULT_OP=rename,link", "LM_FAULT_MATCH=" + file})
+	require.ErrorContains(g.t, killed.Run(), "killed")
 }
