@@ -11,8 +11,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -83,8 +85,18 @@ func (a *adoption) planGivingUpLostServer(ctx context.Context) error {
 	if text := a.lost.DescribeAbortedCopy(ctx, a.flow.Goal(), end); text != "" {
 		a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "Warning", Text: text})
 	}
+	a.warnOfLongerArchive(end)
 	a.warnIfLoopXCannotUseChosenCopy(ctx)
 	return nil
+}
+
+// warnOfLongerArchive names the archive of an unfinished move to Markdown files, if it has commits after cursor end.
+func (a *adoption) warnOfLongerArchive(end authority.Cursor) {
+	if path, last := records.FindRollbackArchive(a.flow.Folder, a.snap.Manifest); last > end {
+		text := "this host has an archive with the commits up to cursor " + last.String() +
+			"; to keep them, restore it instead: " + path
+		a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: screen.WarningLabel, Text: text})
+	}
 }
 
 // warnIfLoopXCannotUseChosenCopy is needed because the copy continues in the format in which it was retired.

@@ -177,8 +177,14 @@ func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 			refs = append(refs, rebuilt)
 		}
 	}
+	recorded, err := locationsInManifest(g, m)
+	return append(refs, recorded...), err
+}
+
+// locationsInManifest returns where the migration m, which may be nil, has retired, staged or quarantined a store.
+func locationsInManifest(g *side.Goal, m *manifest.Manifest) (refs []side.Ref, _ error) {
 	if m == nil {
-		return refs, nil
+		return nil, nil
 	}
 	for _, at := range []struct {
 		end    side.Role
@@ -199,6 +205,14 @@ func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 		if at.counts && ref.Path != "" {
 			refs = append(refs, ref)
 		}
+	}
+	if m.Export != nil && m.Export.Replaced != "" { // an export retires no store, but the migration before it has
+		replaced, err := g.Folder.LoadClosed(m.Export.Replaced)
+		if err != nil {
+			return nil, err
+		}
+		earlier, err := locationsInManifest(g, replaced.Manifest)
+		return append(refs, earlier...), err
 	}
 	if m.Previous == "" || m.Promotion != nil {
 		return refs, nil
