@@ -33,6 +33,9 @@ func FilesAreNewer(g *Goal, m *manifest.Manifest, headDigest authority.Digest) b
 	if errKept != nil || errLive != nil || live.Digest() == m.Kept.Files || lastRenderedCursor(live.State) != 0 {
 		return false
 	}
+	if bytes.HasPrefix(saved.Files.State, live.State) && len(live.State) < len(saved.Files.State) {
+		return false // a truncation inside the last Todo looks like an edit of it
+	}
 	live.Mode = saved.Files.Mode
 	before, errKept := legacy.Inspect(saved.Files, g.now()).Projection()
 	now, errLive := legacy.Inspect(live, g.now()).Projection()

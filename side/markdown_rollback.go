@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/stores/prose"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -53,14 +54,18 @@ func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollb
 	}
 	r.live.FirstRules = s.findImport().importedByFirstRelease()
 	base := r.live
+	lost := prose.Compare(legacy.UndoFormatting(r.live.State, head), s.loadStateFileCopies(originals))
+	if lost.Restored != nil {
+		base.State, base.StateMissing = lost.Restored, false
+	}
 	var edited []hold.Hold
-	var savedState []byte
+	savedState := lost.Redundant
 	var remedies map[string]string
 	if originals == nil {
 		remedies = remediesInLiveFiles
 		r.rendered, err = s.renderIntoDisplay(base, head)
 	} else {
-		savedState = originals.State
+		savedState = slices.Concat(savedState, originals.State)
 		base.Mode = originals.Mode
 		if !sameLeases(*originals, r.live) {
 			names, written := revertLeasesInMemory(&base, *originals)

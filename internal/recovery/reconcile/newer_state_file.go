@@ -5,10 +5,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/stores/prose"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -60,9 +63,12 @@ func ShownCursorOf(state []byte, stores ...string) (cursor authority.Cursor) {
 }
 
 // DescribeStateFileKept says what [KeepStateFile] will do, or returns "" if the state file shows nothing newer
-// than cursor end.
+// than cursor end, and has its prose.
 func DescribeStateFileKept(g *side.Goal, continues authority.Kind, end authority.Cursor) string {
-	switch _, rendered := readStateFile(g); {
+	state, rendered := readStateFile(g)
+	switch lost := findLostProse(g, continues, state); {
+	case lost.Restored != nil:
+		return "keep any Todos that the state file shows, and bring its lost prose back from " + lost.Where
 	case rendered <= end:
 		return ""
 	case Traits(g, continues).IsMarkdown:
@@ -73,18 +79,43 @@ func DescribeStateFileKept(g *side.Goal, continues authority.Kind, end authority
 
 // KeepStateFile saves a state file that shows commits after cursor end in the quarantine folder id, and returns
 // the copy's path relative to the runtime root. If the Goal continues in Markdown files, it removes the marks of
-// rendering, so that the displayed Todos become the Goal's Todos.
+// rendering, so that the displayed Todos become the Goal's Todos, and brings lost prose back.
 func KeepStateFile(g *side.Goal, id string, continues authority.Kind, end authority.Cursor) (saved string, err error) {
 	state, rendered := readStateFile(g)
-	if rendered > end {
+	restored := findLostProse(g, continues, state).Restored
+	if rendered > end || restored != nil {
 		if saved, err = SaveStateFile(g, id); err != nil {
 			return "", err
 		}
 	}
-	if own := legacy.Unmarked(state); Traits(g, continues).IsMarkdown && !bytes.Equal(own, state) {
+	own := state
+	if restored != nil {
+		own = withoutCopiedRows(g, restored, state)
+	}
+	if own = legacy.Unmarked(own); Traits(g, continues).IsMarkdown && !bytes.Equal(own, state) {
 		return saved, side.PutFile(g.Registration.StateFile, own)
 	}
 	return saved, nil
+}
+
+// findLostProse compares the state file with its saved copies, if the Goal continues in Markdown files.
+func findLostProse(g *side.Goal, continues authority.Kind, state []byte) prose.Comparison {
+	isUnreadable := state == nil && pathname.Exists(g.Registration.StateFile)
+	if !Traits(g, continues).IsMarkdown || isUnreadable || g.Registration.StateFile == "" {
+		return prose.Comparison{}
+	}
+	snap, _ := g.Folder.Load() // without a manifest, no copy is known
+	return g.CompareProse(snap.Manifest, state)
+}
+
+// withoutCopiedRows removes the rows that came back with the prose, if the state file displays them already.
+func withoutCopiedRows(g *side.Goal, restored, state []byte) []byte {
+	shown, err := legacy.Inspect(legacy.Files{Goal: g.Place.GoalID(), State: state}, time.Time{}).Projection()
+	if err != nil || ShownCursor(state) == 0 {
+		return restored
+	}
+	rest, _ := legacy.RemoveCopies(restored, shown)
+	return rest
 }
 
 // SaveStateFile copies the state file to the quarantine folder id, and returns the copy's path relative to the runtime

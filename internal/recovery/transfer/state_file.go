@@ -17,25 +17,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/stores/prose"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 const nameProse = "prose"
-
-// blankState is the state file of a Goal whose backup has none.
-const blankState = `---
-status: active
-owner_mode: goal
----
-
-# Active Goal State
-
-## User Todo / Owner Review Reading Queue
-
-## Agent Todo
-
-`
 
 // locateStateFile sets x.stateFile to the path in this host's registries, or else to the backup's. A backup may
 // name only a file in a folder that LoopX keeps for this Goal: any other could be a script or an agent's
@@ -71,10 +58,6 @@ func (x *restore) locateStateFile() error {
 	return nil
 }
 
-// loopxStub is what LoopX writes in the place of a lost state file (projection_document.py).
-const loopxStub = "# Recovered Todo projection\n\n> Regenerated from canonical Todo authority. Non-Todo sections are not in this provider " +
-	"snapshot and were not recovered. This is a Todo projection, not a complete Goal-state restore."
-
 // chooseStateFile chooses a version of the state file's prose or, if the Markdown files stay the authority, of the
 // whole file. x.state stays nil if the state file is not to be written.
 func (x *restore) chooseStateFile(ctx context.Context) error {
@@ -92,7 +75,7 @@ func (x *restore) chooseStateFile(ctx context.Context) error {
 	// A stub does not count as a version, so that it never replaces real prose.
 	v.equal = here != nil && (v.equal || isEmpty(theirs) && !x.isHandOver() || theirs == nil)
 	v.evidence = func() ageEvidence { return x.ageFromGitHistory(ctx, x.stateFile, v.here, partOf) }
-	if v.absent && isStateFileWithoutProse(theirs) && bytes.Contains(theirs, []byte(loopxStub)) {
+	if v.absent && isStateFileWithoutProse(theirs) && bytes.Contains(theirs, []byte(prose.LoopXStub)) {
 		x.unrestorable = "the prose of its state file was lost before this backup was written; restore an earlier one"
 	}
 	if theirs == nil || isEmpty(theirs) {
@@ -106,7 +89,7 @@ func (x *restore) chooseStateFile(ctx context.Context) error {
 	case theirs != nil && (take || x.isHandOver() && !x.keepsStore && v.equal):
 		x.state = theirs
 	case here == nil:
-		x.state = []byte(blankState)
+		x.state = []byte(prose.BlankFile)
 	case x.keepsStore && !x.needsToSelectServer():
 		return nil
 	default:
@@ -133,7 +116,7 @@ func (x *restore) chooseStateFile(ctx context.Context) error {
 func (x *restore) staysInMarkdown() bool { return x.keepsStore && x.head == nil }
 
 // proseOf returns a state file without what LoopX and a restore rewrite: its Todo sections and its time stamp.
-func proseOf(state []byte) (prose []byte) {
+func proseOf(state []byte) (text []byte) {
 	blocks, err := legacy.Parse(state).Blocks()
 	if err != nil {
 		return state
@@ -144,18 +127,18 @@ func proseOf(state []byte) (prose []byte) {
 		}
 		for line := range strings.Lines(block.Text) {
 			if key, _, _ := strings.Cut(line, ":"); !block.FrontMatter || parts.FrontMatterReach(key) != parts.Travels {
-				prose = append(prose, line...)
+				text = append(text, line...)
 			}
 		}
 	}
-	return prose
+	return text
 }
 
 // isStateFileWithoutProse reports whether a state file has no prose written by a person: it was emptied or
 // regenerated after a loss, and only LoopX has written to it since.
 func isStateFileWithoutProse(state []byte) bool {
 	blocks, err := legacy.Parse(unixLineEnds(state)).Blocks()
-	if err != nil || bytes.Equal(proseOf(state), proseOf([]byte(blankState))) {
+	if err != nil || bytes.Equal(proseOf(state), proseOf([]byte(prose.BlankFile))) {
 		return err == nil || isBlank(state)
 	}
 	var frontMatter, text string
@@ -166,7 +149,7 @@ func isStateFileWithoutProse(state []byte) bool {
 			text += block.Text
 		}
 	}
-	return strings.TrimSpace(text) == loopxStub || frontMatter == "" && isBlank([]byte(text))
+	return strings.TrimSpace(text) == prose.LoopXStub || frontMatter == "" && isBlank([]byte(text))
 }
 
 // isOldCheckout reports whether the project's state file, including its Todos, differs from the backup's and is
