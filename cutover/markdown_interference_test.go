@@ -2,6 +2,7 @@ package cutover_test
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -129,13 +130,20 @@ func assertProseIsSavedAfterKilledRollback(t *testing.T, command string) {
 	r.TypeProse()
 	edited := r.ReadStateFile()
 
-	r.Run(cutover.Request{Command: command})
+	result := r.Run(cutover.Request{Command: command})
 
 	incidents := r.ReadManifest().Incidents
 	require.Len(t, incidents, 1, "wrong number of incidents")
 	require.Equal(t, "state_file_edited", incidents[0].Code, "another incident was recorded")
 	_, where, _ := strings.Cut(incidents[0].Detail, " is in ")
 	assert.Equal(t, edited, string(r.ReadSavedFiles(where).Files.State), "the saved copy is not the edited file")
+	if command == cutover.CommandAbort {
+		assert.Equal(t, edited, r.ReadStateFile(), "an abort keeps the edit")
+		assert.Empty(t, result.Notes, "a kept edit needs no warning")
+		return
+	}
+	require.Len(t, result.Notes, 1, "resume must warn of the overwritten edit")
+	assert.Contains(t, result.Notes[0].Text, filepath.Base(where), "the warning must name the saved copy")
 }
 
 // The archive is from before the kill, and the commit leaves the state as it was: only the cursor shows it.

@@ -322,6 +322,7 @@ func (r *run) performAbort(ctx context.Context) error {
 	}
 	r.facts["authority"] = string(old)
 	if d.rollback {
+		r.warnOfReplacedEdits()
 		r.recordUndo(manifest.GivenUp)
 		if r.m.Export == nil {
 			return nil // the migration stays promoted
