@@ -26,6 +26,7 @@ func SyncFolders(g *Goal, m *manifest.Manifest) error {
 	}
 	if m.Export != nil {
 		folders = append(folders, g.Place.ShadowManagement())
+		folders = append(folders, filepath.Dir(g.Place.ShadowOutbox()), filepath.Dir(shadowJournalPath(g.Place)))
 	}
 	for _, folder := range folders {
 		if err := faultio.SyncDir(folder); err != nil && !errors.Is(err, fs.ErrNotExist) {

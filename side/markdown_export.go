@@ -94,17 +94,48 @@ var remediesInLiveFiles = map[string]string{
 	legacy.CodeLeaseBackwards:  "move that Todo's lease file away, since the store has no such lease",
 }
 
-func (s markdownStore) staleJournalPath() string {
-	return filepath.Join(s.g.Folder.Quarantine(s.m.MigrationID), "stale-"+filepath.Base(s.g.Place.Journal()))
-}
+// leftover is a file or folder of LoopX's own move that an export sets aside.
+type leftover struct{ path, aside string }
 
-// quarantineStaleJournal moves away the journal that LoopX's own migration leaves behind. LoopX would write to it
-// between the removal of the selector and that of the writer fence. No command begins while it has later work.
-func (s markdownStore) quarantineStaleJournal() error {
-	if s.m.Export == nil || s.m.Target.Kind == authority.KindFile {
+// listLeftoversOfLoopX returns nil unless the move is an export. No export begins while one of them has later work.
+func (s markdownStore) listLeftoversOfLoopX() []leftover {
+	if s.m.Export == nil {
 		return nil
 	}
-	return moveWithoutOverwrite(s.g.Place.Journal(), s.staleJournalPath())
+	place, frozen := s.g.Place, s.g.Folder.Frozen(s.m.MigrationID)
+	// LoopX refuses to import or promote a Goal that has an outbox or a journal of an earlier shadow capture.
+	leftovers := []leftover{
+		{place.ShadowOutbox(), filepath.Join(frozen, "shadow-outbox")},
+		{shadowJournalPath(place), filepath.Join(frozen, "shadow-journal.json")},
+	}
+	if s.m.Target.Kind == authority.KindFile {
+		return leftovers
+	}
+	// LoopX would write to its former journal between the removal of the selector and that of the writer fence.
+	stale := filepath.Join(s.g.Folder.Quarantine(s.m.MigrationID), "stale-"+filepath.Base(place.Journal()))
+	return append(leftovers, leftover{place.Journal(), stale})
+}
+
+func shadowJournalPath(place authority.Place) string {
+	return filepath.Join(place.Root(), "authority-shadow", "file-v0", filepath.Base(place.Journal()))
+}
+
+func (s markdownStore) setLeftoversAside() error {
+	for _, l := range s.listLeftoversOfLoopX() {
+		if err := moveWithoutOverwrite(l.path, l.aside); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s markdownStore) putLeftoversBack() error {
+	for _, l := range s.listLeftoversOfLoopX() {
+		if err := moveWithoutOverwrite(l.aside, l.path); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // liftExportedFence removes the writer fence that an export found, whoever engaged it.

@@ -275,7 +275,7 @@ func (s markdownStore) Install(context.Context) error {
 	if err != nil || s.keepsNewerFiles(staged) {
 		return err
 	}
-	if err := s.quarantineStaleJournal(); err != nil {
+	if err := s.setLeftoversAside(); err != nil {
 		return err
 	}
 	if begun, err := Exists(s.preRollbackCopyPath()); err != nil {
@@ -352,10 +352,8 @@ func (s markdownStore) Retire(_ context.Context, to Location) error {
 	if to == Retired || s.m.Rollback == nil {
 		return nil // retired files stay, and a rollback that is not recorded has written nothing
 	}
-	if s.m.Export != nil {
-		if err := moveWithoutOverwrite(s.staleJournalPath(), s.g.Place.Journal()); err != nil {
-			return err
-		}
+	if err := s.putLeftoversBack(); err != nil {
+		return err
 	}
 	before, err := readSavedCopy(s.preRollbackCopyPath(), authority.Digest{})
 	if errors.Is(err, fs.ErrNotExist) {

@@ -42,6 +42,14 @@ func (w observer) shadowState() string {
 	return filepath.Join(w.root, "authority-transition", "file-v0", "shadow-management-"+goalHash16, "state.json")
 }
 
+// shadowFiles returns the journal of a shadow capture, and a file of its drained outbox.
+func (w observer) shadowFiles() []string {
+	return []string{
+		filepath.Join(w.root, "authority-shadow", "file-v0", filepath.Base(w.journal())),
+		filepath.Join(w.root, "authority-shadow", "outbox", fixture.HistoryGoal, "manifest.json"),
+	}
+}
+
 // imitateLoopXsOwnMove leaves an active shadow capture, and no record of this program. A journal has no selector, and a
 // database has its former journal beside it.
 func (s *crashGoal) imitateLoopXsOwnMove(kind string) {
@@ -56,11 +64,15 @@ func (s *crashGoal) imitateLoopXsOwnMove(kind string) {
 	}
 	require.NoError(s.t, os.RemoveAll(records))
 	e2e.WriteFile(s.t, s.world.shadowState(), []byte(`{"status":"active"}`))
+	for _, path := range s.world.shadowFiles() {
+		e2e.WriteFile(s.t, path, []byte("{}"))
+	}
 }
 
 // readLoopXsFiles returns the files that an abort must leave as they were. A missing one is empty.
 func (s *crashGoal) readLoopXsFiles() (texts []string) {
-	for _, path := range []string{s.world.selector(), s.world.state(), s.world.shadowState(), s.world.journal()} {
+	paths := []string{s.world.selector(), s.world.state(), s.world.shadowState(), s.world.journal()}
+	for _, path := range append(paths, s.world.shadowFiles()...) {
 		text, _ := os.ReadFile(path)
 		texts = append(texts, string(text))
 	}
@@ -88,6 +100,9 @@ func (s *crashGoal) requireEnd(want string, from *crashGoal) {
 	if want == "legacy" {
 		require.NoFileExists(s.t, s.world.shadowState())
 		require.NoFileExists(s.t, s.world.journal())
+		for _, path := range s.world.shadowFiles() {
+			require.NoFileExists(s.t, path)
+		}
 		return
 	}
 	require.Equal(s.t, from.readLoopXsFiles(), s.readLoopXsFiles())

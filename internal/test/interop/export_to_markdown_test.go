@@ -141,6 +141,30 @@ func TestExportOfEachOrigin_Slow(t *testing.T) {
 	})
 }
 
+// Each of LoopX's own moves follows an export of a Goal that LoopX has promoted.
+func TestLoopXCanMoveAnExportedGoalAgain(t *testing.T) {
+	t.Parallel()
+	j := newJourneyWith(t, "1.4.2")
+	exportAndWrite := func() []string {
+		j.RunJSON(j.followPreview("cutover", "--to", "legacy")...).OK(t)
+		j.addAgentTodo().OK(t)
+		return j.listTodoIDs()
+	}
+	j.promoteToJournal()
+	inMarkdown := exportAndWrite()
+
+	j.promoteToJournal()
+
+	readBy(t, j.ask("todo", "list").Want(t, 0, inMarkdown...), "file_v0")
+	inMarkdown = exportAndWrite()
+	j.install(newest, installed.loopx)
+
+	require.Equal(t, "moves the Goal", j.tryOwnImport())
+
+	assert.ElementsMatch(t, inMarkdown, j.listTodoIDs())
+	j.addAgentTodo().OK(t)
+}
+
 // LoopX 1.2.0 rejects a selector that names its journal.
 func TestAbortedExportLeavesTheOldestLoopXWorking(t *testing.T) {
 	t.Parallel()
@@ -148,12 +172,15 @@ func TestAbortedExportLeavesTheOldestLoopXWorking(t *testing.T) {
 	j.promoteToJournal()
 	execute := j.followPreview("cutover", "--to", "legacy")
 	execute[0] = program(t, broken)
+	outbox := j.location().Place.ShadowOutbox()
 	killed := j.With("LM_FAULT_MATCH=before-rollback-", "LM_FAULT=kill:1").RunJSON(execute...)
 	require.True(t, killed.Killed(), killed.Text)
 	require.NotZero(t, j.addAgentTodo().Exit, "a write during the freeze")
+	require.NoDirExists(t, outbox, "the export must have set the outbox aside")
 
 	j.migrate("abort", "--yes").OK(t)
 
+	assert.FileExists(t, filepath.Join(outbox, "manifest.json"), "the abort must put the outbox back")
 	added := j.addAgentTodo().OK(t).Str("todo_id")
 	readBy(t, j.ask("todo", "list").Want(t, 0, added), "file_v0")
 }
