@@ -245,7 +245,7 @@ func TestNextStepsAfterAnAnswer(t *testing.T) {
 		{live, cut, "lease_active", []manifest.Hold{lease},
 			"cutover to sqlite wait 10m0s -> sqlite"},
 		{live, position.Request{Command: "freeze", To: cut.To}, "lease_active", []manifest.Hold{lease},
-			"[wait for it, or release it with the command above] freeze to sqlite"},
+			"[wait for it, or release it with `loopx task-lease release`] freeze to sqlite"},
 		{live, position.Request{Command: "import", To: cut.To}, "source_not_frozen", nil,
 			"cutover to sqlite -> sqlite; freeze to sqlite"},
 		{live, position.Request{Command: "grant", Principal: "os:x"}, manifest.Done, nil, "grants -> file"},

@@ -105,7 +105,7 @@ func init() {
 		hold("lease_active",
 			"An agent holds a lease.",
 			"Release it with the command in the preview, or wait for it: `--confirm` offers that, and `--wait` does it once no other hold is left.").endsWithLease().recheckedByFleet().summary("an agent holds a lease").
-			onScreen("wait for it, or release it with the command above"),
+			onScreen("wait for it, or release it with `loopx task-lease release`"),
 		hold("lease_expiry_unreadable",
 			"An active lease has no readable expiry.",
 			"Correct `expires_at` in its file, or move the file away. LoopX cannot release it."),
