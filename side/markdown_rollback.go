@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/stores/prose"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -53,14 +54,18 @@ func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollb
 	}
 	r.live.FirstRules = s.findImport().importedByFirstRelease()
 	base := r.live
+	lost := prose.Compare(legacy.UndoFormatting(r.live.State, head), s.loadStateFileCopies(originals))
+	if lost.Restored != nil {
+		base.State, base.StateMissing = lost.Restored, false
+	}
 	var edited []hold.Hold
-	var savedState []byte
+	savedState := lost.Redundant
 	var remedies map[string]string
 	if originals == nil {
 		remedies = remediesInLiveFiles
 		r.rendered, err = s.renderIntoDisplay(base, head)
 	} else {
-		savedState = originals.State
+		savedState = slices.Concat(savedState, originals.State)
 		base.Mode = originals.Mode
 		if !sameLeases(*originals, r.live) {
 			names, written := revertLeasesInMemory(&base, *originals)
@@ -270,7 +275,7 @@ func (s markdownStore) Install(context.Context) error {
 	if err != nil || s.keepsNewerFiles(staged) {
 		return err
 	}
-	if err := s.quarantineStaleJournal(); err != nil {
+	if err := s.setLeftoversAside(); err != nil {
 		return err
 	}
 	if begun, err := Exists(s.preRollbackCopyPath()); err != nil {
@@ -347,10 +352,8 @@ func (s markdownStore) Retire(_ context.Context, to Location) error {
 	if to == Retired || s.m.Rollback == nil {
 		return nil // retired files stay, and a rollback that is not recorded has written nothing
 	}
-	if s.m.Export != nil {
-		if err := moveWithoutOverwrite(s.staleJournalPath(), s.g.Place.Journal()); err != nil {
-			return err
-		}
+	if err := s.putLeftoversBack(); err != nil {
+		return err
 	}
 	before, err := readSavedCopy(s.preRollbackCopyPath(), authority.Digest{})
 	if errors.Is(err, fs.ErrNotExist) {
