@@ -11,6 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/coordination"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 // DefaultOperations is the default length of the built-in workload.
@@ -38,11 +40,12 @@ func BuiltIn(projection authority.Canonical, operations int, begins time.Time) W
 	}}
 	h := head.Of(projection)
 	b.coordinationHead = h.Members.Text("schema_version") != head.Schema
+	unfit := findTodosWithUnfitRules(projection)
 	for _, r := range h.Todos {
 		todo := canonical.MapOf(r.Text)
 		lease := h.Leases.Of(r.TodoID)
 		free := todo.Text("status") == "open" && todo.Text("claimed_by") == "" && lease.Text("status") != "active"
-		if free && todo.Text("role") == "agent" && todo.Text("archive_state") == "active" {
+		if free && todo.Text("role") == "agent" && todo.Text("archive_state") == "active" && !unfit[r.TodoID] {
 			b.existing = append(b.existing, r.TodoID)
 		}
 	}
@@ -50,6 +53,22 @@ func BuiltIn(projection authority.Canonical, operations int, begins time.Time) W
 		b.addTodoLifecycle(fmt.Sprintf(syntheticTodoPrefix+"%04d", cycle), cycle)
 	}
 	return b.w
+}
+
+// findTodosWithUnfitRules returns the unfinished Todos with a value that Markdown would omit, such as a scope. A lease
+// takes its Todo's scopes, so it would differ on the legacy arm.
+func findTodosWithUnfitRules(projection authority.Canonical) map[string]bool {
+	if canonical.MapOf(projection).Text("schema_version") != head.Schema {
+		return nil
+	}
+	unfit := map[string]bool{}
+	_, findings := legacy.Fit(nil, projection, nil)
+	for _, f := range findings {
+		if f.Weight == legacy.Blocking && f.Code != reason.ValidationMissing { // no command was given to Fit
+			unfit[f.TodoID] = true
+		}
+	}
+	return unfit
 }
 
 type workloadBuilder struct {

@@ -148,7 +148,7 @@ func (r *run) compareArms(ctx context.Context, arms []*arm, throughFiles bool) (
 		o := *a.view
 		if throughFiles {
 			o.Projection = legacy.CompatibleName
-			o.Compatible = func(head authority.Canonical) authority.Canonical { return legacy.Compatible(head) }
+			o.Compatible = func(head authority.Canonical) authority.Canonical { return r.markdownFormOf(a, head) }
 		}
 		if lineage := o.Proved.Lineage(); a.kind != authority.KindLegacy {
 			a.facts.Events = lineage.Events
@@ -172,6 +172,14 @@ func (r *run) compareArms(ctx context.Context, arms []*arm, throughFiles bool) (
 	}
 	r.updateArmFacts(report, throughFiles)
 	return nil
+}
+
+// markdownFormOf reduces an arm's head to what Markdown files can hold.
+func (r *run) markdownFormOf(a *arm, projection authority.Canonical) authority.Canonical {
+	if a.kind != authority.KindLegacy {
+		projection = r.fit.apply(projection)
+	}
+	return legacy.Compatible(projection)
 }
 
 // addMarkdownReport adds a comparison whose last arm is Markdown files, which have only a head. The other checks
@@ -351,6 +359,10 @@ func (r *run) runIndependentReaders(ctx context.Context) error {
 	}
 	start := r.elapsedMillis()
 	r.reportActivity("witness", r.healthyArms()...)
+	fitted, err := r.findFittedFields(ctx)
+	if err != nil {
+		return err
+	}
 	var arms []WitnessArm
 	for _, a := range r.healthyArms() {
 		if a.role == copyOnly {
@@ -362,6 +374,7 @@ func (r *run) runIndependentReaders(ctx context.Context) error {
 		}
 		if a.files != nil {
 			standing.Earlier = a.files.previousFiles
+			standing.Fitted = fitted
 		}
 		if a.view != nil {
 			standing.View = a.view.Proved
@@ -379,4 +392,19 @@ func (r *run) runIndependentReaders(ctx context.Context) error {
 	r.report.NotChecked = append(r.report.NotChecked, said.NotChecked...)
 	r.recordPhase("all", "witness", start)
 	return nil
+}
+
+// findFittedFields returns, by Todo, the fields that are still fitted on the rendered arm after the workload.
+func (r *run) findFittedFields(ctx context.Context) (map[string][]string, error) {
+	arms := r.healthyArms()
+	i := slices.IndexFunc(arms, func(a *arm) bool { return a.kind != authority.KindLegacy })
+	if i < 0 || len(r.fit.values) == 0 {
+		return nil, nil
+	}
+	ref := r.storeRef(arms[i].goalCopy, arms[i].kind, side.AccessReadOnly)
+	now, err := side.Query(ctx, r.Stores, ref, side.History.Load)
+	if err != nil {
+		return nil, err
+	}
+	return r.fit.findChangedFields(now.Projection), nil
 }

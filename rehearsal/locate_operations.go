@@ -55,7 +55,7 @@ func (r *run) locateDifference(ctx context.Context, files *filesStore, d *parity
 			}
 			commit := page.Transactions[0]
 			now := markdownPartOf(inFiles, d.TodoID)
-			differs := !bytes.Equal(now, markdownPartOf(commit.Projection, d.TodoID))
+			differs := !bytes.Equal(now, markdownPartOf(r.fit.apply(commit.Projection), d.TodoID))
 			if differs || !bytes.Equal(now, before) {
 				d.Cursor = commit.Cursor
 				d.OperationID = commit.OperationID

@@ -28,6 +28,18 @@ func (t *trial) commitSamples(ctx context.Context, add commandcheck.SampleAdder,
 	if t.Goal, err = t.at.register(t.run.loopxRegistry, commandcheck.Peer); err != nil {
 		return err
 	}
+	return t.commitHead(ctx, "samples", func(projection authority.Canonical) authority.Canonical {
+		projection, t.samples = add(projection, now)
+		return projection
+	})
+}
+
+// commitHead commits an edit of the head to a copy's store. name ends the commit's operation id and its kind of event.
+func (t *trial) commitHead(
+	ctx context.Context,
+	name string,
+	edit func(authority.Canonical) authority.Canonical,
+) (err error) {
 	store, err := t.run.Stores.Open(ctx, t.run.storeRef(t.at, t.kind, side.AccessWrite))
 	if err != nil {
 		return err
@@ -37,14 +49,14 @@ func (t *trial) commitSamples(ctx context.Context, add commandcheck.SampleAdder,
 	if err != nil {
 		return err
 	}
-	request := authority.CommitRequest{
+	record := []byte(`[{"kind":"rehearsal_` + name + `"}]`)
+	_, err = store.Commit(ctx, authority.CommitRequest{
 		Expected:    before.Revision,
-		OperationID: t.run.ID + "-samples",
-		Events:      []byte(`[{"kind":"rehearsal_samples"}]`),
-		Receipts:    []byte(`[{"kind":"rehearsal_samples"}]`),
-	}
-	request.Projection, t.samples = add(before.Projection, now)
-	_, err = store.Commit(ctx, request)
+		OperationID: t.run.ID + "-" + name,
+		Events:      record,
+		Projection:  edit(before.Projection),
+		Receipts:    record,
+	})
 	return err
 }
 
@@ -140,7 +152,7 @@ func (t *trial) renderArchiveSamples(ctx context.Context, now time.Time) (err er
 		return err
 	}
 	source.Projection, t.samples = commandcheck.AddArchiveSamples(source.Projection, now)
-	files, err := t.run.renderHead(ctx, commandcheck.NumberInArchiveOrder(source.Projection))
+	files, _, err := t.run.renderHead(ctx, commandcheck.NumberInArchiveOrder(source.Projection))
 	if err != nil {
 		return err
 	}

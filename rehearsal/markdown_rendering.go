@@ -2,11 +2,9 @@ package rehearsal
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -18,8 +16,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// createRenderedArm makes the legacy arm of a Goal in a store: a copy whose Markdown files have exactly the head's
-// Todos and leases, and are its authority.
+// createRenderedArm makes the legacy arm of a Goal in a store: a copy whose Markdown files have the head's Todos and
+// leases, as far as an export would keep them, and are its authority.
 func (r *run) createRenderedArm(ctx context.Context, a *arm) error {
 	if err := r.checkWorkloadNeedsNoHistory(ctx); err != nil {
 		return err
@@ -28,13 +26,15 @@ func (r *run) createRenderedArm(ctx context.Context, a *arm) error {
 	if err != nil {
 		return err
 	}
-	files, err := r.renderHead(ctx, now.Projection)
+	files, fit, err := r.renderHead(ctx, now.Projection)
 	if err != nil {
 		return err
 	}
-	if err := r.checkOmittedFields(ctx, files.Findings); err != nil {
+	r.fit = fit
+	if err := r.checkWorkloadNeedsNoFittedValue(ctx); err != nil {
 		return err
 	}
+	r.noteFittedValues()
 	if a.goalCopy, err = r.base.duplicate(ctx, filepath.Join(r.dir, a.name)); err != nil {
 		return err
 	}
@@ -61,29 +61,47 @@ func (r *run) checkWorkloadNeedsNoHistory(ctx context.Context) error {
 	return nil
 }
 
-// renderHead renders a head into the prose of the source's state file. Unlike a rollback it alters no value to
-// make it fit, because the arms would then start from different Goals.
-func (r *run) renderHead(ctx context.Context, projection authority.Canonical) (legacy.Returned, error) {
+// checkWorkloadNeedsNoFittedValue refuses a workload of the user's that could have another outcome on the rendered arm.
+func (r *run) checkWorkloadNeedsNoFittedValue(ctx context.Context) error {
+	if r.workload.Origin == builtInOrigin {
+		return nil
+	}
+	for _, o := range r.workload.Operations {
+		if field := r.fit.findDecisiveValue(o.TodoID); field != "" {
+			why := fmt.Sprintf("operation %s of the workload names %s, whose %s that arm would not have as it is",
+				o.ID, o.TodoID, field)
+			return refuseRenderedArm(ctx, why).
+				WithRemedy("give that operation another Todo, or remove legacy from " + reason.Options(ctx).Arms)
+		}
+	}
+	return nil
+}
+
+// renderHead renders a head into the prose of the source's state file, as an export does.
+func (r *run) renderHead(
+	ctx context.Context,
+	projection authority.Canonical,
+) (files legacy.Returned, fit markdownFit, err error) {
 	if !r.hasProjectionHead {
-		return legacy.Returned{}, refuseRenderedArm(ctx, "Markdown cannot hold a head of this schema")
+		return files, fit, refuseRenderedArm(ctx, "Markdown cannot hold a head of this schema")
 	}
 	if r.base.registration.StateFile == "" {
-		return legacy.Returned{}, refuseRenderedArm(ctx, "no registry names the Goal's state file")
+		return files, fit, refuseRenderedArm(ctx, "no registry names the Goal's state file")
 	}
 	live, err := r.base.loadFiles()
 	if err != nil {
-		return legacy.Returned{}, err
+		return files, fit, err
 	}
 	prose, err := removeDisplayedTodos(live, projection)
 	if err != nil {
-		return legacy.Returned{}, refuseRenderedArm(ctx, "the state file is missing, or its Todo sections are damaged").
+		return files, fit, refuseRenderedArm(ctx, "the state file is missing, or its Todo sections are damaged").
 			WithRemedy("repair the file as `status` says, or remove legacy from " + reason.Options(ctx).Arms)
 	}
-	files, err := legacy.Return(prose, projection, listValidations(live), farFuture)
-	if err != nil {
-		return files, refuseRenderedArm(ctx, explainRenderError(err))
+	validations := listValidations(live)
+	if files, err = legacy.RollBack(prose, projection, validations, farFuture); err != nil {
+		return files, fit, refuseRenderedArm(ctx, err.Error())
 	}
-	return files, nil
+	return files, newMarkdownFit(files.Findings, validations), nil
 }
 
 // removeDisplayedTodos returns files with only the prose of the live ones, in the head's handoff mode. The displayed
@@ -105,36 +123,6 @@ func listValidations(files legacy.Files) []legacy.Validation {
 		}
 	}
 	return known
-}
-
-func explainRenderError(err error) string {
-	unfit, is := errors.AsType[*legacy.RenderError](err)
-	switch {
-	case !is || unfit.TodoID == "" || unfit.Field == "":
-		return err.Error()
-	case unfit.Reason == reason.ValidationMissing:
-		return "this host lacks the validation command of " + unfit.TodoID
-	}
-	return fmt.Sprintf("Markdown cannot hold the %s of %s", unfit.Field, unfit.TodoID)
-}
-
-// checkOmittedFields refuses a head with a rule that Markdown lacks, such as an acceptance contract. It notes the
-// fields of Todos that legacy.Compatible leaves out of the comparison.
-func (r *run) checkOmittedFields(ctx context.Context, findings []legacy.Finding) error {
-	var fields []string
-	for _, f := range findings {
-		switch {
-		case f.Code != legacy.CodeFieldNotHeld:
-		case f.TodoID == "":
-			return refuseRenderedArm(ctx, "Markdown cannot hold the Goal's "+f.Key)
-		case !slices.Contains(fields, f.Key):
-			fields = append(fields, f.Key)
-		}
-	}
-	if len(fields) > 0 {
-		r.noteUnchecked(strings.Join(fields, ", ")+" on the legacy arm", "Markdown has no place for these fields")
-	}
-	return nil
 }
 
 func refuseRenderedArm(ctx context.Context, why string) *hold.Refusal {

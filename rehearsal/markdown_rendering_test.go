@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -110,18 +111,23 @@ func updateBoom(with string) string {
 	return `{"operation_id":"w-2","op":"update_todo","agent":"owner","todo_id":"` + boomTodo + `","with":{` + with + `}}`
 }
 
-func TestRenderedArmThatDiffersFailsTheRehearsal(t *testing.T) {
-	s := newPromotedSetup(t)
+// editRenderedArm has the rehearsal's legacy arm edited after it was rendered, as a faulty renderer would leave it.
+func (s *testSetup) editRenderedArm(from, to string) {
 	edit := sync.OnceFunc(func() {
 		paths, err := filepath.Glob(filepath.Join(s.config.Parent, "*", "legacy", "project", "*.md"))
-		require.NoError(t, err)
-		s.replaceInFile(paths[0], "rope%20replaced", "rope%20lost")
+		require.NoError(s, err)
+		s.replaceInFile(paths[0], from, to)
 	})
 	s.config.Watch = func(p side.Progress) {
 		if p.Act == "cut_over" {
 			edit()
 		}
 	}
+}
+
+func TestRenderedArmThatDiffersFailsTheRehearsal(t *testing.T) {
+	s := newPromotedSetup(t)
+	s.editRenderedArm("rope%20replaced", "rope%20lost")
 
 	report, err := s.run(t.Context())
 
@@ -130,12 +136,106 @@ func TestRenderedArmThatDiffersFailsTheRehearsal(t *testing.T) {
 	assert.Equal(t, "legacy", report.OddArm, "the wrong arm is blamed")
 }
 
-func TestWhatMarkdownCannotHoldIsNamedBeforeAnyArmIsMigrated(t *testing.T) {
+// makeUntidy gives the open Todo a note and a scope that no row can hold.
+func (s *testSetup) makeUntidy() {
+	s.editHead(func(h *head.Head) {
+		todo := h.Todos.Of(boomTodo)
+		todo.SetText("note", "Sand first.\nThen paint.")
+		todo.SetText("target_key", "boom")
+		todo["required_write_scopes"] = []byte(`["src/*.{ts,tsx}"]`)
+		h.Todos.Put(boomTodo, todo.Spell())
+	})
+}
+
+func listFittedValues(report *evidence.Rehearsal) map[string]string {
+	fitted := map[string]string{}
+	for _, n := range report.NotChecked {
+		if value, is := notchecked.CutFittedValue(n.What); is {
+			fitted[value] = n.Why
+		}
+	}
+	return fitted
+}
+
+func TestWhatMarkdownCannotHoldIsFittedOnTheLegacyArmAndListed(t *testing.T) {
+	fixture.SkipIfShort(t)
+	for name, c := range map[string]struct {
+		prepare func(*testSetup)
+		want    map[string]string // a part of the reason, by value
+	}{
+		"nothing": {prepare: func(*testSetup) {}},
+		"a note and a scope": {
+			prepare: (*testSetup).makeUntidy,
+			want: map[string]string{
+				boomTodo + ".note":                  "collapsed",
+				boomTodo + ".required_write_scopes": "an export would be refused",
+			},
+		},
+		"a note that a workload replaces": {
+			prepare: func(s *testSetup) {
+				s.setTodoField("note", "two\nlines")
+				s.useWorkload(updateBoom(`"set":{"note":"n"}`))
+			},
+			want: map[string]string{boomTodo + ".note": "collapsed"},
+		},
+		"a priority that contradicts the text": {
+			prepare: func(s *testSetup) { s.setTodoField("priority", "P0") },
+			want:    map[string]string{boomTodo + ".priority": "that arm lacks it"},
+		},
+		"an acceptance contract": {
+			prepare: func(s *testSetup) {
+				s.editHead(func(h *head.Head) { h.Members["goal_acceptance"] = []byte(`{"enabled":true}`) })
+			},
+			want: map[string]string{"goal_acceptance": "no place"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newPromotedSetup(t)
+			s.config.Witness = independentReaders
+			s.config.Workload = rehearsal.FromHead(72, nil) // enough to lease each free Todo
+			c.prepare(s)
+
+			report, err := s.run(t.Context())
+
+			require.NoError(t, err)
+			requireResult(t, report, evidence.Passed)
+			fitted := listFittedValues(report)
+			assert.Len(t, fitted, len(c.want), "wrong values are listed")
+			for value, why := range c.want {
+				assert.Contains(t, fitted[value], why, "wrong reason for %s", value)
+			}
+		})
+	}
+}
+
+func TestDifferenceBesideAFittedValueFailsTheRehearsal(t *testing.T) {
+	fixture.SkipIfShort(t)
+	for field, edit := range map[string][2]string{
+		"note":                  {"Then%20paint", "Then%20rest"},
+		"target_key":            {"target_key=boom", "target_key=jib"},
+		"required_write_scopes": {"target_key=boom", "target_key=boom required_write_scopes=src"},
+	} {
+		t.Run(field, func(t *testing.T) {
+			s := newPromotedSetup(t)
+			s.makeUntidy()
+			s.editRenderedArm(edit[0], edit[1])
+
+			report, err := s.run(t.Context())
+
+			require.NoError(t, err)
+			requireResult(t, report, evidence.Failed)
+			assert.Equal(t, "legacy", report.OddArm, "the wrong arm is blamed")
+			assert.Equal(t, boomTodo, report.First.TodoID, "the wrong Todo is named")
+			assert.Contains(t, report.First.Field, field, "the wrong field is named")
+		})
+	}
+}
+
+func TestLegacyArmIsRefusedBeforeAnyArmIsMigrated(t *testing.T) {
 	for cause, prepare := range map[string]func(*testSetup){
-		"the note of " + boomTodo:     func(s *testSetup) { s.setTodoField("note", "two\nlines") },
-		"the priority of " + boomTodo: func(s *testSetup) { s.setTodoField("priority", "P0") },
-		"the Goal's goal_acceptance": func(s *testSetup) {
-			s.editHead(func(h *head.Head) { h.Members["goal_acceptance"] = []byte(`{"enabled":true}`) })
+		boomTodo + ", whose required_write_scopes": func(s *testSetup) {
+			s.makeUntidy()
+			s.useWorkload(updateBoom(`"set":{"note":"n"}`))
 		},
 		"the state file is missing": func(s *testSetup) {
 			require.NoError(s, os.Remove(s.config.Registration.StateFile))

@@ -79,19 +79,19 @@ func (r *run) compareReadCommands(ctx context.Context) error {
 
 // makeReaderCopies makes the copies and pairs. Each store is compared with the first store. That is the
 // source, unless the source is Markdown files. In that case each store is also compared with a copy of
-// itself that lacks the state file.
+// itself that lacks the state file. Files with fitted values are compared only with a copy of the first store that
+// has those too, so that nothing which LoopX derives from them needs an exception.
 func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
-	add := func(a *arm, bare bool) (int, error) {
-		folder := "readers-" + a.name
-		var prepare func(*trial) error
-		if bare {
-			folder += "-bare"
-			prepare = func(t *trial) error { return system.RemoveAll(t.at.registration.StateFile) }
-		}
-		t, err := r.newTrial(ctx, a.goalCopy, a.kind, a.name, folder, prepare)
+	const asItIs, bareCopy, fittedCopy = "", "-bare", "-fitted"
+	prepare := map[string]func(*trial) error{
+		bareCopy:   func(t *trial) error { return system.RemoveAll(t.at.registration.StateFile) },
+		fittedCopy: func(t *trial) error { return t.commitHead(ctx, "fitted", r.fit.apply) },
+	}
+	add := func(a *arm, form string) (int, error) {
+		t, err := r.newTrial(ctx, a.goalCopy, a.kind, a.name, "readers-"+a.name+form, prepare[form])
 		if err == nil {
 			p.copies = append(p.copies, t)
-			p.withoutStateFile = append(p.withoutStateFile, bare)
+			p.withoutStateFile = append(p.withoutStateFile, form == bareCopy)
 		}
 		return len(p.copies) - 1, err
 	}
@@ -115,7 +115,7 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 		if a.role == copyOnly || !r.loopxCanRead(ctx, a.kind, a.name) {
 			continue
 		}
-		whole, err := add(a, false)
+		whole, err := add(a, asItIs)
 		if err != nil {
 			return err
 		}
@@ -126,11 +126,19 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 		if a.beforeWorkload, err = r.newTrial(ctx, a.goalCopy, a.kind, a.name, "writes-"+a.name, nil); err != nil {
 			return err
 		}
-		bare, err := add(a, true)
+		bare, err := add(a, bareCopy)
 		if err != nil {
 			return err
 		}
-		pair(files, whole, fromFiles)
+		if !r.fit.changesAnswers() {
+			pair(files, whole, fromFiles)
+		} else if files >= 0 && first < 0 {
+			fitted, err := add(a, fittedCopy)
+			if err != nil {
+				return err
+			}
+			pair(files, fitted, fromFiles)
+		}
 		pair(first, whole, check.BetweenStores)
 		pair(firstBare, bare, check.BetweenStores)
 		if first < 0 {

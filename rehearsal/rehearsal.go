@@ -40,6 +40,8 @@ type WitnessArm struct {
 	// Earlier are the Markdown files as they were before the last operation that changed them; nil for
 	// other stores.
 	Earlier *witness.Files
+	// Fitted has, by Todo, the fields in which Markdown files cannot hold the value that the stores have.
+	Fitted map[string][]string
 }
 
 // WitnessReport is what a witness found.
@@ -71,6 +73,7 @@ type run struct {
 	private           evidence.Private // the source's texts, which must not appear in the result
 	arms              []*arm
 	workload          Workload
+	fit               markdownFit
 	ignoredHolds      map[string]evidence.NotChecked // by CODE:RECORD
 	fileHolds         []hold.Hold                    // of the source's Markdown files
 	// mayBeHealedByMove says that LoopX may find the Goal healthier after the move.

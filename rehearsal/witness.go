@@ -242,7 +242,7 @@ func (w Readers) readMarkdownFiles(ctx context.Context,
 	}
 	var against *witness.Reading
 	for _, s := range stores {
-		comparison := witness.CompareFiles(r, s)
+		comparison := witness.CompareFiles(r.Without(a.Fitted), s)
 		verdicts, not := evidence.WitnessedFiles(comparison)
 		said.Verdicts = append(said.Verdicts, verdicts...)
 		said.NotChecked = append(said.NotChecked, not...)

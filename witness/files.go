@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -69,6 +70,16 @@ type Unjudged struct{ What, Why string }
 
 // NotJudged lists the parts of the files that are left out of comparisons.
 func (r *FilesReading) NotJudged() []Unjudged { return r.skipped }
+
+// Without returns a reading whose comparisons skip some fields, which are given by the id of their Todo.
+func (r *FilesReading) Without(fields map[string][]string) *FilesReading {
+	masked := *r
+	masked.view.ignored = maps.Clone(r.view.ignored)
+	for id, names := range fields {
+		masked.view.ignored[id] = slices.Concat(r.view.ignored[id], names)
+	}
+	return &masked
+}
 
 // ReadFiles parses Markdown files. It reports an inconsistency within them as a *Defect.
 func ReadFiles(name string, f Files) (*FilesReading, error) {

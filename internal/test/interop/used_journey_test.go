@@ -90,6 +90,7 @@ func (j *journey) travel() {
 		j.setAgents(usedAgents)
 	}
 	j.workAtRandom()
+	j.rehearseThreeArms()
 	j.checkStrictStatus()
 	j.backUpAndRestore(j.observe())
 	j.rollBack()

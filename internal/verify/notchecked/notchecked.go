@@ -34,6 +34,25 @@ func PlantedDifference(difference, arm string) string {
 // IsPlantedDifference reports whether PlantedDifference made a name.
 func IsPlantedDifference(name string) bool { return strings.HasPrefix(name, plantedPrefix) }
 
+const (
+	valuePrefix     = "value "
+	legacyArmSuffix = " on the legacy arm"
+)
+
+// FittedValue names the entry for a value that the legacy arm of a Goal in a store lacks, or has in another form. The
+// value is given as TODO.FIELD, or as a member of the head.
+func FittedValue(value string) string { return valuePrefix + value + legacyArmSuffix }
+
+// CutFittedValue returns the value in a name that FittedValue made.
+func CutFittedValue(name string) (value string, found bool) {
+	rest, hasPrefix := strings.CutPrefix(name, valuePrefix)
+	value, hasSuffix := strings.CutSuffix(rest, legacyArmSuffix)
+	return value, hasPrefix && hasSuffix
+}
+
+// StoreOnlyFields names the entry for the fields that no row of that arm has.
+func StoreOnlyFields(fields []string) string { return strings.Join(fields, ", ") + legacyArmSuffix }
+
 // Summary says that LoopX did not check a Goal, and why.
 func Summary(cause string) string { return "not checked: " + cause }
 
