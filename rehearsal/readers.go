@@ -65,6 +65,10 @@ func (r *run) compareReadCommands(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	archived := check.ListArchivedTodos(now.Projection)
+	for i := range p.pairs {
+		p.pairs[i].Archived = archived
+	}
 	questions, left := check.Questions(now.Projection, r.Registration.Agents)
 	if len(left) > 0 {
 		r.noteUnchecked("LoopX's readers on "+strings.Join(left, " and "),

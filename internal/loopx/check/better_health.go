@@ -42,9 +42,10 @@ func (c *Comparison) dropBetterHealth(reader Reader, across Across, want, got an
 	if !isHealedByMove && !isHealedByRemoval {
 		return
 	}
-	c.Differences = slices.DeleteFunc(c.Differences, func(d Difference) bool {
-		return want.isError() || !strings.HasSuffix(d.Field, "_count")
-	})
+	c.keepOnlyCounts()
+	if want.isError() {
+		c.Differences = nil
+	}
 	if isHealedByMove {
 		c.noteException(exceptHealed)
 	} else {

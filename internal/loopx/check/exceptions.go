@@ -61,7 +61,7 @@ func (c Comparison) WhyTurnsWereNotCompared() string {
 var turnExceptions = map[string]string{
 	exceptHealed:         "LoopX gives no turn with the Goal's sections and metadata as they are before the move",
 	exceptStillRepeated:  "LoopX gives no turn until the repeated section is merged",
-	exceptUnhealthyStore: "LoopX already gives no turn in the Goal's store, so the legacy arm may differ; status says why",
+	exceptUnhealthyStore: "LoopX already gives no turn in the Goal's store, because of an archived Todo; status says why",
 	exceptPartialView:    "LoopX decides from only some Todos of the Markdown files",
 }
 

@@ -109,6 +109,8 @@ type Pair struct {
 	Across    Across
 	// MayBeHealedByMove is the result of that function for a source in Markdown.
 	MayBeHealedByMove bool
+	// Archived has the ids of the Goal's archived Todos.
+	Archived []string
 }
 
 // Ask runs a question on the copies that the pairs name, and returns one Comparison for each pair.
@@ -121,6 +123,7 @@ func Ask(ctx context.Context, q Question, copies []Driver, pairs []Pair, duplica
 		return nil, err
 	}
 	found := comparePairs(q.Reader, answers, pairs)
+	excuseUnhealthyArchives(ctx, q.Reader, copies, pairs, answers, found)
 	if !slices.ContainsFunc(found, func(c Comparison) bool { return len(c.Differences) > 0 }) {
 		return found, nil
 	}
@@ -167,9 +170,6 @@ func comparePairs(reader Reader, answers []answer, pairs []Pair) []Comparison {
 	found := make([]Comparison, len(pairs))
 	for i, p := range pairs {
 		found[i] = compareAnswers(reader, p.Across, answers[p.Want], answers[p.Got])
-		if p.Across == FromRendered {
-			found[i].dropHealthOfUnhealthyStore(reader, answers[p.Want], answers[p.Got])
-		}
 		if p.MayBeHealedByMove {
 			found[i].dropBetterHealth(reader, p.Across, answers[p.Want], answers[p.Got])
 		}

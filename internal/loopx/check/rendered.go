@@ -1,10 +1,14 @@
 package check
 
 import (
+	"context"
+	"errors"
 	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
@@ -13,7 +17,7 @@ const (
 	exceptRowIndex       = "a rendered Todo's index: it is the row's position, and a store keeps an old one or none"
 	exceptStoreOnly      = "fields that LoopX reads only from a store, such as created_by"
 	exceptNull           = "fields that are null or an empty list in a store: a row omits them"
-	exceptUnhealthyStore = "health and turns: LoopX finds the Goal unhealthy only in a store"
+	exceptUnhealthyStore = "health and turns: LoopX checks the health of archived Todos only in a store"
 )
 
 // storeOnlyFields have no place in a row. LoopX 1.2 and 1.3 do not read last_actor_agent_id from one.
@@ -40,15 +44,64 @@ func (c *comparer) reasonRenderedFieldMayDiffer(name string, rendered, stored ma
 	return ""
 }
 
-// dropHealthOfUnhealthyStore drops the differences of a Goal that fails LoopX's health check, while its rendered files
-// pass. Only in a store does that check cover archived Todos, and no move causes the fault. Counts are still compared.
-func (c *Comparison) dropHealthOfUnhealthyStore(reader Reader, rendered, stored answer) {
+// isUnhealthyOnlyInStore reports whether LoopX finds a stored Goal unhealthy, and its rendered files healthy.
+func isUnhealthyOnlyInStore(reader Reader, rendered, stored answer) bool {
 	isAboutHealth := reader == Status || reader == Quota
-	if !isAboutHealth || rendered.valueAt("ok") != true || stored.valueAt("ok") != false || stored.isError() {
-		return
+	return isAboutHealth && rendered.valueAt("ok") == true && stored.valueAt("ok") == false && !stored.isError()
+}
+
+// excuseUnhealthyArchives drops the differences of each store that fails LoopX's health check only for archived Todos.
+// In Markdown that check does not cover them, and no move causes the fault. Counts are still compared.
+func excuseUnhealthyArchives(
+	ctx context.Context,
+	reader Reader,
+	copies []Driver,
+	pairs []Pair,
+	answers []answer,
+	found []Comparison,
+) {
+	for i, p := range pairs {
+		if p.Across != FromRendered || !isUnhealthyOnlyInStore(reader, answers[p.Want], answers[p.Got]) {
+			continue
+		}
+		stored := copies[p.Got]
+		fault, isNamed := errors.AsType[noTurnError](findHealthFault(ctx, stored.Session.Run, stored.Goal))
+		if !isNamed {
+			continue
+		}
+		complaints := slices.DeleteFunc(append([]string{fault.cause}, fault.further...), func(complaint string) bool {
+			return slices.Contains(p.Archived, findTodoID(complaint))
+		})
+		if len(complaints) > 0 {
+			found[i].addComplaint(stored.withoutPaths(complaints[0]))
+			continue
+		}
+		found[i].keepOnlyCounts()
+		found[i].noteException(exceptUnhealthyStore)
 	}
+}
+
+// addComplaint shows on the terminal why the second answer is not ok.
+func (c *Comparison) addComplaint(complaint string) {
+	for i, d := range c.Differences {
+		if d.Field == "ok" {
+			c.Differences[i].GotText += " (" + complaint + ")"
+		}
+	}
+}
+
+func (c *Comparison) keepOnlyCounts() {
 	c.Differences = slices.DeleteFunc(c.Differences, func(d Difference) bool {
 		return !strings.HasSuffix(d.Field, "_count")
 	})
-	c.noteException(exceptUnhealthyStore)
+}
+
+// ListArchivedTodos returns the ids of a head's archived Todos.
+func ListArchivedTodos(projection authority.Canonical) (ids []string) {
+	for _, todo := range head.Of(projection).Todos {
+		if canonical.MapOf(todo.Text).Text("archive_state") == "archive" {
+			ids = append(ids, todo.TodoID)
+		}
+	}
+	return ids
 }

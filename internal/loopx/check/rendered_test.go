@@ -34,23 +34,37 @@ func TestExceptionsOfRenderedTodosApplyToNoOtherCopies(t *testing.T) {
 	}
 }
 
-func TestOnlyAStoreThatIsAlreadyUnhealthyMayGiveOtherTurnsThanItsRendering(t *testing.T) {
-	const healthy, unhealthy = `{"ok":true,"should_run":true}`, `{"ok":false,"should_run":false}`
-	compare := func(across Across, texts ...string) Comparison {
-		var answers []answer
-		for _, text := range texts {
-			a, err := decodeAnswer([]byte(text), strings.Clone)
-			require.NoError(t, err)
-			answers = append(answers, a)
-		}
-		return comparePairs(Quota, answers, []Pair{{Got: 1, Across: across}})[0]
+func TestOnlyArchivedTodosExcuseAStoreThatGivesNoTurn(t *testing.T) {
+	const archived, active = `"g: agent todo todo_old is odd"`, `"g: agent todo todo_new is odd"`
+	healthy := scriptedDriver(t, `echo '{"ok":true,"should_run":true}'`)
+	unhealthy := func(complaints string) Driver {
+		return scriptedDriver(t, `echo '{"ok":false,"should_run":false,"contract":{"errors":[`+complaints+`]}}'; exit 1`)
 	}
+	for name, c := range map[string]struct {
+		across    Across
+		want, got Driver
+		isExcused bool
+	}{
+		"an archived Todo":        {FromRendered, healthy, unhealthy(archived), true},
+		"an active Todo":          {FromRendered, healthy, unhealthy(active), false},
+		"both":                    {FromRendered, healthy, unhealthy(archived + "," + active), false},
+		"no Todo":                 {FromRendered, healthy, unhealthy(`"g: the store is odd"`), false},
+		"no complaint":            {FromRendered, healthy, unhealthy(""), false},
+		"unhealthy files":         {FromRendered, unhealthy(archived), healthy, false},
+		"turns that a move loses": {FromMarkdown, healthy, unhealthy(archived), false},
+		"an error": {
+			FromRendered, healthy, scriptedDriver(t, `echo '{"ok":false,"error_code":"x"}'; exit 1`), false,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			pairs := []Pair{{Got: 1, Across: c.across, Archived: []string{"todo_old"}}}
 
-	excused := compare(FromRendered, healthy, unhealthy)
+			found, err := Ask(t.Context(), Question{Quota, []string{"quota"}}, []Driver{c.want, c.got}, pairs, nil)
 
-	assert.Empty(t, excused.Differences)
-	assert.NotEmpty(t, excused.WhyTurnsWereNotCompared(), "the omission is not reported")
-	assert.NotEmpty(t, compare(FromRendered, unhealthy, healthy).Differences, "unhealthy files are excused")
-	assert.NotEmpty(t, compare(FromRendered, healthy, `{"ok":false,"error_code":"x"}`).Differences, "an error is excused")
-	assert.NotEmpty(t, compare(FromMarkdown, healthy, unhealthy).Differences, "turns that a move loses are excused")
+			require.NoError(t, err)
+			assert.Equal(t, c.isExcused, len(found[0].Differences) == 0, "wrong differences: %v", found[0].Differences)
+			assert.Equal(t, c.isExcused, found[0].WhyTurnsWereNotCompared() != "", "the omission is reported wrongly")
+		})
+	}
 }

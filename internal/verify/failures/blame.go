@@ -10,10 +10,12 @@ import (
 // blame says what is at fault for a difference, and what to do about it.
 type blame struct{ culprit, remedy string }
 
-const reportIt = "do not migrate, and report this screen to the maintainers of loopx-migrate"
+const (
+	reportIt    = "do not migrate, and report this screen to the maintainers of loopx-migrate"
+	changeLoopX = "do not migrate with this LoopX: install another release, or correct this one"
+)
 
 func (f finding) blame(source authority.Kind) blame {
-	const changeLoopX = "do not migrate with this LoopX: install another release, or correct this one"
 	hasMarkdown := slices.Contains(f.check.Arms, "legacy")
 	switch {
 	case f.check.Check == "loopx_hook":

@@ -1,6 +1,7 @@
 package failures
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -22,6 +23,9 @@ func DescribeRendering(r *evidence.Rehearsal, arm evidence.RehearsedArm) string 
 // cause in their place. The cause is nil if there are no such findings.
 func separateLostTurns(r *evidence.Rehearsal) ([]finding, *Cause) {
 	all := rankFindings(r.Verdicts)
+	if r.Plan.SourceKind != authority.KindLegacy {
+		return separateUnhealthyStores(r, all)
+	}
 	var records []string
 	for _, n := range r.NotChecked {
 		record, isHold := strings.CutPrefix(n.What, notchecked.Hold(reason.NoTurn+":"))
@@ -35,6 +39,28 @@ func separateLostTurns(r *evidence.Rehearsal) ([]finding, *Cause) {
 	cause := &Cause{
 		Title: "LoopX would give agents no turn after the move",
 		Lines: [][2]string{{"cause", "in a store, its health check refuses " + shorten(strings.Join(records, ", "))}},
+	}
+	return slices.DeleteFunc(all, finding.comparesTurnsWithMarkdown), cause
+}
+
+// separateUnhealthyStores is separateLostTurns for a Goal that LoopX finds healthy only in its rendered files.
+func separateUnhealthyStores(r *evidence.Rehearsal, all []finding) ([]finding, *Cause) {
+	i := slices.IndexFunc(all, func(f finding) bool {
+		isUnhealthy := strings.HasSuffix(f.Field, ": ok") && f.Values["loopx"] == "false"
+		return f.comparesTurnsWithMarkdown() && isUnhealthy && f.Arm == ""
+	})
+	if i < 0 {
+		return all, nil
+	}
+	f := all[i]
+	cause := &Cause{
+		Title: "LoopX " + r.Environment.LoopX + " gives agents no turn in a store, but does in the Markdown files",
+		Lines: [][2]string{
+			{"field", f.Field},
+			{f.valueLabel("expected"), f.Values["expected"]},
+			{f.valueLabel("loopx"), cmp.Or(shorten(f.Readable["loopx"]), f.Values["loopx"])},
+			{"at fault", "LoopX's health check of a store, unless its complaint about the Goal is right"},
+		},
 	}
 	return slices.DeleteFunc(all, finding.comparesTurnsWithMarkdown), cause
 }

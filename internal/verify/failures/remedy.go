@@ -3,6 +3,7 @@ package failures
 import (
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
@@ -15,6 +16,9 @@ func ChooseRemedy(r *evidence.Rehearsal, names reason.OptionNames) string {
 	}
 	if slices.ContainsFunc(r.Phases, OfSource) {
 		return "find out what else writes to the Goal's files, and stop it before you rehearse again"
+	}
+	if lostTurns != nil && r.Plan.SourceKind != authority.KindLegacy {
+		return "if `status` shows a fault of the Goal, repair it; otherwise " + changeLoopX
 	}
 	if lostTurns != nil {
 		return "preview `cutover`, whose hold " + reason.NoTurn + " says what to repair, and then rehearse again"
