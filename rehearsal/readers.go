@@ -102,10 +102,11 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 	pair := func(want, got int, across check.Across) {
 		if want >= 0 {
 			p.pairs = append(p.pairs, check.Pair{
-				Want:              want,
-				Got:               got,
-				Across:            across,
-				MayBeHealedByMove: r.mayBeHealedByMove,
+				Want:               want,
+				Got:                got,
+				Across:             across,
+				MayBeHealedByMove:  r.mayBeHealedByMove,
+				HasRepeatedSection: r.hasRepeatedSection,
 			})
 		}
 	}

@@ -77,8 +77,9 @@ type run struct {
 	ignoredHolds      map[string]evidence.NotChecked // by CODE:RECORD
 	fileHolds         []hold.Hold                    // of the source's Markdown files
 	// mayBeHealedByMove says that LoopX may find the Goal healthier after the move.
-	mayBeHealedByMove bool
-	orphanedWaiters   []string // see check.FindOrphanedWaiters
+	mayBeHealedByMove  bool
+	hasRepeatedSection bool
+	orphanedWaiters    []string // see check.FindOrphanedWaiters
 	// leasedTodos are the Todos with active leases in Markdown files. clockOffset is how far the clock is
 	// advanced for the migrations and rollbacks of their copies, so that those leases have expired.
 	leasedTodos []string
@@ -287,6 +288,7 @@ func (r *run) inspectSource(ctx context.Context) error {
 	r.kind = seen.Verdict.Kind
 	if seen.Legacy != nil {
 		r.mayBeHealedByMove = check.MayBeHealedByMove(seen.Legacy)
+		r.hasRepeatedSection = check.HasRepeatedSection(seen.Legacy)
 		r.orphanedWaiters = check.FindOrphanedWaiters(seen.Legacy)
 	}
 	r.source = r.storeRef(r.base, r.kind, side.AccessReadOnly)

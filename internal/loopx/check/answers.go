@@ -111,7 +111,7 @@ func compareAnswers(reader Reader, across Across, want, got answer) Comparison {
 		return Comparison{Differences: []Difference{newRefusalDifference(want.refusal, got.refusal)}}
 	case want.refusal != "":
 		return Comparison{Refusal: want.refusal}
-	case across.HasMarkdown() && want.valueAt("not_found") == true && got.valueAt("todo", "archive_state") == "archive":
+	case across == FromMarkdown && want.valueAt("not_found") == true && got.valueAt("todo", "archive_state") == "archive":
 		return Comparison{Excepted: []string{exceptNoRole}}
 	}
 	c := comparer{reader: reader, across: across, partial: want.partial}

@@ -20,6 +20,11 @@ func MayBeHealedByMove(goal *legacy.Goal) bool {
 	})
 }
 
+// HasRepeatedSection reports whether the state file repeats a section. LoopX's status then fails also in a store.
+func HasRepeatedSection(goal *legacy.Goal) bool {
+	return slices.ContainsFunc(goal.Findings, func(f legacy.Finding) bool { return f.Code == legacy.CodeSectionRepeated })
+}
+
 func failsHealthCheck(f legacy.Finding) bool {
 	switch f.Code {
 	case legacy.CodeSectionRepeated:
@@ -33,12 +38,12 @@ func failsHealthCheck(f legacy.Finding) bool {
 // dropBetterHealth drops the differences that arise when the reference is unhealthy for one of those causes, and
 // the other copy is rid of them. Counts are still compared if LoopX gives any. Todos, claims, leases and readiness
 // are in the answers of other readers, which have no such exception.
-func (c *Comparison) dropBetterHealth(reader Reader, across Across, want, got answer) {
+func (c *Comparison) dropBetterHealth(reader Reader, p Pair, want, got answer) {
 	if reader != Status && reader != Quota || want.valueAt("ok") != false || got.isError() {
 		return
 	}
-	isHealedByMove := across == FromMarkdown && got.valueAt("ok") == true
-	isHealedByRemoval := across == WithoutStateFile && want.isError()
+	isHealedByMove := p.Across == FromMarkdown && got.valueAt("ok") == true
+	isHealedByRemoval := p.Across == WithoutStateFile && p.HasRepeatedSection && want.isError()
 	if !isHealedByMove && !isHealedByRemoval {
 		return
 	}

@@ -50,7 +50,8 @@ func TestRepeatedSectionExcusesOnlyBetterHealth(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			answers := []answer{mustDecodeAnswer(t, c.want), mustDecodeAnswer(t, c.got)}
-			found := comparePairs(c.reader, answers, []Pair{{Got: 1, Across: c.across, MayBeHealedByMove: c.isRepeated}})
+			pair := Pair{Got: 1, Across: c.across, MayBeHealedByMove: c.isRepeated, HasRepeatedSection: c.isRepeated}
+			found := comparePairs(c.reader, answers, []Pair{pair})
 			if got := differingFields(found[0]); got != c.remaining {
 				t.Errorf("differs in %q, want %q", got, c.remaining)
 			}

@@ -70,6 +70,7 @@ var (
 	storeMembers   = []string{"source_authority", "provider_revision"}
 	sectionMembers = []string{"source_section", "target_source_section"} // of a Todo, and of the one that it waits for
 	storeNames     = []string{"file_v0", "sqlite_v0", "postgresql_v0"}   // under whichever key
+	freeTextFields = []string{"text", "title", "note", "evidence", "reason", "result_hash", "target_key"}
 	digestPattern  = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 )
 
@@ -124,6 +125,8 @@ func (c *comparer) reasonMemberMayDiffer(names []string, want, got any) string {
 	gotObject, _ := got.(map[string]any)
 	holds := wantObject != nil && gotObject != nil || wantObject["total_count"] != nil || gotObject["total_count"] != nil
 	switch name := names[len(names)-1]; {
+	case c.reader == TodoList && slices.Contains(freeTextFields, name) && totalPaths[TodoList].covers(names, holds):
+		return "" // an agent may write a digest or a store's name there
 	case slices.Contains(clockMembers, name):
 		return exceptClock
 	case slices.Contains(storeMembers, name), slices.Contains(storeNames, wantText) && slices.Contains(storeNames, gotText):
@@ -144,7 +147,7 @@ func (c *comparer) reasonMemberMayDiffer(names []string, want, got any) string {
 		return exceptMissingStateFile
 	case !decisionPaths[c.reader].covers(names, holds):
 		return exceptSummaries
-	case c.partial && c.reader == Quota:
+	case c.partial && c.reader == Quota && name != "ok": // the health check sees all Todos
 		return exceptPartialView
 	}
 	return ""

@@ -107,8 +107,8 @@ func Questions(projection authority.Canonical, agents []string) (all []Question,
 type Pair struct {
 	Want, Got int
 	Across    Across
-	// MayBeHealedByMove is the result of that function for a source in Markdown.
-	MayBeHealedByMove bool
+	// MayBeHealedByMove and HasRepeatedSection are the results of those functions for a source in Markdown.
+	MayBeHealedByMove, HasRepeatedSection bool
 	// Archived has the ids of the Goal's archived Todos.
 	Archived []string
 }
@@ -171,7 +171,7 @@ func comparePairs(reader Reader, answers []answer, pairs []Pair) []Comparison {
 	for i, p := range pairs {
 		found[i] = compareAnswers(reader, p.Across, answers[p.Want], answers[p.Got])
 		if p.MayBeHealedByMove {
-			found[i].dropBetterHealth(reader, p.Across, answers[p.Want], answers[p.Got])
+			found[i].dropBetterHealth(reader, p, answers[p.Want], answers[p.Got])
 		}
 	}
 	return found
