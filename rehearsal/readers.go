@@ -194,7 +194,8 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 				c.Differences = slices.Clone(c.Differences) // armAtFault reads the original
 				c.DropOrphanedConditions(q, r.orphanedWaiters)
 			}
-			v := verdicts[q.Reader][slices.Index(p.pairs, asked.pairs[i])]
+			isAsked := func(o check.Pair) bool { return o.Want == asked.pairs[i].Want && o.Got == asked.pairs[i].Got }
+			v := verdicts[q.Reader][slices.IndexFunc(p.pairs, isAsked)]
 			r.addReaderComparison(v, strings.Join(q.Command, " "), c, func(d check.Difference) string {
 				return asked.armAtFault(found, i, d)
 			})
