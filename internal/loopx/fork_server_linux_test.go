@@ -34,17 +34,21 @@ def main():
     return int(sys.argv[1])
 `
 
-func forkingSession(t *testing.T, wrapped bool) *Session {
+// forkingSession runs one of the programs below, which all start the same fake LoopX.
+func forkingSession(t *testing.T, program string) *Session {
 	t.Helper()
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		t.Skip(err)
 	}
 	dir := t.TempDir()
-	program := filepath.Join(dir, "script")
+	launcher := "#!/bin/sh\nexport LOOPX_RELEASE_ROOT=" + dir + " PYTHONPATH=" + dir + ":$PYTHONPATH\nexec " + python +
+		` -c 'import sys; from loopx.entrypoint import main; sys.exit(main())' "$@"` + "\n"
 	for name, text := range map[string]string{
 		"script":              "#!" + python + "\nimport sys\nfrom loopx.entrypoint import main\nsys.exit(main())\n",
-		"wrapper":             "#!/bin/sh\nexec " + program + ` "$@"` + "\n",
+		"wrapper":             "#!/bin/sh\nexec " + dir + `/script "$@"` + "\n",
+		"scripts/loopx":       launcher,
+		"scripts/wrapper":     "#!/bin/sh\nexec " + dir + `/scripts/loopx "$@"` + "\n",
 		"loopx/__init__.py":   "",
 		"loopx/entrypoint.py": fakeEntryPoint,
 		"loopx/state.py":      "import os\nruns, importer = 0, os.getpid()\n",
@@ -54,10 +58,7 @@ func forkingSession(t *testing.T, wrapped bool) *Session {
 			t.Fatal(err)
 		}
 	}
-	if wrapped {
-		program = filepath.Join(dir, "wrapper")
-	}
-	s, err := (&Installation{Program: program}).In(dir).Isolated(t.Context())
+	s, err := (&Installation{Program: filepath.Join(dir, program)}).In(dir).Isolated(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +93,7 @@ func sharesImports(t *testing.T, s *Session) bool {
 }
 
 func TestForkedCommandsShareImportsAndNoState(t *testing.T) {
-	s := forkingSession(t, false)
+	s := forkingSession(t, "script")
 	if sharesImports(t, s) || !sharesImports(t, s) || !sharesImports(t, s) {
 		t.Error("only the first command should import")
 	}
@@ -109,7 +110,7 @@ func TestForkedCommandsShareImportsAndNoState(t *testing.T) {
 }
 
 func TestAUsersCommandKeepsTheirEnvironmentInAFork(t *testing.T) {
-	s, temporary := forkingSession(t, false), t.TempDir()
+	s, temporary := forkingSession(t, "script"), t.TempDir()
 	sharesImports(t, s)
 	t.Setenv("TMPDIR", temporary)
 	t.Setenv("NAME", "\xe9=")
@@ -133,16 +134,28 @@ func TestAUsersCommandKeepsTheirEnvironmentInAFork(t *testing.T) {
 }
 
 func TestWrapperIsNotForked(t *testing.T) {
-	s := forkingSession(t, true)
-	for attempt := 1; attempt <= 2; attempt++ {
-		if sharesImports(t, s) {
-			t.Errorf("attempt %d bypassed the wrapper", attempt)
+	for _, wrapper := range []string{"wrapper", "scripts/wrapper"} {
+		s := forkingSession(t, wrapper)
+		for attempt := 1; attempt <= 2; attempt++ {
+			if sharesImports(t, s) {
+				t.Errorf("attempt %d bypassed %s", attempt, wrapper)
+			}
 		}
 	}
 }
 
+func TestLauncherOfACheckoutIsForked(t *testing.T) {
+	s := forkingSession(t, "scripts/loopx")
+	if sharesImports(t, s) || !sharesImports(t, s) {
+		t.Error("only the first command should import")
+	}
+	if sharesImports(t, s.AsTyped()) {
+		t.Error("a typed command bypassed the launcher")
+	}
+}
+
 func TestForkedCommandEndsWithItsChildren(t *testing.T) {
-	s, file := forkingSession(t, false), filepath.Join(t.TempDir(), "pid")
+	s, file := forkingSession(t, "script"), filepath.Join(t.TempDir(), "pid")
 	var pid []byte
 	for s.timeout = 200 * time.Millisecond; len(pid) == 0; s.timeout *= 2 { // until it had the time to start its child
 		s.forks.stop()
@@ -163,7 +176,7 @@ func TestForkedCommandEndsWithItsChildren(t *testing.T) {
 }
 
 func TestForkServerImportsNothingFromTheProject(t *testing.T) {
-	s := forkingSession(t, false)
+	s := forkingSession(t, "script")
 	s.forks.stop()
 	s.workDir = t.TempDir()
 	if err := os.WriteFile(filepath.Join(s.workDir, "json.py"), []byte("open('imported', 'w')\n"), 0o600); err != nil {

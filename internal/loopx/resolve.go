@@ -166,7 +166,7 @@ func (i *Installation) Isolated(ctx context.Context) (_ *Session, err error) {
 	}
 	s.isolateEnvironment(i.processSearchPath(p), seen, node)
 	s.Package, s.node = findPackageDir(p, seen), cmp.Or(node.behindShim, node.Path)
-	if err := s.chooseCommand(ctx, p); err != nil {
+	if err := errors.Join(s.chooseCommand(ctx, p), s.saveLauncherCode(p)); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,8 +13,11 @@ import (
 )
 
 // consoleScript is the interpreter, its options and LoopX's script, if the session's command does
-// nothing but run that script. It is nil for a wrapper.
+// nothing but run that script. It is nil for a wrapper, other than LoopX's own launcher.
 func (s *Session) consoleScript() []string {
+	if s.inner != nil {
+		return s.inner
+	}
 	script := s.command[len(s.command)-1]
 	text := readFirstBytes(script)
 	switch {
@@ -30,6 +34,32 @@ func (s *Session) consoleScript() []string {
 		python = append(python, strings.Fields(options)...)
 	}
 	return append(python, script)
+}
+
+// saveLauncherCode lets the commands of a checkout or a release folder be forked. Its launcher, scripts/loopx, only
+// chooses a Python and runs `python -c CODE`, so that code becomes a script.
+func (s *Session) saveLauncherCode(p Program) error {
+	if !p.isOwnLauncher() {
+		return nil
+	}
+	const name = "launcher-code.py" // no module has this name, so it hides none
+	dir := filepath.Join(s.Dir, "launcher")
+	command := p.python.Command
+	s.inner = append(slices.Clone(command[:len(command)-2]), filepath.Join(dir, name))
+	return s.writeFolder(dir, map[string][]byte{name: []byte(command[len(command)-1])})
+}
+
+// isOwnLauncher is false for a wrapper around that launcher, since it may intercept commands.
+func (p Program) isOwnLauncher() bool {
+	if p.python == nil || slices.Index(p.python.Command, "-c") != max(1, len(p.python.Command)-2) {
+		return false
+	}
+	launcher, err := filepath.EvalSymlinks(p.launcher)
+	if err != nil {
+		return false
+	}
+	own, err := filepath.EvalSymlinks(filepath.Join(p.python.Env["LOOPX_RELEASE_ROOT"], "scripts", "loopx"))
+	return err == nil && filepath.IsAbs(own) && own == launcher
 }
 
 // ShareImports makes a session run its commands as forks of one Python process. It has no effect if LoopX

@@ -45,6 +45,7 @@ type Session struct {
 	Package string
 
 	node    string      // the Node.js of an isolated session
+	inner   []string    // the Python and the script that replace LoopX's own launcher in a fork; nil for any other
 	forks   *forkServer // nil if each command starts its own Python
 	forkEnv []string    // replaces the environment of a fork, if forks belongs to another session
 	home    string      // below Dir: the commands' own temporary folder, and their home if they are isolated
