@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -83,9 +84,15 @@ func (r *run) checkHookCompatible() {
 	if problem := (check.Checker{Program: r.program}).Hook(); problem != nil {
 		v := newVerdict(checkHook, string(authority.KindPostgreSQL))
 		v.Compared++
-		v.addArmDifference(parity.Difference{Code: problem.Code, Values: map[string]string{byLoopX: problem.Detail}})
-		r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
+		d := parity.Difference{Code: problem.Code}
 		r.hookProblem = problem.Detail
+		if tooOld := r.program.Release.Problem(loopx.Layout{Kind: authority.KindPostgreSQL}); tooOld != nil {
+			d.Field = failures.ReleaseField
+			r.hookProblem = tooOld.Detail
+		}
+		d.Values = map[string]string{byLoopX: r.hookProblem}
+		v.addArmDifference(d)
+		r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
 	}
 }
 

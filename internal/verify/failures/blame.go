@@ -15,9 +15,15 @@ const (
 	changeLoopX = "do not migrate with this LoopX: install another release, or correct this one"
 )
 
+// ReleaseField is the field of a difference whose cause is that LoopX's release is too old.
+const ReleaseField = "release"
+
 func (f finding) blame(source authority.Kind) blame {
 	hasMarkdown := slices.Contains(f.check.Arms, "legacy")
 	switch {
+	case f.check.Check == "loopx_hook" && f.Field == ReleaseField:
+		return blame{"LoopX: this release is too old for PostgreSQL",
+			"install LoopX 2, or rehearse without the postgresql arm"}
 	case f.check.Check == "loopx_hook":
 		return blame{"the hook of loopx-migrate, which does not fit this LoopX",
 			"upgrade loopx-migrate, or install a LoopX that this release supports"}
