@@ -263,9 +263,9 @@ func (r *run) noteCommandsNotRun() {
 		switch {
 		case a.kind == authority.KindLegacy && !r.program.Release.WritesLegacy():
 			r.noteUncheckedWork(a.name, release+" does not write to Markdown files", excused)
-		case a.kind == authority.KindLegacy && a.forArchive != nil:
-			r.noteUnchecked("LoopX's other writes to Markdown", "only the archive is compared with the stores")
-		case a.kind == authority.KindLegacy || a.afterWorkload != nil:
+		case a.kind == authority.KindLegacy:
+			r.noteUnchecked(notchecked.MarkdownWrites, "only the archive is compared with the stores")
+		case a.afterWorkload != nil:
 		case a.isAdded && r.program.Release.Known():
 			r.noteUncheckedWork(a.name, release+" cannot open the store that was added", excused)
 		default:

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -268,7 +269,7 @@ func (r *run) addReaderComparison(v *verdict, command string, c check.Comparison
 		r.noteUncheckedOnce("whether loopx "+command+" depends on the copy's path", why)
 	}
 	if cause := c.WhyTurnsWereNotCompared(); cause != "" {
-		r.noteUncheckedOnce("whether agents get the same turns", cause)
+		r.noteUncheckedOnce(notchecked.Turns, cause)
 	}
 	v.Compared++
 	for _, d := range c.Differences {

@@ -60,7 +60,11 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	if r.Result == evidence.Passed {
 		t.Rows = append(t.Rows, parityTable(r).Rows...)
 	}
-	add("Refusals", failures.DescribeProbes(r))
+	if details {
+		add("Refusals", failures.DescribeProbes(r))
+	} else {
+		add("Refusals", failures.SummarizeProbes(r))
+	}
 	add("Checks", summarizePassedChecks(r))
 	weaknesses, inAdapter := failures.KnownWeaknesses(r)
 	if details {
@@ -92,16 +96,48 @@ func summarizeUnchecked(r *evidence.Rehearsal) (t screen.Table) {
 			"these commands of LoopX could not be checked, and --details says why: "+joinFirstDistinct(refused))
 	}
 	left := failures.ListOmissions(r)
-	unchecked := joinTitles(left.NotChecked)
-	if len(left.NotChecked) > 1 {
-		unchecked = fmt.Sprintf("%d items (--details says why): %s", len(left.NotChecked), unchecked)
-	}
 	lists := screen.Pairs("",
 		"Resolve first", joinTitles(left.ResolveFirst),
 		acceptLaterLabel, joinTitles(left.AcceptLater),
-		notCheckedLabel, unchecked)
+		notCheckedLabel, nameParticularOmissions(left.NotChecked))
 	t.Rows = append(t.Rows, lists.Rows...)
 	return t
+}
+
+// nameParticularOmissions names what only this rehearsal has left out, and counts what most do.
+func nameParticularOmissions(all []failures.Omission) string {
+	const mostTitles, mostValues = 5, 3
+	var parts, values []string
+	var usual uint64
+	for _, o := range all {
+		switch o.Weight {
+		case failures.Usual:
+			usual++
+		case failures.OfValue:
+			values = append(values, o.Value)
+		default:
+			parts = append(parts, o.Title)
+		}
+	}
+	if len(parts) == len(all) && len(all) <= 1 {
+		return joinTitles(all)
+	}
+	parts = countBeyond(parts, mostTitles, "more item")
+	if len(values) > 0 {
+		parts = append(parts, "on the legacy arm, "+strings.Join(countBeyond(values, mostValues, "more value"), ", "))
+	}
+	if usual > 0 {
+		parts = append(parts, screen.Count(usual, "usual item"))
+	}
+	return strings.Join(parts, "; ") + " (--details)"
+}
+
+// countBeyond replaces the items after the first ones with their number.
+func countBeyond(items []string, first int, noun string) []string {
+	if len(items) <= first {
+		return items
+	}
+	return append(items[:first:first], screen.Count(uint64(len(items)-first), noun))
 }
 
 func joinTitles(omissions []failures.Omission) string {
@@ -178,25 +214,22 @@ func parityTable(r *evidence.Rehearsal) screen.Table {
 	return wording.Parity(nil, checks)
 }
 
-// summarizePassedChecks counts the checks that passed, and how many of them ran LoopX's commands or its store
-// code.
+// summarizePassedChecks counts the checks that passed, by the program that made them.
 func summarizePassedChecks(r *evidence.Rehearsal) string {
-	var passed, commands, storeCode int
+	var passed, byLoopX int
 	for _, v := range r.Verdicts {
 		if v.Outcome != parity.Equal {
 			continue
 		}
 		passed++
-		if v.By == "loopx" && strings.HasPrefix(v.Check, failures.StoreChecks) {
-			storeCode++
-		} else if v.By == "loopx" {
-			commands++
+		if v.By == "loopx" {
+			byLoopX++
 		}
 	}
-	if commands+storeCode == 0 {
+	if byLoopX == 0 {
 		return fmt.Sprintf("%d passed", passed) // the row "Not checked" names LoopX
 	}
-	return fmt.Sprintf("%d passed, %d of them by LoopX's commands and %d by its store code", passed, commands, storeCode)
+	return fmt.Sprintf("%d passed: %d by LoopX and %d by loopx-migrate", passed, byLoopX, passed-byLoopX)
 }
 
 func armSummary(r *evidence.Rehearsal, arm evidence.RehearsedArm) string {

@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 )
 
 func TestPassedRehearsalLeadsToItsCutover_Slow(t *testing.T) {
@@ -68,6 +69,33 @@ func TestRehearsalSummaryExplainsHoldsWithoutTheirCodes(t *testing.T) {
 	rows := fmt.Sprint(rehearsalSummary(report, false).Rows)
 	assert.Contains(t, rows, "a rollback moves receipts to an archive; A role has two sections")
 	assert.NotRegexp(t, `_|legacy`, rows)
+}
+
+func TestRehearsalSummaryNamesWhatIsParticularAndCountsTheRest(t *testing.T) {
+	t.Parallel()
+	usual := []string{"LoopX's other commands that commit", "planted difference row on arm file"}
+	var values []string
+	for _, value := range []string{"goal_acceptance", "todo_a.note", "todo_b.note", "todo_c.note", "todo_d.note"} {
+		values = append(values, "value "+value+" on the legacy arm")
+	}
+	for want, entries := range map[string][]string{
+		"":                          nil,
+		"2 usual items (--details)": usual,
+		"a later entry":             {"a later entry"},
+		"LoopX's commands and store code; 2 usual items (--details)": {
+			usual[0], usual[1], "LoopX's commands and store code",
+		},
+		"whether agents get the same turns; a; b; c; d; 1 more item (--details)": {
+			"a", "b", "c", "d", "e", "whether agents get the same turns",
+		},
+		"on the legacy arm, goal_acceptance, todo_a.note, todo_b.note, 2 more values (--details)": values,
+	} {
+		report := &evidence.Rehearsal{}
+		for _, what := range entries {
+			report.NotChecked = append(report.NotChecked, evidence.NotChecked{What: what})
+		}
+		assert.Equal(t, want, nameParticularOmissions(failures.ListOmissions(report).NotChecked))
+	}
 }
 
 func TestRehearsalExplainsAHoldInTheMarkdown(t *testing.T) {
@@ -130,7 +158,7 @@ func TestRehearsalWithoutACommitSaysWhyAndOpensNoGate(t *testing.T) {
 
 	got := e2e.Run(t, e2e.WithArgs(goal, "rehearse", "--workload", workload, "--out", out)...).Want(t, 3)
 
-	assert.Contains(t, got.Stdout, "1 operation, of which the simulator applied 0 and refused 1")
+	assert.Contains(t, got.Stdout, "1 operation: 0 applied, 1 refused\n")
 	assert.Contains(t, got.Stderr, "1 todo_unknown (rehearsal_incomplete)")
 	assert.Contains(t, got.Stderr, "Correct the workload")
 	held := e2e.Run(t, e2e.WithArgs(goal, "cutover", "--to=sqlite", "--require-rehearsal", "--rehearsal", out)...).Want(t, 3)

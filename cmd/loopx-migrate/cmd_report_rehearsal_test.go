@@ -28,11 +28,14 @@ func TestPageOfARehearsalIsOneStepAwayAnywhere(t *testing.T) {
 	owner.Shell(printed).Want(t, 0, "passed").WantAbsent(t, "missing", "only the rehearsal")
 	page, err := os.ReadFile(filepath.Join(filepath.Dir(out), "result-report", evidence.FilePage))
 	require.NoError(t, err)
-	count := regexp.MustCompile(`Not checked +(\d+) items`).FindStringSubmatch(rehearsed.Stdout)
-	require.NotNil(t, count, rehearsed.Stdout)
-	assert.Contains(t, string(page), `Not checked</a></dt><dd class="value">`+count[1]+"<")
+	row := regexp.MustCompile(`Not checked (.*; )(\d+) usual items?`).FindStringSubmatch(rehearsed.Unwrapped())
+	require.NotNil(t, row, rehearsed.Stdout)
+	usual, err := strconv.Atoi(row[2])
+	require.NoError(t, err)
+	count := strconv.Itoa(strings.Count(row[1], "; ") + usual)
+	assert.Contains(t, string(page), `Not checked</a></dt><dd class="value">`+count+"<")
 	table := regexp.MustCompile(`(?s)Not checked</h2>.*?</table>`).FindString(string(page))
-	assert.Equal(t, count[1], strconv.Itoa(strings.Count(table, `scope="row"`)), "rows of the table")
+	assert.Equal(t, count, strconv.Itoa(strings.Count(table, `scope="row"`)), "rows of the table")
 	assert.Equal(t, 1, strings.Count(string(page), `<th scope="row">Head</th>`), "rows for the head")
 
 	for goals := range 3 {

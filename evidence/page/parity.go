@@ -79,9 +79,10 @@ type commandCell struct{ Arm, State, Class string }
 
 func buildCommandRows(r *evidence.Rehearsal) (rows []commandRow) {
 	classes := map[string]string{
-		failures.CommandChecked:    "yes",
-		failures.CommandDiffers:    "no",
-		failures.CommandNotChecked: "dim",
+		failures.CommandChecked:      "yes",
+		failures.CommandDiffers:      "no",
+		failures.CommandNotChecked:   "so",
+		failures.CommandDoesNotApply: "dim",
 	}
 	for _, coverage := range failures.Coverage(r) {
 		row := commandRow{Command: coverage.Command}

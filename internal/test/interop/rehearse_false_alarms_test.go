@@ -29,7 +29,7 @@ func TestRehearsalOfHealthyCasesPasses_Slow(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"21-lease-from-before-epoch-and-ttl", "142-rehearsal-of-a-goal-with-an-archive", "152-short-heading-in-a-rehearsal"} {
 		t.Run(name, func(t *testing.T) {
-			ownerOfCase(t, name).Expect(rehearsesCase, 0, "by LoopX's commands")
+			ownerOfCase(t, name).Expect(rehearsesCase, 0, "by LoopX and")
 		})
 	}
 }
@@ -154,7 +154,7 @@ func TestRehearsalWithTheLauncherOfACheckout_Slow(t *testing.T) {
 	require.NoError(t, os.WriteFile(c.program, []byte(launcher), 0o700))
 	owner.Env = append(owner.Env, "LOOPX_PYTHON="+filepath.Join(environmentOf(newest), "bin", "python"))
 
-	owner.Expect(rehearsesCase+" --loopx "+c.program, 0, "by LoopX's commands")
+	owner.Expect(rehearsesCase+" --loopx "+c.program, 0, "by LoopX and")
 }
 
 func TestRehearsalWithAnInvalidStatusPassesWithANote_Slow(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -29,6 +30,8 @@ const (
 	CommandChecked    = "checked"
 	CommandDiffers    = "differs"
 	CommandNotChecked = "not checked"
+	// CommandDoesNotApply says that agents cannot run the command there either.
+	CommandDoesNotApply = "does not apply"
 )
 
 // CommandCoverage has the state of a command on each of a rehearsal's arms, in their order.
@@ -47,11 +50,25 @@ func Coverage(r *evidence.Rehearsal) (rows []CommandCoverage) {
 	for _, command := range slices.Concat(notchecked.WorkCommands, notchecked.ArchiveCommands) {
 		row := CommandCoverage{Command: command}
 		for _, arm := range r.Arms {
-			row.States = append(row.States, findCommandState(r, command, arm.Name))
+			state := findCommandState(r, command, arm.Name)
+			if state == CommandNotChecked && !appliesTo(r, command, arm) {
+				state = CommandDoesNotApply
+			}
+			row.States = append(row.States, state)
 		}
 		rows = append(rows, row)
 	}
 	return rows
+}
+
+// appliesTo is false for a lease command in a Goal with soft claims, and for Markdown files that LoopX only reads.
+func appliesTo(r *evidence.Rehearsal, command string, arm evidence.RehearsedArm) bool {
+	has := func(name string) bool {
+		return slices.ContainsFunc(r.NotChecked, func(n evidence.NotChecked) bool { return n.What == name })
+	}
+	lacksLeases := r.Plan.HandoffMode == "soft_claim" && isLeaseCommand(command)
+	isReadOnly := arm.Kind == authority.KindLegacy && has(notchecked.Work(arm.Name)) && !has(notchecked.MarkdownWrites)
+	return !lacksLeases && !isReadOnly
 }
 
 func findCommandState(r *evidence.Rehearsal, command, arm string) string {

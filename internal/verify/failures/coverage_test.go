@@ -65,3 +65,31 @@ func TestCoverageNamesTheCommandThatDidNotRun(t *testing.T) {
 	unchecked := slices.DeleteFunc(rows, func(row CommandCoverage) bool { return row.States[0] == "checked" })
 	assert.Equal(t, []CommandCoverage{{"todo complete", []string{"not checked"}}}, unchecked)
 }
+
+func TestCoverageTellsWhatDoesNotApplyFromWhatWasNotChecked(t *testing.T) {
+	const noWork, otherWrites = "work of LoopX on arm legacy", "LoopX's other writes to Markdown"
+	for name, c := range map[string]struct {
+		mode, command string
+		entries       []string
+		want          string // the states in SQLite and in Markdown
+	}{
+		"read-only Markdown":   {"hard_lease", "todo add", []string{noWork}, "not checked, does not apply"},
+		"writable Markdown":    {"hard_lease", "todo add", []string{otherWrites}, "not checked, not checked"},
+		"unsuitable Markdown":  {"hard_lease", "todo add", []string{noWork, otherWrites}, "not checked, not checked"},
+		"a lease":              {"hard_lease", "task-lease renew", nil, "not checked, not checked"},
+		"a lease, soft claims": {"soft_claim", "task-lease renew", nil, "does not apply, does not apply"},
+		"a soft claim":         {"soft_claim", "todo claim", nil, "not checked, not checked"},
+	} {
+		r := rehearsalWithout(c.command, evidence.NotChecked{What: "LoopX's other commands that commit"})
+		r.Arms = append(r.Arms, evidence.RehearsedArm{Name: "legacy", Kind: "legacy"})
+		r.Plan.HandoffMode = c.mode
+		for _, what := range c.entries {
+			r.NotChecked = append(r.NotChecked, evidence.NotChecked{What: what})
+		}
+
+		rows := Coverage(r)
+
+		i := slices.IndexFunc(rows, func(row CommandCoverage) bool { return row.Command == c.command })
+		assert.Equal(t, c.want, strings.Join(rows[i].States, ", "), name)
+	}
+}

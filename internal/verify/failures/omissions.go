@@ -18,7 +18,22 @@ type Omission struct {
 	Reasons []string
 	// Holds has the names of the entries, with their codes and records, if they are holds.
 	Holds []string
+	// Weight says how much a reader should care about something that was not checked.
+	Weight Weight
+	// Value is TODO.FIELD or a member of the head, if the weight is OfValue.
+	Value string
 }
+
+// Weight orders what was not checked, the most important first.
+type Weight int
+
+// The values of Weight.
+const (
+	Essential Weight = iota // LoopX, a part of it that a strict rehearsal requires, or the agents' turns
+	OfThisRun               // it follows from this Goal, this LoopX or these arms
+	OfValue                 // a value of this Goal that the legacy arm lacks, or has in another form
+	Usual                   // most rehearsals leave it out
+)
 
 // Why returns the reasons as sentences.
 func (o Omission) Why() string {
@@ -45,24 +60,30 @@ func ListOmissions(r *evidence.Rehearsal) (all Omissions) {
 		isAfter := func(p evidence.Phase) bool { return p.Failed && n.What == After(p.Arm, p.Name) }
 		switch {
 		case n.Kind == evidence.UncheckedObstacle:
-			all.ResolveFirst = addOmission(all.ResolveFirst, describeHold(code), n.Why, n.What)
+			all.ResolveFirst = addOmission(all.ResolveFirst, Omission{Title: describeHold(code)}, n.Why, n.What)
 		case isHold:
-			all.AcceptLater = addOmission(all.AcceptLater, describeHold(code), n.Why, n.What)
+			all.AcceptLater = addOmission(all.AcceptLater, Omission{Title: describeHold(code)}, n.Why, n.What)
 		case slices.ContainsFunc(r.Phases, isAfter): // it is shown as a failure
-		case notchecked.IsPlantedDifference(n.What):
-			all.NotChecked = addOmission(all.NotChecked, "some self-tests of the comparison", n.Why)
 		default:
-			all.NotChecked = addOmission(all.NotChecked, describeUnchecked(n), n.Why)
+			o := Omission{Title: describeUnchecked(n), Weight: weighUnchecked(n)}
+			if o.Weight == OfValue {
+				o.Value, _ = notchecked.CutFittedValue(n.What)
+			}
+			all.NotChecked = addOmission(all.NotChecked, o, n.Why)
 		}
 	}
+	slices.SortStableFunc(all.NotChecked, func(a, b Omission) int { return cmp.Compare(a.Weight, b.Weight) })
 	return all
 }
 
-func addOmission(all []Omission, title, why string, holds ...string) []Omission {
-	i := slices.IndexFunc(all, func(o Omission) bool { return o.Title == title })
+// addOmission adds a reason to the omission with the title of o, which it appends if there is none.
+func addOmission(all []Omission, o Omission, why string, holds ...string) []Omission {
+	i := slices.IndexFunc(all, func(other Omission) bool { return other.Title == o.Title })
 	if i < 0 {
-		return append(all, Omission{title, []string{why}, holds})
+		i = len(all)
+		all = append(all, o)
 	}
+	all[i].Weight = min(all[i].Weight, o.Weight)
 	if !slices.Contains(all[i].Reasons, why) {
 		all[i].Reasons = append(all[i].Reasons, why)
 	}
@@ -75,7 +96,7 @@ func addOmission(all []Omission, title, why string, holds ...string) []Omission 
 var uncheckedDescriptions = map[string]string{
 	"LoopX on the file copy of arm source":                       "LoopX's reading of the journal",
 	"LoopX on the file copy of arm file":                         "LoopX's reading of the journal",
-	"handoff mode legacy":                                        "the old rules for claims, which the move replaces",
+	"handoff mode legacy":                                        "the old rules for claims",
 	"filtered Todo lists of two stores without their state file": "Todo filters without the Markdown file",
 	"order of the Todos of arms legacy and file":                 "the order of the Todos",
 	"order of the Todos of arms legacy and sqlite":               "the order of the Todos",
@@ -87,7 +108,9 @@ var uncheckedDescriptions = map[string]string{
 func describeUnchecked(n evidence.NotChecked) string {
 	command, isCommand := notchecked.CutCommand(n.What)
 	switch {
-	case !n.Required && strings.HasPrefix(n.Command, "task-lease "):
+	case notchecked.IsPlantedDifference(n.What):
+		return "some self-tests of the comparison"
+	case isExcusedLeaseCommand(n):
 		return "some lease commands on this Goal"
 	case isCommand:
 		return "loopx " + command
@@ -95,6 +118,39 @@ func describeUnchecked(n evidence.NotChecked) string {
 		return "inferred task classes"
 	}
 	return cmp.Or(uncheckedDescriptions[n.What], n.What)
+}
+
+func isExcusedLeaseCommand(n evidence.NotChecked) bool {
+	return !n.Required && isLeaseCommand(n.Command)
+}
+
+func isLeaseCommand(command string) bool { return strings.HasPrefix(command, "task-lease ") }
+
+// usualBeginnings begin the names of the entries that say nothing about this Goal or this LoopX.
+var usualBeginnings = []string{
+	notchecked.OtherCommands,
+	notchecked.MarkdownWrites,
+	notchecked.Work("legacy"),
+	notchecked.StoreOnlyFields([]string{"created_by"}),
+	"filtered Todo lists of ",
+	"order of the Todos of ",
+	"task_class of ",
+	"LoopX's readers on ", // a sample
+}
+
+// weighUnchecked takes an entry that it does not know for one of this run, so that a screen names it.
+func weighUnchecked(n evidence.NotChecked) Weight {
+	_, isValue := notchecked.CutFittedValue(n.What)
+	isUsual := slices.ContainsFunc(usualBeginnings, func(name string) bool { return strings.HasPrefix(n.What, name) })
+	switch {
+	case n.Required, n.What == notchecked.LoopX, n.What == notchecked.Turns:
+		return Essential
+	case isValue:
+		return OfValue
+	case isUsual, isExcusedLeaseCommand(n), notchecked.IsPlantedDifference(n.What):
+		return Usual
+	}
+	return OfThisRun
 }
 
 // usualHoldDescriptions says when the holds of most rehearsals apply, which the catalogue leaves to the context.

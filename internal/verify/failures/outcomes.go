@@ -19,8 +19,15 @@ func WorkloadOutcomes(w evidence.Workload) string {
 	for _, n := range w.Operations {
 		total += n
 	}
-	return fmt.Sprintf("%s, of which the simulator applied %d and refused %d",
+	text := fmt.Sprintf("%s: %d applied, %d refused",
 		screen.Count(total, "operation"), w.Outcomes.Applied, w.Outcomes.Refused)
+	switch answered := w.Outcomes.Applied + w.Outcomes.Refused; {
+	case total == answered+1:
+		text += ", 1 replay or read"
+	case total > answered:
+		text += fmt.Sprintf(", %d replays or reads", total-answered)
+	}
+	return text
 }
 
 // Refusals counts a workload's refused operations by reason code. It returns "" if there are none.
@@ -35,9 +42,27 @@ func Refusals(w evidence.Workload) string {
 	return strings.Join(counts, ", ")
 }
 
-// DescribeProbes says how the installed LoopX answered the requests that must not commit, or "" if it got none.
+// SummarizeProbes counts the requests that must not commit, and that the installed LoopX has handled so. It returns ""
+// if there were none.
+func SummarizeProbes(r *evidence.Rehearsal) string {
+	sum := countProbes(r)
+	if sum.Refused+sum.Repeated == 0 {
+		return ""
+	}
+	repeated := screen.Count(sum.Repeated, "repeated request")
+	return fmt.Sprintf("%d wrong and %s to LoopX changed nothing", sum.Refused, repeated)
+}
+
+// DescribeProbes is SummarizeProbes, and also counts the requests that only a strict rehearsal sends.
 func DescribeProbes(r *evidence.Rehearsal) string {
-	var sum evidence.ProbedRequests
+	text := SummarizeProbes(r)
+	if omitted := countProbes(r).Omitted; text != "" && omitted > 0 {
+		text += fmt.Sprintf("; --strict sends %d more", omitted)
+	}
+	return text
+}
+
+func countProbes(r *evidence.Rehearsal) (sum evidence.ProbedRequests) {
 	for _, v := range r.Verdicts {
 		if v.Requests != nil {
 			sum.Refused += v.Requests.Refused
@@ -45,15 +70,7 @@ func DescribeProbes(r *evidence.Rehearsal) string {
 			sum.Omitted += v.Requests.Omitted
 		}
 	}
-	if sum.Refused+sum.Repeated == 0 {
-		return ""
-	}
-	text := fmt.Sprintf("LoopX refused %s, and %s changed nothing",
-		screen.Count(sum.Refused, "wrong request"), screen.Count(sum.Repeated, "repeated request"))
-	if sum.Omitted > 0 {
-		text += fmt.Sprintf("; --strict sends %d more", sum.Omitted)
-	}
-	return text
+	return sum
 }
 
 // OfRollback says how an arm's rollback ended.

@@ -31,6 +31,10 @@ var (
 const (
 	// LoopX says that the rehearsal ran without LoopX.
 	LoopX = "LoopX's commands and store code"
+	// Turns says that the agents' turns were not compared.
+	Turns = "whether agents get the same turns"
+	// MarkdownWrites says that LoopX can write to Markdown files, but was asked at most to archive.
+	MarkdownWrites = "LoopX's other writes to Markdown"
 	// OtherCommands lists, as its reason, the commands that commit and that no rehearsal runs.
 	OtherCommands = "LoopX's other commands that commit"
 )
