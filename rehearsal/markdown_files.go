@@ -118,5 +118,8 @@ func (c goalCopy) writeFiles(r legacy.Returned) error {
 			return err
 		}
 	}
+	if err := atomicfile.MkdirAll(filepath.Dir(c.registration.StateFile), 0o700); err != nil {
+		return err
+	}
 	return atomicfile.Replace(c.registration.StateFile, 0o600, r.State)
 }

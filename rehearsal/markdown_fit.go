@@ -2,6 +2,7 @@ package rehearsal
 
 import (
 	"bytes"
+	"context"
 	"maps"
 	"slices"
 
@@ -23,6 +24,8 @@ type markdownFit struct {
 	members []string
 	// fields are the fields that no row has, such as a Todo's creator.
 	fields []string
+	// stateFile replaces the source's, if the arm could not have its prose.
+	stateFile []byte
 }
 
 // newMarkdownFit sorts the findings of a rendering.
@@ -43,7 +46,19 @@ func newMarkdownFit(findings []legacy.Finding, validations []legacy.Validation) 
 }
 
 // changesAnswers reports whether LoopX may answer differently for what was fitted.
-func (fit markdownFit) changesAnswers() bool { return len(fit.values)+len(fit.members) > 0 }
+func (fit markdownFit) changesAnswers() bool {
+	return len(fit.values) > 0 || len(fit.members) > 0 || fit.stateFile != nil
+}
+
+// fitToMarkdown gives a copy of a store the values and the prose of the rendered arm.
+func (t *trial) fitToMarkdown(ctx context.Context) error {
+	if state := t.run.fit.stateFile; state != nil {
+		if err := t.at.writeFiles(legacy.Returned{State: state}); err != nil {
+			return err
+		}
+	}
+	return t.commitHead(ctx, "fitted", t.run.fit.apply)
+}
 
 // apply returns a store's head with the values of the rendered arm.
 func (fit markdownFit) apply(projection authority.Canonical) authority.Canonical {
@@ -95,6 +110,10 @@ var remarkFields = []string{"note", "evidence", "reason", "validation_label"}
 
 // noteFittedValues lists what the rendered arm does not have as the stores do.
 func (r *run) noteFittedValues() {
+	if r.fit.stateFile != nil {
+		r.noteUnchecked(notchecked.FittedValue("prose"),
+			"the state file is missing or damaged, or has lines that would cost agents their turns in Markdown")
+	}
 	for _, member := range r.fit.members {
 		r.noteUnchecked(notchecked.FittedValue(member), "Markdown has no place for it, so that arm lacks it")
 	}

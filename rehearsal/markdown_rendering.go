@@ -77,7 +77,8 @@ func (r *run) checkWorkloadNeedsNoFittedValue(ctx context.Context) error {
 	return nil
 }
 
-// renderHead renders a head into the prose of the source's state file, as an export does.
+// renderHead renders a head into the prose of the source's state file, as an export does. It leaves the prose out if
+// the file is missing or damaged, or has lines for which LoopX would give no turn in Markdown.
 func (r *run) renderHead(
 	ctx context.Context,
 	projection authority.Canonical,
@@ -92,16 +93,34 @@ func (r *run) renderHead(
 	if err != nil {
 		return files, fit, err
 	}
-	prose, err := removeDisplayedTodos(live, projection)
-	if err != nil {
-		return files, fit, refuseRenderedArm(ctx, "the state file is missing, or its Todo sections are damaged").
-			WithRemedy("repair the file as `status` says, or remove legacy from " + reason.Options(ctx).Arms)
-	}
 	validations := listValidations(live)
-	if files, err = legacy.RollBack(prose, projection, validations, farFuture); err != nil {
+	files, _, err = renderInto(live, projection, validations)
+	costsTurns := slices.ContainsFunc(files.Findings, func(f legacy.Finding) bool { return f.Code == reason.NoTurn })
+	if err == nil && !costsTurns {
+		return files, newMarkdownFit(files.Findings, validations), nil
+	}
+	const blank = "## " + legacy.HeadingUser + "\n\n## " + legacy.HeadingAgent + "\n"
+	files, prose, err := renderInto(legacy.Files{Goal: live.Goal, State: []byte(blank)}, projection, validations)
+	if err != nil {
 		return files, fit, refuseRenderedArm(ctx, err.Error())
 	}
-	return files, newMarkdownFit(files.Findings, validations), nil
+	fit = newMarkdownFit(files.Findings, validations)
+	fit.stateFile = prose
+	return files, fit, nil
+}
+
+// renderInto replaces the Todos of a state file with those of a head. It also returns the file without any.
+func renderInto(
+	live legacy.Files,
+	projection authority.Canonical,
+	validations []legacy.Validation,
+) (files legacy.Returned, prose []byte, err error) {
+	emptied, err := removeDisplayedTodos(live, projection)
+	if err != nil {
+		return files, nil, err
+	}
+	files, err = legacy.RollBack(emptied, projection, validations, farFuture)
+	return files, emptied.State, err
 }
 
 // removeDisplayedTodos returns files with only the prose of the live ones, in the head's handoff mode. The displayed

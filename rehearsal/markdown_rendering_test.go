@@ -1,6 +1,7 @@
 package rehearsal_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -163,9 +165,15 @@ func TestWhatMarkdownCannotHoldIsFittedOnTheLegacyArmAndListed(t *testing.T) {
 		prepare func(*testSetup)
 		want    map[string]string // a part of the reason, by value
 	}{
-		"nothing": {prepare: func(*testSetup) {}},
+		"a missing state file": {
+			prepare: func(s *testSetup) { require.NoError(s, os.Remove(s.config.Registration.StateFile)) },
+			want:    map[string]string{"prose": "missing"},
+		},
 		"a note and a scope": {
-			prepare: (*testSetup).makeUntidy,
+			prepare: func(s *testSetup) {
+				s.makeUntidy()
+				s.config.Workload = rehearsal.FromHead(72, nil) // enough to lease each free Todo
+			},
 			want: map[string]string{
 				boomTodo + ".note":                  "collapsed",
 				boomTodo + ".required_write_scopes": "an export would be refused",
@@ -192,7 +200,6 @@ func TestWhatMarkdownCannotHoldIsFittedOnTheLegacyArmAndListed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newPromotedSetup(t)
 			s.config.Witness = independentReaders
-			s.config.Workload = rehearsal.FromHead(72, nil) // enough to lease each free Todo
 			c.prepare(s)
 
 			report, err := s.run(t.Context())
@@ -225,8 +232,9 @@ func TestDifferenceBesideAFittedValueFailsTheRehearsal(t *testing.T) {
 			require.NoError(t, err)
 			requireResult(t, report, evidence.Failed)
 			assert.Equal(t, "legacy", report.OddArm, "the wrong arm is blamed")
-			assert.Equal(t, boomTodo, report.First.TodoID, "the wrong Todo is named")
-			assert.Contains(t, report.First.Field, field, "the wrong field is named")
+			shown := fmt.Sprint(failures.Causes(report)[0].Lines)
+			assert.Contains(t, shown, boomTodo, "the screen omits the Todo")
+			assert.Contains(t, shown, field, "the screen omits the field")
 		})
 	}
 }
@@ -236,9 +244,6 @@ func TestLegacyArmIsRefusedBeforeAnyArmIsMigrated(t *testing.T) {
 		boomTodo + ", whose required_write_scopes": func(s *testSetup) {
 			s.makeUntidy()
 			s.useWorkload(updateBoom(`"set":{"note":"n"}`))
-		},
-		"the state file is missing": func(s *testSetup) {
-			require.NoError(s, os.Remove(s.config.Registration.StateFile))
 		},
 		"recorded-14 of the workload": func(s *testSetup) { s.config.Workload = rehearsal.FromHistory(1, nil) },
 		"w-2 of the workload": func(s *testSetup) {

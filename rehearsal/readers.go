@@ -90,7 +90,7 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 	const asItIs, bareCopy, fittedCopy = "", "-bare", "-fitted"
 	prepare := map[string]func(*trial) error{
 		bareCopy:   func(t *trial) error { return system.RemoveAll(t.at.registration.StateFile) },
-		fittedCopy: func(t *trial) error { return t.commitHead(ctx, "fitted", r.fit.apply) },
+		fittedCopy: func(t *trial) error { return t.fitToMarkdown(ctx) },
 	}
 	add := func(a *arm, form string) (int, error) {
 		t, err := r.newTrial(ctx, a.goalCopy, a.kind, a.name, "readers-"+a.name+form, prepare[form])
