@@ -163,6 +163,36 @@ func BenchmarkInteropRehearsalProbes(b *testing.B) {
 	b.ReportMetric(strict/before, "x-strict")
 }
 
+// BenchmarkInteropRehearsalLauncher compares the processor time of README's rehearsal behind the launcher of a checkout
+// with that of the installed package. The target for "x" is 1.2. An agent has left Node.js's compile cache.
+func BenchmarkInteropRehearsalLauncher(b *testing.B) {
+	g := goal{b, b.TempDir(), fixture.SHA256([]byte(goalID))}
+	g.bootstrapSmall(earlier("1.2.0"))
+	measure := func(loopx string, flags ...string) float64 {
+		env := []string{"LOOPX_MIGRATE_LONG=1", "TMPDIR=" + b.TempDir(), "NODE_COMPILE_CACHE="}
+		agent := testHost(b).With(env...).With("LOOPX_EFFECT_RUNTIME_IDLE_MS=1000")
+		agent.RunJSON(g.releaseArgv(loopx, "todo", "list")...).OK(b)
+		clitest.Await(b, "LoopX has written its compile cache", func() bool {
+			cached, _ := filepath.Glob(strings.TrimPrefix(env[1], "TMPDIR=") + "/*/compile-cache/*/*")
+			return len(cached) > 0
+		})
+		cmd := g.rehearsal(program(b, built), "file,sqlite")
+		cmd.Args = slices.Concat(cmd.Args, []string{"--operations=24", "--loopx", loopx}, flags)
+		cmd.Env = append(cmd.Env, env...)
+		return measureProcessTree(b, cmd).Seconds()
+	}
+	launcher := newCheckout(b).addLauncher(b, filepath.Join(environmentOf(newest), "bin", "python"))
+	var packaged, launched, strict float64
+	for b.Loop() {
+		packaged += measure(installed.loopx)
+		launched += measure(launcher)
+		strict += measure(installed.loopx, "--strict")
+	}
+	b.ReportMetric(packaged/float64(b.N), "cpu-s")
+	b.ReportMetric(strict/float64(b.N), "cpu-s-strict")
+	b.ReportMetric(launched/packaged, "x")
+}
+
 // measureProcessTree returns the processor time of a command and all its descendants. Resource usage would miss
 // LoopX's forks and its background process, for which nobody waits.
 func measureProcessTree(b *testing.B, cmd *exec.Cmd) time.Duration {

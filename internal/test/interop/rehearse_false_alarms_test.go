@@ -145,16 +145,32 @@ func TestRehearsalFindsFaultsThatContainTheTime_Slow(t *testing.T) {
 	}, fields)
 }
 
-// Like LoopX's own launcher, this one takes its Python from LOOPX_PYTHON and tells it where the release is.
+// addLauncher gives a checkout a scripts/loopx. Like LoopX's own, it takes its Python from LOOPX_PYTHON, if that is
+// set, and tells it where the release is.
+func (c checkout) addLauncher(t testing.TB, python string) string {
+	root := filepath.Dir(filepath.Dir(c.program))
+	path := filepath.Join(root, "scripts", "loopx")
+	const code = `import os, runpy, sys; sys.path.insert(0, os.environ["LOOPX_RELEASE_ROOT"]); ` +
+		`runpy.run_module("loopx.entrypoint", run_name="__main__")`
+	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	launcher := "#!/bin/sh\nexport LOOPX_RELEASE_ROOT='" + root + "'\n" +
+		`exec "${LOOPX_PYTHON:-` + python + `}" -c '` + code + `' "$@"`
+	require.NoError(t, os.WriteFile(path, []byte(launcher), 0o700))
+	return path
+}
+
 func TestRehearsalWithTheLauncherOfACheckout_Slow(t *testing.T) {
 	t.Parallel()
 	c, owner := newCheckout(t), ownerOfCase(t, "152-short-heading-in-a-rehearsal")
-	launcher := "#!/bin/sh\nexport LOOPX_RELEASE_ROOT='" + filepath.Dir(filepath.Dir(c.program)) + "'\n" +
-		`exec "${LOOPX_PYTHON:-false}" -c 'import os, sys; sys.path.insert(0, os.environ["LOOPX_RELEASE_ROOT"]); from loopx.entrypoint import main; sys.exit(main())' "$@"`
-	require.NoError(t, os.WriteFile(c.program, []byte(launcher), 0o700))
+	rehearses := rehearsesCase + " --loopx " + c.addLauncher(t, "false")
 	owner.Env = append(owner.Env, "LOOPX_PYTHON="+filepath.Join(environmentOf(newest), "bin", "python"))
 
-	owner.Expect(rehearsesCase+" --loopx "+c.program, 0, "by LoopX and")
+	owner.Expect(rehearses, 0, "by LoopX and")
+
+	const guard = `if __name__ == "__main__":`
+	change := strings.Replace(changedMain, "CHANGE", `if "--limit=3" in sys.argv: answer["todos"][0]["note"] = place`, 1)
+	replaceIn(t, filepath.Join(c.coordination, "..", "..", "entrypoint.py"), guard, change+guard)
+	owner.Expect(rehearses, 4, "todos[0].note")
 }
 
 func TestRehearsalWithAnInvalidStatusPassesWithANote_Slow(t *testing.T) {

@@ -19,12 +19,12 @@ import (
 // checkout is a private copy of LoopX whose sources a test may change.
 type checkout struct{ program, coordination string }
 
-func newCheckout(t *testing.T) checkout {
+func newCheckout(t testing.TB) checkout {
 	t.Helper()
 	return newCheckoutOf(t, newest)
 }
 
-func newCheckoutOf(t *testing.T, release string) checkout {
+func newCheckoutOf(t testing.TB, release string) checkout {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(environmentOf(release), "lib", "*", "site-packages", "loopx"))
 	clitest.Must(t, err)
