@@ -22,7 +22,8 @@ func MayBeHealedByMove(goal *legacy.Goal) bool {
 
 // HasRepeatedSection reports whether the state file repeats a section. LoopX's status then fails also in a store.
 func HasRepeatedSection(goal *legacy.Goal) bool {
-	return slices.ContainsFunc(goal.Findings, func(f legacy.Finding) bool { return f.Code == legacy.CodeSectionRepeated })
+	isRepeated := func(f legacy.Finding) bool { return f.Code == legacy.CodeSectionRepeated }
+	return slices.ContainsFunc(goal.Findings, isRepeated)
 }
 
 func failsHealthCheck(f legacy.Finding) bool {

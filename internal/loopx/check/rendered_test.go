@@ -38,7 +38,8 @@ func TestOnlyArchivedTodosExcuseAStoreThatGivesNoTurn(t *testing.T) {
 	const archived, active = `"g: agent todo todo_old is odd"`, `"g: agent todo todo_new is odd"`
 	healthy := scriptedDriver(t, `echo '{"ok":true,"should_run":true}'`)
 	unhealthy := func(complaints string) Driver {
-		return scriptedDriver(t, `echo '{"ok":false,"should_run":false,"contract":{"errors":[`+complaints+`]}}'; exit 1`)
+		reply := `{"ok":false,"should_run":false,"contract":{"errors":[` + complaints + `]}}`
+		return scriptedDriver(t, "echo '"+reply+"'; exit 1")
 	}
 	for name, c := range map[string]struct {
 		across    Across

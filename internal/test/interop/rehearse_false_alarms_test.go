@@ -168,7 +168,8 @@ func TestRehearsalWithTheLauncherOfACheckout_Slow(t *testing.T) {
 	owner.Expect(rehearses, 0, "by LoopX and")
 
 	const guard = `if __name__ == "__main__":`
-	change := strings.Replace(changedMain, "CHANGE", `if "--limit=3" in sys.argv: answer["todos"][0]["note"] = place`, 1)
+	const changesNote = `if "--limit=3" in sys.argv: answer["todos"][0]["note"] = place`
+	change := strings.Replace(changedMain, "CHANGE", changesNote, 1)
 	replaceIn(t, filepath.Join(c.coordination, "..", "..", "entrypoint.py"), guard, change+guard)
 	owner.Expect(rehearses, 4, "todos[0].note")
 }
