@@ -24,7 +24,7 @@ func DescribeRendering(r *evidence.Rehearsal, arm evidence.RehearsedArm) string 
 func separateLostTurns(r *evidence.Rehearsal) ([]finding, *Cause) {
 	all := rankFindings(r.Verdicts)
 	if r.Plan.SourceKind != authority.KindLegacy {
-		return separateUnhealthyStores(r, all)
+		return separateStoresWithoutTurns(r, all)
 	}
 	var records []string
 	for _, n := range r.NotChecked {
@@ -43,11 +43,11 @@ func separateLostTurns(r *evidence.Rehearsal) ([]finding, *Cause) {
 	return slices.DeleteFunc(all, finding.comparesTurnsWithMarkdown), cause
 }
 
-// separateUnhealthyStores is separateLostTurns for a Goal that LoopX finds healthy only in its rendered files.
-func separateUnhealthyStores(r *evidence.Rehearsal, all []finding) ([]finding, *Cause) {
+// separateStoresWithoutTurns is separateLostTurns for a Goal that gets a turn only in its rendered files.
+func separateStoresWithoutTurns(r *evidence.Rehearsal, all []finding) ([]finding, *Cause) {
 	i := slices.IndexFunc(all, func(f finding) bool {
-		isUnhealthy := strings.HasSuffix(f.Field, ": ok") && f.Values["loopx"] == "false"
-		return f.comparesTurnsWithMarkdown() && isUnhealthy && f.Arm == ""
+		decidesTurn := strings.HasSuffix(f.Field, ": ok") || strings.HasSuffix(f.Field, ": should_run")
+		return f.comparesTurnsWithMarkdown() && decidesTurn && f.Values["loopx"] == "false" && f.Arm == ""
 	})
 	if i < 0 {
 		return all, nil
@@ -59,7 +59,7 @@ func separateUnhealthyStores(r *evidence.Rehearsal, all []finding) ([]finding, *
 			{"field", f.Field},
 			{f.valueLabel("expected"), f.Values["expected"]},
 			{f.valueLabel("loopx"), cmp.Or(shorten(f.Readable["loopx"]), f.Values["loopx"])},
-			{"at fault", "LoopX's health check of a store, unless its complaint about the Goal is right"},
+			{"at fault", "LoopX, unless the stored Goal has a fault that Markdown does not show"},
 		},
 	}
 	return slices.DeleteFunc(all, finding.comparesTurnsWithMarkdown), cause

@@ -2,6 +2,7 @@ package failures
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -51,4 +52,27 @@ func TestDifferenceOfRenderedFilesIsNotBlamedOnTheMove(t *testing.T) {
 	r := newResultWithOtherTurns("file", "needs_service_runtime")
 
 	assert.Contains(t, ChooseRemedy(r, reason.FlagNames), "rehearse without the legacy arm")
+}
+
+func TestStoreThatGivesNoTurnIsNoReasonToDropTheLegacyArm(t *testing.T) {
+	for _, c := range []struct {
+		field, inMarkdown, inStore string
+		losesTurns                 bool
+	}{
+		{"ok", "true", "false", true},
+		{"should_run", "true", "false", true},
+		{"ok", "false", "true", false},
+		{"requires_user_action", "true", "false", false},
+	} {
+		r := &evidence.Rehearsal{Plan: evidence.RehearsedPlan{SourceKind: "file"}}
+		r.Verdicts = append(r.Verdicts, differs("loopx", "loopx_quota", "legacy file", parity.Difference{
+			Field:  "quota should-run: " + c.field,
+			Values: map[string]string{"expected": c.inMarkdown, "loopx": c.inStore},
+		}))
+
+		summary, remedy := Summary(r), ChooseRemedy(r, reason.FlagNames)
+
+		assert.Equal(t, c.losesTurns, strings.Contains(summary, "no turn in a store"), "%v: %s", c, summary)
+		assert.Equal(t, !c.losesTurns, strings.Contains(remedy, "without the legacy arm"), "%v: %s", c, remedy)
+	}
 }
