@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -65,6 +66,10 @@ func (r *run) compareReadCommands(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	archived := check.ListArchivedTodos(now.Projection)
+	for i := range p.pairs {
+		p.pairs[i].Archived = archived
+	}
 	questions, left := check.Questions(now.Projection, r.Registration.Agents)
 	if len(left) > 0 {
 		r.noteUnchecked("LoopX's readers on "+strings.Join(left, " and "),
@@ -79,29 +84,30 @@ func (r *run) compareReadCommands(ctx context.Context) error {
 
 // makeReaderCopies makes the copies and pairs. Each store is compared with the first store. That is the
 // source, unless the source is Markdown files. In that case each store is also compared with a copy of
-// itself that lacks the state file.
+// itself that lacks the state file. Files with fitted values are compared only with a copy of the first store that
+// has those too, so that nothing which LoopX derives from them needs an exception.
 func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
-	add := func(a *arm, bare bool) (int, error) {
-		folder := "readers-" + a.name
-		var prepare func(*trial) error
-		if bare {
-			folder += "-bare"
-			prepare = func(t *trial) error { return system.RemoveAll(t.at.registration.StateFile) }
-		}
-		t, err := r.newTrial(ctx, a.goalCopy, a.kind, a.name, folder, prepare)
+	const asItIs, bareCopy, fittedCopy = "", "-bare", "-fitted"
+	prepare := map[string]func(*trial) error{
+		bareCopy:   func(t *trial) error { return system.RemoveAll(t.at.registration.StateFile) },
+		fittedCopy: func(t *trial) error { return t.fitToMarkdown(ctx) },
+	}
+	add := func(a *arm, form string) (int, error) {
+		t, err := r.newTrial(ctx, a.goalCopy, a.kind, a.name, "readers-"+a.name+form, prepare[form])
 		if err == nil {
 			p.copies = append(p.copies, t)
-			p.withoutStateFile = append(p.withoutStateFile, bare)
+			p.withoutStateFile = append(p.withoutStateFile, form == bareCopy)
 		}
 		return len(p.copies) - 1, err
 	}
 	pair := func(want, got int, across check.Across) {
 		if want >= 0 {
 			p.pairs = append(p.pairs, check.Pair{
-				Want:              want,
-				Got:               got,
-				Across:            across,
-				MayBeHealedByMove: r.mayBeHealedByMove,
+				Want:               want,
+				Got:                got,
+				Across:             across,
+				MayBeHealedByMove:  r.mayBeHealedByMove,
+				HasRepeatedSection: r.hasRepeatedSection,
 			})
 		}
 	}
@@ -115,7 +121,7 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 		if a.role == copyOnly || !r.loopxCanRead(ctx, a.kind, a.name) {
 			continue
 		}
-		whole, err := add(a, false)
+		whole, err := add(a, asItIs)
 		if err != nil {
 			return err
 		}
@@ -126,11 +132,19 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 		if a.beforeWorkload, err = r.newTrial(ctx, a.goalCopy, a.kind, a.name, "writes-"+a.name, nil); err != nil {
 			return err
 		}
-		bare, err := add(a, true)
+		bare, err := add(a, bareCopy)
 		if err != nil {
 			return err
 		}
-		pair(files, whole, fromFiles)
+		if !r.fit.changesAnswers() {
+			pair(files, whole, fromFiles)
+		} else if files >= 0 && first < 0 {
+			fitted, err := add(a, fittedCopy)
+			if err != nil {
+				return err
+			}
+			pair(files, fitted, fromFiles)
+		}
 		pair(first, whole, check.BetweenStores)
 		pair(firstBare, bare, check.BetweenStores)
 		if first < 0 {
@@ -181,7 +195,8 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 				c.Differences = slices.Clone(c.Differences) // armAtFault reads the original
 				c.DropOrphanedConditions(q, r.orphanedWaiters)
 			}
-			v := verdicts[q.Reader][slices.Index(p.pairs, asked.pairs[i])]
+			isAsked := func(o check.Pair) bool { return o.Want == asked.pairs[i].Want && o.Got == asked.pairs[i].Got }
+			v := verdicts[q.Reader][slices.IndexFunc(p.pairs, isAsked)]
 			r.addReaderComparison(v, strings.Join(q.Command, " "), c, func(d check.Difference) string {
 				return asked.armAtFault(found, i, d)
 			})
@@ -254,7 +269,7 @@ func (r *run) addReaderComparison(v *verdict, command string, c check.Comparison
 		r.noteUncheckedOnce("whether loopx "+command+" depends on the copy's path", why)
 	}
 	if cause := c.WhyTurnsWereNotCompared(); cause != "" {
-		r.noteUncheckedOnce("whether agents get the same turns", cause)
+		r.noteUncheckedOnce(notchecked.Turns, cause)
 	}
 	v.Compared++
 	for _, d := range c.Differences {

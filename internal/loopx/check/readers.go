@@ -107,8 +107,10 @@ func Questions(projection authority.Canonical, agents []string) (all []Question,
 type Pair struct {
 	Want, Got int
 	Across    Across
-	// MayBeHealedByMove is the result of that function for a source in Markdown.
-	MayBeHealedByMove bool
+	// MayBeHealedByMove and HasRepeatedSection are the results of those functions for a source in Markdown.
+	MayBeHealedByMove, HasRepeatedSection bool
+	// Archived has the ids of the Goal's archived Todos.
+	Archived []string
 }
 
 // Ask runs a question on the copies that the pairs name, and returns one Comparison for each pair.
@@ -121,6 +123,7 @@ func Ask(ctx context.Context, q Question, copies []Driver, pairs []Pair, duplica
 		return nil, err
 	}
 	found := comparePairs(q.Reader, answers, pairs)
+	excuseUnhealthyArchives(ctx, q.Reader, copies, pairs, answers, found)
 	if !slices.ContainsFunc(found, func(c Comparison) bool { return len(c.Differences) > 0 }) {
 		return found, nil
 	}
@@ -167,11 +170,8 @@ func comparePairs(reader Reader, answers []answer, pairs []Pair) []Comparison {
 	found := make([]Comparison, len(pairs))
 	for i, p := range pairs {
 		found[i] = compareAnswers(reader, p.Across, answers[p.Want], answers[p.Got])
-		if p.Across == FromRendered {
-			found[i].dropHealthOfUnhealthyStore(reader, answers[p.Want], answers[p.Got])
-		}
 		if p.MayBeHealedByMove {
-			found[i].dropBetterHealth(reader, p.Across, answers[p.Want], answers[p.Got])
+			found[i].dropBetterHealth(reader, p, answers[p.Want], answers[p.Got])
 		}
 	}
 	return found
