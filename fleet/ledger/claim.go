@@ -24,12 +24,9 @@ const lockKey = "hashtextextended('loopx_fleet host ' || $1, 0)"
 // agent has the claim, the error says since when and from where. If a lost connection of this process has it, that
 // connection is terminated.
 func (l *Ledger) Claim(ctx context.Context, host, process string) (*Claim, error) {
-	settings := l.Pool.Config()
-	config := settings.ConnConfig
-	if settings.BeforeConnect != nil {
-		if err := settings.BeforeConnect(ctx, config); err != nil {
-			return nil, err
-		}
+	config, err := l.prepareConnection(ctx)
+	if err != nil {
+		return nil, err
 	}
 	config.RuntimeParams["application_name"] = "loopx-fleet agent " + process
 	conn, err := pgx.ConnectConfig(ctx, config)

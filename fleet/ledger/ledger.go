@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/primary"
 )
 
 // Ledger is a connection pool for a fleet's database.
@@ -28,8 +29,8 @@ type Ledger struct {
 }
 
 // Open connects, and refuses a database whose tables this release cannot use. The URL is in libpq's format and
-// should contain no password: PGPASSFILE, PGPASSWORD and service files are honoured. For failover, it may name
-// several hosts with target_session_attrs=read-write.
+// should contain no password: PGPASSFILE, PGPASSWORD and service files are honoured. If it names several hosts,
+// the primary is preferred.
 func Open(ctx context.Context, url string) (*Ledger, error) {
 	settings, err := parseConfig(url)
 	if err != nil {
@@ -52,7 +53,12 @@ func OpenAgent(ctx context.Context, url string) (*Ledger, error) {
 func (l *Ledger) As(ctx context.Context, name, password string) (*Ledger, error) {
 	settings := l.Pool.Config()
 	setCredentials(settings.ConnConfig, name, password)
-	settings.BeforeConnect = nil // do not reload the configuration, which has the server's own credentials
+	prepare := settings.BeforeConnect
+	settings.BeforeConnect = func(ctx context.Context, next *pgx.ConnConfig) error {
+		err := prepare(ctx, next) // it loads the server's own credentials
+		setCredentials(next, name, password)
+		return err
+	}
 	return open(ctx, settings)
 }
 
@@ -73,6 +79,9 @@ func Check(url string) error {
 	_, err := parseConfig(url)
 	return err
 }
+
+// answerWait is how long one of several hosts, or an idle connection, may be silent before it is taken for hung.
+const answerWait = 10 * time.Second
 
 func parseConfig(url string) (*pgxpool.Config, error) {
 	if url == "" {
@@ -95,12 +104,17 @@ func parseConfig(url string) (*pgxpool.Config, error) {
 		return nil, invalid(err.Error())
 	}
 	settings.ConnConfig.RuntimeParams["application_name"] = "loopx-fleet"
-	settings.BeforeConnect = func(_ context.Context, next *pgx.ConnConfig) error {
+	if primary.CountHosts(&settings.ConnConfig.Config) > 1 {
+		settings.ConnConfig.ConnectTimeout = cmp.Or(settings.ConnConfig.ConnectTimeout, answerWait)
+	}
+	settings.PingTimeout = cmp.Or(settings.PingTimeout, answerWait)
+	finder := new(primary.Finder)
+	settings.BeforeConnect = func(ctx context.Context, next *pgx.ConnConfig) error {
 		// Reload the password and certificate files, which may have changed. If that fails, try their last content.
 		if now, err := parseConfig(url); err == nil {
 			*next = *now.ConnConfig
 		}
-		return nil
+		return finder.ChooseHost(ctx, &next.Config, pgurl.TargetSessionAttrs(url))
 	}
 	// The timeouts keep an open transaction, ours or that of a stolen role, from blocking others forever. They are
 	// set by a statement, because PgBouncer refuses them as startup parameters.
@@ -121,6 +135,15 @@ func connect(ctx context.Context, settings *pgxpool.Config) (_ *Ledger, err erro
 		return nil, unreachableError(err)
 	}
 	return l, nil
+}
+
+// prepareConnection returns the configuration for a connection outside the pool.
+func (l *Ledger) prepareConnection(ctx context.Context) (*pgx.ConnConfig, error) {
+	settings := l.Pool.Config()
+	if settings.BeforeConnect == nil {
+		return settings.ConnConfig, nil
+	}
+	return settings.ConnConfig, toRefusal(settings.BeforeConnect(ctx, settings.ConnConfig))
 }
 
 // measureClockSkew compares this process's clock with the database's. It runs for each new connection, which the

@@ -28,7 +28,10 @@ func (l *Ledger) SignIn(ctx context.Context, name, password string) (Person, err
 	if name == "" || password == "" || strings.ContainsRune(name+password, 0) {
 		return Person{}, errWrongPassword
 	}
-	config := l.Pool.Config().ConnConfig
+	config, err := l.prepareConnection(ctx)
+	if err != nil {
+		return Person{}, err
+	}
 	setCredentials(config, name, password)
 	conn, err := pgx.ConnectConfig(ctx, config)
 	var server *pgconn.PgError

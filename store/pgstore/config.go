@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/primary"
 )
 
 // sessionSettings override the defaults of server, database and role: the driver reads values in these forms only.
@@ -27,7 +28,8 @@ func buildPoolConfig(server Server) (*pgxpool.Config, error) {
 		}
 		return refuse(authority.ClassFailed, ReasonDSN, why).Field("dsn")
 	}
-	at, err := pgurl.Parse(cmp.Or(server.DSN, "postgres://"))
+	dsn := cmp.Or(server.DSN, "postgres://")
+	at, err := pgurl.Parse(dsn)
 	if err != nil {
 		return nil, invalid(err.Error())
 	}
@@ -44,8 +46,12 @@ func buildPoolConfig(server Server) (*pgxpool.Config, error) {
 	if server.ConnectWait != DefaultConnectWait {
 		c.ConnectTimeout = min(c.ConnectTimeout, server.ConnectWait)
 	}
+	finder := new(primary.Finder)
 	config.BeforeConnect = func(ctx context.Context, next *pgx.ConnConfig) error {
-		return prepareLogin(ctx, server, next)
+		if err := prepareLogin(ctx, server, next); err != nil {
+			return err
+		}
+		return finder.ChooseHost(ctx, &next.Config, pgurl.TargetSessionAttrs(dsn))
 	}
 	if err := pgurl.KeepSettings(c.RuntimeParams); err != nil {
 		return nil, invalid(err.Error())

@@ -25,7 +25,7 @@ const (
 	// DefaultLockWait is how long a statement waits for another writer's lock.
 	DefaultLockWait = 5 * time.Second
 	// DefaultConnectWait is how long to wait for a connection, whether a new one or a free one in the
-	// pool. A longer connect_timeout in the DSN replaces it.
+	// pool. A longer connect_timeout in the DSN replaces it. Each host of the DSN has that long.
 	DefaultConnectWait = 10 * time.Second
 	// DefaultCommitWait is how long to wait for the answer to a COMMIT.
 	DefaultCommitWait = 30 * time.Second

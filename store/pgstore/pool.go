@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/primary"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
 
@@ -64,7 +65,12 @@ func (p *Pool) endpoint(server Server) (*endpoint, error) {
 		p.endpoints = map[endpointKey]*endpoint{}
 	}
 	connectWait := max(server.ConnectWait, config.ConnConfig.ConnectTimeout)
-	p.endpoints[key] = &endpoint{dsn: server.DSN, config: config, connectWait: connectWait}
+	p.endpoints[key] = &endpoint{
+		dsn:         server.DSN,
+		config:      config,
+		hosts:       primary.CountHosts(&config.ConnConfig.Config),
+		connectWait: connectWait,
+	}
 	return p.endpoints[key], nil
 }
 
@@ -72,6 +78,7 @@ func (p *Pool) endpoint(server Server) (*endpoint, error) {
 type endpoint struct {
 	dsn         string
 	config      *pgxpool.Config
+	hosts       int
 	connectWait time.Duration // applies separately to connecting and to the first answer
 	heads       headCache
 
@@ -117,21 +124,43 @@ func (e *endpoint) connect(ctx context.Context) (*pgx.Conn, error) {
 // startingPause is the time between attempts to connect to a server that says that it is starting.
 const startingPause = 250 * time.Millisecond
 
-// awaitConnection waits up to connectWait for a connection. A suspended database that is waking up either
-// keeps the client waiting or answers that it is starting; that answer is retried. All errors are
-// *connectError.
+// awaitConnection waits for a connection, up to connectWait for each host. A suspended database that is waking up
+// either keeps the client waiting or answers that it is starting; that answer is retried for connectWait. All errors
+// are *connectError.
 func awaitConnection[C any](ctx context.Context, e *endpoint, connect func(context.Context) (C, error)) (C, error) {
-	w := e.startWait(ctx, e.connectWait)
+	w := e.startWait(ctx, e.waitForAllHosts())
+	retrying, cancel := context.WithTimeout(w.ctx, e.connectWait+deadline.ExtraPatience)
+	defer cancel()
 	conn, err := connect(w.ctx)
-	for starting := err; isServerStarting(err) && lockfile.Pause(w.ctx, startingPause) == nil; {
+	for starting := err; isServerStarting(err) && lockfile.Pause(retrying, startingPause) == nil; {
 		if conn, err = connect(w.ctx); err != nil && w.ctx.Err() != nil {
 			err = starting
 		}
 	}
-	if err = w.end(err); err != nil {
+	if err = w.end(ignoreSilentHosts(err)); err != nil {
 		return conn, &connectError{e.explainRefusedLogin(ctx, err)}
 	}
 	return conn, nil
+}
+
+// waitForAllHosts allows for asking each host in turn, and then connecting to the chosen one.
+func (e *endpoint) waitForAllHosts() time.Duration {
+	if e.hosts == 1 {
+		return e.connectWait
+	}
+	return e.connectWait * time.Duration(e.hosts+1)
+}
+
+// ignoreSilentHosts reduces the errors of several hosts to the answer of one, since a cluster that answers is not
+// unreachable. A server's own error has precedence anyway, unless it is a pooler's report of a silent server.
+func ignoreSilentHosts(err error) error {
+	cause, found := diagnoseConnectError(err)
+	said, hasSaid := errors.AsType[*pgconn.PgError](err)
+	hasPrecedence := hasSaid && diagnosis.OfAnswer(said.Code, said.Message).Condition != diagnosis.NoAnswer
+	if !found || cause.Condition == diagnosis.NoAnswer || hasPrecedence {
+		return err
+	}
+	return &driverError{message: cause.What, cause: cause}
 }
 
 // explainRefusedLogin says which of the host's logins the server has refused.

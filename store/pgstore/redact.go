@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/primary"
 )
 
 // functionErrorPrefix begins every message that this tool's SQL functions raise.
@@ -138,6 +139,9 @@ func (e *diagnosedError) Unwrap() error { return e.error }
 // diagnoseConnectError recognizes why connecting failed although the server may be running. It matches
 // message texts, because the driver has no types for most of these errors.
 func diagnoseConnectError(err error) (cause diagnosis.Cause, found bool) {
+	if primary.IsStandbyError(err) {
+		return diagnosis.Standby, true
+	}
 	if _, connecting := errors.AsType[*pgconn.ConnectError](err); !connecting {
 		return cause, false
 	}
@@ -149,8 +153,6 @@ func diagnoseConnectError(err error) (cause diagnosis.Cause, found bool) {
 		return diagnosis.BadCertificate, true
 	case has("channel binding", "authentication method requirement", "SSL certificate"):
 		return diagnosis.Unprotected, true
-	case errors.Is(err, pgconn.ErrReadOnlyConnection), errors.Is(err, pgconn.ErrStandbyConnection): // target_session_attrs
-		return diagnosis.Standby, true
 	case strings.HasSuffix(err.Error(), "server refused TLS connection"): // sslmode=prefer would have made another attempt
 		return diagnosis.NoTLS, true
 	case has("tls: "):

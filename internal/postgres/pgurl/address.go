@@ -111,10 +111,11 @@ func (a Address) login() [3]string {
 	return [3]string{a.Role(), a.settings["options"], a.settings["servicefile"]}
 }
 
-// choiceOfHost returns the rule by which one of several hosts is chosen, or "" if there is only one.
+// choiceOfHost returns the rule by which one of several hosts is chosen. It is empty if there is only one, and for the
+// default, which prefers the primary and so equals no value of the parameter.
 func (a Address) choiceOfHost() string {
 	if !strings.Contains(a.Host(), ",") {
 		return ""
 	}
-	return cmp.Or(a.settings["target_session_attrs"], "any")
+	return a.settings[targetSessionAttrs]
 }

@@ -33,6 +33,8 @@ func TestChoiceAmongHostsCanSelectADatabase(t *testing.T) {
 
 	assert.False(t, Equivalent(twoHosts, twoHosts+primary))
 	assert.False(t, SameRoute(twoHosts, twoHosts+primary))
-	assert.True(t, Equivalent(twoHosts, twoHosts+"?target_session_attrs=any"))
+	assert.False(t, Equivalent(twoHosts, twoHosts+"?target_session_attrs=any"))
+	assert.False(t, Equivalent(twoHosts, twoHosts+"?target_session_attrs=primary"))
+	assert.True(t, Equivalent(twoHosts, twoHosts+"?connect_timeout=3"))
 	assert.True(t, Equivalent(oneHost, oneHost+primary))
 }

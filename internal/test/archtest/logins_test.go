@@ -37,6 +37,7 @@ var loginExceptions = []exception{
 	{"internal/postgres/pgurl", "password_file.go", "(" + pgurlPackage + ".*", "writes a line, and does not connect"},
 	{"store/pgstore", "config.go", "(" + pgurlPackage + ".*", "prepareLogin restricts each connection"},
 	{"store/pgstore", "pool.go", driver + "*", "connects through prepareLogin"},
+	{"internal/postgres/primary", "", driver + "*", "logs in as the connection that it is choosing a host for"},
 	{"store/pgstore", "server.go", driver + "/stdlib.OpenDB", "connects through prepareLogin"},
 	{"cmd/loopx-migrate", "settings.go", "(" + pgurlPackage + ".*", "gives a worker the restricted URL"},
 	{"fleet/ledger", "", driver + "* (" + pgurlPackage + ".*", "the fleet's database is given, and never recorded"},

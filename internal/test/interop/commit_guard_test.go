@@ -105,7 +105,8 @@ func TestGuardRefusesNoAgentAfterASwitchover_Slow(t *testing.T) {
 	next := c.db.Standby(t)
 	either := fmt.Sprintf("postgres://%s@127.0.0.1:%d,127.0.0.1:%d/%s", c.role, c.db.Port(), next.Port(), c.db.Name)
 	primary := " --postgres '" + either + "?target_session_attrs=read-write'"
-	c.Sh("loopx-migrate adopt --all --yes" + primary + " && loopx-migrate hook --yes --postgres " + either)
+	firstHost := " --postgres '" + either + "?target_session_attrs=any'"
+	c.Sh("loopx-migrate adopt --all --yes" + primary + " && loopx-migrate hook --yes" + firstHost)
 	c.Sh(agentWrite())
 
 	c.whileServerIsDown(t, "touch data/standby.signal")

@@ -1,0 +1,32 @@
+package ledger_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+)
+
+func TestEveryConnectionPassesAHungFirstHost(t *testing.T) {
+	site := ledgertest.New(t, "north")
+	role, password := site.Role(ledgertest.Operator), site.DB.Password()
+	hung := &pgtest.Network{OnRequest: func() pgtest.Silence { return pgtest.BeforeRequest }}
+	hosts := fmt.Sprintf("127.0.0.1:%d,127.0.0.1:%d", hung.Start(t, site.DB.Cluster), site.DB.Port())
+
+	l, err := ledger.Open(t.Context(), fmt.Sprintf("postgres://%s:%s@%s/%s", role, password, hosts, site.DB.Name))
+	require.NoError(t, err, "the pool")
+	defer l.Close()
+
+	claim, err := l.Claim(t.Context(), "north", "one")
+	require.NoError(t, err, "the agent's own connection")
+	require.NoError(t, claim.Close())
+	_, err = l.SignIn(t.Context(), role, password)
+	require.NoError(t, err, "signing in")
+	person, err := l.As(t.Context(), role, password)
+	require.NoError(t, err, "a person's pool")
+	person.Close()
+}

@@ -1,0 +1,140 @@
+package pgstore
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+)
+
+// replicatedDB is a database on a primary and its standby.
+type replicatedDB struct {
+	*testDB
+	standby *pgtest.Cluster
+}
+
+func newReplicatedDB(t *testing.T, primary *pgtest.Cluster) replicatedDB {
+	t.Helper()
+	b := newTestDBOn(t, primary.Database(t))
+	standby := primary.Standby(t)
+	primary.WaitForNobody(t)
+	return replicatedDB{b, standby}
+}
+
+// listHosts returns a URL whose hosts are ports of the loopback.
+func (b replicatedDB) listHosts(query string, ports ...int) string {
+	var hosts []string
+	for _, port := range ports {
+		hosts = append(hosts, fmt.Sprint("127.0.0.1:", port))
+	}
+	return fmt.Sprintf("postgres://%s:%s@%s/%s?%s", b.operator, b.Password(), strings.Join(hosts, ","), b.Name, query)
+}
+
+// startHungHost returns the port of a host that accepts connections and answers nothing.
+func (b replicatedDB) startHungHost(t *testing.T) int {
+	t.Helper()
+	network := &pgtest.Network{OnRequest: func() pgtest.Silence { return pgtest.BeforeRequest }}
+	return network.Start(t, b.Cluster)
+}
+
+func TestListOfHostsLeadsToThePrimary(t *testing.T) {
+	t.Parallel()
+	b := newReplicatedDB(t, pgtest.Own(t))
+	primary, standby, hung := b.Port(), b.standby.Port(), b.startHungHost(t)
+	const readWrite = "target_session_attrs=read-write"
+	for name, row := range map[string]struct {
+		url         string
+		wantStandby bool
+	}{
+		"a standby comes first":         {b.listHosts("", standby, primary), false},
+		"a hung host comes first":       {b.listHosts("", hung, standby, primary), false},
+		"a hung host, with read-write":  {b.listHosts(readWrite, hung, standby, primary), false},
+		"any takes the first":           {b.listHosts("target_session_attrs=any", standby, primary), true},
+		"standby is obeyed":             {b.listHosts("target_session_attrs=standby", primary, standby), true},
+		"only a standby answers":        {b.listHosts("connect_timeout=3", hung, standby), true},
+		"any waits for a hung host too": {b.listHosts("target_session_attrs=any&connect_timeout=3", hung, primary), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := Server{DSN: row.url}
+			if strings.Contains(row.url, "connect_timeout") { // these rows wait it out
+				server.ConnectWait = 3 * time.Second
+			}
+			now, err := glanceAt(t, server)
+			require.NoError(t, err)
+			assert.Equal(t, row.wantStandby, now.Standby, "whether a standby has answered")
+		})
+	}
+}
+
+func TestClusterIsGoneOnlyIfNoHostAnswers(t *testing.T) {
+	t.Parallel()
+	b := newReplicatedDB(t, pgtest.Own(t))
+	standby, hung := b.standby.Port(), b.startHungHost(t)
+	pooler := (&pgtest.Network{OnConnect: func() *pgproto3.ErrorResponse {
+		return &pgproto3.ErrorResponse{Severity: "FATAL", Code: "08P01", Message: "server login has been failing"}
+	}}).Start(t, b.Cluster)
+	const readWrite = "target_session_attrs=read-write"
+	wrongPassword := strings.Replace(b.listHosts("", hung, b.Port()), b.Password(), "wrong", 1)
+	for name, row := range map[string]struct {
+		url  string
+		want diagnosis.Condition
+	}{
+		"a hung host and a standby":     {b.listHosts(readWrite, hung, standby), diagnosis.ReadOnly},
+		"a lone pooler and a standby":   {b.listHosts(readWrite, pooler, standby), diagnosis.ReadOnly},
+		"a hung host and one, no TLS":   {b.listHosts("sslmode=require", hung, b.Port()), diagnosis.TLS},
+		"a hung host, a wrong password": {wrongPassword, diagnosis.Login},
+		"two hung hosts":                {b.listHosts("", hung, b.startHungHost(t)), diagnosis.NoAnswer},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, err := glanceAt(t, Server{DSN: row.url, ConnectWait: 3 * time.Second})
+			assert.Equal(t, row.want, diagnosis.Of(err).Condition, "the condition after %v", err)
+		})
+	}
+}
+
+func TestStandbyThatIsPromotedEndsTheWaitForAHungHost(t *testing.T) {
+	t.Parallel()
+	b := newReplicatedDB(t, pgtest.Own(t))
+	node := new(pgtest.Network)
+	var asked atomic.Int64
+	node.OnConnect = func() *pgproto3.ErrorResponse {
+		if asked.Add(1) == 2 {
+			node.Redirect(b.Cluster)
+		}
+		return nil
+	}
+	query := "sslmode=disable&target_session_attrs=primary&connect_timeout=120"
+
+	now, err := glanceAt(t, Server{DSN: b.listHosts(query, b.startHungHost(t), node.Start(t, b.standby))})
+
+	require.NoError(t, err)
+	assert.False(t, now.Standby)
+}
+
+// With sslmode=prefer, the driver's own choice among hosts would end on the standby's attempt without TLS.
+func TestListOfStandbysIsReadWithTLS(t *testing.T) {
+	t.Parallel()
+	primary := pgtest.Own(t)
+	primary.UseTLS(t, false)
+	b := newReplicatedDB(t, primary)
+	other := new(pgtest.Network).Start(t, b.standby)
+	db, err := Server{DSN: b.listHosts("", b.standby.Port(), other)}.Database()
+	require.NoError(t, err)
+	defer db.Close()
+
+	var isEncrypted bool
+	const query = "SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()"
+	require.NoError(t, db.QueryRowContext(t.Context(), query).Scan(&isEncrypted))
+
+	assert.True(t, isEncrypted)
+}
