@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
@@ -29,4 +30,21 @@ func TestEveryConnectionPassesAHungFirstHost(t *testing.T) {
 	person, err := l.As(t.Context(), role, password)
 	require.NoError(t, err, "a person's pool")
 	person.Close()
+}
+
+func TestPoolKeepsNoConnectionThatTakesNoWrites(t *testing.T) {
+	site := ledgertest.New(t, "north")
+	role := site.Role(ledgertest.Operator)
+	site.DB.Exec(t, "ALTER ROLE "+role+" SET default_transaction_read_only = on")
+	l := site.As(t, ledgertest.Operator)
+	plan := fleet.Plan{Name: "spring", Target: "sqlite"}
+	goals := []fleet.Key{{Host: "north", Registry: "harbour", Goal: "crane"}}
+	require.ErrorContains(t, l.Draft(t.Context(), plan, goals), "unreachable")
+
+	site.DB.Exec(t, "ALTER ROLE "+role+" RESET default_transaction_read_only")
+
+	require.NoError(t, l.Draft(t.Context(), plan, goals))
+	connections := l.Pool.Stat().NewConnsCount()
+	require.NoError(t, l.Pool.Ping(t.Context()))
+	require.Equal(t, connections, l.Pool.Stat().NewConnsCount(), "a connection that takes writes was not kept")
 }

@@ -130,7 +130,8 @@ func parseConfig(url string) (*pgxpool.Config, error) {
 
 func connect(ctx context.Context, settings *pgxpool.Config) (_ *Ledger, err error) {
 	l := &Ledger{}
-	settings.AfterConnect = l.measureClockSkew
+	settings.AfterConnect = l.inspectConnection
+	settings.PrepareConn = useReadOnlyConnectionOnce
 	if l.Pool, err = pgxpool.NewWithConfig(ctx, settings); err != nil {
 		return nil, unreachableError(err)
 	}
@@ -146,15 +147,32 @@ func (l *Ledger) prepareConnection(ctx context.Context) (*pgx.ConnConfig, error)
 	return settings.ConnConfig, toRefusal(settings.BeforeConnect(ctx, settings.ConnConfig))
 }
 
-// measureClockSkew compares this process's clock with the database's. It runs for each new connection, which the
-// pool makes at least hourly.
-func (l *Ledger) measureClockSkew(ctx context.Context, conn *pgx.Conn) error {
+// The keys of a connection's custom data.
+const (
+	keyReadOnly = "read_only"
+	keyUsed     = "used"
+)
+
+// inspectConnection notes whether a new connection takes writes, and compares this process's clock with the
+// database's. The pool makes a new one at least hourly.
+func (l *Ledger) inspectConnection(ctx context.Context, conn *pgx.Conn) error {
 	var there time.Time
-	err := conn.QueryRow(ctx, "SELECT now()").Scan(&there)
+	var isReadOnly bool
+	err := conn.QueryRow(ctx, "SELECT now(), current_setting('transaction_read_only')::boolean").Scan(&there, &isReadOnly)
 	if err == nil {
 		l.clockSkew.Store(int64(now().Sub(there).Round(time.Minute)))
+		conn.PgConn().CustomData()[keyReadOnly] = isReadOnly
 	}
 	return err
+}
+
+// useReadOnlyConnectionOnce keeps the pool from staying on a demoted primary, or with a setting that has been lifted.
+func useReadOnlyConnectionOnce(_ context.Context, conn *pgx.Conn) (isUsable bool, _ error) {
+	data := conn.PgConn().CustomData()
+	isReadOnly, _ := data[keyReadOnly].(bool)
+	isUsable = !isReadOnly || data[keyUsed] == nil
+	data[keyUsed] = true
+	return isUsable, nil
 }
 
 // now is the clock of this process.

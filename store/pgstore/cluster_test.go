@@ -21,12 +21,19 @@ type replicatedDB struct {
 	standby *pgtest.Cluster
 }
 
-func newReplicatedDB(t *testing.T, primary *pgtest.Cluster) replicatedDB {
-	t.Helper()
-	b := newTestDBOn(t, primary.Database(t))
-	standby := primary.Standby(t)
+func TestConnectionsToACluster(t *testing.T) {
+	t.Parallel()
+	primary := pgtest.Own(t)
+	primary.UseTLS(t, false)
+	b := replicatedDB{testDB: newTestDBOn(t, primary.Database(t))}
+	b.standby = primary.Standby(t)
 	primary.WaitForNobody(t)
-	return replicatedDB{b, standby}
+
+	t.Run("a list of hosts leads to the primary", b.checkChoiceOfHost)
+	t.Run("it is gone only if no host answers", b.checkConditionOfCluster)
+	t.Run("a promotion ends the wait for a hung host", b.checkPromotionEndsWait)
+	t.Run("a list of standbys is read with TLS", b.checkStandbysKeepTLS)
+	t.Run("a pool leaves a standby", b.checkPoolLeavesStandby)
 }
 
 // listHosts returns a URL whose hosts are ports of the loopback.
@@ -45,9 +52,8 @@ func (b replicatedDB) startHungHost(t *testing.T) int {
 	return network.Start(t, b.Cluster)
 }
 
-func TestListOfHostsLeadsToThePrimary(t *testing.T) {
+func (b replicatedDB) checkChoiceOfHost(t *testing.T) {
 	t.Parallel()
-	b := newReplicatedDB(t, pgtest.Own(t))
 	primary, standby, hung := b.Port(), b.standby.Port(), b.startHungHost(t)
 	const readWrite = "target_session_attrs=read-write"
 	for name, row := range map[string]struct {
@@ -75,9 +81,8 @@ func TestListOfHostsLeadsToThePrimary(t *testing.T) {
 	}
 }
 
-func TestClusterIsGoneOnlyIfNoHostAnswers(t *testing.T) {
+func (b replicatedDB) checkConditionOfCluster(t *testing.T) {
 	t.Parallel()
-	b := newReplicatedDB(t, pgtest.Own(t))
 	standby, hung := b.standby.Port(), b.startHungHost(t)
 	pooler := (&pgtest.Network{OnConnect: func() *pgproto3.ErrorResponse {
 		return &pgproto3.ErrorResponse{Severity: "FATAL", Code: "08P01", Message: "server login has been failing"}
@@ -90,7 +95,7 @@ func TestClusterIsGoneOnlyIfNoHostAnswers(t *testing.T) {
 	}{
 		"a hung host and a standby":     {b.listHosts(readWrite, hung, standby), diagnosis.ReadOnly},
 		"a lone pooler and a standby":   {b.listHosts(readWrite, pooler, standby), diagnosis.ReadOnly},
-		"a hung host and one, no TLS":   {b.listHosts("sslmode=require", hung, b.Port()), diagnosis.TLS},
+		"a hung host and an unknown CA": {b.listHosts("sslmode=verify-full", hung, b.Port()), diagnosis.TLS},
 		"a hung host, a wrong password": {wrongPassword, diagnosis.Login},
 		"two hung hosts":                {b.listHosts("", hung, b.startHungHost(t)), diagnosis.NoAnswer},
 	} {
@@ -102,9 +107,8 @@ func TestClusterIsGoneOnlyIfNoHostAnswers(t *testing.T) {
 	}
 }
 
-func TestStandbyThatIsPromotedEndsTheWaitForAHungHost(t *testing.T) {
+func (b replicatedDB) checkPromotionEndsWait(t *testing.T) {
 	t.Parallel()
-	b := newReplicatedDB(t, pgtest.Own(t))
 	node := new(pgtest.Network)
 	var asked atomic.Int64
 	node.OnConnect = func() *pgproto3.ErrorResponse {
@@ -122,11 +126,8 @@ func TestStandbyThatIsPromotedEndsTheWaitForAHungHost(t *testing.T) {
 }
 
 // With sslmode=prefer, the driver's own choice among hosts would end on the standby's attempt without TLS.
-func TestListOfStandbysIsReadWithTLS(t *testing.T) {
+func (b replicatedDB) checkStandbysKeepTLS(t *testing.T) {
 	t.Parallel()
-	primary := pgtest.Own(t)
-	primary.UseTLS(t, false)
-	b := newReplicatedDB(t, primary)
 	other := new(pgtest.Network).Start(t, b.standby)
 	db, err := Server{DSN: b.listHosts("", b.standby.Port(), other)}.Database()
 	require.NoError(t, err)
@@ -137,4 +138,34 @@ func TestListOfStandbysIsReadWithTLS(t *testing.T) {
 	require.NoError(t, db.QueryRowContext(t.Context(), query).Scan(&isEncrypted))
 
 	assert.True(t, isEncrypted)
+}
+
+func (b replicatedDB) checkPoolLeavesStandby(t *testing.T) {
+	t.Parallel()
+	name := new(pgtest.Network)
+	server := Server{DSN: b.URL(b.operator, name.Start(t, b.standby))}
+	s := openStore(t, Options{Server: server, Tenant: "tenant-a", GoalID: freshGoal(), Mode: ReadWrite})
+	now, err := s.Glance(t.Context())
+	require.NoError(t, err)
+	require.True(t, now.Standby)
+
+	name.Redirect(b.Cluster)
+
+	on := commitHistory(t, s, 1)
+	connections := name.Connections.Load()
+	commit(t, s, on, "second")
+	assert.Equal(t, connections, name.Connections.Load(), "the connection to the primary was not kept")
+}
+
+func TestPoolWritesOnceTheDatabaseIsNoLongerReadOnly(t *testing.T) {
+	t.Parallel()
+	b := newTestDB(t)
+	b.Exec(t, "ALTER ROLE "+b.operator+" SET default_transaction_read_only = on")
+	s := b.store(t, freshGoal())
+	_, err := s.Glance(t.Context())
+	require.NoError(t, err)
+
+	b.Exec(t, "ALTER ROLE "+b.operator+" RESET default_transaction_read_only")
+
+	commitHistory(t, s, 1)
 }

@@ -242,8 +242,8 @@ func (e *endpoint) acquire(ctx context.Context) (conn *pgxpool.Conn, isNew bool,
 }
 
 // release returns a connection to the pool, which keeps it only if no transaction is open. If the
-// connection is broken, all the others are closed too, since a restart or a failover has probably broken
-// them all.
+// connection is closed, all the others are closed too, since a restart or a failover has probably made
+// them all useless.
 func (e *endpoint) release(conn *pgxpool.Conn) {
 	if !conn.Conn().IsClosed() {
 		conn.Release()

@@ -31,6 +31,7 @@ type session struct {
 	// identity is empty until the first flush has read it, which is before any queued check runs.
 	identity authority.Identity
 	standby  bool // known once the first flush has begun
+	readOnly bool // likewise; also set on a standby
 	// tables rewrites LoopX's table names to read the quarantine instead; normally nil.
 	tables *strings.Replacer
 	states stateReader // tracks the state across the rows read

@@ -166,7 +166,8 @@ func (s *session) run(ctx context.Context, work func(*session) error) error {
 	return s.flush(ctx)
 }
 
-// finish rolls the transaction back if it is still open, and returns its connection to the pool.
+// finish rolls the transaction back if it is still open, and returns its connection to the pool unless
+// that takes no writes.
 func (s *session) finish(ctx context.Context, conn *pgxpool.Conn) {
 	if !s.conn.IsClosed() && s.conn.PgConn().TxStatus() != 'I' {
 		w := s.runner.startWait(context.WithoutCancel(ctx), rollbackWait)
@@ -176,6 +177,10 @@ func (s *session) finish(ctx context.Context, conn *pgxpool.Conn) {
 	if s.options.lock && (s.conn.IsClosed() || s.conn.PgConn().TxStatus() != 'I') {
 		s.runner.addOrphanedTransactions(s.tag)
 	}
+	if s.readOnly { // a new connection may find the primary, or the setting lifted
+		w := s.runner.startWait(context.WithoutCancel(ctx), rollbackWait)
+		_ = w.end(s.conn.Close(w.ctx)) // it is closed in any case
+	}
 	s.runner.release(conn)
 }
 
@@ -183,9 +188,10 @@ func (s *session) finish(ctx context.Context, conn *pgxpool.Conn) {
 // the identity takes exclusively. It ends with the transaction, so a pooler cannot leave it held.
 const identityLock = "SELECT pg_advisory_xact_lock_shared(5522768808912313929)"
 
-// settingsQuery asks whether the server is a standby, and applies the settings that every transaction
+// settingsQuery asks whether the server is a standby or read-only, and applies the settings that every transaction
 // needs. It keeps the administrator's statement_timeout if that is shorter. JIT would compile each page's query anew.
-const settingsQuery = `SELECT pg_is_in_recovery(), set_config('loopx.tenant_id', $1, TRUE), set_config('lock_timeout', $2, TRUE),
+const settingsQuery = `SELECT pg_is_in_recovery(), current_setting('default_transaction_read_only')::boolean,
+	set_config('loopx.tenant_id', $1, TRUE), set_config('lock_timeout', $2, TRUE),
 	set_config('loopx_migrate.pass', $3, TRUE), set_config('enable_sort', $4, TRUE), set_config('loopx_migrate.operation', $5, TRUE),
 	set_config('idle_in_transaction_session_timeout', $6, TRUE), set_config('row_security', 'on', TRUE),
 	set_config('statement_timeout', coalesce(least(nullif($7::bigint, 0),
@@ -228,6 +234,7 @@ func (s *session) queueBegin(ctx context.Context) {
 	s.queue(begin)
 	s.queueQueryWithVisitor(func(values [][]byte) error {
 		s.standby = values[0][0] == 1
+		s.readOnly = s.standby || values[1][0] == 1
 		return nil
 	}, settings, s.tenant, max(1, s.runner.server.LockWait.Milliseconds()), s.options.passID, !s.options.stream, encodeOperation(s.lead.Doing),
 		serverTimeout(ctx, s.options.idleLimit), serverTimeout(ctx, statement), s.tag)
