@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 )
 
 // Check is the result of one of Doctor's checks.
@@ -216,7 +217,7 @@ func (d *doctor) checkServerSettings(ctx context.Context) error {
 		d.addCheck("primary", false, "set default_transaction_read_only to off", "transactions are read-only by default")
 		return nil
 	}
-	d.addCheck("primary", !standby, "connect to the primary", "the server is in recovery: %t", standby)
+	d.addCheck("primary", !standby, diagnosis.Standby.Remedy, "the server is in recovery: %t", standby)
 	return nil
 }
 

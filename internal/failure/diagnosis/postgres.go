@@ -43,6 +43,9 @@ func (c Condition) RefusesClient() bool { return c == Login || c == TLS }
 // ReachServer is the remedy for a server that does not answer, if its cause has no other.
 const ReachServer = "make PostgreSQL reachable: check the server, and the host and port in its URL"
 
+// AwaitFailover is the first remedy for a standby. Choosing the primary is the job of the cluster's manager.
+const AwaitFailover = "if a failover is under way, wait until it has finished"
+
 // RecoverDatabase is the remedy that keeps a damaged Goal in its server.
 const RecoverDatabase = "put PostgreSQL back as it was, from a dump or another backup of the server"
 
@@ -53,8 +56,9 @@ const RebuildIndexes = "try `REINDEX SCHEMA loopx_control_plane` as the tables' 
 // The causes that other packages name or look for.
 var (
 	Standby = Cause{
-		What:      "the URL names a standby of PostgreSQL, which takes no writes and may lag behind",
-		Remedy:    "give the URL of the primary",
+		What: "the URL leads to a standby of PostgreSQL, which takes no writes and may lag behind",
+		Remedy: AwaitFailover + "; otherwise use a URL that always leads to the primary, such as the cluster's " +
+			"writer endpoint, or a list of all its hosts without target_session_attrs",
 		Condition: ReadOnly,
 	}
 	WrongPassword = Cause{
@@ -169,7 +173,8 @@ var (
 var causesBySQLState = map[string]Cause{
 	"25006": {
 		What: "PostgreSQL is read-only",
-		Remedy: "use the primary server's URL. If its default_transaction_read_only is on, as providers set it when storage is full, " +
+		Remedy: "wait for any failover, and use a URL that always leads to the primary. " +
+			"If its default_transaction_read_only is on, as providers set it when storage is full, " +
 			"add the parameter options=-c%20default_transaction_read_only%3Doff to the URL",
 		Condition: ReadOnly,
 	},

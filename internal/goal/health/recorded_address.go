@@ -33,10 +33,12 @@ func reportRecordedAddress(env *observe.Env, s *Status) {
 		s.Health.warn("",
 			"if the role was renamed or dropped, run `loopx-migrate adopt --all --postgres URL --confirm` with another")
 	case database.IsAtStandby() && len(s.Next) > 0:
-		s.Next[0].Need = "promote that standby; or, if another server is the primary now, " +
-			reconcile.AdviseRecordingAddress("URL")
+		s.Next[0].Need = diagnosis.Standby.Remedy + ", and " + reconcile.AdviseRecordingAddress("URL")
 	case NeedsNewAddress(*s):
 		need := "if the database has moved, " + reconcile.AdviseRecordingAddress(pgurl.Conceal(env.Server))
+		if database.HasStandbyAtRecordedAddress() {
+			need = diagnosis.AwaitFailover + "; " + need
+		}
 		s.Next = []position.NextStep{s.Position.Remedy(need, position.Request{Command: "status"})}
 	case database.Warning != "": // an operator need not have the recorded role's password
 		doubt := Warning{Summary: database.Warning, NoRemedy: !database.SuggestsNewAddress()}

@@ -191,7 +191,7 @@ func (d *DatabaseCheck) judgeRecordedAddress() {
 		d.Warning = "the database is not at" + address
 	case reply.now.Standby:
 		d.Finding = AddressOutdated
-		d.Warning = "the database has only a standby at" + address
+		d.Warning = "the database has only a standby at" + address + "; but " + diagnosis.AwaitFailover
 	case reply.err != nil && d.hook == notCompared:
 		d.Finding = Unconfirmed
 		d.Warning = "it is unknown whether " + login.NameSource(d.g.Server) +
@@ -217,6 +217,9 @@ func (d DatabaseCheck) MayBeCopy() bool {
 func (d DatabaseCheck) IsAtStandby() bool {
 	return d.used.now.Standby && pgurl.SameAddress(pgurl.Effective(d.used.url), d.recordedURL)
 }
+
+// HasStandbyAtRecordedAddress reports whether a command with another URL has found a standby at the recorded one.
+func (d DatabaseCheck) HasStandbyAtRecordedAddress() bool { return d.recorded.now.Standby }
 
 // SharesDatabaseWithHook reports whether the hook is known to reach the database that the command has read.
 func (d DatabaseCheck) SharesDatabaseWithHook() bool { return d.hook == isSameOne }
