@@ -102,6 +102,9 @@ func dropAnsweringAddresses(change servertarget.AddressChange) servertarget.Addr
 	change.Goals = slices.DeleteFunc(change.Goals, func(one servertarget.GoalAddress) bool {
 		return one.StillAnswers && !one.IsStandby
 	})
+	if len(change.Goals) == 0 && change.KeepsHookAddress() {
+		change.Hook = ""
+	}
 	return change
 }
 

@@ -29,8 +29,8 @@ func moveLogin(ctx context.Context, saved, url string) (moved string, isRoleGone
 			moved = pgurl.WithRole(moved, role)
 		}
 	}
-	if pgurl.SameAddress(saved, url) { // it keeps its parameters
-		return pgurl.WithRole(saved, pgurl.RoleOf(moved)), isRoleGone
+	if pgurl.SameAddress(saved, url) { // it keeps its other parameters, and so its protection
+		return pgurl.WithRole(pgurl.WithHostChoiceOf(saved, url), pgurl.RoleOf(moved)), isRoleGone
 	}
 	return moved, isRoleGone
 }
@@ -53,6 +53,12 @@ func findRole(ctx context.Context, url, name string) (role, session string, err 
 func (a GoalAddress) LeavesAnsweringAddress() bool {
 	return a.StillAnswers && !a.IsStandby && !pgurl.SameAddress(a.From, a.To)
 }
+
+// choosesHostAsIn reports whether saved has url's target_session_attrs and connect_timeout.
+func choosesHostAsIn(saved, url string) bool { return pgurl.WithHostChoiceOf(saved, url) == saved }
+
+// KeepsHookAddress reports whether the hook's new URL differs only in its parameters.
+func (c AddressChange) KeepsHookAddress() bool { return pgurl.SameProject(c.hookChange.From, c.Hook) }
 
 // checkLogins tries each new URL once. url is the one that was given.
 func (c AddressChange) checkLogins(ctx context.Context, url string) error {

@@ -112,8 +112,11 @@ func planAddresses(
 		}
 	}
 	hooks := hook.Server("")
-	differs := slices.ContainsFunc(records, func(r record) bool { return !pgurl.Equivalent(r.url, url) })
-	if len(records) == 0 || !differs && (hooks == "" || pgurl.SameProject(hooks, url)) {
+	differs := slices.ContainsFunc(records, func(r record) bool {
+		return !pgurl.Equivalent(r.url, url) || !choosesHostAsIn(r.url, url)
+	})
+	isHookCurrent := hooks == "" || (pgurl.SameProject(hooks, url) && choosesHostAsIn(hooks, url))
+	if len(records) == 0 || (!differs && isHookCurrent) {
 		return change, nil
 	}
 	identity, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url})
@@ -136,7 +139,7 @@ func planAddresses(
 			change.Goals = append(change.Goals, one)
 		}
 	}
-	if hooks == "" || pgurl.SameProject(hooks, url) {
+	if isHookCurrent {
 		return change, nil
 	}
 	records = slices.DeleteFunc(records, func(r record) bool { return r.isDetachedCopy(ctx, url, hooks) })
@@ -231,6 +234,12 @@ func (c AddressChange) Check(ctx context.Context, url string) error {
 	for _, one := range c.Goals {
 		if err := one.record.checkReplacement(ctx, url, one); err != nil {
 			return err
+		}
+	}
+	if r := c.hookChange.record; c.Hook != "" && len(c.Goals) == 0 {
+		now, _ := reconcile.GlanceAt(ctx, r.goal, r.store.Tenant, url) // checkLogins reports a failure
+		if now.Standby {
+			return diagnosis.ErrStandby
 		}
 	}
 	return c.checkLogins(ctx, url)

@@ -29,4 +29,33 @@ func TestAdviceOnAClusterKeepsToItsPrimary_Slow(t *testing.T) {
 	first.Redirect(standby)
 	m.Shell("loopx-migrate status").Want(t, 6, "if a failover is under way, wait", "without target_session_attrs").
 		WantAbsent(t, "promote")
+
+	t.Log("the advice is recorded for the Goal and the hook, which keep their protection")
+	PointHookAt(t, m.Host, hosts+"?target_session_attrs=any&require_auth=scram-sha-256")
+	savedURLs := func() string {
+		files := filepath.Join(m.Root, "authority-transition/*/*/host.json") + " ~/" + hookSettings
+		return m.Sh(`grep -ho 'postgres://[^"]*' ` + files + ` | sed 's/\\u0026/\&/g'`)
+	}
+	m.Expect(record("?sslmode=disable"), 0, "is recorded")
+	protected := hosts + "?require_auth=scram-sha-256"
+	assert.Equal(t, protected+"\n"+protected+"\n", savedURLs())
+	assert.Contains(t, m.Sh("loopx-migrate rollback"), "preview")
+
+	m.Expect(record("?connect_timeout=30"), 0, "is recorded")
+	patient := protected + "&connect_timeout=30\n"
+	assert.Equal(t, patient+patient, savedURLs())
+	m.Expect(record("?connect_timeout=30"), 3, "nothing_to_adopt")
+
+	t.Log("neither the environment nor a URL that leads to a standby changes them")
+	m.With("LOOPX_MIGRATE_POSTGRES="+hosts+"?connect_timeout=40").Expect("loopx-migrate adopt --all --yes", 3)
+	m.Expect(record("?target_session_attrs=standby"), 7, "standby")
+	assert.Equal(t, patient+patient, savedURLs())
+
+	t.Log("nor does the hook alone get such a URL")
+	first.Redirect(primary)
+	m.Sh(record("?target_session_attrs=any"))
+	PointHookAt(t, m.Host, hosts)
+	first.Redirect(standby)
+	m.Expect(record("?target_session_attrs=any"), 7, "standby")
+	assert.NotContains(t, m.Sh("cat ~/"+hookSettings), "target_session_attrs")
 }
