@@ -33,8 +33,15 @@ const rentedPassword = `s3:c\ret`
 func newCustomer(t testing.TB) *customer {
 	t.Helper()
 	cluster := pgtest.Own(t)
-	c := &customer{Host: clitest.Host{T: t, Home: publicDir(t), Bare: true, Timeout: patience}, ca: cluster.UseTLS(t, false)}
-	c.db = cluster.Database(t)
+	ca := cluster.UseTLS(t, false)
+	c := newCustomerOf(t, cluster.Database(t))
+	c.ca = ca
+	return c
+}
+
+func newCustomerOf(t testing.TB, db *pgtest.Database) *customer {
+	t.Helper()
+	c := &customer{Host: clitest.Host{T: t, Home: publicDir(t), Bare: true, Timeout: patience}, db: db}
 	c.role, c.Dir = c.db.Role(t, "team"), filepath.Join(c.Home, "shop")
 	c.db.Exec(t, "ALTER DATABASE "+c.db.Name+" OWNER TO "+c.role, "ALTER ROLE "+c.role+" PASSWORD '"+rentedPassword+"'")
 	loopx, _ := privateLoopX(t)
