@@ -34,6 +34,7 @@ func TestConnectionsToACluster(t *testing.T) {
 	t.Run("a promotion ends the wait for a hung host", b.checkPromotionEndsWait)
 	t.Run("a list of standbys is read with TLS", b.checkStandbysKeepTLS)
 	t.Run("a pool leaves a standby", b.checkPoolLeavesStandby)
+	t.Run("a pool leaves a hung host, and not a slow one", b.checkPoolLeavesHungHost)
 }
 
 // listHosts returns a URL whose hosts are ports of the loopback.
@@ -155,6 +156,32 @@ func (b replicatedDB) checkPoolLeavesStandby(t *testing.T) {
 	connections := name.Connections.Load()
 	commit(t, s, on, "second")
 	assert.Equal(t, connections, name.Connections.Load(), "the connection to the primary was not kept")
+}
+
+func (b replicatedDB) checkPoolLeavesHungHost(t *testing.T) {
+	t.Parallel()
+	var isSlow, isHung atomic.Bool
+	first := &pgtest.Network{OnRequest: func() pgtest.Silence {
+		if isSlow.Swap(false) {
+			time.Sleep(2 * hungHostDelay)
+		}
+		if isHung.Load() {
+			return pgtest.BeforeRequest
+		}
+		return pgtest.NoSilence
+	}}
+	second := new(pgtest.Network)
+	server := Server{DSN: b.listHosts("sslmode=disable", first.Start(t, b.Cluster), second.Start(t, b.standby))}
+	s := openStore(t, Options{Server: server, Tenant: "tenant-a", GoalID: freshGoal(), Mode: ReadWrite})
+	on := commitHistory(t, s, 1)
+
+	isSlow.Store(true)
+	on = commit(t, s, on, "slow")
+	require.EqualValues(t, 1, s.runner.pool.Stat().NewConnsCount(), "the slow connection was replaced")
+
+	isHung.Store(true)
+	second.Redirect(b.Cluster)
+	commit(t, s, on, "after the failover")
 }
 
 func TestPoolWritesOnceTheDatabaseIsNoLongerReadOnly(t *testing.T) {

@@ -36,6 +36,8 @@ type session struct {
 	tables *strings.Replacer
 	states stateReader // tracks the state across the rows read
 
+	hostWatch *hostWatch // of the first flush; nil if the DSN has one host
+
 	queued []statement
 	ended  bool // ROLLBACK was sent
 }
@@ -118,6 +120,9 @@ func (s *session) flush(ctx context.Context) error {
 	}
 	w := s.runner.startWait(ctx, s.responseTimeout())
 	w.watchLocks(s.tag, max(minLockWatchDelay, deadline.Left(ctx, min(s.runner.server.LockWait, s.responseTimeout()))/2))
+	if s.hostWatch == nil && s.runner.hosts > 1 {
+		s.hostWatch = w.watchHost(s.conn)
+	}
 	results := s.conn.PgConn().ExecBatch(w.ctx, batch)
 	refused := readResults(w, results, queued)
 	err := translateOwnerError(w.end(results.Close()))

@@ -90,7 +90,7 @@ func (s *session) responseTimeout() time.Duration {
 var errLayout = errors.New("the layout of the database changed")
 
 // run runs work in a transaction, which stays open until leave is called. It repeats work if the first
-// flush finds that the connection died while idle, or that the layout is not the assumed one. None of
+// flush finds that the connection died or hung while idle, or that the layout is not the assumed one. None of
 // work's row callbacks has run by then.
 func (l *txRunner) run(ctx context.Context, how txOptions, work func(*session) error) (s *session, leave func(), err error) {
 	if err := ctx.Err(); err != nil {
@@ -126,6 +126,7 @@ func (l *txRunner) run(ctx context.Context, how txOptions, work func(*session) e
 		} else if how.glance && isNoResponseError(err) {
 			waited = false
 		}
+		waited = waited && !s.hostWatch.hasEndedWait()
 		stale := s.conn.IsClosed() && s.identity == "" && attempt == 1 && !waited && ctx.Err() == nil
 		s.finish(ctx, conn)
 		if !stale && (!errors.Is(err, errLayout) || attempt > 2) {
@@ -233,6 +234,7 @@ func (s *session) queueBegin(ctx context.Context) {
 	}
 	s.queue(begin)
 	s.queueQueryWithVisitor(func(values [][]byte) error {
+		s.hostWatch.noteAnswer()
 		s.standby = values[0][0] == 1
 		s.readOnly = s.standby || values[1][0] == 1
 		return nil

@@ -1,0 +1,50 @@
+package pgstore
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
+)
+
+// hungHostDelay is how long one of several hosts may leave a transaction unanswered before the others are asked.
+const hungHostDelay = 2 * time.Second
+
+// hostWatch ends a transaction's first wait if its host is silent and a new connection would go to another one. A node
+// that hangs closes no connection, so a pooled one can outlive the failover.
+type hostWatch struct {
+	stop     context.CancelFunc
+	hasMoved atomic.Bool
+}
+
+func (w *wait) watchHost(conn *pgx.Conn) *hostWatch {
+	ctx, stop := context.WithCancel(w.ctx)
+	watch := &hostWatch{stop: stop}
+	go func() {
+		if lockfile.Pause(ctx, hungHostDelay) != nil {
+			return
+		}
+		used, next := conn.Config(), w.endpoint.config.ConnConfig.Copy()
+		if err := w.endpoint.config.BeforeConnect(ctx, next); err != nil || ctx.Err() != nil {
+			return
+		}
+		if next.Host != used.Host || next.Port != used.Port {
+			watch.hasMoved.Store(true)
+			w.cancel()
+		}
+	}()
+	return watch
+}
+
+// noteAnswer ends the watch, if there is one.
+func (h *hostWatch) noteAnswer() {
+	if h != nil {
+		h.stop()
+	}
+}
+
+// hasEndedWait reports whether the transaction was abandoned, so that it can be repeated on a new connection.
+func (h *hostWatch) hasEndedWait() bool { return h != nil && h.hasMoved.Load() }
