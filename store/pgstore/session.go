@@ -31,9 +31,12 @@ type session struct {
 	// identity is empty until the first flush has read it, which is before any queued check runs.
 	identity authority.Identity
 	standby  bool // known once the first flush has begun
+	readOnly bool // likewise; also set on a standby
 	// tables rewrites LoopX's table names to read the quarantine instead; normally nil.
 	tables *strings.Replacer
 	states stateReader // tracks the state across the rows read
+
+	hostWatch *hostWatch // of the first flush; nil if the DSN has one host
 
 	queued []statement
 	ended  bool // ROLLBACK was sent
@@ -117,6 +120,9 @@ func (s *session) flush(ctx context.Context) error {
 	}
 	w := s.runner.startWait(ctx, s.responseTimeout())
 	w.watchLocks(s.tag, max(minLockWatchDelay, deadline.Left(ctx, min(s.runner.server.LockWait, s.responseTimeout()))/2))
+	if s.hostWatch == nil && s.runner.hosts > 1 {
+		s.hostWatch = w.watchHost(s.conn)
+	}
 	results := s.conn.PgConn().ExecBatch(w.ctx, batch)
 	refused := readResults(w, results, queued)
 	err := translateOwnerError(w.end(results.Close()))
