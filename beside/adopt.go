@@ -70,6 +70,10 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 			if a.takesOver {
 				result.Facts[manifest.FactPreviousOwner] = a.serverState.Lead
 			}
+			if a.newIdentity != "" {
+				result.Facts["former_identity"] = string(a.knownIdentity)
+				result.Facts["adopted_identity"] = string(a.newIdentity)
+			}
 			if a.mustClaim && a.action != actionCloseServer {
 				result.Facts[reconcile.FactOwnsGoal] = "this runtime root"
 			}
@@ -411,8 +415,8 @@ func (a *adoption) migrationFenceID() string {
 	return fenceid.WithoutRollback(cmp.Or(a.serverState.Fence, a.serverState.Candidate))
 }
 
-// planAcceptNewIdentity adds a hold if the database has a new identity. It refuses a database that
-// never had the identity which this runtime root knows, unless the Goal has left that one.
+// planAcceptNewIdentity adds a hold if the database has another identity. It refuses a database that never had one
+// under which this runtime root has used it, unless the Goal has left the known one.
 func (a *adoption) planAcceptNewIdentity(ctx context.Context, current authority.Identity) error {
 	if a.knownIdentity == "" || a.knownIdentity == current {
 		return nil
@@ -421,6 +425,12 @@ func (a *adoption) planAcceptNewIdentity(ctx context.Context, current authority.
 	if err == nil && !had && a.mayAdoptInSecondDatabase() {
 		a.inSecondDatabase = true
 		return nil
+	}
+	detail := "the database was given the identity " + string(current)
+	if err == nil && !had {
+		had, err = reconcile.PredatesRotation(ctx, a.flow.Goal(), a.serverRef, a.knownIdentity, current)
+		detail = "the database has the identity " + string(current) +
+			", and is from before the rotation that this host has adopted, so it lacks any change since then"
 	}
 	if err == nil && !had {
 		a.next = a.adviseFollowing()
@@ -434,7 +444,8 @@ func (a *adoption) planAcceptNewIdentity(ctx context.Context, current authority.
 	if a.lastSeen.Identity == a.knownIdentity {
 		a.lastSeen.Identity = current
 	}
-	a.addHold(hold.IdentityRotated, string(a.knownIdentity), "the database was given the identity "+string(current)+"; each agent's next write may report a conflict once",
+	detail += "; each agent's next write may report a conflict once"
+	a.addHold(hold.IdentityRotated, string(a.knownIdentity), detail,
 		"write the new identity to the selector and the manifest")
 	return nil
 }
@@ -634,6 +645,7 @@ func (a *adoption) updateManifest(context.Context) error {
 		if err != nil {
 			return err
 		}
+		renamed.Accepted = slices.Clone(m.Accepted) // an earlier identity can return, and its rotation is history
 		m = renamed
 	}
 	for _, accepted := range a.req.Accept {

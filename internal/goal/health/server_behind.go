@@ -60,7 +60,7 @@ func (x examination) hasLostCommitsOfFormerIdentity(ctx context.Context, selecte
 		return false
 	}
 	ref := g.Live(manifest.Binding{Kind: selected.Provider, Tenant: selected.TenantID}, side.AccessReadOnly)
-	if had, _ := reconcile.HadIdentity(ctx, g, ref, selected.StoreIdentity); !had {
+	if isRotated, _ := reconcile.IsRotated(ctx, g, ref, selected.StoreIdentity, present); !isRotated {
 		return false
 	}
 	state, _ := legacy.ReadState(g.Registration.StateFile)

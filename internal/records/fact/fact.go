@@ -56,6 +56,11 @@ func AdoptingRoot(facts map[string]string) string { return facts["leads"] }
 // PreviousOwner returns the id of the runtime root from which an adoption took the Goal.
 func PreviousOwner(facts map[string]string) string { return facts["previous_owner"] }
 
+// Rotation returns the identity that a database had before an adoption, and the one that was adopted.
+func Rotation(facts map[string]string) (former, adopted authority.Identity) {
+	return authority.Identity(facts["former_identity"]), authority.Identity(facts["adopted_identity"])
+}
+
 // HasClosedServerCopy reports whether an adoption has closed a server's copy of the Goal.
 func HasClosedServerCopy(facts map[string]string) bool { return facts["closed_tenant"] != "" }
 

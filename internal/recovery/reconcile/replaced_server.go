@@ -6,6 +6,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -65,4 +66,32 @@ func HadIdentity(ctx context.Context, g *side.Goal, ref side.Ref, former authori
 		return err
 	})
 	return had, err
+}
+
+// IsRotated reports whether the database at ref, whose identity is present, is the one that this host knows under
+// another identity, or a dump of it.
+func IsRotated(ctx context.Context, g *side.Goal, ref side.Ref, known, present authority.Identity) (bool, error) {
+	if had, err := HadIdentity(ctx, g, ref, known); had || err != nil {
+		return had, err
+	}
+	return PredatesRotation(ctx, g, ref, known, present)
+}
+
+// PredatesRotation reports whether the database at ref has or had an identity that this host has replaced by the known
+// one. That is so after an earlier dump was restored, or a failover has lost the rotation.
+func PredatesRotation(
+	ctx context.Context, g *side.Goal, ref side.Ref, known, present authority.Identity,
+) (bool, error) {
+	if WasDetached(g) { // the earlier identity of a test copy's database is production's
+		return false, nil
+	}
+	for _, earlier := range records.EarlierIdentities(g.Folder, known) {
+		if earlier == present {
+			return true, nil
+		}
+		if had, err := HadIdentity(ctx, g, ref, earlier); had || err != nil {
+			return had, err
+		}
+	}
+	return false, nil
 }

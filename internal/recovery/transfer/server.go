@@ -85,7 +85,7 @@ func (x *restore) findBlockedServer(ctx context.Context) error {
 		return ctx.Err() // the Goal's health names the cause
 	}
 	if now.Identity != ref.Identity {
-		if had, err := reconcile.HadIdentity(ctx, g, ref, ref.Identity); err != nil || !had {
+		if isRotated, _ := reconcile.IsRotated(ctx, g, ref, ref.Identity, now.Identity); !isRotated {
 			return ctx.Err()
 		}
 	}
