@@ -3,6 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -212,10 +214,24 @@ func (e *env) pgRotate(ctx context.Context, c *cli.Context, g globals, r cutover
 		func() error { return pgstore.RotateIdentity(ctx, server, now, next) },
 		"Changes", "the database gets a new store identity, so revisions from before a restore are refused; no Goal is changed")
 	if a != nil && len(hosts) > 0 {
-		e.outcome.Hosts = hosts
+		e.outcome.Hosts = groupByHost(hosts)
 		a.Fact("hosts", hosts)
 		a.Headline = ""
-		a.Sentence += " These hosts are refused until adopt --all was run there: " + strings.Join(hosts, ", ") + "."
+		a.Sentence += " These hosts are refused until adopt --all was run there: " +
+			strings.Join(e.outcome.Hosts, ", ") + "."
 	}
 	return a, err
+}
+
+// groupByHost names each host once. The server knows a host under another name for each Goal, of the form HOST:ID.
+func groupByHost(roots []string) (hosts []string) {
+	goalCounts := map[string]int{}
+	for _, root := range roots {
+		host, _, _ := strings.Cut(root, ":")
+		goalCounts[host]++
+	}
+	for _, host := range slices.Sorted(maps.Keys(goalCounts)) {
+		hosts = append(hosts, host+" ("+screen.Count(goalCounts[host], "Goal")+")")
+	}
+	return hosts
 }

@@ -130,3 +130,11 @@ func (g copiedGoal) connectSecondHost() ServerUser {
 	second.RunCLI("adopt --to postgres --tenant t1 --yes").OK(g.t)
 	return second
 }
+
+func TestRotationNamesEachHostOnce(t *testing.T) {
+	g := newCopiedGoal(t)
+	g.DB.Exec(t, "INSERT INTO loopx_control_plane.loopx_migrate_hosts (tenant_id, goal_id, root, name) "+
+		"SELECT 't1', 'goal' || n, md5(n::text), 'laptop:' || left(md5(n::text), 8) FROM generate_series(1, 10) AS n")
+
+	g.RunCLI(rotateIdentity).Want(t, 0, "laptop (10 Goals)", "(1 Goal)").WantAbsent(t, "laptop:")
+}
