@@ -320,7 +320,7 @@ func (n StatusScreen) adoptNextStepLabel(r position.Request) string {
 		return "detach this copy"
 	case n.pos.Lead == position.OwnerNobody:
 		return "take ownership"
-	case n.pos.Lead == position.OwnerAnother:
+	case n.pos.Row().ID == "moved_by_owner":
 		return "remove this host's selector"
 	}
 	return "reconcile the stores"

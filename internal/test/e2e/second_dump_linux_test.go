@@ -138,3 +138,16 @@ func TestRotationNamesEachHostOnce(t *testing.T) {
 
 	g.RunCLI(rotateIdentity).Want(t, 0, "laptop (10 Goals)", "(1 Goal)").WantAbsent(t, "laptop:")
 }
+
+func TestSecondHostIsNotToldThatAcceptingALossRemovesItsSelector(t *testing.T) {
+	g := newCopiedGoal(t)
+	second := g.connectSecondHost()
+	dump := g.workAfterDump()
+	second.RunCLI("status").OK(t)
+	g.failOverTo(dump)
+
+	second.RunCLI("status").Want(t, 6, "loses the missing commits").WantAbsent(t, "selector")
+
+	g.Sh("loopx-migrate " + restoreCopy + " && loopx-migrate rollback --yes")
+	second.RunCLI("status").Want(t, 6, "remove this host's selector")
+}
