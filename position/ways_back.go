@@ -30,7 +30,7 @@ type Findings struct {
 const (
 	losesNothing        = "nothing"
 	losesInMarkdown     = "what Markdown cannot hold"
-	losesSinceBackup    = "the commits that the backup lacks"
+	losesSinceBackup    = reason.LosesSinceBackup
 	losesSinceMigration = "the commits since the migration"
 	losesUnverified     = "the commits that no copy has intact"
 	losesInDatabase     = "the later commits of every Goal in it"

@@ -34,7 +34,7 @@ func (x examination) reportServerBehind(ctx context.Context) {
 	case h.showsLostCommits() && h.database.Finding == reconcile.AddressOutdated:
 		x.Next = []position.NextStep{x.Position.Remedy("", position.Request{Command: position.CommandAdopt})}
 	case h.showsLostCommits():
-	case x.hasLostCommitsOfFormerIdentity(ctx, *selected):
+	case x.hasLostCommitsOfFormerIdentity(ctx, *selected), x.hasLostMoveAndCommits(ctx):
 		h.warn(hold.CommitsMissing, "the database also lacks commits that this host has seen")
 	default:
 		return
@@ -71,4 +71,17 @@ func (x examination) hasLostCommitsOfFormerIdentity(ctx context.Context, selecte
 	}
 	missing, now, err := lastseen.Check{Goal: g, Seen: seen}.CountMissing(ctx, ref)
 	return err == nil && now.Open && !now.Standby && (missing > 0 || shown > now.End.Cursor)
+}
+
+// hasLostMoveAndCommits reports whether the server is from before the Goal's last move, and lacks seen commits that a
+// restore could append.
+func (x examination) hasLostMoveAndCommits(ctx context.Context) bool {
+	if x.Position.Row().ID != "restore_detected" {
+		return false
+	}
+	g := x.env.Goal()
+	seen, _ := g.Folder.Seen() // adopt reports a damaged file
+	ref := g.Live(side.LocateInServer(g, nil), side.AccessReadOnly)
+	missing, now, err := lastseen.Check{Goal: g, Seen: seen}.CountMissing(ctx, ref)
+	return err == nil && now.Open && !now.Standby && missing > 0
 }

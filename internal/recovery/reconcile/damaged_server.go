@@ -35,7 +35,11 @@ func FindDamagedServer(ctx context.Context, g *side.Goal, m *manifest.Manifest) 
 	if err != nil {
 		return nil, err
 	}
-	if err := checkIsAgentsPrimary(ctx, g, ref, host.Postgres); err != nil {
+	finding := "the Goal is damaged in the database that this command has reached"
+	if !damaged.Damaged {
+		finding = "the database that this command has reached lacks the history that was migrated"
+	}
+	if err := checkIsAgentsPrimary(ctx, g, ref, host.Postgres, finding); err != nil {
 		return nil, err
 	}
 	lost := newLostServer(g, m, store, ref.Server, host.Postgres)
@@ -63,10 +67,20 @@ func findDamageInServer(ctx context.Context, g *side.Goal, m *manifest.Manifest,
 	case err != nil:
 	case c.Damaged:
 		return c, diagnosis.Describe(c.defect)
-	case c.Contradicts(m), c.End() < records.ServerOf(m).Cursor:
+	case !c.Contradicts(m) && c.End() >= records.ServerOf(m).Cursor:
+	case !isFromBeforeLastMove(g, m, ref.Tenant, now):
 		return c, "the history in PostgreSQL is not the one that was migrated"
+	case c.Contradicts(m), !now.Open: // otherwise the server is only behind, and a restore appends to it
+		return c, "PostgreSQL has the Goal as it was before its last migration, and cannot be caught up"
 	}
 	return Copy{}, ""
+}
+
+// isFromBeforeLastMove reports whether a server lacks the last step that this runtime root has taken there, as a
+// lagging standby or an old dump does.
+func isFromBeforeLastMove(g *side.Goal, m *manifest.Manifest, tenant string, now authority.Glance) bool {
+	recorded := records.LastOwnership(g.Folder, m, tenant, now)
+	return recorded != nil && now.LeadEpoch < recorded.Epoch
 }
 
 // describeLossAfterDamage says what is given up if the Goal continues from a backup that ends at cursor end.
@@ -97,8 +111,8 @@ func (s *LostServer) CheckHasNotGrown(ctx context.Context, g *side.Goal) error {
 }
 
 // checkIsAgentsPrimary refuses a standby, and a database other than the one at the recorded URL or the hook's. Their
-// damage says nothing about the Goal.
-func checkIsAgentsPrimary(ctx context.Context, g *side.Goal, ref side.Ref, recordedURL string) error {
+// damage, which finding describes, says nothing about the Goal.
+func checkIsAgentsPrimary(ctx context.Context, g *side.Goal, ref side.Ref, recordedURL, finding string) error {
 	damaged, err := locateDamagedDatabase(ctx, g, ref)
 	if err != nil {
 		return err
@@ -107,8 +121,7 @@ func checkIsAgentsPrimary(ctx context.Context, g *side.Goal, ref side.Ref, recor
 		return diagnosis.ErrStandby
 	}
 	refuse := func(why, remedy string) error {
-		return hold.Refuse(hold.KindRefused, "goal_in_server",
-			"the Goal is damaged in the database that this command has reached, but %s", why).WithRemedy(remedy)
+		return hold.Refuse(hold.KindRefused, "goal_in_server", "%s, but %s", finding, why).WithRemedy(remedy)
 	}
 	isRecorded := pgurl.SameProject(pgurl.Effective(ref.Server), recordedURL)
 	if !isRecorded && recordedURL != "" {

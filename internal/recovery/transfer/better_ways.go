@@ -81,18 +81,14 @@ func (x *restore) noteBetterWay() {
 		way.Ends.Called()+", and loses "+way.Loses)
 }
 
-// adviseLeavingDamagedServer returns the way back that needs a backup, with this backup and its holds filled in.
-func (x *restore) adviseLeavingDamagedServer(holds []hold.Hold) (steps []cutover.NextStep) {
-	p := x.here.status.Position
-	for _, way := range p.WaysBack(position.Findings{Damaged: true}) {
-		if way.Do.Command == CommandRestore {
-			way.Do = p.Remedy("", x.r).Do
-			way.Do.Accept = slices.Concat(x.r.Accept, hold.Acceptances(holds))
-			way.Need = "make sure that the database cannot be repaired, and that no backup is newer"
-			steps = append(steps, way)
-		}
-	}
-	return steps
+// adviseLeavingDamagedServer returns this restore, with its holds filled in.
+func (x *restore) adviseLeavingDamagedServer(holds []hold.Hold) []cutover.NextStep {
+	const need = "make sure that the database cannot be repaired, and that no backup is newer"
+	way := x.here.status.Position.Remedy(need, x.r)
+	way.Do.Accept = slices.Concat(x.r.Accept, hold.Acceptances(holds))
+	way.Ends = authority.KindSQLite
+	way.Loses = reason.LosesSinceBackup
+	return []cutover.NextStep{way}
 }
 
 // adviseLeavingServerFirst returns the move out of a healthy server, followed by this restore. It returns otherwise if
