@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 )
 
 // planAcceptingServersLoss completes the plan for a Goal that stays in a server which may have lost commits. Once the
@@ -32,6 +33,10 @@ func (a *adoption) planAcceptingServersLoss(ctx context.Context) error {
 		screen.GoalCommand(ctx, a.flow.Place.GoalID(), "restore FILE") + " on this database first"
 	if a.host.Place == nil || a.host.Place.ID != a.serverState.Lead {
 		a.plan.Holds[i].Remedy += ", from the host that owns the Goal"
+	}
+	if saved := lastseen.FindSavedStateFile(a.flow.Folder, a.lastSeen); saved != "" {
+		a.plan.Holds[i].Detail += ". The state file from when the loss was noticed may show their Todos: " +
+			"it is " + a.flow.Place.Rel(saved) + " in the runtime root"
 	}
 	if a.replacesStateFile = a.readShownCursor() > 0; a.replacesStateFile {
 		a.addPlanEffect("save the state file in the quarantine, since it may show Todos of lost commits, and update it")

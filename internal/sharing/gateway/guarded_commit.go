@@ -22,10 +22,32 @@ var (
 		"PostgreSQL lacks commits that this host has seen, as after a failover; see loopx-migrate status --all")
 )
 
-// admitCommit returns the guard for one commit, or lastseen.ErrCommitsMissing.
+// admitCommit returns the guard for one commit. Otherwise it saves the state file, and returns
+// lastseen.ErrCommitsMissing.
 func (s *server) admitCommit(ctx context.Context, place authority.Place, ref side.Ref) (lastseen.Guard, error) {
 	g := &side.Goal{Place: place, Folder: manifest.Open(place), Stores: s.Stores, Server: ref.Server}
-	return lastseen.Admit(ctx, g, ref, s.identifyDatabase(ctx, g))
+	guard, err := lastseen.Admit(ctx, g, ref, s.identifyDatabase(ctx, g))
+	if err != nil {
+		if err := lastseen.SaveStateFile(place); err != nil && !s.throttleLog() {
+			s.Log.Error("cannot save the state file, which may show lost commits", "goal", place.GoalID(), "error", err)
+		}
+	}
+	return guard, err
+}
+
+// loadDirectly reads the head for an agent of this host. If that is older than the seen commit, the guard looks for a
+// loss, because LoopX may be about to rewrite the state file from it.
+func (s *server) loadDirectly(
+	ctx context.Context,
+	place authority.Place,
+	ref side.Ref,
+	store authority.Store,
+) (authority.Head, error) {
+	head, err := store.Load(ctx)
+	if seen, _ := manifest.Open(place).Seen(); err == nil && head.Cursor < seen.Cursor {
+		_, _ = s.admitCommit(ctx, place, ref) // agents may still read
+	}
+	return head, err
 }
 
 // commitAndRecord applies a commit that guard has admitted.

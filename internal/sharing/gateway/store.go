@@ -41,7 +41,10 @@ func (s *server) answerLocalCall(ctx context.Context, out io.Writer, r request) 
 		identity, err = s.identity(ctx, ref)
 		answer = identityReply(identity)
 	case "load":
-		answer, err = answerLoad(ctx, store, r.arguments)
+		var head authority.Head
+		if head, err = s.loadDirectly(ctx, place, ref, store); err == nil {
+			answer = headReply(ctx, store, head, r.arguments)
+		}
 	case "receipt":
 		answer, err = answerReceipt(ctx, store, r.arguments)
 	case "commit":
@@ -183,10 +186,17 @@ type storeReader interface {
 
 func answerLoad(ctx context.Context, store storeReader, arguments canonical.Map) (object, error) {
 	head, err := store.Load(ctx)
-	if err == nil && arguments[argBase] != nil {
-		return headPatchReply(ctx, store, head, arguments), nil
+	if err != nil {
+		return nil, err
 	}
-	return newReply("loaded").withPosition(head.Cursor, head.Revision).raw("head", head.Projection), err
+	return headReply(ctx, store, head, arguments), nil
+}
+
+func headReply(ctx context.Context, store storeReader, head authority.Head, arguments canonical.Map) object {
+	if arguments[argBase] != nil {
+		return headPatchReply(ctx, store, head, arguments)
+	}
+	return newReply("loaded").withPosition(head.Cursor, head.Revision).raw("head", head.Projection)
 }
 
 func answerReceipt(ctx context.Context, store storeReader, arguments canonical.Map) (object, error) {
