@@ -9,10 +9,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 )
 
 // planAcceptingServersLoss completes the plan for a Goal that stays in a server which may have lost commits. Once the
@@ -29,7 +29,7 @@ func (a *adoption) planAcceptingServersLoss(ctx context.Context) error {
 	if i < 0 {
 		return nil
 	}
-	a.plan.Holds[i].Remedy = "if a backup or a following copy has those commits, run " +
+	a.plan.Holds[i].Remedy = "if a backup, a local copy or an export of the former primary has those commits, run " +
 		screen.GoalCommand(ctx, a.flow.Place.GoalID(), "restore FILE") + " on this database first"
 	if a.host.Place == nil || a.host.Place.ID != a.serverState.Lead {
 		a.plan.Holds[i].Remedy += ", from the host that owns the Goal"

@@ -132,18 +132,17 @@ func statesOfMissingCommitsOrUnowned() []Row {
 	return []Row{
 		{ID: "server_commits_missing", Name: "the server lacks commits that were seen",
 			Means:   "a standby took over or a backup was restored, and agents may hold receipts for missing commits",
-			Ways:    "`restore` a copy or bring back the server that has them; or `adopt`",
+			Ways:    "`restore` a copy, a backup or an export of the former primary; or `adopt`",
 			applies: func(p Position) bool { return p.missingCommits != 0 && p.authorityStore().inServer },
 			nextSteps: func(p Position) []NextStep {
 				kind := p.authorityStore().Kind
 				adopt := newNextStep(CommandAdopt, kind).losing("the missing commits")
-				recheck := newNextStep(commandStatus, kind)
-				const bringBack = "bring back the server that has the missing commits"
 				if p.Lead == OwnerAnother {
-					return []NextStep{recheck.withPrerequisite(bringBack + ", or have the Goal's owner restore them"), adopt}
+					const need = "have the Goal's owner restore the missing commits from a copy, a backup or the former primary"
+					return []NextStep{newNextStep(commandStatus, kind).withPrerequisite(need), adopt}
 				}
 				restore := p.Remedy(reason.FindCopyWithLostCommits, Request{Command: commandRestore, Backup: "BACKUP"})
-				return []NextStep{restore, recheck.withPrerequisite(bringBack), adopt}
+				return []NextStep{restore, adopt}
 			}},
 		{ID: "commits_missing", Name: "the store lacks commits that were seen",
 			Means:   "an older copy of the store was restored, and agents may hold receipts for missing commits",

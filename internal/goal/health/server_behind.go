@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
@@ -30,6 +31,9 @@ func (x examination) reportServerBehind(ctx context.Context) {
 			h.Agents = position.AgentsRead
 			h.Summary = "agents on this host can read " + h.goal + " and cannot write it"
 		}
+		if len(x.Next) > 0 && x.Next[0].Do.Command == "restore" {
+			x.Next = slices.Insert(x.Next, 1, x.adviseRescueFromFormerPrimary(ctx, *selected))
+		}
 		return
 	case h.showsLostCommits() && h.database.Finding == reconcile.AddressOutdated:
 		x.Next = []position.NextStep{x.Position.Remedy("", position.Request{Command: position.CommandAdopt})}
@@ -44,6 +48,15 @@ func (x examination) reportServerBehind(ctx context.Context) {
 		restore.Ends = selected.Provider
 		x.Next = slices.Insert(x.Next[:min(2, len(x.Next))], 0, restore)
 	}
+}
+
+// adviseRescueFromFormerPrimary returns the restore of the commits that only a replaced server has. That server must
+// not take over again, because other Goals may have written to the new one.
+func (x examination) adviseRescueFromFormerPrimary(ctx context.Context, selected fence.Selection) position.NextStep {
+	export := "export --from OLD-URL --tenant " + selected.TenantID + " --to sqlite:FILE --confirm"
+	need := "if only the former primary has them, start it at an address that no agent uses, and run " +
+		screen.GoalCommand(ctx, x.env.Place.GoalID(), export)
+	return x.Position.Remedy(need, position.Request{Command: "restore", Backup: "FILE"})
 }
 
 // showsLostCommits reports whether the state file is from a commit that the store lacks.

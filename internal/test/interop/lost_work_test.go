@@ -3,9 +3,11 @@
 package interop
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -46,4 +48,30 @@ func TestInteropLostTodosAreSavedBeforeAnAgentRewritesTheStateFile(t *testing.T)
 			assert.Contains(t, string(saved), lostTodo)
 		})
 	}
+}
+
+// Another Goal has written to the new primary, so the former one cannot take over again.
+func TestStatusLeadsToTheCommitsOfTheFormerPrimary_Slow(t *testing.T) {
+	t.Parallel()
+	c := newCustomerInFormat(t, "v0")
+	blog := c.In(filepath.Join(c.Home, "blog"))
+	c.Sh("mkdir ~/blog && cd ~/blog && git init -q && loopx bootstrap --goal-id blog --objective Write")
+	blog.With("LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), "")).Sh(scriptedCutover + " --no-loopx-check")
+	c.whileServerIsDown(t, "cp -a data older")
+	c.Sh(addLostTodo)
+	former := c.startStandby(t)
+	former.Promote(t)
+	c.whileServerIsDown(t, "rm -r data && mv older data")
+	blog.Sh("loopx todo add --goal-id blog --role agent --text 'Edit the post'")
+
+	status := c.Shell("loopx-migrate status").Want(t, 6, "restore FILE").WantAbsent(t, "bring back").Unwrapped()
+	export := regexp.MustCompile("`(loopx-migrate export .*?)`").FindStringSubmatch(status)
+	require.NotNil(t, export, "status prints no export: %s", status)
+	url := fmt.Sprintf("postgres://%s@127.0.0.1:%d/%s", c.role, former.Port(), c.db.Name)
+	fillIn := strings.NewReplacer("OLD-URL", url, "FILE", "../rescued.sqlite", "--confirm", "--yes")
+	c.Sh(fillIn.Replace(export[1] + " && loopx-migrate restore FILE --confirm"))
+
+	c.Sh("loopx-migrate status --strict --all && " + agentWrite())
+	assert.Contains(t, c.Sh("loopx todo list --goal-id shop"), lostTodo)
+	assert.Contains(t, blog.Sh("loopx todo list --goal-id blog"), "Edit the post")
 }
