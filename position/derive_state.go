@@ -53,6 +53,8 @@ type Facts struct {
 	// FormerServer is the last cursor of a copy that the Goal has left in PostgreSQL, and that was not given up. It is
 	// zero if there is none, and matters only if the authority is lost or damaged.
 	FormerServer authority.Cursor
+	// Archive is the path of the history that an unfinished move to Markdown files has written, or empty.
+	Archive string
 	// Outdated is the result of comparing the store that [Position.Continues] names with the others.
 	Outdated Outdated
 }
@@ -139,6 +141,7 @@ func Locate(record LoadedManifest, seen Facts) Position {
 	p.transfer = seen.Transfer
 	p.adoptedServer = seen.AdoptedServer
 	p.formerServer = seen.FormerServer
+	p.archive = seen.Archive
 	p.outdated = seen.Outdated
 	p.conflict = cmp.Or(p.conflict, storeOutdated.onlyIf(p.outdated.Cause != ""))
 	return p

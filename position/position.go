@@ -50,6 +50,7 @@ type Position struct {
 
 	adoptedServer bool             // see Facts.AdoptedServer
 	formerServer  authority.Cursor // see Facts.FormerServer
+	archive       string           // see Facts.Archive
 
 	repair      Repair
 	transfer    string // see Facts.Transfer

@@ -176,10 +176,14 @@ func (p Position) waysFromLostServer(server StoreState) []NextStep {
 		need += ". " + advice.UseAnotherRole
 	}
 	localKind := p.A.Kind
-	if p.A.inServer {
+	switch {
+	case p.A.inServer:
 		localKind = p.B.Kind
+	case p.isExport: // the store that an earlier migration has retired, of any kind
+		localKind = ""
 	}
 	restore := adviseRestore()
+	restore.Do.Backup = cmp.Or(p.archive, restore.Do.Backup)
 	useLocalCopy := newNextStep(CommandRollback, localKind).losing(losesWithServer)
 	if server.refusesClient() { // no command raises the hold for such a server unless it is accepted
 		restore.Do.Accept = []manifest.Accepted{{Hold: reason.ServerLost, Record: server.tenant}}
@@ -191,6 +195,8 @@ func (p Position) waysFromLostServer(server StoreState) []NextStep {
 		useLocalCopy.Do.Command = CommandAdopt
 	case p.rollbackPruned:
 		return append(ways, restore.withPrerequisite(reason.ConfirmServerGone))
+	case p.archive != "":
+		ways = append(ways, restore.withPrerequisite("make sure that the server will not return"))
 	default:
 		ways = append(ways, restore.withPrerequisite("if the server will not return, find the newest backup"))
 	}
