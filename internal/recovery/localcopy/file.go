@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -46,7 +47,14 @@ func (c *copier) copyNewCommits(ctx context.Context, server side.Ref) error {
 	}
 	c.compared = &source.End
 	c.serverEnd = source.End.Cursor
+	c.recordFile(ctx)
 	return nil
+}
+
+// recordFile records the file as this Goal's. A record that cannot be written stops no copy.
+func (c *copier) recordFile(ctx context.Context) {
+	entry := copyrecord.Copy{Path: c.file.Path, Identity: c.server.Identity, Tenant: c.server.Tenant}
+	c.unrecorded = copyrecord.Add(ctx, c.g.Folder.Dir(), entry)
 }
 
 // openFile creates the file if need be, and verifies all of it.

@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
@@ -149,6 +150,9 @@ func (c *copier) buildResult(r cutover.Request, err error) cutover.Result {
 			text := "the copy may lack later commits, since " + diagnosis.Describe(c.waitsFor)
 			result.Notes = []cutover.Note{{Label: "Warning", Text: text}}
 		}
+		if c.unrecorded != nil && !errors.Is(c.unrecorded, context.Canceled) {
+			result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: c.describeUnrecorded()})
+		}
 		return result
 	}
 	result.Status = "ended"
@@ -161,6 +165,10 @@ func (c *copier) buildResult(r cutover.Request, err error) cutover.Result {
 	}
 	result.Effect = "the file keeps its commits, through cursor " + copied.String()
 	return result
+}
+
+func (c *copier) describeUnrecorded() string {
+	return "`status` cannot name the copy, since " + copyrecord.File + " was not written: " + c.unrecorded.Error()
 }
 
 func adviseRetry(r cutover.Request, err error) []cutover.NextStep {

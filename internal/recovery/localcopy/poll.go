@@ -35,6 +35,8 @@ type copier struct {
 	file     side.Ref
 	verified authority.Lineage // of the file
 	lastStat fs.FileInfo       // of the file; nil until it has been opened
+	// unrecorded says why copy.json does not name the file, if the last attempt to write it has failed.
+	unrecorded error
 }
 
 func newCopier(g *side.Goal, path string) *copier {

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"database/sql"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -210,6 +211,41 @@ func TestLocalCopyRefusesOtherFilesAndDatabases(t *testing.T) {
 	g.Sh("head -c 20000 other.sqlite >cut.sqlite")
 	g.RunCLI("restore cut.sqlite").Want(t, 3, "backup_invalid")
 	g.RunCLI("restore sqlite:other.sqlite").Want(t, 3, "lacks nothing")
+}
+
+func (g copiedGoal) openFolder() *manifest.Folder {
+	place, err := authority.NewPlace(g.Root, g.agent.Goal)
+	require.NoError(g.t, err)
+	return manifest.Open(place)
+}
+
+func TestLocalCopyIsRecordedOnceItMatchesTheServer(t *testing.T) {
+	g := newCopiedGoal(t)
+	folder := g.openFolder().Dir()
+	record := filepath.Join(folder, "copy.json")
+	dump := g.agent.Dump(t)
+	g.agent.CommitTo(t, "lost")
+	g.RunCLI("import --from postgres --to sqlite:copy.sqlite --follow").OK(t)
+	assert.NoFileExists(t, record, "after a preview")
+
+	g.RunCLI(copyOnce).OK(t)
+
+	text, err := os.ReadFile(record)
+	require.NoError(t, err)
+	identity := g.DB.Text(t, "SELECT store_identity FROM loopx_control_plane.authority_store_metadata")
+	assert.JSONEq(t, fmt.Sprintf(`{"schema_version": "loopx_migrate_copy_v1", "migration_folder": %q,
+		"copies": [{"path": %q, "store_identity": %q, "tenant_id": "t1"}]}`,
+		folder, filepath.Join(g.Dir, "copy.sqlite"), identity), string(text))
+	g.RunCLI("manifest verify").OK(t)
+
+	WriteFile(t, record, []byte(`{"schema_version": "loopx_migrate_copy_v2"}`))
+	g.RunCLI(copyOnce).Want(t, 0, "copy.json was not written")
+
+	require.NoError(t, os.Remove(record))
+	g.failOverTo(dump)
+	g.agent.CommitTo(t, "another")
+	g.RunCLI(copyOnce).Want(t, 5, "other commits")
+	assert.NoFileExists(t, record, "after the file was found to have another history")
 }
 
 func TestLocalCopyNeedsOnlyTheAgentsPassword(t *testing.T) {
