@@ -1,7 +1,6 @@
 package localcopy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -13,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -21,21 +21,26 @@ var (
 	errFileReplaced = errors.New("the file was removed or replaced")
 )
 
-// copyNewCommits appends the server's later commits to the file, and reads them back.
-func (c *copier) copyNewCommits(ctx context.Context, server side.Ref) error {
+// copyNewCommits appends the server's later commits to the file, and reads them back. guard may be nil.
+func (c *copier) copyNewCommits(ctx context.Context, server side.Ref, guard *lastseen.Guard) error {
 	if c.lastStat == nil {
 		if err := c.openFile(ctx); err != nil {
 			return err
 		}
 	}
-	source, err := c.appendCommits(ctx, server, c.compared)
+	var last lastCommit
+	source, err := c.appendCommits(ctx, server, c.compared, &last)
 	if _, reason := authority.ReasonOf(err); reason == authority.ReasonRewritten {
 		// The same commits have other checksums after a restore, and other revisions under a new identity.
-		source, err = c.appendCommits(ctx, server, nil)
+		source, err = c.appendCommits(ctx, server, nil, &last)
 	}
 	c.compared = nil
 	// The file keeps what a failing server has sent.
-	if err := cmp.Or(c.verifyFile(ctx), err); err != nil {
+	if err := c.verifyFile(ctx); err != nil {
+		return err
+	}
+	c.recordAsSeen(ctx, guard, last)
+	if err != nil {
 		return err
 	}
 	if source.End.Cursor < c.verified.End.Cursor {
@@ -88,17 +93,22 @@ func (c *copier) verifyFile(ctx context.Context) error {
 // appendCommits reads the server from a bookmark at the file's last commit. If from is nil, it first compares all of
 // the file's commits, where bootstrap.Copy would compare only the last state. It leaves the file unsealed, since
 // sealing fails beside a reader.
-func (c *copier) appendCommits(ctx context.Context, server side.Ref,
-	from *authority.Bookmark) (source authority.Lineage, err error) {
+func (c *copier) appendCommits(ctx context.Context, server side.Ref, from *authority.Bookmark,
+	last *lastCommit) (source authority.Lineage, err error) {
 	var file bootstrap.Candidate
 	end := c.verified.End.Cursor
 	earlier := authority.NewLogicalHash()
 	visit := func(row authority.Row) (err error) {
 		if row.Cursor <= end {
 			earlier.Add(row)
-			if row.Cursor == end && earlier.Digest() != c.verified.Logical {
-				return divergedError(end)
-			}
+		}
+		switch {
+		case row.Cursor < end:
+			return nil
+		case row.Cursor == end && earlier.Digest() != c.verified.Logical:
+			return divergedError(end)
+		case row.Cursor == end:
+			last.set(row)
 			return nil
 		}
 		if file == nil {
@@ -106,6 +116,7 @@ func (c *copier) appendCommits(ctx context.Context, server side.Ref,
 				return err
 			}
 		}
+		last.set(row)
 		return file.Append(ctx, row)
 	}
 	err = c.g.With(ctx, server, func(store side.History) (err error) {

@@ -102,9 +102,10 @@ func (c *copier) checkServer(ctx context.Context) error {
 	return c.checkIsAgentsDatabase(ctx)
 }
 
-func (c *copier) checkIsAgentsDatabase(ctx context.Context) error {
+func (c *copier) checkIsAgentsDatabase(ctx context.Context) (err error) {
 	c.checkedRecord = c.readRecordedURL()
-	return reconcile.CheckIsAgentsDatabase(ctx, c.g, c.server)
+	c.database, err = reconcile.CompareWithAgentsDatabase(ctx, c.g, c.server)
+	return err
 }
 
 func (c *copier) readRecordedURL() string {

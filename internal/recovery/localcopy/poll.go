@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
@@ -31,6 +32,7 @@ type copier struct {
 	waitsFor error // the error of the last poll
 	// checkedRecord is the recorded URL with which the server was last compared.
 	checkedRecord string
+	database      reconcile.DatabaseCheck // the result of that comparison
 
 	file     side.Ref
 	verified authority.Lineage // of the file
@@ -122,14 +124,15 @@ func (c *copier) poll(ctx context.Context) error {
 		return errFrozen
 	}
 	// A former primary may have come back, at an address that the agents have left.
-	if c.waitsFor != nil || c.readRecordedURL() != c.checkedRecord {
+	if c.waitsFor != nil || c.database.Finding == reconcile.Unread || c.readRecordedURL() != c.checkedRecord {
 		if err := c.checkIsAgentsDatabase(ctx); err != nil {
 			return err
 		}
 	}
 	c.serverEnd = now.End.Cursor
 	if c.compared == nil || !now.EndsAt(*c.compared) {
-		if err := c.copyNewCommits(ctx, ref); err != nil {
+		guard, _ := c.admit(ctx, ref) // after a loss nothing is recorded, and the file decides whether to go on
+		if err := c.copyNewCommits(ctx, ref, guard); err != nil {
 			return c.excuseIfFrozen(ctx, ref, err)
 		}
 	}

@@ -71,3 +71,19 @@ func TestRunningCopyWaitsAtAStandby(t *testing.T) {
 	require.NoError(t, c.poll(t.Context()))
 	assert.True(t, readFileTime(t, c).After(before), "the file does not look current at a primary")
 }
+
+func TestNothingIsRecordedAsSeenOnceTheGoalHasLeftTheServer(t *testing.T) {
+	c, _ := newCurrentCopy(t)
+	server, _, err := c.askServer(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, c.checkIsAgentsDatabase(t.Context()))
+	guard, err := c.admit(t.Context(), server)
+	require.NoError(t, err)
+	require.NotNil(t, guard, "nothing is recorded while the Goal is in the server")
+
+	require.NoError(t, os.Remove(c.g.Place.Selector()))
+	guard, err = c.admit(t.Context(), server)
+
+	require.NoError(t, err)
+	assert.Nil(t, guard)
+}

@@ -14,14 +14,19 @@ import (
 // CheckIsAgentsDatabase refuses if the command reaches another database than the live one at the recorded address or
 // the hook's. It accepts a replacement for a database that is gone. store is what the selector names.
 func CheckIsAgentsDatabase(ctx context.Context, g *side.Goal, store manifest.Binding) error {
-	_, err := compareWithAgentsDatabase(ctx, g, store)
+	_, err := CompareWithAgentsDatabase(ctx, g, store)
 	return err
+}
+
+// IsConfirmed reports whether the command has read the Goal's own database, and neither a copy nor one that may be.
+func (d DatabaseCheck) IsConfirmed() bool {
+	return d.WasMade() && d.Finding == SameDatabase && !d.isTestCopy()
 }
 
 // CheckMayAppend is [CheckIsAgentsDatabase] for a command that writes commits. It also refuses if a server at the
 // recorded address could not be compared, because that may be the live one.
 func CheckMayAppend(ctx context.Context, g *side.Goal, store manifest.Binding) error {
-	d, err := compareWithAgentsDatabase(ctx, g, store)
+	d, err := CompareWithAgentsDatabase(ctx, g, store)
 	isUncompared := d.recorded.cause.Condition.RefusesClient() && d.hook == notCompared
 	if err != nil || !isUncompared || pgurl.SameProject(pgurl.Effective(d.used.url), d.recordedURL) {
 		return err
@@ -53,7 +58,8 @@ func findHookURL(recorded string) string {
 	return ""
 }
 
-func compareWithAgentsDatabase(ctx context.Context, g *side.Goal, store manifest.Binding) (DatabaseCheck, error) {
+// CompareWithAgentsDatabase is [CheckIsAgentsDatabase], and also returns what it has found.
+func CompareWithAgentsDatabase(ctx context.Context, g *side.Goal, store manifest.Binding) (DatabaseCheck, error) {
 	host, err := g.Folder.LoadHost()
 	if err != nil || store.Tenant == "" {
 		return DatabaseCheck{}, err

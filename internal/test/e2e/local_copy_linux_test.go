@@ -16,6 +16,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -246,6 +247,69 @@ func TestLocalCopyIsRecordedOnceItMatchesTheServer(t *testing.T) {
 	g.agent.CommitTo(t, "another")
 	g.RunCLI(copyOnce).Want(t, 5, "other commits")
 	assert.NoFileExists(t, record, "after the file was found to have another history")
+}
+
+func (g copiedGoal) readSeen() manifest.Seen {
+	seen, err := g.openFolder().Seen()
+	require.NoError(g.t, err)
+	return seen
+}
+
+// admitAgent returns what the guard says to a commit of this host.
+func (g copiedGoal) admitAgent() error {
+	place, err := authority.NewPlace(g.Root, g.agent.Goal)
+	require.NoError(g.t, err)
+	goal := &side.Goal{Place: place, Folder: g.openFolder(), Stores: store.Opener{}, Server: g.agent.URLForRole(g.role)}
+	server := goal.Live(side.LocateInServer(goal, nil), side.AccessReadOnly)
+	_, err = lastseen.Admit(g.t.Context(), goal, server, lastseen.OwnDatabase)
+	return err
+}
+
+func TestCopiedCommitOfAnotherHostCountsAsSeen(t *testing.T) {
+	g := newCopiedGoal(t)
+	dump := g.agent.Dump(t)
+	running := g.startCopy()
+	todo := g.agent.Lease(t, "of another host", 7)
+	clitest.Await(t, "the record of the commit", func() bool { return g.readSeen().Cursor == 29 })
+	assert.Equal(t, "of another host", g.readSeen().Operations[0])
+	assert.EqualValues(t, 7, g.readSeen().Epochs[todo])
+	require.NoError(t, g.admitAgent())
+
+	g.failOverTo(dump)
+
+	running.Wait().Want(t, 5, "lacks at least 1 commit")
+	assert.ErrorIs(t, g.admitAgent(), lastseen.ErrCommitsMissing)
+	g.RunCLI(restoreCopy).OK(t)
+	assert.NoError(t, g.admitAgent())
+}
+
+func TestLocalCopyKeepsTheRecordOfALoss(t *testing.T) {
+	g := newCopiedGoal(t)
+	dump := g.agent.Dump(t)
+	g.agent.CommitTo(t, "lost")
+	g.RunCLI("status").OK(t)
+	evidence := g.readSeen()
+	g.failOverTo(dump)
+	g.agent.CommitTo(t, "of another host")
+	g.agent.CommitTo(t, "beyond the seen cursor")
+
+	g.RunCLI(copyOnce).Want(t, 0, "through cursor 30")
+
+	assert.Equal(t, evidence, g.readSeen())
+}
+
+func TestCommitsOfAPossibleCloneAreNotRecordedAsSeen(t *testing.T) {
+	g := newCopiedGoal(t)
+	clone := g.agent.Dump(t)
+	clone.CommitTo(t, "of a test")
+	before := g.readSeen()
+	bringBack := g.loseServer()
+
+	g.With("LOOPX_MIGRATE_POSTGRES="+clone.URL(g.role, 0)).RunCLI(copyOnce).Want(t, 0, "through cursor 29")
+
+	assert.Equal(t, before, g.readSeen())
+	bringBack()
+	assert.NoError(t, g.admitAgent())
 }
 
 func TestLocalCopyNeedsOnlyTheAgentsPassword(t *testing.T) {
