@@ -98,10 +98,13 @@ func (f *fallbackStores) findLogin(ctx context.Context, ref side.Ref) (string, a
 	hooks.Server = f.chooseFallback(ref)
 	found, errHook := f.Drivers.Glance(ctx, hooks)
 	seesGoal := found.End.Cursor > 0 || !found.Open // to a role that is bound to other tenants, its commits seem lost
+	_, hasReplaced := f.replaced.Load(ref.Server)
 	switch {
 	case errHook == nil && seesGoal && found.Identity == f.expectedIdentity(ref):
 		f.replaced.Store(ref.Server, found.Identity)
 		return hooks.Server, found, nil
+	case hasReplaced && (errHook != nil || found.Identity != f.expectedIdentity(ref)):
+		return hooks.Server, found, errHook // this is what has changed; the other login was refused all along
 	case diagnosis.Of(errHook).IsWrongPassword() && pgurl.SameAddress(hooks.Server, ref.Server):
 		return hooks.Server, found, errHook // this is the password to correct, since agents need it too
 	}
@@ -117,7 +120,7 @@ func (f *fallbackStores) glanceUnlessRefused(ctx context.Context, ref side.Ref) 
 	switch cause := diagnosis.Of(err); {
 	case err == nil:
 		f.admitted.Store(ref.Server, true)
-	case cause.IsWrongPassword():
+	case cause.Condition.RefusesClient():
 		f.admitted.Delete(ref.Server)
 		f.refusals.Store(ref.Server, refusal{err, time.Now()})
 	}

@@ -325,6 +325,24 @@ func TestLocalCopyNeedsOnlyTheAgentsPassword(t *testing.T) {
 	service.RunCLI(copyOnce).Want(t, 0, "through cursor 28")
 }
 
+func TestLocalCopyWithTheHooksLoginWaitsThroughAnOutage_Slow(t *testing.T) {
+	g := newCopiedGoal(t)
+	agents := g.connectAgents(t, g.DB.Port())
+	service := copiedGoal{g.underCron(), t, g.agent}
+	running := service.startCopy()
+
+	bringBack := g.loseServer()
+	running.AwaitText("waiting")
+	bringBack()
+	g.commitAndAwaitCopy("after the outage")
+	g.RunCLI("pg rotate-identity --yes").OK(t)
+	running.AwaitText("another identity")
+
+	g.DB.Exec(t, "ALTER ROLE "+agents+" NOLOGIN")
+	g.loseServer()() // it ends the copy's connections
+	running.Wait().Want(t, 7, "the role "+agents)
+}
+
 func TestLocalCopyStopsAtAFormerPrimary_Slow(t *testing.T) {
 	for name, moveAgents := range map[string]func(copiedGoal, *ServerCase, *clitest.Process){
 		"the hook moves during an outage": func(g copiedGoal, next *ServerCase, running *clitest.Process) {
