@@ -27,8 +27,14 @@ import (
 // In an audit from a bookmark, Bytes and Findings cover only the rows that were read.
 func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	a, err := newAudit(from, visit)
+	how := streamingTx
+	if a.from != nil {
+		// No statement then covers the whole history, and a follower must notice a connection that has gone silent.
+		// The usual limit applies to each row, so a long read still finishes.
+		how.silenceLimit = 0
+	}
 	if err == nil {
-		err = s.runner.withPagedTx(ctx, streamingTx, func(in *session) error { return a.run(ctx, in) })
+		err = s.runner.withPagedTx(ctx, how, func(in *session) error { return a.run(ctx, in) })
 	}
 	return a.Lineage, s.wrapError("audit", err, defaultReadError)
 }

@@ -34,7 +34,9 @@ func (c *copier) copyNewCommits(ctx context.Context, server side.Ref, guard *las
 		// The same commits have other checksums after a restore, and other revisions under a new identity.
 		source, err = c.appendCommits(ctx, server, nil, &last)
 	}
-	c.compared = nil
+	if !isTemporary(err) || last.applied.Cursor != 0 { // otherwise the next poll need not compare everything again
+		c.compared = nil
+	}
 	// The file keeps what a failing server has sent.
 	if err := c.verifyFile(ctx); err != nil {
 		return err
