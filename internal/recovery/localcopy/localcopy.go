@@ -57,17 +57,23 @@ func Run(ctx context.Context, f *cutover.Flow, r cutover.Request, show func(Prog
 	if err := cutover.CheckSamePlan(plan, r); err != nil {
 		return cutover.Result{}, err
 	}
-	realPath := pathname.Resolve(c.file.Path, "") // a link must lead to the same lock
-	lock, err := lockfile.AcquireKernel(ctx, realPath, pollInterval, "loopx-migrate import --follow")
-	if _, isBusy := errors.AsType[*lockfile.BusyError](err); isBusy {
-		err = hold.Refuse(hold.KindUnreachable, "lock_timeout", "another process already keeps this file current").
-			WithRemedy("stop that process, or give --to another file")
-	}
+	lock, err := lockFile(ctx, c.file.Path, "file")
 	if err != nil {
 		return cutover.Result{}, err
 	}
 	err = errors.Join(c.follow(ctx, r.For, show), lock.Release())
 	return c.buildResult(r, err), err
+}
+
+// lockFile excludes other copies from a path. what names the thing that they would share.
+func lockFile(ctx context.Context, path, what string) (*lockfile.Lock, error) {
+	realPath := pathname.Resolve(path, "") // a link must lead to the same lock
+	lock, err := lockfile.AcquireKernel(ctx, realPath, pollInterval, "loopx-migrate import --follow")
+	if _, isBusy := errors.AsType[*lockfile.BusyError](err); isBusy {
+		err = hold.Refuse(hold.KindUnreachable, "lock_timeout", "another process already keeps this %s current", what).
+			WithRemedy("stop that process, or give --to another " + what)
+	}
+	return lock, err
 }
 
 // checkFile refuses a path at which no copy may be begun or continued.
@@ -91,7 +97,11 @@ func (c *copier) checkFile(ctx context.Context) error {
 
 // checkServer refuses a database in which the agents do not commit. A copy of it would only look current.
 func (c *copier) checkServer(ctx context.Context) error {
-	_, now, err := c.askServer(ctx)
+	var now authority.Glance
+	server, err := c.locateServer()
+	if err == nil {
+		now, err = c.askServer(ctx, server)
+	}
 	_, isPaused := errors.AsType[pausedError](err)
 	switch {
 	case err != nil && !isPaused:

@@ -114,29 +114,47 @@ func (c *copier) poll(ctx context.Context) error {
 	if err := c.checkFileNotReplaced(ctx); err != nil {
 		return err
 	}
-	ref, now, err := c.askServer(ctx)
-	switch {
-	case err != nil:
+	server, err := c.locateServer()
+	if err != nil {
 		return err
-	case now.Standby:
-		return pausedError("the server is a standby")
-	case !now.Open && now.End.Cursor <= c.verified.End.Cursor, now.Candidate != "":
-		return errFrozen
 	}
-	// A former primary may have come back, at an address that the agents have left.
-	if c.waitsFor != nil || c.database.Finding == reconcile.Unread || c.readRecordedURL() != c.checkedRecord {
-		if err := c.checkIsAgentsDatabase(ctx); err != nil {
-			return err
-		}
+	now, err := c.examineServer(ctx, server)
+	if err != nil {
+		return err
 	}
-	c.serverEnd = now.End.Cursor
-	if c.compared == nil || !now.EndsAt(*c.compared) {
-		guard, _ := c.admit(ctx, ref) // after a loss nothing is recorded, and the file decides whether to go on
-		if err := c.copyNewCommits(ctx, ref, guard); err != nil {
-			return c.excuseIfFrozen(ctx, ref, err)
+	if !c.isCurrent(now) {
+		guard, _ := c.admit(ctx, server) // after a loss nothing is recorded, and the file decides whether to go on
+		if err := c.copyNewCommits(ctx, server, guard); err != nil {
+			return c.excuseIfFrozen(ctx, server, err)
 		}
 	}
 	return c.setFileTime()
+}
+
+// examineServer returns the server's state, or an error if the agents do not commit there now.
+func (c *copier) examineServer(ctx context.Context, server side.Ref) (authority.Glance, error) {
+	now, err := c.askServer(ctx, server)
+	switch {
+	case err != nil:
+		return now, err
+	case now.Standby:
+		return now, pausedError("the server is a standby")
+	case !now.Open && now.End.Cursor <= c.verified.End.Cursor, now.Candidate != "":
+		return now, errFrozen
+	}
+	isUnchecked := !c.database.WasMade() || c.database.Finding == reconcile.Unread
+	// A former primary may have come back, at an address that the agents have left.
+	if isUnchecked || c.waitsFor != nil || c.readRecordedURL() != c.checkedRecord {
+		if err := c.checkIsAgentsDatabase(ctx); err != nil {
+			return now, err
+		}
+	}
+	c.serverEnd = now.End.Cursor
+	return now, nil
+}
+
+func (c *copier) isCurrent(now authority.Glance) bool {
+	return c.compared != nil && now.EndsAt(*c.compared)
 }
 
 // excuseIfFrozen replaces an error if a move has meanwhile fenced the Goal, and may have set its rows aside.
@@ -147,13 +165,17 @@ func (c *copier) excuseIfFrozen(ctx context.Context, ref side.Ref, err error) er
 	return err
 }
 
-// askServer reads the selector and the recorded address each time, so that the copy follows an adoption.
-func (c *copier) askServer(ctx context.Context) (ref side.Ref, now authority.Glance, err error) {
+// locateServer reads the selector and the recorded address each time, so that the copy follows an adoption.
+func (c *copier) locateServer() (side.Ref, error) {
 	if err := c.readSelector(); err != nil {
-		return ref, now, err
+		return side.Ref{}, err
 	}
-	ref = c.g.Live(c.server, side.AccessReadOnly)
-	now, err = c.g.Stores.Glance(ctx, ref)
+	return c.g.Live(c.server, side.AccessReadOnly), nil
+}
+
+// askServer returns the server's state, or an error if it is not the Goal's store.
+func (c *copier) askServer(ctx context.Context, server side.Ref) (authority.Glance, error) {
+	now, err := c.g.Stores.Glance(ctx, server)
 	switch {
 	case err != nil:
 	case now.Identity != c.server.Identity:
@@ -161,7 +183,7 @@ func (c *copier) askServer(ctx context.Context) (ref side.Ref, now authority.Gla
 	case now.Went != "":
 		err = refuseToFollow("the Goal has moved to " + now.Went.Called())
 	}
-	return ref, now, err
+	return now, err
 }
 
 // readSelector sets c.server. A frozen Goal keeps the server that it had.

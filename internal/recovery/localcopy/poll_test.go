@@ -74,7 +74,7 @@ func TestRunningCopyWaitsAtAStandby(t *testing.T) {
 
 func TestNothingIsRecordedAsSeenOnceTheGoalHasLeftTheServer(t *testing.T) {
 	c, _ := newCurrentCopy(t)
-	server, _, err := c.askServer(t.Context())
+	server, err := c.locateServer()
 	require.NoError(t, err)
 	require.NoError(t, c.checkIsAgentsDatabase(t.Context()))
 	guard, err := c.admit(t.Context(), server)
