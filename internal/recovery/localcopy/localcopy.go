@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
@@ -56,17 +57,23 @@ func Run(ctx context.Context, f *cutover.Flow, r cutover.Request, show func(Prog
 	if err := cutover.CheckSamePlan(plan, r); err != nil {
 		return cutover.Result{}, err
 	}
-	realPath := pathname.Resolve(c.file.Path, "") // a link must lead to the same lock
-	lock, err := lockfile.AcquireKernel(ctx, realPath, pollInterval, "loopx-migrate import --follow")
-	if _, isBusy := errors.AsType[*lockfile.BusyError](err); isBusy {
-		err = hold.Refuse(hold.KindUnreachable, "lock_timeout", "another process already keeps this file current").
-			WithRemedy("stop that process, or give --to another file")
-	}
+	lock, err := lockFile(ctx, c.file.Path, "file")
 	if err != nil {
 		return cutover.Result{}, err
 	}
 	err = errors.Join(c.follow(ctx, r.For, show), lock.Release())
 	return c.buildResult(r, err), err
+}
+
+// lockFile excludes other copies from a path. what names the thing that they would share.
+func lockFile(ctx context.Context, path, what string) (*lockfile.Lock, error) {
+	realPath := pathname.Resolve(path, "") // a link must lead to the same lock
+	lock, err := lockfile.AcquireKernel(ctx, realPath, pollInterval, "loopx-migrate import --follow")
+	if _, isBusy := errors.AsType[*lockfile.BusyError](err); isBusy {
+		err = hold.Refuse(hold.KindUnreachable, "lock_timeout", "another process already keeps this %s current", what).
+			WithRemedy("stop that process, or give --to another " + what)
+	}
+	return lock, err
 }
 
 // checkFile refuses a path at which no copy may be begun or continued.
@@ -90,7 +97,11 @@ func (c *copier) checkFile(ctx context.Context) error {
 
 // checkServer refuses a database in which the agents do not commit. A copy of it would only look current.
 func (c *copier) checkServer(ctx context.Context) error {
-	_, now, err := c.askServer(ctx)
+	var now authority.Glance
+	server, err := c.locateServer()
+	if err == nil {
+		now, err = c.askServer(ctx, server)
+	}
 	_, isPaused := errors.AsType[pausedError](err)
 	switch {
 	case err != nil && !isPaused:
@@ -101,9 +112,10 @@ func (c *copier) checkServer(ctx context.Context) error {
 	return c.checkIsAgentsDatabase(ctx)
 }
 
-func (c *copier) checkIsAgentsDatabase(ctx context.Context) error {
+func (c *copier) checkIsAgentsDatabase(ctx context.Context) (err error) {
 	c.checkedRecord = c.readRecordedURL()
-	return reconcile.CheckIsAgentsDatabase(ctx, c.g, c.server)
+	c.database, err = reconcile.CompareWithAgentsDatabase(ctx, c.g, c.server)
+	return err
 }
 
 func (c *copier) readRecordedURL() string {
@@ -149,6 +161,9 @@ func (c *copier) buildResult(r cutover.Request, err error) cutover.Result {
 			text := "the copy may lack later commits, since " + diagnosis.Describe(c.waitsFor)
 			result.Notes = []cutover.Note{{Label: "Warning", Text: text}}
 		}
+		if c.unrecorded != nil && !errors.Is(c.unrecorded, context.Canceled) {
+			result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: c.describeUnrecorded()})
+		}
 		return result
 	}
 	result.Status = "ended"
@@ -161,6 +176,10 @@ func (c *copier) buildResult(r cutover.Request, err error) cutover.Result {
 	}
 	result.Effect = "the file keeps its commits, through cursor " + copied.String()
 	return result
+}
+
+func (c *copier) describeUnrecorded() string {
+	return "`status` cannot name the copy, since " + copyrecord.File + " was not written: " + c.unrecorded.Error()
 }
 
 func adviseRetry(r cutover.Request, err error) []cutover.NextStep {
