@@ -24,15 +24,18 @@ func (e *env) importCommand() *command {
 		Usage: "copy the history into the target and verify the copy",
 		Description: "Before freeze it copies a source that is still live (--to is needed the first time).\n" +
 			"With --from it copies one store into another, outside any migration.\n" +
-			"--from postgres --to sqlite:FILE --follow keeps a local copy, which restore takes.",
+			"--from postgres --to sqlite:FILE --follow keeps a local copy, which restore takes.\n" +
+			"With --all and --to sqlite:DIR, it keeps one of every Goal in PostgreSQL.",
 		Flags: append(append([]cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, file, postgres or a URL"},
 			&cli.StringFlag{Name: "from", Usage: "copy this `STORE` without a migration: nothing is fenced or recorded"},
 			&cli.BoolFlag{Name: "follow", Usage: "keep copying the commits of a live source, until Ctrl-C"},
 			&cli.DurationFlag{Name: "for", Usage: "with --follow: stop after this `TIME`"},
+			allFlag(),
 		}, executeFlags()...), throughAndHoldFlags()...),
 		Action: e.newMutatingAction(e.runImport),
 
+		ActionForAll:    e.followAllGoals,
 		BeginsMigration: true,
 		ShowsSteps:      true,
 	}

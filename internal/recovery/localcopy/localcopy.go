@@ -3,6 +3,8 @@
 //
 // The copy is no migration. It has no manifest and takes none of the Goal's locks, and the file alone shows how far it
 // has come. Commits are only ever appended, and only to a history that the server has too.
+//
+// [Run] copies one Goal, and ends where a person must act. A [Machine] copies all Goals, and waits instead.
 package localcopy
 
 import (

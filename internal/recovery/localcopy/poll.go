@@ -72,7 +72,7 @@ func (c *copier) follow(ctx context.Context, limit time.Duration, show func(Prog
 			pause = min(pause, limit-time.Since(began))
 		}
 		if pause <= 0 {
-			return c.checkLastPoll()
+			return refuseIfPaused(c.waitsFor)
 		}
 		_ = lockfile.Pause(ctx, pause) // it fails only when ctx ends
 	}
@@ -82,13 +82,13 @@ func (c *copier) follow(ctx context.Context, limit time.Duration, show func(Prog
 	return nil
 }
 
-// checkLastPoll fails a copy with a time limit, whose caller takes success to mean that the file is current.
-func (c *copier) checkLastPoll() error {
-	if paused, is := errors.AsType[pausedError](c.waitsFor); is {
+// refuseIfPaused fails a copy with a time limit, whose caller takes success to mean that the file is current.
+func refuseIfPaused(lastPoll error) error {
+	if paused, is := errors.AsType[pausedError](lastPoll); is {
 		return hold.Refuse(hold.KindUnreachable, "source_busy", "the copy may lack commits, since %s", paused).
 			WithRemedy("follow `status` until the Goal takes writes again")
 	}
-	return c.waitsFor
+	return lastPoll
 }
 
 func (c *copier) describeProgress() Progress {
@@ -209,7 +209,11 @@ func (c *copier) readSelector() error {
 	return nil
 }
 
+var errNothingToFollow = errors.New("this host does not connect to the Goal in PostgreSQL")
+
 func refuseToFollow(cause string) error {
-	return hold.Refuse(hold.KindRefused, "authority_changed", "%s, so there is nothing to follow", cause).
+	refusal := hold.Refuse(hold.KindRefused, "authority_changed", "%s, so there is nothing to follow", cause).
 		WithRemedy("run the copy only while this host connects to the Goal in PostgreSQL")
+	refusal.Err = errNothingToFollow
+	return refusal
 }

@@ -73,7 +73,7 @@ var exceptions = []exception{
 	{"internal/sharing", "project.go", "os.MkdirTemp os.RemoveAll", "a disposable project in which LoopX shows its defaults"},
 	{"rehearsal", "", "os.MkdirTemp os.RemoveAll", "disposable copies, which no crash can hurt"},
 	{"store/sqlitestore", "snapshot.go", "os.MkdirTemp os.RemoveAll", "a private copy to read from: a crash leaves litter in the temporary folder, never state"},
-	{"internal/recovery/localcopy", "file.go", "os.Chtimes", "a sign of life for monitors, which each poll sets again"},
+	{"internal/recovery/localcopy", "", "os.Chtimes", "a sign of life for monitors, which each poll sets again"},
 	{"scripts/notices", "", "os.ReadFile log.Fatal", "prints a file of a release"},
 	{"scripts/sbom", "", "os.* log.Fatal", "writes a file of a release"},
 	{"internal/system/atomicfile", "replace_like.go", "os.Lchown", "sets the owner of a temporary file before the seam renames it"},

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -20,7 +21,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
-func (c *customer) localCopy() string { return filepath.Join(c.Home, "shop.sqlite") }
+func (c *customer) folderOfCopies() string { return filepath.Join(c.Home, "loopx") }
+
+func (c *customer) localCopy() string {
+	return filepath.Join(c.folderOfCopies(), sqlitestore.DatabaseName("shop"))
+}
 
 // readRecipe returns a block of lost-server.md with this customer's paths.
 func (c *customer) readRecipe(language, containing string) string {
@@ -30,6 +35,7 @@ func (c *customer) readRecipe(language, containing string) string {
 
 // startLocalCopy runs the command of the manual's systemd unit.
 func (c *customer) startLocalCopy() *clitest.Process {
+	require.NoError(c.T, os.Mkdir(c.folderOfCopies(), 0o700))
 	command := regexp.MustCompile(`ExecStart=(.*)`).FindStringSubmatch(c.readRecipe("ini", "ExecStart"))[1]
 	return c.Start(strings.Fields(command)...)
 }
@@ -103,13 +109,14 @@ func checkLossWithCopy(t *testing.T, loss serverLoss, format string, hasSecondHo
 	orders := c.listOrders()
 	c.awaitCopyOf("acknowledged", running)
 	checkFreshness := c.readRecipe("sh", "-mmin") + "; exit ${failed:-0}"
-	c.Sh(checkFreshness)
+	isFresh := func() bool { return c.Shell(checkFreshness).Exit == 0 }
+	clitest.Await(t, "the nightly check passes", isFresh)
 
 	operator := lose()
 	switch {
 	case loss.isGone:
 		operator.Expect("loopx-migrate status", 7, "restore BACKUP")
-		operator.Sh("loopx-migrate restore ~/shop.sqlite --accept server_lost:shop --reason test --yes")
+		operator.Sh("loopx-migrate restore " + c.localCopy() + " --accept server_lost:shop --reason test --yes")
 	case hasSecondHost:
 		writeOnSecondHost(operator)
 		c.returnToCopyAfterDivergence(t, operator)
@@ -125,11 +132,17 @@ func checkLossWithCopy(t *testing.T, loss serverLoss, format string, hasSecondHo
 	assert.Equal(t, receipts, c.askLoopX(readReceipt...).At("receipts"))
 	c.Sh(agentWrite())
 	if !loss.isGone && !hasSecondHost {
+		c.askLoopX("todo", "add", "--role", "agent", "--text", "Order 00", "--operation-id", "later")
+		c.awaitCopyOf("later", running)
 		c.Sh("loopx-migrate rollback --yes --no-loopx-check")
-		assert.Len(t, c.listOrders(), len(orders)+1)
+		assert.Len(t, c.listOrders(), len(orders)+2)
 	}
-	assert.Contains(t, []int{3, 5}, running.Wait().Exit, "systemd would restart the copy")
-	require.NoError(t, os.Chtimes(c.localCopy(), time.Time{}, time.Now().Add(-time.Hour)))
+	running.AwaitText("nothing to follow")
+	running.Signal(syscall.SIGTERM)
+	running.Wait().Want(t, 0, "No Goal is in PostgreSQL")
+	c.Sh(checkFreshness)
+	report := filepath.Join(c.folderOfCopies(), "copies.txt")
+	require.NoError(t, os.Chtimes(report, time.Time{}, time.Now().Add(-time.Hour)))
 	c.Expect(checkFreshness, 1, "stale")
 }
 

@@ -1,0 +1,176 @@
+package main
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/localcopy"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
+)
+
+// followAllGoals keeps a local copy of each of this machine's Goals that is in PostgreSQL.
+func (e *env) followAllGoals(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	folder, err := parseFolderOfCopies(c)
+	if err != nil {
+		return nil, err
+	}
+	d, err := e.newDialog(c, g)
+	if err != nil {
+		return nil, err
+	}
+	r, err := e.parseRequest(c)
+	if err != nil {
+		return nil, err
+	}
+	if g.postgres == "" { // as for a backup, so that a service needs no operator's password
+		e.stores = plain.CurrentUser().WithFallback(e.stores, login.Read)
+	}
+	search := func() ([]localcopy.Found, error) { return e.findGoalsToCopy(g, folder) }
+	found, err := search()
+	if err != nil {
+		return nil, err
+	}
+	preview := e.previewCopies(folder, found)
+	if !d.Executes {
+		return preview, nil
+	}
+	if err := d.ConfirmCopies(ctx, preview.Tables...); err != nil {
+		return nil, err
+	}
+	machine := localcopy.Machine{
+		Folder: folder,
+		Search: search,
+		Log:    func(line string) { e.progress.Warn(screen.Clean(line)) },
+	}
+	statuses, err := machine.Follow(ctx, r.For)
+	if err == nil && ctx.Err() == nil { // after --for, a script takes success to mean that the files are current
+		err = localcopy.CheckAllCurrent(statuses)
+	}
+	return e.reportCopies(statuses, err), err
+}
+
+// parseFolderOfCopies returns the folder that --to names. It need not exist yet.
+func parseFolderOfCopies(c *cli.Context) (string, error) {
+	from, _ := storename.Parse(c.String("from"))
+	to, err := store.Parse(c.String("to"))
+	isToFolder := err == nil && to.Kind == authority.KindSQLite && !to.Own()
+	if from != authority.KindPostgreSQL || !isToFolder || !c.Bool("follow") || c.IsSet("accept") {
+		return "", usageError("flags_exclude",
+			"import --all needs --from postgres --to sqlite:DIR --follow, and accepts no hold")
+	}
+	info, err := os.Stat(to.Path)
+	isFile := err == nil && !info.IsDir()
+	if isFile || (err != nil && strings.HasSuffix(to.Path, ".sqlite")) {
+		return "", usageError("store_url_invalid", "import --all keeps one file for each Goal, so --to must name a folder")
+	}
+	return filepath.Clean(to.Path), nil
+}
+
+// findGoalsToCopy opens the Goals that a monitor looks at, since each of them may move to PostgreSQL.
+func (e *env) findGoalsToCopy(g globals, folder string) ([]localcopy.Found, error) {
+	around, err := e.readSurroundings()
+	if err != nil {
+		return nil, err
+	}
+	selected, _, err := discovery.SelectGoalsToMonitor(g.Choice, around)
+	if err != nil {
+		return nil, e.blameUnlistedFile(g.Choice, err)
+	}
+	all := make([]localcopy.Found, len(selected))
+	for i, goal := range selected {
+		found := &all[i]
+		found.ID, found.Err = goal.ID, goal.Err
+		if found.Err == nil {
+			found.Flow, found.Err = e.flowOpener(g, goal.Set)(goal.ID)
+		}
+		if found.Err == nil {
+			found.File = filepath.Join(folder, sqlitestore.DatabaseName(goal.ID))
+			found.Err = hiddenstore.Check(found.Flow.Goal())
+		}
+	}
+	return all, nil
+}
+
+// copyRow is one Goal in the answer of import --all.
+type copyRow struct {
+	Goal     string           `json:"goal_id"`
+	File     string           `json:"file,omitempty"`
+	Copied   authority.Cursor `json:"copied_through,omitempty"`
+	Sentence string           `json:"sentence,omitempty"` // why it has no current copy
+}
+
+func (e *env) previewCopies(folder string, found []localcopy.Found) *answer.Answer {
+	a := &answer.Answer{Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
+	a.Next = e.retry().With(cmdline.On("yes")).Argv()
+	rows := []copyRow{}
+	var ids []string
+	plan := screen.Pairs("LOCAL COPIES", "Folder", e.shortenPath(folder))
+	for _, goal := range found {
+		if goal.Err != nil {
+			cause := localcopy.Status{Trouble: goal.Err}.Cause()
+			rows = append(rows, copyRow{Goal: goal.ID, Sentence: cause})
+			plan.Add(screen.WarningLabel, goal.ID+" cannot be opened: "+cause)
+		} else if goal.IsInPostgreSQL() {
+			rows = append(rows, copyRow{Goal: goal.ID, File: goal.File})
+			ids = append(ids, goal.ID)
+		}
+	}
+	if !pathname.Exists(folder) {
+		plan.Add(screen.WarningLabel, "the folder does not exist, and nothing is copied until you mount or create it")
+	}
+	if len(ids) == 0 {
+		plan.Add("Goals", "none yet; each that moves to PostgreSQL")
+	} else {
+		plan.Add("Goals", strings.Join(ids, ", ")+", and each that moves to PostgreSQL later")
+	}
+	plan.Add("Runs", "until it is stopped; no Goal is frozen or moved")
+	a.Fact("goals", rows)
+	a.Show(plan)
+	return a
+}
+
+func (e *env) reportCopies(statuses []localcopy.Status, err error) *answer.Answer {
+	if err != nil && len(statuses) == 0 {
+		return nil
+	}
+	rows := []copyRow{}
+	table := screen.Table{Head: []string{"goal", "copy"}}
+	current := 0
+	for _, s := range statuses {
+		rows = append(rows, copyRow{Goal: s.Goal, File: s.File, Copied: s.Copied, Sentence: s.Cause()})
+		if s.Trouble != nil {
+			table.Mark(true, s.Goal, "not current: "+s.Cause())
+			continue
+		}
+		table.Add(s.Goal, "verified through cursor "+s.Copied.String())
+		current++
+	}
+	a := &answer.Answer{Status: answer.Done, Sentence: "No Goal is in PostgreSQL, so nothing was copied."}
+	a.Fact("goals", rows)
+	if len(statuses) > 0 {
+		a.Sentence = "Stopped with a current copy of " + screen.Thousands(uint64(current)) + " of " +
+			screen.Count(len(statuses), "Goal") + "."
+		a.Effect = a.Sentence
+		a.Show(table)
+	}
+	if err != nil {
+		a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: hold.AsRefusal(err).Remedy})
+	}
+	return a
+}
