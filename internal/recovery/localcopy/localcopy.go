@@ -80,19 +80,24 @@ func lockFile(ctx context.Context, path, what string) (*lockfile.Lock, error) {
 
 // checkFile refuses a path at which no copy may be begun or continued.
 func (c *copier) checkFile(ctx context.Context) error {
-	const remedy = "give --to a new file, such as sqlite:copy.sqlite"
 	if pathname.Resolve(c.file.Path, "") == pathname.Resolve(c.g.Place.Database(), "") {
 		return hold.Refuse(hold.KindRefused, "target_not_standalone", "a copy does not go to LoopX's default location").
-			WithRemedy(remedy)
+			WithRemedy("give --to a new file, such as sqlite:copy.sqlite")
 	}
 	if folder := filepath.Dir(c.file.Path); !pathname.Exists(folder) {
 		return hold.Refuse(hold.KindRefused, "folder_missing", "the folder %s does not exist", folder).
 			WithRemedy(backup.MissingFolderRemedy)
 	}
 	// Opening it for writing refuses anything else, except a copy whose creation was interrupted.
-	if found, err := c.g.Stores.Glance(ctx, c.file); err == nil && found.Identity != c.file.Identity {
-		return hold.Refuse(hold.KindRefused, "foreign_store", "the file is a store that --follow has not written").
-			WithRemedy(remedy)
+	found, err := c.g.Stores.Glance(ctx, c.file)
+	failed, _ := errors.AsType[*authority.Error](err)
+	switch {
+	case failed != nil && failed.Field == "metadata.goal_id":
+		return hold.Refuse(hold.KindRefused, "foreign_store", "%s belongs to another Goal", c.file.Path).
+			WithRemedy("give --to a file for each Goal, or a folder for all")
+	case err == nil && found.Identity != c.file.Identity:
+		return hold.Refuse(hold.KindRefused, "foreign_store", "%s is a store that --follow has not written", c.file.Path).
+			WithRemedy("move that file away, or give --to another path")
 	}
 	return c.g.CheckCopyTarget(c.file)
 }

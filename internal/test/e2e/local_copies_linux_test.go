@@ -289,3 +289,11 @@ func TestCopyOfAllGoalsTakesOneFormAndPreviewsIt(t *testing.T) {
 
 	assert.FileExists(t, m.fileOf("g00"))
 }
+
+func TestLocalCopyNamesTheFileOfAnotherGoal(t *testing.T) {
+	m := newCopiedMachine(t, 2, 2)
+	follow := "import --from postgres --follow --for 1ms --to sqlite:" + filepath.Join(m.folder(), "first.sqlite")
+	m.RunCLI("--goal-id g00 " + follow + " --yes").OK(t)
+
+	m.RunCLI("--goal-id g01 "+follow).Want(t, 3, "first.sqlite belongs to another Goal").WantAbsent(t, "tenant")
+}
