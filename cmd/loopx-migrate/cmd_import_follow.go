@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -13,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/recovery/localcopy"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -34,6 +36,9 @@ func (e *env) followServer(ctx context.Context, g globals, r cutover.Request, fr
 	flow, err := e.openFlow(g)
 	if err != nil {
 		return nil, err
+	}
+	if filepath.Ext(at.Path) == "" && !pathname.Exists(at.Path) { // as a file, it would be below the mount point
+		at.Path += "/"
 	}
 	file, err := at.Ref(flow.Place.GoalID(), nil)
 	if err != nil {

@@ -202,6 +202,8 @@ func TestLocalCopyRefusesOtherFilesAndDatabases(t *testing.T) {
 	g.RunCLI(follow+"sqlite:other.sqlite").Want(t, 3, "foreign_store")
 	assert.Equal(t, "foreign_store", g.Ask(follow+"sqlite:notes").Reason())
 	g.RunCLI(follow+"sqlite:unmounted/copy.sqlite").Want(t, 3, "folder_missing")
+	g.RunCLI(follow+"sqlite:unmounted").Want(t, 3, "folder_missing")
+	assert.NoFileExists(t, filepath.Join(g.Dir, "unmounted"))
 	g.RunCLI(follow+"sqlite").Want(t, 2, "sqlite:FILE")
 	g.RunCLI(follow+"file:copy.json").Want(t, 2, "sqlite:FILE")
 	g.With("LOOPX_MIGRATE_POSTGRES="+g.agent.Dump(t).URL(g.role, 0)).RunCLI(copyOnce).Want(t, 7, "a copy")
