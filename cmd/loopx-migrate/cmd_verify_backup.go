@@ -36,6 +36,9 @@ func isBackupPath(arg string) bool {
 	if isPlainPath && filepath.Ext(arg) == "" && !pathname.Exists(pathname.Expand(arg)) {
 		return true // a folder of backups whose drive is not mounted
 	}
+	if backup.IsCollection(pathname.Expand(arg)) { // it may also have local copies
+		return true
+	}
 	isStore := func(name string) bool {
 		return filepath.Ext(name) == ".sqlite" || strings.HasPrefix(filepath.Base(name), "authority-store-")
 	}

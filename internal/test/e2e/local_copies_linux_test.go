@@ -290,6 +290,14 @@ func TestCopyOfAllGoalsTakesOneFormAndPreviewsIt(t *testing.T) {
 	assert.FileExists(t, m.fileOf("g00"))
 }
 
+func TestNightlyBackupsShareTheirFolderWithTheCopies(t *testing.T) {
+	m := newCopiedMachine(t, 1, 1)
+	m.pollOnce().OK(t)
+	m.RunCLI("export --all --yes --to backup:" + m.folder()).OK(t)
+
+	m.RunCLI("verify", m.folder()).Want(t, 0, "newest backup was read in full").WantAbsent(t, "passed over")
+}
+
 func TestLocalCopyNamesTheFileOfAnotherGoal(t *testing.T) {
 	m := newCopiedMachine(t, 2, 2)
 	follow := "import --from postgres --follow --for 1ms --to sqlite:" + filepath.Join(m.folder(), "first.sqlite")
