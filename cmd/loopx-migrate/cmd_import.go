@@ -47,7 +47,11 @@ func (e *env) runImport(ctx context.Context, c *cli.Context, g globals, r cutove
 		return e.followServer(ctx, g, r, from, c.String("to"))
 	}
 	if from == "" {
-		return e.runMigrationCommand(ctx, c, g, r)
+		a, err := e.runMigrationCommand(ctx, c, g, r)
+		if err == nil && r.Follow && !r.Execute {
+			e.warnIfMeantAsLocalCopy(a, c.String("to"))
+		}
+		return a, err
 	}
 	if c.String("to") == "" {
 		return nil, usageError("target_required", "--from needs --to with the place for the copy, such as sqlite:copy.sqlite")

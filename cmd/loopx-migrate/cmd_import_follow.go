@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/localcopy"
@@ -58,4 +59,15 @@ func (e *env) followServer(ctx context.Context, g globals, r cutover.Request, fr
 		a.InsertFlags(cmdline.Spell(cmdline.Each("from", from)))
 	}
 	return a, err
+}
+
+// warnIfMeantAsLocalCopy warns in the preview of a migration that differs from a local copy only by --from.
+func (e *env) warnIfMeantAsLocalCopy(a *answer.Answer, to string) {
+	at, err := store.Parse(to)
+	isToFile := err == nil && at.Kind == authority.KindSQLite && !at.Own()
+	if isToFile && e.outcome.Plan().Source.Kind == authority.KindPostgreSQL {
+		const text = "this begins a migration out of PostgreSQL, which blocks rollback until abort; " +
+			"to keep a local copy instead, add `--from postgres`"
+		e.showNotes(a, "LOCAL COPY", []cutover.Note{{Label: screen.WarningLabel, Text: text}})
+	}
 }

@@ -314,6 +314,16 @@ func TestCommitsOfAPossibleCloneAreNotRecordedAsSeen(t *testing.T) {
 	assert.NoError(t, g.admitAgent())
 }
 
+func TestMigrationThatLooksLikeALocalCopySaysSo(t *testing.T) {
+	g := newCopiedGoal(t)
+	const advice = "to keep a local copy instead, add"
+
+	g.RunCLI("import --follow --to sqlite").OK(t).WantAbsent(t, advice)
+	g.RunCLI("import --follow --to sqlite:copy.sqlite --from postgres").OK(t).WantAbsent(t, advice)
+	g.RunCLI("import --follow --to sqlite:copy.sqlite").Want(t, 0, advice)
+	g.RunCLI("import --follow --to sqlite:copy.sqlite --for 1ms --yes").Want(t, 0, advice)
+}
+
 func TestLocalCopyNeedsOnlyTheAgentsPassword(t *testing.T) {
 	g := newCopiedGoal(t)
 	runtime := g.DB.Role(t, "runtime")
