@@ -202,6 +202,8 @@ func TestLocalCopyRefusesOtherFilesAndDatabases(t *testing.T) {
 	g.RunCLI(follow+"sqlite:other.sqlite").Want(t, 3, "foreign_store")
 	assert.Equal(t, "foreign_store", g.Ask(follow+"sqlite:notes").Reason())
 	g.RunCLI(follow+"sqlite:unmounted/copy.sqlite").Want(t, 3, "folder_missing")
+	g.RunCLI(follow+"sqlite:unmounted").Want(t, 3, "folder_missing")
+	assert.NoFileExists(t, filepath.Join(g.Dir, "unmounted"))
 	g.RunCLI(follow+"sqlite").Want(t, 2, "sqlite:FILE")
 	g.RunCLI(follow+"file:copy.json").Want(t, 2, "sqlite:FILE")
 	g.With("LOOPX_MIGRATE_POSTGRES="+g.agent.Dump(t).URL(g.role, 0)).RunCLI(copyOnce).Want(t, 7, "a copy")
@@ -310,6 +312,16 @@ func TestCommitsOfAPossibleCloneAreNotRecordedAsSeen(t *testing.T) {
 	assert.Equal(t, before, g.readSeen())
 	bringBack()
 	assert.NoError(t, g.admitAgent())
+}
+
+func TestMigrationThatLooksLikeALocalCopySaysSo(t *testing.T) {
+	g := newCopiedGoal(t)
+	const advice = "to keep a local copy instead, add"
+
+	g.RunCLI("import --follow --to sqlite").OK(t).WantAbsent(t, advice)
+	g.RunCLI("import --follow --to sqlite:copy.sqlite --from postgres").OK(t).WantAbsent(t, advice)
+	g.RunCLI("import --follow --to sqlite:copy.sqlite").Want(t, 0, advice)
+	g.RunCLI("import --follow --to sqlite:copy.sqlite --for 1ms --yes").Want(t, 0, advice)
 }
 
 func TestLocalCopyNeedsOnlyTheAgentsPassword(t *testing.T) {
