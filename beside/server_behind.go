@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -28,10 +29,14 @@ func (a *adoption) planAcceptingServersLoss(ctx context.Context) error {
 	if i < 0 {
 		return nil
 	}
-	a.plan.Holds[i].Remedy = "if a backup or a following copy has those commits, run " +
+	a.plan.Holds[i].Remedy = "if a backup, a local copy or an export of the former primary has those commits, run " +
 		screen.GoalCommand(ctx, a.flow.Place.GoalID(), "restore FILE") + " on this database first"
 	if a.host.Place == nil || a.host.Place.ID != a.serverState.Lead {
 		a.plan.Holds[i].Remedy += ", from the host that owns the Goal"
+	}
+	if saved := lastseen.FindSavedStateFile(a.flow.Folder, a.lastSeen); saved != "" {
+		a.plan.Holds[i].Detail += ". The state file from when the loss was noticed may show their Todos: " +
+			"it is " + a.flow.Place.Rel(saved) + " in the runtime root"
 	}
 	if a.replacesStateFile = a.readShownCursor() > 0; a.replacesStateFile {
 		a.addPlanEffect("save the state file in the quarantine, since it may show Todos of lost commits, and update it")

@@ -24,15 +24,18 @@ func (e *env) importCommand() *command {
 		Usage: "copy the history into the target and verify the copy",
 		Description: "Before freeze it copies a source that is still live (--to is needed the first time).\n" +
 			"With --from it copies one store into another, outside any migration.\n" +
-			"--from postgres --to sqlite:FILE --follow keeps a local copy, which restore takes.",
+			"--from postgres --to sqlite:FILE --follow keeps a local copy, which restore takes.\n" +
+			"With --all and --to sqlite:DIR, it keeps one of every Goal in PostgreSQL.",
 		Flags: append(append([]cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, file, postgres or a URL"},
 			&cli.StringFlag{Name: "from", Usage: "copy this `STORE` without a migration: nothing is fenced or recorded"},
 			&cli.BoolFlag{Name: "follow", Usage: "keep copying the commits of a live source, until Ctrl-C"},
 			&cli.DurationFlag{Name: "for", Usage: "with --follow: stop after this `TIME`"},
+			allFlag(),
 		}, executeFlags()...), throughAndHoldFlags()...),
 		Action: e.newMutatingAction(e.runImport),
 
+		ActionForAll:    e.followAllGoals,
 		BeginsMigration: true,
 		ShowsSteps:      true,
 	}
@@ -44,7 +47,11 @@ func (e *env) runImport(ctx context.Context, c *cli.Context, g globals, r cutove
 		return e.followServer(ctx, g, r, from, c.String("to"))
 	}
 	if from == "" {
-		return e.runMigrationCommand(ctx, c, g, r)
+		a, err := e.runMigrationCommand(ctx, c, g, r)
+		if err == nil && r.Follow && !r.Execute {
+			e.warnIfMeantAsLocalCopy(a, c.String("to"))
+		}
+		return a, err
 	}
 	if c.String("to") == "" {
 		return nil, usageError("target_required", "--from needs --to with the place for the copy, such as sqlite:copy.sqlite")

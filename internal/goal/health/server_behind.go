@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
@@ -30,11 +31,14 @@ func (x examination) reportServerBehind(ctx context.Context) {
 			h.Agents = position.AgentsRead
 			h.Summary = "agents on this host can read " + h.goal + " and cannot write it"
 		}
+		if len(x.Next) > 0 && x.Next[0].Do.Command == "restore" {
+			x.Next = slices.Insert(x.Next, 1, x.adviseRescueFromFormerPrimary(ctx, *selected))
+		}
 		return
 	case h.showsLostCommits() && h.database.Finding == reconcile.AddressOutdated:
 		x.Next = []position.NextStep{x.Position.Remedy("", position.Request{Command: position.CommandAdopt})}
 	case h.showsLostCommits():
-	case x.hasLostCommitsOfFormerIdentity(ctx, *selected):
+	case x.hasLostCommitsOfFormerIdentity(ctx, *selected), x.hasLostMoveAndCommits(ctx):
 		h.warn(hold.CommitsMissing, "the database also lacks commits that this host has seen")
 	default:
 		return
@@ -44,6 +48,15 @@ func (x examination) reportServerBehind(ctx context.Context) {
 		restore.Ends = selected.Provider
 		x.Next = slices.Insert(x.Next[:min(2, len(x.Next))], 0, restore)
 	}
+}
+
+// adviseRescueFromFormerPrimary returns the restore of the commits that only a replaced server has. That server must
+// not take over again, because other Goals may have written to the new one.
+func (x examination) adviseRescueFromFormerPrimary(ctx context.Context, selected fence.Selection) position.NextStep {
+	export := "export --from OLD-URL --tenant " + selected.TenantID + " --to sqlite:FILE --confirm"
+	need := "if only the former primary has them, start it at an address that no agent uses, and run " +
+		screen.GoalCommand(ctx, x.env.Place.GoalID(), export)
+	return x.Position.Remedy(need, position.Request{Command: "restore", Backup: "FILE"})
 }
 
 // showsLostCommits reports whether the state file is from a commit that the store lacks.
@@ -60,7 +73,7 @@ func (x examination) hasLostCommitsOfFormerIdentity(ctx context.Context, selecte
 		return false
 	}
 	ref := g.Live(manifest.Binding{Kind: selected.Provider, Tenant: selected.TenantID}, side.AccessReadOnly)
-	if had, _ := reconcile.HadIdentity(ctx, g, ref, selected.StoreIdentity); !had {
+	if isRotated, _ := reconcile.IsRotated(ctx, g, ref, selected.StoreIdentity, present); !isRotated {
 		return false
 	}
 	state, _ := legacy.ReadState(g.Registration.StateFile)
@@ -71,4 +84,17 @@ func (x examination) hasLostCommitsOfFormerIdentity(ctx context.Context, selecte
 	}
 	missing, now, err := lastseen.Check{Goal: g, Seen: seen}.CountMissing(ctx, ref)
 	return err == nil && now.Open && !now.Standby && (missing > 0 || shown > now.End.Cursor)
+}
+
+// hasLostMoveAndCommits reports whether the server is from before the Goal's last move, and lacks seen commits that a
+// restore could append.
+func (x examination) hasLostMoveAndCommits(ctx context.Context) bool {
+	if x.Position.Row().ID != "restore_detected" {
+		return false
+	}
+	g := x.env.Goal()
+	seen, _ := g.Folder.Seen() // adopt reports a damaged file
+	ref := g.Live(side.LocateInServer(g, nil), side.AccessReadOnly)
+	missing, now, err := lastseen.Check{Goal: g, Seen: seen}.CountMissing(ctx, ref)
+	return err == nil && now.Open && !now.Standby && missing > 0
 }

@@ -3,6 +3,8 @@
 //
 // The copy is no migration. It has no manifest and takes none of the Goal's locks, and the file alone shows how far it
 // has come. Commits are only ever appended, and only to a history that the server has too.
+//
+// [Run] copies one Goal, and ends where a person must act. A [Machine] copies all Goals, and waits instead.
 package localcopy
 
 import (
@@ -16,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
@@ -56,12 +59,7 @@ func Run(ctx context.Context, f *cutover.Flow, r cutover.Request, show func(Prog
 	if err := cutover.CheckSamePlan(plan, r); err != nil {
 		return cutover.Result{}, err
 	}
-	realPath := pathname.Resolve(c.file.Path, "") // a link must lead to the same lock
-	lock, err := lockfile.AcquireKernel(ctx, realPath, pollInterval, "loopx-migrate import --follow")
-	if _, isBusy := errors.AsType[*lockfile.BusyError](err); isBusy {
-		err = hold.Refuse(hold.KindUnreachable, "lock_timeout", "another process already keeps this file current").
-			WithRemedy("stop that process, or give --to another file")
-	}
+	lock, err := lockFile(ctx, c.file.Path, "file")
 	if err != nil {
 		return cutover.Result{}, err
 	}
@@ -69,28 +67,48 @@ func Run(ctx context.Context, f *cutover.Flow, r cutover.Request, show func(Prog
 	return c.buildResult(r, err), err
 }
 
+// lockFile excludes other copies from a path. what names the thing that they would share.
+func lockFile(ctx context.Context, path, what string) (*lockfile.Lock, error) {
+	realPath := pathname.Resolve(path, "") // a link must lead to the same lock
+	lock, err := lockfile.AcquireKernel(ctx, realPath, pollInterval, "loopx-migrate import --follow")
+	if _, isBusy := errors.AsType[*lockfile.BusyError](err); isBusy {
+		err = hold.Refuse(hold.KindUnreachable, "lock_timeout", "another process already keeps this %s current", what).
+			WithRemedy("stop that process, or give --to another " + what)
+	}
+	return lock, err
+}
+
 // checkFile refuses a path at which no copy may be begun or continued.
 func (c *copier) checkFile(ctx context.Context) error {
-	const remedy = "give --to a new file, such as sqlite:copy.sqlite"
 	if pathname.Resolve(c.file.Path, "") == pathname.Resolve(c.g.Place.Database(), "") {
 		return hold.Refuse(hold.KindRefused, "target_not_standalone", "a copy does not go to LoopX's default location").
-			WithRemedy(remedy)
+			WithRemedy("give --to a new file, such as sqlite:copy.sqlite")
 	}
 	if folder := filepath.Dir(c.file.Path); !pathname.Exists(folder) {
 		return hold.Refuse(hold.KindRefused, "folder_missing", "the folder %s does not exist", folder).
 			WithRemedy(backup.MissingFolderRemedy)
 	}
 	// Opening it for writing refuses anything else, except a copy whose creation was interrupted.
-	if found, err := c.g.Stores.Glance(ctx, c.file); err == nil && found.Identity != c.file.Identity {
-		return hold.Refuse(hold.KindRefused, "foreign_store", "the file is a store that --follow has not written").
-			WithRemedy(remedy)
+	found, err := c.g.Stores.Glance(ctx, c.file)
+	failed, _ := errors.AsType[*authority.Error](err)
+	switch {
+	case failed != nil && failed.Field == "metadata.goal_id":
+		return hold.Refuse(hold.KindRefused, "foreign_store", "%s belongs to another Goal", c.file.Path).
+			WithRemedy("give --to a file for each Goal, or a folder for all")
+	case err == nil && found.Identity != c.file.Identity:
+		return hold.Refuse(hold.KindRefused, "foreign_store", "%s is a store that --follow has not written", c.file.Path).
+			WithRemedy("move that file away, or give --to another path")
 	}
 	return c.g.CheckCopyTarget(c.file)
 }
 
 // checkServer refuses a database in which the agents do not commit. A copy of it would only look current.
 func (c *copier) checkServer(ctx context.Context) error {
-	_, now, err := c.askServer(ctx)
+	var now authority.Glance
+	server, err := c.locateServer()
+	if err == nil {
+		now, err = c.askServer(ctx, server)
+	}
 	_, isPaused := errors.AsType[pausedError](err)
 	switch {
 	case err != nil && !isPaused:
@@ -101,9 +119,10 @@ func (c *copier) checkServer(ctx context.Context) error {
 	return c.checkIsAgentsDatabase(ctx)
 }
 
-func (c *copier) checkIsAgentsDatabase(ctx context.Context) error {
+func (c *copier) checkIsAgentsDatabase(ctx context.Context) (err error) {
 	c.checkedRecord = c.readRecordedURL()
-	return reconcile.CheckIsAgentsDatabase(ctx, c.g, c.server)
+	c.database, err = reconcile.CompareWithAgentsDatabase(ctx, c.g, c.server)
+	return err
 }
 
 func (c *copier) readRecordedURL() string {
@@ -149,6 +168,9 @@ func (c *copier) buildResult(r cutover.Request, err error) cutover.Result {
 			text := "the copy may lack later commits, since " + diagnosis.Describe(c.waitsFor)
 			result.Notes = []cutover.Note{{Label: "Warning", Text: text}}
 		}
+		if c.unrecorded != nil && !errors.Is(c.unrecorded, context.Canceled) {
+			result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: c.describeUnrecorded()})
+		}
 		return result
 	}
 	result.Status = "ended"
@@ -161,6 +183,10 @@ func (c *copier) buildResult(r cutover.Request, err error) cutover.Result {
 	}
 	result.Effect = "the file keeps its commits, through cursor " + copied.String()
 	return result
+}
+
+func (c *copier) describeUnrecorded() string {
+	return "`status` cannot name the copy, since " + copyrecord.File + " was not written: " + c.unrecorded.Error()
 }
 
 func adviseRetry(r cutover.Request, err error) []cutover.NextStep {

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
@@ -31,10 +32,13 @@ type copier struct {
 	waitsFor error // the error of the last poll
 	// checkedRecord is the recorded URL with which the server was last compared.
 	checkedRecord string
+	database      reconcile.DatabaseCheck // the result of that comparison
 
 	file     side.Ref
 	verified authority.Lineage // of the file
 	lastStat fs.FileInfo       // of the file; nil until it has been opened
+	// unrecorded says why copy.json does not name the file, if the last attempt to write it has failed.
+	unrecorded error
 }
 
 func newCopier(g *side.Goal, path string) *copier {
@@ -68,7 +72,7 @@ func (c *copier) follow(ctx context.Context, limit time.Duration, show func(Prog
 			pause = min(pause, limit-time.Since(began))
 		}
 		if pause <= 0 {
-			return c.checkLastPoll()
+			return refuseIfPaused(c.waitsFor)
 		}
 		_ = lockfile.Pause(ctx, pause) // it fails only when ctx ends
 	}
@@ -78,13 +82,13 @@ func (c *copier) follow(ctx context.Context, limit time.Duration, show func(Prog
 	return nil
 }
 
-// checkLastPoll fails a copy with a time limit, whose caller takes success to mean that the file is current.
-func (c *copier) checkLastPoll() error {
-	if paused, is := errors.AsType[pausedError](c.waitsFor); is {
+// refuseIfPaused fails a copy with a time limit, whose caller takes success to mean that the file is current.
+func refuseIfPaused(lastPoll error) error {
+	if paused, is := errors.AsType[pausedError](lastPoll); is {
 		return hold.Refuse(hold.KindUnreachable, "source_busy", "the copy may lack commits, since %s", paused).
 			WithRemedy("follow `status` until the Goal takes writes again")
 	}
-	return c.waitsFor
+	return lastPoll
 }
 
 func (c *copier) describeProgress() Progress {
@@ -110,28 +114,47 @@ func (c *copier) poll(ctx context.Context) error {
 	if err := c.checkFileNotReplaced(ctx); err != nil {
 		return err
 	}
-	ref, now, err := c.askServer(ctx)
-	switch {
-	case err != nil:
+	server, err := c.locateServer()
+	if err != nil {
 		return err
-	case now.Standby:
-		return pausedError("the server is a standby")
-	case !now.Open && now.End.Cursor <= c.verified.End.Cursor, now.Candidate != "":
-		return errFrozen
 	}
-	// A former primary may have come back, at an address that the agents have left.
-	if c.waitsFor != nil || c.readRecordedURL() != c.checkedRecord {
-		if err := c.checkIsAgentsDatabase(ctx); err != nil {
-			return err
-		}
+	now, err := c.examineServer(ctx, server)
+	if err != nil {
+		return err
 	}
-	c.serverEnd = now.End.Cursor
-	if c.compared == nil || !now.EndsAt(*c.compared) {
-		if err := c.copyNewCommits(ctx, ref); err != nil {
-			return c.excuseIfFrozen(ctx, ref, err)
+	if !c.isCurrent(now) {
+		guard, _ := c.admit(ctx, server) // after a loss nothing is recorded, and the file decides whether to go on
+		if err := c.copyNewCommits(ctx, server, guard); err != nil {
+			return c.excuseIfFrozen(ctx, server, err)
 		}
 	}
 	return c.setFileTime()
+}
+
+// examineServer returns the server's state, or an error if the agents do not commit there now.
+func (c *copier) examineServer(ctx context.Context, server side.Ref) (authority.Glance, error) {
+	now, err := c.askServer(ctx, server)
+	switch {
+	case err != nil:
+		return now, err
+	case now.Standby:
+		return now, pausedError("the server is a standby")
+	case !now.Open && now.End.Cursor <= c.verified.End.Cursor, now.Candidate != "":
+		return now, errFrozen
+	}
+	isUnchecked := !c.database.WasMade() || c.database.Finding == reconcile.Unread
+	// A former primary may have come back, at an address that the agents have left.
+	if isUnchecked || c.waitsFor != nil || c.readRecordedURL() != c.checkedRecord {
+		if err := c.checkIsAgentsDatabase(ctx); err != nil {
+			return now, err
+		}
+	}
+	c.serverEnd = now.End.Cursor
+	return now, nil
+}
+
+func (c *copier) isCurrent(now authority.Glance) bool {
+	return c.compared != nil && now.EndsAt(*c.compared)
 }
 
 // excuseIfFrozen replaces an error if a move has meanwhile fenced the Goal, and may have set its rows aside.
@@ -142,13 +165,17 @@ func (c *copier) excuseIfFrozen(ctx context.Context, ref side.Ref, err error) er
 	return err
 }
 
-// askServer reads the selector and the recorded address each time, so that the copy follows an adoption.
-func (c *copier) askServer(ctx context.Context) (ref side.Ref, now authority.Glance, err error) {
+// locateServer reads the selector and the recorded address each time, so that the copy follows an adoption.
+func (c *copier) locateServer() (side.Ref, error) {
 	if err := c.readSelector(); err != nil {
-		return ref, now, err
+		return side.Ref{}, err
 	}
-	ref = c.g.Live(c.server, side.AccessReadOnly)
-	now, err = c.g.Stores.Glance(ctx, ref)
+	return c.g.Live(c.server, side.AccessReadOnly), nil
+}
+
+// askServer returns the server's state, or an error if it is not the Goal's store.
+func (c *copier) askServer(ctx context.Context, server side.Ref) (authority.Glance, error) {
+	now, err := c.g.Stores.Glance(ctx, server)
 	switch {
 	case err != nil:
 	case now.Identity != c.server.Identity:
@@ -156,7 +183,7 @@ func (c *copier) askServer(ctx context.Context) (ref side.Ref, now authority.Gla
 	case now.Went != "":
 		err = refuseToFollow("the Goal has moved to " + now.Went.Called())
 	}
-	return ref, now, err
+	return now, err
 }
 
 // readSelector sets c.server. A frozen Goal keeps the server that it had.
@@ -182,7 +209,11 @@ func (c *copier) readSelector() error {
 	return nil
 }
 
+var errNothingToFollow = errors.New("this host does not connect to the Goal in PostgreSQL")
+
 func refuseToFollow(cause string) error {
-	return hold.Refuse(hold.KindRefused, "authority_changed", "%s, so there is nothing to follow", cause).
+	refusal := hold.Refuse(hold.KindRefused, "authority_changed", "%s, so there is nothing to follow", cause).
 		WithRemedy("run the copy only while this host connects to the Goal in PostgreSQL")
+	refusal.Err = errNothingToFollow
+	return refusal
 }
