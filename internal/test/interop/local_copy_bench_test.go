@@ -3,8 +3,11 @@
 package interop
 
 import (
+	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,6 +17,8 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 	gowriter "github.com/loopx-project/loopx-migrate/writer"
@@ -26,13 +31,7 @@ func BenchmarkInteropLocalCopy(b *testing.B) {
 	c := newCustomerInPostgreSQL(b)
 	stores := store.Opener{}.Pooled()
 	defer stores.Close()
-	server := side.Ref{
-		Kind:   authority.KindPostgreSQL,
-		Goal:   "shop",
-		Server: c.db.Cluster.Cluster.URL(c.db.Name, pgtest.Admin),
-		Tenant: "shop",
-		Access: side.AccessWrite,
-	}
+	server := c.refInServer("shop")
 	running := c.startLocalCopy()
 	commits := 0
 	commitAndAwaitCopy := func(n int) time.Duration {
@@ -62,6 +61,90 @@ func BenchmarkInteropLocalCopy(b *testing.B) {
 		b.ReportMetric(100*(total-busy).Seconds()/idleTime.Seconds(), "idle-%core")
 		b.ReportMetric(memory/1e6, "resident-MB")
 		b.ReportMetric(memory/earlyMemory, "x-memory-at-200")
+	}
+}
+
+// BenchmarkInteropLocalCopyOfManyGoals commits to each of a machine's small Goals at once, and then leaves the copy idle.
+func BenchmarkInteropLocalCopyOfManyGoals(b *testing.B) {
+	for _, goals := range []int{1, 10, 100} {
+		b.Run(strconv.Itoa(goals), func(b *testing.B) { measureCopyOfGoals(b, goals) })
+	}
+}
+
+func measureCopyOfGoals(b *testing.B, goals int) {
+	const rounds, idleTime = 10, 30 * time.Second
+	c := newCustomerInPostgreSQL(b)
+	ids := c.addGoalsToServer(goals - 1)
+	stores := store.Opener{}.Pooled()
+	defer stores.Close()
+	running := c.startLocalCopy()
+	commitAndAwaitCopies := func(operation string) (lag time.Duration) {
+		committed := map[string]time.Time{}
+		for _, id := range ids {
+			_, err := gowriter.Mark(b.Context(), stores, c.refInServer(id), operation, "test_event_v0")
+			require.NoError(b, err)
+			committed[id] = time.Now()
+		}
+		for _, id := range ids {
+			clitest.Await(b, "the copy of "+id, func() bool { return c.hasCopiedTo(id, operation) })
+			lag = max(lag, time.Since(committed[id]))
+		}
+		return lag
+	}
+	commitAndAwaitCopies("first")
+	for b.Loop() {
+		var lag time.Duration
+		var memory, connections float64
+		for range rounds {
+			lag = max(lag, commitAndAwaitCopies(rand.Text()))
+			_, resident := readProcessCost(b, running.PID())
+			memory = max(memory, resident)
+			open, err := strconv.Atoi(c.db.Text(b, "SELECT count(*)::text FROM pg_stat_activity WHERE usename = $1", c.role))
+			require.NoError(b, err)
+			connections = max(connections, float64(open))
+		}
+		busy, _ := readProcessCost(b, running.PID())
+		time.Sleep(idleTime)
+		total, resident := readProcessCost(b, running.PID())
+		b.ReportMetric(connections, "connections")
+		b.ReportMetric(lag.Seconds(), "max-lag-s")
+		b.ReportMetric(100*(total-busy).Seconds()/idleTime.Seconds(), "idle-%core")
+		b.ReportMetric(max(memory, resident)/1e6, "resident-MB")
+	}
+}
+
+// addGoalsToServer returns the ids of all Goals. The added ones are written by hand, which is far quicker than LoopX.
+func (c *customer) addGoalsToServer(count int) (ids []string) {
+	path := filepath.Join(c.Dir, ".loopx", "registry.json")
+	text, err := os.ReadFile(path)
+	require.NoError(c.T, err)
+	var registry map[string]any
+	require.NoError(c.T, json.Unmarshal(text, &registry))
+	for i := range count {
+		id := fmt.Sprintf("g%02d", i)
+		ids = append(ids, id)
+		state := "---\ngoal_id: " + id + "\n---\n\n## User Todo\n\n## Agent Todo\n"
+		require.NoError(c.T, os.WriteFile(filepath.Join(c.Dir, id+".md"), []byte(state), 0o600))
+		entry := map[string]any{"id": id, "status": "active", "repo": c.Dir, "state_file": id + ".md"}
+		registry["goals"] = append(registry["goals"].([]any), entry)
+	}
+	require.NoError(c.T, os.WriteFile(path, fixture.Canonical(registry), 0o600))
+	for _, id := range ids {
+		c.operatorAt(c.db.Port()).Sh("loopx-migrate cutover --to postgres --tenant shop --loopx none --yes " +
+			"--writers-stopped --handoff-mode soft_claim --accept needs_service_runtime --accept rehearsal_missing " +
+			"--reason test --goal-id " + id)
+	}
+	c.cutConnections() // those of the hook's gateway
+	return append(ids, "shop")
+}
+
+func (c *customer) refInServer(goal string) side.Ref {
+	return side.Ref{
+		Kind:   authority.KindPostgreSQL,
+		Goal:   goal,
+		Server: c.db.Cluster.Cluster.URL(c.db.Name, pgtest.Admin),
+		Tenant: "shop",
+		Access: side.AccessWrite,
 	}
 }
 

@@ -40,8 +40,11 @@ func (c *customer) startLocalCopy() *clitest.Process {
 	return c.Start(strings.Fields(command)...)
 }
 
-func (c *customer) hasCopied(operation string) bool {
-	file, err := sqlitestore.Open(sqlitestore.Options{Path: c.localCopy(), GoalID: "shop"})
+func (c *customer) hasCopied(operation string) bool { return c.hasCopiedTo("shop", operation) }
+
+func (c *customer) hasCopiedTo(goal, operation string) bool {
+	path := filepath.Join(c.folderOfCopies(), sqlitestore.DatabaseName(goal))
+	file, err := sqlitestore.Open(sqlitestore.Options{Path: path, GoalID: goal})
 	require.NoError(c.T, err)
 	defer file.Close()
 	_, err = file.Receipt(c.T.Context(), operation)
