@@ -94,6 +94,7 @@ func (env *Env) observeOnce(ctx context.Context) (position.LoadedManifest, posit
 			seen.FormerServer = max(seen.FormerServer, former.Cursor)
 		}
 	}
+	seen.Archive, _ = records.FindRollbackArchive(env.Folder, record.Manifest)
 	seen.Begin = env.SuggestedMigration(a)
 	stores := storeComparison{g: g, m: record.Manifest, ends: m, seen: seen, state: position.Locate(record, seen)}
 	seen.Outdated, err = stores.findOutdatedStore(ctx)
