@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -68,7 +67,7 @@ const (
 
 // ParseTarget parses a target in the syntax of --to: the name of a kind of store, or a store's URL.
 func (g *Goal) ParseTarget(text string) (Target, error) {
-	if _, named := parseTargetKind(text); named || text == "" {
+	if _, named := storename.ParseKind(text); named || text == "" {
 		return g.completeTarget(Target{Kind: authority.Kind(text)})
 	}
 	if storename.IsMarkdown(text) {
@@ -90,16 +89,8 @@ func (g *Goal) ParseTarget(text string) (Target, error) {
 	return Target{Kind: at.Kind, Path: ref.Path}, asAPIError(err)
 }
 
-// parseTargetKind is storename.Parse, and also knows the names of the Markdown files.
-func parseTargetKind(text string) (authority.Kind, bool) {
-	if storename.IsMarkdown(text) && filepath.Ext(text) == "" {
-		return authority.KindLegacy, true
-	}
-	return storename.Parse(text)
-}
-
 func (g *Goal) completeTarget(t Target) (Target, error) {
-	if kind, named := parseTargetKind(string(t.Kind)); named {
+	if kind, named := storename.ParseKind(string(t.Kind)); named {
 		t.Kind = kind
 	}
 	if t.Kind != PostgreSQL {

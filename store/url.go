@@ -40,21 +40,18 @@ func Parse(text string) (Location, error) {
 	if storename.IsMarkdown(text) {
 		return Location{}, markdownNameError(scheme)
 	}
-	if !found && !strings.EqualFold(text, "sqlite") && !strings.EqualFold(text, "file") {
-		return Location{}, invalidURL("unknown store; use sqlite, file, postgres, or a URL such as file:DIR")
-	}
-	var kind authority.Kind
-	switch strings.ToLower(scheme) {
-	case "file":
-		kind = authority.KindFile
-	case "sqlite":
-		kind = authority.KindSQLite
-	case "nokv":
+	kind, _ := storename.Parse(scheme)
+	isLocal := kind == authority.KindFile || kind == authority.KindSQLite
+	switch name := strings.ToLower(scheme); {
+	case isLocal:
+	case !found:
+		return Location{}, invalidURL("unknown store; use sqlite, journal or postgres. cutover also takes markdown")
+	case name == "nokv":
 		if path == "" {
 			return Location{}, invalidURL("a Goal in NoKV is named by its workbench: nokv:WORKBENCH")
 		}
 		return Location{Kind: authority.KindNoKV, Workbench: path}, nil
-	case "archive", "backup":
+	case name == "archive", name == "backup":
 		return Location{}, invalidURL("this command needs a store, and takes no archive or backup; verify checks those, and restore loads a backup")
 	default:
 		return Location{}, invalidURL("the name of a store must begin with file:, sqlite:, postgres:// or nokv:")

@@ -50,7 +50,7 @@ func (e *env) listGoals(ctx context.Context, c *cli.Context, l *ledger.Ledger) e
 		return hold.Refuse(hold.KindUsage, "flag_value", "--limit must be at least 1")
 	}
 	filter := fleet.Filter{Host: c.String("host"), Registry: c.String("registry"), Authority: c.String("authority"), State: c.String("state"), Hold: c.String("hold"), Plan: c.String("plan")}
-	if kind, known := storename.Parse(filter.Authority); known {
+	if kind, known := storename.ParseKind(filter.Authority); known {
 		filter.Authority = string(kind)
 	}
 	list, total, err := l.Goals(ctx, filter, c.String("sort"), 0, limit)

@@ -13,7 +13,7 @@ func (e *env) cutoverCommand() *command {
 		Description: "Everything that can be done while the source is live is done first. A move whose\n" +
 			"downtime cannot fit --max-stall is refused before the fence; one that exceeds it is undone.",
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, file, postgres, a PostgreSQL URL, or legacy for Markdown"},
+			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, journal, postgres, a PostgreSQL URL, or markdown"},
 			writersStoppedFlag(),
 			handoffModeFlag(),
 			&cli.DurationFlag{Name: "max-stall", Value: time.Second, Usage: "undo the move if the downtime exceeds this `TIME`; a large Goal, a slow disk or a distant server raises the default"},

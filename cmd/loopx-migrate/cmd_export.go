@@ -143,10 +143,10 @@ func isStoreURL(to string) bool {
 // parseOwnStore returns the kind of store in the runtime root that --to names without a path. An existing folder of
 // that name receives an archive instead.
 func parseOwnStore(to string) (kind authority.Kind, isOwn bool) {
-	if storename.IsMarkdown(to) && filepath.Ext(to) == "" {
-		return authority.KindLegacy, !pathname.Exists(to)
+	kind, isNamed := storename.ParseKind(to)
+	if kind == authority.KindLegacy {
+		return kind, !pathname.Exists(to)
 	}
-	kind, isNamed := storename.Parse(to)
 	return kind, isNamed && kind != authority.KindPostgreSQL && isStoreURL(to)
 }
 

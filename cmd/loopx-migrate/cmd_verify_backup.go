@@ -26,7 +26,7 @@ import (
 func isBackupPath(arg string) bool {
 	scheme, _, _ := strings.Cut(arg, ":")
 	if _, store := storename.Parse(scheme); store {
-		return false
+		return arg == "journal" && pathname.Exists(arg) // many projects have such a folder
 	}
 	if arg == backup.Stdio || strings.HasPrefix(arg, backupScheme) || hasBackupExtension(arg) {
 		return true

@@ -313,9 +313,9 @@ func (r *parser) buildLine() Line {
 // normalizeStoreChoice returns the flag's choice that names the same kind of store as value, such as
 // postgresql for postgres. If there is none, it returns value.
 func (f Flag) normalizeStoreChoice(value string) string {
-	if kind, ok := storename.Parse(value); ok {
+	if kind, ok := storename.ParseKind(value); ok {
 		for _, choice := range Choices(f.Value) {
-			if other, _ := storename.Parse(choice); other == kind {
+			if other, _ := storename.ParseKind(choice); other == kind {
 				return choice
 			}
 		}

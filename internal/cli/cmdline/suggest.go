@@ -12,6 +12,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // similarityThreshold is the Jaro-Winkler similarity from which one word counts as a typo of another.
@@ -390,23 +391,28 @@ var formatName = regexp.MustCompile(`^(file|sqlite)[-_]v\d$`)
 // checkStore detects a store that was given by a wrong name or a bare path, and suggests its URL. Other
 // mistakes are reported when the store is opened.
 func checkStore(value string) (wrong, meant string) {
-	if _, named := storename.Parse(value); named {
+	if _, named := storename.ParseKind(value); named {
 		return "", ""
 	}
 	wrong = "must name a store"
 	switch lower := strings.ToLower(value); {
 	case strings.Contains(value, ":"):
 		return "", ""
-	case lower == "sqlite3" || strings.HasPrefix(lower, "sqlite") && formatName.MatchString(lower):
-		return wrong + "; did you mean sqlite?", "sqlite:"
-	case lower == "journal" || formatName.MatchString(lower):
-		return wrong + "; the journal is called file", "file:"
+	case lower == "sqlite3", strings.HasPrefix(lower, "sqlite") && formatName.MatchString(lower):
+		return wrong + "; did you mean sqlite?", "sqlite"
+	case formatName.MatchString(lower):
+		return wrong + "; did you mean journal?", "journal"
 	case strings.HasPrefix(lower, "postgres") || lower == "pg":
 		return wrong + ", as postgres://HOST/DATABASE", ""
 	case strings.HasSuffix(lower, ".sqlite") || strings.HasSuffix(lower, ".db"):
 		return wrong, "sqlite:" + value
 	case strings.HasSuffix(lower, ".json"):
 		return wrong, "file:" + value
+	case strings.ContainsAny(value, `/\.`), pathname.Exists(value): // verify also takes the path of a backup
+		return "", ""
+	}
+	if meant := Nearest(value, []string{"sqlite", "journal", "postgres", "markdown"}); meant != "" {
+		return wrong + "; did you mean " + meant + "?", meant
 	}
 	return "", ""
 }

@@ -15,7 +15,7 @@ import (
 const namedFilePlaceholder = "NAME=FILE"
 
 var (
-	schemeOfPath = regexp.MustCompile(`^(?i)(sqlite|file|archive|backup):`)
+	schemeOfPath = regexp.MustCompile(`^(?i)(sqlite|file|journal|archive|backup):`)
 	nameOfPath   = regexp.MustCompile(`^[^=]*=`)
 )
 

@@ -12,17 +12,29 @@ import (
 // that selector names this tenant and the service's alias, whichever store holds the Goal.
 const ServiceTenant = "loopx-migrate-service"
 
+// kinds has the stored names, and the words that the screens use.
 var kinds = map[string]authority.Kind{
+	"legacy":     authority.KindLegacy,
+	"markdown":   authority.KindLegacy,
+	"journal":    authority.KindFile,
 	"file":       authority.KindFile,
 	"sqlite":     authority.KindSQLite,
 	"postgres":   authority.KindPostgreSQL,
 	"postgresql": authority.KindPostgreSQL,
 }
 
-// Parse returns the kind that text names, in any letter case and with or without a colon.
-func Parse(text string) (authority.Kind, bool) {
+// ParseKind returns the kind that text names, in any letter case and with or without a colon.
+func ParseKind(text string) (authority.Kind, bool) {
 	kind, ok := kinds[strings.ToLower(strings.TrimSuffix(text, ":"))]
 	return kind, ok
+}
+
+// Parse is [ParseKind] without the Markdown files, which cannot be opened as a store.
+func Parse(text string) (authority.Kind, bool) {
+	if kind, ok := ParseKind(text); ok && KeepsHistory(kind) {
+		return kind, true
+	}
+	return "", false
 }
 
 // URL expands the name of a kind to the URL of its default location, which for PostgreSQL is
@@ -50,6 +62,8 @@ func ListServers(words []string) (urls []string) {
 
 // IsMarkdown reports whether text is an attempt to name the Markdown files, which have no name as a store.
 func IsMarkdown(text string) bool {
+	kind, _ := ParseKind(text)
 	name := strings.TrimSuffix(strings.ToLower(text), ":")
-	return name == "markdown" || name == "legacy" || strings.HasSuffix(name, ".md") && !strings.Contains(name, ":")
+	isFile := strings.HasSuffix(name, ".md") && !strings.Contains(name, ":")
+	return kind == authority.KindLegacy || isFile
 }

@@ -28,14 +28,11 @@ func (e UnusableArmError) Unwrap() error { return e.Refusal }
 
 // ParseArm returns the kind of store that an arm's name means.
 func ParseArm(name string, names reason.OptionNames) (authority.Kind, error) {
-	if kind, known := storename.Parse(name); known {
+	if kind, known := storename.ParseKind(name); known {
 		return kind, nil
 	}
-	if name == string(authority.KindLegacy) {
-		return authority.KindLegacy, nil
-	}
 	return "", hold.Refuse(hold.KindUsage, "flag_value",
-		"there is no arm %q; %s takes legacy, file, sqlite, postgresql and nokv:WORKBENCH", name, names.Arms)
+		"there is no arm %q; %s takes markdown, journal, sqlite, postgresql and nokv:WORKBENCH", name, names.Arms)
 }
 
 // ChooseArms returns the arms for a source: the named ones, or else a journal and SQLite. A source in PostgreSQL is

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestStoresAreNamedAsTheScreensNameThem(t *testing.T) {
+	user := newUserInSubfolder(t)
+
+	user.RunCLI("cutover --to journal --yes").Want(t, 0, "to the journal")
+	user.RunCLI("rehearse --arms Markdown,journal,sqlite --operations 4").Want(t, 0, "Markdown files", "JSON journal")
+	user.RunCLI("export --from journal --to journal:copy.json --yes").OK(t)
+	user.RunCLI("compare --left journal --right journal:copy.json").OK(t)
+	user.RunCLI("verify journal").OK(t)
+	user.RunCLI("goals --output json").Want(t, 0, `"authority": "file"`)
+}
+
+func TestFolderWithTheNameOfAStoreStaysAFolder(t *testing.T) {
+	user := newUserInSubfolder(t)
+	for _, name := range []string{"journal", "markdown"} {
+		require.NoError(t, os.Mkdir(filepath.Join(user.Dir, name), 0o700))
+
+		user.RunCLI("export --yes --to " + name).OK(t)
+		user.RunCLI("export --yes --to backup:" + name).OK(t)
+
+		assert.FileExists(t, filepath.Join(user.Dir, name, "g00-1.archive.jsonl"))
+		user.RunCLI("verify "+name).Want(t, 0, "backup")
+	}
+}
+
+func TestMistypedStoreIsCorrected(t *testing.T) {
+	user := newUserInSubfolder(t)
+
+	for typed, meant := range map[string]string{"sqllite": "sqlite", "jounral": "journal", "markdwon": "markdown"} {
+		user.RunCLI("cutover --to "+typed).Want(t, 2, "cutover --to "+meant)
+	}
+	user.RunCLI("cutover --to oracle").Want(t, 2, "markdown").WantAbsent(t, "DIR")
+}
