@@ -116,8 +116,11 @@ func (e *env) refuseCopyToOwnStore(ctx context.Context, g globals, to authority.
 		need := "decide whether agents should continue in " + to.Called()
 		a.SetNext(answer.NextStep{Argv: move, Need: need, Ends: string(to)})
 	}
-	return a, hold.Refuse(hold.KindRefused, "target_not_standalone",
-		"a copy without a migration does not go to LoopX's default location").WithRemedy(remedy)
+	cause := "a copy without a migration does not go to LoopX's default location"
+	if !storename.KeepsHistory(to) {
+		cause = "this command copies a history, and Markdown files cannot hold one"
+	}
+	return a, hold.Refuse(hold.KindRefused, "target_not_standalone", "%s", cause).WithRemedy(remedy)
 }
 
 // findMoveTo returns the rollback or cutover that moves the selected Goal to a kind of store. It returns nil if there

@@ -8,11 +8,13 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/goallist"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
@@ -48,10 +50,7 @@ func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{}
-	for _, one := range found[:min(3, len(found))] {
-		a.Ways = append(a.Ways, answer.NextStep{Argv: e.retry().Without("yes").WithGlobal("goal-id", one.Goal).Argv()})
-	}
+	a := &answer.Answer{Ways: e.suggestGoals(found)}
 	a.Next = a.Ways[0].Argv
 	a.Fact("goals", found)
 	goallist.Show(a, found)
@@ -61,6 +60,24 @@ func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals
 		sentence += ", from the list that loopx-migrate goals prints"
 	}
 	return a, usageError(goals.GoalOpen, "%s", sentence)
+}
+
+// suggestGoals returns the typed command for a few of the Goals. A move leaves out those that are in its target
+// already, and is also offered for all Goals.
+func (e *env) suggestGoals(found []goals.State) (steps []answer.NextStep) {
+	retry := e.retry().Without("yes")
+	target, hasTarget := storename.ParseKind(retry.Value("to"))
+	movesAll := hasTarget && retry.Name() == cutover.CommandCutover && !retry.Has("rehearsal", "operation-id")
+	for _, one := range found {
+		isThere := movesAll && one.Authority == string(target)
+		if !isThere && len(steps) < 3 {
+			steps = append(steps, answer.NextStep{Argv: retry.WithGlobal("goal-id", one.Goal).Argv()})
+		}
+	}
+	if movesAll {
+		steps = append(steps, answer.NextStep{Argv: retry.WithFirst(cmdline.On("all")).Argv()})
+	}
+	return steps
 }
 
 // suggestSimilarGoal returns the typed command with the unknown Goal id replaced by the most similar existing

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 )
 
 func TestStoresAreNamedAsTheScreensNameThem(t *testing.T) {
@@ -40,4 +42,20 @@ func TestMistypedStoreIsCorrected(t *testing.T) {
 		user.RunCLI("cutover --to "+typed).Want(t, 2, "cutover --to "+meant)
 	}
 	user.RunCLI("cutover --to oracle").Want(t, 2, "markdown").WantAbsent(t, "DIR")
+}
+
+func TestOtherCommandsWithATargetLeadToTheMove(t *testing.T) {
+	user := newUserInSubfolder(t)
+	user.RunCLI("cutover --to journal --yes").OK(t)
+
+	user.RunCLI("export --to markdown").Want(t, 3, "Markdown files cannot hold one", "cutover --to legacy")
+	user.RunCLI("rollback --to markdown --yes").Want(t, 2, "previous store").WantMatch(t, `cutover --to markdown\n`)
+}
+
+func TestMoveOutsideAProjectSuggestsTheGoalsThatAreNotThere(t *testing.T) {
+	t.Parallel()
+	user := e2e.NewManyGoals(t, 2)
+	user.RunCLI("cutover --goal-id g00 --to sqlite --writers-stopped --handoff-mode soft_claim --yes").OK(t)
+
+	user.RunCLI("cutover --to sqlite").Want(t, 2, "--goal-id=g01", "cutover --all").WantAbsent(t, "--goal-id=g00")
 }

@@ -31,6 +31,7 @@ type parser struct {
 	arguments        []string
 	argumentsAt      []int // the index of each argument in typed
 	flagsAt          []int
+	commandAt        int
 	path             []*Command
 	seen             map[string]bool
 	help, flagsEnded bool
@@ -141,6 +142,7 @@ func (r *parser) parseWord(at int) *Error {
 			return r.unknownCommandError(within, at)
 		}
 		r.path = append(r.path, command)
+		r.commandAt = at
 	default:
 		r.flagsEnded = r.flagsEnded || within.Arguments == commandPlaceholder
 		r.arguments, r.argumentsAt = append(r.arguments, word), append(r.argumentsAt, at)

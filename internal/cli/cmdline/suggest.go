@@ -202,6 +202,9 @@ func (r *parser) misplacedFlagError(command *Command, name string, at int) *Erro
 	if slices.Contains(executingSwitches, name) && command.Effect != "" {
 		e.Sentence += ", since it " + command.Effect
 		e.Meant = r.replaceWord(at)
+	} else if command.Name == "rollback" && name == "to" && r.program.findCommand("cutover") != nil {
+		e.Sentence += ", since it returns to the previous store; cutover moves to the one that you name"
+		e.Meant = r.replaceCommand("cutover")
 	} else if meant := nearestOwnFlag(command, name); meant != "" {
 		e.Sentence += "; did you mean --" + meant + "?"
 		_, value, attached := strings.Cut(r.typed[at], "=")
@@ -214,6 +217,12 @@ func (r *parser) misplacedFlagError(command *Command, name string, at int) *Erro
 		e.Meant = r.withoutMisplacedFlags(command)
 	}
 	return e
+}
+
+// replaceCommand returns the typed words for another command, without --yes, since its effect differs.
+func (r *parser) replaceCommand(other string) []string {
+	words := r.replaceWord(r.commandAt, other)
+	return slices.DeleteFunc(words, func(word string) bool { return word == "--yes" || word == "--execute" })
 }
 
 func nearestOwnFlag(command *Command, name string) string {
