@@ -202,7 +202,7 @@ func (l Lines) describePurpose(a *Answer, step NextStep) string {
 		return purpose + " that Goal once it is no longer blocked"
 	case adds("goal-id"):
 		return "continue with this Goal"
-	case adds("tenant") && step.Need == "":
+	case adds("tenant") && step.Need == "" && !next.Has("confirm"): // a dialog's tenant is new
 		return "use the Goal's tenant"
 	case step.Need != "" && !l.changesKindOfTarget(next), next.Has("confirm") && isPreviewAdvised:
 		return "try again"

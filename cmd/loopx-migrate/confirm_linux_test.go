@@ -197,6 +197,23 @@ func TestConfirmAllAsksOnceForTenantAndInstall_Slow(t *testing.T) {
 	}
 }
 
+func TestTenantQuestionSuggestsTheOneInUseAndThePlanShowsTheReply(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	user, db := e2e.NewManyGoals(t, 2), pgtest.New(t)
+	url := db.Cluster.Cluster.URL(db.Name, pgtest.Admin)
+	user.RunCLI("pg install --yes --postgres " + url).OK(t)
+	user.RunCLI("cutover --goal-id g00 --tenant acme --yes --accept rehearsal_missing --accept needs_service_runtime " +
+		"--reason test --to " + url + noQuestions).OK(t)
+
+	stopped := user.AtTerminal("cutover --goal-id g01 --confirm --to "+url+noQuestions).
+		TypeAfter("[Enter: acme]", "\n").TypeAfter("Prepare now?", "\x03")
+
+	stopped.ExpectExit(130, "--tenant acme")
+	assert.Regexp(t, `Tenant +acme`, stopped.Read)
+	assert.NotContains(t, stopped.Read, "the Goal's tenant")
+}
+
 func TestDecliningPromoteSaysThatTheGoalStaysFrozen(t *testing.T) {
 	t.Parallel()
 	l, _, registry := inProject(t, "promoted-1.2.4")

@@ -45,6 +45,9 @@ func (d *Dialog) confirmPreparation(ctx context.Context, s *Command, p preparati
 func (d *Dialog) describePreparation(ctx context.Context, p preparation) []cutover.Note {
 	notes := []cutover.Note{wording.Database(pgurl.Resolve(p.server).String(), cutover.Result{})}
 	add := func(label, text string) { notes = append(notes, cutover.Note{Label: label, Text: text}) }
+	if d.tenant != "" {
+		add("Tenant", d.tenant)
+	}
 	if p.schema != nil {
 		add("Schema", describeInstallation(p.schema.command.Line))
 	}

@@ -3,6 +3,7 @@ package dialog
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
@@ -10,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 )
 
-const suggestedTenant = "default"
+const defaultTenant = "default"
 
 // previewWithTenant asks for the tenant if the preview of a move has failed without one, and repeats that preview.
 func (d *Dialog) previewWithTenant(ctx context.Context, s *Command, preview *Outcome, server string) (*Outcome, error) {
@@ -23,16 +24,21 @@ func (d *Dialog) previewWithTenant(ctx context.Context, s *Command, preview *Out
 	if preview.Refusal.Reason != serversetup.NoTenant {
 		return preview, nil
 	}
-	if err := d.askTenant(ctx); err != nil {
+	if err := d.askTenant(ctx, d.Servers.ListTenants(ctx, server)); err != nil {
 		return nil, err
 	}
 	s.Line = s.Line.WithGlobal("tenant", d.tenant)
 	return s.Run(ctx), nil
 }
 
-func (d *Dialog) askTenant(ctx context.Context) error {
+// askTenant suggests a tenant that is in use, so that Enter keeps the Goals together.
+func (d *Dialog) askTenant(ctx context.Context, inUse []string) error {
 	defer d.printLine("")
-	const first = "Choose a name for your Goals in this database. Tenant?"
+	first, suggestedTenant := "Choose a name for your Goals in this database. Tenant?", defaultTenant
+	if len(inUse) > 0 {
+		suggestedTenant = screen.Clean(inUse[0])
+		first = screen.Clean("This database has Goals in " + strings.Join(inUse[:min(3, len(inUse))], ", ") + ". Tenant?")
+	}
 	for question := first; ; question = "That is not a usable name. Tenant?" {
 		reply, typed, err := d.prompt.askText(ctx, question+" [Enter: "+suggestedTenant+"] ")
 		if !typed {
