@@ -89,6 +89,15 @@ func TestResumedPromotionIsNotSaidToHaveHadNoRehearsal(t *testing.T) {
 	assert.Equal(t, "the promotion is not known to have used it", items[1].Unused)
 }
 
+func TestAttachedRehearsalIsNotSaidToBeAbsent(t *testing.T) {
+	given := Results{Rehearsal: &evidence.Rehearsal{Result: evidence.Passed}}
+
+	items := ForReport(evidence.Contents{Manifest: newPromotedManifest()}, given)
+
+	assert.Equal(t, "missing", items[0].State)
+	assert.Contains(t, items[0].Detail, "the promotion was made without one")
+}
+
 func TestRehearsalThatComparedNoReceiptSaysSo(t *testing.T) {
 	old := &evidence.Rehearsal{SchemaVersion: evidence.RehearsalSchema, Result: evidence.Passed}
 	assert.Contains(t, describeRehearsal(old).Detail, "no receipt was compared")
