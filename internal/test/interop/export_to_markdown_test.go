@@ -144,7 +144,8 @@ func TestExportOfEachOrigin_Slow(t *testing.T) {
 // Each of LoopX's own moves follows an export of a Goal that LoopX has promoted.
 func TestLoopXCanMoveAnExportedGoalAgain(t *testing.T) {
 	t.Parallel()
-	j := newJourneyWith(t, "1.4.2")
+	j := newJourneyWith(t, "1.2.0")
+	j.install("1.4.2", earlier("1.4.2"))
 	exportAndWrite := func() []string {
 		j.RunJSON(j.followPreview("cutover", "--to", "legacy")...).OK(t)
 		j.addAgentTodo().OK(t)
