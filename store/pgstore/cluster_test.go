@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -33,6 +34,7 @@ func TestConnectionsToACluster(t *testing.T) {
 	t.Run("it is gone only if no host answers", b.checkConditionOfCluster)
 	t.Run("a promotion ends the wait for a hung host", b.checkPromotionEndsWait)
 	t.Run("a list of standbys is read with TLS", b.checkStandbysKeepTLS)
+	t.Run("a list of hosts adds no round trip to a commit", b.checkRoundTrips)
 	t.Run("a pool leaves a standby", b.checkPoolLeavesStandby)
 	t.Run("a pool leaves a hung host, and not a slow one", b.checkPoolLeavesHungHost)
 }
@@ -139,6 +141,22 @@ func (b replicatedDB) checkStandbysKeepTLS(t *testing.T) {
 	require.NoError(t, db.QueryRowContext(t.Context(), query).Scan(&isEncrypted))
 
 	assert.True(t, isEncrypted)
+}
+
+func (b replicatedDB) checkRoundTrips(t *testing.T) {
+	t.Parallel()
+	primary := new(pgtest.Network)
+	server := Server{DSN: b.listHosts("sslmode=disable", b.standby.Port(), primary.Start(t, b.Cluster))}
+	s := openStore(t, Options{Server: server, Tenant: "tenant-a", GoalID: freshGoal(), Mode: ReadWrite})
+	on := commitHistory(t, s, 1)
+	var trips []int64
+	for i := range 3 { // on a busy machine, a slow answer makes the store ask why
+		primary.Trips.Store(0)
+		on = commit(t, s, on, fmt.Sprint("counted-", i))
+		trips = append(trips, primary.Trips.Load())
+	}
+
+	assert.EqualValues(t, 3, slices.Min(trips))
 }
 
 func (b replicatedDB) checkPoolLeavesStandby(t *testing.T) {
