@@ -162,12 +162,15 @@ func TestOneProcessCopiesGoalsAsTheyComeAndGo_Slow(t *testing.T) {
 
 func TestCopiesFollowOnAfterACatchUpAndBeginAnewAfterAnAcceptedLoss_Slow(t *testing.T) {
 	m := newCopiedMachine(t, 3, 3)
+	agents := m.connectAgents(t, m.DB.Port())
 	dump := m.agentOf("g00").Dump(t)
-	running := m.startUnit()
+	service := m
+	service.ServerUser = m.underCron()
+	running := service.startUnit()
 	m.commitAndAwait("g00", "restored")
 	m.commitAndAwait("g01", "given up")
 	assert.Contains(t, []string{"1", "2"},
-		m.DB.Text(t, "SELECT count(*)::text FROM pg_stat_activity WHERE usename = $1", m.role), "connections")
+		m.DB.Text(t, "SELECT count(*)::text FROM pg_stat_activity WHERE usename = $1", agents), "connections")
 
 	m.failOverTo(dump)
 	m.awaitReport(`^g00: waiting: the server lacks .*\ng01: waiting: the server lacks .*\n$`)
@@ -232,6 +235,41 @@ func TestCopyIsSetAsideOnlyIfItIsTheGoalsOwnAndItsLossWasAccepted_Slow(t *testin
 	_, err = side.BlockOperations(t.Context(), &side.Goal{Stores: store.Opener{}}, server, []string{"lost later"})
 	require.NoError(t, err)
 	m.pollOnce().Want(t, 0, "were given up") // as when another host has accepted the loss
+}
+
+func TestCopyTakesNothingFromAServerThatLacksASeenCommit_Slow(t *testing.T) {
+	m := newCopiedMachine(t, 1, 1)
+	agent := m.agentOf("g00")
+	m.pollOnce().OK(t)
+	dump := agent.Dump(t)
+	agent.CommitTo(t, "seen but not copied")
+	m.RunCLI("status").OK(t)
+	m.failOverTo(dump)
+	agent.CommitTo(t, "of another host")
+
+	m.pollOnce().Want(t, 5, "commits that this host has seen")
+	assert.False(t, m.hasCommit(m.fileOf("g00"), "g00", "of another host"))
+
+	m.acceptLoss("g00")
+	m.pollOnce().OK(t)
+	assert.True(t, m.hasCommit(m.fileOf("g00"), "g00", "of another host"))
+	assert.Empty(t, m.listSetAside(), "the file had none of the lost commits")
+}
+
+func TestCopyBeginsAnewWhenAGoalReturnsWithoutTheCommitsThatItGaveUp_Slow(t *testing.T) {
+	m := newCopiedMachine(t, 1, 1)
+	m.agentOf("g00").CommitTo(t, "given up")
+	m.pollOnce().OK(t)
+	bringBack := m.loseServer()
+	m.RunCLI("rollback --accept server_lost:t1 --accept legacy_read_only_in_loopx_2_1 --reason gone --yes").OK(t)
+	bringBack()
+	m.RunCLI("--tenant t2 " + moveMarkdownToServer).OK(t)
+
+	m.pollOnce().Want(t, 0, "were given up")
+
+	require.Len(t, m.listSetAside(), 1)
+	assert.True(t, m.hasCommit(m.listSetAside()[0], "g00", "given up"))
+	assert.False(t, m.hasCommit(m.fileOf("g00"), "g00", "given up"))
 }
 
 func TestCopyOfAllGoalsLeavesAnotherGoalsFileAlone_Slow(t *testing.T) {

@@ -64,7 +64,7 @@ func BenchmarkInteropLocalCopy(b *testing.B) {
 	}
 }
 
-// BenchmarkInteropLocalCopyOfManyGoals commits to each of a machine's small Goals at once, and then leaves the copy idle.
+// BenchmarkInteropLocalCopyOfManyGoals commits to each of a machine's small Goals, and then leaves the copy idle.
 func BenchmarkInteropLocalCopyOfManyGoals(b *testing.B) {
 	for _, goals := range []int{1, 10, 100} {
 		b.Run(strconv.Itoa(goals), func(b *testing.B) { measureCopyOfGoals(b, goals) })
