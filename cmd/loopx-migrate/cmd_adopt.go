@@ -18,7 +18,8 @@ import (
 
 func (e *env) adoptCommand() *command {
 	return &command{
-		Name: "adopt", Usage: "join a Goal in PostgreSQL, or continue after a restore or failover",
+		Name:  "adopt",
+		Usage: "join a Goal in PostgreSQL, or continue after a restore or failover",
 		Description: "One runtime root owns a Goal in PostgreSQL, and only that root can migrate it.\n" +
 			"With --to, another host joins the Goal. Otherwise adopt takes over a Goal that\n" +
 			"has no owner or differs from the manifest; each difference is a hold to accept.\n" +
@@ -28,7 +29,10 @@ func (e *env) adoptCommand() *command {
 			&cli.StringFlag{Name: "to", Usage: "the server in which this host is to use the Goal, a `STORE`"},
 			&cli.BoolFlag{Name: "detach", Usage: "make this copy of a runtime root independent of the original"},
 			&cli.BoolFlag{Name: "all", Usage: "every Goal that has something to adopt"},
-			&cli.BoolFlag{Name: "take-the-lead", Usage: "take over from an owning root that is gone; needs the owner of the tables"},
+			&cli.BoolFlag{
+				Name:  "take-the-lead",
+				Usage: "take over from an owning root that is gone; needs the owner of the tables",
+			},
 		}, holdFlags()...), executeFlags()...),
 		Action: e.newMutatingAction(e.adopt),
 	}

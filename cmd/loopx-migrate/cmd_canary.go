@@ -26,7 +26,11 @@ func (e *env) canaryCommand() *command {
 		Name:  "canary",
 		Usage: "TEST ONLY: check two competing agents on a disposable Goal",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "store", Value: "all", Usage: "the store of the disposable Goal; ignored with --goal-id `file|sqlite|postgresql|all`"},
+			&cli.StringFlag{
+				Name:  "store",
+				Value: "all",
+				Usage: "the store of the disposable Goal; ignored with --goal-id `file|sqlite|postgresql|all`",
+			},
 			&cli.IntFlag{Name: "todos", Value: 3, Usage: "how many Todos they share"},
 			&cli.BoolFlag{Name: "keep", Usage: "keep the folders and say where they are"},
 		},
@@ -89,13 +93,15 @@ type canarySetup = func(context.Context) (arms.Arm, error)
 // store.
 func (e *env) canarySetups(stores string, g globals) []canarySetup {
 	if namesCanaryGoal(g) {
-		return []canarySetup{func(ctx context.Context) (arms.Arm, error) {
-			flow, err := e.openFlow(g)
-			if err != nil {
-				return arms.Arm{}, err
-			}
-			return arms.Marked(ctx, flow)
-		}}
+		return []canarySetup{
+			func(ctx context.Context) (arms.Arm, error) {
+				flow, err := e.openFlow(g)
+				if err != nil {
+					return arms.Arm{}, err
+				}
+				return arms.Marked(ctx, flow)
+			},
+		}
 	}
 	kinds := []authority.Kind{authority.KindFile, authority.KindSQLite, authority.KindPostgreSQL}
 	if kind, one := storename.Parse(stores); one {
@@ -146,8 +152,12 @@ func (e *env) runCanaryOnStore(ctx context.Context, begin canarySetup, todos int
 }
 
 func (e *env) canaryAgentCommand() *command {
-	return &command{Name: "canary-agent", Hidden: true, Usage: "FOR THE CANARY ONLY: one agent, whose work comes on standard input",
-		Action: e.newAction(e.canaryAgent)}
+	return &command{
+		Name:   "canary-agent",
+		Hidden: true,
+		Usage:  "FOR THE CANARY ONLY: one agent, whose work comes on standard input",
+		Action: e.newAction(e.canaryAgent),
+	}
 }
 
 // canaryAgent runs one agent of the canary in this process. Its instructions come on standard input.

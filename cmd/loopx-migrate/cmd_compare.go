@@ -30,10 +30,19 @@ func (e *env) compareCommand() *command {
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "left", Usage: "one `STORE`"},
 			&cli.StringFlag{Name: "right", Usage: "the other `STORE`"},
-			&cli.BoolFlag{Name: "witness", Usage: "with --left and --right: use independent readers, which are tested on copies with planted differences"},
+			&cli.BoolFlag{
+				Name:  "witness",
+				Usage: "with --left and --right: use independent readers, which are tested on copies with planted differences",
+			},
 			&cli.IntFlag{Name: "page", Usage: "also read both in pages of this `SIZE`, instead of 1, 2, 7 and 64"},
-			&cli.Uint64Flag{Name: "minimum-operations", Usage: "qualify only if at least `N` operations were committed since import --follow began"},
-			&cli.StringSliceFlag{Name: "require-event-kind", Usage: "qualify only if an event of this `KIND` is among them (repeatable)"},
+			&cli.Uint64Flag{
+				Name:  "minimum-operations",
+				Usage: "qualify only if at least `N` operations were committed since import --follow began",
+			},
+			&cli.StringSliceFlag{
+				Name:  "require-event-kind",
+				Usage: "qualify only if an event of this `KIND` is among them (repeatable)",
+			},
 			detailsFlag(),
 		}, executeFlags()...),
 		Action: e.newMutatingAction(e.compareUnlessRetired),
@@ -207,7 +216,10 @@ func (e *env) compareWithIndependentReaders(ctx context.Context, left, right sid
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "Independent readers found no difference between the two stores. Nothing was changed or recorded."}
+	a := &answer.Answer{
+		Status:   answer.Done,
+		Sentence: "Independent readers found no difference between the two stores. Nothing was changed or recorded.",
+	}
 	a.Fact("witness", said)
 	a.Show(view.Witness(said.Verdicts, said.Planted, said.NotChecked)...)
 	return a, said.Refusal()

@@ -16,7 +16,9 @@ const completionArgument = "__complete"
 
 func (e *env) completionCommand() *command {
 	return &command{
-		Name: "completion", Usage: "print a completion script for a shell", ArgsUsage: cmdline.Shells,
+		Name:      "completion",
+		Usage:     "print a completion script for a shell",
+		ArgsUsage: cmdline.Shells,
 		Description: "Add this to the startup file of your shell:\n  source <(loopx-migrate completion bash)     # ~/.bashrc\n" +
 			"  source <(loopx-migrate completion zsh)      # ~/.zshrc\n  loopx-migrate completion fish | source      # ~/.config/fish/config.fish",
 		Action: e.newAction(func(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {

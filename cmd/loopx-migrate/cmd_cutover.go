@@ -16,8 +16,13 @@ func (e *env) cutoverCommand() *command {
 			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, journal, postgres, a PostgreSQL URL, or markdown"},
 			writersStoppedFlag(),
 			handoffModeFlag(),
-			&cli.DurationFlag{Name: "max-stall", Value: time.Second, Usage: "undo the move if the downtime exceeds this `TIME`; a large Goal, a slow disk or a distant server raises the default"},
-			waitFlag(), allFlag(),
+			&cli.DurationFlag{
+				Name:  "max-stall",
+				Value: time.Second,
+				Usage: "undo the move if the downtime exceeds this `TIME`; a large Goal, a slow disk or a distant server raises the default",
+			},
+			waitFlag(),
+			allFlag(),
 		}, append(append(rehearsalFlags(), throughAndHoldFlags()...), executeFlags()...)...),
 		Action: e.newMutatingAction(e.runMigrationCommand),
 

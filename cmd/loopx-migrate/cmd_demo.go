@@ -33,7 +33,11 @@ func (e *env) demoCommand() *command {
 		Usage: "migrate, roll back and rehearse disposable Goals",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "keep", Usage: "keep the Goals, and print commands to try on them"},
-			&cli.StringFlag{Name: "to", Value: "sqlite", Usage: "sqlite, or postgres: on a private server that is gone afterwards"},
+			&cli.StringFlag{
+				Name:  "to",
+				Value: "sqlite",
+				Usage: "sqlite, or postgres: on a private server that is gone afterwards",
+			},
 		},
 		Action: e.newAction(e.demo),
 
@@ -96,8 +100,15 @@ func (e *env) runDemoForJSON(ctx context.Context, t *demo.Teller, dir string, se
 
 // disposableGoalGlobals returns the global flags for a disposable Goal in dir, which the current user owns.
 func disposableGoalGlobals(dir, actor string, g globals) globals {
-	return globals{Choice: goals.Choice{RuntimeRoot: filepath.Join(dir, "runtime"), GoalID: demo.Goal}, actor: actor, progress: "none",
-		output: g.output, color: g.color, lockTimeout: g.lockTimeout, principalName: manifest.Principal()}
+	return globals{
+		Choice:        goals.Choice{RuntimeRoot: filepath.Join(dir, "runtime"), GoalID: demo.Goal},
+		actor:         actor,
+		progress:      "none",
+		output:        g.output,
+		color:         g.color,
+		lockTimeout:   g.lockTimeout,
+		principalName: manifest.Principal(),
+	}
 }
 
 // newDemoStory returns the demo's script for the Goal that g selects. Its Hear callback discards the output
@@ -108,7 +119,10 @@ func (e *env) newDemoStory(g globals) (*demo.Story, error) {
 		return nil, err
 	}
 	flow := e.disposableFlow(g, home)
-	return &demo.Story{Flow: flow, Operation: e.newOperationID, Hear: func(demo.Chapter) error { return nil },
+	return &demo.Story{
+		Flow:      flow,
+		Operation: e.newOperationID,
+		Hear:      func(demo.Chapter) error { return nil },
 		Inspect: func(ctx context.Context) (cutover.Inspection, error) {
 			seen, err := flow.Inspect(ctx)
 			if err != nil {
@@ -122,7 +136,8 @@ func (e *env) newDemoStory(g globals) (*demo.Story, error) {
 				return status, err
 			}
 			return status, status.Health.Err()
-		}}, nil
+		},
+	}, nil
 }
 
 // keepDemoGoals prepares the Goals of a finished demo for the user's own experiments, and prints commands to try.

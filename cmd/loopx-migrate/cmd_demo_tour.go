@@ -100,7 +100,10 @@ func (d *demoTour) openGoal(dir, id string) error {
 		return err
 	}
 	d.displayRoot, d.cache = dir, &sharedCache{locationShown: true}
-	d.story = demo.Story{Flow: migrate.At(home, migrate.Options{}).Flow, Target: cutover.Target{Kind: authority.KindSQLite}}
+	d.story = demo.Story{
+		Flow:   migrate.At(home, migrate.Options{}).Flow,
+		Target: cutover.Target{Kind: authority.KindSQLite},
+	}
 	d.command = d.dialogEnv(d.globals).NewCommand(set.Choice, set)
 	d.command.Line = cmdline.Line{}.WithGlobal("loopx", "none").WithGlobal("progress", "none")
 	return nil

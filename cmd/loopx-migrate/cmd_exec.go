@@ -29,11 +29,18 @@ import (
 
 func (e *env) execCommand() *command {
 	return &command{
-		Name: "exec", Usage: "run LoopX, an agent or a shell with access to shared Goals", ArgsUsage: "COMMAND...",
+		Name:      "exec",
+		Usage:     "run LoopX, an agent or a shell with access to shared Goals",
+		ArgsUsage: "COMMAND...",
 		Description: "Put -- before the command. Its streams, signals and exit status pass through.\n" +
 			"Database credentials are removed from its environment, but a process of the\n" +
 			"same user can still find them. exec loads a hook that LoopX does not support.",
-		Flags:  []cli.Flag{&cli.StringFlag{Name: "socket", Usage: "use the gateway service at this `PATH` instead of starting one"}},
+		Flags: []cli.Flag{
+			&cli.StringFlag{
+				Name:  "socket",
+				Usage: "use the gateway service at this `PATH` instead of starting one",
+			},
+		},
 		Action: e.newAction(e.exec),
 
 		RunsOtherProgram: true,
@@ -44,8 +51,13 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	if e.typed.Has("timeout") {
 		return nil, usageError("flag_without_effect", "--timeout does not limit the command; use exec -- timeout TIME COMMAND")
 	}
-	launch := gateway.Launch{Argv: c.Args().Slice(), Env: os.Environ(), Config: gateway.Config{Stores: e.stores, Server: g.postgres}, Explicit: e.typed.Has("postgres"),
-		Gateway: slices.Concat([]string{e.executablePath}, cmdline.Spell(e.typed.Globals), []string{"--timeout=0s", "exec-gateway"})}
+	launch := gateway.Launch{
+		Argv:     c.Args().Slice(),
+		Env:      os.Environ(),
+		Config:   gateway.Config{Stores: e.stores, Server: g.postgres},
+		Explicit: e.typed.Has("postgres"),
+		Gateway:  slices.Concat([]string{e.executablePath}, cmdline.Spell(e.typed.Globals), []string{"--timeout=0s", "exec-gateway"}),
+	}
 	launch.Config.IdentifyDatabase = preflight.IdentifyDatabaseOfExec
 	var err error
 	if launch.Path, err = exec.LookPath(launch.Argv[0]); err != nil {
@@ -123,9 +135,18 @@ func (e *env) checkHook(program string) error {
 // execGatewayCommand is also run by hooks that earlier releases installed, so its arguments must not change.
 func (e *env) execGatewayCommand() *command {
 	return &command{
-		Name: "exec-gateway", Hidden: true, Usage: "internal: the gateway that exec or an installed hook starts", ArgsUsage: "PID",
+		Name:      "exec-gateway",
+		Hidden:    true,
+		Usage:     "internal: the gateway that exec or an installed hook starts",
+		ArgsUsage: "PID",
 		Action: e.newAction(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-			done, config := &answer.Answer{Status: answer.Done, Shown: true}, gateway.Config{Stores: e.stores, Server: g.postgres}
+			done, config := &answer.Answer{
+				Status: answer.Done,
+				Shown:  true,
+			}, gateway.Config{
+				Stores: e.stores,
+				Server: g.postgres,
+			}
 			switch c.Args().First() {
 			case "follow":
 				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // also here, since a blocked Goal never reaches "serve"

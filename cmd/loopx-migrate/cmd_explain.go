@@ -14,8 +14,13 @@ import (
 )
 
 func (e *env) explainCommand() *command {
-	return &command{Name: "explain", Usage: "print the meaning and remedy of a reason code", ArgsUsage: "CODE",
-		Action: e.newAction(e.explain), ChangesNoGoal: true}
+	return &command{
+		Name:          "explain",
+		Usage:         "print the meaning and remedy of a reason code",
+		ArgsUsage:     "CODE",
+		Action:        e.newAction(e.explain),
+		ChangesNoGoal: true,
+	}
 }
 
 func (e *env) explain(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {

@@ -37,9 +37,15 @@ func (e *env) exportCommand() *command {
 			"--to DIR writes DIR/GOAL-CURSOR.archive.jsonl; --to archive:FILE names the file;\n" +
 			"--to sqlite:FILE, file:FILE.json or nokv:WORKBENCH copies into another store. --from is the authority when it is not given.",
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "to", Category: cmdline.Destination,
-				Usage: "backup:FILE, archive:FILE, a folder or a store's `URL`"},
-			&cli.BoolFlag{Name: "hand-over", Usage: "with backup:FILE: also retire the Goal here, to move it to another machine"},
+			&cli.StringFlag{
+				Name:     "to",
+				Category: cmdline.Destination,
+				Usage:    "backup:FILE, archive:FILE, a folder or a store's `URL`",
+			},
+			&cli.BoolFlag{
+				Name:  "hand-over",
+				Usage: "with backup:FILE: also retire the Goal here, to move it to another machine",
+			},
 			allFlag(),
 			&cli.StringFlag{Name: "from", Usage: "the `STORE`; by default the authority"},
 			&cli.StringFlag{Name: "through", Usage: "the `CURSOR` that the preview recorded"},
@@ -223,8 +229,16 @@ func (e *env) verifyArchive(ctx context.Context, path, tenant string) (a *answer
 	if err != nil {
 		return nil, err
 	}
-	a = &answer.Answer{Status: answer.Done, Sentence: "Every line was read and follows from the one before. Nothing was changed."}
-	facts := map[string]any{"kind": "archive", "verified": true, "goal_id": archive.Header().Goal, "archive_sha256": seal.SHA256.String()}
+	a = &answer.Answer{
+		Status:   answer.Done,
+		Sentence: "Every line was read and follows from the one before. Nothing was changed.",
+	}
+	facts := map[string]any{
+		"kind":           "archive",
+		"verified":       true,
+		"goal_id":        archive.Header().Goal,
+		"archive_sha256": seal.SHA256.String(),
+	}
 	view.LineageFacts(facts, seal.Lineage)
 	a.Fact("store", facts)
 	a.Show(view.Lineage("ARCHIVE of goal "+archive.Header().Goal, filepath.Base(path), seal.Lineage), screen.Pairs("SEAL", "archive sha256", seal.SHA256.String()))

@@ -24,7 +24,8 @@ import (
 
 func (e *env) gatewayCommand() *command {
 	return &command{
-		Name: "gateway", Usage: "serve Goals to local agents, and with --listen to other hosts",
+		Name:  "gateway",
+		Usage: "serve Goals to local agents, and with --listen to other hosts",
 		Description: "The gateway holds the database credential and serves the Goals that the\n" +
 			"selectors of its runtime root name. Agents reach it with exec --socket, or\n" +
 			"with the variables of --print-env. They load a hook that LoopX does not support.\n" +
@@ -78,7 +79,13 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	}
 	e.progress.Mute() // a signal is the normal way to stop the gateway, so print no warning
 	log := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: min(g.logLevel, slog.LevelInfo)}))
-	if err := serveGateway(ctx, c, gateway.Config{Stores: e.stores, Server: g.postgres, Root: served.Root, Users: users, Log: log}); err != nil {
+	if err := serveGateway(ctx, c, gateway.Config{
+		Stores: e.stores,
+		Server: g.postgres,
+		Root:   served.Root,
+		Users:  users,
+		Log:    log,
+	}); err != nil {
 		return nil, err
 	}
 	return &answer.Answer{Status: answer.Done, Sentence: "The gateway has stopped."}, nil

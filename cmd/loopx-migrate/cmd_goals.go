@@ -19,7 +19,8 @@ import (
 
 func (e *env) goalsCommand() *command {
 	return &command{
-		Name: "goals", Usage: "all Goals: which store has each, and whether agents can work",
+		Name:   "goals",
+		Usage:  "all Goals: which store has each, and whether agents can work",
 		Action: e.newAction(e.goals),
 
 		ChangesNoGoal:       true,

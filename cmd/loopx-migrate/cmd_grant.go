@@ -16,10 +16,13 @@ import (
 
 func (e *env) grantCommand() *command {
 	return &command{
-		Name: "grant", Usage: "let another principal run the commands that change this Goal", ArgsUsage: "PRINCIPAL",
+		Name:      "grant",
+		Usage:     "let another principal run the commands that change this Goal",
+		ArgsUsage: "PRINCIPAL",
 		Description: "PRINCIPAL is os:NAME, os:#UID or role:NAME (a role of the database server).\n" +
 			"The owner of the runtime root holds the first grant; whoever holds one gives others.",
-		Flags: executeFlags(), Action: e.newMutatingAction(e.changeGrants),
+		Flags:  executeFlags(),
+		Action: e.newMutatingAction(e.changeGrants),
 	}
 }
 

@@ -16,8 +16,12 @@ import (
 )
 
 func (e *env) grantsCommand() *command {
-	return &command{Name: "grants", Usage: "list who may change this Goal, and the invited hosts", Action: e.newReadOnlyAction(e.grants),
-		ChangesNoGoal: true}
+	return &command{
+		Name:          "grants",
+		Usage:         "list who may change this Goal, and the invited hosts",
+		Action:        e.newReadOnlyAction(e.grants),
+		ChangesNoGoal: true,
+	}
 }
 
 func (e *env) grants(_ context.Context, flow *cutover.Flow) (*answer.Answer, error) {
@@ -65,8 +69,14 @@ func showHosts(a *answer.Answer, flow *cutover.Flow) error {
 		}
 		table.Add(m.Name, state, summarizeAgents(m.Agents, registered[m.Name]), strconv.Itoa(commits), strconv.Itoa(refusals), m.InvitedAt.Format(screen.TimeLayout))
 		host := memberFacts(m, flow.Now())
-		maps.Copy(host, map[string]any{"agents": m.Agents, "registered_agents": append([]string{}, registered[m.Name]...),
-			"commits": commits, "refusals": refusals, "invited_by": m.InvitedBy, "invited_at": m.InvitedAt})
+		maps.Copy(host, map[string]any{
+			"agents":            m.Agents,
+			"registered_agents": append([]string{}, registered[m.Name]...),
+			"commits":           commits,
+			"refusals":          refusals,
+			"invited_by":        m.InvitedBy,
+			"invited_at":        m.InvitedAt,
+		})
 		facts = append(facts, host)
 	}
 	events = append([]gateway.Event{}, events[max(0, len(events)-shownEvents):]...)

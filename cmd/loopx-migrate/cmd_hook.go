@@ -30,12 +30,18 @@ import (
 
 func (e *env) hookCommand() *command {
 	return &command{
-		Name: "hook", Usage: "let plain loopx work on shared Goals and on PostgreSQL",
+		Name:  "hook",
+		Usage: "let plain loopx work on shared Goals and on PostgreSQL",
 		Description: "It adds one file to LoopX's site-packages and four to your home folder; the\n" +
 			"preview names them. LoopX then starts a gateway when it needs one. Database\n" +
 			"passwords come from ~/.pgpass, and --postgres sets the URL for all Goals.\n" +
 			"LoopX does not support this hook.",
-		Flags:  append([]cli.Flag{&cli.BoolFlag{Name: "remove", Usage: "remove the hook from every LoopX that has it"}}, executeFlags()...),
+		Flags: append([]cli.Flag{
+			&cli.BoolFlag{
+				Name:  "remove",
+				Usage: "remove the hook from every LoopX that has it",
+			},
+		}, executeFlags()...),
 		Action: e.newMutatingAction(e.hook),
 	}
 }
@@ -214,7 +220,10 @@ func (e *env) notePasswordsThatStay(g globals) (notes []cutover.Note) {
 	}
 	for _, url := range urls {
 		prefix, _ := pgurl.PasswordLine(url)
-		note := cutover.Note{Label: "Password", Text: "~/.pgpass keeps the line " + prefix + "PASSWORD; delete it if nothing else uses that database"}
+		note := cutover.Note{
+			Label: "Password",
+			Text:  "~/.pgpass keeps the line " + prefix + "PASSWORD; delete it if nothing else uses that database",
+		}
 		if prefix != "" && user.HasPassword(prefix) && !slices.Contains(notes, note) {
 			notes = append(notes, note)
 		}

@@ -54,8 +54,11 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 	}
 	e.outcome.Store = seen.Verdict.Kind
 	a.Fact("authority", view.AuthorityFacts(seen.Verdict))
-	a.Fact("writer_fence", map[string]any{"state": seen.Observation.WriterFence.State, "fence_id": seen.Observation.WriterFence.ID,
-		"schema": seen.Observation.WriterFence.Schema})
+	a.Fact("writer_fence", map[string]any{
+		"state":    seen.Observation.WriterFence.State,
+		"fence_id": seen.Observation.WriterFence.ID,
+		"schema":   seen.Observation.WriterFence.Schema,
+	})
 	a.Fact("selector", map[string]any{"state": seen.Observation.Selector.State})
 	stores := make([]map[string]any, len(seen.Stores))
 	for i, s := range seen.Stores {
@@ -70,7 +73,11 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 		a.Fact("local_programs", found)
 	}
 	if i := slices.IndexFunc(found, func(p programs.Program) bool { return p.Name == programs.Node }); i >= 0 {
-		a.Fact("local_node", map[string]any{"version": found[i].Version, "sqlite": found[i].SQLite, "admitted_by_loopx": found[i].Reason == ""})
+		a.Fact("local_node", map[string]any{
+			"version":           found[i].Version,
+			"sqlite":            found[i].SQLite,
+			"admitted_by_loopx": found[i].Reason == "",
+		})
 	}
 	if e.details || len(seen.Verdict.Findings) > 0 {
 		a.Show(view.Authority(flow.Place.Root(), seen.Verdict, seen.Observation))
@@ -115,6 +122,10 @@ func checkNextStepPossible(ctx context.Context, flow *cutover.Flow, seen *cutove
 	if err := flow.PreviewNextStep(ctx, seen); err != nil || len(seen.Holds) == 0 {
 		return err
 	}
-	return &hold.Refusal{Kind: hold.KindRefused, Reason: seen.Holds[0].Code, Holds: seen.Holds,
-		Sentence: "a migration is blocked by " + screen.Count(len(seen.Holds), "hold")}
+	return &hold.Refusal{
+		Kind:     hold.KindRefused,
+		Reason:   seen.Holds[0].Code,
+		Holds:    seen.Holds,
+		Sentence: "a migration is blocked by " + screen.Count(len(seen.Holds), "hold"),
+	}
 }

@@ -16,7 +16,9 @@ import (
 
 func (e *env) inviteCommand() *command {
 	return &command{
-		Name: "invite", Usage: "let another host work on this Goal through gateway --listen", ArgsUsage: "NAME",
+		Name:      "invite",
+		Usage:     "let another host work on this Goal through gateway --listen",
+		ArgsUsage: "NAME",
 		Description: "Registers the host's agents and prints a secret for join on that host. There is\n" +
 			"no preview. The secret works once. grants lists the host as NAME, and\n" +
 			"revoke NAME ends its access.",
@@ -30,7 +32,12 @@ func (e *env) inviteCommand() *command {
 }
 
 func (e *env) invite(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	invite := sharing.Invite{Name: c.Args().First(), Address: c.String("address"), Agents: c.StringSlice("agent"), Lifetime: c.Duration("expires")}
+	invite := sharing.Invite{
+		Name:     c.Args().First(),
+		Address:  c.String("address"),
+		Agents:   c.StringSlice("agent"),
+		Lifetime: c.Duration("expires"),
+	}
 	if err := invite.Check(); err != nil {
 		return nil, err
 	}

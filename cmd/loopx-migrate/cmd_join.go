@@ -25,7 +25,8 @@ func (g globals) localLoopX() sharing.LoopX {
 
 func (e *env) joinCommand() *command {
 	return &command{
-		Name: "join", Usage: "work on another host's Goal, by an invitation on standard input",
+		Name:  "join",
+		Usage: "work on another host's Goal, by an invitation on standard input",
 		Description: "Run it in the project's folder, which may be a clone. It registers the Goal with\n" +
 			"LoopX, stores this host's token, and keeps a copy of what it replaces. There is\n" +
 			"no preview; work that the service lacks is refused. On a host that has joined,\n" +
@@ -48,7 +49,10 @@ func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answ
 	}
 	goal, err := join.Run(ctx)
 	if goal.Unfinished {
-		return &answer.Answer{Effect: "The join is unfinished. Remove the cause, and " + again + ".", Next: e.retry().Argv()}, err
+		return &answer.Answer{
+			Effect: "The join is unfinished. Remove the cause, and " + again + ".",
+			Next:   e.retry().Argv(),
+		}, err
 	} else if err != nil {
 		return nil, err
 	}
@@ -78,8 +82,11 @@ func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answ
 
 // prepareJoin reads the invitation. Without one, a host that has joined uses its token.
 func (e *env) prepareJoin(ctx context.Context, g globals) (join sharing.Join, err error) {
-	join = sharing.Join{LoopX: g.localLoopX(), Choice: g.Choice,
-		Open: func(home goals.Home) *cutover.Flow { return e.configureGoal(g, migrate.At(home, g.options())).Flow }}
+	join = sharing.Join{
+		LoopX:  g.localLoopX(),
+		Choice: g.Choice,
+		Open:   func(home goals.Home) *cutover.Flow { return e.configureGoal(g, migrate.At(home, g.options())).Flow },
+	}
 	if join.Around, err = e.readSurroundings(); err != nil {
 		return join, err
 	}

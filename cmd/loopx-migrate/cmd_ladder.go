@@ -23,7 +23,8 @@ import (
 
 func (e *env) ladderCommand() *command {
 	return &command{
-		Name: "ladder", Usage: "test this program's guarantees on this machine",
+		Name:  "ladder",
+		Usage: "test this program's guarantees on this machine",
 		Description: "Each claim is pass, fail, unverified (its environment is missing, or a simulated writer replaced\n" +
 			"LoopX) or pending (not built). Works on disposable copies; exits with 0 only if all pass, except\n" +
 			"the one that only make crash can test.",
@@ -66,8 +67,12 @@ func (e *env) ladder(ctx context.Context, c *cli.Context, _ globals) (*answer.An
 	private, unread := l.Private()
 	err = errors.Join(err, unread, l.Close())
 	if stopped := ctx.Err(); errors.Is(stopped, context.Canceled) {
-		return nil, &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Err: errors.Join(stopped, err),
-			Sentence: "the ladder was stopped and gives no result; its disposable copies are gone"}
+		return nil, &hold.Refusal{
+			Kind:     hold.KindInterrupted,
+			Reason:   "interrupted",
+			Err:      errors.Join(stopped, err),
+			Sentence: "the ladder was stopped and gives no result; its disposable copies are gone",
+		}
 	}
 	if err := errors.Join(err, ctx.Err()); err != nil {
 		return nil, err
@@ -77,8 +82,15 @@ func (e *env) ladder(ctx context.Context, c *cli.Context, _ globals) (*answer.An
 
 // newLadder sets up the self-test, which the ladder command runs against this program.
 func (e *env) newLadder(loopx string) (*ladder.Ladder, error) {
-	return ladder.New(ladder.Ladder{Program: e.runInProcess, Path: e.executablePath, Environment: childEnvironment(), LoopX: loopx,
-		Stores: e.stores, Operation: e.newOperationID, Fill: strings.NewReplacer(answer.OwnerToFill, "ladder", answer.ReasonToFill, "the goal is disposable")})
+	return ladder.New(ladder.Ladder{
+		Program:     e.runInProcess,
+		Path:        e.executablePath,
+		Environment: childEnvironment(),
+		LoopX:       loopx,
+		Stores:      e.stores,
+		Operation:   e.newOperationID,
+		Fill:        strings.NewReplacer(answer.OwnerToFill, "ladder", answer.ReasonToFill, "the goal is disposable"),
+	})
 }
 
 // runInProcess runs a command in this process, as if its only environment variables were those in

@@ -16,10 +16,12 @@ import (
 
 func (e *env) leaveCommand() *command {
 	return &command{
-		Name: "leave", Usage: "remove a joined Goal and its token from this host",
+		Name:  "leave",
+		Usage: "remove a joined Goal and its token from this host",
 		Description: "It also works when the service is gone. The state file and the run history\n" +
 			"stay, and the Goal goes on at the serving host.",
-		Flags: executeFlags(), Action: e.newMutatingAction(e.leave),
+		Flags:  executeFlags(),
+		Action: e.newMutatingAction(e.leave),
 	}
 }
 

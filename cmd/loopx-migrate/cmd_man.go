@@ -10,8 +10,13 @@ import (
 
 // manCommand prints the manual page. It is hidden, because only packagers need it.
 func (e *env) manCommand() *command {
-	return &command{Name: "man", Usage: "print the manual page", Hidden: true, Action: e.newAction(e.man),
-		ChangesNoGoal: true}
+	return &command{
+		Name:          "man",
+		Usage:         "print the manual page",
+		Hidden:        true,
+		Action:        e.newAction(e.man),
+		ChangesNoGoal: true,
+	}
 }
 
 func (e *env) man(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {

@@ -14,15 +14,27 @@ import (
 
 func (e *env) manifestCommand() *command {
 	sub := func(name, usage string, run func(context.Context, *cutover.Flow) (*answer.Answer, error)) *command {
-		return &command{Name: name, Usage: usage, Action: e.newReadOnlyAction(run),
-			ChangesNoGoal: true, ReadsWithHookLogin: true}
+		return &command{
+			Name:               name,
+			Usage:              usage,
+			Action:             e.newReadOnlyAction(run),
+			ChangesNoGoal:      true,
+			ReadsWithHookLogin: true,
+		}
 	}
 	return &command{
-		Name: "manifest", Usage: "show the history of a Goal; verify or export its manifest", ArgsUsage: "show|verify|export",
+		Name:      "manifest",
+		Usage:     "show the history of a Goal; verify or export its manifest",
+		ArgsUsage: "show|verify|export",
 		Subcommands: []*command{
-			{Name: "show", Usage: "print the Goal's history, and then the manifest",
-				Flags: []cli.Flag{allFlag()}, Action: e.newAction(e.manifestShow),
-				ChangesNoGoal: true, ReadsWithHookLogin: true},
+			{
+				Name:               "show",
+				Usage:              "print the Goal's history, and then the manifest",
+				Flags:              []cli.Flag{allFlag()},
+				Action:             e.newAction(e.manifestShow),
+				ChangesNoGoal:      true,
+				ReadsWithHookLogin: true,
+			},
 			sub("verify", "verify it against both stores and its other files", e.manifestVerify),
 			sub("export", "print it whole, as canonical JSON without any path of this host", e.manifestExport),
 		},

@@ -22,29 +22,62 @@ import (
 
 func (e *env) pgCommand() *command {
 	return &command{
-		Name: "pg", Usage: "prepare, check and inspect a PostgreSQL database", ArgsUsage: "install|doctor|goals|trail|rotate-identity|uninstall",
+		Name:        "pg",
+		Usage:       "prepare, check and inspect a PostgreSQL database",
+		ArgsUsage:   "install|doctor|goals|trail|rotate-identity|uninstall",
 		Description: "Name the server with LOOPX_MIGRATE_POSTGRES or --postgres. A password may be part of\nthe URL in the environment or the configuration file, but not on the command line.",
 		Subcommands: []*command{
-			{Name: "install", Usage: "make a database ready for Goals: schema, fence, roles, privileges", Action: e.newMutatingAction(e.pgInstall),
+			{
+				Name:   "install",
+				Usage:  "make a database ready for Goals: schema, fence, roles, privileges",
+				Action: e.newMutatingAction(e.pgInstall),
 				Flags: append([]cli.Flag{
 					storeFormatFlag(),
 					&cli.StringSliceFlag{Name: "runtime-role", Usage: "a `ROLE` LoopX connects as (repeatable)"},
 					&cli.StringSliceFlag{Name: "operator-role", Usage: "a `ROLE` this tool connects as (repeatable)"},
-					&cli.GenericFlag{Name: "bind", Value: &bindings{}, Usage: "`ROLE=TENANT`: restrict a role to the tenants it is bound to (repeatable)"},
-					&cli.GenericFlag{Name: "unbind", Value: &bindings{}, Usage: "`ROLE=TENANT`: remove a binding; a role without any binding may name every tenant (repeatable)"},
+					&cli.GenericFlag{
+						Name:  "bind",
+						Value: &bindings{},
+						Usage: "`ROLE=TENANT`: restrict a role to the tenants it is bound to (repeatable)",
+					},
+					&cli.GenericFlag{
+						Name:  "unbind",
+						Value: &bindings{},
+						Usage: "`ROLE=TENANT`: remove a binding; a role without any binding may name every tenant (repeatable)",
+					},
 					&cli.StringFlag{Name: "identity", Usage: "with --execute: the store `IDENTITY` of the preview"},
-					&cli.BoolFlag{Name: "same-database", Usage: "this database replaces the original, as after pg_upgrade; never while the original is in use"},
+					&cli.BoolFlag{
+						Name:  "same-database",
+						Usage: "this database replaces the original, as after pg_upgrade; never while the original is in use",
+					},
 					sqlFlag(),
-				}, executeFlags()...)},
-			{Name: "doctor", Usage: "what is missing or wrong on that server", Action: e.newAction(e.pgDoctor),
+				}, executeFlags()...),
+			},
+			{
+				Name:          "doctor",
+				Usage:         "what is missing or wrong on that server",
+				Action:        e.newAction(e.pgDoctor),
 				ChangesNoGoal: true,
-				Flags: []cli.Flag{&cli.StringFlag{Name: "runtime-role", Usage: "the `ROLE` LoopX connects as"},
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "runtime-role", Usage: "the `ROLE` LoopX connects as"},
 					&cli.StringFlag{Name: "operator-role", Usage: "the `ROLE` this tool connects as"},
-					&cli.BoolFlag{Name: "details", Usage: "show the checks that passed too"}}},
+					&cli.BoolFlag{Name: "details", Usage: "show the checks that passed too"},
+				},
+			},
 			e.pgGoalsCommand(),
 			e.pgTrailCommand(),
-			{Name: "rotate-identity", Usage: "give a restored database an identity of its own", Action: e.newMutatingAction(e.pgRotate),
-				Flags: append([]cli.Flag{&cli.StringFlag{Name: "identity", Usage: "with --execute: the new store `IDENTITY` of the preview"}, sqlFlag()}, executeFlags()...)},
+			{
+				Name:   "rotate-identity",
+				Usage:  "give a restored database an identity of its own",
+				Action: e.newMutatingAction(e.pgRotate),
+				Flags: append([]cli.Flag{
+					&cli.StringFlag{
+						Name:  "identity",
+						Usage: "with --execute: the new store `IDENTITY` of the preview",
+					},
+					sqlFlag(),
+				}, executeFlags()...),
+			},
 			e.pgUninstallCommand(),
 		},
 	}
@@ -90,8 +123,14 @@ func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r cutove
 	if err := e.checkGrant(ctx, g, r); err != nil {
 		return nil, err
 	}
-	options := pgstore.InstallOptions{Identity: authority.Identity(c.String("identity")), Runtime: c.StringSlice("runtime-role"), Operators: c.StringSlice("operator-role"),
-		Bind: tenantBindingsFromFlag(c, "bind"), Unbind: tenantBindingsFromFlag(c, "unbind"), SameDatabase: c.Bool("same-database")}
+	options := pgstore.InstallOptions{
+		Identity:     authority.Identity(c.String("identity")),
+		Runtime:      c.StringSlice("runtime-role"),
+		Operators:    c.StringSlice("operator-role"),
+		Bind:         tenantBindingsFromFlag(c, "bind"),
+		Unbind:       tenantBindingsFromFlag(c, "unbind"),
+		SameDatabase: c.Bool("same-database"),
+	}
 	if options.Format, err = parseStoreFormat(c); err != nil {
 		return nil, err
 	}

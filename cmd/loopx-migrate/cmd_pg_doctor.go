@@ -91,11 +91,13 @@ func adviseInstallation(ctx context.Context, server pgstore.Server,
 	case o.Runtime == "" && o.Operator != session && slices.ContainsFunc(failed, isFailed("runtime_rights")):
 		o.Runtime = session
 	}
-	step := answer.NextStep{Argv: answer.InstallArguments(pgstore.InstallOptions{
-		Runtime:   []string{o.Runtime},
-		Operators: []string{o.Operator},
-		Format:    serversetup.FormatToInstall(failed),
-	})}
+	step := answer.NextStep{
+		Argv: answer.InstallArguments(pgstore.InstallOptions{
+			Runtime:   []string{o.Runtime},
+			Operators: []string{o.Operator},
+			Format:    serversetup.FormatToInstall(failed),
+		}),
+	}
 	if owner := failed[repairable].Role; owner != "" {
 		step.Need = "connect as " + owner + ", the owner of the tables"
 	}

@@ -16,7 +16,9 @@ import (
 
 func (e *env) pgGoalsCommand() *command {
 	return &command{
-		Name: "goals", Usage: "every tenant's Goals in that database", Action: e.newAction(e.pgGoals),
+		Name:          "goals",
+		Usage:         "every tenant's Goals in that database",
+		Action:        e.newAction(e.pgGoals),
 		ChangesNoGoal: true,
 		Description: "--postgres names the owner of the tables, or a superuser. The state is open, fenced, candidate or\n" +
 			"set aside (in quarantine). The size is what the values of a Goal's rows take as they are stored, compressed, with\n" +
@@ -26,7 +28,9 @@ func (e *env) pgGoalsCommand() *command {
 
 func (e *env) pgUninstallCommand() *command {
 	return &command{
-		Name: "uninstall", Usage: "take this tool's fence off the database; LoopX's rows stay", Action: e.newMutatingAction(e.pgUninstall),
+		Name:   "uninstall",
+		Usage:  "take this tool's fence off the database; LoopX's rows stay",
+		Action: e.newMutatingAction(e.pgUninstall),
 		Description: "Refused while the database has a fence, an unpromoted copy or a quarantined history. A Goal\n" +
 			"that has left keeps its fence for good. Checksums and ownership are removed too.",
 		Flags: append(executeFlags(), sqlFlag()),

@@ -13,7 +13,9 @@ import (
 
 func (e *env) pgTrailCommand() *command {
 	return &command{
-		Name: "trail", Usage: "who did what to a tenant's Goals in that database, from any host", Action: e.newAction(e.pgTrail),
+		Name:          "trail",
+		Usage:         "who did what to a tenant's Goals in that database, from any host",
+		Action:        e.newAction(e.pgTrail),
 		ChangesNoGoal: true,
 		Description: "--postgres names an operator's role, --tenant the tenant, and --goal-id one of its Goals. Oldest first. A\n" +
 			"command is there if it changed a Goal in the database. Nothing is changed.",

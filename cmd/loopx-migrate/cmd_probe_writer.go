@@ -13,7 +13,14 @@ import (
 
 func (e *env) probeWriterCommand() *command {
 	return &command{
-		Name: "probe-writer", Hidden: true, Flags: []cli.Flag{&cli.BoolFlag{Name: "on-input", Usage: "print a blank, and try when a byte comes on standard input"}},
+		Name:   "probe-writer",
+		Hidden: true,
+		Flags: []cli.Flag{
+			&cli.BoolFlag{
+				Name:  "on-input",
+				Usage: "print a blank, and try when a byte comes on standard input",
+			},
+		},
 		Usage:  "FOR PROBES ONLY: try to write one transaction as a LoopX writer would, and do it if nothing stops it",
 		Action: e.newAction(e.probeWriter),
 	}

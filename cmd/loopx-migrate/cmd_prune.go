@@ -20,12 +20,14 @@ import (
 
 func (e *env) pruneCommand() *command {
 	return &command{
-		Name: "prune", Usage: "free the disk space of old stores, and finish a migration",
+		Name:  "prune",
+		Usage: "free the disk space of old stores, and finish a migration",
 		Description: "A store is removed only if the authority has all its commits. Removing the\n" +
 			"original store gives up the rollback, and needs an accepted hold. Markdown\n" +
 			"files, rows in PostgreSQL and a Goal that was handed over are never touched.",
 		Flags: slices.Concat([]cli.Flag{
-			&cli.StringSliceFlag{Name: "free", Usage: "remove only this `NAME` of the list (repeatable)"}, allFlag(),
+			&cli.StringSliceFlag{Name: "free", Usage: "remove only this `NAME` of the list (repeatable)"},
+			allFlag(),
 		}, executeFlags(), holdFlags()),
 		Action: e.newMutatingAction(e.prune),
 

@@ -17,17 +17,25 @@ import (
 )
 
 func (e *env) qualifyCommand() *command {
-	return &command{Name: "qualify", Usage: "measure a store's capacity on this machine",
+	return &command{
+		Name:  "qualify",
+		Usage: "measure a store's capacity on this machine",
 		Description: "A qualification applies to one profile: store, version, file system, machine. It works on\n" +
 			"Goals that it makes up. (compare says qualified of one Goal.) The same command continues after an\ninterruption.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "store", Value: "sqlite", Usage: "file, sqlite or postgres"},
 			&cli.StringFlag{Name: "server", Usage: "a disposable `URL` for postgres; without it a private server is started"},
-			&cli.StringFlag{Name: "dir", Category: cmdline.Destination,
-				Value: "qualification", Usage: "keep the results and the disposable stores in this `DIR`"},
+			&cli.StringFlag{
+				Name:     "dir",
+				Category: cmdline.Destination,
+				Value:    "qualification",
+				Usage:    "keep the results and the disposable stores in this `DIR`",
+			},
 			&cli.BoolFlag{Name: "quick", Usage: "only what takes less than a minute; the rest is missing"},
 			&cli.IntFlag{Name: "history", Value: 300_000, Usage: "the longest history to measure, `N` transactions"},
-		}, Action: e.newAction(e.qualify)}
+		},
+		Action: e.newAction(e.qualify),
+	}
 }
 
 func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
@@ -39,9 +47,16 @@ func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.A
 	if err != nil {
 		return nil, err
 	}
-	ledger, err := qualify.Run(ctx, qualify.Config{Dir: c.String("dir"), Profile: qualify.Machine(version, buildEnvironment(), scratch.Dir), Stores: scratch,
-		Clock: e.now, Quick: c.Bool("quick"), History: c.Int("history"), Watch: e.progressCallback(),
-		Writer: qualify.Writer(e.executablePath, workerEnvironment(ctx, scratch.Server), scratch)})
+	ledger, err := qualify.Run(ctx, qualify.Config{
+		Dir:     c.String("dir"),
+		Profile: qualify.Machine(version, buildEnvironment(), scratch.Dir),
+		Stores:  scratch,
+		Clock:   e.now,
+		Quick:   c.Bool("quick"),
+		History: c.Int("history"),
+		Watch:   e.progressCallback(),
+		Writer:  qualify.Writer(e.executablePath, workerEnvironment(ctx, scratch.Server), scratch),
+	})
 	err = errors.Join(err, stop())
 	if ledger == nil {
 		return nil, err
@@ -55,10 +70,15 @@ func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.A
 }
 
 func (e *env) qualifyWriterCommand() *command {
-	return &command{Name: "qualify-writer", Hidden: true, ArgsUsage: "GOAL", Usage: "FOR QUALIFY ONLY: commits until it is killed",
+	return &command{
+		Name:      "qualify-writer",
+		Hidden:    true,
+		ArgsUsage: "GOAL",
+		Usage:     "FOR QUALIFY ONLY: commits until it is killed",
 		Action: e.newAction(func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
 			var scratch store.Scratch
 			err := json.NewDecoder(c.App.Reader).Decode(&scratch)
 			return nil, errors.Join(err, qualify.Write(ctx, scratch, c.Args().First()))
-		})}
+		}),
+	}
 }

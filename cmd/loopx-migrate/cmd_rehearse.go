@@ -36,15 +36,36 @@ func (e *env) rehearseCommand() *command {
 			"refused. The result is what cutover and promote take as --rehearsal.\n" +
 			"To test a changed LoopX, name its program with --loopx PATH, and add --strict.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "arms", Value: "file,sqlite", Usage: "`KINDS` to rehearse beside the source's own: file, sqlite, postgresql, nokv:WORKBENCH, or legacy for Markdown files rendered from the store"},
-			&cli.StringFlag{Name: "server", Usage: "a disposable `URL` for the postgresql arm; without it a private server is started"},
+			&cli.StringFlag{
+				Name:  "arms",
+				Value: "file,sqlite",
+				Usage: "`KINDS` to rehearse beside the source's own: file, sqlite, postgresql, nokv:WORKBENCH, or legacy for Markdown files rendered from the store",
+			},
+			&cli.StringFlag{
+				Name:  "server",
+				Usage: "a disposable `URL` for the postgresql arm; without it a private server is started",
+			},
 			&cli.StringSliceFlag{Name: "production", Usage: "a `PATH|URL` that no copy may be (can be repeated)"},
 			&cli.StringFlag{Name: "workload", Usage: "`FILE` of operations, or recorded: the end of the source's own history"},
-			&cli.IntFlag{Name: "operations", Value: rehearsal.DefaultOperations, Usage: "length `N` of the recorded workload, or of the built-in one, rounded up to whole cycles"},
-			&cli.DurationFlag{Name: "max-stall", Value: time.Minute, Usage: "the longest downtime `TIME` that the promotion may cause"},
-			&cli.StringFlag{Name: "work-dir", Usage: "make the copies in this `DIR` instead of the system's folder for temporary files"},
-			&cli.StringFlag{Name: "out", Category: cmdline.Destination,
-				Usage: "write the result to `FILE`, which must not be there yet"},
+			&cli.IntFlag{
+				Name:  "operations",
+				Value: rehearsal.DefaultOperations,
+				Usage: "length `N` of the recorded workload, or of the built-in one, rounded up to whole cycles",
+			},
+			&cli.DurationFlag{
+				Name:  "max-stall",
+				Value: time.Minute,
+				Usage: "the longest downtime `TIME` that the promotion may cause",
+			},
+			&cli.StringFlag{
+				Name:  "work-dir",
+				Usage: "make the copies in this `DIR` instead of the system's folder for temporary files",
+			},
+			&cli.StringFlag{
+				Name:     "out",
+				Category: cmdline.Destination,
+				Usage:    "write the result to `FILE`, which must not be there yet",
+			},
 			&cli.BoolFlag{Name: "keep", Usage: "keep the copies and say where they are"},
 			&cli.BoolFlag{Name: "strict", Usage: "for CI: fail unless LoopX's store code and commands were checked"},
 			&cli.BoolFlag{Name: "details", Usage: "show every check and time"},
@@ -114,8 +135,11 @@ func (e *env) rehearsalAnswer(
 	if len(report.Refused) > 0 {
 		a.Fact("refused_operations", report.Refused)
 	}
-	a.Headline = map[evidence.Result]string{evidence.Passed: passed + ". " + report.GoalID + " was not changed.",
-		evidence.Failed: "The rehearsal failed.", evidence.Incomplete: "The rehearsal is incomplete."}[report.Result]
+	a.Headline = map[evidence.Result]string{
+		evidence.Passed:     passed + ". " + report.GoalID + " was not changed.",
+		evidence.Failed:     "The rehearsal failed.",
+		evidence.Incomplete: "The rehearsal is incomplete.",
+	}[report.Result]
 	a.Tables = []screen.Table{rehearsalSummary(report, e.details)}
 	if e.details {
 		a.Show(view.Rehearsal(report)...)

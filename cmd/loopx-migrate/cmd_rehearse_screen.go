@@ -208,7 +208,12 @@ func parityTable(r *evidence.Rehearsal) screen.Table {
 	for _, v := range r.Verdicts {
 		if v.By == "parity" && !isCounted[v.Check] {
 			isCounted[v.Check] = true
-			checks = append(checks, parity.Check{Name: parity.CheckName(v.Check), Outcome: v.Outcome, Compared: v.Compared, Total: v.Total})
+			checks = append(checks, parity.Check{
+				Name:     parity.CheckName(v.Check),
+				Outcome:  v.Outcome,
+				Compared: v.Compared,
+				Total:    v.Total,
+			})
 		}
 	}
 	return wording.Parity(nil, checks)

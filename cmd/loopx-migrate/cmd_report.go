@@ -25,12 +25,16 @@ import (
 
 func (e *env) reportCommand() *command {
 	return &command{
-		Name: "report", Usage: "write evidence into a folder, to be shared and checked offline",
+		Name:  "report",
+		Usage: "write evidence into a folder, to be shared and checked offline",
 		Description: "The folder must be empty or not there. Nothing else is written, and nothing at all when\n" +
 			"any of it would hold a record's text, an absolute path or a credential.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "to", Category: cmdline.Destination,
-				Usage: "the `DIR` of the bundle"},
+			&cli.StringFlag{
+				Name:     "to",
+				Category: cmdline.Destination,
+				Usage:    "the `DIR` of the bundle",
+			},
 			&cli.StringFlag{Name: "rehearsal", Usage: "the result `FILE` that a rehearsal wrote"},
 			&cli.StringFlag{Name: "qualification", Usage: "the ledger `FILE` that qualify wrote"},
 			&cli.StringFlag{Name: "soak", Usage: "the `DIR` of a soak, whose result is attached"},
@@ -53,8 +57,14 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	} else if err != nil {
 		return nil, err
 	}
-	bundle := report.Bundle{Flow: flow, Environment: buildEnvironment(), Page: page.Render,
-		Rehearsal: c.String("rehearsal"), Qualification: c.String("qualification"), Soak: c.String("soak")}
+	bundle := report.Bundle{
+		Flow:          flow,
+		Environment:   buildEnvironment(),
+		Page:          page.Render,
+		Rehearsal:     c.String("rehearsal"),
+		Qualification: c.String("qualification"),
+		Soak:          c.String("soak"),
+	}
 	index, err := bundle.Write(ctx, dir)
 	if err != nil {
 		return nil, err
@@ -63,8 +73,11 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Next: cmdline.New("evidence verify", cmdline.Separate("seal", index.Seal.String())).WithArgument(dir).Argv(),
-		Sentence: "The bundle was written and verified. Keep its seal elsewhere: evidence verify --seal then detects any replacement."}
+	a := &answer.Answer{
+		Status:   answer.Done,
+		Next:     cmdline.New("evidence verify", cmdline.Separate("seal", index.Seal.String())).WithArgument(dir).Argv(),
+		Sentence: "The bundle was written and verified. Keep its seal elsewhere: evidence verify --seal then detects any replacement.",
+	}
 	a.Fact("files", len(index.Entries)+1, "seal", index.Seal)
 	a.Show(screen.Pairs("EVIDENCE of "+index.GoalID, "folder", dir, "files", fmt.Sprint(len(index.Entries)+1),
 		"page", filepath.Join(dir, evidence.FilePage), "seal", index.Seal.String()))

@@ -21,20 +21,60 @@ import (
 
 func (e *env) soakCommand() *command {
 	dir := &cli.StringFlag{Name: "dir", Value: "soak", Usage: "the soak's own folder, a `DIR`"}
-	other := &cli.StringFlag{Name: "other-program", Usage: "another version of this program, a `PATH`, to work on the Goal too"}
-	return &command{Name: "soak", Usage: "run a long endurance test with kills, full disks and restores", ArgsUsage: "start|resume|status|report", Subcommands: []*command{
-		{Name: "start", Usage: "begin a soak, or continue the one that the same command began", Action: e.newAction(e.soakStart), Flags: []cli.Flag{dir, other,
-			&cli.StringFlag{Name: "store", Value: "sqlite", Usage: "the kind of store `sqlite|file|postgresql`"},
-			&cli.IntFlag{Name: "days", Value: 30, Usage: "how long"},
-			&cli.DurationFlag{Name: "pace", Usage: "the `TIME` from one operation to the next; 30s, and 10m in a file journal"},
-			&cli.IntFlag{Name: "accelerate", Value: 1, Usage: "TEST ONLY: let its clock run `N` times as fast"},
-			&cli.BoolFlag{Name: "print-unit", Usage: "print a unit for systemd that does it, and nothing else"}}},
-		{Name: "resume", Usage: "continue a soak that was stopped", Flags: []cli.Flag{dir, other}, Action: e.newAction(e.soakResume)},
-		{Name: "status", Usage: "what day it is, what was done and what comes next", Flags: []cli.Flag{dir}, Action: e.newAction(soakReportAction(nil)),
-			ChangesNoGoal: true},
-		{Name: "report", Usage: "count the ledger again, and read the whole store again", Flags: []cli.Flag{dir, &cli.StringFlag{Name: "page", Category: cmdline.Destination,
-			Usage: "also write a page for people, a `FILE`"}}, Action: e.newAction(soakReportAction(e.stores))},
-	}}
+	other := &cli.StringFlag{
+		Name:  "other-program",
+		Usage: "another version of this program, a `PATH`, to work on the Goal too",
+	}
+	return &command{
+		Name:      "soak",
+		Usage:     "run a long endurance test with kills, full disks and restores",
+		ArgsUsage: "start|resume|status|report",
+		Subcommands: []*command{
+			{
+				Name:   "start",
+				Usage:  "begin a soak, or continue the one that the same command began",
+				Action: e.newAction(e.soakStart),
+				Flags: []cli.Flag{
+					dir,
+					other,
+					&cli.StringFlag{Name: "store", Value: "sqlite", Usage: "the kind of store `sqlite|file|postgresql`"},
+					&cli.IntFlag{Name: "days", Value: 30, Usage: "how long"},
+					&cli.DurationFlag{
+						Name:  "pace",
+						Usage: "the `TIME` from one operation to the next; 30s, and 10m in a file journal",
+					},
+					&cli.IntFlag{Name: "accelerate", Value: 1, Usage: "TEST ONLY: let its clock run `N` times as fast"},
+					&cli.BoolFlag{Name: "print-unit", Usage: "print a unit for systemd that does it, and nothing else"},
+				},
+			},
+			{
+				Name:   "resume",
+				Usage:  "continue a soak that was stopped",
+				Flags:  []cli.Flag{dir, other},
+				Action: e.newAction(e.soakResume),
+			},
+			{
+				Name:          "status",
+				Usage:         "what day it is, what was done and what comes next",
+				Flags:         []cli.Flag{dir},
+				Action:        e.newAction(soakReportAction(nil)),
+				ChangesNoGoal: true,
+			},
+			{
+				Name:  "report",
+				Usage: "count the ledger again, and read the whole store again",
+				Flags: []cli.Flag{
+					dir,
+					&cli.StringFlag{
+						Name:     "page",
+						Category: cmdline.Destination,
+						Usage:    "also write a page for people, a `FILE`",
+					},
+				},
+				Action: e.newAction(soakReportAction(e.stores)),
+			},
+		},
+	}
 }
 
 func (e *env) soakStart(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
@@ -46,8 +86,16 @@ func (e *env) soakStart(ctx context.Context, c *cli.Context, g globals) (*answer
 	if err != nil {
 		return nil, err
 	}
-	p := soak.Plan{Run: strings.TrimPrefix(run, "op-"), Kind: authority.Kind(c.String("store")), Server: g.postgres, Tenant: g.tenant, Days: c.Int("days"),
-		Pace: int(c.Duration("pace").Seconds()), Accelerate: c.Int("accelerate"), Started: e.now().UTC()}
+	p := soak.Plan{
+		Run:        strings.TrimPrefix(run, "op-"),
+		Kind:       authority.Kind(c.String("store")),
+		Server:     g.postgres,
+		Tenant:     g.tenant,
+		Days:       c.Int("days"),
+		Pace:       int(c.Duration("pace").Seconds()),
+		Accelerate: c.Int("accelerate"),
+		Started:    e.now().UTC(),
+	}
 	if err := soak.Begin(c.String("dir"), p); err != nil {
 		return nil, err
 	}
@@ -56,12 +104,19 @@ func (e *env) soakStart(ctx context.Context, c *cli.Context, g globals) (*answer
 
 func (e *env) soakResume(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	version, revision := build.Version()
-	r := soak.Runner{Dir: c.String("dir"), Stores: e.stores, Version: strings.TrimSpace(version + " " + revision), Now: e.now, Suspended: system.Suspended, Other: c.String("other-program"),
+	r := soak.Runner{
+		Dir:       c.String("dir"),
+		Stores:    e.stores,
+		Version:   strings.TrimSpace(version + " " + revision),
+		Now:       e.now,
+		Suspended: system.Suspended,
+		Other:     c.String("other-program"),
 		Worker: arms.Program{
 			Command:     []string{e.executablePath, "--output=json", "soak-worker"},
 			Environment: workerEnvironment(ctx, g.postgres),
 		},
-		Tell: func(p soak.Plan, a *soak.Account) { e.progress.Watch(view.SoakSign(p, a)) }}
+		Tell: func(p soak.Plan, a *soak.Account) { e.progress.Watch(view.SoakSign(p, a)) },
+	}
 	if err := r.Run(ctx); err != nil {
 		return nil, err
 	}
@@ -87,7 +142,12 @@ func soakReportAction(stores side.Drivers) func(context.Context, *cli.Context, g
 }
 
 func (e *env) soakWorkerCommand() *command {
-	return &command{Name: "soak-worker", Hidden: true, Usage: "FOR THE SOAK ONLY: agents at work", Action: e.newAction(func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
-		return &answer.Answer{Status: answer.Done}, soak.Work(ctx, e.stores, e.now, c.App.Reader, e.stdout)
-	})}
+	return &command{
+		Name:   "soak-worker",
+		Hidden: true,
+		Usage:  "FOR THE SOAK ONLY: agents at work",
+		Action: e.newAction(func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
+			return &answer.Answer{Status: answer.Done}, soak.Work(ctx, e.stores, e.now, c.App.Reader, e.stdout)
+		}),
+	}
 }

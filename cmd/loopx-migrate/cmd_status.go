@@ -218,8 +218,10 @@ func showServiceAndHosts(a *answer.Answer, place authority.Place, now time.Time)
 	}
 	state := gateway.ServiceState(place.Root())
 	a.Fact("service", state, "hosts", facts)
-	lead := map[string]string{gateway.ServiceRunning: "The service is running. ",
-		gateway.ServiceUnknown: "The service was last started with release 0.4.0, which does not say whether it runs or when hosts call. "}[state]
+	lead := map[string]string{
+		gateway.ServiceRunning: "The service is running. ",
+		gateway.ServiceUnknown: "The service was last started with release 0.4.0, which does not say whether it runs or when hosts call. ",
+	}[state]
 	a.Night.Notes = append(a.Night.Notes, screen.Clean(lead+"Hosts: "+strings.Join(names, ", ")+"."))
 }
 

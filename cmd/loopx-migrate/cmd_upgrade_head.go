@@ -13,7 +13,8 @@ import (
 
 func (e *env) upgradeHeadCommand() *command {
 	return &command{
-		Name: "upgrade-head", Usage: "take a coordination head from schema v0 to v1",
+		Name:  "upgrade-head",
+		Usage: "take a coordination head from schema v0 to v1",
 		Description: "The history of claims is rebuilt from the receipts and must agree with the live claims.\n" +
 			"--store-identity is the store you verified; the head is bound to it.",
 		Flags: append([]cli.Flag{

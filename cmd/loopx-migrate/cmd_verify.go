@@ -20,11 +20,16 @@ import (
 
 func (e *env) verifyCommand() *command {
 	return &command{
-		Name: "verify", Usage: "audit a store or a backup in full, every row and every link", ArgsUsage: "STORE",
+		Name:      "verify",
+		Usage:     "audit a store or a backup in full, every row and every link",
+		ArgsUsage: "STORE",
 		Description: "STORE is a URL: file or sqlite for the default location, file:DIR, file:FILE.json,\nsqlite:DIR, sqlite:FILE, nokv:WORKBENCH, archive:FILE.\n" +
 			"Or it is the path of a backup, or - for standard input; verify then also lists its Goals.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "anchor", Usage: "what an earlier verify printed as its anchor, `CURSOR:DIGEST`: the rows through that cursor must still be those"},
+			&cli.StringFlag{
+				Name:  "anchor",
+				Usage: "what an earlier verify printed as its anchor, `CURSOR:DIGEST`: the rows through that cursor must still be those",
+			},
 		},
 		Action: e.newAction(e.verify),
 
@@ -69,7 +74,10 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err := held.Check(); err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "Every row and every link was read and verified. Nothing was changed."}
+	a := &answer.Answer{
+		Status:   answer.Done,
+		Sentence: "Every row and every link was read and verified. Nothing was changed.",
+	}
 	facts := map[string]any{"kind": ref.Kind, "verified": true}
 	view.LineageFacts(facts, lineage)
 	now := lineage.End.Cursor.String() + ":" + lineage.Logical.String()

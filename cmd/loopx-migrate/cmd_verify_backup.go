@@ -97,7 +97,10 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 	}
 	slices.Sort(damaged)
 	damaged = slices.Compact(damaged)
-	a := &answer.Answer{Status: answer.Done, Sentence: "Every file and every commit in the backup was read and verified. Nothing was changed."}
+	a := &answer.Answer{
+		Status:   answer.Done,
+		Sentence: "Every file and every commit in the backup was read and verified. Nothing was changed.",
+	}
 	facts := map[string]any{"verified": len(failed)+len(damaged) == 0, "damaged_members": len(damaged)}
 	if file := choices[0].File; choices[0].Path == path {
 		facts["backup_sha256"], facts["created_at"], facts["hand_over"] = file.SHA256.String(), file.Created, file.HandOver

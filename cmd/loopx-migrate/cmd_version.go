@@ -18,14 +18,25 @@ import (
 )
 
 func (e *env) versionCommand() *command {
-	return &command{Name: "version", Usage: "print the version and the supported formats", Action: e.newAction(e.version),
-		ChangesNoGoal: true}
+	return &command{
+		Name:          "version",
+		Usage:         "print the version and the supported formats",
+		Action:        e.newAction(e.version),
+		ChangesNoGoal: true,
+	}
 }
 
 // What this build reads and writes, and between which kinds of stores it moves a Goal.
 var (
-	formatsRead = []string{string(authority.FormatLegacy), string(authority.FormatFileV0), string(authority.FormatFileV1), string(authority.FormatSQLiteV2),
-		string(pgstore.FormatV0), string(pgstore.FormatV1), string(authority.FormatNoKV)}
+	formatsRead = []string{
+		string(authority.FormatLegacy),
+		string(authority.FormatFileV0),
+		string(authority.FormatFileV1),
+		string(authority.FormatSQLiteV2),
+		string(pgstore.FormatV0),
+		string(pgstore.FormatV1),
+		string(authority.FormatNoKV),
+	}
 	migratableKinds = []string{string(authority.KindLegacy), string(authority.KindFile), string(authority.KindSQLite), string(authority.KindPostgreSQL)}
 )
 
@@ -39,8 +50,14 @@ func (e *env) version(_ context.Context, _ *cli.Context, _ globals) (*answer.Ans
 	a.Fact("version", version, "vcs_revision", revision, "go", runtime.Version(),
 		"platform", runtime.GOOS+"/"+runtime.GOARCH,
 		"sqlite", map[string]any{"version": linked.Version, "source_id": linked.SourceID, "admitted_by_loopx": admitted})
-	a.Fact("formats", map[string]any{"reads": formatsRead, "writes": formatsRead, "migrates": migratableKinds,
-		"manifest": manifest.SchemaVersion, "plan": cutover.PlanSchema, "result": answer.Schema})
+	a.Fact("formats", map[string]any{
+		"reads":    formatsRead,
+		"writes":   formatsRead,
+		"migrates": migratableKinds,
+		"manifest": manifest.SchemaVersion,
+		"plan":     cutover.PlanSchema,
+		"result":   answer.Schema,
+	})
 	admittance := "LoopX admits it"
 	if !admitted {
 		admittance = "LoopX does not admit it"

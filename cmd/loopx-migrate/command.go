@@ -93,10 +93,16 @@ func convertCommands(commands []*command) (converted []*cli.Command) {
 			effect = cmdline.ChangesNoGoal
 		}
 		converted = append(converted, &cli.Command{
-			Name: c.Name, Usage: c.Usage, ArgsUsage: c.ArgsUsage, Description: c.Description,
-			Hidden: c.Hidden, Flags: c.Flags, Subcommands: convertCommands(c.Subcommands), Action: c.Action,
-			Category: effect,
-			HideHelp: true, // or the library would treat an argument "help" as its help command
+			Name:        c.Name,
+			Usage:       c.Usage,
+			ArgsUsage:   c.ArgsUsage,
+			Description: c.Description,
+			Hidden:      c.Hidden,
+			Flags:       c.Flags,
+			Subcommands: convertCommands(c.Subcommands),
+			Action:      c.Action,
+			Category:    effect,
+			HideHelp:    true, // or the library would treat an argument "help" as its help command
 		})
 	}
 	return converted

@@ -39,8 +39,14 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog.Dialog, error) {
 	case c.Bool("confirm") && e.terminal == nil:
 		return nil, usageError("terminal_required", "--confirm needs a terminal to ask its questions; in a script, use --yes")
 	}
-	o := dialog.Options{Out: e.stdout, Color: g.color, Wait: c.Duration("wait"), Executes: c.Bool("confirm") || c.Bool("yes"),
-		Owner: readOwner(c), Reason: cmp.Or(c.String("reason"), "confirmed at the terminal")}
+	o := dialog.Options{
+		Out:      e.stdout,
+		Color:    g.color,
+		Wait:     c.Duration("wait"),
+		Executes: c.Bool("confirm") || c.Bool("yes"),
+		Owner:    readOwner(c),
+		Reason:   cmp.Or(c.String("reason"), "confirmed at the terminal"),
+	}
 	beginsMigration := e.declared.BeginsMigration && !c.IsSet("from")
 	if url, _ := storename.URL(c.String("to"), g.postgres); beginsMigration && pgurl.Is(url) {
 		o.Server = pgurl.Conceal(url)

@@ -14,8 +14,15 @@ import (
 
 // commandsThatNameDatabase move a Goal, or are a stage of a move. None of them falls back to another login.
 var commandsThatNameDatabase = []string{
-	cutover.CommandCutover, cutover.CommandFreeze, cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote,
-	cutover.CommandRollback, cutover.CommandAbort, cutover.CommandResume, cutover.CommandAdopt,
+	cutover.CommandCutover,
+	cutover.CommandFreeze,
+	cutover.CommandImport,
+	cutover.CommandCompare,
+	cutover.CommandPromote,
+	cutover.CommandRollback,
+	cutover.CommandAbort,
+	cutover.CommandResume,
+	cutover.CommandAdopt,
 }
 
 // showDatabase adds a row that names the PostgreSQL database of a preview or result, if it has one. The row is for the

@@ -79,10 +79,22 @@ type env struct {
 func newEnv(arg0 string, stdout, stderr io.Writer) *env {
 	opener := store.Remembering()
 	progress := screen.NewMeter(stderr, time.Now)
-	return &env{program: invocationPrefix(arg0), executablePath: findExecutable(arg0),
-		stdout: progress.Share(stdout), stderr: progress.Share(stderr),
-		now: time.Now, random: rand.Reader, stores: opener, opener: opener, progress: progress,
-		terminal: terminalInput(stderr), cache: &sharedCache{}, getenv: os.Getenv, overdue: make(chan struct{}), grace: 5 * time.Second}
+	return &env{
+		program:        invocationPrefix(arg0),
+		executablePath: findExecutable(arg0),
+		stdout:         progress.Share(stdout),
+		stderr:         progress.Share(stderr),
+		now:            time.Now,
+		random:         rand.Reader,
+		stores:         opener,
+		opener:         opener,
+		progress:       progress,
+		terminal:       terminalInput(stderr),
+		cache:          &sharedCache{},
+		getenv:         os.Getenv,
+		overdue:        make(chan struct{}),
+		grace:          5 * time.Second,
+	}
 }
 
 // terminalInput returns standard input if both it and the stream for questions are terminals, and nil
@@ -265,10 +277,16 @@ func (e *env) printer() answer.Printer {
 // commandFormatter returns the formatter for the next commands that this command advises.
 func (e *env) commandFormatter() answer.Lines {
 	g := e.globals
-	return answer.Lines{Program: e.program, Globals: cmdline.Spell(e.typed.Globals), Words: e.retry().Argv(), Goal: g.GoalID, Tenant: g.tenant,
-		Placed: g.GoalID != "" && (g.RuntimeRoot != "" || g.Registry != ""),
+	return answer.Lines{
+		Program: e.program,
+		Globals: cmdline.Spell(e.typed.Globals),
+		Words:   e.retry().Argv(),
+		Goal:    g.GoalID,
+		Tenant:  g.tenant,
+		Placed:  g.GoalID != "" && (g.RuntimeRoot != "" || g.Registry != ""),
 		Served: func() (url, tenant string) {
 			url, tenant = g.Served(g.postgres, g.tenant)
 			return pgurl.Conceal(url), tenant
-		}}
+		},
+	}
 }

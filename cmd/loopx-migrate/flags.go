@@ -15,7 +15,12 @@ func executeFlags() []cli.Flag {
 
 // throughAndHoldFlags returns --through and the flags that accept holds.
 func throughAndHoldFlags() []cli.Flag {
-	return append([]cli.Flag{&cli.StringFlag{Name: "through", Usage: "with --execute over a live source: the `CURSOR` that the preview pinned"}}, holdFlags()...)
+	return append([]cli.Flag{
+		&cli.StringFlag{
+			Name:  "through",
+			Usage: "with --execute over a live source: the `CURSOR` that the preview pinned",
+		},
+	}, holdFlags()...)
 }
 
 // detailsFlag returns --details, which lists each hold and finding separately.
@@ -35,12 +40,18 @@ func holdFlags() []cli.Flag {
 
 // writersStoppedFlag lets the operator confirm that writers which ignore the fence have been stopped.
 func writersStoppedFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "writers-stopped", Usage: "you have stopped all writers that ignore the fence: old LoopX releases, editors and scripts"}
+	return &cli.BoolFlag{
+		Name:  "writers-stopped",
+		Usage: "you have stopped all writers that ignore the fence: old LoopX releases, editors and scripts",
+	}
 }
 
 // handoffModeFlag chooses the handoff mode for Markdown files whose current mode no other store supports.
 func handoffModeFlag() cli.Flag {
-	return &cli.StringFlag{Name: "handoff-mode", Usage: "for Markdown files: how agents hand work over from then on `soft_claim|hard_lease|auto`"}
+	return &cli.StringFlag{
+		Name:  "handoff-mode",
+		Usage: "for Markdown files: how agents hand work over from then on `soft_claim|hard_lease|auto`",
+	}
 }
 
 func rehearsalFlags() []cli.Flag {

@@ -61,15 +61,32 @@ func (g globals) Home() (goals.Home, error) {
 // particular, a Goal id that is not a single path segment is refused before it is used in any path.
 func readGlobals(c *cli.Context) (globals, error) {
 	g := globals{
-		Choice: goals.Choice{RuntimeRoot: c.String("runtime-root"), GoalID: c.String("goal-id"), Registry: c.String("registry"), StateFile: c.String("state-file"), LoopX: c.String("loopx") != ""},
-		actor:  c.String("actor"), loopx: c.String("loopx"),
-		postgres: c.String("postgres"), tenant: c.String("tenant"), nokvConfig: c.String("nokv-config"),
-		principal: c.String("principal"), checkLoopX: c.Bool("check-loopx"),
-		output: c.String("output"), color: c.String("color"), progress: c.String("progress"),
-		timeout: c.Duration("timeout"), lockTimeout: c.Duration("lock-timeout"),
+		Choice: goals.Choice{
+			RuntimeRoot: c.String("runtime-root"),
+			GoalID:      c.String("goal-id"),
+			Registry:    c.String("registry"),
+			StateFile:   c.String("state-file"),
+			LoopX:       c.String("loopx") != "",
+		},
+		actor:       c.String("actor"),
+		loopx:       c.String("loopx"),
+		postgres:    c.String("postgres"),
+		tenant:      c.String("tenant"),
+		nokvConfig:  c.String("nokv-config"),
+		principal:   c.String("principal"),
+		checkLoopX:  c.Bool("check-loopx"),
+		output:      c.String("output"),
+		color:       c.String("color"),
+		progress:    c.String("progress"),
+		timeout:     c.Duration("timeout"),
+		lockTimeout: c.Duration("lock-timeout"),
 	}
-	g.installation = &loopx.Installation{Program: g.loopx, SkipCheck: c.Bool("no-loopx-check"), Timeout: c.Duration("loopx-timeout"),
-		AdmitsSQLite: sqlitestore.AdmittedByLoopX}
+	g.installation = &loopx.Installation{
+		Program:      g.loopx,
+		SkipCheck:    c.Bool("no-loopx-check"),
+		Timeout:      c.Duration("loopx-timeout"),
+		AdmitsSQLite: sqlitestore.AdmittedByLoopX,
+	}
 	if g.loopx == loopx.None {
 		g.LoopX = false
 	}
@@ -117,13 +134,30 @@ func (e *env) flowWithoutMigration() *cutover.Flow {
 // this program's simulation of a LoopX writer, in a child process.
 func (e *env) writerProbes(g globals, h goals.Home) cutover.Probes {
 	return func(arm authority.Kind) fence.Prober {
-		probe := fence.CommandProbe{By: "model", Arm: string(arm), Clock: e.now, Environment: gateway.WithoutHook(childEnvironment()), Run: e.probe, Command: []string{
-			e.executablePath, "--output=json", "--runtime-root=" + h.Place.Root(), "--goal-id=" + g.GoalID, "--postgres=" + g.postgres, "probe-writer"}, Wait: "--on-input"}
+		probe := fence.CommandProbe{
+			By:          "model",
+			Arm:         string(arm),
+			Clock:       e.now,
+			Environment: gateway.WithoutHook(childEnvironment()),
+			Run:         e.probe,
+			Command: []string{
+				e.executablePath,
+				"--output=json",
+				"--runtime-root=" + h.Place.Root(),
+				"--goal-id=" + g.GoalID,
+				"--postgres=" + g.postgres,
+				"probe-writer",
+			},
+			Wait: "--on-input",
+		}
 		if g.loopx != "" && g.loopx != loopx.None {
 			named := loopxProbe{probe, probe}
 			named.By, named.Wait = "loopx", ""
 			installed := g.installation.In(h.Registration.Project)
-			named.Command, named.Dir = installed.TestWrite(loopx.Goal{Registry: h.Registration.Path, Place: h.Place}), installed.Dir()
+			named.Command, named.Dir = installed.TestWrite(loopx.Goal{
+				Registry: h.Registration.Path,
+				Place:    h.Place,
+			}), installed.Dir()
 			return named
 		}
 		return probe

@@ -29,8 +29,15 @@ func helpText(program cmdline.Command, path []string) string {
 
 // commonTasks are the commands that most users need.
 var commonTasks = []cmdline.Task{
-	{Title: "Migrate", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rehearse", "rollback", "status", "prune", "demo"}},
-	{Title: "The stages of a cutover, and recovery", Commands: []string{"freeze", "import", "compare", "promote", "resume", "abort"}},
+	{
+		Title:    "Migrate",
+		Example:  "cutover --to sqlite --confirm",
+		Commands: []string{"cutover", "rehearse", "rollback", "status", "prune", "demo"},
+	},
+	{
+		Title:    "The stages of a cutover, and recovery",
+		Commands: []string{"freeze", "import", "compare", "promote", "resume", "abort"},
+	},
 	{Title: "Back up and share", Commands: []string{"export", "restore", "gateway", "invite", "join", "hook"}},
 }
 
@@ -41,7 +48,10 @@ var allTasks = []cmdline.Task{
 	{Title: "Examine", Example: "status --all", Commands: []string{"status", "goals", "inspect"}},
 	{Title: "Recover", Commands: []string{"resume", "abort", "adopt", "restore", "explain"}},
 	{Title: "Share", Commands: []string{"gateway", "invite", "join", "leave", "hook", "exec", "pg"}},
-	{Title: "Verify and report", Commands: []string{"verify", "rehearse", "read", "qualify", "manifest", "export", "report", "evidence"}},
+	{
+		Title:    "Verify and report",
+		Commands: []string{"verify", "rehearse", "read", "qualify", "manifest", "export", "report", "evidence"},
+	},
 	{Title: "Maintain", Commands: []string{"prune", "project", "upgrade-head", "rebind", "grants", "grant", "revoke"}},
 	{Title: "This program", Commands: []string{"demo", "ladder", "canary", "soak", "version", "completion"}},
 }

@@ -26,8 +26,12 @@ func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*answer.
 	}
 	e.typed = cmdline.New("status").WithGlobalsOf(e.typed)
 	if len(selected) == 0 {
-		a := &answer.Answer{Status: answer.Done, Next: []string{"demo"}, Alone: true,
-			Sentence: "No LoopX Goal was found. Run this in a project, or give --registry."}
+		a := &answer.Answer{
+			Status:   answer.Done,
+			Next:     []string{"demo"},
+			Alone:    true,
+			Sentence: "No LoopX Goal was found. Run this in a project, or give --registry.",
+		}
 		if len(e.findUnlistedFilesNearby(g.Choice)) > 0 {
 			a.Sentence, a.Next = "No LoopX Goal was found in a registry.", nil
 		}

@@ -39,7 +39,11 @@ func globalFlagNames() (names []string) {
 // describeProgram converts the app to the description that package cmdline needs, and adds the help topics.
 func describeProgram(app *cli.App) cmdline.Command {
 	program := words.Describe(app, examples)
-	program.Commands = append(program.Commands, cmdline.Command{Name: flagsTopic, Summary: "what goes with every command", Hidden: true},
+	program.Commands = append(program.Commands, cmdline.Command{
+		Name:    flagsTopic,
+		Summary: "what goes with every command",
+		Hidden:  true,
+	},
 		cmdline.Command{Name: commandsTopic, Summary: "all commands", Hidden: true})
 	return program
 }

@@ -17,8 +17,15 @@ import (
 
 // dialogEnv gives dialogs and batches their access to this program.
 func (e *env) dialogEnv(g globals) *dialog.Env {
-	return &dialog.Env{Program: e.program, Typed: e.typed, Run: e.runSubcommand, LoopX: g.installation, Servers: e.servers(),
-		Progress: e.progress, NoteOtherProject: e.otherProjectNotes, ShortenPath: e.shortenPath,
+	return &dialog.Env{
+		Program:          e.program,
+		Typed:            e.typed,
+		Run:              e.runSubcommand,
+		LoopX:            g.installation,
+		Servers:          e.servers(),
+		Progress:         e.progress,
+		NoteOtherProject: e.otherProjectNotes,
+		ShortenPath:      e.shortenPath,
 		OpenFlow: func(s *dialog.Command) (*cutover.Flow, error) {
 			if s.Set != nil {
 				return e.flowOpener(g, s.Set)(s.Choice.GoalID)
