@@ -144,7 +144,7 @@ func (e *env) compareWithoutMigration(ctx context.Context, options cutover.Parit
 // compareUnlessRetired runs compare, and explains its failure if one of the two stores is no longer in use.
 func (e *env) compareUnlessRetired(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	a, err := e.compare(ctx, c, g, r)
-	if err == nil || !errors.Is(err, errQuarantinedOnServer) && !e.comparesRetiredStore(err) {
+	if err == nil || (!errors.Is(err, errQuarantinedOnServer) && !e.comparesRetiredStore(err)) {
 		return a, err
 	}
 	if a == nil {
@@ -197,8 +197,8 @@ func (e *env) comparesRetiredStore(err error) bool {
 		return false
 	}
 	if missing, is := errors.AsType[*fs.PathError](err); is && errors.Is(missing, fs.ErrNotExist) {
-		return retired == authority.KindFile && missing.Path == flow.Place.Journal() ||
-			retired == authority.KindSQLite && missing.Path == flow.Place.Database()
+		return (retired == authority.KindFile && missing.Path == flow.Place.Journal()) ||
+			(retired == authority.KindSQLite && missing.Path == flow.Place.Database())
 	}
 	return hold.AsRefusal(err).Reason == "wrong_phase"
 }

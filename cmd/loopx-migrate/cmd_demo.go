@@ -77,7 +77,7 @@ func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	if c.Bool("keep") && err == nil && !t.Quiet {
 		return a, e.keepDemoGoals(ctx, t, dir)
 	}
-	if c.Bool("keep") || err != nil && !errors.Is(ctx.Err(), context.Canceled) {
+	if c.Bool("keep") || (err != nil && !errors.Is(ctx.Err(), context.Canceled)) {
 		// The folder is named on the terminal only: facts carry no path.
 		return a, errors.Join(err, t.Say("The folder stays: "+dir+"\n"+e.formatDemoCommands(dir, "status")))
 	}

@@ -55,7 +55,7 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 		return nil, usageError("flags_exclude", "--print-env goes with neither --print-unit nor --allow-user")
 	case c.IsSet("listen") && (c.Bool("print-env") || !isListenAddress(c.String("listen"))):
 		return nil, usageError("flag_value", "--listen takes HOST:PORT or :PORT, and does not go with --print-env")
-	case (c.String("tls-cert") == "") != (c.String("tls-key") == "") || c.IsSet("tls-cert") && !c.IsSet("listen"):
+	case (c.String("tls-cert") == "") != (c.String("tls-key") == "") || (c.IsSet("tls-cert") && !c.IsSet("listen")):
 		return nil, usageError("flag_without_effect", "--tls-cert and --tls-key go together, and with --listen")
 	case c.IsSet("run-as") && !c.Bool("print-unit"):
 		return nil, usageError("flag_without_effect", "--run-as goes with --print-unit only")

@@ -72,7 +72,7 @@ func resolveGrantPrincipal(command, text string, flow *cutover.Flow) (string, er
 // instead.
 func (e *env) checkGrant(ctx context.Context, g globals, r cutover.Request) error {
 	g.Choice = e.globals.Choice
-	if g.GoalID == "" || g.RuntimeRoot == "" && g.Registry == "" {
+	if g.GoalID == "" || (g.RuntimeRoot == "" && g.Registry == "") {
 		return nil
 	}
 	flow, err := e.openFlow(g)

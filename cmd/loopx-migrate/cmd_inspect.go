@@ -35,7 +35,7 @@ func (e *env) inspectCommand() *command {
 // fence is missing.
 func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, error) {
 	there, err := side.Exists(flow.Place.Database())
-	local := startLocalProgramLookup(ctx, flow.LoopX, there && err == nil || e.outputMode == outputJSON) // JSON always has local_node
+	local := startLocalProgramLookup(ctx, flow.LoopX, (there && err == nil) || e.outputMode == outputJSON) // JSON always has local_node
 	seen, err := flow.Inspect(ctx)
 	if err != nil {
 		return nil, err

@@ -90,7 +90,7 @@ func (e *env) pruneNamedLeftovers(ctx context.Context, g globals, r cutover.Requ
 // choosePruneDialog returns the dialog that chooses the leftovers itself, unless --free names them. Scripts rely on
 // prune --yes alone, which only lists.
 func (e *env) choosePruneDialog(c *cli.Context) action {
-	if !c.IsSet("free") && (c.Bool("confirm") || c.IsSet("accept") && !c.Bool("execute")) {
+	if !c.IsSet("free") && (c.Bool("confirm") || (c.IsSet("accept") && !c.Bool("execute"))) {
 		return e.pruneOne
 	}
 	return nil

@@ -98,7 +98,7 @@ func (e *env) showStrictStatus(ctx context.Context, g globals) (*answer.Answer, 
 	}
 	// Plain status offers a rollback or a migration where no step is needed. Neither answers this failure.
 	offersMove := len(a.Ways) > 0 && a.Ways[0].Need == "" && wording.Moves(a.Ways[0].Argv[0])
-	if len(a.Ways) == 0 || offersMove && e.outcome.Health.Answer != "no" {
+	if len(a.Ways) == 0 || (offersMove && e.outcome.Health.Answer != "no") {
 		a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: "correct what status reports"})
 	}
 	return a, err

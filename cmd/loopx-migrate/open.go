@@ -89,8 +89,8 @@ func (e *env) printGoalLocation(g globals, found goals.Choice, project string) {
 	if err != nil || g.output == outputJSON || e.cache.locationShown || g.GoalID != "" || g.Registry != "" || g.RuntimeRoot != "" {
 		return
 	}
-	if inside, err := filepath.Rel(project, around.Folder); err == nil && filepath.IsLocal(inside) ||
-		found.Registry != "" && found.Registry == registry.Enclosing(around.Folder) {
+	if inside, err := filepath.Rel(project, around.Folder); (err == nil && filepath.IsLocal(inside)) ||
+		(found.Registry != "" && found.Registry == registry.Enclosing(around.Folder)) {
 		return
 	}
 	place := e.shortenPath(cmp.Or(found.Registry, found.RuntimeRoot))

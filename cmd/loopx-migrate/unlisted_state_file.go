@@ -45,7 +45,7 @@ func (e *env) blameUnlistedFile(c goals.Choice, err error) error {
 	_, isAmbiguous := errors.AsType[*goals.Several](err)
 	codes := []string{goals.GoalOpen, goals.RootOpen, goals.RegistryOpen, "goal_not_registered", "two_state_files"}
 	needsNoRegistry := c.RuntimeRoot != "" && c.Registry == ""
-	if !slices.Contains(codes, refusal.Reason) || needsNoRegistry || isAmbiguous && c.StateFile == "" {
+	if !slices.Contains(codes, refusal.Reason) || needsNoRegistry || (isAmbiguous && c.StateFile == "") {
 		return err
 	}
 	if files := e.findUnlistedFiles(c); len(files) > 0 {
