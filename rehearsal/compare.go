@@ -205,15 +205,15 @@ const planDigestMember = "import_plan_sha256"
 // import of Markdown files stores the digest of its own plan, which depends on the target. Everything else
 // in that commit must still be equal, above all its state.
 func (r *run) addVerdict(v evidence.CheckVerdict) parity.Outcome {
-	own := []string{"events[0]." + planDigestMember, "receipts[0]." + planDigestMember}
+	planDigestFields := []string{"events[0]." + planDigestMember, "receipts[0]." + planDigestMember}
 	rest := slices.DeleteFunc(slices.Clone(v.Differences), func(d parity.Difference) bool {
-		whole := d.Code == "lineage_differs" && d.Field == "logical_sha256" // the logical digest covers that commit
-		isPlanDigest := d.Cursor == r.importCursor && slices.Contains(own, d.Field)
-		return r.kind == authority.KindLegacy && (whole || isPlanDigest)
+		isLogicalDigest := d.Code == "lineage_differs" && d.Field == "logical_sha256" // it covers that commit
+		isPlanDigest := d.Cursor == r.importCursor && slices.Contains(planDigestFields, d.Field)
+		return r.kind == authority.KindLegacy && (isLogicalDigest || isPlanDigest)
 	})
-	if let := uint64(len(v.Differences) - len(rest)); let > 0 {
+	if excused := uint64(len(v.Differences) - len(rest)); excused > 0 {
 		v.Differences = rest
-		v.Total -= let
+		v.Total -= excused
 		v.Notes = append(v.Notes, "the plan digest in each arm's own import was not compared")
 		if v.Outcome == parity.Differs && v.Total == 0 {
 			v.Outcome = parity.Equal
@@ -278,7 +278,8 @@ func (r *run) updateArmFacts(report parity.Report, throughFiles bool) {
 			continue
 		}
 		// Keep the fuller facts from the exact comparison.
-		if throughFiles && !r.arms[i].facts.HeadDigest.IsZero() && facts.Kind != authority.KindLegacy {
+		wasComparedExactly := !r.arms[i].facts.HeadDigest.IsZero() && facts.Kind != authority.KindLegacy
+		if throughFiles && wasComparedExactly {
 			continue
 		}
 		f := &r.arms[i].facts
@@ -335,20 +336,20 @@ func (r *run) compareAnswers() {
 
 // findOutlier reports whether all values are the same. If exactly one arm differs from two or more that
 // agree, it also returns that arm.
-func findOutlier(values map[string]string) (odd string, same bool) {
-	voices := map[string][]string{}
+func findOutlier(values map[string]string) (outlier string, same bool) {
+	armsByValue := map[string][]string{}
 	for arm, value := range values {
-		voices[value] = append(voices[value], arm)
+		armsByValue[value] = append(armsByValue[value], arm)
 	}
-	if len(voices) < 2 {
+	if len(armsByValue) < 2 {
 		return "", true
 	}
-	for _, arms := range voices {
-		if len(arms) == 1 && len(voices) == 2 && len(values) >= 3 {
-			odd = arms[0]
+	for _, arms := range armsByValue {
+		if len(arms) == 1 && len(armsByValue) == 2 && len(values) >= 3 {
+			outlier = arms[0]
 		}
 	}
-	return odd, false
+	return outlier, false
 }
 
 // runIndependentReaders has the witness read the arms in their current state.
@@ -368,28 +369,28 @@ func (r *run) runIndependentReaders(ctx context.Context) error {
 		if a.role == copyOnly {
 			continue
 		}
-		standing := WitnessArm{
+		arm := WitnessArm{
 			Name: a.name,
 			Ref:  r.storeRef(a.goalCopy, a.kind, side.AccessReadOnly),
 		}
 		if a.files != nil {
-			standing.Earlier = a.files.previousFiles
-			standing.Fitted = fitted
+			arm.Earlier = a.files.previousFiles
+			arm.Fitted = fitted
 		}
 		if a.view != nil {
-			standing.View = a.view.Proved
+			arm.View = a.view.Proved
 		}
-		arms = append(arms, standing)
+		arms = append(arms, arm)
 	}
-	said, err := r.Witness.Testify(ctx, arms)
+	report, err := r.Witness.Testify(ctx, arms)
 	if err != nil {
 		return err
 	}
-	for _, v := range said.Verdicts {
+	for _, v := range report.Verdicts {
 		r.addVerdict(v)
 	}
-	r.report.Planted = append(r.report.Planted, said.Planted...)
-	r.report.NotChecked = append(r.report.NotChecked, said.NotChecked...)
+	r.report.Planted = append(r.report.Planted, report.Planted...)
+	r.report.NotChecked = append(r.report.NotChecked, report.NotChecked...)
 	r.recordPhase("all", "witness", start)
 	return nil
 }

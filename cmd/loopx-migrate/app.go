@@ -147,7 +147,8 @@ func (e *env) newAction(run action) cli.ActionFunc {
 			defer time.AfterFunc(g.timeout+e.grace, func() { close(e.overdue) }).Stop()
 		}
 		defer cancel()
-		if e.asSubcommand == nil && !c.Bool("execute") && !c.Bool("yes") && !c.Bool("confirm") {
+		executes := c.Bool("execute") || c.Bool("yes") || c.Bool("confirm")
+		if e.asSubcommand == nil && !executes {
 			ctx = checksum.Without(ctx)
 		}
 		if c.Bool("strict") { // it would otherwise fail a healthy Goal whose former server is only slow to wake

@@ -29,7 +29,8 @@ func (e *env) openFlows(g globals, all []discovery.Found) (flows []*cutover.Flow
 			continue
 		}
 		flow, err := e.flowOpener(g, found.Set)(found.ID)
-		if err == nil && !slices.ContainsFunc(flows, func(f *cutover.Flow) bool { return f.Folder.Dir() == flow.Folder.Dir() }) {
+		isSameGoal := func(f *cutover.Flow) bool { return f.Folder.Dir() == flow.Folder.Dir() }
+		if err == nil && !slices.ContainsFunc(flows, isSameGoal) {
 			flows = append(flows, flow)
 		}
 	}
@@ -111,7 +112,8 @@ func dropAnsweringAddresses(change servertarget.AddressChange) servertarget.Addr
 // selectChangedFlows returns the flows of the Goals that get a new address.
 func selectChangedFlows(flows []*cutover.Flow, change servertarget.AddressChange) []*cutover.Flow {
 	return slices.DeleteFunc(slices.Clone(flows), func(flow *cutover.Flow) bool {
-		return !slices.ContainsFunc(change.Goals, func(one servertarget.GoalAddress) bool { return one.Goal.Folder.Dir() == flow.Folder.Dir() })
+		isSameGoal := func(one servertarget.GoalAddress) bool { return one.Goal.Folder.Dir() == flow.Folder.Dir() }
+		return !slices.ContainsFunc(change.Goals, isSameGoal)
 	})
 }
 
@@ -135,7 +137,8 @@ func checkAddressChange(ctx context.Context, flows []*cutover.Flow, change serve
 // adoptNewAddress previews or records the configured URL as the new address of the Goals' database. It returns nil, nil
 // if there is none to record, or if one of those Goals has more to adopt than an address.
 func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request, flows []*cutover.Flow) (*answer.Answer, error) {
-	if g.postgres == "" || r.To.Kind != "" || r.Detach || r.TakeLead || len(r.Accept) > 0 {
+	asksForMore := r.To.Kind != "" || r.Detach || r.TakeLead || len(r.Accept) > 0
+	if g.postgres == "" || asksForMore {
 		return nil, nil
 	}
 	change, err := planAddressChange(ctx, flows, g.postgres)

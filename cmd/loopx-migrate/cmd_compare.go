@@ -53,8 +53,9 @@ func (e *env) compareCommand() *command {
 
 func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	left, right := c.String("left"), c.String("right")
+	hasCoverageGate := r.Parity.MinimumOperations > 0 || len(r.Parity.RequireEventKinds) > 0
 	switch {
-	case c.Bool("witness") && (left == "" || r.Parity.MinimumOperations > 0 || len(r.Parity.RequireEventKinds) > 0 || c.IsSet("page")):
+	case c.Bool("witness") && (left == "" || hasCoverageGate || c.IsSet("page")):
 		return nil, usageError("flag_without_effect", "--witness goes with --left and --right, and not with --page or a coverage gate")
 	case left == "" && right == "":
 		return e.runMigrationCommand(ctx, c, g, r)
@@ -212,7 +213,7 @@ func (e *env) independentReaders() rehearsal.Readers {
 // compareWithIndependentReaders compares two stores with the independent readers. It also checks that the readers detect
 // differences planted in copies of both stores.
 func (e *env) compareWithIndependentReaders(ctx context.Context, left, right side.Ref) (*answer.Answer, error) {
-	said, err := e.independentReaders().Compare(ctx, left, right)
+	report, err := e.independentReaders().Compare(ctx, left, right)
 	if err != nil {
 		return nil, err
 	}
@@ -220,7 +221,7 @@ func (e *env) compareWithIndependentReaders(ctx context.Context, left, right sid
 		Status:   answer.Done,
 		Sentence: "Independent readers found no difference between the two stores. Nothing was changed or recorded.",
 	}
-	a.Fact("witness", said)
-	a.Show(view.Witness(said.Verdicts, said.Planted, said.NotChecked)...)
-	return a, said.Refusal()
+	a.Fact("witness", report)
+	a.Show(view.Witness(report.Verdicts, report.Planted, report.NotChecked)...)
+	return a, report.Refusal()
 }

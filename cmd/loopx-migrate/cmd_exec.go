@@ -51,12 +51,13 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	if e.typed.Has("timeout") {
 		return nil, usageError("flag_without_effect", "--timeout does not limit the command; use exec -- timeout TIME COMMAND")
 	}
+	ownCommand := slices.Concat([]string{e.executablePath}, cmdline.Spell(e.typed.Globals))
 	launch := gateway.Launch{
 		Argv:     c.Args().Slice(),
 		Env:      os.Environ(),
 		Config:   gateway.Config{Stores: e.stores, Server: g.postgres},
 		Explicit: e.typed.Has("postgres"),
-		Gateway:  slices.Concat([]string{e.executablePath}, cmdline.Spell(e.typed.Globals), []string{"--timeout=0s", "exec-gateway"}),
+		Gateway:  append(ownCommand, "--timeout=0s", "exec-gateway"),
 	}
 	launch.Config.IdentifyDatabase = preflight.IdentifyDatabaseOfExec
 	var err error

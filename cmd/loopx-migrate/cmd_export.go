@@ -241,6 +241,7 @@ func (e *env) verifyArchive(ctx context.Context, path, tenant string) (a *answer
 	}
 	view.LineageFacts(facts, seal.Lineage)
 	a.Fact("store", facts)
-	a.Show(view.Lineage("ARCHIVE of goal "+archive.Header().Goal, filepath.Base(path), seal.Lineage), screen.Pairs("SEAL", "archive sha256", seal.SHA256.String()))
+	a.Show(view.Lineage("ARCHIVE of goal "+archive.Header().Goal, filepath.Base(path), seal.Lineage))
+	a.Show(screen.Pairs("SEAL", "archive sha256", seal.SHA256.String()))
 	return a, nil
 }

@@ -50,16 +50,18 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	if err := gateway.Supported(); err != nil {
 		return nil, err
 	}
+	hasHalfOfKeyPair := (c.String("tls-cert") == "") != (c.String("tls-key") == "")
+	usesDefaultSocket := !c.IsSet("socket") && !c.IsSet("run-as")
 	switch {
 	case c.Bool("print-env") && (c.Bool("print-unit") || c.IsSet("allow-user")):
 		return nil, usageError("flags_exclude", "--print-env goes with neither --print-unit nor --allow-user")
 	case c.IsSet("listen") && (c.Bool("print-env") || !isListenAddress(c.String("listen"))):
 		return nil, usageError("flag_value", "--listen takes HOST:PORT or :PORT, and does not go with --print-env")
-	case (c.String("tls-cert") == "") != (c.String("tls-key") == "") || (c.IsSet("tls-cert") && !c.IsSet("listen")):
+	case hasHalfOfKeyPair, c.IsSet("tls-cert") && !c.IsSet("listen"):
 		return nil, usageError("flag_without_effect", "--tls-cert and --tls-key go together, and with --listen")
 	case c.IsSet("run-as") && !c.Bool("print-unit"):
 		return nil, usageError("flag_without_effect", "--run-as goes with --print-unit only")
-	case c.IsSet("allow-user") && !c.IsSet("socket") && !c.IsSet("run-as"):
+	case c.IsSet("allow-user") && usesDefaultSocket:
 		return nil, usageError("flag_without_effect", "other users cannot reach the default socket; give --socket with --allow-user")
 	case e.typed.Has("goal-id") || e.typed.Has("tenant"):
 		return nil, usageError("flag_without_effect", "--goal-id and --tenant do not restrict the gateway: it serves all Goals of its runtime root")
@@ -79,13 +81,8 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	}
 	e.progress.Mute() // a signal is the normal way to stop the gateway, so print no warning
 	log := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: min(g.logLevel, slog.LevelInfo)}))
-	if err := serveGateway(ctx, c, gateway.Config{
-		Stores: e.stores,
-		Server: g.postgres,
-		Root:   served.Root,
-		Users:  users,
-		Log:    log,
-	}); err != nil {
+	config := gateway.Config{Stores: e.stores, Server: g.postgres, Root: served.Root, Users: users, Log: log}
+	if err := serveGateway(ctx, c, config); err != nil {
 		return nil, err
 	}
 	return &answer.Answer{Status: answer.Done, Sentence: "The gateway has stopped."}, nil
@@ -102,7 +99,7 @@ func serveGateway(ctx context.Context, c *cli.Context, config gateway.Config) er
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var servers []func() error
-	where := []any{"runtime_root", config.Root}
+	logFields := []any{"runtime_root", config.Root}
 	socket, err := gatewaySocket(c)
 	var local net.Listener
 	if err == nil {
@@ -111,7 +108,7 @@ func serveGateway(ctx context.Context, c *cli.Context, config gateway.Config) er
 	switch {
 	case err == nil:
 		defer func() { _ = local.Close() }() // Serve has closed it, unless the port was unusable
-		where = append([]any{"socket", socket}, where...)
+		logFields = append([]any{"socket", socket}, logFields...)
 		servers = append(servers, func() error { return gateway.Serve(ctx, local, config) })
 	case c.IsSet("listen") && !c.IsSet("socket"): // the socket was not requested explicitly
 		config.Log.Warn("serving other hosts only", "reason", hold.AsRefusal(err).Sentence)
@@ -135,11 +132,11 @@ func serveGateway(ctx context.Context, c *cli.Context, config gateway.Config) er
 			config.Log.Warn("the service's key has changed, and these hosts accept only the previous one: restart with that key, or revoke them and invite them again",
 				"goal", l.GoalID, "hosts", strings.Join(l.Hosts, ","))
 		}
-		where = append(where, "address", remote.Addr().String())
+		logFields = append(logFields, "address", remote.Addr().String())
 		servers = append(servers, func() error { return gateway.ServeTLS(ctx, remote, certificate, config) })
 	}
 	go gateway.GuardAgents(ctx)
-	config.Log.Info("listening", where...)
+	config.Log.Info("listening", logFields...)
 	ended := make(chan error)
 	for _, server := range servers {
 		go func() { ended <- server() }()

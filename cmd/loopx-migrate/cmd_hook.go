@@ -260,7 +260,9 @@ func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.
 	}
 	// Prefer a package manager's symbolic link: it survives an upgrade, and its target may not.
 	program := e.executablePath
-	if linked, err := exec.LookPath("loopx-migrate"); err == nil && filepath.IsAbs(linked) && pathname.Same(pathname.Resolve(linked, ""), pathname.Resolve(e.executablePath, "")) {
+	linked, err := exec.LookPath("loopx-migrate")
+	isOnPath := err == nil && filepath.IsAbs(linked)
+	if isOnPath && pathname.Same(pathname.Resolve(linked, ""), pathname.Resolve(e.executablePath, "")) {
 		program = linked
 	}
 	if unfit, is := errors.AsType[*hold.Refusal](gateway.CheckLoopX(p.Path)); is {

@@ -34,8 +34,9 @@ func (e *env) inspectCommand() *command {
 // that it prints, with 3 for a hold or a defect, and with 6 if no store is the authority or a migration's
 // fence is missing.
 func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, error) {
-	there, err := side.Exists(flow.Place.Database())
-	local := startLocalProgramLookup(ctx, flow.LoopX, (there && err == nil) || e.outputMode == outputJSON) // JSON always has local_node
+	hasDatabase, err := side.Exists(flow.Place.Database())
+	needsNode := (hasDatabase && err == nil) || e.outputMode == outputJSON // JSON always has local_node
+	local := startLocalProgramLookup(ctx, flow.LoopX, needsNode)
 	seen, err := flow.Inspect(ctx)
 	if err != nil {
 		return nil, err

@@ -87,7 +87,9 @@ func isOnlyFormerServerAffected(proof side.ManifestCheck, isAffected func(side.S
 	m := proof.Manifest
 	fromServer := m.Source.Kind == authority.KindPostgreSQL
 	toServer := m.Target.Kind == authority.KindPostgreSQL
-	hasLeft := (fromServer && !toServer && m.Phase == manifest.PhasePromoted) || (toServer && !fromServer && m.Phase.Closed())
+	wasMovedOut := fromServer && !toServer && m.Phase == manifest.PhasePromoted
+	wasUndone := toServer && !fromServer && m.Phase.Closed()
+	hasLeft := wasMovedOut || wasUndone
 	isElsewhere := func(s side.StoreCheck) bool { return isAffected(s) && s.Kind != authority.KindPostgreSQL }
 	return hasLeft && slices.ContainsFunc(proof.Sides, isAffected) && !slices.ContainsFunc(proof.Sides, isElsewhere)
 }

@@ -167,9 +167,14 @@ func describeInstallation(o pgstore.InstallOptions) []string {
 		}
 		return strings.Join(texts, ", ")
 	}
-	about := []string{"Changes", "creates or updates LoopX's tables and the migration fence in the schema loopx_control_plane; Goals are kept",
+	about := []string{
+		"Changes", "creates or updates LoopX's tables and the migration fence in the schema loopx_control_plane; Goals are kept",
 		"Format", describeStoreFormat(o),
-		"Runtime roles", strings.Join(o.Runtime, ", "), "Operator roles", strings.Join(o.Operators, ", "), "Bind", list(o.Bind), "Unbind", list(o.Unbind)}
+		"Runtime roles", strings.Join(o.Runtime, ", "),
+		"Operator roles", strings.Join(o.Operators, ", "),
+		"Bind", list(o.Bind),
+		"Unbind", list(o.Unbind),
+	}
 	if len(o.Runtime)+len(o.Operators) > 0 {
 		about = append(about, "Privileges", "these roles are created if missing, and their privileges on the schema are replaced")
 	}
@@ -179,9 +184,15 @@ func describeInstallation(o pgstore.InstallOptions) []string {
 	return about
 }
 
-// previewOrExecuteSQL previews an SQL plan or, with --execute and the preview's digest, calls run. again is
-// the command that the preview prints, and about summarizes the plan as alternating labels and texts.
-func (e *env) previewOrExecuteSQL(r cutover.Request, plan pgstore.Plan, again cmdline.Line, run func() error, about ...string) (*answer.Answer, error) {
+// previewOrExecuteSQL previews an SQL plan or, with --execute and the preview's digest, calls run. command is
+// the one that the preview prints, and about summarizes the plan as alternating labels and texts.
+func (e *env) previewOrExecuteSQL(
+	r cutover.Request,
+	plan pgstore.Plan,
+	command cmdline.Line,
+	run func() error,
+	about ...string,
+) (*answer.Answer, error) {
 	digest := "sha256:" + authority.DigestOf([]byte(plan.Digest().String()+"\n"+urlWithoutRole(e.globals.postgres))).String()
 	a := &answer.Answer{Status: "preview", Sentence: "This was a preview. Nothing was changed."}
 	a.Fact("operation_id", r.OperationID, "plan_digest", digest)
@@ -194,7 +205,7 @@ func (e *env) previewOrExecuteSQL(r cutover.Request, plan pgstore.Plan, again cm
 			summary.Add("SQL", screen.Count(strings.Count(plan.Text(), "\n"), "line")+"; --details shows them")
 			a.Show(summary)
 		}
-		a.Next = withExecutionFlags(again, r, digest)
+		a.Next = withExecutionFlags(command, r, digest)
 		return a, nil
 	}
 	if r.PlanDigest != digest {
@@ -227,18 +238,18 @@ func (e *env) pgRotate(ctx context.Context, c *cli.Context, g globals, r cutover
 	if err := e.checkGrant(ctx, g, r); err != nil {
 		return nil, err
 	}
-	now, err := pgstore.InstalledIdentity(ctx, server)
+	current, err := pgstore.InstalledIdentity(ctx, server)
 	if err != nil {
 		return nil, err
 	}
 	next := authority.Identity(c.String("identity"))
-	if r.Execute && next != "" && next == now {
+	if r.Execute && next != "" && next == current {
 		a := &answer.Answer{Status: "replayed", Sentence: "The database has that identity already. Nothing was changed."}
-		a.Fact("operation_id", r.OperationID, "store_identity", string(now), "replayed", true)
+		a.Fact("operation_id", r.OperationID, "store_identity", string(current), "replayed", true)
 		return a, nil
 	}
 	next = cmp.Or(next, pgstore.NewIdentity())
-	plan, err := pgstore.RotatePlan(now, next)
+	plan, err := pgstore.RotatePlan(current, next)
 	if err != nil {
 		return nil, err
 	}
@@ -250,7 +261,7 @@ func (e *env) pgRotate(ctx context.Context, c *cli.Context, g globals, r cutover
 		return adviseAfterRefusedRotation(ctx, server, err)
 	}
 	a, err := e.previewOrExecuteSQL(r, plan, cmdline.New("pg rotate-identity", cmdline.Separate("identity", string(next))),
-		func() error { return pgstore.RotateIdentity(ctx, server, now, next) },
+		func() error { return pgstore.RotateIdentity(ctx, server, current, next) },
 		"Changes", "the database gets a new store identity, so revisions from before a restore are refused; no Goal is changed")
 	if a != nil && len(hosts) > 0 {
 		e.outcome.Hosts = groupByHost(hosts)

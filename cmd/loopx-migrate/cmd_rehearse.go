@@ -104,7 +104,7 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 	if err != nil {
 		return a, err
 	}
-	leadOnFromRehearsal(a, g, options, result.Report)
+	suggestRehearsedMove(a, g, options, result.Report)
 	return a, nil
 }
 
@@ -144,7 +144,8 @@ func (e *env) rehearsalAnswer(
 	if e.details {
 		a.Show(view.Rehearsal(report)...)
 	}
-	if err != nil && !slices.Contains([]string{"rehearsal_failed", "rehearsal_incomplete"}, hold.AsRefusal(err).Reason) {
+	verdicts := []string{"rehearsal_failed", "rehearsal_incomplete"}
+	if err != nil && !slices.Contains(verdicts, hold.AsRefusal(err).Reason) {
 		return a, err // the result could not be written
 	}
 	// On the terminal only: facts carry no path.
@@ -184,8 +185,8 @@ func (e *env) showReportCommand(a *answer.Answer, out string) {
 	a.Show(table)
 }
 
-// leadOnFromRehearsal adds the move that a passed rehearsal has tested to its answer.
-func leadOnFromRehearsal(a *answer.Answer, g globals, options migrate.RehearsalOptions, report *evidence.Rehearsal) {
+// suggestRehearsedMove adds the move that a passed rehearsal has tested to its answer.
+func suggestRehearsedMove(a *answer.Answer, g globals, options migrate.RehearsalOptions, report *evidence.Rehearsal) {
 	if staysInPostgreSQL(report.Plan.SourceKind, options.Arms) {
 		a.Headline += " It is already in PostgreSQL."
 		return

@@ -95,11 +95,11 @@ func summarizeUnchecked(r *evidence.Rehearsal) (t screen.Table) {
 		t.Add(screen.WarningLabel,
 			"these commands of LoopX could not be checked, and --details says why: "+joinFirstDistinct(refused))
 	}
-	left := failures.ListOmissions(r)
+	omissions := failures.ListOmissions(r)
 	lists := screen.Pairs("",
-		"Resolve first", joinTitles(left.ResolveFirst),
-		acceptLaterLabel, joinTitles(left.AcceptLater),
-		notCheckedLabel, nameParticularOmissions(left.NotChecked))
+		"Resolve first", joinTitles(omissions.ResolveFirst),
+		acceptLaterLabel, joinTitles(omissions.AcceptLater),
+		notCheckedLabel, nameParticularOmissions(omissions.NotChecked))
 	t.Rows = append(t.Rows, lists.Rows...)
 	return t
 }
@@ -257,9 +257,9 @@ func armSummary(r *evidence.Rehearsal, arm evidence.RehearsedArm) string {
 			parts = append(parts, "downtime "+screen.Duration(time.Duration(s.DurationMillis)*time.Millisecond))
 		}
 	}
-	for _, back := range r.WayBack {
-		if back.Arm == arm.Name {
-			parts = append(parts, "rollback "+failures.OfRollback(back))
+	for _, rollback := range r.WayBack {
+		if rollback.Arm == arm.Name {
+			parts = append(parts, "rollback "+failures.OfRollback(rollback))
 		}
 	}
 	return strings.Join(parts, ", ")

@@ -147,10 +147,10 @@ func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Stat
 		e.adviseNewAddress(a, &s, goal.Flow.Server)
 	}
 	place := goal.Flow.Place
-	seen := view.GoalStatus{Status: s, Root: place.Root(), Folder: place.Rel(goal.Flow.Folder.Dir())}
-	statusScreen := seen.StatusScreen(place.GoalID())
+	goalStatus := view.GoalStatus{Status: s, Root: place.Root(), Folder: place.Rel(goal.Flow.Folder.Dir())}
+	statusScreen := goalStatus.StatusScreen(place.GoalID())
 	a.Night, a.Color = &statusScreen, g.color
-	a.Fact(append(statusScreen.Facts(e.now()), seen.Facts()...)...)
+	a.Fact(append(statusScreen.Facts(e.now()), goalStatus.Facts()...)...)
 	if s.Health.Live {
 		showServiceAndHosts(a, place, e.now())
 		if note := s.Health.Shared.LocalProse(); note != "" {
@@ -158,7 +158,7 @@ func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Stat
 		}
 	}
 	if e.details {
-		a.Show(seen.Details()...)
+		a.Show(goalStatus.Details()...)
 		a.Show(e.loginsTable(g, s.Health))
 	}
 	return a, judge(s)
@@ -171,16 +171,16 @@ func (e *env) watchStatus(ctx context.Context, g globals, every time.Duration) (
 	follower, clock := screen.Follow(e.stdout), time.NewTicker(time.Second)
 	defer clock.Stop()
 	a, err := e.showStatusOnce(ctx, g)
-	for looked := e.now(); a != nil && a.Night != nil; {
+	for checkedAt := e.now(); a != nil && a.Night != nil; {
 		now := e.now()
 		if !follower.Clock() {
 			now = time.Time{}.In(now.Location())
 		}
 		a.Shown = true
-		if failed := follower.Show(e.printer().RenderStatus(a, now)); answer.IsBrokenPipe(failed) {
+		if writeErr := follower.Show(e.printer().RenderStatus(a, now)); answer.IsBrokenPipe(writeErr) {
 			return a, err
-		} else if failed != nil {
-			return nil, failed
+		} else if writeErr != nil {
+			return nil, writeErr
 		}
 		select {
 		case <-ctx.Done():
@@ -190,15 +190,15 @@ func (e *env) watchStatus(ctx context.Context, g globals, every time.Duration) (
 			return a, errors.Join(err, follower.End())
 		case <-clock.C:
 		}
-		if e.now().Sub(looked) < every {
+		if e.now().Sub(checkedAt) < every {
 			continue
 		}
-		if next, found := e.showStatusOnce(ctx, g); next != nil && next.Night != nil {
-			a, err = next, found
+		if next, nextErr := e.showStatusOnce(ctx, g); next != nil && next.Night != nil {
+			a, err = next, nextErr
 		} else if ctx.Err() == nil {
-			a.Night.Notes = []string{"The last refresh failed: " + view.Refusal(found).Sentence + "."}
+			a.Night.Notes = []string{"The last refresh failed: " + view.Refusal(nextErr).Sentence + "."}
 		}
-		looked = e.now()
+		checkedAt = e.now()
 	}
 	return a, err
 }
@@ -210,7 +210,8 @@ func showServiceAndHosts(a *answer.Answer, place authority.Place, now time.Time)
 	var facts []map[string]any
 	for _, m := range members {
 		if m.HasAccess() {
-			names, facts = append(names, m.Name+" ("+describeLastSeen(m, now)+")"), append(facts, memberFacts(m, now))
+			names = append(names, m.Name+" ("+describeLastSeen(m, now)+")")
+			facts = append(facts, memberFacts(m, now))
 		}
 	}
 	if names == nil {
@@ -218,11 +219,11 @@ func showServiceAndHosts(a *answer.Answer, place authority.Place, now time.Time)
 	}
 	state := gateway.ServiceState(place.Root())
 	a.Fact("service", state, "hosts", facts)
-	lead := map[string]string{
+	introduction := map[string]string{
 		gateway.ServiceRunning: "The service is running. ",
 		gateway.ServiceUnknown: "The service was last started with release 0.4.0, which does not say whether it runs or when hosts call. ",
 	}[state]
-	a.Night.Notes = append(a.Night.Notes, screen.Clean(lead+"Hosts: "+strings.Join(names, ", ")+"."))
+	a.Night.Notes = append(a.Night.Notes, screen.Clean(introduction+"Hosts: "+strings.Join(names, ", ")+"."))
 }
 
 func describeLastSeen(m gateway.Member, now time.Time) string {

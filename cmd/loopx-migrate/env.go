@@ -192,7 +192,7 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	if i := slices.Index(args, "--"); i >= 0 {
 		end = i
 	}
-	own, secret := rejectInvitationArgument(pgurl.ConcealArguments(args[:end]))
+	own, invitationErr := rejectInvitationArgument(pgurl.ConcealArguments(args[:end]))
 	args, end = slices.Concat(own, args[end:]), len(own)
 	line, err := cmdline.Read(program, args, e.goalIDSuggestions(program, args[:end]))
 	if err == nil {
@@ -206,8 +206,8 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 		defer pooled.Close()
 		e.stores = pooled
 	}
-	set, unusable := e.configuredFlags(program, line)
-	malformed := checkTypedURLs(line, &e.declared)
+	set, configErr := e.configuredFlags(program, line)
+	urlErr := checkTypedURLs(line, &e.declared)
 	mode := outputTable
 	if words.WantsJSON(args[:end], set) {
 		mode = outputJSON
@@ -216,16 +216,17 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	if mode == outputJSON {
 		e.progress.Mute()
 	}
+	isHelpTopic := slices.Equal(line.Words, []string{flagsTopic}) || slices.Equal(line.Words, []string{commandsTopic})
 	switch {
-	case secret != nil:
-		err = secret
+	case invitationErr != nil:
+		err = invitationErr
 	case err != nil:
-	case line.Help || slices.Equal(line.Words, []string{flagsTopic}) || slices.Equal(line.Words, []string{commandsTopic}):
+	case line.Help, isHelpTopic:
 		e.outcome.Answer, e.outputMode = &answer.Answer{Raw: []byte(helpText(program, line.Words))}, outputTable
-	case unusable != nil:
-		err = unusable
-	case malformed != nil:
-		err = malformed
+	case configErr != nil:
+		err = configErr
+	case urlErr != nil:
+		err = urlErr
 	default:
 		defer e.breakSilence()()
 		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, cmdline.Spell(e.typed.Globals), set, e.retry().Argv()))
@@ -244,12 +245,12 @@ func (e *env) printAnswerAndExitStatus(a *answer.Answer, mode string) int {
 	if err == nil || answer.IsBrokenPipe(err) {
 		return a.Exit()
 	}
-	complaint := "loopx-migrate: the answer could not be written: " + err.Error() + "\n"
+	message := "loopx-migrate: the answer could not be written: " + err.Error() + "\n"
 	if a.Status == answer.Done {
-		complaint += "the command itself is done and its outcome is stored; the same command line prints it again\n"
+		message += "the command itself is done and its outcome is stored; the same command line prints it again\n"
 	}
-	_, failed := io.WriteString(e.stderr, complaint)
-	if errors.Join(err, failed) != nil && a.Exit() == 0 {
+	_, stderrErr := io.WriteString(e.stderr, message)
+	if errors.Join(err, stderrErr) != nil && a.Exit() == 0 {
 		return int(hold.KindOther)
 	}
 	return a.Exit()

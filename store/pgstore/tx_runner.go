@@ -103,36 +103,47 @@ func (l *txRunner) run(ctx context.Context, how txOptions, work func(*session) e
 		return nil, nil, &connectError{&deadline.Error{Silent: true}}
 	}
 	assumed := layout{cmp.Or(l.lastObservation().format, FormatV0), true}
-	var lost error // the error of the previous attempt
+	var previousErr error
 	for attempt := 1; ; attempt++ {
 		conn, isNew, err := l.acquire(ctx)
 		l.recordIfUnresponsive(err)
-		if refused, is := errors.AsType[*connectError](err); is && lost != nil && how.lock {
-			return nil, nil, errors.Join(refused.err, lost) // the transaction may have been under way
+		if refused, is := errors.AsType[*connectError](err); is && previousErr != nil && how.lock {
+			return nil, nil, errors.Join(refused.err, previousErr) // the transaction may have been under way
 		}
 		if err != nil {
 			return nil, nil, err
 		}
-		s = &session{layout: assumed, runner: l, conn: conn.Conn(), options: how, tag: rand.Int64(), tenant: l.tenant, goal: l.goal, lead: l.lead}
+		s = &session{
+			layout:  assumed,
+			runner:  l,
+			conn:    conn.Conn(),
+			options: how,
+			tag:     rand.Int64(),
+			tenant:  l.tenant,
+			goal:    l.goal,
+			lead:    l.lead,
+		}
 		if how.glance && isNew { // a pooler accepts the connection at once, and then wakes its server
 			s.options.silenceLimit = l.connectWait
 		}
 		if err = s.run(ctx, work); err == nil {
 			return s, func() { s.finish(ctx, conn) }, nil
 		}
-		_, waited := errors.AsType[*deadline.Error](err)
+		_, timedOut := errors.AsType[*deadline.Error](err)
 		if how.glance && isNew {
 			l.recordIfUnresponsive(err)
 		} else if how.glance && isNoResponseError(err) {
-			waited = false
+			timedOut = false
 		}
-		waited = waited && !s.hostWatch.hasEndedWait()
-		stale := s.conn.IsClosed() && s.identity == "" && attempt == 1 && !waited && ctx.Err() == nil
+		timedOut = timedOut && !s.hostWatch.hasEndedWait()
+		closedBeforeAnswer := s.conn.IsClosed() && s.identity == ""
+		diedWhileIdle := closedBeforeAnswer && !timedOut && ctx.Err() == nil
+		mayRepeat := (diedWhileIdle && attempt == 1) || (errors.Is(err, errLayout) && attempt <= 2)
 		s.finish(ctx, conn)
-		if !stale && (!errors.Is(err, errLayout) || attempt > 2) {
+		if !mayRepeat {
 			return nil, nil, s.addDiagnosis(err)
 		}
-		assumed, lost = s.layout, err
+		assumed, previousErr = s.layout, err
 	}
 }
 
