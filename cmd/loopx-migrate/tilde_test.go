@@ -55,6 +55,12 @@ func TestTildeIsTheHomeFolderInEveryPath(t *testing.T) {
 	}
 }
 
+func TestTildeInAProductionPathStillGuardsIt(t *testing.T) {
+	user := newUserInSubfolder(t)
+
+	user.RunCLI("rehearse --arms file --operations 4 --work-dir=~/elsewhere --production=~/elsewhere").Want(t, 3)
+}
+
 func TestPathThatExistsOnlyUnderAFolderNamedTildeIsUsed(t *testing.T) {
 	user := newUserInSubfolder(t)
 	user.RunCLI("export --to sqlite:./~/copy.db --yes").OK(t)

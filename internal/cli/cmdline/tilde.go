@@ -34,7 +34,7 @@ func (f Flag) ExpandValue(value string, warn func(string)) string {
 	switch {
 	case f.Value == namedFilePlaceholder:
 		prefix = nameOfPath.FindString(value)
-	case f.Destination, f.Value == storePlaceholder, pathPlaceholder.MatchString(f.Value):
+	case f.Destination, f.Value == storePlaceholder, f.Value == "PATH|URL", pathPlaceholder.MatchString(f.Value):
 		prefix = schemeOfPath.FindString(value)
 	default:
 		return value
