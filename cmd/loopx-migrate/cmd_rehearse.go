@@ -39,7 +39,7 @@ func (e *env) rehearseCommand() *command {
 			&cli.StringFlag{
 				Name:  "arms",
 				Value: "file,sqlite",
-				Usage: "`KINDS` to rehearse beside the source's own: file, sqlite, postgresql, nokv:WORKBENCH, or legacy for Markdown files rendered from the store",
+				Usage: "`KINDS` to rehearse beside the source's own: journal, sqlite, postgresql, nokv:WORKBENCH, or markdown for files rendered from the store",
 			},
 			&cli.StringFlag{
 				Name:  "server",
