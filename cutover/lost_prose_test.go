@@ -34,7 +34,8 @@ func truncateStateFileAt(r *rig.MarkdownRig, text string) {
 
 func requireOriginalProse(r *rig.MarkdownRig) {
 	r.Helper()
-	for _, part := range []string{"objective: \"Small goal\"\n", "handoff_mode: hard_lease\n", objectiveSection, nextActionSection} {
+	frontMatter := []string{"objective: \"Small goal\"\n", "handoff_mode: hard_lease\n"}
+	for _, part := range append(frontMatter, objectiveSection, nextActionSection) {
 		require.Equal(r.T, 1, strings.Count(r.ReadStateFile(), part), "want %q once in:\n%s", part, r.ReadStateFile())
 	}
 	require.NotContains(r.T, r.ReadStateFile(), "Recovered Todo projection")

@@ -37,7 +37,7 @@ func TestEditedProseIsNotLost(t *testing.T) {
 	}{
 		"unchanged":                 {saved, false},
 		"line ends":                 {edit("\n", "\r\n"), false},
-		"every sentence":            {edit("Bake\"", "Sell\"", "Never", "Always", "Fix the oven.", "Go.", "Then", "Or"), false},
+		"every sentence":            {edit("Bake\"", "Sell\"", "Never", "Do", "oven.", "van.", "Then", "Or"), false},
 		"a line deleted":            {edit("- Never switch the cold room off.\n", ""), false},
 		"a key deleted":             {edit("objective: \"Bake\"\n", ""), false},
 		"the last line shortened":   {edit("Then the door.", "Then"), false},
