@@ -135,9 +135,12 @@ func TestDeletedSectionsStayDeleted(t *testing.T) {
 
 func TestTruncationInTheLastTodoIsNoNewerWork(t *testing.T) {
 	t.Parallel()
-	r := rig.NewPromotedMarkdown(t)
+	r := rig.NewMarkdown(t)
+	r.EditFile(r.StatePath(), "\n## Next Action", "  and send it to the mill\n\n## Next Action")
 	original := r.ReadStateFile()
-	truncateStateFileAt(r, " task_class=advancement_task resume_when=")
+	r.FreezeAcceptingHolds()
+	r.FinishMigration()
+	truncateStateFileAt(r, " to the mill")
 
 	_, err := r.TryRunAcceptingHolds(rig.RollbackRequest())
 
