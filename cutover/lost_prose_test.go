@@ -34,7 +34,8 @@ func truncateStateFileAt(r *rig.MarkdownRig, text string) {
 
 func requireOriginalProse(r *rig.MarkdownRig) {
 	r.Helper()
-	for _, part := range []string{"objective: \"Small goal\"\n", "handoff_mode: hard_lease\n", objectiveSection, nextActionSection} {
+	frontMatter := []string{"objective: \"Small goal\"\n", "handoff_mode: hard_lease\n"}
+	for _, part := range append(frontMatter, objectiveSection, nextActionSection) {
 		require.Equal(r.T, 1, strings.Count(r.ReadStateFile(), part), "want %q once in:\n%s", part, r.ReadStateFile())
 	}
 	require.NotContains(r.T, r.ReadStateFile(), "Recovered Todo projection")
@@ -134,9 +135,12 @@ func TestDeletedSectionsStayDeleted(t *testing.T) {
 
 func TestTruncationInTheLastTodoIsNoNewerWork(t *testing.T) {
 	t.Parallel()
-	r := rig.NewPromotedMarkdown(t)
+	r := rig.NewMarkdown(t)
+	r.EditFile(r.StatePath(), "\n## Next Action", "  and send it to the mill\n\n## Next Action")
 	original := r.ReadStateFile()
-	truncateStateFileAt(r, " task_class=advancement_task resume_when=")
+	r.FreezeAcceptingHolds()
+	r.FinishMigration()
+	truncateStateFileAt(r, " to the mill")
 
 	_, err := r.TryRunAcceptingHolds(rig.RollbackRequest())
 
