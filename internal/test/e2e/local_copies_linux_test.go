@@ -141,7 +141,8 @@ func TestOneProcessCopiesGoalsAsTheyComeAndGo_Slow(t *testing.T) {
 	m.Sh("mv ~/mnt ~/disk")
 	running.AwaitText("g01: waiting: the folder")
 	assert.NoDirExists(t, filepath.Join(m.Home, "mnt"))
-	m.Sh("mv ~/disk ~/mnt")
+	m.Sh("mkdir -p ~/mnt/loopx") // another drive
+	m.commitAndAwait("g00", "on another drive")
 	bringBack := m.loseServer()
 	m.awaitReport(`(?s)g00: waiting: .*database.*g01: waiting: .*database`)
 	bringBack()
