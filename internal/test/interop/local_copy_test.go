@@ -75,8 +75,10 @@ func acceptAndExecute(t *testing.T, operator clitest.Host, argv []string) (strin
 // catchUpByPrintedCommands begins with the first step of status.
 func (c *customer) catchUpByPrintedCommands(t *testing.T, operator clitest.Host) {
 	restore := operator.RunJSON("loopx-migrate", "--output=json", "status").Next(t)
-	require.Contains(t, restore, "BACKUP")
-	restore[slices.Index(restore, "BACKUP")] = c.localCopy()
+	require.Contains(t, restore, "restore")
+	if i := slices.Index(restore, "BACKUP"); i >= 0 {
+		restore[i] = c.localCopy()
+	}
 	restored := operator.RunJSON(append(restore, "--yes")...).OK(t)
 	if strings.Contains(restored.Str("next", "shell"), " adopt") {
 		preview, _ := acceptAndExecute(t, operator, restored.Next(t))
@@ -88,9 +90,14 @@ func (c *customer) catchUpByPrintedCommands(t *testing.T, operator clitest.Host)
 func (c *customer) returnToCopyAfterDivergence(t *testing.T, operator clitest.Host) {
 	refused := operator.RunJSON("loopx-migrate", "--output=json", "restore", c.localCopy(), "--yes")
 	acceptAndExecute(t, operator, refused.Want(t, 3, "cannot be merged").Next(t))
+	var setAside []string
+	clitest.Await(t, "the copy is set aside", func() bool {
+		setAside, _ = filepath.Glob(filepath.Join(c.folderOfCopies(), "set-aside", "*.sqlite"))
+		return len(setAside) > 0
+	})
 	operator.Sh("loopx-migrate rollback --yes")
 	acceptAndExecute(t, operator,
-		[]string{"loopx-migrate", "--output=json", "restore", c.localCopy(), "--take", "backup:history"})
+		[]string{"loopx-migrate", "--output=json", "restore", setAside[0], "--take", "backup:history"})
 }
 
 func checkLossWithCopy(t *testing.T, loss serverLoss, format string, hasSecondHost bool) {
@@ -118,7 +125,7 @@ func checkLossWithCopy(t *testing.T, loss serverLoss, format string, hasSecondHo
 	operator := lose()
 	switch {
 	case loss.isGone:
-		operator.Expect("loopx-migrate status", 7, "restore BACKUP")
+		operator.Expect("loopx-migrate status", 7, "loopx-migrate restore")
 		operator.Sh("loopx-migrate restore " + c.localCopy() + " --accept server_lost:shop --reason test --yes")
 	case hasSecondHost:
 		writeOnSecondHost(operator)
