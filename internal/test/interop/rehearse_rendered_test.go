@@ -59,7 +59,7 @@ func TestGoalWithAContractAndARevisedObjectiveHasALegacyArm_Slow(t *testing.T) {
 		"--expected-provider-revision", revision, "--execute").OK(t)
 	d.requireAcceptance()
 
-	a, report := d.rehearsesWith(t, d.path, "legacy,file,postgresql", "--operations=24")
+	a, report := d.rehearsesWith(t, d.path, "legacy,file,postgresql")
 
 	a.Want(t, 0, "value goal_acceptance on", "value goal_objective on", "value "+todo+".required_write_scopes on")
 	assert.Contains(t, checked(report, "loopx_quota"), "legacy", "the turns were not compared")
