@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 const rotateIdentity = "pg rotate-identity --yes"
@@ -35,6 +37,9 @@ func TestDumpFromBeforeARotationCanBeCaughtUpOrAdopted(t *testing.T) {
 		"a lost rotation and a copy": {hasCopy: true},
 		"a lost rotation":            {},
 	} {
+		if c.isRotated != c.hasCopy && !fixture.Long() {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			g := newCopiedGoal(t)
 			g.failOverTo(g.adoptRotationAndWork())
