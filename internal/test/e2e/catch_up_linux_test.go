@@ -222,12 +222,19 @@ func TestCatchUpNeedsAnAnsweringAddressCompared(t *testing.T) {
 	assert.Equal(t, rowsOfCopy, dump.Count(t))
 }
 
+// copyWithoutSeeing copies the Goal as release 0.15.0 does, which leaves seen.json as it is.
+func (g copiedGoal) copyWithoutSeeing() {
+	g.Sh("seen=$(find " + g.Root + " -name seen.json) && cp $seen ~/seen.json && loopx-migrate " + copyOnce +
+		" && cp ~/seen.json $seen")
+}
+
 func TestCatchUpWarnsOfCommitsThatThisHostNeverSaw(t *testing.T) {
 	const warning = "not from a test copy"
 	g := newCopiedGoal(t)
 	dump := g.agent.Dump(t)
 	g.agent.CommitTo(t, "of another host")
-	g.Sh("loopx-migrate " + copyOnce + " && loopx-migrate export --to archive:later.jsonl --yes")
+	g.copyWithoutSeeing()
+	g.RunCLI("export --to archive:later.jsonl --yes").OK(t)
 	g.failOverTo(dump)
 
 	g.RunCLI("restore later.jsonl").Want(t, 0, "gets back 1 commit", warning)
@@ -243,6 +250,7 @@ func newRenderedGoal(t *testing.T) copiedGoal {
 	user := NewServerUser(t)
 	user.Host = NewManyGoals(t, 1).With("LOOPX_MIGRATE_POSTGRES=" + user.DB.URL(user.role, 0))
 	user.Dir = filepath.Join(user.Home, "project0")
+	user.Root = filepath.Join(user.Home, ".loopx")
 	user.Sh("loopx-migrate pg install --yes && loopx-migrate " + MoveToSQLite)
 	SavePassword(t, user.DB, user.role)
 	return copiedGoal{user, t, &ServerCase{Database: user.DB, Goal: "g00", Operator: user.role}}
@@ -269,7 +277,7 @@ func TestCatchUpAfterADiscardedEditClaimsNoLoss(t *testing.T) {
 		loopx-migrate cutover --to postgres --tenant t1 --accept work_outside_authority:state_file` + waiveAndMove)
 	dump := g.agent.Dump(t)
 	g.agent.CommitTo(t, "of another host")
-	g.RunCLI(copyOnce).OK(t)
+	g.copyWithoutSeeing()
 	g.failOverTo(dump)
 
 	g.RunCLI("restore copy.sqlite").WantMatch(t, "may include .* when work_outside_authority was accepted")
