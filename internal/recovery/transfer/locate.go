@@ -19,30 +19,100 @@ import (
 // Locate finds the Goal in a backup and the place to restore it to. Neither the project's registry nor the runtime
 // root has to exist. No destination path is taken from the backup.
 func Locate(file *backup.File, c goals.Choice, around fence.Surroundings) (h goals.Home, err error) {
+	at, err := locateRegistry(c, around)
+	if err != nil {
+		return h, err
+	}
+	id, err := chooseGoal(file, c.GoalID, at.Project)
+	if err != nil {
+		return h, err
+	}
+	// A backup may be meant for a new checkout, whereas a history alone needs the Goal's project.
+	isMeantForOwnProject := file.Portable || (c.GoalID != "" && !file.HandOver && !mayBeProject(at))
+	return locateGoal(id, at, c, around, isMeantForOwnProject)
+}
+
+// LocateHistory is [Locate] for a file that has only the history of the Goal c.GoalID.
+func LocateHistory(c goals.Choice, around fence.Surroundings) (goals.Home, error) {
+	at, err := locateRegistry(c, around)
+	if err != nil {
+		return goals.Home{}, err
+	}
+	return locateGoal(c.GoalID, at, c, around, true)
+}
+
+// locateRegistry returns the registry that the user has named, or else that of the working directory.
+func locateRegistry(c goals.Choice, around fence.Surroundings) (at fence.Registration, err error) {
 	if c.StateFile != "" {
-		return h, hold.Refuse(hold.KindUsage, "flag_without_effect", "restore takes no --state-file; it uses the one in the project or in the backup")
+		return at, hold.Refuse(hold.KindUsage, "flag_without_effect",
+			"restore takes no --state-file; it uses the one in the project or in the backup")
 	}
 	path := filepath.Join(around.Folder, ".loopx", "registry.json")
-	for _, given := range []string{around.Registry, c.Registry} {
-		if given != "" {
-			path = pathname.Resolve(given, around.Folder)
-		}
+	if given := cmp.Or(c.Registry, around.Registry); given != "" {
+		path = pathname.Resolve(given, around.Folder)
 	}
-	h.Registration = fence.Registration{Path: pathname.Resolve(path, ""), Project: pathname.Resolve(projectOf(path), "")}
-	if !pathname.Exists(h.Registration.Project) {
-		return h, hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the project that --registry names does not exist").
+	at = registrationAt(path)
+	if !pathname.Exists(at.Project) {
+		return at, hold.Refuse(hold.KindRefused, "folder_missing",
+			"the folder of the project that --registry names does not exist").
 			WithRemedy("check the project out there, or correct --registry")
 	}
-	id, err := chooseGoal(file, c.GoalID, h.Registration.Project)
+	return at, nil
+}
+
+func registrationAt(path string) fence.Registration {
+	return fence.Registration{Path: pathname.Resolve(path, ""), Project: pathname.Resolve(projectOf(path), "")}
+}
+
+// mayBeProject reports whether a registry exists, or its folder is the top of a repository.
+func mayBeProject(at fence.Registration) bool {
+	return pathname.Exists(at.Path) || slices.ContainsFunc(repositoryFolders, func(name string) bool {
+		return pathname.Exists(filepath.Join(at.Project, name))
+	})
+}
+
+var repositoryFolders = []string{".git", ".hg", ".jj"}
+
+// locateGoal prefers the project that has the Goal on this machine if at is the machine's registry, or if
+// isMeantForOwnProject and no registry was named.
+func locateGoal(
+	id string, at fence.Registration, c goals.Choice, around fence.Surroundings, isMeantForOwnProject bool,
+) (h goals.Home, err error) {
+	givenRoot := pathname.Resolve(c.RuntimeRoot, around.Folder)
+	root, err := chooseRoot(at, givenRoot, around)
 	if err != nil {
 		return h, err
 	}
-	root, err := chooseRoot(h.Registration, pathname.Resolve(c.RuntimeRoot, around.Folder), around)
-	if err != nil {
-		return h, err
+	machineRoot := root
+	isMachineRegistry := filepath.Base(at.Path) == registry.Global
+	if isMachineRegistry {
+		machineRoot = filepath.Dir(at.Path)
 	}
+	here, _ := registry.Read(at.Path) // chooseRoot has read it
+	isElsewhere := cmp.Or(c.Registry, around.Registry) == "" && here.Entry(id) == nil
+	if isMachineRegistry || (isMeantForOwnProject && isElsewhere) {
+		if own, isListed := findOwnRegistry(id, machineRoot); isListed {
+			// A copy of a runtime root lists the original's projects.
+			if ownRoot, err := chooseRoot(own, givenRoot, around); err == nil && pathname.Same(ownRoot, machineRoot) {
+				at, root = own, ownRoot
+			}
+		}
+	}
+	h.Registration = at
 	h.Place, err = authority.NewPlace(root, id)
 	return h, err
+}
+
+// findOwnRegistry follows the machine's registry to that of the Goal's project, if the Goal is still there.
+func findOwnRegistry(id, root string) (own fence.Registration, isListed bool) {
+	machine, _ := registry.Read(filepath.Join(root, registry.Global)) // a damaged registry lists nothing
+	entry := machine.Entry(id)
+	if entry.Text("source_registry") == "" {
+		return own, false
+	}
+	own = registrationAt(pathname.Resolve(entry.Text("source_registry"), entry.Text("repo")))
+	project, _ := registry.Read(own.Path)
+	return own, project.Entry(id) != nil
 }
 
 // projectOf returns the project folder, against which a registry's relative paths are resolved.

@@ -153,7 +153,7 @@ func (x *restore) looksLikeProject() bool {
 	if home, err := os.UserHomeDir(); err == nil && pathname.Same(pathname.Resolve(home, ""), project) {
 		return false
 	}
-	return slices.ContainsFunc(append(documentPaths(x.goal.Entry), ".git", ".hg", ".jj"), func(name string) bool {
+	return slices.ContainsFunc(append(documentPaths(x.goal.Entry), repositoryFolders...), func(name string) bool {
 		return filepath.IsLocal(name) && pathname.Exists(filepath.Join(project, name))
 	})
 }
