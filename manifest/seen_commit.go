@@ -44,6 +44,8 @@ type Known struct {
 	SeenDamaged bool // seen.json is damaged, and Seen is zero
 	Adopting    bool // adopt has begun to switch stores
 	Left        Left // zero unless another host moved the Goal out of the server
+	// LocalCopy is the file to which import --follow has copied the store of Seen, or empty.
+	LocalCopy string
 }
 
 // Known reads what the folder records about this host and the Goal's server.
@@ -65,6 +67,7 @@ func (f *Folder) Known() (k Known, err error) {
 	if _, k.SeenDamaged = errors.AsType[*TamperedError](err); k.SeenDamaged {
 		return k, nil
 	}
+	k.LocalCopy = f.findLocalCopy(k.Seen.Identity)
 	return k, err
 }
 

@@ -161,7 +161,9 @@ func (e *env) newBatch(c *cli.Context, g globals) (d *dialog.Dialog, r cutover.R
 		if _, listed := reason.Lookup(a.Hold); !listed {
 			return nil, r, usageError("acceptance_without_hold", "--accept names %s, and there is no such hold", a.Hold)
 		}
-		if hold.ByRecord(a.Hold) {
+		// The batch checks that this is one server.
+		givesUpServer := r.Command == migrate.Restore && a.Hold == reason.ServerLost && a.Record != ""
+		if hold.ByRecord(a.Hold) && !givesUpServer {
 			return nil, r, usageError("hold_accepted_by_record", "the hold %s must be accepted for one Goal at a time, without --all", a.Hold)
 		}
 	}

@@ -12,13 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/request"
 	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // backupScheme is the prefix that names a backup in place of a store's URL.
@@ -28,7 +28,8 @@ func (e *env) restoreCommand() *command {
 	return &command{
 		Name: migrate.Restore, Usage: "bring a Goal, or the parts that it lacks, back from a backup", ArgsUsage: "FILE",
 		Description: "Run it in the project's folder. FILE is from export --to backup:FILE, loopx backup-state\n" +
-			"or LoopX's own import, or is a portable archive or a SQLite copy. Of a folder it takes the newest.\n" +
+			"or LoopX's own import, or is a portable archive or a SQLite copy. Of a folder it takes the newest\n" +
+			"backup, or the local copy if the server is behind, damaged or lost.\n" +
 			"A server that is behind gets the commits that it lacks.\n" +
 			"It restores each part that is missing, names each one that differs, and keeps whatever it replaces.\n" +
 			"A healthy store stays, unless --take backup:history gives up its later commits.",
@@ -46,10 +47,11 @@ func (e *env) restoreCommand() *command {
 
 func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	var err error
-	if r.Backup = backupArgument(c); backup.IsCollection(r.Backup) {
-		if r.Backup, err = findNewestBackup(ctx, r.Backup, g.GoalID); err != nil {
+	if r.Backup = backupArgument(c); hasBackupsOrCopies(r.Backup) {
+		if r.Backup, err = e.chooseFileInFolder(ctx, g, r.Backup); err != nil {
 			return nil, err
 		}
+		ctx = transfer.WithFileFromFolder(ctx)
 	}
 	goal, err := migrate.OpenBackup(ctx, r.Backup, e.optionsWithLocation(g))
 	if err != nil {
@@ -57,12 +59,17 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	}
 	id := goal.Found.GoalID
 	e.goal, e.globals.GoalID = e.configureGoal(g, goal), id
+	snapshot, _ := e.goal.Flow.Folder.Load() // the restore reports an unreadable manifest
+	e.outcome.Server = side.LocateInServer(e.goal.Flow.Goal(), snapshot.Manifest)
 	result, err := e.goal.Run(ctx, r)
 	others := transfer.OtherVersions(result.Facts)
 	a := e.resultAnswer(r, result)
 	e.showConsequences(a, e.goal.Flow, result)
 	if err == nil && needsOnlyNewAddress(result) {
 		e.adviseNewAddress(a, &cutover.Status{}, e.goal.Flow.Server)
+	}
+	if err != nil {
+		e.outcome.BetterFile = findOtherFile(result.Next, r.Backup)
 	}
 	if len(others) > 0 {
 		file, _ := backup.Abs(r.Backup) // cannot fail: the restore has resolved the same path
@@ -86,6 +93,17 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 		a.Sentence = "Restored " + id + " to SQLite."
 	}
 	return a, err
+}
+
+// findOtherFile returns the file, other than the one that was tried, which one of the steps restores, or "".
+func findOtherFile(steps []cutover.NextStep, tried string) string {
+	tried, _ = backup.Abs(tried) // cannot fail: the restore has resolved the same path
+	for _, step := range steps {
+		if step.Do.Command == migrate.Restore && filepath.IsAbs(step.Do.Backup) && step.Do.Backup != tried {
+			return step.Do.Backup
+		}
+	}
+	return ""
 }
 
 // needsOnlyNewAddress reports whether a server has all commits again, but at an address that is not yet recorded.
@@ -147,11 +165,14 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 	if err != nil {
 		return nil, err
 	}
-	choices, warnings, err := findBackups(ctx, path)
+	sources, warnings, err := findRestoreSources(ctx, g.Choice, around, path)
 	if err != nil {
 		return nil, err
 	}
-	return d.RestoreAll(ctx, r, around.Home, choices, warnings)
+	if hasBackupsOrCopies(path) {
+		ctx = transfer.WithFileFromFolder(ctx)
+	}
+	return d.RestoreAll(ctx, r, around.Home, sources, warnings)
 }
 
 // findBackups returns the backup of each Goal in a file, or in a folder that export --all has written.
@@ -181,36 +202,4 @@ func findBackups(ctx context.Context, path string) (choices []backup.Choice, war
 
 func describeMisdatedBackup(c backup.Choice) string {
 	return filepath.Base(c.Misdated) + " is dated in the future, so " + filepath.Base(c.Hidden) + " may be newer"
-}
-
-// findNewestBackup returns the path of a Goal's newest backup in a folder. id may be empty if the folder has
-// backups of only one Goal.
-func findNewestBackup(ctx context.Context, folder, id string) (string, error) {
-	choices, _, err := backup.Newest(ctx, folder)
-	if err != nil {
-		return "", err
-	}
-	var ids []string
-	for _, c := range choices {
-		ids = append(ids, c.GoalID)
-	}
-	i := slices.Index(ids, id)
-	switch {
-	case id == "" && len(ids) == 1:
-		i = 0
-	case id == "":
-		return "", usageError(goals.GoalOpen, "the folder has backups of %d Goals; give --all, or choose one with --goal-id: %.2000s", len(ids), strings.Join(ids, ", "))
-	case i < 0:
-		return "", hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the folder has no backup of a Goal %q, only of %.2000s", id, strings.Join(ids, ", ")).
-			WithRemedy("give one of these ids as --goal-id, or use another folder")
-	}
-	if why := backup.DescribeLaterHandOver(choices[i]); why != "" {
-		return "", hold.Refuse(hold.KindRefused, "backup_form", "the folder has Goal %s, but %s", ids[i], why).
-			WithRemedy("find out first whether the Goal is live on another machine")
-	}
-	if choices[i].Misdated != "" && choices[i].Err == nil {
-		return "", hold.Refuse(hold.KindRefused, "backup_form", "%s", describeMisdatedBackup(choices[i])).
-			WithRemedy("give the file that you want instead of the folder")
-	}
-	return choices[i].Path, choices[i].Err
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // Env is what dialogs need of the running program.
@@ -123,6 +124,8 @@ type Outcome struct {
 	Rehearsal  *evidence.Rehearsal // rehearse
 	Hosts      []string            // pg rotate-identity: those that must adopt afterwards
 	TakeOthers *cmdline.Line       // restore: the command that takes the versions which it did not choose
+	BetterFile string              // restore: another file that a refusal advises
+	Server     manifest.Binding    // restore: the store in PostgreSQL that the Goal depended on
 
 	// Unfinished is the move that has kept a rollback from being planned, if that rollback is meant to undo it.
 	Unfinished *records.UnfinishedMove

@@ -184,7 +184,11 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 // previewRow previews one Goal's command. A typed flag is passed on only if the Goal's holds require it:
 // --handoff-mode must not change a Goal that has already chosen its mode.
 func (b *batch) previewRow(ctx context.Context, row *goalRow) {
-	preview := row.command.Run(ctx)
+	b.completePreview(ctx, row, row.command.Run(ctx))
+}
+
+// completePreview is previewRow after the command's first run.
+func (b *batch) completePreview(ctx context.Context, row *goalRow, preview *Outcome) {
 	for row.command.addFlags(b.typedFlagsForHolds(preview.holds())...) {
 		preview = row.command.Run(ctx)
 	}

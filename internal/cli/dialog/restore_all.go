@@ -12,10 +12,12 @@ import (
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -29,16 +31,29 @@ type restoreBatch struct {
 	withoutProject []*goalRow // Goals whose project folder was not found
 	remarks        screen.Table
 	followUpLines  []string // commands to run afterwards, each below a comment
+	needsAdoption  bool     // some Goal's database has a new address or identity
 }
 
-// RestoreAll restores the chosen backups into the projects below home. The warnings are about files that were not chosen.
-func (d *Dialog) RestoreAll(ctx context.Context, request cutover.Request, home string, choices []backup.Choice, warnings []string) (*answer.Answer, error) {
+// RestoreSource is what a file or a folder has of one Goal. Its Choice has only the id if there is no backup.
+type RestoreSource struct {
+	backup.Choice
+	// Folder is set if it has SQLite copies of the Goal. The Goal's restore then chooses the file.
+	Folder string
+	// Owner is the Goal of this machine to which those copies belong, or nil. IsInServer says where it is now.
+	Owner      *fence.Registration
+	IsInServer bool
+}
+
+// RestoreAll restores the sources into the projects below home. The warnings are about files that were not chosen.
+func (d *Dialog) RestoreAll(
+	ctx context.Context, request cutover.Request, home string, sources []RestoreSource, warnings []string,
+) (*answer.Answer, error) {
 	r := &restoreBatch{batch: &batch{Dialog: d, request: request}, projects: map[*goalRow]transfer.Project{}}
 	for _, warning := range warnings {
 		r.remarks.Add("Warning", warning)
 	}
-	for _, choice := range choices {
-		r.addGoal(choice, home)
+	for _, source := range sources {
+		r.addGoal(source, home)
 	}
 	for _, row := range r.rowsWithStatus(goalBlocked) {
 		if row.outcome != nil { // its file cannot be read
@@ -48,6 +63,9 @@ func (d *Dialog) RestoreAll(ctx context.Context, request cutover.Request, home s
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
+	}
+	if err := r.checkOneServerIsGivenUp(); err != nil {
+		return nil, err
 	}
 	a := &answer.Answer{Status: answer.Done}
 	a.Fact("goals", r.rows)
@@ -73,21 +91,33 @@ func (d *Dialog) RestoreAll(ctx context.Context, request cutover.Request, home s
 }
 
 // addGoal adds a Goal's row and looks for its project. If the Goal cannot be previewed, the row says why.
-func (r *restoreBatch) addGoal(choice backup.Choice, home string) {
+func (r *restoreBatch) addGoal(choice RestoreSource, home string) {
 	row := &goalRow{Goal: choice.GoalID, Status: goalBlocked}
 	row.command = r.NewCommand(goals.Choice{GoalID: choice.GoalID}, nil, "all", "confirm", "yes", "handoff-mode", "accept", "owner", "reason")
-	row.command.Line.Arguments = []string{choice.Path} // the printed commands run in other folders
+	row.command.Line.Arguments = []string{cmp.Or(choice.Folder, choice.Path)} // printed commands run in other folders
 	r.rows = append(r.rows, row)
+	hasBackup := choice.Path != "" || choice.HandOver != ""
+	if owner := choice.Owner; owner != nil && (choice.IsInServer || !hasBackup) {
+		r.projects[row] = transfer.Project{GoalID: row.Goal, New: owner.Project, Exists: true}
+		row.command.Line = row.command.Line.WithGlobal("registry", owner.Path)
+		if !choice.IsInServer {
+			row.Status, row.Reason, row.Sentence = goalSkipped, "goal_exists", "it is no longer in PostgreSQL"
+		}
+		return
+	}
 	if choice.HandOver != "" {
 		row.Status, row.Reason, row.Sentence = goalSkipped, "handed_over", "it was handed over"
-		r.remarks.Add(row.Goal, backup.DescribeLaterHandOver(choice))
+		r.remarks.Add(row.Goal, backup.DescribeLaterHandOver(choice.Choice))
 		return
 	}
 	if choice.Err != nil {
 		row.recordResult(goalBlocked, failedOutcome(choice.Err))
 		return
 	}
-	project := transfer.FindProject(choice.File, row.Goal, home)
+	project := transfer.Project{GoalID: row.Goal} // a copy does not know its project
+	if hasBackup {
+		project = transfer.FindProject(choice.File, row.Goal, home)
+	}
 	r.projects[row] = project
 	if project.Exists || project.Err != nil { // the preview reports the error
 		row.command.Line = row.command.Line.WithGlobal("registry", filepath.Join(cmp.Or(project.New, home), ".loopx", "registry.json"))
@@ -99,7 +129,13 @@ func (r *restoreBatch) addGoal(choice backup.Choice, home string) {
 
 // previewGoal previews one Goal's restore, and marks the Goal as skipped if no part of it is missing.
 func (r *restoreBatch) previewGoal(ctx context.Context, row *goalRow) {
-	r.previewRow(ctx, row)
+	preview := row.command.Run(ctx)
+	// A decision for all Goals must not give up what another file has.
+	if preview.BetterFile != "" && preview.hasHold(reason.ServerLost) {
+		row.recordResult(goalBlocked, preview)
+		return
+	}
+	r.completePreview(ctx, row, preview)
 	if row.outcome.Refusal == nil {
 		return
 	}
@@ -111,7 +147,7 @@ func (r *restoreBatch) previewGoal(ctx context.Context, row *goalRow) {
 }
 
 // addFollowUpCommands records the commands to advise after a Goal's restore: one that takes the other
-// versions of its parts, or one that connects it to its server.
+// versions of its parts or what another file has, or one that connects it to its server.
 func (r *restoreBatch) addFollowUpCommands(row *goalRow, a *Outcome) {
 	add := func(purpose string, line cmdline.Line) {
 		r.followUpLines = append(r.followUpLines, "# "+purpose+screen.Clean(row.Goal), screen.Shell(slices.Concat(r.Program, line.Argv())))
@@ -119,10 +155,29 @@ func (r *restoreBatch) addFollowUpCommands(row *goalRow, a *Outcome) {
 	if a.TakeOthers != nil {
 		add("to take the other versions of ", a.TakeOthers.With(cmdline.On("confirm")))
 	}
-	purposes := map[string]string{cutover.CommandAdopt: "to use the server of ", migrate.Restore: "to take the other versions of "}
-	if purpose := purposes[a.NextLine.Name()]; purpose != "" && !a.NextLine.HasValue("take", transfer.TakeHistory) {
-		add(purpose, a.NextLine.WithGlobalsOf(row.command.Line).WithGlobal("goal-id", row.Goal).WithFirst(cmdline.On("confirm")))
+	next := a.NextLine.WithGlobalsOf(row.command.Line).WithGlobal("goal-id", row.Goal).WithFirst(cmdline.On("confirm"))
+	switch name := next.Name(); {
+	case name == cutover.CommandAdopt && next.Has("to"):
+		add("to use the server of ", next)
+	case name == cutover.CommandAdopt:
+		r.needsAdoption = true
+	case name != migrate.Restore, next.HasValue("take", transfer.TakeHistory):
+	case next.Has("take"):
+		add("to take the other versions of ", next)
+	default:
+		add("to restore the rest of ", next)
 	}
+}
+
+// adviseAdoption advises one adopt for all Goals. That is the next command only if no restore remains to be done.
+func (r *restoreBatch) adviseAdoption(a *answer.Answer, isComplete bool) {
+	adopt := cmdline.New(cutover.CommandAdopt, cmdline.On("all"))
+	if isComplete && a.Next == nil {
+		a.Next = adopt.Argv()
+		return
+	}
+	command := screen.Shell(slices.Concat(r.Program, adopt.WithGlobalsOf(r.Typed).Argv()))
+	r.followUpLines = append(r.followUpLines, "# to let the agents use the database", command)
 }
 
 // singleRestoreCommand returns the command that restores only this Goal, with --confirm.
@@ -185,11 +240,25 @@ func (r *restoreBatch) summarize(a *answer.Answer) error {
 	for _, row := range r.withoutProject {
 		lines = append(lines, "# in the project that was at "+screen.Clean(cmp.Or(r.projects[row].Old, "an unknown path")), screen.Shell(r.singleRestoreCommand(row)))
 	}
+	ofLostServer := r.rowsOfLostServer()
+	if len(ofLostServer) > 0 {
+		a.SetNext(r.adviseGivingUpServer(r.Typed.WithoutGlobals().Without("yes"), ofLostServer))
+	}
+	if r.needsAdoption {
+		r.adviseAdoption(a, len(troubled) == 0)
+	}
 	for _, row := range troubled {
+		if slices.Contains(ofLostServer, row) {
+			continue
+		}
 		why := row.Sentence + " (" + row.Reason + ")"
 		if slices.ContainsFunc(row.outcome.holds(), func(h hold.Hold) bool { return h.Code == "goal_in_server" }) {
 			why = `it was in PostgreSQL; fill in the server's URL (see "A Goal in PostgreSQL" in docs/backup.md)`
 			row.command.Line.Globals = append(row.command.Line.Without("postgres").Globals, cmdline.Separate("postgres", "URL"))
+		}
+		if better := row.outcome.BetterFile; better != "" {
+			why = "this file has more commits than the one that was chosen"
+			row.command.Line.Arguments = []string{better}
 		}
 		lines = append(lines, "# "+screen.Clean(row.Goal+": "+why), screen.Shell(r.singleRestoreCommand(row)))
 	}
@@ -205,9 +274,10 @@ func (r *restoreBatch) summarize(a *answer.Answer) error {
 		if first := troubled[0]; first.Status == goalFailed {
 			kind = first.outcome.Refusal.Kind
 		}
-		reason := map[string]string{goalFailed: troubled[0].Reason, goalBlocked: "goals_blocked"}[troubled[0].Status]
-		return hold.Refuse(kind, reason, "%s cannot be restored, first %s: %s", screen.Count(len(troubled), "Goal"), troubled[0].Goal, troubled[0].Sentence).
-			WithRemedy(troubled[0].Remedy)
+		code := map[string]string{goalFailed: troubled[0].Reason, goalBlocked: "goals_blocked"}[troubled[0].Status]
+		return hold.Refuse(kind, code, "%s cannot be restored, first %s: %s",
+			screen.Count(len(troubled), "Goal"), troubled[0].Goal, troubled[0].Sentence).
+			WithRemedy(cmp.Or(troubled[0].Remedy, "run the Goal's own command, which says how to continue"))
 	case len(r.withoutProject) == len(r.rows):
 		return hold.Refuse(hold.KindRefused, "folder_missing", "none of the projects was found at the path that is listed for it").
 			WithRemedy("check the projects out at those paths; only a project that is elsewhere needs its own command, in its folder")

@@ -100,6 +100,11 @@ func init() {
 			"The store lacks commits that this host has seen, or has different ones, such as work that was given up.",
 			"Restore a newer copy, or accept the loss in `adopt` or `restore`.").alsoExits(6).acceptedPerRecord().dependsOnHostOrRelease().ofWholeGoal().
 			acceptIf("no copy has those commits, or you can do without them"),
+		acceptableHold(CommitsUnseen,
+			"A file that was taken from a folder has commits that this host does not know as the Goal's.",
+			"Move the file away if it is from a test copy or another Goal with the same id, or has work that was given up.").
+			acceptedPerRecord().dependsOnHostOrRelease().ofWholeGoal().
+			acceptIf("another host made those commits in this Goal, or you want them back"),
 		acceptableHold("record_outdated",
 			"The runtime root or the server was restored to an earlier state.",
 			"Run `status`, which prints the recovery command.").alsoExits(6).acceptedPerRecord().endedByAdoption().

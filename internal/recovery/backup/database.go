@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/google/uuid"
 
@@ -16,6 +17,24 @@ import (
 func IsDatabase(path string) bool {
 	const header = "SQLite format 3\x00"
 	return !IsPipe(path) && string(system.ReadBeginning(path, int64(len(header)))) == header
+}
+
+// ListDatabases returns the SQLite files in a folder, but not in its subfolders. A folder that stands for an unpacked
+// backup has none.
+func ListDatabases(dir string) (paths []string) {
+	entries, _ := os.ReadDir(dir) // Open reports the error
+	if _, err := findUnpackedBackup(dir); err == nil {
+		return nil
+	}
+	for _, entry := range entries {
+		path := filepath.Join(dir, entry.Name())
+		info, err := os.Stat(path)
+		isCandidate := err == nil && info.Mode().IsRegular() && !strings.HasPrefix(entry.Name(), ".")
+		if isCandidate && !isTarGzFile(entry) && IsDatabase(path) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
 }
 
 // OpenDatabase returns a snapshot of a SQLite store as a portable archive, which writeArchive must create. Like a pipe,

@@ -66,31 +66,74 @@ func isTarGzFile(entry os.DirEntry) bool {
 // Newest finds each Goal's newest backup in a folder, by the time that the file states. It never skips a damaged
 // backup in favour of an older one. ignored has a sentence for each file whose Goal cannot be determined.
 func Newest(ctx context.Context, dir string) (choices []Choice, ignored []string, err error) {
+	ids, ignored, err := ListGoals(ctx, dir)
+	if err == nil && len(ids) == 0 {
+		err = NoReadableBackupError(ignored)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, id := range ids {
+		choices = append(choices, NewestOf(ctx, dir, id))
+	}
+	return choices, ignored, ctx.Err()
+}
+
+// NoReadableBackupError refuses a folder all of whose files are ignored.
+func NoReadableBackupError(ignored []string) error {
+	return hold.Refuse(hold.KindRefused, "backup_invalid", "the folder has no backup that can be read: %s",
+		strings.Join(ignored[:min(len(ignored), 3)], "; ")).
+		WithRemedy("give another folder, or one of its files to see what is wrong with that")
+}
+
+// ListGoals returns the ids of the Goals that have a backup in a folder, and what [Newest] ignores there.
+func ListGoals(ctx context.Context, dir string) (ids, ignored []string, err error) {
+	listed, err := listFolder(ctx, dir)
+	return slices.Sorted(maps.Keys(listed.byGoal)), slices.Clone(listed.ignored), err
+}
+
+// NewestOf is [Newest] for one Goal. If the Goal has no backup, the choice has only its id.
+func NewestOf(ctx context.Context, dir, id string) Choice {
+	listed, err := listFolder(ctx, dir)
+	if len(listed.byGoal[id]) == 0 {
+		return Choice{GoalID: id, Err: err}
+	}
+	return chooseNewest(ctx, slices.Clone(listed.byGoal[id]))
+}
+
+type listedFolder struct {
+	byGoal  map[string][]listedBackup
+	ignored []string
+}
+
+func listFolder(ctx context.Context, dir string) (listedFolder, error) {
+	cache := &pipesFromContext(ctx).listed
+	if listed, isKnown := cache.Load(dir); isKnown {
+		return listed.(listedFolder), nil
+	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, nil, unreadableError(err)
+		return listedFolder{}, unreadableError(err)
 	}
-	byGoal := map[string][]listedBackup{}
+	listed := listedFolder{byGoal: map[string][]listedBackup{}}
 	for _, entry := range slices.DeleteFunc(entries, func(entry os.DirEntry) bool { return !isTarGzFile(entry) }) {
-		goals, err := listGoals(ctx, filepath.Join(dir, entry.Name()))
+		goals, err := readGoalsOfFile(ctx, filepath.Join(dir, entry.Name()))
 		if err != nil {
-			ignored = append(ignored, quotePath(entry.Name())+" is passed over: "+hold.AsRefusal(err).Sentence)
+			cause := hold.AsRefusal(err).Sentence
+			listed.ignored = append(listed.ignored, quotePath(entry.Name())+" is passed over: "+cause)
 		}
 		for _, goal := range goals {
 			if info, err := entry.Info(); err == nil {
 				goal.modified = info.ModTime() // breaks ties, since a backup states only whole seconds
 			}
-			byGoal[goal.id] = append(byGoal[goal.id], goal)
+			listed.byGoal[goal.id] = append(listed.byGoal[goal.id], goal)
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(byGoal)) {
-		choices = append(choices, chooseNewest(ctx, byGoal[id]))
+	if ctx.Err() != nil {
+		return listedFolder{}, ctx.Err()
 	}
-	if ctx.Err() == nil && len(choices) == 0 {
-		return nil, nil, hold.Refuse(hold.KindRefused, "backup_invalid", "the folder has no backup that can be read: %s", strings.Join(ignored[:min(len(ignored), 3)], "; ")).
-			WithRemedy("give another folder, or one of its files to see what is wrong with that")
-	}
-	return choices, ignored, ctx.Err()
+	cache.Store(dir, listed)
+	return listed, nil
 }
 
 func compareNewestFirst(a, b listedBackup) int {
@@ -156,9 +199,9 @@ func chooseNewest(ctx context.Context, files []listedBackup) Choice {
 	return c
 }
 
-// listGoals returns the Goals in a backup file. It reads only the beginning of a file that export wrote, since a
+// readGoalsOfFile returns the Goals in a backup. It reads only the beginning of a file that export wrote, since a
 // folder may hold a year of nightly backups.
-func listGoals(ctx context.Context, path string) (goals []listedBackup, err error) {
+func readGoalsOfFile(ctx context.Context, path string) (goals []listedBackup, err error) {
 	if first, is := peekExport(ctx, path); is {
 		return []listedBackup{first}, nil
 	}

@@ -45,6 +45,8 @@ type pipes struct {
 
 	mu   sync.Mutex
 	read map[string]*File
+	// listed has the folders that were searched for backups, so that a batch reads each only once.
+	listed sync.Map
 }
 
 type pipesKey struct{}

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/localcopy"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
@@ -122,8 +123,12 @@ func (x *restore) addBetterWays(steps []cutover.NextStep, refusal *hold.Refusal)
 	case x.here.server != nil && x.choices.history && refusal.Reason == "goal_in_server":
 		return x.adviseLeavingServerFirst(steps)
 	case x.here.hasDamagedServer() && refusal.Reason == "backup_outdated":
-		const need = "find a newer backup, or make one of the retired store as docs/lost-server.md describes"
-		newer := x.here.status.Position.Remedy(need, cutover.Request{Command: CommandRestore, Backup: "BACKUP"})
+		need := "find a newer backup, or make one of the retired store as docs/lost-server.md describes"
+		file := reason.AnyBackup
+		if known, _ := x.f.Folder.Known(); known.LocalCopy != "" && !pathname.Same(known.LocalCopy, x.file.Path) {
+			need, file = "use the local copy", known.LocalCopy
+		}
+		newer := x.here.status.Position.Remedy(need, cutover.Request{Command: CommandRestore, Backup: file})
 		newer.Ends = authority.KindSQLite
 		return append(better, newer)
 	case len(better) == 0:
@@ -135,6 +140,17 @@ func (x *restore) addBetterWays(steps []cutover.NextStep, refusal *hold.Refusal)
 	case x.writesNothing:
 		isNoRestore := func(w cutover.NextStep) bool { return w.Do.Command != CommandRestore }
 		return append(better, slices.DeleteFunc(steps, isNoRestore)...)
+	}
+	return steps
+}
+
+// askForAnotherFile keeps the steps of a status from advising the local copy that this restore has just tried.
+func (x *restore) askForAnotherFile(steps []cutover.NextStep) []cutover.NextStep {
+	steps = slices.Clone(steps)
+	for i, step := range steps {
+		if isRestore(step) && pathname.Same(step.Do.Backup, x.file.Path) {
+			steps[i].Do.Backup, steps[i].Need = reason.ChooseFileWithLostCommits("")
+		}
 	}
 	return steps
 }

@@ -12,12 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/localcopy"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -58,7 +55,7 @@ func (x *restore) planCatchUp(ctx context.Context) error {
 	case known > x.history.End.Cursor:
 		x.warnings = append(x.warnings, fmt.Sprintf("the file ends at cursor %s, and this host saw cursor %s, "+
 			"so commits are still missing afterwards", x.history.End.Cursor, known))
-	case known <= server.End() && !x.isFromLocalCopy():
+	case known <= server.End() && !x.isFromLocalCopy() && !x.isFromFolder(ctx): // that has a hold
 		x.warnings = append(x.warnings,
 			"this host has seen none of the commits that the server lacks; make sure that they are not from a test copy")
 	}
@@ -117,43 +114,24 @@ func (x *restore) hasServerReservedMissingCommits(ctx context.Context) (isReserv
 	return isReserved, err
 }
 
-// findLastKeptCommit returns the cursor up to which the backup cannot have been given up. Accepting a loss makes the
-// host forget its commits, so one that it remembers was kept. That says nothing about those after it.
 func (x *restore) findLastKeptCommit() authority.Cursor {
-	cursor := x.history.End.Cursor
-	for cursor > x.here.server.End() && !slices.Contains(x.here.seen.Operations, x.history.operations[cursor-1]) {
-		cursor--
+	var inServer authority.Cursor
+	if x.here.server != nil {
+		inServer = x.here.server.End()
 	}
-	return cursor
+	return reconcile.FindLastKeptCommit(x.history.operations, inServer, x.here.seen)
 }
 
-func (x *restore) listAcceptedHolds() (accepted []manifest.Accepted) {
-	for _, m := range records.Manifests(x.f.Folder, x.here.status.Manifest) {
-		accepted = append(accepted, m.Accepted...)
-	}
-	for _, earlier := range record.History(x.f.Folder) {
-		if earlier.ReplacedStore() {
-			accepted = append(accepted, earlier.Accepted...)
-		}
-	}
-	return accepted
+func (x *restore) listAcceptedHolds() []manifest.Accepted {
+	return reconcile.ListAcceptedHolds(x.f.Folder, x.here.status.Manifest)
 }
 
-// namesMissingCommits matches an accepted commits_missing, whose record is the last cursor that was kept.
 func (x *restore) namesMissingCommits(a manifest.Accepted) bool {
-	kept, err := authority.ParseCursor(a.Record)
-	return a.Hold == hold.CommitsMissing && err == nil && x.findLastKeptCommit() <= kept && kept < x.history.End.Cursor
+	return reconcile.NamesMissingCommits(a, x.findLastKeptCommit(), x.history.End.Cursor)
 }
 
-// mayCoverMissingCommits matches the holds that do not say which commits were lost, if any.
 func (x *restore) mayCoverMissingCommits(a manifest.Accepted) bool {
-	switch a.Hold {
-	case reason.ServerLost, hold.TargetRewound, hold.CommitsLost, hold.OtherCommits, side.WorkOutside:
-		// The Goal continued in a local store, so any commit since its return to a server parts it from that work.
-		m := x.here.status.Manifest
-		return m.UsesServer() && x.findLastKeptCommit() <= m.Target.Cursor
-	}
-	return false
+	return reconcile.MayCoverMissingCommits(a, x.findLastKeptCommit(), x.here.status.Manifest)
 }
 
 // noteIfUnfitForServer remembers the first commit that could not be appended to the server.
@@ -201,7 +179,8 @@ func (x *restore) catchUpServer(ctx context.Context, op cutover.Operation) (cuto
 	result.Facts[factAppended] = appended.String()
 	result.Facts["cursor"] = x.history.End.Cursor.String()
 	if x.isFromLocalCopy() {
-		result.Notes = append(result.Notes, newNote("Copy", "import --follow stops at a loss, so start it again"))
+		result.Notes = append(result.Notes, newNote("Copy",
+			"without --all, import --follow stops at a loss, so start it again"))
 	}
 	return result, nil
 }

@@ -189,6 +189,7 @@ func (x *restore) addHoldForMissingCommits() {
 		}
 		x.plan.Holds = append(x.plan.Holds, d.lostServer.Hold(end))
 		x.addNote("Server", d.lostServer.Describe())
+		x.reportDoubtfulCommits()
 	case x.givesUp != "":
 	case d.highestCursor > end:
 		served := gateway.LossAfter(x.f.Place, end)

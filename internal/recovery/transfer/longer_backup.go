@@ -2,24 +2,79 @@ package transfer
 
 import (
 	"context"
+	"path/filepath"
+	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // A nightly export continues after a store has lost commits, so a folder's newest backup may lack commits that an
 // earlier one has.
 
-// findLongerBackup sets x.longerBackup if this host knows of commits that neither its store nor the backup has.
+// findLongerBackup sets x.longerBackup if another file has commits that neither this host's store nor the backup has.
 func (x *restore) findLongerBackup(ctx context.Context) {
-	end := x.history.End.Cursor
-	kept := end
+	kept := x.history.End.Cursor
 	if live := x.here.liveStore(); live != nil {
 		kept = max(kept, live.End())
 	}
-	if x.here.highestCursor <= kept || x.file.Portable || x.file.HandOver || x.choices.history {
+	if x.file.HandOver || x.choices.history {
 		return
 	}
+	longest := kept
+	if x.here.highestCursor > kept && !x.file.Portable {
+		x.longerBackup, longest = x.findLongerExport(ctx, kept)
+	}
+	if path, end := x.findLongerCopy(ctx, kept); end > longest {
+		x.longerBackup, longest = path, end
+	}
+	if x.longerBackup != "" {
+		x.warnings = append(x.warnings,
+			x.longerBackup+" has more commits than this backup, through cursor "+longest.String())
+	}
+}
+
+// findLongerCopy looks at the recorded copies and at those beside the backup. It returns the longest one that
+// continues the history after cursor kept, and its last cursor, or else "" and kept.
+func (x *restore) findLongerCopy(ctx context.Context, kept authority.Cursor) (string, authority.Cursor) {
+	live := x.here.liveStore()
+	if live != nil && (x.here.server == nil || !x.here.server.isBlocked) { // a running copy may be ahead of our reading
+		return "", kept
+	}
+	g := x.f.Goal()
+	paths := slices.DeleteFunc(backup.ListDatabases(filepath.Dir(x.file.Path)), func(path string) bool {
+		return filepath.Ext(path) != ".sqlite" // nobody has named this folder, which may have other programs' databases
+	})
+	if known, _ := x.f.Folder.Known(); known.LocalCopy != "" { // the Goal's status has read it before
+		paths = append(paths, known.LocalCopy)
+	}
+	for _, c := range examineCopies(ctx, g, paths) {
+		if c.end <= kept || pathname.Same(c.ref.Path, x.file.Path) || x.hasGivenUpCommits(c, kept) {
+			continue
+		}
+		digest, _, err := g.DigestThrough(ctx, c.ref, kept)
+		continuesBackup := kept == x.history.End.Cursor && (digest == x.history.Logical || x.history.imported != nil)
+		if err == nil && (continuesBackup || (live != nil && live.Has(kept, digest))) {
+			return c.ref.Path, c.end
+		}
+	}
+	return "", kept
+}
+
+// hasGivenUpCommits reports whether a loss was accepted among the copy's commits after cursor kept, and the copy ends
+// in a commit that this host has not seen since.
+func (x *restore) hasGivenUpCommits(c sqliteCopy, kept authority.Cursor) bool {
+	isLossInCopy := func(a manifest.Accepted) bool { return reconcile.NamesMissingCommits(a, kept, c.end) }
+	isUnknown := recallCommit(x.here.seen, c.end, c.lastOperation) == neverSeen
+	return isUnknown && slices.ContainsFunc(x.listAcceptedHolds(), isLossInCopy)
+}
+
+// findLongerExport is findLongerCopy for the backups beside this one.
+func (x *restore) findLongerExport(ctx context.Context, kept authority.Cursor) (string, authority.Cursor) {
 	for _, path := range x.file.ExportsBeside(ctx, x.goal) {
 		other, err := backup.Open(ctx, path)
 		if err != nil || other.HandOver || other.Check(x.goal.ID) != nil {
@@ -27,13 +82,12 @@ func (x *restore) findLongerBackup(ctx context.Context) {
 		}
 		switch cursor := other.ReadLastCursor(ctx, x.goal.ID); {
 		case cursor > kept:
-			x.longerBackup = path
-			x.warnings = append(x.warnings, path+" has more commits than this backup, through cursor "+cursor.String())
-			return
-		case cursor < end && other.Created < x.file.Created: // the remaining files are from before the loss
-			return
+			return path, cursor
+		case cursor < x.history.End.Cursor && other.Created < x.file.Created: // the others are from before the loss
+			return "", kept
 		}
 	}
+	return "", kept
 }
 
 func (x *restore) adviseLongerBackup() []cutover.NextStep {
@@ -41,7 +95,7 @@ func (x *restore) adviseLongerBackup() []cutover.NextStep {
 		return nil
 	}
 	r := cutover.Request{Command: CommandRestore, Backup: x.longerBackup}
-	step := x.here.status.Position.Remedy("use the backup beside this one that has more commits", r)
+	step := x.here.status.Position.Remedy("use the file that has more commits than this backup", r)
 	step.Ends = ""
 	return []cutover.NextStep{step}
 }

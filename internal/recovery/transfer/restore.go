@@ -48,7 +48,7 @@ type restore struct {
 	store      side.Ref
 	// catchesUp says that the authority, which stays, is a server that gets the backup's later commits.
 	catchesUp bool
-	// longerBackup is a file beside the backup that has commits which this host has lost, or "".
+	// longerBackup is a local copy, or a file beside the backup, that has commits which this host has lost, or "".
 	longerBackup string
 	// givesUp describes the work that --take backup:history leaves behind, after the cursor givesUpAfter, or is "".
 	givesUp      string
@@ -161,13 +161,17 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	}
 	if CaughtUpServer(result) {
 		if steps, err := x.adviseAfterCatchUp(ctx); err != nil || steps != nil {
-			result.Next = steps
+			result.Next = x.askForAnotherFile(steps)
 			result.Idle = false
 			return result, err
 		}
 	}
 	if result, err = checkRestoreWithLoopX(ctx, f, x.open, result, nil); err != nil {
 		return result, err
+	}
+	if steps := x.adviseLongerBackup(); steps != nil && !x.needsToSelectServer() {
+		result.Next = steps
+		result.Idle = false
 	}
 	return x.adviseOtherBackups(result), nil
 }
@@ -229,8 +233,8 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	if err := x.examineDestination(ctx, open); err != nil {
 		return err
 	}
-	err = runInOrder(ctx, x.unpack, x.chooseHistory, x.checkServerIsUsable, x.choosePartVersions,
-		x.findPartsInOtherBackups)
+	err = runInOrder(ctx, x.unpack, x.chooseHistory, x.checkServerIsUsable, x.holdUnseenCommits,
+		x.choosePartVersions, x.findPartsInOtherBackups)
 	if err != nil {
 		return err
 	}

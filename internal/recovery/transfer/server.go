@@ -111,18 +111,33 @@ func (x *restore) checkServerIsUsable(context.Context) error {
 	}
 	cause := cmp.Or(x.unrestorable, "the backup has no commit that the server lacks")
 	remedy := `keep the file, and see "When the server is behind" in docs/lost-server.md`
-	if x.longerBackup != "" {
+	adoptions := slices.DeleteFunc(slices.Clone(x.here.status.Next), func(step cutover.NextStep) bool {
+		return step.Do.Command != cutover.CommandAdopt
+	})
+	var nothingMissing error
+	switch {
+	case x.longerBackup != "":
 		x.betterRecovery = x.adviseLongerBackup()
 		remedy = x.betterRecovery[0].Need
-	} else if x.unrestorable != "" { // no other backup could be appended either, so status would only lead here again
-		for _, step := range x.here.status.Next {
-			if step.Do.Command == cutover.CommandAdopt {
-				x.betterRecovery = append(x.betterRecovery, step)
-			}
-		}
+	case len(adoptions) > 0 && x.unrestorable != "": // no other backup could be appended either
+		x.betterRecovery = adoptions
+	case len(adoptions) > 0 && x.hasServerAllSeenCommits():
+		x.betterRecovery = adoptions
+		remedy = "adopt the database, which has every commit that this host has seen"
+		nothingMissing = &NothingMissingError{State: "lacks no commit, and needs only adopt", finding: cause}
+	default:
+		x.betterRecovery = x.askForAnotherFile(x.here.status.Next)
 	}
-	return hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s stays in PostgreSQL, and %s", x.goal.ID, cause).
+	refusal := hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s stays in PostgreSQL, and %s", x.goal.ID, cause).
 		WithRemedy(remedy)
+	refusal.Err = nothingMissing
+	return refusal
+}
+
+func (x *restore) hasServerAllSeenCommits() bool {
+	server, seen := x.here.server, x.here.seen.Operations
+	hasLast := len(seen) == 0 || slices.Contains(server.Operations, seen[0])
+	return hasLast && x.here.highestCursor <= server.End()
 }
 
 // findDamagedServer sets x.here.lostServer if the Goal is damaged in its server, and its owner may give that up.

@@ -1,0 +1,183 @@
+package main
+
+import (
+	"context"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
+	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
+	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
+)
+
+// hasBackupsOrCopies reports whether a path is a folder in which restore has to choose a file.
+func hasBackupsOrCopies(path string) bool {
+	return backup.IsCollection(path) || len(backup.ListDatabases(path)) > 0
+}
+
+// chooseFileInFolder returns the backup or the copy from which to restore the Goal g.GoalID, which may be empty if the
+// folder has files of only one Goal.
+func (e *env) chooseFileInFolder(ctx context.Context, g globals, folder string) (path string, err error) {
+	if g.GoalID == "" {
+		ids, err := listGoalsInFolder(ctx, folder)
+		if err != nil {
+			return "", err
+		}
+		if len(ids) > 1 {
+			return "", usageError(goals.GoalOpen,
+				"the folder has backups of %d Goals; give --all, or choose one with --goal-id: %.2000s",
+				len(ids), strings.Join(ids, ", "))
+		}
+		g.GoalID = ids[0]
+	}
+	newest := backup.NewestOf(ctx, folder, g.GoalID)
+	if path, err := e.chooseCopy(ctx, g, folder, newest); path != "" || err != nil {
+		return path, err
+	}
+	switch {
+	case newest.HandOver != "":
+		return "", hold.Refuse(hold.KindRefused, "backup_form", "the folder has Goal %s, but %s",
+			g.GoalID, backup.DescribeLaterHandOver(newest)).
+			WithRemedy("find out first whether the Goal is live on another machine")
+	case newest.Err != nil:
+		return "", newest.Err
+	case newest.Misdated != "":
+		return "", hold.Refuse(hold.KindRefused, "backup_form", "%s", describeMisdatedBackup(newest)).
+			WithRemedy("give the file that you want instead of the folder")
+	case newest.Path == "":
+		return explainGoalNotInFolder(ctx, folder, g.GoalID)
+	}
+	return newest.Path, nil
+}
+
+func (e *env) chooseCopy(ctx context.Context, g globals, folder string, newest backup.Choice) (string, error) {
+	if len(backup.ListDatabases(folder)) == 0 {
+		return "", nil
+	}
+	around, err := e.readSurroundings()
+	if err != nil {
+		return "", err
+	}
+	home, err := transfer.LocateHistory(g.Choice, around)
+	if err != nil {
+		return "", err
+	}
+	flow := e.configureGoal(g, migrate.At(home, e.optionsWithLocation(g))).Flow
+	return transfer.ChooseCopy(login.WithURLs(ctx, flow.Server), flow.Goal(), folder, newest)
+}
+
+// explainGoalNotInFolder refuses a Goal without a usable file. If it has an empty or damaged copy, it returns that
+// file instead, of which the restore says what is wrong.
+func explainGoalNotInFolder(ctx context.Context, folder, id string) (string, error) {
+	copies, _ := listCopies(ctx, folder)
+	if len(copies[id]) > 0 {
+		return copies[id][0], nil
+	}
+	ids, err := listGoalsInFolder(ctx, folder)
+	if err != nil {
+		return "", err
+	}
+	return "", hold.Refuse(hold.KindRefused, "backup_lacks_goal",
+		"the folder has no backup of a Goal %q, only of %.2000s", id, strings.Join(ids, ", ")).
+		WithRemedy("give one of these ids as --goal-id, or use another folder")
+}
+
+// listGoalsInFolder returns the ids of the Goals that have a backup or a copy in a folder. It fails if there is none.
+func listGoalsInFolder(ctx context.Context, folder string) ([]string, error) {
+	ids, ignored, err := backup.ListGoals(ctx, folder)
+	if err != nil {
+		return nil, err
+	}
+	copies, unread := listCopies(ctx, folder)
+	ids = slices.AppendSeq(ids, maps.Keys(copies))
+	if len(ids) == 0 {
+		return nil, backup.NoReadableBackupError(slices.Concat(ignored, unread))
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids), nil
+}
+
+// listCopies returns the SQLite stores in a folder by Goal, and a sentence for each other database.
+func listCopies(ctx context.Context, folder string) (copies map[string][]string, ignored []string) {
+	copies = map[string][]string{}
+	for _, path := range backup.ListDatabases(folder) {
+		if id, err := sqlitestore.ReadGoalID(ctx, path); err == nil {
+			copies[id] = append(copies[id], path)
+		} else {
+			ignored = append(ignored, filepath.Base(path)+" is passed over: it is no intact store of LoopX")
+		}
+	}
+	return copies, ignored
+}
+
+// findRestoreSources returns what restore --all has for each Goal in a file or a folder, and warnings about the files
+// that it ignores.
+func findRestoreSources(
+	ctx context.Context, c goals.Choice, around fence.Surroundings, path string,
+) (sources []dialog.RestoreSource, warnings []string, err error) {
+	copies, ignored := listCopies(ctx, path)
+	backedUp, _, _ := backup.ListGoals(ctx, path) // findBackups reports the error
+	if len(copies) == 0 || len(backedUp) > 0 {
+		var choices []backup.Choice
+		if choices, warnings, err = findBackups(ctx, path); err != nil {
+			return nil, nil, err
+		}
+		for _, choice := range choices {
+			sources = append(sources, dialog.RestoreSource{Choice: choice})
+		}
+	}
+	if len(copies) == 0 {
+		return sources, append(warnings, ignored...), nil
+	}
+	found, _, _ := discovery.SelectGoalsToMonitor(c, around) // a new machine has none
+	for _, id := range slices.Sorted(maps.Keys(copies)) {
+		i := slices.IndexFunc(sources, func(s dialog.RestoreSource) bool { return s.GoalID == id })
+		if i < 0 {
+			i = len(sources)
+			sources = append(sources, dialog.RestoreSource{Choice: backup.Choice{GoalID: id}})
+		}
+		sources[i].Folder = path
+		if owner := findOwnerOfCopies(found, id, copies[id]); owner != nil {
+			g := migrate.At(*owner, migrate.Options{}).Flow.Goal()
+			snapshot, _ := g.Folder.Load() // the selector is enough, unless the Goal is frozen
+			sources[i].Owner = &owner.Registration
+			sources[i].IsInServer = reconcile.IsInServer(g, snapshot.Manifest)
+		}
+	}
+	return sources, append(warnings, ignored...), nil
+}
+
+// findOwnerOfCopies returns the Goal of this machine that has recorded one of the files, or else the only one with this
+// id, or nil.
+func findOwnerOfCopies(found []discovery.Found, id string, paths []string) *goals.Home {
+	var namesakes []goals.Home
+	for _, goal := range found {
+		if goal.Set == nil || goal.ID != id {
+			continue
+		}
+		home, err := goal.Set.Home(id)
+		if err != nil {
+			continue // status --all reports it
+		}
+		recorded, _ := copyrecord.Read(home.Place.Migration()) // an unreadable record names no file
+		if slices.ContainsFunc(paths, recorded.Has) {
+			return &home
+		}
+		namesakes = append(namesakes, home)
+	}
+	if len(namesakes) != 1 {
+		return nil
+	}
+	return &namesakes[0]
+}

@@ -1,0 +1,137 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// A plan binds one file. A host that has all other parts of a Goal lacks only history, for which its local copy is the
+// better source. Any other host needs the backup first, and findLongerCopy then names the copy.
+
+// sqliteCopy is a SQLite file with a history of the Goal.
+type sqliteCopy struct {
+	ref           side.Ref
+	end           authority.Cursor
+	lastOperation string
+}
+
+// examineCopies returns those of the files that have commits of the Goal, longest first. It verifies no history.
+func examineCopies(ctx context.Context, g *side.Goal, paths []string) (copies []sqliteCopy) {
+	for _, path := range paths {
+		ref := g.Ref(authority.KindSQLite, side.AccessReadOnly)
+		name := filepath.Base(path)
+		// LoopX's name for a store says whose it is, so a folder with many need not be opened for each Goal.
+		if strings.HasPrefix(name, "authority-") && len(name) == len(filepath.Base(ref.Path)) &&
+			name != filepath.Base(ref.Path) {
+			continue
+		}
+		ref.Path = path
+		if c, err := examineCopy(ctx, g, ref); err == nil && c.end > 0 {
+			copies = append(copies, c)
+		}
+	}
+	slices.SortStableFunc(copies, func(a, b sqliteCopy) int { return cmp.Compare(b.end, a.end) })
+	return copies
+}
+
+func examineCopy(ctx context.Context, g *side.Goal, ref side.Ref) (sqliteCopy, error) {
+	c := sqliteCopy{ref: ref}
+	now, err := g.Stores.Glance(ctx, ref)
+	if err != nil || now.End.Cursor == 0 {
+		return c, err
+	}
+	err = g.With(ctx, ref, func(store side.History) error {
+		page, err := store.Scan(ctx, now.End.Cursor-1, 1)
+		for _, last := range page.Transactions {
+			c.end, c.lastOperation = last.Cursor, last.OperationID
+		}
+		return err
+	})
+	return c, err
+}
+
+// ChooseCopy returns the SQLite file in a folder that a restore is to take instead of the Goal's newest backup there,
+// or "". If there is only a copy, of which the server needs nothing, the error wraps a [NothingMissingError].
+func ChooseCopy(ctx context.Context, g *side.Goal, folder string, newest backup.Choice) (string, error) {
+	copies := examineCopies(ctx, g, backup.ListDatabases(folder))
+	if len(copies) == 0 {
+		return "", ctx.Err()
+	}
+	hasBackup := newest.Path != "" || newest.HandOver != ""
+	own, isKnown := findOwnCopy(g, copies)
+	switch {
+	case !hasBackup && !isKnown: // a hold says so if its commits are in doubt
+		return copies[0].ref.Path, nil
+	case !isKnown:
+		return "", nil
+	case !hasAllButHistory(g) && hasBackup:
+		return "", nil
+	case newest.File != nil && newest.File.ReadLastCursor(ctx, newest.GoalID) >= own.end:
+		return "", nil
+	case !hasAllButHistory(g) || needsHistory(ctx, g):
+		return own.ref.Path, ctx.Err()
+	case hasBackup:
+		return "", ctx.Err()
+	}
+	const finding = "lacks nothing that its local copy has"
+	refusal := hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is in PostgreSQL, and %s", newest.GoalID, finding).
+		WithRemedy("to look at the copy, restore it in another folder with another --runtime-root")
+	refusal.Err = &NothingMissingError{State: finding, finding: finding}
+	return "", refusal
+}
+
+// findOwnCopy returns the longest copy that this host has recorded for a Goal in PostgreSQL. It passes over those that
+// end in a commit which the host does not know, as after an accepted loss.
+func findOwnCopy(g *side.Goal, copies []sqliteCopy) (own sqliteCopy, isKnown bool) {
+	// An unreadable record vouches for no file.
+	recorded, _ := copyrecord.Read(g.Folder.Dir())
+	seen, _ := g.Folder.Seen()
+	i := slices.IndexFunc(copies, func(c sqliteCopy) bool {
+		return recorded.Has(c.ref.Path) && recallCommit(seen, c.end, c.lastOperation) != neverSeen
+	})
+	if i < 0 || seen.Identity == "" || seen.Identity != locateServer(g).Identity {
+		return sqliteCopy{}, false
+	}
+	return copies[i], true
+}
+
+// locateServer returns the Goal's store in PostgreSQL. Its identity is empty if the Goal is not in a server.
+func locateServer(g *side.Goal) side.Ref {
+	snapshot, _ := g.Folder.Load() // the selector is enough, unless the Goal is frozen
+	if !reconcile.IsInServer(g, snapshot.Manifest) {
+		return side.Ref{}
+	}
+	return g.Live(side.LocateInServer(g, snapshot.Manifest), side.AccessReadOnly)
+}
+
+// hasAllButHistory reports whether the project has the Goal's registry entry and its state file.
+func hasAllButHistory(g *side.Goal) bool {
+	registration, err := fence.ReadRegistry(g.Registration.Path, g.Place.GoalID())
+	return err == nil && pathname.Exists(registration.StateFile)
+}
+
+// needsHistory reports whether the Goal's server is unusable or damaged, or lacks commits that this host has seen. The
+// restore itself finds out which.
+func needsHistory(ctx context.Context, g *side.Goal) bool {
+	server := locateServer(g)
+	seen, _ := g.Folder.Seen() // findOwnCopy has read it
+	missing, now, err := lastseen.Check{Goal: g, Seen: seen}.CountMissing(reconcile.WithBriefWaits(ctx), server)
+	if err != nil || missing > 0 || now.Identity != server.Identity || !now.Open {
+		return true
+	}
+	_, err = g.Reread(ctx, server, nil, nil)
+	return err != nil
+}
