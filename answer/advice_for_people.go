@@ -32,10 +32,11 @@ func (l Lines) adaptCommandForPeople(argv []string) []string {
 	attests := next.Has("writers-stopped") && !typed.Has("writers-stopped")
 	startsCutover := command == cutover.CommandCutover && !repeats
 	confirming := typed.Has("confirm") && (repeats || slices.Contains(confirmableCommands, command))
+	restoresCopies := command == "restore" && typed.Name() == "status" && typed.Has("all")
 	switch {
 	case command == cutover.CommandCompare && typed.Name() == cutover.CommandPromote && !confirming:
 		return next.With(cmdline.On("yes")).Argv() // promote needs a recorded comparison, and a preview records none
-	case attests || startsCutover || confirming:
+	case attests || startsCutover || confirming || restoresCopies:
 		return l.convertToDialog(next).Argv()
 	}
 	return l.matchStyleOfTypedCommand(next).Argv()

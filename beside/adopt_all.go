@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -21,6 +23,9 @@ type Adoptions struct {
 	Next *cutover.Request
 	// Adopted is how many Goals were adopted.
 	Adopted int
+
+	// copyFolders has, for each Goal with missing commits that are not accepted, the folder of its local copy.
+	copyFolders []string
 }
 
 // GoalHold is a hold of one Goal.
@@ -55,6 +60,9 @@ func AdoptAll(ctx context.Context, ids []string, flows func(id string) (*cutover
 			if !h.Accepted && !isAccepted(next.Accept, h) {
 				next.Accept = append(next.Accept, manifest.Accepted{Hold: h.Code, Record: h.Record})
 			}
+			if known, _ := flow.Folder.Known(); isLoss(h) && !h.Accepted && known.LocalCopy != "" {
+				all.copyFolders = append(all.copyFolders, filepath.Dir(known.LocalCopy))
+			}
 		}
 		digests = append(digests, id, request.PlanDigest)
 		executions = append(executions, func() error { _, err := Adopt(ctx, flow, request); return err })
@@ -80,6 +88,10 @@ func (all *Adoptions) previewOrExecute(r, next cutover.Request, executions []fun
 		next.OperationID, all.Next = "", &next
 		code := next.Accept[len(r.Accept)].Hold
 		refusal := hold.Refuse(hold.KindRefused, code, "each hold must be accepted, with your name and a reason")
+		if folders := all.copyFolders; len(folders) > 1 && slices.Min(folders) == slices.Max(folders) {
+			restore := screen.Shell([]string{"loopx-migrate", "restore", folders[0], "--all", "--confirm"})
+			return all, refusal.WithRemedy("if this host's local copies have those commits, run `" + restore + "` first")
+		}
 		for _, h := range all.Holds {
 			if h.Code == hold.CommitsMissing && h.Remedy != "" && !h.Accepted {
 				return all, refusal.WithRemedy(h.Remedy)

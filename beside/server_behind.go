@@ -1,6 +1,7 @@
 package beside
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -18,8 +19,14 @@ import (
 // planAcceptingServersLoss completes the plan for a Goal that stays in a server which may have lost commits. Once the
 // loss is accepted, the state file must not report it again.
 func (a *adoption) planAcceptingServersLoss(ctx context.Context) error {
+	if a.serverState.Identity == "" || a.serverRef.Tenant == storename.ServiceTenant {
+		return nil
+	}
 	staysInServer := a.action == actionKeep || (a.action == actionReconcile && a.chosen.Ref.Tenant != "")
-	if !staysInServer || a.serverState.Identity == "" || a.serverRef.Tenant == storename.ServiceTenant {
+	if !staysInServer {
+		if i := slices.IndexFunc(a.plan.Holds, isLoss); i >= 0 && a.selectorNamesServer() {
+			a.plan.Holds[i].Remedy = a.adviseRestoringFirst(ctx)
+		}
 		return nil
 	}
 	if err := a.addHoldIfShownCommitsLost(ctx); err != nil {
@@ -29,11 +36,7 @@ func (a *adoption) planAcceptingServersLoss(ctx context.Context) error {
 	if i < 0 {
 		return nil
 	}
-	a.plan.Holds[i].Remedy = "if a backup, a local copy or an export of the former primary has those commits, run " +
-		screen.GoalCommand(ctx, a.flow.Place.GoalID(), "restore FILE") + " on this database first"
-	if a.host.Place == nil || a.host.Place.ID != a.serverState.Lead {
-		a.plan.Holds[i].Remedy += ", from the host that owns the Goal"
-	}
+	a.plan.Holds[i].Remedy = a.adviseRestoringFirst(ctx)
 	if saved := lastseen.FindSavedStateFile(a.flow.Folder, a.lastSeen); saved != "" {
 		a.plan.Holds[i].Detail += ". The state file from when the loss was noticed may show their Todos: " +
 			"it is " + a.flow.Place.Rel(saved) + " in the runtime root"
@@ -42,6 +45,22 @@ func (a *adoption) planAcceptingServersLoss(ctx context.Context) error {
 		a.addPlanEffect("save the state file in the quarantine, since it may show Todos of lost commits, and update it")
 	}
 	return nil
+}
+
+// adviseRestoringFirst returns the remedy that brings lost commits back, before they are given up.
+func (a *adoption) adviseRestoringFirst(ctx context.Context) string {
+	known, _ := a.flow.Folder.Known() // the Goal's state was read from it before
+	source := "a backup, a local copy or an export of the former primary"
+	if known.LocalCopy != "" {
+		source = "this host's local copy"
+	}
+	remedy := "if " + source + " has those commits, run " +
+		screen.GoalCommand(ctx, a.flow.Place.GoalID(), "restore", cmp.Or(known.LocalCopy, "FILE")) +
+		" on this database first"
+	if a.host.Place == nil || a.host.Place.ID != a.serverState.Lead {
+		remedy += ", from the host that owns the Goal"
+	}
+	return remedy
 }
 
 func isLoss(h hold.Hold) bool { return h.Code == hold.CommitsMissing }

@@ -142,6 +142,7 @@ func Locate(record LoadedManifest, seen Facts) Position {
 	p.adoptedServer = seen.AdoptedServer
 	p.formerServer = seen.FormerServer
 	p.archive = seen.Archive
+	p.localCopy = seen.LocalCopy
 	p.outdated = seen.Outdated
 	p.conflict = cmp.Or(p.conflict, storeOutdated.onlyIf(p.outdated.Cause != ""))
 	return p

@@ -141,8 +141,8 @@ func statesOfMissingCommitsOrUnowned() []Row {
 					const need = "have the Goal's owner restore the missing commits from a copy, a backup or the former primary"
 					return []NextStep{newNextStep(commandStatus, kind).withPrerequisite(need), adopt}
 				}
-				restore := p.Remedy(reason.FindCopyWithLostCommits, Request{Command: commandRestore, Backup: "BACKUP"})
-				return []NextStep{restore, adopt}
+				file, need := reason.ChooseFileWithLostCommits(p.localCopy)
+				return []NextStep{p.Remedy(need, Request{Command: commandRestore, Backup: file}), adopt}
 			}},
 		{ID: "commits_missing", Name: "the store lacks commits that were seen",
 			Means:   "an older copy of the store was restored, and agents may hold receipts for missing commits",

@@ -51,6 +51,7 @@ type Position struct {
 	adoptedServer bool             // see Facts.AdoptedServer
 	formerServer  authority.Cursor // see Facts.FormerServer
 	archive       string           // see Facts.Archive
+	localCopy     string           // see manifest.Known.LocalCopy
 
 	repair      Repair
 	transfer    string // see Facts.Transfer

@@ -182,8 +182,11 @@ func (p Position) waysFromLostServer(server StoreState) []NextStep {
 	case p.isExport: // the store that an earlier migration has retired, of any kind
 		localKind = ""
 	}
-	restore := adviseRestore()
-	restore.Do.Backup = cmp.Or(p.archive, restore.Do.Backup)
+	file := p.archive
+	if !p.cleanUpNeedsServer() { // otherwise the Goal has left that server
+		file = cmp.Or(file, p.localCopy)
+	}
+	restore := adviseRestore(file)
 	useLocalCopy := newNextStep(CommandRollback, localKind).losing(losesWithServer)
 	if server.refusesClient() { // no command raises the hold for such a server unless it is accepted
 		restore.Do.Accept = []manifest.Accepted{{Hold: reason.ServerLost, Record: server.tenant}}
@@ -195,7 +198,7 @@ func (p Position) waysFromLostServer(server StoreState) []NextStep {
 		useLocalCopy.Do.Command = CommandAdopt
 	case p.rollbackPruned:
 		return append(ways, restore.withPrerequisite(reason.ConfirmServerGone))
-	case p.archive != "":
+	case file != "":
 		ways = append(ways, restore.withPrerequisite("make sure that the server will not return"))
 	default:
 		ways = append(ways, restore.withPrerequisite("if the server will not return, find the newest backup"))
@@ -219,7 +222,11 @@ func (p Position) adviseLeavingDamagedServer(s StoreState) []NextStep {
 	if !p.mayGiveUpServer(s) || p.Lead == OwnerAnother {
 		return nil
 	}
-	return []NextStep{adviseRestore().withPrerequisite("find the newest backup that export wrote")}
+	need := "find the newest backup that export wrote"
+	if p.localCopy != "" {
+		need = "make sure that no backup is newer than the local copy"
+	}
+	return []NextStep{adviseRestore(p.localCopy).withPrerequisite(need)}
 }
 
 // advisePuttingBack returns the step that checks a store once the operator has put its files or rows back.
@@ -243,9 +250,10 @@ func (p Position) adviseRollback() NextStep {
 	return rollback.losing(losesNothing)
 }
 
-func adviseRestore() NextStep {
+// adviseRestore returns the restore of a file, which is empty if this host knows of none.
+func adviseRestore(file string) NextStep {
 	restore := newNextStep(commandRestore, authority.KindSQLite)
-	restore.Do.Backup = "BACKUP"
+	restore.Do.Backup = cmp.Or(file, reason.AnyBackup)
 	return restore.losing(losesSinceBackup)
 }
 

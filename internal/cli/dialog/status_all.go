@@ -63,6 +63,7 @@ func (e *Env) ExamineAll(ctx context.Context, found []discovery.Found) (*answer.
 	if len(failing) == 0 {
 		return a, nil
 	}
+	e.offerLocalCopies(a, failing)
 	worst := failing[0]
 	return a, hold.Refuse(worst.outcome.Refusal.Kind, worst.Reason, "there is a problem with %d of %s, such as %s", len(failing), screen.Count(len(rows), "Goal"), worst.Goal)
 }

@@ -2,6 +2,7 @@ package screen
 
 import (
 	"context"
+	"slices"
 	"strings"
 )
 
@@ -15,8 +16,9 @@ func WithLocation(ctx context.Context, flags []string) context.Context {
 
 // GoalCommand quotes a command for a sentence about one Goal. The sentence may be read in another project, where a
 // command without --goal-id would change that project's Goal.
-func GoalCommand(ctx context.Context, goal, command string) string {
-	words := append(strings.Fields("loopx-migrate "+command), "--goal-id="+goal)
+// Each of the arguments stays one word.
+func GoalCommand(ctx context.Context, goal, command string, arguments ...string) string {
+	words := slices.Concat(strings.Fields("loopx-migrate "+command), arguments, []string{"--goal-id=" + goal})
 	return "`" + Shell(append(words, Location(ctx)...)) + "`"
 }
 

@@ -44,7 +44,9 @@ func (x examination) reportServerBehind(ctx context.Context) {
 		return
 	}
 	if x.Position.Lead != position.OwnerAnother {
-		restore := x.Position.Remedy(reason.FindCopyWithLostCommits, position.Request{Command: "restore", Backup: "BACKUP"})
+		known, _ := x.env.Folder.Known() // the status has read it before
+		file, need := reason.ChooseFileWithLostCommits(known.LocalCopy)
+		restore := x.Position.Remedy(need, position.Request{Command: "restore", Backup: file})
 		restore.Ends = selected.Provider
 		x.Next = slices.Insert(x.Next[:min(2, len(x.Next))], 0, restore)
 	}

@@ -1,0 +1,66 @@
+package dialog
+
+import (
+	"path/filepath"
+	"slices"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+)
+
+// copyOffer is the restore of a local copy that the status of one Goal advises.
+type copyOffer struct {
+	row  *goalRow
+	step answer.NextStep
+	file string
+}
+
+func (o copyOffer) givesUpServer() bool { return o.step.Ends != string(authority.KindPostgreSQL) }
+
+// findCopyOffer leaves out a restore that accepts a hold, since a server that only refuses a login may be live.
+func findCopyOffer(row *goalRow) (offer copyOffer, found bool) {
+	for _, step := range row.outcome.Ways {
+		isRestore := len(step.Argv) > 1 && step.Argv[0] == migrate.Restore && filepath.IsAbs(step.Argv[1])
+		if isRestore && !cmdline.Split(step.Argv).Has("accept") && backup.IsDatabase(step.Argv[1]) {
+			return copyOffer{row, step, step.Argv[1]}, true
+		}
+	}
+	return copyOffer{}, false
+}
+
+// offerLocalCopies adds to the answer of status --all one restore for the Goals whose copies are in one folder.
+// Further folders are left to the next status.
+func (e *Env) offerLocalCopies(a *answer.Answer, failing []*goalRow) {
+	var first copyOffer
+	var rows []*goalRow
+	for _, row := range failing {
+		offer, found := findCopyOffer(row)
+		if found && first.row == nil {
+			first = offer
+		}
+		if found && filepath.Dir(offer.file) == filepath.Dir(first.file) &&
+			offer.givesUpServer() == first.givesUpServer() {
+			rows = append(rows, row)
+		}
+	}
+	if len(rows) == 0 {
+		return
+	}
+	restore := cmdline.Split([]string{migrate.Restore, filepath.Dir(first.file), "--all"})
+	if len(rows) == 1 || e.Typed.Has("registry") || (first.givesUpServer() && !e.shareOneServer(rows)) {
+		rows = rows[:1]
+		restore = cmdline.Split(first.row.commandForGoal(cmdline.Split(first.step.Argv)))
+	}
+	if !first.givesUpServer() {
+		a.SetNext(answer.NextStep{Argv: restore.Argv(), Need: first.step.Need, Ends: first.step.Ends})
+		return
+	}
+	var steps []answer.NextStep
+	if repair := first.row.outcome.Ways[0]; len(a.Next) > 0 {
+		steps = append(steps, answer.NextStep{Argv: slices.Clone(a.Next), Need: repair.Need, Ends: repair.Ends})
+	}
+	a.SetNext(append(steps, e.adviseGivingUpServer(restore, rows))...)
+}
