@@ -57,6 +57,9 @@ func (s *server) commitAndRecord(
 	store authority.Store,
 	commit authority.CommitRequest,
 ) (authority.Applied, error) {
+	if err := guard.RefuseLaggingStandby(); err != nil {
+		return authority.Applied{}, err
+	}
 	applied, err := store.Commit(ctx, commit)
 	if errors.Is(err, authority.ErrAmbiguous) {
 		applied = authority.Applied{}

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -47,6 +48,8 @@ type Guard struct {
 	identity authority.Identity
 	// unchecked says why that could not be found out.
 	unchecked error
+	// isAtLaggingStandby is set if a standby without that commit has answered.
+	isAtLaggingStandby bool
 }
 
 // Admit returns the guard for a commit to the store at ref. Its only error is [ErrCommitsMissing]: a record or a store
@@ -66,11 +69,29 @@ func Admit(ctx context.Context, g *side.Goal, ref side.Ref, database Database) (
 		guard.unchecked = err
 	case missing == 0:
 		guard.identity = now.Identity
-	case now.Standby, now.Candidate != "", now.Fence != "": // it may only be behind, and refuses commits by itself
+	case now.Standby: // it may only be behind
+		guard.isAtLaggingStandby = true
+	case now.Candidate != "", now.Fence != "": // it refuses commits by itself
 	default:
 		return guard, ErrCommitsMissing
 	}
 	return guard, nil
+}
+
+// RefuseLaggingStandby fails a commit that was admitted at a standby without the seen commit. The standby would refuse
+// it too, unless it is promoted before the commit arrives.
+func (g Guard) RefuseLaggingStandby() error {
+	if !g.isAtLaggingStandby {
+		return nil
+	}
+	return &authority.Error{
+		Kind:   authority.KindPostgreSQL,
+		Verb:   "commit",
+		Class:  authority.ClassFailed,
+		Reason: authority.ReasonTransactionFailed,
+		Detail: diagnosis.Standby.What,
+		Err:    diagnosis.Standby,
+	}
 }
 
 func (g Guard) applies() bool {
