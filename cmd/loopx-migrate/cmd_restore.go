@@ -26,16 +26,24 @@ const backupScheme = "backup:"
 
 func (e *env) restoreCommand() *command {
 	return &command{
-		Name: migrate.Restore, Usage: "bring a Goal, or the parts that it lacks, back from a backup", ArgsUsage: "FILE",
+		Name:      migrate.Restore,
+		Usage:     "bring a Goal, or the parts that it lacks, back from a backup",
+		ArgsUsage: "FILE",
 		Description: "Run it in the project's folder. FILE is from export --to backup:FILE, loopx backup-state\n" +
 			"or LoopX's own import, or is a portable archive or a SQLite copy. Of a folder it takes the newest\n" +
 			"backup, or the local copy if the server is behind, damaged or lost.\n" +
 			"A server that is behind gets the commits that it lacks.\n" +
 			"It restores each part that is missing, names each one that differs, and keeps whatever it replaces.\n" +
 			"A healthy store stays, unless --take backup:history gives up its later commits.",
-		Flags: slices.Concat([]cli.Flag{handoffModeFlag(),
-			&cli.StringSliceFlag{Name: "take", KeepSpace: true, Usage: "where versions differ, take that of `SOURCE[:PART]`: backup, host, or the quarantined restore-ID; repeatable"},
-			&cli.BoolFlag{Name: "all", Usage: "every Goal in FILE whose project is at the same place in this home folder"}}, holdFlags(), executeFlags()),
+		Flags: slices.Concat([]cli.Flag{
+			handoffModeFlag(),
+			&cli.StringSliceFlag{
+				Name:      "take",
+				KeepSpace: true,
+				Usage:     "where versions differ, take that of `SOURCE[:PART]`: backup, host, or the quarantined restore-ID; repeatable",
+			},
+			&cli.BoolFlag{Name: "all", Usage: "every Goal in FILE whose project is at the same place in this home folder"},
+		}, holdFlags(), executeFlags()),
 		Action: e.newMutatingAction(e.restore),
 
 		ActionForAll:         e.restoreAll,
@@ -73,7 +81,11 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	}
 	if len(others) > 0 {
 		file, _ := backup.Abs(r.Backup) // cannot fail: the restore has resolved the same path
-		take := request.Spell(cutover.Request{Command: migrate.Restore, Backup: file, Take: others}).WithGlobalsOf(e.typed).WithGlobal("goal-id", id)
+		take := request.Spell(cutover.Request{
+			Command: migrate.Restore,
+			Backup:  file,
+			Take:    others,
+		}).WithGlobalsOf(e.typed).WithGlobal("goal-id", id)
 		e.outcome.TakeOthers = &take
 		a.Fact("take_other_versions", slices.Concat(e.program, take.Argv()))
 	}
