@@ -24,7 +24,7 @@ func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cut
 	if c.IsSet("from") || c.IsSet("through") {
 		return nil, usageError("flags_exclude", "a backup is of the Goal's authority as it is then, and takes neither --from nor --through")
 	}
-	r.Backup = pathname.Expand(file)
+	r.Backup = file
 	if isStdoutPath(file) {
 		r.Backup = backup.Stdio
 	}
@@ -77,7 +77,7 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 	if !isBackup || c.Bool("hand-over") || c.IsSet("from") || isStdoutPath(folder) {
 		return nil, usageError("flags_exclude", "export --all needs --to backup:FOLDER, and takes neither --hand-over nor --from")
 	}
-	if info, err := os.Stat(pathname.Expand(folder)); err != nil || !info.IsDir() {
+	if info, err := os.Stat(folder); err != nil || !info.IsDir() {
 		return e.refuseMissingBackupFolder(folder)
 	}
 	d, err := e.newDialog(c, g)

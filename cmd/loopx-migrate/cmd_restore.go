@@ -129,7 +129,7 @@ func backupArgument(c *cli.Context) string {
 	for _, scheme := range []string{backupScheme, archiveScheme, "sqlite:"} {
 		path = strings.TrimPrefix(path, scheme)
 	}
-	return pathname.Expand(path)
+	return path
 }
 
 // suggestFolderOfBackups corrects a restore or verify whose pattern has matched several backups of one folder.

@@ -33,17 +33,18 @@ func isBackupPath(arg string) bool {
 	}
 	// A connection string is never taken for a path, since the error would print its password.
 	isPlainPath := strings.ContainsRune(arg, os.PathSeparator) && !strings.ContainsAny(arg, ":=@")
-	if isPlainPath && filepath.Ext(arg) == "" && !pathname.Exists(pathname.Expand(arg)) {
+	if isPlainPath && filepath.Ext(arg) == "" && !pathname.Exists(arg) {
 		return true // a folder of backups whose drive is not mounted
 	}
-	if backup.IsCollection(pathname.Expand(arg)) { // it may also have local copies
+	if backup.IsCollection(arg) { // it may also have local copies
 		return true
 	}
 	isStore := func(name string) bool {
 		return filepath.Ext(name) == ".sqlite" || strings.HasPrefix(filepath.Base(name), "authority-store-")
 	}
-	entries, _ := os.ReadDir(pathname.Expand(arg))
-	return pathname.Exists(pathname.Expand(arg)) && !isStore(arg) && !slices.ContainsFunc(entries, func(entry os.DirEntry) bool { return isStore(entry.Name()) })
+	entries, _ := os.ReadDir(arg)
+	hasStore := slices.ContainsFunc(entries, func(entry os.DirEntry) bool { return isStore(entry.Name()) })
+	return pathname.Exists(arg) && !isStore(arg) && !hasStore
 }
 
 func hasBackupExtension(path string) bool {
@@ -63,7 +64,7 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 	if c.IsSet("anchor") {
 		return nil, usageError("flag_without_effect", "--anchor applies to a store, and not to a backup")
 	}
-	path := pathname.Expand(strings.TrimPrefix(c.Args().First(), backupScheme))
+	path := strings.TrimPrefix(c.Args().First(), backupScheme)
 	choices, warnings, err := findBackups(ctx, path)
 	if err != nil {
 		return nil, err
