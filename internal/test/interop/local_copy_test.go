@@ -75,10 +75,7 @@ func acceptAndExecute(t *testing.T, operator clitest.Host, argv []string) (strin
 // catchUpByPrintedCommands begins with the first step of status.
 func (c *customer) catchUpByPrintedCommands(t *testing.T, operator clitest.Host) {
 	restore := operator.RunJSON("loopx-migrate", "--output=json", "status").Next(t)
-	require.Contains(t, restore, "restore")
-	if i := slices.Index(restore, "BACKUP"); i >= 0 {
-		restore[i] = c.localCopy()
-	}
+	require.Contains(t, restore, c.localCopy())
 	restored := operator.RunJSON(append(restore, "--yes")...).OK(t)
 	if strings.Contains(restored.Str("next", "shell"), " adopt") {
 		preview, _ := acceptAndExecute(t, operator, restored.Next(t))
