@@ -92,7 +92,7 @@ func (e *env) answerOfWrongDatabase(own *answer.Answer, input *login.ShellError)
 
 // adviseNewAddress makes recording url the next step. No request can say that, since it applies to all Goals.
 func (e *env) adviseNewAddress(a *answer.Answer, s *cutover.Status, url string) {
-	const need = "make sure that the database has moved to this address for good"
+	const need = "wait for any failover to finish, and make sure that the database has moved to this address for good"
 	s.Next = []cutover.NextStep{s.Position.Remedy(need, cutover.Request{Command: cutover.CommandAdopt})}
 	e.typed = e.typed.Without("postgres", "goal-id")
 	e.commandFormatter().SetNext(a, s.Next, false)
