@@ -4,7 +4,7 @@ version: "2"
 
 run:
   # With these tags all tests are read; the files they leave out are short ones.
-  build-tags: [compat, cost, faultinject, installed, interop, leftovers, live, scale, torture]
+  build-tags: [cluster, compat, cost, faultinject, installed, interop, leftovers, live, scale, torture]
   timeout: 0 # the first run compiles everything
 
 linters:

@@ -15,6 +15,7 @@
 #   make interop       real LoopX releases, installed into .interop; needs Python 3.11 and npm (CI: interop-short)
 #   make used-goals    the journey of Goals that LoopX has used at random, for SEEDS (default 1-15)
 #   make real-size     README's commands with real LoopX on a generated Goal of 1,100 Todos; about an hour
+#   make cluster       real LoopX through failovers of Patroni; needs Debian's patroni, python3-etcd, etcd-server and haproxy
 #   make walks         random sequences of operator commands, for SEEDS (default 1-15); WALK='...' replays one
 #   make crash         break every durable effect in turn (CI: crash-short)
 #   make race          the concurrent tests under the race detector; needs a C compiler
@@ -41,7 +42,7 @@ FUZZTIME ?= 5m
 BENCH ?= .
 TIMEOUT ?= 40m
 # Every build tag but race, which replaces a file. internal/test/archtest checks the list.
-TAGS := compat,cost,faultinject,installed,interop,leftovers,live,torture,scale
+TAGS := cluster,compat,cost,faultinject,installed,interop,leftovers,live,torture,scale
 
 # All targets share compiled packages, also with other clones, because they have these settings in common.
 export CGO_ENABLED := 0
@@ -113,7 +114,7 @@ dist:
 	tar -xzf dist/loopx-migrate_*_$(HOST).tar.gz -C "$$dir" --strip-components=1 && cd "$$dir" && env -i HOME="$$dir" PATH=/usr/bin:/bin ./loopx-migrate demo | tail -n 3
 
 .PHONY: demo check dist build platforms vet lint test test-slow test-long compat compat-short crash crash-short race fleet fleet-cost torture restores fuzz bench \
-	golden pictures used-goals real-size walks interop interop-short pg-matrix test-windows test-windows-short test-arm64 test-install
+	golden pictures used-goals real-size cluster walks interop interop-short pg-matrix test-windows test-windows-short test-arm64 test-install
 
 demo:
 	@$(GO) build -o bin/ ./cmd/loopx-migrate
@@ -262,6 +263,12 @@ used-goals:
 real-size:
 	scripts/interop-install.sh >/dev/null
 	$(GO) test -vet=off -count=1 -timeout 0 -tags interop,scale -v -run '^TestReference' ./internal/test/interop
+
+# HAProxy is in sbin.
+cluster:
+	scripts/interop-install.sh >/dev/null
+	PATH=$$PATH:/usr/sbin LOOPX_MIGRATE_REQUIRE_PG=1 $(GO) test -vet=off -count=1 -timeout $(TIMEOUT) -tags interop,cluster -v \
+		-run '^($(call tests_with_tag,cluster))$$' ./internal/test/interop
 
 walks:
 	WALK_SEEDS=$(SEEDS) WALK='$(WALK)' $(GO) test -vet=off -count=1 -timeout 0 -tags faultinject -v -run '^TestRandomWalks$$' ./internal/test/crashtest

@@ -1,4 +1,4 @@
-# The whole form of two targets that .ci/run samples: real LoopX, and every earlier release.
+# What .ci/run samples or imitates: real LoopX, every earlier release, and a real PostgreSQL cluster.
 name: nightly
 
 on:
@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [interop, compat]
+        target: [interop, compat, cluster]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container:
@@ -39,5 +39,8 @@ jobs:
         run: |
           apt-get update -qq && apt-get install -y -qq python3-pip
           echo "$PWD/.tools/pyenv/bin" >>"$GITHUB_PATH"
+      - name: Provide Patroni, etcd and HAProxy
+        if: matrix.target == 'cluster'
+        run: apt-get install -y -qq --no-install-recommends patroni python3-etcd etcd-server haproxy
       - run: git config --global safe.directory '*'
       - run: .ci/run ${{ matrix.target }}
