@@ -207,7 +207,8 @@ func runTyped(t *testing.T, d *Dialog) {
 	case name == "export" && all:
 		_, _ = d.ExportAll(ctx, "backups", shop)
 	case name == "restore" && all:
-		_, _ = d.RestoreAll(ctx, request, t.TempDir(), []backup.Choice{{GoalID: "shop", File: &backup.File{}}}, nil)
+		source := RestoreSource{Choice: backup.Choice{GoalID: "shop", File: &backup.File{}}}
+		_, _ = d.RestoreAll(ctx, request, t.TempDir(), []RestoreSource{source}, nil)
 	case all:
 		_, _ = d.MoveAll(ctx, request, time.Time{}, shop)
 	default:

@@ -115,7 +115,7 @@ func (r *restoreBatch) addGoal(choice RestoreSource, home string) {
 		return
 	}
 	project := transfer.Project{GoalID: row.Goal} // a copy does not know its project
-	if hasBackup {
+	if choice.File != nil {
 		project = transfer.FindProject(choice.File, row.Goal, home)
 	}
 	r.projects[row] = project
