@@ -204,7 +204,7 @@ func TestEvidenceSaysWhichRehearsalThePromotionUsed(t *testing.T) {
 	assertEvidence(l, previewOfMove+" --rehearsal "+used, "rehearsal:passed comparison:scheduled"+rest)
 	assertEvidence(l, previewOfMove+" --rehearsal-max-age 1ns --rehearsal "+used, "rehearsal:missing comparison:scheduled"+rest)
 	l.RunCLI(previewOfMove+" --details --rehearsal "+used).OK(t).
-		WantMatch(t, `rehearsal +passed +arms .*sqlite.*; workload .* applied \d+.*; without LoopX`,
+		WantMatch(t, `rehearsal +passed +arms .*sqlite.*; workload .* \d+ applied.*; without LoopX`,
 			"comparison +runs during the move")
 
 	l.RunCLI(previewOfMove + " --yes --rehearsal " + used).OK(t)

@@ -252,13 +252,12 @@ func TestStrictRehearsalWithoutLoopXIsRefusedAtOnceWithItsCause(t *testing.T) {
 	assert.Empty(t, left, "copies were made, or a result was written")
 }
 
-func TestRefusalsOfALegacyArmSayWhatWorks(t *testing.T) {
+func TestComparisonWithMarkdownLeadsToARehearsalThatRuns(t *testing.T) {
 	t.Parallel()
 	goal := e2e.GoalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
-	for command, texts := range map[string][]string{
-		"rehearse --arms legacy,file,sqlite":   {"cannot hold the priority of todo_0001", "Remove legacy from --arms"},
-		"compare --left legacy: --right file:": {"rehearse --arms legacy,file,sqlite"},
-	} {
-		e2e.Run(t, e2e.WithArgs(goal, strings.Fields(command)...)...).Want(t, 2, texts...)
-	}
+	const rehearse = "rehearse --arms legacy,file,sqlite"
+
+	e2e.Run(t, e2e.WithArgs(goal, "compare", "--left", "legacy:", "--right", "file:")...).Want(t, 2, rehearse)
+
+	e2e.Run(t, e2e.WithArgs(goal, strings.Fields(rehearse+" --operations 1")...)...).Want(t, 0, "todo_0001.priority")
 }
