@@ -1,7 +1,7 @@
 package reason
 
 // FindCopyWithLostCommits is the prerequisite of the restore that catches a server up.
-const FindCopyWithLostCommits = "find a backup or a following copy that has the missing commits"
+const FindCopyWithLostCommits = "find a backup or a local copy that has the missing commits"
 
 // IdentityRotated is the hold for a database whose identity is not the one that this host knows.
 const IdentityRotated = "identity_rotated"
