@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -65,9 +66,10 @@ func checkLossOfManyGoals(t *testing.T, loss serverLoss, total, hit int) {
 		c.addTodoAndAwaitCopy(goal, "acknowledged")
 	}
 	operator := lose().In(c.Home)
+	operator.Timeout = time.Duration(total) * patience // LoopX checks each Goal
 
 	restored := pasteLastCommand(t, operator, operator.Shell("loopx-migrate status --all")).OK(t)
-	if strings.Contains(restored.Text, "loopx-migrate adopt --all") {
+	if strings.Contains(restored.Text, "\n  loopx-migrate adopt --all") {
 		if adopted := pasteLastCommand(t, operator, restored); adopted.Exit != 0 {
 			pasteLastCommand(t, operator, adopted.Want(t, 3, "identity_rotated").WantAbsent(t, "commits_missing")).OK(t)
 		}
