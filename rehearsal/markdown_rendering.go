@@ -95,8 +95,7 @@ func (r *run) renderHead(
 	}
 	validations := listValidations(live)
 	files, _, err = renderInto(live, projection, validations)
-	costsTurns := slices.ContainsFunc(files.Findings, func(f legacy.Finding) bool { return f.Code == reason.NoTurn })
-	if err == nil && !costsTurns {
+	if err == nil && !costsTurns(live.Goal, files) {
 		return files, newMarkdownFit(files.Findings, validations), nil
 	}
 	const blank = "## " + legacy.HeadingUser + "\n\n## " + legacy.HeadingAgent + "\n"
@@ -107,6 +106,15 @@ func (r *run) renderHead(
 	fit = newMarkdownFit(files.Findings, validations)
 	fit.stateFile = prose
 	return files, fit, nil
+}
+
+// costsTurns reports whether rendered files have prose for which LoopX gives no turn: a stray check box, or a heading
+// such as "Completed Work", which only in Markdown counts as a second section.
+func costsTurns(goal string, files legacy.Returned) bool {
+	found := legacy.Inspect(legacy.Files{Goal: goal, State: files.State}, farFuture).Findings
+	return slices.ContainsFunc(slices.Concat(files.Findings, found), func(f legacy.Finding) bool {
+		return f.Code == reason.NoTurn || f.Code == legacy.CodeSectionRepeated
+	})
 }
 
 // renderInto replaces the Todos of a state file with those of a head. It also returns the file without any.

@@ -169,6 +169,15 @@ func TestWhatMarkdownCannotHoldIsFittedOnTheLegacyArmAndListed(t *testing.T) {
 			prepare: func(s *testSetup) { require.NoError(s, os.Remove(s.config.Registration.StateFile)) },
 			want:    map[string]string{"prose": "missing"},
 		},
+		"a heading that Markdown takes for a second archive": {
+			prepare: func(s *testSetup) {
+				text, err := os.ReadFile(s.config.Registration.StateFile)
+				require.NoError(s, err)
+				text = append(text, "\n## Completed Work Archive\n\n## Completed Work\n"...)
+				require.NoError(s, os.WriteFile(s.config.Registration.StateFile, text, 0o600))
+			},
+			want: map[string]string{"prose": "cost agents their turns"},
+		},
 		"a note and a scope": {
 			prepare: func(s *testSetup) {
 				s.makeUntidy()
