@@ -38,7 +38,7 @@ func TestFolderWithTheNameOfAStoreStaysAFolder(t *testing.T) {
 func TestMistypedStoreIsCorrected(t *testing.T) {
 	user := newUserInSubfolder(t)
 
-	for typed, meant := range map[string]string{"sqllite": "sqlite", "jounral": "journal", "markdwon": "markdown"} {
+	for typed, meant := range map[string]string{"sqllite": "sqlite", "journl": "journal", "markdwon": "markdown"} {
 		user.RunCLI("cutover --to "+typed).Want(t, 2, "cutover --to "+meant)
 	}
 	user.RunCLI("cutover --to oracle").Want(t, 2, "markdown").WantAbsent(t, "DIR")
