@@ -18,8 +18,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// setAsideFolder is a subfolder, so that a restore from the folder of copies never takes a file that was given up.
-const setAsideFolder = "set-aside"
+// SetAsideFolder is a subfolder, so that a restore from the folder of copies never takes a file that was given up.
+const SetAsideFolder = "set-aside"
 
 const followStatus = "follow `loopx-migrate status --all`"
 
@@ -147,7 +147,7 @@ func (k *keeper) resolveLoss(ctx context.Context, server side.Ref, now authority
 
 func (k *keeper) setFileAside(ctx context.Context) error {
 	c := k.copier
-	folder := filepath.Join(filepath.Dir(k.File), setAsideFolder)
+	folder := filepath.Join(filepath.Dir(k.File), SetAsideFolder)
 	name := strings.TrimSuffix(filepath.Base(k.File), ".sqlite") + time.Now().UTC().Format("-20060102T150405Z.sqlite")
 	if err := c.g.Stores.Settle(ctx, c.file); err != nil { // the write-ahead log may have commits
 		return err

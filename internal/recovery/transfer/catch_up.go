@@ -45,6 +45,7 @@ func (x *restore) planCatchUp(ctx context.Context) error {
 	}
 	if loss, err := x.describeAcceptedLoss(ctx); err != nil || loss != "" {
 		x.unrestorable = "the backup's commits after cursor " + server.End().String() + " " + loss
+		x.wasGivenUp = true
 		return err
 	}
 	if x.history.unfitForServer != nil {

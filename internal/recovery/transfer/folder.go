@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/localcopy"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
@@ -86,7 +87,11 @@ func ChooseCopy(ctx context.Context, g *side.Goal, folder string, newest backup.
 	case hasBackup:
 		return "", ctx.Err()
 	}
-	const finding = "lacks nothing that its local copy has"
+	finding := "lacks nothing that its local copy has"
+	setAside := backup.ListDatabases(filepath.Join(folder, localcopy.SetAsideFolder))
+	if aside := examineCopies(ctx, g, setAside); len(aside) > 0 {
+		finding += "; commits that were given up are in " + aside[0].ref.Path
+	}
 	refusal := hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is in PostgreSQL, and %s", newest.GoalID, finding).
 		WithRemedy("to look at the copy, restore it in another folder with another --runtime-root")
 	refusal.Err = &NothingMissingError{State: finding, finding: finding}

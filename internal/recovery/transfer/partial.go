@@ -64,6 +64,9 @@ func (x *restore) refuseIfNothingToRestore(context.Context) error {
 	if x.unrestorable == "" && len(others) == 0 && len(x.listBetterWays()) == 0 {
 		refusal.Remedy = "to look at the backup, restore it in another folder with another --runtime-root"
 	}
+	if x.wasGivenUp {
+		refusal.Remedy = "only to continue from that file after all, add `--take backup:history`, which leads out of PostgreSQL"
+	}
 	if finding != "" {
 		refusal.Err = &NothingMissingError{State: state, finding: finding}
 	}

@@ -69,6 +69,7 @@ type restore struct {
 	diffCount      int // how many differences include a diff
 	// unrestorable describes something in the backup that cannot be restored to this host, or is "".
 	unrestorable  string
+	wasGivenUp    bool          // that is because the owner has accepted their loss
 	warnings      []string      // for the preview and the result
 	writesNothing bool          // the restore was refused because it would write nothing
 	notRestored   []string      // the parts that both this host and the backup lack

@@ -128,7 +128,7 @@ func TestCatchUpRevivesNoAcceptedLoss(t *testing.T) {
 	g.failOverTo(g.workAfterDump())
 	g.Sh("cp -a " + g.Root + "/authority-transition before")
 	g.RunCLI(acceptLoss).OK(t)
-	g.RunCLI(restoreCopy).Want(t, 3, "were given up").WantAbsent(t, "may include")
+	g.RunCLI(restoreCopy).Want(t, 3, "were given up", "--take backup:history").WantAbsent(t, "may include")
 
 	g.failOverTo(unreserved)
 	g.RunCLI(restoreCopy).Want(t, 3, "were given up") // only this host knows

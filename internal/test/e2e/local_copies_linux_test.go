@@ -189,6 +189,7 @@ func TestCopiesFollowOnAfterACatchUpAndBeginAnewAfterAnAcceptedLoss_Slow(t *test
 	assert.False(t, m.hasCommit(m.fileOf("g01"), "g01", "given up"))
 	require.Len(t, m.listSetAside(), 1)
 	assert.True(t, m.hasCommit(m.listSetAside()[0], "g01", "given up"))
+	m.RunCLI("restore --all --yes", filepath.Dir(m.fileOf("g01"))).Want(t, 0, "given up are in", "set-aside")
 }
 
 func TestCopyIsSetAsideOnlyIfItIsTheGoalsOwnAndItsLossWasAccepted_Slow(t *testing.T) {
