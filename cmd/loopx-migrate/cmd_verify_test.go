@@ -134,6 +134,8 @@ func TestFolderWithoutBackupsIsRefusedWithWhatItLacks(t *testing.T) {
 	user.RunCLI("verify", folder).Want(t, 3, "no file in it ends in .tar.gz (backup_invalid)")
 	e2e.WriteFile(t, filepath.Join(folder, "runtime-root", "registry.json"), nil)
 	user.RunCLI("verify", folder).Want(t, 3, "it lacks the manifest.json of an unpacked one")
+	e2e.WriteFile(t, filepath.Join(folder, "loopx", "shop.tar.gz"), nil)
+	user.RunCLI("verify", folder).Want(t, 3, "one below it has", filepath.Join(folder, "loopx"))
 }
 
 func TestPatternOfBackupsLeadsToTheirFolder(t *testing.T) {

@@ -60,7 +60,7 @@ func findUnpackedBackup(dir string) (string, error) {
 	if err != nil {
 		return "", unreadableError(err)
 	}
-	var unpacked, packed []string
+	var unpacked, packed, collections []string
 	for _, entry := range entries {
 		switch name := entry.Name(); {
 		case strings.HasPrefix(name, "."):
@@ -68,6 +68,8 @@ func findUnpackedBackup(dir string) (string, error) {
 			unpacked = append(unpacked, name)
 		case strings.HasSuffix(name, ".tar.gz"):
 			packed = append(packed, name)
+		case entry.IsDir() && hasRestorableFile(filepath.Join(dir, name)):
+			collections = append(collections, name)
 		}
 	}
 	if len(unpacked) == 1 && len(packed) == 0 {
@@ -77,6 +79,10 @@ func findUnpackedBackup(dir string) (string, error) {
 		return "", wrongFormatError("the folder is not itself a backup",
 			"give one of those in it, such as "+filepath.Join(dir, found[len(found)-1]))
 	}
+	if len(collections) > 0 {
+		return "", hold.Refuse(hold.KindRefused, "backup_invalid", "the folder has no backup, but one below it has").
+			WithRemedy("give " + filepath.Join(dir, collections[0]))
+	}
 	cause := "no file in it ends in .tar.gz"
 	if len(entries) == 0 {
 		cause = "it is empty"
@@ -85,6 +91,11 @@ func findUnpackedBackup(dir string) (string, error) {
 	}
 	return "", hold.Refuse(hold.KindRefused, "backup_invalid", "the folder has no backup: %s", cause).
 		WithRemedy("give a backup file or another folder. If a job should have written backups here, check its log")
+}
+
+// hasRestorableFile reports whether a folder has a file that is named as a backup or a local copy.
+func hasRestorableFile(dir string) bool {
+	return IsCollection(dir) || len(pathname.Glob(dir, "authority-*.sqlite")) > 0
 }
 
 // eachInFolder visits the files of an unpacked backup as if they were tar members. It follows no link.
