@@ -120,9 +120,18 @@ func (r *run) createArms(ctx context.Context) error {
 	if len(r.migratedArms()) == 0 {
 		return hold.Refuse(hold.KindUsage, "arm_required",
 			"no arm would be migrated: %s names no store that the Goal can move to from %s", option, r.kind.Called()).
-			WithRemedy("add another of file, sqlite and postgresql to " + option)
+			WithRemedy("add " + nameOtherStores(r.kind) + " to " + option)
 	}
 	return nil
+}
+
+// nameOtherStores lists the arms that a Goal can move to.
+func nameOtherStores(source authority.Kind) string {
+	return cmp.Or(map[authority.Kind]string{
+		authority.KindFile:       "sqlite or postgresql",
+		authority.KindSQLite:     "journal or postgresql",
+		authority.KindPostgreSQL: "journal or sqlite",
+	}[source], "journal, sqlite or postgresql")
 }
 
 // chooseAddedArm returns the local store to add if Markdown files would leave only one arm with receipts and scans to

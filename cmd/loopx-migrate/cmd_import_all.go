@@ -70,9 +70,11 @@ func parseFolderOfCopies(c *cli.Context) (string, error) {
 	from, _ := storename.Parse(c.String("from"))
 	to, err := store.Parse(c.String("to"))
 	isToFolder := err == nil && to.Kind == authority.KindSQLite && !to.Own()
-	if from != authority.KindPostgreSQL || !isToFolder || !c.Bool("follow") || c.IsSet("accept") {
-		return "", usageError("flags_exclude",
-			"import --all needs --from postgres --to sqlite:DIR --follow, and accepts no hold")
+	if from != authority.KindPostgreSQL || !isToFolder || !c.Bool("follow") {
+		return "", usageError("flags_exclude", "import --all needs --from postgres --to sqlite:DIR --follow")
+	}
+	if c.IsSet("accept") {
+		return "", usageError("flags_exclude", "import --all accepts no hold")
 	}
 	info, err := os.Stat(to.Path)
 	isFile := err == nil && !info.IsDir()

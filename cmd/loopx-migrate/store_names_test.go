@@ -41,6 +41,7 @@ func TestMistypedStoreIsCorrected(t *testing.T) {
 	for typed, meant := range map[string]string{"sqllite": "sqlite", "journl": "journal", "markdwon": "markdown"} {
 		user.RunCLI("cutover --to "+typed).Want(t, 2, "cutover --to "+meant)
 	}
+	user.RunCLI("rehearse --arms markdown,sqlite").Want(t, 2, "Add journal or postgresql to --arms")
 	user.RunCLI("cutover --to oracle").Want(t, 2, "markdown").WantAbsent(t, "DIR")
 }
 

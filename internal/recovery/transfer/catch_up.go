@@ -181,7 +181,7 @@ func (x *restore) catchUpServer(ctx context.Context, op cutover.Operation) (cuto
 	result.Facts["cursor"] = x.history.End.Cursor.String()
 	if x.isFromLocalCopy() {
 		result.Notes = append(result.Notes, newNote("Copy",
-			"without --all, import --follow stops at a loss, so start it again"))
+			"import --all follows on by itself; if the copy of one Goal has stopped, start it again"))
 	}
 	return result, nil
 }
