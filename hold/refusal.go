@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -219,8 +218,6 @@ func missingFileError(err error) *Refusal {
 	case ofPath && temp != "" && filepath.Clean(missing.Path) == filepath.Clean(temp):
 		r.Sentence = "the folder that TMPDIR names does not exist"
 		r.Remedy = "create that folder, or unset TMPDIR"
-	case ofPath && strings.Contains(missing.Path, "/~/"):
-		r.Remedy = "write $HOME in place of ~, which the shell expands only at the start of a word"
 	}
 	return r
 }
