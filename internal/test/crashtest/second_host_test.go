@@ -63,12 +63,14 @@ func TestASecondHostJoins_Slow(t *testing.T) {
 	if strings.Contains(joined+leads, "/") {
 		t.Errorf("the server knows paths: %s, %s", joined, leads)
 	}
-	for _, leaves := range [][]string{e2e.WithArgs(g, "rollback"), e2e.WithArgs(g, "cutover", "--to", "sqlite:"),
-		{"pg", "rotate-identity", "--postgres", s.URLForRole(pgtest.Admin)}} {
+	moves := [][]string{e2e.WithArgs(g, "rollback"), e2e.WithArgs(g, "cutover", "--to", "sqlite:")}
+	for _, leaves := range moves {
 		if preview := e2e.Run(t, leaves...); !strings.Contains(preview.Stdout, joined) {
 			t.Errorf("%v does not name %s:\n%s%s", leaves, joined, preview.Stdout, preview.Stderr)
 		}
 	}
+	machine, _, _ := strings.Cut(joined, ":") // both runtime roots are on it
+	e2e.Run(t, "pg", "rotate-identity", "--postgres", s.URLForRole(pgtest.Admin)).Want(t, 0, machine+" (2 Goals)")
 	e2e.PreviewAndExecute(t, 0, e2e.WithArgs(g, "rollback")...)
 	leaveServer(t, s, g, second, leads)
 }
