@@ -9,8 +9,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
 )
 
 const firstWithLocalCopy = "b2871b89" // release 0.15.0
@@ -25,11 +28,33 @@ func TestLocalCopyOfAReleaseIsContinued(t *testing.T) {
 	copyOnce := []string{"import", "--from", "postgres", "--to", "sqlite:" + folder, "--follow", "--for", "1ms", "--yes"}
 	g.succeed("copy", copyOnce...)
 	file := onlyMatch(t, folder+"/*.sqlite")
-	g.succeed("write", "probe-writer")
+	g.commitToServer("after the copy")
 
 	g.program = fixture.Program(t, "loopx-migrate")
 	g.succeed("copy", copyOnce...)
 
 	require.Equal(t, file, onlyMatch(t, folder+"/*.sqlite"))
 	g.succeed("compare", "compare", "--left", "postgres", "--right", "sqlite:"+file)
+}
+
+func (g *goal) commitToServer(operation string) {
+	server, err := store.Opener{}.Open(g.t.Context(), side.Ref{
+		Kind:   authority.KindPostgreSQL,
+		Goal:   "harbour-crane",
+		Tenant: "harbour",
+		Server: g.to[1],
+		Access: side.AccessWrite,
+	})
+	check(g.t, err)
+	defer server.Close()
+	head, err := server.Load(g.t.Context())
+	check(g.t, err)
+	_, err = server.Commit(g.t.Context(), authority.CommitRequest{
+		Expected:    head.Revision,
+		OperationID: operation,
+		Events:      []byte("[]"),
+		Receipts:    []byte("[]"),
+		Projection:  head.Projection,
+	})
+	check(g.t, err)
 }
