@@ -84,7 +84,7 @@ func TestScreenshots_Slow(t *testing.T) {
 	for _, c := range []struct {
 		name          string
 		width, height int
-	}{{"desktop", 1200, 1900}, {"phone", 390, 1900}} {
+	}{{"desktop", 1200, 1750}, {"phone", 390, 1900}} {
 		picture := filepath.Join(dir, "evidence-"+c.name+".png")
 		browsertest.Picture(t, program, "file://"+filepath.Join(dir, "pictured.html"), picture, c.width, c.height)
 		if info, err := os.Stat(picture); err != nil || info.Size() < 20_000 || info.Size() > 300_000 {
