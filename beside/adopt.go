@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
@@ -65,7 +66,7 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 				result.Facts["authority"] = string(a.chosen.Ref.Kind)
 			}
 			if r.Detach {
-				result.Facts[reconcile.FactDetached] = "this runtime root"
+				result.Facts[detachment.FactDetached] = "this runtime root"
 			}
 			if a.takesOver {
 				result.Facts[manifest.FactPreviousOwner] = a.serverState.Lead

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
@@ -75,7 +76,7 @@ func (a *adoption) readShownCursor() authority.Cursor {
 func (a *adoption) leadsAgentsToOtherDatabase() bool {
 	isNewAddress := a.flow.Server != "" && !pgurl.SameProject(pgurl.Effective(a.flow.Server), a.host.Postgres)
 	isLive := a.selectorNamesServer() && a.serverState.Open && a.serverState.End.Cursor > 0
-	return isLive && (isNewAddress || a.newIdentity != "") && !reconcile.WasDetached(a.flow.Goal())
+	return isLive && (isNewAddress || a.newIdentity != "") && !detachment.WasDetached(a.flow.Folder)
 }
 
 // addHoldIfShownCommitsLost covers commits that only the state file shows, because the agents' next write would erase

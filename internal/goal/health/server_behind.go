@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -71,7 +72,7 @@ func (h Health) showsLostCommits() bool {
 func (x examination) hasLostCommitsOfFormerIdentity(ctx context.Context, selected fence.Selection) bool {
 	present := x.Observation.Selected
 	g := x.env.Goal()
-	if present == "" || present == selected.StoreIdentity || reconcile.WasDetached(g) {
+	if present == "" || present == selected.StoreIdentity || detachment.WasDetached(g.Folder) {
 		return false
 	}
 	ref := g.Live(manifest.Binding{Kind: selected.Provider, Tenant: selected.TenantID}, side.AccessReadOnly)

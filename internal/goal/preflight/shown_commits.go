@@ -5,6 +5,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/goal/statefile"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -13,7 +14,7 @@ import (
 // CheckServerHasShownCommits refuses a database that lacks commits which the state file shows. A detached copy is
 // meant to run on an older dump.
 func CheckServerHasShownCommits(ctx context.Context, g *side.Goal, stateFile string) error {
-	if !reconcile.IsInServer(g, nil) || reconcile.WasDetached(g) {
+	if !reconcile.IsInServer(g, nil) || detachment.WasDetached(g.Folder) {
 		return nil
 	}
 	state, _ := legacy.ReadState(stateFile) // an unreadable file is no sign of a loss

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
@@ -178,7 +179,7 @@ func (c AddressChange) KeepHookForOthers(goalsOfHost []*side.Goal, hook plain.Us
 // detached root counts as the real one only if it also uses the hook's address.
 func (r record) isDetachedCopy(ctx context.Context, url, hooks string) bool {
 	if !pgurl.SameProject(r.url, hooks) {
-		return reconcile.WasDetached(r.goal)
+		return detachment.WasDetached(r.goal.Folder)
 	}
 	ref := r.goal.Live(manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: r.store.Tenant}, side.AccessReadOnly)
 	ref.Server = url

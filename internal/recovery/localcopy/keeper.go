@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
@@ -191,7 +192,7 @@ func (k *keeper) checkNoOtherOwner() error {
 			"%s is the copy of the Goal with the same id in %s", k.File, root).WithRemedy(remedy)
 	}
 	_, isCopied, err := k.Flow.Folder.Root()
-	if err == nil && pathname.Exists(k.File) && (isCopied || reconcile.WasDetached(k.copier.g)) {
+	if err == nil && pathname.Exists(k.File) && (isCopied || detachment.WasDetached(k.copier.g.Folder)) {
 		return hold.Refuse(hold.KindRefused, "foreign_store",
 			"this runtime root is a copy, and %s may belong to the original", k.File).WithRemedy(remedy)
 	}

@@ -20,7 +20,7 @@ func CheckIsAgentsDatabase(ctx context.Context, g *side.Goal, store manifest.Bin
 
 // IsConfirmed reports whether the command has read the Goal's own database, and neither a copy nor one that may be.
 func (d DatabaseCheck) IsConfirmed() bool {
-	return d.WasMade() && d.Finding == SameDatabase && !d.isTestCopy()
+	return d.WasMade() && d.Finding == SameDatabase && !d.isRootACopy()
 }
 
 // CheckMayAppend is [CheckIsAgentsDatabase] for a command that writes commits. It also refuses if a server at the

@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 )
 
@@ -34,7 +35,7 @@ func (d *DatabaseCheck) compareAddresses(ctx context.Context) {
 		d.hook = isSameOne
 		d.hookCursor = d.used.now.End.Cursor
 	}
-	if (!asksRecord && !asksHook && !isRedirected) || d.isTestCopy() {
+	if (!asksRecord && !asksHook && !isRedirected) || d.isRootACopy() {
 		return
 	}
 	recorded := isSameOne
@@ -52,10 +53,10 @@ func (d *DatabaseCheck) compareAddresses(ctx context.Context) {
 	d.judgeAddresses(recorded)
 }
 
-// isTestCopy reports whether the runtime root is a copy. It is meant to run on a copy of the database.
-func (d *DatabaseCheck) isTestCopy() bool {
+// isRootACopy reports whether the runtime root is a copy, detached or not, which should run on a copy of the database.
+func (d *DatabaseCheck) isRootACopy() bool {
 	_, isCopied, _ := d.g.Folder.Root() // status reports an unreadable record
-	return isCopied || WasDetached(d.g)
+	return isCopied || detachment.WasDetached(d.g.Folder)
 }
 
 func (d *DatabaseCheck) compareWithRecord(ctx context.Context) sameness {

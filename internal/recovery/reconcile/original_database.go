@@ -82,16 +82,11 @@ func hasLostGoal(ctx context.Context, g *side.Goal, tenant, url string) bool {
 	return err == nil && hidesNothing
 }
 
-// FactDetached is set in the outcome of adopt --detach.
-const FactDetached = detachment.FactDetached
-
-// WasDetached reports whether this runtime root got its present id from adopt --detach.
-func WasDetached(g *side.Goal) bool { return detachment.WasDetached(g.Folder) }
-
 // IsDetachedCopy reports whether this runtime root is a detached copy of a store's owner, and the server names another
 // owner. now is the server's state.
 func IsDetachedCopy(g *side.Goal, store manifest.Binding, now authority.Glance) bool {
 	root, _, _ := g.Folder.Root() // OwnsGoalIn is false after an error
 	snap, _ := g.Folder.Load()    // the outcomes may still show the ownership
-	return now.Lead != "" && now.Lead != root.ID && WasDetached(g) && OwnsGoalIn(g, snap.Manifest, store)
+	hasOtherOwner := now.Lead != "" && now.Lead != root.ID
+	return hasOtherOwner && detachment.WasDetached(g.Folder) && OwnsGoalIn(g, snap.Manifest, store)
 }

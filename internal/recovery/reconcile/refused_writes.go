@@ -35,7 +35,7 @@ func (d DatabaseCheck) FindInputBehind(ctx context.Context, symptom Symptom) *lo
 		d.finding = symptom.Cause
 		d.inputs = shellInputs{variables: []string{"PGOPTIONS"}}
 		d.reportInputs()
-	case symptom.IsAbsentAt == nil, d.isTestCopy():
+	case symptom.IsAbsentAt == nil, d.isRootACopy():
 	case d.inputs.url != "":
 		d.findDatabase(ctx)
 		hasGoal := d.found.now.End.Cursor > 0 || d.isUnselected
@@ -60,7 +60,7 @@ func (d DatabaseCheck) FindObstacleOfHook(ctx context.Context) *writable.Finding
 	if d.hook != isSameOne || d.hookURL == "" || pgurl.Equivalent(pgurl.Effective(d.used.url), d.hookURL) {
 		return nil
 	}
-	if d.isTestCopy() {
+	if d.isRootACopy() {
 		return nil
 	}
 	there := *d.g

@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -82,7 +83,7 @@ func IsRotated(ctx context.Context, g *side.Goal, ref side.Ref, known, present a
 func PredatesRotation(
 	ctx context.Context, g *side.Goal, ref side.Ref, known, present authority.Identity,
 ) (bool, error) {
-	if WasDetached(g) { // the earlier identity of a test copy's database is production's
+	if detachment.WasDetached(g.Folder) { // the earlier identity of a test copy's database is production's
 		return false, nil
 	}
 	for _, earlier := range records.EarlierIdentities(g.Folder, known) {

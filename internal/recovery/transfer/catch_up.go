@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/localcopy"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
@@ -72,7 +73,7 @@ func (x *restore) checkOwnsServer() error {
 	if err != nil || server.Lead == "" {
 		return err
 	}
-	hasLostTakeover := x.f.Folder.Supersedes(root, server.Lead) && !reconcile.WasDetached(x.f.Goal())
+	hasLostTakeover := x.f.Folder.Supersedes(root, server.Lead) && !detachment.WasDetached(x.f.Folder)
 	if !isCopied && (server.Lead == root.ID || hasLostTakeover) {
 		return nil
 	}
