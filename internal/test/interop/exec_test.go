@@ -17,7 +17,11 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
@@ -83,27 +87,80 @@ func hookCall(t *testing.T, address string, selector []byte, method string) []st
 		store.%s({}).then((answer) => console.log(JSON.stringify(answer)))`, hook, selector, method)}
 }
 
-// Of three gateways the first is shutting down, the second dies during the call and the third answers.
-func TestInteropHookSendsACommitOnce(t *testing.T) {
-	t.Parallel()
-	dir := publicDir(t)
-	var received atomic.Int32
-	for i := range 3 {
+// fakeGateway is what a gateway does with each connection. It is the answer to the request, if one is accepted.
+type fakeGateway string
+
+const (
+	shutsDown    fakeGateway = ""
+	diesInACall  fakeGateway = `{"status":`
+	answersCalls fakeGateway = `{"status":"missing"}` + "\n"
+)
+
+// listenAsGateways serves 0.sock, 1.sock and so on in a new folder, and counts the requests that arrive.
+func listenAsGateways(t *testing.T, gateways ...fakeGateway) (dir string, received *atomic.Int32) {
+	dir, received = publicDir(t), new(atomic.Int32)
+	for i, gateway := range gateways {
 		listener, err := net.Listen("unix", filepath.Join(dir, fmt.Sprint(i, ".sock")))
 		clitest.Must(t, err)
 		t.Cleanup(func() { clitest.Must(t, listener.Close()) })
 		go func() { // a failure here shows in the hook's answer
 			for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-				if i > 0 {
+				if gateway != shutsDown {
 					_, _ = io.WriteString(conn, `{"status":"ready"}`+"\n")
 					_, _ = bufio.NewReader(conn).ReadString('\n')
 					received.Add(1)
-					_, _ = io.WriteString(conn, []string{1: `{"status":`, 2: `{"status":"missing"}` + "\n"}[i])
+					_, _ = io.WriteString(conn, string(gateway))
 				}
 				_ = conn.Close()
 			}
 		}()
 	}
+	return dir, received
+}
+
+func TestInstalledHookRepeatsOnlyAnUnsentRequestAtANewGateway(t *testing.T) {
+	t.Parallel()
+	// Each start of this program names the next socket.
+	const script = "#!/bin/sh\nn=$(wc -l <~/starts); echo >>~/starts; echo ~/$n.sock; exec cat\n"
+	// LoopX's background process has a server that keeps it running.
+	const call = `require("./plain.cjs"); setInterval(() => {}, 1000);
+		require("./hook.cjs").openStore("/", {}).commitAuthority({})
+			.then((answer) => { console.log(JSON.stringify(answer)); process.exit(); })`
+	for name, c := range map[string]struct {
+		gateways     []fakeGateway
+		status       string
+		starts, sent int
+	}{
+		"healthy":          {[]fakeGateway{answersCalls}, "missing", 1, 1},
+		"shutting down":    {[]fakeGateway{shutsDown, answersCalls}, "missing", 2, 1},
+		"dead in the call": {[]fakeGateway{diesInACall, answersCalls}, "ambiguous", 1, 1},
+		"never ready":      {[]fakeGateway{shutsDown, shutsDown, shutsDown, answersCalls}, "failed", 3, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, received := listenAsGateways(t, c.gateways...)
+			sources, err := filepath.Abs("../../sharing")
+			require.NoError(t, err)
+			program := filepath.Join(dir, "program")
+			require.NoError(t, os.WriteFile(program, []byte(script), 0o700))
+			settings := fixture.Canonical(map[string]any{"program": program, "home": dir})
+			require.NoError(t, os.WriteFile(filepath.Join(dir, "gateway.json"), settings, 0o600))
+			host := testHost(t).In(dir)
+			host.Sh(fmt.Sprintf("touch starts && cp '%[1]s/gateway/hook.cjs' '%[1]s/plain/plain.cjs' .", sources))
+
+			answer := host.RunJSON("node", "-e", call)
+
+			assert.Equal(t, c.status, answer.Str("status"))
+			assert.EqualValues(t, c.sent, received.Load(), "requests that were sent")
+			starts, err := os.ReadFile(filepath.Join(dir, "starts"))
+			require.NoError(t, err)
+			assert.Len(t, starts, c.starts, "gateways that were started")
+		})
+	}
+}
+
+func TestInteropHookSendsACommitOnce(t *testing.T) {
+	t.Parallel()
+	dir, received := listenAsGateways(t, shutsDown, diesInACall, answersCalls)
 	for _, c := range []struct {
 		address, method, status string
 		sent                    int32
