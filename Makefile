@@ -103,7 +103,8 @@ CONCURRENT_TESTS := TestOneMoveAndRollbackOnEachRoute_Slow TestAllStopsAtAFailur
 	TestTimeoutEndsWhatHangs TestTimeoutOfWhatExecutes TestOnlyOneOfTwoRacingHostsGetsTheTenant \
 	TestMovesKeepExactlyTheAcknowledgedCommitsOfAWriter_Slow TestSoundDatabaseShowsNoDamageBesideAWriter \
 	TestProgressLineSaysFrozenWhileTheGoalIs TestRollbackWithoutALimitEndsAfter30SecondsWithoutProgress \
-	TestWorkloadOfTheManualPasses TestProgressCountsTheSteps TestInterruptedRehearsalLeavesNoCopiesAndNoReport
+	TestWorkloadOfTheManualPasses TestProgressCountsTheSteps TestInterruptedRehearsalLeavesNoCopiesAndNoReport \
+	TestGoalsAreCopiedSideBySide_Slow
 
 # The archive for this machine is unpacked in an empty folder and has to run the demo there.
 SYSTEMS ?=
