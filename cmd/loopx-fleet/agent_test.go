@@ -2,11 +2,17 @@ package main
 
 import (
 	"bytes"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/urfave/cli/v2"
+
+	"github.com/loopx-project/loopx-migrate/fleet/agent"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
@@ -40,6 +46,30 @@ func TestAgentSettings(t *testing.T) {
 			t.Errorf("%s: exit %d, %s", want, exit, &stderr)
 		}
 	}
+}
+
+// A unit file passes these variables as they are written.
+func TestTildeIsTheHomeFolderInTheAgentsVariables(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("LOOPX_FLEET_STATE_DIR", "~/state")
+	t.Setenv("LOOPX_FLEET_REGISTRY", "harbour=~/registry.json")
+	t.Setenv("LOOPX_FLEET_PROGRAM", "~/loopx-migrate")
+	writeFile(t, filepath.Join(home, "registry.json"), "{}")
+	require.NoError(t, os.WriteFile(filepath.Join(home, "loopx-migrate"), []byte("#!/bin/sh\n"), 0o700))
+	e := &env{stderr: io.Discard}
+	command := e.agentCommand()
+	var settings agent.Settings
+	command.Action = func(c *cli.Context) (err error) {
+		settings, err = e.agentSettings(c)
+		return err
+	}
+
+	require.NoError(t, (&cli.App{Commands: []*cli.Command{command}}).Run([]string{"loopx-fleet", "agent"}))
+
+	assert.Equal(t, filepath.Join(home, "state"), settings.Folder)
+	assert.Equal(t, map[string]string{"harbour": filepath.Join(home, "registry.json")}, settings.Registries)
+	assert.Equal(t, filepath.Join(home, "loopx-migrate"), settings.Program)
 }
 
 // Only after a preview another machine may speak for a host.

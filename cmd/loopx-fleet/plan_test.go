@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -95,6 +97,7 @@ func TestMistypedPlans_Slow(t *testing.T) {
 		"rollback spring 1":                          {3, "plan_unknown"},
 		"rollback spring 1 --execute":                {2, "run rollback without both"},
 		"plan spring --to postgres:":                 {3, "no_goals"},
+		"plan s --to journal --authority markdown":   {3, "no_goals"},
 		"plan spring --to file --waves some":         {2, "waves_invalid"},
 		"start spring --plan-digest x --execute":     {3, "plan_unknown"},
 		"pause":                                      {2, "argument_missing"},
@@ -117,6 +120,8 @@ func TestAWholePlan_Slow(t *testing.T) {
 	for _, host := range []string{"north", "south"} {
 		agents.Report(t, host, fleet.Goal{Key: fleet.Key{Host: host, Registry: "harbour", Goal: "crane"}, Authority: "file", Live: true})
 	}
+	assert.Contains(t, ada.types(0, "goals", "--authority", "journal"), "crane")
+	assert.NotContains(t, ada.types(0, "goals", "--authority", "markdown"), "crane")
 	all := func(fleet.Item) bool { return true }
 	released := func(item fleet.Item) bool { return item.Released != nil && item.Progress.State != fleet.Settled } // the server closes those
 

@@ -37,3 +37,13 @@ func TestServerStartsWithoutAValidLocale_Slow(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestTildeIsTheHomeFolderInTheFolderOfPrograms(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("LOOPX_MIGRATE_PG_BIN", "~/pg/bin")
+
+	if got, want := Programs(), filepath.Join(home, "pg", "bin"); got != want {
+		t.Errorf("the folder is %s, want %s", got, want)
+	}
+}
