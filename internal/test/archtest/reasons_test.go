@@ -3,12 +3,16 @@ package archtest
 import (
 	"go/ast"
 	"go/constant"
+	"go/parser"
 	"go/token"
 	"go/types"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
@@ -145,4 +149,30 @@ func TestEveryReasonIsInTheCatalogue(t *testing.T) {
 			t.Errorf("the search for codes missed %s", code)
 		}
 	}
+}
+
+func TestSearchFindsTheCodesThatAreCompared(t *testing.T) {
+	const source = `package planted
+
+import "slices"
+
+func judge(r struct{ Reason, Name string }) bool {
+	switch r.Reason {
+	case "in_a_switch":
+	}
+	isListed := slices.Contains([]string{"in_a_list"}, r.Reason)
+	return isListed || r.Reason == "on_the_right" || "on_the_left" != r.Reason || r.Name == "no_code"
+}`
+	p := &pkg{name: "planted", fset: token.NewFileSet()}
+	file, err := parser.ParseFile(p.fset, "planted.go", source, 0)
+	require.NoError(t, err)
+	p.files = []*ast.File{file}
+	p.check(p.name, packages(t)[0].importer)
+
+	var found []string
+	for _, use := range p.codeUses() {
+		found = append(found, use.code)
+	}
+
+	assert.ElementsMatch(t, []string{"in_a_switch", "in_a_list", "on_the_right", "on_the_left"}, found)
 }
