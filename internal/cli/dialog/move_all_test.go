@@ -3,6 +3,7 @@ package dialog
 import (
 	"context"
 	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,4 +34,15 @@ func TestEachGoalKeepsSinceIfItsDateCannotBeRead(t *testing.T) {
 	assert.ErrorContains(t, err, "before --since")
 	assert.Equal(t, [][]string{{"rollback", "--since=2026-03-01T14:30:00Z"}}, ran)
 	assert.Equal(t, []string{"--goal-id=shop", "rollback", "--since=2026-03-01T14:30:00Z"}, a.Next)
+}
+
+func TestQuestionNamesARecordOnceForAllItsGoals(t *testing.T) {
+	var out strings.Builder
+	d := New(&Env{}, Options{Out: &out, Terminal: strings.NewReader("n\n")})
+	missing := hold.Hold{Code: hold.RehearsalMissing, Record: "postgresql", Detail: "there is none", Acceptable: true}
+
+	_, err := d.askToAcceptHolds(t.Context(), hold.ByKind([]hold.Hold{missing, missing, missing})[0])
+
+	assert.NoError(t, err)
+	assert.Contains(t, out.String(), "(rehearsal_missing: postgresql)")
 }

@@ -100,7 +100,8 @@ func (d *Dialog) chooseHandoffMode(ctx context.Context, commands ...*Command) er
 
 func (d *Dialog) askToAcceptHolds(ctx context.Context, group hold.Group) (bool, error) {
 	defer d.printLine("")
-	d.printLine(screen.Coded(view.Sentence(wording.Hold(group)), group.Code+": "+group.Examples()))
+	distinct := hold.Group{Code: group.Code, Holds: hold.OncePerRecord(group.Holds)} // Goals may share a record
+	d.printLine(screen.Coded(view.Sentence(wording.Hold(group)), group.Code+": "+distinct.Examples()))
 	if reason.Of(group.Code).OfValue && len(group.Holds) > 1 {
 		for _, line := range wording.HoldSubjects(group) {
 			d.printLine(line)
