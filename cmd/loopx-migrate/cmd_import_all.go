@@ -26,6 +26,10 @@ import (
 
 // followAllGoals keeps a local copy of each of this machine's Goals that is in PostgreSQL.
 func (e *env) followAllGoals(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	if !hasFormOfLocalCopy(c) {
+		a := &answer.Answer{Next: e.correctToLocalCopy(c.String("to"))}
+		return a, usageError("flags_exclude", "import --all needs --from postgres --to sqlite:DIR --follow")
+	}
 	folder, err := parseFolderOfCopies(c)
 	if err != nil {
 		return nil, err
@@ -65,16 +69,36 @@ func (e *env) followAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 	return e.reportCopies(statuses, err), err
 }
 
+func hasFormOfLocalCopy(c *cli.Context) bool {
+	from, _ := storename.Parse(c.String("from"))
+	return from == authority.KindPostgreSQL && isSQLiteAtPath(c.String("to")) && c.Bool("follow")
+}
+
+func isSQLiteAtPath(url string) bool {
+	to, err := store.Parse(url)
+	return err == nil && to.Kind == authority.KindSQLite && !to.Own()
+}
+
+// correctToLocalCopy returns the preview of import --all for the folder that was typed, or nil if none was.
+func (e *env) correctToLocalCopy(to string) []string {
+	if filepath.IsAbs(to) || pathname.Exists(to) {
+		to = "sqlite:" + to
+	}
+	if !isSQLiteAtPath(to) {
+		return nil
+	}
+	rest := e.retry().Without("from", "to", "follow", "yes")
+	return rest.With(cmdline.Separate("from", "postgres"), cmdline.Separate("to", to), cmdline.On("follow")).Argv()
+}
+
 // parseFolderOfCopies returns the folder that --to names. It need not exist yet.
 func parseFolderOfCopies(c *cli.Context) (string, error) {
-	from, _ := storename.Parse(c.String("from"))
-	to, err := store.Parse(c.String("to"))
-	isToFolder := err == nil && to.Kind == authority.KindSQLite && !to.Own()
-	if from != authority.KindPostgreSQL || !isToFolder || !c.Bool("follow") {
-		return "", usageError("flags_exclude", "import --all needs --from postgres --to sqlite:DIR --follow")
-	}
 	if c.IsSet("accept") {
 		return "", usageError("flags_exclude", "import --all accepts no hold")
+	}
+	to, err := store.Parse(c.String("to"))
+	if err != nil {
+		return "", err
 	}
 	info, err := os.Stat(to.Path)
 	isFile := err == nil && !info.IsDir()

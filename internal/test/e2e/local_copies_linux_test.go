@@ -315,6 +315,11 @@ func TestCopyOfAllGoalsTakesOneFormAndPreviewsIt(t *testing.T) {
 		"--from postgres --to file:mnt --follow"} {
 		m.RunCLI(all+flags+" --yes").Want(t, 2, "--from postgres --to sqlite:DIR --follow")
 	}
+	for _, flags := range []string{"--to " + m.folder(), "--from postgres --to sqlite:" + m.folder()} {
+		corrected := m.Ask(all+flags+" --yes").Want(t, 2, "flags_exclude").Next(t)
+		m.RunJSON(corrected...).Want(t, 0, `"preview"`, m.fileOf("g00"))
+	}
+	m.RunCLI(all+"--to sqlite").Want(t, 2, "flags_exclude").WantAbsent(t, "sqlite:sqlite")
 	follow := all + "--from postgres --follow --to sqlite:" + m.folder()
 	m.RunCLI(follow+"/g00.sqlite --yes").Want(t, 2, "must name a folder")
 	m.RunCLI(follow+"/missing").Want(t, 0, "does not exist")
