@@ -49,14 +49,10 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 	}
 	a := &answer.Answer{Command: r.Command, Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
 	a.Fact("operation_id", r.OperationID, "plan_digest", all.Digest)
-	b := screen.Table{Title: "ADOPTIONS", Head: []string{"goal", "hold", "accepted", "found"}}
-	for _, h := range all.Holds {
-		b.Mark(!h.Accepted, h.Goal, h.Code+":"+h.Record, fmt.Sprint(h.Accepted), h.Detail)
+	isDone := err == nil && all.Next == nil
+	if !isDone { // otherwise the preview has shown them
+		showAdoptions(a, all)
 	}
-	if len(b.Rows) > 0 {
-		a.Show(b)
-	}
-	a.Show(adoptionPlansTable(all.Plans))
 	e.nameOtherGoals(a, others, serverFlags...)
 	if err != nil && all.Adopted > 0 {
 		a.Effect = screen.Count(all.Adopted, "Goal") + " had been adopted before."
@@ -66,13 +62,25 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 		if err != nil && slices.ContainsFunc(all.Next.Accept, func(h manifest.Accepted) bool { return h.Hold == reason.ServerLost }) {
 			a.SetNext(answer.NextStep{Argv: a.Next, Need: reason.ConfirmServerGone})
 		}
-	} else if err == nil {
-		a.Status, a.Sentence, a.Next = answer.Done, fmt.Sprintf("%d goal(s) were adopted.", all.Adopted), []string{"goals"}
+	}
+	if isDone {
+		a.Status, a.Sentence, a.Next = answer.Done, "Adopted "+screen.Count(all.Adopted, "Goal")+".", []string{"goals"}
 	}
 	if err == nil {
 		e.followAdoptedDatabase(ctx, g, a, flows)
 	}
 	return a, err
+}
+
+func showAdoptions(a *answer.Answer, all *beside.Adoptions) {
+	holds := screen.Table{Title: "ADOPTIONS", Head: []string{"goal", "hold", "accepted", "found"}}
+	for _, h := range all.Holds {
+		holds.Mark(!h.Accepted, h.Goal, h.Code+":"+h.Record, fmt.Sprint(h.Accepted), h.Detail)
+	}
+	if len(holds.Rows) > 0 {
+		a.Show(holds)
+	}
+	a.Show(adoptionPlansTable(all.Plans))
 }
 
 func (e *env) adoptGoals(ctx context.Context, g globals, r cutover.Request, selected ...discovery.Found) (*beside.Adoptions, error) {

@@ -53,7 +53,7 @@ func (p hostedProject) adoptAllAfterRotation(flags ...string) clitest.Result {
 	held := p.run(append(flags, "adopt", "--all")...)
 	held.WantRefusal(p.T, 3, "identity_rotated")
 	preview := e2e.RunOn(p.Host, held.NextAccepted(p.T)[1:]...).OK(p.T)
-	done := e2e.RunOn(p.Host, preview.Next(p.T)[1:]...).Want(p.T, 0, "1 goal(s) were adopted")
+	done := e2e.RunOn(p.Host, preview.Next(p.T)[1:]...).Want(p.T, 0, "Adopted 1 Goal.")
 	p.run("status").OK(p.T)
 	return done
 }
