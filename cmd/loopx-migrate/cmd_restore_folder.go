@@ -26,20 +26,33 @@ func hasBackupsOrCopies(path string) bool {
 	return backup.IsCollection(path) || len(backup.ListDatabases(path)) > 0
 }
 
-// chooseFileInFolder returns the backup or the copy from which to restore the Goal g.GoalID, which may be empty if the
-// folder has files of only one Goal.
+// chooseGoalInFolder returns the only Goal that has files in a folder, or else the only such Goal of the project.
+func (e *env) chooseGoalInFolder(ctx context.Context, g globals, folder string) (string, error) {
+	ids, err := listGoalsInFolder(ctx, folder)
+	if err != nil {
+		return "", err
+	}
+	if len(ids) == 1 {
+		return ids[0], nil
+	}
+	around, err := e.readSurroundings()
+	if err != nil {
+		return "", err
+	}
+	if own := transfer.KeepGoalsOfProject(ids, g.Choice, around); len(own) == 1 {
+		return own[0], nil
+	}
+	return "", usageError(goals.GoalOpen,
+		"the folder has backups or copies of %d Goals; give --all, or choose one with --goal-id: %.2000s",
+		len(ids), strings.Join(ids, ", "))
+}
+
+// chooseFileInFolder returns the backup or the copy from which to restore a Goal.
 func (e *env) chooseFileInFolder(ctx context.Context, g globals, folder string) (path string, err error) {
 	if g.GoalID == "" {
-		ids, err := listGoalsInFolder(ctx, folder)
-		if err != nil {
+		if g.GoalID, err = e.chooseGoalInFolder(ctx, g, folder); err != nil {
 			return "", err
 		}
-		if len(ids) > 1 {
-			return "", usageError(goals.GoalOpen,
-				"the folder has backups of %d Goals; give --all, or choose one with --goal-id: %.2000s",
-				len(ids), strings.Join(ids, ", "))
-		}
-		g.GoalID = ids[0]
 	}
 	newest := backup.NewestOf(ctx, folder, g.GoalID)
 	if path, err := e.chooseCopy(ctx, g, folder, newest); path != "" || err != nil {

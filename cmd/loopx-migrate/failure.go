@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 )
@@ -15,6 +16,9 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 	}
 	if mistaken, is := errors.AsType[*cmdline.Error](err); is {
 		e.suggestFolderOfBackups(mistaken, args)
+		if mistaken.Reason == "argument_missing" && a.Command == migrate.Restore {
+			mistaken.Sentence += ": a backup, a local copy, or a folder of those"
+		}
 		err = usageError(mistaken.Reason, "%s", mistaken.Sentence)
 		a.Next, a.Alone = mistaken.Meant, true
 	}

@@ -41,6 +41,16 @@ func LocateHistory(c goals.Choice, around fence.Surroundings) (goals.Home, error
 	return locateGoal(c.GoalID, at, c, around, true)
 }
 
+// KeepGoalsOfProject returns those of the ids that the project into which [Locate] restores has registered.
+func KeepGoalsOfProject(ids []string, c goals.Choice, around fence.Surroundings) []string {
+	at, err := locateRegistry(c, around)
+	if err != nil {
+		return nil
+	}
+	project, _ := registry.Read(at.Path) // a damaged registry lists nothing
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return project.Entry(id) == nil })
+}
+
 // locateRegistry returns the registry that the user has named, or else that of the working directory.
 func locateRegistry(c goals.Choice, around fence.Surroundings) (at fence.Registration, err error) {
 	if c.StateFile != "" {

@@ -230,7 +230,9 @@ func TestRestoredDumpAddsOneAdoption(t *testing.T) {
 	assert.Equal(t, map[string]any{"done": 2.0, "skipped": 1.0, "blocked": 0.0, "failed": 0.0, "ready": 0.0},
 		restored.At("facts", "counts"))
 	adoption := m.RunJSON(restored.Next(t)...).WantAbsent(t, "commits_missing")
-	m.Run(append(adoption.NextAccepted(t), "--yes")...).OK(t)
+	accepted := slices.DeleteFunc(adoption.NextAccepted(t), func(word string) bool { return word == "--output=json" })
+	adopted := m.Run(append(accepted, "--yes")...).Want(t, 0, "Adopted 3 Goals.")
+	assert.Equal(t, 1, strings.Count(adopted.Text, "PLANS"), "the plans must be shown once")
 	m.requireLostCommitsAreBack("g00", "g02")
 }
 
@@ -351,4 +353,18 @@ func TestFileOfATestCopyLeavesItsFolderOnlyUnderAHold(t *testing.T) {
 			assert.Equal(t, "2 rows, last 2", m.agentOf("g00").Count(t))
 		})
 	}
+}
+
+func TestFolderGivesAProjectItsOnlyGoal(t *testing.T) {
+	m := newMachineWithProjects(t, 2)
+	m.failOverTo(m.workAfterDumpIn("g00", "g01"))
+	restore := "restore " + m.folder() + " --yes"
+	m.RunCLI("restore --all").Want(t, 2, "needs FILE", "or a folder")
+	m.RunCLI(restore).Want(t, 2, "backups or copies of 2 Goals", "--all")
+	m.RunCLI(restore+" --registry .loopx/registry.global.json").Want(t, 2, "backups or copies of 2 Goals")
+
+	m.In(filepath.Dir(m.goals.StateFile(1))).RunCLI(restore).Want(t, 0, "commits of g01")
+
+	assert.Equal(t, "2 rows, last 2", m.agentOf("g01").Count(t))
+	assert.Equal(t, "1 rows, last 1", m.agentOf("g00").Count(t), "the other project's Goal")
 }
