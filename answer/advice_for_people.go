@@ -80,13 +80,13 @@ func (l Lines) convertToDialog(next cmdline.Line) cmdline.Line {
 
 // matchStyleOfTypedCommand makes a next command resemble the one that the operator typed. A repeated command
 // keeps its --yes, unless it guesses a Goal or a target, or accepts a loss: the operator must read those in a
-// preview. "--to sqlite:" and "--to file:" lose the colon, as people type them.
+// preview. A store's name without a path loses its colon, as people type it.
 func (l Lines) matchStyleOfTypedCommand(next cmdline.Line) cmdline.Line {
 	guessesGoal := next.Has("goal-id") && !l.typed().Has("all")
 	needsReading := guessesGoal || l.changesKindOfTarget(next) || next.Has("without-record") ||
 		len(next.Arguments) > 0 || slices.ContainsFunc(next.Select("accept"), acceptsLoss)
 	for _, to := range next.Select("to") {
-		if (to.Value == "sqlite:" || to.Value == "file:") && next.Name() != "export" {
+		if slices.Contains([]string{"sqlite:", "file:", "legacy:"}, to.Value) && next.Name() != "export" {
 			to.Value = strings.TrimSuffix(to.Value, ":")
 			next = next.Replace("to", to)
 		}
