@@ -21,6 +21,9 @@ import (
 // SetAsideFolder is a subfolder, so that a restore from the folder of copies never takes a file that was given up.
 const SetAsideFolder = "set-aside"
 
+// setAsideSuffix is a layout of time. Seconds would not keep two files of one Goal apart.
+const setAsideSuffix = "-20060102T150405.000Z.sqlite"
+
 const followStatus = "follow `loopx-migrate status --all`"
 
 var errAwaitsRecovery = errors.New("the lost commits were neither restored nor given up")
@@ -148,7 +151,7 @@ func (k *keeper) resolveLoss(ctx context.Context, server side.Ref, now authority
 func (k *keeper) setFileAside(ctx context.Context) error {
 	c := k.copier
 	folder := filepath.Join(filepath.Dir(k.File), SetAsideFolder)
-	name := strings.TrimSuffix(filepath.Base(k.File), ".sqlite") + time.Now().UTC().Format("-20060102T150405Z.sqlite")
+	name := strings.TrimSuffix(filepath.Base(k.File), ".sqlite") + time.Now().UTC().Format(setAsideSuffix)
 	if err := c.g.Stores.Settle(ctx, c.file); err != nil { // the write-ahead log may have commits
 		return err
 	}
