@@ -175,16 +175,43 @@ func (f file) keys() (keys []string) {
 	return keys
 }
 
-// isRemakeOf reports whether f was begun anew, by a program or a person. An edit keeps some of the front matter, or,
-// in a file without any, at least a heading.
+// lacksFrontMatterOf also looks for the keys in the body, since a byte order mark or a line above the front matter
+// makes it part of that.
+func (f file) lacksFrontMatterOf(earlier file) bool {
+	keys := earlier.keys()
+	hasKey := func(l line) bool { return slices.Contains(keys, keyOf(l.text)) }
+	return len(keys) > 0 && !slices.ContainsFunc(f.lines, hasKey)
+}
+
+// keepsMostSentencesOf ignores headings, which a new file may well have too.
+func (f file) keepsMostSentencesOf(earlier file) bool {
+	var all, kept int
+	for _, l := range earlier.lines {
+		if !l.isProse() || l.isHeading() || l.key != "" {
+			continue
+		}
+		all++
+		if f.has(l) {
+			kept++
+		}
+	}
+	return kept > all/2
+}
+
+// isRemakeOf reports whether f was begun anew, by a program or a person. An edit keeps most sentences, or some of the
+// front matter, or, in a file without any, at least a heading.
 func (f file) isRemakeOf(earlier file) bool {
 	stub := line{text: stubTitle, todos: legacy.RoleUnknown}
 	isBlank := func(f file) bool { return strings.HasPrefix(f.text, blankFrontMatter) }
-	switch keys := earlier.keys(); {
-	case f.has(stub) && !earlier.has(stub), isBlank(f) && !isBlank(earlier):
+	switch {
+	case f.has(stub) && !earlier.has(stub):
 		return true
-	case len(keys) > 0:
-		return !slices.ContainsFunc(f.keys(), func(key string) bool { return slices.Contains(keys, key) })
+	case f.keepsMostSentencesOf(earlier):
+		return false
+	case isBlank(f) && !isBlank(earlier):
+		return true
+	case len(earlier.keys()) > 0:
+		return f.lacksFrontMatterOf(earlier)
 	case slices.ContainsFunc(f.lines, func(l line) bool { return l.isProse() && earlier.has(l) }):
 		return false
 	}
@@ -223,8 +250,10 @@ func (f file) linesAfterEndOf(later file) []line {
 	return f.lines[end:]
 }
 
-// isShortenedFrom reports whether f lacks a heading of the earlier version, or differs from it only by ending early.
+// isShortenedFrom reports whether f lacks a heading or the front matter of the earlier version, or differs from it only
+// by ending early.
 func (f file) isShortenedFrom(earlier file) bool {
 	endsEarly := slices.ContainsFunc(earlier.linesAfterEndOf(f), line.isProse) && len(f.linesMissingFrom(earlier)) == 0
-	return endsEarly || slices.ContainsFunc(earlier.linesMissingFrom(f), line.isHeading)
+	return endsEarly || f.lacksFrontMatterOf(earlier) ||
+		slices.ContainsFunc(earlier.linesMissingFrom(f), line.isHeading)
 }

@@ -48,6 +48,12 @@ func TestEditedProseIsNotLost(t *testing.T) {
 		"an inner section deleted":  {edit(nonGoals, ""), true},
 		"all but the front matter":  {frontMatter + "\n# New\n\n" + todos, true},
 		"pasted back into the stub": {saved + "\n" + prose.LoopXStub + "\n", false},
+		"a byte order mark":         {"\ufeff" + saved, false},
+		"that, and every sentence":  {"\ufeff" + edit("Never", "Do", "make", "buy", "oven.", "van.", "Then", "Or"), false},
+		"a comment on top":          {"<!-- markdownlint-disable -->\n" + edit("Never", "Do"), false},
+		"no front matter":           {edit(frontMatter, "", "Never", "Do"), true},
+		"another front matter":      {edit(frontMatter, "---\ntitle: Mine\n---\n"), true},
+		"that of a blank file":      {edit(frontMatter, "---\nstatus: active\nowner_mode: goal\n---\n"), false},
 	} {
 		found := compare(c.live, saved)
 		assert.Nil(t, found.Restored, "%s: nothing may come back", name)
@@ -66,6 +72,8 @@ func TestLostProseIsRestored(t *testing.T) {
 		"no heading":    {"Call the mill.\n", edit(title, title+"Call the mill.\n\n")},
 		"known section": {stub + "## Non-Goals\n- No credit.\n", edit(nonGoals, nonGoals+"- No credit.\n\n")},
 		"next action":   {stub + "## Next Action\n\n- Go.\n", edit("- Fix the oven.\n", "- Go.\n\n- Fix the oven.\n")},
+		"shorter line":  {stub + "## Non-Goals\n- Never switch\n", edit(nonGoals, nonGoals+"- Never switch\n\n")},
+		"same headings": {title + "## Non-Goals\n\n## Next Action\n\n- Fix the oven.\n", saved},
 		"open fence":    {stub + "## Suppliers\n\n```\ncall\n", saved},
 		"blank file": {
 			prose.BlankFile,
@@ -74,6 +82,10 @@ func TestLostProseIsRestored(t *testing.T) {
 		"new values": {
 			strings.Replace(stub, "---\n\n", "objective: Sell\nupdated_at: 2\n---\n\n", 1),
 			edit("objective: \"Bake\"\nupdated_at: 1", "# objective: \"Bake\"\nobjective: Sell\nupdated_at: 2"),
+		},
+		"cut after a line was shortened": {
+			strings.TrimSuffix(edit(" the cold room off.", ""), " door.\n"),
+			edit(nonGoals, nonGoals+"- Never switch\n\n"),
 		},
 		"cut after an edit": {
 			strings.TrimSuffix(edit("updated_at: 1", "updated_at: 2"), " door.\n"),

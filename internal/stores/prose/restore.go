@@ -12,6 +12,8 @@ type merge struct {
 	saved     file
 	blocks    []legacy.Block
 	redundant []byte
+	// mayEndInCut is set while the block is added in which a truncation may have cut a line.
+	mayEndInCut bool
 }
 
 // restore returns the saved copy with the displayed Todos of the live file, and with what was typed into that file.
@@ -21,7 +23,9 @@ func restore(saved, live file) (restored, redundant []byte) {
 		return []byte(saved.text), []byte(live.text + "\n")
 	}
 	m := merge{saved: saved, blocks: slices.Clone(saved.blocks)}
-	for _, b := range live.blocks {
+	cut := live.findCutBlock(saved)
+	for i, b := range live.blocks {
+		m.mayEndInCut = i == cut
 		b.Text = m.withSavedLineEnds(b.Text)
 		switch {
 		case b.FrontMatter:
@@ -39,6 +43,19 @@ func restore(saved, live file) (restored, redundant []byte) {
 		}
 	}
 	return restored, m.redundant
+}
+
+// findCutBlock returns the index of the last block of prose, or -1 if f was not truncated but begun anew.
+func (f file) findCutBlock(saved file) int {
+	if f.isRemakeOf(saved) {
+		return -1
+	}
+	for i, b := range slices.Backward(f.blocks) {
+		if b.Todos == legacy.RoleUnknown && !isPadding(b.Text) {
+			return i
+		}
+	}
+	return -1
 }
 
 func (m *merge) withSavedLineEnds(text string) string {
@@ -150,27 +167,38 @@ func (m *merge) joinParagraphs(first, second string) string {
 	return strings.TrimRight(first, "\r\n") + m.withSavedLineEnds("\n\n") + second
 }
 
-// withoutKnownLines removes the lines that known has, whole or as the beginning of a line. A code fence or a comment
-// counts as one line.
+// withoutKnownLines removes the lines that known has, and a last one that was cut from such a line. A code fence or a
+// comment counts as one line.
 func (m *merge) withoutKnownLines(text, known string) (kept string) {
+	known = "\n" + trimLineEnds(known)
 	var unit string
+	rest := text
 	for raw := range strings.Lines(text) {
-		if unit += raw; hidesWhatFollows(unit) {
+		rest = rest[len(raw):]
+		if unit += raw; hidesWhatFollows(unit) && rest != "" {
 			continue
 		}
-		kept += m.unlessKnown(unit, known)
+		sought := "\n" + trimLineEnds(strings.TrimRight(unit, padding))
+		if m.mayEndInCut && isPadding(rest) {
+			sought = strings.TrimSuffix(sought, "\n")
+		}
+		if !isPadding(unit) && strings.Contains(known, sought) {
+			m.leaveOut(unit)
+		} else {
+			kept += strings.TrimRight(unit, "\x00")
+		}
 		unit = ""
 	}
-	return kept + m.unlessKnown(unit, known)
+	return kept
 }
 
-func (m *merge) unlessKnown(text, known string) string {
-	content := strings.TrimRight(text, padding)
-	if content == "" || !strings.Contains("\n"+known, "\n"+content) {
-		return strings.TrimRight(text, "\x00")
+// trimLineEnds ends each line with a line feed, and nothing else that cannot be seen.
+func trimLineEnds(text string) string {
+	var trimmed strings.Builder
+	for raw := range strings.Lines(text) {
+		trimmed.WriteString(strings.TrimRight(raw, padding) + "\n")
 	}
-	m.leaveOut(text)
-	return ""
+	return trimmed.String()
 }
 
 // hidesWhatFollows reports whether a text leaves a code fence or a comment open.
