@@ -26,8 +26,12 @@ func hasBackupsOrCopies(path string) bool {
 	return backup.IsCollection(path) || len(backup.ListDatabases(path)) > 0
 }
 
-// chooseGoalInFolder returns the only Goal that has files in a folder, or else the only such Goal of the project.
+// chooseGoalInFolder returns the only Goal that has backups in a folder, or else the only one with any files there, or
+// else the only such Goal of the project.
 func (e *env) chooseGoalInFolder(ctx context.Context, g globals, folder string) (string, error) {
+	if backedUp, _, _ := backup.ListGoals(ctx, folder); len(backedUp) == 1 { // listGoalsInFolder reports the error
+		return backedUp[0], nil
+	}
 	ids, err := listGoalsInFolder(ctx, folder)
 	if err != nil {
 		return "", err

@@ -101,7 +101,8 @@ func (r *restoreBatch) addGoal(choice RestoreSource, home string) {
 		r.projects[row] = transfer.Project{GoalID: row.Goal, New: owner.Project, Exists: true}
 		row.command.Line = row.command.Line.WithGlobal("registry", owner.Path)
 		if !choice.IsInServer {
-			row.Status, row.Reason, row.Sentence = goalSkipped, "goal_exists", "it is no longer in PostgreSQL"
+			row.Status, row.Reason = goalSkipped, "goal_exists"
+			row.Sentence = "it has no backup here, and is not in PostgreSQL"
 		}
 		return
 	}

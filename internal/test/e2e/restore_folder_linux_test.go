@@ -134,20 +134,44 @@ func TestGivenUpCommitsDoNotReturnFromAFolder(t *testing.T) {
 	g.RunCLI("restore alone --all --yes"+giveUpServer).Want(t, 3, unseenCommits)
 	g.RunCLI("restore drive --all --yes"+giveUpServer).Want(t, 0, "28 commits").WantAbsent(t, "copy.sqlite")
 	g.RunCLI("restore alone --yes").Want(t, 3, unseenCommits)
-	g.RunCLI("restore alone --all --yes").Want(t, 0, "no longer in PostgreSQL")
+	g.RunCLI("restore alone --all --yes").Want(t, 0, "is not in PostgreSQL")
 	g.RunCLI("verify sqlite").OK(t).WantMatch(t, `cursor +28\b`)
+}
+
+// loseServerLongAfterCopy leaves only the copy in the folder, and has the host forget that copy's last commit.
+func (g copiedGoal) loseServerLongAfterCopy() {
+	const moreThanRemembered = 110
+	for i := range moreThanRemembered {
+		g.agent.CommitTo(g.t, fmt.Sprint("later ", i))
+	}
+	g.Sh("rm drive/*.tar.gz && loopx-migrate status")
+	g.loseServer()
+}
+
+func TestOldCopyIsHeldUnlessItIsRecorded(t *testing.T) {
+	g := newCopiedGoal(t)
+	g.fillDrive()
+	g.loseServerLongAfterCopy()
+	g.RunCLI("restore drive" + giveUpServer).OK(t)
+
+	g.forgetCopies()
+
+	g.RunCLI("restore drive"+giveUpServer).Want(t, 3, unseenCommits)
+}
+
+func TestFolderGivesItsBackupToAGoalThatHasLeftTheServer(t *testing.T) {
+	g := newCopiedGoal(t)
+	g.fillDrive()
+	g.RunCLI("cutover --to sqlite --yes").OK(t)
+
+	g.RunCLI("restore drive --take backup:history").Want(t, 3, "28 commits").WantAbsent(t, "a SQLite store")
 }
 
 func TestCopyThatWasStoppedLongBeforeALossIsHeld(t *testing.T) {
 	g := newCopiedGoal(t)
 	g.failOverTo(g.fillDrive())
 	g.RunCLI(acceptLoss).OK(t)
-	const moreThanRemembered = 110
-	for i := range moreThanRemembered {
-		g.agent.CommitTo(t, fmt.Sprint("later ", i))
-	}
-	g.Sh("rm drive/*.tar.gz && loopx-migrate status")
-	g.loseServer()
+	g.loseServerLongAfterCopy()
 
 	g.RunCLI("restore drive --yes"+giveUpServer).Want(t, 3, unseenCommits)
 }
@@ -367,4 +391,18 @@ func TestFolderGivesAProjectItsOnlyGoal(t *testing.T) {
 
 	assert.Equal(t, "2 rows, last 2", m.agentOf("g01").Count(t))
 	assert.Equal(t, "1 rows, last 1", m.agentOf("g00").Count(t), "the other project's Goal")
+}
+
+func TestFolderGivesItsOnlyBackupBesideAnotherGoalsFile(t *testing.T) {
+	t.Parallel()
+	user := NewManyGoals(t, 2)
+	user.RunCLI(MigrateAll + " --yes").OK(t)
+	user.Sh("mkdir drive && loopx-migrate --goal-id g00 " + backUpToDrive +
+		" && loopx-migrate --goal-id g01 export --to sqlite:drive/g01.sqlite --yes")
+	laptop := NewEmptyHome(t).Host
+	laptop.Sh("mkdir -p ~/project/.git")
+
+	restored := laptop.In(filepath.Join(laptop.Home, "project")).RunCLI("restore --yes", filepath.Join(user.Home, "drive"))
+
+	restored.Want(t, 0, "Restored g00")
 }
