@@ -83,7 +83,8 @@ func (l Lines) nextStepsText(a *Answer, to io.Writer) []string {
 		if w.hidden {
 			continue
 		}
-		if len(lines) > 0 && !w.AfterPrevious && !a.isStatusOfSeveralGoals() { // those steps are for different Goals
+		isForOtherGoals := a.isStatusOfSeveralGoals() && w.Need == ""
+		if len(lines) > 0 && !w.AfterPrevious && !isForOtherGoals {
 			lines = append(lines, "or")
 		}
 		if w.Need != "" {

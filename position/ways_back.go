@@ -226,7 +226,8 @@ func (p Position) adviseLeavingDamagedServer(s StoreState) []NextStep {
 	if p.localCopy != "" {
 		need = "make sure that no backup is newer than the local copy"
 	}
-	return []NextStep{adviseRestore(p.localCopy).withPrerequisite(need)}
+	// Damage to an earlier commit stops no write, but no backup or copy gets the later ones.
+	return []NextStep{adviseRestore(p.localCopy).withPrerequisite("stop the agents, and " + need)}
 }
 
 // advisePuttingBack returns the step that checks a store once the operator has put its files or rows back.

@@ -73,6 +73,7 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	others := transfer.OtherVersions(result.Facts)
 	a := e.resultAnswer(r, result)
 	e.showConsequences(a, e.goal.Flow, result)
+	showDatabaseToGiveUp(a, e.goal.Flow, e.outcome.Server, result.Plan)
 	if err == nil && needsOnlyNewAddress(result) {
 		e.adviseNewAddress(a, &cutover.Status{}, e.goal.Flow.Server)
 	}

@@ -6,10 +6,14 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // commandsThatNameDatabase move a Goal, or are a stage of a move. None of them falls back to another login.
@@ -40,6 +44,20 @@ func (e *env) showDatabase(a *answer.Answer, flow *cutover.Flow, r cutover.Reque
 		e.outcome.TargetServer = cmp.Or(r.To.Server, url)
 	}
 	insertDatabaseRow(a, wording.Database(e.outcome.Database, result))
+}
+
+// showDatabaseToGiveUp is showDatabase for a restore, whose hold names only a tenant.
+func showDatabaseToGiveUp(a *answer.Answer, flow *cutover.Flow, server manifest.Binding, p *cutover.Plan) {
+	isLoss := func(h hold.Hold) bool { return h.Code == reason.ServerLost }
+	if p == nil || !slices.ContainsFunc(p.Holds, isLoss) || len(a.Tables) == 0 {
+		return
+	}
+	url := flow.Goal().Live(server, side.AccessReadOnly).Server
+	if url == "" || server.Tenant == "" || server.Tenant == storename.ServiceTenant {
+		return
+	}
+	row := screen.Pairs("", "Database", pgurl.Resolve(url).String())
+	a.Tables[0].Rows = slices.Concat(row.Rows, a.Tables[0].Rows)
 }
 
 func findTenantOfResult(flow *cutover.Flow, r cutover.Request, result cutover.Result) string {

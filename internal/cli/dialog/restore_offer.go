@@ -8,7 +8,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // copyOffer is the restore of a local copy that the status of one Goal advises.
@@ -58,9 +61,26 @@ func (e *Env) offerLocalCopies(a *answer.Answer, failing []*goalRow) {
 		a.SetNext(answer.NextStep{Argv: restore.Argv(), Need: first.step.Need, Ends: first.step.Ends})
 		return
 	}
-	var steps []answer.NextStep
-	if repair := first.row.outcome.Ways[0]; len(a.Next) > 0 {
-		steps = append(steps, answer.NextStep{Argv: slices.Clone(a.Next), Need: repair.Need, Ends: repair.Ends})
+	e.showDatabaseToGiveUp(a, rows)
+	giveUp := e.adviseGivingUpServer(restore, rows)
+	switch repair := first.row.outcome.Ways[0]; {
+	case slices.Equal(repair.Argv, first.step.Argv): // the server is damaged, so nothing comes before the restore
+		giveUp.Need = repair.Need + "; " + giveUp.Need
+		a.SetNext(giveUp)
+	case len(a.Next) > 0:
+		a.SetNext(answer.NextStep{Argv: slices.Clone(a.Next), Need: repair.Need, Ends: repair.Ends}, giveUp)
+	default:
+		a.SetNext(giveUp)
 	}
-	a.SetNext(append(steps, e.adviseGivingUpServer(restore, rows))...)
+}
+
+// showDatabaseToGiveUp says which server a restore means, since others may be unreachable too, and have the same tenant.
+func (e *Env) showDatabaseToGiveUp(a *answer.Answer, rows []*goalRow) {
+	flow, err := e.OpenFlow(rows[0].command)
+	if err != nil {
+		return // the Goal's row reports it
+	}
+	url := flow.Goal().Live(e.locateServer(rows[0]), side.AccessReadOnly).Server
+	text := "the restore below gives up " + pgurl.Resolve(url).String() + ", for " + joinGoalIDs(rows)
+	a.Show(screen.Pairs("", "Database", text))
 }

@@ -315,7 +315,22 @@ func TestTwoServersAreNotGivenUpTogether(t *testing.T) {
 	second.loseServer()
 
 	m.RunCLI("restore "+m.folder()+" --all --yes"+giveUpServer).Want(t, 2, "different databases")
-	m.RunCLI("status --all").Want(t, 7, ".sqlite").WantAbsent(t, "--all --accept")
+	m.RunCLI("status --all").Want(t, 7, ".sqlite").WantAbsent(t, "--all --accept").
+		WantMatch(t, "gives up "+m.DB.Name+" at .*, for g00\n", "\n  or\n")
+	m.RunCLI("--goal-id g01 restore "+m.folder()).Want(t, 3).WantMatch(t, "Database +"+second.DB.Name+" at ")
+}
+
+func TestStatusOfAllGoalsLeadsFromDamageToTheRestore(t *testing.T) {
+	m := newMachineWithProjects(t, 2)
+	m.workAfterDumpIn("g00")
+	m.DB.Exec(t, "DELETE FROM loopx_control_plane.authority_commits WHERE goal_id = 'g00' AND cursor = 1")
+	m.RunCLI("export --all --yes --to backup:"+m.folder()).Want(t, 3, "g00")
+
+	screen := m.RunCLI("status --all").Want(t, 6, "first stop the agents, and make sure that no backup is newer")
+
+	assert.Contains(t, m.Ask("status --all").Next(t), m.fileOf("g00"))
+	m.Sh(findAcceptingCommand(t, screen))
+	m.RunCLI("--goal-id g00 compare --left sqlite --right sqlite:" + m.fileOf("g00")).OK(t)
 }
 
 func TestCopyOfANamesakeEntersNoGoal(t *testing.T) {
