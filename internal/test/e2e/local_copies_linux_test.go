@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"crypto/sha256"
+	"database/sql"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -237,6 +238,47 @@ func TestCopyIsSetAsideOnlyIfItIsTheGoalsOwnAndItsLossWasAccepted_Slow(t *testin
 	_, err = side.BlockOperations(t.Context(), &side.Goal{Stores: store.Opener{}}, server, []string{"lost later"})
 	require.NoError(t, err)
 	m.pollOnce().Want(t, 0, "were given up") // as when another host has accepted the loss
+}
+
+func TestFileThatIsSetAsideHasTheCommitsOfItsWriteAheadLog(t *testing.T) {
+	m := newCopiedMachine(t, 1, 1)
+	m.pollOnce().OK(t)
+	reader, err := sql.Open("sqlite", "file:"+m.fileOf("g00")+"?mode=ro") // it keeps the copy from a checkpoint
+	require.NoError(t, err)
+	_, err = reader.ExecContext(t.Context(), "SELECT count(*) FROM sqlite_schema")
+	require.NoError(t, err)
+	dump := m.workAfterDumpIn("g00")
+	log, err := os.Stat(m.fileOf("g00") + "-wal")
+	require.NoError(t, err)
+	require.NotZero(t, log.Size())
+	m.failOverTo(dump)
+	m.acceptLoss("g00")
+
+	m.pollOnce()
+	require.NoError(t, reader.Close())
+	m.pollOnce().OK(t)
+
+	require.Len(t, m.listSetAside(), 1)
+	assert.True(t, m.hasCommit(m.listSetAside()[0], "g00", "lost"))
+}
+
+func TestCopyIsNotSetAsideWhileItsServerIsReloaded_Slow(t *testing.T) {
+	m := newCopiedMachine(t, 1, 1)
+	m.failOverTo(m.workAfterDumpIn("g00"))
+	m.acceptLoss("g00")
+	m.agentOf("g00").CommitTo(t, "in its place")
+	dump := m.agentOf("g00").Dump(t)
+	m.agentOf("g00").CommitTo(t, "lost later")
+	m.pollOnce().Want(t, 0, "were given up")
+	m.failOverTo(dump)
+	require.NoError(t, m.migrationFolderOf("g00").ResetSeen(manifest.Seen{}))
+	m.startUnit()
+	m.awaitReport("the server lacks 1 commit of")
+
+	m.DB.Exec(t, "TRUNCATE loopx_control_plane.authority_heads, loopx_control_plane.authority_commits CASCADE")
+
+	m.awaitReport("lacks 3 commits|damaged")
+	assert.Len(t, m.listSetAside(), 1, "the earlier hold does not cover an empty server")
 }
 
 func TestCopyTakesNothingFromAServerThatLacksASeenCommit_Slow(t *testing.T) {
