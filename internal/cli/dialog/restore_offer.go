@@ -74,7 +74,7 @@ func (e *Env) offerLocalCopies(a *answer.Answer, failing []*goalRow) {
 	}
 }
 
-// showDatabaseToGiveUp says which server a restore means, since others may be unreachable too, and have the same tenant.
+// showDatabaseToGiveUp says which server a restore means. Others with the same tenant may be unreachable too.
 func (e *Env) showDatabaseToGiveUp(a *answer.Answer, rows []*goalRow) {
 	flow, err := e.OpenFlow(rows[0].command)
 	if err != nil {
