@@ -108,6 +108,7 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 				Across:             across,
 				MayBeHealedByMove:  r.mayBeHealedByMove,
 				HasRepeatedSection: r.hasRepeatedSection,
+				WithoutRole:        r.rowsWithoutRole,
 			})
 		}
 	}

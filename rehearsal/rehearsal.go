@@ -80,6 +80,7 @@ type run struct {
 	mayBeHealedByMove  bool
 	hasRepeatedSection bool
 	orphanedWaiters    []string // see check.FindOrphanedWaiters
+	rowsWithoutRole    []string // see check.FindArchivedWithoutRole
 	// leasedTodos are the Todos with active leases in Markdown files. clockOffset is how far the clock is
 	// advanced for the migrations and rollbacks of their copies, so that those leases have expired.
 	leasedTodos []string
@@ -290,6 +291,7 @@ func (r *run) inspectSource(ctx context.Context) error {
 		r.mayBeHealedByMove = check.MayBeHealedByMove(seen.Legacy)
 		r.hasRepeatedSection = check.HasRepeatedSection(seen.Legacy)
 		r.orphanedWaiters = check.FindOrphanedWaiters(seen.Legacy)
+		r.rowsWithoutRole = check.FindArchivedWithoutRole(seen.Legacy)
 	}
 	r.source = r.storeRef(r.base, r.kind, side.AccessReadOnly)
 	store, err := r.Stores.Open(ctx, r.source)

@@ -106,14 +106,11 @@ type comparer struct {
 }
 
 func compareAnswers(reader Reader, across Across, want, got answer) Comparison {
-	isArchivedOnlyInStore := want.valueAt("not_found") == true && got.valueAt("todo", "archive_state") == "archive"
 	switch {
 	case want.refusal != got.refusal:
 		return Comparison{Differences: []Difference{newRefusalDifference(want.refusal, got.refusal)}}
 	case want.refusal != "":
 		return Comparison{Refusal: want.refusal}
-	case across == FromMarkdown && isArchivedOnlyInStore: // a rendered row has its role
-		return Comparison{Excepted: []string{exceptNoRole}}
 	}
 	c := comparer{reader: reader, across: across, partial: want.partial}
 	c.compareValues(memberPath{}, want.value, got.value)

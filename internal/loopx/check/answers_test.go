@@ -28,7 +28,6 @@ func TestWhichDifferencesCount(t *testing.T) {
 		"done before open":             {TodoList, FromMarkdown, todos(open, done), todos(done, open), "todos[0].todo_id todos[1].todo_id"},
 		"a lost Todo":                  {TodoList, FromMarkdown, todos(open, other), todos(open), "todos"},
 		"an exclusion":                 {TodoList, FromMarkdown, todos(`{"excluded_agents":["x"]}`), todos(`{}`), "todos[0].excluded_agents"},
-		"archived without a role":      {TodoList, FromMarkdown, `{"not_found":true,"todo":null}`, `{"todo":{"archive_state":"archive"}}`, ""},
 		"an archived index":            {TodoList, FromMarkdown, indexed("archive", "1"), indexed("archive", "2"), ""},
 		"the same, in stores":          {TodoList, BetweenStores, indexed("archive", "1"), indexed("archive", "2"), "todo.index"},
 		"an active index":              {TodoList, FromMarkdown, indexed("active", "1"), indexed("active", "2"), "todo.index"},

@@ -111,6 +111,8 @@ type Pair struct {
 	MayBeHealedByMove, HasRepeatedSection bool
 	// Archived has the ids of the Goal's archived Todos.
 	Archived []string
+	// WithoutRole is the result of [FindArchivedWithoutRole] for a source in Markdown.
+	WithoutRole []string
 }
 
 // Ask runs a question on the copies that the pairs name, and returns one Comparison for each pair.
@@ -169,6 +171,10 @@ func askCopies(ctx context.Context, q Question, copies []Driver, pairs []Pair) (
 func comparePairs(reader Reader, answers []answer, pairs []Pair) []Comparison {
 	found := make([]Comparison, len(pairs))
 	for i, p := range pairs {
+		if p.hidesRowWithoutRole(answers[p.Want], answers[p.Got]) {
+			found[i] = Comparison{Excepted: []string{exceptNoRole}}
+			continue
+		}
 		found[i] = compareAnswers(reader, p.Across, answers[p.Want], answers[p.Got])
 		if p.MayBeHealedByMove {
 			found[i].dropBetterHealth(reader, p, answers[p.Want], answers[p.Got])

@@ -68,6 +68,23 @@ func TestRehearsalOfAnArchivedTodoThatAwaitsAnUncopiedRowPasses_Slow(t *testing.
 	owner.Expect(rehearsesCase+" --output json", 0, "the archived row that it names is not copied")
 }
 
+func TestRehearsalOfAnArchivedRowWithoutARolePasses_Slow(t *testing.T) {
+	t.Parallel()
+	owner := ownerOfCase(t, "152-short-heading-in-a-rehearsal")
+	const archive = `## Completed Work Archive
+
+- [x] Order rye flour
+  <!-- loopx:todo todo_id=todo_roleless status=done task_class=advancement_task -->
+- [x] Bake rye bread
+  <!-- loopx:todo todo_id=todo_with_role status=done role=agent task_class=advancement_task -->
+
+`
+	stateFile := filepath.Join(owner.Dir, ".codex", "goals", "bakery", "ACTIVE_GOAL_STATE.md")
+	replaceIn(t, stateFile, "## Next Action", archive+"## Next Action")
+
+	owner.Expect(rehearsesCase+" --output json", 0, "archived Todos without a role")
+}
+
 // changedMain replaces the entry point of a private LoopX. CHANGE edits its answer; place is a hash of the Goal's path.
 const changedMain = `
 sound_main = main
