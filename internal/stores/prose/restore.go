@@ -12,8 +12,6 @@ type merge struct {
 	saved     file
 	blocks    []legacy.Block
 	redundant []byte
-	// mayEndInCut is set while the block is added in which a truncation may have cut a line.
-	mayEndInCut bool
 }
 
 // restore returns the saved copy with the displayed Todos of the live file, and with what was typed into that file.
@@ -25,13 +23,12 @@ func restore(saved, live file) (restored, redundant []byte) {
 	m := merge{saved: saved, blocks: slices.Clone(saved.blocks)}
 	cut := live.findCutBlock(saved)
 	for i, b := range live.blocks {
-		m.mayEndInCut = i == cut
 		b.Text = m.withSavedLineEnds(b.Text)
 		switch {
 		case b.FrontMatter:
 			m.addFrontMatter(b.Text)
 		case b.Todos == legacy.RoleUnknown:
-			m.addProse(b)
+			m.addProse(b, i == cut)
 		case strings.Contains(b.Text, "<!-- loopx:todo-region-v0 "):
 			m.addTodos(b)
 		}
@@ -113,7 +110,7 @@ func (m *merge) addFrontMatter(text string) {
 
 // addProse adds the new lines of a block to the section with the same heading, or else as the last section. Lines
 // without a heading go above the first one, where they cannot become part of a Todo.
-func (m *merge) addProse(b legacy.Block) {
+func (m *merge) addProse(b legacy.Block, mayEndInCut bool) {
 	at := slices.IndexFunc(m.blocks, func(saved legacy.Block) bool {
 		return b.Heading != "" && saved.Heading == b.Heading && saved.Todos == legacy.RoleUnknown
 	})
@@ -121,9 +118,9 @@ func (m *merge) addProse(b legacy.Block) {
 	switch {
 	case at >= 0:
 		_, body, _ := strings.Cut(typed, "\n")
-		typed = m.withoutKnownLines(body, m.blocks[at].Text)
+		typed = m.withoutKnownLines(body, m.blocks[at].Text, mayEndInCut)
 	case b.Heading == "", !strings.Contains(strings.TrimSpace(typed), "\n"): // a bare heading may have been cut off
-		typed = m.withoutKnownLines(typed, m.saved.text+"\n"+LoopXStub+"\n"+BlankFile)
+		typed = m.withoutKnownLines(typed, m.saved.text+"\n"+LoopXStub+"\n"+BlankFile, mayEndInCut)
 	}
 	if isPadding(typed) || hidesWhatFollows(typed) {
 		return // the caller reports prose that the result lacks
@@ -167,9 +164,9 @@ func (m *merge) joinParagraphs(first, second string) string {
 	return strings.TrimRight(first, "\r\n") + m.withSavedLineEnds("\n\n") + second
 }
 
-// withoutKnownLines removes the lines that known has, and a last one that was cut from such a line. A code fence or a
-// comment counts as one line.
-func (m *merge) withoutKnownLines(text, known string) (kept string) {
+// withoutKnownLines removes the lines that known has, and if mayEndInCut, a last one that was cut from such a line.
+// A code fence or a comment counts as one line.
+func (m *merge) withoutKnownLines(text, known string, mayEndInCut bool) (kept string) {
 	known = "\n" + trimLineEnds(known)
 	var unit string
 	rest := text
@@ -179,7 +176,7 @@ func (m *merge) withoutKnownLines(text, known string) (kept string) {
 			continue
 		}
 		sought := "\n" + trimLineEnds(strings.TrimRight(unit, padding))
-		if m.mayEndInCut && isPadding(rest) {
+		if mayEndInCut && isPadding(rest) {
 			sought = strings.TrimSuffix(sought, "\n")
 		}
 		if !isPadding(unit) && strings.Contains(known, sought) {
