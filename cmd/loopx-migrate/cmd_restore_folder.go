@@ -29,14 +29,13 @@ func hasBackupsOrCopies(path string) bool {
 // chooseGoalInFolder returns the only Goal that has backups in a folder, or else the only one with any files there, or
 // else the only such Goal of the project.
 func (e *env) chooseGoalInFolder(ctx context.Context, g globals, folder string) (string, error) {
-	if backedUp, _, _ := backup.ListGoals(ctx, folder); len(backedUp) == 1 { // listGoalsInFolder reports the error
-		return backedUp[0], nil
-	}
-	ids, err := listGoalsInFolder(ctx, folder)
-	if err != nil {
+	ids, backedUp, err := listGoalsInFolder(ctx, folder)
+	switch {
+	case err != nil:
 		return "", err
-	}
-	if len(ids) == 1 {
+	case len(backedUp) == 1:
+		return backedUp[0], nil
+	case len(ids) == 1:
 		return ids[0], nil
 	}
 	around, err := e.readSurroundings()
@@ -101,7 +100,7 @@ func explainGoalNotInFolder(ctx context.Context, folder, id string) (string, err
 	if len(copies[id]) > 0 {
 		return copies[id][0], nil
 	}
-	ids, err := listGoalsInFolder(ctx, folder)
+	ids, _, err := listGoalsInFolder(ctx, folder)
 	if err != nil {
 		return "", err
 	}
@@ -110,19 +109,20 @@ func explainGoalNotInFolder(ctx context.Context, folder, id string) (string, err
 		WithRemedy("give one of these ids as --goal-id, or use another folder")
 }
 
-// listGoalsInFolder returns the ids of the Goals that have a backup or a copy in a folder. It fails if there is none.
-func listGoalsInFolder(ctx context.Context, folder string) ([]string, error) {
-	ids, ignored, err := backup.ListGoals(ctx, folder)
+// listGoalsInFolder returns the ids of the Goals that have a backup or a copy in a folder, and of those that have a
+// backup. It fails if there is none.
+func listGoalsInFolder(ctx context.Context, folder string) (ids, backedUp []string, err error) {
+	backedUp, ignored, err := backup.ListGoals(ctx, folder)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	copies, unread := listCopies(ctx, folder)
-	ids = slices.AppendSeq(ids, maps.Keys(copies))
+	ids = slices.AppendSeq(slices.Clone(backedUp), maps.Keys(copies))
 	if len(ids) == 0 {
-		return nil, backup.NoReadableBackupError(slices.Concat(ignored, unread))
+		return nil, nil, backup.NoReadableBackupError(slices.Concat(ignored, unread))
 	}
 	slices.Sort(ids)
-	return slices.Compact(ids), nil
+	return slices.Compact(ids), backedUp, nil
 }
 
 // listCopies returns the SQLite stores in a folder by Goal, and a sentence for each other database.
