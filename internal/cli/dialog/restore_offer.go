@@ -81,6 +81,9 @@ func (e *Env) showDatabaseToGiveUp(a *answer.Answer, rows []*goalRow) {
 		return // the Goal's row reports it
 	}
 	url := flow.Goal().Live(e.locateServer(rows[0]), side.AccessReadOnly).Server
+	if url == "" { // it would resolve to libpq's default server
+		return
+	}
 	text := "the restore below gives up " + pgurl.Resolve(url).String() + ", for " + joinGoalIDs(rows)
 	a.Show(screen.Pairs("", "Database", text))
 }
