@@ -38,11 +38,16 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 	others = slices.Concat(others, twins, leftOut)
 	serverFlags := []string{"postgres", "tenant"} // they were given for this project's Goals
 	all, err := e.adoptGoals(ctx, g, r, selected...)
-	if hasNothingToAdopt(err) && len(leftOut) > 0 {
+	if hasNothingToAdopt(err) {
 		a := &answer.Answer{Command: r.Command}
-		e.nameOtherGoals(a, others, serverFlags...)
-		return a, hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no Goal of this project has anything to adopt").
-			WithRemedy(reason.NothingToDo)
+		if len(leftOut) > 0 {
+			e.nameOtherGoals(a, others, serverFlags...)
+			err = hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no Goal of this project has anything to adopt").
+				WithRemedy(reason.NothingToDo)
+		}
+		a.Refuse(err)
+		examineWorkAtRisk(ctx, a, e.openFlows(g, selected), "--all")
+		return a, a.Refusal
 	}
 	if all == nil {
 		return nil, err

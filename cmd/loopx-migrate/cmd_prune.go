@@ -67,6 +67,10 @@ func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 	} else if len(found.Free) > 0 { // a script that follows "next" is never led to give up a rollback
 		a.Next = found.Free.PruneCommand().Argv()
 	}
+	isRowOfList := g.set != nil
+	if len(found.Free)+len(found.Rollback) == 0 && !isRowOfList {
+		examineWorkAtRisk(ctx, a, []*cutover.Flow{flow})
+	}
 	return a, nil
 }
 
@@ -101,7 +105,11 @@ func (e *env) pruneOne(ctx context.Context, c *cli.Context, g globals) (*answer.
 	if err != nil {
 		return nil, err
 	}
-	return d.PruneOne(ctx, g.Choice)
+	a, err := d.PruneOne(ctx, g.Choice)
+	if err == nil && a.Next == nil && screen.AppendWarnings(nil, a.Tables...) != nil { // those of the listing
+		leadToStatus(a)
+	}
+	return a, err
 }
 
 func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, all []discovery.Found) (*answer.Answer, error) {
@@ -109,7 +117,11 @@ func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, all []dis
 	if err != nil {
 		return nil, err
 	}
-	return d.PruneAll(ctx, all)
+	a, err := d.PruneAll(ctx, all)
+	if err == nil && a.Next == nil {
+		examineWorkAtRisk(ctx, a, e.openFlows(g, all), "--all")
+	}
+	return a, err
 }
 
 // newPruneDialog checks the flags of prune without --free.

@@ -235,6 +235,7 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 		e.outcome.Answer = e.failureAnswer(e.outcome.Answer, args, err)
 		e.nameOriginsOfLocation(e.outcome.Answer)
 	}
+	showWorkAtRiskIfUnchanged(e.outcome.Answer, e.outcome.Health)
 	return e.outcome.Answer
 }
 

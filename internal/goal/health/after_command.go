@@ -29,6 +29,9 @@ func ExamineAfterCommand(
 	failure error,
 ) (Status, error) {
 	s, err := buildStatus(ctx, env, checked)
+	if err == nil && FoundNothingToDo(failure) { // a server that has come back may have the work that was meant
+		askGivenUpServers(ctx, env)(&s)
+	}
 	applyDamageToHealth(ctx, env, r, &s, failure)
 	doubtHealthAfterFullServer(&s, failure)
 	return s, err

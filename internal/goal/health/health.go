@@ -72,6 +72,8 @@ type Warning struct {
 	Path    string `json:"-"` // the file that the warning concerns, if the reader needs it
 	// NoRemedy is set if the warning fails no monitor, mostly because the owner cannot end it.
 	NoRemedy bool `json:"-"`
+
+	risksWork bool // see DescribeWorkAtRisk
 }
 
 // The values of Health.Answer.

@@ -127,7 +127,7 @@ func reportReturnedServer(
 }
 
 func reportOpenCopy(h *Health, text string) {
-	h.warn(reason.ServerLost, text)
+	h.warnOfWorkAtRisk(reason.ServerLost, text)
 	if h.err == nil {
 		h.err = hold.Refuse(hold.KindUnproved, reason.ServerLost, "%s", text)
 	}

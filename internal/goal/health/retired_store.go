@@ -16,8 +16,10 @@ func (x examination) warnOfRetiredStoreChanges(ctx context.Context) {
 		text := violation.Detail
 		if x.isOnlyRetiredStoreGone() {
 			text += ". If it was deleted on purpose, run " + spellGivingUpRollback(ctx, x.env)
+			h.warn(hold.RetiredWritten, text)
+		} else {
+			h.warnOfWorkAtRisk(hold.RetiredWritten, text)
 		}
-		h.warn(hold.RetiredWritten, text)
 		if h.err == nil {
 			h.err = hold.Refuse(hold.KindRefused, hold.RetiredWritten, "%s", violation.Detail)
 		}

@@ -40,7 +40,7 @@ func (x examination) reportServerBehind(ctx context.Context) {
 		x.Next = []position.NextStep{x.Position.Remedy("", position.Request{Command: position.CommandAdopt})}
 	case h.showsLostCommits():
 	case x.hasLostCommitsOfFormerIdentity(ctx, *selected), x.hasLostMoveAndCommits(ctx):
-		h.warn(hold.CommitsMissing, "the database also lacks commits that this host has seen")
+		h.warnOfWorkAtRisk(hold.CommitsMissing, "the database also lacks commits that this host has seen")
 	default:
 		return
 	}

@@ -53,11 +53,13 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 		h.markUnexamined("the state file", err)
 	}
 	for _, remark := range h.Display.Remarks {
-		h.Warnings = append(h.Warnings, Warning{Reason: remark.Code, Summary: remark.Detail})
+		lacksWork := remark.Code == side.WorkOutside || remark.Code == hold.CommitsMissing
+		risksWork := lacksWork || remark.Code == statefile.ShowsOtherStore
+		h.Warnings = append(h.Warnings, Warning{Reason: remark.Code, Summary: remark.Detail, risksWork: risksWork})
 		if remark.Code == reason.FileTooLarge && !inStore && h.Live {
 			x.suggestNextStep("shorten it, if the Goal is to be migrated", position.Request{Command: "status"})
 		}
-		if (remark.Code == side.WorkOutside || remark.Code == hold.CommitsMissing) && h.err == nil {
+		if lacksWork && h.err == nil {
 			h.err = &hold.Refusal{
 				Kind:     hold.KindUnproved,
 				Reason:   remark.Code,

@@ -27,9 +27,12 @@ const (
 
 // warnOfStateFile adds a warning that ends once the user has done what need says, and has run project.
 func (x examination) warnOfStateFile(code, summary, need string) {
-	h := &x.Health
-	h.warn(code, summary)
-	if h.Answer == Yes && h.err == nil {
+	x.Health.warn(code, summary)
+	x.suggestProject(need)
+}
+
+func (x examination) suggestProject(need string) {
+	if h := &x.Health; h.Answer == Yes && h.err == nil {
 		x.suggestNextStep(need, position.Request{Command: statefile.CommandProject})
 	}
 }
@@ -83,8 +86,8 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 	case rendered.Rebuilt:
 		x.warnOfStateFile(reason.SectionMissing, cannotUpdate+"it has no Todo sections", "")
 	case typed != 0:
-		summary := describeTypedEdit(typed) + ", and LoopX's next write erases the edit"
-		x.warnOfStateFile("state_file_edited", summary, repeatTheEdit)
+		h.warnOfWorkAtRisk("state_file_edited", describeTypedEdit(typed)+", and LoopX's next write erases the edit")
+		x.suggestProject(repeatTheEdit)
 	case found.Edited != 0 && !hasStrayWork:
 		x.warnOfStateFile("state_file_edited", "a formatter has changed the Todo sections of the state file", "")
 	case d.Pending() && rendered.Unfit == nil:
@@ -155,7 +158,7 @@ func (x examination) checkStateFileSyntax(
 		why = "a formatter has changed its Todo sections"
 		need = ""
 		if typed != 0 {
-			x.Health.warn("state_file_edited", describeTypedEdit(typed)+", and `project` erases the edit")
+			x.Health.warnOfWorkAtRisk("state_file_edited", describeTypedEdit(typed)+", and `project` erases the edit")
 			need = repeatTheEdit
 		}
 	case broken == nil && untested, unparsed == nil && release == "":
@@ -177,7 +180,8 @@ func (x examination) checkStateFileSyntax(
 		x.warnOfStateFile(code, cannotUpdate+why, need)
 	}
 	if broken != nil && unparsed != nil {
-		x.Health.warn(code, "until it can be parsed, the state file may hold unnoticed work that the store lacks")
+		const doubt = "until it can be parsed, the state file may hold unnoticed work that the store lacks"
+		x.Health.warnOfWorkAtRisk(code, doubt)
 	}
 	return true
 }

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/goal/health"
+)
+
+// showWorkAtRiskIfUnchanged completes the answer of a command that has found nothing to do. h is the Goal's health.
+func showWorkAtRiskIfUnchanged(a *answer.Answer, h cutover.Health) {
+	warnings := health.DescribeWorkAtRisk(h)
+	if warnings == nil {
+		return
+	}
+	isUnchanged := a.Status == "nothing_to_do" || a.Status == "replayed"
+	if a.Refusal != nil {
+		isUnchanged = health.FoundNothingToDo(a.Refusal)
+	}
+	if !isUnchanged {
+		return
+	}
+	showWarnings(a, warnings)
+	if h.Live || len(a.Next) == 0 || a.Next[0] == "status" { // otherwise the steps make the Goal writable
+		leadToStatus(a)
+	}
+}
+
+// examineWorkAtRisk does the same for a command that has not examined the Goals' health. statusFlags select them.
+func examineWorkAtRisk(ctx context.Context, a *answer.Answer, flows []*cutover.Flow, statusFlags ...string) {
+	var warnings []string
+	for _, flow := range flows {
+		status, _ := flow.Status(ctx) // a Goal that cannot be examined has no such warning
+		for _, warning := range health.DescribeWorkAtRisk(status.Health) {
+			warnings = append(warnings, flow.Place.GoalID()+": "+warning)
+		}
+	}
+	if warnings != nil {
+		showWarnings(a, warnings)
+		leadToStatus(a, statusFlags...)
+	}
+}
+
+func showWarnings(a *answer.Answer, warnings []string) {
+	var t screen.Table
+	for _, warning := range warnings {
+		t.Add(screen.WarningLabel, warning)
+	}
+	a.Show(t)
+}
+
+// leadToStatus makes status the first step, and withdraws the remedy that nothing has to be done.
+func leadToStatus(a *answer.Answer, flags ...string) {
+	status := answer.NextStep{
+		Argv: append([]string{"status"}, flags...),
+		Need: "read the warning before agents write again",
+	}
+	if len(a.Ways) > 0 && a.Ways[0].Argv[0] == "status" {
+		status.Ends = a.Ways[0].Ends
+		a.Ways = a.Ways[1:]
+	}
+	if a.Refusal == nil { // they would only repeat the command
+		a.Ways = nil
+	} else if a.Refusal.Remedy == reason.NothingToDo {
+		a.Refusal.Remedy = ""
+	}
+	a.Idle = false
+	a.SetNext(slices.Insert(a.Ways, 0, status)...)
+}

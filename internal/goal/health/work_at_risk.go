@@ -1,0 +1,32 @@
+package health
+
+import (
+	"errors"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+)
+
+// DescribeWorkAtRisk returns the warnings about work that the authority lacks, each after its reason code. A command
+// that finds nothing to do prints them, since its user may have run it to take that work over.
+func DescribeWorkAtRisk(h Health) (warnings []string) {
+	for _, w := range h.Warnings {
+		if w.risksWork {
+			warnings = append(warnings, w.Reason+": "+w.Summary)
+		}
+	}
+	return warnings
+}
+
+func (h *Health) warnOfWorkAtRisk(code, summary string) {
+	h.Warnings = append(h.Warnings, Warning{Reason: code, Summary: summary, risksWork: true})
+}
+
+// FoundNothingToDo reports whether a command was refused only because the Goal has nothing for it to act on.
+func FoundNothingToDo(err error) bool {
+	refusal, isRefusal := errors.AsType[*hold.Refusal](err)
+	if !isRefusal {
+		return false
+	}
+	return reason.Of(refusal.Reason).Fulfilled || refusal.Reason == "wrong_phase" || refusal.Reason == "nothing_to_adopt"
+}
