@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -151,8 +152,17 @@ func asServerTimeout(err error) *deadline.Error {
 }
 
 func writersBlockedError(state string, wait *deadline.Error) error {
-	return hold.Refuse(hold.KindUnproved, "writers_blocked",
+	blocked := hold.Refuse(hold.KindUnproved, "writers_blocked",
 		"%s: %v; agents may be unable to write until resume is run", state, wait)
+	return adviseOnStandby(blocked, wait)
+}
+
+// adviseOnStandby replaces the remedy of a refusal if its wait, which may be nil, was for a synchronous standby.
+func adviseOnStandby(refusal *hold.Refusal, wait *deadline.Error) *hold.Refusal {
+	if wait == nil || !wait.MayAwaitStandby {
+		return refusal
+	}
+	return refusal.WithRemedy(diagnosis.RestoreStandby)
 }
 
 // explainFailure returns a clearer refusal if err was caused by the stall limit or by a PostgreSQL session
@@ -168,10 +178,11 @@ func (t *stallTimer) explainFailure(err error) error {
 		if wait != nil {
 			what += " (" + wait.Error() + ")"
 		}
-		return hold.Refuse(hold.KindRefused, "stall_exceeded", "%s", what)
+		return adviseOnStandby(hold.Refuse(hold.KindRefused, "stall_exceeded", "%s", what), wait)
 	case wait != nil && wait.Blockers != "":
-		return hold.Refuse(hold.KindUnreachable, "lock_timeout", "%v", wait).
+		blocked := hold.Refuse(hold.KindUnreachable, "lock_timeout", "%v", wait).
 			WithRemedy("wait for that session, or end it with pg_terminate_backend")
+		return adviseOnStandby(blocked, wait)
 	}
 	return err
 }

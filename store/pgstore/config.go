@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/cancelguard"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/primary"
@@ -51,7 +52,11 @@ func buildPoolConfig(server Server) (*pgxpool.Config, error) {
 		if err := prepareLogin(ctx, server, next); err != nil {
 			return err
 		}
-		return finder.ChooseHost(ctx, &next.Config, pgurl.TargetSessionAttrs(dsn))
+		if err := finder.ChooseHost(ctx, &next.Config, pgurl.TargetSessionAttrs(dsn)); err != nil {
+			return err
+		}
+		cancelguard.Install(&next.Config)
+		return nil
 	}
 	if err := pgurl.KeepSettings(c.RuntimeParams); err != nil {
 		return nil, invalid(err.Error())

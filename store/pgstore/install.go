@@ -269,7 +269,8 @@ func checkIdentity(ctx context.Context, conn *pgx.Conn, want authority.Identity)
 }
 
 func translateAdminCommitError(err error) error {
-	return translateAmbiguousCommit(err, "PostgreSQL COMMIT outcome is unknown; run it again")
+	return translateAmbiguousCommit(err,
+		"PostgreSQL COMMIT outcome is unknown; check any synchronous standby, and run it again")
 }
 
 // translateAmbiguousCommit turns an unanswered COMMIT into a ClassAmbiguous refusal with the given
@@ -302,7 +303,7 @@ func runAdminTransaction(ctx context.Context, server Server, label string, work 
 	if err := work(ctx, conn); err != nil {
 		return err // the transaction ends with the connection
 	}
-	return l.commit(ctx, conn, label)
+	return l.commit(ctx, conn, untagged, label)
 }
 
 // hashFunctionBody returns the SHA-256 of an SQL function's source, for comparison with the catalog.

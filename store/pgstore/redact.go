@@ -93,7 +93,9 @@ func redactError(err error) error {
 		return errors.Join(told...)
 	}
 	if waited, is := errors.AsType[*deadline.Error](err); is {
-		return &deadline.Error{Blockers: waited.Blockers, Silent: waited.Silent, Err: redactError(waited.Err)}
+		told := *waited
+		told.Err = redactError(waited.Err)
+		return &told
 	}
 	if isSafeToShow(err) {
 		return err

@@ -7,13 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 )
 
 // session is a transaction with its tenant set. Statements are queued, beginning with BEGIN, and flush sends
@@ -95,9 +93,6 @@ func (s *session) queryRow(ctx context.Context, dest []any, text string, args ..
 
 var errEnded = errors.New("a statement was queued after the end of its transaction")
 
-// minLockWatchDelay keeps an ordinary round trip from being mistaken for a lock wait.
-const minLockWatchDelay = 300 * time.Millisecond
-
 // flush sends the queued statements, and returns the error of the first statement or check that fails.
 func (s *session) flush(ctx context.Context) error {
 	switch {
@@ -119,7 +114,7 @@ func (s *session) flush(ctx context.Context) error {
 		}
 	}
 	w := s.runner.startWait(ctx, s.responseTimeout())
-	w.watchLocks(s.tag, max(minLockWatchDelay, deadline.Left(ctx, min(s.runner.server.LockWait, s.responseTimeout()))/2))
+	w.watchLocks(s.tag, min(s.runner.server.LockWait, s.responseTimeout()))
 	if s.hostWatch == nil && s.runner.hosts > 1 {
 		s.hostWatch = w.watchHost(s.conn)
 	}

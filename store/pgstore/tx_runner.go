@@ -15,6 +15,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/cancelguard"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
@@ -328,7 +329,7 @@ func (l *txRunner) withWriteTx(ctx context.Context, how txOptions, label string,
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := l.commit(ctx, s.conn, label); err != nil {
+	if err := l.commit(ctx, s.conn, s.tag, label); err != nil {
 		return err
 	}
 	if s.epoch != 0 && l.lead.Done != nil {
@@ -337,11 +338,16 @@ func (l *txRunner) withWriteTx(ctx context.Context, how txOptions, label string,
 	return nil
 }
 
-func (l *txRunner) commit(ctx context.Context, conn *pgx.Conn, label string) error {
+// commit never cancels its COMMIT, which may be waiting for a synchronous standby. Until that has answered, the
+// transaction stays invisible and keeps its locks, so no later one can take it for durable.
+func (l *txRunner) commit(ctx context.Context, conn *pgx.Conn, tag int64, label string) error {
+	cancelguard.Engage(conn.PgConn())
+	defer cancelguard.Lift(conn.PgConn())
 	err := faultio.Commit(label, func() error {
 		w := l.startWait(context.WithoutCancel(ctx), l.server.CommitWait)
-		tag, err := conn.Exec(w.ctx, "COMMIT")
-		if err = w.end(err); err == nil && tag.String() != "COMMIT" {
+		w.watchLocks(tag, l.server.CommitWait)
+		answer, err := conn.Exec(w.ctx, "COMMIT")
+		if err = w.end(err); err == nil && answer.String() != "COMMIT" {
 			err = errRolledBack
 		}
 		return err

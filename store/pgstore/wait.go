@@ -1,6 +1,7 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ type wait struct {
 	cancel       context.CancelFunc
 	silenceLimit time.Duration
 	silence      *time.Timer
-	blockers     func() string // nil unless watchLocks was called
+	blockers     func() deadline.Error // nil unless watchLocks was called
 }
 
 func (e *endpoint) startWait(ctx context.Context, patience time.Duration) *wait {
@@ -49,13 +50,14 @@ func (w *wait) end(err error) error {
 	expired := code == "" && (w.ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)) // or the driver's connect_timeout
 	silent := !w.silence.Stop() || w.ctx.Err() == nil
 	w.cancel()
-	blockers := ""
+	var waited deadline.Error
 	if w.blockers != nil {
-		blockers = w.blockers()
+		waited = w.blockers()
 	}
 	switch {
-	case blockers != "" && (code == codeLockTimeout || code == codeCanceled):
-		return &deadline.Error{Blockers: blockers, Err: err}
+	case waited.Blockers != "" && (code == codeLockTimeout || code == codeCanceled):
+		waited.Err = err
+		return &waited
 	case err == nil || !expired:
 		return err
 	case errors.Is(context.Cause(w.caller), context.Canceled):
@@ -65,7 +67,8 @@ func (w *wait) end(err error) error {
 		defer w.endpoint.mu.Unlock()
 		w.endpoint.skipUntil = time.Now().Add(skipTime)
 	}
-	return &deadline.Error{Blockers: blockers, Silent: silent, Err: w.caller.Err()}
+	waited.Silent, waited.Err = silent, w.caller.Err()
+	return &waited
 }
 
 // taggedBackendsQuery selects the backends that run the transactions with the tags $1. Each transaction
@@ -73,41 +76,66 @@ func (w *wait) end(err error) error {
 const taggedBackendsQuery = `SELECT l.pid FROM pg_catalog.pg_locks AS l WHERE l.locktype = 'advisory' AND l.objsubid = 1 AND l.granted
 	AND (l.classid::bigint << 32 | l.objid::bigint) = ANY ($1::bigint[])`
 
-// watchLocks asks which sessions block the transaction, if the wait lasts longer than after. It must ask
+// untagged is the tag of a transaction that holds no such lock.
+const untagged = 0
+
+// standbyWaitColumn says of the session a whether its commit waits for a synchronous standby; it is empty if that is
+// ruled out. What another role's session does is hidden, and a running one may be queued behind such a commit.
+const standbyWaitColumn = `CASE WHEN a.wait_event = 'SyncRep' THEN 'waiting for a synchronous standby'
+	WHEN current_setting('synchronous_standby_names') <> '' AND coalesce(a.state, 'active') = 'active'
+	THEN 'perhaps waiting for a synchronous standby' ELSE '' END`
+
+// minLockWatchDelay keeps an ordinary round trip from being mistaken for a lock wait.
+const minLockWatchDelay = 300 * time.Millisecond
+
+// watchLocks asks which sessions block the transaction, once half of the wait's limit has passed. It must ask
 // during the wait, because afterwards the server no longer knows.
-func (w *wait) watchLocks(tag int64, after time.Duration) {
-	found := make(chan string, 1)
+func (w *wait) watchLocks(tag int64, limit time.Duration) {
+	after := max(minLockWatchDelay, deadline.Left(w.caller, limit)/2)
+	found := make(chan deadline.Error, 1)
 	timer := time.AfterFunc(after+deadline.ExtraPatience, func() { found <- w.endpoint.blockersOf(w.ctx, tag) })
-	w.blockers = func() string {
+	w.blockers = func() deadline.Error {
 		if timer.Stop() {
-			return ""
+			return deadline.Error{}
 		}
 		return <-found
 	}
 }
 
-// blockersOf describes the sessions that block a transaction. It returns "" if there are none, or if the
-// server cannot be asked. It omits the sessions' statements, which may contain a Todo's text.
-func (e *endpoint) blockersOf(ctx context.Context, tag int64) string {
+// blockersQuery selects the sessions that block a transaction, or its own if that waits for a synchronous standby.
+// It omits their statements, which may contain a Todo's text.
+const blockersQuery = `SELECT a.pid, coalesce(a.usename::text, ''), coalesce(a.application_name, ''),
+		coalesce(a.state, ''), ` + standbyWaitColumn + `
+	FROM (` + taggedBackendsQuery + `) AS ours JOIN pg_catalog.pg_stat_activity AS a
+		ON a.pid = ANY (pg_blocking_pids(ours.pid)) OR (a.pid = ours.pid AND a.wait_event = 'SyncRep')
+	ORDER BY a.pid LIMIT 3`
+
+// blockersOf describes the sessions that block a transaction. It returns the zero value if there are none, or if the
+// server cannot be asked.
+func (e *endpoint) blockersOf(ctx context.Context, tag int64) (found deadline.Error) {
 	conn, err := e.connect(ctx) // the whole pool may be waiting for the same lock
 	if err != nil {
-		return ""
+		return found
 	}
 	defer func() { _ = conn.Close(ctx) }()
-	rows, err := conn.Query(ctx, `SELECT a.pid, coalesce(a.usename::text, ''), coalesce(a.application_name, ''), coalesce(', ' || a.state, '')
-		FROM (`+taggedBackendsQuery+`) AS ours JOIN pg_catalog.pg_stat_activity AS a ON a.pid = ANY (pg_blocking_pids(ours.pid))
-		ORDER BY a.pid LIMIT 3`, []int64{tag})
+	rows, err := conn.Query(ctx, blockersQuery, []int64{tag})
 	if err != nil {
-		return ""
+		return found
 	}
 	var sessions []string
 	var pid int64
-	var role, application, state string
-	_, _ = pgx.ForEachRow(rows, []any{&pid, &role, &application, &state}, func() error { // a partial list is still useful
-		sessions = append(sessions, fmt.Sprintf("session %d (role %q, application %q%s)", pid, role, application, state))
+	var role, application, state, standbyWait string
+	_, _ = pgx.ForEachRow(rows, []any{&pid, &role, &application, &state, &standbyWait}, func() error {
+		session := fmt.Sprintf("session %d (role %q, application %q", pid, role, application)
+		if doing := cmp.Or(standbyWait, state); doing != "" {
+			session += ", " + doing
+		}
+		sessions = append(sessions, session+")")
+		found.MayAwaitStandby = found.MayAwaitStandby || standbyWait != ""
 		return nil
-	})
-	return strings.Join(sessions, ", ")
+	}) // a partial list is still useful
+	found.Blockers = strings.Join(sessions, ", ")
+	return found
 }
 
 // addOrphanedTransactions records transactions that may still hold locks although their connection is lost.
@@ -118,7 +146,7 @@ func (e *endpoint) addOrphanedTransactions(tags ...int64) {
 }
 
 // terminateOrphanedTransactions terminates the orphaned transactions that are waiting for their client. One that is
-// committing is left to finish.
+// committing is left to finish: ending its wait for a synchronous standby would make it visible on the primary alone.
 func (e *endpoint) terminateOrphanedTransactions(ctx context.Context, conn *pgx.Conn, patience time.Duration) error {
 	e.mu.Lock()
 	tags := e.orphans

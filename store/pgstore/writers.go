@@ -42,7 +42,7 @@ SELECT r.rolname::text, r.own, r.runtime, r.rolcanlogin, coalesce(CASE
 		END::boolean THEN 'read_only:default_transaction_read_only is on'
 	WHEN current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') <> 'local'
 		AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_replication WHERE coalesce(sync_state, 'sync') IN ('sync', 'quorum'))
-		THEN ':commits wait for a synchronous standby, and none is connected'
+		THEN 'synchronous:commits wait for a synchronous standby, and none is connected'
 	WHEN NOT has_column_privilege(r.oid, heads, 'head', 'UPDATE') THEN 'privilege:the role lacks UPDATE on authority_heads'
 	ELSE coalesce((SELECT 'privilege:the role lacks ' || privilege || ' on ' || name
 		FROM unnest(ARRAY['authority_heads', 'authority_commits', 'authority_events', 'authority_receipts', 'authority_checkpoints']) AS name,
@@ -58,7 +58,8 @@ FROM roles AS r, here WHERE r.own OR r.runtime ORDER BY 1`
 
 // blockerQuery finds a transaction that holds the Goal's head row, or a table lock that excludes writers.
 const blockerQuery = `
-SELECT coalesce(l.pid, 0), l.virtualtransaction FROM pg_catalog.pg_locks AS l
+SELECT coalesce(l.pid, 0), l.virtualtransaction, ` + standbyWaitColumn + `
+FROM pg_catalog.pg_locks AS l LEFT JOIN pg_catalog.pg_stat_activity AS a ON a.pid = l.pid
 WHERE l.granted AND (
 	l.mode = 'ExclusiveLock' AND l.transactionid = (SELECT h.xmax FROM loopx_control_plane.authority_heads AS h WHERE h.tenant_id = $1 AND h.goal_id = $2)
 	OR l.mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
@@ -84,6 +85,19 @@ type writerRole struct {
 type blocker struct {
 	pid         int32
 	transaction string
+	standbyWait string // see standbyWaitColumn
+}
+
+func (b blocker) isSameAs(other blocker) bool {
+	return b.transaction != "" && b.transaction == other.transaction
+}
+
+func (b blocker) describe() capability.Obstacle {
+	text := fmt.Sprintf("session %d holds a lock that writers wait for", b.pid)
+	if b.standbyWait == "" {
+		return capability.Obstacle{Kind: capability.HeldLock, Text: text}
+	}
+	return capability.Obstacle{Kind: capability.SynchronousStandby, Text: text + ", and is " + b.standbyWait}
 }
 
 // Writers returns the agents' roles that could commit to the Goal now, and what stops the others. The
@@ -103,7 +117,7 @@ func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obst
 func (s *Store) CheckWriters(ctx context.Context, patience time.Duration) ([]string, []capability.Obstacle, error) {
 	roles, first, guards, err := s.readRolesAndBlockers(ctx)
 	held := first
-	for end := time.Now().Add(patience); err == nil && held == first && held.transaction != "" && time.Now().Before(end); {
+	for end := time.Now().Add(patience); err == nil && held.isSameAs(first) && time.Now().Before(end); {
 		if err = lockfile.Pause(ctx, pollInterval); err == nil {
 			roles, held, guards, err = s.readRolesAndBlockers(ctx)
 		}
@@ -111,9 +125,8 @@ func (s *Store) CheckWriters(ctx context.Context, patience time.Duration) ([]str
 	if err != nil {
 		return nil, nil, s.wrapError("glance", err, defaultReadError)
 	}
-	if held == first && held.transaction != "" {
-		text := fmt.Sprintf("session %d holds a lock that writers wait for", held.pid)
-		return nil, []capability.Obstacle{{Kind: capability.HeldLock, Text: text}}, nil
+	if held.isSameAs(first) {
+		return nil, []capability.Obstacle{held.describe()}, nil
 	}
 	var able []string
 	var obstacles []capability.Obstacle
@@ -161,7 +174,7 @@ func (s *Store) readRolesAndBlockers(ctx context.Context) (roles []writerRole, h
 			})
 			return nil
 		}, writersQuery)
-		in.queueScan([]any{&held.pid, &held.transaction}, blockerQuery, in.tenant, in.goal)
+		in.queueScan([]any{&held.pid, &held.transaction, &held.standbyWait}, blockerQuery, in.tenant, in.goal)
 		in.queueQueryWithVisitor(func(v [][]byte) error {
 			if kind, name := string(v[0]), string(v[1]); !isLoopXConstraint(kind, name) {
 				guards = append(guards, fmt.Sprintf("the %s %q", kind, name))

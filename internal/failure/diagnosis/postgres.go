@@ -46,6 +46,10 @@ const ReachServer = "make PostgreSQL reachable: check the server, and the host a
 // AwaitFailover is the first remedy for a standby. Choosing the primary is the job of the cluster's manager.
 const AwaitFailover = "if a failover is under way, wait until it has finished"
 
+// RestoreStandby is the remedy for a commit that waits for a synchronous standby, and for whatever waits behind it.
+const RestoreStandby = "get the synchronous standby to answer, and leave any session alone that pg_stat_activity " +
+	"shows waiting for SyncRep"
+
 // RecoverDatabase is the remedy that keeps a damaged Goal in its server.
 const RecoverDatabase = "put PostgreSQL back as it was, from a dump or another backup of the server"
 
@@ -215,12 +219,12 @@ var causesBySQLState = map[string]Cause{
 	},
 	"55P03": {
 		What:      "another session of PostgreSQL holds a lock",
-		Remedy:    "end the open transaction that pg_stat_activity lists",
+		Remedy:    "end the session that pg_stat_activity lists as idle in transaction",
 		Condition: Busy,
 	},
 	"57014": {
 		What:      "PostgreSQL cancelled the statement",
-		Remedy:    "end any transaction that blocks it, or raise statement_timeout for this role",
+		Remedy:    "end any idle transaction that blocks it, or raise statement_timeout for this role",
 		Condition: Cancelled,
 	},
 	"57P01": {What: "PostgreSQL ended the session", Remedy: "make PostgreSQL reachable", Condition: Closed},
@@ -375,6 +379,9 @@ var ErrStandby error = &authority.Error{Kind: authority.KindPostgreSQL, Verb: "g
 	Reason: authority.ReasonReadUnavailable, Detail: Standby.What, Err: Standby}
 
 func diagnosePostgres(store *authority.Error) Cause {
+	if waited, is := errors.AsType[*deadline.Error](store); is && waited.MayAwaitStandby {
+		return Cause{What: waited.Error(), Remedy: RestoreStandby, Condition: Busy}
+	}
 	if found, is := errors.AsType[diagnosedError](store); is && found.Diagnosis().What != "" {
 		return found.Diagnosis()
 	}

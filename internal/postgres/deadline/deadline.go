@@ -72,6 +72,9 @@ func Apply(ctx context.Context) (context.Context, context.CancelFunc) {
 type Error struct {
 	// Blockers describes the sessions that held the awaited locks. It is empty if the server did not answer.
 	Blockers string
+	// MayAwaitStandby is set if one of them is, or may be, a commit that waits for a synchronous standby. Ending that
+	// session would make the commit visible although no standby has it.
+	MayAwaitStandby bool
 	// Silent is set if the server did not answer within the store's own timeout. Otherwise the caller's limit came
 	// first.
 	Silent bool

@@ -46,11 +46,12 @@ type ObstacleKind string
 
 // The kinds. Any other obstacle has the zero value.
 const (
-	Standby          ObstacleKind = "standby"
-	ReadOnly         ObstacleKind = "read_only"
-	MissingPrivilege ObstacleKind = "privilege"
-	HeldLock         ObstacleKind = "lock"
-	OnlyReads        ObstacleKind = "reader" // the role shows no sign of ever having been the agents'
+	Standby            ObstacleKind = "standby"
+	ReadOnly           ObstacleKind = "read_only"
+	MissingPrivilege   ObstacleKind = "privilege"
+	HeldLock           ObstacleKind = "lock"
+	SynchronousStandby ObstacleKind = "synchronous"
+	OnlyReads          ObstacleKind = "reader" // the role shows no sign of ever having been the agents'
 )
 
 // FencingRolesCheck is the check of pg doctor that names the roles which can alter fences.

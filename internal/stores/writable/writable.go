@@ -321,9 +321,10 @@ func (c checker) checkRoles(ctx context.Context, s capability.RoleLister) error 
 }
 
 var obstacleRemedies = map[capability.ObstacleKind]string{
-	capability.Standby:          diagnosis.Standby.Remedy,
-	capability.HeldLock:         "have that session end its transaction; pg_stat_activity shows whose it is",
-	capability.MissingPrivilege: restorePrivileges,
+	capability.Standby:            diagnosis.Standby.Remedy,
+	capability.HeldLock:           "have that session end its transaction; pg_stat_activity shows whose it is",
+	capability.SynchronousStandby: diagnosis.RestoreStandby,
+	capability.MissingPrivilege:   restorePrivileges,
 	capability.ReadOnly: "turn that setting off; providers set it when storage is full. To move the Goal out " +
 		"instead, add the parameter options=-c%20default_transaction_read_only%3Doff to the URL of that command",
 }

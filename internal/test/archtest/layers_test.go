@@ -28,7 +28,7 @@ const (
 		internal/stores/capability internal/stores/storename internal/verify/checksum internal/verify/jsondiff
 		internal/verify/commitdiff internal/verify/notchecked internal/postgres/login internal/verify/digestcache
 		internal/stores/progress internal/stores/downtime internal/stores/footprint internal/goal/statename
-		internal/records/fact internal/records/copyrecord internal/postgres/primary `
+		internal/records/fact internal/records/copyrecord internal/postgres/primary internal/postgres/cancelguard `
 	base        = contract + system + leaves
 	formats     = base + " legacy coordination manifest internal/records "
 	rules       = " coordination internal/loopx/commandrules internal/records/revisions "
