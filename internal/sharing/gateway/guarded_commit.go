@@ -35,9 +35,9 @@ func (s *server) admitCommit(ctx context.Context, place authority.Place, ref sid
 	return guard, err
 }
 
-// loadDirectly reads the head for an agent of this host. If that is older than the seen commit, the guard looks for a
-// loss, because LoopX may be about to rewrite the state file from it.
-func (s *server) loadDirectly(
+// loadGuarded reads the head, from which a state file may be rewritten. If it is older than the seen commit, the guard
+// looks for a loss. A standby's is refused: that file would lose what a promotion is about to lose too.
+func (s *server) loadGuarded(
 	ctx context.Context,
 	place authority.Place,
 	ref side.Ref,
@@ -45,7 +45,10 @@ func (s *server) loadDirectly(
 ) (authority.Head, error) {
 	head, err := store.Load(ctx)
 	if seen, _ := manifest.Open(place).Seen(); err == nil && head.Cursor < seen.Cursor {
-		_, _ = s.admitCommit(ctx, place, ref) // agents may still read
+		guard, _ := s.admitCommit(ctx, place, ref) // after a loss, agents may still read
+		if err := guard.RefuseReadAtLaggingStandby(); err != nil {
+			return authority.Head{}, err
+		}
 	}
 	return head, err
 }

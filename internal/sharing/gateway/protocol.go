@@ -114,6 +114,9 @@ func errorReply(r request, err error) (answer object, e *authority.Error) {
 func errorText(e *authority.Error) string {
 	text := cmp.Or(e.Detail, string(e.Reason))
 	if cause := diagnosis.Of(e); cause.Condition != "" {
+		if text == cause.What {
+			return cause.Error()
+		}
 		return text + ": " + cause.Error()
 	}
 	if e.Err != nil {

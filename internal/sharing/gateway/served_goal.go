@@ -142,8 +142,8 @@ func (g *servedGoal) openAndCheckIdentity(ctx context.Context, ref side.Ref, do 
 }
 
 func (g *servedGoal) Load(ctx context.Context) (head authority.Head, err error) {
-	err = g.withStore(ctx, "load", func(_ side.Ref, store authority.Store) (err error) {
-		head, err = store.Load(ctx)
+	err = g.withStore(ctx, "load", func(ref side.Ref, store authority.Store) (err error) {
+		head, err = g.loadGuarded(ctx, g.place, ref, store)
 		return err
 	})
 	return head, err

@@ -42,7 +42,7 @@ func (s *server) answerLocalCall(ctx context.Context, out io.Writer, r request) 
 		answer = identityReply(identity)
 	case "load":
 		var head authority.Head
-		if head, err = s.loadDirectly(ctx, place, ref, store); err == nil {
+		if head, err = s.loadGuarded(ctx, place, ref, store); err == nil {
 			answer = headReply(ctx, store, head, r.arguments)
 		}
 	case "receipt":

@@ -94,6 +94,14 @@ func (g Guard) RefuseLaggingStandby() error {
 	}
 }
 
+// RefuseReadAtLaggingStandby fails if a standby without the seen commit has answered.
+func (g Guard) RefuseReadAtLaggingStandby() error {
+	if !g.isAtLaggingStandby {
+		return nil
+	}
+	return diagnosis.ErrStandby
+}
+
 func (g Guard) applies() bool {
 	return g.database != CopiedDatabase && pathname.Exists(g.goal.Folder.Dir())
 }
