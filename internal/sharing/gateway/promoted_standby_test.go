@@ -37,6 +37,7 @@ func newRigWithStandby(t *testing.T) (*rig, *pgtest.Database) {
 func TestStandbyThatLacksTheSeenCommitIsNotRead(t *testing.T) {
 	t.Parallel()
 	r, standby := newRigWithStandby(t)
+	require.NoError(t, os.MkdirAll(r.place.Transition(), 0o700))
 	require.NoError(t, fence.ColdImport{OperationID: "import"}.Engage(r.place))
 	service := newServer(Config{Stores: store.Opener{}, Server: standby.URL(r.role, 0)}).servedGoalAt(r.place)
 	r.serve(standby.URL(r.role, 0), time.Minute)
