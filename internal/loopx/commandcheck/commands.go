@@ -87,19 +87,78 @@ func newTodo(seen observation, wording fields, class string) fields {
 	})
 }
 
-// newSuccessor is newTodo for the Todo that follows the one with the given id.
-func (r *runner) newSuccessor(seen observation, id, text string) fields {
-	todo := newTodo(seen, successorWording(text), r.Samples.class)
-	return merge(todo, touchedByHolder(seen, id), fields{"created_by": holderOf(seen.before, id)})
+var capabilities = []string{"filesystem_write", "shell"}
+
+// successorFlags returns the flags that create a successor.
+func (r *runner) successorFlags(text string) []string {
+	flags := []string{
+		"--next-agent-todo", text,
+		"--next-task-class", r.Samples.class,
+		"--next-action-kind", "review",
+		"--next-task-repository", successorRepository,
+		"--next-continuation-policy", "independent_handoff",
+		"--next-excluded-agent", check.Agent,
+	}
+	return append(flags, repeatFlag("--next-required-capability", capabilities)...)
 }
 
+const successorRepository = "git:example.org/bakery/oven"
+
+// newSuccessor is newTodo for the Todo that successorFlags create after the one with the given id.
+func (r *runner) newSuccessor(seen observation, id, text string) fields {
+	todo := newTodo(seen, successorWording(text), r.Samples.class)
+	return merge(todo, touchedByHolder(seen, id), fields{
+		"created_by":            holderOf(seen.before, id),
+		"action_kind":           "review",
+		"task_repository":       successorRepository,
+		"continuation_policy":   "independent_handoff",
+		"excluded_agents":       []string{check.Agent},
+		"required_capabilities": capabilities,
+	})
+}
+
+// add adds a Todo that the state file can show.
 func (r *runner) add(text, class string) command {
 	const note, kind = "a first note", "rehearse"
+	return r.addWith(text, class, fields{"note": note, "action_kind": kind}, "--note", note, "--action-kind", kind)
+}
+
+// addInDetail adds a Todo with the flags that describe an agent's work.
+func (r *runner) addInDetail(text, class string) command {
+	note, scopes := newProse("A first note"), r.Samples.variedScopes("added")
+	details := fields{
+		"note":                     note,
+		"action_kind":              "rehearse",
+		"task_domain":              "rehearsal",
+		"continuation_policy":      "independent_handoff",
+		"target_key":               r.Samples.id("target"),
+		"required_write_scopes":    scopes,
+		"required_capabilities":    capabilities,
+		"target_capabilities":      []string{"rehearsal"},
+		"excluded_agents":          []string{Peer},
+		"explore_result_node_refs": []string{"Node.1"},
+	}
+	flags := []string{
+		"--note", string(note),
+		"--action-kind", "rehearse",
+		"--task-domain", "rehearsal",
+		"--continuation-policy", "independent_handoff",
+		"--target-key", r.Samples.id("target"),
+		"--target-capability", "rehearsal",
+		"--excluded-agent", Peer,
+		"--explore-result-node-ref", "Node.1",
+	}
+	flags = append(flags, repeatFlag("--required-write-scope", scopes)...)
+	flags = append(flags, repeatFlag("--required-capability", capabilities)...)
+	return r.addWith(text, class, details, flags...)
+}
+
+// addWith adds a Todo with further flags, which must set the given fields.
+func (r *runner) addWith(text, class string, details fields, flags ...string) command {
 	return command{
-		args: []string{"todo", "add", "--role", "agent", "--task-class", class, "--text", text,
-			"--note", note, "--action-kind", kind},
+		args: append([]string{"todo", "add", "--role", "agent", "--task-class", class, "--text", text}, flags...),
 		effect: func(seen observation) effect {
-			todo := merge(newTodo(seen, r.wording(text), class), fields{"note": note, "action_kind": kind})
+			todo := merge(newTodo(seen, r.wording(text), class), details)
 			return effect{todos: map[string]fields{findNewTodo(seen.before, seen.after, text): todo}}
 		},
 	}
@@ -151,9 +210,7 @@ func (r *runner) acquire(id string, scopes []string) command {
 	earlier := r.leaseOf(id)
 	args := []string{"task-lease", "acquire", "--todo-id", id, "--owner", check.Agent, "--idempotency-key", acquiredKey,
 		"--ttl-seconds", formatSeconds(acquiredFor)}
-	for _, scope := range scopes {
-		args = append(args, "--write-scope", scope)
-	}
+	args = append(args, repeatFlag("--write-scope", scopes)...)
 	return command{args: args, effect: func(seen observation) effect {
 		lease := fields{
 			"schema_version":      anyValue{},
@@ -250,10 +307,10 @@ func (r *runner) release(id string) command {
 }
 
 func (r *runner) update(id string) command {
-	const note, evidence = "another note", "other evidence"
-	text := "[P1] " + r.Samples.title("updated")
+	note, evidence := newProse("Another note"), newProse("Other evidence")
+	text := "[P1] " + lengthen(r.Samples.title("updated"))
 	return command{
-		args: r.todoArgs("update", id, "--text", text, "--note", note, "--evidence", evidence),
+		args: r.todoArgs("update", id, "--text", text, "--note", string(note), "--evidence", string(evidence)),
 		effect: func(seen observation) effect {
 			todo := merge(touchedByHolder(seen, id), r.wording(text), fields{"note": note, "evidence": evidence})
 			return effect{todos: map[string]fields{id: todo}}
@@ -262,23 +319,26 @@ func (r *runner) update(id string) command {
 }
 
 func (r *runner) block(id string) command {
-	const reason = "it waits for a part"
+	reason := newProse("It waits for a part")
 	return command{
-		args: r.todoArgs("update", id, "--status", "blocked", "--reason", reason),
+		args: r.todoArgs("update", id, "--status", "blocked", "--reason", string(reason)),
 		effect: func(seen observation) effect {
 			return effect{todos: map[string]fields{id: merge(touched(seen), fields{"status": "blocked", "reason": reason})}}
 		},
 	}
 }
 
-const completionEvidence = "it was tried"
+var completionEvidence = newProse("It was tried")
 
 func (r *runner) complete(id string) command {
+	note := newProse("Nothing follows")
 	return command{
-		args: r.todoArgs("complete", id, "--evidence", completionEvidence, "--no-follow-up"),
+		args: r.todoArgs("complete", id, "--evidence", string(completionEvidence), "--note", string(note),
+			"--no-follow-up"),
 		effect: func(seen observation) effect {
 			return r.finishEffect(seen, id, fields{
 				"evidence":                completionEvidence,
+				"note":                    note,
 				"no_followup":             true,
 				"completion_continuation": "no_followup",
 			})
@@ -287,11 +347,11 @@ func (r *runner) complete(id string) command {
 }
 
 func (r *runner) completeWithSuccessor(id string) command {
-	const note = "a last note"
-	text := "[P2] " + r.Samples.title("successor")
+	note := newProse("A last note")
+	text := "[P2] " + lengthen(r.Samples.title("successor"))
+	flags := []string{"--evidence", string(completionEvidence), "--note", string(note), "--next-claimed-by", Peer}
 	return command{
-		args: r.todoArgs("complete", id, "--evidence", completionEvidence, "--note", note,
-			"--next-agent-todo", text, "--next-task-class", r.Samples.class, "--next-claimed-by", Peer),
+		args: r.todoArgs("complete", id, append(flags, r.successorFlags(text)...)...),
 		effect: func(seen observation) effect {
 			next := findNewTodo(seen.before, seen.after, text)
 			want := r.finishEffect(seen, id, fields{
@@ -308,11 +368,10 @@ func (r *runner) completeWithSuccessor(id string) command {
 }
 
 func (r *runner) supersede(id string) command {
-	const reason = "another way is better"
-	text := "[P2] " + r.Samples.title("replacement")
+	reason := newProse("Another way is better")
+	text := "[P2] " + lengthen(r.Samples.title("replacement"))
 	return command{
-		args: r.todoArgs("supersede", id, "--reason", reason,
-			"--next-agent-todo", text, "--next-task-class", r.Samples.class),
+		args: r.todoArgs("supersede", id, append(r.successorFlags(text), "--reason", string(reason))...),
 		effect: func(seen observation) effect {
 			next := findNewTodo(seen.before, seen.after, text)
 			want := r.finishEffect(seen, id, fields{

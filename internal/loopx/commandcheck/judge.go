@@ -24,7 +24,7 @@ type effect struct {
 }
 
 // fields has the fields of a record that a command changes. A value is the one that the field must get, as package
-// json encodes it, or else a timeRange, an optional or anyValue.
+// json encodes it, or else a timeRange, prose, an optional or anyValue.
 type fields map[string]any
 
 // anyValue is for bookkeeping that differs between sound releases.
@@ -141,6 +141,10 @@ func (o *Outcome) compareIntended(id, field string, want any, got []byte) {
 	case optional:
 		if !head.Absent(got) {
 			o.compareIntended(id, field, want.value, got)
+		}
+	case prose:
+		if canonical.Text(got) != want.collapse() {
+			o.compareIntended(id, field, string(want), got)
 		}
 	case timeRange:
 		at, err := time.Parse(time.RFC3339, canonical.Text(got))

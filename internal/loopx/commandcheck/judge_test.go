@@ -62,6 +62,22 @@ func TestJudgeAllowsOnlyTheIntendedChange(t *testing.T) {
 	}
 }
 
+func TestProseMayLoseOnlyItsWhiteSpace(t *testing.T) {
+	for stored, isAccepted := range map[string]bool{
+		`"One.\n\n- two"`: true,
+		`"One. - two"`:    true,
+		`"One.- two"`:     false,
+		`"One."`:          false,
+		`null`:            false,
+	} {
+		var o Outcome
+
+		o.compareIntended("todo_a", "note", prose("One.\n\n- two"), []byte(stored))
+
+		assert.Equal(t, isAccepted, len(o.Differences) == 0, stored)
+	}
+}
+
 func TestOnlyLaterReleasesMayArchiveOnCompletionAndOnlyFinishedTodos(t *testing.T) {
 	for _, c := range []struct {
 		release    loopx.Release

@@ -62,7 +62,7 @@ func (p *Prober) blockAndRelease(id string) command {
 func (p *Prober) completeWithLink(id string) command {
 	next := p.Samples.id(neighbour)
 	return command{
-		args: p.todoArgs("complete", id, "--evidence", completionEvidence, "--successor-todo-id", next),
+		args: p.todoArgs("complete", id, "--evidence", string(completionEvidence), "--successor-todo-id", next),
 		effect: func(seen observation) effect {
 			return p.finishEffect(seen, id, fields{
 				"evidence":                completionEvidence,

@@ -28,6 +28,11 @@ func (s Samples) title(name string) string { return "Rehearse " + s.id(name) }
 
 func (s Samples) scopes(name string) []string { return []string{s.id(name) + "/**"} }
 
+// variedScopes is scopes for a command's flags. One has a comma, at which LoopX splits a list in Markdown.
+func (s Samples) variedScopes(name string) []string {
+	return []string{s.id(name) + "/src/*.{ts,tsx}", s.id(name) + "/文書/**"}
+}
+
 // blocker is the task class to which a Goal's acceptance checks do not apply.
 const blocker = "blocker"
 

@@ -99,10 +99,10 @@ type step struct {
 func (r *runner) workOnNewTodo(ctx context.Context) (work check.Work, err error) {
 	for _, class := range []string{check.Advancement, blocker} {
 		start, before := len(r.outcomes), r.now
-		text := "[P2] " + r.Samples.title(class)
+		text := "[P2] " + lengthen(r.Samples.title(class))
 		todo := func() string { return findNewTodo(before, r.now, text) }
 		isDone, err := r.runSteps(ctx, true, []step{
-			{notchecked.Add, func() command { return r.add(text, class) }},
+			{notchecked.Add, func() command { return r.addInDetail(text, class) }},
 			{notchecked.Acquire, func() command { return r.acquire(todo(), nil) }},
 			{notchecked.Claim, func() command { return r.claim(todo()) }},
 			{notchecked.Renew, func() command { return r.renew(todo()) }},
@@ -135,7 +135,7 @@ func (r *runner) workOnSamples(ctx context.Context) error {
 		{notchecked.CompleteWithNext, func() command { return r.completeWithSuccessor(id(toComplete)) }},
 		{notchecked.Transfer, func() command { return r.transfer(id(toTransfer), Peer) }},
 		{notchecked.Release, func() command { return r.release(id(toRelease)) }},
-		{notchecked.Acquire, func() command { return r.acquire(id(toAcquire), r.Samples.scopes(toAcquire)) }},
+		{notchecked.Acquire, func() command { return r.acquire(id(toAcquire), r.Samples.variedScopes(toAcquire)) }},
 		{notchecked.TransferClaim, func() command { return r.transferWithClaim(id(toHandOver), check.Agent) }},
 		{notchecked.Supersede, func() command { return r.supersede(id(toSupersede)) }},
 	} {

@@ -127,6 +127,25 @@ var commandFaults = [][]commandFault{{
 		"lease_claim_transfer.ts", `last_actor_agent_id: owner`, `last_actor_agent_id: target`),
 }}
 
+// valueFaults show only with the flags and the values that agents give.
+var valueFaults = []commandFault{
+	commandSlip("todo add", "the write scopes are dropped", addedTodo, "required_write_scopes",
+		"todo_create.ts", createdTodo, strings.Replace(createdTodo, "created", "{...created, required_write_scopes: []}", 1)),
+	commandSlip("todo complete", "the evidence is cut", addedTodo, "evidence",
+		finishModule, `{evidence: input.evidence}),`,
+		`{evidence: input.evidence.slice(0, input.requested_no_followup ? 200 : undefined)}),`),
+	commandSlip("todo update", "only the note's first line is kept", "todo_sample_to_update", "note",
+		"../todos/provider_update.py", `compact_todo_text(note)`, `compact_todo_text(note.splitlines()[0])`),
+	commandSlip(withSuccessor, "the note is taken for Latin-1", "todo_sample_to_complete", "note",
+		finishModule, `{note: input.note}),`, `{note: Buffer.from(input.note).toString("latin1")}),`),
+	commandSlip("todo supersede", "only the first capability is kept", addedTodo, "required_capabilities",
+		"todo_successor_derivation.ts", "  intent.required_capabilities,\n      );",
+		`  intent.required_capabilities.slice(0, command === "supersede" ? 1 : 9));`),
+	commandSlip("task-lease acquire", "a scope is split at its comma", "todo_sample_to_acquire", "lease.write_scopes",
+		"../work_items/task_lease_acquire_decision.ts", `[...command.write_scopes], acquire_ttl_seconds`,
+		`command.write_scopes.flatMap(s => s.split(",")), acquire_ttl_seconds`),
+}
+
 // blindCommandFaults are model-chosen from LoopX's source alone, without sight of the checks.
 var blindCommandFaults = []commandFault{
 	commandSlip("todo add", "a condition is inverted", addedTodo, "priority",
@@ -193,6 +212,11 @@ func findsCommandFaults(t *testing.T, d *installedGoal, faults []commandFault) {
 func TestRehearsalFindsFaultsInLoopXCommands(t *testing.T) {
 	t.Parallel()
 	findsCommandFaults(t, newInstalledGoal(t, newest), commandFaults[0])
+}
+
+func TestRehearsalFindsCommandsThatHarmValues(t *testing.T) {
+	t.Parallel()
+	findsCommandFaults(t, newInstalledGoal(t, newest), valueFaults)
 }
 
 func TestRehearsalFindsFaultsInLoopXCommands_Slow(t *testing.T) {
