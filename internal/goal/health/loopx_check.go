@@ -54,6 +54,9 @@ func LookUpLoopXCompatibility(
 	}
 	var report *loopx.Report
 	failureRemains := last != nil && (last.Reason == loopx.CheckFailed || problem != nil && problem.Code == last.Reason)
+	if failureRemains && last.Reason == loopx.CheckFailed && problem != nil && problem.Code == loopx.LegacyReadOnly {
+		failureRemains = false // no check by this release is recorded as passed, so nothing would end the failure
+	}
 	switch here := last != nil && last.Store == seen.Verdict.Kind && last.Node == c.Installation.Node(ctx).Version; {
 	case here && !last.Passed && failureRemains:
 		report = c.Report(loopx.Failed, last.Reason, last.Summary)
@@ -158,7 +161,7 @@ func testLoopXReadsGoal(ctx context.Context, env *observe.Env, c check.Checker, 
 	case diagnosis.Of(unread).Condition.RefusesClient(): // c.List below reports any other unreadable store
 		return c.NotChecked("PostgreSQL has refused this command's login")
 	case problem != nil && observe.IsLoopXHoldAccepted(m, c.Release, problem.Code):
-		return c.NotChecked("the hold " + problem.Code + " was accepted: " + problem.Detail)
+		return checkDespiteHold(ctx, c, seen, problem)
 	case problem != nil:
 		return c.Report(loopx.Failed, problem.Code, problem.Detail)
 	case observe.IsLoopXHoldAccepted(m, c.Release, loopx.TrialFailed):
@@ -172,6 +175,18 @@ func testLoopXReadsGoal(ctx context.Context, env *observe.Env, c check.Checker, 
 		return c.NotChecked("another command was changing the Goal meanwhile")
 	}
 	return report
+}
+
+// checkDespiteHold is the check after the hold for a problem was accepted. A release that cannot write Markdown files
+// is still asked to list them, if it can.
+func checkDespiteHold(ctx context.Context, c check.Checker, seen observe.State, problem *loopx.Problem) *loopx.Report {
+	if problem.Code == loopx.LegacyReadOnly && c.Release.ReadsLegacy() {
+		c.Installation = c.Installation.With(loopx.NoDryRun)
+		if report := c.List(ctx, seen.Authority()); report.Unusable() || report.TimedOut {
+			return report
+		}
+	}
+	return c.NotChecked("the hold " + problem.Code + " was accepted: " + problem.Detail)
 }
 
 // areLocksBusy reports whether another command is running or a lock is stuck. LoopX's dry run of a

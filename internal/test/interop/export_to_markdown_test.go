@@ -166,6 +166,28 @@ func TestLoopXCanMoveAnExportedGoalAgain(t *testing.T) {
 	j.addAgentTodo().OK(t)
 }
 
+// LoopX 2.1.1 cannot write the files, but it reads them. Its reader fails on the home of an unknown user.
+func TestExportFailsItsCheckIfLoopXCannotReadTheFiles(t *testing.T) {
+	t.Parallel()
+	j := newJourneyWith(t, newest)
+	j.addAgentTodo("--text", "Read `~alice_of_no_host/notes.md`").OK(t)
+	execute := j.followPreview("cutover", "--to", "legacy")
+
+	exported := j.RunJSON(execute...)
+
+	exported.Want(t, 6, "loopx_check_failed", "moved with all its data", "home directory")
+	require.NotZero(t, j.ask("todo", "list").Exit)
+	j.RunJSON(exported.Next(t)...).Want(t, 6, "loopx_check_failed")
+
+	replaceIn(t, j.stateFile(), "`~alice_of_no_host/notes.md`", "~alice_of_no_host/notes.md")
+
+	j.ask("todo", "list").OK(t)
+	for _, status := range [][]string{{"status"}, {"status", "--check-loopx"}} {
+		a := j.migrate(status...)
+		assert.Equal(t, "legacy_read_only_in_loopx_2_1", a.Str("facts", "health", "reason_code"), a.Text)
+	}
+}
+
 // LoopX 1.2.0 rejects a selector that names its journal.
 func TestAbortedExportLeavesTheOldestLoopXWorking(t *testing.T) {
 	t.Parallel()
