@@ -45,6 +45,10 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 			notes = append(notes, note)
 		}
 	}
+	if bound := goal.BoundTodo(); bound != "" {
+		text := "it is bound to " + bound + ". A store ignores that, so agents may be offered another Todo first"
+		notes = append(notes, Note{"Next Action", text})
+	}
 	for _, h := range side.StateFileHolds(g) {
 		text := h.Detail + ", so LoopX will not update it and a rollback may be refused. " +
 			reason.Of(h.Code).Remedy

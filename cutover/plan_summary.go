@@ -52,6 +52,11 @@ func (pl planner) previewNotesOnOptions() (notes []Note) {
 	if text := pl.describeRehearsedLoopX(); text != "" {
 		notes = append(notes, Note{"Rehearsal", text})
 	}
+	if rehearsed := pl.r.Demand.Rehearsed; rehearsed != nil && rehearsed.GoalID == pl.f.Place.GoalID() {
+		for _, change := range rehearsed.Changes {
+			notes = append(notes, Note{rehearsed.ChangeLabel, change})
+		}
+	}
 	return append(notes, pl.previewNotesOnOpenTurns()...)
 }
 

@@ -37,6 +37,10 @@ type Rehearsed struct {
 	HandoffMode string
 	// ServerFormat is the format of the arm in PostgreSQL, or "" if there was none.
 	ServerFormat authority.Format
+	// Changes say, each in a clause, what LoopX answers differently from Markdown files and from a store.
+	// ChangeLabel introduces them.
+	Changes     []string
+	ChangeLabel string
 }
 
 // Prerequisites holds the rehearsal and the qualification that were given for a promotion, and the

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -67,8 +69,13 @@ func (r *run) compareReadCommands(ctx context.Context) error {
 		return err
 	}
 	archived := check.ListArchivedTodos(now.Projection)
+	bound, err := p.findBoundTodo()
+	if err != nil {
+		return err
+	}
 	for i := range p.pairs {
 		p.pairs[i].Archived = archived
+		p.pairs[i].BoundTodo = bound
 	}
 	questions, left := check.Questions(now.Projection, r.Registration.Agents)
 	if len(left) > 0 {
@@ -80,6 +87,18 @@ func (r *run) compareReadCommands(ctx context.Context) error {
 	}
 	r.recordPhase("source", "readers", start)
 	return nil
+}
+
+// findBoundTodo returns the Todo to which the Markdown arm binds Next Action, or "". That arm is the first.
+func (p readerCopies) findBoundTodo() (string, error) {
+	if p.copies[0].kind != authority.KindLegacy {
+		return "", nil
+	}
+	files, err := p.copies[0].at.loadFiles()
+	if err != nil {
+		return "", err
+	}
+	return legacy.Inspect(files, time.Time{}).BoundTodo(), nil
 }
 
 // makeReaderCopies makes the copies and pairs. Each store is compared with the first store. That is the
@@ -178,6 +197,7 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 			verdicts[reader] = append(verdicts[reader], newVerdict(name, arms...))
 		}
 	}
+	var changes namedChanges
 	for n, q := range questions {
 		if r.Watch != nil {
 			r.Watch(side.Progress{Act: "loopx_readers", Done: uint64(n), Total: uint64(len(questions))})
@@ -198,7 +218,9 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 			}
 			isAsked := func(o check.Pair) bool { return o.Want == asked.pairs[i].Want && o.Got == asked.pairs[i].Got }
 			v := verdicts[q.Reader][slices.IndexFunc(p.pairs, isAsked)]
-			r.addReaderComparison(v, strings.Join(q.Command, " "), c, func(d check.Difference) string {
+			command := strings.Join(q.Command, " ")
+			changes.takeFrom(&c, command, v.Arms, r.Strict)
+			r.addReaderComparison(v, command, c, func(d check.Difference) string {
 				return asked.armAtFault(found, i, d)
 			})
 		}
@@ -210,6 +232,7 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 			}
 		}
 	}
+	r.reportChanges(changes)
 	return nil
 }
 
@@ -275,7 +298,7 @@ func (r *run) addReaderComparison(v *verdict, command string, c check.Comparison
 	v.Compared++
 	for _, d := range c.Differences {
 		v.addDifference(parity.Difference{
-			Code:     "loopx_differs",
+			Code:     differenceCodes[d.Change],
 			Arm:      blame(d),
 			TodoID:   d.TodoID,
 			Field:    command + ": " + d.Field,

@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -46,6 +47,8 @@ func Read(path string) (*hold.Rehearsed, error) {
 		LoopX:        r.Environment.LoopX,
 		HandoffMode:  r.Plan.HandoffMode,
 		ServerFormat: findServerFormat(r),
+		Changes:      failures.SummarizeChanges(r),
+		ChangeLabel:  failures.ChangeLabel(r.Plan.SourceKind),
 	}, nil
 }
 

@@ -44,7 +44,7 @@ func (r *run) noteHoldsOfSource(markdown *legacy.Goal) error {
 // but only if LoopX's answers about the Markdown files and a store have differed.
 func (r *run) noteLostTurns(ctx context.Context) error {
 	differsFromMarkdown := func(v evidence.CheckVerdict) bool {
-		return v.By == byLoopX && v.Total > 0 && slices.Contains(v.Arms, string(authority.KindLegacy))
+		return v.By == byLoopX && v.Total > v.Accepted && slices.Contains(v.Arms, string(authority.KindLegacy))
 	}
 	if r.kind != authority.KindLegacy || !slices.ContainsFunc(r.report.Verdicts, differsFromMarkdown) {
 		return nil

@@ -90,7 +90,7 @@ func rehearsalDurationsTable(r *evidence.Rehearsal) screen.Table {
 func rehearsalVerdictTables(r *evidence.Rehearsal) []screen.Table {
 	checks := screen.Table{Title: "checks", Head: []string{"by", "check", "arms", "outcome", "compared", "differences"}}
 	for _, v := range r.Verdicts {
-		failing := v.Outcome == parity.Differs || v.Outcome == parity.Failed
+		failing := (v.Outcome == parity.Differs || v.Outcome == parity.Failed) && v.Check != failures.CheckChanges
 		checks.Mark(failing, strings.TrimPrefix(failures.Code(r, v), "the "), v.Check, strings.Join(v.Arms, ", "), string(v.Outcome),
 			strconv.FormatUint(v.Compared, 10), strconv.FormatUint(v.Total, 10))
 	}

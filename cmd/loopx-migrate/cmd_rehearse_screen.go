@@ -52,6 +52,13 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 			add("  error", failures.OfPhase(r, p))
 		}
 	}
+	listChanges := failures.SummarizeChanges
+	if details {
+		listChanges = failures.ListChanges
+	}
+	for _, change := range listChanges(r) {
+		add(failures.ChangeLabel(r.Plan.SourceKind), change)
+	}
 	for _, arm := range r.Arms {
 		add(wording.Store(arm.Kind), armSummary(r, arm))
 	}

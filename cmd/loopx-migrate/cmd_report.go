@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/verify/checklist"
+	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/report"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
@@ -83,6 +84,11 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 		"page", filepath.Join(dir, evidence.FilePage), "seal", index.Seal.String()))
 	if flow == nil {
 		a.Tables[0].Add("contents", "only the rehearsal; the Goal itself was not examined")
+	}
+	if r := written.Rehearsal; r != nil {
+		for _, change := range failures.SummarizeChanges(r) {
+			a.Tables[0].Add(failures.ChangeLabel(r.Plan.SourceKind), change)
+		}
 	}
 	isPromoted := written.Manifest != nil && written.Manifest.Promotion != nil
 	if written.Rehearsal == nil || isPromoted || bundle.Qualification+bundle.Soak != "" {

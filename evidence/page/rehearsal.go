@@ -22,6 +22,9 @@ type rehearsalDetails struct {
 	Plots     []plot
 	// LaterHolds are those that the real move or its rollback will raise.
 	LaterHolds []failures.Omission
+	// Changes are what LoopX answers differently from Markdown files and from a store, under ChangeLabel.
+	Changes     []problem
+	ChangeLabel string
 	// Unrated says that no import took long enough for its rate to be measured.
 	Unrated bool
 }
@@ -94,6 +97,7 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 		})
 	}
 	p.Rehearsal = d
+	p.addChanges(r)
 	p.Problems = rehearsalProblems(r)
 	for _, a := range r.Accepted {
 		p.addAcceptedHold(accepted{What: a.ID, By: a.Owner}, pluralize(a.Used, "difference"))
@@ -106,6 +110,18 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	p.Pictures = rehearsalTimelines(r)
 	p.setKeyFigures(longestRehearsedStall(r))
 	return p, d.addPlots(r)
+}
+
+// addChanges lists the changes that a rehearsal has named. The reader has to judge them, so the page is not green.
+func (p *part) addChanges(r *evidence.Rehearsal) {
+	p.Rehearsal.ChangeLabel = failures.ChangeLabel(r.Plan.SourceKind)
+	for _, change := range failures.ListChanges(r) {
+		p.Rehearsal.Changes = append(p.Rehearsal.Changes, problem{What: change, Kind: needsReview})
+	}
+	if p.Kind == good && len(p.Rehearsal.Changes) > 0 {
+		p.Kind = needsReview
+		p.Badge += " with changes"
+	}
 }
 
 func verdictSortOrder(c evidence.CheckVerdict) int {

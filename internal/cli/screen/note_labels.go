@@ -35,6 +35,8 @@ const (
 	TenantLabel = "Tenant"
 	// AcceptedLabel lists the accepted holds.
 	AcceptedLabel = "Accepted"
+	// AfterMoveLabel names what LoopX answers differently once a Goal has left Markdown.
+	AfterMoveLabel = "After the move"
 	// LoopXLabel gives the result of LoopX's check of a command.
 	LoopXLabel = "LoopX"
 )

@@ -61,6 +61,8 @@ func decodeAnswer(text []byte, clean func(string) string) (a answer, err error) 
 // Comparison is how two answers to one question differ.
 type Comparison struct {
 	Differences []Difference
+	// ExcusedChanges are the differences that an exception allows, but of which an operator has to know.
+	ExcusedChanges []Difference
 	// Excepted lists the reasons for the differences that were allowed.
 	Excepted []string
 	// Refusal is set if LoopX refused alike on both copies, so that nothing was compared.
@@ -76,7 +78,9 @@ type Difference struct {
 	Want, Got string
 	// WantText and GotText are the values themselves, for the terminal only. They are "" for a refusal.
 	WantText, GotText string
+	Change            Change
 
+	member                string           // Field without list indexes
 	wantDigest, gotDigest authority.Digest // of the whole values, which the texts above only describe
 	isRefusal             bool
 	mayDependOnPath       bool
@@ -132,9 +136,15 @@ func (c *comparer) compareValues(at memberPath, want, got any) {
 	if reflect.DeepEqual(want, got) {
 		return
 	}
-	if reason := c.reasonMemberMayDiffer(at.names, want, got); reason != "" {
+	reason := c.reasonMemberMayDiffer(at.names, want, got)
+	if reason != "" {
 		c.noteException(reason)
+	}
+	if reason != "" && reason != exceptPartialView {
 		return
+	}
+	if c.across.HasMarkdown() && slices.Contains(selections, at.field) && todoID(want) != todoID(got) {
+		want, got = keepOnlyID(want), keepOnlyID(got) // one of them may select nothing
 	}
 	switch w := want.(type) {
 	case map[string]any:
@@ -148,19 +158,28 @@ func (c *comparer) compareValues(at memberPath, want, got any) {
 			return
 		}
 	}
+	if d := c.newDifference(at, want, got); reason == exceptPartialView {
+		c.addExcusedChange(d, OtherAdvice)
+	} else {
+		c.Differences = append(c.Differences, d)
+	}
+}
+
+func (c *comparer) newDifference(at memberPath, want, got any) Difference {
 	left, right := encode(want), encode(got)
 	wantText, gotText := jsondiff.ReadablePair(left, right)
-	c.Differences = append(c.Differences, Difference{
+	return Difference{
 		Field:           at.field,
 		TodoID:          at.todo,
 		Want:            jsondiff.Shareable(at.field, left),
 		Got:             jsondiff.Shareable(at.field, right),
 		WantText:        wantText,
 		GotText:         gotText,
+		member:          strings.Join(at.names, "."),
 		wantDigest:      authority.DigestOf(left),
 		gotDigest:       authority.DigestOf(right),
 		mayDependOnPath: c.mayDependOnPath(at.names, want, got),
-	})
+	}
 }
 
 var plainName = regexp.MustCompile(`^[a-z_$][a-z0-9_]{0,63}$`)
@@ -169,7 +188,7 @@ func (c *comparer) compareObjects(at memberPath, want, got map[string]any) {
 	if id := todoID(want); id != "" {
 		at.todo = id
 		if id != todoID(got) { // all other members differ because of that
-			want, got = map[string]any{"todo_id": id}, map[string]any{"todo_id": todoID(got)}
+			want, got = keepOnlyID(want), keepOnlyID(got)
 		}
 	}
 	all := maps.Clone(want)
@@ -228,6 +247,13 @@ func todoID(item any) string {
 	todo, _ := item.(map[string]any)
 	id, _ := todo["todo_id"].(string)
 	return id
+}
+
+func keepOnlyID(item any) map[string]any {
+	if id := todoID(item); id != "" {
+		return map[string]any{"todo_id": id}
+	}
+	return map[string]any{}
 }
 
 // encode returns the JSON of a decoded value, or nil for one that is absent.

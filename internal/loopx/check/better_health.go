@@ -54,9 +54,27 @@ func (c *Comparison) dropBetterHealth(reader Reader, p Pair, want, got answer) {
 	}
 	if isHealedByMove {
 		c.noteException(exceptHealed)
+		c.nameBetterHealth(reader, want, got)
 	} else {
 		c.noteException(exceptStillRepeated)
 	}
+}
+
+// nameBetterHealth lists what the move heals.
+func (c *Comparison) nameBetterHealth(reader Reader, files, store answer) {
+	files.refusal = "" // its members say more than the refusal does
+	files.partial = false
+	for _, d := range compareAnswers(reader, FromMarkdown, files, store).Differences {
+		if !d.isCount() {
+			c.addExcusedChange(d, BetterHealth)
+		}
+	}
+}
+
+// isUnhealthyOnlyIn reports whether LoopX finds the Goal unhealthy in one answer, and healthy in another.
+func isUnhealthyOnlyIn(a, other answer, reader Reader) bool {
+	isAboutHealth := reader == Status || reader == Quota
+	return isAboutHealth && a.valueAt("ok") == false && !a.isError() && other.valueAt("ok") == true
 }
 
 // isError reports whether LoopX answered with an error in place of the Goal's state.

@@ -21,7 +21,7 @@ const (
 // HasMarkdown reports whether the first copy is Markdown files.
 func (a Across) HasMarkdown() bool { return a == FromMarkdown || a == FromRendered }
 
-// The exceptions: the only reasons for which answers may differ. docs/rehearsal-reference.md lists them.
+// The exceptions: the only reasons for which answers may differ in a strict rehearsal.
 const (
 	exceptClock             = "times: no two commands run at the same moment"
 	exceptStore             = "the store's name and revision"
@@ -31,6 +31,8 @@ const (
 	exceptOrphanedCondition = "the resume condition of a completed Todo: the archived row that it names is not copied"
 	exceptArchivedIndex     = "the index of an archived Todo: in a store, LoopX counts the active Todos too"
 	exceptSectionName       = "the name of a Todo's section: for a store, LoopX gives its own heading"
+	exceptReviewMaterials   = "the documents that a Todo names: LoopX lists them only for Markdown files"
+	exceptBinding           = "the selected Todo: LoopX follows the binding of Next Action only in Markdown files"
 	exceptLeaseSchema       = "a lease's schema_version: an old lease file has none"
 	exceptSummaries         = "summaries: for Markdown files LoopX shortens or omits them"
 	exceptPartialView       = "decisions: LoopX says that it made them from only some Todos of the Markdown files"
@@ -135,6 +137,8 @@ func (c *comparer) reasonMemberMayDiffer(names []string, want, got any) string {
 		return exceptDigests
 	case c.across.HasMarkdown() && slices.Contains(sectionMembers, name) && areTexts(want, got):
 		return exceptSectionName
+	case c.across.HasMarkdown() && name == "review_materials" && got == (absent{}):
+		return exceptReviewMaterials
 	case c.across.HasMarkdown() && slices.Equal(names, []string{"lease", "schema_version"}) && want == (absent{}):
 		return exceptLeaseSchema
 	case c.across.HasMarkdown() && wantObject == nil && gotObject["total_count"] == json.Number("0"):

@@ -113,6 +113,8 @@ type Pair struct {
 	Archived []string
 	// WithoutRole is the result of [FindArchivedWithoutRole] for a source in Markdown.
 	WithoutRole []string
+	// BoundTodo is the Todo to which the Markdown files bind Next Action, or "".
+	BoundTodo string
 }
 
 // Ask runs a question on the copies that the pairs name, and returns one Comparison for each pair.
@@ -146,6 +148,9 @@ func Ask(ctx context.Context, q Question, copies []Driver, pairs []Pair, duplica
 		if control, isAsked := controls[p.Want]; isAsked {
 			found[i].dropPathDependentTexts(q.Reader, answers[p.Want], control)
 		}
+		if p.Across.HasMarkdown() {
+			found[i].classifyChanges(q.Reader, answers[p.Want], answers[p.Got])
+		}
 	}
 	return found, nil
 }
@@ -178,6 +183,9 @@ func comparePairs(reader Reader, answers []answer, pairs []Pair) []Comparison {
 		found[i] = compareAnswers(reader, p.Across, answers[p.Want], answers[p.Got])
 		if p.MayBeHealedByMove {
 			found[i].dropBetterHealth(reader, p, answers[p.Want], answers[p.Got])
+		}
+		if p.Across.HasMarkdown() && p.BoundTodo != "" {
+			found[i].excuseBinding(reader, p.BoundTodo)
 		}
 	}
 	return found

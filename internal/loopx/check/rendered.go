@@ -5,7 +5,6 @@ import (
 	"errors"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -44,12 +43,6 @@ func (c *comparer) reasonRenderedFieldMayDiffer(name string, rendered, stored ma
 	return ""
 }
 
-// isUnhealthyOnlyInStore reports whether LoopX finds a stored Goal unhealthy, and its rendered files healthy.
-func isUnhealthyOnlyInStore(reader Reader, rendered, stored answer) bool {
-	isAboutHealth := reader == Status || reader == Quota
-	return isAboutHealth && rendered.valueAt("ok") == true && stored.valueAt("ok") == false && !stored.isError()
-}
-
 // excuseUnhealthyArchives drops the differences of each store that fails LoopX's health check only for archived Todos.
 // In Markdown that check does not cover them, and no move causes the fault. Counts are still compared.
 func excuseUnhealthyArchives(
@@ -61,7 +54,7 @@ func excuseUnhealthyArchives(
 	found []Comparison,
 ) {
 	for i, p := range pairs {
-		if p.Across != FromRendered || !isUnhealthyOnlyInStore(reader, answers[p.Want], answers[p.Got]) {
+		if p.Across != FromRendered || !isUnhealthyOnlyIn(answers[p.Got], answers[p.Want], reader) {
 			continue
 		}
 		stored := copies[p.Got]
@@ -91,9 +84,8 @@ func (c *Comparison) addComplaint(complaint string) {
 }
 
 func (c *Comparison) keepOnlyCounts() {
-	c.Differences = slices.DeleteFunc(c.Differences, func(d Difference) bool {
-		return !strings.HasSuffix(d.Field, "_count")
-	})
+	c.Differences = slices.DeleteFunc(c.Differences, func(d Difference) bool { return !d.isCount() })
+	c.ExcusedChanges = nil
 }
 
 // ListArchivedTodos returns the ids of a head's archived Todos.

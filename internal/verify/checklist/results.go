@@ -65,6 +65,9 @@ func describeRehearsal(r *evidence.Rehearsal) item {
 	if !slices.ContainsFunc(r.Verdicts, comparedReceipts) { // a result of version 1 could still pass
 		parts = append(parts, "no receipt was compared")
 	}
+	if changes := failures.ListChanges(r); len(changes) > 0 {
+		parts = append(parts, screen.Count(len(changes), "named change"))
+	}
 	i := item{Evidence: kindRehearsal, State: string(r.Result), Detail: strings.Join(parts, "; ")}
 	if r.Result == evidence.Incomplete {
 		i.State = missing

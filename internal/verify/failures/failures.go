@@ -56,6 +56,9 @@ func (f finding) command() string {
 // rank is higher for a more informative difference. Checks of LoopX's store code rank highest, because they know
 // the correct answer and so can name the arm at fault.
 func (f finding) rank() (points int) {
+	if f.failsOnlyIfStrict() {
+		return -1
+	}
 	for _, tells := range []bool{f.Arm != "", f.Cursor != 0, f.Field != ""} {
 		if tells {
 			points++

@@ -16,7 +16,8 @@ const Absent = "absent"
 // codeFields are the fields that contain ids and codes, never a user's text.
 var codeFields = []string{"status", "state", "role", "task_class", "archive_state", "handoff_mode", "decision", "owner", "claimed_by",
 	"agent_id", "todo_id", "goal_id", "operation_id", "schema_version", "reason_code", "conflict_kind", "store_identity",
-	"cursor", "next_cursor", "current_cursor", "provider_revision", "current_provider_revision"}
+	"cursor", "next_cursor", "current_cursor", "provider_revision", "current_provider_revision",
+	"effective_action", "waiting_on"}
 
 // Shareable describes the value at a path for a report that may be shared. Any string that a user may have written
 // is replaced with its SHA-256.

@@ -1,0 +1,87 @@
+package check
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority/head"
+)
+
+// Change classifies a difference between Markdown files and a store that loses no data and stops no agent. An operator
+// cannot mend it, but has to know of it.
+type Change int
+
+// The values of Change.
+const (
+	NoChange      Change = iota // the difference is a fault
+	DerivedMember               // a Todo's member that no record can have
+	OtherAdvice                 // what LoopX advises, such as the selected Todo
+	BetterHealth                // LoopX calls Markdown unhealthy, and the store healthy
+	UnboundAction               // the advice differs because only Markdown follows the binding of Next Action
+)
+
+// selections are the members of the answer about a turn that have the Todo which the agent is offered.
+var selections = []string{"selected_todo", "agent_lane_next_action"}
+
+// advicePaths are those decisionPaths that do not say whether an agent may work.
+var advicePaths = map[Reader][]string{
+	Status: {"attention_queue.items.status", "attention_queue.items.waiting_on",
+		"attention_queue.items.agent_next_actions"},
+	Quota: append([]string{"decision", "effective_action"}, selections...),
+}
+
+var recordFields = head.LegacyContract().Fields
+
+func (d Difference) isAdvice(reader Reader) bool {
+	return slices.ContainsFunc(advicePaths[reader], func(path string) bool { return isWithin(d.member, path) })
+}
+
+func (d Difference) isCount() bool { return strings.HasSuffix(d.Field, "_count") }
+
+func (d Difference) isDerivedMember() bool {
+	names := strings.Split(d.member, ".")
+	isOfTodo := len(names) > 1 && (names[0] == "todos" || names[0] == "todo")
+	return isOfTodo && !slices.Contains(recordFields, names[1])
+}
+
+// classifyChanges judges the differences between Markdown files and a store by their consequence. Advice that comes
+// with a fault follows from it, and is no change of its own.
+func (c *Comparison) classifyChanges(reader Reader, files, store answer) {
+	isHealthier := isUnhealthyOnlyIn(files, store, reader)
+	hasOnlyAdvice := c.differsOnlyInAdvice(reader)
+	for i, d := range c.Differences {
+		switch {
+		case reader == TodoList && d.isDerivedMember():
+			c.Differences[i].Change = DerivedMember
+		case hasOnlyAdvice:
+			c.Differences[i].Change = OtherAdvice
+		case isHealthier && !d.isCount():
+			c.Differences[i].Change = BetterHealth
+		}
+	}
+}
+
+func (c *Comparison) differsOnlyInAdvice(reader Reader) bool {
+	return !slices.ContainsFunc(c.Differences, func(d Difference) bool { return !d.isAdvice(reader) })
+}
+
+// excuseBinding excuses the advice that differs because Markdown selects the Todo to which Next Action is bound, and
+// the store another one.
+func (c *Comparison) excuseBinding(reader Reader, bound string) {
+	selectsBoundTodo := slices.ContainsFunc(c.Differences, func(d Difference) bool {
+		return d.TodoID == bound && strings.HasSuffix(d.member, ".todo_id") && strings.HasPrefix(d.Got, "todo_")
+	})
+	if !selectsBoundTodo || !c.differsOnlyInAdvice(reader) {
+		return
+	}
+	for _, d := range c.Differences {
+		c.addExcusedChange(d, UnboundAction)
+	}
+	c.Differences = nil
+	c.noteException(exceptBinding)
+}
+
+func (c *Comparison) addExcusedChange(d Difference, change Change) {
+	d.Change = change
+	c.ExcusedChanges = append(c.ExcusedChanges, d)
+}

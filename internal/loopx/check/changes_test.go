@@ -1,0 +1,147 @@
+package check
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestDifferenceIsJudgedByItsConsequence(t *testing.T) {
+	type byField = map[string]Change
+	const (
+		selectsA     = `{"ok":true,"should_run":true,"decision":"run","selected_todo":{"todo_id":"todo_a"}}`
+		selectsB     = `{"ok":true,"should_run":true,"decision":"run","selected_todo":{"todo_id":"todo_b"}}`
+		observesB    = `{"ok":true,"should_run":true,"decision":"observe","selected_todo":{"todo_id":"todo_b"}}`
+		selectsNone  = `{"ok":true,"should_run":true,"decision":"run"}`
+		stopsAtB     = `{"ok":true,"should_run":false,"decision":"run","selected_todo":{"todo_id":"todo_b"}}`
+		healthy      = `{"ok":true,"should_run":true,"s":{"total_count":2}}`
+		unhealthy    = `{"ok":false,"should_run":false,"s":{"total_count":2}}`
+		plainTodo    = `{"todos":[{"todo_id":"todo_a"}]}`
+		withDocument = `{"todos":[{"todo_id":"todo_a","review_materials":[{}]}]}`
+		selection    = "selected_todo.todo_id"
+	)
+	for name, c := range map[string]struct {
+		reader             Reader
+		pair               Pair
+		files, store       string
+		remaining, excused byField
+	}{
+		"another Todo is selected": {
+			reader: Quota, pair: Pair{Across: FromMarkdown}, files: selectsA, store: observesB,
+			remaining: byField{selection: OtherAdvice, "decision": OtherAdvice},
+		},
+		"another Todo is selected in rendered files": {
+			reader: Quota, pair: Pair{Across: FromRendered}, files: selectsA, store: selectsB,
+			remaining: byField{selection: OtherAdvice},
+		},
+		"two stores select differently": {
+			reader: Quota, pair: Pair{BoundTodo: "todo_a"}, files: selectsA, store: selectsB,
+			remaining: byField{selection: NoChange},
+		},
+		"Markdown selects the bound Todo": {
+			reader: Quota, pair: Pair{Across: FromMarkdown, BoundTodo: "todo_a"}, files: selectsA, store: observesB,
+			excused: byField{selection: UnboundAction, "decision": UnboundAction},
+		},
+		"the store selects the bound Todo": {
+			reader: Quota, pair: Pair{Across: FromMarkdown, BoundTodo: "todo_b"}, files: selectsA, store: selectsB,
+			remaining: byField{selection: OtherAdvice},
+		},
+		"the store selects nothing beside a binding": {
+			reader: Quota, pair: Pair{Across: FromMarkdown, BoundTodo: "todo_a"}, files: selectsA, store: selectsNone,
+			remaining: byField{selection: OtherAdvice},
+		},
+		"the agent is stopped beside a binding": {
+			reader: Quota, pair: Pair{Across: FromMarkdown, BoundTodo: "todo_a"}, files: selectsA, store: stopsAtB,
+			remaining: byField{selection: NoChange, "should_run": NoChange},
+		},
+		"the agent is started without better health": {
+			reader: Quota, pair: Pair{Across: FromMarkdown}, files: stopsAtB, store: selectsB,
+			remaining: byField{"should_run": NoChange},
+		},
+		"better health": {
+			reader: Quota, pair: Pair{Across: FromMarkdown}, files: unhealthy, store: healthy,
+			remaining: byField{"ok": BetterHealth, "should_run": BetterHealth},
+		},
+		"better health for a known cause": {
+			reader: Quota, pair: Pair{Across: FromMarkdown, MayBeHealedByMove: true}, files: unhealthy, store: healthy,
+			excused: byField{"ok": BetterHealth, "should_run": BetterHealth},
+		},
+		"better health and a lost Todo": {
+			reader: Quota, pair: Pair{Across: FromMarkdown},
+			files: unhealthy, store: `{"ok":true,"should_run":false,"s":{"total_count":1}}`,
+			remaining: byField{"ok": BetterHealth, "s.total_count": NoChange},
+		},
+		"an error in Markdown": {
+			reader: Quota, pair: Pair{Across: FromMarkdown}, files: `{"ok":false,"error_code":"x"}`, store: `{"ok":true}`,
+			remaining: byField{"ok": NoChange},
+		},
+		"worse health": {
+			reader: Quota, pair: Pair{Across: FromMarkdown}, files: healthy, store: unhealthy,
+			remaining: byField{"ok": NoChange, "should_run": NoChange},
+		},
+		"a decision from some Todos": {
+			reader: Quota, pair: Pair{Across: FromMarkdown},
+			files: `{"selected_todo":{"todo_id":"todo_a"},"s":{"work_counts":{"complete":false}}}`,
+			store: `{"selected_todo":{"todo_id":"todo_b"}}`, excused: byField{selection: OtherAdvice},
+		},
+		"a label and the state in the attention queue": {
+			reader: Status, pair: Pair{Across: FromMarkdown},
+			files: `{"attention_queue":{"items":[{"status":"a","quota":{"state":"eligible"}}]}}`,
+			store: `{"attention_queue":{"items":[{"status":"b","quota":{"state":"waiting"}}]}}`,
+			remaining: byField{
+				"attention_queue.items[0].status":      NoChange,
+				"attention_queue.items[0].quota.state": NoChange,
+			},
+		},
+		"a label in the attention queue": {
+			reader: Status, pair: Pair{Across: FromMarkdown},
+			files:     `{"attention_queue":{"items":[{"waiting_on":"a"}]}}`,
+			store:     `{"attention_queue":{"items":[{"waiting_on":"b"}]}}`,
+			remaining: byField{"attention_queue.items[0].waiting_on": OtherAdvice},
+		},
+		"a Todo's members": {
+			reader: TodoList, pair: Pair{Across: FromMarkdown},
+			files: `{"todos":[{"todo_id":"todo_a","links":1,"note":"a","resume_ready":true}]}`, store: plainTodo,
+			remaining: byField{
+				"todos[0].links":        DerivedMember,
+				"todos[0].note":         NoChange,
+				"todos[0].resume_ready": NoChange,
+			},
+		},
+		"a document in Markdown": {
+			reader: TodoList, pair: Pair{Across: FromMarkdown}, files: withDocument, store: plainTodo,
+		},
+		"a document in the store": {
+			reader: TodoList, pair: Pair{Across: FromMarkdown}, files: plainTodo, store: withDocument,
+			remaining: byField{"todos[0].review_materials": DerivedMember},
+		},
+		"a document in one of two stores": {
+			reader: TodoList, files: withDocument, store: plainTodo,
+			remaining: byField{"todos[0].review_materials": NoChange},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c.pair.Got = 1
+			copies := []Driver{scriptedDriver(t, "echo '"+c.files+"'"), scriptedDriver(t, "echo '"+c.store+"'")}
+
+			found, err := Ask(t.Context(), Question{c.reader, []string{"ask"}}, copies, []Pair{c.pair}, nil)
+
+			require.NoError(t, err)
+			assert.Equal(t, c.remaining, indexChanges(found[0].Differences), "wrong differences")
+			assert.Equal(t, c.excused, indexChanges(found[0].ExcusedChanges), "wrong excused changes")
+		})
+	}
+}
+
+func indexChanges(differences []Difference) map[string]Change {
+	if len(differences) == 0 {
+		return nil
+	}
+	changes := map[string]Change{}
+	for _, d := range differences {
+		changes[d.Field] = d.Change
+	}
+	return changes
+}

@@ -1,0 +1,108 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	rehearsesBakery = "loopx-migrate rehearse --arms sqlite --operations 1"
+	movesBakery     = "loopx-migrate cutover --to sqlite --writers-stopped --handoff-mode soft_claim"
+	asksAnasTurn    = "loopx --format json quota should-run --goal-id bakery --agent-id ana --runtime-profile generic_cli"
+)
+
+// newBakeryOwner returns a user of a Goal in Markdown, in which ana has claimed todo_oven. rows are further Todos of
+// the agents, and ending follows the one entry of Next Action.
+func newBakeryOwner(t *testing.T, rows, ending string) user {
+	owner := ownerOfCase(t, "152-short-heading-in-a-rehearsal")
+	stateFile := filepath.Join(owner.Dir, ".codex", "goals", "bakery", "ACTIVE_GOAL_STATE.md")
+	const nextAction = "\n## Next Action\n\n- Fix the oven timer.\n"
+	replaceIn(t, stateFile, nextAction, rows+nextAction+ending)
+	return owner
+}
+
+// newOwnerOfBoundTodo binds Next Action to a Todo that names a document.
+func newOwnerOfBoundTodo(t *testing.T) user {
+	owner := newBakeryOwner(t,
+		"- [ ] [P1] Update `README.md`\n  <!-- loopx:todo todo_id=todo_readme task_class=advancement_task -->\n",
+		"<!-- loopx:next-action schema=loopx_next_action_binding_v0 todo_id=todo_readme -->\n")
+	layFile(t, filepath.Join(owner.Dir, "README.md"), []byte("# Bakery\n"))
+	return owner
+}
+
+func askAnasTodo(owner user) string {
+	return owner.RunJSON(strings.Fields(asksAnasTurn)...).Str("selected_todo", "todo_id")
+}
+
+const offersOven = "ana is offered todo_oven instead of todo_readme"
+
+func TestBoundNextActionIsNamedWhereverTheResultIsUsed(t *testing.T) {
+	t.Parallel()
+	owner := newOwnerOfBoundTodo(t)
+	require.Equal(t, "todo_readme", askAnasTodo(owner))
+
+	t.Log(owner.Expect(rehearsesBakery+" --out ../result.json", 0, "After the move", offersOven))
+
+	owner.Expect(movesBakery, 0, "bound to todo_readme")
+	t.Log(owner.Expect("loopx-migrate report --rehearsal ../result.json --to ../report", 0, offersOven))
+	page, err := os.ReadFile(filepath.Join(owner.Dir, "..", "report", "report.html"))
+	require.NoError(t, err)
+	assert.Contains(t, string(page), offersOven)
+	assert.Contains(t, string(page), "passed with changes")
+	t.Log(owner.Expect(movesBakery+" --rehearsal ../result.json --require-rehearsal --yes", 0, offersOven))
+	assert.Equal(t, "todo_oven", askAnasTodo(owner))
+}
+
+func TestNamedDocumentAndBoundNextActionPassAStrictRehearsal_Slow(t *testing.T) {
+	t.Parallel()
+	for release, loopx := range map[string]string{"1.4.2": earlier("1.4.2"), newest: installed.loopx} {
+		t.Run(release, func(t *testing.T) {
+			owner := newOwnerOfBoundTodo(t)
+
+			owner.Expect(rehearsesBakery+" --strict --loopx "+loopx, 0, "After the move", offersOven)
+		})
+	}
+}
+
+func TestRenderedArmFollowsTheBindingOfNextAction_Slow(t *testing.T) {
+	t.Parallel()
+	owner := newOwnerOfBoundTodo(t)
+	owner.Sh(movesBakery + " --yes")
+
+	owner.Expect("loopx-migrate rehearse --arms markdown,journal --operations 1 --strict", 0,
+		"In Markdown", "ana is offered todo_readme instead of todo_oven")
+}
+
+func TestBetterHealthIsNamedAndFailsAStrictRehearsal_Slow(t *testing.T) {
+	t.Parallel()
+	owner := newBakeryOwner(t, "", "\n## Notes from the owner review\n\n- [ ] ask about the grout\n")
+
+	t.Log(owner.Expect(rehearsesBakery, 0, "After the move", "ana gets turns instead of none"))
+	t.Log(owner.Expect(rehearsesBakery+" --strict", 4, "health improves", "not strict"))
+}
+
+func TestWrongAdviceOfAllStoresIsNamedAndFailsAStrictRehearsal_Slow(t *testing.T) {
+	t.Parallel()
+	faulty := loopxThatChangesAnswers(t, `if any(f"readers-{arm}" in " ".join(sys.argv) for arm in ("file", "sqlite")):
+        for member in ("selected_todo", "agent_lane_next_action"):
+            if answer.get(member): answer[member]["todo_id"] = "todo_prices"
+        for todo in answer.get("todos", []):
+            todo["hint"] = "Ask the baker"`)
+	owner := newBakeryOwner(t, "", "")
+	rehearses := rehearsesBakery + " --loopx " + faulty
+
+	t.Log(owner.Expect(rehearses+" --out ../result.json", 0,
+		"ana is offered todo_prices instead of todo_oven", `"Ask the baker" instead of absent`))
+	t.Log(owner.Expect(rehearses+" --strict", 4, "selected_todo.todo_id", ".hint"))
+
+	stored, err := os.ReadFile(filepath.Join(owner.Dir, "..", "result.json"))
+	require.NoError(t, err)
+	assert.NotContains(t, string(stored), "Ask the baker")
+}

@@ -1,0 +1,154 @@
+package failures
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/parity"
+)
+
+// CheckChanges names the verdict that lists what LoopX answers differently from Markdown files and from a store,
+// without failing the rehearsal. The field of a change is LoopX's command, a colon and the member.
+const CheckChanges = "loopx_changes"
+
+// The codes of changes. A strict rehearsal fails with them, unless an exception covers the change.
+const (
+	DerivedMemberDiffers = "derived_member_differs"
+	AdviceDiffers        = "advice_differs"
+	HealthImproves       = "health_improves"
+	NextActionUnbound    = "next_action_unbound"
+)
+
+// The keys of a change's values.
+const (
+	InMarkdown = "markdown"
+	InStore    = "store"
+)
+
+func (f finding) failsOnlyIfStrict() bool {
+	return slices.Contains([]string{DerivedMemberDiffers, AdviceDiffers, HealthImproves}, f.Code)
+}
+
+// ChangeLabel introduces the changes of a Goal in the given kind of store. Only one in Markdown meets them by moving.
+func ChangeLabel(source authority.Kind) string {
+	if source == authority.KindLegacy {
+		return screen.AfterMoveLabel
+	}
+	return "In Markdown"
+}
+
+// ListChanges has a clause for each change that a rehearsal has named, to follow ChangeLabel.
+func ListChanges(r *evidence.Rehearsal) []string { return describeChanges(r, false) }
+
+// SummarizeChanges is ListChanges with one clause for a member that changes in several Todos.
+func SummarizeChanges(r *evidence.Rehearsal) []string { return describeChanges(r, true) }
+
+func describeChanges(r *evidence.Rehearsal, mergesTodos bool) (clauses []string) {
+	changes := findChanges(r)
+	todos := map[string][]string{} // by derived member
+	for _, c := range changes {
+		if c.Code == DerivedMemberDiffers {
+			todos[c.member] = append(todos[c.member], c.TodoID)
+		}
+	}
+	for _, c := range changes {
+		clause := c.describe()
+		if all := todos[c.member]; mergesTodos && c.Code == DerivedMemberDiffers && len(all) > 1 {
+			if c.TodoID != all[0] {
+				continue
+			}
+			clause += fmt.Sprintf("; it also changes in %s", screen.Count(len(all)-1, "other Todo"))
+		}
+		if clause != "" && !slices.Contains(clauses, clause) {
+			clauses = append(clauses, clause)
+		}
+	}
+	return clauses
+}
+
+// change is a named change, seen from the kind of store that the Goal is in.
+type change struct {
+	parity.Difference
+	command, member string
+	// present and other are the values in that kind of store, and in the other.
+	present, other string
+}
+
+// findChanges returns the changes in agents' turns first.
+func findChanges(r *evidence.Rehearsal) []change {
+	i := slices.IndexFunc(r.Verdicts, func(v evidence.CheckVerdict) bool { return v.Check == CheckChanges })
+	if i < 0 {
+		return nil
+	}
+	var ofTurns, ofTodos []change
+	for _, d := range r.Verdicts[i].Differences {
+		c := change{Difference: d, present: showValue(d, InMarkdown), other: showValue(d, InStore)}
+		if r.Plan.SourceKind != authority.KindLegacy {
+			c.present, c.other = c.other, c.present
+		}
+		c.command, c.member, _ = strings.Cut(d.Field, ": ")
+		if d.Code == DerivedMemberDiffers {
+			_, c.member, _ = strings.Cut(c.member, ".") // without the Todo's place in the list
+			ofTodos = append(ofTodos, c)
+		} else {
+			ofTurns = append(ofTurns, c)
+		}
+	}
+	return append(ofTurns, ofTodos...)
+}
+
+// showValue returns a text itself only until the result is stored, and an id or a code without quotes.
+func showValue(d parity.Difference, key string) string {
+	stored, text := d.Values[key], d.Readable[key]
+	if text == "" || text == `"`+stored+`"` {
+		return shortDigest(stored)
+	}
+	return text
+}
+
+// describe returns "" for a member that only follows from better health.
+func (c change) describe() string {
+	_, agent, _ := strings.Cut(c.command, "--agent-id=")
+	agent = cmp.Or(agent, "the agent")
+	values := c.other + " instead of " + c.present
+	switch {
+	case c.Code == DerivedMemberDiffers:
+		return c.member + " of " + c.TodoID + " is " + values
+	case c.member == "selected_todo.todo_id", c.member == "agent_lane_next_action.todo_id":
+		return agent + " is offered " + nameOffer(c.other) + " instead of " + nameOffer(c.present) + c.explainOffer()
+	case c.member == "should_run" && c.other == "true":
+		return agent + " gets turns instead of none"
+	case c.member == "should_run" && c.present == "true":
+		return agent + " no longer gets turns"
+	case c.member == "ok" && c.other == "true":
+		return "LoopX calls the Goal healthy instead of unhealthy"
+	case c.member == "ok":
+		return "LoopX calls the Goal unhealthy instead of healthy"
+	case c.Code == HealthImproves:
+		return ""
+	}
+	return "`loopx " + c.command + "` gives " + c.member + " as " + values
+}
+
+func (c change) explainOffer() string {
+	const cause = ", because only Markdown follows the binding of Next Action"
+	switch {
+	case c.Code != NextActionUnbound:
+		return ""
+	case c.present == c.Values[InMarkdown]:
+		return cause + "; change claims or priorities if " + c.present + " should come first"
+	}
+	return cause
+}
+
+func nameOffer(todo string) string {
+	if todo == "absent" {
+		return "no Todo"
+	}
+	return todo
+}
