@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -105,7 +106,7 @@ func (t *trial) forgetArchiveAttempts() error {
 		if err != nil {
 			return err
 		}
-		t.run.noteUncheckedOnce("LoopX's unfinished archive of role "+role,
+		t.run.noteUncheckedOnce(notchecked.UnfinishedArchive(role),
 			"LoopX will refuse to archive in a new store until you delete this file in the runtime root: "+
 				filepath.ToSlash(inRoot))
 		if err := system.RemoveAll(path); err != nil {

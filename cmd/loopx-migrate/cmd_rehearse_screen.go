@@ -94,6 +94,8 @@ func summarizeUnchecked(r *evidence.Rehearsal) (t screen.Table) {
 			t.Add("Shadow", n.Why)
 		case n.What == notchecked.TargetFormat:
 			t.Add("Format", n.Why)
+		case notchecked.IsUnfinishedArchive(n.What):
+			t.Add(screen.WarningLabel, n.Why)
 		case n.Kind == evidence.UncheckedCommand && n.Required && r.Result == evidence.Passed:
 			refused = append(refused, n.Command)
 		}
@@ -113,15 +115,15 @@ func summarizeUnchecked(r *evidence.Rehearsal) (t screen.Table) {
 
 // nameParticularOmissions names what only this rehearsal has left out, and counts what most do.
 func nameParticularOmissions(all []failures.Omission) string {
-	const mostTitles, mostValues = 5, 3
-	var parts, values []string
-	var usual uint64
+	const mostTitles = 5
+	var parts []string
+	var values, usual uint64
 	for _, o := range all {
 		switch o.Weight {
 		case failures.Usual:
 			usual++
 		case failures.OfValue:
-			values = append(values, o.Value)
+			values++
 		default:
 			parts = append(parts, o.Title)
 		}
@@ -129,22 +131,16 @@ func nameParticularOmissions(all []failures.Omission) string {
 	if len(parts) == len(all) && len(all) <= 1 {
 		return joinTitles(all)
 	}
-	parts = countBeyond(parts, mostTitles, "more item")
-	if len(values) > 0 {
-		parts = append(parts, "on the legacy arm, "+strings.Join(countBeyond(values, mostValues, "more value"), ", "))
+	if more := len(parts) - mostTitles; more > 0 {
+		parts = append(parts[:mostTitles], screen.Count(more, "more item"))
+	}
+	if values > 0 {
+		parts = append(parts, screen.Count(values, "value")+" collapsed or omitted in Markdown")
 	}
 	if usual > 0 {
 		parts = append(parts, screen.Count(usual, "usual item"))
 	}
 	return strings.Join(parts, "; ") + " (--details)"
-}
-
-// countBeyond replaces the items after the first ones with their number.
-func countBeyond(items []string, first int, noun string) []string {
-	if len(items) <= first {
-		return items
-	}
-	return append(items[:first:first], screen.Count(uint64(len(items)-first), noun))
 }
 
 func joinTitles(omissions []failures.Omission) string {

@@ -88,7 +88,7 @@ func TestRehearsalSummaryNamesWhatIsParticularAndCountsTheRest(t *testing.T) {
 		"whether agents get the same turns; a; b; c; d; 1 more item (--details)": {
 			"a", "b", "c", "d", "e", "whether agents get the same turns",
 		},
-		"on the legacy arm, goal_acceptance, todo_a.note, todo_b.note, 2 more values (--details)": values,
+		"5 values collapsed or omitted in Markdown (--details)": values,
 	} {
 		report := &evidence.Rehearsal{}
 		for _, what := range entries {
@@ -96,6 +96,15 @@ func TestRehearsalSummaryNamesWhatIsParticularAndCountsTheRest(t *testing.T) {
 		}
 		assert.Equal(t, want, nameParticularOmissions(failures.ListOmissions(report).NotChecked))
 	}
+}
+
+func TestRehearsalSummaryWarnsOfAnUnfinishedArchive(t *testing.T) {
+	t.Parallel()
+	entry := evidence.NotChecked{What: "LoopX's unfinished archive of role agent", Why: "delete archive-agent.json"}
+
+	rows := summarizeUnchecked(&evidence.Rehearsal{NotChecked: []evidence.NotChecked{entry}}).Rows
+
+	assert.Equal(t, []string{"Warning", entry.Why}, rows[0].Cells)
 }
 
 func TestRehearsalExplainsAHoldInTheMarkdown(t *testing.T) {

@@ -83,7 +83,7 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	if outcomes := failures.WorkloadOutcomes(r.Workload); outcomes != "" {
 		p.Summary += " Each copy ran " + outcomes + "."
 	}
-	if probes := failures.DescribeProbes(r); probes != "" {
+	if probes := failures.SummarizeProbes(r); probes != "" {
 		p.Summary += " " + probes + "."
 	}
 	p.About = fmt.Sprintf("%s, %s UTC, planned at cursor %s", r.RehearsalID, formatTime(r.StartedAt), r.Plan.Cursor)

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -124,7 +125,7 @@ func TestDifferenceIsJudgedByItsConsequence(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c.pair.Got = 1
-			copies := []Driver{scriptedDriver(t, "echo '"+c.files+"'"), scriptedDriver(t, "echo '"+c.store+"'")}
+			copies := []Driver{newDriverThatAnswers(t, c.files), newDriverThatAnswers(t, c.store)}
 
 			found, err := Ask(t.Context(), Question{c.reader, []string{"ask"}}, copies, []Pair{c.pair}, nil)
 
@@ -133,6 +134,17 @@ func TestDifferenceIsJudgedByItsConsequence(t *testing.T) {
 			assert.Equal(t, c.excused, indexChanges(found[0].ExcusedChanges), "wrong excused changes")
 		})
 	}
+}
+
+// newDriverThatAnswers adds "ok" and the exit status that belongs to it, unless the answer has that member.
+func newDriverThatAnswers(t *testing.T, answer string) Driver {
+	switch {
+	case strings.HasPrefix(answer, `{"ok":false`):
+		return scriptedDriver(t, "echo '"+answer+"'; exit 1")
+	case !strings.HasPrefix(answer, `{"ok"`):
+		answer = `{"ok":true,` + answer[1:]
+	}
+	return scriptedDriver(t, "echo '"+answer+"'")
 }
 
 func indexChanges(differences []Difference) map[string]Change {

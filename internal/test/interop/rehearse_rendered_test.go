@@ -116,10 +116,9 @@ func TestLegacyArmLeavesOutProseThatItCannotHave_Slow(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, edit(files[0]))
 
-			screen := d.showThreeArms(t, d.path)
+			a, _ := d.rehearsesWith(t, d.path, "legacy,file")
 
-			t.Log(screen.Text)
-			screen.Want(t, 0, "on the legacy arm, prose, "+todo)
+			a.Want(t, 0, "value prose on the legacy arm", "value "+todo+".note on")
 		})
 	}
 }

@@ -20,8 +20,6 @@ type Omission struct {
 	Holds []string
 	// Weight says how much a reader should care about something that was not checked.
 	Weight Weight
-	// Value is TODO.FIELD or a member of the head, if the weight is OfValue.
-	Value string
 }
 
 // Weight orders what was not checked, the most important first.
@@ -66,9 +64,6 @@ func ListOmissions(r *evidence.Rehearsal) (all Omissions) {
 		case slices.ContainsFunc(r.Phases, isAfter): // it is shown as a failure
 		default:
 			o := Omission{Title: describeUnchecked(n), Weight: weighUnchecked(n)}
-			if o.Weight == OfValue {
-				o.Value, _ = notchecked.CutFittedValue(n.What)
-			}
 			all.NotChecked = addOmission(all.NotChecked, o, n.Why)
 		}
 	}

@@ -50,6 +50,14 @@ func CutFittedValue(name string) (value string, found bool) {
 	return value, hasPrefix && hasSuffix
 }
 
+const unfinishedArchivePrefix = "LoopX's unfinished archive of role "
+
+// UnfinishedArchive names the entry for an archive that LoopX has begun, and cannot finish in another store.
+func UnfinishedArchive(role string) string { return unfinishedArchivePrefix + role }
+
+// IsUnfinishedArchive reports whether UnfinishedArchive made a name.
+func IsUnfinishedArchive(name string) bool { return strings.HasPrefix(name, unfinishedArchivePrefix) }
+
 // StoreOnlyFields names the entry for the fields that no row of that arm has.
 func StoreOnlyFields(fields []string) string { return strings.Join(fields, ", ") + legacyArmSuffix }
 
