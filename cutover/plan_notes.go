@@ -2,6 +2,7 @@ package cutover
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -54,7 +55,20 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 			reason.Of(h.Code).Remedy
 		notes = append(notes, Note{screen.WarningLabel, text})
 	}
-	return slices.Concat(notes, previewNotesOnOldLeases(goal), previewNotesOnCopies(goal))
+	return slices.Concat(notes, previewNotesOnClasses(goal), previewNotesOnOldLeases(goal), previewNotesOnCopies(goal))
+}
+
+// previewNotesOnClasses names the unfinished Todos whose task class the move changes.
+func previewNotesOnClasses(goal *legacy.Goal) (notes []Note) {
+	const text = "%s in line %d: a store infers %s from its whole text, and Markdown %s from the first 500 characters. " +
+		"A monitor is never offered as work. To keep the class, write task_class=%[4]s into its loopx:todo comment"
+	for _, r := range goal.Reclassifications() {
+		if !r.Row.Archived && r.Row.Status != "done" {
+			note := fmt.Sprintf(text, r.Row.TodoID, r.Row.Line, r.InStore, r.InMarkdown)
+			notes = append(notes, Note{screen.TaskClassLabel, note})
+		}
+	}
+	return notes
 }
 
 // previewNotesOnOldLeases names the unfinished Todos that have had a lease, if the store will be in the mode

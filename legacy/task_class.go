@@ -71,6 +71,31 @@ func inferTaskClass(kind, text string) string {
 	return classWork
 }
 
+// Reclassification is a row without a task class that gets another one in a store than LoopX gives it in Markdown.
+// There LoopX reads only the first 500 characters; its own import, like this one, reads the whole text.
+type Reclassification struct {
+	Row                 *Row
+	InMarkdown, InStore string
+}
+
+// Reclassifications returns the rows whose task class a migration changes.
+func (g *Goal) Reclassifications() (all []Reclassification) {
+	if g.Listing == nil {
+		return nil
+	}
+	for _, row := range g.Listing.Rows {
+		if row.Fields["task_class"] != nil || len(row.Text) <= textLimit {
+			continue
+		}
+		kind := row.Fields.Text("action_kind")
+		r := Reclassification{row, inferTaskClass(kind, truncateText(row.Text)), inferTaskClass(kind, row.Text)}
+		if r.InMarkdown != r.InStore {
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
 // containsInOrder reports whether text has a word from each set, in the given order.
 func containsInOrder(text string, order []wordSet) bool {
 	at := 0

@@ -5,9 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
@@ -18,6 +20,24 @@ var differenceCodes = map[check.Change]string{
 	check.OtherAdvice:   failures.AdviceDiffers,
 	check.BetterHealth:  failures.HealthImproves,
 	check.UnboundAction: failures.NextActionUnbound,
+	check.InferredClass: failures.TaskClassInferred,
+}
+
+// findKnownChanges returns the Todo to which the Markdown arm binds Next Action, and the Todos whose task class its
+// migration changes. That arm is the first, if there is one.
+func (p readerCopies) findKnownChanges() (bound string, reclassified []string, err error) {
+	if p.copies[0].kind != authority.KindLegacy {
+		return "", nil, nil
+	}
+	files, err := p.copies[0].at.loadFiles()
+	if err != nil {
+		return "", nil, err
+	}
+	goal := legacy.Inspect(files, farFuture)
+	for _, r := range goal.Reclassifications() {
+		reclassified = append(reclassified, r.Row.TodoID)
+	}
+	return goal.BoundTodo(), reclassified, nil
 }
 
 // namedChanges collects what LoopX answers differently from Markdown files and from a store, without failing the
@@ -67,7 +87,7 @@ func (n *namedChanges) add(arms []string, change parity.Difference) {
 }
 
 func identifyChange(d parity.Difference) string {
-	if d.Code != failures.DerivedMemberDiffers {
+	if !strings.HasPrefix(d.Field, "todo list") {
 		return d.Field
 	}
 	_, path, _ := strings.Cut(d.Field, ": ")

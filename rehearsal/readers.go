@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
-	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -69,13 +67,14 @@ func (r *run) compareReadCommands(ctx context.Context) error {
 		return err
 	}
 	archived := check.ListArchivedTodos(now.Projection)
-	bound, err := p.findBoundTodo()
+	bound, reclassified, err := p.findKnownChanges()
 	if err != nil {
 		return err
 	}
 	for i := range p.pairs {
 		p.pairs[i].Archived = archived
 		p.pairs[i].BoundTodo = bound
+		p.pairs[i].Reclassified = reclassified
 	}
 	questions, left := check.Questions(now.Projection, r.Registration.Agents)
 	if len(left) > 0 {
@@ -87,18 +86,6 @@ func (r *run) compareReadCommands(ctx context.Context) error {
 	}
 	r.recordPhase("source", "readers", start)
 	return nil
-}
-
-// findBoundTodo returns the Todo to which the Markdown arm binds Next Action, or "". That arm is the first.
-func (p readerCopies) findBoundTodo() (string, error) {
-	if p.copies[0].kind != authority.KindLegacy {
-		return "", nil
-	}
-	files, err := p.copies[0].at.loadFiles()
-	if err != nil {
-		return "", err
-	}
-	return legacy.Inspect(files, time.Time{}).BoundTodo(), nil
 }
 
 // makeReaderCopies makes the copies and pairs. Each store is compared with the first store. That is the

@@ -2,15 +2,16 @@ package screen
 
 // The labels of the notes that a preview has once for each Todo. Their text is the Todo, a colon and the finding.
 const (
-	BoxLabel      = "Box"
-	NoTurnLabel   = "No turn"
-	OldLeaseLabel = "Old lease"
-	AwaitedLabel  = "Awaited"
-	DiffersLabel  = "Differs"
+	BoxLabel       = "Box"
+	NoTurnLabel    = "No turn"
+	OldLeaseLabel  = "Old lease"
+	AwaitedLabel   = "Awaited"
+	DiffersLabel   = "Differs"
+	TaskClassLabel = "Task class"
 )
 
 // TodoLabels lists those labels. A screen shows one row for each.
-var TodoLabels = []string{BoxLabel, NoTurnLabel, OldLeaseLabel, AwaitedLabel, DiffersLabel}
+var TodoLabels = []string{BoxLabel, NoTurnLabel, OldLeaseLabel, AwaitedLabel, DiffersLabel, TaskClassLabel}
 
 // Placeholders in a printed command, which the operator replaces with who accepts a hold, and why. Both
 // contain a space, so that they are printed in quotes and can be replaced by any text.

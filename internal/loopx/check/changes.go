@@ -18,6 +18,7 @@ const (
 	OtherAdvice                 // what LoopX advises, such as the selected Todo
 	BetterHealth                // LoopX calls Markdown unhealthy, and the store healthy
 	UnboundAction               // the advice differs because only Markdown follows the binding of Next Action
+	InferredClass               // a Todo without a task class gets another one from its whole text
 )
 
 // selections are the members of the answer about a turn that have the Todo which the agent is offered.
@@ -79,6 +80,18 @@ func (c *Comparison) excuseBinding(reader Reader, bound string) {
 	}
 	c.Differences = nil
 	c.noteException(exceptBinding)
+}
+
+// excuseInferredClasses excuses the task classes of the given Todos.
+func (c *Comparison) excuseInferredClasses(todos []string) {
+	c.Differences = slices.DeleteFunc(c.Differences, func(d Difference) bool {
+		if d.member != "todos.task_class" || !slices.Contains(todos, d.TodoID) {
+			return false
+		}
+		c.addExcusedChange(d, InferredClass)
+		c.noteException(exceptInferredClass)
+		return true
+	})
 }
 
 func (c *Comparison) addExcusedChange(d Difference, change Change) {

@@ -110,6 +110,13 @@ func TestDifferenceIsJudgedByItsConsequence(t *testing.T) {
 				"todos[0].resume_ready": NoChange,
 			},
 		},
+		"an inferred class, and another Todo's": {
+			reader: TodoList, pair: Pair{Across: FromMarkdown, Reclassified: []string{"todo_a"}},
+			files:     `{"todos":[{"todo_id":"todo_a","task_class":"x"},{"todo_id":"todo_b","task_class":"x"}]}`,
+			store:     `{"todos":[{"todo_id":"todo_a","task_class":"y"},{"todo_id":"todo_b","task_class":"y"}]}`,
+			remaining: byField{"todos[1].task_class": NoChange},
+			excused:   byField{"todos[0].task_class": InferredClass},
+		},
 		"a document in Markdown": {
 			reader: TodoList, pair: Pair{Across: FromMarkdown}, files: withDocument, store: plainTodo,
 		},

@@ -33,6 +33,7 @@ const (
 	exceptSectionName       = "the name of a Todo's section: for a store, LoopX gives its own heading"
 	exceptReviewMaterials   = "the documents that a Todo names: LoopX lists them only for Markdown files"
 	exceptBinding           = "the selected Todo: LoopX follows the binding of Next Action only in Markdown files"
+	exceptInferredClass     = "an inferred task class: in Markdown files LoopX reads only the beginning of a long text"
 	exceptLeaseSchema       = "a lease's schema_version: an old lease file has none"
 	exceptSummaries         = "summaries: for Markdown files LoopX shortens or omits them"
 	exceptPartialView       = "decisions: LoopX says that it made them from only some Todos of the Markdown files"

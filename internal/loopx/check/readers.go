@@ -115,6 +115,8 @@ type Pair struct {
 	WithoutRole []string
 	// BoundTodo is the Todo to which the Markdown files bind Next Action, or "".
 	BoundTodo string
+	// Reclassified has the ids of [legacy.Goal.Reclassifications] for a source in Markdown.
+	Reclassified []string
 }
 
 // Ask runs a question on the copies that the pairs name, and returns one Comparison for each pair.
@@ -183,6 +185,9 @@ func comparePairs(reader Reader, answers []answer, pairs []Pair) []Comparison {
 		found[i] = compareAnswers(reader, p.Across, answers[p.Want], answers[p.Got])
 		if p.MayBeHealedByMove {
 			found[i].dropBetterHealth(reader, p, answers[p.Want], answers[p.Got])
+		}
+		if p.Across == FromMarkdown {
+			found[i].excuseInferredClasses(p.Reclassified)
 		}
 		if p.Across.HasMarkdown() && p.BoundTodo != "" {
 			found[i].excuseBinding(reader, p.BoundTodo)

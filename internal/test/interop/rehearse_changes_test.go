@@ -22,10 +22,13 @@ const (
 // the agents, and ending follows the one entry of Next Action.
 func newBakeryOwner(t *testing.T, rows, ending string) user {
 	owner := ownerOfCase(t, "152-short-heading-in-a-rehearsal")
-	stateFile := filepath.Join(owner.Dir, ".codex", "goals", "bakery", "ACTIVE_GOAL_STATE.md")
 	const nextAction = "\n## Next Action\n\n- Fix the oven timer.\n"
-	replaceIn(t, stateFile, nextAction, rows+nextAction+ending)
+	replaceIn(t, locateBakeryState(owner), nextAction, rows+nextAction+ending)
 	return owner
+}
+
+func locateBakeryState(owner user) string {
+	return filepath.Join(owner.Dir, ".codex", "goals", "bakery", "ACTIVE_GOAL_STATE.md")
 }
 
 // newOwnerOfBoundTodo binds Next Action to a Todo that names a document.
@@ -48,15 +51,15 @@ func TestBoundNextActionIsNamedWhereverTheResultIsUsed(t *testing.T) {
 	owner := newOwnerOfBoundTodo(t)
 	require.Equal(t, "todo_readme", askAnasTodo(owner))
 
-	t.Log(owner.Expect(rehearsesBakery+" --out ../result.json", 0, "After the move", offersOven))
+	owner.Expect(rehearsesBakery+" --out ../result.json", 0, "After the move", offersOven)
 
 	owner.Expect(movesBakery, 0, "bound to todo_readme")
-	t.Log(owner.Expect("loopx-migrate report --rehearsal ../result.json --to ../report", 0, offersOven))
+	owner.Expect("loopx-migrate report --rehearsal ../result.json --to ../report", 0, offersOven)
 	page, err := os.ReadFile(filepath.Join(owner.Dir, "..", "report", "report.html"))
 	require.NoError(t, err)
 	assert.Contains(t, string(page), offersOven)
 	assert.Contains(t, string(page), "passed with changes")
-	t.Log(owner.Expect(movesBakery+" --rehearsal ../result.json --require-rehearsal --yes", 0, offersOven))
+	owner.Expect(movesBakery+" --rehearsal ../result.json --require-rehearsal --yes", 0, offersOven)
 	assert.Equal(t, "todo_oven", askAnasTodo(owner))
 }
 
@@ -84,8 +87,22 @@ func TestBetterHealthIsNamedAndFailsAStrictRehearsal_Slow(t *testing.T) {
 	t.Parallel()
 	owner := newBakeryOwner(t, "", "\n## Notes from the owner review\n\n- [ ] ask about the grout\n")
 
-	t.Log(owner.Expect(rehearsesBakery, 0, "After the move", "ana gets turns instead of none"))
-	t.Log(owner.Expect(rehearsesBakery+" --strict", 4, "health improves", "not strict"))
+	owner.Expect(rehearsesBakery, 0, "ana gets turns instead of none", "after a rollback, LoopX would give agents no")
+	t.Log(owner.Expect(rehearsesBakery+" --strict", 4, "should_run", "not strict"))
+}
+
+func TestClassThatTheEndOfALongTextChangesIsNamed_Slow(t *testing.T) {
+	t.Parallel()
+	text := "[P1] Rewire the hall" + strings.Repeat(" and the stairs", 40) + ". Do not start until the meter is off"
+	const comment, cure = "todo_id=todo_hall", "task_class=advancement_task"
+	owner := newBakeryOwner(t, "- [ ] "+text+"\n  <!-- loopx:todo "+comment+" -->\n", "")
+
+	t.Log(owner.Expect(rehearsesBakery, 0, "todo_hall is continuous_monitor instead of advancement_task", cure))
+	t.Log(owner.Expect(movesBakery, 0, "todo_hall in line", cure))
+
+	replaceIn(t, locateBakeryState(owner), comment, comment+" "+cure)
+	assert.NotContains(t, owner.Sh(movesBakery+" --yes"), "todo_hall")
+	assert.NotContains(t, owner.Sh("loopx --format json todo list --goal-id bakery"), `"continuous_monitor"`)
 }
 
 func TestWrongAdviceOfAllStoresIsNamedAndFailsAStrictRehearsal_Slow(t *testing.T) {

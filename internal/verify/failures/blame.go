@@ -33,7 +33,7 @@ func (f finding) blame(source authority.Kind) blame {
 		return blame{"LoopX: its store code breaks the store contract", changeLoopX}
 	case f.failsOnlyIfStrict() && f.Arm == "":
 		return blame{"LoopX: it answers differently from Markdown and from a store, but no data differs",
-			"correct this LoopX; if the difference is intended, a rehearsal that is not strict names it and passes"}
+			"correct this LoopX, or accept the change with a rehearsal that is not strict"}
 	case f.check.By == "loopx" && hasMarkdown && f.Arm == "" && source != authority.KindLegacy:
 		return blame{"not known: LoopX answers differently from the rendered Markdown files",
 			"do not export to Markdown yet; for a move between stores, rehearse without the legacy arm"}

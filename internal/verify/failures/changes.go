@@ -22,6 +22,7 @@ const (
 	AdviceDiffers        = "advice_differs"
 	HealthImproves       = "health_improves"
 	NextActionUnbound    = "next_action_unbound"
+	TaskClassInferred    = "task_class_inferred"
 )
 
 // The keys of a change's values.
@@ -119,6 +120,9 @@ func (c change) describe() string {
 	switch {
 	case c.Code == DerivedMemberDiffers:
 		return c.member + " of " + c.TodoID + " is " + values
+	case c.Code == TaskClassInferred:
+		return "the class of " + c.TodoID + " is " + values + ", because a store infers it from the whole text; " +
+			"to keep it, write task_class=" + c.present + " into the Todo's loopx:todo comment"
 	case c.member == "selected_todo.todo_id", c.member == "agent_lane_next_action.todo_id":
 		return agent + " is offered " + nameOffer(c.other) + " instead of " + nameOffer(c.present) + c.explainOffer()
 	case c.member == "should_run" && c.other == "true":

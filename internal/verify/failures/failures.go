@@ -56,8 +56,8 @@ func (f finding) command() string {
 // rank is higher for a more informative difference. Checks of LoopX's store code rank highest, because they know
 // the correct answer and so can name the arm at fault.
 func (f finding) rank() (points int) {
-	if f.failsOnlyIfStrict() {
-		return -1
+	if f.failsOnlyIfStrict() { // after every fault, and the agent's turn first
+		return slices.Index([]string{"todo_id", "should_run"}, lastPathSegment(f.Field)) - 2
 	}
 	for _, tells := range []bool{f.Arm != "", f.Cursor != 0, f.Field != ""} {
 		if tells {
@@ -154,6 +154,8 @@ func (f finding) sharesCauseWith(earlier finding) bool {
 	switch {
 	case f.inStoreCode() && f.Arm != "":
 		return sameArms || f.OperationID != "" && f.OperationID == earlier.OperationID && f.Field == earlier.Field // the stores share code
+	case f.Code == HealthImproves && earlier.Code == HealthImproves:
+		return true
 	case earlier.inStoreCode(): // every command of LoopX goes through its stores
 		return f.check.By == "loopx"
 	case f.command() != "" || earlier.command() != "":

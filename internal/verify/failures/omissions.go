@@ -59,6 +59,9 @@ func ListOmissions(r *evidence.Rehearsal) (all Omissions) {
 		switch {
 		case n.Kind == evidence.UncheckedObstacle:
 			all.ResolveFirst = addOmission(all.ResolveFirst, Omission{Title: describeHold(code)}, n.Why, n.What)
+		case code == reason.NoTurn && reason.IsLineRecord(strings.TrimPrefix(n.What, notchecked.Hold(code+":"))):
+			const title = "after a rollback, LoopX would give agents no turn" // the move may even give them turns
+			all.AcceptLater = addOmission(all.AcceptLater, Omission{Title: title}, n.Why, n.What)
 		case isHold:
 			all.AcceptLater = addOmission(all.AcceptLater, Omission{Title: describeHold(code)}, n.Why, n.What)
 		case slices.ContainsFunc(r.Phases, isAfter): // it is shown as a failure
