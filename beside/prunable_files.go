@@ -120,6 +120,9 @@ func (s *leftoverSurvey) listLeftovers(ctx context.Context, wanted func(name str
 			if l.Needed, err = s.reasonToKeep(ctx, &l); err != nil {
 				return nil, err
 			}
+			if reconcile.MayHaveReadCopyAsHook(ctx, s.flow.Goal()) {
+				l.Needed = "only the hook's login works here, and it may reach a copy of the database; put an operator's URL, with its password, into LOOPX_MIGRATE_POSTGRES"
+			}
 			l.What = l.description()
 			if l.Needed == "" && s.isNeededForRollback(&l) {
 				l.Needed, l.Hold = "a rollback needs it", holdRollbackGivenUp

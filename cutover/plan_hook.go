@@ -1,6 +1,7 @@
 package cutover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -49,7 +50,8 @@ func (pl planner) tryHookOnTarget(ctx context.Context, target manifest.Binding) 
 	recorded := pgurl.Effective(url)
 	switch login := user.FindLoginFault(ctx, recorded); {
 	case login.PasswordRefused:
-		return "put the hook's password into ~/.pgpass"
+		remedy = user.AdviseAgentsURL(writable.HasRuntimeRole(ctx, g, target))
+		return cmp.Or(remedy, "put the hook's password into ~/.pgpass")
 	case login.Fault != "":
 		return correctURL
 	}

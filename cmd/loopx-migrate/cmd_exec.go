@@ -55,7 +55,7 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	launch := gateway.Launch{
 		Argv:     c.Args().Slice(),
 		Env:      os.Environ(),
-		Config:   gateway.Config{Stores: e.stores, Server: g.postgres},
+		Config:   e.newGatewayConfig(g),
 		Explicit: e.typed.Has("postgres"),
 		Gateway:  append(ownCommand, "--timeout=0s", "exec-gateway"),
 	}
@@ -141,23 +141,18 @@ func (e *env) execGatewayCommand() *command {
 		Usage:     "internal: the gateway that exec or an installed hook starts",
 		ArgsUsage: "PID",
 		Action: e.newAction(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-			done, config := &answer.Answer{
-				Status: answer.Done,
-				Shown:  true,
-			}, gateway.Config{
-				Stores: e.stores,
-				Server: g.postgres,
-			}
+			done := &answer.Answer{Status: answer.Done, Shown: true}
+			config := e.newGatewayConfig(g)
 			switch c.Args().First() {
 			case "follow":
 				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // also here, since a blocked Goal never reaches "serve"
 				e.applyOwnerDecisions(ctx, g.RuntimeRoot, g.GoalID)
 				return done, nil
 			case plain.ConnectWord:
-				login.ActAsHook()
+				login.SetSource(g.postgres, login.Hook)
 				return serversetup.TryLoginAndReport(ctx, g.postgres, g.tenant)
 			case plain.ServeWord:
-				login.ActAsHook()
+				login.SetSource(g.postgres, login.Hook)
 				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // ignore errors: another release's hook files use the same protocol
 				ctx, stop := plain.User{Home: e.getenv("HOME")}.WhileCurrent(ctx)
 				defer stop()

@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -81,7 +82,10 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	}
 	e.progress.Mute() // a signal is the normal way to stop the gateway, so print no warning
 	log := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: min(g.logLevel, slog.LevelInfo)}))
-	config := gateway.Config{Stores: e.stores, Server: g.postgres, Root: served.Root, Users: users, Log: log}
+	config := e.newGatewayConfig(g)
+	config.Root = served.Root
+	config.Users = users
+	config.Log = log
 	if err := serveGateway(ctx, c, config); err != nil {
 		return nil, err
 	}
@@ -180,7 +184,9 @@ func (e *env) gatewayUnit(c *cli.Context, g globals, root string) (*answer.Answe
 		return nil, err
 	}
 	argv := []string{e.executablePath, "gateway", "--timeout=0s", "--runtime-root=" + root, "--socket=" + socket}
-	if g.postgres != "" {
+	// Beside a hook with a URL of its own, the one in this shell is an operator's.
+	logsInAsHook := plain.CurrentUser().Server("") != "" && !e.typed.Has("postgres") && !c.IsSet("run-as")
+	if g.postgres != "" && !logsInAsHook {
 		argv = append(argv, "--postgres="+pgurl.Effective(g.postgres))
 	}
 	for _, name := range c.StringSlice("allow-user") {

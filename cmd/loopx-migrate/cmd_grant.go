@@ -23,6 +23,8 @@ func (e *env) grantCommand() *command {
 			"The owner of the runtime root holds the first grant; whoever holds one gives others.",
 		Flags:  executeFlags(),
 		Action: e.newMutatingAction(e.changeGrants),
+
+		ChangesAccess: true,
 	}
 }
 

@@ -28,6 +28,8 @@ func (e *env) inviteCommand() *command {
 			&cli.DurationFlag{Name: "expires", Value: time.Hour, Usage: "the secret is void after this `TIME`"},
 		},
 		Action: e.newAction(e.invite),
+
+		ChangesAccess: true,
 	}
 }
 

@@ -22,6 +22,8 @@ func (e *env) leaveCommand() *command {
 			"stay, and the Goal goes on at the serving host.",
 		Flags:  executeFlags(),
 		Action: e.newMutatingAction(e.leave),
+
+		ChangesAccess: true,
 	}
 }
 

@@ -10,5 +10,7 @@ func (e *env) revokeCommand() *command {
 			"The grant of the runtime root's owner cannot be withdrawn.",
 		Flags:  executeFlags(),
 		Action: e.newMutatingAction(e.changeGrants),
+
+		ChangesAccess: true,
 	}
 }

@@ -44,6 +44,9 @@ type command struct {
 	// ReadsWithHookLogin allows the hook's login as a fallback. The command must change nothing in the Goal's
 	// database, and need no operator's privileges. It does not apply with --hand-over.
 	ReadsWithHookLogin bool
+	// ChangesAccess allows that fallback too. The command reads the store only to report on it, so a wrong database
+	// does not explain its failure.
+	ChangesAccess bool
 	// ReadsThroughGateway allows a gateway as a fallback, which serves only the Goal's current state.
 	ReadsThroughGateway bool
 	// WaitsBriefly is for a command that can do without the servers that a Goal has left. It does not apply with

@@ -11,13 +11,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 )
 
 // prepareLogins notes where the command's URLs came from, and lets a reading command fall back to the hook's login.
 func (e *env) prepareLogins(c *cli.Context, g globals) {
-	if e.asSubcommand == nil && !e.declared.IsService { // a subcommand gets its parent's URLs as flags
+	if e.asSubcommand == nil { // a subcommand gets its parent's URLs as flags
 		e.noteSourceOfConfiguredURL()
 		for _, word := range append(c.Args().Slice(), c.String("to"), c.String("from")) {
 			if pgurl.Is(word) {
@@ -28,9 +30,21 @@ func (e *env) prepareLogins(c *cli.Context, g globals) {
 			login.SetSource(g.postgres, login.Typed)
 		}
 	}
-	if g.postgres == "" && e.declared.ReadsWithHookLogin && !c.Bool("hand-over") {
+	if e.declared.IsService && !pgurl.HasConcealedPassword(g.postgres) {
+		login.SetSource(g.postgres, login.Gateway)
+	}
+	onlyReads := (e.declared.ReadsWithHookLogin || e.declared.ChangesAccess) && !c.Bool("hand-over")
+	if g.postgres == "" && onlyReads {
 		e.stores = plain.CurrentUser().WithFallback(e.stores, login.Read)
 	}
+}
+
+// newGatewayConfig returns the login of whatever serves agents: the given URL alone, or else as agents log in.
+func (e *env) newGatewayConfig(g globals) gateway.Config {
+	if g.postgres != "" {
+		return gateway.Config{Stores: e.stores, Server: g.postgres}
+	}
+	return gateway.Config{Stores: reconcile.WithAgentsLogin(e.stores)}
 }
 
 // listGivenURLs returns the URLs that were typed or configured for this command.
@@ -71,7 +85,7 @@ func (e *env) loginsTable(g globals, health cutover.Health) screen.Table {
 	if user.Consented() && !health.Shared.Reach.UnderExec {
 		t.Add("agents", hooks)
 	} else {
-		t.Add("agents", "the URL that exec or their gateway was given, or else "+recorded)
+		t.Add("agents", "the URL that exec or their gateway was given, or else "+user.Server(recorded))
 	}
 	if plain.HasFallenBack(e.stores, own) {
 		t.Add("status, backups", hooks)

@@ -1,6 +1,7 @@
 package sharing
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -39,7 +40,7 @@ func ListOwnerTasks(ctx context.Context, f *cutover.Flow, invited []string) (tas
 
 func listCommandsToBindTodos(ctx context.Context, f *cutover.Flow, agents []string) (commands []string, err error) {
 	seen, err := f.ReadState(ctx)
-	if err != nil {
+	if err = cmp.Or(err, seen.Observation.SelectedErr); err != nil {
 		return nil, err
 	}
 	now, err := side.Query(ctx, f.Stores, side.QuickReadRef(f.Goal(), seen.Authority()), side.History.Load)

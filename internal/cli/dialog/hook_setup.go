@@ -33,7 +33,8 @@ func (d *Dialog) planHookSetup(ctx context.Context, s *Command, url string) (h h
 	}
 	h.login = d.Servers.TryHookLogin(ctx, url)
 	_, secret := pgurl.PasswordLine(h.login.URL)
-	h.storesPassword = h.login.PasswordRefused && secret != "" && canLogIn(ctx, h.login.URL)
+	lacksPassword := h.login.PasswordRefused && h.login.AgentsURLAdvice == ""
+	h.storesPassword = lacksPassword && secret != "" && canLogIn(ctx, h.login.URL)
 	return h, nil
 }
 

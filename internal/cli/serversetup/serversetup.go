@@ -141,6 +141,8 @@ type HookLogin struct {
 	fault           string // empty if it succeeded, or could not be tried
 	PasswordRefused bool   // the server refused the password
 	otherDatabase   bool   // it reached another database
+	// AgentsURLAdvice is set if the refused password may be an operator's, which agents must not get.
+	AgentsURLAdvice string
 }
 
 // TryLoginAndReport connects to a server and prints the result as JSON. It runs in the child process that
@@ -189,11 +191,23 @@ func (e *Examiner) TryHookLogin(ctx context.Context, recorded string) HookLogin 
 		return login
 	}
 	login.fault, login.PasswordRefused = report.Fault, report.PasswordRefused
+	if login.PasswordRefused && login.URL == recorded {
+		login.AgentsURLAdvice = user.AdviseAgentsURL(hasRuntimeRole(ctx, recorded))
+	}
 	if login.fault == "" && login.URL != recorded {
 		own, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: recorded})
 		login.otherDatabase = err == nil && own != report.Identity
 	}
 	return login
+}
+
+func hasRuntimeRole(ctx context.Context, url string) (has bool, err error) {
+	store, err := pgstore.Open(pgstore.Options{Server: pgstore.Server{DSN: url}, Tenant: "any", GoalID: "any"})
+	if err != nil {
+		return false, err
+	}
+	defer side.Closing(store, &err)
+	return store.HasRuntimeRole(ctx)
 }
 
 // Succeeded reports whether no fault was found.
@@ -202,6 +216,9 @@ func (l HookLogin) Succeeded() bool { return l.fault == "" && !l.otherDatabase }
 // Notes describes the fault, if there is one.
 func (l HookLogin) Notes() []cutover.Note {
 	switch prefix, _ := pgurl.PasswordLine(l.URL); {
+	case l.AgentsURLAdvice != "":
+		text := "the hook cannot log in as " + pgurl.RoleOf(l.URL) + ": " + l.AgentsURLAdvice
+		return []cutover.Note{{Label: screen.WarningLabel, Text: text}}
 	case l.PasswordRefused:
 		return []cutover.Note{{Label: "Password", Text: "the hook reads it only from ~/.pgpass (mode 0600), which needs the line " + prefix +
 			"PASSWORD (with a backslash before each colon or backslash in it)"}}

@@ -177,7 +177,8 @@ func (x examination) checkHookCanLogIn(ctx context.Context, freshReport *loopx.R
 		if role := pgurl.RoleOf(url); role != "" {
 			cause += " for the role " + role
 		}
-		need = "put the line " + prefix + "PASSWORD into ~/.pgpass (mode 0600)"
+		need = user.AdviseAgentsURL(writable.HasRuntimeRole(ctx, x.env.Goal(), x.seen.Authority()))
+		need = cmp.Or(need, "put the line "+prefix+"PASSWORD into ~/.pgpass (mode 0600)")
 	}
 	code := string(authority.ReasonReadUnavailable)
 	if ranThroughHook {

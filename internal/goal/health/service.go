@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"slices"
@@ -100,6 +101,32 @@ func (x examination) checkJoinedHosts() {
 		h.warn(reason.CertificateMismatch,
 			"the service's key has changed, which locks out "+strings.Join(lockedOut, ", ")+
 				"; restart it with the previous key, or revoke each host and invite it again")
+		x.Idle = false
+	}
+}
+
+// checkServiceLogin warns if the service cannot commit to PostgreSQL with its own login, although this host's agents
+// can work.
+func (x examination) checkServiceLogin(ctx context.Context) {
+	h := &x.Health
+	place := x.env.Place
+	selected := x.seen.Observation.Selector.Selection
+	if h.Answer != Yes || h.Joined || selected == nil || selected.TenantID == "" {
+		return
+	}
+	members, _ := gateway.Members(place) // checkJoinedHosts reports an error
+	hasHosts := slices.ContainsFunc(members, gateway.Member.HasAccess)
+	if !hasHosts || gateway.ServiceState(place.Root()) != gateway.ServiceRunning {
+		return
+	}
+	switch obstacle, err := gateway.AskServiceForObstacle(ctx, place, *selected); {
+	case err != nil:
+		const text = "the service's login to PostgreSQL was not tested: it runs an earlier release, as another user or in another container"
+		h.Warnings = append(h.Warnings, Warning{Summary: text, NoRemedy: true})
+	case obstacle != "":
+		h.warn(string(authority.ReasonWriteUnavailable),
+			"the service cannot use PostgreSQL, so no other host can work: "+screen.Clean(obstacle)+
+				". To change the service's own URL, restart it with --postgres URL")
 		x.Idle = false
 	}
 }

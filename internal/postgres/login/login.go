@@ -41,7 +41,11 @@ func (k Known) Choose(purpose Purpose) Choice {
 	}
 	if purpose == Guard || purpose == Read && k.Given == "" {
 		choice.Fallback = pgurl.WithSavedPassword(k.Hook, k.Home)
-		SetSource(choice.Fallback, Hook)
+		source := Hook
+		if k.Hook == k.Recorded {
+			source = AgentsDefault
+		}
+		SetSource(choice.Fallback, source)
 	}
 	return choice
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"os"
 	"sync"
-	"sync/atomic"
 
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
@@ -21,14 +20,16 @@ const (
 	Configured Source = "the URL in the configuration file"
 	Recorded   Source = "the Goal's recorded URL"
 	Hook       Source = "the hook's URL"
+	Gateway    Source = "the gateway's URL"
+	// AgentsDefault is the Goal's recorded URL, where agents use it because they have no other.
+	AgentsDefault Source = "the recorded URL"
 )
 
 var (
 	// sources maps URLs to their Source. A URL travels to the driver as a string, as it does without its password.
 	sources sync.Map
 	// files maps Configured URLs to the setting that has them.
-	files  sync.Map
-	isHook atomic.Bool
+	files sync.Map
 )
 
 // SetSource notes where a URL came from.
@@ -57,14 +58,8 @@ func NameSetting(url string) string {
 	return "that URL"
 }
 
-// ActAsHook declares that this process connects for the hook, whichever URL it uses.
-func ActAsHook() { isHook.Store(true) }
-
 // SourceOf returns where a URL came from.
 func SourceOf(url string) Source {
-	if isHook.Load() {
-		return Hook
-	}
 	stored, _ := sources.Load(url)
 	source, _ := stored.(Source)
 	return source
@@ -104,12 +99,22 @@ func ExplainNotOperator(url, role string) diagnosis.Cause {
 		remedy+". Only if no agent uses this role, the owner of the tables can instead run pg install with it as --operator-role")
 }
 
-// advisePassword names ~/.pgpass only for the hook, since agents can read that file.
+// The remedies for agents that are refused with the recorded URL. Its role is an operator's, unless there is only one.
+const (
+	UseAgentsURL      = "give the URL of the agents' own role to `loopx-migrate hook --postgres URL --confirm`"
+	ChooseAgentsLogin = "if agents have a role of their own, give its URL to `loopx-migrate hook --postgres URL --confirm`; only if one role serves everyone, put its password into ~/.pgpass (mode 0600)"
+)
+
+// advisePassword names ~/.pgpass only for the agents' role, since agents can read that file.
 func advisePassword(url string, source Source) string {
 	hasPassword := pgurl.HasConcealedPassword(url) // it would take precedence over PGPASSWORD
 	switch {
 	case source == Hook:
 		return "put that role's password into ~/.pgpass (mode 0600)"
+	case source == Gateway:
+		return "check that this is the agents' role, and put its password into the gateway's password file, by default ~/.pgpass"
+	case source == AgentsDefault:
+		return ChooseAgentsLogin
 	case source == Recorded && os.Getenv("PGPASSWORD") != "":
 		return "correct or unset PGPASSWORD, or " + useOperatorsURL
 	case source == Recorded && os.Getenv("PGPASSFILE") != "":

@@ -34,7 +34,7 @@ func CheckMayAppend(ctx context.Context, g *side.Goal, store manifest.Binding) e
 	doubt := &login.ShellError{
 		Cause: "a server answers at the recorded address but refuses the login, so " + login.NameSource(g.Server) +
 			" may name a copy of a live database",
-		Remedy: "put the password for the recorded address into ~/.pgpass, or stop that server if it was replaced",
+		Remedy: "put the password for the recorded address into a file that PGPASSFILE names, since agents can read ~/.pgpass; or stop that server if it was replaced",
 	}
 	return hold.Unreachable(unreadable, doubt.Cause, doubt).WithRemedy(doubt.Remedy)
 }

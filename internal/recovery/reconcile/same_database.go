@@ -54,17 +54,22 @@ func databaseOf(reached plain.Login) database {
 	return database{identity: reached.Identity, place: reached.Place, primary: reached.Primary}
 }
 
-func identifyDatabase(ctx context.Context, g *side.Goal, tenant, url string) (found database, err error) {
-	if found.identity, err = ReadIdentityAt(ctx, g, tenant, url); err != nil {
-		return found, err
+func identifyDatabase(ctx context.Context, g *side.Goal, tenant, url string) (database, error) {
+	return locateDatabase(ctx, g.Stores, refAt(ctx, g, tenant, url))
+}
+
+func locateDatabase(ctx context.Context, stores side.Drivers, ref side.Ref) (database, error) {
+	now, err := stores.Glance(ctx, ref)
+	if err != nil {
+		return database{}, err
 	}
-	err = g.With(ctx, refAt(ctx, g, tenant, url), func(store side.History) (err error) {
+	return side.Query(ctx, stores, ref, func(store side.History, ctx context.Context) (found database, err error) {
+		found.identity = now.Identity
 		if server, able := store.(capability.Locator); able {
 			found.place, found.primary, err = server.Locate(ctx)
 		}
-		return err
+		return found, err
 	})
-	return found, err
 }
 
 // loginAt returns the login at another URL than the command's. A program that builds its own Flow has declared no
@@ -125,10 +130,9 @@ func readIdentityAtKnownURL(ctx context.Context, g *side.Goal, tenant, url strin
 
 // ReadIdentityAsHook returns the store identity at the hook's own URL. It sends none of this process's passwords.
 func ReadIdentityAsHook(ctx context.Context, g *side.Goal, tenant string) (authority.Identity, error) {
-	hook := plain.CurrentUser()
-	url := login.Known{Hook: hook.Server(""), Home: hook.Home}.Choose(login.Guard).Fallback
+	url := findOwnLoginOfHook()
 	if url == "" { // this process's variables would lead elsewhere
-		return hook.ReadIdentity(ctx), nil
+		return plain.CurrentUser().ReadIdentity(ctx), nil
 	}
 	return ReadIdentityAt(ctx, g, tenant, url)
 }

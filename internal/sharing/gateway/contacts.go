@@ -155,9 +155,12 @@ func recordKeyForHosts(ctx context.Context, place authority.Place, pin authority
 // holdRunningLock holds the lock by which other commands know that a service runs, until ctx ends.
 // A second service of the runtime root takes it when the first has ended.
 func (s *server) holdRunningLock(ctx context.Context) {
+	socket, stop := s.serveStatus(ctx)
+	defer stop()
+	target := certificatePath(s.Root, runningName)
 	repeatEvery(ctx, followEvery, func() {
 		// Without the lock, status says that the service has stopped, but hosts are still served.
-		if lock, err := lockfile.AcquireKernel(ctx, certificatePath(s.Root, runningName), 0, "loopx-migrate gateway"); err == nil {
+		if lock, err := lockfile.AcquireKernel(ctx, target, 0, runningAtSocket+socket); err == nil {
 			<-ctx.Done()
 			_ = lock.Release() // the process is about to end
 		}

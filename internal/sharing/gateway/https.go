@@ -296,7 +296,7 @@ func (g *servedGoal) answerCall(r *http.Request, header http.Header, out timedWr
 // answerError answers an authenticated host with an error, and records it in the audit trail. Conflicts, missing
 // receipts and waiting for a frozen Goal are normal, and are not recorded.
 func (g *servedGoal) answerError(out io.Writer, c caller, asked request, err error) {
-	answer, e := errorReply(asked, err)
+	_, e := errorReply(asked, err)
 	if e != nil && e.Reason != errFrozen.Reason && (asked.method == "commit" && e != errBusy || !g.trail.isRepeatedRefusal(c.name, e.Reason)) {
 		event := Event{Host: c.name, Event: "refused", Reason: e.Reason}
 		if asked.method == "commit" {
@@ -305,5 +305,6 @@ func (g *servedGoal) answerError(out io.Writer, c caller, asked request, err err
 		g.recordEvent(event)
 		g.Log.Warn("call failed", "host", c.name, "method", asked.method, "goal", g.place.GoalID(), "code", e.Reason, "reason", errorText(e))
 	}
+	answer, _ := errorReply(asked, withoutLoginAdvice(err))
 	_ = send(out, answer) // a host that has disconnected needs no answer
 }

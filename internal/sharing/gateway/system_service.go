@@ -62,7 +62,7 @@ func EnvironmentFile(env []string, socket string) (string, error) {
 func Unit(argv []string, account string) string {
 	settings := []string{"RestartSec=1", "RestartPreventExitStatus=2", "NoNewPrivileges=yes"}
 	if account == "" {
-		settings = append(settings, "# The database password belongs in ~/.pgpass, mode 0600.")
+		settings = append(settings, "# The agents' database password belongs in ~/.pgpass, mode 0600.")
 	} else {
 		settings = append(settings, "RuntimeDirectory=loopx-gateway",
 			"# The database password belongs in this file, owned by that user, mode 0600.",

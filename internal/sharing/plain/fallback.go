@@ -97,10 +97,9 @@ func (f *fallbackStores) findLogin(ctx context.Context, ref side.Ref) (string, a
 	hooks := ref
 	hooks.Server = f.chooseFallback(ref)
 	found, errHook := f.Drivers.Glance(ctx, hooks)
-	seesGoal := found.End.Cursor > 0 || !found.Open // to a role that is bound to other tenants, its commits seem lost
 	_, hasReplaced := f.replaced.Load(ref.Server)
 	switch {
-	case errHook == nil && seesGoal && found.Identity == f.expectedIdentity(ref):
+	case errHook == nil && SeesGoal(found) && found.Identity == f.expectedIdentity(ref):
 		f.replaced.Store(ref.Server, found.Identity)
 		return hooks.Server, found, nil
 	case hasReplaced && (errHook != nil || found.Identity != f.expectedIdentity(ref)):
@@ -110,6 +109,9 @@ func (f *fallbackStores) findLogin(ctx context.Context, ref side.Ref) (string, a
 	}
 	return ref.Server, own, err
 }
+
+// SeesGoal is false for a role that is bound to other tenants, to which the Goal's commits seem lost.
+func SeesGoal(found authority.Glance) bool { return found.End.Cursor > 0 || !found.Open }
 
 func (f *fallbackStores) glanceUnlessRefused(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	stored, _ := f.refusals.Load(ref.Server)

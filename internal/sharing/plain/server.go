@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
@@ -20,6 +22,19 @@ func (u User) Server(recorded string) string {
 	}
 	s, _ := u.readSettings() // Check reports settings that cannot be read
 	return cmp.Or(s.Postgres, recorded)
+}
+
+// AdviseAgentsURL returns the remedy for a refused password, if the hook has no URL of its own and so may log in as an
+// operator. It returns "" if the password belongs in ~/.pgpass. unknown says why the server's roles could not be read.
+func (u User) AdviseAgentsURL(hasRuntimeRole bool, unknown error) string {
+	switch {
+	case u.Server("") != "", diagnosis.Of(unknown).Condition == diagnosis.NoSchema:
+	case unknown != nil:
+		return login.ChooseAgentsLogin
+	case hasRuntimeRole:
+		return login.UseAgentsURL
+	}
+	return ""
 }
 
 // SetServer replaces the URL in the settings of an installed hook.
