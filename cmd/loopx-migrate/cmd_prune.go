@@ -34,6 +34,8 @@ func (e *env) pruneCommand() *command {
 		ActionForAll: e.forSelectedGoals(e.pruneAll),
 		ChooseDialog: e.choosePruneDialog,
 		WaitsBriefly: true,
+
+		ReadsWithHookLogin: true,
 	}
 }
 

@@ -249,6 +249,7 @@ func examineHealth(ctx context.Context, env *observe.Env, s *Status, seen observ
 	x.checkRegistriesLeadHere()
 	x.checkGoalIsRegistered()
 	x.reportServerBehind(ctx)
+	x.checkServiceLogin(ctx)
 	if h.Answer == Yes && seen.Authority().Tenant != "" && !h.Shared.Reach.ByHook() {
 		h.needsExec = true
 		h.Summary = "agents can work on " + h.describeGoal()
