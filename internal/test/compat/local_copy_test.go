@@ -5,11 +5,15 @@ package compat
 import (
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -57,4 +61,33 @@ func (g *goal) commitToServer(operation string) {
 		Projection:  head.Projection,
 	})
 	check(g.t, err)
+}
+
+const firstWithCopyRecord = "712dc128" // release 0.16.0
+
+func TestCopiesThatAReleaseHasRecordedAreFoundAndContinued(t *testing.T) {
+	t.Parallel()
+	g := newGoal(t, released.Program(t, firstWithCopyRecord, "loopx-migrate"), route{"journal", "postgresql"})
+	g.steps("cutover")
+	g.env = slices.DeleteFunc(g.env, func(v string) bool { return strings.HasPrefix(v, "LOOPX_MIGRATE_GOAL_ID=") })
+	folder := filepath.Join(g.dir, "copies")
+	check(t, os.Mkdir(folder, 0o700))
+	copyAll := []string{"import", "--all", "--from", "postgres", "--to", "sqlite:" + folder, "--follow", "--for", "1ms"}
+	g.succeed("copy", append(copyAll, "--yes")...)
+	file, report := onlyMatch(t, folder+"/*.sqlite"), filepath.Join(folder, "copies.txt")
+	g.succeed("write", "probe-writer")
+	yesterday := time.Now().Add(-24 * time.Hour)
+	check(t, os.Chtimes(report, yesterday, yesterday))
+	g.program = fixture.Program(t, "loopx-migrate")
+
+	recorded, err := copyrecord.Read(onlyMatch(t, g.dir+"/runtime/authority-transition/loopx-migrate/*"))
+	check(t, err)
+	require.True(t, recorded.Has(file), "copy.json must name the copy")
+	g.succeed("copy", append(copyAll, "--yes")...)
+
+	info, err := os.Stat(report)
+	check(t, err)
+	require.True(t, info.ModTime().After(yesterday.Add(time.Hour)), "nightly scripts read this time")
+	require.Empty(t, read(t, report))
+	g.succeed("compare", "compare", "--left", "postgres", "--right", "sqlite:"+file)
 }
