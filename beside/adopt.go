@@ -52,7 +52,7 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 			if err == nil {
 				err = cutover.CheckHolds(a.plan) // an agent may have committed since the plan was checked
 			}
-			result := cutover.Result{Facts: map[string]string{}}
+			result := cutover.Result{Facts: map[string]string{}, Notes: a.proseNotes}
 			if err == nil {
 				a.operation = authority.Operation{Principal: op.Principal, ID: op.OperationID, Command: op.Kind, Fingerprint: op.Fingerprint}
 				if err = a.execute(ctx, op); err != nil {
@@ -143,6 +143,7 @@ type adoption struct {
 
 	lost           *reconcile.LostServer // the server that is given up, if any
 	savedStateFile string                // where a copy of the state file was saved
+	proseNotes     []cutover.Note        // on the state file, if the Goal continues in Markdown
 
 	replacesStateFile bool // it may show commits that a server has lost, and that are given up
 

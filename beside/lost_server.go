@@ -85,6 +85,10 @@ func (a *adoption) planGivingUpLostServer(ctx context.Context) error {
 	if text := a.lost.DescribeAbortedCopy(ctx, a.flow.Goal(), end); text != "" {
 		a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "Warning", Text: text})
 	}
+	for _, text := range reconcile.FindLostProse(a.flow.Goal(), kind).Notes {
+		a.proseNotes = append(a.proseNotes, cutover.Note{Label: screen.ProseLabel, Text: text})
+	}
+	a.plan.Notes = append(a.plan.Notes, a.proseNotes...)
 	a.warnOfLongerArchive(end)
 	a.warnIfLoopXCannotUseChosenCopy(ctx)
 	return nil

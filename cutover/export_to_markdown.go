@@ -1,10 +1,7 @@
 package cutover
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"io/fs"
 	"strconv"
 	"strings"
 
@@ -18,7 +15,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
-	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -138,22 +134,6 @@ func (pl planner) previewNotesOnReturnToMarkdown(p Plan) (notes []Note) {
 		notes = append(notes, Note{screen.WarningLabel, text})
 	}
 	return append(notes, pl.previewNotesOnProse(p)...)
-}
-
-// previewNotesOnProse says what becomes of prose that only a saved copy of the state file has.
-func (pl planner) previewNotesOnProse(p Plan) []Note {
-	state, err := legacy.ReadState(pl.f.Registration.StateFile)
-	if p.verifiedStore == nil || (err != nil && !errors.Is(err, fs.ErrNotExist)) {
-		return nil
-	}
-	state = legacy.UndoFormatting(state, p.verifiedStore.Head)
-	switch found := pl.f.Goal().CompareProse(cmp.Or(p.export, pl.seen.Snapshot.Manifest), state); {
-	case found.Restored != nil:
-		return []Note{{"Prose", "the state file has lost prose, which comes back from " + found.Where}}
-	case found.IsShortened:
-		return []Note{{"Prose", "what was deleted from the state file stays out, and remains in " + found.Where}}
-	}
-	return nil
 }
 
 func hasAcceptanceChecks(projection authority.Canonical) bool {

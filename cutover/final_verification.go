@@ -261,6 +261,7 @@ func (d direction) finishRollback(ctx context.Context) error {
 	} else {
 		d.run.facts["exported_transactions"] = strconv.FormatUint(back.Exported, 10)
 	}
+	d.run.notes = append(d.run.notes, notesOnProse(d.run.g.CompareReplacedProse(d.run.m))...)
 	d.run.warnOfReplacedEdits()
 	d.run.facts["outage_ms"] = strconv.FormatInt(back.StallMillis, 10)
 	if a := back.Archive; a != nil {

@@ -79,6 +79,7 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 	if err := r.quarantineReplacementOfTarget(ctx); err != nil {
 		return err
 	}
+	r.notes = append(r.notes, notesOnProse(reconcile.FindLostProse(r.g, r.m.Source.Kind))...)
 	saved, err := reconcile.KeepStateFile(r.g, r.m.MigrationID, r.m.Source.Kind, r.m.Source.Cursor)
 	if err != nil {
 		return err

@@ -1,11 +1,14 @@
 package side
 
 import (
+	"iter"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/stores/prose"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -23,32 +26,63 @@ func (g *Goal) CompareProse(m *manifest.Manifest, state []byte) prose.Comparison
 		return prose.Comparison{}
 	}
 	originals, _ := s.loadOriginals() // the move itself reports a damaged copy
-	return prose.Compare(state, s.loadStateFileCopies(originals))
+	return prose.Compare(state, nil, s.readStateFileCopies(originals))
 }
 
-// loadStateFileCopies returns the state file of originals, which may be nil, and then the last versions that project
-// has saved since. It skips a version that it cannot read.
-func (s markdownStore) loadStateFileCopies(originals *legacy.Files) (copies []prose.Copy) {
-	const maxVersions = 8 // they are read during the downtime
-	var importedAt time.Time
-	var importedCursor authority.Cursor
-	if originals != nil {
-		imported := s.findImport()
-		importedAt, importedCursor = modifiedAt(imported.frozenCopyPath()), imported.m.Source.Cursor
-		copies = append(copies, prose.Copy{Where: s.g.Place.Rel(imported.frozenCopyPath()), State: originals.State})
+// CompareReplacedProse is like [Goal.CompareProse], for the state file that the rollback or export m has replaced.
+func (g *Goal) CompareReplacedProse(m *manifest.Manifest) prose.Comparison {
+	s, isMarkdown := g.Endpoint(m, Source).(markdownStore)
+	if !isMarkdown {
+		return prose.Comparison{}
 	}
-	paths := pathname.Glob(s.g.Folder.Frozen(""), "*/before-project-*.json")
-	paths = slices.DeleteFunc(paths, func(path string) bool { return modifiedAt(path).Before(importedAt) })
-	slices.SortStableFunc(paths, func(a, b string) int { return modifiedAt(a).Compare(modifiedAt(b)) })
-	for _, path := range paths[max(0, len(paths)-maxVersions):] {
-		saved, err := readSavedCopy(path, authority.Digest{})
-		shown := lastRenderedCursor(saved.Files.State)
-		predatesImport := shown != 0 && shown < importedCursor // copying a folder can change the files' times
-		if err == nil && !predatesImport {
-			copies = append(copies, prose.Copy{Where: s.g.Place.Rel(path), State: saved.Files.State})
+	written, _ := legacy.ReadState(g.Registration.StateFile) // a file that cannot be read has no line
+	before := written
+	if replaced, err := readSavedCopy(s.preRollbackCopyPath(), authority.Digest{}); err == nil {
+		before = replaced.Files.State
+	}
+	originals, _ := s.loadOriginals()
+	return prose.Compare(before, written, s.readStateFileCopies(originals))
+}
+
+// readStateFileCopies yields the versions of the state file that project has saved, newest first, and then that of
+// originals, which may be nil. It skips a version that it cannot read.
+func (s markdownStore) readStateFileCopies(originals *legacy.Files) iter.Seq[prose.Copy] {
+	return func(yield func(prose.Copy) bool) {
+		imported := s.findImport()
+		paths := pathname.Glob(s.g.Folder.Frozen(""), "*/before-project-*.json")
+		if originals != nil {
+			since := imported.listMigrationsSince()
+			paths = slices.DeleteFunc(paths, func(path string) bool {
+				return !slices.Contains(since, filepath.Base(filepath.Dir(path)))
+			})
+		}
+		slices.SortStableFunc(paths, func(a, b string) int { return modifiedAt(b).Compare(modifiedAt(a)) })
+		for _, path := range paths {
+			saved, err := readSavedCopy(path, authority.Digest{})
+			c := prose.Copy{Where: s.g.Place.Rel(path), SavedAt: modifiedAt(path), State: saved.Files.State}
+			if err == nil && !yield(c) {
+				return
+			}
+		}
+		if originals != nil {
+			path := imported.frozenCopyPath()
+			yield(prose.Copy{Where: s.g.Place.Rel(path), SavedAt: modifiedAt(path), State: originals.State})
 		}
 	}
-	return copies
+}
+
+// listMigrationsSince returns the ids of the import s and of all later moves. The copies of earlier ones may have prose
+// that was deleted since. The files' times cannot tell them apart, because copying a folder changes those.
+func (s markdownStore) listMigrationsSince() []string {
+	ids := []string{s.m.MigrationID}
+	current, _ := s.g.Folder.Load() // the move itself reports an unreadable manifest
+	for _, m := range records.Manifests(s.g.Folder, current.Manifest) {
+		isBetweenStores := m.Kept == nil && m.Fence != nil
+		if isBetweenStores && s.m.Fence != nil && !m.Fence.FrozenAt.Before(s.m.Fence.FrozenAt) {
+			ids = append(ids, m.MigrationID)
+		}
+	}
+	return ids
 }
 
 // modifiedAt returns the zero time for a file that cannot be examined.

@@ -54,7 +54,7 @@ func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollb
 	}
 	r.live.FirstRules = s.findImport().importedByFirstRelease()
 	base := r.live
-	lost := prose.Compare(legacy.UndoFormatting(r.live.State, head), s.loadStateFileCopies(originals))
+	lost := prose.Restore(legacy.UndoFormatting(r.live.State, head), s.readStateFileCopies(originals))
 	if lost.Restored != nil {
 		base.State, base.StateMissing = lost.Restored, false
 	}
@@ -151,9 +151,9 @@ func (r *rollbackFiles) addChangedTodos(ids []string) {
 // prefers the live file, whose prose may have been edited, and strips the Todo sections that were
 // rendered into it since the promotion.
 //
-// It falls back to the saved copy in two cases: the live file has lost Todo lines that were never
-// imported, or the head cannot be rendered into it. If the prose of the two files differs, the
-// fallback also returns a hold.
+// It takes the Todo sections of the saved copy in two cases: the live file has lost Todo lines that were never
+// imported, or the head cannot be rendered into it. If the prose of the two files differs, that raises a hold. The
+// saved copy's prose replaces the live file's only if nothing can be rendered into that.
 func (s markdownStore) renderIntoBestStateFile(
 	kept, live legacy.Files,
 	head authority.Canonical,
@@ -170,7 +170,8 @@ func (s markdownStore) renderIntoBestStateFile(
 		return rendered, nil, err
 	}
 	shown := legacy.UndoFormatting(live.State, head)
-	if state := legacy.Undisplayed(saved, shown); legacy.KeepsOutside(saved, state) {
+	state := legacy.Undisplayed(saved, shown)
+	if legacy.KeepsOutside(saved, state) {
 		if rendered, err = renderInto(state); err == nil {
 			return rendered, nil, nil
 		}
@@ -178,8 +179,18 @@ func (s markdownStore) renderIntoBestStateFile(
 	if rendered, err = renderInto(saved); err != nil || legacy.SameNarrative(saved, shown) {
 		return rendered, nil, err
 	}
-	return rendered, []hold.Hold{{Code: stateFileEdited, Record: "state_file", Acceptable: true,
-		Detail: "the state file was edited since the freeze in a way that cannot be kept; if accepted, the copy from the freeze is used, and the edited file is saved in the migration folder"}}, nil
+	edited := hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true}
+	withOwnProse, errOwn := renderInto(prose.WithTodosOf(state, saved))
+	if errOwn == nil {
+		edited.Detail = "the state file's Todo rows were edited since the freeze in a way that cannot be kept; " +
+			"if accepted, they are written anew, its prose stays, and the edited file is saved in the migration folder"
+		return withOwnProse, []hold.Hold{edited}, nil
+	}
+	edited.Detail = "the Todos cannot be written into the state file (" + hold.FirstLine(errOwn) + "); " +
+		"if accepted, the copy from the freeze replaces it, so that every later edit of its prose is undone, " +
+		"and the edited file is saved in the migration folder"
+	edited.Remedy = "correct the state file"
+	return rendered, []hold.Hold{edited}, nil
 }
 
 func sameLeases(kept, live legacy.Files) bool {

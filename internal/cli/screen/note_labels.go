@@ -38,6 +38,8 @@ const (
 	AcceptedLabel = "Accepted"
 	// AfterMoveLabel names what LoopX answers differently once a Goal has left Markdown.
 	AfterMoveLabel = "After the move"
+	// ProseLabel names a saved copy of the state file with prose that the file lacks.
+	ProseLabel = "Prose"
 	// LoopXLabel gives the result of LoopX's check of a command.
 	LoopXLabel = "LoopX"
 )

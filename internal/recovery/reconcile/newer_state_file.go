@@ -65,8 +65,8 @@ func ShownCursorOf(state []byte, stores ...string) (cursor authority.Cursor) {
 // DescribeStateFileKept says what [KeepStateFile] will do, or returns "" if the state file shows nothing newer
 // than cursor end, and has its prose.
 func DescribeStateFileKept(g *side.Goal, continues authority.Kind, end authority.Cursor) string {
-	state, rendered := readStateFile(g)
-	switch lost := findLostProse(g, continues, state); {
+	_, rendered := readStateFile(g)
+	switch lost := FindLostProse(g, continues); {
 	case lost.Restored != nil:
 		return "keep any Todos that the state file shows, and bring its lost prose back from " + lost.Where
 	case rendered <= end:
@@ -82,7 +82,7 @@ func DescribeStateFileKept(g *side.Goal, continues authority.Kind, end authority
 // rendering, so that the displayed Todos become the Goal's Todos, and brings lost prose back.
 func KeepStateFile(g *side.Goal, id string, continues authority.Kind, end authority.Cursor) (saved string, err error) {
 	state, rendered := readStateFile(g)
-	restored := findLostProse(g, continues, state).Restored
+	restored := FindLostProse(g, continues).Restored
 	if rendered > end || restored != nil {
 		if saved, err = SaveStateFile(g, id); err != nil {
 			return "", err
@@ -98,8 +98,9 @@ func KeepStateFile(g *side.Goal, id string, continues authority.Kind, end author
 	return saved, nil
 }
 
-// findLostProse compares the state file with its saved copies, if the Goal continues in Markdown files.
-func findLostProse(g *side.Goal, continues authority.Kind, state []byte) prose.Comparison {
+// FindLostProse compares the state file with its saved copies, if the Goal continues in Markdown files.
+func FindLostProse(g *side.Goal, continues authority.Kind) prose.Comparison {
+	state, _ := readStateFile(g)
 	isUnreadable := state == nil && pathname.Exists(g.Registration.StateFile)
 	if !Traits(g, continues).IsMarkdown || isUnreadable || g.Registration.StateFile == "" {
 		return prose.Comparison{}

@@ -1,8 +1,11 @@
 package prose_test
 
 import (
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -20,113 +23,61 @@ const (
 	stub        = "---\ngoal_id: \"bakery\"\n---\n\n" + prose.LoopXStub + "\n\n## Agent Todo\n"
 )
 
+// compare takes the copies newest first, and calls them 1, 2 and so on.
 func compare(live string, copies ...string) prose.Comparison {
 	var versions []prose.Copy
-	for _, text := range copies {
-		versions = append(versions, prose.Copy{State: []byte(text)})
+	for i, text := range copies {
+		savedAt := time.Date(2027, time.January, 9-i, 8, 0, 0, 0, time.UTC)
+		versions = append(versions, prose.Copy{Where: strconv.Itoa(i + 1), SavedAt: savedAt, State: []byte(text)})
 	}
-	return prose.Compare([]byte(live), versions)
+	return prose.Compare([]byte(live), nil, slices.Values(versions))
 }
 
 func edit(pairs ...string) string { return strings.NewReplacer(pairs...).Replace(saved) }
 
-func TestEditedProseIsNotLost(t *testing.T) {
-	for name, c := range map[string]struct {
-		live        string
-		isShortened bool
-	}{
-		"unchanged":                 {saved, false},
-		"line ends":                 {edit("\n", "\r\n"), false},
-		"every sentence":            {edit("Bake\"", "Sell\"", "Never", "Do", "oven.", "van.", "Then", "Or"), false},
-		"a line deleted":            {edit("- Never switch the cold room off.\n", ""), false},
-		"a key deleted":             {edit("objective: \"Bake\"\n", ""), false},
-		"the last line shortened":   {edit("Then the door.", "Then"), false},
-		"no last line end":          {strings.TrimSuffix(saved, "\n"), false},
-		"the Todos deleted":         {edit(todos, ""), false},
-		"the last line deleted":     {edit("- Then the door.\n", ""), true},
-		"the last section deleted":  {edit(nextAction, ""), true},
-		"an inner section deleted":  {edit(nonGoals, ""), true},
-		"all but the front matter":  {frontMatter + "\n# New\n\n" + todos, true},
-		"pasted back into the stub": {saved + "\n" + prose.LoopXStub + "\n", false},
-		"a byte order mark":         {"\ufeff" + saved, false},
-		"that, and every sentence":  {"\ufeff" + edit("Never", "Do", "make", "buy", "oven.", "van.", "Then", "Or"), false},
-		"a comment on top":          {"<!-- markdownlint-disable -->\n" + edit("Never", "Do"), false},
-		"no front matter":           {edit(frontMatter, "", "Never", "Do"), true},
-		"another front matter":      {edit(frontMatter, "---\ntitle: Mine\n---\n"), true},
-		"that of a blank file":      {edit(frontMatter, "---\nstatus: active\nowner_mode: goal\n---\n"), false},
-	} {
-		found := compare(c.live, saved)
-		assert.Nil(t, found.Restored, "%s: nothing may come back", name)
-		assert.Equal(t, c.isShortened, found.IsShortened, "%s: is it shortened?", name)
-	}
+func TestStubGetsTheNewestCopyThatHasProse(t *testing.T) {
+	newer := edit("Never", "Always")
+
+	found := compare(stub, prose.BlankFile, newer, saved)
+
+	assert.Equal(t, newer, string(found.Restored))
+	assert.Equal(t, []string{
+		"a state file without prose gets that of 2, saved 2027-01-08 08:00:00 UTC",
+		"the state file lacks 1 line of 3, saved 2027-01-07 08:00:00 UTC",
+	}, found.Notes)
 }
 
-func TestLostProseIsRestored(t *testing.T) {
-	const typed = "## Suppliers\n\n```sh\ncall mill\n```\n"
-	for name, c := range map[string]struct{ live, want string }{
-		"empty":         {"", saved},
-		"zeros":         {strings.Repeat("\x00", 64), saved},
-		"stub":          {stub, saved},
-		"only Todos":    {todos, saved},
-		"new section":   {stub + "\n" + typed, saved + "\n" + typed},
-		"no heading":    {"Call the mill.\n", edit(title, title+"Call the mill.\n\n")},
-		"known section": {stub + "## Non-Goals\n- No credit.\n", edit(nonGoals, nonGoals+"- No credit.\n\n")},
-		"next action":   {stub + "## Next Action\n\n- Go.\n", edit("- Fix the oven.\n", "- Go.\n\n- Fix the oven.\n")},
-		"shorter line":  {stub + "## Non-Goals\n- Never switch\n", edit(nonGoals, nonGoals+"- Never switch\n\n")},
-		"same headings": {title + "## Non-Goals\n\n## Next Action\n\n- Fix the oven.\n", saved},
-		"open fence":    {stub + "## Suppliers\n\n```\ncall\n", saved},
-		"blank file": {
-			prose.BlankFile,
-			edit("updated_at: 1\n", "updated_at: 1\nowner_mode: goal\n"),
-		},
-		"new values": {
-			strings.Replace(stub, "---\n\n", "objective: Sell\nupdated_at: 2\n---\n\n", 1),
-			edit("objective: \"Bake\"\nupdated_at: 1", "# objective: \"Bake\"\nobjective: Sell\nupdated_at: 2"),
-		},
-		"cut after a line was shortened": {
-			strings.TrimSuffix(edit(" the cold room off.", ""), " door.\n"),
-			edit(nonGoals, nonGoals+"- Never switch\n\n"),
-		},
-		"cut after an edit": {
-			strings.TrimSuffix(edit("updated_at: 1", "updated_at: 2"), " door.\n"),
-			edit("updated_at: 1", "updated_at: 2"),
-		},
-	} {
-		assert.Equal(t, c.want, string(compare(c.live, saved).Restored), name)
-	}
+func TestOnlyTheNewestCopyOfEachMissingLineIsNamed(t *testing.T) {
+	const truncated = frontMatter + title
+
+	found := compare(truncated+todos, truncated, saved, saved)
+
+	assert.Nil(t, found.Restored)
+	assert.Equal(t, "2", found.Where)
+	assert.Len(t, found.Notes, 1)
 }
 
-func TestRestoredFileKeepsItsLineEnds(t *testing.T) {
-	crlf := strings.NewReplacer("\n", "\r\n").Replace
-	found := compare(stub+"\n## Suppliers\n\n- Mill\n", crlf(saved))
-	assert.Equal(t, crlf(saved+"\n## Suppliers\n\n- Mill\n"), string(found.Restored))
+func TestStampsAndTodosAreNoProse(t *testing.T) {
+	live := edit("updated_at: 1", "updated_at: 2", "- [ ] Fix the oven\n", "- [x] Fix the stove\n")
+	assert.Zero(t, compare(live, saved))
 }
 
-func TestFileWithoutFrontMatter(t *testing.T) {
-	const plain = "# Bakery\n\nBake.\n\n" + todos
-	assert.Equal(t, plain, string(compare(todos, plain).Restored), "remade by project")
-	assert.Nil(t, compare("# Bakery\n\nSell.\n\n"+todos, plain).Restored, "edited")
-	assert.Nil(t, compare("Sell.\n\n"+todos, "Bake.\n\n"+todos).Restored, "its only line edited")
-}
-
-// Only a cut at the end of a line after the Todos looks like an edit. Inside the front matter, it cannot be parsed.
 func TestEveryTruncationIsRestoredOrNamed(t *testing.T) {
-	for n := len(frontMatter); n < len(saved)-1; n++ {
+	for n := range len(saved) - 1 {
 		found := compare(saved[:n], saved)
-		isAfterTodos := n >= len(strings.TrimSpace(frontMatter+title+nonGoals+todos))
-		isAtLineEnd := saved[n] == '\n' || saved[n-1] == '\n'
-		if isAfterTodos && isAtLineEnd {
-			require.True(t, found.IsShortened, "no note for:\n%s", saved[:n])
-		} else {
-			require.Equal(t, saved, string(found.Restored), "cut to:\n%s", saved[:n])
+		require.Equal(t, "1", found.Where, "no note for:\n%s", saved[:n])
+		if strings.Contains(saved[:n], "objective") {
+			require.Nil(t, found.Restored, "prose was added to:\n%s", saved[:n])
 		}
 	}
 }
 
-func TestTruncatedCopyShowsALossThatProjectHasHidden(t *testing.T) {
-	const truncated = frontMatter + title
-	const repaired = truncated + todos
-	assert.Nil(t, compare(repaired, saved).Restored, "without that copy, it looks like an edit")
-	assert.Equal(t, saved, string(compare(repaired, saved, truncated, repaired).Restored))
-	assert.Nil(t, compare(edit("Never", "Always"), saved, truncated).Restored, "the owner has put the prose back")
+func TestRestoredFileKeepsItsLineEnds(t *testing.T) {
+	const displayed = "## Agent Todo\n<!-- loopx:todo-region-v0 role=agent begin -->\n" +
+		"- [ ] Later\n<!-- loopx:todo-region-v0 role=agent end -->\n"
+	crlf := strings.NewReplacer("\n", "\r\n").Replace
+
+	found := compare(displayed, crlf(saved))
+
+	assert.Equal(t, crlf(edit(todos, displayed)), string(found.Restored))
 }

@@ -4,6 +4,7 @@ package compat
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
 	"slices"
 	"testing"
@@ -78,4 +79,29 @@ func (g *goal) killAfterWriting(file string, args []string) {
 	killed.Env = slices.Concat(g.env,
 		[]string{"LM_FAULT=kill-after:1", "LM_FAULT_OP=rename,link", "LM_FAULT_MATCH=" + file})
 	require.ErrorContains(g.t, killed.Run(), "killed")
+}
+
+// Release 0.16.0 takes a rewritten state file for a lost one, and stages it with the saved prose.
+func TestRollbackThatHasMergedProseIsResumedOrAborted(t *testing.T) {
+	t.Parallel()
+	const rewritten = "# Mine\n\nAgents must never merge.\n"
+	earlier := released.Program(t, "712dc128", "loopx-migrate", "faultinject")
+	for _, written := range []string{"return/files.json", "before-rollback", "ACTIVE_GOAL_STATE.md"} {
+		for command, store := range map[string]string{"resume": "legacy", "abort": "sqlite"} {
+			t.Run(command+" after "+written, func(t *testing.T) {
+				t.Parallel()
+				g := newGoal(t, earlier, route{"legacy", "sqlite"})
+				g.steps("cutover")
+				check(t, os.WriteFile(onlyMatch(t, g.data), []byte(rewritten), 0o600))
+				g.killAfterWriting(written, g.previewOnly("rollback", "--max-stall", "5m"))
+
+				g.program = fixture.Program(t, "loopx-migrate")
+				g.execute(command)
+
+				require.Contains(t, string(g.succeed("list", "goals").text), `"authority": "`+store+`"`)
+				require.Contains(t, read(t, g.data), "Agents must never merge.")
+				g.succeed("verify", "manifest", "verify")
+			})
+		}
+	}
 }
