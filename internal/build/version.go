@@ -23,6 +23,12 @@ func Version() (version, revision string) {
 	return versionFromBuildInfo(info)
 }
 
+// IsCommand reports whether the running program is loopx-migrate, and not one that uses its packages.
+func IsCommand() bool {
+	info, known := debug.ReadBuildInfo()
+	return known && info.Path == module+"/cmd/loopx-migrate"
+}
+
 var (
 	pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})(\+dirty)?$`)
 	releaseTag    = regexp.MustCompile(`^v\d+\.\d+\.\d+`)

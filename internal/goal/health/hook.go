@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/build"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
@@ -229,10 +230,14 @@ func (x examination) checkHookUsesThisServer() bool {
 	return false
 }
 
-// warnOfEarlierGateway fails no monitor, since an upgrade alone must not.
+// warnOfEarlierGateway fails no monitor, since an upgrade alone must not, and two installations can be intended.
 func (x examination) warnOfEarlierGateway() {
-	if x.Health.Shared.Reach.State == plain.Installed && plain.CurrentUser().MayRunEarlierGateway() {
-		const text = "agents may still use an earlier release's gateway; replace it with `loopx-migrate hook --yes`"
+	running, err := os.Executable()
+	if err != nil || !build.IsCommand() || x.Health.Shared.Reach.State != plain.Installed {
+		return
+	}
+	if cause := plain.CurrentUser().DescribeOutdatedGateway(running); cause != "" {
+		text := cause + "; to give them this one, run `loopx-migrate hook --yes`"
 		x.Health.Warnings = append(x.Health.Warnings, Warning{Summary: text, NoRemedy: true})
 	}
 }

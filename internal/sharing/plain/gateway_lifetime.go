@@ -93,16 +93,21 @@ func (u User) commandAsHook(ctx context.Context, program string, args ...string)
 	return child
 }
 
-// MayRunEarlierGateway reports whether the hook starts this very program, but still has the files of another release.
-// Each gateway installs its own files, so none of this release has started yet. Those of releases up to 0.15.0 do not
-// end when their program is replaced.
-func (u User) MayRunEarlierGateway() bool {
-	s, err := u.readSettings()
-	if err != nil || !slices.ContainsFunc(hookFiles(), s.lacks) {
-		return false
-	}
-	self, errSelf := os.Executable()
-	own, errOwn := os.Stat(self)
+// DescribeOutdatedGateway says why the agents' gateway may not be the running program, or returns "".
+//
+// The hook keeps the path that it was installed from, so an upgrade to another path does not reach it. At the same
+// path, each gateway installs its own files; those of releases up to 0.15.0 do not end when their program is replaced.
+func (u User) DescribeOutdatedGateway(running string) string {
+	s, errSettings := u.readSettings()
+	own, errOwn := os.Stat(running)
 	started, errStarted := os.Stat(s.Program)
-	return errors.Join(errSelf, errOwn, errStarted) == nil && os.SameFile(own, started)
+	switch {
+	case errors.Join(errSettings, errOwn, errStarted) != nil: // the check of the hook reports a missing program
+		return ""
+	case !os.SameFile(own, started):
+		return "the hook starts " + s.Program + " for agents, and this program is " + running
+	case slices.ContainsFunc(hookFiles(), s.lacks):
+		return "agents may still use an earlier release's gateway"
+	}
+	return ""
 }

@@ -78,19 +78,22 @@ func TestGatewayEndsWhenTheHookGetsAnotherProgram(t *testing.T) {
 	awaitEnd(t, serving)
 }
 
-func TestOnlyTheHooksOwnProgramJudgesItsFiles(t *testing.T) {
+func TestGatewayIsOutdatedByAnotherProgramOrAnotherReleasesFiles(t *testing.T) {
 	u, _, _ := installed(t)
 	self, err := os.Executable()
 	require.NoError(t, err)
-	setProgram(t, u, self)
-	assert.False(t, u.MayRunEarlierGateway(), "with this release's files")
+	link := filepath.Join(t.TempDir(), "loopx-migrate")
+	require.NoError(t, os.Symlink(self, link))
+	setProgram(t, u, link)
+	assert.Empty(t, u.DescribeOutdatedGateway(self), "with a link to this program, and this release's files")
 
+	setProgram(t, u, "/bin/sh")
+	assert.Equal(t, "the hook starts /bin/sh for agents, and this program is "+self, u.DescribeOutdatedGateway(self))
+
+	setProgram(t, u, self)
 	s, err := u.readSettings()
 	require.NoError(t, err)
 	s.Files["plain.cjs"] = authority.DigestOf([]byte("older"))
 	require.NoError(t, settingsFormat.Write(u.path(settingsName), s))
-	assert.True(t, u.MayRunEarlierGateway(), "with another release's files")
-
-	setProgram(t, u, "/bin/sh")
-	assert.False(t, u.MayRunEarlierGateway(), "with another program and its files")
+	assert.Contains(t, u.DescribeOutdatedGateway(self), "an earlier release's gateway")
 }

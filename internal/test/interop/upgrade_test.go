@@ -105,7 +105,6 @@ func TestStatusLeadsFromTheGatewayOfAnEarlierRelease_Slow(t *testing.T) {
 			c := newBusyCustomer(t, earlier)
 			const readHook = "cat ~/.local/state/loopx-migrate/plain/* | sha256sum"
 			files := c.Sh(readHook)
-			c.Shell(program(t, built)+" status").OK(t).WantAbsent(t, "hook --yes")
 
 			c.installProgram(program(t, built))
 			for _, status := range []string{"status", "status --strict", "status --all", "status --all --strict"} {
