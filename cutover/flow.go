@@ -41,6 +41,8 @@ type Flow struct {
 	// LoopX is the LoopX installation that must be able to use the Goal; nil skips all checks of
 	// LoopX.
 	LoopX *loopx.Installation
+
+	skipsForecast bool // previews do not ask LoopX whether agents keep their turns
 }
 
 // Result is the result of a command's preview or execution.

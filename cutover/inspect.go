@@ -115,7 +115,7 @@ func (f *Flow) PreviewNextStep(ctx context.Context, inspection *Inspection) erro
 	}
 	next := inspection.Next[0].Do
 	next.Accept = nil // so that acceptable holds are listed too
-	result, err := f.Run(f.withoutForecastInFleet(ctx), next)
+	result, err := f.withoutForecastInFleet().Run(ctx, next)
 	if err == nil {
 		return nil
 	}

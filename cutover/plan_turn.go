@@ -16,15 +16,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 )
 
-type noForecastKey struct{}
-
-// withoutForecastInFleet returns the context for an inspection's preview. A fleet inspects every Goal for its
+// withoutForecastInFleet returns the Flow for an inspection's preview. A fleet inspects every Goal for its
 // inventory, and asks about a turn only for those in a plan.
-func (f *Flow) withoutForecastInFleet(ctx context.Context) context.Context {
-	if f.LoopX == nil || !f.LoopX.InFleet {
-		return ctx
-	}
-	return context.WithValue(ctx, noForecastKey{}, true)
+func (f *Flow) withoutForecastInFleet() *Flow {
+	previewing := *f
+	previewing.skipsForecast = f.LoopX != nil && f.LoopX.InFleet
+	return &previewing
 }
 
 // forecastTurn adds to a plan that leaves Markdown files why agents would get no turn afterwards. It is a hold if
@@ -36,7 +33,7 @@ func (pl planner) forecastTurn(
 	layout loopx.Layout,
 	projection authority.Canonical,
 ) error {
-	if ctx.Value(noForecastKey{}) != nil {
+	if pl.f.skipsForecast {
 		return nil
 	}
 	forecast, err := c.ForecastTurn(ctx, layout, projection)

@@ -11,9 +11,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // commandsThatNameDatabase move a Goal, or are a stage of a move. None of them falls back to another login.
@@ -52,12 +52,9 @@ func showDatabaseToGiveUp(a *answer.Answer, flow *cutover.Flow, server manifest.
 	if p == nil || !slices.ContainsFunc(p.Holds, isLoss) || len(a.Tables) == 0 {
 		return
 	}
-	url := flow.Goal().Live(server, side.AccessReadOnly).Server
-	if url == "" || server.Tenant == "" || server.Tenant == storename.ServiceTenant {
-		return
+	if name := reconcile.NameDatabase(flow.Goal(), server); name != "" {
+		a.Tables[0].Rows = slices.Concat(screen.Pairs("", "Database", name).Rows, a.Tables[0].Rows)
 	}
-	row := screen.Pairs("", "Database", pgurl.Resolve(url).String())
-	a.Tables[0].Rows = slices.Concat(row.Rows, a.Tables[0].Rows)
 }
 
 func findTenantOfResult(flow *cutover.Flow, r cutover.Request, result cutover.Result) string {

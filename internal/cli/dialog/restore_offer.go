@@ -9,9 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 )
 
 // copyOffer is the restore of a local copy that the status of one Goal advises.
@@ -61,7 +60,7 @@ func (e *Env) offerLocalCopies(a *answer.Answer, failing []*goalRow) {
 		a.SetNext(answer.NextStep{Argv: restore.Argv(), Need: first.step.Need, Ends: first.step.Ends})
 		return
 	}
-	e.showDatabaseToGiveUp(a, rows)
+	e.explainWhichServerIsLost(a, rows)
 	giveUp := e.adviseGivingUpServer(restore, rows)
 	switch repair := first.row.outcome.Ways[0]; {
 	case slices.Equal(repair.Argv, first.step.Argv): // the server is damaged, so nothing comes before the restore
@@ -74,16 +73,13 @@ func (e *Env) offerLocalCopies(a *answer.Answer, failing []*goalRow) {
 	}
 }
 
-// showDatabaseToGiveUp says which server a restore means. Others with the same tenant may be unreachable too.
-func (e *Env) showDatabaseToGiveUp(a *answer.Answer, rows []*goalRow) {
+// explainWhichServerIsLost says which server a restore means. Others with the same tenant may be unreachable too.
+func (e *Env) explainWhichServerIsLost(a *answer.Answer, rows []*goalRow) {
 	flow, err := e.OpenFlow(rows[0].command)
 	if err != nil {
 		return // the Goal's row reports it
 	}
-	url := flow.Goal().Live(e.locateServer(rows[0]), side.AccessReadOnly).Server
-	if url == "" { // it would resolve to libpq's default server
-		return
+	if name := reconcile.NameDatabase(flow.Goal(), e.locateServer(rows[0])); name != "" {
+		a.Show(screen.Pairs("", "Database", "the restore below gives up "+name+", for "+joinGoalIDs(rows)))
 	}
-	text := "the restore below gives up " + pgurl.Resolve(url).String() + ", for " + joinGoalIDs(rows)
-	a.Show(screen.Pairs("", "Database", text))
 }

@@ -42,16 +42,6 @@ func (all Copies) Has(path string) bool {
 	return slices.ContainsFunc(all, func(c Copy) bool { return c.IsAt(path) })
 }
 
-// PathsOf returns the files that last followed the given store.
-func (all Copies) PathsOf(identity authority.Identity, tenant string) (paths []string) {
-	for _, c := range all {
-		if c.Identity == identity && c.Tenant == tenant {
-			paths = append(paths, c.Path)
-		}
-	}
-	return paths
-}
-
 type document struct {
 	SchemaVersion string `json:"schema_version"`
 	// Folder keeps a copy of the runtime root from taking the original's files for its own.

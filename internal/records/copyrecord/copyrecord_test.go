@@ -45,10 +45,7 @@ func TestCopyBelongsToTheStoreThatItLastFollowed(t *testing.T) {
 
 	require.NoError(t, copyrecord.Add(t.Context(), folder, moved))
 
-	copies := read(t, folder)
-	assert.Equal(t, []string{moved.Path}, copies.PathsOf("postgresql:2", "acme"))
-	assert.Empty(t, copies.PathsOf("postgresql:1", "acme"))
-	assert.Empty(t, copies.PathsOf("postgresql:2", "another"))
+	assert.Equal(t, copyrecord.Copies{moved}, read(t, folder))
 }
 
 func TestCopiedMigrationFolderOwnsNoneOfTheOriginalsFiles(t *testing.T) {

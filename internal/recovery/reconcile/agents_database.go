@@ -7,23 +7,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
-
-// CheckIsAgentsDatabase refuses if the command reaches another database than the live one at the recorded address or
-// the hook's. It accepts a replacement for a database that is gone. store is what the selector names.
-func CheckIsAgentsDatabase(ctx context.Context, g *side.Goal, store manifest.Binding) error {
-	_, err := CompareWithAgentsDatabase(ctx, g, store)
-	return err
-}
 
 // IsConfirmed reports whether the command has read the Goal's own database, and neither a copy nor one that may be.
 func (d DatabaseCheck) IsConfirmed() bool {
 	return d.WasMade() && d.Finding == SameDatabase && !d.isRootACopy()
 }
 
-// CheckMayAppend is [CheckIsAgentsDatabase] for a command that writes commits. It also refuses if a server at the
+// CheckMayAppend is [CompareWithAgentsDatabase] for a command that writes commits. It also refuses if a server at the
 // recorded address could not be compared, because that may be the live one.
 func CheckMayAppend(ctx context.Context, g *side.Goal, store manifest.Binding) error {
 	d, err := CompareWithAgentsDatabase(ctx, g, store)
@@ -50,6 +44,15 @@ func MayReadCopy(ctx context.Context, g *side.Goal) bool {
 	return d.Err != nil || d.MayBeCopy()
 }
 
+// NameDatabase returns the database and address of a Goal's store in a server, or "" if this host has no URL for it.
+func NameDatabase(g *side.Goal, store manifest.Binding) string {
+	url := g.Live(store, side.AccessReadOnly).Server
+	if url == "" || store.Tenant == "" || store.Tenant == storename.ServiceTenant {
+		return "" // an empty URL would resolve to libpq's default server
+	}
+	return pgurl.Resolve(url).String()
+}
+
 // findHookURL returns "" if this user has no hook.
 func findHookURL(recorded string) string {
 	if user := plain.CurrentUser(); user.Home != "" && user.Consented() {
@@ -58,7 +61,8 @@ func findHookURL(recorded string) string {
 	return ""
 }
 
-// CompareWithAgentsDatabase is [CheckIsAgentsDatabase], and also returns what it has found.
+// CompareWithAgentsDatabase refuses if the command reaches another database than the live one at the recorded address
+// or the hook's. It accepts a replacement for a database that is gone. store is what the selector names.
 func CompareWithAgentsDatabase(ctx context.Context, g *side.Goal, store manifest.Binding) (DatabaseCheck, error) {
 	host, err := g.Folder.LoadHost()
 	if err != nil || store.Tenant == "" {
