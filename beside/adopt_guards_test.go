@@ -110,6 +110,21 @@ func TestMarkdownFilesKeepTheTodosOfALostStore(t *testing.T) {
 	assert.Zero(t, reconcile.ShownCursor(g.read(g.Flow.Registration.StateFile)), "the file still shows the store")
 }
 
+func TestStubIsSavedBeforeItGetsItsProseBack(t *testing.T) {
+	t.Parallel()
+	const stub = "## Agent Todo\n\n- [ ] Typed after the loss\n"
+	g := markdownGoal(t)
+	g.run(fromMarkdown)
+	require.NoError(t, os.WriteFile(g.Flow.Registration.StateFile, []byte(stub), 0o600))
+
+	saved, err := reconcile.KeepStateFile(g.Flow.Goal(), "lost", authority.KindLegacy, 1)
+
+	require.NoError(t, err)
+	require.NotEqualValues(t, stub, g.read(g.Flow.Registration.StateFile), "no prose has come back")
+	require.NotEmpty(t, saved)
+	assert.EqualValues(t, stub, g.read(filepath.Join(g.Flow.Place.Root(), saved)))
+}
+
 func TestHostLeavesAServerOnlyAfterTheGoalHas_Slow(t *testing.T) {
 	t.Parallel()
 	s := newServer(t)

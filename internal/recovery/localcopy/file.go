@@ -41,7 +41,7 @@ func (c *copier) copyNewCommits(ctx context.Context, server side.Ref, guard *las
 	if err := c.verifyFile(ctx); err != nil {
 		return err
 	}
-	c.recordAsSeen(ctx, guard, last)
+	recordAsSeen(ctx, guard, last)
 	if err != nil {
 		return err
 	}

@@ -37,9 +37,9 @@ func (c *copier) admit(ctx context.Context, server side.Ref) (*lastseen.Guard, e
 	return &guard, nil
 }
 
-// recordAsSeen records the last commit if the file ends with it.
-func (c *copier) recordAsSeen(ctx context.Context, guard *lastseen.Guard, last lastCommit) {
-	if guard != nil && last.applied.Cursor != 0 && last.applied.Cursor == c.verified.End.Cursor {
+// recordAsSeen records the last commit. One that the file could not take was in the server all the same.
+func recordAsSeen(ctx context.Context, guard *lastseen.Guard, last lastCommit) {
+	if guard != nil && last.applied.Cursor != 0 {
 		_ = guard.Record(ctx, last.request, last.applied) // as for an agent, an unusable record stops nothing
 	}
 }
