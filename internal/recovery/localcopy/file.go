@@ -11,7 +11,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -33,6 +35,9 @@ func (c *copier) copyNewCommits(ctx context.Context, server side.Ref, guard *las
 	if _, reason := authority.ReasonOf(err); reason == authority.ReasonRewritten {
 		// The same commits have other checksums after a restore, and other revisions under a new identity.
 		source, err = c.appendCommits(ctx, server, nil, &last)
+	}
+	if c.hasDamagedCommit(err) {
+		source, err = c.appendAfterDamage(ctx, server, err, &last)
 	}
 	if !isTemporary(err) || last.applied.Cursor != 0 { // otherwise the next poll need not compare everything again
 		c.compared = nil
@@ -56,6 +61,32 @@ func (c *copier) copyNewCommits(ctx context.Context, server side.Ref, guard *las
 	c.serverEnd = source.End.Cursor
 	c.recordFile(ctx)
 	return nil
+}
+
+// hasDamagedCommit reports whether the server's error is about a commit that the file has intact.
+func (c *copier) hasDamagedCommit(err error) bool {
+	failed, ofStore := errors.AsType[*authority.Error](err)
+	return ofStore && failed.Kind == authority.KindPostgreSQL && diagnosis.IsDamaged(err) &&
+		failed.Cursor != 0 && failed.Cursor <= c.verified.End.Cursor
+}
+
+// appendAfterDamage continues from the file's last commit, at which the server must have the same operation and state.
+// Agents write on after damage to an earlier commit, and no backup gets their work.
+func (c *copier) appendAfterDamage(ctx context.Context, server side.Ref, damage error,
+	last *lastCommit) (authority.Lineage, error) {
+	from := c.verified.End
+	inFile, errFile := reconcile.ReadOperation(ctx, c.g, c.file, from.Cursor)
+	inServer, errServer := reconcile.ReadOperation(ctx, c.g, server, from.Cursor)
+	if errFile != nil || errServer != nil || inFile != inServer {
+		return authority.Lineage{}, damage
+	}
+	from.Revision = authority.Revision(string(c.server.Identity) + ":" + from.Cursor.String())
+	from.Position = ""
+	source, err := c.appendCommits(ctx, server, &from, last)
+	if _, reason := authority.ReasonOf(err); reason == authority.ReasonRewritten {
+		return source, damage
+	}
+	return source, err
 }
 
 // recordFile records the file as this Goal's. A record that cannot be written stops no copy.

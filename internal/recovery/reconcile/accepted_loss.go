@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"context"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -11,6 +12,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
+
+// ReadOperation returns the operation id of a store's commit, or "" if the store ends before it.
+func ReadOperation(ctx context.Context, g *side.Goal, ref side.Ref, at authority.Cursor) (id string, err error) {
+	err = g.With(ctx, ref, func(store side.History) error {
+		page, err := store.Scan(ctx, at-1, 1)
+		for _, commit := range page.Transactions {
+			id = commit.OperationID
+		}
+		return err
+	})
+	return id, err
+}
 
 // FindLastKeptCommit returns the cursor up to which a file cannot have been given up. operations are the ids of its
 // commits, and the server has those up to shared. Accepting a loss makes the host forget its commits, so one that it
