@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
@@ -91,6 +92,9 @@ func (l *loss) wasAccepted(ctx context.Context, g *side.Goal, server side.Ref) (
 	isBeingReloaded := l.comparedAt.End.Cursor == 0
 	if lastKept == l.end() || isBeingReloaded {
 		return false, nil
+	}
+	if detachment.IsTestCopy(g.Folder, l.comparedAt.Lead) { // its dump may be loaded again, and no hold asks about that
+		return true, nil
 	}
 	snap, err := g.Folder.Load()
 	if err != nil {
