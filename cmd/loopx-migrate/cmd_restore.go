@@ -63,13 +63,14 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	}
 	goal, err := migrate.OpenBackup(ctx, r.Backup, e.optionsWithLocation(g))
 	if err != nil {
-		return nil, err
+		return nil, e.adviseFileOfMeantGoal(ctx, g, r.Backup, "", err)
 	}
 	id := goal.Found.GoalID
 	e.goal, e.globals.GoalID = e.configureGoal(g, goal), id
 	snapshot, _ := e.goal.Flow.Folder.Load() // the restore reports an unreadable manifest
 	e.outcome.Server = side.LocateInServer(e.goal.Flow.Goal(), snapshot.Manifest)
 	result, err := e.goal.Run(ctx, r)
+	err = e.adviseFileOfMeantGoal(ctx, g, r.Backup, id, err)
 	others := transfer.OtherVersions(result.Facts)
 	a := e.resultAnswer(r, result)
 	e.showConsequences(a, e.goal.Flow, result)

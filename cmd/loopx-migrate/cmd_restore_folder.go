@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
@@ -96,7 +99,7 @@ func (e *env) chooseCopy(ctx context.Context, g globals, folder string, newest b
 // explainGoalNotInFolder refuses a Goal without a usable file. If it has an empty or damaged copy, it returns that
 // file instead, of which the restore says what is wrong.
 func explainGoalNotInFolder(ctx context.Context, folder, id string) (string, error) {
-	copies, _ := listCopies(ctx, folder)
+	copies, unread := listCopies(ctx, folder)
 	if len(copies[id]) > 0 {
 		return copies[id][0], nil
 	}
@@ -105,8 +108,30 @@ func explainGoalNotInFolder(ctx context.Context, folder, id string) (string, err
 		return "", err
 	}
 	return "", hold.Refuse(hold.KindRefused, "backup_lacks_goal",
-		"the folder has no backup of a Goal %q, only of %.2000s", id, strings.Join(ids, ", ")).
+		"the folder has no backup of a Goal %q, only of %.2000s", id,
+		strings.Join(slices.Insert(unread, 0, strings.Join(ids, ", ")), "; ")).
 		WithRemedy("give one of these ids as --goal-id, or use another folder")
+}
+
+// adviseFileOfMeantGoal adds to the refusal of another Goal's file the one beside it that has the Goal which was named,
+// or which the project has. found is the file's Goal, or "" if that was not opened.
+func (e *env) adviseFileOfMeantGoal(ctx context.Context, g globals, file, found string, err error) error {
+	refusal, isRefusal := errors.AsType[*hold.Refusal](err)
+	if !isRefusal || (refusal.Reason != "backup_lacks_goal" && refusal.Reason != "goal_exists") {
+		return err
+	}
+	folder := filepath.Dir(file)
+	if g.GoalID == "" {
+		g.GoalID, _ = e.chooseGoalInFolder(ctx, g, folder) // without one, there is no advice
+	}
+	if g.GoalID == "" || g.GoalID == found {
+		return err
+	}
+	right, errChoice := e.chooseFileInFolder(ctx, g, folder)
+	if errChoice != nil {
+		return err
+	}
+	return refusal.WithRemedy("if you meant " + g.GoalID + ", restore " + screen.Shell([]string{right}))
 }
 
 // listGoalsInFolder returns the ids of the Goals that have a backup or a copy in a folder, and of those that have a
@@ -132,7 +157,7 @@ func listCopies(ctx context.Context, folder string) (copies map[string][]string,
 		if id, err := sqlitestore.ReadGoalID(ctx, path); err == nil {
 			copies[id] = append(copies[id], path)
 		} else {
-			ignored = append(ignored, filepath.Base(path)+" is passed over: it is no intact store of LoopX")
+			ignored = append(ignored, filepath.Base(path)+" is passed over: "+diagnosis.Describe(err))
 		}
 	}
 	return copies, ignored

@@ -108,6 +108,27 @@ func (f *File) ReadLastCursor(ctx context.Context, id string) authority.Cursor {
 	return header.Cursor
 }
 
+// ReadOperations returns the operation ids of a Goal's commits in order, as far as they can be read. It verifies nothing.
+func (f *File) ReadOperations(ctx context.Context, id string) (operations []string) {
+	_ = f.eachMember(ctx, func(h *tar.Header, content io.Reader) error { // the restore reports a damaged file
+		if h.Name != captureFolder(id)+"/authority.jsonl" {
+			return nil
+		}
+		for lines := json.NewDecoder(content); ; {
+			var line struct {
+				OperationID string `json:"operation_id"`
+			}
+			if err := lines.Decode(&line); err != nil {
+				return err
+			}
+			if line.OperationID != "" { // the header and the seal have none
+				operations = append(operations, line.OperationID)
+			}
+		}
+	})
+	return operations
+}
+
 func (f *File) extractHistoryArchive(ctx context.Context, stage Stage) (Contents, error) {
 	if f.spool == nil {
 		return Contents{Archive: f.Path}, nil

@@ -49,16 +49,24 @@ func (x *restore) findLongerCopy(ctx context.Context, kept authority.Cursor) (st
 	paths := slices.DeleteFunc(backup.ListDatabases(filepath.Dir(x.file.Path)), func(path string) bool {
 		return filepath.Ext(path) != ".sqlite" // nobody has named this folder, which may have other programs' databases
 	})
-	if known, _ := x.f.Folder.Known(); known.LocalCopy != "" { // the Goal's status has read it before
+	known, _ := x.f.Folder.Known() // the Goal's status has read it before
+	isRecordedCopy := func(path string) bool { return pathname.Same(path, known.LocalCopy) }
+	if known.LocalCopy != "" && !slices.ContainsFunc(paths, isRecordedCopy) {
 		paths = append(paths, known.LocalCopy)
 	}
-	for _, c := range examineCopies(ctx, g, paths) {
+	copies, unread := examineCopies(ctx, g, paths)
+	x.warnings = append(x.warnings, unread...)
+	for _, c := range copies {
 		if c.end <= kept || pathname.Same(c.ref.Path, x.file.Path) || x.hasGivenUpCommits(c, kept) {
 			continue
 		}
 		digest, _, err := g.DigestThrough(ctx, c.ref, kept)
+		if err != nil {
+			x.warnings = append(x.warnings, describeUnreadCopy(c.ref.Path, err))
+			continue
+		}
 		continuesBackup := kept == x.history.End.Cursor && (digest == x.history.Logical || x.history.imported != nil)
-		if err == nil && (continuesBackup || (live != nil && live.Has(kept, digest))) {
+		if continuesBackup || (live != nil && live.Has(kept, digest)) {
 			return c.ref.Path, c.end
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -82,6 +83,9 @@ func (x *restore) reportDoubtfulCommits() {
 	case kept != "":
 		reconcile.AddToHoldForLoss(x.plan.Holds,
 			"the file's commits after cursor "+kept+" may be work that was given up, and would return")
+		if known, _ := x.f.Folder.Known(); known.LocalCopy != "" && !pathname.Same(known.LocalCopy, x.file.Path) {
+			x.warnings = append(x.warnings, "the local copy "+known.LocalCopy+" may have the commits that were kept")
+		}
 	case x.file.FromDatabase && x.recallLastCommit() == neverSeen:
 		x.warnings = append(x.warnings, "this host has not seen the file's last commits; "+
 			"make sure that they are not from a test copy, and that no other host has given them up")
