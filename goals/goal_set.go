@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
@@ -21,6 +23,8 @@ type Set struct {
 	IDs    []string // in the registry's order, or sorted if there is no registry
 
 	registry *fence.Registry
+	// rootRegistry is that of a runtime root that was named alone. IDs then also has the Goals that it lacks.
+	rootRegistry *fence.Registry
 }
 
 // Environment is the [Looking] for this process: it returns the working directory, the home
@@ -89,7 +93,23 @@ func (c Choice) resolveRegistryAndRoot() (s *Set, err error) {
 	if s.Root, err = resolveFolder(root); mayBeMissing && errors.Is(err, fs.ErrNotExist) {
 		s.Root, err = root, nil // LoopX creates its runtime root on first use
 	}
+	if err == nil && c.Registry == "" && c.StateFile == "" { // --state-file is the way around a registry
+		s.rootRegistry = openRegistryOfRoot(s.Root)
+	}
 	return s, err
+}
+
+// openRegistryOfRoot returns the machine's registry in a runtime root, or nil. In a copy of a root, it still
+// describes the original's Goals.
+func openRegistryOfRoot(root string) *fence.Registry {
+	r, err := fence.OpenRegistry(filepath.Join(root, registry.Global))
+	if err != nil { // Open reports one that exists and cannot be read
+		return nil
+	}
+	if named := r.RuntimeRoot(""); named != "" && !pathname.Same(named, root) {
+		return nil
+	}
+	return r
 }
 
 // chooseRuntimeRoot returns the runtime root to use with a registry. A given root must match the
@@ -128,6 +148,8 @@ func (s *Set) Home(id string) (h Home, err error) {
 		if h.Registration, err = s.registry.Goal(id); err != nil {
 			return h, err
 		}
+	} else if s.rootRegistry != nil {
+		h.Registration, _ = s.rootRegistry.Goal(id) // a store can be used without a valid entry
 	}
 	if s.Root == "" {
 		return h, s.Choice.noRootError()

@@ -383,6 +383,9 @@ func (r *run) checkRehearsable(flow *cutover.Flow, seen cutover.Inspection) erro
 			"a migration of this goal is in phase "+string(phase)+": rehearse before the freeze")
 	case seen.Legacy != nil:
 		return checkMarkdownHasHead(seen.Legacy)
+	case seen.Verdict.Kind == authority.KindLegacy && flow.Registration.StateFile == "":
+		_, err := flow.Goal().AdmitFiles() // it says how to name the file; the store would call it damaged
+		return err
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func (e *env) openGoal(g globals) (goal *migrate.Goal, err error) {
 	if refusal := e.refuseGuessedGoal(g.Choice, goal); refusal != nil {
 		return nil, refusal
 	}
-	if err == nil && g.LoopX && goal.Found.Registry == "" {
+	if err == nil && g.LoopX && goal.Flow.Registration.Path == "" {
 		return nil, usageError(goals.RegistryOpen, "--loopx needs --registry: LoopX finds the Goal through it")
 	}
 	if isMissingRegistry(g.Choice, err) {
