@@ -573,6 +573,7 @@ func (a *adoption) saveHostSettings(ctx context.Context) error {
 		return nil
 	}
 	a.host.RuntimeRoot = a.flow.Place.Root()
+	a.host.Registry = cmp.Or(a.flow.Registration.Path, a.host.Registry)
 	a.host.Postgres = a.chooseURLToRecord(ctx)
 	return a.flow.Folder.SaveHost(a.host)
 }

@@ -1,6 +1,7 @@
 package cutover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -227,6 +228,7 @@ func (r *run) saveHostPaths(ctx context.Context) error {
 		return err
 	}
 	host.RuntimeRoot = r.f.Place.Root()
+	host.Registry = cmp.Or(r.f.Registration.Path, host.Registry) // --all may have no other way to the project
 	if r.direction().from.Traits().IsMarkdown || r.m.Export != nil {
 		host.StateFile = r.f.Registration.StateFile
 	}
