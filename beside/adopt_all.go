@@ -49,7 +49,7 @@ func AdoptAll(ctx context.Context, ids []string, flows func(id string) (*cutover
 		}
 		request, plan, err := previewAdoption(ctx, flow, r)
 		if err != nil {
-			return nil, fmt.Errorf("Goal %s: %w", id, err)
+			return nil, nameGoalInError(id, err)
 		}
 		if plan == nil {
 			continue
@@ -121,8 +121,7 @@ func previewAdoption(ctx context.Context, flow *cutover.Flow, r cutover.Request)
 	wanted := r.Accept
 	r.Accept = nil
 	result, err := Adopt(ctx, flow, r)
-	refusal := (*hold.Refusal)(nil)
-	if errors.As(err, &refusal) && refusal.Reason == "nothing_to_adopt" {
+	if result.Plan == nil && hasNothingToAdopt(flow, err) {
 		return r, nil, nil
 	}
 	if result.Plan == nil {
@@ -140,6 +139,28 @@ func previewAdoption(ctx context.Context, flow *cutover.Flow, r cutover.Request)
 	}
 	r.Execute, r.PlanDigest = true, result.PlanDigest
 	return r, result.Plan, nil
+}
+
+// hasNothingToAdopt reports whether a refusal only says that all is well. A host that uses another's Goal is refused as
+// a stranger then. A copied runtime root gets the same refusal, but has to act on it.
+func hasNothingToAdopt(flow *cutover.Flow, err error) bool {
+	refusal, isRefusal := errors.AsType[*hold.Refusal](err)
+	if isRefusal && refusal.Reason == hold.LedElsewhere {
+		_, isCopied, err := flow.Folder.Root()
+		return err == nil && !isCopied
+	}
+	return isRefusal && refusal.Reason == "nothing_to_adopt"
+}
+
+// nameGoalInError puts the id into the sentence, since a screen does not show what an error is wrapped in.
+func nameGoalInError(id string, err error) error {
+	refusal, isRefusal := errors.AsType[*hold.Refusal](err)
+	if !isRefusal {
+		return fmt.Errorf("Goal %s: %w", id, err)
+	}
+	named := *refusal
+	named.Sentence = "for " + id + ", " + refusal.Sentence
+	return &named
 }
 
 func isAccepted(accepted []manifest.Accepted, h hold.Hold) bool {
