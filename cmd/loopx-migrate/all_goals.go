@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -59,7 +60,7 @@ func (e *env) forSelectedGoals(run batchAction) action {
 		defer endLoopX()
 		selected, others, err := e.selectGoals(g.Choice)
 		if err != nil && !e.hasNothingToMigrate(g.Choice, err) {
-			return nil, err
+			return e.answerWithOtherGoals(others), err
 		}
 		a, err := run(ctx, c, g, selected)
 		e.nameOtherGoals(a, others)
@@ -121,13 +122,9 @@ func (e *env) adviseRehearsedGoal(file string) *answer.Answer {
 func (e *env) checkAllGoalsStrictly(ctx context.Context, g globals) (*answer.Answer, error) {
 	ctx, endLoopX := e.shareLoopX(ctx)
 	defer endLoopX()
-	around, err := e.readSurroundings()
+	selected, others, err := e.selectGoalsFor(discovery.ToMonitor, g.Choice)
 	if err != nil {
-		return nil, err
-	}
-	selected, others, err := discovery.SelectGoalsToMonitor(g.Choice, around)
-	if err != nil {
-		return nil, e.blameUnlistedFile(g.Choice, err)
+		return e.answerWithOtherGoals(others), err
 	}
 	if len(selected) == 0 {
 		a := &answer.Answer{}
@@ -182,14 +179,28 @@ func (e *env) newBatch(c *cli.Context, g globals) (d *dialog.Dialog, r cutover.R
 	return d, r, (&cutover.Flow{Actor: g.actor}).Validate(r)
 }
 
-// selectGoals returns the Goals that a command with --all acts on, and the others that were found.
+// selectGoals returns the Goals that a command with --all may change, and the others that were found.
 func (e *env) selectGoals(choice goals.Choice) (selected, others []discovery.Found, err error) {
+	return e.selectGoalsFor(discovery.ToChange, choice)
+}
+
+func (e *env) selectGoalsFor(p discovery.Purpose, c goals.Choice) (selected, others []discovery.Found, err error) {
 	around, err := e.readSurroundings()
 	if err != nil {
 		return nil, nil, err
 	}
-	selected, others, err = discovery.SelectGoals(choice, around)
-	return selected, others, e.blameUnlistedFile(choice, err)
+	selected, others, err = discovery.Select(c, around, p)
+	return selected, others, e.blameUnlistedFile(c, err)
+}
+
+// answerWithOtherGoals is the answer of a command that has found no Goal to act on. It is nil without others.
+func (e *env) answerWithOtherGoals(others []discovery.Found) *answer.Answer {
+	if len(others) == 0 {
+		return nil
+	}
+	a := &answer.Answer{}
+	e.nameOtherGoals(a, others)
+	return a
 }
 
 // otherGoal is a Goal that a command with --all has left alone.
@@ -221,12 +232,14 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 			other.Sentence += ". " + adviseRehearsalOnCopy(found.ID)
 		}
 		table.Add(found.ID + ": " + other.Sentence)
+		if found.Err == nil && !filepath.IsAbs(found.ID) {
+			other.Goal = found.ID
+		}
 		if found.Set != nil {
 			location, path := "registry", found.Set.Choice.Registry
 			if path == "" {
 				location, path = "runtime-root", found.Set.Root
 			}
-			other.Goal = found.ID
 			other.Argv = slices.Concat(e.program, line.WithGlobal("goal-id", found.ID).WithGlobal(location, path).Argv())
 			table.Add(screen.Shell(other.Argv))
 		}

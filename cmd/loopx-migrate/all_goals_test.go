@@ -148,13 +148,11 @@ func TestAllMovesTheEnclosingProjectAndNamesTheRest_Slow(t *testing.T) {
 	inside, _ := unlistedProject(l, 1)
 	unlistedProject(l, 2)
 	unlistedProject(l, 0) // it is listed as well
-	for _, named := range []string{"--registry=" + filepath.Join(l.Home, ".loopx", "registry.global.json"), "--runtime-root=" + filepath.Join(l.Home, ".loopx")} {
-		out := combinedIn(l, inside).RunCLI(named+" status --all").Want(t, 0, "g00").Text
-		if strings.Contains(out, "Not included") {
-			t.Errorf("%s does not limit the search:\n%s", named, out)
-		}
-	}
 	const other = `Not included\n +g02: the machine's registry does not list it\n +loopx-migrate (.*)\n`
+	root := filepath.Join(l.Home, ".loopx")
+	combinedIn(l, inside).RunCLI("status --all --runtime-root", root).Want(t, 0, "of 3 Goals").WantAbsent(t, "Not included")
+	combinedIn(l, inside).RunCLI("status --all --registry", filepath.Join(root, "registry.global.json")).
+		Want(t, 0, "of 1 Goal", "g01: the machine's registry does not list it", "g02: the machine's")
 	out := combinedIn(l, inside).RunCLI(e2e.MigrateAll+" --yes").OK(t).
 		WantMatch(t, "Migrated g00", "Migrated g01", "2 Goals: 2 done", other).Text
 	for _, command := range []string{"status --all", "inspect --all", "prune --all", e2e.RevertAll} {

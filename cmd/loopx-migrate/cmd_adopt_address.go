@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
@@ -22,10 +23,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// openFlows opens each Goal once, and skips those that cannot be opened.
+// openFlows opens each Goal once. It skips those that cannot be opened, have left, or belong to another location.
 func (e *env) openFlows(g globals, all []discovery.Found) (flows []*cutover.Flow) {
 	for _, found := range all {
-		if found.Set == nil {
+		if found.Set == nil || found.IsHandedOver || found.IsOutside {
 			continue
 		}
 		flow, err := e.flowOpener(g, found.Set)(found.ID)
@@ -37,13 +38,12 @@ func (e *env) openFlows(g globals, all []discovery.Found) (flows []*cutover.Flow
 	return flows
 }
 
-// openFlowsOfHost opens every Goal that can be found. The hook also works on a host without any.
-func (e *env) openFlowsOfHost(g globals) []*cutover.Flow {
+// findGoalsOfHost returns every Goal that can be found. The hook also works on a host without any.
+func (e *env) findGoalsOfHost(g globals) (all []discovery.Found) {
 	choices := []goals.Choice{g.Choice}
 	if g.Choice != (goals.Choice{}) { // the hook also serves the Goals that the flags leave out
 		choices = append(choices, goals.Choice{})
 	}
-	var all []discovery.Found
 	for _, choice := range choices {
 		selected, others, err := e.selectGoals(choice)
 		all = slices.Concat(all, selected, others)
@@ -51,7 +51,20 @@ func (e *env) openFlowsOfHost(g globals) []*cutover.Flow {
 			all = append(all, e.findGoalsWithoutDefaultRoot()...)
 		}
 	}
-	return e.openFlows(g, all)
+	return all
+}
+
+// listPlacesOfHost returns the Goals that may use the hook, which serves every runtime root.
+func (e *env) listPlacesOfHost(g globals) (places []authority.Place) {
+	for _, found := range e.findGoalsOfHost(g) {
+		if found.Set == nil || found.IsHandedOver {
+			continue
+		}
+		if place, err := authority.NewPlace(found.Set.Root, found.ID); err == nil && !slices.Contains(places, place) {
+			places = append(places, place)
+		}
+	}
+	return places
 }
 
 // findGoalsWithoutDefaultRoot returns the Goals of the enclosing project and of both of LoopX's runtime roots, for a

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -84,16 +83,15 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 	if err != nil {
 		return nil, err
 	}
-	around, err := e.readSurroundings()
+	selected, others, err := e.selectGoalsFor(discovery.ToPreserve, g.Choice)
+	if err == nil && len(selected) == 0 {
+		err = e.blameUnlistedFile(g.Choice, noGoalFoundError("no backup was written"))
+	}
 	if err != nil {
-		return nil, err
+		return e.answerWithOtherGoals(others), err
 	}
-	found, err := discovery.FindGoals(g.Choice, around)
-	if err != nil || len(found) == 0 {
-		return nil, e.blameUnlistedFile(g.Choice, cmp.Or(err, noGoalFoundError("no backup was written")))
-	}
-	a, err := d.ExportAll(ctx, folder, found)
-	e.nameOtherGoals(a, nil)
+	a, err := d.ExportAll(ctx, folder, selected)
+	e.nameOtherGoals(a, others)
 	return a, err
 }
 

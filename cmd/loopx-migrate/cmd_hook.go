@@ -26,6 +26,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 func (e *env) hookCommand() *command {
@@ -57,7 +58,7 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	if remove {
 		notes = append(e.noteGoalsThatNeedHook(g), e.notePasswordsThatStay(g)...)
 	} else if e.typed.Has("postgres") {
-		flows := e.openFlowsOfHost(g)
+		flows := e.openFlows(g, e.findGoalsOfHost(g))
 		if notes, err = e.previewEffectOfHook(ctx, flows, plan.Postgres); err != nil {
 			return e.refuseHookURL(err)
 		}
@@ -195,9 +196,9 @@ func (e *env) noteGoalsThatNeedHook(g globals) []cutover.Note {
 		return nil
 	}
 	var ids []string
-	for _, flow := range e.openFlowsOfHost(g) {
-		if selected := fence.ReadSelector(flow.Place).Selection; selected != nil && selected.TenantID != "" {
-			ids = append(ids, flow.Place.GoalID())
+	for _, place := range e.listPlacesOfHost(g) {
+		if selected := fence.ReadSelector(place).Selection; selected != nil && selected.TenantID != "" {
+			ids = append(ids, place.GoalID())
 		}
 	}
 	if len(ids) == 0 {
@@ -214,8 +215,8 @@ func (e *env) notePasswordsThatStay(g globals) (notes []cutover.Note) {
 		return nil
 	}
 	urls := []string{user.Server("")}
-	for _, flow := range e.openFlowsOfHost(g) {
-		host, _ := flow.Folder.LoadHost() // status reports an unreadable record
+	for _, place := range e.listPlacesOfHost(g) {
+		host, _ := manifest.Open(place).LoadHost() // status reports an unreadable record
 		urls = append(urls, host.Postgres)
 	}
 	for _, url := range urls {

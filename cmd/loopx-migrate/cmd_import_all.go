@@ -45,12 +45,12 @@ func (e *env) followAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 	if g.postgres == "" { // as for a backup, so that a service needs no operator's password
 		e.stores = plain.CurrentUser().WithFallback(e.stores, login.Read)
 	}
-	search := func() ([]localcopy.Found, error) { return e.findGoalsToCopy(g, folder) }
-	found, err := search()
+	found, others, err := e.findGoalsToCopy(g, folder)
 	if err != nil {
-		return nil, err
+		return e.answerWithOtherGoals(others), err
 	}
 	preview := e.previewCopies(folder, found)
+	e.nameOtherGoals(preview, others)
 	if !d.Executes {
 		return preview, nil
 	}
@@ -59,14 +59,24 @@ func (e *env) followAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 	}
 	machine := localcopy.Machine{
 		Folder: folder,
-		Search: search,
-		Log:    func(line string) { e.progress.Warn(screen.Clean(line)) },
+		Search: func() ([]localcopy.Found, error) {
+			found, _, err := e.findGoalsToCopy(g, folder)
+			return found, err
+		},
+		Log: func(line string) { e.progress.Warn(screen.Clean(line)) },
+	}
+	for _, other := range others { // a service shows its answer only when it is stopped
+		if other.Excluded != "" {
+			machine.Log(other.ID + " is not copied: " + other.Excluded)
+		}
 	}
 	statuses, err := machine.Follow(ctx, r.For)
 	if err == nil && ctx.Err() == nil { // after --for, a script takes success to mean that the files are current
 		err = localcopy.CheckAllCurrent(statuses)
 	}
-	return e.reportCopies(statuses, err), err
+	a := e.reportCopies(statuses, err)
+	e.nameOtherGoals(a, others)
+	return a, err
 }
 
 func hasFormOfLocalCopy(c *cli.Context) bool {
@@ -108,20 +118,18 @@ func parseFolderOfCopies(c *cli.Context) (string, error) {
 	return filepath.Clean(to.Path), nil
 }
 
-// findGoalsToCopy opens the Goals that a monitor looks at, since each of them may move to PostgreSQL.
-func (e *env) findGoalsToCopy(g globals, folder string) ([]localcopy.Found, error) {
-	around, err := e.readSurroundings()
-	if err != nil {
-		return nil, err
-	}
-	selected, _, err := discovery.SelectGoalsToMonitor(g.Choice, around)
-	if err != nil {
-		return nil, e.blameUnlistedFile(g.Choice, err)
-	}
-	all := make([]localcopy.Found, len(selected))
-	for i, goal := range selected {
-		found := &all[i]
-		found.ID, found.Err = goal.ID, goal.Err
+// findGoalsToCopy opens every Goal on which agents may work here, since each of them may move to PostgreSQL.
+func (e *env) findGoalsToCopy(g globals, folder string) (all []localcopy.Found, others []discovery.Found, err error) {
+	selected, others, err := e.selectGoalsFor(discovery.ToPreserve, g.Choice)
+	for _, goal := range selected {
+		if goal.Excluded = goal.ExplainAbsence(); goal.Excluded != "" { // its trouble would make the report stale
+			if !goal.IsUninstalled { // only its owner can copy it
+				goal.Set = nil
+			}
+			others = append(others, goal)
+			continue
+		}
+		found := localcopy.Found{ID: goal.ID, Err: goal.Err}
 		if found.Err == nil {
 			found.Flow, found.Err = e.flowOpener(g, goal.Set)(goal.ID)
 		}
@@ -129,8 +137,9 @@ func (e *env) findGoalsToCopy(g globals, folder string) ([]localcopy.Found, erro
 			found.File = filepath.Join(folder, sqlitestore.DatabaseName(goal.ID))
 			found.Err = hiddenstore.Check(found.Flow.Goal())
 		}
+		all = append(all, found)
 	}
-	return all, nil
+	return all, others, err
 }
 
 // copyRow is one Goal in the answer of import --all.

@@ -96,17 +96,12 @@ func (e *env) showAllHistories(ctx context.Context, g globals) (*answer.Answer, 
 	}
 	g.GoalID = "" // a configured default Goal does not limit --all
 	g.StateFile = ""
-	around, err := e.readSurroundings()
+	selected, others, err := e.selectGoalsFor(discovery.ToPreserve, g.Choice)
 	if err != nil {
-		return nil, err
-	}
-	goals, err := discovery.FindGoals(g.Choice, around)
-	if err != nil {
-		return nil, e.blameUnlistedFile(g.Choice, err)
+		return e.answerWithOtherGoals(others), err
 	}
 	all := []goalHistory{}
-	var others []discovery.Found
-	for _, found := range goals {
+	for _, found := range selected {
 		if found.Set == nil {
 			others = append(others, found)
 		} else {

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/request"
 	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
@@ -179,14 +180,23 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 	if err != nil {
 		return nil, err
 	}
-	sources, warnings, err := findRestoreSources(ctx, g.Choice, around, path)
+	found, others, _ := discovery.Select(g.Choice, around, discovery.ToMonitor) // a new machine has none
+	sources, warnings, err := findRestoreSources(ctx, found, path)
 	if err != nil {
 		return nil, err
 	}
-	if hasBackupsOrCopies(path) {
+	for i := range sources {
+		markGoalThatHasLeft(&sources[i], slices.Concat(found, others), g.Choice, around)
+	}
+	isFolder := hasBackupsOrCopies(path)
+	if isFolder {
 		ctx = transfer.WithFileFromFolder(ctx)
 	}
-	return d.RestoreAll(ctx, r, around.Home, sources, warnings)
+	a, err := d.RestoreAll(ctx, r, around.Home, sources, warnings)
+	if isFolder {
+		e.nameOtherGoals(a, listGoalsWithoutSource(slices.Concat(found, others), sources))
+	}
+	return a, err
 }
 
 // findBackups returns the backup of each Goal in a file, or in a folder that export --all has written.

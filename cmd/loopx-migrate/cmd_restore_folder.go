@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
@@ -164,9 +163,9 @@ func listCopies(ctx context.Context, folder string) (copies map[string][]string,
 }
 
 // findRestoreSources returns what restore --all has for each Goal in a file or a folder, and warnings about the files
-// that it ignores.
+// that it ignores. found are the Goals of this machine.
 func findRestoreSources(
-	ctx context.Context, c goals.Choice, around fence.Surroundings, path string,
+	ctx context.Context, found []discovery.Found, path string,
 ) (sources []dialog.RestoreSource, warnings []string, err error) {
 	copies, ignored := listCopies(ctx, path)
 	backedUp, _, _ := backup.ListGoals(ctx, path) // findBackups reports the error
@@ -179,10 +178,6 @@ func findRestoreSources(
 			sources = append(sources, dialog.RestoreSource{Choice: choice})
 		}
 	}
-	if len(copies) == 0 {
-		return sources, append(warnings, ignored...), nil
-	}
-	found, _, _ := discovery.SelectGoalsToMonitor(c, around) // a new machine has none
 	for _, id := range slices.Sorted(maps.Keys(copies)) {
 		i := slices.IndexFunc(sources, func(s dialog.RestoreSource) bool { return s.GoalID == id })
 		if i < 0 {

@@ -21,7 +21,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
 	"github.com/loopx-project/loopx-migrate/internal/records"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -135,6 +135,11 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 	if err != nil {
 		return true // the preview reports it
 	}
+	if gateway.Joined(flow.Place) {
+		row.store = migrate.PostgreSQL
+		row.Status, row.Reason, row.Sentence = goalSkipped, hold.LedElsewhere, "another host serves it; move it there"
+		return false
+	}
 	if servertarget.Check(ctx, *flow.Goal(), b.request.To.Server, b.request.To.Tenant) != nil {
 		row.store = migrate.PostgreSQL
 		return true
@@ -167,8 +172,7 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 		row.Sentence = "moved by LoopX itself, so there is no migration to roll back"
 	case back && (m == nil || m.Phase != manifest.PhasePromoted || m.Final()):
 		row.Sentence = "nothing to roll back"
-	case !back && s.Verdict.Kind == to.Kind &&
-		(cutover.State{Observation: s.Observation}).Authority().Tenant != storename.ServiceTenant:
+	case !back && s.Verdict.Kind == to.Kind:
 		row.Sentence = "already in " + to.Kind.Called()
 	default:
 		return true

@@ -20,6 +20,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -42,6 +43,8 @@ type RestoreSource struct {
 	// Owner is the Goal of this machine to which those copies belong, or nil. IsInServer says where it is now.
 	Owner      *fence.Registration
 	IsInServer bool
+	// Absence says why this machine must not get the Goal back unasked, and Code is the reason code for that.
+	Absence, Code string
 }
 
 // RestoreAll restores the sources into the projects below home. The warnings are about files that were not chosen.
@@ -86,6 +89,7 @@ func (d *Dialog) RestoreAll(
 			return a, err
 		}
 		r.execute(ctx, ready)
+		r.pointToStepsAfterLoss(a)
 	}
 	return a, cmp.Or(ctx.Err(), r.summarize(a))
 }
@@ -96,8 +100,18 @@ func (r *restoreBatch) addGoal(choice RestoreSource, home string) {
 	row.command = r.NewCommand(goals.Choice{GoalID: choice.GoalID}, nil, "all", "confirm", "yes", "handoff-mode", "accept", "owner", "reason")
 	row.command.Line.Arguments = []string{cmp.Or(choice.Folder, choice.Path)} // printed commands run in other folders
 	r.rows = append(r.rows, row)
+	if choice.Absence != "" && choice.HandOver == "" {
+		row.Status, row.Reason, row.Sentence = goalSkipped, choice.Code, choice.Absence
+		r.offerOwnRestore(row, choice, home)
+		return
+	}
 	hasBackup := choice.Path != "" || choice.HandOver != ""
 	if owner := choice.Owner; owner != nil && (choice.IsInServer || !hasBackup) {
+		if !pathname.Exists(owner.Project) {
+			r.projects[row] = transfer.Project{GoalID: row.Goal, Old: owner.Project}
+			r.skipWithoutProject(row)
+			return
+		}
 		r.projects[row] = transfer.Project{GoalID: row.Goal, New: owner.Project, Exists: true}
 		row.command.Line = row.command.Line.WithGlobal("registry", owner.Path)
 		if !choice.IsInServer {
@@ -124,8 +138,25 @@ func (r *restoreBatch) addGoal(choice RestoreSource, home string) {
 		row.command.Line = row.command.Line.WithGlobal("registry", filepath.Join(cmp.Or(project.New, home), ".loopx", "registry.json"))
 		return
 	}
+	r.skipWithoutProject(row)
+}
+
+func (r *restoreBatch) skipWithoutProject(row *goalRow) {
 	row.Status, row.Reason, row.Sentence = goalSkipped, "folder_missing", "its project was not found"
 	row.Facts, r.withoutProject = map[string]any{"argv": r.singleRestoreCommand(row)}, append(r.withoutProject, row)
+}
+
+// offerOwnRestore says how to restore a Goal that was skipped because it has left this machine.
+func (r *restoreBatch) offerOwnRestore(row *goalRow, source RestoreSource, home string) {
+	if source.File != nil {
+		r.projects[row] = transfer.FindProject(source.File, row.Goal, home)
+	}
+	if row.Reason == hold.LedElsewhere { // only its owner can restore it
+		return
+	}
+	command := r.singleRestoreCommand(row)
+	row.Facts = map[string]any{"argv": command}
+	r.remarks.Add(row.Goal, "to have it here again, run in its project: `"+screen.Shell(command)+"`")
 }
 
 // previewGoal previews one Goal's restore, and marks the Goal as skipped if no part of it is missing.
@@ -228,6 +259,17 @@ func (r *restoreBatch) execute(ctx context.Context, ready []*goalRow) {
 		}
 		r.printNewRows(warnings)
 		r.addFollowUpCommands(row, a)
+	}
+}
+
+// pointToStepsAfterLoss names the Goals that were restored although commits were given up.
+func (r *restoreBatch) pointToStepsAfterLoss(a *answer.Answer) {
+	afterLoss := slices.DeleteFunc(r.rowsWithStatus(goalMoved), func(row *goalRow) bool {
+		return !slices.ContainsFunc([]string{reason.ServerLost, hold.CommitsMissing, hold.OtherCommits}, row.command.accepts)
+	})
+	if len(afterLoss) > 0 {
+		a.Show(screen.Pairs("", screen.WarningLabel, "agents may hold receipts for lost commits of "+joinGoalIDs(afterLoss)+
+			"; take the steps in docs/recovery.md#after-accepting-a-loss"))
 	}
 }
 

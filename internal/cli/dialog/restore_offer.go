@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
@@ -52,7 +53,8 @@ func (e *Env) offerLocalCopies(a *answer.Answer, failing []*goalRow) {
 		return
 	}
 	restore := cmdline.Split([]string{migrate.Restore, filepath.Dir(first.file), "--all"})
-	if len(rows) == 1 || e.Typed.Has("registry") || (first.givesUpServer() && !e.shareOneServer(rows)) {
+	isOnlyGoalHit := len(rows) == 1 && (first.givesUpServer() || !e.mayHaveUnexaminedGoals())
+	if isOnlyGoalHit || e.Typed.Has("registry") || (first.givesUpServer() && !e.shareOneServer(rows)) {
 		rows = rows[:1]
 		restore = cmdline.Split(first.row.commandForGoal(cmdline.Split(first.step.Argv)))
 	}
@@ -71,6 +73,15 @@ func (e *Env) offerLocalCopies(a *answer.Answer, failing []*goalRow) {
 	default:
 		a.SetNext(giveUp)
 	}
+}
+
+// mayHaveUnexaminedGoals reports whether the runtime root has Goals in use that plain status --all only names. The
+// same failover may have hit them, and restore --all includes them.
+func (e *Env) mayHaveUnexaminedGoals() bool {
+	_, others, _ := e.SelectGoals() // the command has reported any error
+	return slices.ContainsFunc(others, func(goal discovery.Found) bool {
+		return goal.Set != nil && !goal.IsOutside && goal.ExplainAbsence() == ""
+	})
 }
 
 // explainWhichServerIsLost says which server a restore means. Others with the same tenant may be unreachable too.

@@ -2,13 +2,13 @@
 package discovery
 
 import (
-	"cmp"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer/record"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -26,17 +27,47 @@ type Found struct {
 	ID  string
 	Set *goals.Set
 	Err error
-	// Excluded says why SelectGoals did not select it, unless Err does.
+	// Excluded says why Select did not select it, unless Err does.
 	Excluded string
-	// InOtherProject is set by SelectGoals if the command was typed in a project that does not register this Goal.
+	// InOtherProject is set if the command was typed in a project that does not register this Goal.
 	InOtherProject bool
-	// Original is the Goal's project, if SelectGoals has excluded the Goal in a copy of that project.
+	// Original is the Goal's project, if the command was typed in a copy of that project.
 	Original string
 	// IsOutOfSync is set if the machine's registry has another state file for the Goal. Set is then the project's.
 	IsOutOfSync bool
+	// IsOutside is set if the Goal is left out because it is not of the runtime root or the named location.
+	IsOutside     bool
+	IsUninstalled bool
+	IsHandedOver  bool
 
-	inTransfer   bool // it was handed over, or is being restored
-	isHandedOver bool
+	includedFrom Purpose // the narrowest purpose that includes it
+}
+
+// IsJoined reports whether another host serves the Goal.
+func (f Found) IsJoined() bool {
+	if f.Set == nil {
+		return false
+	}
+	place, err := authority.NewPlace(f.Set.Root, f.ID)
+	if err != nil {
+		return false
+	}
+	selected := fence.ReadSelector(place).Selection
+	return selected != nil && selected.TenantID == storename.ServiceTenant
+}
+
+// ExplainAbsence says why this machine has only the remains of a Goal, or uses another host's. It is "" for the
+// machine's own Goals.
+func (f Found) ExplainAbsence() string {
+	switch {
+	case f.IsUninstalled:
+		return "it was uninstalled"
+	case f.IsHandedOver:
+		return "it was handed over"
+	case f.IsJoined():
+		return "another host serves it"
+	}
+	return ""
 }
 
 // goalSearch collects the Goals of a machine.
@@ -48,35 +79,6 @@ type goalSearch struct {
 	listed       map[[3]string]bool // by runtime root, id and project, and with "" for any project
 }
 
-// FindGoals lists every Goal that has a store or a registry entry, or only those of a project's registry
-// that c names. The machine's registry is not enough: loopx project register does not write it.
-func FindGoals(c goals.Choice, around fence.Surroundings) ([]Found, error) {
-	s := newSearch(around)
-	first, err := goals.OpenAll(c, s.surroundings)
-	root := pathname.Resolve(c.RuntimeRoot, around.Folder)
-	if named := cmp.Or(c.Registry, around.Registry); named != "" && filepath.Base(named) != registry.Global {
-		if err != nil {
-			return nil, err
-		}
-		s.add(first)
-		return s.found, nil
-	} else if err == nil {
-		root = first.Root
-	} else if named != "" {
-		root = filepath.Dir(pathname.Resolve(named, around.Folder))
-	} else if root == "" {
-		root, _ = fence.DefaultRoot(around) // on failure, the error of OpenAll is returned below
-	}
-	if err != nil && !pathname.Exists(root) {
-		return nil, err
-	}
-	s.addMachine(root, c, around)
-	if err == nil && first.Choice.Registry != "" { // it is not in the root that it names if a home folder has moved
-		s.add(first)
-	}
-	return s.found, nil
-}
-
 func newSearch(around fence.Surroundings) *goalSearch {
 	return &goalSearch{
 		surroundings: func() (fence.Surroundings, error) { return around, nil },
@@ -86,7 +88,8 @@ func newSearch(around fence.Surroundings) *goalSearch {
 	}
 }
 
-// addMachine adds the Goals of a runtime root, and of the enclosing project unless c names a location.
+// addMachine adds the Goals of a runtime root, and of the enclosing project unless c names a location. The machine's
+// registry is not enough: loopx project register does not write it.
 func (s *goalSearch) addMachine(root string, c goals.Choice, around fence.Surroundings) {
 	machine := filepath.Join(root, registry.Global)
 	s.addRegistry(machine, root, c.RuntimeRoot)
@@ -105,9 +108,9 @@ func (s *goalSearch) addMachine(root string, c goals.Choice, around fence.Surrou
 func (s *goalSearch) add(set *goals.Set) {
 	s.opened[set.Choice.Registry] = true
 	for _, id := range set.IDs {
-		found := Found{ID: id, Set: set}
+		found := Found{ID: id, Set: set, Excluded: "the machine's registry does not list it", includedFrom: ToMonitor}
 		if project := s.findProjectOfStaleEntry(set, id); project != nil {
-			found = Found{ID: id, Set: project, IsOutOfSync: true}
+			found.Set, found.IsOutOfSync = project, true
 		}
 		if key := goalKey(found.Set, id); !s.listed[key] {
 			s.listed[key], s.listed[[3]string{set.Root, id}] = true, true
@@ -154,14 +157,13 @@ func (s *goalSearch) addRegistry(path, root, given string) {
 	s.opened[path] = true
 	switch set, err := goals.Open(goals.Choice{Registry: path, RuntimeRoot: given}, s.surroundings); {
 	case err != nil:
-		s.found = append(s.found, Found{ID: path, Err: err})
+		s.found = append(s.found, Found{ID: path, Err: err, includedFrom: ToMonitor})
 	case root == "" || pathname.Same(set.Root, root):
 		s.add(set)
 	}
 }
 
-// addStores adds the Goals that have files in the runtime root, but were not found in any registry so far. One
-// whose project is not found either counts only if it has a store or a selector, as a Goal that was handed over does.
+// addStores adds the Goals that have files in the runtime root, but were not found in any registry so far.
 func (s *goalSearch) addStores(root string) {
 	stores := map[string]bool{}
 	for _, pattern := range []string{"authority/sqlite-v0/authority-*.sqlite", "authority/file-v0/authority-store-*.json", "authority/provider-*.json"} {
@@ -170,36 +172,106 @@ func (s *goalSearch) addStores(root string) {
 			stores[filepath.Join(root, filepath.FromSlash(name))] = true
 		}
 	}
+	var unlisted []authority.Place
+	hasStore := map[string]bool{}
 	for _, id := range append(s.idsUnder(root), goalIDsInRoot(root)...) {
 		place, err := authority.NewPlace(root, id)
 		if err != nil {
 			continue
 		}
-		hasStore := stores[place.Database()] || stores[place.Journal()] || stores[place.Selector()]
 		for _, path := range []string{place.Database(), place.Journal(), place.Selector()} {
+			hasStore[id] = hasStore[id] || stores[path]
 			delete(stores, path)
 		}
-		if s.listed[[3]string{root, id}] {
-			continue
+		if !s.listed[[3]string{root, id}] {
+			unlisted = append(unlisted, place)
+			s.searchProject(place, hasStore[id])
 		}
-		transfer, _ := record.Open(manifest.Open(place)) // the Goal's command reports a damaged record
-		if transfer == nil {
-			s.addProjectOf(place, s.home.open())
-		}
-		if transfer == nil && hasStore && !s.listed[[3]string{root, id}] {
-			s.addProjectOf(place, s.home.private())
-		}
-		if hasStore && !s.listed[[3]string{root, id}] {
-			s.add(&goals.Set{Choice: goals.Choice{RuntimeRoot: root}, Root: root, IDs: []string{id}})
-			added := &s.found[len(s.found)-1]
-			added.inTransfer = transfer != nil
-			added.isHandedOver = transfer != nil && transfer.State == record.HandedOver
+	}
+	for _, place := range unlisted {
+		if !s.listed[[3]string{root, place.GoalID()}] { // another Goal may have led to its project
+			s.addUnregistered(place, hasStore[place.GoalID()])
 		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(stores)) {
-		s.found = append(s.found, Found{ID: filepath.Base(path), Err: hold.Refuse(hold.KindRefused, "goal_not_registered",
-			"nothing says which Goal %s belongs to", path).
-			WithRemedy("run this command in its project, or move the file away")})
+		err := hold.Refuse(hold.KindRefused, "goal_not_registered", "nothing says which Goal %s belongs to", path).
+			WithRemedy("run this command in its project, or move the file away")
+		s.found = append(s.found, Found{ID: filepath.Base(path), Err: err, includedFrom: ToMonitor})
+	}
+}
+
+// searchProject adds the project of a Goal that has files in the runtime root, if it can be found.
+func (s *goalSearch) searchProject(place authority.Place, hasStore bool) {
+	if transfer, _ := record.Open(manifest.Open(place)); transfer != nil { // the Goal's command reports a damaged record
+		return
+	}
+	if !s.addProjectOf(place, s.listPossibleRegistries(place)) && hasStore {
+		s.addProjectOf(place, s.home.private())
+	}
+}
+
+// addUnregistered adds a Goal that no registry lists, with the reason for that.
+func (s *goalSearch) addUnregistered(place authority.Place, hasStore bool) {
+	root, id := place.Root(), place.GoalID()
+	transfer, _ := record.Open(manifest.Open(place)) // the Goal's command reports a damaged record
+	found := Found{ID: id, Set: &goals.Set{Choice: goals.Choice{RuntimeRoot: root}, Root: root, IDs: []string{id}}}
+	found.includedFrom = ToPreserve
+	found.IsHandedOver = transfer != nil && transfer.State == record.HandedOver
+	found.IsUninstalled = transfer == nil && WasUninstalled(id, root, s.listPossibleRegistries(place)...)
+	switch {
+	case found.IsHandedOver || found.IsUninstalled:
+		found.Excluded = found.ExplainAbsence()
+	case transfer != nil:
+		found.Excluded, found.includedFrom = "its restore or hand-over has not finished", ToMonitor
+	default:
+		found.Excluded = "no registry that was found lists it"
+	}
+	if !hasStore {
+		if transfer != nil || found.IsUninstalled { // nothing of it is left for a command
+			return
+		}
+		found.Set, found.includedFrom = nil, never
+		found.Excluded += "; if it is still in use, run `loopx sync-global` in its project"
+	}
+	s.found = append(s.found, found)
+}
+
+// listPossibleRegistries returns the registries through which a Goal was moved, which may be anywhere, and then those
+// in the home folder.
+func (s *goalSearch) listPossibleRegistries(place authority.Place) []string {
+	host, _ := manifest.Open(place).LoadHost() // the Goal's command reports a damaged record
+	recorded := []string{host.Registry}
+	if host.StateFile != "" { // earlier releases recorded only this
+		recorded = append(recorded, registry.Enclosing(filepath.Dir(host.StateFile)))
+	}
+	return append(slices.DeleteFunc(recorded, func(path string) bool { return path == "" }), s.home.open()...)
+}
+
+// addOtherProjects adds, only to be named, the Goals in the home folder of which the runtime root has no trace.
+// Another root may be a test copy, whose backup would displace the real one.
+func (s *goalSearch) addOtherProjects(root string) {
+	for _, path := range s.home.open() {
+		info, err := os.Stat(path)
+		if s.opened[path] || err != nil || system.Foreign(path, info) {
+			continue
+		}
+		set, err := goals.Open(goals.Choice{Registry: path}, s.surroundings)
+		if err != nil {
+			s.found = append(s.found, Found{ID: path, Err: err, IsOutside: true, includedFrom: never})
+			continue
+		}
+		entries, _ := registry.Read(path) // the set was read from it
+		for _, id := range set.IDs {
+			if s.listed[goalKey(set, id)] || !namesOwnProject(path, entries.Entry(id)) {
+				continue
+			}
+			found := Found{ID: id, Set: set, Excluded: "it has another runtime root", IsOutside: true, includedFrom: never}
+			if pathname.Same(set.Root, root) {
+				found.Excluded = "the machine's registry does not list it"
+			}
+			s.listed[goalKey(set, id)] = true
+			s.found = append(s.found, found)
+		}
 	}
 }
 
@@ -226,7 +298,7 @@ func goalIDsInRoot(root string) (ids []string) {
 	}
 	folders, _ := os.ReadDir(filepath.Join(root, "goals"))
 	for _, folder := range folders {
-		if !folder.Type().IsRegular() { // Finder leaves .DS_Store here
+		if !folder.Type().IsRegular() && !strings.HasPrefix(folder.Name(), ".") { // as fence.GoalsUnder decides
 			ids = append(ids, folder.Name())
 		}
 	}
@@ -236,7 +308,7 @@ func goalIDsInRoot(root string) (ids []string) {
 
 // addProjectOf adds a Goal if one of the registries has its entry. A copy of that registry in a clone of the
 // project names another folder, and is skipped.
-func (s *goalSearch) addProjectOf(place authority.Place, registries []string) {
+func (s *goalSearch) addProjectOf(place authority.Place, registries []string) (wasAdded bool) {
 	for _, path := range registries {
 		info, err := os.Stat(path)
 		project, _ := registry.Read(path) // an unreadable registry may be an unrelated project's
@@ -246,9 +318,10 @@ func (s *goalSearch) addProjectOf(place authority.Place, registries []string) {
 		}
 		if set, err := goals.Open(goals.Choice{Registry: path}, s.surroundings); err == nil && pathname.Same(set.Root, place.Root()) {
 			s.add(set)
-			return
+			return true
 		}
 	}
+	return false
 }
 
 // namesOwnProject reports whether an entry of a project's registry is about the project that holds that registry.

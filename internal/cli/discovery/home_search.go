@@ -1,12 +1,13 @@
 package discovery
 
 import (
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // privateFoldersOfMacOS are directly below the home folder. macOS asks the user before a program may read in them.
@@ -20,33 +21,41 @@ type homeSearch struct {
 
 func newHomeSearch(home, system string) homeSearch {
 	isPrivate := func(name string) bool { return system == "darwin" && slices.Contains(privateFoldersOfMacOS, name) }
-	isOpen := func(name string) bool { return !isPrivate(name) && !strings.HasPrefix(name, ".") }
+	isOpen := func(name string) bool { return !isPrivate(name) && isVisible(name) }
 	return homeSearch{
-		open:    sync.OnceValue(func() []string { return append(globRegistries(home, ""), registriesBelow(home, isOpen)...) }),
+		open:    sync.OnceValue(func() []string { return append(registriesIn(home), registriesBelow(home, isOpen)...) }),
 		private: sync.OnceValue(func() []string { return registriesBelow(home, isPrivate) }),
 	}
 }
 
-func registriesBelow(home string, isSearched func(child string) bool) (paths []string) {
-	children, _ := os.ReadDir(home) // an unreadable folder shows no projects
-	for depth := range 3 {
+func isVisible(name string) bool { return !strings.HasPrefix(name, ".") }
+
+// registriesBelow costs one system call for each folder of the third level, where most are. It opens none of those.
+func registriesBelow(home string, isSearched func(child string) bool) []string {
+	first := listSubfolders(isSearched, home)
+	second := listSubfolders(isVisible, first...)
+	third := listSubfolders(isVisible, second...)
+	return registriesIn(slices.Concat(first, second, third)...)
+}
+
+func listSubfolders(isSearched func(name string) bool, folders ...string) (subfolders []string) {
+	for _, folder := range folders {
+		children, _ := os.ReadDir(folder) // an unreadable folder shows no projects
 		for _, child := range children {
-			if isSearched(child.Name()) {
-				folder := filepath.Join(home, child.Name())
-				paths = append(paths, globRegistries(folder, strings.Repeat("[^.]*/", depth))...)
+			if !child.Type().IsRegular() && isSearched(child.Name()) { // a link may lead to a folder
+				subfolders = append(subfolders, filepath.Join(folder, child.Name()))
 			}
 		}
 	}
-	return paths
+	return subfolders
 }
 
-func globRegistries(folder, projectPattern string) (paths []string) {
-	if folder == "" {
-		return nil
-	}
-	names, _ := fs.Glob(os.DirFS(folder), projectPattern+".loopx/registry.json") // only a malformed pattern fails
-	for _, name := range names {
-		paths = append(paths, filepath.Join(folder, filepath.FromSlash(name)))
+func registriesIn(projects ...string) (paths []string) {
+	for _, project := range projects {
+		path := filepath.Join(project, ".loopx", "registry.json")
+		if project != "" && pathname.Exists(path) {
+			paths = append(paths, path)
+		}
 	}
 	return paths
 }

@@ -1,6 +1,8 @@
 package discovery
 
 import (
+	"cmp"
+	"path/filepath"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -11,78 +13,142 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
-// SelectGoals divides the Goals of FindGoals. A command may change those of the machine's registry and of the
-// enclosing project, and has to name the others. A registry or runtime root that the user names is the whole scope.
-func SelectGoals(c goals.Choice, around fence.Surroundings) (selected, others []Found, err error) {
+// Purpose is what a command does with its Goals. Each purpose includes the Goals of those before it.
+type Purpose int
+
+const (
+	// ToChange includes the Goals of the machine's registry and of the enclosing project, or of a named location.
+	ToChange Purpose = iota
+	// ToMonitor adds the runtime root's Goals that another registry lists, and whatever cannot be read.
+	ToMonitor
+	// ToPreserve adds every store of the runtime root.
+	ToPreserve
+	never
+)
+
+// Select finds the same Goals for every command. It returns those that the purpose includes, and the others, which
+// the command has to name. There may be others even if it fails.
+func Select(c goals.Choice, around fence.Surroundings, purpose Purpose) (selected, others []Found, err error) {
 	s := newSearch(around)
-	first, err := goals.OpenAll(c, s.surroundings)
-	isNamed := c.Registry != "" || c.RuntimeRoot != "" || around.Registry != ""
-	project, isForeign := registry.Nearest(around.Folder)
-	if !isNamed && err != nil && hold.AsRefusal(err).Reason == goals.RootOpen && project != "" && !isForeign {
-		first, err = goals.Open(goals.Choice{Registry: project}, s.surroundings) // in a subfolder, on a machine without a registry
+	if c.RuntimeRoot != "" { // a flag overrides LOOPX_REGISTRY
+		around.Registry = ""
 	}
-	if err != nil {
+	named := cmp.Or(c.Registry, around.Registry)
+	isNamed := named != "" || c.RuntimeRoot != ""
+	isOneProject := named != "" && filepath.Base(named) != registry.Global
+	scope, err := goals.OpenAll(c, s.surroundings)
+	hasNoRoot := !isNamed && err != nil && hold.AsRefusal(err).Reason == goals.RootOpen
+	if project := registry.Enclosing(around.Folder); hasNoRoot && project != "" {
+		scope, err = goals.Open(goals.Choice{Registry: project}, s.surroundings) // from a subfolder
+	} else if hasNoRoot {
+		s.addOtherProjects("")
+		return nil, s.found, err
+	}
+	root := findRoot(scope, c, around)
+	if err != nil && (purpose == ToChange || isOneProject || !pathname.Exists(root)) {
 		return nil, nil, err
 	}
-	if first.Choice.Registry == "" && !isNamed && !isForeign {
-		s.addRegistry(project, "", "") // it knows more about its Goals than a bare runtime root does
+	if err == nil && scope.Choice.Registry != "" { // it is not in the root that it names if a home folder has moved
+		s.add(scope)
 	}
-	s.add(first)
-	if isNamed {
-		return s.found, nil, nil
+	if !isOneProject {
+		s.addMachine(root, c, around)
 	}
-	s.addMachine(first.Root, c, around)
-	for _, found := range slices.DeleteFunc(s.found, func(f Found) bool { return f.inTransfer }) {
-		switch {
-		case found.Err != nil:
-		case found.Set.Choice.Registry == project && project != "" && isCopyFromElsewhere(found, around.Home):
-			found.Excluded = "this project's registry has the paths of another machine or folder"
-			found.Original = findOriginalProject(found, around.Folder)
-		case found.Set == first, found.IsOutOfSync,
-			found.Set.Choice.Registry == project && project != "" && !isForeign:
+	if purpose == ToChange {
+		s.includeScope(scope)
+	}
+	if !isNamed {
+		s.includeEnclosingProject(around)
+		s.addOtherProjects(root)
+	}
+	for _, found := range s.found {
+		if found.includedFrom <= purpose {
+			found.Excluded = ""
 			selected = append(selected, found)
-			continue
-		default:
-			found.Excluded = "the machine's registry does not list it"
+		} else {
+			found.IsOutside = found.IsOutside || isNamed
+			others = append(others, found)
 		}
-		others = append(others, found)
 	}
-	if isForeign && !s.opened[project] {
-		others = append(others, Found{ID: project, Excluded: "it belongs to another user, so it was not read; run this command as that user"})
-	}
-	if project != "" && !isForeign {
-		s.markOtherProjects(selected, project)
+	if c.RuntimeRoot != "" && c.Registry == "" && purpose == ToChange {
+		slices.SortStableFunc(selected, func(a, b Found) int { return cmp.Compare(a.ID, b.ID) })
 	}
 	return selected, others, nil
 }
 
-// SelectGoalsToMonitor divides the Goals of FindGoals for a monitor, which changes nothing and must miss none. It
-// leaves out only those on which no agent is meant to work: a Goal that was handed over, or that no registry lists.
-func SelectGoalsToMonitor(c goals.Choice, around fence.Surroundings) (selected, others []Found, err error) {
-	all, err := FindGoals(c, around)
-	for _, found := range all {
+// findRoot returns the runtime root to search, or "". scope is nil if the registry cannot be read.
+func findRoot(scope *goals.Set, c goals.Choice, around fence.Surroundings) string {
+	switch named := cmp.Or(c.Registry, around.Registry); {
+	case scope != nil:
+		return scope.Root
+	case named != "":
+		return filepath.Dir(pathname.Resolve(named, around.Folder))
+	case c.RuntimeRoot != "":
+		return pathname.Resolve(c.RuntimeRoot, around.Folder)
+	}
+	root, _ := fence.DefaultRoot(around) // OpenAll has failed with the same error
+	return root
+}
+
+// includeScope lets a command change the Goals of the registry or runtime root that the flags select. A runtime root
+// has one Goal for each id, registered or not, which keeps the registry that was found for it.
+func (s *goalSearch) includeScope(scope *goals.Set) {
+	if scope.Choice.Registry != "" {
+		for i, found := range s.found {
+			if found.Set == scope || found.IsOutOfSync {
+				s.found[i].includedFrom = ToChange
+			}
+		}
+		return
+	}
+	for _, id := range scope.IDs {
+		i := slices.IndexFunc(s.found, func(f Found) bool {
+			return f.ID == id && (f.Set == nil || pathname.Same(f.Set.Root, scope.Root))
+		})
+		if i < 0 {
+			i, s.found = len(s.found), append(s.found, Found{ID: id})
+		}
+		s.found[i].Set = cmp.Or(s.found[i].Set, scope)
+		s.found[i].includedFrom = ToChange
+	}
+}
+
+// includeEnclosingProject lets every command act on the Goals of the project in which it was typed, unless that
+// project's registry belongs to another machine, folder or user.
+func (s *goalSearch) includeEnclosingProject(around fence.Surroundings) {
+	project, isForeign := registry.Nearest(around.Folder)
+	if isForeign && !s.opened[project] {
+		const why = "it belongs to another user, so it was not read; run this command as that user"
+		s.found = append(s.found, Found{ID: project, Excluded: why, includedFrom: never})
+	}
+	if project == "" || isForeign {
+		return
+	}
+	for i := range s.found {
+		found := &s.found[i]
 		switch {
-		case found.isHandedOver:
-		case found.Set != nil && found.Set.Choice.Registry == "" && !found.inTransfer:
-			found.Excluded = "no registry that was found lists it"
-			others = append(others, found)
+		case found.Set == nil || found.Set.Choice.Registry != project:
+		case isCopyFromElsewhere(*found, around.Home):
+			found.includedFrom = ToMonitor
+			found.Excluded = "this project's registry has the paths of another machine or folder"
+			found.Original = findOriginalProject(*found, around.Folder)
 		default:
-			selected = append(selected, found)
+			found.includedFrom = ToChange
 		}
 	}
-	return selected, others, err
+	s.markOtherProjects(project)
 }
 
 // markOtherProjects marks the Goals that are not in a project's registry. If that cannot be read, none is in it.
-func (s *goalSearch) markOtherProjects(selected []Found, project string) {
+func (s *goalSearch) markOtherProjects(project string) {
 	own := map[[3]string]bool{}
 	if set, err := goals.Open(goals.Choice{Registry: project}, s.surroundings); err == nil {
 		for _, id := range set.IDs {
 			own[goalKey(set, id)] = true
 		}
 	}
-	for i, found := range selected {
-		selected[i].InOtherProject = !own[goalKey(found.Set, found.ID)]
+	for i, found := range s.found {
+		s.found[i].InOtherProject = found.Set != nil && !own[goalKey(found.Set, found.ID)]
 	}
 }
 
