@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -92,6 +93,9 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 		e.outcome.TakeOthers = &take
 		a.Fact("take_other_versions", slices.Concat(e.program, take.Argv()))
 	}
+	if _, lacksNothing := errors.AsType[*transfer.NothingMissingError](err); lacksNothing {
+		e.warnOfWorkThatNoBackupHas(ctx, g, a, goal.Found)
+	}
 	switch {
 	case a.Status != answer.Done:
 	case transfer.CaughtUpServer(result):
@@ -108,6 +112,24 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 		a.Sentence = "Restored " + id + " to SQLite."
 	}
 	return a, err
+}
+
+// warnOfWorkThatNoBackupHas examines the Goal with its registry entry. The restore's own status lacks the state file.
+func (e *env) warnOfWorkThatNoBackupHas(ctx context.Context, g globals, a *answer.Answer, at goals.Choice) {
+	home, err := at.Home()
+	if err != nil {
+		return // without an entry, there is no state file to compare
+	}
+	status, _ := e.configureGoal(g, migrate.At(home, g.options())).Flow.Status(ctx) // an error leaves no such warning
+	warnings := health.DescribeWorkAtRisk(status.Health)
+	if warnings == nil {
+		return
+	}
+	e.outcome.Health = status.Health
+	showWarnings(a, warnings)
+	if len(a.Next) == 0 || a.Next[0] == "status" {
+		leadToStatus(a)
+	}
 }
 
 // findOtherFile returns the file, other than the one that was tried, which one of the steps restores, or "".

@@ -26,6 +26,7 @@ type goalRow struct {
 	command *Command
 	outcome *Outcome       // of the command's latest run
 	store   authority.Kind // the authority before the command
+	health  cutover.Health // of a Goal that was skipped, if it was examined
 }
 
 func (r *goalRow) recordResult(status string, a *Outcome) {

@@ -177,7 +177,7 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 	default:
 		return true
 	}
-	row.Facts = map[string]any{"health": s.Health}
+	row.Facts, row.health = map[string]any{"health": s.Health}, s.Health
 	if s.Health.Answer == "no" {
 		row.Sentence += "; " + s.Health.Summary
 	}
@@ -267,6 +267,7 @@ func (b *batch) addStatusCounts(a *answer.Answer) {
 func (b *batch) summarize(a *answer.Answer) error {
 	b.addStatusCounts(a)
 	a.Warnings = b.warnings
+	defer b.warnOfSkippedGoals(a) // after the next command is chosen
 	if b.stoppedAt != nil {
 		return b.stoppedBatchError(a)
 	}

@@ -174,6 +174,7 @@ func (r *restoreBatch) previewGoal(ctx context.Context, row *goalRow) {
 	if complete, is := errors.AsType[*transfer.NothingMissingError](row.outcome.Refusal.Err); is {
 		row.Status = goalSkipped
 		row.Sentence = "it " + complete.State
+		row.health = row.outcome.Health
 		r.addFollowUpCommands(row, row.outcome)
 	}
 }
@@ -278,6 +279,7 @@ func (r *restoreBatch) pointToStepsAfterLoss(a *answer.Answer) {
 func (r *restoreBatch) summarize(a *answer.Answer) error {
 	r.addStatusCounts(a)
 	a.Warnings = r.warnings
+	defer r.warnOfSkippedGoals(a) // after the next command is chosen
 	troubled := slices.Concat(r.rowsWithStatus(goalFailed), r.rowsShownAs(goalBlocked))
 	var lines []string
 	for _, row := range r.withoutProject {
