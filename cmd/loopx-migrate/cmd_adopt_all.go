@@ -24,7 +24,7 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 	selected, others, err := e.selectGoals(g.Choice)
 	if err != nil {
 		_, unopened := e.openGoalSet(g) // it has the reason code that this command has always reported
-		return nil, cmp.Or(unopened, err)
+		return e.answerWithOtherGoals(others), cmp.Or(unopened, err)
 	}
 	var flows []*cutover.Flow
 	if g.postgres != "" {
@@ -40,8 +40,8 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 	all, err := e.adoptGoals(ctx, g, r, selected...)
 	if hasNothingToAdopt(err) {
 		a := &answer.Answer{Command: r.Command}
+		e.nameOtherGoals(a, others, serverFlags...)
 		if len(leftOut) > 0 {
-			e.nameOtherGoals(a, others, serverFlags...)
 			err = hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no Goal of this project has anything to adopt").
 				WithRemedy(reason.NothingToDo)
 		}
