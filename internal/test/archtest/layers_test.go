@@ -116,7 +116,8 @@ var layers = []layer{
 
 	// The command line.
 	{"internal/cli/dialog internal/cli/serversetup internal/cli/goallist internal/cli/leftovers",
-		engine + cli + failure + loopx + postgres + recovery + sharing + ". answer view beside evidence store/pgstore",
+		engine + cli + failure + loopx + postgres + recovery + sharing + `. answer view beside evidence store/pgstore
+		internal/goal/health`,
 		"they examine Goals and servers, and change them only by running commands"},
 	{cli, engine + cli + pgserver, "they read requests and word results, and open no store"},
 	{"view answer", engine + cli + failure + verify + `view follow evidence canary ladder programs qualify soak
