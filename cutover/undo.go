@@ -208,8 +208,9 @@ func (r *run) undoAndExplain(ctx context.Context, failure error) error {
 		state := "the " + r.request.Command + " was aborted, but PostgreSQL could not be opened for writes again"
 		return writersBlockedError(state, wait)
 	case wait != nil && r.oldStoreWritable:
-		return hold.Refuse(hold.KindUnproved, "step_unfinished",
+		unfinished := hold.Refuse(hold.KindUnproved, "step_unfinished",
 			"agents can write again, but the copy in PostgreSQL could not be cleaned up: %v", wait)
+		return adviseOnStandby(unfinished, wait)
 	case expired && err != nil:
 		return err // not everything was undone
 	}

@@ -88,6 +88,7 @@ type endpoint struct {
 	observed    observation
 	orphans     []int64   // tags of locking transactions whose connection was lost
 	skipUntil   time.Time // the server missed a final deadline; do not try it again until then
+	skipCause   deadline.Error
 	silentUntil time.Time // the server exceeded connectWait; until then, a glance fails at once
 }
 
@@ -206,7 +207,7 @@ func (e *endpoint) openPool() (*pgxpool.Pool, error) {
 	case e.closed:
 		return nil, fs.ErrClosed
 	case time.Now().Before(e.skipUntil):
-		return nil, &connectError{&deadline.Error{}}
+		return nil, &connectError{new(e.skipCause)}
 	case e.pool == nil:
 		pool, err := pgxpool.NewWithConfig(context.Background(), e.config)
 		if err != nil {

@@ -44,6 +44,16 @@ func (w *wait) withoutSilenceTimer(read func() error) error {
 // report that without waiting for it again.
 const skipTime = 3 * time.Second
 
+// skipServer keeps the blockers of the first missed wait, since the later ones had no time to ask for them.
+func (e *endpoint) skipServer(missed deadline.Error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if time.Now().After(e.skipUntil) {
+		e.skipCause = missed
+	}
+	e.skipUntil = time.Now().Add(skipTime)
+}
+
 // end finishes the wait. If the wait timed out, it turns the driver's error into a *deadline.Error.
 func (w *wait) end(err error) error {
 	code := sqlStateOf(err)
@@ -63,9 +73,7 @@ func (w *wait) end(err error) error {
 	case errors.Is(context.Cause(w.caller), context.Canceled):
 		return context.Canceled
 	case deadline.Missed(w.caller):
-		w.endpoint.mu.Lock()
-		defer w.endpoint.mu.Unlock()
-		w.endpoint.skipUntil = time.Now().Add(skipTime)
+		w.endpoint.skipServer(waited)
 	}
 	waited.Silent, waited.Err = silent, w.caller.Err()
 	return &waited
