@@ -160,6 +160,8 @@ type Glance struct {
 	Open bool
 	// Standby is set if the server is a standby. It takes no writes, and may lack the newest commits.
 	Standby bool `json:"-"`
+	// NoPrimary says what each host answered, if a standby was read because none of several was a usable primary.
+	NoPrimary error `json:"-"`
 }
 
 // EndsAt reports whether the bookmark is at the newest transaction.

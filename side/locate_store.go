@@ -169,7 +169,8 @@ func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result StoreStatus,
 	result.Rewound = older && glance.LeadStep != ""
 	result.Superseded = !own && g.Folder.Supersedes(root, glance.Lead)
 	if glance.Standby && (result.Missing > 0 || result.Ahead) { // a standby may just be lagging, which is no loss
-		result.Err, result.Missing, result.Ahead, result.Rewound = diagnosis.ErrStandby, 0, false, false
+		result.Err = diagnosis.StandbyError(glance)
+		result.Missing, result.Ahead, result.Rewound = 0, false, false
 	}
 	return result
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
@@ -32,6 +33,7 @@ func TestConnectionsToACluster(t *testing.T) {
 
 	t.Run("a list of hosts leads to the primary", b.checkChoiceOfHost)
 	t.Run("it is gone only if no host answers", b.checkConditionOfCluster)
+	t.Run("a standby does not hide what the other hosts answer", b.checkAnswersOfHosts)
 	t.Run("a promotion ends the wait for a hung host", b.checkPromotionEndsWait)
 	t.Run("a list of standbys is read with TLS", b.checkStandbysKeepTLS)
 	t.Run("a list of hosts adds no round trip to a commit", b.checkRoundTrips)
@@ -106,6 +108,44 @@ func (b replicatedDB) checkConditionOfCluster(t *testing.T) {
 			t.Parallel()
 			_, err := glanceAt(t, Server{DSN: row.url, ConnectWait: 3 * time.Second})
 			assert.Equal(t, row.want, diagnosis.Of(err).Condition, "the condition after %v", err)
+		})
+	}
+}
+
+// startRefusingHost returns the port of a host that answers each login with an error.
+func (b replicatedDB) startRefusingHost(t *testing.T, code, message string) int {
+	t.Helper()
+	return (&pgtest.Network{OnConnect: func() *pgproto3.ErrorResponse {
+		return &pgproto3.ErrorResponse{Severity: "FATAL", Code: code, Message: message}
+	}}).Start(t, b.Cluster)
+}
+
+func (b replicatedDB) checkAnswersOfHosts(t *testing.T) {
+	t.Parallel()
+	standby := b.standby.Port()
+	full := b.startRefusingHost(t, "53300", "too many connections for role")
+	down := b.startRefusingHost(t, "08P01", "server login has been failing")
+	for name, row := range map[string]struct {
+		ports        []int
+		what, remedy string
+	}{
+		"a refusal":  {[]int{standby, full}, "(host 2: PostgreSQL has too many connections; host 1 is a standby", "close"},
+		"no refusal": {[]int{down, standby}, "(host 1 does not answer; host 2 is a standby", "failover"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := Server{DSN: b.listHosts("", row.ports...)}
+			s := openStore(t, Options{Server: server, Tenant: "tenant-a", GoalID: freshGoal(), Mode: ReadWrite})
+			now, err := s.Glance(t.Context())
+			require.NoError(t, err, "the standby serves reads")
+			_, committing := s.Commit(t.Context(), newCommitRequest(authority.Applied{}, "first"))
+			_, connecting := glanceAt(t, Server{DSN: b.listHosts("target_session_attrs=read-write", row.ports...)})
+
+			for _, err := range []error{diagnosis.StandbyError(now), committing, connecting} {
+				assert.Contains(t, diagnosis.Of(err).What, row.what)
+				assert.Contains(t, diagnosis.Of(err).Remedy, row.remedy)
+				assert.NotContains(t, diagnosis.Of(err).Remedy, "list of all its hosts")
+			}
 		})
 	}
 }

@@ -68,6 +68,7 @@ type doctor struct {
 	namedRuntime string
 	// halfDemoted are the roles that have a runtime role's privileges on the tables, and can alter fences all the same.
 	halfDemoted []string
+	whyStandby  diagnosis.Cause // applies only if the server is one
 }
 
 func (d *doctor) run(ctx context.Context, server Server) error {
@@ -75,7 +76,7 @@ func (d *doctor) run(ctx context.Context, server Server) error {
 	if err != nil {
 		return err
 	}
-	d.conn = conn
+	d.conn, d.whyStandby = conn, l.diagnoseStandby(ctx, conn)
 	defer d.conn.Close(context.WithoutCancel(ctx))
 	ctx, cancel := context.WithTimeout(ctx, 2*answerWait)
 	defer cancel()
@@ -217,7 +218,11 @@ func (d *doctor) checkServerSettings(ctx context.Context) error {
 		d.addCheck("primary", false, "set default_transaction_read_only to off", "transactions are read-only by default")
 		return nil
 	}
-	d.addCheck("primary", !standby, diagnosis.Standby.Remedy, "the server is in recovery: %t", standby)
+	found := fmt.Sprint("the server is in recovery: ", standby)
+	if d.whyStandby != diagnosis.Standby {
+		found = d.whyStandby.What
+	}
+	d.addCheck("primary", !standby, d.whyStandby.Remedy, "%s", found)
 	return nil
 }
 

@@ -54,6 +54,9 @@ func (s *Store) glance(ctx context.Context) (g authority.Glance, err error) {
 		head := in.queueHeadRow("NULL::text", "")
 		in.queueCheck(func() error {
 			g.Identity, g.End, g.Standby = in.identity, head.toApplied(in.identity), in.standby
+			if in.hasPassedOverHosts() {
+				g.NoPrimary = in.whyStandby
+			}
 			optional = []string{codeUndefinedTable} // LoopX's schema may be installed without this tool's tables
 			return nil
 		})

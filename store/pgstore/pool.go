@@ -138,6 +138,10 @@ func awaitConnection[C any](ctx context.Context, e *endpoint, connect func(conte
 			err = starting
 		}
 	}
+	if refusals, is := errors.AsType[primary.Refusals](err); is && primary.IsStandbyError(refusals) {
+		cause := e.diagnoseHosts(ctx, refusals)
+		err = &driverError{message: cause.What, cause: cause}
+	}
 	if err = w.end(ignoreSilentHosts(err)); err != nil {
 		return conn, &connectError{e.explainRefusedLogin(ctx, err)}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 )
 
 // session is a transaction with its tenant set. Statements are queued, beginning with BEGIN, and flush sends
@@ -27,9 +28,10 @@ type session struct {
 	lead    authority.Lead
 	epoch   int64 // the fence row's epoch after this transaction changed it; otherwise zero
 	// identity is empty until the first flush has read it, which is before any queued check runs.
-	identity authority.Identity
-	standby  bool // known once the first flush has begun
-	readOnly bool // likewise; also set on a standby
+	identity   authority.Identity
+	standby    bool            // known once the first flush has begun
+	whyStandby diagnosis.Cause // likewise
+	readOnly   bool            // likewise; also set on a standby
 	// tables rewrites LoopX's table names to read the quarantine instead; normally nil.
 	tables *strings.Replacer
 	states stateReader // tracks the state across the rows read

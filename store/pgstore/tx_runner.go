@@ -153,7 +153,7 @@ func (s *session) addDiagnosis(err error) error {
 	noSchema := sqlStateOf(err) == codeUndefinedTable && s.identity == ""
 	switch {
 	case s.standby && (noSchema || sqlStateOf(err) == codeReadOnly):
-		return &diagnosedError{err, diagnosis.Standby}
+		return &diagnosedError{err, s.whyStandby}
 	case noSchema:
 		return &diagnosedError{err, diagnosis.Empty}
 	}
@@ -248,6 +248,9 @@ func (s *session) queueBegin(ctx context.Context) {
 	s.queueQueryWithVisitor(func(values [][]byte) error {
 		s.hostWatch.noteAnswer()
 		s.standby = values[0][0] == 1
+		if s.standby {
+			s.whyStandby = s.runner.diagnoseStandby(ctx, s.conn)
+		}
 		s.readOnly = s.standby || values[1][0] == 1
 		return nil
 	}, settings, s.tenant, max(1, s.runner.server.LockWait.Milliseconds()), s.options.passID, !s.options.stream, encodeOperation(s.lead.Doing),

@@ -76,6 +76,7 @@ type writerRole struct {
 	name                string
 	own, runtime, login bool
 	obstacle            string
+	remedy              string // if it is not that of the kind
 	kind                capability.ObstacleKind
 	keepsGrants, reads  bool
 	// reader is set if only its USAGE on the schema makes the role look like the agents', as a dashboard's does.
@@ -136,6 +137,8 @@ func (s *Store) CheckWriters(ctx context.Context, patience time.Duration) ([]str
 		case r.reader:
 			text := "this role may use the schema, but has no privilege to commit: " + r.name
 			obstacles = append(obstacles, capability.Obstacle{Kind: capability.OnlyReads, Role: r.name, Text: text})
+		case r.remedy != "": // it stops all roles alike
+			return nil, []capability.Obstacle{{Kind: r.kind, Text: r.obstacle, Remedy: r.remedy}}, nil
 		case r.obstacle == "":
 			able = append(able, r.name)
 		case r.login || !agentsLogIn: // skip group roles
@@ -162,12 +165,17 @@ func (s *Store) readRolesAndBlockers(ctx context.Context) (roles []writerRole, h
 		roles, hasTenant, guards = nil, map[string]bool{}, nil
 		in.queueQueryWithVisitor(func(v [][]byte) error {
 			kind, obstacle, _ := strings.Cut(string(v[4]), ":")
+			var remedy string
+			if in.hasPassedOverHosts() {
+				obstacle, remedy = in.whyStandby.What, in.whyStandby.Remedy
+			}
 			roles = append(roles, writerRole{
 				name:        string(v[0]),
 				own:         v[1][0] == 1,
 				runtime:     v[2][0] == 1,
 				login:       v[3][0] == 1,
 				obstacle:    obstacle,
+				remedy:      remedy,
 				kind:        capability.ObstacleKind(kind),
 				keepsGrants: v[5][0] == 1,
 				reads:       v[6][0] == 1,

@@ -375,8 +375,20 @@ func (c Cause) Diagnosis() Cause { return c }
 
 // ErrStandby is returned instead of any conclusion drawn from a standby's data, because a standby may only be
 // lagging.
-var ErrStandby error = &authority.Error{Kind: authority.KindPostgreSQL, Verb: "glance", Class: authority.ClassUnavailable,
-	Reason: authority.ReasonReadUnavailable, Detail: Standby.What, Err: Standby}
+var ErrStandby = newStandbyError(Standby)
+
+// StandbyError is ErrStandby, or else says why the other hosts of the glance's URL were passed over.
+func StandbyError(now authority.Glance) error {
+	if cause, is := errors.AsType[Cause](now.NoPrimary); is {
+		return newStandbyError(cause)
+	}
+	return ErrStandby
+}
+
+func newStandbyError(cause Cause) error {
+	return &authority.Error{Kind: authority.KindPostgreSQL, Verb: "glance", Class: authority.ClassUnavailable,
+		Reason: authority.ReasonReadUnavailable, Detail: cause.What, Err: cause}
+}
 
 func diagnosePostgres(store *authority.Error) Cause {
 	if waited, is := errors.AsType[*deadline.Error](store); is && waited.MayAwaitStandby {

@@ -5,6 +5,7 @@
 package primary
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -33,10 +34,10 @@ type address struct {
 }
 
 // ChooseHost reduces a configuration with several hosts to the one that is the primary. Each host has the whole
-// ConnectTimeout, which must be set. The error joins those of the hosts.
+// ConnectTimeout, which must be set. The error is of the type Refusals.
 //
 // sessionAttrs is the value of target_session_attrs. If it is empty and no host is the primary, the first standby is
-// chosen. A value that does not ask for the primary leaves the choice to the driver.
+// chosen, and RefusalsBefore says why. A value that does not ask for the primary leaves the choice to the driver.
 func (f *Finder) ChooseHost(ctx context.Context, config *pgconn.Config, sessionAttrs string) error {
 	validate := config.ValidateConnect
 	switch sessionAttrs {
@@ -53,15 +54,44 @@ func (f *Finder) ChooseHost(ctx context.Context, config *pgconn.Config, sessionA
 	chosen, refusals := f.askHosts(ctx, hosts, validate)
 	if chosen < 0 && sessionAttrs == "" {
 		chosen = slices.IndexFunc(refusals, IsStandbyError)
+		attachRefusals(config, refusals)
 	}
 	if chosen < 0 {
-		return errors.Join(refusals...)
+		return refusals
 	}
 	config.Host = hosts[chosen].Host
 	config.Port = hosts[chosen].Port
 	config.TLSConfig = hosts[chosen].TLSConfig
 	config.Fallbacks = hosts[chosen].Fallbacks
 	return nil
+}
+
+// Refusals says why each host was not taken for the primary, in the order of the connection string.
+type Refusals []error
+
+// Error joins the hosts' errors.
+func (r Refusals) Error() string { return errors.Join(r...).Error() }
+
+// Unwrap returns the hosts' errors.
+func (r Refusals) Unwrap() []error { return r }
+
+const refusalsKey = "refusals"
+
+func attachRefusals(config *pgconn.Config, refusals Refusals) {
+	afterConnect := config.AfterConnect
+	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+		conn.CustomData()[refusalsKey] = refusals
+		if afterConnect == nil {
+			return nil
+		}
+		return afterConnect(ctx, conn)
+	}
+}
+
+// RefusalsBefore returns the hosts' answers if the connection went to a standby for want of a primary, and else nil.
+func RefusalsBefore(conn *pgconn.PgConn) Refusals {
+	refusals, _ := conn.CustomData()[refusalsKey].(Refusals)
+	return refusals
 }
 
 // IsStandbyError reports whether a host was passed over because it takes no writes.
@@ -106,7 +136,7 @@ func (f *Finder) askHosts(
 	ctx context.Context,
 	hosts []*pgconn.Config,
 	validate pgconn.ValidateConnectFunc,
-) (chosen int, refusals []error) {
+) (chosen int, refusals Refusals) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	answers := make(chan answer)
@@ -127,6 +157,9 @@ func (f *Finder) askHosts(
 			return -1, []error{ctx.Err()}
 		case <-ticker.C:
 			if asked == len(hosts) && f.awaitsOnlySilentHosts(hosts, refusals) {
+				for i := range refusals {
+					refusals[i] = cmp.Or(refusals[i], context.DeadlineExceeded)
+				}
 				return -1, refusals
 			}
 			askNext()

@@ -240,7 +240,7 @@ func (c AddressChange) Check(ctx context.Context, url string) error {
 	if r := c.hookChange.record; c.Hook != "" && len(c.Goals) == 0 {
 		now, _ := reconcile.GlanceAt(ctx, r.goal, r.store.Tenant, url) // checkLogins reports a failure
 		if now.Standby {
-			return diagnosis.ErrStandby
+			return diagnosis.StandbyError(now)
 		}
 	}
 	return c.checkLogins(ctx, url)
@@ -255,7 +255,7 @@ func (r record) checkReplacement(ctx context.Context, url string, change GoalAdd
 		return err
 	}
 	if now.Standby {
-		return diagnosis.ErrStandby
+		return diagnosis.StandbyError(now)
 	}
 	isOriginal, err := isOriginalDatabase(ctx, &g, there.Tenant)
 	if err != nil { // the agents' role cannot ask

@@ -114,7 +114,7 @@ func (c *copier) checkServer(ctx context.Context) error {
 	case err != nil && !isPaused:
 		return err
 	case now.Standby:
-		return diagnosis.ErrStandby
+		return diagnosis.StandbyError(now)
 	}
 	return c.checkIsAgentsDatabase(ctx)
 }

@@ -214,9 +214,10 @@ func (d DatabaseCheck) MayBeCopy() bool {
 	return d.Finding == Unconfirmed || d.Finding == AddressOutdated
 }
 
-// IsAtStandby reports whether the command has read a standby at the recorded address.
+// IsAtStandby reports whether the command has read a standby at the recorded address, and asked no other host.
 func (d DatabaseCheck) IsAtStandby() bool {
-	return d.used.now.Standby && pgurl.SameAddress(pgurl.Effective(d.used.url), d.recordedURL)
+	isOnlyHost := d.used.now.Standby && d.used.now.NoPrimary == nil
+	return isOnlyHost && pgurl.SameAddress(pgurl.Effective(d.used.url), d.recordedURL)
 }
 
 // HasStandbyAtRecordedAddress reports whether a command with another URL has found a standby at the recorded one.

@@ -44,7 +44,7 @@ func CheckServerReplaced(ctx context.Context, g *side.Goal, old side.Ref) (warni
 	case err != nil:
 		return "", err
 	case now.Standby:
-		return "", diagnosis.ErrStandby
+		return "", diagnosis.StandbyError(now)
 	case !now.Open || now.End.Cursor == 0:
 		return "", nil
 	}

@@ -143,7 +143,7 @@ func (s GivenUpServer) CheckCanContinue(m *manifest.Manifest, o fence.Observatio
 	selected := o.Selector.Selection
 	switch {
 	case s.Now.Standby:
-		return diagnosis.ErrStandby
+		return diagnosis.StandbyError(s.Now)
 	case !s.Owned:
 		return refuse(hold.LedElsewhere, "this runtime root does not own it there")
 	case state == record.HandedOver, fenceid.IsOfKind(s.Now.Fence, fenceid.HandOver):

@@ -35,7 +35,7 @@ func CaughtUpServer(r cutover.Result) bool { return r.Facts[factAppended] != "" 
 func (x *restore) planCatchUp(ctx context.Context) error {
 	server := x.here.server
 	if server.glance.Standby {
-		return diagnosis.ErrStandby
+		return diagnosis.StandbyError(server.glance)
 	}
 	g := x.f.Goal()
 	if err := reconcile.CheckMayAppend(ctx, g, side.LocateInServer(g, nil)); err != nil {

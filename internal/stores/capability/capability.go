@@ -39,6 +39,7 @@ type SchemaChecker interface {
 type Obstacle struct {
 	Kind       ObstacleKind
 	Role, Text string // Role is empty if all roles are stopped
+	Remedy     string // empty if it is that of the kind
 }
 
 // ObstacleKind tells apart the obstacles that have a remedy of their own. The values are used in SQL literals.

@@ -48,8 +48,8 @@ type Guard struct {
 	identity authority.Identity
 	// unchecked says why that could not be found out.
 	unchecked error
-	// isAtLaggingStandby is set if a standby without that commit has answered.
-	isAtLaggingStandby bool
+	// laggingStandby is set if a standby without that commit has answered.
+	laggingStandby error
 }
 
 // Admit returns the guard for a commit to the store at ref. Its only error is [ErrCommitsMissing]: a record or a store
@@ -70,7 +70,7 @@ func Admit(ctx context.Context, g *side.Goal, ref side.Ref, database Database) (
 	case missing == 0:
 		guard.identity = now.Identity
 	case now.Standby: // it may only be behind
-		guard.isAtLaggingStandby = true
+		guard.laggingStandby = diagnosis.StandbyError(now)
 	case now.Candidate != "", now.Fence != "": // it refuses commits by itself
 	default:
 		return guard, ErrCommitsMissing
@@ -81,26 +81,22 @@ func Admit(ctx context.Context, g *side.Goal, ref side.Ref, database Database) (
 // RefuseLaggingStandby fails a commit that was admitted at a standby without the seen commit. The standby would refuse
 // it too, unless it is promoted before the commit arrives.
 func (g Guard) RefuseLaggingStandby() error {
-	if !g.isAtLaggingStandby {
+	if g.laggingStandby == nil {
 		return nil
 	}
+	cause := diagnosis.Of(g.laggingStandby)
 	return &authority.Error{
 		Kind:   authority.KindPostgreSQL,
 		Verb:   "commit",
 		Class:  authority.ClassFailed,
 		Reason: authority.ReasonTransactionFailed,
-		Detail: diagnosis.Standby.What,
-		Err:    diagnosis.Standby,
+		Detail: cause.What,
+		Err:    cause,
 	}
 }
 
 // RefuseReadAtLaggingStandby fails if a standby without the seen commit has answered.
-func (g Guard) RefuseReadAtLaggingStandby() error {
-	if !g.isAtLaggingStandby {
-		return nil
-	}
-	return diagnosis.ErrStandby
-}
+func (g Guard) RefuseReadAtLaggingStandby() error { return g.laggingStandby }
 
 func (g Guard) applies() bool {
 	return g.database != CopiedDatabase && pathname.Exists(g.goal.Folder.Dir())

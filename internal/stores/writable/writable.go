@@ -304,10 +304,10 @@ func (c checker) checkRoles(ctx context.Context, s capability.RoleLister) error 
 		}
 	}
 	if err == nil && len(roles) == 0 {
-		kind := cmp.Or(found...).Kind // of the first obstacle; readers come last
-		remedy := cmp.Or(obstacleRemedies[kind], "correct that in PostgreSQL")
+		first := cmp.Or(found...) // readers come last
+		remedy := cmp.Or(first.Remedy, obstacleRemedies[first.Kind], "correct that in PostgreSQL")
 		c.setObstacle(code, "PostgreSQL refuses writes: "+strings.Join(obstacles, "; "), remedy)
-		if kind == capability.ReadOnly {
+		if first.Kind == capability.ReadOnly {
 			c.report.Condition = diagnosis.ReadOnly
 		}
 		return nil

@@ -59,3 +59,37 @@ func TestAdviceOnAClusterKeepsToItsPrimary_Slow(t *testing.T) {
 	m.Expect(record("?target_session_attrs=any"), 7, "standby")
 	assert.NotContains(t, m.Sh("cat ~/"+hookSettings), "target_session_attrs")
 }
+
+func TestStandbyDoesNotHideWhyThePrimaryRefuses_Slow(t *testing.T) {
+	t.Parallel()
+	primary := pgtest.Own(t)
+	authority := primary.UseTLS(t, true)
+	m := newServerUserOf(t, primary.Database(t))
+	standby := primary.Standby(t)
+	hosts := fmt.Sprintf("postgres://%s@127.0.0.1:%d,127.0.0.1:%d/%s?sslmode=verify-full&sslrootcert=%s",
+		m.role, primary.Port(), standby.Port(), m.DB.Name, authority)
+	m.Host = m.With("LOOPX_MIGRATE_POSTGRES="+hosts, "PGPASSWORD="+m.DB.Password())
+	m.DB.Exec(t, "ALTER DATABASE "+m.DB.Name+" SET synchronous_commit = remote_apply")
+	m.Sh("loopx-migrate pg install --yes && loopx-migrate cutover --to postgres --tenant acme" + waiveAndMove)
+	primary.WaitForNobody(t)
+	checkCommands := func(refusal string, commands ...string) {
+		t.Helper()
+		for _, command := range commands {
+			screen := m.RunCLI(command)
+			t.Log(screen)
+			assert.NotZero(t, screen.Exit, command)
+			assert.Regexp(t, `\(host 1: [^;]*`+refusal+`[^;]*; host 2 is a standby`, screen.Unwrapped(), command)
+			screen.WantAbsent(t, "list of all its hosts", "server_lost")
+		}
+	}
+
+	m.DB.Exec(t, "ALTER ROLE "+m.role+" CONNECTION LIMIT 1")
+	occupant := m.DB.Connect(t, m.role)
+	checkCommands("too many connections", "status", "rollback")
+	assert.NoError(t, occupant.Close(t.Context()))
+	m.DB.Exec(t, "ALTER ROLE "+m.role+" CONNECTION LIMIT -1")
+
+	primary.UseTLS(t, true) // a certificate that the client does not trust
+	checkCommands("certificate", "status", "rollback", "cutover --to sqlite", "pg doctor", "pg install --yes")
+	m.RunCLI("export --to backup:nightly.tar.gz --yes").OK(t)
+}
