@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/primary"
 )
 
 // replicatedDB is a database on a primary and its standby.
@@ -221,7 +222,7 @@ func (b replicatedDB) checkPoolLeavesHungHost(t *testing.T) {
 	var isSlow, isHung atomic.Bool
 	first := &pgtest.Network{OnRequest: func() pgtest.Silence {
 		if isSlow.Swap(false) {
-			time.Sleep(2 * hungHostDelay)
+			time.Sleep(2 * primary.HungHostDelay)
 		}
 		if isHung.Load() {
 			return pgtest.BeforeRequest
@@ -253,4 +254,20 @@ func TestPoolWritesOnceTheDatabaseIsNoLongerReadOnly(t *testing.T) {
 	b.Exec(t, "ALTER ROLE "+b.operator+" RESET default_transaction_read_only")
 
 	commitHistory(t, s, 1)
+}
+
+func TestSlowLoginStaysWithTheFirstOfTwoWritableHosts(t *testing.T) {
+	t.Parallel()
+	b := replicatedDB{testDB: newTestDB(t)}
+	second := new(pgtest.Network)
+	first := &pgtest.Network{OnConnect: func() *pgproto3.ErrorResponse {
+		time.Sleep(800 * time.Millisecond)
+		return nil
+	}}
+	url := b.listHosts("sslmode=disable", first.Start(t, b.Cluster), second.Start(t, b.Cluster))
+
+	_, err := glanceAt(t, Server{DSN: url})
+
+	require.NoError(t, err)
+	assert.Zero(t, second.Connections.Load(), "logins at the second host")
 }

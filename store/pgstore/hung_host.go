@@ -3,15 +3,12 @@ package pgstore
 import (
 	"context"
 	"sync/atomic"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/loopx-project/loopx-migrate/internal/postgres/primary"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
-
-// hungHostDelay is how long one of several hosts may leave a transaction unanswered before the others are asked.
-const hungHostDelay = 2 * time.Second
 
 // hostWatch ends a transaction's first wait if its host is silent and a new connection would go to another one. A node
 // that hangs closes no connection, so a pooled one can outlive the failover.
@@ -24,7 +21,7 @@ func (w *wait) watchHost(conn *pgx.Conn) *hostWatch {
 	ctx, stop := context.WithCancel(w.ctx)
 	watch := &hostWatch{stop: stop}
 	go func() {
-		if lockfile.Pause(ctx, hungHostDelay) != nil {
+		if lockfile.Pause(ctx, primary.HungHostDelay) != nil {
 			return
 		}
 		used, next := conn.Config(), w.endpoint.config.ConnConfig.Copy()

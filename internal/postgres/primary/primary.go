@@ -16,8 +16,11 @@ import (
 )
 
 const (
-	// headStart is how long a host may be silent before the next one is asked too.
-	headStart = 500 * time.Millisecond
+	// HungHostDelay is how long a host may be silent before the next one is asked too. It allows for a slow login,
+	// because of two hosts that take writes, the first to answer is chosen.
+	HungHostDelay = 2 * time.Second
+	// silentHostDelay replaces it while a host is known to hang.
+	silentHostDelay = 500 * time.Millisecond
 	// standbyPause is the time after which a standby is asked again. It may be promoted while another host is silent.
 	standbyPause = time.Second
 )
@@ -141,6 +144,10 @@ func (f *Finder) askHosts(
 	defer cancel()
 	answers := make(chan answer)
 	refusals = make([]error, len(hosts))
+	headStart := HungHostDelay
+	if slices.ContainsFunc(hosts, f.isKnownToHang) {
+		headStart = silentHostDelay
+	}
 	ticker := time.NewTicker(headStart)
 	defer ticker.Stop()
 	asked := 0
@@ -181,13 +188,17 @@ func (f *Finder) askHosts(
 // pass. No connection to a standby is kept, so a command would otherwise wait for them before each query.
 func (f *Finder) awaitsOnlySilentHosts(hosts []*pgconn.Config, refusals []error) bool {
 	for i, host := range hosts {
-		stored, _ := f.silentUntil.Load(addressOf(host))
-		until, _ := stored.(time.Time)
-		if refusals[i] == nil && time.Now().After(until) {
+		if refusals[i] == nil && !f.isKnownToHang(host) {
 			return false
 		}
 	}
 	return slices.ContainsFunc(refusals, IsStandbyError)
+}
+
+func (f *Finder) isKnownToHang(host *pgconn.Config) bool {
+	stored, _ := f.silentUntil.Load(addressOf(host))
+	until, _ := stored.(time.Time)
+	return time.Now().Before(until)
 }
 
 // watchHost sends a host's answer, and further ones for as long as it is a standby.
