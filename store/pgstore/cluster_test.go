@@ -271,3 +271,24 @@ func TestSlowLoginStaysWithTheFirstOfTwoWritableHosts(t *testing.T) {
 	require.NoError(t, err)
 	assert.Zero(t, second.Connections.Load(), "logins at the second host")
 }
+
+func TestReadOnlyRoleKeepsItsConnectionForAWhile(t *testing.T) {
+	t.Parallel()
+	b := newTestDB(t)
+	b.Exec(t, "ALTER ROLE "+b.runtime+" SET default_transaction_read_only = on")
+	s := openStore(t, Options{Server: Server{DSN: b.DSN(b.runtime)}, Tenant: "tenant-a", GoalID: freshGoal()})
+	findWriters := func() []string {
+		able, _, err := s.CheckWriters(t.Context(), 0)
+		require.NoError(t, err)
+		return able
+	}
+	for range 20 {
+		require.Empty(t, findWriters())
+	}
+	assert.Less(t, s.runner.pool.Stat().NewConnsCount(), int64(5), "logins for 20 transactions")
+
+	b.Exec(t, "ALTER ROLE "+b.runtime+" RESET default_transaction_read_only")
+	s.runner.readOnlySince = time.Now().Add(-readOnlyLifetime)
+
+	assert.Equal(t, []string{b.runtime}, findWriters(), "a reader does not notice that the setting was lifted")
+}

@@ -82,14 +82,15 @@ type endpoint struct {
 	connectWait time.Duration // applies separately to connecting and to the first answer
 	heads       headCache
 
-	mu          sync.Mutex
-	pool        *pgxpool.Pool // made on first use
-	closed      bool
-	observed    observation
-	orphans     []int64   // tags of locking transactions whose connection was lost
-	skipUntil   time.Time // the server missed a final deadline; do not try it again until then
-	skipCause   deadline.Error
-	silentUntil time.Time // the server exceeded connectWait; until then, a glance fails at once
+	mu            sync.Mutex
+	pool          *pgxpool.Pool // made on first use
+	closed        bool
+	observed      observation
+	orphans       []int64   // tags of locking transactions whose connection was lost
+	readOnlySince time.Time // when the pool first got a connection with default_transaction_read_only; or zero
+	skipUntil     time.Time // the server missed a final deadline; do not try it again until then
+	skipCause     deadline.Error
+	silentUntil   time.Time // the server exceeded connectWait; until then, a glance fails at once
 }
 
 // observation is what the latest transaction saw of the database.
@@ -259,5 +260,27 @@ func (e *endpoint) release(conn *pgxpool.Conn) {
 	defer e.mu.Unlock()
 	if e.pool != nil {
 		e.pool.Reset()
+	}
+}
+
+// readOnlyLifetime is how long connections with default_transaction_read_only serve reads. A session keeps a role's
+// setting after that was lifted, so a long-lived process must connect anew to notice.
+const readOnlyLifetime = 5 * time.Second
+
+func (e *endpoint) noteReadOnlyConnection() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.readOnlySince.IsZero() {
+		e.readOnlySince = time.Now()
+	}
+}
+
+// dropReadOnlyConnections empties the pool if it has had such a connection for that long.
+func (e *endpoint) dropReadOnlyConnections(after time.Duration) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.pool != nil && !e.readOnlySince.IsZero() && time.Since(e.readOnlySince) >= after {
+		e.pool.Reset()
+		e.readOnlySince = time.Time{}
 	}
 }

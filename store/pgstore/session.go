@@ -31,7 +31,7 @@ type session struct {
 	identity   authority.Identity
 	standby    bool            // known once the first flush has begun
 	whyStandby diagnosis.Cause // likewise
-	readOnly   bool            // likewise; also set on a standby
+	readOnly   bool            // likewise: default_transaction_read_only is on
 	// tables rewrites LoopX's table names to read the quarantine instead; normally nil.
 	tables *strings.Replacer
 	states stateReader // tracks the state across the rows read

@@ -103,6 +103,11 @@ func (l *txRunner) run(ctx context.Context, how txOptions, work func(*session) e
 	if how.glance && l.wasRecentlyUnresponsive() {
 		return nil, nil, &connectError{&deadline.Error{Silent: true}}
 	}
+	if how.lock {
+		l.dropReadOnlyConnections(0)
+	} else {
+		l.dropReadOnlyConnections(readOnlyLifetime)
+	}
 	assumed := layout{cmp.Or(l.lastObservation().format, FormatV0), true}
 	var previousErr error
 	for attempt := 1; ; attempt++ {
@@ -180,7 +185,7 @@ func (s *session) run(ctx context.Context, work func(*session) error) error {
 }
 
 // finish rolls the transaction back if it is still open, and returns its connection to the pool unless
-// that takes no writes.
+// that leads to a standby.
 func (s *session) finish(ctx context.Context, conn *pgxpool.Conn) {
 	if !s.conn.IsClosed() && s.conn.PgConn().TxStatus() != 'I' {
 		w := s.runner.startWait(context.WithoutCancel(ctx), rollbackWait)
@@ -190,7 +195,10 @@ func (s *session) finish(ctx context.Context, conn *pgxpool.Conn) {
 	if s.options.lock && (s.conn.IsClosed() || s.conn.PgConn().TxStatus() != 'I') {
 		s.runner.addOrphanedTransactions(s.tag)
 	}
-	if s.readOnly { // a new connection may find the primary, or the setting lifted
+	if s.readOnly {
+		s.runner.noteReadOnlyConnection()
+	}
+	if s.standby { // a new connection may find the primary
 		w := s.runner.startWait(context.WithoutCancel(ctx), rollbackWait)
 		_ = w.end(s.conn.Close(w.ctx)) // it is closed in any case
 	}
@@ -251,7 +259,7 @@ func (s *session) queueBegin(ctx context.Context) {
 		if s.standby {
 			s.whyStandby = s.runner.diagnoseStandby(ctx, s.conn)
 		}
-		s.readOnly = s.standby || values[1][0] == 1
+		s.readOnly = values[1][0] == 1
 		return nil
 	}, settings, s.tenant, max(1, s.runner.server.LockWait.Milliseconds()), s.options.passID, !s.options.stream, encodeOperation(s.lead.Doing),
 		serverTimeout(ctx, s.options.idleLimit), serverTimeout(ctx, statement), s.tag)
