@@ -301,7 +301,7 @@ func runAdminTransaction(ctx context.Context, server Server, label string, work 
 		return err
 	}
 	if err := work(ctx, conn); err != nil {
-		return err // the transaction ends with the connection
+		return l.explainIfAtStandby(ctx, conn, err) // the transaction ends with the connection
 	}
 	return l.commit(ctx, conn, untagged, label)
 }

@@ -30,3 +30,12 @@ func (e *endpoint) diagnoseHosts(ctx context.Context, refusals primary.Refusals)
 
 // hasPassedOverHosts reports whether the session is at a standby because no listed host was a usable primary.
 func (s *session) hasPassedOverHosts() bool { return s.standby && s.whyStandby != diagnosis.Standby }
+
+// explainIfAtStandby adds the hosts' answers to the refusal of a write, outside a session.
+func (e *endpoint) explainIfAtStandby(ctx context.Context, conn *pgx.Conn, err error) error {
+	refusals := primary.RefusalsBefore(conn.PgConn())
+	if refusals == nil || sqlStateOf(err) != codeReadOnly {
+		return err
+	}
+	return &diagnosedError{err, e.diagnoseHosts(ctx, refusals)}
+}

@@ -76,7 +76,6 @@ func TestStandbyDoesNotHideWhyThePrimaryRefuses_Slow(t *testing.T) {
 		t.Helper()
 		for _, command := range commands {
 			screen := m.RunCLI(command)
-			t.Log(screen)
 			assert.NotZero(t, screen.Exit, command)
 			assert.Regexp(t, `\(host 1: [^;]*`+refusal+`[^;]*; host 2 is a standby`, screen.Unwrapped(), command)
 			screen.WantAbsent(t, "list of all its hosts", "server_lost")
