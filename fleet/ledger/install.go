@@ -111,9 +111,10 @@ func (l *Ledger) AddHost(ctx context.Context, host, role string) error {
 }
 
 // isTransientCode reports whether a SQLSTATE means that the server is shutting down, starting, or out of
-// connections or resources. 25006 comes from a read-only server, as after a failover.
+// connections or resources. 25006 comes from a read-only server, as after a failover, and 0A000 from a standby that is
+// asked for an unlogged table.
 func isTransientCode(code string) bool {
-	return slices.Contains([]string{"08", "53", "57"}, code[:2]) || code == "25006"
+	return slices.Contains([]string{"08", "53", "57"}, code[:2]) || code == "25006" || code == "0A000"
 }
 
 var errSharedSession = hold.Refuse(hold.KindRefused, "fleet_needs_session", "a connection pooler shares sessions of the fleet's database between clients; set pool_mode = session")

@@ -18,6 +18,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/cancelguard"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/primary"
 )
@@ -114,13 +115,18 @@ func parseConfig(url string) (*pgxpool.Config, error) {
 		if now, err := parseConfig(url); err == nil {
 			*next = *now.ConnConfig
 		}
-		return finder.ChooseHost(ctx, &next.Config, pgurl.TargetSessionAttrs(url))
+		if err := finder.ChooseHost(ctx, &next.Config, pgurl.TargetSessionAttrs(url)); err != nil {
+			return err
+		}
+		cancelguard.Install(&next.Config)
+		return nil
 	}
 	// The timeouts keep an open transaction, ours or that of a stolen role, from blocking others forever. They are
 	// set by a statement, because PgBouncer refuses them as startup parameters.
 	lockTimeout := cmp.Or(settings.ConnConfig.RuntimeParams["lock_timeout"], "5s")
 	delete(settings.ConnConfig.RuntimeParams, "lock_timeout")
 	settings.ConnConfig.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+		cancelguard.Engage(conn) // for good, since any statement outside a transaction commits
 		return conn.ExecParams(ctx, "SELECT set_config('lock_timeout', $1, false), set_config('idle_in_transaction_session_timeout', '1min', false), "+
 			"set_config('jit', 'off', false)", // compiling these queries takes longer than running them
 			[][]byte{[]byte(lockTimeout)}, nil, nil, nil).Read().Err
@@ -131,7 +137,7 @@ func parseConfig(url string) (*pgxpool.Config, error) {
 func connect(ctx context.Context, settings *pgxpool.Config) (_ *Ledger, err error) {
 	l := &Ledger{}
 	settings.AfterConnect = l.inspectConnection
-	settings.PrepareConn = useReadOnlyConnectionOnce
+	settings.PrepareConn = l.useReadOnlyConnectionOnce
 	if l.Pool, err = pgxpool.NewWithConfig(ctx, settings); err != nil {
 		return nil, unreachableError(err)
 	}
@@ -147,11 +153,8 @@ func (l *Ledger) prepareConnection(ctx context.Context) (*pgx.ConnConfig, error)
 	return settings.ConnConfig, toRefusal(settings.BeforeConnect(ctx, settings.ConnConfig))
 }
 
-// The keys of a connection's custom data.
-const (
-	keyReadOnly = "read_only"
-	keyUsed     = "used"
-)
+// keyReadOnly is a key of a connection's custom data.
+const keyReadOnly = "read_only"
 
 // inspectConnection notes whether a new connection takes writes, and compares this process's clock with the
 // database's. The pool makes a new one at least hourly.
@@ -167,12 +170,12 @@ func (l *Ledger) inspectConnection(ctx context.Context, conn *pgx.Conn) error {
 }
 
 // useReadOnlyConnectionOnce keeps the pool from staying on a demoted primary, or with a setting that has been lifted.
-func useReadOnlyConnectionOnce(_ context.Context, conn *pgx.Conn) (isUsable bool, _ error) {
-	data := conn.PgConn().CustomData()
-	isReadOnly, _ := data[keyReadOnly].(bool)
-	isUsable = !isReadOnly || data[keyUsed] == nil
-	data[keyUsed] = true
-	return isUsable, nil
+// It refuses no connection: the pool gives up after a few refusals, which competing callers can use up.
+func (l *Ledger) useReadOnlyConnectionOnce(_ context.Context, conn *pgx.Conn) (isUsable bool, _ error) {
+	if isReadOnly, _ := conn.PgConn().CustomData()[keyReadOnly].(bool); isReadOnly {
+		l.Pool.Reset() // this connection is closed when it is released
+	}
+	return true, nil
 }
 
 // now is the clock of this process.
