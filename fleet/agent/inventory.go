@@ -24,7 +24,7 @@ const reportEvery = 30 * time.Second
 type inventory struct {
 	sync.Mutex
 	goals       map[fleet.Key]fleet.Goal
-	strays      map[string][]fleet.Goal // stores without a registry entry, by registry
+	strays      []fleet.Goal // stores without a registry entry
 	problem     string
 	surveyed    time.Time
 	frozen      map[fleet.Key]time.Time // since when a guarded command has kept each Goal frozen
@@ -47,7 +47,7 @@ type inspection struct {
 }
 
 func newInventory(stalls map[string]int64) *inventory {
-	return &inventory{inspections: map[fleet.Key]inspection{}, strays: map[string][]fleet.Goal{}, stalls: stalls, unused: map[fleet.Key]fs.FileInfo{},
+	return &inventory{inspections: map[fleet.Key]inspection{}, stalls: stalls, unused: map[fleet.Key]fs.FileInfo{},
 		freezes: map[string][]span{}, updated: map[fleet.Key]fleet.Goal{}, frozen: map[fleet.Key]time.Time{},
 		moved: make(chan struct{}, 1), news: make(chan struct{}, 1)}
 }
@@ -129,10 +129,10 @@ func (i *inventory) goalsOfRegistry(registry string) map[fleet.Key]fleet.Goal {
 	return all
 }
 
-func (i *inventory) setUnregisteredStores(registry string, strays []fleet.Goal) {
+func (i *inventory) setUnregisteredStores(strays []fleet.Goal) {
 	i.Lock()
 	defer i.Unlock()
-	i.strays[registry] = strays
+	i.strays = strays
 }
 
 // markUnfrozen records that agents can work on a Goal again.
@@ -220,11 +220,9 @@ func (i *inventory) rememberJournal(key fleet.Key, journal fs.FileInfo) {
 func (i *inventory) allGoals() (all []fleet.Goal) {
 	i.Lock()
 	defer i.Unlock()
-	for _, strays := range i.strays {
-		for _, stray := range strays {
-			if _, entered := i.goals[stray.Key]; !entered { // it may have been registered since the last search
-				all = append(all, stray)
-			}
+	for _, stray := range i.strays {
+		if _, entered := i.goals[stray.Key]; !entered { // it may have been registered since the last search
+			all = append(all, stray)
 		}
 	}
 	for key, one := range i.goals {

@@ -47,6 +47,7 @@ func (a *agent) surveyGoals(ctx context.Context, strays bool) time.Duration {
 	began, problem := time.Now(), ""
 	goals := map[fleet.Key]fleet.Goal{}
 	var stuck []goal
+	roots := map[string]*runtimeRoot{}
 	for _, registry := range slices.Sorted(maps.Keys(a.Registries)) {
 		file, err := a.openRegistry(registry)
 		if err != nil {
@@ -56,6 +57,7 @@ func (a *agent) surveyGoals(ctx context.Context, strays bool) time.Duration {
 				one.Problem, one.AgentsCanWork = cmp.Or(one.Problem, "registry_unreadable"), ""
 				goals[key] = one
 			}
+			strays = false // it may name any store
 			continue
 		}
 		listed, trouble := a.listGoals(ctx, registry, file.IDs)
@@ -68,9 +70,16 @@ func (a *agent) surveyGoals(ctx context.Context, strays bool) time.Duration {
 				stuck = append(stuck, g)
 			}
 		}
-		if strays {
-			a.inventory.setUnregisteredStores(registry, a.findUnregisteredStores(ctx, registry, file.Root, listed))
+		root := cmp.Or(roots[file.Root], &runtimeRoot{path: file.Root, firstRegistry: registry})
+		root.registered = append(root.registered, listed...)
+		roots[file.Root] = root
+	}
+	if strays {
+		var found []fleet.Goal
+		for _, root := range roots {
+			found = append(found, a.findUnregisteredStores(ctx, root)...)
 		}
+		a.inventory.setUnregisteredStores(found)
 	}
 	if ctx.Err() != nil {
 		return 0
@@ -145,17 +154,25 @@ func withHealth(one fleet.Goal, h child.Health) fleet.Goal {
 // ownedElsewhereStates are the states of a Goal that another runtime root owns (docs/states.md).
 var ownedElsewhereStates = []string{"root_copied", "moved_by_owner", "host_left", "owned_elsewhere"}
 
-// findUnregisteredStores returns the stores in a registry's runtime root that have no entry in the registry.
-func (a *agent) findUnregisteredStores(ctx context.Context, registry, root string, registered []child.Goal) (strays []fleet.Goal) {
-	if root == "" {
+// runtimeRoot is one that any number of the agent's registries share.
+type runtimeRoot struct {
+	path          string
+	firstRegistry string // its stores without an entry are listed there
+	registered    []child.Goal
+}
+
+// findUnregisteredStores returns the stores in a runtime root that have an entry in none of its registries.
+func (a *agent) findUnregisteredStores(ctx context.Context, root *runtimeRoot) (strays []fleet.Goal) {
+	if root.path == "" {
 		return nil
 	}
-	for _, found := range a.program.With("--runtime-root="+root, timeoutFlag).Run(ctx, "goals").Facts.Goals {
-		entered := slices.ContainsFunc(registered, func(g child.Goal) bool { return g.ID == found.ID })
+	for _, found := range a.program.With("--runtime-root="+root.path, timeoutFlag).Run(ctx, "goals").Facts.Goals {
+		entered := slices.ContainsFunc(root.registered, func(g child.Goal) bool { return g.ID == found.ID })
 		if entered || found.Position == "" || found.Authority == "legacy" {
 			continue
 		}
-		strays = append(strays, fleet.Goal{Key: fleet.Key{Registry: registry, Goal: found.ID}, Authority: found.Authority, Phase: found.State,
+		key := fleet.Key{Registry: root.firstRegistry, Goal: found.ID}
+		strays = append(strays, fleet.Goal{Key: key, Authority: found.Authority, Phase: found.State,
 			Live: found.Live, Orphan: fleet.OrphanStore})
 	}
 	return strays

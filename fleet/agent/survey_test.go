@@ -45,10 +45,18 @@ func TestSurvey_Slow(t *testing.T) {
 		if g := seen["harbour/ghost"]; g.Orphan != fleet.OrphanEntry {
 			t.Errorf("an entry without a store is %+v", g)
 		}
-		if g := seen["empty/"+fixture.HistoryGoal]; g.Orphan != fleet.OrphanStore {
-			t.Errorf("a store without an entry is %+v", g)
+		if g, isListed := seen["empty/"+fixture.HistoryGoal]; isListed {
+			t.Errorf("a store with an entry in another registry of its runtime root is %+v", g)
 		}
 	}
+	harbour := a.Registries["harbour"]
+	a.Registries["harbour"] = filepath.Join(folder, "vacant.json")
+	enter(t, harbour, a.Registries["harbour"])
+	a.surveyGoals(t.Context(), true)
+	if all := a.inventory.allGoals(); len(all) != 1 || all[0].Registry != "empty" || all[0].Orphan != fleet.OrphanStore {
+		t.Errorf("a store with an entry in neither registry is listed as %+v", all)
+	}
+	a.Registries["harbour"] = harbour
 	// An entry that is new since the last search for strays: the database takes no list that names a Goal twice.
 	enter(t, a.Registries["harbour"], a.Registries["empty"], "other")
 	a.surveyGoals(t.Context(), false)
