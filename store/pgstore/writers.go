@@ -212,7 +212,7 @@ func selectRolesOfTenant(roles []writerRole, hasTenant map[string]bool) []writer
 		switch {
 		case r.own && isForeign:
 			r.obstacle = "the role is bound to other tenants"
-			r.kind = ""
+			r.kind, r.remedy = "", ""
 			return []writerRole{r}
 		case r.own && r.runtime:
 			return []writerRole{r}
