@@ -95,6 +95,9 @@ func redactError(err error) error {
 	if waited, is := errors.AsType[*deadline.Error](err); is {
 		told := *waited
 		told.Err = redactError(waited.Err)
+		if server, is := errors.AsType[*serverError](told.Err); is && waited.MayAwaitStandby {
+			server.cause = diagnosis.Cause{} // its remedy is to end a session
+		}
 		return &told
 	}
 	if isSafeToShow(err) {
