@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -93,8 +94,11 @@ func (d direction) restoreOldStore(ctx context.Context) error {
 	if d.rollback {
 		recorded = r.m.Rollback.RolledBackFrom
 	}
-	if r.commitInDoubt { // wait, or a COMMIT still in flight could fence the store after the undo
-		if err := side.AwaitTransactions(ctx, d.from); err != nil {
+	// Wait, or a COMMIT still in flight could fence the store after the undo. An earlier run's may have been waiting for
+	// a synchronous standby ever since; any other error is then left to the steps below.
+	if r.commitInDoubt || !r.beganDowntime() {
+		err := side.AwaitTransactions(ctx, d.from)
+		if err != nil && (r.commitInDoubt || diagnosis.Of(err).Condition == diagnosis.Busy) {
 			return err
 		}
 	}

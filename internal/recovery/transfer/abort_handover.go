@@ -195,6 +195,12 @@ func unfreezeGoal(ctx context.Context, f *cutover.Flow, open *record.Record) err
 				return err
 			}
 		}
-		return changeFenceAsOwner(ctx, f, open, func(store side.Endpoint) error { return store.Unfence(ctx, open.FenceID()) })
+		return changeFenceAsOwner(ctx, f, open, func(store side.Endpoint) error {
+			// The fence is not visible while its COMMIT waits for a synchronous standby.
+			if err := side.AwaitTransactions(ctx, store); diagnosis.Of(err).Condition == diagnosis.Busy {
+				return err
+			}
+			return store.Unfence(ctx, open.FenceID())
+		})
 	})
 }
