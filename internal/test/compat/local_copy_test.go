@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -69,21 +68,22 @@ func TestCopiesThatAReleaseHasRecordedAreFoundAndContinued(t *testing.T) {
 	t.Parallel()
 	g := newGoal(t, released.Program(t, firstWithCopyRecord, "loopx-migrate"), route{"journal", "postgresql"})
 	g.steps("cutover")
-	g.env = slices.DeleteFunc(g.env, func(v string) bool { return strings.HasPrefix(v, "LOOPX_MIGRATE_GOAL_ID=") })
 	folder := filepath.Join(g.dir, "copies")
 	check(t, os.Mkdir(folder, 0o700))
 	copyAll := []string{"import", "--all", "--from", "postgres", "--to", "sqlite:" + folder, "--follow", "--for", "1ms"}
-	g.succeed("copy", append(copyAll, "--yes")...)
+	machine := *g
+	machine.env = append(slices.Clone(g.env), "LOOPX_MIGRATE_GOAL_ID=")
+	machine.succeed("copy", append(copyAll, "--yes")...)
 	file, report := onlyMatch(t, folder+"/*.sqlite"), filepath.Join(folder, "copies.txt")
 	g.succeed("write", "probe-writer")
 	yesterday := time.Now().Add(-24 * time.Hour)
 	check(t, os.Chtimes(report, yesterday, yesterday))
-	g.program = fixture.Program(t, "loopx-migrate")
+	machine.program = fixture.Program(t, "loopx-migrate")
 
 	recorded, err := copyrecord.Read(onlyMatch(t, g.dir+"/runtime/authority-transition/loopx-migrate/*"))
 	check(t, err)
 	require.True(t, recorded.Has(file), "copy.json must name the copy")
-	g.succeed("copy", append(copyAll, "--yes")...)
+	machine.succeed("copy", append(copyAll, "--yes")...)
 
 	info, err := os.Stat(report)
 	check(t, err)
