@@ -166,7 +166,7 @@ func (e *editor) checkHead() []Finding {
 	}
 	if mode := e.head.Text("handoff_mode"); mode != e.kept.handoffMode(e.doc) {
 		findings = append(findings, Finding{Code: CodeHeadMode, Weight: Acceptable, Key: "handoff_mode",
-			Detail: "it was changed in the store to " + mode + ", and the files keep the one that they had"})
+			Detail: "the store has the mode " + mode + ", and the state file's front matter does not"})
 	}
 	files := canonical.MapOf(head.New("", "", canonical.List(), canonical.List()))
 	for _, key := range slices.Sorted(maps.Keys(e.head)) {

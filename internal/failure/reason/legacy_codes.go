@@ -126,7 +126,7 @@ func init() {
 			"Accept if no agent will retry an operation.").dependsOnHostOrRelease().ofWholeGoal().
 			acceptIf("no agent will retry an earlier operation"),
 		acceptableHold("handoff_mode_differs",
-			"The mode changed in the store; the files get their former one.",
+			"The state file's front matter lacks the store's mode.",
 			"Accept it, and then set `handoff_mode` in the front matter.").
 			acceptIf("you will set `handoff_mode` in the front matter afterwards"),
 		acceptableHold("state_file_edited",

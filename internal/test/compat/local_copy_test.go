@@ -75,7 +75,7 @@ func TestCopiesThatAReleaseHasRecordedAreFoundAndContinued(t *testing.T) {
 	machine.env = append(slices.Clone(g.env), "LOOPX_MIGRATE_GOAL_ID=")
 	machine.succeed("copy", append(copyAll, "--yes")...)
 	file, report := onlyMatch(t, folder+"/*.sqlite"), filepath.Join(folder, "copies.txt")
-	g.succeed("write", "probe-writer")
+	g.commitToServer("after the copy")
 	yesterday := time.Now().Add(-24 * time.Hour)
 	check(t, os.Chtimes(report, yesterday, yesterday))
 	machine.program = fixture.Program(t, "loopx-migrate")

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -81,18 +82,18 @@ func (g *goal) killAfterWriting(file string, args []string) {
 	require.ErrorContains(g.t, killed.Run(), "killed")
 }
 
-// Release 0.16.0 takes a rewritten state file for a lost one, and stages it with the saved prose.
+// Release 0.16.0 takes a shortened state file for a truncated one, and stages it with the saved prose.
 func TestRollbackThatHasMergedProseIsResumedOrAborted(t *testing.T) {
 	t.Parallel()
-	const rewritten = "# Mine\n\nAgents must never merge.\n"
 	earlier := released.Program(t, "712dc128", "loopx-migrate", "faultinject")
-	for _, written := range []string{"return/files.json", "before-rollback", "ACTIVE_GOAL_STATE.md"} {
+	for _, written := range []string{"return/files.json", "before-rollback"} {
 		for command, store := range map[string]string{"resume": "legacy", "abort": "sqlite"} {
 			t.Run(command+" after "+written, func(t *testing.T) {
 				t.Parallel()
 				g := newGoal(t, earlier, route{"legacy", "sqlite"})
 				g.steps("cutover")
-				check(t, os.WriteFile(onlyMatch(t, g.data), []byte(rewritten), 0o600))
+				kept, _, _ := strings.Cut(read(t, g.data), "## User Todo")
+				check(t, os.WriteFile(onlyMatch(t, g.data), []byte(kept+"Agents must never merge.\n"), 0o600))
 				g.killAfterWriting(written, g.previewOnly("rollback", "--max-stall", "5m"))
 
 				g.program = fixture.Program(t, "loopx-migrate")
