@@ -15,7 +15,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
@@ -337,7 +336,7 @@ func (pl planner) planReturnToSource(ctx context.Context, p Plan, installed chec
 	if err := pl.addRollbackLoopXHolds(ctx, installed, &p, onto, found.Head); err != nil {
 		return p, err
 	}
-	pl.addRollbackEffects(&p, m, onto)
+	pl.addRollbackEffects(&p, m, onto, found.Head)
 	pl.warnOfSlowJournal(ctx, &p, onto, found.Longest)
 	if pl.r.MaxStall != 0 {
 		p.Limits = map[string]string{"max_stall_ms": strconv.FormatInt(pl.r.MaxStall.Milliseconds(), 10)}
@@ -345,8 +344,8 @@ func (pl planner) planReturnToSource(ctx context.Context, p Plan, installed chec
 	return p, nil
 }
 
-// addRollbackEffects describes a rollback after which onto is the authority.
-func (pl planner) addRollbackEffects(p *Plan, m *manifest.Manifest, onto manifest.Binding) {
+// addRollbackEffects describes a rollback after which onto is the authority, with that head.
+func (pl planner) addRollbackEffects(p *Plan, m *manifest.Manifest, onto manifest.Binding, head authority.Canonical) {
 	p.Effects = pl.describeEffects(m.Target.Kind, m.Source.Kind)
 	if onto.Format != m.Source.Format {
 		format := strings.TrimPrefix(string(onto.Format), "file-")
@@ -354,7 +353,7 @@ func (pl planner) addRollbackEffects(p *Plan, m *manifest.Manifest, onto manifes
 		p.Notes = append(p.Notes, Note{
 			Label: "Journal",
 			Text: "rewritten in format " + format + ", with the same commits and revisions; " +
-				loopx.DescribeExcludedReleases(onto.Format),
+				check.DescribeExcludedReleases(pl.layoutAfterRollback(onto), head),
 		})
 	}
 }

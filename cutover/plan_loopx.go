@@ -194,15 +194,24 @@ func (pl planner) addRollbackLoopXHolds(
 	// The hold about read-only Markdown files was raised without knowing which LoopX is installed.
 	// Remove it; the check below adds it again if it applies to this release.
 	p.Holds = slices.DeleteFunc(p.Holds, func(h hold.Hold) bool { return h.Code == loopx.LegacyReadOnly })
-	layout := loopx.Layout{
+	problem, err := findLoopXProblem(ctx, c, p, pl.layoutAfterRollback(onto), projection, false)
+	if problem != nil && problem.Code == loopx.TooOld && c.Release.WritesLegacy() {
+		inSQLite := selectedLayout(authority.KindSQLite, pl.seen.Observation)
+		if !check.CanUse(c.Release, inSQLite, projection) {
+			problem.Detail += loopx.OrReturnToMarkdown
+		}
+	}
+	pl.addLoopXProblemHold(p, c.Release, problem)
+	return err
+}
+
+func (pl planner) layoutAfterRollback(onto manifest.Binding) loopx.Layout {
+	return loopx.Layout{
 		Kind:     onto.Kind,
 		Format:   onto.Format,
 		Selected: pl.seen.Snapshot.Manifest.Selector.Present,
 		Fence:    pl.seen.Observation.WriterFence.Schema,
 	}
-	problem, err := findLoopXProblem(ctx, c, p, layout, projection, false)
-	pl.addLoopXProblemHold(p, c.Release, problem)
-	return err
 }
 
 // findLoopXProblem returns why the installed LoopX could not use the given head in the planned kind of store,

@@ -88,7 +88,7 @@ func (p Position) waysFromUnfinishedMove() []NextStep {
 }
 
 // waysFromFinishedMove returns the rollback. If that has ended, or leads to a store that LoopX cannot use, it returns
-// a cutover.
+// a cutover: to the Markdown files only if LoopX can use nothing else.
 func (p Position) waysFromFinishedMove(found Findings) []NextStep {
 	isUsable := func(kind authority.Kind) bool { return !slices.Contains(found.Unusable, kind) }
 	var source authority.Kind
@@ -104,6 +104,9 @@ func (p Position) waysFromFinishedMove(found Findings) []NextStep {
 		return []NextStep{p.adviseMoveTo(origin).losing(losesNothing)}
 	case !isUsable(present) && isUsable(authority.KindSQLite):
 		return []NextStep{p.adviseMoveTo(authority.KindSQLite).losing(losesNothing)}
+	case !isUsable(present) && isUsable(authority.KindLegacy):
+		export := p.adviseMoveTo(authority.KindLegacy).losing(losesInMarkdown)
+		return []NextStep{export.withPrerequisite(reason.DecideToExport)}
 	}
 	return nil
 }

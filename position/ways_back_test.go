@@ -29,7 +29,9 @@ func TestWaysBack(t *testing.T) {
 		{"the rollback has ended", again, position.Findings{Origin: authority.KindSQLite}, "cutover sqlite nothing"},
 		{"LoopX cannot use the target", onB, unusable(authority.KindSQLite), "rollback file nothing"},
 		{"LoopX cannot use the journal", again, unusable(authority.KindFile), "cutover sqlite nothing"},
-		{"LoopX can use neither", onB, unusable(authority.KindFile, authority.KindSQLite), ""},
+		{"LoopX can use only the Markdown files", onB, unusable(authority.KindFile, authority.KindSQLite),
+			"cutover legacy what Markdown cannot hold"},
+		{"LoopX can use nothing", onB, unusable(authority.KindFile, authority.KindSQLite, authority.KindLegacy), ""},
 		{"the target has lost commits", onB.with(func(s *scene) { s.b = home(idB, 3) }), nothing,
 			"status sqlite; rollback file the commits since the migration"},
 	} {

@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
@@ -91,9 +92,13 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover
 	return a, err
 }
 
-// mayOfferExport reports whether a Goal is healthy, is at rest in a store of this host, and has a known state file.
+// mayOfferExport reports whether a Goal is at rest in a store of this host, has a known state file, and has no fault
+// but a LoopX that is too old for that store.
 func mayOfferExport(ctx context.Context, flow *cutover.Flow, health *cutover.Health) bool {
-	if health == nil || health.Answer == "no" || flow.Registration.StateFile == "" {
+	if health == nil || flow.Registration.StateFile == "" {
+		return false
+	}
+	if health.Answer == "no" && health.Reason != loopx.TooOld {
 		return false
 	}
 	seen, err := flow.ReadState(ctx)
@@ -108,13 +113,17 @@ func mayOfferExport(ctx context.Context, flow *cutover.Flow, health *cutover.Hea
 // offerExport adds the preview of an export to a rollback that has nothing to undo. It is never the first step, which
 // a script may run.
 func (e *env) offerExport(ctx context.Context, g globals, a *answer.Answer) {
+	isExport := func(step answer.NextStep) bool { return step.Ends == string(authority.KindLegacy) }
+	if slices.ContainsFunc(a.Ways, isExport) {
+		return
+	}
 	flow, err := e.openFlow(g)
 	if err != nil || len(a.Ways) == 0 || !mayOfferExport(ctx, flow, e.outcome.Result.Health) {
 		return
 	}
 	a.SetNext(append(a.Ways, answer.NextStep{
 		Argv: cmdline.New(cutover.CommandCutover, cmdline.Separate("to", string(authority.KindLegacy))).Argv(),
-		Need: "make sure that you want the Goal in Markdown files, which LoopX 2 cannot write",
+		Need: reason.DecideToExport,
 		Ends: string(authority.KindLegacy),
 	})...)
 }

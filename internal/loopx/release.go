@@ -158,13 +158,22 @@ func (r Release) Journal() authority.Format {
 	return ""
 }
 
-// DescribeExcludedReleases says which releases cannot read a journal that a rollback rewrites in this format.
-func DescribeExcludedReleases(format authority.Format) string {
-	readers := journalReleases[format]
+// OrReturnToMarkdown follows the advice to upgrade a release that can use the Markdown files, and no store.
+const OrReturnToMarkdown = ", or return to the Markdown files with `cutover --to markdown`"
+
+// DescribeExcludedReleases says which releases cannot read a journal that a rollback rewrites in this layout, and
+// how to return to one of them.
+func DescribeExcludedReleases(l Layout) string {
+	readers := journalReleases[l.Format]
 	if readers.until != "" {
 		return "LoopX " + string(readers.until) + " and later cannot read it"
 	}
-	return "LoopX before " + string(readers.since) + " cannot read it, so to return to such a release, install that first"
+	excluded := "LoopX before " + string(readers.since) + " cannot read it"
+	l.Format = authority.FormatFileV0
+	if oldest := l.oldestRelease(); oldest.Journal() == l.Format && oldest.Problem(l) == nil {
+		return excluded + ", so to return to such a release (" + string(oldest) + " at least), install that first"
+	}
+	return excluded + " in either format, so only `cutover --to markdown` leads back to such a release"
 }
 
 // Layout is how a Goal is stored. Members that are left empty are not checked.
@@ -215,19 +224,22 @@ func (r Release) Problem(l Layout) *Problem {
 		return problem(TooOld, "does not know the Todo field "+unknown[0]+"; upgrade to the LoopX that wrote it, which is newer than "+string(Newest))
 	}
 	// The first unmet requirement is the reason; the suggested release must meet all of them.
-	lack, needed := "", r
 	for _, n := range l.requirements() {
-		if lack == "" && r.before(n.since) {
-			lack = n.limitation
-		}
-		if needed.before(n.since) {
-			needed = n.since
+		if r.before(n.since) {
+			return problem(TooOld, n.limitation+"; upgrade LoopX to "+string(l.oldestRelease())+" or later")
 		}
 	}
-	if lack == "" {
-		return nil
+	return nil
+}
+
+// oldestRelease returns the first release that meets all requirements of a layout.
+func (l Layout) oldestRelease() (oldest Release) {
+	for _, n := range l.requirements() {
+		if oldest.before(n.since) {
+			oldest = n.since
+		}
 	}
-	return problem(TooOld, lack+"; upgrade LoopX to "+string(needed)+" or later")
+	return oldest
 }
 
 type requirement struct {

@@ -43,6 +43,20 @@ func TestWhichReleasesWorkOnALayout(t *testing.T) {
 	}
 }
 
+func TestRewrittenJournalPromisesOnlyReleasesThatKnowItsFields(t *testing.T) {
+	for field, want := range map[string]string{
+		"text":                  "(1.1.0 at least), install that first",
+		"completion_result":     "(1.2.0 at least), install that first",
+		"completion_receipt_id": "in either format",
+		"material_change_scope": "in either format",
+	} {
+		layout := Layout{Kind: authority.KindFile, Format: authority.FormatFileV1, Fields: []string{field}}
+		if got := DescribeExcludedReleases(layout); !strings.Contains(got, want) {
+			t.Errorf("with the field %s: %q, want %q in it", field, got, want)
+		}
+	}
+}
+
 func TestKnownReleases(t *testing.T) {
 	for r, want := range map[Release]bool{"0.5.1": true, "1.2.3": true, "2.1.1": true,
 		"": false, "1.2.5": false, "1.5.0": false, "2.1.1rc1": false, "2.1.1.dev3+g1": false, "2.1.2": false, "10.0.0": false} {

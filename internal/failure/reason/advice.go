@@ -6,6 +6,9 @@ const NothingToDo = "nothing has to be done"
 // DecideToUndoMove is the prerequisite of a step that undoes a move in place of the restore that was typed.
 const DecideToUndoMove = "decide whether you want to undo the move, which needs no backup"
 
+// DecideToExport is the prerequisite of a cutover to the Markdown files that the user has not asked for.
+const DecideToExport = "make sure that you want the Goal in Markdown files, which LoopX 2 cannot write"
+
 // Step is a kind of next step after a failure.
 type Step int
 

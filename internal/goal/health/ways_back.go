@@ -23,6 +23,10 @@ func (x examination) addWaysBackForLoopX(report *loopx.Report, head authority.He
 		found.Unusable = x.listUnusableStores(report.Version, head)
 	}
 	ways := x.Position.WaysBack(found)
+	if slices.ContainsFunc(ways, isExport) {
+		x.offerExport(report, ways)
+		return
+	}
 	isJournal := reconcile.Traits(x.env.Goal(), x.Verdict.Kind).HasNoFence
 	if report.Reason == loopx.TooOld && isJournal {
 		// Later releases can use SQLite too, so this move does no harm if agents have another LoopX.
@@ -30,6 +34,23 @@ func (x examination) addWaysBackForLoopX(report *loopx.Report, head authority.He
 		return
 	}
 	x.Next = append(x.Next, ways...)
+}
+
+func isExport(step position.NextStep) bool {
+	return step.Do.Command == position.CommandCutover && step.Do.To.Kind == authority.KindLegacy
+}
+
+// offerExport puts the export after the upgrade, since it stops agents that have LoopX 2. The cause names it too,
+// because a list of Goals shows no steps.
+func (x examination) offerExport(report *loopx.Report, export []position.NextStep) {
+	if x.env.Registration.StateFile == "" {
+		return
+	}
+	x.Next = append(x.Next, export...)
+	if h := &x.Health; h.QuotedReport == report {
+		h.Cause += loopx.OrReturnToMarkdown
+		h.setVerdict(h.verdict)
+	}
 }
 
 // listUnusableStores returns the present store, and those in which a release could not work on the Goal either.
@@ -62,6 +83,11 @@ func AdviseStoppedAgents(s Status, steps []position.NextStep, err error) ([]posi
 	isFulfilled := refusal.Remedy == reason.NothingToDo || reason.Of(refusal.Reason).Fulfilled
 	if hasNoStep && (isFulfilled || refusal.Reason == "wrong_phase") {
 		steps = listStepsThatRestartAgents(s)
+	}
+	export := slices.IndexFunc(s.Next, isExport)
+	leavesLoopXTooOld := refusal.Reason == loopx.TooOld || refusal.Reason == "wrong_phase"
+	if export >= 0 && leavesLoopXTooOld && !slices.ContainsFunc(steps, isExport) {
+		steps = append(steps, s.Next[export])
 	}
 	if refusal.Remedy != reason.NothingToDo {
 		return steps, err

@@ -72,6 +72,11 @@ func CanUse(release loopx.Release, l loopx.Layout, projection authority.Canonica
 	return release.Problem(plannedLayout(l, projection)) == nil
 }
 
+// DescribeExcludedReleases is [loopx.DescribeExcludedReleases] for a journal with that head.
+func DescribeExcludedReleases(l loopx.Layout, projection authority.Canonical) string {
+	return loopx.DescribeExcludedReleases(plannedLayout(l, projection))
+}
+
 func plannedLayout(l loopx.Layout, projection authority.Canonical) loopx.Layout {
 	if l.Kind == authority.KindFile && l.Format == "" {
 		l.Format = authority.FormatFileV1 // the format of every new journal

@@ -4,6 +4,7 @@ package interop
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -35,7 +37,7 @@ func TestGoalFollowsLoopXToAnOlderRelease(t *testing.T) {
 	d.addTodo().OK(t)
 
 	d.install("1.0.5") // it can take leases in no store
-	d.migrate("status").Want(t, 0, "upgrade LoopX to").WantAbsent(t, "cutover")
+	d.migrate("status").Want(t, 0, "upgrade LoopX to", "cutover --to legacy").WantAbsent(t, "--to sqlite")
 }
 
 func TestLoopXWritesAfterACorruptPage(t *testing.T) {
@@ -116,4 +118,103 @@ func (w *lostServer) commitPastSecondCheckpoint() {
 		})
 		require.NoError(t, err)
 	}
+}
+
+// originsOfGoals put a Goal into a store.
+var originsOfGoals = map[string]func(*testing.T) *installedGoal{
+	"created by LoopX 2":   func(t *testing.T) *installedGoal { return newInstalledGoal(t, newest) },
+	"created by LoopX 1.4": func(t *testing.T) *installedGoal { return newInstalledGoal(t, "1.4.2") },
+	"migrated": func(t *testing.T) *installedGoal {
+		d := installedMarkdownGoal(t, newest)
+		d.move(cutoverTo("sqlite:", "--writers-stopped")...)
+		return d
+	},
+	"migrated twice": func(t *testing.T) *installedGoal {
+		d := installedMarkdownGoal(t, newest)
+		d.move(cutoverTo("sqlite:", "--writers-stopped")...)
+		d.move(cutoverTo("file:")...)
+		return d
+	},
+	"imported by LoopX": func(t *testing.T) *installedGoal {
+		d := installedMarkdownGoal(t, newest)
+		d.ownImport()
+		return d
+	},
+	"promoted by LoopX, and migrated": func(t *testing.T) *installedGoal {
+		d := newInstalledGoal(t, "1.2.0")
+		d.startShadow()
+		d.promoteShadow()
+		d.move(cutoverTo("sqlite:")...)
+		return d
+	},
+}
+
+func TestGoalThatLoopX2CreatedReturnsToAnOldRelease(t *testing.T) {
+	t.Parallel()
+	d := newInstalledGoal(t, newest)
+	d.install("1.2.0")
+
+	for _, command := range []string{"status", "rollback", "abort", "resume"} {
+		answer := d.migrate(command)
+		assert.Contains(t, answer.Text, "cutover --to legacy", command)
+		assert.NotContains(t, answer.Str("next", "shell"), "cutover", "a script must not be led to the export")
+	}
+	d.returnToInstalledRelease()
+}
+
+func TestGoalOfAnyOriginReturnsToAnOldRelease_Slow(t *testing.T) {
+	t.Parallel()
+	for origin, create := range originsOfGoals {
+		for _, release := range []string{"1.2.0", "1.4.2"} {
+			for state, hasWork := range map[string]bool{"as it was": false, "after work with LoopX 2": true} {
+				if !available(release) || origin == "created by LoopX 1.4" && !available("1.4.2") {
+					continue
+				}
+				t.Run(origin+"/"+release+"/"+state, func(t *testing.T) {
+					t.Parallel()
+					d := create(t)
+					if hasWork {
+						d.install(newest)
+						d.works(d.storeOfListing())
+					}
+					d.install(release)
+					d.returnToInstalledRelease()
+				})
+			}
+		}
+	}
+}
+
+func TestRollbackPromisesNoReleaseThatLacksAFieldOfTheGoal_Slow(t *testing.T) {
+	t.Parallel()
+	d := originsOfGoals["promoted by LoopX, and migrated"](t)
+	d.install(newest)
+	d.works("sqlite_v0")
+
+	d.migrate("rollback").Want(t, 0, "in either format").WantAbsent(t, "install that first")
+	d.install("1.2.0")
+	d.migrate("rollback").Want(t, 3, "does not know the Todo field", "cutover --to legacy")
+}
+
+func (d *installedGoal) storeOfListing() string {
+	return d.ask("todo", "list").OK(d.t).Str("authority_read", "source_authority")
+}
+
+// returnToInstalledRelease takes the move that status offers if agents cannot work, and then has them work.
+func (d *installedGoal) returnToInstalledRelease() {
+	t := d.t
+	t.Helper()
+	status := d.migrate("status")
+	if status.Str("facts", "health", "agents_can_work") != "yes" {
+		ways, _ := status.At("ways").([]any)
+		i := slices.IndexFunc(ways, func(way any) bool { return way.(map[string]any)["loses"] != nil })
+		require.NotEqual(t, -1, i, "status offers no way back: %s", status.Text)
+		preview := d.run(clitest.Result{Fields: map[string]any{"next": ways[i]}}.Next(t)...)
+		if preview.Exit != 0 {
+			require.NotContains(t, preview.Str("next", "shell"), "loopx_too_old")
+			preview = d.run(preview.NextAccepted(t)...).OK(t)
+		}
+		d.run(preview.Next(t)...).OK(t)
+	}
+	d.works(d.storeOfListing())
 }
