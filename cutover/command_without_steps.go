@@ -117,7 +117,7 @@ func (f *Flow) buildPreviewResult(r Request, plan Plan, extraHolds ...hold.Hold)
 		PlanDigest:  digest,
 		Report:      plan.report,
 	}
-	if err := errors.Join(CheckHolds(plan), side.CheckParityPassed(plan.report)); err != nil {
+	if err := errors.Join(CheckHolds(plan), plan.damageToCopy, side.CheckParityPassed(plan.report)); err != nil {
 		return result, err
 	}
 	if err := checkDowntimeMayFit(plan, r.MaxStall); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -20,17 +21,26 @@ func (pl planner) planCompare(ctx context.Context) (Plan, error) {
 			return p, err
 		}
 	}
+	p.Effects = []string{"record this verdict in the manifest"}
 	report, err := compareWithRecordedCopy(ctx, pl.f.Goal(), m, pl.r.Parity)
-	if err != nil {
-		return p, err
+	if isCopyDamaged(m, err) {
+		p.damageToCopy = err
+		p.Limits = map[string]string{"verdict": candidateDiverged}
+		return p, nil
 	}
-	if err := checkSchemaOfLocalCopy(ctx, pl.f.Goal(), m); err != nil {
+	if err != nil {
 		return p, err
 	}
 	p.report = &report
 	p.Limits, err = side.ComparisonFacts(m, report)
-	p.Effects = []string{"record this verdict in the manifest"}
 	return p, err
+}
+
+const candidateDiverged = "candidate_diverged"
+
+// isCopyDamaged reports whether a comparison has read a recorded copy, and found it damaged or changed.
+func isCopyDamaged(m *manifest.Manifest, err error) bool {
+	return err != nil && m.Copied != nil && hold.AsRefusal(err).Reason == candidateDiverged
 }
 
 // compareWithRecordedCopy compares the stores. It refuses a copy that an interrupted command has left unrecorded,
@@ -42,19 +52,26 @@ func compareWithRecordedCopy(
 	options parity.Options,
 ) (parity.Report, error) {
 	report, err := side.ParityWithLiveFiles(ctx, g, m, options)
-	if err == nil && m.Copied == nil {
-		err = hold.Refuse(hold.KindRefused, "candidate_missing", "the copy is unfinished").
+	if err != nil {
+		return report, err
+	}
+	if m.Copied == nil {
+		return report, hold.Refuse(hold.KindRefused, "candidate_missing", "the copy is unfinished").
 			WithRemedy("finish it with `import`, then compare again")
 	}
-	return report, err
+	return report, checkSchemaOfLocalCopy(ctx, g, m)
 }
 
 // performCompare records the comparison's verdict and, if it passed, advances an imported migration
 // to the phase verified.
 func (r *run) performCompare(ctx context.Context) error {
-	if r.report == nil { // a resumed command makes no plan
+	if r.report == nil { // a resumed command makes no plan, and a damaged copy gives no report
 		report, err := compareWithRecordedCopy(ctx, r.g, r.m, r.request.Parity)
 		if err != nil && r.m.Copied == nil { // the remedy, import, cannot begin while this command is unfinished
+			return errors.Join(err, r.clearIntent())
+		}
+		if isCopyDamaged(r.m, err) {
+			r.addVerdict(authority.DigestOf([]byte(candidateDiverged)), false)
 			return errors.Join(err, r.clearIntent())
 		}
 		if err != nil {
@@ -86,20 +103,24 @@ func (r *run) recordParityVerdict(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.m.Verdicts = append(r.m.Verdicts, manifest.Verdict{
-		Cursor:   r.m.Target.Cursor,
-		Revision: r.m.Copied.Bookmark.Revision,
-		Logical:  r.m.Target.LogicalDigest,
-		Report:   digest,
-		Passed:   r.report.Verdict == parity.Qualified,
-		At:       r.f.Now(),
-	})
+	r.addVerdict(digest, r.report.Verdict == parity.Qualified)
 	r.evidence["report"] = digest.String()
 	r.facts["cursor"] = r.m.Target.Cursor.String()
 	if refusal := side.CheckParityPassed(r.report); refusal != nil {
 		return errors.Join(refusal, r.clearIntent())
 	}
 	return nil
+}
+
+func (r *run) addVerdict(report authority.Digest, passed bool) {
+	r.m.Verdicts = append(r.m.Verdicts, manifest.Verdict{
+		Cursor:   r.m.Target.Cursor,
+		Revision: r.m.Copied.Bookmark.Revision,
+		Logical:  r.m.Target.LogicalDigest,
+		Report:   report,
+		Passed:   passed,
+		At:       r.f.Now(),
+	})
 }
 
 // compareArms compares stores, and names each in the report by its kind.

@@ -58,6 +58,7 @@ type Plan struct {
 	clearsTarget bool
 	leasesEnd    time.Time // the latest expiry among the leases that block the plan
 	report       *Report   // the comparison's result, in a plan of compare
+	damageToCopy error     // why such a plan has no report
 }
 
 // PlanSide identifies the source or the target in a plan.

@@ -75,6 +75,8 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 	execute := d.confirmAndExecute
 	if d.mayUndoUnfinishedMove(s, preview) {
 		execute = d.undoUnfinishedMove
+	} else if preview.isFailedComparison() {
+		execute = d.recordFailedComparison
 	}
 	result, err := execute(ctx, s, preview)
 	if err != nil {

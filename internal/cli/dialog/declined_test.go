@@ -51,6 +51,7 @@ type fakeProgram struct {
 	isUnfinished    bool              // a migration is open, so that rollback is refused
 	isPublished     bool              // that migration cannot be aborted
 	isOtherFolder   bool              // a restore finds no sign of the project
+	storesDiffer    bool              // compare fails, also when it is executed
 	hookCures       bool              // installing the hook ends its hold
 	failures        map[string]string // the reason with which each of these commands fails when it is executed
 
@@ -62,6 +63,12 @@ func (p *fakeProgram) run(_ context.Context, s *Command) *Outcome {
 	name := strings.Join(line.Words, " ")
 	o := &Outcome{Answer: &answer.Answer{Command: name, Tables: []screen.Table{{}}}, Choice: goals.Choice{GoalID: "shop"}}
 	switch executes := line.Has("execute") || name == "rehearse"; {
+	case p.storesDiffer:
+		o.Result.Plan = &cutover.Plan{Command: name}
+		o.Refuse(hold.Refuse(hold.KindDiffers, "parity_differs", "the stores differ"))
+		if executes {
+			p.executed = append(p.executed, name)
+		}
 	case executes && p.failures[name] != "":
 		o.Refuse(hold.Refuse(hold.KindRefused, p.failures[name], "it has failed"))
 	case executes:
@@ -280,6 +287,7 @@ var questions = []questionCase{
 	{typed: "rollback", question: "Run resume now?", afterYes: "resume, rollback",
 		program: fakeProgram{isUnfinished: true, isPublished: true}},
 	{typed: "compare", question: "Record this comparison now?", afterYes: "compare"},
+	{typed: "compare", question: "Record that?", program: fakeProgram{storesDiffer: true}, afterYes: "compare"},
 	{typed: "export --all", question: "Back up 1 Goal now?", afterYes: "export"},
 	{typed: "restore --all", question: "Restore 1 Goal now?", afterYes: "restore"},
 	{typed: "restore", question: "Make it the Goal's project?", afterYes: "restore",
