@@ -47,12 +47,30 @@ func (pl planner) planImport(ctx context.Context) (p Plan, err error) {
 	} else {
 		p = pl.newPlan()
 		err = errors.Join(side.RefuseToFollowFrozen(pl.r.Follow), checkStillFrozen(pl.seen, m), pl.checkSameTarget())
+		if err == nil {
+			err = pl.logInToServer(ctx, m)
+		}
 	}
 	p.Effects = append(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects...)
 	if pl.r.Follow {
 		p.Effects = append(p.Effects, "keep copying and comparing new commits until the command is stopped")
 	}
 	return p, err
+}
+
+// logInToServer fails if a move's server cannot be used. Otherwise the command would record its intent first, and
+// leave it unfinished.
+func (pl planner) logInToServer(ctx context.Context, m *manifest.Manifest) error {
+	server := records.ServerOf(m)
+	if server.Tenant == "" {
+		return nil
+	}
+	g := pl.f.Goal()
+	_, err := g.Stores.Glance(ctx, g.Live(server, side.AccessReadOnly))
+	if err != nil && hold.AsRefusal(err).Kind == hold.KindUnreachable {
+		return err
+	}
+	return nil // the steps judge what the server holds
 }
 
 func (pl planner) planPromote(ctx context.Context) (Plan, error) {
