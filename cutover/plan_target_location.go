@@ -6,6 +6,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -30,7 +31,9 @@ func (pl planner) targetLocationHolds(ctx context.Context, p Plan, m *manifest.M
 		if taken == "" {
 			found = hold.Hold{Code: hold.LedElsewhere, Record: m.Target.Tenant}
 		}
-		found.Detail, found.Remedy = describeOtherOwner(server)
+		ref := g.Live(m.Target, side.AccessReadOnly)
+		isRelated := reconcile.SharesFirstCommit(ctx, g, ref, server, pl.seen.Authority())
+		found.Detail, found.Remedy = describeOtherOwner(server, isRelated)
 		found.Local = "owner: " + server.LeadName
 	case taken == "":
 		return nil, nil
@@ -49,15 +52,16 @@ func (pl planner) targetLocationHolds(ctx context.Context, p Plan, m *manifest.M
 
 // describeOtherOwner says when ownership may be taken. Only the operator can know whether that is so, and the command
 // is therefore never printed as a next step.
-func describeOtherOwner(server authority.Glance) (cause, remedy string) {
-	if server.Open {
-		cause = "another runtime root owns the Goal in this server, and has it open"
-		remedy = "if that is an unrelated Goal, choose another --tenant. " +
-			"If that root gave the server up, run adopt there first. " +
-			"Use adopt --take-the-lead only if that root is gone for good (docs/recovery.md)"
-		return cause, remedy
-	}
+func describeOtherOwner(server authority.Glance, isRelated bool) (cause, remedy string) {
 	cause = "another runtime root owns the Goal in this server"
 	remedy = "only if that root has handed the Goal over or is gone for good, run adopt --take-the-lead with --tenant, and with the role that owns the tables in --postgres"
-	return cause, remedy
+	if server.Open {
+		cause += ", and has it open"
+		remedy = "if that root gave the server up, run adopt there first. " +
+			"Use adopt --take-the-lead only if that root is gone for good (docs/recovery.md)"
+	}
+	if isRelated {
+		return cause, remedy + ". If this is a separate copy of that Goal, choose another --tenant"
+	}
+	return cause, "if that is an unrelated Goal, choose another --tenant; " + remedy
 }

@@ -89,9 +89,8 @@ func statesOfOwnershipProblems() []Row {
 			nextSteps: func(p Position) []NextStep {
 				join, detach := newNextStep(CommandAdopt, authority.KindPostgreSQL), newNextStep(CommandAdopt, p.authorityStore().Kind)
 				join.Do.To, detach.Do.Detach = p.joinTarget, true
-				steps := []NextStep{
-					newNextStep(commandStatus, "").withPrerequisite("go to the host that owns the Goal" + takeOwnershipHint),
-				}
+				const need = "if that Goal is unrelated, choose another --tenant; otherwise go to the host that owns the Goal"
+				steps := []NextStep{newNextStep(commandStatus, "").withPrerequisite(need + takeOwnershipHint)}
 				if p.Record == ManifestNone && p.joinTarget.Tenant != "" {
 					steps = append(steps, join.withPrerequisite("make sure that this is a new host with no work of its own"))
 				}

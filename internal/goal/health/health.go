@@ -107,6 +107,9 @@ func FromState(goal string, p position.Position) Health {
 	case p.Leads == position.RoleOther:
 		h.Answer = Unknown
 		h.Summary = "agents can write " + goal + ", in a third store"
+	case p.Row().ID == "server_has_goal": // it may be an unrelated Goal
+		h.Answer = Unknown
+		h.Summary = "agents can write " + goal + ", but PostgreSQL has a Goal of that id from another runtime root"
 	default:
 		h.Answer = Unknown
 		h.Summary = "agents can write " + goal + ", and should not"

@@ -98,3 +98,24 @@ func (c Copy) FencedHead() record.FencedHead {
 	}
 	return head
 }
+
+// SharesFirstCommit reports whether a server's copy of the Goal, whose state is now, is known to begin as the history
+// of the store live does.
+func SharesFirstCommit(
+	ctx context.Context,
+	g *side.Goal,
+	ref side.Ref,
+	now authority.Glance,
+	live manifest.Binding,
+) bool {
+	if live.Kind == "" || live.Kind == authority.KindLegacy {
+		return false
+	}
+	server, err := ReadServer(ctx, g, ref, now)
+	if err != nil {
+		return false
+	}
+	here, err := side.ReadWithFallback(ctx, side.QuickReadRef(g, live),
+		func(ref side.Ref) (Copy, error) { return Read(ctx, g, ref) })
+	return err == nil && here.Shared(server.History) > 0
+}
