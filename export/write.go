@@ -183,7 +183,8 @@ func (t *archiveWriter) writeRow(row authority.Row) error {
 		return t.wrapError(d, row.Cursor, row.OperationID)
 	}
 	if !stateBelongsToGoal(row.Projection, t.header.Goal) {
-		d := formatViolation("projection.goal_id", "the state does not name this Goal, and LoopX then takes no archive")
+		const detail = "a commit's state has no goal_id that names this Goal, and LoopX takes no archive with such a state"
+		d := formatViolation("projection.goal_id", detail)
 		return t.wrapError(d, row.Cursor, row.OperationID)
 	}
 	delta, err := canonical.Diff(t.projection, row.Projection)

@@ -165,6 +165,9 @@ func classifyStoreError(err error) *Refusal {
 		return Refuse(KindRefused, "nokv_workbench_missing", "the workbench was not found in NoKV")
 	}
 	r := &Refusal{Reason: string(e.Reason), Sentence: diagnosis.Describe(err), Err: err}
+	if e.Field == diagnosis.FieldOfArchivedGoal {
+		r.Remedy = "copy the history with `export --to sqlite:FILE` instead, since a store can hold such a state"
+	}
 	switch e.Class {
 	case authority.ClassMissing:
 		r.Kind, r.Reason = KindRefused, "store_missing"

@@ -12,7 +12,12 @@ import (
 
 // nonHistoryFields are the values of authority.Error.Field that concern a store's format or identity. Errors about
 // them do not mean that the history is damaged.
-var nonHistoryFields = []string{"schema_version", "metadata.schema_version", "user_version", "sqlite_master", "store-identity"}
+var nonHistoryFields = []string{
+	"schema_version", "metadata.schema_version", "user_version", "sqlite_master", "store-identity", FieldOfArchivedGoal,
+}
+
+// FieldOfArchivedGoal is the field that an archive needs in every state, and a store does not.
+const FieldOfArchivedGoal = "projection.goal_id"
 
 // IsDamaged reports whether a store's error means that the store is damaged.
 func IsDamaged(err error) bool {
