@@ -164,6 +164,9 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 		if !utf8.Valid(line) { // package json would replace such bytes silently
 			return w, &WorkloadError{n, "its encoding is not UTF-8; save the file as UTF-8"}
 		}
+		if reason := describeMalformedLine(line); reason != "" {
+			return w, &WorkloadError{n, reason}
+		}
 		if w.Name == "" {
 			if err := manifest.CheckFormat("the workload", line, WorkloadSchema); err != nil {
 				return w, err
@@ -179,7 +182,7 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 		}
 		var o Operation
 		if err := canonical.DecodeStrict(line, &o); err != nil {
-			return w, &WorkloadError{n, "no operation: " + err.Error()}
+			return w, &WorkloadError{n, "no operation: " + describeInvalidMember(err)}
 		}
 		if reason := o.invalidReason(known); reason != "" {
 			return w, &WorkloadError{n, reason}

@@ -72,6 +72,23 @@ func TestReadWorkloadRefusesAnInvalidOperation(t *testing.T) {
 	}
 }
 
+func TestReadWorkloadNamesWhatIsWrongWithALine(t *testing.T) {
+	header := strings.TrimSpace(headerLine)
+	for name, c := range map[string]struct{ text, want string }{
+		"a title":           {"My workload\n" + headerLine + archiveLine, "no JSON object"},
+		"commas":            {header + ",\n" + archiveLine, "a separator"},
+		"carriage returns":  {header + "\r" + archiveLine, "a separator"},
+		"an array":          {"[" + header + "," + archiveLine + "]", "a JSON array"},
+		"several lines":     {"{\n" + header[1:] + "\n" + archiveLine, "incomplete"},
+		"a number as an id": {headerLine + `{"operation_id":1}`, "operation_id has a value of the wrong type"},
+		"an unknown field":  {headerLine + `{"force":true}`, `no operation: unknown field "force"`},
+	} {
+		_, err := ReadWorkload(strings.NewReader(c.text))
+		require.ErrorContains(t, err, c.want, name)
+		assert.NotRegexp(t, `header|json:|Go `, err.Error(), name)
+	}
+}
+
 func TestReadWorkloadRefusesARepeatedOperationID(t *testing.T) {
 	requireInvalidLine(t, headerLine+archiveLine+"\n"+archiveLine, 3)
 }
