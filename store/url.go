@@ -45,7 +45,7 @@ func Parse(text string) (Location, error) {
 	switch name := strings.ToLower(scheme); {
 	case isLocal:
 	case !found:
-		return Location{}, invalidURL("unknown store; use sqlite, journal or postgres. cutover also takes markdown")
+		return Location{}, invalidURL("unknown store; use sqlite, journal or postgres, or a path as file:PATH or sqlite:PATH. cutover also takes markdown")
 	case name == "nokv":
 		if path == "" {
 			return Location{}, invalidURL("a Goal in NoKV is named by its workbench: nokv:WORKBENCH")

@@ -2,6 +2,8 @@ package cmdline
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -205,6 +207,9 @@ func (r *parser) misplacedFlagError(command *Command, name string, at int) *Erro
 	} else if command.Name == "rollback" && name == "to" && r.program.findCommand("cutover") != nil {
 		e.Sentence += ", since it returns to the previous store; cutover moves to the one that you name"
 		e.Meant = r.replaceCommand("cutover")
+	} else if command.Name == "compare" && name == "arms" {
+		e.Sentence += "; rehearse replays a workload on arms, and compares them"
+		e.Meant = r.replaceCommand("rehearse")
 	} else if meant := nearestOwnFlag(command, name); meant != "" {
 		e.Sentence += "; did you mean --" + meant + "?"
 		_, value, attached := strings.Cut(r.typed[at], "=")
@@ -407,6 +412,9 @@ func checkStore(value string) (wrong, meant string) {
 	switch lower := strings.ToLower(value); {
 	case strings.Contains(value, ":"):
 		return "", ""
+	case findKindOfFolder(value) != "":
+		scheme := findKindOfFolder(value) + ":"
+		return wrong + "; put " + scheme + " before this folder", scheme + value
 	case lower == "sqlite3", strings.HasPrefix(lower, "sqlite") && formatName.MatchString(lower):
 		return wrong + "; did you mean sqlite?", "sqlite"
 	case formatName.MatchString(lower):
@@ -424,6 +432,27 @@ func checkStore(value string) (wrong, meant string) {
 		return wrong + "; did you mean " + meant + "?", meant
 	}
 	return "", ""
+}
+
+// findKindOfFolder returns the scheme of the stores that a folder holds, or "". A folder with backups has none, since
+// verify takes it as it is.
+func findKindOfFolder(path string) string {
+	entries, _ := os.ReadDir(path) // the command reports a folder that it cannot read
+	holds := func(pattern string) bool {
+		return slices.ContainsFunc(entries, func(entry os.DirEntry) bool {
+			matches, _ := filepath.Match(pattern, entry.Name()) // the patterns are valid
+			return matches
+		})
+	}
+	switch {
+	case holds("*.tar.gz"):
+		return ""
+	case holds("authority-store-*.json"):
+		return "file"
+	case holds("authority-*.sqlite"):
+		return "sqlite"
+	}
+	return ""
 }
 
 // HoldsPassword reports whether an argument may contain a server's password, which must never be printed.
