@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -50,6 +51,9 @@ func (e *env) runImport(ctx context.Context, c *cli.Context, g globals, r cutove
 		a, err := e.runMigrationCommand(ctx, c, g, r)
 		if err == nil && r.Follow && !r.Execute {
 			e.warnIfMeantAsLocalCopy(a, c.String("to"))
+		}
+		if err == nil && a.Status == answer.Done { // a write to the frozen source leaves only abort as the next step
+			showWarnings(a, health.DescribeWorkAtRisk(e.outcome.Health))
 		}
 		return a, err
 	}
@@ -167,6 +171,9 @@ func (e *env) refuseCopyToPostgres(ctx context.Context, g globals, from, to stri
 // resolveStoreURL returns the selected Goal's store at a URL. A runtime root is needed only if the URL means
 // LoopX's default location, or if no Goal id was given.
 func (e *env) resolveStoreURL(g globals, url string) (side.Ref, error) {
+	if kind, isName := storename.Parse(url); isName && kind == authority.KindPostgreSQL {
+		g = g.withRecordedDatabase()
+	}
 	url, ok := storename.URL(url, g.postgres)
 	if !ok {
 		return side.Ref{}, usageError("store_url_invalid",
@@ -195,4 +202,19 @@ func (e *env) resolveStoreURL(g globals, url string) (side.Ref, error) {
 		ref.Server = g.nokvConfig
 	}
 	return ref, err
+}
+
+// withRecordedDatabase fills in the selected Goal's URL and tenant, where no flag or setting gives them.
+func (g globals) withRecordedDatabase() globals {
+	if g.postgres != "" && g.tenant != "" {
+		return g
+	}
+	goal, err := g.open()
+	if err != nil {
+		return g // a database can be read without a runtime root
+	}
+	if url, tenant := goal.Found.Served(g.postgres, g.tenant); tenant != storename.ServiceTenant {
+		g.postgres, g.tenant = url, tenant
+	}
+	return g
 }
