@@ -2,6 +2,7 @@ package health
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
@@ -28,5 +29,6 @@ func FoundNothingToDo(err error) bool {
 	if !isRefusal {
 		return false
 	}
-	return reason.Of(refusal.Reason).Fulfilled || refusal.Reason == "wrong_phase" || refusal.Reason == "nothing_to_adopt"
+	lacksObject := slices.Contains([]string{"wrong_phase", "nothing_to_adopt", "goal_exists"}, refusal.Reason)
+	return lacksObject || reason.Of(refusal.Reason).Fulfilled
 }

@@ -8,7 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const laterWorkCase = "207-migrating-again-hides-later-work"
+const (
+	laterWorkCase  = "207-migrating-again-hides-later-work"
+	backUpToParent = "loopx-migrate export --to backup:../goal.tar.gz --yes"
+)
 
 // commandsWithNothingToDo have these exit statuses on a Goal that has been migrated to SQLite.
 var commandsWithNothingToDo = map[string]int{
@@ -21,6 +24,7 @@ var commandsWithNothingToDo = map[string]int{
 	"abort --yes":               3,
 	"adopt":                     3,
 	"adopt --all":               3,
+	"restore ../goal.tar.gz":    3,
 	"rebind":                    3,
 	"prune":                     0,
 	"prune --yes":               0,
@@ -48,7 +52,7 @@ func TestCase207CommandWithNothingToDoNamesWorkAtRisk(t *testing.T) {
 			t.Parallel()
 			user := openProjectOfCase(t, laterWorkCase)
 			user.Sh(migrateBakery)
-			user.Sh(c.edit + bakeryStateFile)
+			user.Sh(c.edit + bakeryStateFile + " && " + backUpToParent)
 
 			for command, exit := range commandsWithNothingToDo {
 				user.RunCLI(command).Want(t, exit, c.warning, "loopx-migrate status").
@@ -67,7 +71,7 @@ func TestCommandWithNothingToDoIsSilentIfNoWorkIsAtRisk(t *testing.T) {
 	t.Parallel()
 	user := openProjectOfCase(t, laterWorkCase)
 	user.Sh(migrateBakery)
-	user.Sh("echo '- Buy a second oven.' >> " + bakeryStateFile)
+	user.Sh("echo '- Buy a second oven.' >> " + bakeryStateFile + " && " + backUpToParent)
 
 	for command, exit := range commandsWithNothingToDo {
 		user.RunCLI(command).Want(t, exit).WantAbsent(t, "Warning", "loopx-migrate status")
