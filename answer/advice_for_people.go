@@ -52,10 +52,12 @@ var stageCommands = []string{
 	cutover.CommandRollback,
 }
 
-// withConfirmation adds --confirm to a stage of a move that would only be previewed, unless it accepts a hold.
-func withConfirmation(argv []string) []string {
+// withConfirmation adds --confirm to a stage of a move, or to one of the other commands, if it would only be previewed
+// and accepts no hold.
+func withConfirmation(argv []string, others ...string) []string {
 	line := cmdline.Split(argv)
-	if !slices.Contains(stageCommands, commandOf(line)) || line.Has("confirm", "yes", "execute", "accept", "follow") {
+	takesConfirm := slices.Contains(slices.Concat(stageCommands, others), commandOf(line))
+	if !takesConfirm || line.Has("confirm", "yes", "execute", "accept", "follow") {
 		return argv
 	}
 	return line.With(cmdline.On("confirm")).Argv()

@@ -55,7 +55,7 @@ func (l Lines) listStepsForPeople(a *Answer) []NextStep {
 			step.Argv = l.adaptCommandForPeople(step.Argv)
 		}
 		if i+1 < len(steps) && steps[i+1].AfterPrevious { // after a mere preview, the next step would fail
-			step.Argv = withConfirmation(step.Argv)
+			step.Argv = withConfirmation(step.Argv, "export", "restore")
 		}
 		needsReading := reason.Of(a.Refusal.Reason).NeedsNewPreview || len(l.listAcceptedHolds(a, step)) > 0
 		if needsReading {

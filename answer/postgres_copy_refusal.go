@@ -22,6 +22,7 @@ func NotIntoServer(from, to string, v fence.Verdict, journal string) (*Answer, e
 	switch {
 	case v.Reason == "authority_missing" && journal != "":
 		move.Need = "wait until the export has written the journal"
+		move.AfterPrevious = true
 		a.SetNext(NextStep{Argv: export.With(cmdline.Separate("to", "file:"+journal)).Argv()}, move)
 	case v.Kind != "" && !v.Blocked && v.Kind != authority.KindLegacy:
 		a.SetNext(move)

@@ -97,11 +97,12 @@ func healthExplainsMissingCheck(result cutover.Result) bool {
 }
 
 // detailFacts are the facts of a migration step that text output shows only with --details.
-var detailFacts = []string{"store_identity", "fence_id", "logical_digest", "archive_sha256", "predicted_stall_ms", "probe", "quarantine", "given_up_copies"}
+var detailFacts = []string{"store_identity", "fence_id", "logical_digest", "archive_sha256", "predicted_stall_ms", "probe", "quarantine"}
 
 func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, details bool) {
 	a.Fact("result", result.Facts)
 	rest := maps.Clone(result.Facts)
+	delete(rest, "given_up_copies")    // a JSON list, for later commands
 	if name, ok := rest["leads"]; ok { // JSON must keep this name, but it would mislead on a host that only joins the Goal
 		delete(rest, "leads")
 		rest["this_runtime_root"] = name

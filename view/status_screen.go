@@ -236,6 +236,9 @@ func (n StatusScreen) linesBelowHeadline(commands []string) []string {
 		case isManualRepair(w):
 			lines = append(lines, wrapPrerequisite(w.Need)...)
 			lines = append(lines, "then:  "+commands[i])
+		case w.AfterPrevious:
+			lines = append(lines, wrapLabel("afterwards, "+name)...)
+			lines = append(lines, "  "+commands[i])
 		case w.Need != "":
 			lines = append(lines, wrapLabel(name)...)
 			for _, line := range append(wrapPrerequisite(w.Need), "then:  "+commands[i]) {

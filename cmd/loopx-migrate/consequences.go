@@ -49,7 +49,7 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 			t.Rows[i].Cells[1] = describeMovedData(moved, result)
 		}
 	}
-	if move.Done { // the preview has shown them
+	if move.Done || result.Command == cutover.CommandPromote { // an earlier preview has shown them
 		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return sharedgoal.IsConsequence(row.Cells[0], row.Cells[1]) })
 	}
 	if move.Done && result.LoopX != nil && result.LoopX.Turn.Withheld != "" {

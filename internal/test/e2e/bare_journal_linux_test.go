@@ -20,7 +20,7 @@ func TestBareJournalReachesPostgreSQLByThePrintedCommands(t *testing.T) {
 
 	refused := user.RunCLI("import --to postgres --from", journal).Want(t, 3, "pair_not_supported")
 
-	printed := regexp.MustCompile(`(?m)^  (loopx-migrate .*?)( --confirm)?$`).FindAllStringSubmatch(refused.Text, -1)
+	printed := regexp.MustCompile(`(?m)^  (loopx-migrate .*?) --confirm$`).FindAllStringSubmatch(refused.Text, -1)
 	require.Len(t, printed, 3, refused.Text)
 	user.Sh(printed[0][1] + " --yes && " + printed[1][1] + " --yes && " + printed[2][1] + waiveAndMove)
 	user.RunCLI("--goal-id "+fixture.HistoryGoal+" compare --right postgres --left", journal).OK(t)
