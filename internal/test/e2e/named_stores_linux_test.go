@@ -74,7 +74,7 @@ func TestAdoptionThatClosesADamagedServerPrintsNoJSON(t *testing.T) {
 	user.DB.Exec(t, "SET session_replication_role = replica; "+
 		"UPDATE loopx_control_plane.authority_commits SET operation_id = 'x' WHERE cursor = 2")
 	user.RunCLI("verify postgres").Want(t, 3, "damaged")
-	user.Run(append(user.Ask("restore goal.tar.gz").NextAccepted(t), "--yes")...).OK(t)
+	user.RunCLI("restore goal.tar.gz --accept server_lost:acme --reason test --yes").OK(t)
 
 	user.RunCLI("adopt --yes").Want(t, 0, "Closed the second copy").WantAbsent(t, `{"`)
 
