@@ -164,6 +164,8 @@ func (p Position) waysFromTruncatedStore() []NextStep {
 		return p.addAdoptIfServerHasCopy(backups...)
 	case !p.A.inServer && p.A.isUnusable():
 		backups = p.addAdoptIfServerHasCopy(backups...)
+	case s.inServer && s.Where != WhereAside: // putting it back, the last of those, costs every other Goal too
+		return slices.Insert(backups, len(backups)-1, rollback)
 	}
 	return append(backups, rollback)
 }
