@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -98,8 +99,9 @@ func (f *fallbackStores) findLogin(ctx context.Context, ref side.Ref) (string, a
 	hooks.Server = f.chooseFallback(ref)
 	found, errHook := f.Drivers.Glance(ctx, hooks)
 	_, hasReplaced := f.replaced.Load(ref.Server)
+	isSameStore := errHook == nil && found.Identity == f.expectedIdentity(ref)
 	switch {
-	case errHook == nil && SeesGoal(found) && found.Identity == f.expectedIdentity(ref):
+	case isSameStore && (SeesGoal(found) || f.wouldSeeGoal(ctx, hooks, ref.Server)):
 		f.replaced.Store(ref.Server, found.Identity)
 		return hooks.Server, found, nil
 	case hasReplaced && (errHook != nil || found.Identity != f.expectedIdentity(ref)):
@@ -112,6 +114,23 @@ func (f *fallbackStores) findLogin(ctx context.Context, ref side.Ref) (string, a
 
 // SeesGoal is false for a role that is bound to other tenants, to which the Goal's commits seem lost.
 func SeesGoal(found authority.Glance) bool { return found.End.Cursor > 0 || !found.Open }
+
+// wouldSeeGoal reports whether a Goal that the hook's login does not find is missing at url too, as after a failover
+// that has lost its whole move. A role that is bound to other tenants gets neither of these answers.
+func (f *fallbackStores) wouldSeeGoal(ctx context.Context, hooks side.Ref, url string) bool {
+	if !pgurl.SameAddress(hooks.Server, url) {
+		return false
+	}
+	isOfTenant, _ := side.Query(ctx, f.Drivers, hooks, func(store side.History, ctx context.Context) (bool, error) {
+		server, is := store.(capability.RoleLister)
+		if !is {
+			return false, nil
+		}
+		able, obstacles, err := server.CheckWriters(ctx, 0)
+		return len(able) > 0 || cmp.Or(obstacles...).Kind == capability.Standby, err
+	})
+	return isOfTenant
+}
 
 func (f *fallbackStores) glanceUnlessRefused(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	stored, _ := f.refusals.Load(ref.Server)
