@@ -32,6 +32,7 @@ func (j *journey) exportToMarkdown() {
 	}
 	before := j.readAgenda()
 	release, path := j.release, j.loopx
+	compareTurns := j.prepareToCompareTurns(before.turns)
 	j.install(j.judgeRelease, j.judge) // the plan was made with it
 	j.RunJSON(execute...).OK(j.T)
 	j.underExec = nil
@@ -39,7 +40,9 @@ func (j *journey) exportToMarkdown() {
 		release, path = newest, installed.loopx // later releases cannot read Markdown
 	}
 	j.install(release, path)
-	j.compareAcrossRollback(before, j.readAgenda())
+	after := j.readAgenda()
+	j.compareAcrossRollback(before, after)
+	compareTurns(after.turns)
 
 	j.install("1.4.2", earlier("1.4.2"))
 	assert.ElementsMatch(j.T, slices.Collect(maps.Keys(before.todos)), j.listTodoIDs())

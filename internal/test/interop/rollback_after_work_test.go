@@ -47,7 +47,7 @@ func TestRollbackKeepsThePlanAndEveryWordOfANote(t *testing.T) {
 
 	after := j.readAgenda()
 	assert.Equal(t, plan, after.order["agent"].([]string)[:len(plan)], "the plan has another order")
-	assert.Equal(t, plan[0], clitest.Result{Fields: after.turns}.Str("ana", "todo"), "the turn skips the first step")
+	assert.Equal(t, plan[0], after.turns["ana"][selectedTodo], "the turn skips the first step")
 	assert.Equal(t, "Door first. Then the fan.", clitest.Result{Fields: after.todos}.Str(noted, "note"))
 }
 

@@ -35,7 +35,7 @@ func (u *usedGoal) act() {
 		{7, u.addTask}, {1, u.addMonitor}, {2, u.addUserTodo}, {2, u.answerUserTodo},
 		{2, u.claim}, {3, u.update}, {6, u.complete}, {1, u.supersede}, {3, u.archive},
 		{leasing, u.takeLease}, {leasing, u.letLeaseExpire}, {leasing, u.maintainLease}, {leasing, u.forgetKey},
-		{1, u.takeTurn}, {2, u.joinOrLeave}, {2, u.dieInCommand},
+		{1, u.takeTurn}, {2, u.joinOrLeave}, {2, u.dieInCommand}, {8, u.giveTrigger},
 	})
 }
 
@@ -53,6 +53,20 @@ func (u *usedGoal) doOneOf(choices []weightedAction) {
 }
 
 func (u *usedGoal) todoText() string {
+	if u.awaitsPromotion {
+		return withoutDocuments.Replace(u.drawText())
+	}
+	return u.drawText()
+}
+
+// withoutDocuments is for a Goal that LoopX is to promote, which it refuses if a Todo names a document.
+var withoutDocuments = strings.NewReplacer(".md", ".txt", ".MD", ".TXT", ".markdown", ".text")
+
+func (u *usedGoal) drawText() string {
+	if u.drawsTriggers && u.chance(40) {
+		label := u.pick("", "[P0] ", "[P1] ", u.pick(triggerLabels...))
+		return label + u.unique("Step ") + ": " + u.pick(triggerTexts...)
+	}
 	return u.pick("", "", "[P0] ", "[P1] ", "[P2] ") + u.unique("Step ") + ": " + u.pick(u.say("fix the oven"), "order rye flour", "review the recipes",
 		"检查烤箱温度", "price the `crème brûlée` at 5 € & 10% off", `say "it's <b>fresh</b>" | print`, strings.Repeat("knead and fold, ", 35)+"then rest")
 }

@@ -37,6 +37,8 @@ type usedGoal struct {
 	prose                 []string // lines that a person wrote
 	heldTodos             []string // typed with metadata that needs an accepted hold
 	isMoved               bool     // the agents work in the store that this program made
+	drawsTriggers         bool     // for its texts and notes
+	awaitsPromotion       bool     // by LoopX
 	serial                int      // makes texts and keys unique
 }
 
@@ -70,6 +72,8 @@ func newGoalOfSeed(owner user, id string, seed int) *usedGoal {
 func newUsedGoal(owner user, id string, seed int) *usedGoal {
 	u := newGoalOfSeed(owner, id, seed)
 	clitest.Must(u.T, os.Mkdir(u.Dir, 0o700))
+	u.drawsTriggers = true
+	u.awaitsPromotion = u.isPromoted()
 	releases, inJournal, hasRepeated := u.chooseReleases(), false, false
 	for i, release := range releases {
 		u.install(release, earlier(release))
@@ -84,6 +88,7 @@ func newUsedGoal(owner user, id string, seed int) *usedGoal {
 			if u.isPromoted() && !inJournal && release >= "1.2" && n == actions/4 {
 				u.promoteToJournal()
 				inJournal = true
+				u.awaitsPromotion = false
 			}
 			u.act()
 		}
@@ -204,12 +209,16 @@ func (u *usedGoal) runLoopX(words []string) clitest.Result {
 }
 
 func (u *usedGoal) bootstrap() {
-	u.ask("bootstrap", "--project", u.Dir, "--objective", "Open the bakery").OK(u.T)
+	words := []string{"bootstrap", "--project", u.Dir, "--objective", "Open the bakery"}
+	if u.release < "1" && u.chance(50) {
+		words = append(words, "--no-onboarding-scan") // from 0.5.2 it binds Next Action to a Todo
+	}
+	u.ask(words...).OK(u.T)
 	u.setAgents([]string{"ana", "ben"}[:1+u.random.IntN(2)]).OK(u.T)
 	if u.chance(25) {
 		u.ask("handoff-mode", "set", "--mode", u.pick("hard_lease", "hard_lease", "soft_claim"))
 	}
-	u.Sh("git init -q && echo registry.json >.gitignore")
+	u.Sh("git init -q && echo registry.json >.gitignore && echo Bread >README.md")
 	for range 3 {
 		u.addTask()
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/parity"
 )
 
 // TestUsedGoals takes the Goal of each seed through its journey. USED_SEEDS is a list such as "1-40,57".
@@ -60,10 +61,12 @@ type journey struct {
 	announced           string // everything that previews have printed
 	lastHeld            clitest.Result
 	operations          []string
-	rehearsalLostTurns  bool // the first move must then really cost agents their turns
+	rehearsalLostTurns  bool                // the first move must then really cost agents their turns
+	namedChanges        []parity.Difference // by the last rehearsal
 }
 
 func (j *journey) travel() {
+	j.typeTriggers()
 	j.keepHome("used")
 	j.T.Cleanup(func() {
 		if j.T.Failed() {
@@ -160,9 +163,8 @@ func (j *journey) rehearse() {
 	if j.isPromoted() {
 		arms = "legacy," + arms
 	}
-	out := filepath.Join(j.T.ArtifactDir(), "rehearsal.json")
-	a := j.migrate("rehearse", "--arms", arms, "--operations", "24", "--out", out)
-	j.rehearsalLostTurns = a.Exit == 4 && j.differsOnlyInTurns(out)
+	a, result := j.runRehearsal("rehearsal", "--arms", arms, "--operations", "24")
+	j.rehearsalLostTurns = a.Exit == 4 && differsOnlyInTurns(result)
 	if a.Exit != 0 && !j.rehearsalLostTurns {
 		j.T.Errorf("the rehearsal ended with %d\n%s", a.Exit, a)
 	}
@@ -170,11 +172,7 @@ func (j *journey) rehearse() {
 }
 
 // differsOnlyInTurns reports whether a rehearsal failed only for LoopX's health and turns after leaving Markdown.
-func (j *journey) differsOnlyInTurns(resultFile string) bool {
-	text, err := os.ReadFile(resultFile)
-	clitest.Must(j.T, err)
-	var result evidence.Rehearsal
-	clitest.Must(j.T, json.Unmarshal(text, &result))
+func differsOnlyInTurns(result *evidence.Rehearsal) bool {
 	explained := 0
 	for _, v := range result.Verdicts {
 		isAboutTurns := v.Check == "loopx_status" || v.Check == "loopx_quota"
@@ -210,7 +208,7 @@ func (j *journey) cutOver() {
 		}
 	})
 	j.install(j.judgeRelease, j.judge)
-	mayHeal := !j.isPromoted() && hasExclusionUnderOtherHeading(j.readStateFile()) || isFirst && j.hasHeldRows()
+	rehearseAgain := j.saveForRehearsal(installed.loopx)
 	result := j.RunJSON(execute...).OK(j.T)
 	if j.server != nil {
 		j.underExec = j.startExec()
@@ -226,22 +224,15 @@ func (j *journey) cutOver() {
 		}
 		before.turns = after.turns
 	}
-	if mayHeal && !before.isHealthy && after.isHealthy {
+	if !j.isPromoted() {
+		changes := append(listChangedTurns(before.turns, after.turns), takeInferredClasses(before.todos, after.todos)...)
+		j.checkChangesAreNamed(changes, rehearseAgain)
 		before.turns = after.turns
 	}
 	j.compare("the migration", before, after)
 	if says := result.Str("facts", "health", "agents_can_work"); (says == "yes") != after.isHealthy {
 		j.T.Errorf("the move answers %q, and LoopX decides %v: %v", says, after.turns, result.At("facts", "health"))
 	}
-}
-
-// hasExclusionUnderOtherHeading finds a fault that a move cures. LoopX lists the Todos under these two headings, but
-// its health check of Markdown takes them for nobody's, and refuses their exclusions.
-func hasExclusionUnderOtherHeading(state string) bool {
-	return slices.ContainsFunc(strings.Split(state, "\n## "), func(section string) bool {
-		heading, rows, _ := strings.Cut(section, "\n")
-		return (heading == "Codex Todo" || heading == "Completed Work") && strings.Contains(rows, "excluded_agents=")
-	})
 }
 
 // startExec returns a session in the environment of an agent that runs under exec.
@@ -290,12 +281,13 @@ func (j *journey) sampleOperations() []string {
 
 // observation is what LoopX says about a Goal.
 type observation struct {
-	todos, leases, receipts, turns map[string]any
-	isHealthy                      bool
+	todos, leases, receipts map[string]any
+	turns                   turns
+	isHealthy               bool
 }
 
 func (j *journey) observe() observation {
-	o := observation{todos: todosOf(j.T, j.ask("todo", "list")), leases: map[string]any{}, receipts: map[string]any{}, turns: map[string]any{}}
+	o := observation{todos: todosOf(j.T, j.ask("todo", "list")), leases: map[string]any{}, receipts: map[string]any{}}
 	history := strings.Join(j.history, "\n")
 	for todo := range o.todos {
 		if regexp.MustCompile(`task-lease acquire .*` + todo).MatchString(history) {
@@ -310,11 +302,8 @@ func (j *journey) observe() observation {
 		}
 		o.receipts[operation] = map[string]any{"cursor": a.At("cursor"), "receipts": a.At("receipts")}
 	}
-	for _, agent := range j.agents {
-		a := j.askForTurn(agent)
-		o.turns[agent] = map[string]any{"ok": a.At("ok"), "should_run": a.At("should_run"), "decision": a.At("decision"), "health": a.At("status_health_ok")}
-		o.isHealthy = o.isHealthy || a.Exit == 0
-	}
+	o.turns = j.readTurns()
+	o.isHealthy = o.turns.isHealthy()
 	return o
 }
 
@@ -381,9 +370,11 @@ func (j *journey) workOn(todo, agent string, needsLease bool) {
 	j.ask(append(completion, "--evidence", "Baked", "--no-follow-up")...).OK(j.T)
 }
 
+var numberedRow = regexp.MustCompile(`(?m)^[-*] \[.\] (?:\[[Pp]\d[^]]*\] )*((?:Step|Call supplier) \d+)`)
+
 func (j *journey) checkStateFile() {
 	text, rows := j.readStateFile(), map[string]int{}
-	for _, row := range regexp.MustCompile(`(?m)^- \[.\] (?:\[P\d\] )?((?:Step|Call supplier) \d+)`).FindAllStringSubmatch(text, -1) {
+	for _, row := range numberedRow.FindAllStringSubmatch(text, -1) {
 		rows[row[1]]++
 	}
 	maps.DeleteFunc(rows, func(_ string, count int) bool { return count == 1 })

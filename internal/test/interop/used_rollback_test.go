@@ -76,24 +76,20 @@ func (u *usedGoal) releaseAllLeases() {
 
 // agenda is what decides the agents' next steps.
 type agenda struct {
-	todos, order, turns map[string]any
+	todos, order map[string]any
+	turns        turns
 }
 
 // readAgenda leaves finished Todos out of the order: LoopX lists those by id in a store, and by position in Markdown.
 func (u *usedGoal) readAgenda() agenda {
 	list := u.ask("todo", "list")
-	found := agenda{todos: todosOf(u.T, list), order: map[string]any{}, turns: map[string]any{}}
+	found := agenda{todos: todosOf(u.T, list), order: map[string]any{}, turns: u.readTurns()}
 	for _, listed := range list.At("todos").([]any) {
 		todo := clitest.Result{Fields: listed.(map[string]any)}
 		if todo.Str("status") != "done" {
 			ids, _ := found.order[todo.Str("role")].([]string)
 			found.order[todo.Str("role")] = append(ids, todo.Str("todo_id"))
 		}
-	}
-	for _, agent := range u.agents {
-		a := u.askForTurn(agent)
-		found.turns[agent] = map[string]any{"ok": a.At("ok"), "should_run": a.At("should_run"),
-			"decision": a.At("decision"), "todo": a.At("selected_todo", "todo_id")}
 	}
 	return found
 }
@@ -107,6 +103,7 @@ func (j *journey) rollBack() {
 	}
 	before := j.readAgenda()
 	release, path := j.release, j.loopx
+	compareTurns := j.prepareToCompareTurns(before.turns)
 	j.install(j.judgeRelease, j.judge) // the plan was made with it
 	j.RunJSON(execute...).OK(j.T)
 	j.underExec = nil
@@ -114,8 +111,12 @@ func (j *journey) rollBack() {
 		release, path = newest, installed.loopx // later releases cannot read Markdown
 	}
 	j.install(release, path)
-	j.compareAcrossRollback(before, j.readAgenda())
-	if !j.isPromoted() {
+	after := j.readAgenda()
+	j.compareAcrossRollback(before, after)
+	if j.isPromoted() {
+		j.compareValues("the rollback", "turns", before.turns, after.turns)
+	} else {
+		compareTurns(after.turns)
 		j.install("1.4.2", earlier("1.4.2"))
 	}
 	isShown := isInStateFile(j.addAgentTodo().OK(j.T))
@@ -128,7 +129,7 @@ func (j *journey) rollBack() {
 // isInStateFile reports whether LoopX could show a write. It cannot while a store has a value that no row can hold.
 func isInStateFile(write clitest.Result) bool { return write.Str("projection_delivery") != "pending" }
 
-// compareAcrossRollback allows only the differences that the holds of the preview have named.
+// compareAcrossRollback allows only the differences in Todos that the holds of the preview have named.
 func (j *journey) compareAcrossRollback(before, after agenda) {
 	holds, _ := j.lastHeld.At("facts", "holds").([]any)
 	for _, one := range holds {
@@ -156,5 +157,19 @@ func (j *journey) compareAcrossRollback(before, after agenda) {
 	}
 	j.compareValues("the rollback", "todos", before.todos, after.todos)
 	j.compareValues("the rollback", "order", before.order, after.order)
-	j.compareValues("the rollback", "turns", before.turns, after.turns)
+}
+
+// prepareToCompareTurns is called before a move to Markdown files. It returns the check of the turns after that move.
+func (j *journey) prepareToCompareTurns(inStore turns) (compare func(inMarkdown turns)) {
+	rehearseAgain := j.saveForRehearsal(j.loopx)
+	if j.underExec != nil || j.release > newest {
+		// A server cannot be saved, and later releases cannot read Markdown. So the files are rehearsed instead.
+		rehearseAgain = func() { j.rehearseBriefly(installed.loopx) }
+	}
+	return func(inMarkdown turns) {
+		if inStore.isHealthy() && !inMarkdown.isHealthy() && !strings.Contains(j.lastHeld.Text, "loopx_no_turn") {
+			j.T.Errorf("no hold said that agents lose their turns: %v", inMarkdown)
+		}
+		j.checkChangesAreNamed(listChangedTurns(inMarkdown, inStore), rehearseAgain)
+	}
 }

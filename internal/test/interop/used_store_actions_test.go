@@ -4,10 +4,7 @@ package interop
 
 import (
 	"cmp"
-	"os"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
@@ -31,6 +28,9 @@ var (
 
 // say returns the value of a free-text flag. After the move it is mostly untidy.
 func (u *usedGoal) say(tidy string) string {
+	if u.drawsTriggers && u.chance(20) {
+		return u.pick(triggerNotes...)
+	}
 	if !u.isMoved || u.chance(25) {
 		return tidy
 	}
@@ -43,7 +43,7 @@ func (u *usedGoal) actInStore() {
 		{2, u.addTask}, {4, u.addUntidyTask}, {2, u.writePlan}, {2, u.pollMonitor}, {2, u.addUserTodo},
 		{2, u.answerUserTodo}, {1, u.claim}, {2, u.update}, {2, u.revise}, {3, u.complete}, {1, u.completeWithReview},
 		{1, u.supersede}, {2, u.archive}, {2, u.handOff}, {1, u.takeLease}, {1, u.letLeaseExpire},
-		{1, u.maintainLease}, {1, u.takeTurn},
+		{1, u.maintainLease}, {1, u.takeTurn}, {7, u.giveTrigger},
 	})
 }
 
@@ -139,11 +139,8 @@ func (u *usedGoal) typeHeldRows() {
 		rows += "- [ ] " + u.unique("Call supplier ") + "\n  <!-- loopx:todo todo_id=" + id +
 			" task_class=advancement_task " + metadata + " -->\n"
 		u.heldTodos = append(u.heldTodos, id)
-		u.record("# a person types %s with %s", id, metadata)
 	}
-	text := u.readStateFile()
-	heading := regexp.MustCompile(`\n## (Agent|Codex) Todo\n\n?`).FindString(text)
-	clitest.Must(u.T, os.WriteFile(u.stateFile(), []byte(strings.Replace(text, heading, heading+rows, 1)), 0o600))
+	u.typeAt(agentHeading, "${1}"+rows)
 }
 
 // touchHeldRows finishes one of those rows and changes another. The third is left to chance.
