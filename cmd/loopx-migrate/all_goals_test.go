@@ -150,7 +150,8 @@ func TestAllMovesTheEnclosingProjectAndNamesTheRest_Slow(t *testing.T) {
 	unlistedProject(l, 0) // it is listed as well
 	const other = `Not included\n +g02: the machine's registry does not list it\n +loopx-migrate (.*)\n`
 	root := filepath.Join(l.Home, ".loopx")
-	combinedIn(l, inside).RunCLI("status --all --runtime-root", root).Want(t, 0, "of 3 Goals").WantAbsent(t, "Not included")
+	combinedIn(l, inside).RunCLI("status --all --runtime-root", root).
+		Want(t, 0, "of 3 Goals").WantAbsent(t, "Not included")
 	combinedIn(l, inside).RunCLI("status --all --registry", filepath.Join(root, "registry.global.json")).
 		Want(t, 0, "of 1 Goal", "g01: the machine's registry does not list it", "g02: the machine's")
 	out := combinedIn(l, inside).RunCLI(e2e.MigrateAll+" --yes").OK(t).

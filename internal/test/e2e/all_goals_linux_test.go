@@ -97,6 +97,7 @@ func TestAdoptionOfAllGoalsPassesOverAHealthyGoalOfAnotherHost(t *testing.T) {
 
 	guest.RunCLI("adopt --all").Want(t, 3, "nothing_to_adopt").WantAbsent(t, "led_elsewhere")
 
-	m.Sh(`cp -a ~/.loopx ~/test && sed -i 's,/\.loopx",/test",' ~/test/registry.global.json ~/project0/.loopx/registry.json`)
+	m.Sh("cp -a ~/.loopx ~/test")
+	m.Sh(`sed -i 's,/\.loopx",/test",' ~/test/registry.global.json ~/project0/.loopx/registry.json`)
 	m.RunCLI("adopt --all --runtime-root test").Want(t, 3, "led_elsewhere", "for g00")
 }

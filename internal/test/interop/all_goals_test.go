@@ -93,7 +93,8 @@ func (h mixedHome) joinGoalOfTeammate(t *testing.T) {
 
 // addTodo has an agent add a Todo, whose text is also its operation id, and waits until the copy has it.
 func (h mixedHome) addTodo(goal, text string) {
-	h.inProject(goal).Sh(fmt.Sprintf("loopx todo add --goal-id %s --role agent --text %s --operation-id %[2]s", goal, text))
+	const add = "loopx todo add --goal-id %s --role agent --text %s --operation-id %[2]s"
+	h.inProject(goal).Sh(fmt.Sprintf(add, goal, text))
 	clitest.Await(h.T, "the copy of "+goal+" has "+text, func() bool { return h.hasCopiedTo(goal, text) })
 }
 
