@@ -135,7 +135,7 @@ func (s *exportSource) findEntry(f *cutover.Flow, r cutover.Request) error {
 		s.Entry = string(entry.JSON())
 	case s.Registry == "" && (r.HandOver || s.Global || s.Store.Kind == authority.KindLegacy):
 		return hold.Refuse(hold.KindUsage, "registry_required",
-			"a backup includes the Goal's registry entry, and a runtime root alone names no registry").
+			"a backup includes the Goal's registry entry, and the runtime root has no usable one").
 			WithRemedy("give --registry, or run export in the project's folder without --runtime-root and LOOPX_MIGRATE_RUNTIME_ROOT")
 	case r.HandOver:
 		return cmp.Or(err, error(hold.Refuse(hold.KindRefused, "goal_not_registered", "the project's registry has no Goal %q", id)))

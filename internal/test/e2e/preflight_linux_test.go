@@ -28,8 +28,10 @@ func TestFailureToFindTheGoalNamesTheRegistry(t *testing.T) {
 	bakery, _ := openHomeWithUnlistedFiles(t)
 	bakery.Expect("loopx-migrate status --goal-id windmill", 3, "~/bakery/.loopx/registry.json", "that project's folder")
 	bakery.Expect("LOOPX_REGISTRY=/nonexistent loopx-migrate status", 3, "unset LOOPX_REGISTRY")
-	bakery.Expect("LOOPX_MIGRATE_RUNTIME_ROOT=~/.loopx loopx-migrate export --goal-id bakery --to backup:$HOME", 2,
-		"without --runtime-root and LOOPX_MIGRATE_RUNTIME_ROOT")
+	const export = "LOOPX_MIGRATE_RUNTIME_ROOT=~/.loopx loopx-migrate export --goal-id bakery --to backup:$HOME"
+	bakery.Sh(export)
+	bakery.Sh("rm ~/.loopx/registry.global.json")
+	bakery.Expect(export, 2, "without --runtime-root and LOOPX_MIGRATE_RUNTIME_ROOT")
 }
 
 func TestNoCommandChangesTheGoalOfAnotherProject(t *testing.T) {
