@@ -148,7 +148,8 @@ const (
 	CheckUse     Check = "use"      // its agents wrote again, or the soak time is over
 )
 
-// Finding is a hold that blocks a Goal's move, or the acceptance of such a hold.
+// Finding is a hold that blocks a Goal's move, or the acceptance of such a hold. Those of a Goal that is ready or has
+// moved only inform: a long stall, or a change that its rehearsal has named.
 type Finding struct {
 	Code       string `json:"code"`   // of the hold
 	Record     string `json:"record"` // what it is about, as `--accept CODE:RECORD` takes it

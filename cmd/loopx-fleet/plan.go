@@ -209,8 +209,35 @@ func (e *env) showPlan(ctx context.Context, l *ledger.Ledger, name string) error
 			return err
 		}
 	}
+	if p.Limits.Rehearse {
+		if err := e.showRehearsedChanges(ctx, l, p); err != nil {
+			return err
+		}
+	}
 	e.suggestNextSteps(p, found)
 	return nil
+}
+
+// showRehearsedChanges lists what LoopX will answer differently after each Goal's move, as far as it was rehearsed.
+func (e *env) showRehearsedChanges(ctx context.Context, l *ledger.Ledger, p fleet.Plan) error {
+	table := screen.Table{Head: []string{"Goal", "after the move"}}
+	changes := map[string][]string{}
+	err := l.View(ctx, p.Name, func(v *ledger.View) error {
+		return v.Listed(ctx, func(item fleet.Item) error {
+			for _, f := range item.Progress.Findings {
+				if f.Code == reason.AdviceDiffers {
+					table.Add(item.String(), f.Record)
+					changes[item.String()] = append(changes[item.String()], f.Record)
+				}
+			}
+			return nil
+		})
+	})
+	if len(changes) > 0 {
+		e.answer.addFact("changes", changes)
+		e.answer.tables = append(e.answer.tables, table)
+	}
+	return err
 }
 
 // showGoalsOverLimit names each Goal whose expected stall exceeds the plan's limit, and a limit that fits it.

@@ -45,6 +45,7 @@ var facts = map[string]string{
 	"lost":               `{"holds": [{"code": "commits_lost", "record": "231", "acceptable": true}]}`,
 	"unrehearsed":        `{"holds": [{"code": "rehearsal_missing", "record": "postgresql", "acceptable": true}]}`,
 	"outdated":           `{"holds": [{"code": "rehearsal_outdated", "record": "too_old"}]}`,
+	"changes":            `{"notes": [{"label": "After the move", "text": "ana gets turns"}, {"label": "git"}]}`,
 	"checked":            `{"state": "promoted", "live": true, "loopx": {"status": "checked", "version": "2.1.1"}}`,
 	"fits":               `{"state": "promoted", "live": true, "health": {"agents_can_work": "yes"}, "loopx": {"status": "compatible", "version": "2.1.1"}}`,
 	"upgraded":           `{"state": "promoted", "live": true, "health": {"agents_can_work": "yes"}, "loopx": {"status": "compatible", "version": "2.2.0"}}`,

@@ -83,6 +83,24 @@ func TestRehearsals(t *testing.T) {
 	}
 }
 
+func TestRehearsedChangesAreReportedBeforeAndAfterTheMove(t *testing.T) {
+	t.Parallel()
+	for state, script := range map[fleet.State]string{
+		fleet.Ready: "cutover 0 changes",
+		fleet.Moved: "cutover 0 changes, cutover! 0 done, status 0 live, report 7 away",
+	} {
+		a, p, _ := newFakeAgent(t, script)
+		if state == fleet.Ready {
+			p.item.Released = nil
+		}
+
+		a.processRequest(t.Context(), "r1", 1)
+
+		require.Equal(t, state, p.item.Progress.State)
+		require.Equal(t, []fleet.Finding{{Code: "advice_differs", Record: "ana gets turns"}}, p.item.Progress.Findings)
+	}
+}
+
 func TestDraftExpectsTheLongerOfTheEstimateAndAnEarlierStall(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

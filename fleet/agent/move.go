@@ -234,6 +234,7 @@ func (a *agent) prepareCommand(ctx context.Context, g goal, s *savedRequest, ite
 		return a.handleRefusedPreview(ctx, g, s, answer)
 	}
 	s.Attempt, s.Operation, s.Line, s.Tries, s.Began = attempt, operation, line, 0, a.now()
+	s.changes = findChanges(answer)
 	if err := a.requests.save(s); err != nil {
 		p := progressFromAnswer(s, fleet.Later, child.Answer{Exit: int(hold.KindOther), Code: "state_folder", Sentence: "the agent cannot write its state folder"})
 		return &p, delayMedium
@@ -368,6 +369,7 @@ func (a *agent) saveOutcome(s *savedRequest, state fleet.State, answer child.Ans
 	p.Ended = &ended
 	if state == fleet.Moved {
 		p.Missing = requiredChecks(s.Verb)
+		p.Findings = append(p.Findings, s.changes...)
 		if limit, stall := s.Limit.Milliseconds(), p.LongestStall(); stall != nil && limit > 0 && *stall > limit {
 			// This happens if a command was killed during the freeze and finished later, or if an earlier attempt
 			// was undone.

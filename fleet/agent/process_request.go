@@ -85,6 +85,9 @@ func (a *agent) previewUnreleasedRequest(ctx context.Context, g goal, s *savedRe
 		state, pause = a.classifyRefusedPreview(ctx, g, s, answer)
 	}
 	p := progressFromAnswer(s, state, answer)
+	if state == fleet.Ready { // any other state's findings count as holds
+		p.Findings = append(p.Findings, findChanges(answer)...)
+	}
 	if estimate := answer.Facts.ExpectedStall; estimate != nil && (p.Expected == nil || *estimate > *p.Expected) {
 		p.Expected = estimate
 	}

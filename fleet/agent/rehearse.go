@@ -10,8 +10,11 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/child"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 )
 
@@ -38,6 +41,16 @@ func (a *agent) rehearse(ctx context.Context, g goal, target string) child.Answe
 		}
 	}
 	return answer
+}
+
+// findChanges returns what a preview repeats from its rehearsal about LoopX's answers after the move.
+func findChanges(preview child.Answer) (changes []fleet.Finding) {
+	for _, note := range preview.Facts.Notes {
+		if note.Label == screen.AfterMoveLabel {
+			changes = append(changes, fleet.Finding{Code: reason.AdviceDiffers, Record: note.Text})
+		}
+	}
+	return changes
 }
 
 // previewWithRehearsal previews a migration with its rehearsal. It rehearses first if there is no result yet, or

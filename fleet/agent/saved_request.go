@@ -51,6 +51,8 @@ type savedRequest struct {
 
 	try         int    // River's count of the job's attempts
 	destination string // as in fleet.Progress
+	// changes are those that the preview of Line has named.
+	changes []fleet.Finding
 }
 
 // stateVersion is the format version of the files in the state folder. Files without a version have the same format.

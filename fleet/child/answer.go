@@ -30,6 +30,10 @@ type Facts struct {
 		} `json:"source"`
 		Holds []hold.Hold `json:"holds"`
 	} `json:"plan"`
+	Notes []struct {
+		Label string `json:"label"`
+		Text  string `json:"text"`
+	} `json:"notes"` // of a preview
 	// ExpectedStall is a preview's estimate of the downtime, in milliseconds. Earlier releases give none.
 	ExpectedStall *int64 `json:"expected_stall_ms"`
 

@@ -11,3 +11,6 @@ func RehearseArgv(target, file string) []string {
 func QuoteRehearse(target string) string {
 	return "`" + strings.Join(RehearseArgv(target, "FILE"), " ") + "`"
 }
+
+// AdviceDiffers is the code of a change in what LoopX advises. A fleet has it for every change that a rehearsal names.
+const AdviceDiffers = "advice_differs"

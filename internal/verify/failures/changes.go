@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
@@ -19,7 +20,7 @@ const CheckChanges = "loopx_changes"
 // The codes of changes. A strict rehearsal fails with them, unless an exception covers the change.
 const (
 	DerivedMemberDiffers = "derived_member_differs"
-	AdviceDiffers        = "advice_differs"
+	AdviceDiffers        = reason.AdviceDiffers
 	HealthImproves       = "health_improves"
 	NextActionUnbound    = "next_action_unbound"
 	TaskClassInferred    = "task_class_inferred"
