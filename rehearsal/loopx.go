@@ -181,9 +181,15 @@ func (t *trial) compareTodoList(ctx context.Context, name string, list loopx.Rep
 	}
 	said := list.Listed()
 	for _, todo := range h.Todos {
-		if record := canonical.MapOf(todo.Text); record.Text("archive_state") != "archive" {
-			v.compareFields(todo.TodoID, record, said[todo.TodoID], loopx.ListedFields...)
+		record, listed := canonical.MapOf(todo.Text), said[todo.TodoID]
+		if record.Text("archive_state") == "archive" {
+			continue
 		}
+		fields := loopx.ListedFields // the readers compare the other fields of Markdown files with a store's
+		if t.kind != authority.KindLegacy && listed != nil {
+			fields = loopx.FindMislistedFields(record, listed)
+		}
+		v.compareFields(todo.TodoID, record, listed, fields...)
 	}
 	return nil
 }

@@ -3,6 +3,8 @@ package loopx
 import (
 	"maps"
 	"slices"
+	"strings"
+	"unicode"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -28,6 +30,37 @@ func (r Reply) Listed() map[string]canonical.Map {
 func SameField(a, b canonical.Map, field string) bool {
 	return string(a[field]) == string(b[field]) || head.Absent(a[field]) && head.Absent(b[field])
 }
+
+// recomputedFields are those that a listing derives from a Todo's position, its text or other Todos.
+var recomputedFields = []string{"index", "source_section", "schema_version", "priority", "title",
+	"resume_condition", "resume_ready", "handoff_note"}
+
+var recordFields = head.LegacyContract().Fields
+
+// FindMislistedFields returns the fields that a listing of a store does not show as they are stored. LoopX may add a
+// default, sort the excluded agents, collapse the text's white space, and cut the text with an ellipsis.
+func FindMislistedFields(stored, listed canonical.Map) (fields []string) {
+	for _, field := range recordFields {
+		switch {
+		case SameField(stored, listed, field), slices.Contains(recomputedFields, field):
+		case head.Absent(stored[field]) && !slices.Contains(ListedFields, field):
+		case field == "text" && showsText(listed.Text(field), stored.Text(field)):
+		case field == "excluded_agents" && slices.Equal(sortTexts(stored[field]), sortTexts(listed[field])):
+		default:
+			fields = append(fields, field)
+		}
+	}
+	return fields
+}
+
+func showsText(listed, stored string) bool {
+	isSpace := func(r rune) bool { return unicode.IsSpace(r) || ('\x1c' <= r && r <= '\x1f') } // as in Python
+	whole := strings.Join(strings.FieldsFunc(stored, isSpace), " ")
+	beginning, isCut := strings.CutSuffix(listed, "…")
+	return listed == whole || (isCut && strings.HasPrefix(whole, beginning))
+}
+
+func sortTexts(list []byte) []string { return slices.Sorted(slices.Values(canonical.Texts(list))) }
 
 // Difference names the first way in which a listing differs from a head, or returns "". The result contains no Todo text.
 func (r Reply) Difference(kind authority.Kind, at authority.Head) string {
