@@ -63,6 +63,23 @@ func TestBoundNextActionIsNamedWhereverTheResultIsUsed(t *testing.T) {
 	assert.Equal(t, "todo_oven", askAnasTodo(owner))
 }
 
+func TestDialogShowsWhatItsRehearsalHasNamedBeforeItAsks_Slow(t *testing.T) {
+	t.Parallel()
+	server := newSharedServer(t, "v1")
+	owner := newOwnerOfBoundTodo(t).With("LOOPX_MIGRATE_POSTGRES="+server.operator, "PGPASSWORD="+server.Password())
+	term := openTerminal(owner)
+	const move = "loopx-migrate cutover --to postgres --tenant acme --writers-stopped --handoff-mode soft_claim " +
+		"--accept needs_service_runtime --reason test --confirm"
+
+	term.await("$")
+	term.tmux("send-keys", move, "Enter")
+	term.await("Prepare now? [y/N]")
+	term.tmux("send-keys", "y", "Enter")
+	screen := term.await("Migrate now? [y/N]")
+
+	assert.Contains(t, screen, offersOven)
+}
+
 func TestNamedDocumentAndBoundNextActionPassAStrictRehearsal_Slow(t *testing.T) {
 	t.Parallel()
 	for release, loopx := range map[string]string{"1.4.2": earlier("1.4.2"), newest: installed.loopx} {
@@ -88,7 +105,7 @@ func TestBetterHealthIsNamedAndFailsAStrictRehearsal_Slow(t *testing.T) {
 	owner := newBakeryOwner(t, "", "\n## Notes from the owner review\n\n- [ ] ask about the grout\n")
 
 	owner.Expect(rehearsesBakery, 0, "ana gets turns instead of none", "after a rollback, LoopX would give agents no")
-	t.Log(owner.Expect(rehearsesBakery+" --strict", 4, "should_run", "not strict"))
+	owner.Expect(rehearsesBakery+" --strict", 4, "should_run", "not strict")
 }
 
 func TestClassThatTheEndOfALongTextChangesIsNamed_Slow(t *testing.T) {
@@ -97,8 +114,8 @@ func TestClassThatTheEndOfALongTextChangesIsNamed_Slow(t *testing.T) {
 	const comment, cure = "todo_id=todo_hall", "task_class=advancement_task"
 	owner := newBakeryOwner(t, "- [ ] "+text+"\n  <!-- loopx:todo "+comment+" -->\n", "")
 
-	t.Log(owner.Expect(rehearsesBakery, 0, "todo_hall is continuous_monitor instead of advancement_task", cure))
-	t.Log(owner.Expect(movesBakery, 0, "todo_hall in line", cure))
+	owner.Expect(rehearsesBakery, 0, "todo_hall is continuous_monitor instead of advancement_task", cure)
+	owner.Expect(movesBakery, 0, "todo_hall in line", cure)
 
 	replaceIn(t, locateBakeryState(owner), comment, comment+" "+cure)
 	assert.NotContains(t, owner.Sh(movesBakery+" --yes"), "todo_hall")
@@ -115,9 +132,9 @@ func TestWrongAdviceOfAllStoresIsNamedAndFailsAStrictRehearsal_Slow(t *testing.T
 	owner := newBakeryOwner(t, "", "")
 	rehearses := rehearsesBakery + " --loopx " + faulty
 
-	t.Log(owner.Expect(rehearses+" --out ../result.json", 0,
-		"ana is offered todo_prices instead of todo_oven", `"Ask the baker" instead of absent`))
-	t.Log(owner.Expect(rehearses+" --strict", 4, "selected_todo.todo_id", ".hint"))
+	owner.Expect(rehearses+" --out ../result.json", 0,
+		"ana is offered todo_prices instead of todo_oven", `"Ask the baker" instead of absent`)
+	owner.Expect(rehearses+" --strict", 4, `"todo_prices"`, ".hint")
 
 	stored, err := os.ReadFile(filepath.Join(owner.Dir, "..", "result.json"))
 	require.NoError(t, err)

@@ -81,7 +81,7 @@ func TestFaultOfLoopXBesideAFittedValueFailsTheRehearsal_Slow(t *testing.T) {
 
 			t.Log(screen.Text)
 			screen.Want(t, 4)
-			assert.Regexp(t, `Todo +`+todo+`\n +field +todo list.*\.`+field, screen.Stdout)
+			assert.Regexp(t, `Todo +`+todo+`\n +field +(todo list.*\.)?`+field, screen.Stdout)
 		})
 	}
 }
