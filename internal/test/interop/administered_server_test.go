@@ -19,10 +19,9 @@ import (
 // administeredServer is a customer with the manual's three roles and the hook, whose commands get no URL.
 type administeredServer struct {
 	*customer
-	owner, operator, agents string
-	port                    int
-	cron                    clitest.Host     // it has only the agents' password
-	spare                   *pgtest.Database // for statements that need another database than the Goal's
+	port  int
+	cron  clitest.Host     // it has only the agents' password
+	spare *pgtest.Database // for statements that need another database than the Goal's
 }
 
 const migrateAlone = "loopx-migrate --loopx none "
@@ -31,22 +30,16 @@ func newAdministeredServer(t *testing.T) *administeredServer {
 	s := &administeredServer{customer: newCustomer(t)}
 	s.port = s.db.Port()
 	s.spare = s.db.Cluster.Database(t)
-	s.owner = s.role
-	s.operator = s.addRole(t, "operator")
-	s.agents = s.addRole(t, "agents")
-	s.setPasswordOf(s.agents, rentedPassword)
 	s.cron = s.Host
-	s.Host = s.With("PGPASSWORD=" + rentedPassword) // the operator's shell; the hook does not get it
-	s.Sh("loopx-migrate pg install --yes" + s.withRoles() + s.as(s.owner))
-	s.Sh("loopx-migrate hook --yes" + s.as(s.agents))
-	s.Sh(s.move() + s.as(s.operator))
+	s.Host = s.withPasswordOf(s.operatorRole) // the hook does not get it
+	s.install(s.withRoles())
+	s.Sh("loopx-migrate hook --yes" + s.as(s.agentsRole))
+	s.Sh(s.move() + s.as(s.operatorRole))
 	return s
 }
 
-func (s *administeredServer) addRole(t *testing.T, label string) string {
-	role := s.db.Role(t, label)
-	s.db.Exec(t, "ALTER ROLE "+role+" PASSWORD '"+rentedPassword+"'")
-	return role
+func (s *administeredServer) install(flags string) {
+	s.withPasswordOf(s.ownerRole).Sh("loopx-migrate pg install --yes" + flags + s.as(s.ownerRole))
 }
 
 func (s *administeredServer) as(role string) string {
@@ -54,7 +47,7 @@ func (s *administeredServer) as(role string) string {
 }
 
 func (s *administeredServer) withRoles() string {
-	return " --runtime-role " + s.agents + " --operator-role " + s.operator
+	return " --runtime-role " + s.agentsRole + " --operator-role " + s.operatorRole
 }
 
 func (s *administeredServer) move() string {
@@ -72,7 +65,7 @@ func (s *administeredServer) useDatabase(name string) {
 
 func (s *administeredServer) recordAddress() {
 	s.Expect("loopx-migrate status", 7, "adopt --all --postgres URL --confirm")
-	s.Sh("loopx-migrate adopt --all --yes" + s.as(s.operator))
+	s.Sh("loopx-migrate adopt --all --yes" + s.as(s.operatorRole))
 }
 
 // runDoctorsStatement runs the SQL that pg doctor prints for its first failed check.
@@ -93,11 +86,11 @@ func (s *administeredServer) requireGoalWorks(t *testing.T) {
 	assert.Equal(t, "yes", status.Str("facts", "health", "agents_can_work"), status.Text)
 	assert.Nil(t, status.At("facts", "health", "warnings"))
 	s.Sh(agentWrite())
-	assert.Contains(t, s.Sh("cat ~/.local/state/loopx-migrate/plain/gateway.json"), "://"+s.agents+"@")
+	assert.Contains(t, s.Sh("cat ~/.local/state/loopx-migrate/plain/gateway.json"), "://"+s.agentsRole+"@")
 	s.Sh(migrateAlone + "pg doctor")
 	s.cron.Sh(migrateAlone + "export --to backup:$HOME --yes")
 	s.Sh(migrateAlone + "rollback --max-stall 5m --yes")
-	s.Sh(s.move() + s.as(s.operator))
+	s.Sh(s.move() + s.as(s.operatorRole))
 }
 
 // administrations are what happens to a database in its first year, each with the advice that the product prints.
@@ -109,7 +102,7 @@ var administrations = []struct {
 		s.db.Exec(t, "VACUUM FULL ANALYZE", "REINDEX DATABASE "+s.db.Name)
 	}},
 	{"a role for reports is added", func(t *testing.T, s *administeredServer) {
-		reports := s.addRole(t, "reports")
+		reports := s.db.Role(t, "reports")
 		s.db.Exec(t, "GRANT USAGE ON SCHEMA loopx_control_plane TO "+reports, "GRANT SELECT ON ALL TABLES IN SCHEMA loopx_control_plane TO "+reports,
 			"CREATE VIEW public.activity AS SELECT goal_id, committed_at FROM loopx_control_plane.authority_commits")
 	}},
@@ -121,52 +114,57 @@ var administrations = []struct {
 		s.disconnectAll(t)
 	}},
 	{"PUBLIC loses its privileges", func(t *testing.T, s *administeredServer) {
-		s.db.Exec(t, "REVOKE ALL ON DATABASE "+s.db.Name+" FROM PUBLIC, "+s.operator, "GRANT CONNECT ON DATABASE "+s.db.Name+" TO "+s.operator)
+		s.db.Exec(t, "REVOKE ALL ON DATABASE "+s.db.Name+" FROM PUBLIC, "+s.operatorRole,
+			"GRANT CONNECT ON DATABASE "+s.db.Name+" TO "+s.operatorRole)
 		s.runDoctorsStatement(t)
-		s.db.Exec(t, "REVOKE EXECUTE ON FUNCTION loopx_control_plane.loopx_migrate_set_aside FROM "+s.operator)
-		s.Expect("loopx-migrate pg doctor", 3, "as "+s.owner+", the owner of the tables", "pg install --operator-role "+s.operator)
-		s.Sh("loopx-migrate pg install --yes --operator-role " + s.operator + s.as(s.owner))
+		s.db.Exec(t, "REVOKE EXECUTE ON FUNCTION loopx_control_plane.loopx_migrate_set_aside FROM "+s.operatorRole)
+		s.Expect("loopx-migrate pg doctor", 3, "as "+s.ownerRole+", the owner of the tables",
+			"pg install --operator-role "+s.operatorRole)
+		s.install(" --operator-role " + s.operatorRole)
 	}},
 	{"an audit column is added", func(t *testing.T, s *administeredServer) {
 		s.db.Exec(t, "ALTER TABLE loopx_control_plane.authority_commits ADD audit_id bigserial")
 		s.Expect("loopx-migrate status", 6, "USAGE on the sequence", "pg install")
-		s.Sh("loopx-migrate pg install --yes" + s.withRoles() + s.as(s.owner))
+		s.install(s.withRoles())
 	}},
 	{"a table is given to another role", func(t *testing.T, s *administeredServer) {
-		s.db.Exec(t, "ALTER TABLE loopx_control_plane.authority_events OWNER TO "+s.addRole(t, "newcomer"))
+		s.db.Exec(t, "ALTER TABLE loopx_control_plane.authority_events OWNER TO "+s.db.Role(t, "newcomer"))
 		s.Sh("! " + migrateAlone + "rollback --max-stall 5m --yes")
-		s.Expect("loopx-migrate pg install --yes"+s.withRoles()+s.as(s.owner), 3, "ALTER TABLE loopx_control_plane.authority_events OWNER TO "+s.owner)
+		s.withPasswordOf(s.ownerRole).Expect("loopx-migrate pg install --yes"+s.withRoles()+s.as(s.ownerRole), 3,
+			"ALTER TABLE loopx_control_plane.authority_events OWNER TO "+s.ownerRole)
 		s.runDoctorsStatement(t)
 	}},
 	{"the owner leaves", func(t *testing.T, s *administeredServer) {
-		successor := s.addRole(t, "successor")
-		s.db.Exec(t, "REASSIGN OWNED BY "+s.owner+" TO "+successor, "DROP OWNED BY "+s.owner, "DROP ROLE "+s.owner)
-		s.owner = successor
+		successor := addRole(t, s.db, "successor", ownersPassword)
+		s.db.Exec(t, "REASSIGN OWNED BY "+s.ownerRole+" TO "+successor,
+			"DROP OWNED BY "+s.ownerRole, "DROP ROLE "+s.ownerRole)
+		s.ownerRole = successor
 	}},
 	{"the operator's role is renamed", func(t *testing.T, s *administeredServer) {
-		s.db.Exec(t, "ALTER ROLE "+s.operator+" RENAME TO "+s.operator+"_2")
-		s.operator += "_2"
+		s.db.Exec(t, "ALTER ROLE "+s.operatorRole+" RENAME TO "+s.operatorRole+"_2")
+		s.operatorRole += "_2"
 		s.Expect(migrateAlone+"rollback", 7, "of the Goal's recorded URL") // status reads with the hook's login
-		s.Sh("loopx-migrate adopt --all --yes" + s.as(s.operator))
+		s.Sh("loopx-migrate adopt --all --yes" + s.as(s.operatorRole))
 	}},
 	{"it is dumped, and restored without owners and privileges", func(t *testing.T, s *administeredServer) {
 		original := s.db
-		s.spare.Exec(t, "CREATE DATABASE restored OWNER "+s.owner)
+		s.spare.Exec(t, "CREATE DATABASE restored OWNER "+s.ownerRole)
 		s.disconnectAll(t)
 		s.useDatabase("restored")
-		s.Sh(fmt.Sprintf("%s --no-owner --no-privileges '%s' | %s -q -v ON_ERROR_STOP=1 %s", original.Program("pg_dump"),
-			original.DSN(pgtest.Admin), original.Program("psql"), strings.TrimPrefix(s.as(s.owner), " --postgres ")))
+		const load = "%s --no-owner --no-privileges '%s' | %s -q -v ON_ERROR_STOP=1 %s"
+		s.withPasswordOf(s.ownerRole).Sh(fmt.Sprintf(load, original.Program("pg_dump"),
+			original.DSN(pgtest.Admin), original.Program("psql"), strings.TrimPrefix(s.as(s.ownerRole), " --postgres ")))
 		s.spare.Exec(t, "ALTER DATABASE "+original.Name+" RENAME TO retired", "CREATE DATABASE "+original.Name)
-		s.Expect("loopx-migrate pg doctor"+s.as(s.operator), 7, "pg install with --operator-role")
-		s.Sh("loopx-migrate pg install --yes" + s.withRoles() + s.as(s.owner))
-		s.Expect("loopx-migrate adopt --all --yes"+s.as(s.operator), 5, "pg install --same-database")
-		s.Sh("loopx-migrate pg install --same-database --yes" + s.as(s.owner))
+		s.Expect("loopx-migrate pg doctor"+s.as(s.operatorRole), 7, "pg install with --operator-role")
+		s.install(s.withRoles())
+		s.Expect("loopx-migrate adopt --all --yes"+s.as(s.operatorRole), 5, "pg install --same-database")
+		s.install(" --same-database")
 		s.recordAddress()
 	}},
 	{"the server gets another port", func(t *testing.T, s *administeredServer) {
 		before := pgtest.NewProxy(t, s.db.Cluster, nil)
 		s.port = before.Port()
-		s.Sh("loopx-migrate adopt --all --yes" + s.as(s.operator)) // announced: the old address still answers
+		s.Sh("loopx-migrate adopt --all --yes" + s.as(s.operatorRole)) // announced: the old address still answers
 		s.Sh(agentWrite())
 		before.Close()
 		before.CutAll()
@@ -177,16 +175,17 @@ var administrations = []struct {
 		s.disconnectAll(t)
 		s.spare.Exec(t, "ALTER DATABASE "+s.db.Name+" RENAME TO renamed")
 		s.useDatabase("renamed")
-		s.Sh("loopx-migrate hook --yes" + s.as(s.agents))
+		s.Sh("loopx-migrate hook --yes" + s.as(s.agentsRole))
 	}},
 	{"it is renamed, and an earlier release has told the hook", func(t *testing.T, s *administeredServer) {
 		s.disconnectAll(t)
 		s.spare.Exec(t, "ALTER DATABASE "+s.db.Name+" RENAME TO renamed_again")
 		s.useDatabase("renamed_again")
 		s.Sh("sed -i s,/renamed,/renamed_again, ~/.local/state/loopx-migrate/plain/gateway.json && " + agentWrite())
-		s.Expect("loopx-migrate rollback --accept server_lost:shop --owner ana --reason gone --yes", 7, "adopt --all"+s.as(s.agents))
-		s.Expect("loopx-migrate status", 7, "adopt --all"+s.as(s.agents))
-		s.Sh("loopx-migrate adopt --all --yes" + s.as(s.agents))
+		s.Expect("loopx-migrate rollback --accept server_lost:shop --owner ana --reason gone --yes", 7,
+			"adopt --all"+s.as(s.operatorRole))
+		s.Expect("loopx-migrate status", 7, "adopt --all"+s.as(s.operatorRole))
+		s.Sh("loopx-migrate adopt --all --yes" + s.as(s.operatorRole))
 	}},
 }
 
@@ -203,8 +202,8 @@ func TestGoalOutlivesTheAdministrationOfItsDatabase_Slow(t *testing.T) {
 
 func TestManualRemovesATrialWithTheHook_Slow(t *testing.T) {
 	t.Parallel()
-	c := newCustomer(t)
-	line := fmt.Sprintf("127.0.0.1:%d:%s:%s:", c.db.Port(), c.db.Name, c.role)
+	c := newCustomerWithOneRole(t)
+	line := fmt.Sprintf("127.0.0.1:%d:%s:%s:", c.db.Port(), c.db.Name, c.ownerRole)
 	clitest.Must(t, os.WriteFile(filepath.Join(c.Home, ".pgpass"), []byte(line+`s3\:c\\ret`+"\n"), 0o600))
 	trial := c.With("LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), ""))
 	trial.Sh("loopx-migrate pg install --yes && loopx-migrate hook --yes && " + scriptedCutover)
@@ -213,7 +212,7 @@ func TestManualRemovesATrialWithTheHook_Slow(t *testing.T) {
 	require.True(t, hooked.hasGateway(), "the hook has started no gateway")
 
 	trial.Sh("loopx-migrate rollback --yes")
-	names := strings.NewReplacer("owner@", c.role+"@", "/loopx?", "/"+c.db.Name+"?",
+	names := strings.NewReplacer("owner@", c.ownerRole+"@", "/loopx?", "/"+c.db.Name+"?",
 		"DATABASE loopx", "DATABASE "+c.db.Name)
 	script := names.Replace(c.quoteManual("console", "DROP DATABASE"))
 	printed := trial.With("PGPASSWORD=" + rentedPassword).Shell(script).OK(t).Unwrapped()

@@ -30,11 +30,8 @@ func skipUnlessLongRun(t *testing.T) {
 func TestGuardRefusesNoAgentBesideStatusAndMoves_Slow(t *testing.T) {
 	skipUnlessLongRun(t)
 	c := newCustomer(t)
-	c.setPassword(rentedPassword)
-	pooler := c.startPgBouncer()
+	c.setUpServer(c.url(c.startPgBouncer(), "")).Sh(scriptedCutover)
 	direct := c.operatorAt(c.db.Port())
-	direct.Sh("loopx-migrate pg install --yes")
-	c.operatorAt(pooler).Sh("loopx-migrate hook --yes && " + scriptedCutover)
 	c.connectSecondHost()
 	// LoopX's own lock may time out on a busy machine, so only the guard's refusal counts.
 	const loop = `for i in $(seq %[1]d000 %[1]d200); do [ -e ~/stop ] && break
@@ -49,7 +46,7 @@ func TestGuardRefusesNoAgentBesideStatusAndMoves_Slow(t *testing.T) {
 		agent.AwaitText("Order")
 		direct.Sh("loopx-migrate status --no-loopx-check")
 	}
-	direct.Sh(onSecondHost + "loopx-migrate exec -- " + agentWrite())
+	direct.Sh(onSecondHost + execAsAgents + agentWrite())
 	for _, move := range []string{"cutover --to sqlite --max-stall 5m", "rollback"} {
 		direct.Sh("loopx-migrate " + move + " --yes --no-loopx-check --lock-timeout 1m")
 	}
@@ -60,7 +57,7 @@ func TestGuardRefusesNoAgentBesideStatusAndMoves_Slow(t *testing.T) {
 		assert.NotContains(t, agent.Stderr(), "lacks commits")
 		assert.Subset(t, c.listOrders(), strings.Split(strings.TrimSpace(agent.Stdout()), "\n"))
 	}
-	direct.Sh(onSecondHost + "loopx-migrate exec -- " + agentWrite())
+	direct.Sh(onSecondHost + execAsAgents + agentWrite())
 	c.Sh(agentWrite() + " && loopx-migrate status")
 }
 
@@ -70,7 +67,7 @@ func TestGuardTellsATestDumpFromAnotherRoute_Slow(t *testing.T) {
 	c.cutConnections()
 	dump, drop := c.db.Copy(t)
 	t.Cleanup(drop)
-	inDump := c.With("LOOPX_MIGRATE_POSTGRES=" + strings.TrimSuffix(c.url(c.db.Port(), ""), c.db.Name) + dump.Name)
+	inDump := c.shellOf(c.agentsRole, urlOf(c.agentsRole, c.db.Port(), dump.Name))
 	writeUnderExec := func() string { return "loopx-migrate exec -- " + agentWrite() }
 	c.Sh(agentWrite())
 	seen := c.Sh("cat " + seenFileOfShop)
@@ -78,7 +75,7 @@ func TestGuardTellsATestDumpFromAnotherRoute_Slow(t *testing.T) {
 	inDump.Sh(writeUnderExec() + " && " + writeUnderExec())
 	require.Equal(t, seen, c.Sh("cat "+seenFileOfShop), "a commit in the dump was recorded")
 
-	c.operatorAt(new(pgtest.Network).Start(t, c.db.Cluster)).Sh(writeUnderExec())
+	c.shellOf(c.agentsRole, c.url(new(pgtest.Network).Start(t, c.db.Cluster), "")).Sh(writeUnderExec())
 	assert.NotEqual(t, seen, c.Sh("cat "+seenFileOfShop), "a commit by another route was not recorded")
 	c.Sh(agentWrite() + " && loopx-migrate status --strict")
 }
@@ -103,10 +100,10 @@ func TestGuardRefusesNoAgentAfterASwitchover_Slow(t *testing.T) {
 	skipUnlessLongRun(t)
 	c := newCustomerInFormat(t, "v1")
 	next := c.db.Standby(t)
-	either := fmt.Sprintf("postgres://%s@127.0.0.1:%d,127.0.0.1:%d/%s", c.role, c.db.Port(), next.Port(), c.db.Name)
-	primary := " --postgres '" + either + "?target_session_attrs=read-write'"
-	firstHost := " --postgres '" + either + "?target_session_attrs=any'"
-	c.Sh("loopx-migrate adopt --all --yes" + primary + " && loopx-migrate hook --yes" + firstHost)
+	either := fmt.Sprintf("postgres://ROLE@127.0.0.1:%d,127.0.0.1:%d/%s", c.db.Port(), next.Port(), c.db.Name)
+	primary := either + "?target_session_attrs=read-write"
+	c.shellOf(c.operatorRole, primary).Sh("loopx-migrate adopt --all --yes")
+	c.Sh(c.hookCommand(either + "?target_session_attrs=any"))
 	c.Sh(agentWrite())
 
 	c.whileServerIsDown(t, "touch data/standby.signal")
@@ -114,8 +111,8 @@ func TestGuardRefusesNoAgentAfterASwitchover_Slow(t *testing.T) {
 	next.Promote(t)
 
 	c.Shell(agentWrite()).Want(t, 1).WantAbsent(t, "lacks commits")
-	c.Expect("loopx-migrate status --strict", 6, "through the hook's URL")
-	c.Sh("loopx-migrate hook --yes" + primary)
+	c.shellOf(c.operatorRole, primary).Expect("loopx-migrate status --strict", 6, "through the hook's URL")
+	c.Sh(c.hookCommand(primary))
 	c.restartLoopX()
 	c.Sh(agentWrite() + " && loopx-migrate status --strict")
 }
@@ -141,9 +138,8 @@ func TestHookWarnsOfALossInTheStateFile_Slow(t *testing.T) {
 	lose := failOverAtNewAddress(t, c)
 	c.Sh("cp " + seenFileOfShop + " ~/seen && " + agentWrite() + " && cp ~/seen " + seenFileOfShop)
 	operator := lose()
-	const withoutPassword = `"$(echo "$LOOPX_MIGRATE_POSTGRES" | sed 's|:[^:/]*@|@|')"`
 
-	t.Log(operator.Expect("loopx-migrate hook --yes --postgres "+withoutPassword, 0, "has lost commits", "adopt --all"))
+	t.Log(operator.Expect("loopx-migrate hook --yes --postgres "+agentsURLOfShell, 0, "has lost commits", "adopt --all"))
 
 	operator.Expect("loopx-migrate adopt --all --yes", 3, "commits_missing")
 }

@@ -211,7 +211,8 @@ func admitsOnlyItsUsers(t *testing.T, h *host) {
 	clitest.Must(t, os.WriteFile(filepath.Join(root, "program"), binary, 0o755))
 	clitest.Must(t, os.Chown(root, 61000, 61000))
 	socket := filepath.Join(root, "socket")
-	testHost(t).With("HOME="+root, "PGPASSWORD="+h.server.Password()).Start("env", "-C", root, "setpriv", "--reuid=61000", "--regid=61000", "--clear-groups",
+	service := testHost(t).With("HOME="+root, "PGPASSWORD="+agentsPassword)
+	service.Start("env", "-C", root, "setpriv", "--reuid=61000", "--regid=61000", "--clear-groups",
 		filepath.Join(root, "program"), "gateway", "--output=json", "--runtime-root", root, "--socket", socket, "--postgres", h.server.agents, "--allow-user=root").AwaitText("listening")
 	if a := testHost(t).RunJSON(append(hookCall(t, socket, selector, "commitAuthority"), "61001")...); a.Reason() != "gateway_user_not_admitted" || a.Str("status") != "failed" {
 		t.Errorf("a user who is not admitted\n%s", a)

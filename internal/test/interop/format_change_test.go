@@ -12,7 +12,7 @@ import (
 
 func TestInteropManualLeadsTwoGoalsFromFormatV0ToV1(t *testing.T) {
 	t.Parallel()
-	c := newCustomer(t)
+	c := newCustomerWithoutRoles(t)
 	c.db.Exec(t, "CREATE ROLE owner LOGIN PASSWORD 'of-owner'", "CREATE ROLE operator LOGIN PASSWORD 'of-operator'",
 		"CREATE ROLE loopx LOGIN PASSWORD 'of-agents'",
 		"CREATE DATABASE loopx OWNER owner", "CREATE DATABASE agents OWNER owner")

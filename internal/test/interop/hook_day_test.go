@@ -80,10 +80,9 @@ func TestDayWithTheHook_Slow(t *testing.T) {
 	t.Run("PostgreSQL", func(t *testing.T) {
 		h := nextMorning(t)
 		h.server = newSharedServer(t, "v0")
-		h.saveAgentsPassword(t)
-		h.start(h.connected(h.server.agents, "--output=json", "--loopx", h.release, "hook", "--yes")).WaitJSON().OK(t)
+		h.connectAgents()
 		h.moveToServer()
-		got := h.hookedLives(w, func() { h.keepsSecret(h.server.Password()) }, func() { h.execute("rollback") })
+		got := h.hookedLives(w, func() { h.keepsSecret(agentsPassword) }, func() { h.execute("rollback") })
 		sameDay(t, want, got)
 		if source := got[0].Str("authority_read", "source_authority"); source != "postgresql_v0" {
 			t.Errorf("the day began on %q: %s", source, got[0].Text)

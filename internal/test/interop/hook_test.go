@@ -245,9 +245,9 @@ func TestPlainLoopXOnPostgreSQL_Slow(t *testing.T) {
 	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
 	h.release, _ = privateLoopX(t)
 	h.agent = []string{"env", "-i", "HOME=" + h.home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", compileCache(), "TMPDIR=" + h.home, runMark + "=" + installed.mark}
-	h.saveAgentsPassword(t)
-	h.start(h.connected(h.server.agents, "--output=json", "--loopx", h.release, "hook", "--yes")).WaitJSON().OK(t)
-	if settings, err := os.ReadFile(filepath.Join(h.home, ".local", "state", "loopx-migrate", "plain", "gateway.json")); err != nil || strings.Contains(string(settings), h.server.Password()) {
+	h.connectAgents()
+	settings, err := os.ReadFile(filepath.Join(h.home, ".local", "state", "loopx-migrate", "plain", "gateway.json"))
+	if err != nil || strings.Contains(string(settings), agentsPassword) {
 		t.Errorf("the hook's settings: %s, %v", settings, err)
 	}
 	todo := h.asAgent(addTodo("before")...).OK(t).Str("todo_id")

@@ -34,7 +34,7 @@ func (c *customer) verified(port int) string {
 func (c *customer) altering(begin, end string) (string, func(), func()) {
 	alter := func(statement string) func() {
 		return func() {
-			c.db.Exec(c.T, "ALTER ROLE "+c.role+" "+statement)
+			c.db.Exec(c.T, "ALTER ROLE "+c.operatorRole+" "+statement, "ALTER ROLE "+c.agentsRole+" "+statement)
 			c.cutConnections()
 		}
 	}
@@ -70,8 +70,9 @@ var behaviours = map[string]behaviour{
 		url, begin, _ := c.altering("BYPASSRLS CREATEROLE CREATEDB REPLICATION", "")
 		begin()
 		// Another tenant's Goal of the same name is then visible to every query that forgets its tenant.
+		c.installSchema(url)
 		c.With("LOOPX_MIGRATE_POSTGRES=" + url).Sh("mkdir ../other && cd ../other && export HOME=$PWD && loopx bootstrap --goal-id shop --objective Other && " +
-			"loopx-migrate pg install --yes && " + strings.Replace(scriptedCutover, "--tenant shop", "--tenant other", 1))
+			strings.Replace(scriptedCutover, "--tenant shop", "--tenant other", 1))
 		return url, begin, func() {}
 	}},
 	"replaces its certificate authority": {cause: "sslrootcert", set: func(c *customer) (string, func(), func()) {
@@ -114,7 +115,11 @@ func (c *customer) startPgBouncer() int {
 		clitest.Must(t, err)
 		clitest.Must(t, os.WriteFile(filepath.Join(dir, name), text, 0o644))
 	}
-	clitest.Must(t, os.WriteFile(filepath.Join(dir, "users"), []byte(`"`+c.role+`" "`+rentedPassword+`"`+"\n"), 0o644))
+	var users []byte
+	for _, role := range []string{c.ownerRole, c.operatorRole, c.agentsRole} {
+		users = fmt.Appendf(users, `"%s" "%s"`+"\n", role, c.passwordOf(role))
+	}
+	clitest.Must(t, os.WriteFile(filepath.Join(dir, "users"), users, 0o644))
 	clitest.Must(t, os.WriteFile(filepath.Join(dir, "ini"), fmt.Appendf(nil, "[databases]\n* = host=127.0.0.1 port=%d\n[pgbouncer]\nlisten_addr = 127.0.0.1\n"+
 		"listen_port = %d\nunix_socket_dir =\npool_mode = transaction\ndefault_pool_size = 3\nauth_type = scram-sha-256\nauth_file = %[3]s/users\n"+
 		"client_tls_sslmode = require\nclient_tls_cert_file = %[3]s/server.crt\nclient_tls_key_file = %[3]s/server.key\n", c.db.Port(), port, dir), 0o644))
@@ -136,14 +141,14 @@ func TestHostedDatabases_Slow(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := newCustomer(t)
-			c.setPassword(rentedPassword)
 			url, begin, end := b.set(c)
 			env := []string{"LOOPX_MIGRATE_POSTGRES=" + url}
-			c.db.Exec(t, "CREATE DATABASE spare OWNER "+c.role)
-			spare := " '" + strings.NewReplacer(":s3%3Ac%5Cret", "", "/"+c.db.Name+"?", "/spare?").Replace(url) + "'"
-			c.With(env...).Sh("loopx-migrate pg install --yes && loopx-migrate hook --yes && loopx-migrate pg install --yes --postgres" + spare)
+			c.db.Exec(t, "CREATE DATABASE spare OWNER "+c.ownerRole)
+			spare := urlAs(c.operatorRole, strings.Replace(url, "/"+c.db.Name+"?", "/spare?", 1))
+			c.setUpServer(url)
+			c.installSchema(spare)
 			for _, command := range [][2]string{
-				{"rehearse", "loopx-migrate rehearse --loopx none --operations 10 --arms postgresql --server" + spare},
+				{"rehearse", "loopx-migrate rehearse --loopx none --operations 10 --arms postgresql --server '" + spare + "'"},
 				{"cutover", scriptedCutover},
 				{"write", agentWrite()},
 				{"status", "loopx-migrate status"},
@@ -173,7 +178,8 @@ func TestAReplicaIsNotALoss_Slow(t *testing.T) {
 	replica := c.db.On(c.db.Standby(t))
 	c.db.Exec(t, "ALTER SYSTEM SET synchronous_commit = remote_apply", "SELECT pg_reload_conf()")
 	primary := []string{"LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), "")}
-	c.With(primary...).Sh("loopx-migrate pg install --yes && " + scriptedCutover)
+	c.installSchema(c.url(c.db.Port(), ""))
+	c.With(primary...).Sh(scriptedCutover)
 	c.db.WaitForNobody(t)
 	replica.Exec(t, "SELECT pg_wal_replay_pause()")
 	c.With(primary...).Sh("loopx-migrate exec -- " + agentWrite() + " && loopx-migrate status")

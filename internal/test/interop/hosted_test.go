@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,95 +19,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
 )
 
-// customer has one LoopX of their own, one Goal, and a rented database with one role, a password and TLS.
-type customer struct {
-	clitest.Host // with only the variables that cron gives a command
-	db           *pgtest.Database
-	role, ca     string
-	program      string
-}
-
-const rentedPassword = `s3:c\ret`
-
-func newCustomer(t testing.TB) *customer {
-	t.Helper()
-	cluster := pgtest.Own(t)
-	ca := cluster.UseTLS(t, false)
-	c := newCustomerOf(t, cluster.Database(t))
-	c.ca = ca
-	return c
-}
-
-func newCustomerOf(t testing.TB, db *pgtest.Database) *customer {
-	t.Helper()
-	c := &customer{Host: clitest.Host{T: t, Home: publicDir(t), Bare: true, Timeout: patience}, db: db}
-	c.role, c.Dir = c.db.Role(t, "team"), filepath.Join(c.Home, "shop")
-	c.db.Exec(t, "ALTER DATABASE "+c.db.Name+" OWNER TO "+c.role, "ALTER ROLE "+c.role+" PASSWORD '"+rentedPassword+"'")
-	loopx, _ := privateLoopX(t)
-	c.program = filepath.Join(filepath.Dir(loopx), "loopx-migrate")
-	clitest.Must(t, os.Symlink(program(t, built), c.program))
-	clitest.Must(t, os.Mkdir(c.Dir, 0o700))
-	c.Env = []string{"TMPDIR=" + c.Home, "PATH=" + filepath.Dir(loopx) + ":" + os.Getenv("PATH")}
-	for _, name := range []string{runMark, "LOOPX_USAGE_PING", "LOOPX_EFFECT_RUNTIME_IDLE_MS", "NODE_COMPILE_CACHE", "LOOPX_MIGRATE_SHARED_PIDS"} {
-		c.Env = append(c.Env, name+"="+os.Getenv(name))
-	}
-	c.Sh("git init -q && loopx bootstrap --goal-id shop --objective Ship && " + agentWrite())
-	return c
-}
-
-var todos atomic.Int64
-
-func agentWrite() string {
-	return fmt.Sprintf("loopx todo add --goal-id shop --role agent --text 'Order %d'", todos.Add(1))
-}
-
-// url is the provider's connection string.
-func (c *customer) url(port int, query string) string {
-	return fmt.Sprintf("postgres://%s:s3%%3Ac%%5Cret@127.0.0.1:%d/%s%s", c.role, port, c.db.Name, query)
-}
-
-func (c *customer) wantFailure(env []string, script string, words ...string) {
-	c.T.Helper()
-	r := c.With(env...).Shell(script)
-	if r.Exit == 0 || slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(r.Unwrapped(), word) }) {
-		c.T.Errorf("with %q, want a failure that says %q\n%s", env, words, r)
-	}
-}
-
-func (c *customer) setPassword(password string) {
-	c.T.Helper()
-	c.setPasswordOf(c.role, password)
-}
-
-func (c *customer) setPasswordOf(role, password string) {
-	c.T.Helper()
-	line := "*:*:*:" + role + ":" + strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(password) + "\n"
-	clitest.Must(c.T, os.WriteFile(filepath.Join(c.Home, ".pgpass"), []byte(line), 0o600))
-}
-
-func (c *customer) cutConnections() {
-	c.T.Helper()
-	c.db.Exec(c.T, "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = '"+c.role+"'")
-}
-
-// restartLoopX ends LoopX's background process, so that the hook's next gateway reads its settings.
-func (c *customer) restartLoopX() {
-	c.T.Helper()
-	plainUser{user: user{c.Host}, program: c.program}.endBackgroundProcesses()
-}
-
-const scriptedCutover = "loopx-migrate cutover --to postgres --tenant shop --max-stall 5m --yes " +
-	"--accept needs_service_runtime --accept rehearsal_missing --reason test"
-
 // The guide's first recipe, in a terminal. TLS is required through libpq's variables and a relative path, which
 // the hook's gateway does not get.
 func TestInteropPostgreSQLInOneCommand(t *testing.T) {
 	t.Parallel()
-	c := newCustomer(t)
+	c := newCustomerWithOneRole(t)
 	ca, err := filepath.Rel(c.Dir, c.ca)
 	clitest.Must(t, err)
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), ""), "PGSSLMODE=verify-full", "PGSSLROOTCERT=" + ca}
-	pgpass, line := filepath.Join(c.Home, ".pgpass"), fmt.Sprintf("127.0.0.1:%d:%s:%s:", c.db.Port(), c.db.Name, c.role)
+	pgpass := filepath.Join(c.Home, ".pgpass")
+	line := fmt.Sprintf("127.0.0.1:%d:%s:%s:", c.db.Port(), c.db.Name, c.agentsRole)
 	c.wantFailure(env, scriptedCutover, "pg install", "hook --confirm", line+"PASSWORD")
 	if _, err := os.Stat(pgpass); err == nil || c.db.Text(t, "SELECT to_regnamespace('loopx_control_plane')::text") != "" {
 		t.Fatal("--yes has installed something")
@@ -137,7 +57,7 @@ func TestInteropPostgreSQLInOneCommand(t *testing.T) {
 		t.Errorf("the password was recorded: %s", text)
 	}
 
-	c.db.Exec(t, "ALTER ROLE "+c.role+" PASSWORD 'second'")
+	c.db.Exec(t, "ALTER ROLE "+c.agentsRole+" PASSWORD 'second'")
 	c.cutConnections()
 	c.wantFailure(nil, agentWrite(), ".pgpass")
 	c.setPassword("second")
@@ -165,9 +85,9 @@ func assertDialogIsShort(t *testing.T, screen string) {
 func TestHookRefusesWhatExecRefuses_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
-	c.setPassword(rentedPassword)
-	url := strings.Replace(c.url(c.db.Port(), ""), ":s3%3Ac%5Cret", "", 1)
-	c.With("LOOPX_MIGRATE_POSTGRES=" + url).Sh("loopx-migrate pg install --yes && " + scriptedCutover)
+	url := urlAs(c.agentsRole, c.url(c.db.Port(), ""))
+	c.installSchema(url)
+	c.operatorAt(c.db.Port()).Sh(scriptedCutover)
 	other, key := pgtest.Certificate(t, "other")
 	const list = "loopx todo list --goal-id shop"
 	for _, row := range []struct{ ssl, variables, cause string }{
@@ -191,11 +111,11 @@ func TestHookRefusesWhatExecRefuses_Slow(t *testing.T) {
 		c.With(env...).Sh("loopx-migrate hook --remove --yes && loopx-migrate hook --yes --postgres " + url)
 		c.restartLoopX()
 		if row.cause == "" {
-			c.With(env...).Sh("loopx-migrate exec -- " + list)
+			c.With(env...).Sh("loopx-migrate exec --postgres " + url + " -- " + list)
 			c.Sh(list)
 			continue
 		}
-		c.wantFailure(env, "loopx-migrate exec -- "+list, row.cause)
+		c.wantFailure(env, "loopx-migrate exec --postgres "+url+" -- "+list, row.cause)
 		c.wantFailure(nil, list, row.cause)
 	}
 }
@@ -203,7 +123,7 @@ func TestHookRefusesWhatExecRefuses_Slow(t *testing.T) {
 // Release 0.5.0 recorded a URL without libpq's variables.
 func TestStatusNamesAWeakerRecord_Slow(t *testing.T) {
 	t.Parallel()
-	c := newCustomer(t)
+	c := newCustomerWithOneRole(t) // so that the hook uses the record
 	c.setPassword(rentedPassword)
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), ""), "PGSSLMODE=verify-full", "PGSSLROOTCERT=" + c.ca}
 	old := released.Program(t, "dedd2185", "loopx-migrate")
@@ -228,8 +148,7 @@ func TestStatusNamesAWeakerRecord_Slow(t *testing.T) {
 func TestAPasswordIsRotatedWhileAgentsPoll_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
-	c.setPassword(rentedPassword)
-	c.With("LOOPX_MIGRATE_POSTGRES=" + c.verified(c.db.Port())).Sh("loopx-migrate pg install --yes && loopx-migrate hook --yes && " + scriptedCutover)
+	c.setUpServer(c.verified(c.db.Port())).Sh(scriptedCutover)
 	c.Sh(agentWrite())
 	const listGateways = `for p in /proc/[0-9]*; do tr '\0' ' ' <$p/cmdline | grep -q "^$PROGRAM .*exec-gateway" && echo $p; done 2>/dev/null; true`
 	gateways := c.With("PROGRAM=" + c.program).Shell(listGateways).OK(t).Unwrapped()
@@ -254,7 +173,7 @@ func TestAPasswordIsRotatedWhileAgentsPoll_Slow(t *testing.T) {
 	}
 	defer agents.Wait()
 	defer stopped.Store(true)
-	c.db.Exec(t, "ALTER ROLE "+c.role+" PASSWORD 'second'")
+	c.db.Exec(t, "ALTER ROLE "+c.agentsRole+" PASSWORD 'second'")
 	c.cutConnections()
 	clitest.Await(t, "the old password is refused", func() bool { return failedBefore.Load() >= 4 })
 	c.setPassword("second")
@@ -268,16 +187,16 @@ func TestAPasswordIsRotatedWhileAgentsPoll_Slow(t *testing.T) {
 func TestRehearsalOnAnEmptyDatabaseNamesPgInstall_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
-	c.setPassword(rentedPassword)
-	url := " '" + strings.Replace(c.verified(c.db.Port()), ":s3%3Ac%5Cret", "", 1) + "'"
-	rehearse := "loopx-migrate rehearse --loopx none --operations 10 --arms postgresql --server" + url
-	c.wantFailure(nil, rehearse, "pg install")
-	c.Sh("loopx-migrate pg install --yes --postgres" + url + " && " + rehearse)
+	url := urlAs(c.operatorRole, c.verified(c.db.Port()))
+	rehearse := "loopx-migrate rehearse --loopx none --operations 10 --arms postgresql --server '" + url + "'"
+	c.wantFailure([]string{"PGPASSWORD=" + rentedPassword}, rehearse, "pg install")
+	c.installSchema(url)
+	c.withPasswordOf(c.operatorRole).Sh(rehearse)
 }
 
 func TestTheHooksPasswordIsTriedAndItsOwn_Slow(t *testing.T) {
 	t.Parallel()
-	c := newCustomer(t)
+	c := newCustomerWithOneRole(t)
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + strings.Replace(c.verified(c.db.Port()), fmt.Sprint(":", c.db.Port()), "", 1), fmt.Sprint("PGPORT=", c.db.Port())}
 	if text := c.With(env...).Shell("loopx-migrate pg install --yes && loopx-migrate hook --yes && " + scriptedCutover).OK(t).Unwrapped(); strings.Contains(text, "Agents can ") {
 		t.Errorf("the hook has no password, and the move says: %s", text)
@@ -287,7 +206,7 @@ func TestTheHooksPasswordIsTriedAndItsOwn_Slow(t *testing.T) {
 
 	// PGPASSWORD is that of another role than the hook's.
 	agents, pgpass := c.db.Role(t, "agents"), filepath.Join(c.Home, ".pgpass")
-	asAgents := strings.Replace(c.verified(c.db.Port()), c.role+":s3%3Ac%5Cret", agents, 1)
+	asAgents := urlAs(agents, c.verified(c.db.Port()))
 	c.With(env...).Sh("loopx-migrate hook --yes --postgres '" + asAgents + "'")
 	term := openTerminal(c.With("PGPASSWORD=" + rentedPassword))
 	term.await("$")
@@ -314,9 +233,9 @@ func TestTheHooksPasswordIsTriedAndItsOwn_Slow(t *testing.T) {
 func TestRestoreBesideAServerAfterBootstrap_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
-	c.setPassword(rentedPassword)
+	c.installSchema(c.verified(c.db.Port()))
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + c.verified(c.db.Port())}
-	c.With(env...).Sh("echo '- Tests first.' >> .loopx/goals/shop/ACTIVE_GOAL_STATE.md && loopx-migrate pg install --yes && " + scriptedCutover +
+	c.With(env...).Sh("echo '- Tests first.' >> .loopx/goals/shop/ACTIVE_GOAL_STATE.md && " + scriptedCutover +
 		" && loopx-migrate export --to backup:../shop.tar.gz --yes")
 	const onLaptop = "mkdir -p ../laptop/shop && cd ../laptop/shop && export HOME=$(dirname $PWD) && "
 	const restore = "loopx-migrate restore ../../shop.tar.gz --take backup --yes"
@@ -332,7 +251,7 @@ func TestRestoreBesideAServerAfterBootstrap_Slow(t *testing.T) {
 // The hook's password is stored before the result says whether agents can work.
 func TestASecondHostJoinsInATerminal_Slow(t *testing.T) {
 	t.Parallel()
-	c := newCustomer(t)
+	c := newCustomerWithOneRole(t)
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), "")}
 	c.With(env...).Sh("loopx-migrate pg install --yes && " + scriptedCutover)
 	c.restartLoopX()

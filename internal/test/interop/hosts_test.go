@@ -25,14 +25,16 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
-// sharedServer is a server that takes TCP connections only with TLS and a password.
+// sharedServer is a server that takes TCP connections only with TLS and a password. It has the manual's three
+// roles. Password is the operator's.
 type sharedServer struct {
 	*pgtest.Database
-	operator, agents string // URLs without the password
+	owner, operator, agents string // URLs without the password
 }
 
 func newSharedServer(t testing.TB, format string) *sharedServer {
@@ -42,17 +44,29 @@ func newSharedServer(t testing.TB, format string) *sharedServer {
 	t.Cleanup(func() { clitest.Must(t, cluster.Remove()) })
 	s := &sharedServer{Database: &pgtest.Database{Cluster: &pgtest.Cluster{Cluster: cluster}, Name: "postgres"}}
 	certificate := s.requireTLS(t)
-	operator, agents := s.Role(t, "operator"), s.Role(t, "agents")
-	preview := testHost(t).RunJSON(program(t, built), "--output=json", "--postgres", cluster.URL(s.Name, pgtest.Admin),
-		"pg", "install", "--store-format", format,
-		"--operator-role", operator, "--runtime-role", agents, "--bind", agents+"=acme")
-	testHost(t).RunJSON(preview.OK(t).Next(t)...).OK(t)
+	owner, operator := addRole(t, s.Database, "owner", ownersPassword), s.Role(t, "operator")
+	agents := addRole(t, s.Database, "agents", agentsPassword)
+	s.Exec(t, "ALTER DATABASE "+s.Name+" OWNER TO "+owner)
+	at := fmt.Sprintf("@127.0.0.1:%d/postgres?sslmode=verify-full&sslrootcert=%s", s.Port(), certificate)
+	s.owner, s.operator, s.agents = "postgres://"+owner+at, "postgres://"+operator+at, "postgres://"+agents+at
+	testHost(t).With("PGPASSWORD="+ownersPassword).Run(program(t, built), "--postgres", s.owner,
+		"pg", "install", "--store-format", format, "--yes",
+		"--operator-role", operator, "--runtime-role", agents, "--bind", agents+"=acme").OK(t)
 	if got := s.Text(t, "SELECT schema_version FROM loopx_control_plane.authority_store_metadata"); !strings.HasSuffix(got, format) {
 		t.Fatalf("the database has the format %s, want %s", got, format)
 	}
-	at := fmt.Sprintf("@127.0.0.1:%d/postgres?sslmode=verify-full&sslrootcert=%s", s.Port(), certificate)
-	s.operator, s.agents = "postgres://"+operator+at, "postgres://"+agents+at
 	return s
+}
+
+// passwordFor returns the password of one of the server's URLs.
+func (s *sharedServer) passwordFor(url string) string {
+	switch url {
+	case s.owner:
+		return ownersPassword
+	case s.agents:
+		return agentsPassword
+	}
+	return s.Password()
 }
 
 // requireTLS returns the path of the server's certificate.
@@ -124,7 +138,18 @@ func newHost(g goal, s *sharedServer) *host {
 
 // connected is a command of this program with a database credential.
 func (h *host) connected(url string, words ...string) []string {
-	return append([]string{"env", "PGPASSWORD=" + h.server.Password(), program(h.t, built), "--postgres", url}, words...)
+	password := "PGPASSWORD=" + h.server.passwordFor(url)
+	return append([]string{"env", password, program(h.t, built), "--postgres", url}, words...)
+}
+
+// connectAgents saves the agents' password, which serves no other role, and gives the hook their URL. The host's LoopX
+// must be a private one.
+func (h *host) connectAgents() {
+	h.t.Helper()
+	line, _ := pgurl.PasswordLine(h.server.agents)
+	clitest.Must(h.t, os.WriteFile(filepath.Join(h.home, ".pgpass"), []byte(line+agentsPassword+"\n"), 0o600))
+	hook := []string{"--output=json", "--loopx", h.release, "hook", "--yes", "--postgres", h.server.agents}
+	h.start([]string{program(h.t, built)}, hook).WaitJSON().OK(h.t)
 }
 
 func (h *host) start(parts ...[]string) *clitest.Process {

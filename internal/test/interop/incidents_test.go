@@ -32,10 +32,6 @@ type incident struct {
 
 const localStores = "~/.loopx/authority"
 
-func (c *customer) operatorAt(port int) clitest.Host {
-	return c.With("LOOPX_MIGRATE_POSTGRES=" + c.url(port, ""))
-}
-
 // startStandby starts a standby for which no commit waits.
 func (c *customer) startStandby(t *testing.T) *pgtest.Cluster {
 	standby := c.db.Standby(t)
@@ -78,7 +74,7 @@ func replaceServerData(script string, statements ...string) func(*testing.T, *cu
 		return func() (clitest.Host, func()) {
 			c.whileServerIsDown(t, "cp -a data newer && "+script)
 			c.db.Exec(t, statements...)
-			return c.Host, func() { c.whileServerIsDown(t, "rm -r data && mv newer data") }
+			return c.withPasswordOf(c.operatorRole), func() { c.whileServerIsDown(t, "rm -r data && mv newer data") }
 		}
 	}
 }
@@ -102,21 +98,19 @@ func nameStandby(t *testing.T, c *customer) func() (clitest.Host, func()) {
 func makeServerReadOnly(t *testing.T, c *customer) func() (clitest.Host, func()) {
 	return func() (clitest.Host, func()) {
 		c.setReadOnly(t, "on")
-		return c.Host, func() { c.setReadOnly(t, "off") }
+		return c.withPasswordOf(c.operatorRole), func() { c.setReadOnly(t, "off") }
 	}
 }
 
 func pointHookAtLaggingCopy(t *testing.T, c *customer) func() (clitest.Host, func()) {
 	lagging := c.startStandby(t)
 	lagging.Promote(t)
-	hookAt := func(port int) string {
-		return fmt.Sprintf("loopx-migrate hook --yes --postgres postgres://%s@127.0.0.1:%d/%s", c.role, port, c.db.Name)
-	}
+	hookAt := func(port int) string { return c.hookCommand(c.url(port, "")) }
 	return func() (clitest.Host, func()) {
 		c.setReadOnly(t, "on")
 		c.Expect(hookAt(lagging.Port()), 0, "may lose work", "names a copy")
 		c.setReadOnly(t, "off")
-		return c.Host, func() {
+		return c.withPasswordOf(c.operatorRole), func() {
 			lagging.Stop()
 			c.Sh(hookAt(c.db.Port()))
 		}
@@ -224,7 +218,8 @@ func checkIncident(t *testing.T, i incident, store string, hasSeenWork bool) {
 	operator.Shell("loopx-migrate " + endRollback) // the rollback below shows that it has freed nothing
 
 	end()
-	c.Sh("loopx-migrate status --strict && loopx-migrate rollback --yes")
+	c.Sh("loopx-migrate status --strict")
+	c.withPasswordOf(c.operatorRole).Sh("loopx-migrate rollback --yes")
 	assert.Equal(t, orders, c.listOrders())
 	c.Sh(agentWrite())
 }
@@ -288,12 +283,11 @@ func replaceDatabaseByDump(t *testing.T, c *customer) func() clitest.Host {
 	c.Sh(fmt.Sprintf("%s '%s' >~/dump.sql", c.db.Program("pg_dump"), c.db.DSN(pgtest.Admin)))
 	return func() clitest.Host {
 		maintenance := pgtest.Database{Cluster: c.db.Cluster, Name: "postgres"}
-		maintenance.Exec(t, "DROP DATABASE "+c.db.Name+" WITH (FORCE)", "CREATE DATABASE "+c.db.Name+" OWNER "+c.role)
+		maintenance.Exec(t, "DROP DATABASE "+c.db.Name+" WITH (FORCE)", "CREATE DATABASE "+c.db.Name+" OWNER "+c.ownerRole)
 		c.Sh(fmt.Sprintf("%s -q -v ON_ERROR_STOP=1 '%s' <~/dump.sql", c.db.Program("psql"), c.db.DSN(pgtest.Admin)))
 		c.requireAgentIsStoppedByLoss()
-		operator := c.operatorAt(c.db.Port())
-		operator.Sh("loopx-migrate pg rotate-identity --yes")
-		return operator
+		c.ownerAt(c.db.Port()).Sh("loopx-migrate pg rotate-identity --yes")
+		return c.operatorAt(c.db.Port())
 	}
 }
 
@@ -316,19 +310,23 @@ func (c *customer) requireAgentIsStoppedByLoss() {
 func newCustomerInFormat(t *testing.T, format string) *customer {
 	c := newCustomer(t)
 	c.db.Restart(t, "ssl = off")
-	c.setPassword(rentedPassword)
-	c.operatorAt(c.db.Port()).Sh("loopx-migrate pg install --yes --store-format " + format +
-		" && loopx-migrate hook --yes && " + scriptedCutover + " --no-loopx-check")
+	c.setUpServer(c.url(c.db.Port(), ""), "--store-format", format).Sh(scriptedCutover + " --no-loopx-check")
 	return c
 }
 
 // onSecondHost begins a script that runs in another home, and with the URL of the shell that runs it.
 const onSecondHost = "mkdir -p ~/laptop/shop && cd ~/laptop/shop && export HOME=~/laptop TMPDIR=~/laptop && "
 
+// agentsURLOfShell is a word of a script: the address in the operator's shell, with the agents' role.
+const agentsURLOfShell = `"$(echo "$LOOPX_MIGRATE_POSTGRES" | sed 's|_operator:[^@]*@|_agents@|')"`
+
+// execAsAgents begins a command that logs in there with the password in ~/.pgpass.
+const execAsAgents = "env -u LOOPX_MIGRATE_POSTGRES loopx-migrate exec --postgres " + agentsURLOfShell + " -- "
+
 // connectSecondHost connects that host directly to the database. Its agents run under exec.
 func (c *customer) connectSecondHost() {
 	c.operatorAt(c.db.Port()).Sh(onSecondHost + "git init -q && loopx bootstrap --goal-id shop --objective Other && " +
-		"loopx-migrate adopt --to postgres --tenant shop --yes")
+		"cp -p ../../.pgpass ~ && loopx-migrate adopt --to postgres --tenant shop --yes")
 }
 
 // writeOnSecondHost first adopts a new identity, if there is one. That host has seen none of the lost commits.
@@ -337,7 +335,7 @@ func writeOnSecondHost(operator clitest.Host) {
 	if rotated := regexp.MustCompile(`identity_rotated:postgresql:\w+`).FindString(preview); rotated != "" {
 		operator.Sh(onSecondHost + "loopx-migrate adopt --yes --reason test --accept " + rotated)
 	}
-	operator.Sh(onSecondHost + "loopx-migrate exec -- " + agentWrite())
+	operator.Sh(onSecondHost + execAsAgents + agentWrite())
 }
 
 func checkLossWithoutCopy(t *testing.T, loss serverLoss, format string, hasSecondHost bool) {
@@ -412,7 +410,7 @@ func TestOwnerCanAcceptALossThatOnlyTheStateFileShows_Slow(t *testing.T) {
 
 func TestInteropVerdictComesByTheHooksURL(t *testing.T) {
 	t.Parallel()
-	c := newCustomerInPostgreSQL(t)
+	c := newOneRoleCustomerInPostgreSQL(t) // the server itself would name a runtime role's obstacle
 	const options = "?options=-c%20default_transaction_read_only%3Doff"
 	c.setReadOnly(t, "on")
 	require.NotZero(t, c.Shell(agentWrite()).Exit)
@@ -445,10 +443,8 @@ func TestSwitchoverLeadsToRecordingTheAddress_Slow(t *testing.T) {
 func TestPreflightPassesBesideAgentsBehindAPooler_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
-	c.setPassword(rentedPassword)
-	pooled, direct := c.operatorAt(c.startPgBouncer()), c.operatorAt(c.db.Port())
-	direct.Sh("loopx-migrate pg install --yes")
-	pooled.Sh("loopx-migrate hook --yes && " + scriptedCutover)
+	c.setUpServer(c.url(c.startPgBouncer(), "")).Sh(scriptedCutover)
+	direct := c.operatorAt(c.db.Port())
 	agent := c.Start("sh", "-c", `for i in $(seq 1000 1200); do [ -e ~/stop ] && exit 0
 		loopx todo add --goal-id shop --role agent --text "Order $i" >/dev/null && echo "Order $i"; done`)
 	agent.AwaitText("Order")

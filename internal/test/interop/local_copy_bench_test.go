@@ -99,7 +99,8 @@ func measureCopyOfGoals(b *testing.B, goals int) {
 			lag = max(lag, commitAndAwaitCopies(rand.Text()))
 			_, resident := readProcessCost(b, running.PID())
 			memory = max(memory, resident)
-			open, err := strconv.Atoi(c.db.Text(b, "SELECT count(*)::text FROM pg_stat_activity WHERE usename = $1", c.role))
+			const countSessions = "SELECT count(*)::text FROM pg_stat_activity WHERE usename = $1"
+			open, err := strconv.Atoi(c.db.Text(b, countSessions, c.agentsRole))
 			require.NoError(b, err)
 			connections = max(connections, float64(open))
 		}

@@ -141,7 +141,7 @@ func checkLossWithCopy(t *testing.T, loss serverLoss, format string, hasSecondHo
 	if !loss.isGone && !hasSecondHost {
 		c.askLoopX("todo", "add", "--role", "agent", "--text", "Order 00", "--operation-id", "later")
 		c.awaitCopyOf("later", running)
-		c.Sh("loopx-migrate rollback --yes --no-loopx-check")
+		operator.Sh("loopx-migrate rollback --yes --no-loopx-check")
 		assert.Len(t, c.listOrders(), len(orders)+2)
 	}
 	running.AwaitText("nothing to follow")

@@ -3,7 +3,6 @@
 package interop
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -40,7 +39,7 @@ func TestInteropLostTodosAreSavedBeforeAnAgentRewritesTheStateFile(t *testing.T)
 			c.Sh(turn + " && " + endTurn)
 
 			require.NotContains(t, c.Sh("cat .loopx/goals/shop/ACTIVE_GOAL_STATE.md"), lostTodo)
-			held := c.Shell("loopx-migrate adopt").Want(t, 3, "commits_missing").Unwrapped()
+			held := c.operatorAt(c.db.Port()).Shell("loopx-migrate adopt").Want(t, 3, "commits_missing").Unwrapped()
 			named := regexp.MustCompile(`it is (\S+) in the runtime root`).FindStringSubmatch(held)
 			require.NotNil(t, named, "the hold names no saved state file: %s", held)
 			saved, err := os.ReadFile(filepath.Join(c.Home, ".loopx", named[1]))
@@ -67,9 +66,9 @@ func TestStatusLeadsToTheCommitsOfTheFormerPrimary_Slow(t *testing.T) {
 	status := c.Shell("loopx-migrate status").Want(t, 6, "restore FILE").WantAbsent(t, "bring back").Unwrapped()
 	export := regexp.MustCompile("`(loopx-migrate export .*?)`").FindStringSubmatch(status)
 	require.NotNil(t, export, "status prints no export: %s", status)
-	url := fmt.Sprintf("postgres://%s@127.0.0.1:%d/%s", c.role, former.Port(), c.db.Name)
+	url := urlOf(c.operatorRole, former.Port(), c.db.Name)
 	fillIn := strings.NewReplacer("OLD-URL", url, "FILE", "../rescued.sqlite", "--confirm", "--yes")
-	c.Sh(fillIn.Replace(export[1] + " && loopx-migrate restore FILE --confirm"))
+	c.withPasswordOf(c.operatorRole).Sh(fillIn.Replace(export[1] + " && loopx-migrate restore FILE --confirm"))
 
 	c.Sh("loopx-migrate status --strict --all && " + agentWrite())
 	assert.Contains(t, c.Sh("loopx todo list --goal-id shop"), lostTodo)

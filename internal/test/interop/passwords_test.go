@@ -60,17 +60,14 @@ func newWatchedGoal(t *testing.T, afterMove string) watchedGoal {
 	w := watchedGoal{customer: newCustomer(t)}
 	w.port, w.passwords = pgtest.StartPasswordCollector(t)
 	w.Host = w.With("LOOPX_MIGRATE_TENANT=shop")
-	agents := w.db.Role(t, "agents")
-	w.setPasswordOf(agents, w.db.Password())
-	operator := w.With("LOOPX_MIGRATE_POSTGRES=" + w.url(w.db.Port(), ""))
-	operator.With("LOOPX_MIGRATE_LOOPX=none").Sh("loopx-migrate pg install --yes --runtime-role " + agents + " && " +
-		scriptedCutover + " && mkdir ../backups && loopx-migrate export --to backup:../backups --yes && " + afterMove)
-	operator.RunCLI("hook --yes --postgres", urlOf(agents, w.db.Port(), w.db.Name)).OK(t)
+	operator := w.setUpServer(w.url(w.db.Port(), ""))
+	operator.With("LOOPX_MIGRATE_LOOPX=none").Sh(scriptedCutover +
+		" && mkdir ../backups && loopx-migrate export --to backup:../backups --yes && " + afterMove)
 	place, err := authority.NewPlace(filepath.Join(w.Home, ".loopx"), "shop")
 	require.NoError(t, err)
 	host, err := manifest.Open(place).LoadHost()
 	require.NoError(t, err)
-	host.Postgres = urlOf(w.role, w.port, w.db.Name)
+	host.Postgres = urlOf(w.operatorRole, w.port, w.db.Name)
 	require.NoError(t, manifest.Open(place).SaveHost(host))
 	return w
 }
@@ -134,7 +131,7 @@ func TestInteropNoCommandSendsAPasswordAstray(t *testing.T) {
 			require.Contains(t, w.listPasswordsOf(shell.With(withoutLoopX), "rollback"), rentedPassword,
 				"without a URL, the password is for the recorded server")
 
-			recorded, other := urlOf(w.role, w.port, w.db.Name), urlOf(w.role, w.db.Port(), "missing")
+			recorded, other := urlOf(w.operatorRole, w.port, w.db.Name), urlOf(w.operatorRole, w.db.Port(), "missing")
 			for _, c := range []struct {
 				shell clitest.Host
 				flags string

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
@@ -212,10 +211,11 @@ func TestAWeekOfNightlyBackups_Slow(t *testing.T) {
 	server, drive := newSharedServer(t, "v0"), t.TempDir()
 	ids := []string{"shop", "blog", "diary", "garden", "served"}
 	connected := func(c user, url string, words ...string) clitest.Result {
-		return c.RunJSON(append([]string{"env", "PGPASSWORD=" + server.Password(), program(t, built), "--output=json", "--postgres", url}, words...)...)
+		shell := c.With("PGPASSWORD=" + server.passwordFor(url))
+		return shell.RunJSON(append([]string{program(t, built), "--output=json", "--postgres", url}, words...)...)
 	}
-	asPrinted := func(c user, a clitest.Result) clitest.Result {
-		password := []string{"env", "PGPASSWORD=" + server.Password()}
+	asPrinted := func(c user, url string, a clitest.Result) clitest.Result {
+		password := []string{"env", "PGPASSWORD=" + server.passwordFor(url)}
 		if a.Exit == 3 {
 			a = c.RunJSON(append(password, a.NextAccepted(t)...)...)
 		}
@@ -236,7 +236,9 @@ func TestAWeekOfNightlyBackups_Slow(t *testing.T) {
 			dead.at(id).loopx("bootstrap", "--project", ".", "--goal-id", id, "--objective", "Run the "+id).OK(t)
 		}
 	}
-	asPrinted(dead.at("served"), connected(dead.at("served"), server.operator, "--tenant=acme", "cutover", "--to", server.operator, "--max-stall=5m"))
+	served := dead.at("served")
+	asPrinted(served, server.operator,
+		connected(served, server.operator, "--tenant=acme", "cutover", "--to", server.operator, "--max-stall=5m"))
 	for day := 1; day <= 7; day++ {
 		for _, id := range ids {
 			agent(dead, id, "todo", "add", "--role", "agent", "--text", fmt.Sprint("Day ", day)).OK(t)
@@ -264,9 +266,9 @@ func TestAWeekOfNightlyBackups_Slow(t *testing.T) {
 	if project.loopx("todo", "add", "--goal-id", "served", "--role", "agent", "--text", "Into a second Goal").Exit == 0 {
 		t.Error("the laptop takes writes without the server")
 	}
-	asPrinted(project, project.RunJSON(append([]string{"env", "PGPASSWORD=" + server.Password()}, restored.Next(t)...)...))
-	owner := strings.Replace(server.operator, strings.SplitN(server.operator, "@", 2)[0], "postgres://"+pgtest.Admin, 1)
-	asPrinted(project, connected(project, owner, "adopt", "--take-the-lead"))
+	asPrinted(project, server.operator,
+		project.RunJSON(append([]string{"env", "PGPASSWORD=" + server.Password()}, restored.Next(t)...)...))
+	asPrinted(project, server.owner, connected(project, server.owner, "adopt", "--take-the-lead"))
 	for _, id := range ids {
 		agent(laptop, id, "todo", "add", "--role", "agent", "--text", "Carry on").OK(t)
 		says(t, agent(laptop, id, "todo", "list").OK(t), "Day 1", "Day 7", "Carry on")

@@ -34,17 +34,18 @@ type service struct {
 func newService(g goal, server *sharedServer) *service {
 	s := &service{host: newHost(g, server), address: "127.0.0.1:0"}
 	s.agent = nil
+	if server != nil {
+		s.release, _ = privateLoopX(g.t)
+		s.connectAgents()
+	}
 	s.listen()
 	return s
 }
 
 func (s *service) listen() {
 	s.t.Helper()
-	argv := []string{program(s.t, built)}
-	if s.server != nil {
-		argv = s.connected(s.server.agents)
-	}
-	s.running = testHost(s.t).With(s.env...).Start(append(argv, "--registry", s.registry(), "gateway", "--listen", s.address)...)
+	argv := []string{program(s.t, built), "--registry", s.registry(), "gateway", "--listen", s.address}
+	s.running = testHost(s.t).With(s.env...).Start(argv...)
 	s.running.AwaitText(" address=")
 	s.address = serviceAddress.FindStringSubmatch(s.running.Stderr())[1]
 }
@@ -351,7 +352,7 @@ func TestInteropEightWriters_Slow(t *testing.T) {
 			desk := newService(withAgents(t, "agent-0", "agent-1"), server)
 			if server != nil {
 				desk.moveToServer()
-				desk.agent = desk.connected(server.agents, "exec", "--")
+				desk.agent = []string{program(t, built), "exec", "--"}
 			}
 			hosts := []*host{desk.host}
 			for n := 2; n < 8; n += 2 {

@@ -35,7 +35,8 @@ func TestInteropTwoHosts_Slow(t *testing.T) {
 			s := newSharedServer(t, format)
 			w := &twoHosts{T: t, server: s, claims: map[string]string{},
 				north: newHost(bootstrapped(t, installed.loopx), s).isolate(), south: newHost(bootstrapped(t, installed.loopx), s).isolate()}
-			w.north.agent = []string{"env", "LOOPX_MIGRATE_POSTGRES=" + strings.Replace(s.agents, "@", ":"+s.Password()+"@", 1), program(t, built), "exec", "--"}
+			url := strings.Replace(s.agents, "@", ":"+agentsPassword+"@", 1)
+			w.north.agent = []string{"env", "LOOPX_MIGRATE_POSTGRES=" + url, program(t, built), "exec", "--"}
 			// This also starts a background process without the hook.
 			w.north.plainLoopX("handoff-mode", "set", "--mode", "soft_claim").OK(t)
 			w.join()

@@ -39,13 +39,21 @@ var (
 	saysAgentsAreStopped = regexp.MustCompile(`(?i)BLOCKED|agents (cannot|can neither|can read)`)
 )
 
-// newCustomerInPostgreSQL has the manual's set-up with one role and the hook. Its server offers no TLS.
+// newCustomerInPostgreSQL has the manual's set-up with three roles and the hook. Its server offers no TLS.
 func newCustomerInPostgreSQL(t testing.TB) *customer {
 	c := newCustomer(t)
 	c.db.Restart(t, "ssl = off")
+	c.setUpServer(c.url(c.db.Port(), "")).Sh(scriptedCutover)
+	c.Sh(agentWrite())
+	return c
+}
+
+// newOneRoleCustomerInPostgreSQL is newCustomerInPostgreSQL with one role, and a hook without a URL of its own.
+func newOneRoleCustomerInPostgreSQL(t testing.TB) *customer {
+	c := newCustomerWithOneRole(t)
+	c.db.Restart(t, "ssl = off")
 	c.setPassword(rentedPassword)
-	operator := c.With("LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), ""))
-	operator.Sh("loopx-migrate pg install --yes && loopx-migrate hook --yes && " + scriptedCutover)
+	c.operatorAt(c.db.Port()).Sh("loopx-migrate pg install --yes && loopx-migrate hook --yes && " + scriptedCutover)
 	c.Sh(agentWrite())
 	return c
 }
@@ -59,19 +67,18 @@ func (c *customer) listWrongShells(t *testing.T) []wrongShell {
 	const variable = "LOOPX_MIGRATE_POSTGRES"
 	own := c.url(c.db.Port(), "")
 	urlOf := func(db *pgtest.Database) string {
-		db.Exec(t, "ALTER DATABASE "+db.Name+" OWNER TO "+c.role)
+		db.Exec(t, "ALTER DATABASE "+db.Name+" OWNER TO "+c.ownerRole)
 		return strings.TrimSuffix(own, c.db.Name) + db.Name
 	}
 	staging, empty := urlOf(c.db.Cluster.Database(t)), urlOf(c.db.Cluster.Database(t))
-	c.With(variable + "=" + staging).Sh("loopx-migrate pg install --yes")
+	c.installSchema(staging)
 	c.cutConnections()
 	dump, drop := c.db.Copy(t)
 	t.Cleanup(drop)
 	c.Sh(agentWrite() + " && loopx-migrate status") // the copy lacks this commit
 
 	stranger, bound := c.db.Role(t, "stranger"), c.db.Role(t, "bound")
-	operator := c.With(variable + "=" + own)
-	operator.Sh("loopx-migrate pg install --yes --runtime-role " + bound + " --bind " + bound + "=other")
+	c.installSchema(own, "--runtime-role", bound, "--bind", bound+"=other")
 	closed := pgtest.NewProxy(t, c.db.Cluster, nil)
 	closed.Close()
 	config, services := filepath.Join(c.Home, "config"), filepath.Join(c.Home, "services")
@@ -172,10 +179,12 @@ func TestInteropWrongShellRaisesNoAlarm(t *testing.T) {
 		}
 		for _, shell := range shells {
 			t.Run(store+", "+shell.name, func(t *testing.T) {
-				checkScreens(t, c.Host, shell, store == "postgres")
-				if store == "postgres" {
-					const giveUp = "loopx-migrate rollback --accept server_lost:shop --owner ana --reason gone --yes"
-					require.NotZero(t, c.With(shell.variables...).Shell(giveUp).Exit, "a live server was given up")
+				const giveUp = "loopx-migrate rollback --accept server_lost:shop --owner ana --reason gone --yes"
+				for _, host := range []clitest.Host{c.Host, c.withPasswordOf(c.operatorRole)} {
+					checkScreens(t, host, shell, store == "postgres")
+					if store == "postgres" {
+						require.NotZero(t, host.With(shell.variables...).Shell(giveUp).Exit, "a live server was given up")
+					}
 				}
 			})
 		}
@@ -204,10 +213,10 @@ func TestWrongShellRaisesNoAlarmInMarkdown_Slow(t *testing.T) {
 // The mirror: a wrong shell hides no real loss for longer than it is wrong.
 func TestRealLossIsReportedOnceTheShellIsCorrected_Slow(t *testing.T) {
 	t.Parallel()
-	c := newCustomerInPostgreSQL(t)
+	c := newOneRoleCustomerInPostgreSQL(t) // its one password locks everyone out
 	shells := c.listWrongShells(t)
 	const giveUp = "loopx-migrate rollback --accept server_lost:shop --owner ana --reason gone"
-	setPassword := "ALTER ROLE " + c.role + " PASSWORD "
+	setPassword := "ALTER ROLE " + c.agentsRole + " PASSWORD "
 	rename := func(from, to string) string { return "ALTER DATABASE " + from + " RENAME TO " + to }
 	for _, loss := range []struct{ name, statement, undo string }{
 		{"the role is locked out", setPassword + "'changed'", setPassword + "'" + rentedPassword + "'"},
@@ -233,12 +242,11 @@ func TestInteropHookRefusesAURLThatWouldStopAgents(t *testing.T) {
 	t.Parallel()
 	c := newCustomerInPostgreSQL(t)
 	hook := func(database string) string {
-		url := fmt.Sprintf("postgres://%s@127.0.0.1:%d/%s", c.role, c.db.Port(), database)
-		return "loopx-migrate hook --yes --postgres " + url
+		return c.hookCommand(urlOf(c.agentsRole, c.db.Port(), database))
 	}
 	staging := c.db.Cluster.Database(t)
-	staging.Exec(t, "ALTER DATABASE "+staging.Name+" OWNER TO "+c.role)
-	c.Sh(strings.Replace(hook(staging.Name), "hook", "pg install", 1))
+	staging.Exec(t, "ALTER DATABASE "+staging.Name+" OWNER TO "+c.ownerRole)
+	c.installSchema(urlOf(c.ownerRole, c.db.Port(), staging.Name))
 	c.cutConnections()
 	dump, drop := c.db.Copy(t)
 	t.Cleanup(drop)
@@ -253,7 +261,7 @@ func TestInteropHookRefusesAURLThatWouldStopAgents(t *testing.T) {
 	c.Sh("mkdir -p ~/.codex/loopx && cp ~/.loopx/registry.global.json ~/.codex/loopx") // now there is no default root
 	c.Expect("loopx-migrate hook --remove --yes && rm -r ~/.codex", 0, "stops the agents of shop")
 	c.Expect(hook(staging.Name), 0, "agents cannot use shop through this URL")
-	c.Expect("loopx-migrate status", 6, "the hook's URL names another database")
+	c.operatorAt(c.db.Port()).Expect("loopx-migrate status", 6, "the hook's URL names another database")
 	c.Sh(hook(c.db.Name))
 
 	t.Log("without the migration folder, the hook's URL is the only record")
@@ -265,7 +273,7 @@ func TestMoveWithAnOldLoopXLeadsToItsUpgrade_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
 	operator := c.With("LOOPX_MIGRATE_POSTGRES="+c.url(c.db.Port(), ""), c.pathWith(earlier("1.4.2")))
-	operator.Sh("loopx-migrate pg install --yes")
+	c.installSchema(c.url(c.db.Port(), ""))
 
 	screen := operator.Expect("loopx-migrate cutover --to postgres --tenant shop", 3, "agents' LoopX first on PATH")
 
@@ -291,14 +299,14 @@ func TestHookSendsTheNewServersPasswordToNoOther_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomerInPostgreSQL(t)
 	url := func(port int) string {
-		return fmt.Sprintf("postgres://%s@127.0.0.1:%d/%s?sslmode=disable", c.role, port, c.db.Name)
+		return fmt.Sprintf("postgres://%s@127.0.0.1:%d/%s?sslmode=disable", c.agentsRole, port, c.db.Name)
 	}
 	oldPort, passwords := pgtest.StartPasswordCollector(t)
 	place, err := authority.NewPlace(filepath.Join(c.Home, ".loopx"), "shop")
 	require.NoError(t, err)
 	host, err := manifest.Open(place).LoadHost()
 	require.NoError(t, err)
-	host.Postgres = url(oldPort)
+	host.Postgres = urlAs(c.operatorRole, url(oldPort))
 	require.NoError(t, manifest.Open(place).SaveHost(host))
 	term := openTerminal(c.With("PGPASSWORD=of-the-new-server"))
 

@@ -17,15 +17,16 @@ func TestAgentsOfATestCopyWriteAfterItsDumpIsLoadedAgain_Slow(t *testing.T) {
 	c.Sh(fmt.Sprintf("%s '%s' >~/dump.sql", c.db.Program("pg_dump"), c.db.DSN(pgtest.Admin)))
 	loadDump := func() {
 		maintenance := pgtest.Database{Cluster: c.db.Cluster, Name: "postgres"}
-		maintenance.Exec(t, "DROP DATABASE "+c.db.Name+" WITH (FORCE)", "CREATE DATABASE "+c.db.Name+" OWNER "+c.role)
+		maintenance.Exec(t, "DROP DATABASE "+c.db.Name+" WITH (FORCE)", "CREATE DATABASE "+c.db.Name+" OWNER "+c.ownerRole)
 		c.Sh(fmt.Sprintf("%s -q -v ON_ERROR_STOP=1 '%s' <~/dump.sql", c.db.Program("psql"), c.db.DSN(pgtest.Admin)))
 	}
 	inDump := c.listOrders()
 	c.Sh(agentWrite())
 	c.Sh("mv ~/.loopx ~/original && cp -a ~/original ~/.loopx")
 	adopt := func(flags ...string) {
-		held := c.RunJSON(append([]string{"loopx-migrate", "--output=json", "adopt"}, flags...)...)
-		c.Run(append(held.NextAccepted(t), "--yes")...).OK(t)
+		operator := c.withPasswordOf(c.operatorRole)
+		held := operator.RunJSON(append([]string{"loopx-migrate", "--output=json", "adopt"}, flags...)...)
+		operator.Run(append(held.NextAccepted(t), "--yes")...).OK(t)
 	}
 	adopt("--detach")
 
@@ -36,7 +37,7 @@ func TestAgentsOfATestCopyWriteAfterItsDumpIsLoadedAgain_Slow(t *testing.T) {
 		assert.Len(t, c.listOrders(), len(inDump)+2)
 	}
 
-	c.operatorAt(c.db.Port()).Sh("loopx-migrate pg rotate-identity --yes")
+	c.ownerAt(c.db.Port()).Sh("loopx-migrate pg rotate-identity --yes")
 	adopt()
 	lose := failOverAtSameAddress(t, c)
 	c.Sh(agentWrite())

@@ -48,7 +48,7 @@ func TestInteropCheckReadsWithTheLoginOfStatus(t *testing.T) {
 	s := newAdministeredServer(t)
 
 	s.cron.Expect("loopx-migrate status --check-loopx", 0, "Checked with LoopX")
-	s.cron.Expect("loopx-migrate status --check-loopx"+s.as(s.operator), 7, "the role "+s.operator)
+	s.cron.Expect("loopx-migrate status --check-loopx"+s.as(s.operatorRole), 7, "the role "+s.operatorRole)
 
 	s.requireHealthyWithoutFailedCheck()
 }
@@ -56,7 +56,7 @@ func TestInteropCheckReadsWithTheLoginOfStatus(t *testing.T) {
 // Each role has its own password, and each process has only the variables that the pages give it.
 func TestManualWithThreeRolesFromSetUpToDrop_Slow(t *testing.T) {
 	t.Parallel()
-	c := newCustomer(t)
+	c := newCustomerWithoutRoles(t)
 	c.db.Exec(t, "CREATE ROLE owner LOGIN PASSWORD 'of-owner'", "CREATE ROLE operator LOGIN PASSWORD 'of-operator'",
 		"CREATE ROLE loopx LOGIN PASSWORD 'of-agents'", "CREATE DATABASE loopx OWNER owner")
 	operatorOf := func(database string) clitest.Host {
@@ -64,12 +64,12 @@ func TestManualWithThreeRolesFromSetUpToDrop_Slow(t *testing.T) {
 		return c.With("LOOPX_MIGRATE_POSTGRES=" + fmt.Sprintf(url, c.db.Port(), database, c.ca))
 	}
 	operator := operatorOf("loopx")
-	const ownersPassword = "PGPASSWORD=of-owner"
+	const asOwner = "PGPASSWORD=of-owner"
 
 	t.Log("set up, rehearse, migrate by script, and write")
 	c.addManualsPasswordLine("loopx", "of-agents")
 	setUp, _, _ := strings.Cut(c.quoteManual("console", "--runtime-role"), "loopx-migrate cutover")
-	operator.With(ownersPassword).Sh(setUp)
+	operator.With(asOwner).Sh(setUp)
 	operator.Sh(c.quoteManual("sh", "rehearse"))
 	c.Sh("loopx todo add --goal-id shop --role agent --text 'Written to the server'")
 
@@ -107,7 +107,7 @@ func TestManualWithThreeRolesFromSetUpToDrop_Slow(t *testing.T) {
 	operator.Sh(c.quoteManual("console", "prune"))
 	assert.Empty(t, cron.Sh(job), "cron would mail this")
 	renamed := strings.NewReplacer("/loopx?", "/agents?", "DATABASE loopx", "DATABASE agents")
-	dropped := operator.With(ownersPassword).Sh(renamed.Replace(c.quoteManual("console", "DROP DATABASE")))
+	dropped := operator.With(asOwner).Sh(renamed.Replace(c.quoteManual("console", "DROP DATABASE")))
 	assert.NotContains(t, dropped, "stops the agents")
 	c.Sh("rm ~/.pgpass && " + agentWrite())
 	assert.Empty(t, cron.Sh(job), "cron would mail this")
@@ -116,7 +116,7 @@ func TestManualWithThreeRolesFromSetUpToDrop_Slow(t *testing.T) {
 
 func TestInteropHookAnswersItsHoldAndNamesTheGoalsThatNeedIt(t *testing.T) {
 	t.Parallel()
-	c := newCustomer(t)
+	c := newCustomerWithOneRole(t)
 	operator := c.With("LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), ""))
 	move := strings.Replace(scriptedCutover, "--accept needs_service_runtime", "", 1)
 	pointHookAt := func(role string, db *pgtest.Database) {
@@ -128,7 +128,7 @@ func TestInteropHookAnswersItsHoldAndNamesTheGoalsThatNeedIt(t *testing.T) {
 	c.setPassword(rentedPassword)
 	copied, drop := c.db.Copy(t)
 	t.Cleanup(drop)
-	pointHookAt(c.role, copied)
+	pointHookAt(c.agentsRole, copied)
 	operator.Expect(move, 3, "the installed hook cannot use", "hook --postgres URL")
 	bound := c.db.Role(t, "bound")
 	c.Sh("echo '*:*:*:" + bound + ":" + c.db.Password() + "' >> ~/.pgpass")
@@ -136,13 +136,13 @@ func TestInteropHookAnswersItsHoldAndNamesTheGoalsThatNeedIt(t *testing.T) {
 	pointHookAt(bound, c.db)
 	operator.Expect(move, 3, "bound to other tenants")
 
-	pointHookAt(c.role, c.db)
+	pointHookAt(c.agentsRole, c.db)
 	operator.Sh(strings.Replace(scriptedCutover, "--yes", "--owner ana", 1)) // an older script accepts the hold
 	assert.NotContains(t, operator.Sh(move), "needs_service_runtime")
 
 	c.setPassword("stale")
 	c.cutConnections()
-	stale := operator.Expect("loopx-migrate status", 6, "hook's password is missing or wrong for the role "+c.role)
+	stale := operator.Expect("loopx-migrate status", 6, "hook's password is missing or wrong for the role "+c.agentsRole)
 	assert.NotContains(t, stale, "LOOPX_MIGRATE_POSTGRES")
 
 	c.Expect("loopx-migrate hook --remove --yes", 0, "stops the agents of shop")

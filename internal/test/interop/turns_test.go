@@ -147,7 +147,7 @@ func TestInteropTurnsOnTwoHosts_Slow(t *testing.T) {
 			ben.awaitTry()
 			desk.listen()
 		})
-		desk.agent = desk.connected(server.agents, "exec", "--")
+		desk.agent = []string{program(t, built), "exec", "--"}
 		for _, move := range [][]string{{"cutover", "--to", server.operator, "--max-stall=5m"}, {"rollback"}} {
 			c.during(func(ana, ben turn) {
 				// The Todos are completed as soon as the selector is frozen, and wait for the move.

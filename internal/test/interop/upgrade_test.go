@@ -56,9 +56,7 @@ func newBusyCustomer(t *testing.T, program string) *customer {
 	t.Cleanup(c.restartLoopX)
 	c.installProgram(program)
 	c.db.Restart(t, "ssl = off")
-	c.setPassword(rentedPassword)
-	c.operatorAt(c.db.Port()).Sh("loopx-migrate pg install --yes && loopx-migrate hook --yes && " +
-		scriptedCutover + " --no-loopx-check")
+	c.setUpServer(c.url(c.db.Port(), "")).Sh(scriptedCutover + " --no-loopx-check")
 	c.Sh(agentWrite())
 	return c
 }
