@@ -2,9 +2,11 @@ package cutover
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -39,11 +41,16 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	}
 	result.Health = &h
 	result.Agents = h.Agents
+	if shell := health.DatabaseOf(h).Err; shell != nil && shell.OnlyHookLogsIn { // the server is not lost
+		result.Next = slices.DeleteFunc(slices.Clone(result.Next), givesUpServer)
+	}
 	if err == nil {
 		return withStatusSteps(r, result, s), nil
 	}
 	return failedCommand{f, r, s, statusErr}.finish(ctx, statusCtx, result, err)
 }
+
+func givesUpServer(step NextStep) bool { return reconcile.Accepts(step.Do.Accept, reason.ServerLost) }
 
 // withStatusSteps gives a successful result the status's next steps if the Goal is otherwise idle and has a problem
 // that stops agents. Otherwise the command's own suggestion stays: the next step of an open migration, or a rollback
