@@ -125,8 +125,8 @@ func (x examination) checkServiceLogin(ctx context.Context) {
 		h.Warnings = append(h.Warnings, Warning{Summary: text, NoRemedy: true})
 	case obstacle != "":
 		h.warn(string(authority.ReasonWriteUnavailable),
-			"the service cannot use PostgreSQL, so no other host can work: "+screen.Clean(obstacle)+
-				". To change the service's own URL, restart it with --postgres URL")
-		x.Idle = false
+			"the service cannot use PostgreSQL, so no other host can work: "+screen.Clean(obstacle))
+		const remedy = "correct the service's login, or restart the service with the agents' URL in --postgres"
+		x.suggestNextStep(remedy, position.Request{Command: "status"})
 	}
 }

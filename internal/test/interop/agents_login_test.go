@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -18,7 +18,7 @@ import (
 
 const (
 	strictStatus    = "loopx-migrate status --strict"
-	serviceIsLocked = "the service cannot use PostgreSQL"
+	serviceIsLocked = "service cannot use PostgreSQL"
 )
 
 func stopService(service *clitest.Process) {
@@ -35,10 +35,10 @@ func TestInteropServiceAndExecLogInAsAgents(t *testing.T) {
 
 	t.Log("a service that starts before the hook and the cutover")
 	operator := c.setUpServer(c.verified(c.db.Port()), "--store-format v1")
-	assert.NotContains(t, operator.Sh(scriptedCutover), "the service")
+	operator.Shell(scriptedCutover).OK(t).WantAbsent(t, serviceIsLocked)
 	laptop.Sh(agentWrite())
 	for _, shell := range []clitest.Host{c.Host, operator, c.With("TMPDIR=/tmp", "PGPASSWORD=of-another-server")} {
-		shell.Shell(strictStatus).OK(t).WantAbsent(t, "the service")
+		shell.Shell(strictStatus).OK(t).WantAbsent(t, "service's login")
 	}
 
 	t.Log("a service whose own URL has no password")
@@ -121,10 +121,13 @@ func TestInteropNoCommandCallsTheServerLostWithoutTheOperator(t *testing.T) {
 	cron := c.With("LOOPX_MIGRATE_LOOPX=none", "LOOPX_MIGRATE_TENANT=shop")
 
 	for _, command := range connectingCommands {
-		if !strings.HasSuffix(command, "--confirm") && !strings.HasPrefix(command, "invite") {
-			cron.RunCLI(command).WantAbsent(t, "not live", "into ~/.pgpass", "--accept server_lost", "--accept=server_lost")
+		if !regexp.MustCompile(`^(invite|restore)|--confirm$`).MatchString(command) {
+			got := cron.RunCLI(command)
+			assert.NotRegexp(t, `not live|into ~/\.pgpass|--accept.server_lost`, got.Unwrapped(), "%s", got)
 		}
 	}
+	// It also shows the way out for a host whose operator is gone for good.
+	cron.Expect("loopx-migrate restore ../backups", 3, "operator's URL", "still answers the hook")
 	for _, command := range []string{"grant os:nobody --yes", "revoke os:nobody --yes"} {
 		c.RunCLI(command).OK(t).WantAbsent(t, "server_lost", "password")
 	}
