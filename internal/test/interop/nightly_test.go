@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
@@ -116,22 +115,13 @@ func TestInteropCase166BackupFromBeforeTheMove(t *testing.T) {
 	assert.NotContains(t, owner.Expect("loopx todo list --goal-id bakery", 0, "oven"), "Clean the mixer")
 }
 
-// saveAgentsPassword writes a ~/.pgpass that serves no other role, and returns its path.
-func (h *host) saveAgentsPassword(t testing.TB) string {
-	path := filepath.Join(h.home, ".pgpass")
-	line, _ := pgurl.PasswordLine(h.server.agents)
-	require.NoError(t, os.WriteFile(path, []byte(line+h.server.Password()+"\n"), 0o600))
-	return path
-}
-
 func TestCronRecipeWithAGoalInPostgreSQL_Slow(t *testing.T) {
 	t.Parallel()
 	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
 	h.release, _ = privateLoopX(t)
 	cron := cronHost(t, h.home)
 	h.agent = slices.Concat([]string{"env", "-i"}, cron.Environ(), []string{"PATH=" + os.Getenv("PATH")})
-	passwords := h.saveAgentsPassword(t)
-	h.start(h.connected(h.server.agents, "--output=json", "--loopx", h.release, "hook", "--yes")).WaitJSON().OK(t)
+	h.connectAgents()
 	h.moveToServer()
 	h.asAgent(addTodo("later")...).OK(t)
 	job := installRecipe(t, h.home, h.release)
@@ -139,6 +129,6 @@ func TestCronRecipeWithAGoalInPostgreSQL_Slow(t *testing.T) {
 
 	assert.Empty(t, cron.Sh(job), "cron would mail this")
 
-	require.NoError(t, os.Remove(passwords))
+	require.NoError(t, os.Remove(filepath.Join(h.home, ".pgpass")))
 	cron.Expect(job, 1, "The strict check has failed")
 }

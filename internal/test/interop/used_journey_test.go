@@ -238,7 +238,8 @@ func (j *journey) cutOver() {
 // startExec returns a session in the environment of an agent that runs under exec.
 func (j *journey) startExec() *loopx.Session {
 	file := filepath.Join(j.T.TempDir(), "environment")
-	agent := j.With("TMPDIR="+publicDir(j.T)).Command(program(j.T, built), "--postgres", j.server.agents, "exec", "--", "sh", "-c", `env -0 >"$0.new" && mv "$0.new" "$0" && cat`, file)
+	shell := j.With("TMPDIR="+publicDir(j.T), "PGPASSWORD="+agentsPassword)
+	agent := shell.Command(program(j.T, built), "--postgres", j.server.agents, "exec", "--", "sh", "-c", `env -0 >"$0.new" && mv "$0.new" "$0" && cat`, file)
 	input, err := agent.StdinPipe()
 	clitest.Must(j.T, errors.Join(err, agent.Start()))
 	var environment []byte
