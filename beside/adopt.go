@@ -324,7 +324,7 @@ func (a *adoption) planServerAdoption(ctx context.Context, here bool) (err error
 	}
 	state := a.serverState
 	if state.Standby {
-		return diagnosis.ErrStandby
+		return diagnosis.StandbyError(state)
 	}
 	if leaving, err := a.planDisconnectFromServer(state); leaving || err != nil {
 		return err
