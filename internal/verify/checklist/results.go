@@ -145,6 +145,10 @@ func describeComparison(m *manifest.Manifest) item {
 	if m.Source.Cursor > last.Cursor && m.Promotion != nil {
 		i.Detail += "; " + screen.Count(m.Source.Cursor-last.Cursor, "later commit") + " by digest"
 	}
+	hasFailed := func(v manifest.Verdict) bool { return !v.Passed }
+	if last.Passed && slices.ContainsFunc(m.Verdicts, hasFailed) {
+		i.Detail += "; an earlier comparison failed"
+	}
 	return i
 }
 
