@@ -23,7 +23,8 @@ import (
 type clusterClient struct {
 	*customer
 	route   string
-	url     string // without the password, which is in ~/.pgpass
+	url     string       // the agents', without the password, which is in ~/.pgpass
+	agent   clitest.Host // the customer's own machine, or one that has joined it
 	results sync.Mutex
 	writes  []timedWrite
 }
@@ -48,14 +49,15 @@ func (p *patroni) newClient(route, hosts, query string) *clusterClient {
 	db := &pgtest.Database{Cluster: primary.Cluster, Name: fmt.Sprint("shop_", todos.Add(1))}
 	primary.maintenanceDatabase().Exec(p.t, "CREATE DATABASE "+db.Name)
 	c := &clusterClient{customer: newCustomerOf(p.t, db), route: route}
-	c.url = fmt.Sprintf("postgres://%s@%s/%s%s", c.role, hosts, db.Name, query)
-	c.setPassword(rentedPassword)
-	c.operator().Sh("loopx-migrate pg install --yes --store-format v1 && loopx-migrate hook --yes")
-	c.Run(db.Program("psql"), "-X", c.url, "-c", "CREATE TABLE probes ()").OK(p.t)
+	c.agent = c.Host
+	c.url = fmt.Sprintf("postgres://%s@%s/%s?sslmode=verify-full&sslrootcert=%s%s",
+		c.agentsRole, hosts, db.Name, p.ca, query)
+	c.setUpServer(c.url, "--store-format v1")
+	db.Exec(p.t, "CREATE TABLE probes ()", "GRANT INSERT ON probes TO "+c.agentsRole)
 	return c
 }
 
-func (c *clusterClient) operator() clitest.Host { return c.With("LOOPX_MIGRATE_POSTGRES=" + c.url) }
+func (c *clusterClient) operator() clitest.Host { return c.shellOf(c.operatorRole, c.url) }
 
 // write runs one command of the agent. After a failure it repeats the same operation.
 func (c *clusterClient) write() timedWrite {
@@ -63,7 +65,7 @@ func (c *clusterClient) write() timedWrite {
 	if earlier := c.listWrites(); len(earlier) > 0 && !earlier[len(earlier)-1].isAcknowledged {
 		w.text = earlier[len(earlier)-1].text
 	}
-	r := c.Run("loopx", "todo", "add", "--goal-id", "shop", "--role", "agent", "--text", w.text,
+	r := c.agent.Run("loopx", "todo", "add", "--goal-id", "shop", "--role", "agent", "--text", w.text,
 		"--operation-id", operationOf(w.text))
 	w.ended = time.Now()
 	w.isAcknowledged = r.Exit == 0
@@ -151,7 +153,7 @@ func (c *clusterClient) loopPsql() <-chan time.Time {
 func (c *clusterClient) checkTodos(t *testing.T) (acknowledged int) {
 	t.Helper()
 	var listing struct{ Todos []struct{ Text string } }
-	c.askLoopX("todo", "list").Decode(t, &listing)
+	c.agent.RunJSON("loopx", "--format", "json", "todo", "list", "--goal-id", "shop").OK(t).Decode(t, &listing)
 	listed := map[string]int{}
 	for _, todo := range listing.Todos {
 		listed[strings.TrimPrefix(todo.Text, "[P1] ")]++
@@ -169,13 +171,13 @@ func (c *clusterClient) checkTodos(t *testing.T) (acknowledged int) {
 // checkAdvice reads the screens that could offer to give the server up, or to make a second primary.
 func (c *clusterClient) checkAdvice(t *testing.T) {
 	t.Helper()
-	for _, command := range []string{"status", "rollback"} {
-		screen := c.Shell("loopx-migrate " + command + " --no-loopx-check")
-		screen.WantAbsent(t, "server_lost", "give up the server", "promote th")
+	for command, shell := range map[string]clitest.Host{"status": c.Host, "rollback": c.operator()} {
+		screen := shell.Shell("loopx-migrate " + command + " --no-loopx-check")
+		screen.WantAbsent(t, "server_lost", "give up the server", "promote th", "pg_terminate_backend")
 	}
 }
 
-// clusterTrial is three clients, one for each route to the primary.
+// clusterTrial is a client for each route to the primary.
 type clusterTrial struct {
 	*patroni
 	clients []*clusterClient
@@ -186,12 +188,16 @@ func (p *patroni) newTrial() *clusterTrial {
 	trial := &clusterTrial{patroni: p}
 	trial.clients = []*clusterClient{
 		p.newClient("a list of hosts", p.listHosts(), ""),
-		p.newClient("a list with read-write", p.listHosts(), "?target_session_attrs=read-write"),
+		p.newClient("a list with read-write", p.listHosts(), "&target_session_attrs=read-write"),
 		p.newClient("HAProxy", p.proxyHost(), ""),
 	}
+	served := p.newClient("a joined host", p.listHosts(), "")
+	trial.clients = append(trial.clients, served)
 	for _, c := range trial.clients {
 		c.operator().Sh(scriptedCutover)
 	}
+	served.startService()
+	served.agent = served.joinHost("laptop")
 	return trial
 }
 
@@ -265,7 +271,7 @@ func (trial *clusterTrial) checkLaggingFailover() {
 		c.Expect("loopx-migrate status --strict", 6, "restore")
 		c.checkAdvice(t)
 
-		c.catchUpByPrintedCommands(t, c.Host)
+		c.catchUpByPrintedCommands(t, c.operator())
 
 		c.Expect("loopx-migrate status --strict", 0)
 		retried := c.write()
@@ -298,7 +304,7 @@ func TestAgentsWriteThroughFailovers(t *testing.T) {
 	var during *clitest.Process
 	trial.writeThrough("a hung first node", func() {
 		trial.signal(first, syscall.SIGSTOP)
-		during = idle.Start("loopx-migrate", "rollback", "--no-loopx-check")
+		during = idle.operator().Start("loopx-migrate", "rollback", "--no-loopx-check")
 	})
 	woken := idle.write()
 	assert.True(t, woken.isAcknowledged, "an agent with a connection to the hung node gets: %s", woken.said)
@@ -307,6 +313,24 @@ func TestAgentsWriteThroughFailovers(t *testing.T) {
 	trial.replace(first)
 
 	trial.checkLaggingFailover()
+}
+
+func TestStalledStandbyAndKilledPrimaryLoseNoTodo(t *testing.T) {
+	trial := startPatroni(t).newTrial()
+	primary, _ := trial.awaitStandby()
+
+	trial.writeThrough("a stalled standby", func() {
+		trial.stallStandby(primary)
+		stalled := time.Now()
+		for _, c := range trial.clients {
+			w := c.awaitWrite(stalled, func(timedWrite) bool { return true })
+			assert.False(t, w.isAcknowledged, "no standby has the write through %s", c.route)
+			c.checkAdvice(t)
+		}
+		trial.signal(primary, syscall.SIGKILL)
+	})
+
+	trial.checkNothingIsLost()
 }
 
 // finishByPrintedCommands follows a failed move's next steps until status passes, and returns how the move has ended.

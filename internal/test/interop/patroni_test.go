@@ -27,12 +27,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
-// patroni is a cluster of two nodes with etcd and HAProxy, all on the loopback. Its standby is synchronous.
+// patroni is a cluster of two nodes with etcd and HAProxy, all on the loopback. Its standby is synchronous, and its
+// clients need TLS.
 type patroni struct {
 	t       *testing.T
 	servers clitest.Host // the account that runs them
 	nodes   [2]*patroniNode
-	haproxy int // the port that leads to the primary
+	haproxy int    // the port that leads to the primary
+	ca      string // the file of the nodes' certificate
 }
 
 type patroniNode struct {
@@ -61,6 +63,7 @@ func startPatroni(t *testing.T) *patroni {
 		require.NoError(t, os.Chown(p.servers.Home, nobody, nobody))
 		p.servers.Attr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	}
+	p.installCertificate()
 	etcd := p.startEtcd()
 	for i := range p.nodes {
 		server := &pgserver.Cluster{Bin: bin, Dir: p.servers.Home, Port: findFreePort(t), Password: password}
@@ -91,6 +94,17 @@ func findFreePort(t *testing.T) int {
 
 func (p *patroni) writeFile(name, text string) {
 	require.NoError(p.t, os.WriteFile(filepath.Join(p.servers.Home, name), []byte(text), 0o644))
+}
+
+// installCertificate has the servers' account write the key, since PostgreSQL reads no other's.
+func (p *patroni) installCertificate() {
+	var key string
+	p.ca, key = pgtest.Certificate(p.t, "cluster")
+	for name, path := range map[string]string{"server.crt": p.ca, "server.key": key} {
+		text, err := os.ReadFile(path)
+		require.NoError(p.t, err)
+		p.servers.With("TEXT=" + string(text)).Sh(`umask 077 && printf %s "$TEXT" > ` + name)
+	}
 }
 
 // await asks less often than clitest.Await, since each question costs the servers a connection.
@@ -139,10 +153,14 @@ postgresql:
   pgpass: %[7]s/%[1]s.pgpass
   basebackup: {checkpoint: fast}
   remove_data_directory_on_rewind_failure: true
-  parameters: {unix_socket_directories: %[7]s}
+  parameters:
+    unix_socket_directories: %[7]s
+    ssl: "on"
+    ssl_cert_file: %[7]s/server.crt
+    ssl_key_file: %[7]s/server.key
   pg_hba:
     - local all all trust
-    - host all all 127.0.0.1/32 scram-sha-256
+    - hostssl all all 127.0.0.1/32 scram-sha-256
     - host replication all 127.0.0.1/32 scram-sha-256
   authentication:
     superuser: {username: %[8]s, password: "%[9]s"}
@@ -272,7 +290,13 @@ func (p *patroni) stopReplication(primary *patroniNode) {
 	require.Equal(p.t, http.StatusOK, status, answer)
 	db := primary.maintenanceDatabase()
 	p.await("commits wait for no standby", func() bool { return db.Text(p.t, "SHOW synchronous_standby_names") == "" })
-	sender, err := strconv.Atoi(db.Text(p.t, "SELECT pid::text FROM pg_stat_replication"))
+	p.stallStandby(primary)
+}
+
+// stallStandby stops the sending of the log. The standby stays connected, so Patroni does not replace it.
+func (p *patroni) stallStandby(primary *patroniNode) {
+	p.t.Helper()
+	sender, err := strconv.Atoi(primary.maintenanceDatabase().Text(p.t, "SELECT pid::text FROM pg_stat_replication"))
 	require.NoError(p.t, err)
 	require.NoError(p.t, syscall.Kill(sender, syscall.SIGSTOP))
 }
