@@ -239,7 +239,8 @@ func (j *journey) cutOver() {
 func (j *journey) startExec() *loopx.Session {
 	file := filepath.Join(j.T.TempDir(), "environment")
 	shell := j.With("TMPDIR="+publicDir(j.T), "PGPASSWORD="+agentsPassword)
-	agent := shell.Command(program(j.T, built), "--postgres", j.server.agents, "exec", "--", "sh", "-c", `env -0 >"$0.new" && mv "$0.new" "$0" && cat`, file)
+	agent := shell.Command(program(j.T, built), "--postgres", j.server.agents, "exec", "--",
+		"sh", "-c", `env -0 >"$0.new" && mv "$0.new" "$0" && cat`, file)
 	input, err := agent.StdinPipe()
 	clitest.Must(j.T, errors.Join(err, agent.Start()))
 	var environment []byte
