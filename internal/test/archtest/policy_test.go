@@ -6,7 +6,7 @@ type library struct{ module, onlyIn, reason string }
 // A library without a row here may not be imported: what is taken in has to be said.
 var libraries = []library{
 	{"modernc.org/sqlite", "store/sqlitestore", "one driver, one place that knows its pragmas and its locks"},
-	{"github.com/jackc/pgx", "store/pgstore internal/postgres/pgserver internal/postgres/primary internal/pgtest fleet/ledger internal/loopx/storecheck", "one driver, one place for each schema that knows its codes; pgtest starts the server it is tested with"},
+	{"github.com/jackc/pgx", "store/pgstore internal/postgres/pgserver internal/postgres/primary internal/postgres/cancelguard internal/pgtest fleet/ledger internal/loopx/storecheck", "one driver, one place for each schema that knows its codes; pgtest starts the server it is tested with"},
 	{"github.com/jackc/pgservicefile", "internal/postgres/pgurl", "reads the service file as the driver does"},
 	{"github.com/riverqueue/river", "fleet/...", "the queue of a fleet's jobs"},
 	{"riverqueue.com/riverui", "fleet/board", "River's own page"},
