@@ -97,7 +97,9 @@ func healthExplainsMissingCheck(result cutover.Result) bool {
 }
 
 // detailFacts are the facts of a migration step that text output shows only with --details.
-var detailFacts = []string{"store_identity", "fence_id", "logical_digest", "archive_sha256", "predicted_stall_ms", "probe", "quarantine"}
+var detailFacts = []string{
+	"store_identity", "fence_id", "logical_digest", "archive_sha256", "predicted_stall_ms", "probe", "quarantine",
+}
 
 func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, details bool) {
 	a.Fact("result", result.Facts)

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/health"
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
@@ -198,7 +199,7 @@ func (pl planner) addRollbackLoopXHolds(
 	if problem != nil && problem.Code == loopx.TooOld && c.Release.WritesLegacy() {
 		inSQLite := selectedLayout(authority.KindSQLite, pl.seen.Observation)
 		if !check.CanUse(c.Release, inSQLite, projection) {
-			problem.Detail += loopx.OrReturnToMarkdown
+			problem.Detail += health.AdviseExport(p.GoalID)
 		}
 	}
 	pl.addLoopXProblemHold(p, c.Release, problem)

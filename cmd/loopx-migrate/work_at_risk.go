@@ -25,7 +25,8 @@ func showWorkAtRiskIfUnchanged(a *answer.Answer, h cutover.Health) {
 		return
 	}
 	showWarnings(a, warnings)
-	if h.Live || len(a.Next) == 0 || a.Next[0] == "status" { // otherwise the steps make the Goal writable
+	hasNoStep := len(a.Ways) == 0 || (a.Ways[0].Argv[0] == "status" && a.Ways[0].Need == "")
+	if h.Live || hasNoStep { // otherwise the steps make the Goal writable
 		leadToStatus(a)
 	}
 }
@@ -45,28 +46,30 @@ func examineWorkAtRisk(ctx context.Context, a *answer.Answer, flows []*cutover.F
 	}
 }
 
+// showWarnings also withdraws the remedy that nothing has to be done.
 func showWarnings(a *answer.Answer, warnings []string) {
 	var t screen.Table
 	for _, warning := range warnings {
 		t.Add(screen.WarningLabel, warning)
 	}
 	a.Show(t)
+	if a.Refusal != nil && a.Refusal.Remedy == reason.NothingToDo {
+		a.Refusal.Remedy = ""
+	}
 }
 
-// leadToStatus makes status the first step, and withdraws the remedy that nothing has to be done.
+// leadToStatus makes status the first step.
 func leadToStatus(a *answer.Answer, flags ...string) {
 	status := answer.NextStep{
 		Argv: append([]string{"status"}, flags...),
 		Need: "read the warning before agents write again",
 	}
-	if len(a.Ways) > 0 && a.Ways[0].Argv[0] == "status" {
+	if len(a.Ways) > 0 && a.Ways[0].Argv[0] == "status" && a.Ways[0].Need == "" {
 		status.Ends = a.Ways[0].Ends
 		a.Ways = a.Ways[1:]
 	}
 	if a.Refusal == nil { // they would only repeat the command
 		a.Ways = nil
-	} else if a.Refusal.Remedy == reason.NothingToDo {
-		a.Refusal.Remedy = ""
 	}
 	a.Idle = false
 	a.SetNext(slices.Insert(a.Ways, 0, status)...)

@@ -158,9 +158,6 @@ func (r Release) Journal() authority.Format {
 	return ""
 }
 
-// OrReturnToMarkdown follows the advice to upgrade a release that can use the Markdown files, and no store.
-const OrReturnToMarkdown = ", or return to the Markdown files with `cutover --to markdown`"
-
 // DescribeExcludedReleases says which releases cannot read a journal that a rollback rewrites in this layout, and
 // how to return to one of them.
 func DescribeExcludedReleases(l Layout) string {

@@ -6,10 +6,12 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
@@ -37,7 +39,7 @@ func (x examination) addWaysBackForLoopX(report *loopx.Report, head authority.He
 }
 
 func isExport(step position.NextStep) bool {
-	return step.Do.Command == position.CommandCutover && step.Do.To.Kind == authority.KindLegacy
+	return step.Do.Command == position.CommandCutover && !storename.KeepsHistory(step.Do.To.Kind)
 }
 
 // offerExport puts the export after the upgrade, since it stops agents that have LoopX 2. The cause names it too,
@@ -48,9 +50,14 @@ func (x examination) offerExport(report *loopx.Report, export []position.NextSte
 	}
 	x.Next = append(x.Next, export...)
 	if h := &x.Health; h.QuotedReport == report {
-		h.Cause += loopx.OrReturnToMarkdown
+		h.Cause += AdviseExport(h.goal)
 		h.setVerdict(h.verdict)
 	}
+}
+
+// AdviseExport returns the clause that follows the advice to upgrade a release which can use only the Markdown files.
+func AdviseExport(goal string) string {
+	return ", or return to the Markdown files with " + screen.PortableGoalCommand(goal, "cutover --to markdown")
 }
 
 // listUnusableStores returns the present store, and those in which a release could not work on the Goal either.

@@ -6,11 +6,15 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/goal/statename"
 )
 
 // DescribeWorkAtRisk returns the warnings about work that the authority lacks, each after its reason code. A command
 // that finds nothing to do prints them, since its user may have run it to take that work over.
 func DescribeWorkAtRisk(h Health) (warnings []string) {
+	if !h.Live && (h.Reason == hold.CommitsMissing || h.Reason == statename.RecordOutdated) { // the state says so itself
+		warnings = append(warnings, h.Reason+": "+h.Cause)
+	}
 	for _, w := range h.Warnings {
 		if w.risksWork {
 			warnings = append(warnings, w.Reason+": "+w.Summary)
