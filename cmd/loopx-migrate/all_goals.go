@@ -250,6 +250,8 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 		table.Add(view.Sentence(other.Sentence))
 		facts = append(facts, other)
 	}
-	a.Show(table)
+	if followsPreview := e.asSubcommand != nil && e.typed.Has("execute"); !followsPreview {
+		a.Show(table)
+	}
 	a.Fact("other_goals", facts)
 }

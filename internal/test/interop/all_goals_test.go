@@ -223,7 +223,8 @@ func (h mixedHome) checkAdoptionBesideJoinedGoal(t *testing.T) {
 	h.operatorAt(h.db.Port()).Sh("loopx-migrate pg rotate-identity --yes")
 	operator := h.operatorAt(h.db.Port()).In(h.Home)
 	held := operator.Shell("loopx-migrate adopt --all").Want(t, 3, "identity_rotated")
-	pasteLastCommand(t, operator, held).Want(t, 0, "Adopted 2 Goals")
+	adopted := pasteLastCommand(t, operator, held).OK(t).WantMatch(t, `shop +write the new identity`)
+	assert.Equal(t, 1, strings.Count(adopted.Text, "Not included"), "%s", adopted)
 	h.Sh(agentWrite())
 }
 
