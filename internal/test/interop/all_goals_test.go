@@ -220,7 +220,7 @@ func (h mixedHome) checkLaggingFailover(t *testing.T) {
 
 // checkAdoptionBesideJoinedGoal follows the printed commands after the database has got a new identity.
 func (h mixedHome) checkAdoptionBesideJoinedGoal(t *testing.T) {
-	h.operatorAt(h.db.Port()).Sh("loopx-migrate pg rotate-identity --yes")
+	h.ownerAt(h.db.Port()).Sh("loopx-migrate pg rotate-identity --yes")
 	operator := h.operatorAt(h.db.Port()).In(h.Home)
 	held := operator.Shell("loopx-migrate adopt --all").Want(t, 3, "identity_rotated")
 	adopted := pasteLastCommand(t, operator, held).OK(t).WantMatch(t, `shop +write the new identity`)
