@@ -31,11 +31,26 @@ func newHomeSearch(home, system string) homeSearch {
 func isVisible(name string) bool { return !strings.HasPrefix(name, ".") }
 
 // registriesBelow costs one system call for each folder of the third level, where most are. It opens none of those.
-func registriesBelow(home string, isSearched func(child string) bool) []string {
-	first := listSubfolders(isSearched, home)
-	second := listSubfolders(isVisible, first...)
-	third := listSubfolders(isVisible, second...)
-	return registriesIn(slices.Concat(first, second, third)...)
+// Every command with --all waits for it, so the home folder's children are searched side by side.
+func registriesBelow(home string, isSearched func(child string) bool) (paths []string) {
+	const depth = 3
+	children := listSubfolders(isSearched, home)
+	byChild := make([][depth][]string, len(children))
+	var searching sync.WaitGroup
+	for i, child := range children {
+		searching.Go(func() {
+			second := listSubfolders(isVisible, child)
+			third := listSubfolders(isVisible, second...)
+			byChild[i] = [depth][]string{registriesIn(child), registriesIn(second...), registriesIn(third...)}
+		})
+	}
+	searching.Wait()
+	for level := range depth {
+		for _, found := range byChild {
+			paths = append(paths, found[level]...)
+		}
+	}
+	return paths
 }
 
 func listSubfolders(isSearched func(name string) bool, folders ...string) (subfolders []string) {
