@@ -209,7 +209,8 @@ func agentWrite() string {
 func (c *customer) wantFailure(env []string, script string, words ...string) {
 	c.T.Helper()
 	r := c.With(env...).Shell(script)
-	if r.Exit == 0 || slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(r.Unwrapped(), word) }) {
+	isMissing := func(word string) bool { return !strings.Contains(r.Unwrapped(), word) }
+	if r.Exit == 0 || slices.ContainsFunc(words, isMissing) {
 		c.T.Errorf("with %q, want a failure that says %q\n%s", env, words, r)
 	}
 }
