@@ -143,3 +143,12 @@ func isAtRecordedDatabase(ctx context.Context, stores side.Drivers, ref side.Ref
 	own, err := locate(recorded)
 	return err == nil && own.isSameAs(hooks), err
 }
+
+// FindLoginOfHookAt returns the hook's own login if that takes the route of a recorded URL, or "". It can ask an old
+// address, to which the password of an operator's new URL does not go.
+func FindLoginOfHookAt(recorded string) string {
+	if hook := findOwnLoginOfHook(); pgurl.SameRoute(hook, recorded) {
+		return hook
+	}
+	return ""
+}
