@@ -193,6 +193,9 @@ func (r record) planChange(ctx context.Context, url string, atOldAddress oldAddr
 		return change
 	}
 	now, err := reconcile.GlanceAt(atOldAddress(ctx, r.url), r.goal, r.store.Tenant, r.url)
+	if hook := reconcile.FindLoginOfHookAt(r.url); hook != "" && diagnosis.Of(err).Condition.RefusesClient() {
+		now, err = reconcile.GlanceAt(ctx, r.goal, r.store.Tenant, hook)
+	}
 	found := diagnosis.Of(err).Condition
 	change.StillAnswers = !found.Gone() && (err != nil || now.Identity == r.store.Identity)
 	change.IsStandby = now.Standby

@@ -70,10 +70,24 @@ func (d *DatabaseCheck) compareWithRecord(ctx context.Context) sameness {
 			d.recorded = d.readAt(ctx, saved)
 		}
 	}
+	if d.recorded.cause.Condition.RefusesClient() && d.hookURL != "" {
+		d.askRecordedAddressAsHook(ctx)
+	}
 	if d.recorded.hasStore() {
 		d.found = d.recorded
 	}
 	return d.compareWithReply(ctx, d.recorded)
+}
+
+// askRecordedAddressAsHook lets the hook's login find out whether a standby has taken the primary's place there.
+func (d *DatabaseCheck) askRecordedAddressAsHook(ctx context.Context) {
+	hook := FindLoginOfHookAt(d.recordedURL)
+	if hook == "" {
+		return
+	}
+	if reply := d.readAt(ctx, hook); reply.now.Standby {
+		d.recorded = reply
+	}
 }
 
 // compareWithoutVariables is for a recorded URL that a variable such as PGPORT has led elsewhere.
