@@ -10,11 +10,12 @@ import (
 )
 
 func TestWhichListedValuesDifferFromTheStore(t *testing.T) {
+	const scopes = `"required_write_scopes":`
 	for name, c := range map[string]struct{ stored, listed, want string }{
 		"a note's first line":  {`"note":"a\nb"`, `"note":"a"`, "note"},
 		"a collapsed note":     {`"note":"a\nb"`, `"note":"a b"`, "note"},
 		"a dropped reason":     {`"reason":"a"`, ``, "reason"},
-		"a split scope":        {`"required_write_scopes":["a,b"]`, `"required_write_scopes":["a","b"]`, "required_write_scopes"},
+		"a split scope":        {scopes + `["a,b"]`, scopes + `["a","b"]`, "required_write_scopes"},
 		"an invented claim":    {``, `"claimed_by":"ana"`, "claimed_by"},
 		"a default class":      {``, `"task_class":"advancement_task"`, ""},
 		"another position":     {`"index":1`, `"index":2`, ""},
