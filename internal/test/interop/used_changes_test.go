@@ -216,13 +216,16 @@ func TestEveryTriggerInAStoreIsRehearsedAndExported_Slow(t *testing.T) {
 func TestProseThatStopsTurnsOnlyInMarkdownIsNamed_Slow(t *testing.T) {
 	t.Parallel()
 	for _, section := range unhealthySections {
-		j := newJourneyWith(t, "1.2.0")
-		j.typeSection(section)
-		j.install(newest, installed.loopx)
+		heading, _, _ := strings.Cut(section, "\n")
+		t.Run(heading, func(t *testing.T) {
+			j := newJourneyWith(t, "1.2.0")
+			j.typeSection(section)
+			j.install(newest, installed.loopx)
 
-		j.rehearse()
+			j.rehearse()
 
-		assert.Contains(t, j.listNamedValues("ok"), "false", section)
-		j.cutOver()
+			assert.Contains(t, j.listNamedValues("ok"), "false")
+			j.cutOver()
+		})
 	}
 }
