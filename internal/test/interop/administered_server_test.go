@@ -175,7 +175,8 @@ var administrations = []struct {
 		s.disconnectAll(t)
 		s.spare.Exec(t, "ALTER DATABASE "+s.db.Name+" RENAME TO renamed")
 		s.useDatabase("renamed")
-		s.Sh("loopx-migrate hook --yes" + s.as(s.agentsRole))
+		operator := s.cron.With("LOOPX_MIGRATE_POSTGRES=" + s.url(s.port, "?sslmode=disable"))
+		operator.Sh("loopx-migrate hook --yes" + s.as(s.agentsRole))
 	}},
 	{"it is renamed, and an earlier release has told the hook", func(t *testing.T, s *administeredServer) {
 		s.disconnectAll(t)
