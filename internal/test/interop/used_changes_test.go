@@ -122,9 +122,9 @@ func (j *journey) checkChangesAreNamed(changes []change, rehearseAgain func()) {
 	}
 }
 
-// rehearseBriefly compares Markdown and SQLite by the answers of that LoopX.
+// rehearseBriefly compares Markdown and the local stores by the answers of that LoopX.
 func (j *journey) rehearseBriefly(loopx string) {
-	if a, _ := j.runRehearsal("brief", "--arms=legacy,sqlite", "--operations=1", "--loopx", loopx); a.Exit != 0 {
+	if a, _ := j.runRehearsal("brief", "--arms=legacy,file,sqlite", "--operations=1", "--loopx", loopx); a.Exit != 0 {
 		j.T.Errorf("the brief rehearsal ended with %d\n%s", a.Exit, a)
 	}
 }
@@ -181,7 +181,7 @@ func (j *journey) listNamedValues(member string) (values []string) {
 	return values
 }
 
-// An unhealthy Goal selects no Todo, so unhealthySections do not fit into this one.
+// An unhealthy Goal gives no turn, so unhealthySections do not fit into this one.
 func TestGoalWithEveryTriggerIsRehearsedAndMoved(t *testing.T) {
 	t.Parallel()
 	j := newJourneyWith(t, "1.2.0")
