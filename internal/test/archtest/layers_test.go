@@ -63,7 +63,7 @@ var layers = []layer{
 	{"position" + failure, contract + leaves + failure + "internal/records manifest fence parity hold position",
 		"they judge the facts that they are given"},
 	{"side writer" + stores, belowEngine, "they act on one store, and do not know the order of the steps"},
-	{goal, belowEngine + goal + failure + loopx + sharing + "position goals internal/recovery/reconcile",
+	{goal, belowEngine + goal + failure + loopx + sharing + "position goals internal/build internal/recovery/reconcile",
 		"the engine delegates to them, and they do not know its steps"},
 	{"cutover", engine + goal + failure + loopx + sharing + `internal/recovery/reconcile internal/cli/request evidence
 		writer`, "it puts the stages in order"},
