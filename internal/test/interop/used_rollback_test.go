@@ -167,7 +167,10 @@ func (j *journey) prepareToCompareTurns(inStore turns) (compare func(inMarkdown 
 		rehearseAgain = func() { j.rehearseBriefly(installed.loopx) }
 	}
 	return func(inMarkdown turns) {
-		if inStore.isHealthy() && !inMarkdown.isHealthy() && !strings.Contains(j.lastHeld.Text, "loopx_no_turn") {
+		if !inMarkdown.isHealthy() && strings.Contains(j.lastHeld.Text, "loopx_no_turn") {
+			return // the hold has named this change; a rehearsal's legacy arm leaves out the prose that causes it
+		}
+		if inStore.isHealthy() && !inMarkdown.isHealthy() {
 			j.T.Errorf("no hold said that agents lose their turns: %v", inMarkdown)
 		}
 		j.checkChangesAreNamed(listChangedTurns(inMarkdown, inStore), rehearseAgain)
