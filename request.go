@@ -72,7 +72,7 @@ func (g *Goal) ParseTarget(text string) (Target, error) {
 	}
 	if storename.IsMarkdown(text) {
 		return Target{}, hold.Refuse(hold.KindUsage, "store_url_invalid",
-			"a Markdown file cannot be a target: `cutover --to legacy` exports the Goal to its own state file")
+			"a Markdown file cannot be a target: `cutover --to markdown` exports the Goal to its own state file")
 	}
 	at, err := store.Parse(text)
 	if err = cmp.Or(err, hold.Selectable(at.Kind)); err != nil {
@@ -128,7 +128,7 @@ func (g *Goal) completeRequest(r Request) (_ Request, err error) {
 		return r, hold.Refuse(hold.KindUsage, "flag_without_effect", "%s takes no target; the manifest names both stores", r.Command)
 	case !storename.KeepsHistory(r.To.Kind) && r.Command != Cutover:
 		return r, hold.Refuse(hold.KindUsage, "store_url_invalid",
-			"Markdown files cannot be a target of %s: `cutover --to legacy` exports a Goal to them", r.Command)
+			"Markdown files cannot be a target of %s: `cutover --to markdown` exports a Goal to them", r.Command)
 	case r.Command == cutover.CommandGrant:
 		if r.Principal, err = manifest.ParsePrincipal(r.Principal); err != nil {
 			return r, err

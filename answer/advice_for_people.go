@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
@@ -25,6 +26,7 @@ func (l Lines) adaptCommandForPeople(argv []string) []string {
 	if command == "" || mistyped || next.Has("execute", "help") {
 		return argv
 	}
+	next = l.withStoreNamesForPeople(next)
 	repeats := l.isRepeatedBy(next)
 	if repeats {
 		next = l.withServerAsTyped(next)
@@ -40,6 +42,24 @@ func (l Lines) adaptCommandForPeople(argv []string) []string {
 		return l.convertToDialog(next).Argv()
 	}
 	return l.matchStyleOfTypedCommand(next).Argv()
+}
+
+// withStoreNamesForPeople replaces the stored names of kinds by the manual's, unless the operator has typed them.
+func (l Lines) withStoreNamesForPeople(next cmdline.Line) cmdline.Line {
+	for _, option := range next.Select("to", "arms") {
+		isFolder := option.Name == "to" && (next.Name() == "export" || next.Name() == "report")
+		isAsTyped := strings.TrimSuffix(option.Value, ":") == strings.TrimSuffix(l.typed().Value(option.Name), ":")
+		if isFolder || isAsTyped {
+			continue
+		}
+		names := strings.Split(option.Value, ",")
+		for i, name := range names {
+			names[i] = storename.ForPeople(name)
+		}
+		option.Value = strings.Join(names, ",")
+		next = next.Replace(option.Name, option)
+	}
+	return next
 }
 
 // stageCommands continue or undo a move that has begun.

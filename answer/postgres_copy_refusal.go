@@ -46,5 +46,5 @@ func NotIntoServer(from, to string, v fence.Verdict, journal string) (*Answer, e
 		a.SetNext(NextStep{Argv: export.With(cmdline.Separate("to", "file:goal.json")).Argv()})
 	}
 	return a, hold.Refuse(hold.KindRefused, "pair_not_supported", "PostgreSQL cannot hold a standalone copy: use cutover to move the Goal there from its current authority. "+
-		"A copy can go to sqlite:FILE, file:FILE.json or nokv:WORKBENCH")
+		"A copy can go to sqlite:FILE, journal:FILE.json or nokv:WORKBENCH")
 }

@@ -106,7 +106,7 @@ func checkSupportedMove(seen State, p Plan) error {
 			"the Goal id %q begins or ends with white space, which no store accepts; correct it in the registry", p.GoalID)
 	case p.Target.Kind == "":
 		return hold.Refuse(hold.KindUsage, "target_required",
-			"%s needs --to with the new store: sqlite, file or postgres", p.Command)
+			"%s needs --to with the new store: sqlite, journal or postgres", p.Command)
 	case seen.Verdict.Kind == p.Target.Kind:
 		return hold.Refuse(hold.KindRefused, "already_authority", "it is already in %s", p.Target.Kind.Called())
 	case p.Target.Elsewhere && p.Command != CommandImport:

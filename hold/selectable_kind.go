@@ -15,5 +15,5 @@ func Selectable(kind authority.Kind) error {
 		return Refuse(KindRefused, "nokv_not_selectable",
 			"LoopX cannot select a NoKV store as the authority")
 	}
-	return Refuse(KindUsage, "store_url_invalid", "the kind of the target must be file, sqlite or postgresql")
+	return Refuse(KindUsage, "store_url_invalid", "the kind of the target must be journal, sqlite or postgresql")
 }

@@ -153,7 +153,7 @@ func listValidations(files legacy.Files) []legacy.Validation {
 }
 
 func refuseRenderedArm(ctx context.Context, why string) *hold.Refusal {
-	return hold.Refuse(hold.KindUsage, "arm_not_possible", "the legacy arm cannot be made: %s", why).
+	return hold.Refuse(hold.KindUsage, "arm_not_possible", "the Markdown arm cannot be made: %s", why).
 		WithRemedy("remove legacy from " + reason.Options(ctx).Arms)
 }
 

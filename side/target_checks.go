@@ -86,8 +86,9 @@ func (g *Goal) CheckCopyTarget(to Ref) error {
 	case authority.KindSQLite, authority.KindFile:
 		return g.Stores.Suits(NearestExistingDir(filepath.Dir(to.Path)))
 	}
-	return hold.Refuse(hold.KindRefused, "pair_not_supported", "this build copies into sqlite, file and nokv stores, not %s", to.Kind).
-		WithRemedy("give --to sqlite:FILE, file:FILE.json or nokv:WORKBENCH")
+	return hold.Refuse(hold.KindRefused, "pair_not_supported",
+		"this build copies into sqlite, journal and nokv stores, not %s", to.Kind).
+		WithRemedy("give --to sqlite:FILE, journal:FILE.json or nokv:WORKBENCH")
 }
 
 // CopyIdentity returns the identity of a standalone copy. A NoKV workbench already has one; a file

@@ -62,7 +62,7 @@ func (p Plan) validate() error {
 	case p.Pace < 1 || p.Pace > 86400:
 		return hold.Refuse(hold.KindUsage, "flag_value", "--pace must be from 1s to 24h")
 	case p.Kind != authority.KindFile && p.Kind != authority.KindSQLite && p.Kind != authority.KindPostgreSQL:
-		return hold.Refuse(hold.KindUsage, "flag_value", "--store must be sqlite, file or postgresql")
+		return hold.Refuse(hold.KindUsage, "flag_value", "--store must be sqlite, journal or postgresql")
 	case p.Kind == authority.KindPostgreSQL && (p.Server == "" || p.Tenant == ""):
 		return hold.Refuse(hold.KindUsage, "server_required", "a soak on PostgreSQL needs --postgres URL and --tenant ID")
 	}

@@ -51,7 +51,7 @@ func (s *Scratch) Choose(ctx context.Context, name string, start func(context.Co
 			err = errors.Join(hold.Unreachable("server_unreachable", "the database server does not answer", err), stop())
 		}
 	default:
-		err = hold.Refuse(hold.KindUsage, "flag_value", "--store is %q and must be file, sqlite or postgres", name)
+		err = hold.Refuse(hold.KindUsage, "flag_value", "--store is %q and must be journal, sqlite or postgres", name)
 	}
 	return version, stop, err
 }

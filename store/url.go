@@ -54,7 +54,7 @@ func Parse(text string) (Location, error) {
 	case name == "archive", name == "backup":
 		return Location{}, invalidURL("this command needs a store, and takes no archive or backup; verify checks those, and restore loads a backup")
 	default:
-		return Location{}, invalidURL("the name of a store must begin with file:, sqlite:, postgres:// or nokv:")
+		return Location{}, invalidURL("the name of a store must begin with journal:, sqlite:, postgres:// or nokv:")
 	}
 	if path == "" {
 		return Location{Kind: kind}, nil
@@ -98,7 +98,7 @@ func markdownNameError(name string) error {
 		return err
 	}
 	return hold.AsRefusal(err).WithRemedy(
-		"name a store; `rehearse --arms legacy,file,sqlite` compares Markdown files with stores")
+		"name a store; `rehearse --arms markdown,journal,sqlite` compares Markdown files with stores")
 }
 
 func invalidURL(sentence string) error {

@@ -29,10 +29,16 @@ func (e *env) planCommand() *cli.Command {
 			"Until the plan starts, --max-stall and the flags below it can be changed. " +
 			"Goals that are in the target already, in another plan or no whole Goals are left out.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "to", Usage: "make the plan, for moves to this kind of store `sqlite|file|postgresql`"},
+			&cli.StringFlag{
+				Name:  "to",
+				Usage: "make the plan, for moves to this kind of store `sqlite|journal|postgresql`",
+			},
 			&cli.StringFlag{Name: "host", Usage: "only Goals of this `HOST`"},
 			&cli.StringFlag{Name: "registry", Usage: "only Goals of the registry with this `NAME`"},
-			&cli.StringFlag{Name: "authority", Usage: "only Goals in this kind of store `legacy|file|sqlite|postgresql`"},
+			&cli.StringFlag{
+				Name:  "authority",
+				Usage: "only Goals in this kind of store `markdown|journal|sqlite|postgresql`",
+			},
 			&cli.StringFlag{Name: "state", Usage: "only Goals in this `STATE`, as goals prints it"},
 			&cli.StringSliceFlag{Name: "goal", Usage: "only this `HOST/REGISTRY/GOAL`; may be given more than once"},
 			&cli.DurationFlag{Name: "max-stall", Value: time.Second, Usage: "undo a move when writers have to wait for longer than this `TIME`"},

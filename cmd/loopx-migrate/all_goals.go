@@ -173,7 +173,8 @@ func (e *env) newBatch(c *cli.Context, g globals) (d *dialog.Dialog, r cutover.R
 				"Markdown files cannot be a target of --all: export one Goal at a time")
 		}
 		if r.To.Kind == "" || r.To.Elsewhere() {
-			return nil, r, usageError("target_required", "cutover --all needs --to sqlite, --to file or a PostgreSQL server")
+			return nil, r, usageError("target_required",
+				"cutover --all needs --to sqlite, --to journal or a PostgreSQL server")
 		}
 	}
 	return d, r, (&cutover.Flow{Actor: g.actor}).Validate(r)

@@ -29,7 +29,7 @@ func (e *env) canaryCommand() *command {
 			&cli.StringFlag{
 				Name:  "store",
 				Value: "all",
-				Usage: "the store of the disposable Goal; ignored with --goal-id `file|sqlite|postgresql|all`",
+				Usage: "the store of the disposable Goal; ignored with --goal-id `journal|sqlite|postgresql|all`",
 			},
 			&cli.IntFlag{Name: "todos", Value: 3, Usage: "how many Todos they share"},
 			&cli.BoolFlag{Name: "keep", Usage: "keep the folders and say where they are"},

@@ -34,7 +34,7 @@ func TestKeptDemoGoalsStayHealthyThroughThePrintedCommands_Slow(t *testing.T) {
 	if got := statusWarnings(t, user, printed[0][2]); got != "" {
 		t.Errorf("after the demo, status warns of %s", got)
 	}
-	user.Expect("loopx-migrate rehearse --arms legacy,file,sqlite --operations 1"+printed[0][2], 0,
+	user.Expect("loopx-migrate rehearse --arms markdown,journal,sqlite --operations 1"+printed[0][2], 0,
 		"The rehearsal passed", "rendered")
 	for i, want := range steps {
 		command, registry := printed[i][1], printed[i][2]

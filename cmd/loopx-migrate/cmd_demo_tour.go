@@ -28,7 +28,7 @@ import (
 )
 
 const (
-	demoRehearsal = "rehearse --arms legacy,file,sqlite --operations 24"
+	demoRehearsal = "rehearse --arms markdown,journal,sqlite --operations 24"
 	// demoMarkdownFolder is the folder of the Goal in Markdown files, inside the demo's.
 	demoMarkdownFolder = "markdown"
 )

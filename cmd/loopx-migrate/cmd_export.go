@@ -35,7 +35,7 @@ func (e *env) exportCommand() *command {
 		Description: "--to backup:FILE writes everything that restore needs. backup:FOLDER picks a dated name in the folder,\n" +
 			"and backup:- writes to standard output. The other targets take the history alone:\n" +
 			"--to DIR writes DIR/GOAL-CURSOR.archive.jsonl; --to archive:FILE names the file;\n" +
-			"--to sqlite:FILE, file:FILE.json or nokv:WORKBENCH copies into another store. --from is the authority when it is not given.",
+			"--to sqlite:FILE, journal:FILE.json or nokv:WORKBENCH copies into another store. --from is the authority when it is not given.",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{
 				Name:     "to",

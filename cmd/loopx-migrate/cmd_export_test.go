@@ -232,7 +232,7 @@ func TestExportToLoopXsOwnStoreLeadsToTheMoveThatEndsThere(t *testing.T) {
 	user.RunCLI("export --to sqlite --yes").Want(t, 3, rollback).WantAbsent(t, "--yes")
 	user.RunCLI("import --from file --to sqlite").Want(t, 3, rollback)
 	user.RunCLI("import --from sqlite --to sqlite").Want(t, 3, "target_not_standalone").WantAbsent(t, rollback, cutover)
-	user.RunCLI("export --to markdown").Want(t, 3, "backup:FILE", cutover+" --to legacy").WantAbsent(t, rollback)
+	user.RunCLI("export --to markdown").Want(t, 3, "backup:FILE", cutover+" --to markdown").WantAbsent(t, rollback)
 	fixture.Unchanged(t, user.Home, before)
 
 	user.RunCLI("prune" + e2e.GivingUp).OK(t)

@@ -8,7 +8,7 @@ func (e *env) freezeCommand() *command {
 		Usage:       "fence the source against all writers until promote or abort",
 		Description: "While frozen, LoopX refuses reads as well as writes of this Goal.",
 		Flags: append(append([]cli.Flag{
-			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, file, postgres or a PostgreSQL URL"},
+			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, journal, postgres or a PostgreSQL URL"},
 			writersStoppedFlag(),
 			handoffModeFlag(),
 		}, executeFlags()...), throughAndHoldFlags()...),

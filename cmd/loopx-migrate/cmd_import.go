@@ -28,7 +28,7 @@ func (e *env) importCommand() *command {
 			"--from postgres --to sqlite:FILE --follow keeps a local copy, which restore takes.\n" +
 			"With --all and --to sqlite:DIR, it keeps one of every Goal in PostgreSQL.",
 		Flags: append(append([]cli.Flag{
-			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, file, postgres or a URL"},
+			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, journal, postgres or a URL"},
 			&cli.StringFlag{Name: "from", Usage: "copy this `STORE` without a migration: nothing is fenced or recorded"},
 			&cli.BoolFlag{Name: "follow", Usage: "keep copying the commits of a live source, until Ctrl-C"},
 			&cli.DurationFlag{Name: "for", Usage: "with --follow: stop after this `TIME`"},

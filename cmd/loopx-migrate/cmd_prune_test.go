@@ -233,8 +233,8 @@ func TestRollbackOfAllPrunedGoalsOffersNoExport(t *testing.T) {
 	l.RunCLI(e2e.MoveToSQLite).OK(t)
 	l.RunCLI("prune" + e2e.GivingUp).OK(t)
 
-	l.RunCLI("rollback").Want(t, 3, "cutover --to legacy")
-	l.RunCLI("rollback --all --yes").WantAbsent(t, "--to legacy", "--to=legacy")
+	l.RunCLI("rollback").Want(t, 3, "cutover --to markdown")
+	l.RunCLI("rollback --all --yes").WantAbsent(t, "--to markdown", "--to=markdown")
 
 	l.RunCLI("status").Want(t, 0, "LIVE on SQLite")
 }

@@ -23,7 +23,7 @@ func (e *env) qualifyCommand() *command {
 		Description: "A qualification applies to one profile: store, version, file system, machine. It works on\n" +
 			"Goals that it makes up. (compare says qualified of one Goal.) The same command continues after an\ninterruption.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "store", Value: "sqlite", Usage: "file, sqlite or postgres"},
+			&cli.StringFlag{Name: "store", Value: "sqlite", Usage: "journal, sqlite or postgres"},
 			&cli.StringFlag{Name: "server", Usage: "a disposable `URL` for postgres; without it a private server is started"},
 			&cli.StringFlag{
 				Name:     "dir",

@@ -38,7 +38,7 @@ func (e *env) rehearseCommand() *command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{
 				Name:  "arms",
-				Value: "file,sqlite",
+				Value: "journal,sqlite",
 				Usage: "`KINDS` to rehearse beside the source's own: journal, sqlite, postgresql, nokv:WORKBENCH, or markdown for files rendered from the store",
 			},
 			&cli.StringFlag{

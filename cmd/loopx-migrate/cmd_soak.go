@@ -37,7 +37,11 @@ func (e *env) soakCommand() *command {
 				Flags: []cli.Flag{
 					dir,
 					other,
-					&cli.StringFlag{Name: "store", Value: "sqlite", Usage: "the kind of store `sqlite|file|postgresql`"},
+					&cli.StringFlag{
+						Name:  "store",
+						Value: "sqlite",
+						Usage: "the kind of store `sqlite|journal|postgresql`",
+					},
 					&cli.IntFlag{Name: "days", Value: 30, Usage: "how long"},
 					&cli.DurationFlag{
 						Name:  "pace",

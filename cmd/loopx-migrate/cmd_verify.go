@@ -23,7 +23,8 @@ func (e *env) verifyCommand() *command {
 		Name:      "verify",
 		Usage:     "audit a store or a backup in full, every row and every link",
 		ArgsUsage: "STORE",
-		Description: "STORE is a URL: file or sqlite for the default location, file:DIR, file:FILE.json,\nsqlite:DIR, sqlite:FILE, nokv:WORKBENCH, archive:FILE.\n" +
+		Description: "STORE is journal or sqlite for the default location, postgres for the Goal's server,\n" +
+			"a PostgreSQL URL, journal:PATH, sqlite:PATH, nokv:WORKBENCH or archive:FILE.\n" +
 			"Or it is the path of a backup, or - for standard input; verify then also lists its Goals.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{

@@ -3,6 +3,8 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -49,7 +51,7 @@ func TestOtherCommandsWithATargetLeadToTheMove(t *testing.T) {
 	user := newUserInSubfolder(t)
 	user.RunCLI("cutover --to journal --yes").OK(t)
 
-	user.RunCLI("export --to markdown").Want(t, 3, "Markdown files cannot hold one", "cutover --to legacy")
+	user.RunCLI("export --to markdown").Want(t, 3, "Markdown files cannot hold one", "cutover --to markdown")
 	user.RunCLI("rollback --to markdown --yes").Want(t, 2, "previous store").WantMatch(t, `cutover --to markdown\n`)
 }
 
@@ -59,4 +61,18 @@ func TestMoveOutsideAProjectSuggestsTheGoalsThatAreNotThere(t *testing.T) {
 	user.RunCLI("cutover --goal-id g00 --to sqlite --writers-stopped --handoff-mode soft_claim --yes").OK(t)
 
 	user.RunCLI("cutover --to sqlite").Want(t, 2, "--goal-id=g01", "cutover --all").WantAbsent(t, "--goal-id=g00")
+}
+
+func TestHelpAndScreensSayJournalAndMarkdown(t *testing.T) {
+	t.Parallel()
+	oldName := regexp.MustCompile(`\blegacy\b|\bfile(:|,sqlite|\||, (sqlite|postgres))|(sqlite, |\||--to )file\b`)
+	user := e2e.NewManyGoals(t, 1)
+	for command := range examples {
+		assert.NotRegexp(t, oldName, user.RunCLI(command+" --help").OK(t).Text, command)
+	}
+
+	user.RunCLI(e2e.MigrateAll + " --yes").OK(t)
+	user.RunCLI("rollback --to markdown").Want(t, 2, "cutover --to markdown")
+	user.RunCLI("rollback --to legacy").Want(t, 2, "cutover --to legacy")
+	assert.Contains(t, strings.Join(user.Ask("export --to markdown").Next(t), " "), "legacy", "JSON keeps its names")
 }

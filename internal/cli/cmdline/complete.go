@@ -109,8 +109,11 @@ func (c *completion) wordCandidates() (all []Candidate) {
 }
 
 // storeCandidates are the prefixes with which a store's URL can begin.
-var storeCandidates = []Candidate{{"sqlite:", "LoopX's own SQLite database, or sqlite:FILE"}, {"file:", "LoopX's own journal, or file:DIR"},
-	{"postgres://", "a PostgreSQL server: postgres://HOST/DATABASE"}}
+var storeCandidates = []Candidate{
+	{"sqlite:", "LoopX's own SQLite database, or sqlite:FILE"},
+	{"journal:", "LoopX's own journal, or journal:DIR"},
+	{"postgres://", "a PostgreSQL server: postgres://HOST/DATABASE"},
+}
 
 // pathPlaceholder matches the placeholders of values that are files or folders.
 var pathPlaceholder = regexp.MustCompile(`^(FILE|DIR|PATH)$`)

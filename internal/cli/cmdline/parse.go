@@ -313,11 +313,14 @@ func (r *parser) buildLine() Line {
 }
 
 // normalizeStoreChoice returns the flag's choice that names the same kind of store as value, such as
-// postgresql for postgres. If there is none, it returns value.
+// postgresql for postgres, but file and legacy in their stored form. If there is none, it returns value.
 func (f Flag) normalizeStoreChoice(value string) string {
 	if kind, ok := storename.ParseKind(value); ok {
 		for _, choice := range Choices(f.Value) {
-			if other, _ := storename.ParseKind(choice); other == kind {
+			switch other, _ := storename.ParseKind(choice); {
+			case choice == storename.ForPeople(string(kind)):
+				return string(kind)
+			case other == kind:
 				return choice
 			}
 		}

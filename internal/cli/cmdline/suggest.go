@@ -352,14 +352,14 @@ var typographicDash = regexp.MustCompile(`^[‐‑–—−]+-?([a-z])`)
 var backupLike = regexp.MustCompile(`^(backup|archive):|\.(tar\.gz|tgz|jsonl)$`)
 
 // storeLike matches a store's URL, or just the name of a kind of store.
-var storeLike = regexp.MustCompile(`(?i)^(sqlite|file|nokv|postgres|postgresql)(:|$)`)
+var storeLike = regexp.MustCompile(`(?i)^(sqlite|journal|file|markdown|nokv|postgres|postgresql)(:|$)`)
 
 // Check validates a value for the flag. wrong describes the problem, and is "" for a valid value. meant is
 // the probable correction, if there is one.
 func (f Flag) Check(value string) (wrong, meant string) {
 	choices := Choices(f.Value)
 	switch {
-	case choices != nil && !slices.Contains(choices, value):
+	case choices != nil && !slices.Contains(choices, value) && !slices.Contains(choices, storename.ForPeople(value)):
 		return "must be one of " + strings.Join(choices, ", "), Nearest(strings.TrimSuffix(value, ":"), choices)
 	case f.Kind == Number:
 		if _, err := strconv.ParseInt(value, 0, 64); err != nil {

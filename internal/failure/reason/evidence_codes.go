@@ -4,7 +4,7 @@ func init() {
 	register("Rehearsal and evidence",
 		failure("arm_not_possible arm_required", 2,
 			"The arms do not fit this Goal.",
-			"Give `--arms` a store that the Goal can move to: `file`, `sqlite` or `postgresql`."),
+			"Give `--arms` a store that the Goal can move to: `journal`, `sqlite` or `postgresql`."),
 		failure("source_holds_link", 3,
 			"A copied link would point into the real Goal.",
 			"Replace it with a regular file."),

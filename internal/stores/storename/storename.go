@@ -29,6 +29,18 @@ func ParseKind(text string) (authority.Kind, bool) {
 	return kind, ok
 }
 
+// ForPeople returns the manual's word for a stored name of a kind, such as journal for file. Other text is returned
+// unchanged.
+func ForPeople(name string) string {
+	switch authority.Kind(strings.TrimSuffix(name, ":")) {
+	case authority.KindLegacy:
+		return "markdown"
+	case authority.KindFile:
+		return "journal"
+	}
+	return name
+}
+
 // Parse is [ParseKind] without the Markdown files, which cannot be opened as a store.
 func Parse(text string) (authority.Kind, bool) {
 	if kind, ok := ParseKind(text); ok && KeepsHistory(kind) {

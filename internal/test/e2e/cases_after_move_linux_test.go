@@ -212,7 +212,7 @@ func TestPreviewsAndRefusalsSayWhichRollbackEnds(t *testing.T) {
 	user.Expect("loopx-migrate cutover --to sqlite", 0, "the earlier migration from SQLite can no longer be rolled back")
 
 	user.Sh("loopx-migrate rollback --yes")
-	assert.NotContains(t, user.Expect("loopx-migrate rollback", 3, ended, "--to legacy"), "Nothing has to be done")
+	assert.NotContains(t, user.Expect("loopx-migrate rollback", 3, ended, "--to markdown"), "Nothing has to be done")
 	user.Expect("loopx-migrate cutover --to markdown", 3, "SQLite -> Markdown files")
 	assert.NotContains(t, user.Sh("loopx-migrate cutover --to file"), " only", "no rollback is left to end")
 }
@@ -226,7 +226,7 @@ func TestPreviewDoesNotClaimToEndARollbackThatPruneHasEnded(t *testing.T) {
 
 	user.Expect("loopx-migrate cutover --to file", 0, "available, and keeps later commits")
 	user.Expect("loopx-migrate cutover --to markdown", 3, "SQLite -> Markdown files")
-	user.Expect("loopx-migrate rollback", 3, "cutover --to legacy")
+	user.Expect("loopx-migrate rollback", 3, "cutover --to markdown")
 }
 
 func TestPreviewOfAMoveNotesSavedTurns(t *testing.T) {

@@ -97,7 +97,7 @@ func TestLoopXThatGivesNoTurnInAnyStoreFailsTheRehearsal_Slow(t *testing.T) {
 	screen := d.showThreeArms(t, c.program)
 
 	t.Log(screen.Text)
-	screen.Want(t, 4, "gives agents no turn in a store", "stores are unwell").WantAbsent(t, "without the legacy arm")
+	screen.Want(t, 4, "gives agents no turn in a store", "stores are unwell").WantAbsent(t, "without the Markdown arm")
 }
 
 func TestLegacyArmLeavesOutProseThatItCannotHave_Slow(t *testing.T) {

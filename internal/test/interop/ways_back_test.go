@@ -37,7 +37,7 @@ func TestGoalFollowsLoopXToAnOlderRelease(t *testing.T) {
 	d.addTodo().OK(t)
 
 	d.install("1.0.5") // it can take leases in no store
-	d.migrate("status").Want(t, 0, "upgrade LoopX to", "cutover --to legacy").WantAbsent(t, "--to sqlite")
+	d.migrate("status").Want(t, 0, "upgrade LoopX to", "cutover --to markdown").WantAbsent(t, "--to sqlite")
 }
 
 func TestLoopXWritesAfterACorruptPage(t *testing.T) {
@@ -156,7 +156,7 @@ func TestGoalThatLoopX2CreatedReturnsToAnOldRelease(t *testing.T) {
 
 	for _, command := range []string{"status", "rollback", "abort", "resume"} {
 		answer := d.migrate(command)
-		assert.Contains(t, answer.Text, "cutover --to legacy", command)
+		assert.Contains(t, answer.Text, "cutover --to markdown", command)
 		assert.NotContains(t, answer.Str("next", "shell"), "cutover", "a script must not be led to the export")
 	}
 	d.returnToInstalledRelease()
@@ -193,7 +193,7 @@ func TestRollbackPromisesNoReleaseThatLacksAFieldOfTheGoal_Slow(t *testing.T) {
 
 	d.migrate("rollback").Want(t, 0, "in either format").WantAbsent(t, "install that first")
 	d.install("1.2.0")
-	d.migrate("rollback").Want(t, 3, "does not know the Todo field", "cutover --to legacy")
+	d.migrate("rollback").Want(t, 3, "does not know the Todo field", "cutover --to markdown")
 }
 
 func (d *installedGoal) storeOfListing() string {

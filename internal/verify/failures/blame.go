@@ -36,7 +36,7 @@ func (f finding) blame(source authority.Kind) blame {
 			"correct this LoopX, or accept the change with a rehearsal that is not strict"}
 	case f.check.By == "loopx" && hasMarkdown && f.Arm == "" && source != authority.KindLegacy:
 		return blame{"not known: LoopX answers differently from the rendered Markdown files",
-			"do not export to Markdown yet; for a move between stores, rehearse without the legacy arm"}
+			"do not export to Markdown yet; for a move between stores, rehearse without the Markdown arm"}
 	case f.check.By == "loopx" && hasMarkdown && f.Arm == "":
 		return blame{"not known: LoopX answers differently after the move",
 			"do not migrate yet: check whether a hold that `cutover` previews explains the difference"}

@@ -51,7 +51,7 @@ func TestTurnsThatOnlyARollbackLosesExplainNoDifference(t *testing.T) {
 func TestDifferenceOfRenderedFilesIsNotBlamedOnTheMove(t *testing.T) {
 	r := newResultWithOtherTurns("file", "needs_service_runtime")
 
-	assert.Contains(t, ChooseRemedy(r, reason.FlagNames), "rehearse without the legacy arm")
+	assert.Contains(t, ChooseRemedy(r, reason.FlagNames), "rehearse without the Markdown arm")
 }
 
 func TestStoreThatGivesNoTurnIsNoReasonToDropTheLegacyArm(t *testing.T) {
@@ -73,6 +73,6 @@ func TestStoreThatGivesNoTurnIsNoReasonToDropTheLegacyArm(t *testing.T) {
 		summary, remedy := Summary(r), ChooseRemedy(r, reason.FlagNames)
 
 		assert.Equal(t, c.losesTurns, strings.Contains(summary, "no turn in a store"), "%v: %s", c, summary)
-		assert.Equal(t, !c.losesTurns, strings.Contains(remedy, "without the legacy arm"), "%v: %s", c, remedy)
+		assert.Equal(t, !c.losesTurns, strings.Contains(remedy, "without the Markdown arm"), "%v: %s", c, remedy)
 	}
 }
