@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -74,5 +73,5 @@ func TestHelpAndScreensSayJournalAndMarkdown(t *testing.T) {
 	user.RunCLI(e2e.MigrateAll + " --yes").OK(t)
 	user.RunCLI("rollback --to markdown").Want(t, 2, "cutover --to markdown")
 	user.RunCLI("rollback --to legacy").Want(t, 2, "cutover --to legacy")
-	assert.Contains(t, strings.Join(user.Ask("export --to markdown").Next(t), " "), "legacy", "JSON keeps its names")
+	user.RunCLI("--output json export --to markdown").Want(t, 3, `"legacy`)
 }
