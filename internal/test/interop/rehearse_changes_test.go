@@ -115,6 +115,7 @@ func TestClassThatTheEndOfALongTextChangesIsNamed_Slow(t *testing.T) {
 	owner := newBakeryOwner(t, "- [ ] "+text+"\n  <!-- loopx:todo "+comment+" -->\n", "")
 
 	owner.Expect(rehearsesBakery, 0, "todo_hall is continuous_monitor instead of advancement_task", cure)
+	owner.Expect(rehearsesBakery+" --strict --output json", 0, "task_class_inferred")
 	owner.Expect(movesBakery, 0, "todo_hall in line", cure)
 
 	replaceIn(t, locateBakeryState(owner), comment, comment+" "+cure)
