@@ -19,8 +19,8 @@ func IsDatabase(path string) bool {
 	return !IsPipe(path) && string(system.ReadBeginning(path, int64(len(header)))) == header
 }
 
-// ListDatabases returns the SQLite files in a folder, but not in its subfolders. They include those that only have such a
-// name, since they may be damaged or unreadable. A folder that stands for an unpacked backup has none.
+// ListDatabases returns the SQLite files in a folder, but not in its subfolders. They include those that only have
+// such a name, since they may be damaged or unreadable. A folder that stands for an unpacked backup has none.
 func ListDatabases(dir string) (paths []string) {
 	entries, _ := os.ReadDir(dir) // Open reports the error
 	if _, err := findUnpackedBackup(dir); err == nil {

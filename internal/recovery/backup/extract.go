@@ -108,7 +108,7 @@ func (f *File) ReadLastCursor(ctx context.Context, id string) authority.Cursor {
 	return header.Cursor
 }
 
-// ReadOperations returns the operation ids of a Goal's commits in order, as far as they can be read. It verifies nothing.
+// ReadOperations returns the operation ids of a Goal's commits in order, as far as they can be read.
 func (f *File) ReadOperations(ctx context.Context, id string) (operations []string) {
 	_ = f.eachMember(ctx, func(h *tar.Header, content io.Reader) error { // the restore reports a damaged file
 		if h.Name != captureFolder(id)+"/authority.jsonl" {
