@@ -430,7 +430,11 @@ func (f *Flow) checkPlanMatchesPreview(ctx context.Context, c stepCommand, r Req
 	if err != nil {
 		return Plan{}, err
 	}
-	return plan, errors.Join(CheckHolds(plan), CheckSamePlan(plan, r))
+	changed := CheckSamePlan(plan, r)
+	if changed != nil && plan.damageToCopy != nil { // the damage is why the plan has changed
+		return Plan{}, plan.damageToCopy
+	}
+	return plan, errors.Join(CheckHolds(plan), changed)
 }
 
 // CheckSamePlan returns a refusal unless p has the digest of the previewed plan that r names.
