@@ -34,7 +34,7 @@ func TestAdoptAllStopsAtAGoalThatCannotBePreviewed(t *testing.T) {
 
 	_, err := beside.AdoptAll(t.Context(), []string{"restored", "lost"}, open, adopt)
 
-	assert.ErrorContains(t, err, "Goal lost")
+	assert.ErrorContains(t, err, "for lost, ")
 }
 
 func TestAdoptUnfreezesMarkdownFilesWithoutAManifest(t *testing.T) {

@@ -83,7 +83,7 @@ func TestMistypedPlans_Slow(t *testing.T) {
 		"plan spring --to sqlite":                    {3, "no_goals"},
 		"plan h --to sqlite":                         {3, "no_goals"},
 		"retry help held":                            {3, "plan_unknown"},
-		"plan spring --to mysql":                     {2, "must be one of sqlite, file, postgresql"},
+		"plan spring --to mysql":                     {2, "must be one of sqlite, journal, postgresql"},
 		"plan spring --to sqlite --again":            {2, "flag_without_effect"},
 		"plan spring --to sqlite --hours 22-5":       {2, "22:00-05:30"},
 		"plan spring --to sqlite --max-stall 0s":     {2, "flag_value"},

@@ -264,7 +264,7 @@ func TestStrictRehearsalWithoutLoopXIsRefusedAtOnceWithItsCause(t *testing.T) {
 func TestComparisonWithMarkdownLeadsToARehearsalThatRuns(t *testing.T) {
 	t.Parallel()
 	goal := e2e.GoalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
-	const rehearse = "rehearse --arms legacy,file,sqlite"
+	const rehearse = "rehearse --arms markdown,journal,sqlite"
 
 	e2e.Run(t, e2e.WithArgs(goal, "compare", "--left", "legacy:", "--right", "file:")...).Want(t, 2, rehearse)
 

@@ -72,6 +72,10 @@ func (u *usedGoal) drawText() string {
 }
 
 func (u *usedGoal) addAgentTodo(flags ...string) clitest.Result {
+	// LoopX promotes no Goal that waits for an archived Todo without a class.
+	if u.awaitsPromotion && !slices.Contains(flags, "--task-class") {
+		flags = append(flags, "--task-class", "advancement_task")
+	}
 	a := u.ask(append([]string{"todo", "add", "--role", "agent", "--text", u.todoText()}, flags...)...)
 	if a.Exit == 0 {
 		u.agentTodos = append(u.agentTodos, a.Str("todo_id"))
