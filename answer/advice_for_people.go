@@ -23,10 +23,12 @@ func (l Lines) adaptCommandForPeople(argv []string) []string {
 	next, typed := cmdline.Split(argv), l.typed()
 	command := commandOf(next)
 	mistyped := len(l.Words) == 0 // a command that could not be parsed is only corrected
-	if command == "" || mistyped || next.Has("execute", "help") {
+	if command == "" || mistyped || next.Has("help") {
 		return argv
 	}
-	next = l.withStoreNamesForPeople(next)
+	if next = l.withStoreNamesForPeople(next); next.Has("execute") {
+		return next.Argv()
+	}
 	repeats := l.isRepeatedBy(next)
 	if repeats {
 		next = l.withServerAsTyped(next)
@@ -52,11 +54,7 @@ func (l Lines) withStoreNamesForPeople(next cmdline.Line) cmdline.Line {
 		if isFolder || isAsTyped {
 			continue
 		}
-		names := strings.Split(option.Value, ",")
-		for i, name := range names {
-			names[i] = storename.ForPeople(name)
-		}
-		option.Value = strings.Join(names, ",")
+		option.Value = storename.ListForPeople(option.Value, ",")
 		next = next.Replace(option.Name, option)
 	}
 	return next

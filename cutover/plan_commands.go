@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -350,6 +351,10 @@ func (pl planner) planReturnToSource(ctx context.Context, p Plan, installed chec
 		return p, err
 	}
 	pl.describeRunningLeases(&p, p.Holds, leasesOfHead(found.Head))
+	if !p.leasesEnd.IsZero() && !storename.KeepsHistory(p.destinationKind()) {
+		const text = "release a lease with the LoopX that took it; an older one may be unable to open the store"
+		p.Notes = append(p.Notes, Note{screen.WarningLabel, text})
+	}
 	pl.addValueRepairs(ctx, &p, authority.Head{Cursor: found.End.Cursor, Projection: found.Head})
 	if err := pl.addRollbackLoopXHolds(ctx, installed, &p, onto, found.Head); err != nil {
 		return p, err

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -65,7 +66,7 @@ func (p *Progress) describeEvent(s side.Progress) screen.Sign {
 		return screen.Sign{Act: "checking with LoopX " + s.Arm}
 	}
 	if act, is := rehearsalSteps[s.Act]; is {
-		sign := screen.Sign{Act: act, Onto: s.Arm}
+		sign := screen.Sign{Act: act, Onto: storename.ListForPeople(s.Arm, ", ")}
 		if s.Total > 0 {
 			sign = screen.Sign{Act: "asking LoopX", Rows: "questions", Done: s.Done, Total: s.Total, Onto: "on every arm"}
 		}
@@ -75,7 +76,7 @@ func (p *Progress) describeEvent(s side.Progress) screen.Sign {
 	defer p.mu.Unlock()
 	sign := screen.Sign{Rows: "rows", Done: s.Done, Total: s.Total}
 	if s.Act == "work" {
-		sign.Act, sign.Rows, sign.Onto = "running", "operations", "on "+s.Arm
+		sign.Act, sign.Rows, sign.Onto = "running", "operations", "on "+storename.ForPeople(s.Arm)
 		return sign
 	}
 	if p.Look != nil {

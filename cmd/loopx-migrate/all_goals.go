@@ -169,8 +169,10 @@ func (e *env) newBatch(c *cli.Context, g globals) (d *dialog.Dialog, r cutover.R
 			return nil, r, err
 		}
 		if r.To.Kind == authority.KindLegacy {
-			return nil, r, usageError("store_url_invalid",
-				"Markdown files cannot be a target of --all: export one Goal at a time")
+			const remedy = "run `loopx-migrate rollback --all` for the Goals that came from Markdown, " +
+				"and `loopx-migrate cutover --to markdown` with --goal-id for each other one"
+			refusal := hold.Refuse(hold.KindUsage, "store_url_invalid", "Markdown files cannot be a target of --all")
+			return nil, r, refusal.WithRemedy(remedy)
 		}
 		if r.To.Kind == "" || r.To.Elsewhere() {
 			return nil, r, usageError("target_required",

@@ -75,3 +75,15 @@ func TestHelpAndScreensSayJournalAndMarkdown(t *testing.T) {
 	user.RunCLI("rollback --to legacy").Want(t, 2, "cutover --to legacy")
 	user.RunCLI("--output json export --to markdown").Want(t, 3, `"legacy`)
 }
+
+func TestReturnOfAllGoalsToMarkdownLeadsToCommandsThatRun(t *testing.T) {
+	t.Parallel()
+	user := e2e.NewManyGoals(t, 1)
+	user.RunCLI(e2e.MigrateAll + " --yes").OK(t)
+
+	user.RunCLI("cutover --all --to markdown").Want(t, 2, "rollback --all", "cutover --to markdown")
+	user.RunCLI("rollback --all --to markdown").Want(t, 2, "rollback --all").WantAbsent(t, "cutover --all")
+
+	user.Sh("loopx-migrate cutover --to journal --yes && loopx-migrate rollback --yes")
+	user.RunCLI("rollback --all").Want(t, 0, "it stays in SQLite")
+}

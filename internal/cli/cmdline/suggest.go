@@ -207,6 +207,9 @@ func (r *parser) misplacedFlagError(command *Command, name string, at int) *Erro
 	} else if command.Name == "rollback" && name == "to" && r.program.findCommand("cutover") != nil {
 		e.Sentence += ", since it returns to the previous store; cutover moves to the one that you name"
 		e.Meant = r.replaceCommand("cutover")
+		if slices.Contains(r.typed, "--all") && slices.ContainsFunc(r.typed, storename.IsMarkdown) { // it refuses that
+			e.Meant = r.withoutMisplacedFlags(command)
+		}
 	} else if command.Name == "compare" && name == "arms" {
 		e.Sentence += "; rehearse replays a workload on arms, and compares them"
 		e.Meant = r.replaceCommand("rehearse")

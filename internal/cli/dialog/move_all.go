@@ -22,6 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -172,6 +173,9 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 		row.Sentence = "moved by LoopX itself, so there is no migration to roll back"
 	case back && (m == nil || m.Phase != manifest.PhasePromoted || m.Final()):
 		row.Sentence = "nothing to roll back"
+		if storename.KeepsHistory(row.store) {
+			row.Sentence += "; it stays in " + row.store.Called() + " unless cutover moves it"
+		}
 	case !back && s.Verdict.Kind == to.Kind:
 		row.Sentence = "already in " + to.Kind.Called()
 	default:

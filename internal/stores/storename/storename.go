@@ -41,6 +41,15 @@ func ForPeople(name string) string {
 	return name
 }
 
+// ListForPeople is [ForPeople] for each name in a list.
+func ListForPeople(list, separator string) string {
+	names := strings.Split(list, separator)
+	for i, name := range names {
+		names[i] = ForPeople(name)
+	}
+	return strings.Join(names, separator)
+}
+
 // Parse is [ParseKind] without the Markdown files, which cannot be opened as a store.
 func Parse(text string) (authority.Kind, bool) {
 	if kind, ok := ParseKind(text); ok && KeepsHistory(kind) {

@@ -199,7 +199,7 @@ func TestPreviewsAndRefusalsSayWhichRollbackEnds(t *testing.T) {
 	user.Expect(strings.Replace(migrateBakery, "cutover", "cutover --all", 1), 0,
 		"agents then need LoopX 1.4.2 or earlier", "export --all --to backup:FOLDER")
 	assert.NotContains(t, user.Expect("loopx-migrate cutover --to markdown", 3, "SQLite -> Markdown files"), ended)
-	user.Expect("loopx-migrate cutover --all --to markdown", 2, "one Goal at a time")
+	user.Expect("loopx-migrate cutover --all --to markdown", 2, "rollback --all")
 
 	for _, command := range []string{"cutover --to file", "cutover --all --to file", "freeze --to file",
 		"export --hand-over --to backup:b.tgz"} {
