@@ -107,5 +107,5 @@ func TestOnlyCommandsThatLeaveTheDatabaseAloneUseTheHooksLogin(t *testing.T) {
 	got := listCommandsWith(root, func(c *command) bool { return c.ReadsWithHookLogin })
 
 	assert.ElementsMatch(t, []string{"status", "goals", "read", "report", "rehearse", "project", "export",
-		"manifest show", "manifest verify", "manifest export"}, got)
+		"manifest show", "manifest verify", "manifest export", "prune"}, got)
 }

@@ -18,18 +18,25 @@ var removalSuffixes = []string{".project-uninstall-backup-", ".retire-goal-backu
 // projects' registries. A missing entry alone shows nothing, since the registry may have been lost.
 func WasUninstalled(id, root string, projects ...string) bool {
 	registries := slices.Clone(projects)
-	if machine := filepath.Join(root, registry.Global); root != "" && pathname.Exists(machine) {
+	machine := filepath.Join(root, registry.Global)
+	hasMachine := root != "" && pathname.Exists(machine)
+	if hasMachine {
 		if mayList(machine, id) {
 			return false
 		}
 		registries = append(registries, machine)
 	}
-	return slices.ContainsFunc(registries, func(path string) bool { return wasRemovedFrom(path, id) })
+	return slices.ContainsFunc(registries, func(path string) bool {
+		before, isRemoved := findCopyBeforeRemoval(path, id)
+		// Without any registry, nothing says which of a copy's Goals have stayed.
+		return isRemoved && (hasMachine || pathname.Exists(path) || len(before.IDs()) == 1)
+	})
 }
 
-func wasRemovedFrom(path, id string) bool {
+// findCopyBeforeRemoval returns LoopX's copy of a registry, if that has a Goal which is no longer listed.
+func findCopyBeforeRemoval(path, id string) (before registry.Registry, isRemoved bool) {
 	if mayList(path, id) {
-		return false
+		return before, false
 	}
 	files, _ := os.ReadDir(filepath.Dir(path)) // an unreadable folder shows no removal
 	for _, file := range files {
@@ -37,14 +44,14 @@ func wasRemovedFrom(path, id string) bool {
 		if !slices.ContainsFunc(removalSuffixes, isCopy) {
 			continue
 		}
-		before, _ := registry.Read(filepath.Join(filepath.Dir(path), file.Name())) // nor does an unreadable copy
+		before, _ = registry.Read(filepath.Join(filepath.Dir(path), file.Name())) // nor does an unreadable copy
 		if entry := before.Entry(id); entry != nil {
 			// The copy also has the Goals that stayed.
 			own := entry.Text("source_registry")
-			return own == "" || !mayList(pathname.Resolve(own, entry.Text("repo")), id)
+			return before, own == "" || !mayList(pathname.Resolve(own, entry.Text("repo")), id)
 		}
 	}
-	return false
+	return before, false
 }
 
 // mayList reports whether a registry has a Goal, or cannot be read.

@@ -275,6 +275,20 @@ func TestRestoreOfAllGoalsRevivesNoneThatWasUninstalled_Slow(t *testing.T) {
 		restore + " | grep '4 done'")
 }
 
+func TestGoalBesideAnUninstalledOneIsRestoredAfterAllRegistriesAreLost(t *testing.T) {
+	t.Parallel()
+	owner := newOwner(t, "desk").Host
+	owner = owner.In(owner.Home).With("LOOPX_MIGRATE_NO_LOOPX_CHECK=true")
+	const bootstrap = "loopx --runtime-root ~/.loopx bootstrap --project . --objective Ship --goal-id "
+	owner.Sh("mkdir shop backups && cd shop && " + bootstrap + "kept && " + bootstrap + "gone && " +
+		"loopx uninstall-project --goal-id gone --execute")
+	owner.Sh("loopx-migrate export --all --to backup:backups --yes && rm -r .loopx shop/.loopx/registry.json")
+
+	owner.Shell("loopx-migrate restore backups --all --yes").OK(t).WantAbsent(t, "uninstalled")
+
+	owner.Sh("cd shop && loopx todo add --goal-id kept --role agent --text Back")
+}
+
 func TestCase208RuntimeRootBringsItsRegistry(t *testing.T) {
 	t.Parallel()
 	owner := newOwner(t, "desk")
