@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -163,4 +164,34 @@ func TestAStatementThatIsNoCommitIsStillCancelled(t *testing.T) {
 
 	assert.ErrorIs(t, <-outcome, context.Canceled)
 	assert.Eventually(t, func() bool { return b.Text(t, sleeping, b.operator) == "0" }, time.Minute, pollInterval)
+}
+
+func TestWriterThatOnlyWaitsIsNotNamedAsTheHolderOfALock(t *testing.T) {
+	t.Parallel()
+	b := newTestDBInV1(t)
+	s := b.store(t, freshGoal())
+	commitHistory(t, s, 1)
+	waiter, holder := b.Connect(t, pgtest.Admin), b.Connect(t, pgtest.Admin)
+	if waiter.PgConn().PID() > holder.PgConn().PID() { // the lowest is named
+		waiter, holder = holder, waiter
+	}
+	const lockHead = "SELECT FROM loopx_control_plane.authority_heads FOR UPDATE"
+	_, err := holder.Exec(t.Context(), "BEGIN; "+lockHead)
+	require.NoError(t, err)
+	waited := make(chan error, 1)
+	go func() {
+		_, err := waiter.Exec(t.Context(), lockHead)
+		waited <- err
+	}()
+	require.Eventually(t, func() bool {
+		return b.Text(t, "SELECT count(*)::text FROM pg_locks WHERE NOT granted AND pid = $1", waiter.PgConn().PID()) == "1"
+	}, time.Minute, 10*time.Millisecond)
+
+	_, found, err := s.Writers(t.Context(), 0)
+
+	require.NoError(t, err)
+	assert.Equal(t, []string{fmt.Sprintf("session %d holds a lock that writers wait for", holder.PgConn().PID())}, found)
+	_, err = holder.Exec(t.Context(), "ROLLBACK")
+	require.NoError(t, err)
+	require.NoError(t, <-waited)
 }

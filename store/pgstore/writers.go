@@ -57,12 +57,13 @@ SELECT r.rolname::text, r.own, r.runtime, r.rolcanlogin, coalesce(CASE
 FROM roles AS r, here WHERE r.own OR r.runtime ORDER BY 1`
 
 // blockerQuery finds a transaction that holds the Goal's head row, or a table lock that excludes writers.
+// The tuple lock of a writer that only waits for a row is neither.
 const blockerQuery = `
 SELECT coalesce(l.pid, 0), l.virtualtransaction, ` + standbyWaitColumn + `
 FROM pg_catalog.pg_locks AS l LEFT JOIN pg_catalog.pg_stat_activity AS a ON a.pid = l.pid
 WHERE l.granted AND (
 	l.mode = 'ExclusiveLock' AND l.transactionid = (SELECT h.xmax FROM loopx_control_plane.authority_heads AS h WHERE h.tenant_id = $1 AND h.goal_id = $2)
-	OR l.mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+	OR l.locktype = 'relation' AND l.mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
 		AND l.database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())
 		AND l.relation IN ('loopx_control_plane.authority_heads'::regclass, 'loopx_control_plane.authority_commits'::regclass,
 			'loopx_control_plane.authority_events'::regclass, 'loopx_control_plane.authority_receipts'::regclass,
