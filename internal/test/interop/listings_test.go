@@ -85,7 +85,7 @@ func TestCase188RollbackAfterLoopXsOwnImport(t *testing.T) {
 	prepared := owner.Sh(fmt.Sprintf(importing, "prepare") + "--provider sqlite --target-handoff-mode soft_claim")
 	plan := regexp.MustCompile(`"plan_sha256": ?"(\w+)"`).FindStringSubmatch(prepared)
 	require.NotNil(t, plan, prepared)
-	const export = "cutover --to legacy"
+	const export = "cutover --to markdown"
 	assert.NotContains(t, owner.Expect("loopx-migrate rollback", 3), export, "a prepared import has moved nothing")
 	owner.Sh(fmt.Sprintf(importing, "apply") + "--writers-stopped --execute --plan-sha256 " + plan[1])
 
