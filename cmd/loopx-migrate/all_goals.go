@@ -170,7 +170,7 @@ func (e *env) newBatch(c *cli.Context, g globals) (d *dialog.Dialog, r cutover.R
 		}
 		if r.To.Kind == authority.KindLegacy {
 			const remedy = "run `loopx-migrate rollback --all` for the Goals that came from Markdown, " +
-				"and `loopx-migrate cutover --to markdown` with --goal-id for each other one"
+				"and `loopx-migrate cutover --to markdown --goal-id ID` for each other one"
 			refusal := hold.Refuse(hold.KindUsage, "store_url_invalid", "Markdown files cannot be a target of --all")
 			return nil, r, refusal.WithRemedy(remedy)
 		}

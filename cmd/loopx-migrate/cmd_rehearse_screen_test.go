@@ -268,5 +268,6 @@ func TestComparisonWithMarkdownLeadsToARehearsalThatRuns(t *testing.T) {
 
 	e2e.Run(t, e2e.WithArgs(goal, "compare", "--left", "legacy:", "--right", "file:")...).Want(t, 2, rehearse)
 
-	e2e.Run(t, e2e.WithArgs(goal, strings.Fields(rehearse+" --operations 1")...)...).Want(t, 0, "todo_0001.priority")
+	withDetails := strings.Fields(rehearse + " --operations 1 --details")
+	e2e.Run(t, e2e.WithArgs(goal, withDetails...)...).Want(t, 0, "todo_0001.priority")
 }
