@@ -141,7 +141,8 @@ func (g goal) repeatLastCommit(length authority.Cursor) {
 }
 
 // BenchmarkInteropRehearsalProbes compares the processor time of README's rehearsal with that of release 0.13.0, which
-// sent no probes. The targets for "x" and "x-strict" are 1.4 and 2.2. No agent has left a compile cache.
+// sent no probes. The targets for "x" and "x-strict" are 1.4 and 2.2. "x-0.16.0" compares it with a release that gave
+// LoopX's commands short values; its target is 1.05. No agent has left a compile cache.
 func BenchmarkInteropRehearsalProbes(b *testing.B) {
 	g := goal{b, b.TempDir(), fixture.SHA256([]byte(goalID))}
 	g.bootstrapSmall(earlier("1.2.0"))
@@ -152,15 +153,18 @@ func BenchmarkInteropRehearsalProbes(b *testing.B) {
 		return measureProcessTree(b, cmd).Seconds()
 	}
 	now, then := program(b, built), released.Program(b, "770f89a0", "loopx-migrate")
-	var before, ordinary, strict float64
+	withShortValues := released.Program(b, "712dc128", "loopx-migrate")
+	var before, short, ordinary, strict float64
 	for b.Loop() {
 		ordinary += measure(now)
+		short += measure(withShortValues)
 		before += measure(then)
 		strict += measure(now, "--strict")
 	}
 	b.ReportMetric(before/float64(b.N), "cpu-s-0.13.0")
 	b.ReportMetric(ordinary/before, "x")
 	b.ReportMetric(strict/before, "x-strict")
+	b.ReportMetric(ordinary/short, "x-0.16.0")
 }
 
 // BenchmarkInteropRehearsalLauncher compares the processor time of README's rehearsal behind the launcher of a checkout
