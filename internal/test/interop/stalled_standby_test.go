@@ -30,7 +30,7 @@ func (c *customer) checkWriteMeetsStalledStandby(t *testing.T, agent clitest.Hos
 	screens := []clitest.Result{repeated}
 	for _, shell := range []clitest.Host{agent, c.operatorAt(c.db.Port())} {
 		status := shell.Shell("loopx-migrate status")
-		screens = append(screens, status.Want(t, 6, "for a synchronous standby"))
+		screens = append(screens, status.Want(t, 6, "waiting for a synchronous standby"))
 	}
 	for _, screen := range screens {
 		screen.WantAbsent(t, "pg_terminate_backend", "end its transaction", "end the session", "server_lost")
