@@ -175,5 +175,5 @@ func TestRefusalOfALegacyArmNamesTheOption(t *testing.T) {
 
 	var refusal *migrate.Error
 	require.ErrorAs(t, err, &refusal)
-	assert.Regexp(t, "remove legacy from RehearsalOptions.Arms$", refusal.Remedy)
+	assert.Regexp(t, "remove that arm from RehearsalOptions.Arms$", refusal.Remedy)
 }

@@ -71,7 +71,7 @@ func (r *run) checkWorkloadNeedsNoFittedValue(ctx context.Context) error {
 			why := fmt.Sprintf("operation %s of the workload names %s, whose %s that arm would not have as it is",
 				o.ID, o.TodoID, field)
 			return refuseRenderedArm(ctx, why).
-				WithRemedy("give that operation another Todo, or remove legacy from " + reason.Options(ctx).Arms)
+				WithRemedy("give that operation another Todo, or remove that arm from " + reason.Options(ctx).Arms)
 		}
 	}
 	return nil
@@ -154,7 +154,7 @@ func listValidations(files legacy.Files) []legacy.Validation {
 
 func refuseRenderedArm(ctx context.Context, why string) *hold.Refusal {
 	return hold.Refuse(hold.KindUsage, "arm_not_possible", "the Markdown arm cannot be made: %s", why).
-		WithRemedy("remove legacy from " + reason.Options(ctx).Arms)
+		WithRemedy("remove that arm from " + reason.Options(ctx).Arms)
 }
 
 // removeAuthority removes a copy's store, selector and fence. It also removes the lease files and event logs from
