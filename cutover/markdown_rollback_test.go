@@ -176,6 +176,9 @@ func TestRollbackIsHeldByAHeadThatCannotReturnToMarkdown(t *testing.T) {
 		defer commit("release", func(h rig.DecodedHead) { h.Records("leases")[rig.LeasedTodoID]["status"] = "released" })
 
 		r.RequireRefusal(rig.RollbackRequest(), hold.KindRefused, "lease_active")
+
+		held, _ := r.TryRun(rig.RollbackRequest())
+		assert.Contains(t, fmt.Sprint(held.Plan.Notes), "release a lease with the LoopX that took it")
 	})
 
 	t.Run("field that Markdown cannot express", func(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -64,6 +66,13 @@ func TestProgressOfAPreview(t *testing.T) {
 			t.Errorf("%q, want %q", got, c.want)
 		}
 	}
+}
+
+func TestProgressOfARehearsalNamesTheArmsAsTheFlagDoes(t *testing.T) {
+	var p view.Progress
+
+	assert.Equal(t, "markdown, journal, sqlite", p.Sign(side.Progress{Act: "copy_arms", Arm: "legacy, file, sqlite"}).Onto)
+	assert.Equal(t, "on journal", p.Sign(side.Progress{Act: "work", Arm: "file", Done: 1, Total: 24}).Onto)
 }
 
 func said(p *view.Progress, signal side.Progress) string {
