@@ -22,6 +22,7 @@ func TestRehearsalWhileAgentsWork_Slow(t *testing.T) {
 				store = "file"
 			}
 			j.RunJSON(j.followPreview(cutoverTo(store)...)...).OK(t)
+			j.leaveRetiredMode()
 			needsLease := j.ask("handoff-mode", "show").OK(t).Str("handoff_mode") == "hard_lease"
 			a := j.rehearseWhile(func() {
 				for _, agent := range j.agents {
