@@ -107,6 +107,8 @@ type comparer struct {
 	reader  Reader
 	across  Across
 	partial bool
+	// blocksAgent is set if the move takes an agent's turn, and not merely because the agent has nothing to do.
+	blocksAgent bool
 }
 
 func compareAnswers(reader Reader, across Across, want, got answer) Comparison {
@@ -117,6 +119,8 @@ func compareAnswers(reader Reader, across Across, want, got answer) Comparison {
 		return Comparison{Refusal: want.refusal}
 	}
 	c := comparer{reader: reader, across: across, partial: want.partial}
+	losesTurn := want.valueAt("should_run") == true && got.valueAt("should_run") == false
+	c.blocksAgent = across == FromMarkdown && losesTurn && got.valueAt("state") != "eligible"
 	c.compareValues(memberPath{}, want.value, got.value)
 	return c.Comparison
 }
@@ -145,6 +149,9 @@ func (c *comparer) compareValues(at memberPath, want, got any) {
 	}
 	if c.across.HasMarkdown() && slices.Contains(selections, at.field) && todoID(want) != todoID(got) {
 		want, got = keepOnlyID(want), keepOnlyID(got) // one of them may select nothing
+	}
+	if c.across.HasMarkdown() && at.field == openGates && c.compareGateIDs(at, want, got) {
+		return
 	}
 	switch w := want.(type) {
 	case map[string]any:
@@ -226,6 +233,32 @@ func (c *comparer) compareLists(at memberPath, want, got []any) {
 	for i := range want {
 		c.compareValues(memberPath{at.names, at.field + "[" + strconv.Itoa(i) + "]", at.todo}, want[i], got[i])
 	}
+}
+
+// compareGateIDs adds a difference for each gate that only one list has, and reports whether there is any.
+func (c *comparer) compareGateIDs(at memberPath, want, got any) (differ bool) {
+	wanted, found := indexIDs(want), indexIDs(got)
+	all := maps.Clone(wanted)
+	maps.Copy(all, found)
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		if wanted[id] == nil || found[id] == nil {
+			differ = true
+			at.todo = id
+			c.compareObjects(at, keepOnlyID(wanted[id]), keepOnlyID(found[id]))
+		}
+	}
+	return differ
+}
+
+func indexIDs(list any) map[string]any {
+	items, _ := list.([]any)
+	byID := map[string]any{}
+	for _, item := range items {
+		if id := todoID(item); id != "" {
+			byID[id] = item
+		}
+	}
+	return byID
 }
 
 // sortCompletedTodosByID returns a copy of the list with its completed Todos sorted by id. Other items keep their

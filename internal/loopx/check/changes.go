@@ -24,6 +24,9 @@ const (
 // selections are the members of the answer about a turn that have the Todo which the agent is offered.
 var selections = []string{"selected_todo", "agent_lane_next_action"}
 
+// openGates is the member of that answer with the gates that apply to the agent.
+const openGates = "user_todo_summary.gate_open_items"
+
 // advicePaths are those decisionPaths that do not say whether an agent may work.
 var advicePaths = map[Reader][]string{
 	Status: {"attention_queue.items.status", "attention_queue.items.waiting_on",
@@ -69,10 +72,15 @@ func (c *Comparison) differsOnlyInAdvice(reader Reader) bool {
 // excuseBinding excuses the advice that differs because Markdown selects the Todo to which Next Action is bound, and
 // the store another one.
 func (c *Comparison) excuseBinding(reader Reader, bound string) {
-	selectsBoundTodo := slices.ContainsFunc(c.Differences, func(d Difference) bool {
+	selectsBoundTodo := func(d Difference) bool {
 		return d.TodoID == bound && strings.HasSuffix(d.member, ".todo_id") && strings.HasPrefix(d.Got, "todo_")
-	})
-	if !selectsBoundTodo || !c.differsOnlyInAdvice(reader) {
+	}
+	for i, d := range c.ExcusedChanges { // another exception came first, as in a long list
+		if selectsBoundTodo(d) {
+			c.ExcusedChanges[i].Change = UnboundAction
+		}
+	}
+	if !slices.ContainsFunc(c.Differences, selectsBoundTodo) || !c.differsOnlyInAdvice(reader) {
 		return
 	}
 	for _, d := range c.Differences {

@@ -21,6 +21,9 @@ func TestDifferenceIsJudgedByItsConsequence(t *testing.T) {
 		plainTodo    = `{"todos":[{"todo_id":"todo_a"}]}`
 		withDocument = `{"todos":[{"todo_id":"todo_a","review_materials":[{}]}]}`
 		selection    = "selected_todo.todo_id"
+		seesSome     = `"s":{"work_counts":{"complete":false}}}`
+		withGate     = `"user_todo_summary":{"gate_open_items":[{"todo_id":"todo_gate"}]}}`
+		gate         = "user_todo_summary.gate_open_items.todo_id"
 	)
 	for name, c := range map[string]struct {
 		reader             Reader
@@ -85,6 +88,37 @@ func TestDifferenceIsJudgedByItsConsequence(t *testing.T) {
 			reader: Quota, pair: Pair{Across: FromMarkdown},
 			files: `{"selected_todo":{"todo_id":"todo_a"},"s":{"work_counts":{"complete":false}}}`,
 			store: `{"selected_todo":{"todo_id":"todo_b"}}`, excused: byField{selection: OtherAdvice},
+		},
+		"a turn that only a decision from some Todos gives": {
+			reader: Quota, pair: Pair{Across: FromMarkdown},
+			files:     `{"should_run":true,"state":"eligible","user_todo_summary":{"gate_open_items":[]},` + seesSome,
+			store:     `{"should_run":false,"state":"operator_gate",` + withGate,
+			remaining: byField{"should_run": NoChange}, excused: byField{"state": OtherAdvice, gate: OtherAdvice},
+		},
+		"an idle turn that only a decision from some Todos gives": {
+			reader: Quota, pair: Pair{Across: FromMarkdown},
+			files: `{"should_run":true,"state":"eligible",` + seesSome, store: `{"should_run":false,"state":"eligible"}`,
+			excused: byField{"should_run": OtherAdvice},
+		},
+		"a turn that a decision from some Todos withholds": {
+			reader: Quota, pair: Pair{Across: FromMarkdown},
+			files: `{"should_run":false,` + seesSome, store: `{"should_run":true}`,
+			excused: byField{"should_run": OtherAdvice},
+		},
+		"a turn that the Goal would only get in rendered files": {
+			reader: Quota, pair: Pair{Across: FromRendered},
+			files: `{"should_run":true,` + seesSome, store: `{"should_run":false}`,
+			excused: byField{"should_run": OtherAdvice},
+		},
+		"a gate that only the store has, although Markdown was read whole": {
+			reader: Quota, pair: Pair{Across: FromMarkdown},
+			files: `{"user_todo_summary":{"gate_open_items":[]}}`, store: `{` + withGate,
+			remaining: byField{gate: NoChange},
+		},
+		"the bound Todo in a decision from some Todos": {
+			reader: Quota, pair: Pair{Across: FromMarkdown, BoundTodo: "todo_a"},
+			files: `{"selected_todo":{"todo_id":"todo_a"},` + seesSome,
+			store: `{"selected_todo":{"todo_id":"todo_b"}}`, excused: byField{selection: UnboundAction},
 		},
 		"a label and the state in the attention queue": {
 			reader: Status, pair: Pair{Across: FromMarkdown},

@@ -65,7 +65,6 @@ var turnExceptions = map[string]string{
 	exceptHealed:         "LoopX gives no turn with the Goal's sections and metadata as they are before the move",
 	exceptStillRepeated:  "LoopX gives no turn until the repeated section is merged",
 	exceptUnhealthyStore: "LoopX already gives no turn in the Goal's store, because of an archived Todo; status says why",
-	exceptPartialView:    "LoopX decides from only some Todos of the Markdown files",
 }
 
 var (
@@ -152,6 +151,8 @@ func (c *comparer) reasonMemberMayDiffer(names []string, want, got any) string {
 		return exceptMissingStateFile
 	case !decisionPaths[c.reader].covers(names, holds):
 		return exceptSummaries
+	case c.blocksAgent && name == "should_run":
+		return ""
 	case c.partial && c.reader == Quota && name != "ok": // the health check sees all Todos
 		return exceptPartialView
 	}

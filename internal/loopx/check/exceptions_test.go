@@ -27,7 +27,7 @@ func TestExcuseCoversOnlyItsOwnCause(t *testing.T) {
 			pair:   Pair{Across: FromMarkdown},
 			want:   `{"ok":true,"should_run":true,"s":{"work_counts":{"complete":false}}}`,
 			got:    `{"ok":false,"should_run":false,"s":{"work_counts":{"complete":true}}}`,
-			field:  "ok",
+			field:  "ok should_run",
 		},
 		"a rendered archived Todo, which has its role": {
 			reader: TodoList,

@@ -69,8 +69,8 @@ func TestLongTextsAreShownWhereTheyDiffer(t *testing.T) {
 }
 
 func TestOnlyExceptionsForTurnsLeaveThemUnchecked(t *testing.T) {
-	for _, reason := range []string{exceptHealed, exceptStillRepeated, exceptPartialView} {
+	for _, reason := range []string{exceptHealed, exceptStillRepeated} {
 		assert.NotEmpty(t, Comparison{Excepted: []string{exceptClock, reason}}.WhyTurnsWereNotCompared(), reason)
 	}
-	assert.Empty(t, Comparison{Excepted: []string{exceptClock, exceptSummaries}}.WhyTurnsWereNotCompared())
+	assert.Empty(t, Comparison{Excepted: []string{exceptClock, exceptSummaries, exceptPartialView}}.WhyTurnsWereNotCompared())
 }
