@@ -13,6 +13,8 @@ type blame struct{ culprit, remedy string }
 const (
 	reportIt    = "do not migrate, and report this screen to the maintainers of loopx-migrate"
 	changeLoopX = "do not migrate with this LoopX: install another release, or correct this one"
+
+	withoutMarkdownArm = "for a move between stores, rehearse without the Markdown arm"
 )
 
 // ReleaseField is the field of a difference whose cause is that LoopX's release is too old.
@@ -21,6 +23,8 @@ const ReleaseField = "release"
 func (f finding) blame(source authority.Kind) blame {
 	hasMarkdown := slices.Contains(f.check.Arms, "legacy")
 	switch {
+	case f.cause != nil:
+		return *f.cause
 	case f.check.Check == "loopx_hook" && f.Field == ReleaseField:
 		return blame{"LoopX: this release is too old for PostgreSQL",
 			"install LoopX 2, or rehearse without the postgresql arm"}
@@ -36,7 +40,7 @@ func (f finding) blame(source authority.Kind) blame {
 			"correct this LoopX, or accept the change with a rehearsal that is not strict"}
 	case f.check.By == "loopx" && hasMarkdown && f.Arm == "" && source != authority.KindLegacy:
 		return blame{"not known: LoopX answers differently from the rendered Markdown files",
-			"do not export to Markdown yet; for a move between stores, rehearse without the Markdown arm"}
+			"do not export to Markdown yet; " + withoutMarkdownArm}
 	case f.check.By == "loopx" && hasMarkdown && f.Arm == "":
 		return blame{"not known: LoopX answers differently after the move",
 			"do not migrate yet: check whether a hold that `cutover` previews explains the difference"}

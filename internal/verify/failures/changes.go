@@ -3,6 +3,7 @@ package failures
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
@@ -58,8 +60,15 @@ func describeChanges(r *evidence.Rehearsal, mergesTodos bool) (clauses []string)
 			todos[c.member] = append(todos[c.member], c.TodoID)
 		}
 	}
+	var labels []change
 	for _, c := range changes {
+		if c.repeatsOffer(changes) {
+			continue
+		}
 		clause := c.describe()
+		if clause == "" && c.Code != HealthImproves { // such a member only follows from better health
+			labels = append(labels, c)
+		}
 		if all := todos[c.member]; mergesTodos && c.Code == DerivedMemberDiffers && len(all) > 1 {
 			if c.TodoID != all[0] {
 				continue
@@ -69,6 +78,21 @@ func describeChanges(r *evidence.Rehearsal, mergesTodos bool) (clauses []string)
 		if clause != "" && !slices.Contains(clauses, clause) {
 			clauses = append(clauses, clause)
 		}
+	}
+	return append(clauses, describeLabels(labels)...)
+}
+
+// describeLabels has one clause for each command, with the members that have no words of their own.
+func describeLabels(changes []change) (clauses []string) {
+	place := map[string]int{} // by command
+	for _, c := range changes {
+		member := c.member + " as " + c.other + " instead of " + c.present
+		if i, isBegun := place[c.command]; isBegun {
+			clauses[i] += ", " + member
+			continue
+		}
+		place[c.command] = len(clauses)
+		clauses = append(clauses, "`loopx "+c.command+"` gives "+member)
 	}
 	return clauses
 }
@@ -113,19 +137,43 @@ func showValue(d parity.Difference, key string) string {
 	return text
 }
 
-// describe returns "" for a member that only follows from better health.
+// The members of the answer about a turn that have words of their own.
+const (
+	selectedTodo = "selected_todo.todo_id"
+	nextAction   = "agent_lane_next_action.todo_id"
+	openGate     = "user_todo_summary.gate_open_items.todo_id"
+)
+
+// repeatsOffer reports whether an agent's next action only changes as its selected Todo does.
+func (c change) repeatsOffer(all []change) bool {
+	return c.member == nextAction && slices.ContainsFunc(all, func(o change) bool {
+		return o.member == selectedTodo && o.command == c.command && maps.Equal(o.Values, c.Values)
+	})
+}
+
+// isOverlookedGate relies on the rule that a gate is only named if LoopX says that it has read just some Todos.
+func (c change) isOverlookedGate() bool {
+	return c.Code == AdviceDiffers && c.member == openGate && c.Values[InMarkdown] == jsondiff.Absent
+}
+
+// describe returns "" for a member that has no words of its own.
 func (c change) describe() string {
 	_, agent, _ := strings.Cut(c.command, "--agent-id=")
 	agent = cmp.Or(agent, "the agent")
 	values := c.other + " instead of " + c.present
+	offers := nameOffer(c.other) + " instead of " + nameOffer(c.present)
 	switch {
 	case c.Code == DerivedMemberDiffers:
 		return c.member + " of " + c.TodoID + " is " + values
 	case c.Code == TaskClassInferred:
 		return "the class of " + c.TodoID + " is " + values + ", because a store infers it from the whole text; " +
 			"to keep it, write task_class=" + c.present + " into the Todo's loopx:todo comment"
-	case c.member == "selected_todo.todo_id", c.member == "agent_lane_next_action.todo_id":
-		return agent + " is offered " + nameOffer(c.other) + " instead of " + nameOffer(c.present) + c.explainOffer()
+	case c.member == selectedTodo:
+		return agent + " is offered " + offers + c.explainOffer()
+	case c.member == nextAction:
+		return agent + "'s next action is " + offers + c.explainOffer()
+	case c.isOverlookedGate():
+		return "the gate " + c.TodoID + " applies to " + agent + " only in a store; LoopX overlooks it in a long Markdown list"
 	case c.member == "should_run" && c.other == "true":
 		return agent + " gets turns instead of none"
 	case c.member == "should_run" && c.present == "true":
@@ -134,10 +182,8 @@ func (c change) describe() string {
 		return "LoopX calls the Goal healthy instead of unhealthy"
 	case c.member == "ok":
 		return "LoopX calls the Goal unhealthy instead of healthy"
-	case c.Code == HealthImproves:
-		return ""
 	}
-	return "`loopx " + c.command + "` gives " + c.member + " as " + values
+	return ""
 }
 
 func (c change) explainOffer() string {
@@ -152,7 +198,7 @@ func (c change) explainOffer() string {
 }
 
 func nameOffer(todo string) string {
-	if todo == "absent" {
+	if todo == jsondiff.Absent {
 		return "no Todo"
 	}
 	return todo

@@ -1,10 +1,12 @@
 package failures_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
@@ -52,6 +54,92 @@ func TestChangesAreToldFromWhereTheGoalIs(t *testing.T) {
 	}, failures.ListChanges(newResultWithChanges(authority.KindSQLite, changes...)))
 }
 
+func TestEachAgentsChangeIsToldOnceAndBeforeTheLabels(t *testing.T) {
+	r := newResultWithChanges(authority.KindLegacy,
+		newChange("advice_differs", "todo_a", anasTurn+"agent_lane_next_action.todo_id", "todo_a", "absent"),
+		newChange("advice_differs", "", anasTurn+"decision", "run", "observe"),
+		newChange("advice_differs", "", anasTurn+"effective_action", "normal_run", "poll"),
+		newChange("advice_differs", "todo_a", anasTurn+"selected_todo.todo_id", "todo_a", "todo_b"),
+		overlookedGate)
+
+	assert.Equal(t, []string{
+		"ana's next action is no Todo instead of todo_a",
+		"ana is offered todo_b instead of todo_a",
+		"the gate todo_gate applies to ana only in a store; LoopX overlooks it in a long Markdown list",
+		"`loopx quota should-run --agent-id=ana` gives decision as observe instead of run, " +
+			"effective_action as poll instead of normal_run",
+	}, failures.ListChanges(r))
+}
+
+var overlookedGate = newChange("advice_differs", "todo_gate", anasTurn+"user_todo_summary.gate_open_items.todo_id",
+	"absent", "todo_gate")
+
+func TestFailureThatFollowsFromANamedChangeHasThatOneCause(t *testing.T) {
+	class := newChange("task_class_inferred", "todo_long", "todo list: todos[0].task_class",
+		"advancement_task", "continuous_monitor")
+	lostTurn := []string{
+		"loopx_status status: attention_queue.items[0].quota.state",
+		"loopx_quota " + anasTurn + "decision",
+		"loopx_quota " + anasTurn + "should_run",
+	}
+	const unknown = "not known: LoopX answers differently after the move"
+	for name, c := range map[string]struct {
+		change      parity.Difference
+		differences []string // each is a check, a space and a field
+		field       string   // of the first cause
+		culprits    []string
+		remedy      string
+	}{
+		"a gate":  {overlookedGate, lostTurn, "should_run", []string{"the gate todo_gate"}, "decide that gate"},
+		"a class": {class, lostTurn, "should_run", []string{"gives to todo_long"}, "write the present class"},
+		"a class and a condition": {
+			class, []string{"loopx_todo_list todo list: todos[1].resume_ready"},
+			"resume_ready", []string{"gives to todo_long"}, "write the present class",
+		},
+		"a class and a lost note": {
+			class, append([]string{"loopx_todo_list todo list: todos[1].note"}, lostTurn...),
+			"note", []string{unknown, "gives to todo_long"}, "do not migrate yet",
+		},
+		"a gate and worse health": {
+			overlookedGate, append([]string{"loopx_quota " + anasTurn + "ok"}, lostTurn...),
+			"ok", []string{unknown, "the gate todo_gate"}, "do not migrate yet",
+		},
+		"other advice": {
+			newChange("advice_differs", "", anasTurn+"decision", "run", "observe"), lostTurn[2:],
+			"should_run", []string{unknown}, "do not migrate yet",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newResultWithChanges(authority.KindLegacy, c.change)
+			for _, d := range c.differences {
+				check, field, _ := strings.Cut(d, " ")
+				v := newFailedVerdict(parity.Difference{Code: "loopx_differs", Field: field})
+				v.Check = check
+				r.Verdicts = append(r.Verdicts, v)
+			}
+
+			causes := failures.Causes(r)
+
+			require.Len(t, causes, len(c.culprits))
+			assert.Regexp(t, `\[field [^\n]*`+c.field+`\]`, fmt.Sprint(causes[0].Lines))
+			for i, culprit := range c.culprits {
+				assert.Contains(t, fmt.Sprint(causes[i].Lines), culprit)
+			}
+			assert.Contains(t, failures.ChooseRemedy(r, reason.FlagNames), c.remedy)
+		})
+	}
+}
+
+func newFailedVerdict(d parity.Difference) evidence.CheckVerdict {
+	return evidence.CheckVerdict{
+		By:          "loopx",
+		Arms:        []string{"legacy", "file"},
+		Outcome:     parity.Differs,
+		Total:       1,
+		Differences: []parity.Difference{d},
+	}
+}
+
 func TestMemberThatChangesInManyTodosIsSummarized(t *testing.T) {
 	first := newChange("derived_member_differs", "todo_a", "todo list: todos[0].hint", strings.Repeat("a", 64), "absent")
 	second := newChange("derived_member_differs", "todo_b", "todo list: todos[1].hint", strings.Repeat("b", 64), "absent")
@@ -68,18 +156,10 @@ func TestMemberThatChangesInManyTodosIsSummarized(t *testing.T) {
 
 func TestFaultComesBeforeWhatOnlyAStrictRehearsalRefuses(t *testing.T) {
 	advice := newChange("advice_differs", "", anasTurn+"decision", "run", "observe")
-	verdict := func(d parity.Difference) evidence.CheckVerdict {
-		return evidence.CheckVerdict{
-			By:          "loopx",
-			Arms:        []string{"legacy", "file"},
-			Outcome:     parity.Differs,
-			Total:       1,
-			Differences: []parity.Difference{d},
-		}
-	}
-	r := &evidence.Rehearsal{Verdicts: []evidence.CheckVerdict{verdict(advice)}}
+	r := &evidence.Rehearsal{Verdicts: []evidence.CheckVerdict{newFailedVerdict(advice)}}
 	assert.Contains(t, failures.ChooseRemedy(r, reason.FlagNames), "not strict")
 
-	r.Verdicts = append(r.Verdicts, verdict(parity.Difference{Code: "loopx_differs", Field: "todo list: todos[0].note"}))
+	lostNote := parity.Difference{Code: "loopx_differs", Field: "todo list: todos[0].note"}
+	r.Verdicts = append(r.Verdicts, newFailedVerdict(lostNote))
 	assert.NotContains(t, failures.ChooseRemedy(r, reason.FlagNames), "not strict")
 }

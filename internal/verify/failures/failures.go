@@ -37,6 +37,7 @@ type Cause struct {
 type finding struct {
 	parity.Difference
 	check *evidence.CheckVerdict
+	cause *blame // shared by the findings that follow from one named change; otherwise nil
 }
 
 func (f finding) inStoreCode() bool { return strings.HasPrefix(f.check.Check, StoreChecks) }
@@ -85,7 +86,7 @@ func rankFindings(verdicts []evidence.CheckVerdict) (all []finding) {
 			all = append(all, finding{check: v})
 		}
 		for _, d := range v.Differences {
-			all = append(all, finding{d, v})
+			all = append(all, finding{Difference: d, check: v})
 		}
 	}
 	blameByThirdArm(all)
@@ -152,6 +153,8 @@ func Summary(r *evidence.Rehearsal) string {
 func (f finding) sharesCauseWith(earlier finding) bool {
 	sameArms := f.Arm == earlier.Arm || f.Arm == "" && slices.Contains(f.check.Arms, earlier.Arm)
 	switch {
+	case f.cause != nil || earlier.cause != nil:
+		return f.cause == earlier.cause
 	case f.inStoreCode() && f.Arm != "":
 		return sameArms || f.OperationID != "" && f.OperationID == earlier.OperationID && f.Field == earlier.Field // the stores share code
 	case f.Code == HealthImproves && earlier.Code == HealthImproves:

@@ -23,6 +23,7 @@ func DescribeRendering(r *evidence.Rehearsal, arm evidence.RehearsedArm) string 
 // cause in their place. The cause is nil if there are no such findings.
 func separateLostTurns(r *evidence.Rehearsal) ([]finding, *Cause) {
 	all := rankFindings(r.Verdicts)
+	blameNamedChanges(r, all)
 	if r.Plan.SourceKind != authority.KindLegacy {
 		return separateStoresWithoutTurns(r, all)
 	}
