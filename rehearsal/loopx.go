@@ -72,8 +72,14 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 		return explainLoopXError(ctx, err)
 	}
 	why := "LoopX " + r.report.Environment.LoopX + " cannot read the Goal: todo list answered " + t.Refusal(list)
+	if r.kind == authority.KindLegacy { // a Todo's text can crash LoopX's reader of Markdown
+		return notUsableError(why, nil).WithRemedy(repairStateFile)
+	}
 	return notUsableError(why, nil)
 }
+
+const repairStateFile = "correct what that answer names in the state file, such as the path or link of a `.md` " +
+	"document; repair LoopX only if it lists no other Goal either"
 
 // checkHookCompatible fails a rehearsal with PostgreSQL if the hook does not fit the installed LoopX, which exec
 // would then refuse.
