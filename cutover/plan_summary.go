@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -53,11 +54,19 @@ func (pl planner) previewNotesOnOptions() (notes []Note) {
 		notes = append(notes, Note{"Rehearsal", text})
 	}
 	if rehearsed := pl.r.Demand.Rehearsed; rehearsed != nil && rehearsed.GoalID == pl.f.Place.GoalID() {
-		for _, change := range rehearsed.Changes {
-			notes = append(notes, Note{rehearsed.ChangeLabel, change})
-		}
+		notes = append(notes, repeatChanges(rehearsed)...)
 	}
 	return append(notes, pl.previewNotesOnOpenTurns()...)
+}
+
+func repeatChanges(rehearsed *hold.Rehearsed) (notes []Note) {
+	for _, change := range rehearsed.Changes {
+		notes = append(notes, Note{rehearsed.ChangeLabel, change})
+	}
+	if len(notes) > 0 {
+		notes = append(notes, Note{"Rehearsal", "these changes are those of the Goal as it was rehearsed"})
+	}
+	return notes
 }
 
 // describeRehearsedLoopX says if the given rehearsal shows nothing about the installed LoopX.
