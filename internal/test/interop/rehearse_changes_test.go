@@ -59,7 +59,7 @@ func TestBoundNextActionIsNamedWhereverTheResultIsUsed(t *testing.T) {
 	require.NoError(t, err)
 	assert.Contains(t, string(page), offersOven)
 	assert.Contains(t, string(page), "passed with changes")
-	owner.Expect(movesBakery+" --rehearsal ../result.json --require-rehearsal --yes", 0, offersOven)
+	owner.Expect(movesBakery+" --rehearsal ../result.json --require-rehearsal --yes", 0, offersOven, "as it was rehearsed")
 	assert.Equal(t, "todo_oven", askAnasTodo(owner))
 }
 
@@ -121,6 +121,64 @@ func TestClassThatTheEndOfALongTextChangesIsNamed_Slow(t *testing.T) {
 	replaceIn(t, locateBakeryState(owner), comment, comment+" "+cure)
 	assert.NotContains(t, owner.Sh(movesBakery+" --yes"), "todo_hall")
 	assert.NotContains(t, owner.Sh("loopx --format json todo list --goal-id bakery"), `"continuous_monitor"`)
+}
+
+func TestClassThatStopsAnAgentIsTheCauseOfTheFailure_Slow(t *testing.T) {
+	t.Parallel()
+	const comment, cure = "todo_id=todo_hall", " task_class=advancement_task"
+	owner := newBakeryOwner(t, "- [ ] [P1] "+waitsAfterItsCut+"\n  <!-- loopx:todo "+comment+" -->\n"+
+		"- [ ] [P2] Paint the hall\n  <!-- loopx:todo todo_id=todo_paint resume_when=todo_done:todo_hall"+cure+" -->\n", "")
+
+	screen := owner.Shell(rehearsesBakery)
+
+	screen.Want(t, 4, "the task class that the move gives to todo_hall", "Write the present class", cure)
+	screen.WantAbsent(t, "not known", "other causes")
+	replaceIn(t, locateBakeryState(owner), comment, comment+cure)
+	owner.Shell(rehearsesBakery+" --strict").Want(t, 0).WantAbsent(t, "After the move")
+}
+
+// LoopX decides from the 12 most urgent of the user's Todos in Markdown, and from all of them in a store.
+func TestGateThatOnlyAStoreObeysFailsTheRehearsal_Slow(t *testing.T) {
+	t.Parallel()
+	for name, visibleGates := range map[string]int{"alone": 0, "beside another agent's gate": 1} {
+		t.Run(name, func(t *testing.T) {
+			j := newJourneyWith(t, "1.2.0")
+			blocked, other := j.agents[0], j.agents[1]
+			addUserTodo := func(priority string, flags ...string) string {
+				words := []string{"todo", "add", "--role", "user", "--text", j.unique(priority + " Decide ")}
+				return j.ask(append(words, flags...)...).OK(t).Str("todo_id")
+			}
+			j.addWork()
+			for range visibleGates {
+				addUserTodo("[P1]", "--task-class", "user_gate", "--blocks-agent", other)
+			}
+			for range 12 {
+				addUserTodo("[P1]", "--task-class", "user_action", "--bound-agent", other)
+			}
+			gate := addUserTodo("[P3]", "--task-class", "user_gate", "--blocks-agent", blocked)
+			j.install(newest, installed.loopx)
+			require.Equal(t, "true", j.readTurns()[blocked]["should_run"])
+
+			screen := j.Shell(rehearsesBakery)
+
+			screen.Want(t, 4, "--agent-id="+blocked+": should_run", "probably the gate "+gate, "raise its priority")
+			screen.WantAbsent(t, "not known", "other causes")
+			replaceIn(t, j.stateFile(), "[P3] Decide", "[P0] Decide")
+			assert.Equal(t, "false", j.readTurns()[blocked]["should_run"])
+			j.Shell(rehearsesBakery).Want(t, 0).WantAbsent(t, gate)
+		})
+	}
+}
+
+func TestTextThatCrashesLoopXIsNotBlamedOnItsInstallation_Slow(t *testing.T) {
+	t.Parallel()
+	const link = "[the menu](http://[host]:3000/menu.md)"
+	owner := newBakeryOwner(t, "- [ ] [P1] Check "+link+"\n", "")
+
+	owner.Shell(rehearsesBakery).Want(t, 3, "loopx_not_usable", "'host'", "Correct what that answer names")
+
+	replaceIn(t, locateBakeryState(owner), link, "the menu")
+	owner.Expect(rehearsesBakery, 0)
 }
 
 func TestWrongAdviceOfAllStoresIsNamedAndFailsAStrictRehearsal_Slow(t *testing.T) {
