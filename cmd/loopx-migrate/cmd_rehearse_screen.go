@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/stores/serverformat"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -48,7 +49,7 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 		case failures.OfSource(p):
 			add("Source", failures.OfPhase(r, p))
 		case p.Failed:
-			add("Failed", p.Name+" of arm "+p.Arm)
+			add("Failed", p.Name+" of arm "+storename.ForPeople(p.Arm))
 			add("  error", failures.OfPhase(r, p))
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 )
 
 // blame says what is at fault for a difference, and what to do about it.
@@ -53,7 +54,7 @@ func (f finding) blame(source authority.Kind) blame {
 	case f.Arm == "legacy":
 		return blame{"loopx-migrate: its Markdown files differ from all stores", reportIt}
 	case f.Arm != "":
-		return blame{"the store of arm " + f.Arm + ", as loopx-migrate writes and reads it", reportIt}
+		return blame{"the store of arm " + storename.ForPeople(f.Arm) + ", as loopx-migrate writes and reads it", reportIt}
 	}
 	return blame{"one of these arms, as loopx-migrate writes and reads them; LoopX had no part", reportIt}
 }

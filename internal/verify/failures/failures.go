@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
@@ -175,9 +176,10 @@ func lastPathSegment(field string) string { return field[strings.LastIndexAny(fi
 
 func describeFindingGroup(r *evidence.Rehearsal, group []finding) Cause {
 	f := group[0]
-	verdict := "arms " + strings.Join(f.check.Arms, " and ") + " disagree in"
+	verdict := "arms " + storename.ListForPeople(strings.Join(f.check.Arms, " and "), " and ") + " disagree in"
 	if name := cmp.Or(f.Arm, strings.Join(f.check.Arms, "")); f.Arm != "" || len(f.check.Arms) == 1 {
-		verdict = "arm " + strings.Replace(name, "source", string(r.Plan.SourceKind), 1) + " failed"
+		name = strings.Replace(name, "source", string(r.Plan.SourceKind), 1)
+		verdict = "arm " + storename.ForPeople(name) + " failed"
 	}
 	if f.check.Check == CheckRefusals { // it is no arm, and the fault is the same on every store
 		verdict = "a copy with sample Todos failed"
@@ -220,11 +222,11 @@ func compareExpectedFirst(a, b string) int {
 // neither value is the expected one.
 func (f finding) valueLabel(key string) string {
 	if side := slices.Index([]string{"expected", "loopx"}, key); side >= 0 && len(f.check.Arms) == 2 {
-		return f.check.Arms[side]
+		return storename.ForPeople(f.check.Arms[side])
 	}
 	switch {
 	case key != "loopx":
-		return key
+		return storename.ForPeople(key)
 	case f.check.By == "gateway":
 		return "gateway"
 	}
@@ -258,7 +260,7 @@ func summarizeOtherFindings(group []finding) string {
 	for _, f := range group[1:] {
 		name := strings.TrimSuffix(f.check.Check, "_without_state_file")
 		if f.inStoreCode() && f.Arm != "" && f.Arm != group[0].Arm {
-			name += " of arm " + f.Arm
+			name += " of arm " + storename.ForPeople(f.Arm)
 		}
 		if !slices.Contains(checks, name) {
 			checks = append(checks, name)

@@ -31,15 +31,15 @@ func TestCauses(t *testing.T) {
 		verdicts []evidence.CheckVerdict
 		want     string
 	}{
-		"two arms are both named": {readers, "[{arms sqlite and file disagree in check loopx_leases, run with the commands of LoopX 2.1.1 [[Todo todo_1] " +
-			"[field task-lease inspect: lease.owner] [sqlite ana] [file ben] [at fault LoopX: one of its commands gave a wrong answer] [also 2 more differences, probably of this cause, in loopx_status]]}]"},
+		"two arms are both named": {readers, "[{arms sqlite and journal disagree in check loopx_leases, run with the commands of LoopX 2.1.1 [[Todo todo_1] " +
+			"[field task-lease inspect: lease.owner] [sqlite ana] [journal ben] [at fault LoopX: one of its commands gave a wrong answer] [also 2 more differences, probably of this cause, in loopx_status]]}]"},
 		"store code explains the commands": {append(readers[:2:2], differs("loopx", "loopx_store_reads", "sqlite", inStore)),
 			"[{arm sqlite failed check loopx_store_reads, run with the store code of LoopX 2.1.1 [[commit 7] [Todo todo_1] " +
 				`[field loadAuthority: head.leases[todo_1].owner] [expected ana] [LoopX "ben"] [at fault LoopX: its store code breaks the store contract] [also 3 more differences, probably of this cause, in loopx_leases, loopx_status]]}]`},
 		"another cause stays": {[]evidence.CheckVerdict{readers[0], differs("parity", "scans", "sqlite file postgresql", rows)},
-			"[{arm file failed check scans, run with loopx-migrate [[kind row differs] [commit 9, operation op] [field events[0].text] [file SHA-256 aaaaaaaaaaaa] [sqlite absent] " +
-				"[at fault the store of arm file, as loopx-migrate writes and reads it]]} " +
-				"{arms sqlite and file disagree in check loopx_leases, run with the commands of LoopX 2.1.1 [[Todo todo_1] [field task-lease inspect: lease.owner] [sqlite ana] [file ben] " +
+			"[{arm journal failed check scans, run with loopx-migrate [[kind row differs] [commit 9, operation op] [field events[0].text] [journal SHA-256 aaaaaaaaaaaa] [sqlite absent] " +
+				"[at fault the store of arm journal, as loopx-migrate writes and reads it]]} " +
+				"{arms sqlite and journal disagree in check loopx_leases, run with the commands of LoopX 2.1.1 [[Todo todo_1] [field task-lease inspect: lease.owner] [sqlite ana] [journal ben] " +
 				"[at fault LoopX: one of its commands gave a wrong answer]]}]"},
 		"an accepted difference is none": {[]evidence.CheckVerdict{accepted}, "[]"},
 	} {
