@@ -129,6 +129,26 @@ func (j *journey) rehearseBriefly(loopx string) {
 	}
 }
 
+// rehearseHiddenGate requires that such a gate is named, and that it is the cause if the rehearsal fails.
+func (j *journey) rehearseHiddenGate() {
+	gate := j.typeHiddenGate()
+	if j.judgeRelease != newest || !j.readTurns().isHealthy() {
+		return
+	}
+
+	a, _ := j.runRehearsal("hidden-gate", "--arms=sqlite", "--operations=1")
+
+	if strings.Contains(a.Text, "whose hold loopx_no_turn") { // the store is unhealthy, and so has no gates to compare
+		return
+	}
+	j.T.Logf("with a hidden gate, the rehearsal ends with %d", a.Exit)
+	isGate := func(d parity.Difference) bool { return d.TodoID == gate }
+	assert.True(j.T, slices.ContainsFunc(j.namedChanges, isGate), "the gate is not named\n%s", a)
+	if a.Exit != 0 {
+		a.Want(j.T, 4, "decide that gate")
+	}
+}
+
 // saveForRehearsal copies the home, and returns a function that rehearses the Goal as it is now.
 func (j *journey) saveForRehearsal(loopx string) (rehearse func()) {
 	saved, later := filepath.Join(j.T.TempDir(), "home"), j.Home+".later"

@@ -79,6 +79,9 @@ func (j *journey) travel() {
 		j.Env = append(j.Env, "PGPASSWORD="+j.server.Password())
 	}
 	j.install(j.judgeRelease, j.judge)
+	if j.seed%2 == 0 && !j.isPromoted() {
+		j.undoAfter(j.rehearseHiddenGate)
+	}
 	j.rehearse()
 	if j.hasHeldRows() {
 		j.typeHeldRows()

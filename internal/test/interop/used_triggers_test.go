@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -221,6 +222,18 @@ const agentHeading = `(\n## (?:Agent|Codex) Todo\n\n?)`
 
 func (u *usedGoal) typeRow(text string) {
 	u.typeAt(agentHeading, "${1}"+u.pick("- [ ] ", "* [ ] ")+u.unique("[P1] Step ")+": "+text+"\n")
+}
+
+// typeHiddenGate adds a gate behind the 12 most urgent of the user's Todos, which are all that LoopX decides from in
+// Markdown files.
+func (u *usedGoal) typeHiddenGate() (gate string) {
+	const row = "- [ ] %s\n  <!-- loopx:todo todo_id=%s status=open task_class=%s=%s -->\n"
+	rows := fmt.Sprintf(row, "[P4] Approve the menu", "todo_hidden", "user_gate blocks_agent", u.agents[0])
+	for range 12 {
+		rows += fmt.Sprintf(row, u.unique("[P0] Taste "), u.unique("todo_taste"), "user_action bound_agent", u.agents[0])
+	}
+	u.typeAt(`(\n## User Todo.*\n\n?)`, "${1}"+rows)
+	return "todo_hidden"
 }
 
 func (u *usedGoal) typeNextAction(entry string) {
