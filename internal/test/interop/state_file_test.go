@@ -111,14 +111,16 @@ func TestAShortenedStateFile_Slow(t *testing.T) {
 // One project folder is synced between two machines, and each migrates it.
 func TestAnotherStoreWroteTheStateFile_Slow(t *testing.T) {
 	t.Parallel()
-	for _, store := range []string{"sqlite", "file"} {
+	// A journal's revision does not name its store, so a state file that is ahead of it may also mean a loss.
+	causes := map[string]string{"sqlite": "store wrote the", "file": "If another machine's journal wrote the file"}
+	for store, cause := range causes {
 		c := newClones(t)
 		for _, m := range []user{c.desk, c.laptop} {
 			m.Sh("rm -rf .git && " + strings.Replace(migrates, "sqlite", store, 1) + " --no-loopx-check")
 		}
 		c.laptop.Sh("loopx " + addsTodo + "'Order rye flour'")
 		const syncs = "cp ../../laptop/" + shop + "/" + oldStateFile + " " + oldStateFile + " && loopx-migrate status --output json"
-		c.desk.Expect(syncs, 6, "store wrote the", "join")
+		c.desk.Expect(syncs, 6, cause, "join")
 		c.desk.Sh("loopx " + addsTodo + "Sweep")
 		c.desk.Expect(syncs, 6, "another store wrote the state file", " join")
 	}
