@@ -107,8 +107,6 @@ type comparer struct {
 	reader  Reader
 	across  Across
 	partial bool
-	// blocksAgent is set if the move takes an agent's turn, and not merely because the agent has nothing to do.
-	blocksAgent bool
 }
 
 func compareAnswers(reader Reader, across Across, want, got answer) Comparison {
@@ -119,8 +117,6 @@ func compareAnswers(reader Reader, across Across, want, got answer) Comparison {
 		return Comparison{Refusal: want.refusal}
 	}
 	c := comparer{reader: reader, across: across, partial: want.partial}
-	losesTurn := want.valueAt("should_run") == true && got.valueAt("should_run") == false
-	c.blocksAgent = across == FromMarkdown && losesTurn && got.valueAt("state") != "eligible"
 	c.compareValues(memberPath{}, want.value, got.value)
 	return c.Comparison
 }

@@ -102,6 +102,21 @@ func (c *Comparison) excuseInferredClasses(todos []string) {
 	})
 }
 
+// rejectLostTurn withdraws the excuse of a long list for a turn that the move takes from an agent. An agent that is
+// still eligible has only lost an idle turn, unless a new task class has taken its work.
+func (c *Comparison) rejectLostTurn(p Pair, store answer) {
+	isLostTurn := func(d Difference) bool { return d.member == "should_run" && d.Want == "true" }
+	i := slices.IndexFunc(c.ExcusedChanges, isLostTurn)
+	wasIdle := store.valueAt("state") == "eligible" && len(p.Reclassified) == 0
+	if i < 0 || wasIdle {
+		return
+	}
+	lost := c.ExcusedChanges[i]
+	lost.Change = NoChange
+	c.Differences = append(c.Differences, lost)
+	c.ExcusedChanges = slices.Delete(c.ExcusedChanges, i, i+1)
+}
+
 func (c *Comparison) addExcusedChange(d Difference, change Change) {
 	d.Change = change
 	c.ExcusedChanges = append(c.ExcusedChanges, d)

@@ -100,6 +100,11 @@ func TestDifferenceIsJudgedByItsConsequence(t *testing.T) {
 			files: `{"should_run":true,"state":"eligible",` + seesSome, store: `{"should_run":false,"state":"eligible"}`,
 			excused: byField{"should_run": OtherAdvice},
 		},
+		"a turn that a new class may have taken, in a decision from some Todos": {
+			reader: Quota, pair: Pair{Across: FromMarkdown, Reclassified: []string{"todo_a"}},
+			files: `{"should_run":true,"state":"eligible",` + seesSome, store: `{"should_run":false,"state":"eligible"}`,
+			remaining: byField{"should_run": NoChange},
+		},
 		"a turn that a decision from some Todos withholds": {
 			reader: Quota, pair: Pair{Across: FromMarkdown},
 			files: `{"should_run":false,` + seesSome, store: `{"should_run":true}`,

@@ -151,8 +151,6 @@ func (c *comparer) reasonMemberMayDiffer(names []string, want, got any) string {
 		return exceptMissingStateFile
 	case !decisionPaths[c.reader].covers(names, holds):
 		return exceptSummaries
-	case c.blocksAgent && name == "should_run":
-		return ""
 	case c.partial && c.reader == Quota && name != "ok": // the health check sees all Todos
 		return exceptPartialView
 	}
