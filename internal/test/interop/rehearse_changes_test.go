@@ -131,7 +131,7 @@ func TestClassThatStopsAnAgentIsTheCauseOfTheFailure_Slow(t *testing.T) {
 
 	screen := owner.Shell(rehearsesBakery)
 
-	screen.Want(t, 4, "the task class that the move gives to todo_hall", "Write the present class", cure)
+	screen.Want(t, 4, "the task class that the move gives to todo_hall", "write"+cure+" for todo_hall")
 	screen.WantAbsent(t, "not known", "other causes")
 	replaceIn(t, locateBakeryState(owner), comment, comment+cure)
 	owner.Shell(rehearsesBakery+" --strict").Want(t, 0).WantAbsent(t, "After the move")
@@ -161,7 +161,7 @@ func TestGateThatOnlyAStoreObeysFailsTheRehearsal_Slow(t *testing.T) {
 
 			screen := j.Shell(rehearsesBakery)
 
-			screen.Want(t, 4, "--agent-id="+blocked+": should_run", "probably the gate "+gate, "raise its priority")
+			screen.Want(t, 4, "--agent-id="+blocked+": should_run", "probably the gate "+gate, "with the priority P0")
 			screen.WantAbsent(t, "not known", "other causes")
 			replaceIn(t, j.stateFile(), "[P3] Decide", "[P0] Decide")
 			assert.Equal(t, "false", j.readTurns()[blocked]["should_run"])

@@ -145,7 +145,7 @@ func (j *journey) rehearseHiddenGate() {
 	isGate := func(d parity.Difference) bool { return d.TodoID == gate }
 	assert.True(j.T, slices.ContainsFunc(j.namedChanges, isGate), "the gate is not named\n%s", a)
 	if a.Exit != 0 {
-		a.Want(j.T, 4, "decide that gate")
+		a.Want(j.T, 4, "the gate "+gate)
 	}
 }
 

@@ -24,8 +24,8 @@ const ReleaseField = "release"
 func (f finding) blame(source authority.Kind) blame {
 	hasMarkdown := slices.Contains(f.check.Arms, "legacy")
 	switch {
-	case f.cause != nil:
-		return *f.cause
+	case f.hasKnownCause():
+		return f.cause
 	case f.check.Check == "loopx_hook" && f.Field == ReleaseField:
 		return blame{"LoopX: this release is too old for PostgreSQL",
 			"install LoopX 2, or rehearse without the postgresql arm"}

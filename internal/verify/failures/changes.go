@@ -170,10 +170,10 @@ func (c change) describe() string {
 			"to keep it, write task_class=" + c.present + " into the Todo's loopx:todo comment"
 	case c.member == selectedTodo:
 		return agent + " is offered " + offers + c.explainOffer()
-	case c.member == nextAction:
+	case c.member == nextAction && c.Code == NextActionUnbound:
 		return agent + "'s next action is " + offers + c.explainOffer()
 	case c.isOverlookedGate():
-		return "the gate " + c.TodoID + " applies to " + agent + " only in a store; LoopX overlooks it in a long Markdown list"
+		return "only a store applies the gate " + c.TodoID + " to " + agent + "; LoopX overlooks it in a long Markdown list"
 	case c.member == "should_run" && c.other == "true":
 		return agent + " gets turns instead of none"
 	case c.member == "should_run" && c.present == "true":

@@ -63,11 +63,10 @@ func TestEachAgentsChangeIsToldOnceAndBeforeTheLabels(t *testing.T) {
 		overlookedGate)
 
 	assert.Equal(t, []string{
-		"ana's next action is no Todo instead of todo_a",
 		"ana is offered todo_b instead of todo_a",
-		"the gate todo_gate applies to ana only in a store; LoopX overlooks it in a long Markdown list",
-		"`loopx quota should-run --agent-id=ana` gives decision as observe instead of run, " +
-			"effective_action as poll instead of normal_run",
+		"only a store applies the gate todo_gate to ana; LoopX overlooks it in a long Markdown list",
+		"`loopx quota should-run --agent-id=ana` gives agent_lane_next_action.todo_id as absent instead of todo_a, " +
+			"decision as observe instead of run, effective_action as poll instead of normal_run",
 	}, failures.ListChanges(r))
 }
 
@@ -82,35 +81,52 @@ func TestFailureThatFollowsFromANamedChangeHasThatOneCause(t *testing.T) {
 		"loopx_quota " + anasTurn + "decision",
 		"loopx_quota " + anasTurn + "should_run",
 	}
-	const unknown = "not known: LoopX answers differently after the move"
+	bensGate := overlookedGate
+	bensGate.TodoID, bensGate.Field = "todo_logo", strings.Replace(bensGate.Field, "=ana", "=ben", 1)
+	type changes = []parity.Difference
+	const (
+		unknown     = "not known: LoopX answers differently after the move"
+		gateCause   = "probably the gate todo_gate, which"
+		gateRemedy  = "put the gate todo_gate first"
+		classCause  = "gives to todo_long"
+		classRemedy = "write task_class=advancement_task for todo_long"
+	)
 	for name, c := range map[string]struct {
-		change      parity.Difference
+		changes     changes
 		differences []string // each is a check, a space and a field
 		field       string   // of the first cause
 		culprits    []string
 		remedy      string
 	}{
-		"a gate":  {overlookedGate, lostTurn, "should_run", []string{"the gate todo_gate"}, "decide that gate"},
-		"a class": {class, lostTurn, "should_run", []string{"gives to todo_long"}, "write the present class"},
+		"a gate":  {changes{overlookedGate}, lostTurn, "should_run", []string{gateCause}, gateRemedy},
+		"a class": {changes{class}, lostTurn, "should_run", []string{classCause}, classRemedy},
+		"a gate that changes only the Goal's state": {
+			changes{overlookedGate}, lostTurn[:1], "state", []string{gateCause}, gateRemedy,
+		},
+		"a gate and another agent's": {
+			changes{bensGate, overlookedGate}, lostTurn, "should_run", []string{gateCause}, gateRemedy,
+		},
+		"a class and another agent's gate": {
+			changes{bensGate, class}, lostTurn, "should_run", []string{classCause}, classRemedy,
+		},
 		"a class and a condition": {
-			class, []string{"loopx_todo_list todo list: todos[1].resume_ready"},
-			"resume_ready", []string{"gives to todo_long"}, "write the present class",
+			changes{class}, []string{"loopx_todo_list todo list: todos[1].resume_ready"},
+			"resume_ready", []string{classCause}, classRemedy,
 		},
 		"a class and a lost note": {
-			class, append([]string{"loopx_todo_list todo list: todos[1].note"}, lostTurn...),
-			"note", []string{unknown, "gives to todo_long"}, "do not migrate yet",
+			changes{class}, append([]string{"loopx_todo_list todo list: todos[1].note"}, lostTurn...),
+			"note", []string{unknown, classCause}, "do not migrate yet",
 		},
 		"a gate and worse health": {
-			overlookedGate, append([]string{"loopx_quota " + anasTurn + "ok"}, lostTurn...),
-			"ok", []string{unknown, "the gate todo_gate"}, "do not migrate yet",
+			changes{overlookedGate}, append([]string{"loopx_quota " + anasTurn + "ok"}, lostTurn...),
+			"ok", []string{unknown, gateCause}, "do not migrate yet",
 		},
-		"other advice": {
-			newChange("advice_differs", "", anasTurn+"decision", "run", "observe"), lostTurn[2:],
-			"should_run", []string{unknown}, "do not migrate yet",
+		"only another agent's gate": {
+			changes{bensGate}, lostTurn[2:], "should_run", []string{unknown}, "do not migrate yet",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newResultWithChanges(authority.KindLegacy, c.change)
+			r := newResultWithChanges(authority.KindLegacy, c.changes...)
 			for _, d := range c.differences {
 				check, field, _ := strings.Cut(d, " ")
 				v := newFailedVerdict(parity.Difference{Code: "loopx_differs", Field: field})

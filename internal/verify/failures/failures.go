@@ -38,7 +38,7 @@ type Cause struct {
 type finding struct {
 	parity.Difference
 	check *evidence.CheckVerdict
-	cause *blame // shared by the findings that follow from one named change; otherwise nil
+	cause blame // if it follows from a named change
 }
 
 func (f finding) inStoreCode() bool { return strings.HasPrefix(f.check.Check, StoreChecks) }
@@ -154,7 +154,7 @@ func Summary(r *evidence.Rehearsal) string {
 func (f finding) sharesCauseWith(earlier finding) bool {
 	sameArms := f.Arm == earlier.Arm || f.Arm == "" && slices.Contains(f.check.Arms, earlier.Arm)
 	switch {
-	case f.cause != nil || earlier.cause != nil:
+	case f.hasKnownCause() || earlier.hasKnownCause():
 		return f.cause == earlier.cause
 	case f.inStoreCode() && f.Arm != "":
 		return sameArms || f.OperationID != "" && f.OperationID == earlier.OperationID && f.Field == earlier.Field // the stores share code

@@ -7,66 +7,94 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
-// blameNamedChanges gives one cause to the findings that probably follow from a named change: a gate that LoopX
+// blameNamedChanges gives a cause to the findings that probably follow from a named change: a gate that LoopX
 // overlooks in Markdown, or a task class that the move changes. A lost turn comes first among them.
 func blameNamedChanges(r *evidence.Rehearsal, all []finding) {
-	changes := findChanges(r)
-	if i := slices.IndexFunc(changes, change.isOverlookedGate); i >= 0 {
-		assignBlame(all, blameGate(changes[i].TodoID, r.Plan.SourceKind), finding.comparesTurnsWithMarkdown)
+	changes, source := findChanges(r), r.Plan.SourceKind
+	classes := blameClasses(changes)
+	for i, f := range all {
+		command, _, _ := strings.Cut(f.Field, ": ")
+		ofAgent := slices.DeleteFunc(slices.Clone(changes), func(c change) bool { return c.command != command })
+		switch {
+		case !f.mayFollowFromChange():
+		case f.check.Check == "loopx_quota":
+			all[i].cause = cmp.Or(blameGates(ofAgent, source), classes)
+		case f.check.Check == "loopx_todo_list" && strings.Contains(f.Field, ".resume_"): // no Todo can wait for a monitor
+			all[i].cause = classes
+		}
 	}
-	var todos []string
+	sortByCause(all)
+	// LoopX's status sums up the turns of all agents.
+	ofStatus := cmp.Or(blameGates(changes, source), classes)
+	if i := slices.IndexFunc(all, finding.hasKnownCause); i >= 0 {
+		ofStatus = all[i].cause
+	}
+	for i, f := range all {
+		if f.mayFollowFromChange() && f.check.Check == "loopx_status" {
+			all[i].cause = ofStatus
+		}
+	}
+	sortByCause(all)
+}
+
+func (f finding) hasKnownCause() bool { return f.cause != blame{} }
+
+// mayFollowFromChange is false for the Goal's health, which depends on neither change.
+func (f finding) mayFollowFromChange() bool {
+	hasMarkdown := slices.Contains(f.check.Arms, string(authority.KindLegacy))
+	return hasMarkdown && f.Arm == "" && lastPathSegment(f.Field) != "ok"
+}
+
+// sortByCause puts the faults without a known cause first, since the owner cannot mend them.
+func sortByCause(all []finding) {
+	rank := func(f finding) int {
+		switch {
+		case !f.hasKnownCause() && !f.failsOnlyIfStrict():
+			return 0
+		case f.hasKnownCause() && lastPathSegment(f.Field) == "should_run":
+			return 1
+		}
+		return 2
+	}
+	slices.SortStableFunc(all, func(a, b finding) int { return cmp.Compare(rank(a), rank(b)) })
+}
+
+// blameGates returns the zero value if no change is an overlooked gate.
+func blameGates(changes []change, source authority.Kind) blame {
+	var ids []string
+	for _, c := range changes {
+		if c.isOverlookedGate() && !slices.Contains(ids, c.TodoID) {
+			ids = append(ids, c.TodoID)
+		}
+	}
+	if len(ids) == 0 {
+		return blame{}
+	}
+	gates := shorten("the gate " + strings.Join(ids, " and the gate "))
+	culprit := "probably " + gates + ", which LoopX overlooks in a long Markdown list"
+	if source != authority.KindLegacy {
+		return blame{culprit, "decide " + gates + " before an export to Markdown; " + withoutMarkdownArm}
+	}
+	return blame{culprit, "in the state file, put " + gates + " first among the user's Todos, with the priority P0, " +
+		"so that agents wait before the move too; then rehearse again"}
+}
+
+// blameClasses returns the zero value if no task class changes.
+func blameClasses(changes []change) blame {
+	var ids, edits []string
 	for _, c := range changes {
 		if c.Code == TaskClassInferred {
-			todos = append(todos, c.TodoID)
+			ids = append(ids, c.TodoID)
+			edits = append(edits, "task_class="+c.present+" for "+c.TodoID)
 		}
 	}
-	if len(todos) > 0 {
-		assignBlame(all, blameClasses(todos), finding.mayFollowFromClass)
+	if len(ids) == 0 {
+		return blame{}
 	}
-	slices.SortStableFunc(all, func(a, b finding) int { return cmp.Compare(b.rankByCause(), a.rankByCause()) })
-}
-
-// assignBlame leaves out a finding that has an arm at fault or a cause already, and the Goal's health, which depends on
-// neither change.
-func assignBlame(all []finding, cause *blame, follows func(finding) bool) {
-	for i, f := range all {
-		if f.Arm == "" && f.cause == nil && lastPathSegment(f.Field) != "ok" && follows(f) {
-			all[i].cause = cause
-		}
-	}
-}
-
-// rankByCause puts the findings without a known cause first, since the owner cannot mend them.
-func (f finding) rankByCause() int {
-	switch {
-	case f.cause == nil && !f.failsOnlyIfStrict():
-		return 2
-	case f.cause != nil && lastPathSegment(f.Field) == "should_run":
-		return 1
-	}
-	return 0
-}
-
-// mayFollowFromClass includes a condition on another Todo, because LoopX does not wait for a monitor's completion.
-func (f finding) mayFollowFromClass() bool {
-	isCondition := f.check.Check == "loopx_todo_list" && strings.Contains(f.Field, ".resume_")
-	return f.comparesTurnsWithMarkdown() || isCondition && slices.Contains(f.check.Arms, string(authority.KindLegacy))
-}
-
-func blameGate(gate string, source authority.Kind) *blame {
-	remedy := "decide that gate, or raise its priority above the user's other Todos, and rehearse again"
-	if source != authority.KindLegacy {
-		remedy = "decide that gate before an export to Markdown; " + withoutMarkdownArm
-	}
-	return &blame{"probably the gate " + gate + ", which LoopX overlooks in a long Markdown list", remedy}
-}
-
-func blameClasses(todos []string) *blame {
-	return &blame{
-		"probably the task class that the move gives to " + shorten(strings.Join(todos, ", ")),
-		"write the present class into the state file, as the row `" + screen.AfterMoveLabel + "` says, and rehearse again",
+	return blame{
+		"probably the task class that the move gives to " + shorten(strings.Join(ids, ", ")),
+		"in the state file's loopx:todo comments, write " + shorten(strings.Join(edits, ", ")) + "; then rehearse again",
 	}
 }
