@@ -72,5 +72,6 @@ func TestOnlyExceptionsForTurnsLeaveThemUnchecked(t *testing.T) {
 	for _, reason := range []string{exceptHealed, exceptStillRepeated} {
 		assert.NotEmpty(t, Comparison{Excepted: []string{exceptClock, reason}}.WhyTurnsWereNotCompared(), reason)
 	}
-	assert.Empty(t, Comparison{Excepted: []string{exceptClock, exceptSummaries, exceptPartialView}}.WhyTurnsWereNotCompared())
+	others := Comparison{Excepted: []string{exceptClock, exceptSummaries, exceptPartialView}}
+	assert.Empty(t, others.WhyTurnsWereNotCompared())
 }

@@ -87,7 +87,10 @@ func TestRehearsalShowsAWeaknessThatReturnsAndTheServersError_Slow(t *testing.T)
 	screen := testHost(t).Run(program(t, built), "--registry", d.registry(), "--goal-id", goalID, "--loopx", c.program,
 		"rehearse", "--operations=1", "--arms=file,postgresql")
 	t.Logf("%s", screen)
-	for _, want := range []string{"rehearsal_failed", "LoopX 2.4.1", "a retry of the newest commit", "loopx_store_writes of arm journal", `column "updated_by"`} {
+	for _, want := range []string{
+		"rehearsal_failed", "LoopX 2.4.1", "a retry of the newest commit", "loopx_store_writes of arm journal",
+		`column "updated_by"`,
+	} {
 		if !strings.Contains(screen.Unwrapped(), want) {
 			t.Errorf("the screen lacks %q", want)
 		}
