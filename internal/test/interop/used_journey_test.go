@@ -63,6 +63,7 @@ type journey struct {
 	operations          []string
 	rehearsalLostTurns  bool                // the first move must then really cost agents their turns
 	namedChanges        []parity.Difference // by the last rehearsal
+	inferredClasses     []change            // by the last move from Markdown
 }
 
 func (j *journey) travel() {
@@ -228,7 +229,8 @@ func (j *journey) cutOver() {
 		before.turns = after.turns
 	}
 	if !j.isPromoted() {
-		changes := append(listChangedTurns(before.turns, after.turns), takeInferredClasses(before.todos, after.todos)...)
+		j.inferredClasses = takeInferredClasses(before.todos, after.todos)
+		changes := append(listChangedTurns(before.turns, after.turns), j.inferredClasses...)
 		j.checkChangesAreNamed(changes, rehearseAgain)
 		before.turns = after.turns
 	}

@@ -129,8 +129,16 @@ func (j *journey) rollBack() {
 // isInStateFile reports whether LoopX could show a write. It cannot while a store has a value that no row can hold.
 func isInStateFile(write clitest.Result) bool { return write.Str("projection_delivery") != "pending" }
 
-// compareAcrossRollback allows only the differences in Todos that the holds of the preview have named.
+// compareAcrossRollback allows only the differences in Todos that the holds of the preview have named, and the return
+// of a class that the migration had changed. A row that nothing has rewritten is read as before the migration.
 func (j *journey) compareAcrossRollback(before, after agenda) {
+	for _, c := range j.inferredClasses {
+		was, _ := before.todos[c.todo].(map[string]any)
+		now, _ := after.todos[c.todo].(map[string]any)
+		if was["task_class"] == c.inStore && now["task_class"] == c.inMarkdown {
+			was["task_class"] = c.inMarkdown
+		}
+	}
 	holds, _ := j.lastHeld.At("facts", "holds").([]any)
 	for _, one := range holds {
 		hold := clitest.Result{Fields: one.(map[string]any)}

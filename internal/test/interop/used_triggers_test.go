@@ -232,7 +232,7 @@ func (u *usedGoal) typeHiddenGate() (gate string) {
 	for range 12 {
 		rows += fmt.Sprintf(row, u.unique("[P0] Taste "), u.unique("todo_taste"), "user_action bound_agent", u.agents[0])
 	}
-	u.typeAt(`(\n## User Todo.*\n\n?)`, "${1}"+rows)
+	u.typeAt(`(\n## (?:User Todo|Owner Review Reading Queue).*\n\n?)`, "${1}"+rows)
 	return "todo_hidden"
 }
 
