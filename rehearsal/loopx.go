@@ -78,8 +78,7 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 	return notUsableError(why, nil)
 }
 
-const repairStateFile = "correct what that answer names in the state file, such as the path or link of a `.md` " +
-	"document; repair LoopX only if it lists no other Goal either"
+const repairStateFile = "correct what that answer names in the state file, such as the path or link of a `.md` document; repair LoopX only if it lists no other Goal either"
 
 // checkHookCompatible fails a rehearsal with PostgreSQL if the hook does not fit the installed LoopX, which exec
 // would then refuse.
