@@ -146,6 +146,27 @@ func TestFailureThatFollowsFromANamedChangeHasThatOneCause(t *testing.T) {
 	}
 }
 
+func TestOverlookedGateOfAGoalInAStoreConcernsOnlyAnExport(t *testing.T) {
+	r := newResultWithChanges(authority.KindSQLite, overlookedGate)
+	v := newFailedVerdict(parity.Difference{Code: "loopx_differs", Field: "status: attention_queue.items[0].quota.state"})
+	v.Check = "loopx_status"
+	r.Verdicts = append(r.Verdicts, v)
+
+	remedy := failures.ChooseRemedy(r, reason.FlagNames)
+
+	assert.Contains(t, remedy, "decide the gate todo_gate before an export to Markdown")
+	assert.Contains(t, remedy, "rehearse without the Markdown arm")
+}
+
+func TestBindingThatChangesOnlyTheNextActionKeepsItsCause(t *testing.T) {
+	r := newResultWithChanges(authority.KindSQLite,
+		newChange("next_action_unbound", "todo_a", anasTurn+"agent_lane_next_action.todo_id", "todo_a", "todo_b"))
+
+	assert.Equal(t, []string{
+		"ana's next action is todo_a instead of todo_b, because only Markdown follows the binding of Next Action",
+	}, failures.ListChanges(r))
+}
+
 func newFailedVerdict(d parity.Difference) evidence.CheckVerdict {
 	return evidence.CheckVerdict{
 		By:          "loopx",
