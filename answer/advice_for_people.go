@@ -5,87 +5,82 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
-	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// confirmableCommands take --confirm, and may be advised as the next step after a different
-// command.
-var confirmableCommands = []string{cutover.CommandCutover, cutover.CommandFreeze, cutover.CommandImport, cutover.CommandCompare,
-	cutover.CommandPromote, cutover.CommandRollback, cutover.CommandAbort, cutover.CommandResume, position.CommandAdopt}
-
-// adaptCommandForPeople rewrites a next command for text output. JSON output gives every flag that
-// the command needs, and the calling program must satisfy NextStep.Need. A person gets --confirm
-// instead, which asks questions, because only the operator can attest that the writers are stopped.
+// adaptCommandForPeople returns a next command as a screen offers it. JSON output gives every flag that the command
+// needs, and the calling program must satisfy NextStep.Need. A person gets --confirm instead, which shows the preview
+// and asks, so that a pasted command does what its label says.
 func (l Lines) adaptCommandForPeople(argv []string) []string {
 	next, typed := cmdline.Split(argv), l.typed()
-	command := commandOf(next)
 	mistyped := len(l.Words) == 0 // a command that could not be parsed is only corrected
-	if command == "" || mistyped || next.Has("help") {
+	if next.Name() == "" || mistyped || next.Has("help") {
 		return argv
 	}
-	if next = l.withStoreNamesForPeople(next); next.Has("execute") {
-		return next.Argv()
-	}
+	next = l.withStoreNamesForPeople(next)
 	repeats := l.isRepeatedBy(next)
-	if repeats {
+	if repeats && !next.Has("execute") {
 		next = l.withServerAsTyped(next)
 	}
-	attests := next.Has("writers-stopped") && !typed.Has("writers-stopped")
-	startsCutover := command == cutover.CommandCutover && !repeats
-	confirming := typed.Has("confirm") && (repeats || slices.Contains(confirmableCommands, command))
-	restoresCopies := command == "restore" && typed.Name() == "status" && typed.Has("all")
+	attests := next.Has("writers-stopped") && !typed.Has("writers-stopped") // only the operator can
 	switch {
-	case command == cutover.CommandCompare && typed.Name() == cutover.CommandPromote && !confirming:
-		return next.With(cmdline.On("yes")).Argv() // promote needs a recorded comparison, and a preview records none
-	case attests || startsCutover || confirming || restoresCopies:
+	case next.Has("execute", "left"), l.TakesConfirm == nil, !l.TakesConfirm(next.Words):
+		return next.Argv()
+	case attests, !repeats, typed.Has("confirm"):
 		return l.convertToDialog(next).Argv()
+	case typed.Has("yes") && !next.Has("confirm") && !l.needsReading(next):
+		return next.Without("yes").With(cmdline.On("yes")).Argv()
 	}
-	return l.matchStyleOfTypedCommand(next).Argv()
+	return withConfirm(next).Argv()
+}
+
+func withConfirm(next cmdline.Line) cmdline.Line {
+	return next.Without("yes", "confirm").With(cmdline.On("confirm"))
+}
+
+// needsReading reports whether a repeated command guesses a Goal, a target or a file, or gives something up. The operator
+// must read those in a preview.
+func (l Lines) needsReading(next cmdline.Line) bool {
+	guessesGoal := next.Has("goal-id") && !l.typed().Has("all")
+	guessesFile := !slices.Equal(next.ForPeople().Words, l.typed().ForPeople().Words)
+	discards := next.Has("without-record") || (next.Has("take") && !l.typed().Has("take"))
+	isNewOrLoss := func(accept cmdline.Option) bool { return acceptsLoss(accept) || !l.wasAccepted(accept) }
+	accepts := slices.ContainsFunc(next.Select("accept"), isNewOrLoss)
+	return guessesGoal || guessesFile || l.changesKindOfTarget(next) || discards || accepts
+}
+
+// spellOffer returns a next command with the program and the global flags, ready to paste.
+func (l Lines) spellOffer(a *Answer, argv []string) string {
+	if len(l.Words) == 0 { // the correction of a mistyped command keeps its spelling
+		return screen.Shell(l.nextCommand(a, argv))
+	}
+	return cmdline.Split(slices.Concat(l.globalsOfNext(a), argv)).Offer(l.Program...)
 }
 
 // withStoreNamesForPeople replaces the stored names of kinds by the manual's, unless the operator has typed them.
+// A name without a path loses its colon, as people type it.
 func (l Lines) withStoreNamesForPeople(next cmdline.Line) cmdline.Line {
 	for _, option := range next.Select("to", "arms") {
 		isFolder := option.Name == "to" && (next.Name() == "export" || next.Name() == "report")
 		isAsTyped := strings.TrimSuffix(option.Value, ":") == strings.TrimSuffix(l.typed().Value(option.Name), ":")
-		if isFolder || isAsTyped {
+		if isFolder {
 			continue
 		}
-		option.Value = storename.ListForPeople(option.Value, ",")
+		if !isAsTyped {
+			option.Value = storename.ListForPeople(option.Value, ",")
+		}
+		if kind, path, _ := strings.Cut(option.Value, ":"); path == "" && !next.Has("execute") {
+			option.Value = kind
+		}
 		next = next.Replace(option.Name, option)
 	}
 	return next
 }
 
-// stageCommands continue or undo a move that has begun.
-var stageCommands = []string{
-	cutover.CommandImport,
-	cutover.CommandCompare,
-	cutover.CommandPromote,
-	cutover.CommandAbort,
-	cutover.CommandResume,
-	cutover.CommandRollback,
-}
-
-// withConfirmation adds --confirm to a stage of a move, or to one of the other commands, if it would only be previewed
-// and accepts no hold.
-func withConfirmation(argv []string, others ...string) []string {
-	line := cmdline.Split(argv)
-	takesConfirm := slices.Contains(slices.Concat(stageCommands, others), commandOf(line))
-	if !takesConfirm || line.Has("confirm", "yes", "execute", "accept", "follow") {
-		return argv
-	}
-	return line.With(cmdline.On("confirm")).Argv()
-}
-
 // convertToDialog returns a command with --confirm, and without the answers that the operator has not given.
 func (l Lines) convertToDialog(next cmdline.Line) cmdline.Line {
-	if kind, path, hasColon := strings.Cut(next.Value("to"), ":"); hasColon && path == "" {
-		next = next.Replace("to", cmdline.Separate("to", kind))
-	}
 	dialog := next.Without("yes", "confirm", "owner", "reason").WithoutFunc(func(o cmdline.Option) bool {
 		if o.Name == "accept" {
 			return !acceptsLoss(o) && !l.wasAccepted(o)
@@ -98,29 +93,10 @@ func (l Lines) convertToDialog(next cmdline.Line) cmdline.Line {
 	return dialog.With(cmdline.On("confirm"))
 }
 
-// matchStyleOfTypedCommand makes a next command resemble the one that the operator typed. A repeated command
-// keeps its --yes, unless it guesses a Goal or a target, or accepts a loss: the operator must read those in a
-// preview. A store's name without a path loses its colon, as people type it.
-func (l Lines) matchStyleOfTypedCommand(next cmdline.Line) cmdline.Line {
-	guessesGoal := next.Has("goal-id") && !l.typed().Has("all")
-	needsReading := guessesGoal || l.changesKindOfTarget(next) || next.Has("without-record") ||
-		len(next.Arguments) > 0 || slices.ContainsFunc(next.Select("accept"), acceptsLoss)
-	for _, to := range next.Select("to") {
-		if slices.Contains([]string{"sqlite:", "file:", "legacy:"}, to.Value) && next.Name() != "export" {
-			to.Value = strings.TrimSuffix(to.Value, ":")
-			next = next.Replace("to", to)
-		}
-	}
-	if l.typed().Has("yes") && l.isRepeatedBy(next) && !needsReading && !next.Has("yes", "confirm") {
-		return next.With(cmdline.On("yes"))
-	}
-	return next
-}
-
 // typed returns the operator's command, without the global flags.
 func (l Lines) typed() cmdline.Line { return cmdline.Split(l.Words) }
 
-func (l Lines) isRepeatedBy(next cmdline.Line) bool { return commandOf(next) == commandOf(l.typed()) }
+func (l Lines) isRepeatedBy(next cmdline.Line) bool { return next.FullName() == l.typed().FullName() }
 
 // withServerAsTyped puts "postgres" back in place of the configured URL that it stood for, so that the command sees a
 // correction of that URL.

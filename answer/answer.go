@@ -71,6 +71,8 @@ type NextStep struct {
 	isVerbatim bool // the screen shows Argv as it is
 	isCure     bool // the step removes or prepares a hold that the first step accepts
 	isRequired bool // the step is a cure without which the first one cannot succeed
+	// isShownAsPreview takes --yes off the screen, or an agent that pastes twice would act without a preview.
+	isShownAsPreview bool
 }
 
 func (w NextStep) line() cmdline.Line { return cmdline.Split(w.Argv) }

@@ -83,7 +83,8 @@ func rulesThatCorrectTheCommand() []failureRule {
 			applies: func(f failure) bool { return f.hasReason("terminal_required") && f.typed().Has("confirm") },
 			step: func(f failure) NextStep {
 				const need = "read the preview, which the command prints without --confirm"
-				return NextStep{Argv: f.typed().Replace("confirm", cmdline.On("yes")).Argv(), Need: need, isVerbatim: true}
+				unasked := f.typed().Replace("confirm", cmdline.On("yes"))
+				return NextStep{Argv: unasked.Argv(), Need: need, isVerbatim: true, isShownAsPreview: true}
 			}},
 		{name: "--registry names something else", alone: true,
 			applies: func(f failure) bool { return f.hasReason("registry_unreadable") && f.typedOtherPathAsRegistry() },

@@ -12,7 +12,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
-	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -66,8 +65,7 @@ func (a *Answer) describeFailedAction() string {
 // nameFailedServer returns a line with the URL of the server that a move could not use, unless the operator typed one.
 func (l Lines) nameFailedServer(a *Answer) []string {
 	isTyped := slices.ContainsFunc(l.Words, func(word string) bool { return strings.Contains(word, "://") || strings.Count(word, "=") > 1 })
-	isMove := slices.Contains(confirmableCommands, a.Command) && a.Command != position.CommandAdopt
-	if isTyped || !isMove || l.Served == nil || diagnosis.Of(a.Refusal.Err).Condition == "" {
+	if isTyped || !wording.IsStage(a.Command) || l.Served == nil || diagnosis.Of(a.Refusal.Err).Condition == "" {
 		return nil
 	}
 	if url, _ := l.Served(); url != "" {

@@ -5,9 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
@@ -18,25 +16,22 @@ import (
 // describeRemedyAndSteps returns the end of a failure screen: one remedy, and each next command below its label.
 func (p Printer) describeRemedyAndSteps(a *Answer) string {
 	steps := p.Lines.listStepsForPeople(a)
-	var text strings.Builder
-	say := func(sentences string) { text.WriteString(screen.Prose(p.Stderr, screen.Clean(sentences)) + "\n") }
+	text := ""
 	commandsAreRemedy := len(steps) > 0 && steps[0].isRequired
 	if remedy := p.Lines.remedyBesideSteps(a, steps); remedy != "" && !commandsAreRemedy {
-		say(view.Sentence(remedy))
+		text = screen.Prose(p.Stderr, screen.Clean(view.Sentence(remedy))) + "\n"
 	}
-	previous := ""
+	var offers []wording.Offer
 	for i, step := range steps {
 		if i > 0 && strings.HasPrefix(steps[i-1].Need, step.Need) || i > 1 && step.Need == steps[0].Need {
 			step.Need = "" // the remedy is said once
 		}
-		isAlternative := i > 0 && !steps[i-1].isPreparation()
-		if label := p.Lines.labelStep(a, step, isAlternative); label != previous {
-			say(label)
-			previous = label
-		}
-		text.WriteString("  " + screen.Shell(p.Lines.nextCommand(a, step.Argv)) + "\n")
+		isAlternative := i > 0 && !steps[i-1].isPreparation() && !step.AfterPrevious
+		offer := p.Lines.offerAfterFailure(a, step, isAlternative)
+		offer.Follows = !isAlternative
+		offers = append(offers, offer)
 	}
-	return text.String()
+	return text + formatOffers(p.Stderr, offers)
 }
 
 // isPreparation reports whether the step is a command that the next one builds on.
@@ -50,16 +45,12 @@ func (l Lines) listStepsForPeople(a *Answer) []NextStep {
 		steps = []NextStep{{Argv: a.Next}}
 	}
 	var cures, others []NextStep
-	for i, step := range steps {
+	for _, step := range steps {
 		if !step.isVerbatim {
 			step.Argv = l.adaptCommandForPeople(step.Argv)
 		}
-		if i+1 < len(steps) && steps[i+1].AfterPrevious { // after a mere preview, the next step would fail
-			step.Argv = withConfirmation(step.Argv, "export", "restore")
-		}
-		needsReading := reason.Of(a.Refusal.Reason).NeedsNewPreview || len(l.listAcceptedHolds(a, step)) > 0
-		if needsReading {
-			step.Argv = step.line().Without("yes").Argv()
+		if reason.Of(a.Refusal.Reason).NeedsNewPreview && step.line().Has("yes") {
+			step.Argv = withConfirm(step.line()).Argv()
 		}
 		if step.isCure {
 			cures = append(cures, step)
@@ -121,77 +112,57 @@ func (l Lines) remedyBesideSteps(a *Answer, steps []NextStep) string {
 		return advice.BesideAcceptance(group.Holds[0])
 	case isCause:
 		return advice.ForHold(group.Holds[0])
-	case len(steps) == 0 || slices.Contains([]string{"status", "inspect", "grants"}, commandOf(steps[0].line())):
+	case len(steps) == 0 || slices.Contains([]string{"status", "inspect", "grants"}, steps[0].line().Name()):
 		return advice.For(a.Refusal).Remedy()
 	}
 	return a.Refusal.Remedy
 }
 
-// labelAcceptance returns the text above a command that accepts holds, which names the condition for doing so.
-func labelAcceptance(step NextStep, condition string) string {
-	label := "If " + condition + ", you can accept this and " + wording.Purpose(commandOf(step.line()), authority.Kind(step.Ends))
-	if step.Need != "" {
-		label = view.Sentence(step.Need) + " " + label
-	}
-	if step.line().HasValue("reason", ReasonToFill) {
-		return label + ". Fill in and run:"
-	}
-	return label + ":"
-}
-
-// labelStep returns the text above a command: what must be done first, and what the command is for.
-func (l Lines) labelStep(a *Answer, step NextStep, isAlternative bool) string {
-	if (a.Refusal.Kind == hold.KindUsage || a.Alone) && step.Need == "" {
-		return "Try:"
-	}
-	if condition := advice.ForAcceptance(l.listAcceptedHolds(a, step), nil).Condition; condition != "" {
-		return labelAcceptance(step, condition)
-	}
-	need := step.Need
-	purpose := l.describePurpose(a, step)
+// offerAfterFailure labels a step with what must be done first, and with what its command is for.
+func (l Lines) offerAfterFailure(a *Answer, step NextStep, isAlternative bool) wording.Offer {
+	next := step.line()
+	isCorrection := a.Refusal.Kind == hold.KindUsage || (a.Alone && l.isRepeatedBy(next))
+	condition := advice.ForAcceptance(l.listAcceptedHolds(a, step), nil).Condition
 	switch {
-	case step.AfterPrevious:
-		return "Afterwards, to " + purpose + ":"
-	case isAlternative && need != "":
-		return "Or " + need + ". Then, to " + purpose + ":"
-	case isAlternative && commandOf(step.line()) == "status":
-		return "If that is not possible, see the other choices:"
-	case isAlternative:
-		return "Or, to " + purpose + ":"
-	case need != "":
-		return view.Sentence(need) + " Then, to " + purpose + ":"
+	case step.isShownAsPreview:
+		preview := withoutAcceptances(next.Without("yes"), nil)
+		return l.newOffer(a, NextStep{Argv: preview.Argv()}, "preview it")
+	case isCorrection && step.Need == "":
+		return l.newOffer(a, step, "")
+	case condition != "":
+		need := "make sure that " + condition
+		if next.HasValue("reason", ReasonToFill) {
+			need = "if " + condition + ", fill in your name and reason"
+		}
+		step.Need = strings.TrimPrefix(step.Need+"; "+need, "; ")
+		step.AfterPrevious = false // the condition is said in any case
+		return l.newOffer(a, step, "accept this and "+step.describePurpose())
+	case isAlternative && step.Need == "" && next.Name() == "status":
+		return l.newOffer(a, step, "see the other choices")
 	}
-	return "To " + purpose + ":"
+	return l.newOffer(a, step, l.describePurpose(a, step))
 }
 
 // describePurpose says what a step does. Of the typed command, it says what the added flags do.
 func (l Lines) describePurpose(a *Answer, step NextStep) string {
 	next := step.line()
-	command := commandOf(next)
-	purpose := wording.Purpose(command, authority.Kind(step.Ends))
+	purpose := step.describePurpose()
 	adds := func(flag string) bool { return next.Has(flag) && !l.typed().Has(flag) }
 	acceptsMore := len(l.listAcceptedHolds(a, step)) > 0
 	if !acceptsMore { // otherwise the hold has said it
-		purpose += wording.Loss(step.Loses)
+		purpose += step.describeCost(a)
 	}
-	isPreviewAdvised := reason.Of(a.Refusal.Reason).NeedsNewPreview
 	switch {
 	case next.Has("without-record"):
 		return "unfreeze the Goal without its manifest"
 	case adds("take"):
 		return "take the backup's version"
-	case adds("follow"):
-		return "copy new commits while agents work, until you press Ctrl-C"
 	case acceptsMore && next.HasValue("reason", ReasonToFill):
 		return "accept this as it is and " + purpose + ", fill in and run"
 	case acceptsMore:
 		return "accept this as it is and " + purpose
-	case command != a.Command, step.AfterPrevious:
+	case next.FullName() != a.Command, step.AfterPrevious, adds("follow"):
 		return purpose
-	case isPreviewAdvised && !next.Has("confirm", "execute"):
-		return "preview it again"
-	case adds("confirm"):
-		return "give your answers at the terminal and " + purpose
 	case adds("wait"):
 		return "wait for the leases to end, and then " + purpose
 	case adds("handoff-mode") && step.Need == "":
@@ -201,19 +172,11 @@ func (l Lines) describePurpose(a *Answer, step NextStep) string {
 	case adds("goal-id") && a.Refusal.Reason == "goals_blocked":
 		return purpose + " that Goal once it is no longer blocked"
 	case adds("goal-id"):
-		return "continue with this Goal"
-	case adds("tenant") && step.Need == "" && !next.Has("confirm"): // a dialog's tenant is new
+		return "try again with this Goal"
+	case adds("tenant") && step.Need == "" && !l.typed().Has("confirm"): // a dialog's tenant is new
 		return "use the Goal's tenant"
-	case step.Need != "" && !l.changesKindOfTarget(next), next.Has("confirm") && isPreviewAdvised:
+	case step.Need != "" && !l.changesKindOfTarget(next), reason.Of(a.Refusal.Reason).NeedsNewPreview:
 		return "try again"
 	}
 	return cmp.Or(reason.Of(a.Refusal.Reason).Advice.Purpose, purpose)
-}
-
-// commandOf returns the full name of a command, such as "cutover" or "pg install".
-func commandOf(line cmdline.Line) string {
-	if len(line.Words) > 1 && slices.Contains([]string{"pg", "manifest", "evidence", "soak"}, line.Name()) {
-		return strings.Join(line.Words[:2], " ")
-	}
-	return line.Name()
 }

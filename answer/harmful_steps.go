@@ -39,5 +39,5 @@ func (l Lines) isHarmful(step NextStep) bool {
 			return true
 		}
 	}
-	return slices.Contains(harmfulCommands, commandOf(line)) && !l.isRepeatedBy(line)
+	return slices.Contains(harmfulCommands, line.FullName()) && !l.isRepeatedBy(line)
 }

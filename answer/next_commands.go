@@ -2,14 +2,14 @@ package answer
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 )
 
 // Lines formats next commands so that they can be pasted into the shell from which the program was
@@ -23,6 +23,8 @@ type Lines struct {
 	Placed  bool     // the flags identify a Goal and its location
 	// Served returns the Goal's PostgreSQL server and tenant. Each is empty if it is unknown.
 	Served func() (url, tenant string)
+	// TakesConfirm reports whether the command that these words begin has --confirm.
+	TakesConfirm func(words []string) bool
 }
 
 // SetNext converts the next steps of a migration to commands and sets them in the answer, the
@@ -60,10 +62,19 @@ func (l Lines) nextCommand(a *Answer, arguments []string) []string {
 	if a.Alone {
 		return slices.Concat(l.Program, arguments)
 	}
-	if a.Refusal != nil && a.Refusal.Reason == "timeout" {
-		l.Globals = withLongerTimeout(cmdline.Split(l.Globals)).Argv()
-	}
+	l.Globals = l.globalsOfNext(a)
 	return l.Line(arguments)
+}
+
+// globalsOfNext returns the typed global flags that an answer's next commands repeat.
+func (l Lines) globalsOfNext(a *Answer) []string {
+	switch {
+	case a.Alone:
+		return nil
+	case a.Refusal != nil && a.Refusal.Reason == "timeout":
+		return withLongerTimeout(cmdline.Split(l.Globals)).Argv()
+	}
+	return l.Globals
 }
 
 // withLongerTimeout returns the global flags with a --timeout that has room for the command that exceeded it.
@@ -72,29 +83,47 @@ func withLongerTimeout(globals cmdline.Line) cmdline.Line {
 	return globals.Replace("timeout", cmdline.Attached("timeout", fmt.Sprintf("%.0fm", max(10, 10*limit.Minutes()))))
 }
 
-// nextStepsText formats the next steps after a success, each command preceded by what the operator must
-// do first. That text is wrapped only if to is a terminal.
-func (l Lines) nextStepsText(a *Answer, to io.Writer) []string {
-	if len(a.Ways) == 0 {
-		return []string{screen.Shell(l.nextCommand(a, l.adaptCommandForPeople(a.Next)))}
+// listOffers returns the commands that end the screen of a success. If no action is needed, that is only the rollback
+// of a migration.
+func (l Lines) listOffers(a *Answer) (offers []wording.Offer) {
+	steps := a.Ways
+	if len(steps) == 0 && len(a.Next) > 0 {
+		steps = []NextStep{{Argv: a.Next}}
 	}
-	var lines []string
-	for _, w := range a.Ways {
-		if w.hidden {
+	switch {
+	case len(steps) == 0:
+	case a.Status == Preview && steps[0].line().Has("execute"):
+		steps = []NextStep{{Argv: Previewed(l.Words), Ends: steps[0].Ends}}
+	case a.Idle && a.authorityChanged && a.Next[0] == cutover.CommandRollback:
+		steps = []NextStep{{Argv: a.Next}}
+	case a.Idle:
+		return nil
+	}
+	for i, step := range steps {
+		// freeze would only begin the same migration stage by stage.
+		isByStages := i > 0 && step.line().Name() == cutover.CommandFreeze
+		if step.hidden || isByStages {
 			continue
 		}
-		isForOtherGoals := a.isStatusOfSeveralGoals() && w.Need == ""
-		if len(lines) > 0 && !w.AfterPrevious && !isForOtherGoals {
-			lines = append(lines, "or")
-		}
-		if w.Need != "" {
-			need := "first " + screen.Clean(w.Need) + ", then:"
-			if screen.Terminal(to) {
-				need = screen.Wrap(need, screen.Width-2)
-			}
-			lines = append(lines, strings.Split(need, "\n")...)
-		}
-		lines = append(lines, screen.Shell(l.nextCommand(a, l.adaptCommandForPeople(w.Argv))))
+		isForOtherGoals := a.isStatusOfSeveralGoals() && step.Need == ""
+		step.Argv = l.adaptCommandForPeople(step.Argv)
+		offer := l.newOffer(a, step, step.describePurpose()+step.describeCost(a))
+		offer.Follows = offer.Follows || isForOtherGoals
+		offers = append(offers, offer)
 	}
-	return lines
+	return offers
+}
+
+func (l Lines) newOffer(a *Answer, step NextStep, purpose string) wording.Offer {
+	offer := wording.Offer{Purpose: purpose, Command: l.spellOffer(a, step.Argv), Follows: step.AfterPrevious}
+	if !step.AfterPrevious {
+		offer.Need = step.Need
+	}
+	return offer
+}
+
+func (w NextStep) describePurpose() string { return wording.Purpose(w.line(), authority.Kind(w.Ends)) }
+
+func (w NextStep) describeCost(a *Answer) string {
+	return wording.Cost(w.Loses, authority.Kind(w.Ends), a.health().Installed)
 }

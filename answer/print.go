@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -55,11 +55,11 @@ func IsBrokenPipe(err error) bool { return system.BrokenPipe(err) }
 func (p Printer) RenderStatus(a *Answer, now time.Time) []string {
 	var commands []string
 	for _, w := range a.Night.NextSteps() {
-		argv := withConfirmation(p.Lines.adaptCommandForPeople(p.Lines.Spell(w.Do)))
-		if next := cmdline.Split(a.Next); next.Has("all") && commandOf(next) == "adopt" { // no request can say that
-			argv = next.With(cmdline.On("confirm")).Argv()
+		argv := p.Lines.Spell(w.Do)
+		if next := cmdline.Split(a.Next); next.Has("all") && next.Name() == "adopt" { // no request can say that
+			argv = a.Next
 		}
-		commands = append(commands, screen.Shell(p.Lines.Line(argv)))
+		commands = append(commands, p.Lines.spellOffer(a, p.Lines.adaptCommandForPeople(argv)))
 	}
 	return a.Night.Screen(now, commands, screen.WantColor(a.Color, screen.Terminal(p.Stdout)))
 }
@@ -87,7 +87,12 @@ func (p Printer) writeStdoutText(out *bytes.Buffer, a *Answer) error {
 	} else if summarize && a.sentenceFirst {
 		fmt.Fprintln(out, screen.Prose(p.Stdout, a.Sentence))
 	}
-	if err := screen.Tables(out, a.tablesToPrint(), p.Stdout, screen.WantColor(a.Color, terminal)); err != nil || !summarize {
+	tables, color := a.tablesToPrint(), screen.WantColor(a.Color, terminal)
+	var afterwords []screen.Table
+	if last := len(tables) - 1; summarize && last >= 0 && tables[last].IsAfterword {
+		tables, afterwords = tables[:last], tables[last:]
+	}
+	if err := screen.Tables(out, tables, p.Stdout, color); err != nil || !summarize {
 		return err
 	}
 	if a.Sentence != "" && !a.sentenceFirst && a.Headline == "" {
@@ -99,11 +104,8 @@ func (p Printer) writeStdoutText(out *bytes.Buffer, a *Answer) error {
 	if verdict := a.sayWhetherAgentsCanWork(); verdict != "" {
 		fmt.Fprintln(out, screen.Wrap(verdict, screen.Width))
 	}
-	if a.Status == Preview && cmdline.Split(a.Next).Has("execute") {
-		out.WriteString("To execute it, add --confirm, or run the command below.\n")
-	}
 	p.writeNextSteps(out, a)
-	return nil
+	return screen.Tables(out, afterwords, p.Stdout, color)
 }
 
 // isStatusOfSeveralGoals reports whether the answer is the status of several Goals. As with the
@@ -113,19 +115,29 @@ func (a *Answer) isStatusOfSeveralGoals() bool {
 	return a.Headline != "" && a.Facts["goals"] != nil && slices.Contains([]string{"loopx-migrate", "status", "goals"}, a.Command)
 }
 
-// writeNextSteps ends a successful answer with its next steps. If no action is needed it writes
-// nothing, except the rollback command after a migration.
+// writeNextSteps ends a successful answer with its next steps.
 func (p Printer) writeNextSteps(out *bytes.Buffer, a *Answer) {
-	switch {
-	case len(a.Next) == 0:
-	case !a.Idle:
-		fmt.Fprintf(out, "\nnext:\n  %s\n", strings.Join(p.Lines.nextStepsText(a, p.Stdout), "\n  "))
-	case a.authorityChanged && a.Next[0] == cutover.CommandRollback:
-		fmt.Fprintf(out, "\nTo roll back:\n  %s --confirm\n", screen.Shell(p.Lines.Line(a.Next)))
+	// An agent may have a terminal, and asks for the command with --details.
+	isForProgram := !screen.Terminal(p.Stdout) || p.Lines.typed().Has("details", "operation-id")
+	if isForProgram && a.Status == Preview && cmdline.Split(a.Next).Has("execute") {
+		execute := p.Lines.nextCommand(a, p.Lines.withStoreNamesForPeople(cmdline.Split(a.Next)).Argv())
+		fmt.Fprintf(out, "To execute it, add --confirm, or run the command below.\n\nnext:\n  %s\n", screen.Shell(execute))
+		return
 	}
+	offers := p.Lines.listOffers(a)
 	if argv, offered := a.Facts["take_other_versions"].([]string); offered { // after a restore
-		fmt.Fprintf(out, "\nTo take the other versions:\n  %s --confirm\n", screen.Shell(argv))
+		take := withConfirm(cmdline.Split(argv[len(p.Lines.Program):])).Offer(p.Lines.Program...)
+		offers = append(offers, wording.Offer{Purpose: "take the other versions", Command: take, Follows: true})
 	}
+	if len(offers) > 0 && a.Status != Preview {
+		out.WriteByte('\n')
+	}
+	out.WriteString(formatOffers(p.Stdout, offers))
+}
+
+func formatOffers(to io.Writer, offers []wording.Offer) string {
+	lines := wording.Offers(offers, func(label string) string { return screen.Prose(to, label) })
+	return strings.Join(append(lines, ""), "\n")
 }
 
 // sayWhetherAgentsCanWork says whether agents can work. It returns "" if the command did not

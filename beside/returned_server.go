@@ -211,8 +211,8 @@ func (a *adoption) planClosingReturnedServer(ctx context.Context, server reconci
 	compared := server.Compare(ctx, a.flow.Goal(), a.observed.Authority())
 	a.addNote("Compared", compared.String())
 	if compared.OnlyServer > 0 && server.CheckCanContinue(a.snap.Manifest, a.observed.Observation, status.State) == nil {
-		a.addNote("Warning", "the Goal continues without the server's work; to continue with the server instead, now or later, run adopt --to "+
-			screen.Shell([]string{server.Ref.Server, "--tenant", server.Tenant}))
+		a.addNote("Warning", "the Goal continues without the server's work; to continue with the server instead, now or later, run "+
+			screen.GoalCommand(ctx, a.flow.Place.GoalID(), "adopt --confirm", "--to", server.Ref.Server, "--tenant", server.Tenant))
 	}
 	return ctx.Err()
 }

@@ -56,7 +56,7 @@ func (a *adoption) adviseRestoringFirst(ctx context.Context) string {
 		source = "this host's local copy"
 	}
 	remedy := "if " + source + " has those commits, run " +
-		screen.GoalCommand(ctx, a.flow.Place.GoalID(), "restore", cmp.Or(known.LocalCopy, "FILE")) +
+		screen.GoalCommand(ctx, a.flow.Place.GoalID(), "restore --confirm", cmp.Or(known.LocalCopy, "FILE")) +
 		" on this database first"
 	if a.host.Place == nil || a.host.Place.ID != a.serverState.Lead {
 		remedy += ", from the host that owns the Goal"

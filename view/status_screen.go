@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
@@ -185,7 +186,20 @@ func (n StatusScreen) Screen(now time.Time, commands []string, color bool) []str
 	}
 	headline := strings.Split(screen.Wrap(state+rest, screen.Width), "\n")
 	headline[0] = screen.Paint(screen.Bold+code, state, color) + strings.TrimPrefix(headline[0], state)
-	return append(append(headline[:1], indentLines(headline[1:])...), indentLines(n.linesBelowHeadline(commands))...)
+	lines := slices.Concat(headline[:1], indentLines(headline[1:]), indentLines(n.linesBelowHeadline()))
+	var offers []wording.Offer
+	for i, w := range n.nextSteps {
+		offer := wording.Offer{Purpose: n.describeNextStep(w), Command: commands[i], Follows: w.AfterPrevious}
+		if !w.AfterPrevious {
+			offer.Need = w.Need
+		}
+		offers = append(offers, offer)
+	}
+	if offers == nil {
+		return lines
+	}
+	wrap := func(label string) string { return screen.Wrap(label, screen.Width) }
+	return slices.Concat(lines, []string{""}, wording.Offers(offers, wrap))
 }
 
 func indentLines(lines []string) []string {
@@ -195,9 +209,8 @@ func indentLines(lines []string) []string {
 	return lines
 }
 
-// linesBelowHeadline returns the text below the headline: what happened, the notes, and each next
-// step with its command. commands has one entry for each next step.
-func (n StatusScreen) linesBelowHeadline(commands []string) []string {
+// linesBelowHeadline returns the text below the headline: what happened, and the notes.
+func (n StatusScreen) linesBelowHeadline() []string {
 	situation := Sentence(n.pos.Describe())
 	if running := n.health.Running; running.PID != 0 {
 		situation = fmt.Sprintf("The command %s is running (process %d). Wait for it, or stop it with Ctrl-C in its terminal.", lockHolderCommand(running), running.PID)
@@ -219,54 +232,11 @@ func (n StatusScreen) linesBelowHeadline(commands []string) []string {
 	for _, text := range append([]string{situation}, n.Notes...) {
 		lines = append(lines, strings.Split(screen.Wrap(text, screen.Width-2), "\n")...)
 	}
-	widest, fits := 0, true
-	for _, w := range n.nextSteps {
-		if w.Need == "" {
-			widest = max(widest, len(n.describeNextStep(w)))
-		}
-	}
-	for i, w := range n.nextSteps {
-		fits = fits && (w.Need != "" || 2+widest+1+len(commands[i]) <= screen.Width)
-	}
-	for i, w := range n.nextSteps {
-		if i > 0 && (isManualRepair(w) || isManualRepair(n.nextSteps[i-1])) {
-			lines = append(lines, "or")
-		}
-		switch name := n.describeNextStep(w); {
-		case isManualRepair(w):
-			lines = append(lines, wrapPrerequisite(w.Need)...)
-			lines = append(lines, "then:  "+commands[i])
-		case w.AfterPrevious:
-			lines = append(lines, wrapLabel("afterwards, "+name)...)
-			lines = append(lines, "  "+commands[i])
-		case w.Need != "":
-			lines = append(lines, wrapLabel(name)...)
-			for _, line := range append(wrapPrerequisite(w.Need), "then:  "+commands[i]) {
-				lines = append(lines, "  "+line)
-			}
-		case fits:
-			lines = append(lines, fmt.Sprintf("%-*s %s", widest, name, commands[i]))
-		default:
-			lines = append(lines, wrapLabel(name)...)
-			lines = append(lines, "  "+commands[i])
-		}
-	}
 	return lines
 }
 
-// isManualRepair reports whether a step is the operator's own work, followed by status. Such a step has no label, and
-// would look like a part of its neighbour.
-func isManualRepair(w position.NextStep) bool { return w.Need != "" && w.Do.Command == "status" }
-
-func wrapLabel(label string) []string { return strings.Split(screen.Wrap(label, screen.Width-2), "\n") }
-
 func lockHolderCommand(h lockfile.Holder) string {
 	return strings.TrimPrefix(h.Operation, "loopx-migrate ")
-}
-
-// wrapPrerequisite wraps the description of what the operator must do before a command can work.
-func wrapPrerequisite(need string) []string {
-	return strings.Split("first: "+strings.ReplaceAll(screen.Wrap(need, screen.Width-11), "\n", "\n       "), "\n")
 }
 
 // NextSteps returns the next steps that the screen shows, the recommended one first.
@@ -276,31 +246,28 @@ func (n StatusScreen) NextSteps() []position.NextStep { return n.nextSteps }
 // not be empty.
 func Sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] + "." }
 
-// describeNextStep returns the label of a next step.
+// describeNextStep returns the purpose of a next step.
 func (n StatusScreen) describeNextStep(w position.NextStep) string {
+	cost := wording.Cost(w.Loses, w.Ends, n.health.Installed)
 	switch command := w.Do.Command; {
 	case command == "hook":
-		return "repair the hook:"
+		return "repair the hook"
 	case command == "join" && n.health.Joined:
-		return "repair the project:"
-	case command == "join":
-		return "join the Goal:"
-	case command == "leave":
-		return "leave the Goal:"
+		return "repair the project"
 	case command == "status":
-		return "check again:"
+		return "check again"
 	case command == position.CommandAdopt && n.health.Joined:
-		return "accept the loss:"
+		return "accept the loss"
 	case command == position.CommandAdopt:
-		return n.adoptNextStepLabel(w.Do) + describeEnd(w) + wording.Loss(w.Loses) + ":"
+		return n.adoptNextStepLabel(w.Do) + describeEnd(w) + cost
 	case command == position.CommandAbort && n.pos.Leads == position.RoleOther:
-		return "close the migration:"
+		return "close the migration"
 	case command == position.CommandAbort && n.pos.Record == position.ManifestNone:
-		return "lift the fence:"
+		return "lift the fence"
 	case command == position.CommandResume && n.pos.Walk == position.NotInterrupted:
-		return "repair" + describeEnd(w) + ":"
+		return "repair" + describeEnd(w)
 	}
-	return wording.Purpose(w.Do.Command, w.Ends) + wording.Loss(w.Loses) + ":"
+	return wording.Purpose(cmdline.New(w.Do.Command), w.Ends) + cost
 }
 
 func describeEnd(w position.NextStep) string {

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
@@ -169,8 +170,8 @@ func (e *env) newBatch(c *cli.Context, g globals) (d *dialog.Dialog, r cutover.R
 			return nil, r, err
 		}
 		if r.To.Kind == authority.KindLegacy {
-			const remedy = "run `loopx-migrate rollback --all` for the Goals that came from Markdown, " +
-				"and `loopx-migrate cutover --to markdown --goal-id ID` for each other one"
+			const remedy = "run `loopx-migrate rollback --all --confirm` for the Goals that came from Markdown, " +
+				"and `loopx-migrate cutover --to markdown --goal-id ID --confirm` for each other one"
 			refusal := hold.Refuse(hold.KindUsage, "store_url_invalid", "Markdown files cannot be a target of --all")
 			return nil, r, refusal.WithRemedy(remedy)
 		}
@@ -243,8 +244,12 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 			if path == "" {
 				location, path = "runtime-root", found.Set.Root
 			}
-			other.Argv = slices.Concat(e.program, line.WithGlobal("goal-id", found.ID).WithGlobal(location, path).Argv())
-			table.Add(screen.Shell(other.Argv))
+			own := line.WithGlobal("goal-id", found.ID).WithGlobal(location, path)
+			other.Argv = slices.Concat(e.program, own.Argv())
+			if e.declared.hasFlag("confirm") {
+				own = own.Without("confirm").With(cmdline.On("confirm"))
+			}
+			table.Add(own.Offer(e.program...))
 		}
 		facts = append(facts, other)
 	}

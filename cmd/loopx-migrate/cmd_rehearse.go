@@ -180,8 +180,8 @@ func (e *env) showReportCommand(a *answer.Answer, out string) {
 	}
 	folder := strings.TrimSuffix(out, extension) + "-report"
 	report := cmdline.New("report", cmdline.Separate("rehearsal", out), cmdline.Separate("to", folder))
-	table := screen.Table{Title: "To see the result as a page", Commands: true}
-	table.Add(screen.Shell(e.commandFormatter().Line(report.Argv())))
+	table := screen.Table{Title: "To see the result as a page:", Commands: true, IsAfterword: true}
+	table.Add(report.WithGlobalsOf(e.typed).Offer(e.program...))
 	a.Show(table)
 }
 

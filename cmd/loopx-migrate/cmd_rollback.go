@@ -86,7 +86,7 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover
 		a.Tables[0].Title += " (not started; only if you give up the server)"
 	}
 	if line, advisable := dialog.AdviseMoveInsteadOfRollback(e.outcome.Plan()); advisable {
-		move := screen.Shell(e.commandFormatter().Line(line.Argv()))
+		move := line.WithGlobalsOf(e.typed).Offer(e.program...)
 		a.Tables[0].Add("Instead", "to leave PostgreSQL and keep agents working, run "+move)
 	}
 	return a, err

@@ -80,6 +80,10 @@ func (c *command) find(words []string) *command {
 	return c
 }
 
+func (c *command) hasFlag(name string) bool {
+	return slices.ContainsFunc(c.Flags, func(f cli.Flag) bool { return f.Names()[0] == name })
+}
+
 // takesFolder reports whether the value of the named flag is always a folder.
 func (c *command) takesFolder(name string) bool {
 	return slices.ContainsFunc(c.Flags, func(f cli.Flag) bool {

@@ -16,23 +16,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// commandsThatNameDatabase move a Goal, or are a stage of a move. None of them falls back to another login.
-var commandsThatNameDatabase = []string{
-	cutover.CommandCutover,
-	cutover.CommandFreeze,
-	cutover.CommandImport,
-	cutover.CommandCompare,
-	cutover.CommandPromote,
-	cutover.CommandRollback,
-	cutover.CommandAbort,
-	cutover.CommandResume,
-	cutover.CommandAdopt,
-}
-
 // showDatabase adds a row that names the PostgreSQL database of a preview or result, if it has one. The row is for the
 // terminal only: plans and evidence may be shared, and so have no addresses.
 func (e *env) showDatabase(a *answer.Answer, flow *cutover.Flow, r cutover.Request, result cutover.Result) {
-	if !slices.Contains(commandsThatNameDatabase, r.Command) {
+	if !wording.IsStage(r.Command) && r.Command != cutover.CommandAdopt { // only these fall back to no other login
 		return
 	}
 	if tenant := findTenantOfResult(flow, r, result); tenant == "" || tenant == storename.ServiceTenant {

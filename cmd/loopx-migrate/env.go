@@ -290,5 +290,6 @@ func (e *env) commandFormatter() answer.Lines {
 			url, tenant = g.Served(g.postgres, g.tenant)
 			return pgurl.Conceal(url), tenant
 		},
+		TakesConfirm: func(words []string) bool { return e.rootCommand().find(words).hasFlag("confirm") },
 	}
 }

@@ -236,19 +236,19 @@ func (h *galleryHost) followCommands(command, ends string) (names []string) {
 }
 
 func (h *galleryHost) runPrintedCommand(command string) clitest.Result {
+	if strings.Contains(command, "--follow") { // it would run until Ctrl-C
+		command = strings.TrimSuffix(command, " --confirm")
+	}
 	if !strings.Contains(command, "--confirm") {
 		return h.Shell(inGalleryShell(command))
 	}
 	return e2e.StartAtTerminal(h.T, h.Command("sh", "-c", inGalleryShell(command))).AgreeToEverything()
 }
 
-// advisedCommand matches a command on a line of its own, or after a label of the status screen.
-var advisedCommand = regexp.MustCompile(`(?m)^ +(?:[a-z][^:\n]*: +)?(loopx-migrate .*)$`)
+// advisedCommand matches a command on a line of its own.
+var advisedCommand = regexp.MustCompile(`(?m)^  (loopx-migrate .*)$`)
 
 func firstPrintedCommand(screen string) string {
-	if _, next, found := strings.Cut(screen, "\nnext:"); found { // a success may show optional commands above it
-		screen = next
-	}
 	if found := advisedCommand.FindStringSubmatch(screen); found != nil {
 		return found[1]
 	}

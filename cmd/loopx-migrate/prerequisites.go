@@ -77,7 +77,7 @@ func (e *env) adviseRehearsal(command string, target authority.Kind) string {
 		return "tries the move on a copy, for one Goal at a time"
 	}
 	line := wording.RehearseCommand(target, "FILE").WithGlobalsOf(e.typed.Without("tenant", "output"))
-	rehearse := screen.Shell(append([]string{"loopx-migrate"}, line.Argv()...))
+	rehearse := line.Offer("loopx-migrate")
 	if command == cutover.CommandCutover {
 		return "tries the move on a copy: " + rehearse + ", then add --rehearsal FILE"
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
@@ -102,8 +103,7 @@ func (e *env) adviseOnUnlistedFile(file discovery.UnlistedFile) string {
 	onGoal, inRoot := "--goal-id="+file.GoalID, "--runtime-root="+file.Root
 	switch {
 	case file.HasStore:
-		status := screen.Shell([]string{"loopx-migrate", onGoal, inRoot, "status"})
-		return "run `" + status + "`, since this machine has a store with that id"
+		return "run " + cmdline.Split([]string{onGoal, inRoot, "status"}).InSentence() + ", since this machine has a store with that id"
 	case file.ShowsStore:
 		return "the file only displays a store: `restore` a backup here, or `join` the machine that has the Goal"
 	}

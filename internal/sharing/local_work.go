@@ -166,7 +166,7 @@ func (j *joinRun) refuseUnsharedWork(ctx context.Context, lacked gateway.Work) e
 		}
 	}
 	if j.changesService() && (j.seen.Mark == "" || lacked.Commits != nil) && j.oldServiceMayHaveGoal(ctx) {
-		return goalIsHereError("run "+screen.PortableGoalCommand(goal, "leave")+" first",
+		return goalIsHereError("run "+screen.PortableGoalCommand(goal, "leave --confirm")+" first",
 			"this project works on another Goal %s, at %s", goal, j.oldLink.Address)
 	}
 	switch todos := intersect(j.stateFileTodos, lacked.Todos); {

@@ -124,10 +124,10 @@ func (d *Dialog) printSeparateCommands(s *Command, p preparation) {
 	}
 	d.printCommands("To go step by step:", append(steps, preparedMove)...)
 	if p.rehearses && !move.Has("require-rehearsal") {
-		d.printCommands("If you can do without a rehearsal, fill in and run:", accepting(move, hold.RehearsalMissing))
+		d.printCommands("Or if you can do without a rehearsal, fill in your reason. Then, to migrate:", accepting(move, hold.RehearsalMissing))
 	}
 	if p.hookSetup.hasSteps() {
-		d.printCommands("If agents run under exec, fill in and run:", accepting(move, serversetup.NeedsHook))
+		d.printCommands("Or if agents run under exec, fill in your reason. Then, to migrate:", accepting(move, serversetup.NeedsHook))
 	}
 	d.printLine("")
 }
@@ -135,7 +135,7 @@ func (d *Dialog) printSeparateCommands(s *Command, p preparation) {
 func (d *Dialog) printCommands(label string, lines ...cmdline.Line) {
 	d.printLine(label)
 	for _, line := range lines {
-		d.write("  " + screen.Shell(slices.Concat(d.Program, line.Argv())) + "\n")
+		d.write("  " + line.Offer(d.Program...) + "\n")
 	}
 }
 

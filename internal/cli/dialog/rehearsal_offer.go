@@ -71,7 +71,7 @@ func (d *Dialog) adviseContinuing(ctx context.Context, ended *answer.Answer, s *
 // rehearsalCommandsTable has the commands that rehearse and migrate each Goal that lacks a rehearsal. --all takes no
 // --rehearsal, because a rehearsal is of one Goal.
 func (b *batch) rehearsalCommandsTable() screen.Table {
-	t := screen.Table{Title: "To rehearse and migrate one Goal at a time", Commands: true}
+	t := screen.Table{Title: "To rehearse and migrate one Goal at a time:", Commands: true}
 	for _, row := range b.rowsWithStatus(goalBlocked) {
 		if len(row.holdsWithCode(hold.RehearsalMissing).Holds) == 0 {
 			continue
@@ -79,10 +79,11 @@ func (b *batch) rehearsalCommandsTable() screen.Table {
 		file := "rehearsal-" + row.Goal + ".json"
 		move := row.command.step().With(cmdline.Separate("rehearsal", file))
 		if b.prompt != nil { // the dialog may only have assumed these answers
-			move = move.Without("writers-stopped", "handoff-mode", "accept", "owner", "reason").With(cmdline.On("confirm"))
+			move = move.Without("writers-stopped", "handoff-mode", "accept", "owner", "reason")
 		}
+		move = move.With(cmdline.On("confirm"))
 		for _, line := range []cmdline.Line{wording.RehearseCommand(b.request.To.Kind, file), move} {
-			t.Add(screen.Shell(slices.Concat(b.Program, cmdline.Spell(row.command.Line.Globals), row.commandForGoal(line))))
+			t.Add(cmdline.Split(row.commandForGoal(line)).WithGlobalsOf(row.command.Line).Offer(b.Program...))
 		}
 	}
 	return t

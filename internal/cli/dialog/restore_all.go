@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
@@ -31,8 +32,8 @@ type restoreBatch struct {
 	projects       map[*goalRow]transfer.Project
 	withoutProject []*goalRow // Goals whose project folder was not found
 	remarks        screen.Table
-	followUpLines  []string // commands to run afterwards, each below a comment
-	needsAdoption  bool     // some Goal's database has a new address or identity
+	followUps      []wording.Offer // commands to run afterwards
+	needsAdoption  bool            // some Goal's database has a new address or identity
 }
 
 // RestoreSource is what a file or a folder has of one Goal. Its Choice has only the id if there is no backup.
@@ -154,9 +155,8 @@ func (r *restoreBatch) offerOwnRestore(row *goalRow, source RestoreSource, home 
 	if row.Reason == hold.LedElsewhere { // only its owner can restore it
 		return
 	}
-	command := r.singleRestoreCommand(row)
-	row.Facts = map[string]any{"argv": command}
-	r.remarks.Add(row.Goal, "to have it here again, run in its project: `"+screen.Shell(command)+"`")
+	row.Facts = map[string]any{"argv": r.singleRestoreCommand(row)}
+	r.remarks.Add(row.Goal, "to have it here again, run in its project: `"+row.ownRestore().Offer(r.Program...)+"`")
 }
 
 // previewGoal previews one Goal's restore, and marks the Goal as skipped if no part of it is missing.
@@ -183,22 +183,22 @@ func (r *restoreBatch) previewGoal(ctx context.Context, row *goalRow) {
 // versions of its parts or what another file has, or one that connects it to its server.
 func (r *restoreBatch) addFollowUpCommands(row *goalRow, a *Outcome) {
 	add := func(purpose string, line cmdline.Line) {
-		r.followUpLines = append(r.followUpLines, "# "+purpose+screen.Clean(row.Goal), screen.Shell(slices.Concat(r.Program, line.Argv())))
+		r.followUps = append(r.followUps, r.newOffer("", purpose+row.Goal, line))
 	}
 	if a.TakeOthers != nil {
-		add("to take the other versions of ", a.TakeOthers.With(cmdline.On("confirm")))
+		add("take the other versions of ", a.TakeOthers.With(cmdline.On("confirm")))
 	}
 	next := a.NextLine.WithGlobalsOf(row.command.Line).WithGlobal("goal-id", row.Goal).WithFirst(cmdline.On("confirm"))
 	switch name := next.Name(); {
 	case name == cutover.CommandAdopt && next.Has("to"):
-		add("to use the server of ", next)
+		add("use the server of ", next)
 	case name == cutover.CommandAdopt:
 		r.needsAdoption = true
 	case name != migrate.Restore, next.HasValue("take", transfer.TakeHistory):
 	case next.Has("take"):
-		add("to take the other versions of ", next)
+		add("take the other versions of ", next)
 	default:
-		add("to restore the rest of ", next)
+		add("restore the rest of ", next)
 	}
 }
 
@@ -209,14 +209,23 @@ func (r *restoreBatch) adviseAdoption(a *answer.Answer, isComplete bool) {
 		a.Next = adopt.Argv()
 		return
 	}
-	command := screen.Shell(slices.Concat(r.Program, adopt.WithGlobalsOf(r.Typed).Argv()))
-	r.followUpLines = append(r.followUpLines, "# to let the agents use the database", command)
+	adopt = adopt.WithGlobalsOf(r.Typed).With(cmdline.On("confirm"))
+	r.followUps = append(r.followUps, r.newOffer("", "let the agents use the database", adopt))
+}
+
+// newOffer labels a command that is no alternative to the others.
+func (r *restoreBatch) newOffer(need, purpose string, line cmdline.Line) wording.Offer {
+	return wording.Offer{Need: need, Purpose: purpose, Command: line.Offer(r.Program...), Follows: true}
 }
 
 // singleRestoreCommand returns the command that restores only this Goal, with --confirm.
 func (r *restoreBatch) singleRestoreCommand(row *goalRow) []string {
-	line := row.command.Line.Without("accept", "owner", "reason").WithGlobal("goal-id", row.Goal)
-	return slices.Concat(r.Program, line.WithFirst(cmdline.On("confirm")).Argv())
+	return slices.Concat(r.Program, row.ownRestore().Argv())
+}
+
+func (r *goalRow) ownRestore() cmdline.Line {
+	line := r.command.Line.Without("accept", "owner", "reason").WithGlobal("goal-id", r.Goal)
+	return line.WithFirst(cmdline.On("confirm"))
 }
 
 // previewTables returns the first table of each Goal's preview. It has the validation commands and
@@ -281,9 +290,10 @@ func (r *restoreBatch) summarize(a *answer.Answer) error {
 	a.Warnings = r.warnings
 	defer r.warnOfSkippedGoals(a) // after the next command is chosen
 	troubled := slices.Concat(r.rowsWithStatus(goalFailed), r.rowsShownAs(goalBlocked))
-	var lines []string
+	var offers []wording.Offer
 	for _, row := range r.withoutProject {
-		lines = append(lines, "# in the project that was at "+screen.Clean(cmp.Or(r.projects[row].Old, "an unknown path")), screen.Shell(r.singleRestoreCommand(row)))
+		need := "go to the project that was at " + cmp.Or(r.projects[row].Old, "an unknown path")
+		offers = append(offers, r.newOffer(need, "restore "+row.Goal, row.ownRestore()))
 	}
 	ofLostServer := r.rowsOfLostServer()
 	if len(ofLostServer) > 0 {
@@ -305,13 +315,11 @@ func (r *restoreBatch) summarize(a *answer.Answer) error {
 			why = "this file has more commits than the one that was chosen"
 			row.command.Line.Arguments = []string{better}
 		}
-		lines = append(lines, "# "+screen.Clean(row.Goal+": "+why), screen.Shell(r.singleRestoreCommand(row)))
+		offers = append(offers, r.newOffer("", "restore "+row.Goal+" separately, since "+why, row.ownRestore()))
 	}
-	if len(lines) > 0 {
-		r.write("These Goals need a command of their own:\n  " + strings.Join(lines, "\n  ") + "\n\n")
-	}
-	if len(r.followUpLines) > 0 {
-		r.write("Afterwards:\n  " + strings.Join(r.followUpLines, "\n  ") + "\n\n")
+	if offers = append(offers, r.followUps...); len(offers) > 0 {
+		lines := wording.Offers(offers, func(label string) string { return screen.Prose(r.Out, label) })
+		r.write(strings.Join(lines, "\n") + "\n\n")
 	}
 	switch {
 	case len(troubled) > 0:

@@ -18,8 +18,15 @@ func WithLocation(ctx context.Context, flags []string) context.Context {
 // command without --goal-id would change that project's Goal.
 // Each of the arguments stays one word.
 func GoalCommand(ctx context.Context, goal, command string, arguments ...string) string {
-	words := slices.Concat(strings.Fields("loopx-migrate "+command), arguments, []string{"--goal-id=" + goal})
-	return "`" + Shell(append(words, Location(ctx)...)) + "`"
+	command, confirms := strings.CutSuffix(command, " --confirm")
+	words := slices.Concat(strings.Fields("loopx-migrate "+command), arguments, []string{"--goal-id", goal})
+	for _, flag := range Location(ctx) {
+		words = append(words, strings.SplitN(flag, "=", 2)...)
+	}
+	if confirms {
+		words = append(words, "--confirm")
+	}
+	return "`" + Shell(words) + "`"
 }
 
 // PortableGoalCommand is GoalCommand without paths, for a sentence that is stored, or is about another host.

@@ -19,6 +19,8 @@ type Table struct {
 	Rows  []Row
 	// Commands says that the rows are to be pasted into a shell, and so are never wrapped.
 	Commands bool
+	// IsAfterword puts an optional command below the recommended ones.
+	IsAfterword bool
 	// Summarizes has the key of each item that the rows summarize, if a caller has to recognize the table.
 	Summarizes []string
 

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-var commandOnGoal = regexp.MustCompile("\\S*`loopx[^`\n]* --goal-id=[^`\n]*`\\S*")
+var commandOnGoal = regexp.MustCompile("\\S*`loopx[^`\n]* --(goal-id[= ]|all --to )[^`\n]*`\\S*")
 
-// splitWords splits text at spaces, except in a quoted command on a Goal, which is meant to be pasted.
+// splitWords splits text at spaces, except in a quoted command on one or all Goals, which is meant to be pasted.
 func splitWords(text string) (words []string) {
 	at := 0
 	for _, command := range commandOnGoal.FindAllStringIndex(text, -1) {

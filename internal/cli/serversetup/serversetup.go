@@ -112,7 +112,7 @@ func InstallCommand(url, configured string) string {
 	if url != configured {
 		line = line.With(cmdline.Separate("postgres", url))
 	}
-	return screen.Shell(append([]string{"loopx-migrate"}, line.Argv()...))
+	return line.Offer("loopx-migrate")
 }
 
 // InstallV1Command is InstallCommand for format v1.

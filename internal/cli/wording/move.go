@@ -40,7 +40,7 @@ func Database(name string, result cutover.Result) cutover.Note {
 // BackupAdvice follows a move from Markdown files, which git or a backup of the project may have covered.
 var BackupAdvice = cutover.Note{
 	Label: "Backup",
-	Text:  "the store is outside git; back it up with loopx-migrate export --all --to backup:FOLDER",
+	Text:  "the store is outside git; back it up with `loopx-migrate export --all --to backup:FOLDER --confirm`",
 }
 
 // FailoverAdvice follows a move to PostgreSQL, whose standby may lag.

@@ -5,45 +5,80 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 )
 
+// purposes has the purpose of each command that a screen can offer, or of a command with one flag.
 var purposes = map[string]string{
-	"status":          "check the Goal",
-	"inspect":         "find the defect",
-	"goals":           "list the Goals",
-	"grants":          "list who has access",
-	"freeze":          "migrate stage by stage",
-	"import":          "copy the history",
-	"compare":         "compare the stores",
-	"adopt":           "reconcile the stores",
-	"export":          "write a backup",
-	"hook":            "install the hook",
-	"prune":           "free the space",
-	"project":         "update the state file",
-	"rehearse":        "rehearse",
-	"manifest verify": "check both stores of that move",
-	"pg install":      "prepare the database",
-	"pg goals":        "list the database's Goals",
+	"adopt":              "reconcile the stores",
+	"compare":            "compare the stores",
+	"demo":               "try it on disposable Goals",
+	"evidence verify":    "verify the evidence",
+	"export":             "write a backup",
+	"export --hand-over": "hand the Goal over",
+	"freeze":             "migrate stage by stage",
+	"goals":              "list the Goals",
+	"grant":              "grant access",
+	"grants":             "list who has access",
+	"hook":               "install the hook",
+	"hook --remove":      "remove the hook",
+	"import":             "copy the history",
+	"import --follow":    "copy new commits while agents work, until you press Ctrl-C",
+	"inspect":            "find the defect",
+	"join":               "join the Goal",
+	"leave":              "leave the Goal",
+	"manifest verify":    "check both stores of that move",
+	"pg doctor":          "check the database",
+	"pg goals":           "list the database's Goals",
+	"pg install":         "prepare the database",
+	"pg rotate-identity": "give the database a new identity",
+	"pg uninstall":       "remove the fence from the database",
+	"project":            "update the state file",
+	"prune":              "free the space",
+	"rebind":             "bind the head to its store",
+	"rehearse":           "rehearse",
+	"report":             "see the result as a page",
+	"revoke":             "revoke access",
+	"soak resume":        "continue the soak",
+	"soak status":        "see how far the soak is",
+	"status":             "check the Goal",
+	"status --all":       "check the Goals",
+	"upgrade-head":       "upgrade the head",
+	"verify":             "verify it",
 }
 
-// Loss returns the clause that follows a command's purpose and says what it loses, or "" if loses is empty.
-func Loss(loses string) string {
-	if loses == "" {
+// Cost returns the clause that follows the purpose of a command that goes back, and says what that costs. It returns
+// "" if loses is empty. ends is the store that the command leads to, and installed is empty if it is unknown.
+func Cost(loses string, ends authority.Kind, installed loopx.Release) string {
+	stopsAgents := storename.IsMarkdown(string(ends)) && installed != "" && !installed.WritesLegacy()
+	cannotWrite := ", which LoopX " + string(installed) + " cannot write"
+	switch {
+	case loses == "":
 		return ""
+	case !stopsAgents:
+		return ", which loses " + loses
+	case loses == "nothing":
+		return cannotWrite
 	}
-	return ", which loses " + loses
+	return cannotWrite + ", and to lose " + loses
 }
 
-// Purpose says what a next command is for, in words that complete "To ...". ends is the store that takes writes
+// Purpose says what a command is for, in words that complete "To ...". ends is the store that takes writes
 // afterwards, or empty if none does or it is unknown.
-func Purpose(command string, ends authority.Kind) string {
+func Purpose(command cmdline.Line, ends authority.Kind) string {
+	name := command.FullName()
+	if target, isNamed := storename.ParseKind(command.Value("to")); isNamed && name == cutover.CommandCutover {
+		ends = target
+	}
 	ending := func(words string) string {
 		if ends == "" {
 			return ""
 		}
 		return words + ends.Called()
 	}
-	switch command {
+	switch name {
 	case cutover.CommandCutover:
 		return "migrate" + ending(" to ")
 	case cutover.CommandPromote:
@@ -57,5 +92,10 @@ func Purpose(command string, ends authority.Kind) string {
 	case cutover.CommandResume:
 		return "finish it" + ending(", with the Goal in ")
 	}
-	return cmp.Or(purposes[command], "continue")
+	for _, option := range command.Options {
+		if purpose := purposes[name+" --"+option.Name]; purpose != "" {
+			return purpose
+		}
+	}
+	return cmp.Or(purposes[name], "run "+name)
 }

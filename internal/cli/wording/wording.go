@@ -58,6 +58,13 @@ func Moves(command string) bool {
 	return command == cutover.CommandCutover || command == cutover.CommandPromote || command == cutover.CommandRollback
 }
 
+// IsStage reports whether a command is a move, or begins, continues or cancels one.
+func IsStage(command string) bool {
+	return Moves(command) || slices.Contains([]string{
+		cutover.CommandFreeze, cutover.CommandImport, cutover.CommandCompare, cutover.CommandAbort, cutover.CommandResume,
+	}, command)
+}
+
 // Store names a kind of store in a heading or a table.
 func Store(kind authority.Kind) string {
 	names := map[authority.Kind]string{authority.KindLegacy: "Markdown files", authority.KindFile: "JSON journal"}
@@ -134,8 +141,8 @@ func IsCommand(note cutover.Note) bool {
 func CommandTables(plans ...cutover.Plan) (tables []screen.Table) {
 	held := slices.DeleteFunc(slices.Clone(plans), func(p cutover.Plan) bool { return cutover.CheckHolds(p) == nil })
 	for _, kind := range []struct{ label, title string }{
-		{screen.ReleaseLabel, "If its agent has ended, release a lease with"},
-		{screen.RepairLabel, "To clear a hold with LoopX"},
+		{screen.ReleaseLabel, "Make sure that its agent has ended. Then, to release a lease:"},
+		{screen.RepairLabel, "To clear a hold with LoopX:"},
 	} {
 		table := screen.Table{Title: kind.title, Commands: true}
 		for _, p := range held {

@@ -237,7 +237,7 @@ func (x examination) warnOfEarlierGateway() {
 		return
 	}
 	if cause := plain.CurrentUser().DescribeOutdatedGateway(running); cause != "" {
-		text := cause + "; to give them this one, run `loopx-migrate hook --yes`"
+		text := cause + "; to give them this one, run `loopx-migrate hook --confirm`"
 		x.Health.Warnings = append(x.Health.Warnings, Warning{Summary: text, NoRemedy: true})
 	}
 }

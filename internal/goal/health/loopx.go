@@ -19,6 +19,8 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 	if x.env.LoopX == nil {
 		return
 	}
+	installed, _ := x.env.FindLoopX(ctx) // the report has this error
+	h.Installed = installed.Release
 	known := LookUpLoopXCompatibility(ctx, x.env, x.seen, head.Projection)
 	needsDryRun := freshReport == nil && x.runsLoopXDryRun() && h.Answer == Yes
 	isKnownIncompatible := known.Unusable() && loopx.IsProblem(known.Reason)

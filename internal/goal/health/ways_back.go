@@ -57,7 +57,7 @@ func (x examination) offerExport(report *loopx.Report, export []position.NextSte
 
 // AdviseExport returns the clause that follows the advice to upgrade a release which can use only the Markdown files.
 func AdviseExport(goal string) string {
-	return ", or return to the Markdown files with " + screen.PortableGoalCommand(goal, "cutover --to markdown")
+	return ", or return to the Markdown files with " + screen.PortableGoalCommand(goal, "cutover --to markdown --confirm")
 }
 
 // listUnusableStores returns the present store, and those in which a release could not work on the Goal either.

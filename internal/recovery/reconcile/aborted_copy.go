@@ -31,7 +31,7 @@ func (s *LostServer) DescribeAbortedCopy(ctx context.Context, g *side.Goal, end 
 	if longest.End() <= end {
 		return ""
 	}
-	advice := "run `" + screen.Shell([]string{"loopx-migrate", "restore", longest.Ref.Path}) + "` instead"
+	advice := "run `" + screen.Shell([]string{"loopx-migrate", "restore", longest.Ref.Path, "--confirm"}) + "` instead"
 	if longest.Ref.Kind != authority.KindSQLite {
 		advice = "restore " + longest.Ref.Path + ` as in "Return to an earlier backup" in docs/backup.md`
 	}

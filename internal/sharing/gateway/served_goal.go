@@ -70,7 +70,7 @@ func selectedStore(place authority.Place, selector fence.SelectorView, server st
 		return side.Ref{}, failedCallError(notServed, "the serving host cannot use its selector of this Goal: %s", selector.Problem)
 	case fence.ReadWriterFence(place).State != fence.WriterFenceEngaged:
 		return side.Ref{}, failedCallError(notServed, "the Goal is not in a store on the serving host; run %s there",
-			screen.PortableGoalCommand(place.GoalID(), "cutover --to sqlite"))
+			screen.PortableGoalCommand(place.GoalID(), "cutover --to sqlite --confirm"))
 	case selected == nil:
 		if _, err := os.Lstat(place.Database()); err == nil {
 			return side.Ref{}, failedCallError(notServed, "the serving host has lost its selector of this Goal; see loopx-migrate status --all there")
