@@ -2,6 +2,7 @@ package answer
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -82,10 +83,14 @@ func (p Printer) writeStdoutText(out *bytes.Buffer, a *Answer) error {
 		}
 	}
 	summarize := (a.Refusal == nil || a.isStatusOfSeveralGoals()) && a.Night == nil
-	if a.Headline != "" {
+	result := strings.TrimSpace(cmp.Or(a.Headline, a.Sentence) + " " + a.sayWhetherAgentsCanWork())
+	switch {
+	case a.Headline != "" && !summarize:
 		fmt.Fprintln(out, screen.Wrap(a.Headline, screen.Width))
-	} else if summarize && a.sentenceFirst {
-		fmt.Fprintln(out, screen.Prose(p.Stdout, a.Sentence))
+	case a.Headline != "":
+		fmt.Fprintln(out, screen.Wrap(result, screen.Width))
+	case summarize && a.sentenceFirst:
+		fmt.Fprintln(out, screen.Prose(p.Stdout, result))
 	}
 	tables, color := a.tablesToPrint(), screen.WantColor(a.Color, terminal)
 	var afterwords []screen.Table
@@ -95,14 +100,11 @@ func (p Printer) writeStdoutText(out *bytes.Buffer, a *Answer) error {
 	if err := screen.Tables(out, tables, p.Stdout, color); err != nil || !summarize {
 		return err
 	}
-	if a.Sentence != "" && !a.sentenceFirst && a.Headline == "" {
+	if result != "" && !a.sentenceFirst && a.Headline == "" {
 		if out.Len() > 0 {
 			out.WriteByte('\n')
 		}
-		fmt.Fprintln(out, screen.Prose(p.Stdout, a.Sentence))
-	}
-	if verdict := a.sayWhetherAgentsCanWork(); verdict != "" {
-		fmt.Fprintln(out, screen.Wrap(verdict, screen.Width))
+		fmt.Fprintln(out, screen.Prose(p.Stdout, result))
 	}
 	p.writeNextSteps(out, a)
 	return screen.Tables(out, afterwords, p.Stdout, color)

@@ -7,9 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -26,7 +29,7 @@ func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *A
 		a.Fact("report", *result.Report)
 		// A comparison that passed says nothing about a move that failed afterwards.
 		if details || !wording.Moves(r.Command) || result.Report.Verdict != parity.Qualified {
-			a.Show(comparisonTables(*result.Report, details)...)
+			a.Show(l.comparisonTables(*result.Report, details)...)
 		}
 	}
 	if result.LoopX != nil {
@@ -50,7 +53,7 @@ func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *A
 
 func (a *Answer) addPreview(result cutover.Result, details bool) {
 	shown := *result.Plan
-	shown.Notes = a.addNotes(result, slices.Concat(shown.Notes, result.Notes))
+	shown.Notes = a.addNotes(result, slices.Concat(shown.Notes, result.Notes), details)
 	a.Fact("plan", result.Plan, "plan_digest", result.PlanDigest)
 	if shown.Summary.Commits > 0 {
 		a.Fact("summary", shown.Summary)
@@ -58,17 +61,22 @@ func (a *Answer) addPreview(result cutover.Result, details bool) {
 	if shown.Summary.Downtime > 0 {
 		a.Fact("expected_stall_ms", shown.Summary.Downtime.Milliseconds())
 	}
-	a.Show(view.Plan(shown, result.PlanDigest, details)...)
+	tables := view.Plan(shown, result.PlanDigest, details)
+	if shown.Command == cutover.CommandCompare && result.Report != nil && !details {
+		a.mergeComparisonIntoPreview(*result.Report, tables[0])
+	} else {
+		a.Tables = append(a.Tables, tables[0]) // its title is shown even without rows
+	}
+	a.Show(tables[1:]...)
 	a.Sentence = "This was a preview. Nothing was changed."
 }
 
-// addNotes adds notes to the facts, and returns them for display, preceded by a note on the LoopX
-// check, unless the Goal's health says the same.
-func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover.Note {
+// addNotes adds notes to the facts, and returns them for display, preceded by a note on the LoopX check.
+func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note, details bool) []cutover.Note {
 	if len(notes) > 0 {
 		a.Fact("notes", notes)
 	}
-	if result.LoopX == nil || healthExplainsMissingCheck(result) {
+	if result.LoopX == nil || healthExplainsMissingCheck(result) || (!details && isLoopXNoteNeedless(result)) {
 		return notes
 	}
 	text := result.LoopX.Summary
@@ -76,7 +84,7 @@ func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover
 		text = "the check did not pass" // the command's error gives the cause
 	}
 	switch path := result.LoopX.Path; {
-	case path == "":
+	case path == "", result.LoopX.Passed() && !details:
 	case result.LoopX.Passed():
 		text += " (" + path + ")"
 	default: // the summary may end with another release
@@ -85,7 +93,17 @@ func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover
 	return append([]cutover.Note{{Label: screen.LoopXLabel, Text: text}}, notes...)
 }
 
-// healthExplainsMissingCheck reports whether the sentence on the Goal's health, which ends the output, already says
+// isLoopXNoteNeedless reports whether a preview's forecast has passed, or a hold or the Goal's health says that LoopX
+// cannot write to the Markdown files.
+func isLoopXNoteNeedless(result cutover.Result) bool {
+	if result.Plan != nil {
+		isReadOnly := func(h hold.Hold) bool { return h.Code == loopx.LegacyReadOnly }
+		return result.LoopX.Passed() || slices.ContainsFunc(result.Plan.Holds, isReadOnly)
+	}
+	return result.LoopX.Status == loopx.NotChecked && result.Health != nil && result.Health.Reason == loopx.LegacyReadOnly
+}
+
+// healthExplainsMissingCheck reports whether the sentence on the Goal's health already says
 // why LoopX did not check the Goal.
 func healthExplainsMissingCheck(result cutover.Result) bool {
 	h := result.Health
@@ -99,6 +117,7 @@ func healthExplainsMissingCheck(result cutover.Result) bool {
 // detailFacts are the facts of a migration step that text output shows only with --details.
 var detailFacts = []string{
 	"store_identity", "fence_id", "logical_digest", "archive_sha256", "predicted_stall_ms", "probe", "quarantine",
+	"cursor", "copied_through", "archive",
 }
 
 func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, details bool) {
@@ -108,6 +127,9 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 	if name, ok := rest["leads"]; ok { // JSON must keep this name, but it would mislead on a host that only joins the Goal
 		delete(rest, "leads")
 		rest["this_runtime_root"] = name
+	}
+	if fact.HasLeftCopyBehind(rest) {
+		rest["left_behind"] = "the unfinished copy in " + authority.Kind(rest["left_behind"]).Called() + ", which could not be set aside"
 	}
 	a.Sentence = l.describeFinishedMigrationStep(r.Command, result.Phase, rest)
 	var done screen.Table
@@ -132,22 +154,22 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 		}
 	}
 	if through := result.Facts["copied_through"]; r.Follow && fact.HasCopied(result.Facts) {
-		a.Sentence = fmt.Sprintf("Stopped. The copy is verified through cursor %s, %s behind the source. Run the same command to continue.", through, rest["behind"])
+		a.Sentence = fmt.Sprintf("Stopped. The copy is verified through commit %s, %s behind the source. Run the same command to continue.", through, rest["behind"])
 	}
 	if result.Status == "replayed" {
 		a.Sentence = fmt.Sprintf("%s was already executed: this is its stored outcome, and nothing else was done.", r.Command)
 		a.Fact("replayed", true)
 	}
-	for _, note := range a.addNotes(result, result.Notes) {
+	for _, note := range a.addNotes(result, result.Notes, details) {
 		done.Add(note.Label, note.Text)
 	}
 	if details {
-		done.Rows = append(done.Rows, screen.Pairs("", "migration", result.MigrationID, "operation", result.OperationID).Rows...)
+		done.Rows = append(done.Rows, screen.Pairs("", "Migration", result.MigrationID, "Operation", result.OperationID).Rows...)
 	} else if result.MigrationID != "" {
 		maps.DeleteFunc(rest, func(name, _ string) bool { return slices.Contains(detailFacts, name) })
 	}
 	if result.Phase != "" && details {
-		done.Add("phase", string(result.Phase))
+		done.Add("Phase", string(result.Phase))
 	}
 	a.sentenceFirst = result.Report == nil || !details
 	if a.sentenceFirst {
@@ -168,8 +190,8 @@ func migrationSummary(facts map[string]string, downtime time.Duration) screen.Ta
 	if later := facts["exported_transactions"]; later != "" {
 		data += ", " + later + " made since the migration"
 	}
-	t := screen.Pairs("", screen.DataLabel, data, "Downtime", screen.Duration(downtime), "Archive", facts["archive"])
-	for _, name := range []string{"authority", "cursor", "copied_through", "exported_transactions", "outage_ms", "archive"} {
+	t := screen.Pairs("", screen.DataLabel, data, "Downtime", screen.Duration(downtime))
+	for _, name := range []string{"authority", "cursor", "copied_through", "exported_transactions", "outage_ms"} {
 		delete(facts, name)
 	}
 	return t

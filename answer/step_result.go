@@ -20,32 +20,29 @@ import (
 // the entries that it used. It chooses the sentence by phase, so that resume says the same as the
 // command that it finishes.
 func (l Lines) describeFinishedMigrationStep(command string, phase manifest.Phase, facts map[string]string) string {
-	take := func(name string) string {
-		defer delete(facts, name)
-		return facts[name]
-	}
 	goal := cmp.Or(l.Goal, "the Goal")
 	steps := []string{cutover.CommandFreeze, cutover.CommandImport, cutover.CommandCompare, cutover.CommandAbort, cutover.CommandResume}
 	switch {
 	case !slices.Contains(steps, command) || fact.HasMoved(facts):
 	case phase == manifest.PhaseAborted && fact.Authority(facts).Called() != "":
-		return "Aborted the migration; " + goal + " stays in " + authority.Kind(take("authority")).Called() + "."
+		defer delete(facts, "authority")
+		return "Aborted the move; " + goal + " stays in " + fact.Authority(facts).Called() + "."
 	case command == cutover.CommandAbort && phase == manifest.PhasePromoted:
 		return "Aborted the rollback of " + goal + "."
 	case fact.HasCopied(facts):
-		return "Copied " + goal + " through cursor " + take("copied_through") + "."
+		return "Copied " + goal + "."
 	case !fact.HasCursor(facts):
 	case phase == manifest.PhaseFrozen:
-		return "Froze " + goal + " at cursor " + take("cursor") + "."
+		return "Froze " + goal + "."
 	case phase == manifest.PhaseVerified || command == cutover.CommandCompare:
-		return "The copy of " + goal + " matches its source through cursor " + take("cursor") + "."
+		return "The copy of " + goal + " matches."
 	}
-	return command + " is done."
+	return "Finished " + command + " of " + goal + "."
 }
 
 // comparisonTables shows the verdict of a comparison and where the stores differ. With details it
 // lists every check.
-func comparisonTables(r parity.Report, details bool) []screen.Table {
+func (l Lines) comparisonTables(r parity.Report, details bool) []screen.Table {
 	tables := view.Parity(r)
 	if details {
 		return tables
@@ -59,11 +56,12 @@ func comparisonTables(r parity.Report, details bool) []screen.Table {
 			failed = append(failed, string(c.Name))
 		}
 	}
-	titles := map[parity.Verdict]string{parity.Qualified: "The stores match.", parity.Drifted: "The stores differ.",
-		parity.InsufficientEvidence: "No difference was found, but too little was compared."}
+	stores := "The stores of " + cmp.Or(l.Goal, "the Goal")
+	titles := map[parity.Verdict]string{parity.Qualified: stores + " match.", parity.Drifted: stores + " differ.",
+		parity.InsufficientEvidence: stores + " show no difference, but too little was compared."}
 	operations := ""
 	if c := r.Coverage; c.Since != 0 {
-		operations = fmt.Sprintf("%d, committed after cursor %s", c.Operations, c.Since)
+		operations = fmt.Sprintf("%d, made after commit %s", c.Operations, c.Since)
 	} else if c.Operations != 0 {
 		operations = fmt.Sprint(c.Operations)
 	}
@@ -77,6 +75,18 @@ func comparisonTables(r parity.Report, details bool) []screen.Table {
 		return []screen.Table{summary, wording.FirstDifference(r.Readable)}
 	}
 	return append([]screen.Table{summary}, tables[2:]...) // skip the tables of arms and checks, and keep the differences
+}
+
+// mergeComparisonIntoPreview makes one table of a comparison and of the plan that records it, whose title names the
+// stores.
+func (a *Answer) mergeComparisonIntoPreview(r parity.Report, preview screen.Table) {
+	summary := &a.Tables[0]
+	summary.Title = preview.Title
+	isMarkdown := func(arm parity.ArmFacts) bool { return arm.Kind == authority.KindLegacy }
+	if r.Verdict == parity.Qualified && slices.ContainsFunc(r.Arms, isMarkdown) {
+		summary.Rows = wording.ParityWithMarkdown().Rows
+	}
+	summary.Rows = append(summary.Rows, preview.Rows...)
 }
 
 // nameDifferingTodos names the first Todos whose record or lease differs between the heads.

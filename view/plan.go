@@ -16,7 +16,7 @@ import (
 // Facts adds one row for each fact to a table, sorted by name.
 func Facts(table screen.Table, facts map[string]string) screen.Table {
 	for _, name := range slices.Sorted(maps.Keys(facts)) {
-		table.Add(strings.ReplaceAll(name, "_", " "), facts[name])
+		table.Add(screen.Label(name), facts[name])
 	}
 	return table
 }
@@ -36,30 +36,26 @@ func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
 		tables = append(tables, Holds(holds, false))
 	}
 	tables = append(tables, wording.CommandTables(p)...)
+	if !details {
+		for _, note := range wording.Effects(p) {
+			tables[0].Add(note.Label, note.Text)
+		}
+		return tables
+	}
 	numbered := screen.Table{Title: "Steps"}
 	for i, effect := range p.Effects {
 		numbered.Add(fmt.Sprintf("%d.", i+1), effect)
-	}
-	if !wording.Stepwise(p) { // not part of a migration, so the overview has little to show but the steps
-		tables[0].Rows, numbered.Rows = append(tables[0].Rows, numbered.Rows...), nil
-	}
-	if !details {
-		return tables
 	}
 	source, target := describeStoreInPlan(p.Source, "at"), describeStoreInPlan(p.Target, "at")
 	if p.Target.Copied != 0 {
 		source = describeStoreInPlan(p.Source, "followed since")
 	}
-	return append(tables, numbered, screen.Pairs("Plan", "migration", p.MigrationID, "operation", p.OperationID,
-		"phase", string(p.Phase), "source", source, "target", target, "digest", digest))
+	return append(tables, numbered, screen.Pairs("Plan", "Migration", p.MigrationID, "Operation", p.OperationID,
+		"Phase", string(p.Phase), "Source", source, "Target", target, "Digest", digest))
 }
 
 func planOverviewTable(p cutover.Plan) screen.Table {
-	title := wording.Action(p.Command) + " " + p.GoalID
-	if from, to := wording.Direction(p); from != "" && to != "" && (wording.Moves(p.Command) || wording.Stepwise(p)) {
-		title += ": " + wording.Store(from) + " -> " + wording.Store(to)
-	}
-	t := screen.Pairs(title, screen.DataLabel, wording.Data(p),
+	t := screen.Pairs(wording.Title(p), screen.DataLabel, wording.Data(p),
 		screen.TenantLabel, cmp.Or(p.Target.Tenant, p.Source.Tenant), "Principal", p.Principal)
 	if text := wording.LeadingWarning(p); text != "" {
 		var first screen.Table
@@ -67,7 +63,7 @@ func planOverviewTable(p cutover.Plan) screen.Table {
 		t.Rows = append(first.Rows, t.Rows...)
 	}
 	if p.Target.Copied != 0 {
-		t.Add("Copy", "copied through cursor "+p.Target.Copied.String())
+		t.Add("Copy", "copied through commit "+p.Target.Copied.String())
 	}
 	for _, note := range p.Notes {
 		if !wording.IsCommand(note) {
@@ -81,7 +77,8 @@ func planOverviewTable(p cutover.Plan) screen.Table {
 			accepted = append(accepted, meaning+" ("+group.Examples()+")")
 		}
 	}
-	t.Rows = append(t.Rows, screen.Pairs("", "Downtime", wording.Downtime(p), "Handoff", wording.Handoff(p), "Changes", wording.Changes(p),
+	t.Rows = append(t.Rows, screen.Pairs("", screen.DowntimeLabel, wording.Downtime(p),
+		wording.HandoffLabel, wording.Handoff(p), "Changes", wording.Changes(p),
 		"Rollback", wording.Rollback(p), screen.AcceptedLabel, strings.Join(accepted, "; ")).Rows...)
 	return t
 }

@@ -155,7 +155,7 @@ func (e *env) previewCopies(folder string, found []localcopy.Found) *answer.Answ
 	a.Next = e.retry().With(cmdline.On("yes")).Argv()
 	rows := []copyRow{}
 	var ids []string
-	plan := screen.Pairs("LOCAL COPIES", "Folder", e.shortenPath(folder))
+	plan := screen.Pairs("Keep local copies of the Goals in PostgreSQL", "Folder", e.shortenPath(folder))
 	for _, goal := range found {
 		if goal.Err != nil {
 			cause := localcopy.Status{Trouble: goal.Err}.Cause()

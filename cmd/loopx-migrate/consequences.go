@@ -60,7 +60,7 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 		added.Add(note.Label, note.Text)
 	}
 	data := slices.IndexFunc(t.Rows, func(row screen.Row) bool { return row.Cells[0] == screen.DataLabel })
-	t.Rows = slices.Insert(t.Rows, min(max(data, 0)+1, len(t.Rows)), added.Rows...)
+	t.Rows = slices.Insert(t.Rows, data+1, added.Rows...)
 }
 
 // showOtherProject begins the preview of a move, or of one of its stages, with the notes of otherProjectNotes.

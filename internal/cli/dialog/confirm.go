@@ -90,6 +90,9 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 		}
 		return ended, s.Choice, err
 	}
+	if result.Refusal == nil && result.Status != answer.Preview {
+		result.Tables = d.withoutShownRows(result.Tables)
+	}
 	if d.prompt != nil && result.Refusal == nil {
 		d.offerHookAfterCommand(ctx, s, result)
 	}
@@ -179,6 +182,9 @@ func (d *Dialog) resolveHolds(ctx context.Context, s *Command, preview *Outcome)
 		groups, before := acceptableHoldGroups(d.holdsToAskAbout(preview)), s.Line.Options
 		if s.suggestedMode == "" && len(groups) == 0 {
 			break
+		}
+		if s.suggestedMode != "" {
+			d.omitHandoffRows()
 		}
 		d.printNewRows(preview.Summary()...)
 		d.hasShownPreview = true

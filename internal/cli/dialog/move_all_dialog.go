@@ -311,7 +311,9 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 		notes = wording.GroupNotes(notes)
 	}
 	if report := row.outcome.Result.LoopX; report != nil {
-		notes = append([]cutover.Note{{Label: "LoopX", Text: report.Summary}}, notes...)
+		if row.Status == goalMoved || !report.Passed() || b.Typed.Has("details") {
+			notes = append([]cutover.Note{{Label: "LoopX", Text: report.Summary}}, notes...)
+		}
 		if row.Status == goalMoved && report.Turn.Withheld != "" {
 			notes = append(notes, cutover.Note{Label: "Turns", Text: loopx.ExplainWithheldTurn(report.Turn)})
 		}
@@ -333,11 +335,15 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 		return notes
 	}
 	notes = append(b.NoteOtherProject(home), notes...)
+	if plan := row.outcome.Plan(); wording.Stepwise(plan) {
+		text := "one Goal at a time; " + wording.Meanwhile(plan)
+		notes = append(notes, cutover.Note{Label: screen.DowntimeLabel, Text: text})
+	}
 	if b.request.Command != cutover.CommandCutover {
 		return notes
 	}
 	notes = slices.Concat(notes, wording.Move{Place: home.Place, Registration: home.Registration, From: row.store, To: b.request.To.Kind,
-		Several: true, Shorten: b.ShortenPath}.Consequences())
+		Several: true, Details: b.Typed.Has("details"), Shorten: b.ShortenPath}.Consequences())
 	if text := wording.LeadingWarning(row.outcome.Plan()); text != "" {
 		notes = slices.Insert(notes, 0, cutover.Note{Label: screen.WarningLabel, Text: text})
 	}

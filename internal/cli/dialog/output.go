@@ -18,19 +18,25 @@ func (d *Dialog) printNewRows(tables ...screen.Table) {
 	d.warnings = screen.AppendWarnings(d.warnings, tables...)
 	earlier := maps.Clone(d.shownRows)
 	var fresh []screen.Table
-	for _, t := range tables {
+	for i, t := range tables {
+		isBareTitle := i == 0 && t.Title != "" && len(t.Rows) == 0 && !earlier[t.Title]
+		d.shownRows[t.Title] = true
 		t.Rows = slices.DeleteFunc(slices.Clone(t.Rows), func(row screen.Row) bool {
 			if d.isCoveredByPlan(row) {
 				return true
 			}
-			key := t.Title + "\n" + strings.Join(row.Cells, "\n")
+			d.shownRows[rowKey(anyTitle, row.Cells)] = true
+			key := rowKey(t.Title, row.Cells)
+			if row.Cells[0] == screen.DowntimeLabel { // each preview estimates it anew
+				key = rowKey(t.Title, row.Cells[:1])
+			}
 			d.shownRows[key] = true
 			return earlier[key]
 		})
 		if d.prompt == nil && wording.Moves(d.Typed.Name()) { // the result follows on the same screen
 			t.Rows = withoutMissingLoopX(t.Rows)
 		}
-		if len(t.Rows) > 0 {
+		if len(t.Rows) > 0 || isBareTitle {
 			fresh = append(fresh, t)
 		}
 	}
@@ -41,6 +47,25 @@ func (d *Dialog) printNewRows(tables ...screen.Table) {
 	} else if text.Len() > 0 {
 		d.write(text.String() + "\n")
 	}
+}
+
+// anyTitle is the title under which a row is remembered whatever its table.
+const anyTitle = "*"
+
+func rowKey(title string, cells []string) string { return title + "\n" + strings.Join(cells, "\n") }
+
+// withoutShownRows returns the tables of a result without the rows that its preview has shown.
+func (d *Dialog) withoutShownRows(tables []screen.Table) (kept []screen.Table) {
+	wasShown := func(row screen.Row) bool { return d.shownRows[rowKey(anyTitle, row.Cells)] }
+	for _, t := range tables {
+		if t.Title == "" && t.Head == nil {
+			t.Rows = slices.DeleteFunc(slices.Clone(t.Rows), wasShown)
+		}
+		if len(t.Rows) > 0 {
+			kept = append(kept, t)
+		}
+	}
+	return kept
 }
 
 // withoutMissingLoopX removes from a preview's rows that no LoopX was found. It keeps what else that row says, such as

@@ -26,7 +26,7 @@ func (d *Dialog) confirmPreparation(ctx context.Context, s *Command, p preparati
 		d.printNewRows(append(p.detailTables(), plan)...)
 	} else {
 		d.printNewRows(plan)
-		d.shownInPlan = notes
+		d.shownInPlan = append(d.shownInPlan, notes...)
 	}
 	yes, err := d.prompt.confirm(ctx, "Prepare now?")
 	if yes {

@@ -76,6 +76,14 @@ func (d *Dialog) previewWithAssumedAnswers(ctx context.Context, s *Command, prev
 	return s.Run(ctx)
 }
 
+// omitHandoffRows keeps previews from saying what the question about the handoff mode says.
+func (d *Dialog) omitHandoffRows() {
+	for _, mode := range handoffModes {
+		text := wording.Handoff(cutover.Plan{Mode: &manifest.Mode{To: mode}})
+		d.shownInPlan = append(d.shownInPlan, cutover.Note{Label: wording.HandoffLabel, Text: text})
+	}
+}
+
 // chooseHandoffMode asks one question for all commands that have a suggested handoff mode.
 func (d *Dialog) chooseHandoffMode(ctx context.Context, commands ...*Command) error {
 	suggested := commands[0].suggestedMode

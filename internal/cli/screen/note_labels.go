@@ -32,6 +32,8 @@ const (
 	NotListedLabel   = "Not listed"
 	// DataLabel says what a move copies, or has verified.
 	DataLabel = "Data"
+	// DowntimeLabel says for how long a move stops agents.
+	DowntimeLabel = "Downtime"
 	// TenantLabel names the Goal's tenant in PostgreSQL.
 	TenantLabel = "Tenant"
 	// AcceptedLabel lists the accepted holds.

@@ -21,7 +21,7 @@ type Move struct {
 	// Several says that the notes apply to several Goals, so they name only folders that all Goals of the
 	// runtime root share.
 	Several bool
-	// Details adds the full path at which a single Goal's original store is kept.
+	// Details adds the full path at which the original store is kept.
 	Details bool
 	// Shorten abbreviates a path for display.
 	Shorten func(path string) string
@@ -58,7 +58,7 @@ func (m Move) Consequences() (notes []cutover.Note) {
 	if m.From == authority.KindLegacy {
 		original = folder.Frozen("")
 		if !m.Done {
-			add("Markdown", "the file's Todo sections become a display; edits there are erased")
+			add("Markdown", "later edits to the file's Todo sections are erased")
 		}
 		if !pathname.Within(m.Place.SQLiteDir(), m.Registration.Project) {
 			outside = ", outside the project"
@@ -81,7 +81,7 @@ func (m Move) Consequences() (notes []cutover.Note) {
 	if m.Several {
 		original = filepath.Dir(folder.Dir())
 	}
-	if !m.Rollback && m.From != authority.KindPostgreSQL && (m.Several || m.Details) {
+	if !m.Rollback && m.From != authority.KindPostgreSQL && m.Details {
 		add("Original", m.Shorten(original))
 	}
 	return notes

@@ -12,7 +12,7 @@ import (
 // Parity shows which arms were compared, and how much of their heads, receipts and scans. Checks of the same name are
 // added up.
 func Parity(arms []string, checks []parity.Check) screen.Table {
-	table := screen.Pairs("", "Arms", strings.Join(arms, ", "))
+	table := screen.Pairs("", "Stores", strings.Join(arms, ", "))
 	for _, row := range []struct {
 		check       parity.CheckName
 		label, unit string
@@ -32,16 +32,22 @@ func Parity(arms []string, checks []parity.Check) screen.Table {
 		count := screen.Count(compared, row.unit) + " compared: "
 		switch {
 		case hasFailed:
-			table.Add(row.label, "an arm could not be read")
+			table.Add(row.label, "a store could not be read")
 		case differences > 0:
 			table.Add(row.label, count+screen.Count(differences, "difference"))
 		case compared == 0:
-			table.Add(row.label, "not compared; that takes two arms with a history")
+			table.Add(row.label, "not compared; that takes two stores with a history")
 		default:
 			table.Add(row.label, count+"identical")
 		}
 	}
 	return table
+}
+
+// ParityWithMarkdown replaces Parity for a copy that matches the Markdown files, where the counts say nothing.
+func ParityWithMarkdown() screen.Table {
+	return screen.Pairs("", "Head", "every Todo and lease is identical",
+		"Receipts", "not compared, nor scans: Markdown files have no history")
 }
 
 // FirstDifference shows the diff of a comparison.

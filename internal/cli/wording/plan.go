@@ -2,6 +2,7 @@ package wording
 
 import (
 	"cmp"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/records/reversal"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // Direction returns the stores that a plan moves a Goal from and to.
@@ -21,11 +23,38 @@ func Direction(p cutover.Plan) (from, to authority.Kind) {
 	return p.Source.Kind, p.Target.Kind
 }
 
+// Title is the first line of a preview.
+func Title(p cutover.Plan) string {
+	title := Action(p.Command) + " " + p.GoalID
+	isBetweenStores := Moves(p.Command) || Stepwise(p) || p.Command == cutover.CommandCompare
+	if from, to := Direction(p); from != "" && to != "" && isBetweenStores {
+		title += ": " + Store(from) + " -> " + Store(to)
+	}
+	return title
+}
+
+// Effects returns what a preview without its numbered steps says of them. The other rows of a move say it all.
+func Effects(p cutover.Plan) (notes []cutover.Note) {
+	unpromoted := []manifest.Phase{manifest.PhasePlanned, manifest.PhaseFrozen, manifest.PhaseImported, manifest.PhaseVerified}
+	cancelsMove := p.Command == cutover.CommandAbort && p.Source.Kind != "" && slices.Contains(unpromoted, p.Phase)
+	switch {
+	case Stepwise(p), p.Command == cutover.CommandCompare:
+		return nil
+	case cancelsMove:
+		text := p.Source.Kind.Called() + ", unfrozen; the unfinished copy goes to quarantine"
+		return []cutover.Note{{Label: "Keeps", Text: text}}
+	}
+	for _, effect := range p.Effects {
+		notes = append(notes, cutover.Note{Label: "Changes", Text: effect})
+	}
+	return notes
+}
+
 // Data summarizes how much data a plan moves. It returns "" if the plan does not say.
 func Data(p cutover.Plan) string {
 	s := p.Summary
 	if s.Commits == 0 {
-		if p.Source.Cursor == 0 || !Stepwise(p) {
+		if p.Source.Cursor == 0 || !Stepwise(p) || p.Source.Kind == authority.KindLegacy { // files have no commits
 			return ""
 		}
 		return screen.Count(p.Source.Cursor, "commit")
@@ -46,12 +75,10 @@ func Data(p cutover.Plan) string {
 // Downtime says for how long a plan keeps agents from working.
 func Downtime(p cutover.Plan) string {
 	switch {
-	case !Stepwise(p):
+	case !Stepwise(p), p.Command == cutover.CommandPromote:
 		return ""
 	case p.Command == cutover.CommandFreeze:
 		return "agents can neither read nor write until promote or abort"
-	case p.Command == cutover.CommandPromote:
-		return "ends with this command"
 	case p.Command == cutover.CommandImport && p.Manifest.IsZero():
 		return "none; the source stays the authority"
 	case p.Command == cutover.CommandImport:
@@ -66,15 +93,33 @@ func Downtime(p cutover.Plan) string {
 	if limit := p.Summary.MaxStall; limit > 0 {
 		text += "; undone automatically after " + screen.Duration(limit)
 	}
-	return text
+	return text + "; " + Meanwhile(p)
 }
+
+// Meanwhile says what the downtime of a cutover or rollback means for the agents that are at work.
+func Meanwhile(p cutover.Plan) string {
+	switch from, to := Direction(p); {
+	case from == authority.KindLegacy:
+		return "stop agents first"
+	case to == authority.KindLegacy:
+		return "agents are refused meanwhile"
+	case from == authority.KindPostgreSQL, to == authority.KindPostgreSQL:
+		return "agents wait under the hook or exec, and are otherwise refused"
+	case runtime.GOOS != "linux":
+		return "agents' writes wait, and their reads are refused"
+	}
+	return "agents wait meanwhile"
+}
+
+// HandoffLabel is the label of the row that Handoff fills.
+const HandoffLabel = "Handoff"
 
 // Handoff says how a plan changes the handoff mode.
 func Handoff(p cutover.Plan) string {
 	if p.Mode == nil {
 		return ""
 	}
-	return p.Mode.From + " -> " + p.Mode.To + ": " + Mode(p.Mode.To)
+	return "the mode becomes " + p.Mode.To + ": " + Mode(p.Mode.To)
 }
 
 // Changes says what agents will notice afterwards.

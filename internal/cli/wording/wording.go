@@ -47,10 +47,11 @@ func Question(command string) string { return Imperative(command) + " now?" }
 
 // Imperative returns the words that ask for a command to be executed.
 func Imperative(command string) string {
-	if Moves(command) {
-		return actions[command]
+	action := actions[command]
+	for _, object := range []string{" the move of", " to", " of"} {
+		action = strings.TrimSuffix(action, object)
 	}
-	return "Run " + command
+	return cmp.Or(action, "Run "+command)
 }
 
 // Moves reports whether a command ends with another store as the authority.

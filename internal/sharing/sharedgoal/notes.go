@@ -15,7 +15,8 @@ type Note = struct{ Label, Text string }
 const WithoutHook = "Plain loopx cannot open shared Goals, and outside a project its status, quota plan and dashboard fail for all your Goals."
 
 // Limits says what stops working in PostgreSQL, even with the hook.
-var Limits = Note{"Limits", "LoopX's shared-goal-alignment and checkpoint-context do not work; backup-state omits the server's rows"}
+var Limits = Note{"Limits",
+	"`loopx shared-goal-alignment` and `checkpoint-context` do not work in PostgreSQL; `backup-state` does not back it up"}
 
 // NotesWithoutHook returns those of the Consequences that the hook ends.
 func NotesWithoutHook() []Note {
@@ -32,7 +33,7 @@ func Consequences() (notes []Note) {
 	}
 	return append(notes, []Note{
 		{"Server", "stores all Todo text, receipts and history"},
-		{"Hosts", "that connect to the database share Todos and leases, but not stops, settings, gates or prose"},
+		{"Hosts", "another machine that uses the database gets Todos and leases, but no stop, setting, gate or prose"},
 		Limits,
 	}...)
 }
