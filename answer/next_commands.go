@@ -87,11 +87,12 @@ func withLongerTimeout(globals cmdline.Line) cmdline.Line {
 // of a migration.
 func (l Lines) listOffers(a *Answer) (offers []wording.Offer) {
 	steps := a.Ways
-	if len(steps) == 0 && len(a.Next) > 0 {
+	if len(steps) == 0 {
 		steps = []NextStep{{Argv: a.Next}}
 	}
 	switch {
-	case len(steps) == 0:
+	case len(a.Next) == 0:
+		return nil
 	case a.Status == Preview && steps[0].line().Has("execute"):
 		steps = []NextStep{{Argv: Previewed(l.Words), Ends: steps[0].Ends}}
 	case a.Idle && a.authorityChanged && a.Next[0] == cutover.CommandRollback:
@@ -125,5 +126,5 @@ func (l Lines) newOffer(a *Answer, step NextStep, purpose string) wording.Offer 
 func (w NextStep) describePurpose() string { return wording.Purpose(w.line(), authority.Kind(w.Ends)) }
 
 func (w NextStep) describeCost(a *Answer) string {
-	return wording.Cost(w.Loses, authority.Kind(w.Ends), a.health().Installed)
+	return wording.Cost(w.Loses, authority.Kind(w.Ends), a.health().CannotWriteMarkdown)
 }

@@ -165,7 +165,7 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 	}
 	if details {
 		done.Rows = append(done.Rows, screen.Pairs("", "Migration", result.MigrationID, "Operation", result.OperationID).Rows...)
-	} else if result.MigrationID != "" {
+	} else if result.MigrationID != "" || r.Command == cutover.CommandImport {
 		maps.DeleteFunc(rest, func(name, _ string) bool { return slices.Contains(detailFacts, name) })
 	}
 	if result.Phase != "" && details {

@@ -11,10 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/advicetest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -47,26 +49,13 @@ func dated(m *manifest.Manifest) {
 	m.Incidents = []manifest.Incident{{At: at}}
 }
 
-// The line of a way, short: how flags are spelled is the command line's.
-func spelled(w position.NextStep) string {
-	line := []string{"loopx-migrate", w.Do.Command}
-	if w.Do.Backup != "" {
-		line = append(line, w.Do.Backup)
-	}
-	if w.Do.To.Kind != "" {
-		line = append(line, "--to", string(w.Do.To.Kind)+":")
-	}
-	if w.Do.Detach {
-		line = append(line, "--detach")
-	}
-	if w.Do.WithoutRecord {
-		line = append(line, "--without-record")
-	}
-	for _, a := range w.Do.Accept {
-		line = append(line, "--accept", a.Hold+":"+a.Record, "--owner", "'YOUR NAME'", "--reason", "'THE REASON'")
-	}
-	return strings.Join(line, " ")
-}
+// statusPrinter spells commands as the program does.
+var statusPrinter = answer.Printer{Lines: answer.Lines{
+	Program:      []string{"loopx-migrate"},
+	Words:        []string{"status"},
+	Served:       func() (url, tenant string) { return "", "" },
+	TakesConfirm: func(words []string) bool { return !slices.Contains([]string{"status", "inspect", "join"}, words[0]) },
+}}
 
 // around changes what was gathered of a scene.
 type around func(*position.LoadedManifest, *position.Facts)
@@ -230,11 +219,10 @@ func TestScreens(t *testing.T) {
 		shown = append(shown, p.Row().Name)
 		n := view.NewStatusScreen(goal, cutover.Status{Manifest: record.Manifest, Observation: seen.Observation, Position: p,
 			Verdict: p.Authority, State: p.State(), Next: p.NextSteps(), Idle: p.Row().Idle})
-		var lines []string
-		for _, w := range n.NextSteps() {
-			lines = append(lines, spelled(w))
+		text := statusPrinter.RenderStatus(&answer.Answer{Night: &n}, night)
+		if err := advicetest.CheckOffers(strings.Join(text, "\n")); err != nil {
+			t.Errorf("%s: %v", p.Row().Name, err)
 		}
-		text := n.Screen(night, lines, false)
 		for _, line := range text {
 			if len(line) > screen.Width && !strings.Contains(line, "loopx-migrate ") {
 				t.Errorf("%s: too wide: %s", p.Row().Name, line)

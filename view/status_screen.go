@@ -248,7 +248,7 @@ func Sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] 
 
 // describeNextStep returns the purpose of a next step.
 func (n StatusScreen) describeNextStep(w position.NextStep) string {
-	cost := wording.Cost(w.Loses, w.Ends, n.health.Installed)
+	cost := wording.Cost(w.Loses, w.Ends, n.health.CannotWriteMarkdown)
 	switch command := w.Do.Command; {
 	case command == "hook":
 		return "repair the hook"

@@ -224,6 +224,7 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 	line := e.typed.Without(omitted...).
 		Without("all", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason", "execute", "plan-digest", "operation-id")
 	table, facts := screen.Table{Title: "Not included", Commands: true}, []otherGoal{}
+	var offers []screen.Table
 	for _, found := range others {
 		other := otherGoal{Sentence: found.Excluded}
 		if found.Err != nil {
@@ -249,7 +250,9 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 			if e.declared.hasFlag("confirm") {
 				own = own.Without("confirm").With(cmdline.On("confirm"))
 			}
-			table.Add(own.Offer(e.program...))
+			offer := screen.Table{Title: "To do the same for " + found.ID + ":", Commands: true}
+			offer.Add(own.Offer(e.program...))
+			offers = append(offers, offer)
 		}
 		facts = append(facts, other)
 	}
@@ -260,6 +263,7 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 	}
 	if followsPreview := e.asSubcommand != nil && e.typed.Has("execute"); !followsPreview {
 		a.Show(table)
+		a.Show(offers...)
 	}
 	a.Fact("other_goals", facts)
 }

@@ -17,7 +17,8 @@ const answerLogVariable = "TEST_ANSWER_LOG"
 // exitBadAdvice is the exit status of the program under test if its answer does not pass the check.
 const exitBadAdvice = 99
 
-// runAndCheckAnswer runs a command as the program does, and then checks its answer against the rules for advice.
+// runAndCheckAnswer runs a command as the program does, and then checks its answer against the rules for advice and
+// the grammar of screens.
 func (e *env) runAndCheckAnswer(ctx context.Context, args []string) int {
 	exit := e.runWithHardTimeout(ctx, args)
 	if e.finishedBy.Load() != finishedByCommand || e.outcome.Shown || e.outcome.Raw != nil {
@@ -25,7 +26,8 @@ func (e *env) runAndCheckAnswer(ctx context.Context, args []string) int {
 	}
 	record, err := e.recordAnswer()
 	if err == nil {
-		err = errors.Join(appendToLog(os.Getenv(answerLogVariable), record), advicetest.Check(record))
+		logErr := appendToLog(os.Getenv(answerLogVariable), record)
+		err = errors.Join(logErr, advicetest.Check(record), advicetest.CheckGrammar(record))
 	}
 	if err != nil {
 		_, _ = fmt.Fprintf(e.stderr, "\nTEST HARNESS: %v\n", err) // the exit status fails the test

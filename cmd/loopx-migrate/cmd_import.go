@@ -102,7 +102,7 @@ func (e *env) copyWithoutMigration(ctx context.Context, g globals, r cutover.Req
 		a.Next = compare.Argv()
 	}
 	if a.Status == answer.Done {
-		a.Sentence = "The copy is done and verified: every row was read back and the logical digests are equal."
+		a.Sentence = "Copied " + g.GoalID + ". Every row was read back, and the logical digests are equal."
 	}
 	return a, err
 }

@@ -13,12 +13,15 @@ import (
 // purposes has the purpose of each command that a screen can offer, or of a command with one flag.
 var purposes = map[string]string{
 	"adopt":              "reconcile the stores",
+	"canary": "test two competing agents",
 	"compare":            "compare the stores",
 	"demo":               "try it on disposable Goals",
 	"evidence verify":    "verify the evidence",
+	"exec": "start the program",
 	"export":             "write a backup",
 	"export --hand-over": "hand the Goal over",
 	"freeze":             "migrate stage by stage",
+	"gateway": "serve the Goals",
 	"goals":              "list the Goals",
 	"grant":              "grant access",
 	"grants":             "list who has access",
@@ -27,8 +30,12 @@ var purposes = map[string]string{
 	"import":             "copy the history",
 	"import --follow":    "copy new commits while agents work, until you press Ctrl-C",
 	"inspect":            "find the defect",
+	"invite": "invite the host",
 	"join":               "join the Goal",
+	"ladder": "test the guarantees",
 	"leave":              "leave the Goal",
+	"manifest export": "export the manifest",
+	"manifest show": "show the history",
 	"manifest verify":    "check both stores of that move",
 	"pg doctor":          "check the database",
 	"pg goals":           "list the database's Goals",
@@ -37,12 +44,17 @@ var purposes = map[string]string{
 	"pg uninstall":       "remove the fence from the database",
 	"project":            "update the state file",
 	"prune":              "free the space",
+	"qualify": "measure the store",
+	"read": "show the Todo",
 	"rebind":             "bind the head to its store",
 	"rehearse":           "rehearse",
 	"report":             "see the result as a page",
 	"revoke":             "revoke access",
+	"soak report": "report on the soak",
 	"soak resume":        "continue the soak",
+	"soak start": "start the soak",
 	"soak status":        "see how far the soak is",
+	"soak stop": "stop the soak",
 	"status":             "check the Goal",
 	"status --all":       "check the Goals",
 	"upgrade-head":       "upgrade the head",
@@ -50,10 +62,10 @@ var purposes = map[string]string{
 }
 
 // Cost returns the clause that follows the purpose of a command that goes back, and says what that costs. It returns
-// "" if loses is empty. ends is the store that the command leads to, and installed is empty if it is unknown.
-func Cost(loses string, ends authority.Kind, installed loopx.Release) string {
-	stopsAgents := storename.IsMarkdown(string(ends)) && installed != "" && !installed.WritesLegacy()
-	cannotWrite := ", which LoopX " + string(installed) + " cannot write"
+// "" if loses is empty. ends is the store that the command leads to. stopped names a LoopX that cannot write Markdown.
+func Cost(loses string, ends authority.Kind, stopped string) string {
+	stopsAgents := ends == authority.KindLegacy && stopped != ""
+	cannotWrite := ", which " + stopped + " cannot write"
 	switch {
 	case loses == "":
 		return ""

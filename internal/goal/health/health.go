@@ -57,8 +57,8 @@ type Health struct {
 	Shared   sharedgoal.Report   `json:"-"`
 	// QuotedReport is the report on LoopX that Summary gives as the cause, if it does.
 	QuotedReport *loopx.Report `json:"-"`
-	// Installed is the release of the project's LoopX. Unlike LoopX, it is also known for a frozen Goal.
-	Installed loopx.Release `json:"-"`
+	// CannotWriteMarkdown names the installed LoopX if it could not write to Markdown files, wherever the Goal is.
+	CannotWriteMarkdown string `json:"-"`
 
 	verdict   string // Summary without its cause
 	goal      string

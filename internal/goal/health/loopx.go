@@ -20,7 +20,9 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 		return
 	}
 	installed, _ := x.env.FindLoopX(ctx) // the report has this error
-	h.Installed = installed.Release
+	if release := installed.Release; release != "" && !release.WritesLegacy() {
+		h.CannotWriteMarkdown = "LoopX " + string(release)
+	}
 	known := LookUpLoopXCompatibility(ctx, x.env, x.seen, head.Projection)
 	needsDryRun := freshReport == nil && x.runsLoopXDryRun() && h.Answer == Yes
 	isKnownIncompatible := known.Unusable() && loopx.IsProblem(known.Reason)

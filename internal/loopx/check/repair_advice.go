@@ -63,11 +63,10 @@ func (c Checker) FindTodoLines() map[string]string {
 func (c Checker) adviseOnLostEntry() string {
 	id := c.Goal.Place.GoalID()
 	file := "goal-" + id + ".tar.gz"
-	inRegistry := screen.WithLocation(context.Background(), []string{"--registry=" + c.Goal.Registration.Path})
-	export := screen.GoalCommand(inRegistry, id, "export --confirm", "--to", "backup:"+file)
-	restore := screen.GoalCommand(context.Background(), id, "restore --confirm", file)
-	return "restore a backup in the project's folder. Without one, take the entry from the machine's registry: in that folder, run " +
-		export + ", " + restore
+	export := screen.Shell([]string{"loopx-migrate", "export", "--to", "backup:" + file,
+		"--goal-id", id, "--registry", c.Goal.Registration.Path, "--confirm"})
+	restore := screen.Shell([]string{"loopx-migrate", "restore", file, "--goal-id", id, "--confirm"})
+	return "restore a backup in the project's folder. Without one, take the entry from the machine's registry: in that folder, run `" + export + "`, `" + restore + "`"
 }
 
 // AdviseOnRetiredMode returns the commands that take a store out of the handoff mode legacy.
