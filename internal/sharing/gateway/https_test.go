@@ -157,19 +157,24 @@ func nextStateFields(todo fields, leases ...any) fields {
 
 func (r *serviceRig) post(path, secret string, skew time.Duration, body io.Reader) fields {
 	r.Helper()
-	return r.postOver(r.transport(), path, secret, skew, body)
+	response, err := r.transport().RoundTrip(r.newRequest(path, secret, skew, body))
+	require.NoError(r.T, err)
+	defer response.Body.Close()
+	return r.readAnswer(response.Body)
 }
 
-func (r *serviceRig) postOver(transport *http.Transport, path, secret string, skew time.Duration, body io.Reader) (answer fields) {
+func (r *serviceRig) newRequest(path, secret string, skew time.Duration, body io.Reader) *http.Request {
 	r.Helper()
 	request, err := http.NewRequestWithContext(r.Context(), http.MethodPost, "https://"+r.Address+path, body)
 	require.NoError(r.T, err)
 	request.Header.Set("Authorization", "Bearer "+secret)
 	request.Header.Set(timeHeader, strconv.FormatInt(time.Now().Add(skew).UnixMilli(), 10))
-	response, err := transport.RoundTrip(request)
-	require.NoError(r.T, err)
-	defer response.Body.Close()
-	require.NoError(r.T, json.NewDecoder(response.Body).Decode(&answer))
+	return request
+}
+
+func (r *serviceRig) readAnswer(body io.Reader) (answer fields) {
+	r.Helper()
+	require.NoError(r.T, json.NewDecoder(body).Decode(&answer))
 	return answer
 }
 
@@ -337,7 +342,7 @@ func TestTheServiceRefusesBadCommits(t *testing.T) {
 
 func TestSlowRequestsEnd(t *testing.T) {
 	t.Parallel()
-	r := newServiceRig(t, time.Second)
+	r := newServiceRig(t, 5*time.Second) // joining and each handshake must fit, also on a busy machine
 	silent, err := net.Dial("tcp", r.Address)
 	require.NoError(t, err)
 	defer silent.Close()
@@ -356,16 +361,25 @@ func TestOneHostOrStrangersCannotStarveAnother(t *testing.T) {
 	for range 2 * maxCalls {
 		r.openRawRequest(greedy, 100)
 	}
-	r.expect(r.ask("load"), fields{"cursor": "1"})
-	var extra net.Conn
-	for range maxUnauthenticatedPerAddress + 1 {
+	laptop := r.holdConnection() // the strangers have its address, so it could not connect again
+	r.expect(laptop.ask(r.token, "load"), fields{"cursor": "1"})
+	closed := make(chan struct{}, maxUnauthenticatedPerAddress+1)
+	for range cap(closed) {
 		conn, err := net.Dial("tcp", r.Address)
 		require.NoError(t, err)
 		defer conn.Close()
-		extra = conn
+		go func() {
+			_, _ = io.Copy(io.Discard, conn)
+			closed <- struct{}{}
+		}()
 	}
-	r.readLastAnswer(extra)
-	r.expectUnchanged()
+	select {
+	case <-closed: // not always the last: the greedy host's connections count as strangers until they are read
+	case <-time.After(time.Minute):
+		t.Error("all connections of the strangers stay open")
+	}
+	r.expect(laptop.ask(r.token, "load"), fields{"cursor": "1"})
+	r.expect(laptop.ask(r.token, "commit"), fields{"status": "applied", "cursor": "2"})
 }
 
 func TestARemoteCommitWaitsForLoopXAndThenReadsTheSelector(t *testing.T) {

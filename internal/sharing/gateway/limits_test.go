@@ -3,9 +3,12 @@
 package gateway
 
 import (
+	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -52,18 +55,51 @@ func TestAHostGetsOnlyItsShareOfCalls(t *testing.T) {
 	refused("shop/three", 100)
 }
 
+// heldConnection stays open however slow the machine is. An http.Transport would close it when it is idle, or when its
+// own writer is late. The service closes an idle one too, so each call is followed by the beginning of the next.
+type heldConnection struct {
+	*tls.Conn
+	r *serviceRig
+}
+
+const beginningOfRequest = "POST "
+
+func (r *serviceRig) holdConnection() heldConnection {
+	conn, err := tls.Dial("tcp", r.Address, r.transport().TLSClientConfig)
+	require.NoError(r.T, err)
+	r.Cleanup(func() { _ = conn.Close() })
+	_, err = io.WriteString(conn, beginningOfRequest)
+	require.NoError(r.T, err)
+	return heldConnection{conn, r}
+}
+
+func (c heldConnection) ask(token, method string) fields {
+	var request strings.Builder
+	require.NoError(c.r.T, c.r.newRequest(shopCall, token, 0, c.r.body(method)).Write(&request))
+	_, err := io.WriteString(c, strings.TrimPrefix(request.String(), beginningOfRequest)+beginningOfRequest)
+	require.NoError(c.r.T, err)
+	response, err := http.ReadResponse(bufio.NewReader(c), nil)
+	require.NoError(c.r.T, err)
+	defer response.Body.Close()
+	return c.r.readAnswer(response.Body)
+}
+
 func TestAHostGetsOnlyItsShareOfConnections(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newServiceRig(t, time.Minute)
-	for n := 1; n <= maxHostConnections+1; n++ {
-		own := r.transport().Clone() // each keeps one connection open
-		t.Cleanup(own.CloseIdleConnections)
-		want := fields{"status": "available"}
-		if n > maxHostConnections {
-			want = failedFields("gateway_busy")
-		}
-		r.expect(r.postOver(own, shopCall, r.token, 0, r.body("identity")), want)
+	r := newServiceRig(t, time.Hour)
+	available := fields{"status": "available"}
+	var held []heldConnection
+	for n := range maxHostConnections {
+		held = append(held, r.holdConnection())
+		r.expect(held[n].ask(r.token, "identity"), available)
+	}
+
+	r.expect(r.holdConnection().ask(r.token, "identity"), failedFields("gateway_busy"))
+
+	r.expect(r.holdConnection().ask(r.join("shop", "desk"), "identity"), available)
+	for _, conn := range held {
+		r.expect(conn.ask(r.token, "identity"), available)
 	}
 }
 
