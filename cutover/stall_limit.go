@@ -162,7 +162,7 @@ func adviseOnStandby(refusal *hold.Refusal, wait *deadline.Error) *hold.Refusal 
 	if wait == nil || !wait.MayAwaitStandby {
 		return refusal
 	}
-	return refusal.WithRemedy(diagnosis.RestoreStandby)
+	return refusal.WithRemedy(diagnosis.AdviseOnStandby(wait))
 }
 
 // explainFailure returns a clearer refusal if err was caused by the stall limit or by a PostgreSQL session

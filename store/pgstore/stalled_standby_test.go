@@ -124,6 +124,7 @@ func TestWhoeverWaitsBehindAStalledCommitIsSentToTheStandby_Slow(t *testing.T) {
 
 	var asking sync.WaitGroup
 	// The operator's role cannot see what the agents' session does.
+	remedies := map[string]string{b.runtime: diagnosis.RestoreStandby, b.operator: diagnosis.CheckStandby}
 	for role, want := range map[string]string{b.runtime: "waiting", b.operator: "perhaps waiting"} {
 		s := openStore(t, Options{Server: Server{DSN: b.DSN(role)}, Tenant: "tenant-a", GoalID: c.store.GoalID(),
 			Mode: ReadWrite})
@@ -135,13 +136,27 @@ func TestWhoeverWaitsBehindAStalledCommitIsSentToTheStandby_Slow(t *testing.T) {
 		asking.Go(func() {
 			_, err := s.Commit(t.Context(), c.request)
 			assert.Contains(t, diagnosis.Of(err).What, ", "+want+" for a synchronous standby")
-			assert.Equal(t, diagnosis.RestoreStandby, diagnosis.Of(err).Remedy)
+			assert.Equal(t, remedies[role], diagnosis.Of(err).Remedy)
 		})
 	}
 	asking.Wait()
 
 	b.WaitForNobody(t)
 	assert.NoError(t, <-c.outcome, "a commit that the standby confirms in time")
+}
+
+func TestWritersAreCheckedWithoutPgStatActivity(t *testing.T) {
+	t.Parallel()
+	b := newTestDB(t)
+	s := b.store(t, freshGoal())
+	commitHistory(t, s, 1)
+	b.Exec(t, "REVOKE SELECT ON pg_catalog.pg_stat_activity FROM PUBLIC")
+
+	able, obstacles, err := s.Writers(t.Context(), 0)
+
+	require.NoError(t, err)
+	assert.Contains(t, able, b.runtime)
+	assert.Empty(t, obstacles)
 }
 
 func TestAStatementThatIsNoCommitIsStillCancelled(t *testing.T) {

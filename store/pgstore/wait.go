@@ -87,11 +87,17 @@ const taggedBackendsQuery = `SELECT l.pid FROM pg_catalog.pg_locks AS l WHERE l.
 // untagged is the tag of a transaction that holds no such lock.
 const untagged = 0
 
+// The values of standbyWaitColumn.
+const (
+	certainStandbyWait  = "waiting for a synchronous standby"
+	possibleStandbyWait = "perhaps " + certainStandbyWait
+)
+
 // standbyWaitColumn says of the session a whether its commit waits for a synchronous standby; it is empty if that is
 // ruled out. What another role's session does is hidden, and a running one may be queued behind such a commit.
-const standbyWaitColumn = `CASE WHEN a.wait_event = 'SyncRep' THEN 'waiting for a synchronous standby'
+const standbyWaitColumn = `CASE WHEN a.wait_event = 'SyncRep' THEN '` + certainStandbyWait + `'
 	WHEN current_setting('synchronous_standby_names') <> '' AND coalesce(a.state, 'active') = 'active'
-	THEN 'perhaps waiting for a synchronous standby' ELSE '' END`
+	THEN '` + possibleStandbyWait + `' ELSE '' END`
 
 // minLockWatchDelay keeps an ordinary round trip from being mistaken for a lock wait.
 const minLockWatchDelay = 300 * time.Millisecond
@@ -140,6 +146,7 @@ func (e *endpoint) blockersOf(ctx context.Context, tag int64) (found deadline.Er
 		}
 		sessions = append(sessions, session+")")
 		found.MayAwaitStandby = found.MayAwaitStandby || standbyWait != ""
+		found.AwaitsStandby = found.AwaitsStandby || standbyWait == certainStandbyWait
 		return nil
 	}) // a partial list is still useful
 	found.Blockers = strings.Join(sessions, ", ")

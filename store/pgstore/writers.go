@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 )
@@ -59,8 +60,8 @@ FROM roles AS r, here WHERE r.own OR r.runtime ORDER BY 1`
 // blockerQuery finds a transaction that holds the Goal's head row, or a table lock that excludes writers.
 // The tuple lock of a writer that only waits for a row is neither.
 const blockerQuery = `
-SELECT coalesce(l.pid, 0), l.virtualtransaction, ` + standbyWaitColumn + `
-FROM pg_catalog.pg_locks AS l LEFT JOIN pg_catalog.pg_stat_activity AS a ON a.pid = l.pid
+SELECT coalesce(l.pid, 0), l.virtualtransaction, current_setting('synchronous_standby_names') <> ''
+FROM pg_catalog.pg_locks AS l
 WHERE l.granted AND (
 	l.mode = 'ExclusiveLock' AND l.transactionid = (SELECT h.xmax FROM loopx_control_plane.authority_heads AS h WHERE h.tenant_id = $1 AND h.goal_id = $2)
 	OR l.locktype = 'relation' AND l.mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
@@ -87,19 +88,33 @@ type writerRole struct {
 type blocker struct {
 	pid         int32
 	transaction string
-	standbyWait string // see standbyWaitColumn
+	hasStandby  bool // the server has synchronous standbys
 }
 
 func (b blocker) isSameAs(other blocker) bool {
 	return b.transaction != "" && b.transaction == other.transaction
 }
 
-func (b blocker) describe() capability.Obstacle {
+// describeBlocker reads pg_stat_activity in a transaction of its own, since a server may have revoked that view.
+func (s *Store) describeBlocker(ctx context.Context, b blocker) capability.Obstacle {
 	text := fmt.Sprintf("session %d holds a lock that writers wait for", b.pid)
-	if b.standbyWait == "" {
+	standbyWait := ""
+	if b.hasStandby {
+		standbyWait = possibleStandbyWait // it stays if the query fails
+		_ = s.runner.withRolledBackTx(ctx, glanceTx, func(in *session) error {
+			const query = "SELECT " + standbyWaitColumn + " FROM pg_catalog.pg_stat_activity AS a WHERE a.pid = $1"
+			in.queueScan([]any{&standbyWait}, query, b.pid)
+			return nil
+		})
+	}
+	if standbyWait == "" {
 		return capability.Obstacle{Kind: capability.HeldLock, Text: text}
 	}
-	return capability.Obstacle{Kind: capability.SynchronousStandby, Text: text + ", and is " + b.standbyWait}
+	obstacle := capability.Obstacle{Kind: capability.SynchronousStandby, Text: text + ", and is " + standbyWait}
+	if standbyWait == possibleStandbyWait {
+		obstacle.Remedy = diagnosis.CheckStandby
+	}
+	return obstacle
 }
 
 // Writers returns the agents' roles that could commit to the Goal now, and what stops the others. The
@@ -128,7 +143,7 @@ func (s *Store) CheckWriters(ctx context.Context, patience time.Duration) ([]str
 		return nil, nil, s.wrapError("glance", err, defaultReadError)
 	}
 	if held.isSameAs(first) {
-		return nil, []capability.Obstacle{held.describe()}, nil
+		return nil, []capability.Obstacle{s.describeBlocker(ctx, held)}, nil
 	}
 	var able []string
 	var obstacles []capability.Obstacle
@@ -183,7 +198,7 @@ func (s *Store) readRolesAndBlockers(ctx context.Context) (roles []writerRole, h
 			})
 			return nil
 		}, writersQuery)
-		in.queueScan([]any{&held.pid, &held.transaction, &held.standbyWait}, blockerQuery, in.tenant, in.goal)
+		in.queueScan([]any{&held.pid, &held.transaction, &held.hasStandby}, blockerQuery, in.tenant, in.goal)
 		in.queueQueryWithVisitor(func(v [][]byte) error {
 			if kind, name := string(v[0]), string(v[1]); !isLoopXConstraint(kind, name) {
 				guards = append(guards, fmt.Sprintf("the %s %q", kind, name))

@@ -50,6 +50,19 @@ const AwaitFailover = "if a failover is under way, wait until it has finished"
 const RestoreStandby = "get the synchronous standby to answer, and leave any session alone that pg_stat_activity " +
 	"shows waiting for SyncRep"
 
+// CheckStandby is the remedy for a lock whose holder may be such a commit. PostgreSQL hides what another role does.
+const CheckStandby = "read pg_stat_activity as a superuser or with pg_read_all_stats. " +
+	"If a session waits for SyncRep, leave it alone and get the synchronous standby to answer; " +
+	"otherwise have the named session commit or roll back"
+
+// AdviseOnStandby returns the remedy for a wait with MayAwaitStandby.
+func AdviseOnStandby(waited *deadline.Error) string {
+	if waited.AwaitsStandby {
+		return RestoreStandby
+	}
+	return CheckStandby
+}
+
 // RecoverDatabase is the remedy that keeps a damaged Goal in its server.
 const RecoverDatabase = "put PostgreSQL back as it was, from a dump or another backup of the server"
 
@@ -392,7 +405,7 @@ func newStandbyError(cause Cause) error {
 
 func diagnosePostgres(store *authority.Error) Cause {
 	if waited, is := errors.AsType[*deadline.Error](store); is && waited.MayAwaitStandby {
-		return Cause{What: waited.Error(), Remedy: RestoreStandby, Condition: Busy}
+		return Cause{What: waited.Error(), Remedy: AdviseOnStandby(waited), Condition: Busy}
 	}
 	if found, is := errors.AsType[diagnosedError](store); is && found.Diagnosis().What != "" {
 		return found.Diagnosis()

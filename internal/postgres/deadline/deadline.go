@@ -75,6 +75,8 @@ type Error struct {
 	// MayAwaitStandby is set if one of them is, or may be, a commit that waits for a synchronous standby. Ending that
 	// session would make the commit visible although no standby has it.
 	MayAwaitStandby bool
+	// AwaitsStandby is set if the server has shown such a commit.
+	AwaitsStandby bool
 	// Silent is set if the server did not answer within the store's own timeout. Otherwise the caller's limit came
 	// first.
 	Silent bool

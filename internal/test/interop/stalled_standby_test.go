@@ -3,12 +3,14 @@
 package interop
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
@@ -58,6 +60,37 @@ func TestInteropWriteThatNoStandbyHasIsNotAcknowledged(t *testing.T) {
 	c := newCustomerInPostgreSQL(t)
 
 	c.checkWriteMeetsStalledStandby(t, c.Host)
+}
+
+// PostgreSQL does not show whether another role's session waits for the standby, or has only left a transaction open.
+func TestInteropHealthyStandbyIsNotBlamedForAnotherRolesLock_Slow(t *testing.T) {
+	t.Parallel()
+	c := newCustomerInPostgreSQL(t)
+	c.db.Standby(t)
+	t.Cleanup(func() { c.db.WaitForNobody(t) })
+	holder := c.db.Connect(t, pgtest.Admin)
+	_, err := holder.Exec(t.Context(), "BEGIN; SELECT FROM loopx_control_plane.authority_heads FOR UPDATE")
+	require.NoError(t, err)
+	const add = "loopx todo add --goal-id shop --role agent --text 'Late order'"
+	operator := c.operatorAt(c.db.Port())
+
+	for _, screen := range []clitest.Result{
+		c.Shell(add),
+		operator.Shell("loopx-migrate status"),
+		operator.Shell("loopx-migrate rollback --yes"),
+	} {
+		require.NotZero(t, screen.Exit, "%s", screen)
+		assert.Contains(t, screen.Unwrapped(), fmt.Sprint("session ", holder.PgConn().PID()))
+		assert.Contains(t, screen.Unwrapped(), "If a session waits for SyncRep, leave it alone")
+		assert.Contains(t, screen.Unwrapped(), "otherwise have the named session commit or roll back")
+	}
+	c.db.Exec(t, "REVOKE SELECT ON pg_catalog.pg_stat_activity FROM PUBLIC")
+	operator.Expect("loopx-migrate status", 6, "holds a lock", "commit or roll back")
+
+	_, err = holder.Exec(t.Context(), "ROLLBACK")
+	require.NoError(t, err)
+	c.Sh(add)
+	c.Expect("loopx-migrate status --strict", 0)
 }
 
 func TestInteropJoinedWriteThatNoStandbyHasIsNotAcknowledged_Slow(t *testing.T) {
