@@ -139,6 +139,11 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 	if gateway.Joined(flow.Place) {
 		row.store = migrate.PostgreSQL
 		row.Status, row.Reason, row.Sentence = goalSkipped, hold.LedElsewhere, "another host serves it; move it there"
+		if b.request.Command == cutover.CommandRollback {
+			if s, err := flow.Status(ctx); err == nil {
+				row.Facts = map[string]any{"health": s.Health}
+			}
+		}
 		return false
 	}
 	if servertarget.Check(ctx, *flow.Goal(), b.request.To.Server, b.request.To.Tenant) != nil {
