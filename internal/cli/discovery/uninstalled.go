@@ -10,9 +10,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
-// removalSuffixes follow a registry's name in the copies that LoopX 0.5.1 to 2.1.1 make before uninstall-project and
-// retire-global-goal remove a Goal from it.
-var removalSuffixes = []string{".project-uninstall-backup-", ".retire-goal-backup-"}
+// removalSuffixes follow a registry's name in the copies that LoopX 0.5.1 to 2.1.1 make before uninstall-project,
+// retire-global-goal and the dashboard's "Delete Goal" remove a Goal from it.
+var removalSuffixes = []string{".project-uninstall-backup-", ".retire-goal-backup-", ".goal-delete-"}
 
 // WasUninstalled reports whether LoopX has removed a Goal from the machine's registry in root, or from one of the
 // projects' registries. A missing entry alone shows nothing, since the registry may have been lost.
