@@ -188,12 +188,17 @@ func (e *env) selectGoals(choice goals.Choice) (selected, others []discovery.Fou
 	return e.selectGoalsFor(discovery.ToChange, choice)
 }
 
+// selectGoalsFor searches the home folder only on a machine without a runtime root, where the command has no work
+// and other roots are the likely cause.
 func (e *env) selectGoalsFor(p discovery.Purpose, c goals.Choice) (selected, others []discovery.Found, err error) {
 	around, err := e.readSurroundings()
 	if err != nil {
 		return nil, nil, err
 	}
 	selected, others, err = discovery.Select(c, around, p)
+	if isMissingRegistry(c, err) && !discovery.IsLocationNamed(c, around) {
+		others = discovery.SearchHome(around)
+	}
 	return selected, others, e.blameUnlistedFile(c, err)
 }
 
@@ -235,11 +240,16 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 		if found.Original != "" && wording.Moves(e.typed.Name()) {
 			other.Sentence += ". " + adviseRehearsalOnCopy(found.ID)
 		}
+		// In the typed folder, its file could displace that of a Goal with the same id.
+		needsOwnFolder := found.IsOutside && found.Set != nil && slices.Contains([]string{"export", "import"}, line.Name())
+		if needsOwnFolder {
+			other.Sentence += "; use a folder of its own"
+		}
 		table.Add(found.ID + ": " + other.Sentence)
 		if found.Err == nil && !filepath.IsAbs(found.ID) {
 			other.Goal = found.ID
 		}
-		if found.Set != nil {
+		if found.Set != nil && !needsOwnFolder {
 			location, path := "registry", found.Set.Choice.Registry
 			if path == "" {
 				location, path = "runtime-root", found.Set.Root

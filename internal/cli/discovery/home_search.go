@@ -31,7 +31,7 @@ func newHomeSearch(home, system string) homeSearch {
 func isVisible(name string) bool { return !strings.HasPrefix(name, ".") }
 
 // registriesBelow costs one system call for each folder of the third level, where most are. It opens none of those.
-// Every command with --all waits for it, so the home folder's children are searched side by side.
+// The home folder's children are searched side by side.
 func registriesBelow(home string, isSearched func(child string) bool) (paths []string) {
 	const depth = 3
 	children := listSubfolders(isSearched, home)

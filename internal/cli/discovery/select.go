@@ -27,26 +27,56 @@ const (
 )
 
 // Select finds the same Goals for every command. It returns those that the purpose includes, and the others, which
-// the command has to name. There may be others even if it fails.
+// the command has to name. It searches the home folder only for the project of a Goal that has files in the runtime
+// root and no entry in its registry.
 func Select(c goals.Choice, around fence.Surroundings, purpose Purpose) (selected, others []Found, err error) {
 	s := newSearch(around)
+	if _, err := s.addKnownGoals(c, around, purpose); err != nil {
+		return nil, nil, err
+	}
+	selected, others = s.split(purpose)
+	for i := range others {
+		others[i].IsOutside = IsLocationNamed(c, around)
+	}
+	if c.RuntimeRoot != "" && c.Registry == "" && purpose == ToChange {
+		slices.SortStableFunc(selected, func(a, b Found) int { return cmp.Compare(a.ID, b.ID) })
+	}
+	return selected, others, nil
+}
+
+// SearchHome returns the Goals that a plain --all does not change, with those of every project in the home folder.
+// A dead network drive there blocks it, and macOS asks for consent, so no work on a Goal may wait for it.
+func SearchHome(around fence.Surroundings) (others []Found) {
+	s := newSearch(around)
+	root, _ := s.addKnownGoals(goals.Choice{}, around, ToChange) // the command reports the error
+	s.addOtherProjects(root)
+	_, others = s.split(ToChange)
+	return others
+}
+
+// IsLocationNamed reports whether a flag or LOOPX_REGISTRY says where the Goals are.
+func IsLocationNamed(c goals.Choice, around fence.Surroundings) bool {
+	return c.Registry != "" || c.RuntimeRoot != "" || around.Registry != ""
+}
+
+// addKnownGoals adds the Goals to which the registries and the runtime root lead, and returns that root.
+func (s *goalSearch) addKnownGoals(c goals.Choice, around fence.Surroundings, purpose Purpose) (string, error) {
 	if c.RuntimeRoot != "" { // a flag overrides LOOPX_REGISTRY
 		around.Registry = ""
 	}
 	named := cmp.Or(c.Registry, around.Registry)
-	isNamed := named != "" || c.RuntimeRoot != ""
+	isNamed := IsLocationNamed(c, around)
 	isOneProject := named != "" && filepath.Base(named) != registry.Global
 	scope, err := goals.OpenAll(c, s.surroundings)
 	hasNoRoot := !isNamed && err != nil && hold.AsRefusal(err).Reason == goals.RootOpen
 	if project := registry.Enclosing(around.Folder); hasNoRoot && project != "" {
 		scope, err = goals.Open(goals.Choice{Registry: project}, s.surroundings) // from a subfolder
 	} else if hasNoRoot {
-		s.addOtherProjects("")
-		return nil, s.found, err
+		return "", err
 	}
 	root := findRoot(scope, c, around)
 	if err != nil && (purpose == ToChange || isOneProject || !pathname.Exists(root)) {
-		return nil, nil, err
+		return root, err
 	}
 	if err == nil && scope.Choice.Registry != "" { // it is not in the root that it names if a home folder has moved
 		s.add(scope)
@@ -59,21 +89,20 @@ func Select(c goals.Choice, around fence.Surroundings, purpose Purpose) (selecte
 	}
 	if !isNamed {
 		s.includeEnclosingProject(around)
-		s.addOtherProjects(root)
 	}
+	return root, nil
+}
+
+func (s *goalSearch) split(purpose Purpose) (selected, others []Found) {
 	for _, found := range s.found {
 		if found.includedFrom <= purpose {
 			found.Excluded = ""
 			selected = append(selected, found)
 		} else {
-			found.IsOutside = found.IsOutside || isNamed
 			others = append(others, found)
 		}
 	}
-	if c.RuntimeRoot != "" && c.Registry == "" && purpose == ToChange {
-		slices.SortStableFunc(selected, func(a, b Found) int { return cmp.Compare(a.ID, b.ID) })
-	}
-	return selected, others, nil
+	return selected, others
 }
 
 // findRoot returns the runtime root to search, or "". scope is nil if the registry cannot be read.

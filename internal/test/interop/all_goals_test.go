@@ -124,19 +124,20 @@ func listCommandsWithAll(host clitest.Host, words string) (commands []string) {
 var columnsOfTreatments = []string{"shop", "near", "deep", "untouched", "own", "uninstalled", "deleted", "joined"}
 
 // treatmentsByAll says what each command does with each Goal, from the home folder. A Goal is in the result, is skipped
-// there for a reason, or is named as not included. A dash is a Goal for which the command has no work and no row.
+// there for a reason, or is named as not included. A dash is a Goal for which the command has no work and no row,
+// or which only a search of the home folder would find.
 var treatmentsByAll = []struct{ command, flags, treatments string }{
-	{"status", "", "in named named named named named in in"},
-	{"inspect", "", "in named named named named named in in"},
-	{"prune", "", "in named named named named named in in"},
-	{"cutover", "--to sqlite", "in named named named named named in skipped"},
-	{"rollback", "", "in named named named named named in skipped"},
-	{"adopt", "", "- named named named named named - -"},
-	{"status", "--strict", "in in in named named named in in"},
-	{"manifest show", "", "in in in in named in in in"},
-	{"export", "--to backup:$HOME/loopx", "in in in in named in in skipped"},
-	{"import", "--from postgres --to sqlite:$HOME/loopx --follow", "in in in - named named in named"},
-	{"restore", "$HOME/loopx", "in in in skipped named skipped skipped -"},
+	{"status", "", "in named named named - named in in"},
+	{"inspect", "", "in named named named - named in in"},
+	{"prune", "", "in named named named - named in in"},
+	{"cutover", "--to sqlite", "in named named named - named in skipped"},
+	{"rollback", "", "in named named named - named in skipped"},
+	{"adopt", "", "- named named named - named - -"},
+	{"status", "--strict", "in in in named - named in in"},
+	{"manifest show", "", "in in in in - in in in"},
+	{"export", "--to backup:$HOME/loopx", "in in in in - in in skipped"},
+	{"import", "--from postgres --to sqlite:$HOME/loopx --follow", "in in in - - named in named"},
+	{"restore", "$HOME/loopx", "in in in skipped - skipped skipped -"},
 }
 
 // readTreatments returns the result of a command with --all, and its treatment of each Goal.
@@ -189,6 +190,11 @@ func (h mixedHome) checkTreatments(t *testing.T) {
 			if want[project] == "named" && row.command != "restore" { // the folder has no file of it
 				want[project] = want["shop"]
 			}
+			if project == "own" && row.command == "restore" {
+				want[project] = "named"
+			} else if project == "own" {
+				want[project] = want["shop"]
+			}
 			shell := h.operatorAt(h.db.Port()).In(filepath.Join(h.Home, projectsOfMixedHome[project]))
 			result, got := readTreatments(t, shell, row.command+" --all "+row.flags)
 			assert.Equal(t, want, got, "in ~/%s\n%s", projectsOfMixedHome[project], result)
@@ -196,6 +202,21 @@ func (h mixedHome) checkTreatments(t *testing.T) {
 	}
 	assert.ElementsMatch(t, listCommandsWithAll(h.Host, ""), slices.Collect(maps.Keys(tested)),
 		"each command with --all needs a row in treatmentsByAll")
+}
+
+func (h mixedHome) checkHealthOfJoinedGoal(t *testing.T) {
+	var answer struct {
+		Facts struct {
+			Goals []struct {
+				Facts struct{ Health struct{ Summary string } }
+			}
+		}
+	}
+	h.inProject("joined").
+		RunJSON("loopx-migrate", "--output=json", "--registry=.loopx/registry.json", "rollback", "--all").
+		OK(t).Decode(t, &answer)
+	require.Len(t, answer.Facts.Goals, 1)
+	assert.Contains(t, answer.Facts.Goals[0].Facts.Health.Summary, "joined")
 }
 
 // checkLaggingFailover loses a Todo of each Goal of the default runtime root that agents use in PostgreSQL.
@@ -233,6 +254,7 @@ func TestAllMeansTheSameGoalsInEveryCommand_Slow(t *testing.T) {
 	h := newMixedHome(t)
 
 	h.checkTreatments(t)
+	h.checkHealthOfJoinedGoal(t)
 	h.In(h.Home).Shell("loopx-migrate hook --remove").OK(t).WantMatch(t, `(?s)stops the agents of.*\bown\b`)
 	h.checkLaggingFailover(t)
 	h.checkAdoptionBesideJoinedGoal(t)
@@ -245,7 +267,16 @@ func TestRestoreOfAllGoalsRevivesNoneThatWasUninstalled_Slow(t *testing.T) {
 	oldLoopX := "PATH=" + filepath.Dir(earlier("1.2.0")) + ":$PATH; "
 	const bootstrap = "loopx --runtime-root ~/.loopx bootstrap --project . --objective Ship --goal-id "
 	const uninstall = "loopx uninstall-project --archive-state --execute"
+	// The dashboard's "Stop" and "Delete Goal" call these functions.
+	deleteInDashboard := filepath.Join(filepath.Dir(installed.loopx), "python") + ` -c '
+from pathlib import Path
+from loopx.control_plane.goals.activation_service import set_goal_activation_state
+from loopx.control_plane.goals.deletion_service import delete_stopped_goal
+goal = dict(registry_path=Path.home() / ".loopx/registry.global.json", goal_id="dashboard", execute=True)
+assert set_goal_activation_state(state="stopped", actor_kind="owner", **goal)["ok"]
+assert delete_stopped_goal(**goal)["ok"]' && rm -r .loopx`
 	goals := []struct{ id, create, remove string }{
+		{"dashboard", bootstrap + "dashboard", deleteInDashboard},
 		{"store", bootstrap + "store", uninstall + " && rm -r .loopx"},
 		{"markdown", oldLoopX + bootstrap + "markdown", uninstall + " && rm -r .loopx"},
 		{"registered", registerProject("registered"), uninstall + " --remove-empty-registry"},
@@ -260,10 +291,10 @@ func TestRestoreOfAllGoalsRevivesNoneThatWasUninstalled_Slow(t *testing.T) {
 	}
 	const restore = "loopx-migrate restore ~/backups --all --yes --handoff-mode soft_claim"
 
-	screen := owner.Shell(restore).Want(t, 0, "1 done, 3 skipped")
+	screen := owner.Shell(restore).Want(t, 0, "1 done, 4 skipped")
 
 	owner.Expect("cd cleaned && loopx todo list --goal-id cleaned", 0, "Begin")
-	for _, goal := range goals[:3] {
+	for _, goal := range goals[:4] {
 		assert.NoFileExists(t, filepath.Join(owner.Home, goal.id, ".loopx", "registry.json"))
 	}
 	own := regexp.MustCompile("`(loopx-migrate --goal-id=store restore) --confirm([^`]*)`").FindStringSubmatch(screen.Text)
@@ -271,8 +302,8 @@ func TestRestoreOfAllGoalsRevivesNoneThatWasUninstalled_Slow(t *testing.T) {
 	owner.Sh("cd store && " + own[1] + " --yes" + own[2] + " && loopx todo add --goal-id store --role agent --text Back")
 
 	t.Log("a new machine has uninstalled nothing")
-	owner.Sh("mkdir new && cd new && export HOME=$PWD && ln -s ../backups && mkdir store markdown registered cleaned && " +
-		restore + " | grep '4 done'")
+	owner.Sh("mkdir new && cd new && export HOME=$PWD && ln -s ../backups && " +
+		"mkdir dashboard store markdown registered cleaned && " + restore + " | grep '5 done'")
 }
 
 func TestGoalBesideAnUninstalledOneIsRestoredAfterAllRegistriesAreLost(t *testing.T) {
@@ -315,7 +346,7 @@ func TestCase208RuntimeRootBringsItsRegistry(t *testing.T) {
 }
 
 // BenchmarkStatusOfAllGoals reports how many times as long status --all takes as in release 0.16.0, for ten Goals in a
-// home folder with 5,000 folders that are all within the search's reach. The target is 1.1.
+// home folder with 5,000 folders, which neither of them searches. The target is 1.1.
 func BenchmarkStatusOfAllGoals(b *testing.B) {
 	programs := []string{program(b, built), released.Program(b, "712dc128", "loopx-migrate")}
 	owner := newOwner(b, "desk")
