@@ -228,6 +228,7 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 	}
 	line := e.typed.Without(omitted...).
 		Without("all", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason", "execute", "plan-digest", "operation-id")
+	writesToFolder := slices.Contains([]string{"export", "import"}, line.Name())
 	table, facts := screen.Table{Title: "Not included", Commands: true}, []otherGoal{}
 	for _, found := range others {
 		other := otherGoal{Sentence: found.Excluded}
@@ -241,7 +242,7 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 			other.Sentence += ". " + adviseRehearsalOnCopy(found.ID)
 		}
 		// In the typed folder, its file could displace that of a Goal with the same id.
-		needsOwnFolder := found.IsOutside && found.Set != nil && slices.Contains([]string{"export", "import"}, line.Name())
+		needsOwnFolder := found.IsOutside && found.Set != nil && writesToFolder
 		if needsOwnFolder {
 			other.Sentence += "; use a folder of its own"
 		}
