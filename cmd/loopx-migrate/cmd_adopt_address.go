@@ -38,7 +38,7 @@ func (e *env) openFlows(g globals, all []discovery.Found) (flows []*cutover.Flow
 	return flows
 }
 
-// findGoalsOfHost returns every Goal that can be found. The hook also works on a host without any.
+// findGoalsOfHost returns the Goals of the default location and of g's. The hook also works on a host without any.
 func (e *env) findGoalsOfHost(g globals) (all []discovery.Found) {
 	choices := []goals.Choice{g.Choice}
 	if g.Choice != (goals.Choice{}) { // the hook also serves the Goals that the flags leave out
@@ -56,7 +56,11 @@ func (e *env) findGoalsOfHost(g globals) (all []discovery.Found) {
 
 // listPlacesOfHost returns the Goals that may use the hook, which serves every runtime root.
 func (e *env) listPlacesOfHost(g globals) (places []authority.Place) {
-	for _, found := range e.findGoalsOfHost(g) {
+	all := e.findGoalsOfHost(g)
+	if around, err := e.readSurroundings(); err == nil {
+		all = append(all, discovery.SearchHome(around)...)
+	}
+	for _, found := range all {
 		if found.Set == nil || found.IsHandedOver {
 			continue
 		}

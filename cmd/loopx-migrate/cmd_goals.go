@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/goallist"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -33,7 +34,7 @@ func (e *env) goalsCommand() *command {
 func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
 	set, err := e.openGoalSet(g)
 	if err != nil {
-		return nil, err
+		return e.answerWithOtherGoals(e.findGoalsBeside(g, &goals.Set{})), err
 	}
 	found, err := e.examineGoals(ctx, g, set, set.IDs)
 	if err != nil {
@@ -42,7 +43,7 @@ func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Ans
 	a := &answer.Answer{Status: answer.Done, Sentence: screen.Count(len(found), "Goal") + "."}
 	a.Fact("goals", found)
 	goallist.Show(a, found)
-	e.nameOtherGoals(a, nil)
+	e.nameOtherGoals(a, e.findGoalsBeside(g, set))
 	if len(found) == 0 {
 		return a, nil
 	}
@@ -57,6 +58,17 @@ func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Ans
 		return a, nil
 	}
 	return a, first.Health.Err()
+}
+
+// findGoalsBeside returns the Goals in the home folder that neither listed nor --all has, unless g names a location.
+func (e *env) findGoalsBeside(g globals, listed *goals.Set) []discovery.Found {
+	around, err := e.readSurroundings()
+	if err != nil || discovery.IsLocationNamed(g.Choice, around) {
+		return nil
+	}
+	return slices.DeleteFunc(discovery.SearchHome(around), func(f discovery.Found) bool {
+		return f.Set != nil && f.Set.Root == listed.Root && slices.Contains(listed.IDs, f.ID)
+	})
 }
 
 // examineGoals returns the state of each Goal in ids, which belong to set.

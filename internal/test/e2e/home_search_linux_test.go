@@ -54,6 +54,9 @@ func TestCommandsOnAllGoalsOpenNoUnrelatedFolder(t *testing.T) {
 		atHome.RunCLI(command).OK(t)
 		assert.False(t, wasOpened(), "loopx-migrate %s has opened ~/Documents", command)
 	}
+
+	atHome.RunCLI("goals").OK(t)
+	assert.True(t, wasOpened(), "goals must search the home folder")
 }
 
 func TestRestoreOnANewMachineOpensNoUnrelatedFolder(t *testing.T) {
@@ -80,6 +83,7 @@ func TestGoalOfAnotherRuntimeRootIsNotSentToTheSameFolder(t *testing.T) {
 	const export = "export --all --to backup:backups --yes"
 
 	atHome.RunCLI(export).OK(t).WantAbsent(t, "trial")
+	atHome.RunCLI("goals").Want(t, 0, "g00: it has another runtime root", "trial/.loopx/registry.json")
 
 	atHome.Sh("rm -r .loopx")
 	for _, command := range []string{export, "import --all --from postgres --to sqlite:backups --follow"} {

@@ -255,6 +255,7 @@ func TestAllMeansTheSameGoalsInEveryCommand_Slow(t *testing.T) {
 
 	h.checkTreatments(t)
 	h.checkHealthOfJoinedGoal(t)
+	h.In(h.Home).Expect("loopx-migrate goals", 6, "own: it has another runtime root", "near: the machine's registry")
 	h.In(h.Home).Shell("loopx-migrate hook --remove").OK(t).WantMatch(t, `(?s)stops the agents of.*\bown\b`)
 	h.checkLaggingFailover(t)
 	h.checkAdoptionBesideJoinedGoal(t)
