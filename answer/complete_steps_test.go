@@ -33,7 +33,7 @@ func TestRetryAfterAFailedExecutionKeepsSince(t *testing.T) {
 	screen, object := printFailure(t, "rollback --since=1h --yes", busy,
 		answer.NextStep{Argv: []string{"rollback"}, Need: "wait"})
 
-	assert.Contains(t, screen, "\n  loopx-migrate rollback --since=1h\n")
+	assert.Contains(t, screen, "\n  loopx-migrate rollback --since 1h --confirm\n")
 	assert.Equal(t, []string{"loopx-migrate", "rollback", "--since=1h"}, object.Next(t))
 }
 
@@ -47,8 +47,9 @@ func TestCureComesFirstForPeopleAndAcceptanceForScripts(t *testing.T) {
 	_, advice, _ := strings.Cut(screen, "\n\n")
 	assert.Equal(t, `Upgrade LoopX to the release that is named above. Then, to try again:
   loopx-migrate cutover --yes
-If agents use another installation of LoopX, you can accept this and migrate to SQLite. Fill in and run:
-  loopx-migrate cutover --accept loopx_too_old:0.5.2 --owner 'YOUR NAME' --reason 'THE REASON'
+Or if agents use another installation of LoopX, fill in your name and reason. `+
+		`Then, to accept this and migrate to SQLite:
+  loopx-migrate cutover --accept loopx_too_old:0.5.2 --owner 'YOUR NAME' --reason 'THE REASON' --confirm
 `, advice)
 	assert.Equal(t, accept, object.Next(t)[1:])
 }

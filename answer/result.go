@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -97,10 +98,10 @@ func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note, details b
 // cannot write to the Markdown files.
 func isLoopXNoteNeedless(result cutover.Result) bool {
 	if result.Plan != nil {
-		isReadOnly := func(h hold.Hold) bool { return h.Code == loopx.LegacyReadOnly }
+		isReadOnly := func(h hold.Hold) bool { return h.Code == reason.LegacyReadOnly }
 		return result.LoopX.Passed() || slices.ContainsFunc(result.Plan.Holds, isReadOnly)
 	}
-	return result.LoopX.Status == loopx.NotChecked && result.Health != nil && result.Health.Reason == loopx.LegacyReadOnly
+	return result.LoopX.Status == loopx.NotChecked && result.Health != nil && result.Health.Reason == reason.LegacyReadOnly
 }
 
 // healthExplainsMissingCheck reports whether the sentence on the Goal's health already says

@@ -25,7 +25,7 @@ func TestScreenDoesNotGiveThePathOfOneLoopXToAnother(t *testing.T) {
 		report := &loopx.Report{Status: c.status, Summary: c.summary, Path: "/bin/loopx"}
 		result := cutover.Result{Command: cutover.CommandRollback, Plan: c.plan, LoopX: report}
 
-		shown := answer.Lines{}.Result(cutover.Request{}, result, false)
+		shown := answer.Lines{}.Result(cutover.Request{}, result, report.Passed()) // that needs --details
 
 		assert.Contains(t, fmt.Sprint(shown.Tables), c.want)
 	}

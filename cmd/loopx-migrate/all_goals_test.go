@@ -206,12 +206,13 @@ func TestAllPrintsTheCommandsThatRehearseAndMigrateEachGoal_Slow(t *testing.T) {
 	m.Sh("loopx-migrate pg install --yes")
 	const move = "cutover --all --to postgres --tenant acme --accept needs_service_runtime --reason test --max-stall 5m --yes"
 	held := m.Expect("loopx-migrate "+move, 3, "rehearsal_missing")
-	commands := regexp.MustCompile(`loopx-migrate .*--goal-id=harbour-crane .*rehearsal-harbour-crane.json`).FindAllString(held, -1)
+	commands := regexp.MustCompile(`loopx-migrate .*rehearsal-harbour-crane.json .*--goal-id harbour-crane.*`).
+		FindAllString(held, -1)
 	require.Len(t, commands, 2, held)
 	m.Sh(commands[0] + " --operations 1")
 
 	refused := m.Ask(move + " --rehearsal rehearsal-harbour-crane.json")
 	refused.WantRefusal(t, 2, "flags_exclude")
 	assert.Contains(t, refused.Next(t), "--goal-id=harbour-crane")
-	m.Expect(commands[1]+" --yes", 0, "Migrated harbour-crane to PostgreSQL")
+	m.Expect(strings.Replace(commands[1], "--confirm", "--yes", 1), 0, "Migrated harbour-crane to PostgreSQL")
 }

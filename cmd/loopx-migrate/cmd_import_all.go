@@ -193,7 +193,7 @@ func (e *env) reportCopies(statuses []localcopy.Status, err error) *answer.Answe
 			table.Mark(true, s.Goal, "not current: "+s.Cause())
 			continue
 		}
-		table.Add(s.Goal, "verified through cursor "+s.Copied.String())
+		table.Add(s.Goal, "verified through commit "+s.Copied.String())
 		current++
 	}
 	a := &answer.Answer{Status: answer.Done, Sentence: "No Goal is in PostgreSQL, so nothing was copied."}

@@ -85,6 +85,6 @@ func TestStoreIsCopiedAndComparedWithoutAGoalID(t *testing.T) {
 	t.Parallel()
 	user := newUserWithStores(t)
 	user.Expect("loopx-migrate import --from file:journal --to sqlite:copy.db --yes", 0, "Copy goal-small")
-	user.Expect("loopx-migrate compare --left sqlite:database --right sqlite:copy.db", 0, "The stores match.")
+	user.Expect("loopx-migrate compare --left sqlite:database --right sqlite:copy.db", 0, "The stores of", " match.")
 	user.Expect("loopx-migrate export --from sqlite:copy.db --to archive:copy.jsonl --yes", 0, "Export goal-small")
 }

@@ -83,8 +83,8 @@ func TestAFolderGivesEachGoalsNewestBackup_Slow(t *testing.T) {
 	printed := laptop.RunCLI("restore "+folder+" --goal-id shop --take backup --yes").
 		Want(t, 0, "To take the other versions")
 	laptop.has(notes, "Wednesday")
-	_, command, _ := strings.Cut(printed.Stdout, "versions:\n  loopx-migrate --loopx=none")
-	laptop.RunCLI(strings.Replace(command, "--confirm", "--yes", 1)).OK(t)
+	_, command, _ := strings.Cut(printed.Stdout, "versions:\n  loopx-migrate ")
+	laptop.RunCLI(strings.NewReplacer("--confirm", "--yes", "--loopx none", "").Replace(command)).OK(t)
 	laptop.has(notes, "Thursday")
 
 	desk.put("nightly/shop-2999-01-01T000000Z-abcdef.tar.gz", "")
@@ -175,7 +175,7 @@ func TestRestoreAllPrintsAWorkingCommandForAGoalInAServer_Slow(t *testing.T) {
 	desk.RunCLI("export --all --to backup:../nightly --yes").OK(t)
 	refused := laptop.RunCLI("restore --all --yes "+filepath.Join(desk.Home, "nightly")).Want(t, 3, "--postgres URL")
 	printed := lastPrintedCommand(t, refused.Stdout)
-	laptop.RunCLI(strings.NewReplacer(" URL", " "+url, " restore", " restore"+acceptingCommands).Replace(printed)).
+	laptop.RunCLI(strings.NewReplacer(" URL", " "+url, " --registry", acceptingCommands+" --registry").Replace(printed)).
 		Want(t, 0, "adopt --to")
 }
 
@@ -234,15 +234,16 @@ func TestRestoreAll_Slow(t *testing.T) {
 	}
 	restore("--goal-id shop", 2, "flags_exclude")
 	restore("--registry r.json", 2, "flags_exclude")
-	restore("--yes", 3, "folder_missing", "These Goals need a command of their own:", "--goal-id=shop restore --confirm")
+	restore("--yes", 3, "folder_missing", "Then, to restore shop:", "--goal-id shop --confirm")
 	for _, project := range []string{"shop", "imp"} {
 		if err := os.Mkdir(filepath.Join(home, project), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
 	restore("", 3, `"make test"`, "restore, if confirmed", "Nothing was changed")
-	restore("--yes", 3, "Restored imp to SQLite", "1 unconfirmed", "--accept=commands_in_backup")
-	restore("--yes --accept commands_in_backup --reason mine", 0, "Restored shop to SQLite", "was at /dev/shm/rs/a/md loopx-migrate --loopx=none --goal-id=notes restore")
+	restore("--yes", 3, "Restored imp to SQLite", "1 unconfirmed", "--accept commands_in_backup")
+	restore("--yes --accept commands_in_backup --reason mine", 0, "Restored shop to SQLite",
+		"was at /dev/shm/rs/a/md. Then, to restore notes: loopx-migrate restore", "--loopx none --goal-id notes --confirm")
 	if err := os.Mkdir(filepath.Join(home, "md"), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -11,10 +11,10 @@ func TestRollbackOfAnUnfinishedMoveAbortsOnlyAfterAsking(t *testing.T) {
 	t.Parallel()
 	l := e2e.NewManyGoals(t, 1)
 	l.RunCLI("freeze --to sqlite --yes" + noQuestions).OK(t)
-	l.RunCLI("rollback --yes").Want(t, 3).WantMatch(t, "has not moved", `loses nothing:\n  loopx-migrate abort\n$`)
+	l.RunCLI("rollback --yes").Want(t, 3).WantMatch(t, "has not moved", `loses nothing:\n  loopx-migrate abort --confirm\n$`)
 	l.AtTerminal("rollback --confirm").TypeAfter("Abort the move of g00", "").TypeAfter("[y/N]", "n\n").ExpectExit(3, "not_confirmed")
 	l.RunCLI("status").Want(t, 6, "FROZEN")
-	l.AtTerminal("rollback --confirm").TypeAfter("[y/N]", "y\n").ExpectExit(0, "Aborted the migration")
+	l.AtTerminal("rollback --confirm").TypeAfter("[y/N]", "y\n").ExpectExit(0, "Aborted the move")
 }
 
 func TestRollbackUndoesOnlyAMigrationSinceTheGivenTime(t *testing.T) {
@@ -32,13 +32,13 @@ func TestARepeatedRollbackKeepsSince(t *testing.T) {
 	t.Parallel()
 	l := e2e.NewManyGoals(t, 1)
 	l.RunCLI("cutover --to sqlite --yes" + noQuestions).OK(t)
-	l.RunCLI("rollback --yes --since 1h").Want(t, 3).WantMatch(t, `loopx-migrate rollback --accept .* --since=1h`)
+	l.RunCLI("rollback --yes --since 1h").Want(t, 3).WantMatch(t, `loopx-migrate rollback --accept .* --since 1h`)
 }
 
 func TestAGuessedGoalIsOnlyPreviewed(t *testing.T) {
 	t.Parallel()
 	l := e2e.NewManyGoals(t, 2)
-	l.RunCLI("rollback --yes --goal-id g000").Want(t, 3).WantMatch(t, `--goal-id=g00 rollback\n$`)
+	l.RunCLI("rollback --yes --goal-id g000").Want(t, 3).WantMatch(t, `rollback --goal-id g00\n$`)
 	l.RunCLI("rollback --yes").Want(t, 2).WantMatch(t, `--goal-id=g01 rollback\n$`)
 }
 
@@ -55,7 +55,7 @@ func TestRollbackSinceAbortsAMoveByItsLatestCommand(t *testing.T) {
 	l.RunCLI("status").Want(t, 6, "FROZEN")
 
 	l.RunCLI("import --yes").OK(t)
-	l.RunCLI(rollback).Want(t, 0, "Aborted the migration")
+	l.RunCLI(rollback).Want(t, 0, "Aborted the move")
 	l.RunCLI(rollback).Want(t, 3, "its last migration, to SQLite")
 }
 
@@ -71,7 +71,7 @@ func TestConfirmedAbortIsRefusedIfTheMoveHasGoneOnMeanwhile(t *testing.T) {
 	t.Parallel()
 	l := e2e.NewManyGoals(t, 1)
 	l.RunCLI("freeze --to sqlite --yes" + noQuestions).OK(t)
-	asking := l.AtTerminal("rollback --since 1h --confirm").TypeAfter("Run abort now?", "")
+	asking := l.AtTerminal("rollback --since 1h --confirm").TypeAfter("Abort now?", "")
 	l.RunCLI("import --yes").OK(t)
 	asking.TypeAfter("[y/N]", "y\n").ExpectExit(5, "plan_changed")
 	l.RunCLI("status").Want(t, 6, "FROZEN")

@@ -29,9 +29,9 @@ func TestConfirmThereAndBack(t *testing.T) {
 	l := e2e.NewManyGoals(t, 1)
 	l.Write(0, "legacy", "One", "Two", e2e.UnknownKey)
 	l.AtTerminal(confirmOne).TypeAfter("Migrate g00: Markdown files -> SQLite", "").TypeAfter("3 Todos", "").
-		TypeAfter("Handoff mode?", "7\n").TypeAfter("type a number", "2\n").TypeAfter("legacy -> hard_lease", "").
+		TypeAfter("Handoff mode?", "7\n").TypeAfter("type a number", "2\n").
 		TypeAfter("metadata_key_unknown", "y\n").TypeAfter("Confirm that they are stopped, and migrate?", "Yes\n").ExpectExit(0, "Migrated g00 to SQLite.")
-	l.RunCLI("manifest export").OK(t).
+	l.RunCLI("manifest export").OK(t).WantMatch(t, `"to": ?"hard_lease"`).
 		WantMatch(t, `"hold": ?"metadata_key_unknown"[^}]*"owner": ?"`+regexp.QuoteMeta(manifest.Principal()))
 	l.AtTerminal("rollback --confirm").TypeAfter("legacy_read_only_in_loopx_2_1", "y\n").
 		TypeAfter("Roll back now?", "y\n").ExpectExit(0, "Rolled g00 back")
@@ -48,12 +48,12 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 	l, dir, registry := inProject(t, "legacy/small") // an old LoopX wrote it last
 	place := filepath.Join(dir, "runtime", "authority", "sqlite-v0")
 	l.RunCLI("cutover --to sqlite"+registry).Want(t, 3).
-		WantMatch(t, "edits there are erased", "Location +"+regexp.QuoteMeta(place), `cutover --to sqlite --confirm\n$`)
+		WantMatch(t, "Todo sections are erased", "Location +"+regexp.QuoteMeta(place), `cutover --to sqlite --confirm\n$`)
 
 	l = e2e.NewManyGoals(t, 1)
 	lock := `{"schema_version": "file_lock_holder_v0", "pid": 4242, "released_at": "2026-12-01T16:00:00Z"}`
 	e2e.WriteFile(t, l.StateFile(0)+".lock", []byte(lock))
-	c := l.AtTerminal(confirmOne).TypeAfter("edits there are erased", "").TypeAfter("Enter: soft_claim", "\n").TypeAfter("last wrote to g00", "").TypeAfter("migrate? [y/N]", "y\n")
+	c := l.AtTerminal(confirmOne).TypeAfter("Todo sections are erased", "").TypeAfter("Enter: soft_claim", "\n").TypeAfter("last wrote to g00", "").TypeAfter("migrate? [y/N]", "y\n")
 	c.TypeAfter("Migrated g00 to SQLite.", "").TypeAfter("~/.loopx/authority/sqlite-v0, outside the project", "").ExpectExit(0, "Agents can write")
 	if n := strings.Count(c.Read, "? ["); n != 2 {
 		t.Errorf("%d questions:\n%s", n, c.Read)
@@ -118,7 +118,7 @@ func TestConfirmAllAsksOncePerKind(t *testing.T) {
 	t.Parallel()
 	l := e2e.NewManyGoals(t, 3)
 	l.Write(1, "legacy", e2e.UnknownKey)
-	l.AtTerminal(confirmOne+" --all").TypeAfter("migrate, as soft_claim", "").TypeAfter("edits there are erased", "").TypeAfter("Handoff mode?", "2\n").
+	l.AtTerminal(confirmOne+" --all").TypeAfter("migrate, as soft_claim", "").TypeAfter("Todo sections are erased", "").TypeAfter("Handoff mode?", "2\n").
 		TypeAfter("For g01:", "n\n").TypeAfter("migrate, as hard_lease", "").TypeAfter("they are stopped, and migrate 2 Goals?", "y\n").ExpectExit(3, "2 done, 1 unconfirmed")
 }
 
@@ -164,7 +164,7 @@ func TestRefusedInstallationLeadsBackToTheMove_Slow(t *testing.T) {
 	user.DB.Exec(t, "ALTER DATABASE "+user.DB.Name+" OWNER TO "+pgtest.Admin)
 
 	e2e.ManyGoals{Host: user.Host}.AtTerminal("cutover --to postgres --confirm").AgreeToEverything().
-		WantMatch(t, `permission denied`, `pg install .*\nAfterwards, to migrate:\n.* cutover .*--tenant default`).
+		WantMatch(t, `permission denied`, `pg install .*\nThen, to migrate to PostgreSQL:\n.* cutover .*--tenant default`).
 		WantAbsent(t, "The rehearsal")
 }
 
@@ -222,7 +222,7 @@ func TestDecliningPromoteSaysThatTheGoalStaysFrozen(t *testing.T) {
 	}
 
 	l.AtTerminal("promote --confirm"+registry).TypeAfter("[y/N]", "n\n").
-		TypeAfter("not_confirmed", "").TypeAfter("nor write", "").ExpectExit(3, "abort --confirm")
+		TypeAfter("not_confirmed", "").TypeAfter("nor write", "").ExpectExit(3, "abort"+registry+" --confirm")
 }
 
 func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected_Slow(t *testing.T) {

@@ -188,7 +188,7 @@ func checkREADMEStages(t *testing.T, user clitest.Host) {
 	t.Helper()
 	stages := e2e.CodeBlocks(t, filepath.Join(fixture.Root(t), "README.md"), "sh")[1]
 	printed := user.Sh("set -e\n" + stages + `echo "demo=$demo"`)
-	require.Regexp(t, `(?s)Froze .*Copied .*The stores match.*Migrated .*LIVE on SQLite`, printed)
+	require.Regexp(t, `(?s)Froze .*Copied .*identical.* matches.*Migrated .*LIVE on SQLite`, printed)
 
 	_, folder, _ := strings.Cut(strings.TrimSpace(printed), "demo=")
 	define := regexp.MustCompile(`(?m)^lm\(\).*\n`).FindString(stages)
@@ -276,13 +276,13 @@ func TestFixturesREADMECommandsRunAsWritten_Slow(t *testing.T) {
 	t.Parallel()
 	user := clitest.New(t).In(fixture.Path(t)).With("TMPDIR=" + t.TempDir())
 	scripts := e2e.CodeBlocks(t, fixture.Path(t, "README.md"), "sh")
-	user.Expect("set -e\n"+scripts[0], 0, "The stores match.")
+	user.Expect("set -e\n"+scripts[0], 0, "The stores of", " match.")
 	user.Expect("set -e\n"+scripts[2], 0, "Migrated harbour-crane")
 
 	db := pgtest.New(t)
 	user = user.With("LOOPX_MIGRATE_POSTGRES="+db.Cluster.URL(db.Name, pgtest.Admin), "LOOPX_MIGRATE_TENANT=trial")
 	user.Expect("loopx-migrate pg install --yes", 0)
-	user.Expect("set -e\n"+scripts[1], 0, "The stores match.", "PostgreSQL")
+	user.Expect("set -e\n"+scripts[1], 0, "The stores of", " match.", "PostgreSQL")
 	user.Expect("set -e\n"+scripts[3], 0, "The rehearsal passed", "rendered from commit 14", "PostgreSQL")
 	user.Expect(`cat "$TMPDIR"/*/report/report.html`, 0, "The Markdown files were rendered from commit 14")
 }

@@ -23,7 +23,7 @@ func TestBareCommandListsGoals(t *testing.T) {
 	t.Parallel()
 	empty := e2e.NewEmptyHome(t)
 	combinedIn(empty, empty.Home).RunCLI("").OK(t).
-		WantMatch(t, "No LoopX Goal was found", `next:\n  loopx-migrate demo\n$`)
+		WantMatch(t, "No LoopX Goal was found", `disposable Goals:\n  loopx-migrate demo\n$`)
 	combinedIn(empty, empty.Home).RunCLI("--output json").Want(t, 2, "command_required")
 
 	l := e2e.NewManyGoals(t, 3)

@@ -42,7 +42,7 @@ func TestRetiredJournalCanBeReadWhereItLies(t *testing.T) {
 	journal := "../runtime/" + regexp.MustCompile(`\S*/retired/\S*`).FindString(user.Sh("loopx-migrate manifest verify"))
 
 	user.Sh("loopx-migrate verify file:" + journal)
-	user.Expect("loopx-migrate compare --left file:"+journal+" --right sqlite:", 0, "The stores match")
+	user.Expect("loopx-migrate compare --left file:"+journal+" --right sqlite:", 0, "The stores of", " match.")
 
 	user.Sh("cp " + journal + " ../runtime/copy.json")
 	user.Expect("loopx-migrate verify file:../runtime/copy.json", 3, "store-identity is missing")

@@ -150,11 +150,11 @@ func TestScreensAreShortAndPlain_Slow(t *testing.T) {
 	const freeze = "freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes"
 	for _, step := range [][3]string{
 		{"inspect", "Nothing blocks a migration.", "1 open"},
-		{freeze, "Freeze g00", "Froze g00 at cursor 1."},
-		{"abort --yes", "Abort", "Aborted the migration; g00 stays in"},
+		{freeze, "Freeze g00", "Froze g00."},
+		{"abort --yes", "Abort", "Aborted the move; g00 stays in"},
 		{freeze, "Freeze g00", ""},
-		{"import --yes", "Copy g00", "Copied g00 through cursor 1."},
-		{"compare --yes", "The stores match.", "The copy of g00 matches its source through cursor 1."},
+		{"import --yes", "Copy g00", "Copied g00."},
+		{"compare --yes", "Compare g00", "The copy of g00 matches."},
 		{"promote --writers-stopped --yes", "Promote g00", "Migrated g00 to SQLite."},
 		{"inspect", "Nothing blocks a migration.", "SQLite (the authority)"},
 		{"goals", "Agents can work on 1 of 1 Goal.", "SQLite"},

@@ -59,7 +59,7 @@ func TestMoveOutsideAProjectSuggestsTheGoalsThatAreNotThere(t *testing.T) {
 	user := e2e.NewManyGoals(t, 2)
 	user.RunCLI("cutover --goal-id g00 --to sqlite --writers-stopped --handoff-mode soft_claim --yes").OK(t)
 
-	user.RunCLI("cutover --to sqlite").Want(t, 2, "--goal-id=g01", "cutover --all").WantAbsent(t, "--goal-id=g00")
+	user.RunCLI("cutover --to sqlite").Want(t, 2, "--goal-id g01", "cutover --all").WantAbsent(t, "--goal-id g00")
 }
 
 func TestHelpAndScreensSayJournalAndMarkdown(t *testing.T) {

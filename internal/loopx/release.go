@@ -189,7 +189,7 @@ type Problem struct{ Code, Detail string }
 const (
 	TooOld          = "loopx_too_old"
 	JournalOutdated = "journal_format_outdated"
-	LegacyReadOnly  = "legacy_read_only_in_loopx_2_1"
+	LegacyReadOnly  = reason.LegacyReadOnly
 	NodeTooOld      = "node_cannot_open_sqlite"
 	ShadowMoved     = "shadow_state_moved"
 	TrialFailed     = "loopx_trial_failed"

@@ -20,7 +20,7 @@ func TestQuestionOfTheHookSaysWhatItDoes(t *testing.T) {
 
 func TestQuestionAfterAComparisonIsWhetherToRecordIt(t *testing.T) {
 	assert.Equal(t, "Record this comparison", chooseImperative("compare", cmdline.New("compare")))
-	assert.Equal(t, "Run freeze", chooseImperative("freeze", cmdline.New("freeze")))
+	assert.Equal(t, "Freeze", chooseImperative("freeze", cmdline.New("freeze")))
 }
 
 func TestDeclinedPromotionAdvisesTheFileThatItLacks(t *testing.T) {

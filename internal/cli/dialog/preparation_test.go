@@ -231,11 +231,11 @@ func TestDeclinedPreparationPrintsTheOtherChoices(t *testing.T) {
 	runTyped(t, d)
 
 	for _, want := range []string{
-		"  --postgres=URL pg install --confirm\n",
+		"  pg install --postgres URL --confirm\n",
 		"  hook --confirm\n", // --postgres would become the hook's URL for every Goal
 		":PASSWORD\n",
-		"cutover --confirm --tenant default --accept rehearsal_missing --reason 'THE REASON'\n",
-		"cutover --confirm --tenant default --accept needs_service_runtime --reason 'THE REASON'\n",
+		"cutover --tenant default --accept rehearsal_missing --reason 'THE REASON' --postgres URL --confirm\n",
+		"cutover --tenant default --accept needs_service_runtime --reason 'THE REASON' --postgres URL --confirm\n",
 	} {
 		assert.Contains(t, user.unread.String(), want)
 	}

@@ -72,7 +72,8 @@ func (e Entry) adviseNothing() Entry { e.Advice = Advice{Step: None}; return e }
 // onScreen sets the remedy that screens show in place of a general one with several branches.
 func (e Entry) onScreen(remedy string) Entry { e.Advice.Need = remedy; return e }
 
-// adviseRetryTo advises the command in a form that avoids the failure. purpose completes "To ...".
+// adviseRetryTo advises the command in a form that avoids the failure. purpose completes "To ...", or is empty
+// for the command's own.
 func (e Entry) adviseRetryTo(purpose string) Entry {
 	e.Advice = Advice{Step: Retry, Purpose: purpose}
 	return e

@@ -1,5 +1,8 @@
 package reason
 
+// LegacyReadOnly is the code for a LoopX that cannot write to Markdown files.
+const LegacyReadOnly = "legacy_read_only_in_loopx_2_1"
+
 func init() {
 	register("Legacy files",
 		hold("writers_not_stopped",
@@ -117,7 +120,7 @@ func init() {
 		hold("lifecycle_fence_held lifecycle_fence_unreadable",
 			"Releases up to 0.6.0 raise this for a receipt that a refused LoopX command has left.",
 			"Upgrade loopx-migrate.").recheckedByFleet(),
-		acceptableHold("legacy_read_only_in_loopx_2_1",
+		acceptableHold(LegacyReadOnly,
 			"LoopX 2.0 and later cannot write Markdown files.",
 			"With LoopX 2, stay in the store. Accept only if agents use 1.4.2 or earlier.").dependsOnHostOrRelease().causedByInstalledLoopX().ofWholeGoal().
 			acceptIf("agents use LoopX 1.4.2 or earlier"),

@@ -7,7 +7,7 @@ func init() {
 			"Run `status`, and report the message at github.com/loopx-project/loopx-migrate/issues."),
 		failure("interrupted", 130,
 			"A signal stopped the command at a safe point.",
-			"Run it again to continue.").adviseRetryTo("continue"),
+			"Run it again to continue.").adviseRetryTo(""),
 		failure("timeout", 7,
 			"`--timeout` expired.",
 			"Run `status`, then retry with a longer limit.").alsoExits(6).

@@ -72,7 +72,7 @@ func TestCommandsInAnUnlistedProjectStillReachOtherGoals(t *testing.T) {
 	t.Parallel()
 	_, garden := openHomeWithUnlistedFiles(t)
 
-	garden.Expect("loopx-migrate status", 0, "loopx-migrate --goal-id=bakery cutover")
+	garden.Expect("loopx-migrate status", 0, "loopx-migrate cutover --to sqlite --goal-id bakery")
 	garden.Expect(migrateBakery+" --goal-id bakery", 0, "Migrated bakery")
 }
 

@@ -34,7 +34,7 @@ func TestWhatLosesNothingIsOnlyNoted(t *testing.T) {
 	before := string(ContentOf(t, l.StateFile(0)))
 	l.RunCLI("inspect").
 		Want(t, 0, "text_over_500", "todo_id_missing", "role_contradicts_section", "metadata_comment_is_text")
-	l.RunCLI(script).OK(t).WantMatch(t, "long texts move in full", "rows without an id keep", "legacy -> soft_claim")
+	l.RunCLI(script).OK(t).WantMatch(t, "long texts move in full", "rows without an id keep", "becomes soft_claim")
 	l.RunCLI(andBack).OK(t)
 	if after := string(ContentOf(t, l.StateFile(0))); after != before {
 		t.Errorf("the state file was\n%s\nand is\n%s", before, after)

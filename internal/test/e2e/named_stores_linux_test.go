@@ -46,7 +46,7 @@ func TestPostgresMeansTheGoalsRecordedDatabaseAndTenant(t *testing.T) {
 	user.RunCLI("verify postgres").OK(t)
 	recorded := user.With("LOOPX_MIGRATE_POSTGRES=", "PGPASSWORD="+user.DB.Password())
 	recorded.RunCLI("verify postgres").OK(t)
-	recorded.RunCLI("compare --left postgres --right sqlite:copy.sqlite").Want(t, 0, "The stores match")
+	recorded.RunCLI("compare --left postgres --right sqlite:copy.sqlite").Want(t, 0, "The stores of", " match.")
 	recorded.RunCLI("verify postgres --tenant other").Want(t, 3, "in the tenant other")
 }
 

@@ -36,7 +36,7 @@ func TestOldCopyOfARootIsNotAdvisedOnceItIsBehind(t *testing.T) {
 	mount := "or restore " + disk.Root()
 	useCopy := "set common_runtime_root to " + user.Home + "/.loopx"
 	user.Sh("loopx-migrate project --yes && " + useOtherDisk)
-	user.Expect("loopx-migrate status", 6, "first: mount "+mount, useCopy)
+	user.Expect("loopx-migrate status", 6, "Mount "+mount, useCopy)
 
 	user.Sh("cp -a ~/.loopx ~/disk")
 	commitLater(t, side.Ref{Kind: authority.KindSQLite, Goal: "bakery", Path: disk.Database()})

@@ -40,7 +40,7 @@ func TestAMoveSaysWhatTheServerAndTheHookLack_Slow(t *testing.T) {
 	says(2, move+" --yes", []string{"--tenant NAME", "pg install --confirm", "rehearse --arms postgresql", "hook --confirm", line + "PASSWORD", "full_page_writes"}, nil)
 	says(2, move, []string{"--tenant NAME", "pg install --confirm", "rehearse --arms postgresql", "hook --confirm"}, []string{"full_page_writes"})
 	says(2, fmt.Sprintf("cutover --to postgres://127.0.0.1:%d/other", db.Port()), []string{"pg install --confirm --postgres "}, nil)
-	says(3, accepted+" --yes", []string{"(loopx_migrate_not_installed)", "prepare the database:\n  loopx-migrate --tenant=shop pg install"}, []string{"rehearse", "42P01"})
+	says(3, accepted+" --yes", []string{"(loopx_migrate_not_installed)", "prepare the database:\n  loopx-migrate pg install --store-format v1 --tenant shop"}, []string{"rehearse", "42P01"})
 	says(0, "pg install --yes", []string{"is done"}, nil)
 	// Neither variable reaches the hook.
 	says(0, accepted, []string{line + "PASSWORD", "full_page_writes", "ignores PGSSLCRL"}, []string{"pg install"}, "PGPASSWORD="+db.Password(), "PGSSLCRL=crl")

@@ -90,7 +90,7 @@ func TestInteropSecondHostsConnectAsAgents(t *testing.T) {
 	direct, operator := newHost("direct")
 	direct.Sh("loopx bootstrap --goal-id shop --objective Ship")
 	term := openTerminal(operator)
-	for _, turn := range [][2]string{{"$", adopt + " --confirm"}, {"adopt now? [y/N]", "y"}, {"hook now? [y/N]", "y"}} {
+	for _, turn := range [][2]string{{"$", adopt + " --confirm"}, {"Adopt now? [y/N]", "y"}, {"hook now? [y/N]", "y"}} {
 		term.await(turn[0])
 		term.tmux("send-keys", turn[1], "Enter")
 	}

@@ -298,9 +298,9 @@ assert delete_stopped_goal(**goal)["ok"]' && rm -r .loopx`
 	for _, goal := range goals[:4] {
 		assert.NoFileExists(t, filepath.Join(owner.Home, goal.id, ".loopx", "registry.json"))
 	}
-	own := regexp.MustCompile("`(loopx-migrate --goal-id=store restore) --confirm([^`]*)`").FindStringSubmatch(screen.Text)
+	own := regexp.MustCompile("`(loopx-migrate restore [^`]*--goal-id store[^`]*) --confirm`").FindStringSubmatch(screen.Text)
 	require.NotNil(t, own, "%s", screen)
-	owner.Sh("cd store && " + own[1] + " --yes" + own[2] + " && loopx todo add --goal-id store --role agent --text Back")
+	owner.Sh("cd store && " + own[1] + " --yes && loopx todo add --goal-id store --role agent --text Back")
 
 	t.Log("a new machine has uninstalled nothing")
 	owner.Sh("mkdir new && cd new && export HOME=$PWD && ln -s ../backups && " +

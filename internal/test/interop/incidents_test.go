@@ -433,7 +433,7 @@ func TestSwitchoverLeadsToRecordingTheAddress_Slow(t *testing.T) {
 
 	operator := c.operatorAt(next.Port())
 	operator.Expect("loopx-migrate adopt --all", 0, "Record the database's new address")
-	t.Log(operator.Expect("loopx-migrate status", 6, "gents cannot work", "then: loopx-migrate adopt --all"))
+	t.Log(operator.Expect("loopx-migrate status", 6, "gents cannot work", "loopx-migrate adopt --all"))
 	record := operator.RunJSON("loopx-migrate", "--output=json", "status").Next(t)
 	operator.Run(append(record, "--yes")...).OK(t)
 	c.Sh(agentWrite() + " && loopx-migrate status --strict")

@@ -53,7 +53,7 @@ func TestARecurringTodoMovesTwice(t *testing.T) {
 			"; $loopx todo archive-completed --max-active-done 0 --execute" + onShop + "; "
 	)
 	m, move := turnCondition{inMarkdown: true, script: "loopx=$old; " + adds + finishes + adds}.prepare(t)
-	m.Expect(move+" --no-loopx-check", 3, "a recurring Todo", "you can accept this")
+	m.Expect(move+" --no-loopx-check", 3, "a recurring Todo", "to accept this")
 	move += " --accept todo_id_twice"
 	m.Expect(move, 0, "Agents can work")
 	m.Sh("set -e; loopx=loopx; " + finishes)
