@@ -21,6 +21,7 @@ func printFailure(t *testing.T, typed string, refusal *hold.Refusal,
 	a.SetNext(step)
 	var stdout, stderr strings.Builder
 	lines := answer.Lines{Program: []string{"loopx-migrate"}, Words: strings.Fields(typed)}
+	lines.TakesConfirm = func([]string) bool { return true }
 	printer := answer.Printer{Stdout: &stdout, Stderr: &stderr, Lines: lines}
 	require.NoError(t, printer.Text(a))
 	require.NoError(t, printer.JSON(a))

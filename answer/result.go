@@ -13,7 +13,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/records/fact"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -101,7 +100,8 @@ func isLoopXNoteNeedless(result cutover.Result) bool {
 		isReadOnly := func(h hold.Hold) bool { return h.Code == reason.LegacyReadOnly }
 		return result.LoopX.Passed() || slices.ContainsFunc(result.Plan.Holds, isReadOnly)
 	}
-	return result.LoopX.Status == loopx.NotChecked && result.Health != nil && result.Health.Reason == reason.LegacyReadOnly
+	wasSkipped := !result.LoopX.Passed() && !result.LoopX.Unusable()
+	return wasSkipped && result.Health != nil && result.Health.Reason == reason.LegacyReadOnly
 }
 
 // healthExplainsMissingCheck reports whether the sentence on the Goal's health already says

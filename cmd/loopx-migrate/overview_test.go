@@ -74,7 +74,7 @@ func TestAdviceNeverAttests(t *testing.T) {
 		"cutover --to sqlite":                                        "cutover --to sqlite --confirm",
 		"cutover --to sqlite --yes":                                  "cutover --to sqlite --confirm",
 		"freeze --to sqlite --handoff-mode hard_lease":               "freeze --to sqlite --handoff-mode hard_lease --confirm",
-		"cutover --to sqlite --writers-stopped --details":            "cutover --to sqlite --writers-stopped --handoff-mode soft_claim",
+		"cutover --to sqlite --writers-stopped --details":            "cutover --to sqlite --writers-stopped --handoff-mode soft_claim --confirm",
 		"cutover --to sqlite --writers-stopped --max-stall 5m --yes": "cutover --to sqlite --writers-stopped --handoff-mode soft_claim --max-stall 5m --yes",
 	} {
 		combinedIn(l, l.Home).RunCLI(command).Want(t, 3).WantMatch(t, "\n  loopx-migrate "+want+"\n$")
