@@ -223,5 +223,6 @@ func (e *env) compareWithIndependentReaders(ctx context.Context, left, right sid
 	}
 	a.Fact("witness", report)
 	a.Show(view.Witness(report.Verdicts, report.Planted, report.NotChecked)...)
+	a.Tables[0].Title = "Comparison of " + e.globals.GoalID + " by independent readers"
 	return a, report.Refusal()
 }

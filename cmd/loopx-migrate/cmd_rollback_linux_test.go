@@ -39,7 +39,7 @@ func TestAGuessedGoalIsOnlyPreviewed(t *testing.T) {
 	t.Parallel()
 	l := e2e.NewManyGoals(t, 2)
 	l.RunCLI("rollback --yes --goal-id g000").Want(t, 3).WantMatch(t, `rollback --goal-id g00\n$`)
-	l.RunCLI("rollback --yes").Want(t, 2).WantMatch(t, `--goal-id=g01 rollback\n$`)
+	l.RunCLI("rollback --yes").Want(t, 2).WantMatch(t, `rollback --goal-id g01 --confirm\n$`)
 }
 
 func TestRollbackSinceAbortsAMoveByItsLatestCommand(t *testing.T) {

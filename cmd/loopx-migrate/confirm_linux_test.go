@@ -48,7 +48,7 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 	l, dir, registry := inProject(t, "legacy/small") // an old LoopX wrote it last
 	place := filepath.Join(dir, "runtime", "authority", "sqlite-v0")
 	l.RunCLI("cutover --to sqlite"+registry).Want(t, 3).
-		WantMatch(t, "Todo sections are erased", "Location +"+regexp.QuoteMeta(place), `cutover --to sqlite --confirm\n$`)
+		WantMatch(t, "Todo sections are erased", "Location +"+regexp.QuoteMeta(place), `cutover --to sqlite --registry \S+ --confirm\n$`)
 
 	l = e2e.NewManyGoals(t, 1)
 	lock := `{"schema_version": "file_lock_holder_v0", "pid": 4242, "released_at": "2026-12-01T16:00:00Z"}`
