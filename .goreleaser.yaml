@@ -15,10 +15,15 @@ builds:
     flags: [-trimpath, -buildvcs=true]
     ldflags: [-s -w]
     mod_timestamp: "{{ .CommitTimestamp }}"
+    hooks:
+      post:
+        - cmd: '"{{ .Env.PYTHON }}" -m hatchling build --target wheel --directory dist'
+          env: ["WHEEL_PROGRAM={{ .Path }}", "WHEEL_SYSTEM={{ .Os }}/{{ .Arch }}"]
   - <<: *build
     id: loopx-fleet
     binary: loopx-fleet
     main: ./cmd/loopx-fleet
+    hooks: {} # it has no wheel
 
 archives:
   - &archive
@@ -51,6 +56,7 @@ sboms:
 
 checksum:
   name_template: SHA256SUMS
+  extra_files: [{ glob: ./dist/*.whl }]
 
 changelog:
   disable: true

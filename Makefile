@@ -26,11 +26,11 @@
 #   make platforms     type-check the source for macOS and Windows
 #   make test-windows  the Windows build under Wine (CI: test-windows-short)
 #   make test-arm64    the linux/arm64 demo under qemu-user
-#   make test-install  install from an archive and with go install, and run the demos
+#   make test-install  install from an archive, a wheel and the source, and run the demos; needs Python 3.11
 #   make pg-matrix     the PostgreSQL tests against servers 14 to 18 from conda-forge
 #   make fuzz          every fuzz target for FUZZTIME each (default 5m)
 #   make bench         the benchmarks that match BENCH; see docs/development/benchmarks.md
-#   make dist          release archives for SYSTEMS (default all) in dist/; needs Go 1.26.12, or ALLOW_OLD_GO=1
+#   make dist          archives and wheels for SYSTEMS (default all) in dist/; needs pyproject.toml's Go, or ALLOW_OLD_GO=1
 #   make pictures      the screenshots in docs/; needs Chromium and PostgreSQL
 
 SHELL := /bin/bash

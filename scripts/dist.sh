@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the release archives into dist/ with GoReleaser. It publishes nothing.
+# Builds the release archives and wheels into dist/ with GoReleaser. It publishes nothing.
 #
 #   scripts/dist.sh [linux/amd64 ...]
 #
@@ -8,11 +8,11 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # The archives contain Go's standard library. A release candidate has no patch number.
-oldest_patch=12
+oldest=$(sed -n 's/^toolchain = "\(.*\)"$/\1/p' pyproject.toml)
 toolchain=$(go env GOVERSION)
-if [[ $toolchain =~ ^go1\.26(\.([0-9]+))? ]] && ((${BASH_REMATCH[2]:-0} < oldest_patch)) && [[ ${ALLOW_OLD_GO:-} != 1 ]]; then
-    echo "dist: $toolchain lacks the security fixes of go1.26.$oldest_patch." >&2
-    echo "Upgrade Go, or set GOTOOLCHAIN=go1.26.$oldest_patch. For archives that will not be published, set ALLOW_OLD_GO=1." >&2
+if [[ $toolchain =~ ^"${oldest%.*}"(\.([0-9]+))? ]] && ((${BASH_REMATCH[2]:-0} < ${oldest##*.})) && [[ ${ALLOW_OLD_GO:-} != 1 ]]; then
+    echo "dist: $toolchain lacks the security fixes of $oldest." >&2
+    echo "Upgrade Go, or set GOTOOLCHAIN=$oldest. For archives that will not be published, set ALLOW_OLD_GO=1." >&2
     exit 1
 fi
 
@@ -20,6 +20,7 @@ fi
 export GOFLAGS=-trimpath
 
 goreleaser=$(scripts/tool.sh goreleaser)
+python=$(scripts/python-tools.sh)/python
 out=bin/release
 mkdir -p $out/man $out/completions
 
@@ -41,4 +42,5 @@ $out/loopx-migrate completion fish >$out/completions/loopx-migrate.fish
 # GoReleaser has no flag that selects the targets of a release.
 targets=$(tr '/ ' '_,' <<<"$*")
 sed "${targets:+s/targets: .*/targets: [$targets]/}" .goreleaser.yaml >$out/goreleaser.yaml
-VERSION=$version "$goreleaser" release --snapshot --clean --parallelism 1 --timeout 2h --config $out/goreleaser.yaml
+PYTHON=$python VERSION=$version "$goreleaser" release --snapshot --clean --parallelism 1 --timeout 2h --config $out/goreleaser.yaml
+"$python" -m twine --no-color check --strict dist/*.whl

@@ -16,12 +16,16 @@ func runDist(t *testing.T, version, allowOldGo string) string {
 	t.Helper()
 	script, err := os.ReadFile("../../scripts/dist.sh")
 	require.NoError(t, err)
+	project, err := os.ReadFile("../../pyproject.toml")
+	require.NoError(t, err)
 	scripts := filepath.Join(t.TempDir(), "scripts")
 	require.NoError(t, os.Mkdir(scripts, 0o700))
 	for name, text := range map[string]string{
-		"dist.sh": string(script),
-		"tool.sh": "#!/bin/sh\n",
-		"go":      "#!/bin/sh\n[ \"$1\" = env ] && echo '" + version + "' && exit\necho the build began\nexit 1\n",
+		"../pyproject.toml": string(project),
+		"dist.sh":           string(script),
+		"python-tools.sh":   "#!/bin/sh\n",
+		"tool.sh":           "#!/bin/sh\n",
+		"go":                "#!/bin/sh\n[ \"$1\" = env ] && echo '" + version + "' && exit\necho the build began\nexit 1\n",
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(scripts, name), []byte(text), 0o700))
 	}
