@@ -63,9 +63,9 @@ type Options struct {
 	Postgres, Tenant string
 	// Actor is a label that the manifest records beside the system user.
 	Actor string
-	// LoopX is the path of the LoopX that must be able to use the Goal. Empty means loopx on PATH or from
-	// pip install --user, and "none" ignores any installed LoopX. With SkipLoopXCheck its version is still
-	// checked, but it is never run on the Goal.
+	// LoopX is the path of the LoopX that must be able to use the Goal. Empty means loopx on PATH, beside this
+	// program or from pip install --user, and "none" ignores any installed LoopX. With SkipLoopXCheck its version is
+	// still checked, but it is never run on the Goal.
 	LoopX          string
 	SkipLoopXCheck bool
 	// LockTimeout limits the wait for each lock. The default is 30 seconds.

@@ -200,7 +200,7 @@ func (i *Installation) lookPath(name, search string) (string, error) {
 func (i *Installation) findLauncher() (string, error) {
 	path, err := i.lookPath(cmp.Or(i.Program, "loopx"), i.searchPath())
 	if err != nil && i.Program == "" && i.Search == "" {
-		if path := findUserInstall(); path != "" {
+		if path := cmp.Or(findBesideThisProgram(), findUserInstall()); path != "" {
 			return path, nil
 		}
 	}
