@@ -20,6 +20,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/runcache"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -179,6 +180,9 @@ func (e *env) gatewayEnvironment(c *cli.Context, g globals) (*answer.Answer, err
 }
 
 func (e *env) gatewayUnit(c *cli.Context, g globals, root string) (*answer.Answer, error) {
+	if err := runcache.CheckPermanent(e.executablePath); err != nil {
+		return nil, err
+	}
 	socket, err := gatewaySocket(c)
 	if err != nil {
 		return nil, err

@@ -22,6 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/runcache"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -116,6 +117,9 @@ var builtByGoRun = regexp.MustCompile(`/go-build.*/exe/|/[0-9a-f]{64}-d/[^/]+$`)
 func invocationPrefix(arg0 string) []string {
 	if builtByGoRun.MatchString(filepath.ToSlash(arg0)) {
 		return goRunCommand
+	}
+	if path := findExecutable(arg0); runcache.Contains(path) { // only this process has that folder on PATH
+		return []string{path}
 	}
 	return []string{arg0}
 }

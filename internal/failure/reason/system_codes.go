@@ -48,6 +48,9 @@ func init() {
 			"The trial of locks and renames beside the Goal failed.",
 			"Move the runtime root to a local disk.").
 			adviseRetryAfter("move the runtime root to a local disk"),
+		failure("program_in_cache", 3,
+			"`uvx` or `pipx run` has started the program from a cache, and the hook or a service would keep that path.",
+			"Install loopx-migrate with `pipx install` or `uv tool install`, and run the command from that installation."),
 		hold("permission_denied",
 			"You have no grant for this Goal, or lack a database privilege.",
 			"Ask its owner for one.").adviseCommand("grants").

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/records/versioned"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/runcache"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
@@ -40,6 +41,9 @@ func (p Plan) Digest() authority.Digest {
 func (u User) PlanInstall(p loopx.Program, program, postgres string) (Plan, error) {
 	sites, err := findSitePackagesForHook(p)
 	if err != nil {
+		return Plan{}, err
+	}
+	if err := runcache.CheckPermanent(program); err != nil {
 		return Plan{}, err
 	}
 	earlier, err := u.readSettings()
