@@ -39,6 +39,7 @@ jobs:
           node-version: 24
       - run: python -m pip install loopx==2.1.1
       - run: go build ./...
+      - run: python -m pip install . && loopx-migrate version && python -m pip uninstall -y loopx-migrate
       - name: Compile the tests of the packages that differ by system
         run: go vet -tags faultinject,installed ./internal/system/lockfile ./internal/system/pathname ./internal/test/platformtest ./internal/system
       - run: go test -v -tags faultinject,installed -skip PostgreSQL ./internal/test/platformtest
