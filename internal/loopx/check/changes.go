@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
 )
 
 // Change classifies a difference between Markdown files and a store that loses no data and stops no agent. An operator
@@ -27,6 +28,9 @@ var selections = []string{"selected_todo", "agent_lane_next_action"}
 // openGates is the member of that answer with the gates that apply to the agent.
 const openGates = "user_todo_summary.gate_open_items"
 
+// maxListedGates is where LoopX cuts that list, in a store too.
+const maxListedGates = 3
+
 // advicePaths are those decisionPaths that do not say whether an agent may work.
 var advicePaths = map[Reader][]string{
 	Status: {"attention_queue.items.status", "attention_queue.items.waiting_on",
@@ -41,6 +45,8 @@ func (d Difference) isAdvice(reader Reader) bool {
 }
 
 func (d Difference) isCount() bool { return strings.HasSuffix(d.Field, "_count") }
+
+func (d Difference) isGate() bool { return isWithin(d.member, openGates) }
 
 func (d Difference) isDerivedMember() bool {
 	names := strings.Split(d.member, ".")
@@ -59,7 +65,7 @@ func (c *Comparison) classifyChanges(reader Reader, files, store answer) {
 			c.Differences[i].Change = DerivedMember
 		case hasOnlyAdvice:
 			c.Differences[i].Change = OtherAdvice
-		case isHealthier && !d.isCount():
+		case isHealthier && !d.isCount() && !d.isGate():
 			c.Differences[i].Change = BetterHealth
 		}
 	}
@@ -102,19 +108,44 @@ func (c *Comparison) excuseInferredClasses(todos []string) {
 	})
 }
 
-// rejectLostTurn withdraws the excuse of a long list for a turn that the move takes from an agent. An agent that is
-// still eligible has only lost an idle turn, unless a new task class has taken its work.
-func (c *Comparison) rejectLostTurn(p Pair, store answer) {
-	isLostTurn := func(d Difference) bool { return d.member == "should_run" && d.Want == "true" }
-	i := slices.IndexFunc(c.ExcusedChanges, isLostTurn)
-	wasIdle := store.valueAt("state") == "eligible" && len(p.Reclassified) == 0
-	if i < 0 || wasIdle {
-		return
+// withdrawExcuses takes back the excuse for lost work, and for a gate that its cause does not explain. A long list
+// hides Todos from Markdown, and never from a store.
+func (c *Comparison) withdrawExcuses(p Pair, files, store answer) {
+	c.ExcusedChanges = slices.DeleteFunc(c.ExcusedChanges, func(d Difference) bool {
+		if !d.isLostWork(p, files, store) && !d.isUnexplainedGate(files, store) {
+			return false
+		}
+		d.Change = NoChange
+		c.Differences = append(c.Differences, d)
+		return true
+	})
+}
+
+// isLostWork reports whether the store takes an agent's turn, or leaves it a turn without a Todo. An agent that is
+// still eligible, and was offered no Todo, has only lost an idle turn.
+func (d Difference) isLostWork(p Pair, files, store answer) bool {
+	isEligible := store.valueAt("state") == "eligible"
+	hadTodo := todoID(files.valueAt("selected_todo")) != ""
+	switch {
+	case d.member == "selected_todo.todo_id":
+		return d.Change == OtherAdvice && d.Got == jsondiff.Absent && store.valueAt("should_run") == true
+	case d.member != "should_run" || d.Want != "true":
+		return false
+	case p.Across == FromRendered: // the Goal is in a store, so its agents already wait at a hidden gate
+		return isEligible && hadTodo
 	}
-	lost := c.ExcusedChanges[i]
-	lost.Change = NoChange
-	c.Differences = append(c.Differences, lost)
-	c.ExcusedChanges = slices.Delete(c.ExcusedChanges, i, i+1)
+	return !isEligible || hadTodo || len(p.Reclassified) > 0
+}
+
+// isUnexplainedGate reports whether only one answer has a gate, although the other has all of its gates.
+func (d Difference) isUnexplainedGate(files, store answer) bool {
+	switch {
+	case !d.isGate():
+		return false
+	case d.Want == jsondiff.Absent:
+		return files.valueAt("user_todo_summary", "work_counts", "complete") == true
+	}
+	return len(indexIDs(store.valueAt(strings.Split(openGates, ".")...))) < maxListedGates
 }
 
 func (c *Comparison) addExcusedChange(d Difference, change Change) {

@@ -24,6 +24,10 @@ func TestDifferenceIsJudgedByItsConsequence(t *testing.T) {
 		seesSome     = `"s":{"work_counts":{"complete":false}}}`
 		withGate     = `"user_todo_summary":{"gate_open_items":[{"todo_id":"todo_gate"}]}}`
 		gate         = "user_todo_summary.gate_open_items.todo_id"
+		worksOnA     = `{"should_run":true,"state":"eligible","selected_todo":{"todo_id":"todo_a"},`
+		noGates      = `"user_todo_summary":{"gate_open_items":[]}}`
+		threeGates   = `"user_todo_summary":{"gate_open_items":[{"todo_id":"a"},{"todo_id":"b"},{"todo_id":"c"}]}}`
+		longList     = `{"s":{"work_counts":{"complete":false}},`
 	)
 	for name, c := range map[string]struct {
 		reader             Reader
@@ -114,6 +118,53 @@ func TestDifferenceIsJudgedByItsConsequence(t *testing.T) {
 			reader: Quota, pair: Pair{Across: FromRendered},
 			files: `{"should_run":true,` + seesSome, store: `{"should_run":false}`,
 			excused: byField{"should_run": OtherAdvice},
+		},
+		"a turn with a Todo that the store withholds, beside a long list": {
+			reader: Quota, pair: Pair{Across: FromMarkdown},
+			files: worksOnA + seesSome, store: `{"should_run":false,"state":"eligible"}`,
+			remaining: byField{"should_run": NoChange}, excused: byField{selection: OtherAdvice},
+		},
+		"a turn with a Todo that the store withholds, beside a long rendered list": {
+			reader: Quota, pair: Pair{Across: FromRendered},
+			files: worksOnA + seesSome, store: `{"should_run":false,"state":"eligible"}`,
+			remaining: byField{"should_run": NoChange}, excused: byField{selection: OtherAdvice},
+		},
+		"a turn with a Todo that rendered files give by hiding a gate": {
+			reader: Quota, pair: Pair{Across: FromRendered},
+			files:   worksOnA + `"user_todo_summary":{"gate_open_items":[],"work_counts":{"complete":false}}}`,
+			store:   `{"should_run":false,"state":"operator_gate","selected_todo":{"todo_id":"todo_a"},` + withGate,
+			excused: byField{"should_run": OtherAdvice, "state": OtherAdvice, gate: OtherAdvice},
+		},
+		"a turn that has lost its Todo, beside a long list": {
+			reader: Quota, pair: Pair{Across: FromMarkdown},
+			files: worksOnA + seesSome, store: `{"should_run":true,"state":"eligible"}`,
+			remaining: byField{selection: OtherAdvice},
+		},
+		"a gate that only Markdown has, beside a long list": {
+			reader: Quota, pair: Pair{Across: FromMarkdown}, files: longList + withGate, store: `{` + noGates,
+			remaining: byField{gate: NoChange},
+		},
+		"a gate that only rendered files have, beside a long list": {
+			reader: Quota, pair: Pair{Across: FromRendered}, files: longList + withGate, store: `{` + noGates,
+			remaining: byField{gate: NoChange},
+		},
+		"a gate that the store lists after three hidden ones": {
+			reader: Quota, pair: Pair{Across: FromMarkdown}, files: longList + withGate, store: `{` + threeGates,
+			excused: byField{gate: OtherAdvice},
+		},
+		"a gate that only the store has, although only the agents' list is long": {
+			reader: Quota, pair: Pair{Across: FromMarkdown},
+			files: longList + `"user_todo_summary":{"gate_open_items":[],"work_counts":{"complete":true}}}`,
+			store: `{` + withGate, remaining: byField{gate: NoChange},
+		},
+		"better health and a lost gate": {
+			reader: Quota, pair: Pair{Across: FromMarkdown}, files: `{"ok":false,` + withGate, store: `{` + noGates,
+			remaining: byField{"ok": BetterHealth, gate: NoChange},
+		},
+		"better health for a known cause and a lost gate": {
+			reader: Quota, pair: Pair{Across: FromMarkdown, MayBeHealedByMove: true},
+			files: `{"ok":false,` + withGate, store: `{` + noGates,
+			remaining: byField{gate: NoChange}, excused: byField{"ok": BetterHealth},
 		},
 		"a gate that only the store has, although Markdown was read whole": {
 			reader: Quota, pair: Pair{Across: FromMarkdown},

@@ -188,8 +188,8 @@ func comparePairs(reader Reader, answers []answer, pairs []Pair) []Comparison {
 		}
 		if p.Across == FromMarkdown {
 			found[i].excuseInferredClasses(p.Reclassified)
-			found[i].rejectLostTurn(p, answers[p.Got])
 		}
+		found[i].withdrawExcuses(p, answers[p.Want], answers[p.Got])
 		if p.Across.HasMarkdown() && p.BoundTodo != "" {
 			found[i].excuseBinding(reader, p.BoundTodo)
 		}
