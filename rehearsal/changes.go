@@ -45,10 +45,13 @@ func (p readerCopies) findKnownChanges() (bound string, reclassified []string, e
 type namedChanges struct {
 	arms []string
 	list []parity.Difference
+	// adviceMayDiffer holds for the whole Goal, since only the answers about turns tell of a long list.
+	adviceMayDiffer bool
 }
 
 // takeFrom moves the changes of a comparison between two arms into n. With isStrict, only the excused ones move.
 func (n *namedChanges) takeFrom(c *check.Comparison, command string, arms []string, isStrict bool) {
+	n.adviceMayDiffer = n.adviceMayDiffer || c.AdviceMayDiffer
 	changes := slices.Clone(c.ExcusedChanges)
 	var faults []check.Difference
 	for _, d := range c.Differences {
@@ -102,6 +105,10 @@ func (r *run) reportChanges(n namedChanges) {
 	if count == 0 {
 		return
 	}
+	var notes []string
+	if !n.adviceMayDiffer {
+		notes = []string{failures.NoCauseOfAdvice}
+	}
 	r.report.Verdicts = append(r.report.Verdicts, evidence.CheckVerdict{
 		By:          byLoopX,
 		Check:       failures.CheckChanges,
@@ -111,5 +118,6 @@ func (r *run) reportChanges(n namedChanges) {
 		Total:       count,
 		Accepted:    count,
 		Differences: n.list,
+		Notes:       notes,
 	})
 }

@@ -69,6 +69,8 @@ type Comparison struct {
 	Refusal string
 	// ControlError says why a control could not be asked, so that nothing was excused as depending on the path.
 	ControlError error
+	// AdviceMayDiffer is set if a sound LoopX may advise differently: for a long list, a binding or a new task class.
+	AdviceMayDiffer bool
 }
 
 // Difference is a JSON member in which two answers differ.

@@ -233,6 +233,20 @@ func TestDifferenceIsJudgedByItsConsequence(t *testing.T) {
 	}
 }
 
+func TestAdviceMayDifferOnlyForAKnownCause(t *testing.T) {
+	whole := mustDecodeAnswer(t, `{"s":{"work_counts":{"complete":true}}}`)
+	partial := mustDecodeAnswer(t, `{"s":{"work_counts":{"complete":false}}}`)
+	mayDiffer := func(p Pair, files answer) bool {
+		p.Across, p.Got = FromMarkdown, 1
+		return comparePairs(Quota, []answer{files, whole}, []Pair{p})[0].AdviceMayDiffer
+	}
+
+	assert.False(t, mayDiffer(Pair{}, whole), "without a cause")
+	assert.True(t, mayDiffer(Pair{}, partial), "with a long list")
+	assert.True(t, mayDiffer(Pair{BoundTodo: "todo_a"}, whole), "with a binding")
+	assert.True(t, mayDiffer(Pair{Reclassified: []string{"todo_a"}}, whole), "with a new class")
+}
+
 // newDriverThatAnswers adds "ok" and the exit status that belongs to it, unless the answer has that member.
 func newDriverThatAnswers(t *testing.T, answer string) Driver {
 	switch {

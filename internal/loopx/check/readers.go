@@ -183,6 +183,7 @@ func comparePairs(reader Reader, answers []answer, pairs []Pair) []Comparison {
 			continue
 		}
 		found[i] = compareAnswers(reader, p.Across, answers[p.Want], answers[p.Got])
+		found[i].AdviceMayDiffer = answers[p.Want].partial || p.BoundTodo != "" || len(p.Reclassified) > 0
 		if p.MayBeHealedByMove {
 			found[i].dropBetterHealth(reader, p, answers[p.Want], answers[p.Got])
 		}

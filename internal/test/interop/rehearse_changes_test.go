@@ -51,7 +51,9 @@ func TestBoundNextActionIsNamedWhereverTheResultIsUsed(t *testing.T) {
 	owner := newOwnerOfBoundTodo(t)
 	require.Equal(t, "todo_readme", askAnasTodo(owner))
 
-	owner.Expect(rehearsesBakery+" --out ../result.json", 0, "After the move", offersOven)
+	owner.Shell(rehearsesBakery+" --out ../result.json").
+		Want(t, 0, "After the move", offersOven, "have ana claim it", "a higher priority than todo_oven").
+		WantAbsent(t, "at fault")
 
 	owner.Expect(movesBakery, 0, "bound to todo_readme")
 	owner.Expect("loopx-migrate report --rehearsal ../result.json --to ../report", 0, offersOven)
@@ -61,6 +63,10 @@ func TestBoundNextActionIsNamedWhereverTheResultIsUsed(t *testing.T) {
 	assert.Contains(t, string(page), "passed with changes")
 	owner.Expect(movesBakery+" --rehearsal ../result.json --require-rehearsal --yes", 0, offersOven, "as it was rehearsed")
 	assert.Equal(t, "todo_oven", askAnasTodo(owner))
+
+	owner.Sh("loopx todo claim --goal-id bakery --agent-id ana --todo-id todo_readme --claimed-by ana")
+	owner.Sh("loopx todo update --goal-id bakery --agent-id ana --todo-id todo_oven --priority P2")
+	assert.Equal(t, "todo_readme", askAnasTodo(owner), "after the rehearsal's advice")
 }
 
 func TestDialogShowsWhatItsRehearsalHasNamedBeforeItAsks_Slow(t *testing.T) {
@@ -192,7 +198,7 @@ func TestWrongAdviceOfAllStoresIsNamedAndFailsAStrictRehearsal_Slow(t *testing.T
 	rehearses := rehearsesBakery + " --loopx " + faulty
 
 	owner.Expect(rehearses+" --out ../result.json", 0,
-		"ana is offered todo_prices instead of todo_oven", `"Ask the baker" instead of absent`)
+		"ana is offered todo_prices instead of todo_oven", "probably at fault", `"Ask the baker" instead of absent`)
 	owner.Expect(rehearses+" --strict", 4, `"todo_prices"`, ".hint")
 
 	stored, err := os.ReadFile(filepath.Join(owner.Dir, "..", "result.json"))

@@ -19,6 +19,9 @@ import (
 // without failing the rehearsal. The field of a change is LoopX's command, a colon and the member.
 const CheckChanges = "loopx_changes"
 
+// NoCauseOfAdvice is the note of that verdict if the Goal has nothing for which a sound LoopX changes its advice.
+const NoCauseOfAdvice = "no long list, binding of Next Action or new task class can change LoopX's advice"
+
 // The codes of changes. A strict rehearsal fails with them, unless an exception covers the change.
 const (
 	DerivedMemberDiffers = "derived_member_differs"
@@ -66,6 +69,9 @@ func describeChanges(r *evidence.Rehearsal, mergesTodos bool) (clauses []string)
 			continue
 		}
 		clause := c.describe()
+		if c.losesOnlyIdleTurns(changes) {
+			clause = c.agent() + " no longer gets idle turns, in which it was offered no Todo"
+		}
 		if clause == "" && c.Code != HealthImproves { // such a member only follows from better health
 			labels = append(labels, c)
 		}
@@ -86,9 +92,9 @@ func describeChanges(r *evidence.Rehearsal, mergesTodos bool) (clauses []string)
 func describeLabels(changes []change) (clauses []string) {
 	place := map[string]int{} // by command
 	for _, c := range changes {
-		member := c.member + " as " + c.other + " instead of " + c.present
+		member := c.member + " as " + c.other + " instead of " + c.present + c.suspicion
 		if i, isBegun := place[c.command]; isBegun {
-			clauses[i] += ", " + member
+			clauses[i] = strings.TrimSuffix(clauses[i], c.suspicion) + ", " + member
 			continue
 		}
 		place[c.command] = len(clauses)
@@ -103,6 +109,8 @@ type change struct {
 	command, member string
 	// present and other are the values in that kind of store, and in the other.
 	present, other string
+	// suspicion ends the clause about advice that nothing explains.
+	suspicion string
 }
 
 // findChanges returns the changes in agents' turns first.
@@ -118,6 +126,9 @@ func findChanges(r *evidence.Rehearsal) []change {
 			c.present, c.other = c.other, c.present
 		}
 		c.command, c.member, _ = strings.Cut(d.Field, ": ")
+		if d.Code == AdviceDiffers && slices.Contains(r.Verdicts[i].Notes, NoCauseOfAdvice) {
+			c.suspicion = "; this has no known cause, so LoopX is probably at fault"
+		}
 		if d.Code == DerivedMemberDiffers {
 			_, c.member, _ = strings.Cut(c.member, ".") // without the Todo's place in the list
 			ofTodos = append(ofTodos, c)
@@ -151,6 +162,19 @@ func (c change) repeatsOffer(all []change) bool {
 	})
 }
 
+// losesOnlyIdleTurns reports whether the move ends an agent's turns without taking a Todo from it.
+func (c change) losesOnlyIdleTurns(all []change) bool {
+	isLostByMove := c.member == "should_run" && c.present == "true" && c.Values[InMarkdown] == "true"
+	return c.Code == AdviceDiffers && isLostByMove && !slices.ContainsFunc(all, func(o change) bool {
+		return o.member == selectedTodo && o.command == c.command && o.present != jsondiff.Absent
+	})
+}
+
+func (c change) agent() string {
+	_, agent, _ := strings.Cut(c.command, "--agent-id=")
+	return cmp.Or(agent, "the agent")
+}
+
 // isOverlookedGate relies on the rule that a gate is only named if LoopX says that it has read just some Todos.
 func (c change) isOverlookedGate() bool {
 	return c.Code == AdviceDiffers && c.member == openGate && c.Values[InMarkdown] == jsondiff.Absent
@@ -158,8 +182,7 @@ func (c change) isOverlookedGate() bool {
 
 // describe returns "" for a member that has no words of its own.
 func (c change) describe() string {
-	_, agent, _ := strings.Cut(c.command, "--agent-id=")
-	agent = cmp.Or(agent, "the agent")
+	agent := c.agent()
 	values := c.other + " instead of " + c.present
 	offers := nameOffer(c.other) + " instead of " + nameOffer(c.present)
 	switch {
@@ -190,9 +213,10 @@ func (c change) explainOffer() string {
 	const cause = ", because only Markdown follows the binding of Next Action"
 	switch {
 	case c.Code != NextActionUnbound:
-		return ""
-	case c.present == c.Values[InMarkdown]:
-		return cause + "; change claims or priorities if " + c.present + " should come first"
+		return c.suspicion
+	case c.present == c.Values[InMarkdown]: // a store ranks by claim first, and then by priority
+		return cause + "; to keep " + c.present + " first, have " + c.agent() + " claim it, " +
+			"and give it a higher priority than " + c.other
 	}
 	return cause
 }

@@ -41,7 +41,8 @@ func TestChangesAreToldFromWhereTheGoalIs(t *testing.T) {
 	const cause = ", because only Markdown follows the binding of Next Action"
 
 	assert.Equal(t, []string{
-		"ana is offered todo_b instead of todo_a" + cause + "; change claims or priorities if todo_a should come first",
+		"ana is offered todo_b instead of todo_a" + cause +
+			"; to keep todo_a first, have ana claim it, and give it a higher priority than todo_b",
 		"ana gets turns instead of none",
 		"the agent is offered todo_b instead of no Todo",
 		"`loopx quota should-run --agent-id=ana` gives decision as observe instead of run",
@@ -68,6 +69,36 @@ func TestEachAgentsChangeIsToldOnceAndBeforeTheLabels(t *testing.T) {
 		"`loopx quota should-run --agent-id=ana` gives agent_lane_next_action.todo_id as absent instead of todo_a, " +
 			"decision as observe instead of run, effective_action as poll instead of normal_run",
 	}, failures.ListChanges(r))
+}
+
+func TestAdviceWithoutAKnownCauseIsBlamedOnLoopX(t *testing.T) {
+	r := newResultWithChanges(authority.KindLegacy,
+		newChange("advice_differs", "", anasTurn+"decision", "run", "observe"),
+		newChange("advice_differs", "", anasTurn+"effective_action", "normal_run", "poll"),
+		newChange("advice_differs", "todo_a", anasTurn+"selected_todo.todo_id", "todo_a", "todo_b"),
+		newChange("derived_member_differs", "todo_a", "todo list: todos[0].links", "1", "absent"))
+	r.Verdicts[0].Notes = []string{failures.NoCauseOfAdvice}
+	const blame = "; this has no known cause, so LoopX is probably at fault"
+
+	assert.Equal(t, []string{
+		"ana is offered todo_b instead of todo_a" + blame,
+		"links of todo_a is absent instead of 1",
+		"`loopx quota should-run --agent-id=ana` gives decision as observe instead of run, " +
+			"effective_action as poll instead of normal_run" + blame,
+	}, failures.ListChanges(r))
+}
+
+func TestOnlyALostTurnWithoutATodoIsCalledIdle(t *testing.T) {
+	lostTurn := newChange("advice_differs", "", anasTurn+"should_run", "true", "false")
+	gainedTurn := newChange("advice_differs", "", anasTurn+"should_run", "false", "true")
+	lostTodo := newChange("advice_differs", "todo_a", anasTurn+"selected_todo.todo_id", "todo_a", "absent")
+
+	assert.Equal(t, []string{"ana no longer gets idle turns, in which it was offered no Todo"},
+		failures.ListChanges(newResultWithChanges(authority.KindLegacy, lostTurn)))
+	assert.Contains(t, failures.ListChanges(newResultWithChanges(authority.KindLegacy, lostTodo, lostTurn)),
+		"ana no longer gets turns", "as in a result of 0.17.0")
+	assert.Equal(t, []string{"ana no longer gets turns"},
+		failures.ListChanges(newResultWithChanges(authority.KindSQLite, gainedTurn)))
 }
 
 var overlookedGate = newChange("advice_differs", "todo_gate", anasTurn+"user_todo_summary.gate_open_items.todo_id",
