@@ -79,7 +79,7 @@ func wantFailure(t *testing.T, owner user, command, agent, member string) {
 	owner.T = t
 	out := filepath.Join(t.TempDir(), "result.json")
 
-	t.Log(owner.Expect(strings.Replace(command, " --out ~/result.json", "", 1)+" --out "+out, 4))
+	owner.Expect(strings.Replace(command, " --out ~/result.json", "", 1)+" --out "+out, 4)
 
 	text, err := os.ReadFile(out)
 	require.NoError(t, err)
@@ -129,7 +129,7 @@ func TestSupportedReleasesPassTheManualsGoal_Slow(t *testing.T) {
 				command = withOneStore(command)
 			}
 
-			t.Log(maintainer.Shell("rm -f ~/result.json; "+command).Want(t, 0).WantAbsent(t, "After the move").Text)
+			maintainer.Shell("rm -f ~/result.json; "+command).Want(t, 0).WantAbsent(t, "After the move")
 		})
 	}
 }
