@@ -127,6 +127,7 @@ type adoption struct {
 	lostOperations             []string         // ids of operations that the authority may lack
 	reserved                   int              // how many of lostOperations the server newly refuses
 	lostEpochs                 map[string]int64 // by Todo, the highest lease epoch that lost commits issued
+	isServerUnchanged          bool             // the server has taken no commit since it lost the last seen ones
 
 	action         adoptAction
 	serverState    authority.Glance // the Goal's head, fence and owner in the server
@@ -624,7 +625,23 @@ func (a *adoption) skipLostLeaseEpochs(ctx context.Context) error {
 	if len(a.lostEpochs) == 0 || unwritable || a.storeTraits(a.authorityAfterAdoption().Kind).IsMarkdown {
 		return nil
 	}
-	return side.RaiseLeaseEpochs(ctx, a.flow.Goal(), a.authorityAfterAdoption(), a.req.OperationID, a.lostEpochs)
+	skip := side.RaiseLeaseEpochs
+	if a.hasNoCommitsSinceLoss() {
+		skip = side.SupersedeLeases
+	}
+	return skip(ctx, a.flow.Goal(), a.authorityAfterAdoption(), a.req.OperationID, a.lostEpochs)
+}
+
+// hasNoCommitsSinceLoss reports whether the store that continues is known to have taken no commit, and so no lease,
+// since the lost commits began.
+func (a *adoption) hasNoCommitsSinceLoss() bool {
+	c := a.chosen
+	wasOutOfUse := !c.Selected && (c.Ref.Tenant == "" || c.Fence != "")
+	isAsLastMoved := c.End() == a.lastHeadInManifest().Cursor
+	if a.action == actionReconcile && (wasOutOfUse || isAsLastMoved || a.repair.Rebuilds) {
+		return true
+	}
+	return a.isServerUnchanged && a.authorityAfterAdoption().Tenant != ""
 }
 
 // updateManifest records the accepted holds and any new database identity in the manifest, and closes

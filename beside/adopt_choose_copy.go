@@ -283,6 +283,8 @@ func (a *adoption) addHoldIfSeenCommitsLost(ctx context.Context, ref side.Ref) e
 		return err
 	}
 	a.noteLostOperationsAndEpochs(operations, a.lastSeen.Epochs)
+	isCountExact := len(operations) < len(a.lastSeen.Operations) // only a server's operations are remembered
+	a.isServerUnchanged = isCountExact && state.End.Cursor+n == a.lastSeen.Cursor
 	detail := describeMissingCommits(n, a.lastSeen.Cursor) + a.noteLostEpochsOfJoinedHosts(ctx, ref, a.lastSeen.Cursor-min(n, a.lastSeen.Cursor))
 	a.resetSeen = true
 	// The cursor in the hold is capped at the last commit that this host saw, so that commits beyond

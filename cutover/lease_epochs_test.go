@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"os"
 	"slices"
 	"testing"
 
@@ -85,6 +86,53 @@ func assertEpochsAtLeast(r *rig.Rig, kind authority.Kind, granted leaseEpochs) {
 	for todo, epoch := range granted {
 		require.Contains(r.T, leases, todo, "a Todo's epoch was forgotten")
 		assert.GreaterOrEqual(r.T, leases[todo]["lease_epoch"], epoch, "the epoch of %s fell", todo)
+	}
+}
+
+// setLeasesRunning marks every lease as running, and returns their Todos.
+func setLeasesRunning(r *rig.Rig, kind authority.Kind) []string {
+	r.Helper()
+	history := r.OpenStore(kind, side.AccessWrite)
+	head, err := history.Load(r.Context())
+	require.NoError(r.T, err)
+	var decoded rig.DecodedHead
+	require.NoError(r.T, json.Unmarshal(head.Projection, &decoded))
+	leases := decoded.Records("leases")
+	for _, lease := range leases {
+		lease["status"] = "active"
+	}
+	_, err = history.Commit(r.Context(), authority.CommitRequest{
+		Expected:    head.Revision,
+		OperationID: "leases-running",
+		Events:      []byte("[]"),
+		Projection:  replaceLeases(r.T, head.Projection, leases),
+		Receipts:    []byte("[]"),
+	})
+	require.NoError(r.T, errors.Join(err, history.Close()))
+	return slices.Collect(maps.Keys(leases))
+}
+
+func TestRollbackOfAMissingTargetReleasesOnlySupersededLeases_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := rig.NewFull(t, "goal-file-v1")
+	running := setLeasesRunning(r, authority.KindFile)
+	require.Greater(t, len(running), 1)
+	r.MigrateToSQLite()
+	granted := grantLeases(r, authority.KindSQLite)
+	require.NoError(t, side.SaveLastSeen(t.Context(), r.Flow.Goal(), r.PeekAtStatus().Position.Newest()))
+	require.NoError(t, os.Remove(r.Flow.Place.Database()))
+
+	r.Run(cutover.Request{
+		Command: cutover.CommandRollback,
+		Accept:  []manifest.Accepted{{Hold: hold.TargetRewound, Record: "0", Owner: "ops", Reason: "no backup"}},
+	})
+
+	var head rig.DecodedHead
+	require.NoError(t, json.Unmarshal(r.ReadHead(authority.KindFile).Projection, &head))
+	for _, todo := range running {
+		_, isSuperseded := granted[todo]
+		assert.Equal(t, isSuperseded, head.Records("leases")[todo]["status"] == "released", todo)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -108,11 +109,14 @@ type epochSkip struct {
 	g         *Goal
 	operation string
 	epochs    map[string]int64
+	// releases is set if the lost commits continued this very head, so that their leases have replaced its own.
+	releases bool
 }
 
 // newEpochSkip returns the commit that skips the lease epochs of the store that is being abandoned.
 func newEpochSkip(ctx context.Context, g *Goal, m *manifest.Manifest) epochSkip {
-	return epochSkip{g, epochSkipID(m.Intent.OperationID), highestEpochsOfAbandonedStore(ctx, g, m)}
+	epochs := highestEpochsOfAbandonedStore(ctx, g, m)
+	return epochSkip{g: g, operation: epochSkipID(m.Intent.OperationID), epochs: epochs, releases: true}
 }
 
 func epochSkipID(operation string) string {
@@ -120,12 +124,24 @@ func epochSkipID(operation string) string {
 }
 
 // RaiseLeaseEpochs raises the lease epochs in a live store above the given epochs, which were issued in
-// commits that the store has lost. It retries if an agent commits at the same time.
-func RaiseLeaseEpochs(ctx context.Context, g *Goal, live Ref, operation string, epochs map[string]int64) (err error) {
+// commits that the store lacks. Running leases stay with their holders. It retries if an agent commits at the
+// same time.
+func RaiseLeaseEpochs(ctx context.Context, g *Goal, live Ref, operation string, epochs map[string]int64) error {
+	return epochSkip{g: g, operation: epochSkipID(operation), epochs: epochs}.commitBesideAgents(ctx, live)
+}
+
+// SupersedeLeases is [RaiseLeaseEpochs] for a store whose head the lost commits continued. A running lease with a
+// lower epoch has ended in those commits, and is released.
+func SupersedeLeases(ctx context.Context, g *Goal, live Ref, operation string, epochs map[string]int64) error {
+	skip := epochSkip{g: g, operation: epochSkipID(operation), epochs: epochs, releases: true}
+	return skip.commitBesideAgents(ctx, live)
+}
+
+func (e epochSkip) commitBesideAgents(ctx context.Context, live Ref) (err error) {
 	const tries = 10
 	live.Access = AccessWrite
 	for range tries {
-		err = epochSkip{g, epochSkipID(operation), epochs}.commitTo(ctx, live)
+		err = e.commitTo(ctx, live)
 		if !errors.Is(err, authority.ErrConflict) {
 			return err
 		}
@@ -137,6 +153,9 @@ func RaiseLeaseEpochs(ctx context.Context, g *Goal, live Ref, operation string, 
 // be skipped.
 func (e epochSkip) buildTransaction(now authority.Head) (authority.Transaction, bool) {
 	next := head.Of(now.Projection)
+	if e.releases {
+		e.releaseSupersededLeases(&next)
+	}
 	if !next.RaiseEpochs(e.epochs, e.g.now()) {
 		return authority.Transaction{}, false
 	}
@@ -146,6 +165,19 @@ func (e epochSkip) buildTransaction(now authority.Head) (authority.Transaction, 
 	event.SetText("operation_id", e.operation)
 	events := authority.Canonical(canonical.List(event.Spell()))
 	return authority.Transaction{Cursor: now.Cursor + 1, OperationID: e.operation, Events: events, Receipts: events, Projection: next.Spell()}, true
+}
+
+// releaseSupersededLeases keeps a former holder from becoming the newest one when its lease's epoch is raised.
+func (e epochSkip) releaseSupersededLeases(h *head.Head) {
+	now := e.g.now().UTC().Format(time.RFC3339)
+	for todo, epoch := range h.Epochs() {
+		if lease := h.Leases.Of(todo); epoch < e.epochs[todo] && lease.Text("status") == "active" {
+			lease.SetText("status", "released")
+			lease.SetText("released_at", now)
+			lease.SetText("updated_at", now)
+			h.Leases.Put(todo, lease.Spell())
+		}
+	}
 }
 
 func (e epochSkip) commitTo(ctx context.Context, to Ref) error {

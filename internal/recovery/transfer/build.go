@@ -57,7 +57,7 @@ func (x *restore) verifyStagedStore(ctx context.Context) (side.Verification, err
 	if err != nil || len(x.here.epochs) == 0 {
 		return proof, err
 	}
-	if err := side.RaiseLeaseEpochs(ctx, g, ref, x.r.OperationID, x.here.epochs); err != nil {
+	if err := side.SupersedeLeases(ctx, g, ref, x.r.OperationID, x.here.epochs); err != nil {
 		return proof, err
 	}
 	if err := g.Stores.Settle(ctx, ref); err != nil {
