@@ -1,12 +1,12 @@
 package cutover
 
 import (
-	"bytes"
 	"context"
 	"slices"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
@@ -68,21 +68,13 @@ func (f *Flow) loopXObeysSelector() bool {
 // that began under the old selector.
 func (d direction) freezeSelectorSoReadersWait(ctx context.Context) (err error) {
 	runtimes := make(chan []int, 1)
-	go func() { runtimes <- system.Processes(isLoopXBackgroundProcess) }()
+	go func() { runtimes <- loopx.ListAgentsProcesses() }()
 	d.run.resumeReaders, err = fence.Suspend(d.run.f.Place, d.run.m)
 	if err == nil && !d.from.Traits().IsMarkdown { // Markdown files are not moved, so reads in flight are safe
 		limit := min(time.Until(d.run.timer.expiryTime())/2, maxIdleWait+deadline.ExtraPatience)
 		awaitProcessesIdle(ctx, <-runtimes, limit)
 	}
 	return err
-}
-
-// isLoopXBackgroundProcess reports whether a command line is that of LoopX's background process,
-// which reads the stores for agents. It excludes the processes that loopx-migrate starts for its
-// own checks.
-func isLoopXBackgroundProcess(args []byte) bool {
-	return bytes.Contains(args, []byte("effect_runtime_server.ts\x00--info\x00")) &&
-		!bytes.Contains(args, []byte("loopx-migrate-loopx-"))
 }
 
 // awaitProcessesIdle waits until each process has been idle once, which shows that its earlier reads have

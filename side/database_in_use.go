@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -20,7 +21,7 @@ const gracePeriod = 2 * time.Second
 
 // OpenDatabaseHolds returns a hold for each process that keeps the live SQLite database open for longer than
 // a LoopX command does. An open database is never moved, so such a process would prolong the
-// downtime.
+// downtime. LoopX's own background process raises none: it closes the database once the freeze stops the agents.
 func OpenDatabaseHolds(ctx context.Context, g *Goal, m *manifest.Manifest, live Role) (holds []hold.Hold) {
 	old, is := g.Endpoint(m, live).(sqliteStore)
 	if !is {
@@ -28,7 +29,11 @@ func OpenDatabaseHolds(ctx context.Context, g *Goal, m *manifest.Manifest, live 
 	}
 	database := old.defaultLocationRef(AccessReadOnly).Path
 	last := system.DatabaseUsers(database)
-	stay := slices.Clone(last)
+	if len(last) == 0 {
+		return nil
+	}
+	ofLoopX := loopx.ListAgentsProcesses()
+	stay := slices.DeleteFunc(slices.Clone(last), func(pid int) bool { return slices.Contains(ofLoopX, pid) })
 	for until := time.Now().Add(gracePeriod); len(stay) > 0 && time.Now().Before(until); {
 		if lockfile.Pause(ctx, gracePeriod/20) != nil {
 			return nil
