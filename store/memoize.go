@@ -25,6 +25,9 @@ type memoizedStores struct {
 	heads   map[memoKey]authority.Head
 }
 
+// Unwrap returns the stores whose answers are cached.
+func (m *memoizedStores) Unwrap() side.Drivers { return m.Drivers }
+
 type memoKey struct {
 	server, tenant, goal, quarantine string
 	marked                           authority.Cursor

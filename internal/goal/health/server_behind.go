@@ -3,11 +3,13 @@ package health
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/records/detachment"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
@@ -35,6 +37,7 @@ func (x examination) reportServerBehind(ctx context.Context) {
 		if len(x.Next) > 0 && x.Next[0].Do.Command == "restore" {
 			x.Next = slices.Insert(x.Next, 1, x.adviseRescueFromFormerPrimary(ctx, *selected))
 		}
+		x.adviseCheckOfHostsFirst()
 		return
 	case h.showsLostCommits() && h.database.Finding == reconcile.AddressOutdated:
 		x.Next = []position.NextStep{x.Position.Remedy("", position.Request{Command: position.CommandAdopt})}
@@ -51,6 +54,20 @@ func (x examination) reportServerBehind(ctx context.Context) {
 		restore.Ends = selected.Provider
 		x.Next = slices.Insert(x.Next[:min(2, len(x.Next))], 0, restore)
 	}
+	x.adviseCheckOfHostsFirst()
+}
+
+// adviseCheckOfHostsFirst applies to a URL with several hosts. A former primary among them lacks commits too, and the
+// other steps would continue the Goal there.
+func (x examination) adviseCheckOfHostsFirst() {
+	g := x.env.Goal()
+	address, _ := pgurl.Parse(g.Live(side.LocateInServer(g, nil), side.AccessReadOnly).Server) // it has been connected to
+	if len(x.Next) == 0 || !strings.Contains(address.Host(), ",") {
+		return
+	}
+	const check = "make sure that only one of the URL's hosts takes writes: stop a former primary, and run status again"
+	const otherwise = ". If commits are still missing, "
+	x.Next[0].Need = strings.TrimSuffix(check+otherwise+x.Next[0].Need, otherwise)
 }
 
 // adviseRescueFromFormerPrimary returns the restore of the commits that only a replaced server has. That server must

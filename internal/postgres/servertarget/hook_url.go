@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
@@ -40,13 +41,22 @@ func TryHookURL(ctx context.Context, goals []*side.Goal, hook plain.User, progra
 		if isChange && (fault.Cause != "" || t.areTwoDatabases(ctx, store, present, url)) {
 			fault.WorksNow = t.findFault(ctx, g, store, present).Cause == ""
 		}
-		if fault.WorksNow && fault.Cause == "" {
+		isCopy := fault.Cause == "" && t.isCopy(ctx, store, url, host.Postgres, present)
+		switch {
+		case fault.Cause != "":
+		case fault.WorksNow && (isCopy || host.Postgres == ""):
 			fault.Cause = "it names a copy of the database, and the original still takes their writes"
-			fault.Remedy = "stop or drop the original, once the copy has all its commits"
-		}
-		if fault.Cause == "" && t.isCopy(ctx, store, url, host.Postgres, present) {
+			fault.Remedy = "correct that URL. Only if the copy has all commits and is to replace the original, " +
+				"stop or rename the original"
+		case isCopy:
 			fault.IsCopy = true
 			fault.Cause = "it names a copy of the database, and the original still answers and may have later commits"
+		case fault.WorksNow && !t.hasAllWorkOf(ctx, g, store, url, present):
+			export := screen.GoalCommand(ctx, g.Place.GoalID(), "export --from", present,
+				"--tenant", store.Tenant, "--to", "sqlite:FILE", "--confirm")
+			fault.Cause = "the hook now reaches another database, which may have commits that the recorded one lacks"
+			fault.Remedy = "keep the hook's URL if its database has replaced the recorded one. If it is a copy, " +
+				"stop the agents, save each Goal's commits as with " + export + ", and stop or rename that copy"
 		}
 		if fault.Cause != "" {
 			faults = addFault(faults, fault, g.Place.GoalID())
@@ -124,6 +134,23 @@ func (t hookTrial) findFault(ctx context.Context, g *side.Goal, store manifest.B
 func (t hookTrial) areTwoDatabases(ctx context.Context, store manifest.Binding, first, second string) bool {
 	return !pgurl.Equivalent(first, second) &&
 		reconcile.AreTwoDatabases(t.logIn(ctx, store, first), t.logIn(ctx, store, second))
+}
+
+// hasAllWorkOf reports whether the database at url is known to have every commit that agents made in the other one.
+func (t hookTrial) hasAllWorkOf(ctx context.Context, g *side.Goal, store manifest.Binding, url, other string) bool {
+	var copies []reconcile.Copy
+	for _, address := range []string{url, other} {
+		ref := g.Live(store, side.AccessReadOnly)
+		if ref.Server = pgurl.WithSavedPassword(address, t.hook.Home); ref.Server == "" {
+			return false
+		}
+		c, err := reconcile.Read(ctx, g, ref)
+		if err != nil || c.Damaged {
+			return false
+		}
+		copies = append(copies, c)
+	}
+	return len(copies[1].WorkAfter(copies[1].Shared(copies[0].History))) == 0
 }
 
 // isCopy reports whether url reaches another database than the recorded one. The hook may have a password for that only

@@ -39,10 +39,13 @@ func (d *DatabaseCheck) compareAddresses(ctx context.Context) {
 		return
 	}
 	recorded := isSameOne
-	if asksRecord {
+	switch {
+	case asksRecord:
 		recorded = d.compareWithRecord(ctx)
-	} else if isRedirected {
+	case isRedirected:
 		recorded = d.compareWithoutVariables(ctx)
+	case plain.HasFallenBack(d.g.Stores, d.used.url):
+		recorded = d.compareWithRecordAsAgents(ctx)
 	}
 	switch {
 	case recorded != notCompared && (d.isUnselected || pgurl.SameRoute(d.hookURL, d.recordedURL)):
@@ -88,6 +91,21 @@ func (d *DatabaseCheck) askRecordedAddressAsHook(ctx context.Context) {
 	if reply := d.readAt(ctx, hook); reply.now.Standby {
 		d.recorded = reply
 	}
+}
+
+// compareWithRecordAsAgents is for a command that has read at the hook's address, because the recorded one refuses its
+// login. The hook's role may still have a password there.
+func (d *DatabaseCheck) compareWithRecordAsAgents(ctx context.Context) sameness {
+	_, url := pgurl.Strengthen(pgurl.WithRoleOf(d.recordedURL, d.hookURL), d.hookURL)
+	if url = LoginOfHook(url); url == "" {
+		return notCompared
+	}
+	reply := d.readAt(ctx, url)
+	recorded := d.compareWithReply(ctx, reply)
+	if recorded == isOtherCopy {
+		d.recorded = reply
+	}
+	return recorded
 }
 
 // compareWithoutVariables is for a recorded URL that a variable such as PGPORT has led elsewhere.

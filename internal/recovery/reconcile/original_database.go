@@ -45,7 +45,7 @@ func CheckOriginalIsGone(ctx context.Context, g *side.Goal, store manifest.Bindi
 		"%s names a copy, and the original database still answers at the recorded address, perhaps with later commits",
 		login.NameSource(url)).
 		WithRemedy("correct or remove " + login.NameSetting(url) +
-			". Only if the copy has all commits and is to replace the original, stop or drop the original")
+			". Only if the copy has all commits and is to replace the original, stop or rename the original")
 }
 
 // hasLostGoal reports whether the database at url is known to have no commits of the Goal. Row-level security hides

@@ -28,6 +28,9 @@ func (u User) WithFallback(stores side.Drivers, purpose login.Purpose) side.Driv
 
 // HasFallenBack reports whether stores have read with the hook's login in place of url.
 func HasFallenBack(stores side.Drivers, url string) bool {
+	if cache, is := stores.(interface{ Unwrap() side.Drivers }); is {
+		stores = cache.Unwrap()
+	}
 	f, is := stores.(*fallbackStores)
 	if !is {
 		return false
@@ -106,8 +109,9 @@ func (f *fallbackStores) findLogin(ctx context.Context, ref side.Ref) (string, a
 		return hooks.Server, found, nil
 	case hasReplaced && (errHook != nil || found.Identity != f.expectedIdentity(ref)):
 		return hooks.Server, found, errHook // this is what has changed; the other login was refused all along
-	case diagnosis.Of(errHook).IsWrongPassword() && pgurl.SameAddress(hooks.Server, ref.Server):
-		return hooks.Server, found, errHook // this is the password to correct, since agents need it too
+	case errHook != nil && pgurl.SameAddress(hooks.Server, ref.Server):
+		// This is what stops the agents. A pooler refuses the other login by itself, even while its server is down.
+		return hooks.Server, found, errHook
 	}
 	return ref.Server, own, err
 }
