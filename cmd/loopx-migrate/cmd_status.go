@@ -88,7 +88,11 @@ func (e *env) showStatusOnce(ctx context.Context, g globals) (*answer.Answer, er
 
 // showStrictStatus is showStatusOnce for --strict. The screen ends with the verdict, since warnings may not decide it.
 func (e *env) showStrictStatus(ctx context.Context, g globals) (*answer.Answer, error) {
-	a, err := e.showStatus(ctx, g, strict.Check)
+	var needsStep bool
+	a, err := e.showStatus(ctx, g, func(s cutover.Status) error {
+		needsStep = strict.NeedsNextStep(s)
+		return strict.Check(s)
+	})
 	if a == nil || a.Night == nil {
 		return a, err
 	}
@@ -98,7 +102,7 @@ func (e *env) showStrictStatus(ctx context.Context, g globals) (*answer.Answer, 
 	}
 	// Plain status offers a rollback or a migration where no step is needed. Neither answers this failure.
 	offersMove := len(a.Ways) > 0 && a.Ways[0].Need == "" && wording.Moves(a.Ways[0].Argv[0])
-	if len(a.Ways) == 0 || (offersMove && e.outcome.Health.Answer != "no") {
+	if len(a.Ways) == 0 || (offersMove && !needsStep && e.outcome.Health.Answer != "no") {
 		a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: "correct what status reports"})
 	}
 	return a, err

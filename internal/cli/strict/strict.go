@@ -29,13 +29,19 @@ func Check(s cutover.Status) error {
 	if h.Running.PID != 0 { // the command that is at work takes the next step
 		return nil
 	}
-	if row := s.Position.Row(); !row.Idle && row.ID != "not_migrated" {
+	if NeedsNextStep(s) {
 		return needsAttention(s.Position.Describe())
 	}
 	if HasServerReturned(s) {
 		return needsAttention("a server that was given up answers again")
 	}
 	return nil
+}
+
+// NeedsNextStep reports whether the Goal's state waits for an operator, as in an unfinished move.
+func NeedsNextStep(s cutover.Status) bool {
+	row := s.Position.Row()
+	return !row.Idle && row.ID != "not_migrated"
 }
 
 // HasServerReturned reports whether a server that was given up answers again, and the owner has yet to deal with it.
