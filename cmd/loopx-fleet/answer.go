@@ -22,6 +22,7 @@ type answer struct {
 	tables    []screen.Table // for text output
 	sentence  string
 	next      [][]string // the next commands, without the program's name
+	isTypo    bool       // next has the correction of a mistyped command
 }
 
 // addNextCommand adds a command that the answer advises to run next. It ignores an empty command.
@@ -96,24 +97,26 @@ func (e *env) writeText(out, complaint *bytes.Buffer, refusal *hold.Refusal) err
 		return err
 	}
 	if refusal != nil {
-		p := screen.Problem{Action: strings.TrimSpace("loopx-fleet " + e.answer.command), Cause: strings.TrimSuffix(refusal.Sentence, "."), Code: refusal.Reason,
-			Next: e.formatNextCommands(), Wrap: screen.Terminal(e.stderr)}
+		p := screen.Problem{
+			Action: strings.TrimSpace("loopx-fleet " + e.answer.command),
+			Cause:  strings.TrimSuffix(refusal.Sentence, "."),
+			Code:   refusal.Reason,
+			Wrap:   screen.Terminal(e.stderr),
+		}
 		if refusal.Err != nil {
 			p.Details = []string{refusal.Err.Error()}
 		}
-		complaint.WriteString(p.Text(false))
+		complaint.WriteString(p.Text(false) + e.formatOffers())
 		return nil
 	}
 	if e.answer.sentence != "" {
 		fmt.Fprintf(out, "%s\n", screen.CleanLines(e.answer.sentence, ""))
 	}
-	if lines := e.formatNextCommands(); len(lines) > 0 {
-		fmt.Fprintf(out, "\nnext:\n  %s\n", strings.Join(lines, "\n  "))
-	}
+	out.WriteString(e.formatOffers())
 	return nil
 }
 
-// formatNextCommands returns the next commands in a form that can be pasted into a shell.
+// formatNextCommands returns the next commands for JSON, in a form that can be pasted into a shell.
 func (e *env) formatNextCommands() []string {
 	lines := make([]string, len(e.answer.next))
 	for i, words := range e.answer.next {

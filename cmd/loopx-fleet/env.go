@@ -105,6 +105,7 @@ func (e *env) run(ctx context.Context, args []string) int {
 		err = hold.Refuse(hold.KindUsage, mistaken.Reason, "%s", mistaken.Sentence)
 		e.typedGlobals = nil // the corrected command already includes them
 		e.answer.addNextCommand(mistaken.Meant...)
+		e.answer.isTypo = true
 	}
 	return e.printAnswer(err, words.WantsJSON(args, nil))
 }
