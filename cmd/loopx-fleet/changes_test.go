@@ -27,4 +27,5 @@ func TestDraftRepeatsWhatARehearsalHasNamed_Slow(t *testing.T) {
 
 	assert.Regexp(t, `north/harbour/crane +`+change.Record, out)
 	assert.Contains(t, out, "Every Goal is ready")
+	assert.Regexp(t, `north/harbour/crane +`+change.Record, ada.types(0, "start", "spring"))
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,7 +49,10 @@ func (e *env) planCommand() *cli.Command {
 			&cli.BoolFlag{Name: "rehearse", Usage: "have the agents rehearse each migration on copies first; PostgreSQL asks for it"},
 			&cli.BoolFlag{Name: "second-person", Usage: "somebody else has to approve the plan before it starts"},
 			&cli.BoolFlag{Name: "writers-stopped", Usage: "for Goals in Markdown files: you say that no LoopX 0.5.1, editor or script writes to them"},
-			&cli.StringFlag{Name: "handoff-mode", Usage: "for Goals in Markdown files that have not chosen a handoff mode `soft_claim|hard_lease`"},
+			&cli.StringFlag{
+				Name:  "handoff-mode",
+				Usage: "for Goals in Markdown files that have not chosen a handoff mode `auto|soft_claim|hard_lease`",
+			},
 			&cli.BoolFlag{Name: "again", Usage: "let the agents preview all Goals of the plan again"},
 		},
 		Action: e.withLedger(e.plan),
@@ -215,30 +219,22 @@ func (e *env) showPlan(ctx context.Context, l *ledger.Ledger, name string) error
 			return err
 		}
 	}
-	if p.Limits.Rehearse {
-		if err := e.showRehearsedChanges(ctx, l, p); err != nil {
-			return err
-		}
+	if err := e.showRehearsedChanges(ctx, l, name); err != nil {
+		return err
 	}
 	e.suggestNextSteps(p, found)
 	return nil
 }
 
 // showRehearsedChanges lists what LoopX will answer differently after each Goal's move, as far as it was rehearsed.
-func (e *env) showRehearsedChanges(ctx context.Context, l *ledger.Ledger, p fleet.Plan) error {
+func (e *env) showRehearsedChanges(ctx context.Context, l *ledger.Ledger, plan string) error {
+	changes, err := control.RehearsedChanges(ctx, l, plan)
 	table := screen.Table{Head: []string{"Goal", "after the move"}}
-	changes := map[string][]string{}
-	err := l.View(ctx, p.Name, func(v *ledger.View) error {
-		return v.Listed(ctx, func(item fleet.Item) error {
-			for _, f := range item.Progress.Findings {
-				if f.Code == reason.AdviceDiffers {
-					table.Add(item.String(), f.Record)
-					changes[item.String()] = append(changes[item.String()], f.Record)
-				}
-			}
-			return nil
-		})
-	})
+	for _, goal := range slices.Sorted(maps.Keys(changes)) {
+		for _, change := range changes[goal] {
+			table.Add(goal, change)
+		}
+	}
 	if len(changes) > 0 {
 		e.answer.addFact("changes", changes)
 		e.answer.tables = append(e.answer.tables, table)

@@ -4,6 +4,7 @@ package main
 
 import (
 	"errors"
+	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -56,4 +57,9 @@ func TestALegacyGoalRehearsedAndRolledBack(t *testing.T) {
 	if g := o.writeAndReadReport("spring").Goals[0]; g.Authority != "legacy" || g.Standing != fleet.GoalLive || g.Move.State != fleet.TakenBack {
 		t.Errorf("%+v, %+v", g, g.Move)
 	}
+	folder := t.TempDir()
+	o.mustRun("report", "spring", "--to", folder)
+	pages, err := exec.Command("grep", "-rl", "not_included", folder).Output()
+	require.Error(t, err, "the evidence lacks its rehearsal: %s", pages)
+	require.NoError(t, exec.Command("grep", "-rq", "loopx_migrate_rehearsal", folder).Run())
 }

@@ -73,6 +73,9 @@ func (e *env) start(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 			return e.adviseAfterRefusedStart(ctx, l, name, err)
 		}
 		e.showWaves(s)
+		if err := e.showRehearsedChanges(ctx, l, name); err != nil {
+			return err
+		}
 		e.answer.sentence = "This was a preview. Nothing was changed."
 		e.answer.addNextCommand("start", name, "--waves", s.Layout, "--digest", s.Digest, "--execute")
 		return nil

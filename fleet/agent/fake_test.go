@@ -30,34 +30,37 @@ const fakeScript = "AGENT_TEST_SCRIPT"
 
 // facts are those of a status, and of refusals, by the word that a script has for them.
 var facts = map[string]string{
-	"live":               `{"state": "none", "live": true}`,
-	"frozen":             `{"state": "frozen", "live": false, "authority": {"reason_code": "migration_frozen"}}`,
-	"running":            `{"state": "unfinished", "live": false, "running": {"command": "cutover", "process": 7}}`,
-	"moved":              `{"state": "promoted", "live": true, "migration": {"phase": "promoted", "promotion": {"operation_id": "fleet-r1-1"}}}`,
-	"back":               `{"state": "rolled_back", "live": true, "migration": {"phase": "rolled_back"}}`,
-	"hold":               `{"holds": [{"code": "text_over_500", "record": "todo_a", "acceptable": true}, {"code": "no_space", "record": "disk"}]}`,
-	"behind":             `{"live": true, "display": {"committed": 231, "shown": 230, "pending": true}}`,
-	"file":               `{"live": true, "authority": {"kind": "file"}}`,
-	"plan":               `{"plan": {"source": {"kind": "file", "cursor": 231}}}`,
-	"unused":             `{"live": true, "cursor": "231"}`,
-	"used":               `{"live": true, "cursor": "232"}`,
-	"lease":              `{"holds": [{"code": "lease_active", "record": "todo_a"}, {"code": "legacy_read_only_in_loopx_2_1", "record": "crane", "acceptable": true}]}`,
-	"lost":               `{"holds": [{"code": "commits_lost", "record": "231", "acceptable": true}]}`,
-	"unrehearsed":        `{"holds": [{"code": "rehearsal_missing", "record": "postgresql", "acceptable": true}]}`,
-	"outdated":           `{"holds": [{"code": "rehearsal_outdated", "record": "too_old"}]}`,
-	"changes":            `{"notes": [{"label": "After the move", "text": "ana gets turns"}, {"label": "git"}]}`,
-	"checked":            `{"state": "promoted", "live": true, "loopx": {"status": "checked", "version": "2.1.1"}}`,
-	"fits":               `{"state": "promoted", "live": true, "health": {"agents_can_work": "yes"}, "loopx": {"status": "compatible", "version": "2.1.1"}}`,
-	"upgraded":           `{"state": "promoted", "live": true, "health": {"agents_can_work": "yes"}, "loopx": {"status": "compatible", "version": "2.2.0"}}`,
-	"writers":            `{"holds": [{"code": "writers_not_stopped", "record": "operator"}]}`,
-	"loopx_too_old":      `{"state": "promoted", "live": true, "health": {"agents_can_work": "no", "reason_code": "loopx_too_old"}}`,
-	"loopx_check_failed": `{"state": "promoted", "live": true, "health": {"agents_can_work": "no", "reason_code": "loopx_check_failed"}}`,
-	"loopx_unreachable":  `{"state": "none", "live": true, "health": {"agents_can_work": "unknown", "reason_code": "loopx_unreachable"}}`,
-	"io_error":           `{"state": "promoted", "live": true, "health": {"agents_can_work": "unknown", "reason_code": "io_error"}}`,
-	"estimated":          `{"expected_stall_ms": 1500}`,
-	"stall_too_long":     `{"expected_stall_ms": 2813}`,
-	"unchecked":          `{"loopx": {"status": "not_checked"}}`,
-	"done":               `{"result": {"cursor": "231", "outage_ms": "58"}}`,
+	"live":                  `{"state": "none", "live": true}`,
+	"frozen":                `{"state": "frozen", "live": false, "authority": {"reason_code": "migration_frozen"}}`,
+	"running":               `{"state": "unfinished", "live": false, "running": {"command": "cutover", "process": 7}}`,
+	"moved":                 `{"state": "promoted", "live": true, "migration": {"phase": "promoted", "promotion": {"operation_id": "fleet-r1-1"}}}`,
+	"back":                  `{"state": "rolled_back", "live": true, "migration": {"phase": "rolled_back"}}`,
+	"hold":                  `{"holds": [{"code": "text_over_500", "record": "todo_a", "acceptable": true}, {"code": "no_space", "record": "disk"}]}`,
+	"behind":                `{"live": true, "display": {"committed": 231, "shown": 230, "pending": true}}`,
+	"file":                  `{"live": true, "authority": {"kind": "file"}}`,
+	"plan":                  `{"plan": {"source": {"kind": "file", "cursor": 231}}}`,
+	"unused":                `{"live": true, "cursor": "231"}`,
+	"used":                  `{"live": true, "cursor": "232"}`,
+	"lease":                 `{"holds": [{"code": "lease_active", "record": "todo_a"}, {"code": "legacy_read_only_in_loopx_2_1", "record": "crane", "acceptable": true}]}`,
+	"lost":                  `{"holds": [{"code": "commits_lost", "record": "231", "acceptable": true}]}`,
+	"unrehearsed":           `{"holds": [{"code": "rehearsal_missing", "record": "postgresql", "acceptable": true}]}`,
+	"no_space":              `{"holds": [{"code": "text_over_500", "detail": "it is long"}, {"code": "no_space", "detail": "it is full"}]}`,
+	"rehearsal_missing":     `{"holds": [{"code": "rehearsal_missing"}, {"code": "lease_active", "detail": "ben has a lease"}]}`,
+	"needs_service_runtime": `{"holds": [{"code": "needs_service_runtime", "detail": "agents would stop"}]}`,
+	"outdated":              `{"holds": [{"code": "rehearsal_outdated", "record": "too_old"}]}`,
+	"changes":               `{"notes": [{"label": "After the move", "text": "ana gets turns"}, {"label": "git"}]}`,
+	"checked":               `{"state": "promoted", "live": true, "loopx": {"status": "checked", "version": "2.1.1"}}`,
+	"fits":                  `{"state": "promoted", "live": true, "health": {"agents_can_work": "yes"}, "loopx": {"status": "compatible", "version": "2.1.1"}}`,
+	"upgraded":              `{"state": "promoted", "live": true, "health": {"agents_can_work": "yes"}, "loopx": {"status": "compatible", "version": "2.2.0"}}`,
+	"writers":               `{"holds": [{"code": "writers_not_stopped", "record": "operator"}]}`,
+	"loopx_too_old":         `{"state": "promoted", "live": true, "health": {"agents_can_work": "no", "reason_code": "loopx_too_old"}}`,
+	"loopx_check_failed":    `{"state": "promoted", "live": true, "health": {"agents_can_work": "no", "reason_code": "loopx_check_failed"}}`,
+	"loopx_unreachable":     `{"state": "none", "live": true, "health": {"agents_can_work": "unknown", "reason_code": "loopx_unreachable"}}`,
+	"io_error":              `{"state": "promoted", "live": true, "health": {"agents_can_work": "unknown", "reason_code": "io_error"}}`,
+	"estimated":             `{"expected_stall_ms": 1500}`,
+	"stall_too_long":        `{"expected_stall_ms": 2813}`,
+	"unchecked":             `{"loopx": {"status": "not_checked"}}`,
+	"done":                  `{"result": {"cursor": "231", "outage_ms": "58"}}`,
 }
 
 // fake answers as the script says, and returns the exit status.
@@ -74,6 +77,9 @@ func fake(script string, args []string) int {
 	command := words[0]
 	if slices.Contains(words, "--execute") {
 		command += "!"
+	}
+	if command == "report" && slices.Contains(words, "--rehearsal") {
+		command += "+rehearsal"
 	}
 	if slices.Contains(words, "--check-loopx") {
 		command += "+loopx"
@@ -94,7 +100,7 @@ func fake(script string, args []string) int {
 	if limited := func(arg string) bool { return strings.HasPrefix(arg, "--timeout=") }; word == "hangs" && !slices.ContainsFunc(args, limited) {
 		time.Sleep(time.Hour)
 	}
-	if command == "report" {
+	if words[0] == "report" {
 		folder := words[len(words)-1]
 		if os.MkdirAll(folder, 0o700) != nil || word == "large" && os.WriteFile(filepath.Join(folder, "manifest.json"), noise(ledger.LargestBundle), 0o600) != nil {
 			return 99

@@ -1,13 +1,16 @@
 package agent
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -55,6 +58,78 @@ func TestAGoalKeepsItsHandoffMode(t *testing.T) {
 		if !slices.Contains(words, "--writers-stopped") || slices.Contains(words, "hard_lease") != want {
 			t.Errorf("%s: %v, %+v", name, words, answer.Standing())
 		}
+	}
+}
+
+func TestAutomaticHandoffModeFollowsEachGoalsLeases(t *testing.T) {
+	t.Parallel()
+	for hasLeases, want := range map[bool]string{true: "hard_lease", false: "soft_claim"} {
+		a, _ := surveyor(t)
+		dir := fixture.Copy(t, "legacy/small")
+		a.Registries["harbour"] = filepath.Join(dir, "project", ".loopx", "registry.json")
+		g, _ := a.findGoal("harbour", "demo-small")
+		item := a.ledger.(*fakeLedger).item
+		item.Accepted = []fleet.Finding{
+			{Code: "loopx_0_5_1_seen", Record: "demo-small", Owner: "ops", Reason: "switched off"},
+			{Code: "lease_expired_still_active", Record: "todo_fce99541009e", Owner: "ops", Reason: "switched off"},
+		}
+		if !hasLeases {
+			require.NoError(t, os.RemoveAll(filepath.Join(dir, "runtime", "goals", "demo-small", "task-leases")))
+		}
+		plan := fleet.Plan{Target: "sqlite", Limits: fleet.Limits{Handoff: "auto", Stopped: true, Stall: time.Minute}}
+
+		answer, line := a.preview(t.Context(), g, item, plan)
+
+		require.NotNil(t, line, "%s: %s", answer.Code, answer.Sentence)
+		require.Zero(t, g.Execute(t.Context(), line).Exit)
+		place, err := authority.NewPlace(filepath.Join(dir, "runtime"), "demo-small")
+		require.NoError(t, err)
+		database, err := os.ReadFile(place.Database())
+		require.NoError(t, err)
+		require.True(t, bytes.Contains(database, []byte(`"handoff_mode":"`+want)), "the Goal is not in %s", want)
+	}
+}
+
+func TestHeldGoalShowsTheSentenceOfItsCode(t *testing.T) {
+	t.Parallel()
+	for refusal, want := range map[string][2]string{
+		"no_space":              {"no_space", "it is full"},
+		"rehearsal_missing":     {"lease_active", "ben has a lease"}, // the agent rehearses once that has ended
+		"needs_service_runtime": {"needs_service_runtime", "loopx-migrate hook"},
+	} {
+		a, p, _ := newFakeAgent(t, "cutover 3 "+refusal)
+		p.item.Released, p.plan.Limits.Rehearse = nil, true
+
+		a.processRequest(t.Context(), "r1", 1)
+
+		require.Equal(t, want[0], p.item.Progress.Code)
+		require.Contains(t, p.item.Progress.Sentence, want[1])
+	}
+}
+
+func TestEvidenceIncludesTheRehearsalIfItCan(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		rehearses, hasResult bool
+		script               string
+	}{
+		"kept":            {true, true, "report+rehearsal 0 sealed"},
+		"damaged":         {true, true, "report+rehearsal 3 rehearsal_invalid, report 0 sealed"},
+		"lost":            {true, false, "report 0 sealed"},
+		"of another plan": {false, true, "report 0 sealed"},
+	} {
+		a, p, script := newFakeAgent(t, "status 0 live, "+c.script)
+		p.item.Progress.State, p.plan.Limits.Rehearse = fleet.Moved, c.rehearses
+		if g, _ := a.findGoal("harbour", "crane"); c.hasResult {
+			require.NoError(t, os.WriteFile(a.rehearsalPath(g), nil, 0o600))
+		}
+
+		a.processRequest(t.Context(), "r1", 1)
+
+		left, err := os.ReadFile(script)
+		require.NoError(t, err)
+		require.Empty(t, string(left), name)
+		require.Equal(t, fleet.Settled, p.item.Progress.State, name)
 	}
 }
 

@@ -203,11 +203,16 @@ func progressFromAnswer(s *savedRequest, state fleet.State, answer child.Answer)
 	if !s.Began.IsZero() {
 		p.Began = &s.Began
 	}
-	for i, h := range answer.Standing() {
-		if h.Code == hold.RehearsalMissing {
+	holds := answer.Standing()
+	named := slices.IndexFunc(holds, func(h hold.Hold) bool { return h.Code == answer.Code })
+	for i, h := range holds {
+		switch h.Code {
+		case hold.RehearsalMissing:
 			h.Detail = "this migration has no rehearsal; plan --rehearse has the agents run one"
+		case "needs_service_runtime":
+			h.Detail += "; set up loopx-migrate hook on the host, or accept this hold if agents run under exec"
 		}
-		if i == 0 { // more informative than the answer's own sentence
+		if i == named { // more informative than the answer's own sentence
 			p.Sentence = h.Detail
 		}
 		p.Findings = append(p.Findings, fleet.Finding{Code: h.Code, Record: h.Record, Acceptable: h.Acceptable, Detail: h.Detail})

@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // requiredChecks returns the checks that must pass after a move. A rollback returns to the store that was in use
@@ -46,7 +47,7 @@ func (a *agent) runPostMoveChecks(ctx context.Context, g goal, item fleet.Item, 
 	if kept, err := a.ledger.Kept(ctx, p.Request); err != nil {
 		return a.reportProgress(ctx, &p, delayShort)
 	} else if !kept {
-		if answer := a.uploadEvidence(ctx, g, p.Request); answer.Exit != 0 {
+		if answer := a.uploadEvidenceWithRehearsal(ctx, g, item, plan); answer.Exit != 0 {
 			return a.reportIncompleteCheck(ctx, item.Health.Round, &p, answer)
 		}
 	}
@@ -182,15 +183,26 @@ func (a *agent) latestCursor(ctx context.Context, g goal, status child.Facts) ui
 	return plan.Source.Cursor
 }
 
+// uploadEvidenceWithRehearsal includes the result that the move used, or the move that a rollback undoes. A result
+// that is lost or damaged does not stop the plan: the evidence then says that it is not included.
+func (a *agent) uploadEvidenceWithRehearsal(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) child.Answer {
+	if path := a.rehearsalPath(g); pathname.Exists(path) && (plan.Limits.Rehearse || item.Verb == fleet.Rollback) {
+		if answer := a.uploadEvidence(ctx, g, item.Progress.Request, "--rehearsal", path); answer.Exit == 0 {
+			return answer
+		}
+	}
+	return a.uploadEvidence(ctx, g, item.Progress.Request)
+}
+
 // uploadEvidence builds the evidence bundle of a move and stores it in the database. A bundle that is too large
 // stays in the state folder.
-func (a *agent) uploadEvidence(ctx context.Context, g goal, request string) child.Answer {
+func (a *agent) uploadEvidence(ctx context.Context, g goal, request string, flags ...string) child.Answer {
 	folder := filepath.Join(a.Folder, "evidence-"+request)
 	defer func() { _ = faultio.RemoveAll(folder) }() // the next call removes it too
 	if err := faultio.RemoveAll(folder); err != nil {
 		return errorAnswer("state_folder", err)
 	}
-	answer := g.Run(ctx, "report", "--to", folder)
+	answer := g.Run(ctx, slices.Concat([]string{"report"}, flags, []string{"--to", folder})...)
 	if answer.Exit != 0 {
 		return answer
 	}

@@ -64,6 +64,9 @@ func (a *agent) previewWithRehearsal(ctx context.Context, g goal, target string,
 	// A rehearsal is expensive, and would hide the other holds.
 	if answer, line := preview(); line == nil && (len(answer.Standing()) != 1 || !hasOpenHold(answer, hold.RehearsalMissing)) {
 		answer.Facts.Holds = slices.DeleteFunc(answer.Standing(), func(h hold.Hold) bool { return h.Code == hold.RehearsalMissing })
+		if answer.Code == hold.RehearsalMissing && len(answer.Facts.Holds) > 0 {
+			answer.Code = answer.Facts.Holds[0].Code
+		}
 		return answer, nil
 	}
 	if answer := a.rehearse(ctx, g, target); answer.Exit != 0 {

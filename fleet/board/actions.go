@@ -22,6 +22,7 @@ type actionPreview struct {
 	Plan, Effect, Button string
 	Terms                [][2]string
 	Waves                []fleet.Lot
+	Changes              map[string][]string // by Goal, what its rehearsal has named
 	Goals                []fleet.Key
 	Holds                []fleet.HoldCount
 	Fields               map[string]string // hidden form fields, which bind the action to what is shown
@@ -67,6 +68,11 @@ func (s *actionPreview) describe(ctx context.Context, l *ledger.Ledger, action s
 	}
 	s.Terms = slices.Concat([][2]string{{"target", plan.Target}, {"Goals left", cmp.Or(Summary(found.States), "none")}}, Terms(plan, found.Accepted))
 	s.Fields["digest"] = plan.Digest
+	if action == "approve" || action == "start" {
+		if s.Changes, err = control.RehearsedChanges(ctx, l, s.Plan); err != nil {
+			return err
+		}
+	}
 	switch action {
 	case "pause":
 		s.Button, s.Effect = "Pause", "No further Goal starts to move. Migrations in progress finish."

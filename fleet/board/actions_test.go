@@ -199,3 +199,58 @@ func TestASilentAgentsGoalsAreUnknown(t *testing.T) {
 		}
 	}
 }
+
+func TestBannerCountsOnlyGoalsThatTheListShowsAsUnknown(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		lastReport string
+		state      fleet.State
+		want       int
+	}{
+		"blocked while moving": {"agents_can_work = 'no'", fleet.Running, 1},
+		"frozen while moving":  {"live = false, frozen_since = now()", fleet.Running, 0},
+		"blocked and idle":     {"agents_can_work = 'no'", fleet.Ready, 0},
+	} {
+		w := newWorld(t)
+		w.drafted(t).Say(t, fleet.Progress{State: c.state}, func(i fleet.Item) bool { return i.Host == "east" })
+		w.DB.Exec(t, "UPDATE loopx_fleet.request SET released_at = now()",
+			"UPDATE loopx_fleet.goal SET "+c.lastReport+" WHERE host = 'east'",
+			"UPDATE loopx_fleet.agent SET seen_at = now() - interval '3 minutes' WHERE host = 'east'")
+		viewer := w.signedIn(t, ledgertest.Viewer)
+
+		_, page := viewer.get("/?state=unknown")
+
+		require.Equal(t, c.want, strings.Count(page, "The state of 1 Goal is unknown</h"), name)
+		require.Equal(t, c.want == 0, strings.Contains(page, "No Goal matches"), name)
+	}
+}
+
+func TestStartAndApprovalShowWhatARehearsalHasNamed(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	agents := w.drafted(t)
+	operator := w.signedIn(t, ledgertest.Second)
+	require.NoError(t, control.Limit(t.Context(), w.ledger, "spring", func(l fleet.Limits) (fleet.Limits, error) {
+		l.Rehearse = true
+		return l, nil
+	}))
+	play(t, agents, fleet.Ready)
+	_, page := operator.get("/plans/spring/approve")
+	require.NotContains(t, page, "After the move")
+	change := fleet.Finding{Code: "advice_differs", Record: "ana is offered todo_b instead of todo_a"}
+	agents.Say(t, fleet.Progress{State: fleet.Ready, Findings: []fleet.Finding{change}}, func(fleet.Item) bool { return true })
+	plan, _, err := control.Look(t.Context(), w.ledger, "spring")
+	require.NoError(t, err)
+	require.NoError(t, control.Approve(t.Context(), w.As(t, ledgertest.Second), "spring", plan.Digest))
+
+	for _, action := range []string{"approve", "start"} {
+		_, page = operator.get("/plans/spring/" + action)
+
+		require.Contains(t, page, change.Record, action)
+	}
+}
+
+func TestTermsOfAMoveToPostgreSQLNameTheHook(t *testing.T) {
+	require.Contains(t, fmt.Sprint(Terms(fleet.Plan{Target: "postgresql"}, nil)), "the hook")
+	require.NotContains(t, fmt.Sprint(Terms(fleet.Plan{Target: "sqlite"}, nil)), "the hook")
+}

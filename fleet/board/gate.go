@@ -73,7 +73,7 @@ func Terms(p fleet.Plan, accepted []fleet.Acceptance) (terms [][2]string) {
 	}
 	l := p.Limits
 	add(p.Reverts != "", "rolls back", p.Reverts)
-	add(p.Target == "postgresql", "after the move", "agents must run under loopx-migrate exec or with the gateway; plain LoopX cannot open PostgreSQL")
+	add(p.Target == "postgresql", "LoopX needs", "the hook, loopx-migrate exec or the gateway to reach PostgreSQL")
 	add(p.Began == nil || p.Approved != "", "waves", cmp.Or(l.Waves, "chosen at the start"))
 	add(l.Stall > 0, "stall limit", screen.Flag(l.Stall))
 	add(l.Soak > 0, "soak", screen.Flag(l.Soak)+" for each wave, or until its Goals are written to")
@@ -82,7 +82,8 @@ func Terms(p fleet.Plan, accepted []fleet.Acceptance) (terms [][2]string) {
 	add(l.Second, "second person", "required")
 	add(l.Rehearse, "rehearsal", "for each Goal")
 	add(l.Stopped, "legacy writers", "declared stopped")
-	add(l.Handoff != "", "handoff mode", l.Handoff+" where a Goal has not chosen one")
+	mode := strings.Replace(l.Handoff, "auto", "auto (hard_lease if agents took leases, else soft_claim)", 1)
+	add(l.Handoff != "", "handoff mode", mode+" where a Goal has not chosen one")
 	for _, a := range accepted {
 		add(true, "accepted", fmt.Sprintf("%s in %s, by %s (%s): %s", a.Code, fleet.Goals(a.Goals), a.Owner, a.By, a.Reason))
 	}

@@ -135,7 +135,7 @@ func advancePlan(ctx context.Context, l *ledger.Ledger, name string, now time.Ti
 				return err
 			} else if idle > 0 {
 				return setPhaseAndLog(ctx, c, fleet.Paused, fmt.Sprintf("No agent wrote to PostgreSQL during the soak of wave %d. "+
-					"Check that agents run under loopx-migrate exec or with the gateway", idle))
+					"Check that agents run, and have the hook, loopx-migrate exec or the gateway", idle))
 			}
 			if gate.Passed < gate.Goals || gate.Stale {
 				return c.CheckAll(ctx)

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/wave"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
 
 // Start describes how a plan starts.
@@ -42,6 +43,26 @@ func Waves(ctx context.Context, l *ledger.Ledger, name string) (lots []fleet.Lot
 		return err
 	})
 	return lots, err
+}
+
+// RehearsedChanges returns, by Goal, what LoopX will answer differently after a plan's moves, as far as the agents have
+// rehearsed them.
+func RehearsedChanges(ctx context.Context, l *ledger.Ledger, name string) (map[string][]string, error) {
+	changes := map[string][]string{}
+	err := l.View(ctx, name, func(v *ledger.View) error {
+		if !v.Limits.Rehearse {
+			return nil
+		}
+		return v.Listed(ctx, func(item fleet.Item) error {
+			for _, f := range item.Progress.Findings {
+				if f.Code == reason.AdviceDiffers {
+					changes[item.String()] = append(changes[item.String()], f.Record)
+				}
+			}
+			return nil
+		})
+	})
+	return changes, err
 }
 
 // Execute starts a plan if it still has this digest. The server then releases its first wave.

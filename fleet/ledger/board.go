@@ -26,9 +26,17 @@ const silentHostsSQL = `(SELECT a.host FROM loopx_fleet.agent a WHERE a.seen_at 
 	SELECT FROM loopx_fleet.request b JOIN loopx_fleet.progress q ON q.request = b.id
 	WHERE b.host = a.host AND b.closed_at IS NULL AND b.released_at IS NOT NULL AND q.state = 'running'))`
 
+// awaitsAgentSQL holds if the Goal of request r with progress p was being moved or checked at its agent's last report.
+const awaitsAgentSQL = `(r.closed_at IS NULL AND p.state IN ('running', 'moved')
+	OR r.id IN (SELECT request FROM loopx_fleet.health WHERE pending))`
+
 // standingSQL is the current standing of Goal g. If its store takes writes, loopx-migrate's answer decides. A
-// silent agent's last report still counts if it showed a problem, but no longer if it showed the Goal as live.
-const standingSQL = `CASE WHEN g.standing <> 'live' AND NOT (g.standing = 'unreadable' AND g.live AND g.agents_can_work <> '') THEN g.standing
+// silent agent's last report still counts if it showed a problem, but no longer if it showed the Goal as live, or if
+// the Goal was being moved or checked and is not known to be frozen.
+const standingSQL = `CASE WHEN g.standing <> 'frozen' AND (g.host, g.registry, g.goal_id) IN (
+		SELECT r.host, r.registry, r.goal_id FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id
+		WHERE r.host IN ` + silentHostsSQL + ` AND ` + awaitsAgentSQL + `) THEN 'unknown'
+	WHEN g.standing <> 'live' AND NOT (g.standing = 'unreadable' AND g.live AND g.agents_can_work <> '') THEN g.standing
 	WHEN g.agents_can_work = 'no' THEN 'blocked'
 	WHEN g.agents_can_work = 'unknown' OR g.host IN ` + silentHostsSQL + ` THEN 'unknown' WHEN g.live THEN 'live' END`
 
@@ -56,8 +64,9 @@ func withNewestRequest(goals, condition, order string) string {
 
 // unknownGoalsQuery selects the Goals of Snapshot.Unknown, beginning with those that may be frozen.
 const unknownGoalsQuery = `SELECT to_jsonb(r) FROM loopx_fleet.request r JOIN loopx_fleet.progress p ON p.request = r.id
-	WHERE r.plan = ANY($1) AND r.host IN ` + silentHostsSQL + ` AND (r.closed_at IS NULL AND p.state IN ('running', 'moved')
-		OR r.id IN (SELECT request FROM loopx_fleet.health WHERE pending))
+	WHERE r.plan = ANY($1) AND r.host IN ` + silentHostsSQL + ` AND ` + awaitsAgentSQL + `
+		AND (r.host, r.registry, r.goal_id) NOT IN (
+			SELECT host, registry, goal_id FROM loopx_fleet.goal WHERE standing = 'frozen')
 	ORDER BY p.state <> 'running', r.host, r.registry, r.goal_id LIMIT $2`
 
 // orderByKey ends every sort order, so that pages do not overlap.

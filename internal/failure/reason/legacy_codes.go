@@ -10,7 +10,8 @@ func init() {
 			"Stop them, then add `--writers-stopped`.").question().clearedByPlanFlags("--writers-stopped").ofWholeGoal(),
 		hold("handoff_mode_unsaid",
 			"The Goal has not chosen a handoff mode.",
-			"Add `--handoff-mode soft_claim` or `hard_lease`; `auto` takes the second if agents took leases.").question().clearedByPlanFlags("--handoff-mode", "soft_claim").ofWholeGoal().
+			"Add `--handoff-mode soft_claim` or `hard_lease`; `auto` takes the second if agents took leases.").
+			question().clearedByPlanFlags("--handoff-mode", "auto").ofWholeGoal().
 			onScreen("choose `--handoff-mode soft_claim`, where agents only claim Todos, or `hard_lease`, where they must lease them"),
 		acceptableHold("claim_owner_not_registered",
 			"A claim's owner is not an agent of the Goal.",
