@@ -17,7 +17,8 @@ func TestEachOfferedCommandStandsBelowItsPurpose_Slow(t *testing.T) {
 	site := ledgertest.New(t, "north")
 	ada, _ := people(t, site)
 	agents := site.Agents(t, "north")
-	agents.Report(t, "north", fleet.Goal{Key: fleet.Key{Registry: "harbour", Goal: "crane"}, Authority: "legacy", Live: true})
+	crane := fleet.Key{Registry: "harbour", Goal: "crane"}
+	agents.Report(t, "north", fleet.Goal{Key: crane, Authority: "legacy", Live: true})
 	all := func(fleet.Item) bool { return true }
 	screenOf := func(exit int, typed string) string {
 		return strings.ReplaceAll(ada.types(exit, strings.Fields(typed)...), ada.program, "loopx-fleet")

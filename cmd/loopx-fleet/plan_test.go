@@ -130,7 +130,11 @@ func TestAWholePlan_Slow(t *testing.T) {
 	agents.Say(t, fleet.Progress{State: fleet.Held, Findings: []fleet.Finding{long, {Code: "consumer_behind", Record: "a", Acceptable: true}, {Code: "handoff_mode_unsaid"}}}, all)
 	ada.pastes(out)
 	out = ada.types(3, "start", "spring")
-	for _, line := range []string{"plan spring --handoff-mode auto\n", "accept spring consumer_behind text_over_500 --owner 'YOUR NAME' --reason 'THE REASON'\n", "skip spring held --reason 'THE REASON'\n"} {
+	for _, line := range []string{
+		"plan spring --handoff-mode auto\n",
+		"accept spring consumer_behind text_over_500 --owner 'YOUR NAME' --reason 'THE REASON'\n",
+		"skip spring held --reason 'THE REASON'\n",
+	} {
 		if !strings.Contains(out, line) {
 			t.Errorf("want %s in\n%s", line, out)
 		}

@@ -94,7 +94,7 @@ func TestHeldGoalShowsTheSentenceOfItsCode(t *testing.T) {
 	t.Parallel()
 	for refusal, want := range map[string][2]string{
 		"no_space":              {"no_space", "it is full"},
-		"rehearsal_missing":     {"lease_active", "ben has a lease"}, // the agent rehearses once that has ended
+		"rehearsal_missing":     {"lease_active", "leased"}, // the agent rehearses once that has ended
 		"needs_service_runtime": {"needs_service_runtime", "loopx-migrate hook"},
 	} {
 		a, p, _ := newFakeAgent(t, "cutover 3 "+refusal)

@@ -47,7 +47,7 @@ func (a *agent) runPostMoveChecks(ctx context.Context, g goal, item fleet.Item, 
 	if kept, err := a.ledger.Kept(ctx, p.Request); err != nil {
 		return a.reportProgress(ctx, &p, delayShort)
 	} else if !kept {
-		if answer := a.uploadEvidenceWithRehearsal(ctx, g, item, plan); answer.Exit != 0 {
+		if answer := a.uploadRehearsedEvidence(ctx, g, item, plan); answer.Exit != 0 {
 			return a.reportIncompleteCheck(ctx, item.Health.Round, &p, answer)
 		}
 	}
@@ -183,9 +183,9 @@ func (a *agent) latestCursor(ctx context.Context, g goal, status child.Facts) ui
 	return plan.Source.Cursor
 }
 
-// uploadEvidenceWithRehearsal includes the result that the move used, or the move that a rollback undoes. A result
+// uploadRehearsedEvidence includes the result that the move used, or the move that a rollback undoes. A result
 // that is lost or damaged does not stop the plan: the evidence then says that it is not included.
-func (a *agent) uploadEvidenceWithRehearsal(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) child.Answer {
+func (a *agent) uploadRehearsedEvidence(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) child.Answer {
 	if path := a.rehearsalPath(g); pathname.Exists(path) && (plan.Limits.Rehearse || item.Verb == fleet.Rollback) {
 		if answer := a.uploadEvidence(ctx, g, item.Progress.Request, "--rehearsal", path); answer.Exit == 0 {
 			return answer

@@ -238,7 +238,8 @@ func TestStartAndApprovalShowWhatARehearsalHasNamed(t *testing.T) {
 	_, page := operator.get("/plans/spring/approve")
 	require.NotContains(t, page, "After the move")
 	change := fleet.Finding{Code: "advice_differs", Record: "ana is offered todo_b instead of todo_a"}
-	agents.Say(t, fleet.Progress{State: fleet.Ready, Findings: []fleet.Finding{change}}, func(fleet.Item) bool { return true })
+	ready := fleet.Progress{State: fleet.Ready, Findings: []fleet.Finding{change}}
+	agents.Say(t, ready, func(fleet.Item) bool { return true })
 	plan, _, err := control.Look(t.Context(), w.ledger, "spring")
 	require.NoError(t, err)
 	require.NoError(t, control.Approve(t.Context(), w.As(t, ledgertest.Second), "spring", plan.Digest))

@@ -61,7 +61,7 @@ func (x examination) reportServerBehind(ctx context.Context) {
 // other steps would continue the Goal there.
 func (x examination) adviseCheckOfHostsFirst() {
 	g := x.env.Goal()
-	address, _ := pgurl.Parse(g.Live(side.LocateInServer(g, nil), side.AccessReadOnly).Server) // it has been connected to
+	address, _ := pgurl.Parse(g.Live(side.LocateInServer(g, nil), side.AccessReadOnly).Server) // it was used
 	if len(x.Next) == 0 || !strings.Contains(address.Host(), ",") {
 		return
 	}

@@ -42,7 +42,8 @@ func (s leasedShop) addTodo(text string) string {
 }
 
 func (s leasedShop) lease(verb, todo, owner, key string, flags ...string) clitest.Result {
-	return s.loopx(fmt.Sprintf("task-lease %s --todo-id %s --owner %s --idempotency-key %s", verb, todo, owner, key), flags...)
+	command := fmt.Sprintf("task-lease %s --todo-id %s --owner %s --idempotency-key %s", verb, todo, owner, key)
+	return s.loopx(command, flags...)
 }
 
 func (s leasedShop) inspect(todo string) clitest.Result {
