@@ -52,8 +52,8 @@ func TryHookURL(ctx context.Context, goals []*side.Goal, hook plain.User, progra
 			fault.IsCopy = true
 			fault.Cause = "it names a copy of the database, and the original still answers and may have later commits"
 		case fault.WorksNow && !t.hasAllWorkOf(ctx, g, store, url, present):
-			export := screen.GoalCommand(ctx, g.Place.GoalID(), "export --from", present,
-				"--tenant", store.Tenant, "--to", "sqlite:FILE", "--confirm")
+			export := screen.GoalCommand(ctx, g.Place.GoalID(), "export --confirm",
+				"--from", present, "--tenant", store.Tenant, "--to", "sqlite:FILE")
 			fault.Cause = "the hook now reaches another database, which may have commits that the recorded one lacks"
 			fault.Remedy = "keep the hook's URL if its database has replaced the recorded one. If it is a copy, " +
 				"stop the agents, save each Goal's commits as with " + export + ", and stop or rename that copy"
