@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
@@ -68,7 +67,7 @@ func (f *Flow) loopXObeysSelector() bool {
 // that began under the old selector.
 func (d direction) freezeSelectorSoReadersWait(ctx context.Context) (err error) {
 	runtimes := make(chan []int, 1)
-	go func() { runtimes <- loopx.ListAgentsProcesses() }()
+	go func() { runtimes <- system.LoopXProcesses() }()
 	d.run.resumeReaders, err = fence.Suspend(d.run.f.Place, d.run.m)
 	if err == nil && !d.from.Traits().IsMarkdown { // Markdown files are not moved, so reads in flight are safe
 		limit := min(time.Until(d.run.timer.expiryTime())/2, maxIdleWait+deadline.ExtraPatience)

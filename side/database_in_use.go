@@ -9,7 +9,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -32,7 +31,7 @@ func OpenDatabaseHolds(ctx context.Context, g *Goal, m *manifest.Manifest, live 
 	if len(last) == 0 {
 		return nil
 	}
-	ofLoopX := loopx.ListAgentsProcesses()
+	ofLoopX := system.LoopXProcesses()
 	stay := slices.DeleteFunc(slices.Clone(last), func(pid int) bool { return slices.Contains(ofLoopX, pid) })
 	for until := time.Now().Add(gracePeriod); len(stay) > 0 && time.Now().Before(until); {
 		if lockfile.Pause(ctx, gracePeriod/20) != nil {

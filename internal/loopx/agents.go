@@ -1,7 +1,6 @@
 package loopx
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,15 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
-
-// ListAgentsProcesses returns the ids of LoopX's background processes, which read and write the stores for agents. It
-// excludes those that loopx-migrate starts for its own checks, and finds none except on Linux.
-func ListAgentsProcesses() []int {
-	return system.Processes(func(args []byte) bool {
-		return bytes.Contains(args, []byte("effect_runtime_server.ts\x00--info\x00")) &&
-			!bytes.Contains(args, []byte("loopx-migrate-loopx-"))
-	})
-}
 
 // AgentsRuntime is the directory in which LoopX keeps the background process of one user's agents.
 type AgentsRuntime struct {
