@@ -58,6 +58,12 @@ var facts = map[string]string{
 	"stall_too_long":     `{"expected_stall_ms": 2813}`,
 	"unchecked":          `{"loopx": {"status": "not_checked"}}`,
 	"done":               `{"result": {"cursor": "231", "outage_ms": "58"}}`,
+
+	"needs_service_runtime": `{"holds": [{"code": "needs_service_runtime", "detail": "agents would stop"}]}`,
+
+	"no_space": `{"holds": [{"code": "text_over_500", "detail": "long"}, {"code": "no_space", "detail": "it is full"}]}`,
+
+	"rehearsal_missing": `{"holds": [{"code": "rehearsal_missing"}, {"code": "lease_active", "detail": "leased"}]}`,
 }
 
 // fake answers as the script says, and returns the exit status.
@@ -74,6 +80,9 @@ func fake(script string, args []string) int {
 	command := words[0]
 	if slices.Contains(words, "--execute") {
 		command += "!"
+	}
+	if command == "report" && slices.Contains(words, "--rehearsal") {
+		command += "+rehearsal"
 	}
 	if slices.Contains(words, "--check-loopx") {
 		command += "+loopx"
@@ -94,7 +103,7 @@ func fake(script string, args []string) int {
 	if limited := func(arg string) bool { return strings.HasPrefix(arg, "--timeout=") }; word == "hangs" && !slices.ContainsFunc(args, limited) {
 		time.Sleep(time.Hour)
 	}
-	if command == "report" {
+	if words[0] == "report" {
 		folder := words[len(words)-1]
 		if os.MkdirAll(folder, 0o700) != nil || word == "large" && os.WriteFile(filepath.Join(folder, "manifest.json"), noise(ledger.LargestBundle), 0o600) != nil {
 			return 99
