@@ -65,6 +65,7 @@ func (f *Flow) addLoopXCompatibility(ctx context.Context, r Request, result Resu
 
 // checkLoopXAfterMove adds LoopX's check to the result of a finished move. Each error says that the Goal has moved.
 func (f *Flow) checkLoopXAfterMove(ctx context.Context, result Result) (_ Result, err error) {
+	const onlyCheckRemains = "do not repeat this move; only the check remains"
 	result.LoopX, err = health.RunLoopXCheck(ctx, f.env())
 	switch {
 	case result.LoopX != nil:
@@ -73,6 +74,7 @@ func (f *Flow) checkLoopXAfterMove(ctx context.Context, result Result) (_ Result
 			Kind:     hold.KindInterrupted,
 			Reason:   "interrupted",
 			Sentence: f.describeMove(result) + "; the LoopX check was interrupted",
+			Remedy:   onlyCheckRemains,
 			Err:      stoppedCheckError{ctx.Err()},
 		}
 	case ctx.Err() != nil:
@@ -80,6 +82,7 @@ func (f *Flow) checkLoopXAfterMove(ctx context.Context, result Result) (_ Result
 			Kind:     hold.KindUnproved,
 			Reason:   "timeout",
 			Sentence: f.describeMove(result) + "; --timeout ended the LoopX check",
+			Remedy:   onlyCheckRemains,
 			Err:      stoppedCheckError{ctx.Err()},
 		}
 	default:

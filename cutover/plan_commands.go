@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/goal/observe"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/records/history"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -50,6 +51,9 @@ func (pl planner) planImport(ctx context.Context) (p Plan, err error) {
 		err = errors.Join(side.RefuseToFollowFrozen(pl.r.Follow), checkStillFrozen(pl.seen, m), pl.checkSameTarget())
 		if err == nil {
 			err = pl.logInToServer(ctx, m)
+		}
+		if err == nil {
+			err = pl.checkTargetServerTakesCopy(ctx, manifest.Binding{Kind: m.Target.Kind, Tenant: m.Target.Tenant})
 		}
 	}
 	p.Effects = append(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects...)
@@ -305,6 +309,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	if !selectorNamesTarget(pl.seen.Observation.Selector, m) {
 		return p, pl.targetNotAuthorityError()
 	}
+	p.Notes = append(p.Notes, pl.noteFailedLastMove()...)
 	if m.Promotion != nil {
 		p.Notes = append(p.Notes, Note{Label: screen.UndoesLabel, Text: "the migration of " + formatMigrationDate(m)})
 	}
@@ -329,6 +334,25 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 		return p, pl.targetNotAuthorityError()
 	}
 	return pl.planReturnToSource(ctx, p, installed)
+}
+
+// noteFailedLastMove tells whoever previews a rollback after a failed move that it undoes the migration before that.
+func (pl planner) noteFailedLastMove() []Note {
+	if pl.r.Execute {
+		return nil
+	}
+	recorded, _ := history.Read(pl.f.Folder) // a note does not stop a rollback
+	isOtherAction := func(a history.Attempt) bool { return a.Action != history.Migration }
+	moves := slices.DeleteFunc(recorded.Attempts(pl.f.Now()), isOtherAction)
+	if len(moves) == 0 {
+		return nil
+	}
+	last := moves[len(moves)-1]
+	if !slices.Contains([]string{history.Aborted, history.Undone, history.Refused}, last.Result) {
+		return nil
+	}
+	text := "was already " + last.Result + ", and needs no rollback; this command undoes the migration before it"
+	return []Note{{Label: screen.LastMoveLabel, Text: text}}
 }
 
 // planReturnToSource completes the plan of a rollback or an export whose target is the authority.

@@ -20,6 +20,12 @@ const (
 // mode for the store.
 const ModeUnsaid = "handoff_mode_unsaid"
 
+// modeProposals gives, for each result of SuggestMode, its reason and the alternative.
+var modeProposals = map[string]string{
+	softClaim: "add `--handoff-mode soft_claim`, since agents have taken no leases; with `hard_lease` they would have to lease each Todo",
+	hardLease: "add `--handoff-mode hard_lease`, since agents have taken leases; with `soft_claim` they would only claim Todos",
+}
+
 // TakesMode reports whether mode is a handoff mode that a Goal can have in a store.
 func TakesMode(mode string) bool { return mode == softClaim || mode == hardLease }
 
@@ -53,7 +59,8 @@ func handoffModeHolds(goal *legacy.Goal, registered fence.Registration) (holds [
 	change := ChangeOfMode(goal)
 	if from, _ := goal.Document.HandoffMode(legacy.Later); from == modeLegacy && change == nil {
 		return []Hold{{Code: ModeUnsaid, Record: from,
-			Detail: "no handoff mode has been chosen, and a store needs one"}}
+			Detail: "no handoff mode has been chosen, and a store needs one",
+			Remedy: modeProposals[SuggestMode(goal.Files)]}}
 	}
 	if change == nil {
 		return nil

@@ -66,7 +66,9 @@ func planOverviewTable(p cutover.Plan) screen.Table {
 		t.Add("Copy", "copied through commit "+p.Target.Copied.String())
 	}
 	for _, note := range p.Notes {
-		if !wording.IsCommand(note) {
+		if note.Label == screen.LastMoveLabel { // the whole plan may be unwanted
+			t.Rows = append(screen.Pairs("", note.Label, note.Text).Rows, t.Rows...)
+		} else if !wording.IsCommand(note) {
 			t.Add(note.Label, note.Text)
 		}
 	}

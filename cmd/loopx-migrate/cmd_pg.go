@@ -198,7 +198,9 @@ func (e *env) previewOrExecuteSQL(
 	a.Fact("operation_id", r.OperationID, "plan_digest", digest)
 	if !r.Execute {
 		a.Fact("sql", plan.Text())
-		summary := screen.Pairs(strings.TrimSuffix(view.Sentence(plan.Title), ".")+": "+urlWithoutRole(e.globals.postgres), about...)
+		title := strings.TrimSuffix(view.Sentence(plan.Title), ".") + ": " + urlWithoutRole(e.globals.postgres)
+		role := pgurl.Resolve(e.globals.postgres).Role + ", acting as the owner of the tables"
+		summary := screen.Pairs(title, slices.Concat([]string{"Role", role}, about)...)
 		if e.details {
 			a.Show(summary, view.SQL(plan))
 		} else {

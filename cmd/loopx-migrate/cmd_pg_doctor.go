@@ -132,7 +132,8 @@ func adviseAfterRefusedRotation(ctx context.Context, server pgstore.Server, err 
 	return a, refusal.WithRemedy("keep the identity, and run status on each host: this database is no copy, so moves are not refused")
 }
 
-// explainRefusedInstallation names tables that have several owners, since no single role can then run pg install.
+// explainRefusedInstallation leads to the owner's role, since whoever runs pg install owns the new tables. It names
+// tables that have several owners, since no single role can then run it.
 func explainRefusedInstallation(ctx context.Context, server pgstore.Server, err error) error {
 	if diagnosis.Of(err).Condition != diagnosis.Login {
 		return err
@@ -145,9 +146,8 @@ func explainRefusedInstallation(ctx context.Context, server pgstore.Server, err 
 		return hold.Refuse(refusal.Kind, refusal.Reason, "%s", checks[i].Detail).WithRemedy(checks[i].Fix)
 	}
 	if at < 0 && checks != nil { // the role can log in. The usual remedy for a missing privilege is this very command
-		return hold.AsRefusal(err).WithRemedy("have an administrator give this role the schema loopx_control_plane, " +
-			"or GRANT CREATE ON DATABASE if that schema is missing, " +
-			"and create any role that the command names; or put the owner's role into the URL")
+		return hold.AsRefusal(err).WithRemedy("give the owner's URL in --postgres, with the password in PGPASSWORD. " +
+			"Only if this role is to own the tables, have an administrator give it the schema loopx_control_plane, and create any role that the command names")
 	}
 	if at < 0 {
 		return err

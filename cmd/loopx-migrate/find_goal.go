@@ -12,10 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/goallist"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) readSurroundings() (fence.Surroundings, error) {
@@ -40,11 +43,14 @@ func (e *env) defaultToEnclosingProject(c goals.Choice) goals.Choice {
 const maxGoalsInRefusal = 10
 
 // refuseAmbiguousGoal refuses a command that could apply to several Goals. It lists them and suggests the
-// command for each of the first few, but never chooses one.
+// command for each, but neither chooses nor judges one.
 func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals.Several) (*answer.Answer, error) {
 	set, err := goals.Open(several.Choice, e.readSurroundings)
 	if err != nil {
 		return nil, err
+	}
+	if g.postgres == "" { // JSON has each Goal's health, which must be the one that goals reports
+		e.stores = plain.CurrentUser().WithFallback(e.stores, login.Read)
 	}
 	found, err := e.examineGoals(ctx, g, set, several.IDs[:min(maxGoalsInRefusal, len(several.IDs))])
 	if err != nil {
@@ -53,7 +59,7 @@ func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals
 	a := &answer.Answer{Ways: e.suggestGoals(found)}
 	a.Next = a.Ways[0].Argv
 	a.Fact("goals", found)
-	goallist.Show(a, found)
+	a.Show(listGoalsWithStores(found))
 	e.nameOtherGoals(a, nil)
 	sentence := fmt.Sprintf("there are %d Goals; choose one with --goal-id", len(several.IDs))
 	if len(several.IDs) > len(found) {
@@ -62,7 +68,17 @@ func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals
 	return a, usageError(goals.GoalOpen, "%s", sentence)
 }
 
-// suggestGoals returns the typed command for a few of the Goals. A move leaves out those that are in its target
+// listGoalsWithStores returns the first two columns of the list of Goals.
+func listGoalsWithStores(found []goals.State) screen.Table {
+	full := view.Goals(found)
+	table := screen.Table{Head: full.Head[:2]}
+	for _, row := range full.Rows {
+		table.Add(row.Cells[:2]...)
+	}
+	return table
+}
+
+// suggestGoals returns the typed command for each of the Goals. A move leaves out those that are in its target
 // already, and is also offered for all Goals.
 func (e *env) suggestGoals(found []goals.State) (steps []answer.NextStep) {
 	retry := e.retry().Without("yes")
@@ -70,7 +86,7 @@ func (e *env) suggestGoals(found []goals.State) (steps []answer.NextStep) {
 	movesAll := hasTarget && retry.Name() == cutover.CommandCutover && !retry.Has("rehearsal", "operation-id")
 	for _, one := range found {
 		isThere := movesAll && one.Authority == string(target)
-		if !isThere && len(steps) < 3 {
+		if !isThere {
 			steps = append(steps, answer.NextStep{Argv: retry.WithGlobal("goal-id", one.Goal).Argv()})
 		}
 	}

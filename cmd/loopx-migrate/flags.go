@@ -50,7 +50,7 @@ func writersStoppedFlag() cli.Flag {
 func handoffModeFlag() cli.Flag {
 	return &cli.StringFlag{
 		Name:  "handoff-mode",
-		Usage: "for Markdown files: how agents hand work over from then on `soft_claim|hard_lease|auto`",
+		Usage: "for Markdown files: whether agents will only claim Todos or lease them; auto is hard_lease if they have taken leases `soft_claim|hard_lease|auto`",
 	}
 }
 

@@ -295,11 +295,30 @@ func (r *parser) strayArgumentError(command *Command, value string, at int) *Err
 	} else if command.findFlag("left") != nil && r.endOfArguments(at) == at+2 {
 		e.Sentence += "; the stores are named by --left and --right"
 		e.Meant = slices.Concat(r.typed[:at], []string{"--left", value, "--right"}, r.typed[at+1:])
+	} else if flag := command.findFlagForResult(value); flag != "" && !r.seen[flag] {
+		e.Sentence += "; that file is named by --" + flag
+		e.Meant = r.replaceWord(at, "--"+flag, value)
+		if command.Name == "report" && !r.seen["to"] { // or the correction would be refused too
+			e.Meant = append(e.Meant, "--to", strings.TrimSuffix(value, ".json")+"-report")
+		}
 	} else if len(strings.Fields(command.Arguments)) == 1 { // as after a pattern that matches several files
 		e.Sentence = fmt.Sprintf("%s takes one %s, and got %d arguments; choose one",
 			command.Name, strings.Trim(command.Arguments, "[]"), len(r.arguments))
 	}
 	return e
+}
+
+// findFlagForResult returns the command's flag that takes the result of rehearse or qualify at path, or "".
+func (c *Command) findFlagForResult(path string) string {
+	name := filepath.Base(path)
+	flag := "rehearsal"
+	if name == "ledger.json" {
+		flag = "qualification"
+	}
+	if filepath.Ext(name) != ".json" || strings.HasPrefix(name, "registry.") || c.findFlag(flag) == nil {
+		return ""
+	}
+	return flag
 }
 
 // findFlagBefore returns the command's flag whose value directly precedes the word at index at, or the zero value.
@@ -422,7 +441,9 @@ func checkStore(value string) (wrong, meant string) {
 		return wrong + "; did you mean sqlite?", "sqlite"
 	case formatName.MatchString(lower):
 		return wrong + "; did you mean journal?", "journal"
-	case strings.HasPrefix(lower, "postgres") || lower == "pg":
+	case slices.Contains([]string{"pg", "pgsql", "psql"}, lower):
+		return wrong + "; did you mean postgres?", "postgres"
+	case strings.HasPrefix(lower, "postgres"):
 		return wrong + ", as postgres://HOST/DATABASE", ""
 	case strings.HasSuffix(lower, ".sqlite") || strings.HasSuffix(lower, ".db"):
 		return wrong, "sqlite:" + value

@@ -52,12 +52,12 @@ func (e *Env) ExamineAll(ctx context.Context, found []discovery.Found) (*answer.
 	switch {
 	case len(stopped) > 0 && !stopped[0].failsPlainStatus():
 		a.Sentence += " " + view.Sentence(stopped[0].outcome.Health.Summary)
-		a.Next = e.commandForBlockedGoals(stopped, rows)
+		a.Next = e.adviseBlockedGoals(a, stopped, rows)
 	case len(failing) > 0 && slices.Concat(stopped, failing)[0].command != nil:
 		first := slices.Concat(stopped, failing)[0]
 		a.Next = first.commandForGoal(first.command.step())
 		if migrating := slices.DeleteFunc(slices.Clone(stopped), func(r *goalRow) bool { return !r.needsCutover() }); len(migrating) > 0 {
-			a.SetNext(answer.NextStep{Argv: a.Next}, answer.NextStep{Argv: e.commandForBlockedGoals(migrating, rows)})
+			a.SetNext(answer.NextStep{Argv: a.Next}, answer.NextStep{Argv: e.adviseBlockedGoals(a, migrating, rows)})
 		}
 	}
 	if len(failing) == 0 {
@@ -112,9 +112,10 @@ func (r *goalRow) needsCutover() bool {
 	return r.outcome.Health.Answer == "no" && !r.failsPlainStatus() && r.outcome.NextLine.Name() == cutover.CommandCutover
 }
 
-// commandForBlockedGoals returns the next command for the first Goal on which agents cannot work. If several
+// adviseBlockedGoals returns the next command for the first Goal on which agents cannot work. If several
 // Goals need a cutover, and cutover --all would move no Goal that was put where it is on purpose, it returns that command instead.
-func (e *Env) commandForBlockedGoals(stopped, all []*goalRow) []string {
+// Otherwise it names them in the answer.
+func (e *Env) adviseBlockedGoals(a *answer.Answer, stopped, all []*goalRow) []string {
 	first := stopped[0]
 	shouldStay := func(r *goalRow) bool {
 		isBlocked := r.store == "" || r.store == authority.KindLegacy && r.failsPlainStatus()
@@ -122,6 +123,11 @@ func (e *Env) commandForBlockedGoals(stopped, all []*goalRow) []string {
 		return !isUnmigrated && r.store != authority.KindSQLite && !isBlocked
 	}
 	if len(stopped) == 1 || !first.needsCutover() || slices.ContainsFunc(all, shouldStay) {
+		others := slices.DeleteFunc(slices.Clone(stopped[1:]), func(r *goalRow) bool { return !r.needsCutover() })
+		if first.needsCutover() && len(others) > 0 {
+			a.Show(screen.Pairs("", "One by one", "after "+first.Goal+", migrate "+joinGoalIDs(others)+
+				" the same way; --all would also move Goals that are meant to stay"))
+		}
 		if e.IsDefaultGoal(first.command.Choice) {
 			return first.outcome.Next // the command selects that Goal without further flags
 		}

@@ -24,6 +24,8 @@ const (
 const (
 	// UndoesLabel dates the migration that a rollback undoes.
 	UndoesLabel = "Undoes"
+	// LastMoveLabel says that a later move than that one has failed.
+	LastMoveLabel = "Last move"
 	// WarningLabel marks a problem that does not block a plan.
 	WarningLabel = "Warning"
 	// NotMigratedLabel, LeftOutLabel and NotListedLabel name what a move, a backup or a preview omits.

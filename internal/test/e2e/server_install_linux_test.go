@@ -14,7 +14,7 @@ func TestCase194SchemaPreparedByTheAdministrator(t *testing.T) {
 	user := openProjectOfCase(t, "194-schema-prepared-by-the-administrator").
 		With("LOOPX_MIGRATE_POSTGRES=" + db.URL(role, 0))
 	const install = "pg install --store-format v1 --yes"
-	user.RunCLI(install).Want(t, 3, "GRANT CREATE ON DATABASE").WantAbsent(t, "owner of the database")
+	user.RunCLI(install).Want(t, 3, "give it the schema loopx_control_plane").WantAbsent(t, "owner of the database")
 
 	db.Exec(t, "CREATE SCHEMA loopx_control_plane AUTHORIZATION "+role)
 	user.RunCLI(install).OK(t)

@@ -349,6 +349,9 @@ func TestInterruptedCheck(t *testing.T) {
 	if a.Exit != 130 || a.Str("sentence") != "migrated "+goalID+" to the journal; the LoopX check was interrupted" || !strings.HasSuffix(a.Str("next", "shell"), "status --check-loopx") {
 		t.Errorf("want exit status 130, a finished move and the advice to check it\n%s", a)
 	}
+	if remedy := a.Str("remedy"); !strings.Contains(remedy, "do not repeat") {
+		t.Errorf("the remedy is %q, but a repeated cutover would be refused", remedy)
+	}
 	a = interrupt("rollback", "--all", "--yes")
 	if a.Exit != 130 || a.At("facts", "counts", "done") != 1.0 || !strings.HasPrefix(a.Str("sentence"), "rolled "+goalID+" back to SQLite") {
 		t.Errorf("want exit status 130 and a finished rollback\n%s", a)

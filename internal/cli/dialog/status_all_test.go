@@ -1,0 +1,35 @@
+package dialog
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+)
+
+func TestStoppedGoalsBesideOneInPostgreSQLAreMigratedOneByOne(t *testing.T) {
+	rows := []*goalRow{{Goal: "shop", store: authority.KindPostgreSQL, outcome: &Outcome{Answer: &answer.Answer{}}}}
+	for _, id := range []string{"blog", "wiki", "docs"} {
+		stopped := &Outcome{
+			Answer:   &answer.Answer{},
+			Health:   cutover.Health{Answer: "no"},
+			NextLine: cmdline.New("cutover", cmdline.Separate("to", "sqlite")),
+		}
+		rows = append(rows, &goalRow{Goal: id, store: authority.KindLegacy, outcome: stopped, command: &Command{}})
+	}
+	e := &Env{IsDefaultGoal: func(goals.Choice) bool { return false }}
+	a := &answer.Answer{}
+
+	next := cmdline.Split(e.adviseBlockedGoals(a, rows[1:], rows))
+
+	assert.Equal(t, "blog", next.Value("goal-id"))
+	assert.False(t, next.Has("all"), "it would take shop out of PostgreSQL")
+	require.Len(t, a.Tables, 1)
+	assert.Contains(t, a.Tables[0].Rows[0].Cells[1], "migrate wiki, docs the same way")
+}
