@@ -43,12 +43,19 @@ func wasOptional(m *manifest.Manifest, kind string) bool {
 		"rehearsal":     hold.RehearsalMissing,
 		"qualification": hold.QualificationMissing,
 	}[kind]
-	if !canBeGiven || m == nil || m.Promotion == nil || m.Intent != nil {
+	if !canBeGiven || m == nil {
 		return false
 	}
-	mayBeUsed := slices.ContainsFunc(m.Steps, func(s manifest.Step) bool {
-		return s.Evidence[kind] != "" || !s.ResumedAt.IsZero() // a resumed command does not record what it used
-	})
+	wasUsed := slices.ContainsFunc(m.Steps, func(s manifest.Step) bool { return s.Evidence[kind] != "" })
 	wasWaived := slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool { return a.Hold == waiver })
-	return !mayBeUsed && !wasWaived
+	if wasUsed || wasWaived {
+		return false
+	}
+	if kind == "qualification" && max(m.Source.Cursor, m.Target.Cursor) < hold.LongHistory {
+		return true
+	}
+	wasResumed := slices.ContainsFunc(m.Steps, func(s manifest.Step) bool { // it then does not record what it used
+		return s.Phase == manifest.PhasePromoted && !s.ResumedAt.IsZero()
+	})
+	return m.Promotion != nil && m.Intent == nil && !wasResumed
 }

@@ -198,6 +198,23 @@ func TestTextbookMoveIsNotInDoubtAndClaimsNoOptionalCheck(t *testing.T) {
 	assert.Contains(t, page, `Not checked</a></dt><dd class="value">3</dd>`)
 }
 
+func TestOnlyALongHistoryLacksItsQualification(t *testing.T) {
+	for commits, inDoubt := range map[authority.Cursor]int{5: 1, 9_999: 1, 10_000: 2} {
+		c := textbookMove()
+		c.Manifest.Source.Cursor = commits
+		c.Manifest.Steps[0].ResumedAt = after(2) // so nobody knows whether it had a rehearsal either
+		assert.Equal(t, inDoubt, strings.Count(mustRender(t, "resumed", c), `<span class="so">missing</span>`), commits)
+	}
+}
+
+func TestResumedImportCastsNoDoubtOnTheEvidenceOfThePromotion(t *testing.T) {
+	c := textbookMove()
+	resumed := manifest.Step{Command: "import", Phase: manifest.PhaseImported, ResumedAt: after(1)}
+	c.Manifest.Steps = append([]manifest.Step{resumed}, c.Manifest.Steps...)
+
+	assert.NotContains(t, mustRender(t, "resumed-import", c), `<span class="so">missing</span>`)
+}
+
 func TestEvidenceThatWasExpectedIsInDoubt(t *testing.T) {
 	for name, change := range map[string]func(*evidence.Contents){
 		"waived rehearsal":     func(c *evidence.Contents) { c.Manifest.Accepted[0].Hold = "rehearsal_missing" },

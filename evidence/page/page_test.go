@@ -247,7 +247,7 @@ func TestNobodyAcceptsAHoldOnACopy(t *testing.T) {
 	c.Rehearsal.NotChecked = []evidence.NotChecked{{What: "hold lease_expired:todo_1", Why: "it was ignored on the copies"}}
 	page := mustRender(t, "hold", c)
 	assertContains(t, "hold", page, "hold lease_expired:todo_1", "It was ignored on the copies.",
-		`Holds of the real move</a></dt><dd class="value">1</dd>`)
+		`Holds of move and rollback</a></dt><dd class="value">1</dd>`)
 	if strings.Contains(page, "person accepted") {
 		t.Error("the page says that a person accepted the hold")
 	}

@@ -207,7 +207,7 @@ func (p *part) setKeyFigures(stall fact) {
 	}
 	holdsFigure := keyFigureForCount("Holds accepted", "accepted", holds, holdsKind)
 	if p.Rehearsal != nil && (holds == 0 || len(p.Rehearsal.LaterHolds) > 0) {
-		holdsFigure = keyFigureForCount("Holds of the real move", "later", len(p.Rehearsal.LaterHolds), needsReview)
+		holdsFigure = keyFigureForCount("Holds of move and rollback", "later", len(p.Rehearsal.LaterHolds), needsReview)
 	}
 	p.Facts = []fact{
 		stall,
