@@ -20,13 +20,17 @@ var manualJourneys = map[string]struct {
 	steps  []string
 	endsIn string
 }{
-	"one command":          {[]string{"migrate.md#In one command", "migrate.md#Afterwards", "rollback.md#After a finished migration"}, "file"},
-	"live stages":          {[]string{"migrate.md#Step by step while agents work", "migrate.md#Afterwards"}, "sqlite"},
-	"stages":               {[]string{"rehearsal.md#Run a rehearsal", "migrate.md#Step by step", "migrate.md#Afterwards"}, "sqlite"},
-	"stages to PostgreSQL": {[]string{"migrate.md#Step by step to PostgreSQL", "migrate.md#Afterwards"}, "postgresql"},
-	"rehearsed cutover":    {[]string{"rehearsal.md#Rehearse a move to PostgreSQL"}, "postgresql"},
-	"failed cutover":       {[]string{failedCutover, "rollback.md#After a failed cutover"}, "file"},
+	"one command": {[]string{"migrate.md#In one command", "migrate.md#Afterwards", "rollback.md#After a finished migration"}, "file"},
+	"live stages": {[]string{"migrate.md#Step by step while agents work", "migrate.md#Afterwards"}, "sqlite"},
+	"stages":      {[]string{"rehearsal.md#Run a rehearsal", "migrate.md#Step by step", "migrate.md#Afterwards"}, "sqlite"},
+	"stages to PostgreSQL": {[]string{installTables, "migrate.md#Step by step to PostgreSQL", "migrate.md#Afterwards"},
+		"postgresql"},
+	"rehearsed cutover": {[]string{"rehearsal.md#Rehearse a move to PostgreSQL"}, "postgresql"},
+	"failed cutover":    {[]string{failedCutover, "rollback.md#After a failed cutover"}, "file"},
 }
+
+// installTables stands for the manual's preparation of a server, which the tests with real LoopX follow.
+const installTables = "loopx-migrate pg install --store-format v1 --yes"
 
 // failedCutover executes a plan whose preview has refused the limit, so that the execution fails after its copy.
 const failedCutover = `set -- loopx-migrate cutover --to sqlite --max-stall 1ms --operation-id hurried

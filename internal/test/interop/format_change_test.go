@@ -13,9 +13,8 @@ import (
 func TestInteropManualLeadsTwoGoalsFromFormatV0ToV1(t *testing.T) {
 	t.Parallel()
 	c := newCustomerWithoutRoles(t)
-	c.db.Exec(t, "CREATE ROLE owner LOGIN PASSWORD 'of-owner'", "CREATE ROLE operator LOGIN PASSWORD 'of-operator'",
-		"CREATE ROLE loopx LOGIN PASSWORD 'of-agents'",
-		"CREATE DATABASE loopx OWNER owner", "CREATE DATABASE agents OWNER owner")
+	c.createManualsRolesAndDatabase()
+	c.db.Exec(t, "CREATE DATABASE agents OWNER owner")
 	const url = "postgres://operator:of-operator@127.0.0.1:%d/loopx?sslmode=verify-full&sslrootcert=%s"
 	operator := c.With("LOOPX_MIGRATE_POSTGRES="+fmt.Sprintf(url, c.db.Port(), c.ca), "PGPASSWORD=of-owner")
 	c.addManualsPasswordLine("loopx", "of-agents")
@@ -24,7 +23,7 @@ func TestInteropManualLeadsTwoGoalsFromFormatV0ToV1(t *testing.T) {
 	goals := []string{"shop", "blog"}
 
 	c.Sh("loopx bootstrap --project . --goal-id blog --objective 'Write the blog'")
-	setUp, _, _ := strings.Cut(c.quoteManual("console", "--runtime-role"), "loopx-migrate cutover")
+	setUp := c.quoteManual("console", "--runtime-role")
 	operator.Sh(strings.Replace(setUp, "--store-format v1", "--store-format v0", 1))
 	for _, goal := range goals {
 		operator.Sh("loopx-migrate cutover --to postgres --yes --goal-id " + goal + " " + unrehearsed)

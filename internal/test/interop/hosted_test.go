@@ -34,7 +34,8 @@ func TestInteropPostgreSQLInOneCommand(t *testing.T) {
 		t.Fatal("--yes has installed something")
 	}
 
-	command, _, _ := strings.Cut(strings.TrimPrefix(firstBlock(t, "docs/postgresql.md", "console", "cutover"), "$ "), "\n")
+	dialog := firstBlock(t, postgresPage, "console", "Prepare now?")
+	command, _, _ := strings.Cut(strings.TrimPrefix(dialog, "$ "), "\n")
 	term := openTerminal(c.With(env...))
 	for _, turn := range [][2]string{{"$", command + " --max-stall 5m"}, {"[Enter: default]", ""},
 		{"Prepare now? [y/N]", "y"}, {"Migrate now? [y/N]", "y"}} {

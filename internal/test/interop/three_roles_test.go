@@ -27,6 +27,15 @@ func (c *customer) quoteManual(language, containing string) string {
 		"=verify-full", "=verify-full&sslrootcert="+c.ca).Replace(block)
 }
 
+var manualsPasswords = strings.NewReplacer(
+	"OWNER_PASSWORD", "of-owner", "OPERATOR_PASSWORD", "of-operator", "AGENTS_PASSWORD", "of-agents")
+
+// createManualsRolesAndDatabase runs the SQL with which the page prepares a server.
+func (c *customer) createManualsRolesAndDatabase() {
+	statements := manualsPasswords.Replace(firstBlock(c.T, postgresPage, "sql", "CREATE ROLE"))
+	c.db.Exec(c.T, strings.Split(statements, "\n")...)
+}
+
 // addManualsPasswordLine adds the line that the page gives for a database to ~/.pgpass.
 func (c *customer) addManualsPasswordLine(database, password string) {
 	page, err := os.ReadFile(filepath.Join("..", "..", "..", postgresPage))
@@ -57,8 +66,7 @@ func TestInteropCheckReadsWithTheLoginOfStatus(t *testing.T) {
 func TestManualWithThreeRolesFromSetUpToDrop_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomerWithoutRoles(t)
-	c.db.Exec(t, "CREATE ROLE owner LOGIN PASSWORD 'of-owner'", "CREATE ROLE operator LOGIN PASSWORD 'of-operator'",
-		"CREATE ROLE loopx LOGIN PASSWORD 'of-agents'", "CREATE DATABASE loopx OWNER owner")
+	c.createManualsRolesAndDatabase()
 	operatorOf := func(database string) clitest.Host {
 		const url = "postgres://operator:of-operator@127.0.0.1:%d/%s?sslmode=verify-full&sslrootcert=%s"
 		return c.With("LOOPX_MIGRATE_POSTGRES=" + fmt.Sprintf(url, c.db.Port(), database, c.ca))
@@ -68,8 +76,8 @@ func TestManualWithThreeRolesFromSetUpToDrop_Slow(t *testing.T) {
 
 	t.Log("set up, rehearse, migrate by script, and write")
 	c.addManualsPasswordLine("loopx", "of-agents")
-	setUp, _, _ := strings.Cut(c.quoteManual("console", "--runtime-role"), "loopx-migrate cutover")
-	operator.With(asOwner).Sh(setUp)
+	exports := manualsPasswords.Replace(c.quoteManual("sh", "export LOOPX_MIGRATE_POSTGRES"))
+	c.Sh(exports + "\n" + c.quoteManual("console", "--runtime-role"))
 	operator.Sh(c.quoteManual("sh", "rehearse"))
 	c.Sh("loopx todo add --goal-id shop --role agent --text 'Written to the server'")
 
