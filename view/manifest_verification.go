@@ -3,6 +3,7 @@ package view
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
@@ -12,38 +13,49 @@ import (
 // fileLabels has words for people, where a file's name in JSON says too little.
 var fileLabels = map[string]string{"translation": "revision list", "frozen": "saved Markdown"}
 
-// ManifestCheck shows the result of verifying a manifest. sides is the JSON form of its stores; the table also has its
-// other files. problem describes what does not match, and is empty if everything that could be read does.
+// ManifestCheck shows the result of verifying a manifest. sides is the JSON form of its stores. The table has the
+// stores and files that are pruned, unread or changed. problem describes what does not match, and is empty if
+// everything that could be read does.
 func ManifestCheck(proof side.ManifestCheck) (sides []map[string]any, table screen.Table, problem string) {
-	table.Title = "MANIFEST " + proof.Manifest.MigrationID
-	table.Head = []string{"part", "verified prefix", "later rows", "intact", "where"}
-	var storeProblem, fileProblem string
+	problem = describeMismatch(proof)
+	table.Title = "Stores and files of " + proof.Manifest.GoalID
+	add := func(part, where, cause string, isPruned bool, unread error) {
+		switch label := screen.Label(part); {
+		case isPruned:
+			table.Add(label, "pruned")
+		case unread != nil:
+			table.Add(label, "not read: "+where)
+		case cause == "":
+		case strings.HasSuffix(problem, cause): // the error gives it
+			table.Mark(true, label, "does not match: "+where)
+		default:
+			table.Mark(true, label, "does not match: "+where+": "+cause)
+		}
+	}
 	for _, s := range proof.Sides {
 		sides = append(sides, sideFacts(s))
-		intact := describeIntegrity(s.Problem, s.Pruned, s.Unread)
-		if s.Pruned || s.Unread != nil {
-			table.Add(s.Side, "", "", intact, s.Where)
-			continue
-		}
-		if s.Problem != "" {
-			storeProblem = fmt.Sprintf("the migration's %s, %s, does not match the manifest: %s",
-				s.Side, s.Kind.Called(), s.Problem)
-		}
-		prefix := "none"
-		if s.RetainedPrefix != 0 {
-			prefix = "1.." + s.RetainedPrefix.String()
-		}
-		table.Mark(s.Problem != "", s.Side, prefix, fmt.Sprint(s.Later), intact, s.Where)
+		add(s.Side, s.Where, s.Problem, s.Pruned, s.Unread)
 	}
 	for _, f := range proof.Files {
-		part := cmp.Or(fileLabels[f.File], f.File)
-		table.Mark(f.Problem != "", part, "", "", describeIntegrity(f.Problem, f.Pruned, f.Unread), f.Where)
+		add(cmp.Or(fileLabels[f.File], f.File), f.Where, f.Problem, f.Pruned, f.Unread)
+	}
+	return sides, table, problem
+}
+
+// describeMismatch prefers a file to a store: a source in Markdown is read from those files, and fails when they do.
+func describeMismatch(proof side.ManifestCheck) (problem string) {
+	for _, f := range proof.Files {
 		if f.Problem != "" {
-			fileProblem = cmp.Or(fileProblem, f.Describe()+" does not match the manifest: "+f.Problem)
+			return f.Describe() + " does not match the manifest: " + f.Problem
 		}
 	}
-	// A source in Markdown is read from those files, so it fails when they do.
-	return sides, table, cmp.Or(fileProblem, storeProblem)
+	for _, s := range proof.Sides {
+		if s.Problem != "" && !s.Pruned && s.Unread == nil {
+			problem = fmt.Sprintf("the migration's %s, %s, does not match the manifest: %s",
+				s.Side, s.Kind.Called(), s.Problem)
+		}
+	}
+	return problem
 }
 
 func sideFacts(s side.StoreCheck) map[string]any {
@@ -58,16 +70,4 @@ func sideFacts(s side.StoreCheck) map[string]any {
 		facts["problem"] = s.Problem
 	}
 	return facts
-}
-
-func describeIntegrity(problem string, pruned bool, unread error) string {
-	switch {
-	case pruned:
-		return "pruned"
-	case unread != nil:
-		return "unknown"
-	case problem != "":
-		return "NO: " + problem
-	}
-	return "yes"
 }

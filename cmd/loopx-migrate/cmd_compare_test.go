@@ -133,7 +133,7 @@ func TestCompareAfterLeavingPostgreSQLLeadsToACheckOfBothStores_Slow(t *testing.
 		t.Helper()
 		refused := m.Ask(command)
 		refused.WantRefusal(t, 3, "wrong_phase")
-		m.Run(refused.Next(t)...).Want(t, 0, "source", "the stores match it")
+		m.Run(refused.Next(t)...).Want(t, 0, "source", "its stores and files match it")
 	}
 	m.RunCLI("cutover --to sqlite --writers-stopped --handoff-mode auto --yes --max-stall 5m").OK(t)
 	m.RunCLI("pg install --yes").OK(t)

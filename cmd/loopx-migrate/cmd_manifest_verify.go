@@ -49,7 +49,12 @@ func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.A
 	case err != nil:
 		return a, err
 	}
-	a.Sentence = "The manifest is valid, and the stores match it. Nothing was changed."
+	parts := "stores and files"
+	if len(a.Tables) > 0 { // some were pruned
+		parts = "remaining " + parts
+		a.Tables[0].Title = ""
+	}
+	leadWith(a, "The manifest of "+flow.Place.GoalID()+" is valid, and its "+parts+" match it.")
 	return a, nil
 }
 

@@ -38,9 +38,10 @@ func TestPruneAllGivesUpRollbacksOnlyThroughTheHold_Slow(t *testing.T) {
 
 	l.RunCLI("prune --all"+e2e.GivingUp).OK(t).WantMatch(t, "2 migrations can no longer be rolled back")
 	originals := l.Leaves(2, "frozen/*/files.json")
-	l.RunCLI("--goal-id g00 manifest verify").OK(t).WantMatch(t, `source +1\.\.1 +0 +yes`)
+	l.RunCLI("--goal-id g00 manifest verify --output json").OK(t).
+		WantMatch(t, `"later_rows": 0,\s+"retained_prefix": "1",\s+"side": "source"`)
 	removeAll(t, originals...) // as release 0.4.0 did
-	l.RunCLI("--goal-id g00 manifest verify").OK(t).WantMatch(t, "source +pruned")
+	l.RunCLI("--goal-id g00 manifest verify").OK(t).WantMatch(t, "Source +pruned")
 	l.RunCLI("--goal-id g00 manifest export").OK(t).
 		WantMatch(t, `"hold":"rollback_given_up"[^}]*"reason":"finished"`, `"command":"prune"`)
 	l.RunCLI("--goal-id g00 status --output json").OK(t).
@@ -132,7 +133,7 @@ func TestPruneCallsNothingDangerousThatIsNot_Slow(t *testing.T) {
 	l.RunCLI("prune --yes").OK(t).WantMatch(t, `g00: .* can be\sfreed`) // as in the releases
 	fixture.Unchanged(t, l.Home, before)
 	l.RunCLI("prune --all --yes").OK(t).WantMatch(t, "Freed [1-9]")
-	l.RunCLI("manifest verify").OK(t).WantMatch(t, "target +pruned")
+	l.RunCLI("manifest verify").OK(t).WantMatch(t, "Target +pruned")
 
 	for _, command := range []string{e2e.MoveToSQLite, e2e.RevertAll + " --yes", e2e.MoveToSQLite, "import --to file --yes", "abort --yes", "prune --all --yes"} {
 		l.RunCLI(command).OK(t)

@@ -39,7 +39,8 @@ func TestRetiredJournalCanBeReadWhereItLies(t *testing.T) {
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	user := e2e.NewEmptyHome(t).In(filepath.Join(dir, "project"))
 	user.RunCLI("cutover --to sqlite --yes").OK(t)
-	journal := "../runtime/" + regexp.MustCompile(`\S*/retired/\S*`).FindString(user.Sh("loopx-migrate manifest verify"))
+	verified := user.Sh("loopx-migrate manifest verify --output json")
+	journal := "../runtime/" + regexp.MustCompile(`[^"]*/retired/[^"]*`).FindString(verified)
 
 	user.Sh("loopx-migrate verify file:" + journal)
 	user.Expect("loopx-migrate compare --left file:"+journal+" --right sqlite:", 0, "The stores of", " match.")

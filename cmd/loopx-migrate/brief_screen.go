@@ -1,0 +1,65 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+)
+
+// leadWith makes a sentence the answer's own, and the first line of its screen.
+func leadWith(a *answer.Answer, sentence string) {
+	a.Sentence = sentence
+	a.Headline = sentence
+}
+
+func withoutDetails(t screen.Table) screen.Table {
+	t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return row.IsDetail })
+	return t
+}
+
+// technicalFacts are the facts of a result that only JSON and --details have.
+var technicalFacts = []string{
+	"access", "adopted_identity", "authority", "backup_sha256", "bytes", "change", "copied_through", "cursor",
+	"display", "former_identity", "grant", "grants_digest", "logical_digest", "principal", "prose_sha256",
+	"provider_revision", "store", "store_identity", "this_runtime_root", "todos",
+}
+
+// abridge shortens the preview or result of a command that is no stage of a move, unless --details was given.
+func (e *env) abridge(a *answer.Answer) {
+	if a == nil || len(a.Tables) == 0 || e.details {
+		return
+	}
+	if plan := e.outcome.Result.Plan; plan != nil {
+		a.Tables[0].Rows = rewordSteps(a.Tables[0].Rows, plan.Effects)
+	} else {
+		omitRows(a, technicalFacts...)
+	}
+}
+
+func rewordSteps(rows []screen.Row, steps []string) (kept []screen.Row) {
+	for _, row := range rows {
+		if slices.Contains(steps, row.Cells[1]) {
+			row.Cells[1] = wording.Step(row.Cells[1])
+		}
+		if row.Cells[1] != "" {
+			kept = append(kept, row)
+		}
+	}
+	return kept
+}
+
+// omitRows removes the rows with these names from the first table of an answer, and the table if nothing is left.
+func omitRows(a *answer.Answer, names ...string) {
+	if len(a.Tables) == 0 {
+		return
+	}
+	t := &a.Tables[0]
+	for _, name := range names {
+		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return row.Cells[0] == screen.Label(name) })
+	}
+	if len(t.Rows) == 0 && t.Title == "" {
+		a.Tables = a.Tables[1:]
+	}
+}
