@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -19,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/verify/checklist"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -57,16 +57,18 @@ func (e *env) evidenceVerify(_ context.Context, c *cli.Context, _ globals) (*ans
 		return nil, hold.Refuse(hold.KindRefused, "evidence_of_another_seal",
 			"the bundle is intact, but it is not the one with that checksum: its own begins with %s", seal[:12])
 	}
-	a := &answer.Answer{
-		Status:   answer.Done,
-		Sentence: "Every byte of every file is what was written, and what the files say agrees. No database was asked.",
-	}
+	a := &answer.Answer{Status: answer.Done}
+	leadWith(a, "The evidence of "+checked.Index.GoalID+" is intact and consistent. No database was asked.")
 	a.Fact("goal_id", checked.Index.GoalID, "files", len(checked.Index.Entries)+1,
 		"steps_proved", checked.Steps, "rehearsal", string(checked.Rehearsal), "seal", seal)
-	a.Show(screen.Pairs("EVIDENCE of "+checked.Index.GoalID, "folder", filepath.Base(c.Args().First()), "made", checked.Index.MadeAt.Format(screen.TimeLayout),
-		"files", fmt.Sprintf("%d, %d bytes", len(checked.Index.Entries)+1, checked.Bytes), "steps verified", fmt.Sprint(checked.Steps),
-		"rehearsal", string(checked.Rehearsal), "seal", seal))
-	showChecklist(a, checked.Checklist.Items)
+	t := screen.Pairs("", "Made", checked.Index.MadeAt.Format(screen.TimeLayout), "Seal", seal)
+	if items := checked.Checklist.Items; len(items) > 0 {
+		a.Fact("evidence", items)
+		t.Rows = append(t.Rows, checklist.Summarize(items)...)
+	} else if checked.Rehearsal != "" { // older bundles have no checklist
+		t.Add("Rehearsal", string(checked.Rehearsal))
+	}
+	a.Show(t)
 	return a, nil
 }
 

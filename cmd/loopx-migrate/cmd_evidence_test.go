@@ -44,7 +44,7 @@ func newMigratedGoal(t *testing.T) e2e.ManyGoals {
 func assertEvidenceShowsLoss(l e2e.ManyGoals) {
 	l.T.Helper()
 	l.RunCLI("status").Want(l.T, 6)
-	l.RunCLI("manifest verify").Want(l.T, 3, "NO: the store lacks")
+	l.RunCLI("manifest verify").Want(l.T, 3, "Target does not match", "the store lacks")
 	page := reportPage(l)
 	assert.Contains(l.T, page, redBadge)
 	assert.Contains(l.T, page, "The store lacks commits")
@@ -247,7 +247,7 @@ func TestFoundRehearsalThatQuotesATodoIsLeftOut_Slow(t *testing.T) {
 	l.RunCLI(previewOfMove + " --yes --rehearsal " + used).OK(t)
 
 	l.RunCLI(newReportCommand(l)+" --rehearsal "+used).Want(t, 3, "evidence_private")
-	l.RunCLI(newReportCommand(l)).OK(t).WantMatch(t, "rehearsal +used, not included")
+	l.RunCLI(newReportCommand(l)).OK(t).WantMatch(t, "Not included +rehearsal: to include it")
 }
 
 // ledgerOfAnotherMachine has measured one budget, the time to read the head, as MICROS.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 
@@ -74,34 +73,33 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{
-		Status:   answer.Done,
-		Next:     cmdline.New("evidence verify", cmdline.Separate("seal", index.Seal.String())).WithArgument(dir).Argv(),
-		Sentence: "The bundle was written and verified. Keep its seal elsewhere: evidence verify --seal then detects any replacement.",
-	}
+	verify := cmdline.New("evidence verify", cmdline.Separate("seal", index.Seal.String())).WithArgument(dir)
+	a := &answer.Answer{Status: answer.Done, Next: verify.Argv()}
+	leadWith(a, "Wrote and verified the evidence of "+index.GoalID+". Keep the seal below elsewhere.")
 	a.Fact("files", len(index.Entries)+1, "seal", index.Seal)
-	a.Show(screen.Pairs("EVIDENCE of "+index.GoalID, "folder", dir, "files", fmt.Sprint(len(index.Entries)+1),
-		"page", filepath.Join(dir, evidence.FilePage), "seal", index.Seal.String()))
-	if flow == nil {
-		a.Tables[0].Add("contents", "only the rehearsal; the Goal itself was not examined")
+	if items := written.Checklist.Items; len(items) > 0 {
+		a.Fact("evidence", items)
 	}
-	if r := written.Rehearsal; r != nil {
+	t := screen.Pairs("", "Page", filepath.Join(dir, evidence.FilePage))
+	if flow == nil {
+		t.Add("Contents", "only the rehearsal; the Goal itself was not examined")
+	}
+	r := written.Rehearsal
+	if r != nil {
 		for _, change := range failures.SummarizeChanges(r) {
-			a.Tables[0].Add(failures.ChangeLabel(r.Plan.SourceKind), change)
+			t.Add(failures.ChangeLabel(r.Plan.SourceKind), change)
 		}
 	}
 	isPromoted := written.Manifest != nil && written.Manifest.Promotion != nil
-	if written.Rehearsal == nil || isPromoted || bundle.Qualification+bundle.Soak != "" {
-		showChecklist(a, written.Checklist.Items)
-		return a, nil
+	switch {
+	case r == nil || isPromoted || bundle.Qualification+bundle.Soak != "":
+		t.Rows = append(t.Rows, checklist.Summarize(written.Checklist.Items)...)
+	case r.Environment.LoopX == "": // the summary would call missing what no promotion has needed yet
+		t.Add("Rehearsal", string(r.Result)+" without LoopX")
+	default:
+		t.Add("Rehearsal", string(r.Result))
 	}
-	// The table would call missing what no promotion has needed yet.
-	a.Fact("evidence", written.Checklist.Items)
-	result := string(written.Rehearsal.Result)
-	if written.Rehearsal.Environment.LoopX == "" {
-		result += " without LoopX"
-	}
-	a.Tables[0].Add("rehearsal", result)
+	a.Show(t)
 	return a, nil
 }
 
@@ -124,14 +122,6 @@ func isRehearsedGoalElsewhere(c *cli.Context, g globals, found *cutover.Flow, er
 	return slices.Contains(notFound, hold.AsRefusal(errOpen).Reason)
 }
 
-// showChecklist adds the table of a promotion's evidence to an answer, unless it has no items.
-func showChecklist(a *answer.Answer, items []evidence.ChecklistItem) {
-	if len(items) > 0 {
-		a.Fact("evidence", items)
-		a.Show(checklist.Table(items))
-	}
-}
-
 // buildEnvironment describes this build and the machine that it runs on, for evidence.
 func buildEnvironment() evidence.Environment {
 	here := build.Environment()
@@ -139,7 +129,7 @@ func buildEnvironment() evidence.Environment {
 	return here
 }
 
-// showPreviewedEvidence adds that table to the JSON of a promotion's preview, and with --details to its screen.
+// showPreviewedEvidence adds a promotion's evidence to the JSON of its preview, and with --details to its screen.
 func (e *env) showPreviewedEvidence(
 	ctx context.Context,
 	a *answer.Answer,
@@ -148,9 +138,10 @@ func (e *env) showPreviewedEvidence(
 	result cutover.Result,
 ) {
 	items := checklist.ForPreview(ctx, flow, r, result)
-	if e.details {
-		showChecklist(a, items)
-	} else if len(items) > 0 {
+	if len(items) > 0 {
 		a.Fact("evidence", items)
+	}
+	if e.details {
+		a.Show(checklist.Table(items))
 	}
 }

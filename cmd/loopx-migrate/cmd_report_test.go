@@ -117,5 +117,5 @@ func TestReportNamesItsFolderAndThePageInIt(t *testing.T) {
 	goal.RunCLI(e2e.MigrateAll + " --yes").OK(t)
 
 	goal.In(t.TempDir()).RunCLI("report --to report.html").OK(t).
-		WantMatch(t, `folder +report.html\n`, `page +report.html.report.html\n`)
+		WantMatch(t, `evidence verify report.html `, `Page +report.html.report.html\n`)
 }

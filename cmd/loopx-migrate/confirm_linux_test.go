@@ -132,7 +132,8 @@ func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
 		TypeAfter("The hook cannot be installed", "").TypeAfter("Accept this hold?", "y\n").
 		TypeAfter("The rehearsal passed", "").TypeAfter("Migrate now?", "y\n")
 	c.ExpectExit(0, "Migrated g00 to PostgreSQL.")
-	l.RunCLI(newReportCommand(l)).OK(t).WantMatch(t, `rehearsal +passed +arms .*postgresql`)
+	l.RunCLI(newReportCommand(l)).OK(t).WantMatch(t, `Passed +rehearsal,`)
+	l.RunCLI(newReportCommand(l)+" --output json").OK(t).WantMatch(t, `"detail": "arms .*postgresql`)
 	again := "cutover --all --to postgres --postgres " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin)
 	l.RunCLI(again+" --tenant shop").OK(t).WantMatch(t, "1 skipped")
 	l.RunCLI(again+" --tenant other").Want(t, 3).WantMatch(t, "1 blocked")

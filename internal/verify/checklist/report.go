@@ -37,7 +37,7 @@ func ForReport(c evidence.Contents, given Results) []evidence.ChecklistItem {
 	if why := p.whyQualificationWasUnsuitable(); why != "" {
 		qualifications[0] = markUnsuitable(qualifications[0], why)
 	}
-	soakItem := item{Evidence: kindSoak, State: missing, Detail: "none is attached"}
+	soakItem := item{Evidence: kindSoak, State: missing, Detail: noneAttached}
 	if given.Soak != nil {
 		soakItem = describeSoak(given.Soak)
 		soakItem.Unused = "no promotion uses a soak"
@@ -85,7 +85,7 @@ func (p promotion) matchResult(kind string, given *item, digest authority.Digest
 	if given != nil && used == digest.String() {
 		return []item{*given}
 	}
-	had := item{Evidence: kind, State: missing, Detail: "none was given"}
+	had := item{Evidence: kind, State: missing, Detail: noneGiven}
 	unused := "the promotion did not use it"
 	switch {
 	case !p.happened:
@@ -143,9 +143,9 @@ func (p promotion) reportComparison(c evidence.Contents) item {
 // describeLoopXCheck describes the promotion's own check if that failed, and otherwise this host's latest check of
 // the target. Only failures outlast a rollback, and a later one is not the promotion's.
 func (p promotion) describeLoopXCheck(h *evidence.Health, outcomes []manifest.Outcome) item {
-	i := item{Evidence: kindLoopXCheck, State: missing, Detail: "none is on record for the installed LoopX"}
+	i := item{Evidence: kindLoopXCheck, State: missing, Detail: noCheckOnRecord}
 	if !p.happened {
-		i.Detail = "it runs after a promotion"
+		i.Detail = notYetPromoted
 		return i
 	}
 	own := history.FindFailedCheck(outcomes, p.m.MigrationID, history.Migration)

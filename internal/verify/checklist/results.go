@@ -37,6 +37,15 @@ const (
 	scheduled   = "scheduled"
 )
 
+// The details of items that are simply absent, which a summary leaves out.
+const (
+	noneGiven       = "none was given"
+	noneAttached    = "none is attached"
+	noneOnRecord    = "none is on record"
+	noCheckOnRecord = "none is on record for the installed LoopX"
+	notYetPromoted  = "it runs after a promotion"
+)
+
 type item = evidence.ChecklistItem
 
 // Table shows the items on a terminal.
@@ -46,6 +55,25 @@ func Table(items []evidence.ChecklistItem) screen.Table {
 		table.Add(i.Cells()...)
 	}
 	return table
+}
+
+// Summarize has one row for the items that passed, and one for those that are absent. Any other item has a row with
+// its details.
+func Summarize(items []evidence.ChecklistItem) []screen.Row {
+	var passing, absent []string
+	var others screen.Table
+	for _, i := range items {
+		switch cells := i.Cells(); {
+		case i.State == passed:
+			passing = append(passing, cells[0])
+		case slices.Contains([]string{noneGiven, noneAttached, noneOnRecord, noCheckOnRecord, notYetPromoted}, i.Detail):
+			absent = append(absent, cells[0])
+		default:
+			others.Mark(i.State == failed, screen.Label(i.State), cells[0]+": "+cells[2])
+		}
+	}
+	lists := screen.Pairs("", "Passed", strings.Join(passing, ", "), "Missing", strings.Join(absent, ", "))
+	return append(lists.Rows, others.Rows...)
 }
 
 func describeRehearsal(r *evidence.Rehearsal) item {
@@ -126,7 +154,7 @@ func describeSoak(r *soak.Report) item {
 
 // describeComparison describes the last comparison that a manifest records. m may be nil.
 func describeComparison(m *manifest.Manifest) item {
-	i := item{Evidence: kindComparison, State: missing, Detail: "none is on record"}
+	i := item{Evidence: kindComparison, State: missing, Detail: noneOnRecord}
 	if m == nil || len(m.Verdicts) == 0 {
 		return i
 	}
