@@ -70,7 +70,7 @@ func describeHoldAcceptance(h hold.Hold, acceptable, final string) string {
 // its value.
 func Findings(g *legacy.Goal, goalID string, details bool) screen.Table {
 	if details {
-		table := screen.Table{Title: "findings", Head: []string{"finding", "severity", "where", "value", "detail"}}
+		table := screen.Table{Title: "Findings", Head: []string{"finding", "severity", "where", "value", "detail"}}
 		for _, f := range g.Findings {
 			table.Add(f.Code, f.Weight.String(), formatFindingLocation(f), f.Value, f.Detail)
 		}
@@ -87,7 +87,7 @@ func Findings(g *legacy.Goal, goalID string, details bool) screen.Table {
 
 // notesTable shows the findings that block nothing, one row for each code.
 func notesTable(notes []hold.Hold) screen.Table {
-	table := screen.Table{Title: "notes"}
+	table := screen.Table{Title: "Notes"}
 	for _, kind := range hold.ByKind(notes) {
 		table.Add(kind.Code, kind.Means()+" ("+kind.Examples()+")")
 	}

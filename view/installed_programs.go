@@ -8,7 +8,7 @@ import (
 // Programs lists the installed programs that a Goal depends on, and marks a Node.js on which LoopX
 // cannot use SQLite.
 func Programs(all []programs.Program) screen.Table {
-	table := screen.Table{Title: "LOCAL PROGRAMS"}
+	table := screen.Table{Title: "Local programs"}
 	for _, p := range all {
 		what := p.Path
 		if p.Reason != "" {

@@ -54,12 +54,12 @@ func markdownFindingAsJSON(f legacy.Finding) map[string]any {
 func Legacy(g *legacy.Goal) screen.Table {
 	counts := g.Counts()
 	table := screen.Pairs("Markdown files (the authority)",
-		"user Todos", formatCountsByStatus(counts.Active[legacy.RoleUser]),
-		"agent Todos", formatCountsByStatus(counts.Active[legacy.RoleAgent]),
-		"archived", formatCountsByStatus(counts.Archived),
-		"not migrated", strconv.Itoa(counts.Outside),
-		"leases", formatCountsByStatus(counts.Leases))
-	table.AddDetails("clock", g.Clock.UTC().Format(time.RFC3339), "digest", g.Files.Digest().String())
+		"User Todos", formatCountsByStatus(counts.Active[legacy.RoleUser]),
+		"Agent Todos", formatCountsByStatus(counts.Active[legacy.RoleAgent]),
+		"Archived", formatCountsByStatus(counts.Archived),
+		"Not imported", strconv.Itoa(counts.Outside),
+		"Leases", formatCountsByStatus(counts.Leases))
+	table.AddDetails("Clock", g.Clock.UTC().Format(time.RFC3339), "Digest", g.Files.Digest().String())
 	return table
 }
 

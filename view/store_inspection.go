@@ -38,10 +38,11 @@ func Authority(root string, v fence.Verdict, o fence.Observation) screen.Table {
 	if v.Blocked {
 		store = "none: " + v.Detail + " (" + v.Reason + ")"
 	}
-	table := screen.Pairs("AUTHORITY", "authority", store, "because", v.Row, "identity", string(v.Identity), "runtime root", root,
-		"writer fence", string(o.WriterFence.State)+" "+o.WriterFence.ID, "selector", string(o.Selector.State))
+	table := screen.Pairs("Authority", "Store", store, "Because", v.Row, "Identity", string(v.Identity),
+		"Runtime root", root, "Writer fence", string(o.WriterFence.State)+" "+o.WriterFence.ID,
+		"Selector", string(o.Selector.State))
 	for _, finding := range v.Findings {
-		table.Add("finding", codeWithMeaning(finding))
+		table.Add("Finding", codeWithMeaning(finding))
 	}
 	return table
 }
@@ -82,19 +83,20 @@ func Store(s cutover.StoreInspection) screen.Table {
 		title += " (the authority)"
 	}
 	if s.Defect != nil {
-		return screen.Pairs(title, "where", s.Where, "verified", "NO: "+describeStoreDefect(s.Defect))
+		return screen.Pairs(title, "Where", s.Where, "Verified", "NO: "+describeStoreDefect(s.Defect))
 	}
 	todos, leases := HeadCounts(s.Head.Projection)
 	table := Lineage(title, s.Where, s.Lineage)
-	table.Add("head", screen.Count(todos, "Todo")+", "+screen.Count(leases, "lease"))
+	table.Add("Verified", "yes, every row")
+	table.Add("Head", screen.Count(todos, "Todo")+", "+screen.Count(leases, "lease"))
 	for _, limit := range noteTodosTooLargeForLoopX(s) {
-		table.Add(limit.Code, limit.Detail)
+		table.Add("Note", limit.Detail+" ("+limit.Code+")")
 	}
 	fits := "fits, until about cursor " + s.NoKV.Ends().String()
 	if s.NoKV.Full != 0 {
 		fits = "does not fit: the document reaches its size limit at cursor " + s.NoKV.Full.String()
 	}
-	table.AddDetails("in NoKV", fits)
+	table.AddDetails("In NoKV", fits)
 	return table
 }
 
@@ -111,20 +113,13 @@ func noteTodosTooLargeForLoopX(s cutover.StoreInspection) []hold.Hold {
 // Lineage summarizes a history whose every row was verified: its identity, last cursor, size and
 // digest.
 func Lineage(title, where string, l authority.Lineage) screen.Table {
-	rows := screen.Count(l.Transactions, "transaction") + ", " + screen.Count(l.Events, "event") + ", " +
-		screen.Count(l.Receipts, "receipt")
-	table := screen.Table{Title: title}
-	table.AddDetails("where", where)
-	if l.Format != "" {
-		table.Add("format", string(l.Format))
-	}
-	table.AddDetails("identity", string(l.Identity), "cursor", l.End.Cursor.String(), "revision", string(l.End.Revision))
-	table.Add("rows", rows)
-	table.AddDetails("logical digest", l.Logical.String())
-	table.Add("size", fmt.Sprintf("%d bytes", l.Bytes))
-	table.Add("verified", "yes, every row")
+	history := screen.Count(l.Transactions, "commit") + ", " + screen.Count(l.Events, "event") + ", " +
+		screen.Count(l.Receipts, "receipt") + ", " + screen.Size(l.Bytes)
+	table := screen.Pairs(title, "Format", string(l.Format), "History", history)
+	table.AddDetails("Where", where, "Identity", string(l.Identity), "Cursor", l.End.Cursor.String(),
+		"Revision", string(l.End.Revision), "Logical digest", l.Logical.String())
 	for _, f := range l.Findings {
-		table.Add("finding", describeStoreFinding(f))
+		table.Add("Finding", describeStoreFinding(f))
 	}
 	return table
 }

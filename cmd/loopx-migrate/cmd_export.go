@@ -10,13 +10,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/loopx-project/loopx-migrate/internal/records/fact"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
 	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
@@ -107,7 +108,10 @@ func (e *env) exportHistory(ctx context.Context, c *cli.Context, g globals, r cu
 	}
 	if isStoreURL(to) {
 		g.tenant = cmp.Or(from.Tenant, g.tenant)
-		return e.copyWithoutMigration(ctx, g, r, cmp.Or(c.String("from"), from.Server, string(from.Kind)+":"+from.Path), to)
+		source := cmp.Or(c.String("from"), from.Server, string(from.Kind)+":"+from.Path)
+		a, err := e.copyWithoutMigration(ctx, g, r, source, to)
+		e.abridge(a)
+		return a, err
 	}
 	flow := e.flowWithoutMigration()
 	path, err := archivePath(ctx, flow, from, to)
@@ -124,8 +128,10 @@ func (e *env) exportHistory(ctx context.Context, c *cli.Context, g globals, r cu
 		a.InsertFlags(cmdline.Spell(locations))
 	}
 	if a.Status == answer.Done {
-		a.Sentence = "The archive is written, durable, and was read back to its last line."
+		commits := screen.Count(fact.Cursor(result.Facts), "commit")
+		a.Sentence = "Archived " + commits + " of " + from.Goal + ", and read the file back to its last line."
 	}
+	e.abridge(a)
 	return a, err
 }
 
@@ -229,10 +235,8 @@ func (e *env) verifyArchive(ctx context.Context, path, tenant string) (a *answer
 	if err != nil {
 		return nil, err
 	}
-	a = &answer.Answer{
-		Status:   answer.Done,
-		Sentence: "Every line was read and follows from the one before. Nothing was changed.",
-	}
+	a = &answer.Answer{Status: answer.Done}
+	leadWith(a, "Verified every line of the archive of "+archive.Header().Goal+".")
 	facts := map[string]any{
 		"kind":           "archive",
 		"verified":       true,
@@ -241,7 +245,8 @@ func (e *env) verifyArchive(ctx context.Context, path, tenant string) (a *answer
 	}
 	view.LineageFacts(facts, seal.Lineage)
 	a.Fact("store", facts)
-	a.Show(view.Lineage("ARCHIVE of goal "+archive.Header().Goal, filepath.Base(path), seal.Lineage))
-	a.Show(screen.Pairs("SEAL", "archive sha256", seal.SHA256.String()))
+	t := withoutDetails(view.Lineage("", "", seal.Lineage))
+	t.Add("Seal", seal.SHA256.String())
+	a.Show(t)
 	return a, nil
 }

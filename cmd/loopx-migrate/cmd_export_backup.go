@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -37,15 +38,21 @@ func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cut
 		ctx = transfer.WithImmediateExecution(ctx)
 	}
 	a, err := e.runRequest(ctx, g, r)
-	switch {
-	case a == nil || a.Status != answer.Done:
-	case r.HandOver:
-		a.Sentence = "The Goal is handed over, and no longer runs here. Restore the file on one machine only."
-	case backup.IsPipe(r.Backup):
-		a.Sentence = "The backup was read back, and then sent through the pipe. Check the copy with verify."
-	default:
-		a.Sentence = "The backup is written, durable, and was read back."
+	defer e.abridge(a)
+	if a == nil || a.Status != answer.Done {
+		return a, err
 	}
+	goal, written := e.globals.GoalID, e.outcome.Result.Facts["file"]
+	switch {
+	case r.HandOver:
+		a.Sentence = "Handed " + goal + " over; it no longer runs here. Restore " + cmp.Or(written, "the file") +
+			" on one machine only."
+	case backup.IsPipe(r.Backup):
+		a.Sentence = "The backup of " + goal + " was read back, and then sent through the pipe. Check the copy with verify."
+	default:
+		a.Sentence = "Backed up " + goal + " to " + written + ", and read it back."
+	}
+	omitRows(a, "File")
 	return a, err
 }
 

@@ -33,7 +33,7 @@ func TestExportAllMissesNoGoal_Slow(t *testing.T) {
 	empty.RunCLI(all).Want(t, 3, "no Goal was found")
 
 	h := withTwoGoals(t)
-	h.RunCLI(all).Want(t, 0, "Wrote 2 backups").WantAbsent(t, "LEFT OUT")
+	h.RunCLI(all).Want(t, 0, "Wrote 2 backups").WantAbsent(t, "Left out")
 	h.put(".loopx/registry.global.json", "{")
 	h.RunCLI(all).Want(t, 3, "Wrote 2 backups", "registry.global.json")
 	h.put(".loopx/registry.global.json", `{"goals": []}`)
@@ -126,7 +126,7 @@ func TestBackupsThroughPipes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	laptop.withInput(archive).RunCLI("verify -").Want(t, 0, "portable archive", "shop unknown 3 4 (")
+	laptop.withInput(archive).RunCLI("verify -").Want(t, 0, "portable archive", "shop: 3 Todos, 4 commits")
 }
 
 func TestTheNightlyBackup_Slow(t *testing.T) {
@@ -156,8 +156,8 @@ func TestTheNightlyBackup_Slow(t *testing.T) {
 	if len(files) != 4 {
 		t.Fatalf("the folder has %q", files)
 	}
-	h.RunCLI("verify ../nightly").Want(t, 0, "NOT IN THE BACKUP imp", "16 MiB")
-	h.RunCLI("verify ../nightly/"+filepath.Base(files[2])).Want(t, 0, "project 3 4 (")
+	h.RunCLI("verify ../nightly").Want(t, 0, "16 MiB").WantMatch(t, `Goal +imp: .*\n.*\n.*\n +Omits `)
+	h.RunCLI("verify ../nightly/"+filepath.Base(files[2])).Want(t, 0, "3 Todos, 4 commits Project")
 }
 
 func TestCommandThatMeetsDamageDoesNotSayThatAgentsCanWork(t *testing.T) {

@@ -42,9 +42,9 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 		return nil, err
 	}
 	refused := checkNextStepPossible(ctx, flow, &seen)
-	a := &answer.Answer{Status: answer.Done, Sentence: "Nothing blocks a migration. Nothing was changed."}
+	a := &answer.Answer{Status: answer.Done, Sentence: "Nothing blocks a migration of " + flow.Place.GoalID() + "."}
 	if refused == nil && seen.Verdict.Kind == authority.KindLegacy && seen.Legacy == nil {
-		a.Sentence = "The Markdown files are the authority; nothing says where they are (--registry or --state-file). Nothing was changed."
+		a.Sentence = flow.Place.GoalID() + " is in Markdown files; nothing says where they are (--registry or --state-file)."
 		seen.Next = nil // every next command needs the location of the files
 	}
 	if seen.Nothing {
@@ -109,7 +109,9 @@ func (e *env) storeInspectionTables(seen cutover.Inspection) (tables []screen.Ta
 		tables = append(tables, view.Legacy(seen.Legacy), view.Findings(seen.Legacy, e.globals.GoalID, e.details))
 	}
 	for i, t := range tables {
-		tables[i].Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return row.IsDetail && !e.details })
+		if !e.details {
+			tables[i] = withoutDetails(t)
+		}
 	}
 	return tables
 }

@@ -11,6 +11,7 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
@@ -76,6 +77,7 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	others := transfer.OtherVersions(result.Facts)
 	a := e.resultAnswer(r, result)
 	e.showConsequences(a, e.goal.Flow, result)
+	e.abridgeRestore(a, result.Plan)
 	showDatabaseToGiveUp(a, e.goal.Flow, e.outcome.Server, result.Plan)
 	if err == nil && needsOnlyNewAddress(result) {
 		e.adviseNewAddress(a, &cutover.Status{}, e.goal.Flow.Server)
@@ -112,6 +114,15 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 		a.Sentence = "Restored " + id + " to SQLite."
 	}
 	return a, err
+}
+
+// abridgeRestore names the new store in the title of a restore that makes one, in place of a list of the other parts.
+func (e *env) abridgeRestore(a *answer.Answer, p *cutover.Plan) {
+	if p != nil && p.Summary.Commits > 0 && p.Target.Kind == authority.KindSQLite && !e.details {
+		a.Tables[0].Title += ": backup -> SQLite"
+		omitRows(a, "Restores")
+	}
+	e.abridge(a)
 }
 
 // warnOfWorkThatNoBackupHas examines the Goal with its registry entry. The restore's own status lacks the state file.

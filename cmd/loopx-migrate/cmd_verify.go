@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"path/filepath"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -10,7 +9,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -75,15 +73,15 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err := held.Check(); err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{
-		Status:   answer.Done,
-		Sentence: "Every row and every link was read and verified. Nothing was changed.",
-	}
+	a := &answer.Answer{Status: answer.Done}
+	leadWith(a, "Verified every row of "+ref.Goal+" in "+ref.Kind.Called()+". Keep the anchor elsewhere.")
 	facts := map[string]any{"kind": ref.Kind, "verified": true}
 	view.LineageFacts(facts, lineage)
 	now := lineage.End.Cursor.String() + ":" + lineage.Logical.String()
 	a.Fact("store", facts, "anchor", now)
-	a.Show(view.Lineage("STORE "+string(ref.Kind), filepath.Base(ref.Path), lineage), screen.Pairs("ANCHOR", "keep it elsewhere", now))
+	t := withoutDetails(view.Lineage("", "", lineage))
+	t.Add("Anchor", now)
+	a.Show(t)
 	return a, nil
 }
 

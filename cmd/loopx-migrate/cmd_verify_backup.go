@@ -1,12 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -98,20 +96,29 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 	}
 	slices.Sort(damaged)
 	damaged = slices.Compact(damaged)
-	a := &answer.Answer{
-		Status:   answer.Done,
-		Sentence: "Every file and every commit in the backup was read and verified. Nothing was changed.",
-	}
+	a := &answer.Answer{Status: answer.Done}
 	facts := map[string]any{"verified": len(failed)+len(damaged) == 0, "damaged_members": len(damaged)}
+	goals := screen.Count(len(rows), "Goal")
+	if len(rows) == 1 {
+		goals = rows[0].GoalID
+	}
+	t := backupGoalsTable(rows)
+	verified := "Verified the newest backup of " + goals + ". Earlier ones were not read."
 	if file := choices[0].File; choices[0].Path == path {
 		facts["backup_sha256"], facts["created_at"], facts["hand_over"] = file.SHA256.String(), file.Created, file.HandOver
-		a.Show(backupFileTable(file))
+		verified = "Verified every file and commit in the backup of " + goals + "."
+		t.Rows = append(t.Rows, backupFileTable(file).Rows...)
+	}
+	for _, warning := range warnings {
+		t.Add(screen.WarningLabel, warning)
+	}
+	if len(failed)+len(damaged) == 0 {
+		leadWith(a, verified)
 	} else {
-		a.Sentence = "Each Goal's newest backup was read in full and verified. Earlier ones were not read. Nothing was changed."
-		a.Show(backupFolderTable(rows, warnings))
+		t.Title = "Backup of " + goals
 	}
 	a.Fact("backup", facts, "goals", rows)
-	a.Show(backupTables(rows)...)
+	a.Show(t)
 	switch {
 	case len(failed) > 0:
 		return a, hold.Refuse(hold.KindRefused, failed[0].Reason, "%d of the backup's %s cannot be restored", len(failed), screen.Count(len(rows), "Goal")).
@@ -123,51 +130,37 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 	return a, nil
 }
 
-func backupFolderTable(rows []backupRow, warnings []string) screen.Table {
-	t := screen.Table{Title: "NEWEST BACKUPS"}
-	for _, row := range rows {
-		t.Add(row.GoalID, row.File)
-	}
-	for _, warning := range warnings {
-		t.Add(screen.WarningLabel, warning)
-	}
-	return t
-}
-
 func backupFileTable(file *backup.File) screen.Table {
-	kind := "a backup"
+	kind := ""
 	if file.Portable {
 		kind = "a portable archive, which has no prose, agents or run history"
 	} else if file.HandOver {
 		kind = "a hand-over; restore it on one machine only"
 	}
-	return screen.Pairs("BACKUP", "kind", kind, "written", file.Created, "sha256", file.SHA256.String())
+	return screen.Pairs("", "Written", file.Created, "Kind", kind)
 }
 
-func backupTables(rows []backupRow) []screen.Table {
-	goals, remarks := screen.Table{Head: []string{"goal", "project", "todos", "newest commit"}}, screen.Table{}
+// backupGoalsTable says what the backup has of each Goal, and what it lacks.
+func backupGoalsTable(rows []backupRow) (t screen.Table) {
 	for _, row := range rows {
-		todos, newest := strconv.Itoa(row.Todos), row.Cursor.String()+" ("+row.OperationID+")"
-		switch {
-		case row.Reason != "":
-			todos, newest = "", row.Reason
-			remarks.Mark(true, row.GoalID, row.Sentence)
-		case row.Markdown && row.Cursor == 0:
-			newest = "none: Markdown files"
-		case row.Markdown:
-			newest = row.Cursor.String() + ", then Markdown files"
+		if row.Reason != "" {
+			cause := strings.TrimSuffix(screen.Coded(row.Sentence, row.Reason), ".")
+			t.Mark(true, "Failed", strings.TrimSpace(row.GoalID+" "+row.File)+": "+cause)
+			continue
 		}
-		if row.Tenant != "" {
-			newest += ", from PostgreSQL"
+		data := row.GoalID + ": " + screen.Count(row.Todos, "Todo")
+		if row.Cursor > 0 {
+			data += ", " + screen.Count(row.Cursor, "commit")
 		}
-		goals.Mark(row.Reason != "", row.GoalID, cmp.Or(row.Project, "unknown"), todos, newest)
+		if row.Markdown {
+			data += ", from Markdown files"
+		} else if row.Tenant != "" {
+			data += ", from PostgreSQL"
+		}
+		t.Rows = append(t.Rows, screen.Pairs("", "Goal", data, "Project", row.Project, "File", row.File).Rows...)
 		for _, sentence := range row.Omitted {
-			remarks.Add(row.GoalID, sentence)
+			t.Add("Omits", sentence)
 		}
 	}
-	if len(remarks.Rows) == 0 {
-		return []screen.Table{goals}
-	}
-	remarks.Title = "NOT IN THE BACKUP"
-	return []screen.Table{goals, remarks}
+	return t
 }

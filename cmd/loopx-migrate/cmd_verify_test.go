@@ -20,8 +20,10 @@ func TestVerifyJudgesEachGoalOfABackup(t *testing.T) {
 	t.Parallel()
 	h, genuine, unchecked := newBackupHome(t), backuptest.Unpack(t, backuptest.State), backuptest.Unchecked(t, backuptest.State)
 	capture := "authority-captures/" + authority.GoalHash("shop")
-	h.withInput(backuptest.State).RunCLI("verify -").Want(t, 0, "imp ", "notes ", "none: Markdown files", " 3 4 (")
-	h.withInput(unchecked.Without("authority-captures").Pack(t)).RunCLI("verify -").Want(t, 0, " 3 4 (")
+	const shop = "shop: 3 Todos, 4 commits"
+	h.withInput(backuptest.State).RunCLI("verify -").
+		Want(t, 0, "imp: ", "notes: 2 Todos, from Markdown files", shop)
+	h.withInput(unchecked.Without("authority-captures").Pack(t)).RunCLI("verify -").Want(t, 0, shop)
 	h.withInput(genuine.Replace(capture, "shop", "shoq").Pack(t)).RunCLI("verify -").
 		Want(t, 3, "1 of the backup's 3 Goals", "checksum")
 	damaged := unchecked.Replace(capture+"/authority.jsonl", validatedTodo, "todo_"+strings.Repeat("0", 24))
@@ -50,7 +52,7 @@ func TestVerifyTakesTheGoalFromAStoreAndLeavesItUnchanged(t *testing.T) {
 	user := newUserWithStores(t)
 	before := fixture.TreeHash(t, user.Home)
 	for _, url := range []string{"file:journal", "file:$(ls journal/*.json)", "sqlite:database", "sqlite:$(ls database/*.sqlite)"} {
-		user.Expect("loopx-migrate verify "+url, 0, "12 transactions")
+		user.Expect("loopx-migrate verify "+url, 0, "12 commits")
 	}
 	fixture.Unchanged(t, user.Home, before)
 }
@@ -93,7 +95,7 @@ func TestMachinesOnlyGoalIsUsedOnlyIfTheStoreHasIt(t *testing.T) {
 	user := newUserWithStores(t).With("GOAL=" + fixture.ShortCopy(t, "goal-file-v1"))
 	user.Sh("mkdir .loopx work && cp $GOAL/project/.loopx/registry.json .loopx/registry.global.json")
 	user.Expect("cd work && loopx-migrate verify file:$GOAL/runtime/authority/file-v0", 0, "Using the Goal harbour-crane")
-	user.Expect("cd work && loopx-migrate verify file:../journal", 0, "12 transactions")
+	user.Expect("cd work && loopx-migrate verify file:../journal", 0, "12 commits")
 }
 
 func TestRefusalOfAStoreFileHasTheUsualFacts(t *testing.T) {

@@ -149,14 +149,14 @@ func TestScreensAreShortAndPlain_Slow(t *testing.T) {
 	l := e2e.NewManyGoals(t, 1)
 	const freeze = "freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes"
 	for _, step := range [][3]string{
-		{"inspect", "Nothing blocks a migration.", "1 open"},
+		{"inspect", "Nothing blocks a migration of g00.", "1 open"},
 		{freeze, "Freeze g00", "Froze g00."},
 		{"abort --yes", "Abort", "Aborted the move; g00 stays in"},
 		{freeze, "Freeze g00", ""},
 		{"import --yes", "Copy g00", "Copied g00."},
 		{"compare --yes", "Compare g00", "The copy of g00 matches."},
 		{"promote --writers-stopped --yes", "Promote g00", "Migrated g00 to SQLite."},
-		{"inspect", "Nothing blocks a migration.", "SQLite (the authority)"},
+		{"inspect", "Nothing blocks a migration of g00.", "SQLite (the authority)"},
 		{"goals", "Agents can work on 1 of 1 Goal.", "SQLite"},
 		{"prune", "g00: Nothing can be freed.", "original Markdown files; always kept"},
 		{e2e.MoveToJournal, "Migrate g00", "Migrated g00"},

@@ -270,7 +270,7 @@ var changing = []struct {
 	from *regexp.Regexp
 	to   string
 }{
-	{regexp.MustCompile(`(?s)\nLOCAL PROGRAMS\n.*?\n\n`), "\n"},
+	{regexp.MustCompile(`(?s)\nLocal programs\n.*?\n\n`), "\n"},
 	{regexp.MustCompile(`(?s)\n    "local_programs": \[.*?\],`), ""},
 	{regexp.MustCompile(`(?s)\n    "local_node": \{.*?\},`), ""},
 	{regexp.MustCompile(`sha256:[0-9a-f]{64}`), "sha256:(plan)"},
@@ -285,7 +285,7 @@ var changing = []struct {
 	{regexp.MustCompile(`(?i)(downtime:? +(about )?)[0-9.]+ m?s`), "${1}(n) ms"},
 	{regexp.MustCompile(`outage(:? +)\d+ ms`), "outage$1(n) ms"},
 	{regexp.MustCompile(`\(\d+ ms\)|for \d+ ms|"milliseconds": \d+|"seconds": [0-9.]+|took [0-9.]+ s`), "(took)"},
-	{regexp.MustCompile(`(?m)^(HISTORY of .*\n)(.+\n)+`), "${1}(attempts)\n"}, // its columns vary in width
+	{regexp.MustCompile(`(?m)^(History of .*\n)(.+\n)+`), "${1}(attempts)\n"}, // its columns vary in width
 	{regexp.MustCompile(`"stall_ms": \d+`), `"stall_ms": (n)`},
 }
 

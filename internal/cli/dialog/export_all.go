@@ -60,7 +60,7 @@ func (d *Dialog) ExportAll(ctx context.Context, folder string, found []discovery
 // previewBackups previews the backup of each Goal. If the backups omit anything, it returns a table of the
 // omissions.
 func (d *Dialog) previewBackups(ctx context.Context, rows []*goalRow) ([]screen.Table, error) {
-	omitted := screen.Table{Title: "LEFT OUT"}
+	omitted := screen.Table{Title: screen.LeftOutLabel}
 	for _, row := range rows {
 		if row.command == nil {
 			continue
@@ -93,7 +93,7 @@ func (d *Dialog) previewBackups(ctx context.Context, rows []*goalRow) ([]screen.
 }
 
 func backupsTable(rows []*goalRow) screen.Table {
-	t := screen.Table{Head: []string{"goal", "backup"}}
+	t := screen.Table{Title: "Backups of " + screen.Count(len(rows), "Goal"), Head: []string{"goal", "backup"}}
 	for _, row := range rows {
 		switch row.Status {
 		case answer.Done:

@@ -63,7 +63,7 @@ func TestArchiveEndsWhereItsPreviewDid(t *testing.T) {
 	preview := l.RunCLI("export --to", out)
 	execute := regexp.MustCompile(`export --to .* --execute`).FindString(preview.Stdout)
 	l.keepCommitting("g00")
-	l.RunCLI(execute).OK(t).WantMatch(t, `cursor +1\n`)
+	l.RunCLI(execute).OK(t).WantMatch(t, `Archived 1 commit of`)
 	l.RunCLI(execute).OK(t).WantMatch(t, "was already executed")
 }
 

@@ -382,7 +382,7 @@ func TestNightlyBackupsShareTheirFolderWithTheCopies(t *testing.T) {
 	m.pollOnce().OK(t)
 	m.RunCLI("export --all --yes --to backup:" + m.folder()).OK(t)
 
-	m.RunCLI("verify", m.folder()).Want(t, 0, "newest backup was read in full").WantAbsent(t, "passed over")
+	m.RunCLI("verify", m.folder()).Want(t, 0, "Verified the newest backup").WantAbsent(t, "passed over")
 }
 
 func TestLocalCopyNamesTheFileOfAnotherGoal(t *testing.T) {

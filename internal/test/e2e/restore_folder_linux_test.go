@@ -135,7 +135,7 @@ func TestGivenUpCommitsDoNotReturnFromAFolder(t *testing.T) {
 	g.RunCLI("restore drive --all --yes"+giveUpServer).Want(t, 0, "28 commits").WantAbsent(t, "copy.sqlite")
 	g.RunCLI("restore alone --yes").Want(t, 3, unseenCommits)
 	g.RunCLI("restore alone --all --yes").Want(t, 0, "is not in PostgreSQL")
-	g.RunCLI("verify sqlite").OK(t).WantMatch(t, `cursor +28\b`)
+	g.RunCLI("verify sqlite").OK(t).WantMatch(t, `Anchor +28:`)
 }
 
 // loseServerLongAfterCopy leaves only the copy in the folder, and has the host forget that copy's last commit.
@@ -256,7 +256,7 @@ func TestRestoredDumpAddsOneAdoption(t *testing.T) {
 	adoption := m.RunJSON(restored.Next(t)...).WantAbsent(t, "commits_missing")
 	accepted := slices.DeleteFunc(adoption.NextAccepted(t), func(word string) bool { return word == "--output=json" })
 	adopted := m.Run(append(accepted, "--yes")...).Want(t, 0, "Adopted 3 Goals.")
-	assert.Equal(t, 1, strings.Count(adopted.Text, "PLANS"), "the plans must be shown once")
+	assert.Equal(t, 1, strings.Count(adopted.Text, "Changes\n"), "the plans must be shown once")
 	m.requireLostCommitsAreBack("g00", "g02")
 }
 
