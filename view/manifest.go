@@ -45,29 +45,29 @@ func MigrationFacts(m *manifest.Manifest) map[string]any {
 // Migration summarizes the manifest of a migration.
 func Migration(s cutover.Status) screen.Table {
 	m := orientManifest(s.Manifest)
-	table := screen.Pairs("MIGRATION "+m.MigrationID, "state", s.State, "phase", string(m.Phase),
-		"source", describeManifestStore(m.Source), "target", describeManifestStore(m.Target))
+	table := screen.Pairs("Migration "+m.MigrationID, "State", s.State, "Phase", string(m.Phase),
+		"Source", describeManifestStore(m.Source), "Target", describeManifestStore(m.Target))
 	if m.Intent != nil {
-		table.Mark(true, "unfinished", m.Intent.Command+", operation "+m.Intent.OperationID)
+		table.Mark(true, "Unfinished", m.Intent.Command+", operation "+m.Intent.OperationID)
 	}
 	if f := m.Following; f != nil {
-		table.Add("followed", "since cursor "+f.Since.String()+", "+f.At.Format(screen.TimeLayout))
+		table.Add("Followed", "since cursor "+f.Since.String()+", "+f.At.Format(screen.TimeLayout))
 	}
 	if m.Fence != nil {
-		table.Add("fence", m.Fence.ID)
+		table.Add("Fence", m.Fence.ID)
 		for _, p := range m.Fence.Probes {
 			verdict := "refused a writer"
 			if !p.Refused {
 				verdict = "FAILED TO REFUSE A WRITER"
 			}
-			table.Mark(!p.Refused, "fence check", verdict+" on "+p.Arm+" ("+p.By+": "+p.Answer+")")
+			table.Mark(!p.Refused, "Fence check", verdict+" on "+p.Arm+" ("+p.By+": "+p.Answer+")")
 		}
 	}
 	if p := m.Promotion; p != nil {
-		table.Add("downtime", fmt.Sprintf("%d ms", p.StallMillis))
+		table.Add("Downtime", fmt.Sprintf("%d ms", p.StallMillis))
 	}
 	for _, i := range m.Incidents {
-		table.Mark(true, "INCIDENT", i.Code+": "+i.Detail)
+		table.Mark(true, "Incident", i.Code+": "+i.Detail)
 	}
 	return table
 }
@@ -83,7 +83,7 @@ func describeManifestStore(b manifest.Binding) string {
 // VerifiedSteps lists the completed steps of a migration, with the cursor and digest that each step
 // verified.
 func VerifiedSteps(m *manifest.Manifest) screen.Table {
-	table := screen.Table{Title: "completed steps", Head: []string{"step", "operation", "phase", "verified"}}
+	table := screen.Table{Title: "Completed steps", Head: []string{"step", "operation", "phase", "verified"}}
 	for _, s := range m.Steps {
 		var verified []string
 		if cursor := cmp.Or(s.Facts["cursor"], s.Facts["copied_through"]); cursor != "" {

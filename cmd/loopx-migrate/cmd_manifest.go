@@ -29,7 +29,7 @@ func (e *env) manifestCommand() *command {
 		Subcommands: []*command{
 			{
 				Name:               "show",
-				Usage:              "print the Goal's history, and then the manifest",
+				Usage:              "print the Goal's history, and the steps of its latest migration",
 				Flags:              []cli.Flag{allFlag()},
 				Action:             e.newAction(e.manifestShow),
 				ChangesNoGoal:      true,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -30,7 +31,7 @@ type goalHistory struct {
 	err error
 }
 
-// manifestShow prints the Goal's history, and then its current manifest.
+// manifestShow prints the Goal's history, and the steps of its latest migration.
 func (e *env) manifestShow(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	if c.Bool("all") {
 		return e.showAllHistories(ctx, g)
@@ -40,7 +41,7 @@ func (e *env) manifestShow(ctx context.Context, c *cli.Context, g globals) (*ans
 		return nil, err
 	}
 	found := e.readHistory(flow.Place)
-	table := screen.Table{Title: "HISTORY of " + found.Goal, Head: history.Headings()}
+	table := screen.Table{Title: "History of " + found.Goal, Head: history.Headings()}
 	for _, attempt := range found.Attempts {
 		table.Add(attempt.Cells()...)
 	}
@@ -53,9 +54,29 @@ func (e *env) manifestShow(ctx context.Context, c *cli.Context, g globals) (*ans
 	}
 	a.Fact("manifest", m)
 	a.Show(incompleteHistories([]goalHistory{found}))
-	a.Show(view.Migration(cutover.Status{Manifest: m, State: string(m.Phase)}))
-	a.Show(view.Sides(m), view.Steps(m), view.Consumers(m), view.Accepted(m))
+	a.Show(summarizeManifest(m))
 	return a, nil
+}
+
+// summarizeManifest says who ran the steps of a migration, what they accepted, and what went wrong.
+func summarizeManifest(m *manifest.Manifest) screen.Table {
+	t := screen.Table{Title: "Latest migration, " + m.MigrationID + ": " + strings.ReplaceAll(string(m.Phase), "_", " ")}
+	for _, s := range m.Steps {
+		text := s.Command + " by " + s.Principal
+		if s.FinishedBy != "" {
+			text += ", finished by " + s.FinishedBy
+		}
+		t.Add("Step", text+", "+s.FinishedAt.Format(screen.TimeLayout))
+	}
+	for _, row := range view.Migration(cutover.Status{Manifest: m}).Rows {
+		if row.Failing {
+			t.Rows = append(t.Rows, row)
+		}
+	}
+	for _, row := range view.Accepted(m).Rows {
+		t.Add(screen.AcceptedLabel, row.Cells[0])
+	}
+	return t
 }
 
 // readHistory reads the migration folder, and opens no store.
@@ -110,7 +131,7 @@ func (e *env) showAllHistories(ctx context.Context, g globals) (*answer.Answer, 
 	}
 	table := mergeHistories(all)
 	a := &answer.Answer{Status: answer.Done}
-	a.Sentence = screen.Count(len(table.Rows), "attempt") + " on " + screen.Count(len(all), "Goal") + "."
+	leadWith(a, screen.Count(len(table.Rows), "attempt")+" on "+screen.Count(len(all), "Goal")+".")
 	a.Fact("goals", all)
 	a.Show(table, incompleteHistories(all))
 	e.nameOtherGoals(a, others)
@@ -138,7 +159,7 @@ func mergeHistories(all []goalHistory) screen.Table {
 		}
 	}
 	slices.SortStableFunc(rows, func(a, b row) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.goal, b.goal)) })
-	table := screen.Table{Title: "HISTORY", Head: slices.Insert(history.Headings(), 1, "goal")}
+	table := screen.Table{Head: slices.Insert(history.Headings(), 1, "goal")}
 	for _, r := range rows {
 		table.Add(slices.Insert(r.Cells(), 1, r.goal)...)
 	}

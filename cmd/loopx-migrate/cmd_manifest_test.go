@@ -19,7 +19,7 @@ func expectHistory(l e2e.ManyGoals, exit int, flags string, rows ...string) {
 	l.T.Helper()
 	const row = `20\d\d-\S+ \S+ UTC +`
 	l.RunCLI("manifest show"+flags).Want(l.T, exit).
-		WantMatch(l.T, `HISTORY.*\ntime .*\n`+row+strings.Join(rows, ` *\n`+row)+` *\n(\D|$)`)
+		WantMatch(l.T, `(History of|attempts? on) .*\ntime .*\n`+row+strings.Join(rows, ` *\n`+row)+` *\n(\D|$)`)
 }
 
 const (
@@ -312,7 +312,8 @@ func TestManifestVerifyAfterATrialDatabaseWasDropped(t *testing.T) {
 	mistyped.RunCLI("manifest verify").Want(t, 7, "still answers at the recorded URL")
 
 	defer hideDatabase()()
-	l.RunCLI("manifest verify").Want(t, 7).WantMatch(t, hint, "target +unknown", "archive +yes")
+	l.RunCLI("manifest verify").Want(t, 7).WantMatch(t, hint, "Target +not read").WantAbsent(t, "Archive")
+	l.RunCLI("manifest verify --output json").Want(t, 7).WantMatch(t, `"file": "archive",\s+"where"`)
 	if page := reportPage(l); !strings.Contains(page, "Whether the target (PostgreSQL) matches the manifest") {
 		t.Error("the page does not list the target as not checked")
 	}

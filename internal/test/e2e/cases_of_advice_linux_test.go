@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -165,5 +166,7 @@ func TestManifestDoesNotShowAnUnreadStoreAsEmpty(t *testing.T) {
 	t.Parallel()
 	user := NewEmptyHome(t).In(filepath.Join(fixture.Copy(t, "promoted-1.2.4"), "project"))
 	user.Sh("loopx-migrate import --to sqlite --yes && loopx-migrate abort --yes")
-	user.RunCLI("manifest show").OK(t).WantMatch(t, `source +not recorded +file:`)
+	user.RunCLI("manifest show").OK(t).WantMatch(t, `Step +abort by`).WantAbsent(t, "0 commits", "cursor")
+	source := user.RunCLI("manifest show --output json").OK(t).At("facts", "manifest", "source")
+	assert.Contains(t, fmt.Sprint(source), "file:")
 }
