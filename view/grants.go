@@ -9,10 +9,10 @@ import (
 
 // Grants shows who may run the commands that change a Goal.
 func Grants(owner string, holders []manifest.GrantChange) screen.Table {
-	table := screen.Table{Title: "GRANTS", Head: []string{"principal", "basis", "granted by", "at"}}
-	table.Add(manifest.DescribePrincipal(owner), "owns the runtime root", "", "")
+	table := screen.Pairs("", "Owner", manifest.DescribePrincipal(owner)+", who owns the runtime root")
 	for _, h := range holders {
-		table.Add(manifest.DescribePrincipal(h.Principal), "change "+strconv.Itoa(h.Seq), manifest.DescribePrincipal(h.By), h.At.Format(screen.TimeLayout))
+		by := manifest.DescribePrincipal(h.By) + ", " + h.At.Format(screen.TimeLayout)
+		table.Add("Granted", manifest.DescribePrincipal(h.Principal)+", by "+by)
 	}
 	return table
 }

@@ -26,8 +26,8 @@ var shareableTodoFields = []string{"todo_id", "role", "status", "priority", "arc
 
 // Todo shows a Todo and its lease as they were read from a candidate, not from the authority.
 func Todo(t follow.Todo) []screen.Table {
-	copied := screen.Pairs("COPY in "+t.Kind.Called()+", not the authority", "cursor", t.Cursor.String(), "head", t.Head.String())
-	return []screen.Table{copied, jsonFieldsTable("TODO", t.Record), jsonFieldsTable("LEASE", t.Lease)}
+	title := "Todo in " + t.Kind.Called() + ", which is a copy and not the authority"
+	return []screen.Table{jsonFieldsTable(title, t.Record), jsonFieldsTable("Lease", t.Lease)}
 }
 
 // jsonFieldsTable shows the fields of a JSON record, except those that are null, an empty string or
@@ -36,9 +36,9 @@ func jsonFieldsTable(title string, record authority.Canonical) screen.Table {
 	table := screen.Table{Title: title}
 	for name, value := range canonical.Members(record) {
 		if text := canonical.Text(value); text != "" {
-			table.Add(name, text)
+			table.Add(screen.Label(name), text)
 		} else if s := string(value); s != "null" && s != `""` && s != "[]" {
-			table.Add(name, s)
+			table.Add(screen.Label(name), s)
 		}
 	}
 	return table

@@ -86,6 +86,7 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 		}
 	}
 	a := e.resultAnswer(r, result)
+	e.abridge(a)
 	if r.To.Server != "" { // otherwise adopt may use any server that the Goal has left
 		e.showDatabase(a, goal.Flow, r, result)
 	}
@@ -94,15 +95,19 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 		e.followAdoptedDatabase(ctx, g, a, []*cutover.Flow{goal.Flow})
 	}
 	if a.Status == answer.Done && !fact.HasClosedServerCopy(result.Facts) {
-		a.Sentence = "The Goal continues from its current state. Run status before you start agents."
+		id, from := goal.Flow.Place.GoalID(), "from its current state"
+		if store := result.Authority().Called(); store != "" {
+			from = "in " + store
+		}
+		a.Sentence = id + " continues " + from + ". Run status before you start agents."
 		if r.To.Kind != "" {
-			a.Sentence = "This host has joined the Goal. Its agents need loopx-migrate hook or exec."
+			a.Sentence = "This host has joined " + id + ". Its agents need loopx-migrate hook or exec."
 		}
 		if r.To.Kind != "" && result.Authority() == r.To.Kind {
-			a.Sentence = "The Goal continues in PostgreSQL. This host's copy is in the quarantine."
+			a.Sentence = id + " continues in PostgreSQL. This host's copy is in the quarantine."
 		}
 		if r.Detach {
-			a.Sentence = "This runtime root is now independent; the one it was copied from is not affected."
+			a.Sentence = "This copy of " + id + " is now independent; the runtime root that it was copied from is not affected."
 		}
 	}
 	return a, err
@@ -110,7 +115,7 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 
 // adoptionPlansTable lists what adopt --all does to each Goal. Some adoptions have no hold that would show it.
 func adoptionPlansTable(plans []cutover.Plan) screen.Table {
-	t := screen.Table{Title: "PLANS"}
+	t := screen.Table{Title: "Changes"}
 	for _, plan := range plans {
 		for _, effect := range plan.Effects {
 			t.Add(plan.GoalID, effect)

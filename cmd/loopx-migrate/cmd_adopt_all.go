@@ -78,7 +78,7 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 }
 
 func showAdoptions(a *answer.Answer, all *beside.Adoptions) {
-	holds := screen.Table{Title: "ADOPTIONS", Head: []string{"goal", "hold", "accepted", "found"}}
+	holds := screen.Table{Title: "Holds", Head: []string{"goal", "hold", "accepted", "found"}}
 	for _, h := range all.Holds {
 		holds.Mark(!h.Accepted, h.Goal, h.Code+":"+h.Record, fmt.Sprint(h.Accepted), h.Detail)
 	}

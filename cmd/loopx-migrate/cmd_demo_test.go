@@ -22,7 +22,7 @@ func TestKeptDemoGoalsStayHealthyThroughThePrintedCommands_Slow(t *testing.T) {
 	steps := []struct{ output, status, warning string }{
 		{"Migrated harbour-crane", "LIVE on SQLite", ""},
 		{"Todos completed", "LIVE on SQLite", "consumer_behind"},
-		{"The state file is up to date", "LIVE on SQLite", ""},
+		{"The state file of harbour-crane is up to date", "LIVE on SQLite", ""},
 		{"Rolled harbour-crane back", "LIVE on the journal", ""},
 		{"The rehearsal passed", "LIVE on the Markdown files", ""},
 		{"Migrated shop", "LIVE on SQLite", ""},

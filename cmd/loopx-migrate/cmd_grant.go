@@ -37,7 +37,7 @@ func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cut
 		if hosts, err := gateway.LoadHosts(flow.Place); err != nil || len(hosts.Hosts) > 0 {
 			r.Principal = name
 			result, err := sharing.Revoke(ctx, flow, r)
-			return e.resultAnswer(r, result), err
+			return e.describeGrantChange(e.resultAnswer(r, result), r), err
 		}
 		retry := e.retry()
 		retry.Arguments = []string{"os:" + name}
@@ -47,7 +47,25 @@ func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cut
 	if r.Principal, err = resolveGrantPrincipal(r.Command, c.Args().First(), flow); err != nil {
 		return nil, err
 	}
-	return e.runRequest(ctx, g, r)
+	a, err := e.runRequest(ctx, g, r)
+	return e.describeGrantChange(a, r), err
+}
+
+// describeGrantChange completes the answer of grant or revoke, which may be nil.
+func (e *env) describeGrantChange(a *answer.Answer, r cutover.Request) *answer.Answer {
+	if a == nil {
+		return nil
+	}
+	if a.Status == answer.Done {
+		a.Sentence = r.Principal + " may now change " + e.globals.GoalID + "."
+		if r.Command == cutover.CommandRevoke {
+			a.Sentence = r.Principal + " may no longer change " + e.globals.GoalID + "."
+		}
+		a.Idle = true
+	}
+	omitRows(a, "Principal") // the steps name it
+	e.abridge(a)
+	return a
 }
 
 // resolveGrantPrincipal parses the argument of grant or revoke. revoke also accepts any principal that

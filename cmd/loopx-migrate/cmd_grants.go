@@ -29,11 +29,12 @@ func (e *env) grants(_ context.Context, flow *cutover.Flow) (*answer.Answer, err
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "Nothing was changed."}
+	a := &answer.Answer{Status: answer.Done}
+	leadWith(a, "These users may change "+flow.Place.GoalID()+". You are "+flow.Principal+".")
 	a.Fact("you_are", flow.Principal, "owner", list.Owner,
 		"holders", append([]manifest.GrantChange{}, list.Holders...),
 		"changes", append([]manifest.GrantChange{}, list.Changes...))
-	a.Show(screen.Pairs("YOU", "principal", flow.Principal), view.Grants(list.Owner, list.Holders), view.GrantChanges(list.Changes))
+	a.Show(view.Grants(list.Owner, list.Holders))
 	return a, showHosts(a, flow)
 }
 
@@ -56,7 +57,7 @@ func showHosts(a *answer.Answer, flow *cutover.Flow) error {
 	for _, event := range events {
 		counts[[2]string{event.Host, event.Event}]++
 	}
-	table := screen.Table{Title: "HOSTS", Head: []string{"host", "state", "agents", "commits", "refusals", "invited at"}}
+	table := screen.Table{Title: "Hosts", Head: []string{"host", "state", "agents", "commits", "refusals", "invited at"}}
 	var facts []map[string]any
 	for _, m := range members {
 		state, commits, refusals := m.State(flow.Now()), counts[[2]string{m.Name, "commit"}], counts[[2]string{m.Name, "refused"}]
@@ -80,7 +81,7 @@ func showHosts(a *answer.Answer, flow *cutover.Flow) error {
 		facts = append(facts, host)
 	}
 	events = append([]gateway.Event{}, events[max(0, len(events)-shownEvents):]...)
-	trail := screen.Table{Title: "latest events", Head: []string{"at", "host", "event", "reason", "operation"}}
+	trail := screen.Table{Title: "Latest events", Head: []string{"at", "host", "event", "reason", "operation"}}
 	for _, event := range events {
 		trail.Add(event.At.Format(screen.TimeLayout), event.Host, event.Event, string(event.Reason), event.OperationID)
 	}

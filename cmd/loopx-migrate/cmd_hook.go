@@ -34,7 +34,7 @@ func (e *env) hookCommand() *command {
 		Name:  "hook",
 		Usage: "let plain loopx work on shared Goals and on PostgreSQL",
 		Description: "It adds one file to LoopX's site-packages and four to your home folder; the\n" +
-			"preview names them. LoopX then starts a gateway when it needs one. Database\n" +
+			"preview says where. LoopX then starts a gateway when it needs one. Database\n" +
 			"passwords come from ~/.pgpass, and --postgres sets the URL for all Goals.\n" +
 			"LoopX does not support this hook.",
 		Flags: append([]cli.Flag{
@@ -105,7 +105,7 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 		a.Sentence = "The hook is removed, and its gateway ends. Shared Goals need loopx-migrate exec again."
 		return a, nil
 	}
-	a.Sentence = "The hook is installed, and LoopX loads it. Restart a LoopX dashboard that is running."
+	a.Sentence = "The hook is installed, and LoopX loads it. Restart any running LoopX dashboard."
 	if _, err := e.checkInstalledHook(ctx, g, a); err != nil {
 		const effect = "The hook is installed, but was not shown to work. hook --remove removes it, and exec works without it."
 		return &answer.Answer{Effect: effect}, err
@@ -275,24 +275,37 @@ func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.
 
 func (e *env) hookTable(title string, plan plain.Plan) screen.Table {
 	t := screen.Pairs(title)
-	for _, path := range plan.Remove {
-		t.Add("Remove", e.shortenPath(path))
-	}
+	e.addFileRows(&t, "Remove", plan.Remove)
 	if len(plan.Remove) > 0 {
 		t.Add("Gateway", "the hook's own ends after the calls in progress; exec and a gateway service go on")
 	}
 	if len(plan.Write) == 0 {
 		return t
 	}
-	t.Add("Effect", "plain loopx reaches joined Goals and PostgreSQL: in a terminal, from cron and in the dashboard")
-	for _, path := range plan.Write {
-		t.Add("Write", e.shortenPath(path))
-	}
-	t.Add("Gateway", e.shortenPath(plan.Program)+", started on demand; it ends with LoopX's background process")
+	t.Add("Effect", "plain loopx reaches joined Goals and PostgreSQL, also from cron")
+	e.addFileRows(&t, "Write", plan.Write)
+	t.Add("Gateway", e.shortenPath(plan.Program)+", started on demand")
 	if plan.Postgres != "" {
 		t.Add("Server", plan.Postgres)
 	}
 	t.Add("Support", "LoopX does not support the hook; if it breaks, shared Goals are refused and local ones work on")
-	t.Add("Undo", "loopx-migrate hook --remove")
+	t.Add("Undo", "loopx-migrate hook --remove --confirm")
 	return t
+}
+
+// addFileRows has one row for each folder, which names its only file or counts its files.
+func (e *env) addFileRows(t *screen.Table, label string, paths []string) {
+	counts := map[string]int{}
+	for _, path := range paths {
+		counts[filepath.Dir(path)]++
+	}
+	for _, path := range paths {
+		folder := filepath.Dir(path)
+		if n := counts[folder]; n == 1 {
+			t.Add(label, e.shortenPath(path))
+		} else if n > 1 {
+			t.Add(label, screen.Count(n, "file")+" in "+e.shortenPath(folder))
+		}
+		delete(counts, folder)
+	}
 }

@@ -37,6 +37,7 @@ func (e *env) leave(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 	if a.Status == answer.Done {
 		a.Sentence = "This host has left " + flow.Place.GoalID() + "."
 	}
+	e.abridge(a)
 	return a, err
 }
 

@@ -16,7 +16,7 @@ func (e *env) projectCommand() *command {
 		Name:  "project",
 		Usage: "write a promoted Goal's Todos into its state file",
 		Description: "Prose keeps every byte. What is shown is never read for a decision. The preview says\n" +
-			"whether the display is missing, stale or edited, and which Todos would vanish from it.\n" +
+			"whether the Todo sections are missing, stale or edited, and which Todos would vanish.\n" +
 			"The file that is replaced is kept beside what the migration kept.\n" +
 			"On a shared Goal it shows the validation commands that other hosts offer, and\n" +
 			"installs those that you accept.",
@@ -33,19 +33,21 @@ func (e *env) runProjectCommand(ctx context.Context, _ *cli.Context, g globals, 
 	if a == nil {
 		return nil, err
 	}
+	e.abridge(a)
+	file := "The state file of " + e.globals.GoalID
 	switch a.Status {
 	case answer.Done:
-		a.Sentence = "The state file is up to date, and was read back."
+		a.Sentence = file + " is up to date, and was read back."
 		if facts := e.outcome.Result.Facts; fact.HasInstalledValidations(facts) {
 			if fact.Display(facts) != fact.DisplayCurrent {
-				a.Sentence = "The state file is not updated yet; " + screen.GoalCommand(ctx, e.globals.GoalID, "project") + " says why."
+				a.Sentence = file + " is not updated yet; " + screen.GoalCommand(ctx, e.globals.GoalID, "project") + " says why."
 			}
 			a.Sentence = "The accepted commands are installed. " + a.Sentence
 		} else if fact.Display(facts) == fact.DisplayStale {
-			a.Sentence = "The state file is repaired, and shows cursor " + facts["cursor"] + "; it cannot show later commits."
+			a.Sentence = file + " is repaired, and shows commit " + facts["cursor"] + "; it cannot show later commits."
 		}
 	case "nothing_to_do", "replayed":
-		a.Sentence = "The state file is already up to date. Nothing was changed."
+		a.Sentence = file + " is already up to date. Nothing was changed."
 		if facts := e.outcome.Result.Facts; fact.HasInstalledValidations(facts) {
 			a.Sentence = "The accepted commands are installed already. Nothing was changed."
 		}

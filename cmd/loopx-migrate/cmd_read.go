@@ -20,7 +20,13 @@ func (e *env) readCommand() *command {
 				return nil, err
 			}
 			found, err := follow.Read(ctx, flow, c.String("todo-id"))
-			return answer.Todo(found), err
+			a := answer.Todo(found)
+			if a != nil {
+				a.Tables[0].Title = ""
+				leadWith(a, "Read this Todo of "+flow.Place.GoalID()+" from the copy in "+found.Kind.Called()+
+					". Agents still use the source, which currently has the same head.")
+			}
+			return a, err
 		}),
 
 		ChangesNoGoal:      true,
